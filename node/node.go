@@ -23,11 +23,11 @@ import (
 const (
 	// MaxShards is the maximum number of shards (k+m) per data ID.
 	MaxShards = 32
-	// MaxBlockLen is the maximum block size in bytes. It fits 16 encrypted chunks with space to
-	// spare.
+	// MaxBlockLen is the maximum block size in bytes. A block of this size can hold 16 encrypted
+	// chunks with space to spare.
 	MaxBlockLen = 2 << 20
-	// BlockAlign is the address and capacity alignment, in bytes, that a buffer needs to be written
-	// with O_DIRECT without a copy.
+	// BlockAlign is the alignment in bytes that a buffer's address and capacity must have for the
+	// buffer to be written with O_DIRECT without being copied.
 	BlockAlign = buffer.Align
 	// BlockTrailer is the number of bytes reserved after a block's payload. The drive fills them
 	// with the block number, the shard ID and the payload checksum.
@@ -71,9 +71,11 @@ func (s Spec) BlockSize(n int) int {
 // must finish with Commit or Abort. Calling Abort after Commit is a no-op.
 type Writer interface {
 	// WriteBlock appends the next block. sum must be the block's Checksum, computed when the block
-	// was encoded. The drive rejects a block that does not match sum, and stores sum with the
-	// block. The caller must not access block during the call. If its capacity allows, the
-	// BlockTrailer bytes after len(block) are overwritten.
+	// was encoded. The drive rejects a block that does not match the checksum, and otherwise stores
+	// both.
+	//
+	// The caller must not access block during the call. If block has enough spare capacity, the
+	// BlockTrailer bytes after its end are overwritten.
 	WriteBlock(ctx context.Context, block []byte, sum uint64) error
 	// Commit makes the shard durable, including its directory entry, and then visible. It replaces
 	// any existing shard with the same ID. If ctx is done first, the shard may still be committed.
@@ -93,12 +95,14 @@ type Drive interface {
 	Create(ctx context.Context, spec Spec) (Writer, error)
 	// ReadBlock reads bytes [off, off+len(dst)) of block n into dst, after verifying the checksum
 	// of the entire block. It returns kind.Corrupt if the stored spec differs from want, which
-	// catches stale or swapped shards. sum is the checksum of dst. For a full block, it is the
-	// checksum that was passed to WriteBlock.
+	// detects stale or swapped shards.
+	//
+	// The result is the checksum of dst. For a full block, that is the checksum that was passed to
+	// WriteBlock.
 	ReadBlock(ctx context.Context, want Spec, n, off int, dst []byte) (sum uint64, err error)
 	Stat(ctx context.Context, s Shard) (Spec, error)
-	// Verify reads the entire shard and verifies all of its checksums. If to is not nil, the
-	// shard's contents are added to that sketch.
+	// Verify reads the entire shard and verifies all of its checksums. If digest is not nil, the
+	// shard's contents are added to it.
 	Verify(ctx context.Context, s Shard, to *sketch.Sketch) error
 	// Delete durably removes the given shards. Shards that do not exist are ignored.
 	Delete(ctx context.Context, shards []Shard) error
@@ -111,12 +115,12 @@ type Drive interface {
 type Status struct {
 	ID         id.Drive
 	Path       string
-	Out        bool   // offline after an I/O error (until restart) or while the disk is hung
+	Out        bool   // whether the drive is offline, after an I/O error (until restart) or while the disk is hung
 	Reason     string // why the drive is offline or read-only
-	ReadOnly   bool   // only reserved space is left
+	ReadOnly   bool   // whether new shards are rejected because only reserved space is left
 	TotalBytes int64
 	FreeBytes  int64
-	FileSystem uint64 // equal for drives on a node that share free space; 0 if unknown
+	FileSystem uint64 // identifies the file system, to find drives that share free space; 0 if unknown
 	// ReserveBytes is the part of FreeBytes that shards may not use; 0 if it is unknown.
 	ReserveBytes int64
 	Shards       int64 // approximate number of shards in the index

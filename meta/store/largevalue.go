@@ -13,10 +13,11 @@ import (
 // pieces with separate keys, and a stub is stored under the original key.
 
 const (
-	// pieceBytes is the size of a piece, and the largest value that is stored without splitting.
+	// pieceBytes is the maximum size of one piece of a split value. Values up to this size are not
+	// split.
 	pieceBytes = 768 << 10
-	// metaPieces is the user metadata byte that marks a stub. The stub's value is the total length
-	// of the pieces in bytes (u32).
+	// metaPieces is the Badger user metadata byte that marks an entry as the stub of a split value.
+	// The stub holds the total length of the pieces in bytes (u32).
 	metaPieces byte = 1
 )
 
@@ -41,7 +42,7 @@ func (t *transaction) setPieces(key, value []byte) error {
 	return translateError(t.txn.SetEntry(badger.NewEntry(key, stub).WithMeta(metaPieces)))
 }
 
-// stubLength returns the value length that is stored in a stub.
+// stubLength returns the total length of a split value, given its stub.
 func stubLength(item item) (length int, err error) {
 	err = item.Value(func(v []byte) error {
 		if len(v) != 4 {
@@ -77,8 +78,8 @@ func (t *transaction) getPieces(key []byte, item item) ([]byte, error) {
 	return value, nil
 }
 
-// deletePieces deletes the pieces of the value stored under key, if any. It skips the lookup if the
-// database has no split values.
+// deletePieces deletes the pieces of the value stored under key, if that value was split. It skips
+// the lookup if the database has no split values.
 func (t *transaction) deletePieces(key []byte) error {
 	if !t.kv.hasSplitValues.Load() {
 		return nil

@@ -21,10 +21,11 @@ import (
 	"holdfast/node/drive/kv"
 )
 
-// New returns a replica.KV backed by db. flushed is the drive's Flushed method, which returns the
-// highest version up to which all transactions are in the tables. The database must store all
-// values in its tables. It does so for values up to 1 MiB, and larger ones are split (see
-// largevalue.go).
+// New returns a replica.KV backed by db. The flushed function must return the highest version up to
+// which all transactions are in Badger's tables.
+//
+// The database must be configured to store values of up to 1 MiB in its tables. Larger values are
+// split (see largevalue.go).
 func New(db *kv.DB, flushed func() uint64) replica.KV {
 	b := &store{db: db, flushed: flushed}
 	txn := db.Begin(false)
@@ -58,9 +59,12 @@ const (
 	flushPollInterval = 5 * time.Millisecond
 )
 
-// Flush forces a memtable flush by repeatedly overwriting one key, because Badger has no flush call
-// other than Close. The next compaction removes the filler. Flushes are rare: they follow a
-// snapshot installation or a long delay in log truncation.
+// Flush blocks until all transactions up to the given version are in Badger's tables. Badger has no
+// flush call other than Close, so Flush fills the memtable by repeatedly overwriting one key. The
+// next compaction removes the filler.
+//
+// Flushes are rare. They are needed after a snapshot is installed, or when log truncation is long
+// overdue.
 func (b *store) Flush(ctx context.Context, version uint64) error {
 	pushes := int(2*b.db.Badger().Opts().MemTableSize/fillerBytes) + 1
 	filler := make([]byte, min(fillerBytes, b.db.Badger().Opts().ValueThreshold/2))
@@ -102,18 +106,18 @@ func (t *transaction) Version() uint64 { return t.txn.ReadTs() }
 func (t *transaction) Commit() error   { return t.txn.Commit() }
 func (t *transaction) Err() error      { return t.txn.Err() }
 
-// Skip implements fsm.Skipper.
+// SkippableUntil implements fsm.Skipper.
 func (t *transaction) SkippableUntil(key []byte) (to []byte, exists bool) {
 	return t.txn.SkippableUntil(key)
 }
 
-// Skippable implements fsm.Skipper.
+// MarkSkippable implements fsm.Skipper.
 func (t *transaction) MarkSkippable(from, to []byte, exists bool) {
 	t.txn.MarkSkippable(from, to, exists)
 }
 
-// Discard closes any open iterators and discards the transaction. Iterators can be left open by a
-// panic, and would make Badger panic too.
+// Discard closes any open iterators and discards the transaction. A panic in the caller can leave
+// iterators open, and Badger panics if a transaction with open iterators is discarded.
 func (t *transaction) Discard() {
 	for _, it := range t.open {
 		it.it.Close()
@@ -136,8 +140,8 @@ type item interface {
 	Value(fn func(value []byte) error) error
 }
 
-// itemValue returns the value of item without copying it, because a value from a table has already
-// been copied into the item.
+// itemValue returns the value of item, reassembling it if it was split. It makes no extra copy,
+// because Badger has already copied the value from its table into the item.
 func (t *transaction) itemValue(key []byte, item item) (value []byte, err error) {
 	if item.UserMeta() == metaPieces {
 		return t.getPieces(key, item)

@@ -17,28 +17,30 @@ import (
 type op uint8
 
 const (
-	opPropose op = 1 // payload: an encoded command; response: Result
-	opQuery   op = 2 // payload: an encoded Query; response: Answer
-	// payload: index u64, term u64, after u64, request ID; response: 0 (unknown), 1 (never
-	// applied), or 2 followed by the Result
+	opPropose op = 1 // Request: an encoded command. Response: a Result.
+	opQuery   op = 2 // Request: an encoded Query. Response: an Answer.
+	// opOutcome looks up the outcome of a proposal. The request holds index u64, term u64, after
+	// u64 and the request ID. The response is 0 (unknown), 1 (never applied), or 2 followed by the
+	// Result.
 	opOutcome op = 3
-	// no payload; response, for each group: hint u8 (0 none, 1 follower, 2 leader), drive 16, term
-	// u64, committed u64
+	// opHints asks a node who leads each group. The request has no payload. For each group, the
+	// response holds hint u8 (0 none, 1 follower, 2 leader), a 16-byte drive ID, term u64 and
+	// committed u64.
 	opHints  op = 4
-	opMove   op = 6 // payload: from 16, to 16
-	opStatus op = 7 // response: JSON
-	// opProposeIn is like opPropose, but valid only in one term. payload: term u64, an encoded
-	// command
+	opMove   op = 6 // Request: the source and destination drive IDs.
+	opStatus op = 7 // Response: the node's replica.Status as JSON.
+	// opProposeIn is like opPropose, but the command is accepted only in the given term. The
+	// request holds term u64, followed by the encoded command.
 	opProposeIn       op = 9
-	opNotifyIfRemoved op = 10 // payload: raft ID u64, drive 16
-	opForceQuorum     op = 11 // payload: the surviving drive 16, then the lost drives, 16 each
+	opNotifyIfRemoved op = 10 // Request: Raft ID u64, then the drive ID.
+	opForceQuorum     op = 11 // Request: the ID of the surviving drive, then the IDs of the lost drives.
 )
 
 // isIdempotent reports whether a request can safely be resent to another node.
 func (o op) isIdempotent() bool { return o != opPropose && o != opProposeIn && o != opMove }
 
-// isRecoverable reports whether a lost request can be retried, or its outcome determined, on
-// another node.
+// isRecoverable reports whether another node can take over a request that got no response, either
+// by executing it again or by determining its outcome.
 func (o op) isRecoverable() bool { return o.isIdempotent() || o == opProposeIn }
 
 // request is one item in a frame sent by a peerClient.
@@ -86,11 +88,11 @@ type status uint8
 
 const (
 	statusOK         status = 0
-	statusNotLeader  status = 1 // payload: the leader's drive, if known; the request had no effect
-	statusOverloaded status = 2 // the request had no effect
-	statusUnknown    status = 3 // payload: index u64, term u64, after u64; the request may have taken effect
-	statusError      status = 4 // payload: kind u16, error message
-	statusAlive      status = 5 // keepalive, not a response: all requests up to this number were received
+	statusNotLeader  status = 1 // The request had no effect. The payload is the leader's drive ID, if known.
+	statusOverloaded status = 2 // The request had no effect.
+	statusUnknown    status = 3 // The request may have taken effect. See encodeUnknownError for the payload.
+	statusError      status = 4 // The payload is the error kind (u16) and the error message.
+	statusAlive      status = 5 // A keepalive that acknowledges all requests up to the given request number.
 )
 
 const (
@@ -216,15 +218,15 @@ func (d *decoder) readLeaderState() leaderState { return leaderState{d.Uint64(),
 type hint struct {
 	kind        hintKind
 	drive       id.Drive
-	leaderState leaderState // set only for hintLeader
+	leaderState leaderState // set only if kind is hintLeader
 }
 
 type hintKind uint8
 
 const (
 	hintNone     hintKind = 0
-	hintFollower hintKind = 1 // the node has a replica that follows the leader on drive
-	hintLeader   hintKind = 2 // the node holds drive, which is the leader
+	hintFollower hintKind = 1 // the node has a follower replica, and hint.drive is its leader
+	hintLeader   hintKind = 2 // the node leads the group, with the replica on hint.drive
 )
 
 const hintSize = 1 + id.Size + 8 + 8

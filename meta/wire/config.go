@@ -27,7 +27,8 @@ type Config struct {
 	// stallTimeout is how long opening or writing to a stream may block. The default is 5 s.
 	stallTimeout time.Duration
 	// SilenceTimeout is how long a node with pending requests may be silent before it is considered
-	// hung and recoverable requests go elsewhere. The default is 1 s, or four keepalive intervals.
+	// hung. Requests that can be recovered are then sent to other nodes. The default is 1 s, which
+	// equals four keepalive intervals.
 	SilenceTimeout time.Duration
 	// AbandonTimeout is how long a node may be silent before its remaining requests fail and its
 	// stream is closed. The default is 2.5 s.
@@ -61,20 +62,23 @@ func setDefault[T int | time.Duration](field *T, value T) {
 }
 
 const (
-	// maxQueuedMessages and maxQueuedBytes limit the send queue for one node, which drops its
-	// oldest messages when full. They match the most that Raft keeps in flight to a node's drives.
+	// maxQueuedMessages and maxQueuedBytes limit the send queue for one node. A full queue drops
+	// its oldest messages. The limits match the maximum that Raft keeps in flight to the drives of
+	// one node.
 	maxQueuedMessages, maxQueuedBytes = 16 << 10, 32 << 20
 	// snapshotStallTimeout is how long a snapshot transfer may go without progress.
 	snapshotStallTimeout = 30 * time.Second
-	// minBackoff and maxBackoff limit the delay between attempts to open a stream.
+	// minBackoff and maxBackoff are the shortest and longest delays between attempts to open a
+	// stream.
 	minBackoff = 50 * time.Millisecond
 	maxBackoff = time.Second
 	// maxTimeout is the maximum duration of a request. It is long enough to move a replica.
 	maxTimeout = time.Hour
-	// queueIdleTimeout is how long an unused stream stays open. By then its node is probably gone.
+	// queueIdleTimeout is how long an unused send queue and its stream stay open. A node that is
+	// sent nothing for this long has probably left the cluster.
 	queueIdleTimeout = 10 * time.Minute
-	// logInterval is the minimum time between log messages about the same node, and
-	// maxLogLimiterKeys is the maximum number of nodes tracked.
+	// logInterval is the minimum time between log messages about the same node. maxLogLimiterKeys
+	// is the maximum number of nodes for which that time is tracked.
 	logInterval       = time.Minute
 	maxLogLimiterKeys = 1024
 )

@@ -20,7 +20,8 @@ import (
 //	RemovalCheckReply         MsgUnreachable, context: drive 16 | '=' | reason
 
 const (
-	// spareSeparator separates the drive from the reason in the context of a RemovalCheckReply.
+	// reasonSeparator separates the drive ID from the reason in the Context field of a
+	// RemovalCheckReply.
 	spareSeparator = '='
 	// stateRequestMarker distinguishes a StateRequest from a LeadershipDecline.
 	stateRequestMarker = '='

@@ -8,8 +8,8 @@ import (
 	"holdfast/internal/kind"
 )
 
-// ForceQuorum makes the group's replica on drive vote on behalf of the lost replicas. It forwards
-// the request to the node that holds drive. See replica.Host.ForceQuorum.
+// ForceQuorum makes the group's replica on the surviving drive vote on behalf of the lost replicas.
+// If that drive is on another node, the request is forwarded there. See replica.Host.ForceQuorum.
 func (r *Router) ForceQuorum(ctx context.Context, group uint32, drive id.Drive, lost []id.Drive) error {
 	address, remote := r.cfg.Peers.NodeOf(drive)
 	if !remote {

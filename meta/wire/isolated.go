@@ -14,7 +14,7 @@ func (r *Router) checkIsolatedReplicas() {
 	for interval := r.cfg.IsolationCheckInterval; waitForChange(r.ctx, nil, wait.NextTick(interval)) == nil; {
 		ctx, cancel := context.WithTimeout(r.ctx, interval)
 		for _, isolated := range r.host.IsolatedReplicas(ctx) {
-			if !r.host.IsLeader(isolated.Group) { // a local leader notifies the replica directly
+			if !r.host.IsLeader(isolated.Group) { // if the leader is on this node, it notifies the replica directly
 				_ = r.requestRemovalCheck(ctx, isolated) // fails if there is no leader; retried on the next tick
 			}
 		}

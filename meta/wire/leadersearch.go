@@ -18,14 +18,15 @@ type leaderSearch struct {
 }
 
 const (
-	// searchTimeout is how long a search waits for responses. Later ones still update the cache.
+	// searchTimeout is how long a leader search waits for responses. Responses that arrive later
+	// still update the cached leaders.
 	searchTimeout = 300 * time.Millisecond
 	// minSearchInterval is the minimum time between searches. Without it, requests for a leaderless
 	// group would search continuously.
 	minSearchInterval = 25 * time.Millisecond
 	// slowQueryThreshold is how long a query may take before it triggers a leader search.
-	// slowQuerySearchInterval limits the rate of those searches, because on a busy machine all
-	// queries are that slow.
+	// slowQuerySearchInterval is the minimum time between such searches. It is needed because on a
+	// busy machine every query exceeds the threshold.
 	slowQueryThreshold      = 50 * time.Millisecond
 	slowQuerySearchInterval = time.Second
 	// hintTimeout is the timeout of a hint request.
@@ -50,8 +51,8 @@ func (r *Router) findLeader(ctx context.Context, group uint32, o op, tried []str
 	return r.cachedLeader(group, o, tried)
 }
 
-// cachedLeader returns a client for the cached leader, or nil if there is none, it was already
-// tried, or it is hung.
+// cachedLeader returns a client for the group's cached leader. It returns nil if no leader is
+// cached, if the leader's address is in tried, or if the leader is hung.
 func (r *Router) cachedLeader(group uint32, o op, tried []string) *peerClient {
 	l := r.routes[group].leader.Load()
 	if l == nil || slices.Contains(tried, l.address) {
@@ -78,8 +79,8 @@ func (r *Router) suggestLeader(group uint32, drive id.Drive) {
 	}
 }
 
-// do sends a request and waits for the response. A slow former leader can take a long time to
-// reject a query, so a query is canceled as soon as a different leader is known.
+// do sends a request to a peer and waits for the response. A query is canceled as soon as a
+// different leader becomes known, because a slow former leader can take a long time to reject it.
 func (r *Router) do(ctx context.Context, c *peerClient, q request) (response, error) {
 	if q.op != opQuery {
 		return c.do(ctx, q)
@@ -169,10 +170,11 @@ func (r *Router) fetchHints(c *peerClient) {
 	}
 }
 
-// applyHints updates the cached leaders from one node's hints. A node's claim about itself takes
-// precedence over a follower's report. A removed node is trusted only about itself and only in the
-// latest term, because nodes that an operator marked as lost may have formed their own quorum in an
-// earlier term.
+// applyHints updates the cached leaders from the hints sent by the node at address. A node's claim
+// to be the leader takes precedence over a follower's report.
+//
+// If the node has been removed, only its own claims to leadership in the latest term are accepted.
+// Nodes that an operator marked as lost may have formed a separate quorum in an earlier term.
 func (r *Router) applyHints(address string, hints []hint) {
 	removed := slices.ContainsFunc(r.cfg.Peers.Nodes(), func(n Node) bool { return n.Address == address && n.Removed })
 	changed := false
@@ -200,7 +202,8 @@ func (r *Router) applyHints(address string, hints []hint) {
 	}
 }
 
-// waitForChange blocks until changed is closed, d has elapsed, or ctx is done.
+// waitForChange blocks until the changed channel is closed, the timeout elapses, or ctx is done. It
+// returns an error only in the last case.
 func waitForChange(ctx context.Context, changed <-chan struct{}, d time.Duration) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

@@ -19,13 +19,14 @@ var errMalformedFrame = errors.New("wire: malformed frame")
 const (
 	// frameVersion is the first byte of every frame.
 	frameVersion = 1
-	// frameTarget is the size in bytes at which a frame is sent. Further items go into the next
-	// frame.
+	// targetFrameSize is the size in bytes at which a frame is considered full. Further items go
+	// into the next frame.
 	frameTarget = 1 << 20
-	// maxFrame is the maximum frame size in bytes: the target plus one item with the largest
-	// command.
+	// maxFrame is the maximum frame size in bytes. It allows for a full frame plus one item that
+	// holds the largest possible command.
 	maxFrame = frameTarget + replica.MaxCommand + 1<<20
-	// maxRun is the maximum number of messages that share one run header.
+	// maxRun is the maximum number of messages in a run. A run is a sequence of messages that share
+	// a header with their source and destination drives.
 	maxRun = math.MaxUint16
 )
 
@@ -41,7 +42,7 @@ const (
 type messageEncoder struct {
 	buf         []byte
 	from, to    id.Drive
-	countOffset int // offset of the current run's count; 0 if there is no run
+	countOffset int // offset in buf of the current run's message count; 0 before the first run
 	count       int
 }
 
@@ -97,7 +98,8 @@ func (e *messageEncoder) add(m *replica.Message) error {
 	return nil
 }
 
-// decodeMessages appends the messages in frame to out. They do not alias the frame.
+// decodeMessages appends the messages in frame to dst and returns the extended slice. The messages
+// do not alias the frame.
 func decodeMessages(out []replica.Message, frame []byte) ([]replica.Message, error) {
 	d, err := openFrame(frame)
 	if err != nil {
@@ -152,9 +154,9 @@ func (d *decoder) readMessage(m *replica.Message) error {
 	return nil
 }
 
-// isPeerMessage reports whether Raft messages of type t may be received from other replicas. Other
-// types are local to a replica or, like snapshots, use a separate stream, and accepting them could
-// harm the replica.
+// isPeerMessage reports whether Raft messages of type t may be received from other replicas on the
+// message stream. Accepting any other type could harm the replica: snapshots use a separate stream,
+// and the remaining types are local to a replica.
 func isPeerMessage(t pb.MessageType) bool {
 	switch t {
 	case pb.MsgApp, pb.MsgAppResp, pb.MsgHeartbeat, pb.MsgHeartbeatResp, pb.MsgVote, pb.MsgVoteResp,

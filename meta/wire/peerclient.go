@@ -39,12 +39,13 @@ type peerClient struct {
 	pending       map[uint64]*call
 	lastNumber    uint64
 	watchdogArmed bool      // a watchdog timer is pending
-	waitingSince  time.Time // time of the last frame received, or of the first request after being idle
+	waitingSince  time.Time // when the last frame was received, or when the client stopped being idle
 	silent        bool
-	// In a one-way partition a node can send but not receive, so requests must be acknowledged.
+	// The following fields track acknowledgments. They detect a one-way partition, in which the
+	// peer still sends frames but no longer receives requests.
 	lastSent     uint64    // highest request number sent
 	lastAcked    uint64    // highest request number acknowledged
-	unackedSince time.Time // when lastAcked stopped advancing; zero if it equals lastSent
+	unackedSince time.Time // when lastAcked stopped advancing; zero if all requests are acknowledged
 }
 
 type callStream interface {
@@ -56,7 +57,8 @@ type callStream interface {
 type activeStream struct {
 	callStream
 	cancel context.CancelFunc
-	// Whether a write is in progress, and when its frame was started. Guarded by peerClient.mu.
+	// writing is set while a write is in progress, and writeStart is when the current frame was
+	// started. Both are guarded by peerClient.mu.
 	writing    bool
 	writeStart time.Time
 }
@@ -64,7 +66,7 @@ type activeStream struct {
 // call is a request in flight.
 type call struct {
 	request
-	sent bool       // taken from the queue, so it may take effect
+	sent bool       // whether the request was dequeued for sending, and so may take effect
 	done chan reply // buffered, so that sending never blocks
 }
 
@@ -75,7 +77,7 @@ type reply struct {
 
 // routerCounts holds counters shared by all peerClients of a Router.
 type routerCounts struct {
-	requests, frames  atomic.Uint64 // sent
+	requests, frames  atomic.Uint64 // number of requests and frames sent
 	searches, unknown atomic.Uint64
 }
 
@@ -91,9 +93,9 @@ func newPeerClient(closeCtx context.Context, cfg *Config, counts *routerCounts, 
 	return c
 }
 
-// isHung reports whether the node has been unresponsive for so long that a request of type o should
-// go elsewhere. Requests that are not idempotent are diverted after half the timeout, which a
-// healthy node's keepalives never reach.
+// isHung reports whether the node has been unresponsive for so long that a request of the given
+// type should be sent to another node. For requests that are not idempotent, the limit is half of
+// SilenceTimeout. A healthy node sends keepalives more often than that.
 func (c *peerClient) isHung(o op) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -209,8 +211,8 @@ func (c *peerClient) connect() {
 	c.write(o)
 }
 
-// maxInlineFrames is the number of frames that a goroutine writes before it hands the work to a new
-// one, so that its own request is not delayed.
+// maxInlineFrames is the number of frames that a caller writes before it hands the remaining writes
+// to a new goroutine. The limit keeps the caller's own request from being delayed.
 const maxInlineFrames = 4
 
 // write sends the queued requests. The caller must have set s.writing.
@@ -251,7 +253,7 @@ func (c *peerClient) nextBatch(s *activeStream) []*call {
 	size, n := 0, 0
 	for ; n < len(c.queue) && (size == 0 || size+len(c.queue[n].payload) <= frameTarget); n++ {
 		k := c.queue[n]
-		if c.pending[k.number] != k { // abandoned with errNotSent, so it must not be sent
+		if c.pending[k.number] != k { // the caller abandoned this request and got errNotSent, so it must not be sent
 			continue
 		}
 		size += len(k.payload) + requestOverhead
@@ -357,9 +359,10 @@ func (c *peerClient) armWatchdog() {
 var errUnresponsive = errors.New("node is unresponsive")
 
 // runWatchdog checks for an unresponsive node. After SilenceTimeout it fails the requests that can
-// be recovered on another node. After AbandonTimeout it fails the rest and closes the stream. If a
-// write is blocked, it closes the stream at SilenceTimeout, because the writing goroutine is itself
-// waiting for a response.
+// be recovered on another node. After AbandonTimeout it fails the rest and closes the stream.
+//
+// If a write is blocked, the stream is closed after only SilenceTimeout, because the blocked
+// goroutine is a caller that needs its own response.
 func (c *peerClient) runWatchdog() {
 	c.mu.Lock()
 	c.watchdogArmed = false
@@ -392,8 +395,8 @@ func (c *peerClient) runWatchdog() {
 	}
 }
 
-// failPending fails the requests that are unsent or recoverable, or every request if all is set.
-// c.mu must be held.
+// failPending fails the requests that are unsent or recoverable. If includeUnrecoverable is set, it
+// fails all pending requests. c.mu must be held.
 func (c *peerClient) failPending(all bool) {
 	for _, k := range c.pending {
 		if all || !k.sent || k.op.isRecoverable() {

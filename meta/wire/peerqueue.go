@@ -26,7 +26,7 @@ type peerQueue struct {
 	spare      []replica.Message
 	spareSizes []int
 	closed     bool
-	wake       chan struct{} // capacity 1
+	wake       chan struct{} // signals that messages were queued; buffered with capacity 1
 }
 
 // frameStream is a stream of frames to a node. Send does not retain the slice.
@@ -39,13 +39,14 @@ type queueLimits struct {
 	messages, bytes int
 	// stallTimeout is how long writing one frame may block.
 	stallTimeout time.Duration
-	// minBackoff and maxBackoff limit the delay between attempts to open a stream.
+	// minBackoff and maxBackoff are the shortest and longest delays between attempts to open a
+	// stream.
 	minBackoff, maxBackoff time.Duration
 }
 
 // transportCounts holds counters shared by all queues of a Transport.
 type transportCounts struct {
-	messages, frames atomic.Uint64 // sent
+	messages, frames atomic.Uint64 // number of messages and frames sent
 	dropped          atomic.Uint64 // messages dropped because the queue was full or the node unreachable
 	unroutable       atomic.Uint64 // messages for drives whose node is unknown
 }
@@ -65,8 +66,8 @@ func messageSize(m *replica.Message) int {
 	return n
 }
 
-// enqueue adds messages to the queue. If it is full, the oldest are dropped, because newer messages
-// are more useful to Raft.
+// enqueue adds messages to the queue. If the queue is full, the oldest messages are dropped,
+// because newer ones are more useful to Raft.
 func (l *peerQueue) enqueue(msgs []replica.Message) {
 	l.mu.Lock()
 	if l.closed {
@@ -121,8 +122,8 @@ func (l *peerQueue) closeIfEmpty() bool {
 	return true
 }
 
-// run sends messages until ctx is done, or until it has been idle for idleTimeout and tryClose
-// succeeds.
+// run sends queued messages until ctx is done. It also returns if the queue has been idle for
+// idleTimeout and tryClose returns true.
 func (l *peerQueue) run(ctx context.Context, idleTimeout time.Duration, tryClose func() bool) {
 	s := sender{queue: l}
 	defer s.closeStream()
@@ -168,7 +169,7 @@ func (s *sender) closeStream() {
 	}
 }
 
-// send writes messages in as few frames as possible. It drops those that cannot be sent.
+// send writes msgs in as few frames as possible. Messages that cannot be sent are dropped.
 func (s *sender) send(ctx context.Context, msgs []replica.Message) {
 	if s.stream == nil && !s.connect(ctx) {
 		s.queue.counts.dropped.Add(uint64(len(msgs)))
@@ -194,7 +195,8 @@ func (s *sender) send(ctx context.Context, msgs []replica.Message) {
 	}
 }
 
-// flush sends the current frame, reconnecting once if the stream is broken.
+// flush sends the current frame and reports whether it succeeded. It reconnects once if the stream
+// is broken.
 func (s *sender) flush(ctx context.Context) bool {
 	err := s.write()
 	if err != nil && s.connect(ctx) {
@@ -209,8 +211,8 @@ func (s *sender) flush(ctx context.Context) bool {
 	return true
 }
 
-// write makes one attempt to send the frame. It cancels the stream if the write blocks for too
-// long, so that an unresponsive node cannot stall the queue.
+// write makes one attempt to send the frame. It cancels the stream if the write blocks for longer
+// than stallTimeout, so that an unresponsive node cannot stall the queue.
 func (s *sender) write() error {
 	watch := time.AfterFunc(s.queue.limits.stallTimeout, s.cancel)
 	err := s.stream.Send(s.enc.buf)
@@ -221,8 +223,9 @@ func (s *sender) write() error {
 	return err
 }
 
-// connect opens a stream. It backs off after a failure, or before connecting if the previous stream
-// was short-lived. Messages queued in the meantime are of little value.
+// connect opens a stream and reports whether it succeeded. It sleeps for the backoff delay after a
+// failed attempt, and also before the attempt if the previous stream was short-lived. The delay is
+// acceptable because messages for a failing node are of little value.
 func (s *sender) connect(ctx context.Context) bool {
 	if s.shortLived {
 		s.shortLived = false

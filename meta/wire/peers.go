@@ -8,10 +8,11 @@ import (
 type Node struct {
 	ID      id.Node
 	Address string // host:port of its gRPC server
-	// Alive is a hint. Among the nodes that might lead a group, live ones are tried first.
+	// Alive reports whether the node is believed to be running. It is only a hint: among the nodes
+	// that might lead a group, live ones are tried first.
 	Alive bool
-	// Removed is set for a node that an operator removed, but whose replicas may be needed until
-	// they are rebuilt.
+	// Removed is set if an operator has removed the node. Its replicas may still be needed until
+	// they have been rebuilt elsewhere.
 	Removed bool
 }
 

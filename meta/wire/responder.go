@@ -30,7 +30,8 @@ func (s *Service) handleCalls(ctx context.Context, c *rpc.Channel) error {
 	}
 }
 
-// startRequest serves r in a new goroutine, or rejects it if too many requests are in flight.
+// startRequest serves a request in a new goroutine, or rejects it if too many requests are in
+// flight.
 func (s *Service) startRequest(ctx context.Context, w *responder, r request) {
 	if !w.admit() {
 		w.reject(response{number: r.number, group: r.group, status: statusOverloaded})
@@ -47,7 +48,7 @@ type responder struct {
 	cancel       context.CancelFunc
 	maxInFlight  int
 	workers      sync.WaitGroup
-	lastReceived atomic.Uint64 // number of the latest request
+	lastReceived atomic.Uint64 // sequence number of the last request received
 
 	mu             sync.Mutex
 	inFlight       int // requests running, or finished but not yet written
@@ -60,7 +61,7 @@ type responder struct {
 
 type queuedResponse struct {
 	response
-	counted bool // included in inFlight
+	counted bool // whether the request is counted in responder.inFlight
 }
 
 // keepaliveInterval is how often a node signals that it is still working on requests. It must be a
@@ -82,7 +83,8 @@ func (w *responder) admit() bool {
 	return true
 }
 
-// sendKeepalive sends the number of the last received request, unless a frame was written recently.
+// sendKeepalive sends a keepalive that acknowledges the last request received, unless a frame was
+// written recently.
 func (w *responder) sendKeepalive() {
 	defer w.workers.Done()
 	w.mu.Lock()
@@ -101,7 +103,7 @@ func (w *responder) sendKeepalive() {
 	}
 }
 
-// finish sends the response to an admitted request. If the channel is closing, it sends nothing,
+// finish sends the response to an admitted request. If the channel is closing, no response is sent,
 // because the peer would mistake the cancellation error for the outcome of its command.
 func (w *responder) finish(ctx context.Context, a response) {
 	if ctx.Err() != nil {

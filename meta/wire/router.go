@@ -17,19 +17,19 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Router sends requests to the leader of each group, on whichever node it runs. It is safe for
-// concurrent use.
+// Router sends each request to the leader of its group, whether that leader is on this node or
+// another. It is safe for concurrent use.
 type Router struct {
 	cfg    Config
 	host   Host
 	ctx    context.Context // canceled by Close
 	cancel context.CancelFunc
-	routes []groupRoute // by group
+	routes []groupRoute // indexed by group number
 	search leaderSearch
 	counts routerCounts
 
 	mu      sync.Mutex
-	clients map[string]*peerClient // by address
+	clients map[string]*peerClient // keyed by address
 	changed chan struct{}          // closed and replaced when a leader or a drive location changes
 
 	background sync.WaitGroup
@@ -47,18 +47,19 @@ type groupRoute struct {
 
 type leader struct {
 	address   string
-	confirmed bool   // reported by the leader itself
+	confirmed bool   // whether the leader itself reported this, rather than a follower
 	term      uint64 // 0 if unknown
 }
 
 const (
-	// maxHops is the maximum number of nodes tried per attempt. client.Client retries after that.
+	// maxHops is the maximum number of nodes that the Router tries for one request. Further retries
+	// are left to client.Client.
 	maxHops = 4
 	// fullStatusTTL is how long a group is considered full before commands are tried again.
 	fullStatusTTL = 2 * time.Second
 )
 
-// NewRouter returns a Router. host is the local Host, and is required even if it has no replicas.
+// NewRouter returns a Router for cfg. The local Host is required even if this node has no replicas.
 func NewRouter(cfg Config, host Host) (*Router, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -111,7 +112,8 @@ func (r *Router) signalChanged() {
 	r.changed = make(chan struct{})
 }
 
-// Changed returns a channel that is closed at the next change of a leader or a drive location.
+// LeaderChanged returns a channel that is closed the next time a leader or a drive location
+// changes.
 func (r *Router) LeaderChanged() <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -157,8 +159,8 @@ func (r *Router) clientFor(address string) *peerClient {
 // Groups returns the number of object groups.
 func (r *Router) Groups() uint32 { return r.host.Groups() }
 
-// IsFull reports whether the group's leader recently reported that its drives have reached their
-// reserve.
+// IsFull reports whether the group's leader recently reported that the group's drives have only
+// reserved space left.
 func (r *Router) IsFull(group uint32) bool {
 	if r.host.IsFull(group) {
 		return true
@@ -170,9 +172,9 @@ func (r *Router) IsFull(group uint32) bool {
 	return until != nil && time.Now().Before(*until)
 }
 
-// Propose makes one attempt to propose a command at the group's leader. After replica.ErrOverloaded
-// or an error of kind NotLeader, the command had no effect. After a *replica.UnknownError or a
-// context error, it may have been applied.
+// Propose makes one attempt to propose a command to the group's leader. If the error is
+// replica.ErrOverloaded or of kind NotLeader, the command had no effect. If it is a
+// *replica.UnknownError or a context error, the command may have been applied.
 func (r *Router) Propose(ctx context.Context, group uint32, command []byte) (*metapb.Result, error) {
 	res, err := r.host.Propose(ctx, group, command)
 	if !kind.Is(err, kind.NotLeader) {
@@ -274,8 +276,9 @@ func (r *Router) callLeader(ctx context.Context, q request) (response, error) {
 	return response{}, replica.ErrNotLeader
 }
 
-// bindToTerm restricts a command to the leader's current term, if known, so that another node can
-// determine its outcome if the response is lost. It also returns the error to report in that case.
+// bindToTerm returns req restricted to the leader's current term, if req is a command and the term
+// is known. This lets another node determine the outcome if the response is lost. The second result
+// is the error to report for a lost response.
 func (r *Router) bindToTerm(c *peerClient, q request) (request, *replica.UnknownError) {
 	s := &r.routes[q.group]
 	lost := &replica.UnknownError{Group: q.group}
@@ -311,7 +314,8 @@ func (r *Router) handleNoResponse(ctx context.Context, c *peerClient, q *request
 	return nil
 }
 
-// updateRoute updates the group's cached leader and full status from a response.
+// updateRoute records what a response reveals about a group: who leads it, and whether its drives
+// are full.
 func (r *Router) updateRoute(group uint32, address string, a *response) {
 	s := &r.routes[group]
 	if a.leaderState.term != 0 {
@@ -363,8 +367,9 @@ func (r *Router) hintedAddress(a *response) (address string, ok bool) {
 	return r.cfg.Peers.NodeOf(drive)
 }
 
-// claimsLeadership reports whether a node that rejected a request still claims to be the leader. It
-// was either just elected or cannot confirm its leadership, so no other node is a better choice.
+// claimsLeadership reports whether a node that rejected a request still claims to be the leader.
+// Such a node was either just elected or cannot confirm its leadership, so no other node is a
+// better choice.
 func (r *Router) claimsLeadership(address string, a *response) bool {
 	hinted, ok := r.hintedAddress(a)
 	return a.leaderState.term != 0 || ok && hinted == address

@@ -119,12 +119,13 @@ func ignoreEOF(err error) error {
 	return err
 }
 
-// serve executes one request. Its payload must already have been copied out of the frame.
+// serve executes one request. The request's payload must already have been copied out of its frame.
 func (s *Service) serve(ctx context.Context, r *request) response {
 	return s.buildResponse(ctx, r, func(ctx context.Context) ([]byte, error) { return s.dispatch(ctx, r) })
 }
 
-// buildResponse calls perform with the request's timeout and converts its result to a response.
+// buildResponse calls the execute function with the request's timeout, and converts the result to a
+// response.
 func (s *Service) buildResponse(ctx context.Context, r *request, perform func(context.Context) ([]byte, error)) response {
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()

@@ -17,8 +17,9 @@ import (
 	"holdfast/proto/nodepb"
 )
 
-// Stream implements replica.Transport. It sends a snapshot on a dedicated stream and returns once
-// the receiver has all of it. There is no overall timeout, but it fails if the transfer stalls.
+// Stream implements replica.Transport. It sends a snapshot on a dedicated stream, and returns once
+// the receiver has the complete snapshot. There is no overall timeout, but Stream fails if the
+// transfer stalls.
 func (t *Transport) Stream(ctx context.Context, head replica.SnapshotHeader, next func() ([]byte, error)) error {
 	address, err := t.driveAddress(head.To)
 	if err != nil {
@@ -76,7 +77,8 @@ func (s *Service) receiveSnapshot(ctx context.Context, in *rpc.Stream) error {
 	next := func() ([]byte, error) {
 		chunk := rpc.Bulk{Room: allocChunk}
 		got := make(chan error, 1)
-		go func() { got <- in.Recv(&chunk) }() // after a stall, this exits when the stream is closed
+		// if the transfer stalls, this goroutine exits when the stream is closed
+		go func() { got <- in.Recv(&chunk) }()
 		stall := time.NewTimer(snapshotStallTimeout)
 		defer stall.Stop()
 		select {
@@ -97,7 +99,8 @@ func (s *Service) receiveSnapshot(ctx context.Context, in *rpc.Stream) error {
 	return s.cfg.Host.ReceiveSnapshot(ctx, head, next)
 }
 
-// allocChunk allocates a buffer for an n-byte chunk, up to maxFrame.
+// allocChunk allocates a buffer for an n-byte snapshot chunk. It returns an error if n exceeds
+// maxFrame.
 func allocChunk(n int) ([]byte, error) {
 	if n > maxFrame {
 		return nil, errMalformedFrame
@@ -105,8 +108,9 @@ func allocChunk(n int) ([]byte, error) {
 	return make([]byte, n), nil
 }
 
-// encodeSnapshotHeader encodes h as version u8 | group u32 | flags u8 | from 16 | to 16 | Raft
-// message.
+// encodeSnapshotHeader encodes h in the following format:
+//
+//	version u8 | group u32 | flags u8 | source drive ID | destination drive ID | Raft message
 func encodeSnapshotHeader(h *replica.SnapshotHeader) ([]byte, error) {
 	buf := binary.LittleEndian.AppendUint32([]byte{frameVersion}, h.Group)
 	var flags byte

@@ -2,7 +2,7 @@ package wire
 
 // TransportStats holds the cumulative counters of a Transport.
 type TransportStats struct {
-	Messages, Frames uint64 // sent
+	Messages, Frames uint64 // number of messages and frames sent
 	// Dropped counts messages lost to a full queue or an unreachable node. Unroutable counts
 	// messages for drives whose node is unknown.
 	Dropped, Unroutable uint64
@@ -20,7 +20,7 @@ func (t *Transport) Stats() TransportStats {
 type RouterStats struct {
 	Requests, Frames uint64
 	Searches         uint64
-	// Unknown counts commands that got no response.
+	// Unknown counts commands whose outcome is unknown because they got no response.
 	Unknown uint64
 }
 

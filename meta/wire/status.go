@@ -15,8 +15,8 @@ func (r *Router) WaitReady(ctx context.Context) error {
 	return err
 }
 
-// CountLeaderless returns the number of groups that have no responsive leader by the time ctx is
-// done, and the error for one of them.
+// CountLeaderless waits until every group has a responsive leader or ctx is done. It returns the
+// number of groups without such a leader, and the error for one of those groups.
 func (r *Router) CountLeaderless(ctx context.Context) (n int, err error) {
 	var wg sync.WaitGroup
 	errs := make(chan error, len(r.routes))
@@ -32,8 +32,8 @@ func (r *Router) CountLeaderless(ctx context.Context) (n int, err error) {
 	return n, err
 }
 
-// unreachableIndex is an index that no log reaches. Looking up its outcome forces the leader to
-// confirm its leadership.
+// unreachableIndex is a log index that no Raft log ever reaches. Asking for the outcome of the
+// entry at this index forces the leader to confirm its leadership.
 const unreachableIndex = 1 << 62
 
 func (r *Router) waitForLeader(ctx context.Context, group uint32) error {
@@ -69,8 +69,8 @@ func (r *Router) Status(ctx context.Context) replica.Status {
 	return out
 }
 
-// mergeGroupStatus merges the views of two nodes on a group. If both report a leader, the higher
-// term wins.
+// mergeGroupStatus merges the statuses that two nodes report for the same group. If both report a
+// leader, the one with the higher term wins.
 func mergeGroupStatus(a, b replica.GroupStatus) replica.GroupStatus {
 	replicas := append(a.Replicas, b.Replicas...)
 	if a.Leader.IsZero() || !b.Leader.IsZero() && b.Term > a.Term {
@@ -80,9 +80,9 @@ func mergeGroupStatus(a, b replica.GroupStatus) replica.GroupStatus {
 	return a
 }
 
-// callAllNodes sends a request to every node that is not hung and calls visit for each successful
-// response. It probes hung nodes with a hint request, because without other traffic they would be
-// considered hung forever.
+// callAllNodes sends a request to every node that is not hung, and calls visit for each successful
+// response. Hung nodes are probed with a hint request instead, because without any traffic they
+// would be considered hung forever.
 func (r *Router) callAllNodes(ctx context.Context, o op, visit func(payload []byte)) {
 	var wg sync.WaitGroup
 	for _, n := range r.cfg.Peers.Nodes() {

@@ -7,8 +7,8 @@ import (
 	"holdfast/internal/rpc"
 )
 
-// RPC method names. Snapshots use a gRPC service defined in proto/nodepb. The others are rpc
-// channels.
+// RPC method names. Snapshots use a gRPC service defined in proto/nodepb. Messages and requests use
+// channels from package rpc.
 const (
 	methodMessages = "holdfast.meta.Groups/Messages"
 	methodCalls    = "holdfast.meta.Groups/Calls"
@@ -20,7 +20,7 @@ const (
 // frameChannel is an rpc.Channel that limits received frames to maxFrame.
 type frameChannel struct{ *rpc.Channel }
 
-// Recv returns the next frame. It is valid until the next Recv.
+// Recv returns the next frame, which is valid until the next call to Recv.
 func (f frameChannel) Recv() ([]byte, error) { return f.Channel.Recv(maxFrame) }
 
 // sendOnlyChannel is a channel on which the peer sends nothing except the reason for closing it.

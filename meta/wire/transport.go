@@ -97,7 +97,7 @@ func (t *Transport) driveAddress(drive id.Drive) (string, error) {
 	return address, nil
 }
 
-// logLimiter allows one log message per key and interval.
+// logLimiter limits logging to one message per interval for each key.
 type logLimiter struct {
 	interval time.Duration
 	mu       sync.Mutex

@@ -18,7 +18,8 @@ type Config struct {
 	// BlockTimeout is the timeout for reading or writing one block. The default is 5s.
 	BlockTimeout time.Duration
 	// CallTimeout is the timeout for Commit, Stat, and each page of Delete and List. The default is
-	// 6s, which is long enough for a healthy disk to sync but keeps a request from hanging for 10s.
+	// 6s, which gives a healthy disk time to sync and keeps a request from hanging for as long as
+	// 10s.
 	CallTimeout time.Duration
 	// VerifyTimeout is the timeout for verifying an entire shard. The default is 10 minutes.
 	VerifyTimeout time.Duration

@@ -9,7 +9,7 @@ import (
 )
 
 // Drives routes calls by drive ID. It is safe for concurrent use. Lookups are lock-free, because
-// every request performs several while drives are rarely added or removed.
+// every request performs several of them, whereas drives are rarely added or removed.
 type Drives struct {
 	mu     sync.Mutex // serializes updates
 	routes atomic.Pointer[map[id.Drive]node.Drive]

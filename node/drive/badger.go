@@ -26,15 +26,18 @@ const (
 	// defaultMemTable and minMemTable are memtable sizes in bytes. A transaction is limited to 15%
 	// of a memtable.
 	defaultMemTable, minMemTable = 16 << 20, 2 << 20
-	// The memtable size is increased by fewer than memTableSteps steps of 1/32, chosen by drive ID.
-	// The drives of a group fill at the same rate, so they would otherwise all flush together,
-	// doubling memory use and stalling every replica.
+	// Each drive enlarges its memtables by n/memTableStepDivisor of their size, where n is derived
+	// from the drive ID and is less than memTableSteps. The drives of a group fill their memtables
+	// at the same rate. With equal sizes they would all flush together, which would double memory
+	// use and stall every replica.
 	memTableSteps, memTableStep = 8, 32
-	// tableBytes is the table size in the base level, and levelBytes is the size of that level.
-	// Badger builds a table in a buffer of twice its size, rounded up to a power of two. It adds
-	// larger buffers as needed and retains up to eight such sets per drive. With this size, the
-	// first two levels use buffers of 8 and 16 MiB, and a memtable flush fits in the first two
-	// buffers (24 MiB).
+	// tableBytes is the size of a table in Badger's base level, and levelBytes is the size of that
+	// level.
+	//
+	// Badger builds a table in a buffer of twice the table size, rounded up to a power of two. It
+	// adds larger buffers as needed, and retains up to eight such sets of buffers per drive. With
+	// this table size, the first two levels use buffers of 8 and 16 MiB, and a memtable flush fits
+	// in those two buffers (24 MiB).
 	tableBytes = 2560 << 10
 	levelBytes = 64 << 20
 	// tableGrowth is the factor by which the table size grows per level. Each table uses a file
@@ -45,11 +48,12 @@ const (
 	// record does not fit, Badger allocates a second block of twice the size and retains both.
 	// Larger blocks cost CPU, because every read verifies an entire block.
 	blockBytes = 10 << 10
-	// memTables is the number of memtables that may wait to be flushed, in addition to the active
-	// one.
+	// maxPendingMemTables is the number of memtables that may wait to be flushed, in addition to
+	// the active one.
 	memTables = 2
-	// valueThreshold is the size below which values are stored in the tables. It is the maximum
-	// that Badger allows, and must fit in a transaction.
+	// valueThreshold is the size below which values are stored in the tables instead of the value
+	// log. It is set to the maximum that Badger allows. A value of this size must fit in a
+	// transaction.
 	valueThreshold = 1 << 20
 )
 
@@ -187,10 +191,11 @@ func dropMemtables(dir string) error {
 	return nil
 }
 
-// isSystemError reports whether err was caused by the operating system rather than by corruption,
-// in which case the database may be intact. Badger flattens wrapped errors to strings, so the
-// message is checked too. ENOENT and EINVAL are excluded there, because a missing or truncated file
-// produces them.
+// isSystemError reports whether err was caused by the operating system rather than by corruption.
+// After a system error, the database may still be intact.
+//
+// Badger flattens wrapped errors to strings, so the error text is checked too. ENOENT and EINVAL in
+// the text do not count, because a missing or truncated file produces them.
 func isSystemError(err error) bool {
 	var errno syscall.Errno
 	if errors.As(err, &errno) {
@@ -199,9 +204,9 @@ func isSystemError(err error) bool {
 	return err != nil && !kind.Is(err, kind.Corrupt) && mentionsErrno(err.Error(), func(e syscall.Errno) bool { return e != syscall.ENOENT && e != syscall.EINVAL })
 }
 
-// replaceBadger quarantines a database that failed to open and creates an empty one. Any previously
-// quarantined database is replaced. A database without tables is simply deleted, because the
-// previous one may hold the last copy of some metadata.
+// replaceBadger quarantines a database that failed to open, and creates an empty one. The
+// quarantined database replaces any earlier one. If the failed database has no tables it is deleted
+// instead, because an earlier quarantined database may hold the last copy of some metadata.
 func (d *Drive) replaceBadger(ctx context.Context, dir string, cause error) (*kv.DB, error) {
 	names, err := os.ReadDir(dir)
 	if err != nil {
@@ -231,8 +236,8 @@ func (d *Drive) replaceBadger(ctx context.Context, dir string, cause error) (*kv
 // are only useful to developers.
 type badgerLogger struct {
 	log *slog.Logger
-	// fail takes the drive offline. Badger retries a failed fsync forever and reports it only
-	// through its logger.
+	// fail takes the drive offline. The logger needs it because Badger reports a failed fsync only
+	// by logging it, and then retries forever.
 	fail    func(error)
 	limiter *logLimiter
 }
@@ -241,8 +246,8 @@ type badgerLogger struct {
 // operations every second.
 const logRepeatInterval = 10 * time.Minute
 
-// logLimiter records when each Badger message was last logged. It is keyed by format string, of
-// which there are only a few dozen.
+// logLimiter records when each Badger message was last logged. Messages are identified by their
+// format strings, of which there are only a few dozen.
 type logLimiter struct {
 	mu   sync.Mutex
 	last map[string]time.Time
@@ -323,7 +328,7 @@ func (d *Drive) FlushedVersion() uint64 {
 	if highest == known {
 		return known
 	}
-	// Badger syncs a table's contents but not its directory entry.
+	// Badger syncs a table's contents but not its directory entry, so sync the directory here.
 	if err := d.cfg.FS.SyncDir(filepath.Join(d.cfg.Path, badgerName)); err != nil {
 		d.Fail(fmt.Errorf("drive: sync %s: %w", badgerName, err))
 		return known

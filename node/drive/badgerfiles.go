@@ -14,7 +14,8 @@ import (
 	"holdfast/node/drive/kv"
 )
 
-// discardName and discardBytes are the name and size of Badger's statistics for value logs.
+// discardName and discardBytes are the name and size of the file in which Badger keeps its value
+// log statistics.
 const discardName, discardBytes = "DISCARD", 1 << 20
 
 // prepareBadgerFiles repairs or creates files in dir before Badger opens it. Otherwise a single
@@ -32,8 +33,9 @@ func prepareBadgerFiles(dir string) error {
 	return createDiscardFile(dir)
 }
 
-// removeEmptyValueLogs removes the files that Badger leaves if it is interrupted while creating or
-// deleting a value log. Badger refuses to open a database that contains one.
+// removeEmptyValueLogs removes empty value log files, which Badger leaves behind if it is
+// interrupted while creating or deleting one. Badger cannot open a database that contains such a
+// file.
 func removeEmptyValueLogs(dir string) error {
 	files, err := os.ReadDir(dir)
 	if err != nil {
@@ -54,8 +56,8 @@ func removeEmptyValueLogs(dir string) error {
 	return nil
 }
 
-// createDiscardFile creates the DISCARD file in advance, because Badger exits the process if it
-// fails to create it.
+// createDiscardFile creates the DISCARD file before Badger does, because Badger exits the process
+// if it cannot create the file.
 func createDiscardFile(dir string) error {
 	f, err := os.OpenFile(filepath.Join(dir, discardName), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -68,23 +70,25 @@ func createDiscardFile(dir string) error {
 	return errors.Join(err, f.Close())
 }
 
-// isManifestFull reports whether Badger failed to update or rewrite its manifest for lack of space.
+// isManifestOutOfSpace reports whether err indicates that Badger failed to update or rewrite its
+// manifest for lack of space.
 func isManifestFull(err error) bool {
 	text := err.Error()
 	return strings.Contains(text, filepath.Join(badgerName, badger.ManifestFilename)) &&
 		mentionsErrno(text, func(e syscall.Errno) bool { return vfs.IsFull(e) })
 }
 
-// failInBadger takes the drive offline for an error that Badger has logged.
+// handleBadgerFailure takes the drive offline because of an error that Badger has logged.
 func (d *Drive) failInBadger(err error) {
 	if isManifestFull(err) {
 		d.manifestFailed.Store(true)
-		_ = d.markManifest() // Close retries and reports the error
+		_ = d.markManifest() // on failure, Close tries again and reports the error
 	}
 	d.Fail(err)
 }
 
-// markManifest makes the next Open repair the manifest, if an update of it has failed.
+// markManifestIfFailed writes a marker file if an update of Badger's manifest has failed. The
+// marker makes the next Open repair the manifest.
 func (d *Drive) markManifest() error {
 	if !d.manifestFailed.Load() {
 		return nil

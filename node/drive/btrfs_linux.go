@@ -41,20 +41,24 @@ func btrfsIoctl(path string, request uintptr, arg unsafe.Pointer) error {
 	return nil
 }
 
-// startBtrfsCommit starts a commit of the running transaction, if there is one. Btrfs counts the
-// space of deleted files as used until then, which is up to 30 seconds by default.
+// startBtrfsCommit starts a commit of the running Btrfs transaction, if there is one. Btrfs counts
+// the space of deleted files as used until the next commit, which by default can be up to 30
+// seconds away.
 func startBtrfsCommit(path string) {
 	var transaction uint64
 	// on failure, the periodic commit still happens
 	_ = btrfsIoctl(path, btrfsStartSync, unsafe.Pointer(&transaction))
 }
 
-// commitBtrfsQuota waits for a commit of the running transaction, unless quotas are known to be
-// disabled. Until then, freed space counts against the quota. An allocation that exceeds the quota
-// waits for a commit too, but that may be one that started before the space was freed.
+// commitBtrfsQuota commits the running Btrfs transaction and waits for the commit, because freed
+// space counts against the quota until then. It does nothing if quotas are known to be disabled.
+//
+// Btrfs also waits for a commit when an allocation exceeds the quota. That is not sufficient,
+// because that commit may have started before the space was freed.
 func commitBtrfsQuota(path, qgroup string) {
 	if _, err := os.Stat(qgroup); errors.Is(err, os.ErrNotExist) {
-		if _, err := os.Stat(filepath.Dir(filepath.Dir(qgroup))); err == nil { // sysfs is mounted
+		// sysfs is mounted, so quotas are disabled
+		if _, err := os.Stat(filepath.Dir(filepath.Dir(qgroup))); err == nil {
 			return
 		}
 	}
@@ -83,7 +87,8 @@ func btrfsQgroup(path string) (string, error) {
 	return fmt.Sprintf("/sys/fs/btrfs/%x-%x-%x-%x-%x/qgroups/0_%d", id[:4], id[4:6], id[6:8], id[8:10], id[10:], lookup.tree), err
 }
 
-// limitByQgroup reduces space to the limits of a quota group, which statfs does not show.
+// limitByQgroup returns space, reduced to the limits of a Btrfs quota group. statfs does not take
+// those limits into account.
 func limitByQgroup(space vfs.Space, qgroup string) (vfs.Space, error) {
 	var failed error
 	read := func(name string) int64 {
@@ -91,12 +96,13 @@ func limitByQgroup(space vfs.Space, qgroup string) (vfs.Space, error) {
 		if err != nil && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, unix.ENODEV) {
 			failed = err
 		}
-		n, _ := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64) // 0 without quotas
+		n, _ := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64) // n is 0 if quotas are disabled
 		return n
 	}
 	for _, counter := range []string{"referenced", "exclusive"} {
 		if limit := read("max_" + counter); limit > 0 {
-			// A commit moves bytes from the reservations to the counter, so read them first.
+			// Read the reservations before the counter, because a commit moves bytes from the
+			// former to the latter.
 			used := read("rsv_data") + read("rsv_meta_pertrans") + read("rsv_meta_prealloc")
 			used += read(counter)
 			space.Total, space.Free = min(space.Total, limit), min(space.Free, max(0, limit-used))

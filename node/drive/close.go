@@ -9,8 +9,9 @@ import (
 	"holdfast/node/drive/kv"
 )
 
-// offlineCloseTimeout is how long Close waits for an offline drive. Badger retries flushes to a
-// dead disk forever, which blocks its writers, and the flushed data is not needed anyway.
+// offlineCloseTimeout is how long Close waits for an offline drive. Without a limit Close could
+// hang, because Badger retries flushes to a dead disk forever and blocks its writers meanwhile. The
+// unflushed data is not needed.
 const offlineCloseTimeout = 2 * time.Second
 
 // Close finishes pending writes, flushes Badger's memtables and writes the clean shutdown marker.
@@ -58,7 +59,8 @@ func (d *Drive) closeWithTimeout() error {
 				late = time.After(offlineCloseTimeout)
 			}
 		case <-poll.C:
-			// Badger waits for its compactions, which cannot be canceled.
+			// Stop waiting if a compaction is blocked for lack of space. Badger waits for its
+			// compactions on close, and they cannot be canceled.
 			if err := d.ballast.Blocked(); err != nil {
 				return errors.Join(ErrStillOpen, err)
 			}
@@ -76,8 +78,8 @@ func (d *Drive) close() error {
 	d.gate.Unlock()
 	d.inflight.Wait()
 	d.space.invalidate()
-	// Closing Badger flushes its memtables, which needs free space. If the process exits without
-	// closing it, the next Open replays the logs.
+	// Closing Badger flushes its memtables, which needs free space. If there is not enough, leave
+	// Badger open. Should the process exit in that state, the next Open replays the logs.
 	if err := d.checkSpaceForClose(); isOutOfSpace(err) || err != nil && d.IsOutOfSpace() {
 		return errors.Join(ErrStillOpen, err, d.persistCorruptionMarker(), d.markManifest())
 	}
@@ -91,7 +93,7 @@ func (d *Drive) close() error {
 }
 
 // persistCorruptionMarker marks the database as corrupt for the next Open if VerifyTables found
-// corruption that no read has hit yet.
+// corruption that no read has encountered yet.
 func (d *Drive) persistCorruptionMarker() error {
 	if err := d.verifyErr.Load(); err != nil && d.db.CorruptionErr() == nil {
 		return kv.MarkCorrupt(d.path(badgerName), *err)

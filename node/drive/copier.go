@@ -60,7 +60,9 @@ func (m *segmentCopier) copyDeletions(list []index.Deletion) error {
 	return m.append(kindDelete, encodeDeletions(list), func(o *index.Op) { o.Kind, o.Deleted = index.Delete, list }, func() {})
 }
 
-// append submits a record to the log, first waiting if too many bytes are in flight.
+// append submits a record to the shard log, first waiting if too many bytes are in flight. The
+// fillOp callback completes the index operation, and releasePayload is called once the payload is
+// no longer needed.
 func (m *segmentCopier) append(recordKind uint8, payload []byte, fill func(*index.Op), free func()) error {
 	size := log.RecordSize(len(payload))
 	m.mu.Lock()
@@ -92,7 +94,7 @@ func (m *segmentCopier) append(recordKind uint8, payload []byte, fill func(*inde
 	return nil
 }
 
-// finishCopy releases size in-flight bytes and records the first error.
+// finishCopy subtracts size from the bytes in flight, and records err if it is the first error.
 func (m *segmentCopier) finishCopy(size int64, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

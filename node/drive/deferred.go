@@ -10,19 +10,21 @@ import (
 	"holdfast/internal/wait"
 )
 
-// Startup time must not depend on the amount of stored data, so Open defers such work until the
-// drive is serving requests.
+// Startup time must not depend on the amount of stored data. Open therefore defers work that grows
+// with the data until the drive is serving requests.
 const (
 	// startupVerifyRate is the rate, in bytes per second, at which tables are verified after
 	// startup. Verifying 50 GiB takes half an hour and barely affects requests.
 	startupVerifyRate = 32 << 20
-	// scrubVerifyRate is the rate used for a scrub or when corruption is suspected. It is higher
-	// because a repair may be waiting for the result.
+	// scrubVerifyRate is the rate, in bytes per second, at which tables are verified during a scrub
+	// or when corruption is suspected. It is higher than startupVerifyRate because a repair may be
+	// waiting for the result.
 	scrubVerifyRate = 4 * startupVerifyRate
-	// defaultDeferredWorkDelay keeps deferred work from competing with leader elections at startup.
+	// defaultDeferredWorkDelay is how long the deferred work waits after Open, so that it does not
+	// compete with leader elections at startup.
 	defaultDeferredWorkDelay = 10 * time.Second
-	// sweepPageDelay is the delay after each index page during a background sweep. It is longer
-	// than it takes to read a page.
+	// sweepPageDelay is how long a background sweep pauses after each page of the index. The pause
+	// is longer than the time needed to read a page.
 	sweepPageDelay = 10 * time.Millisecond
 )
 
@@ -30,7 +32,7 @@ const (
 type deferredWork struct {
 	cancel         context.CancelFunc
 	work           sync.WaitGroup
-	orphanLimit    uint64      // blobs with lower numbers may be orphans; 0 if there are none
+	orphanLimit    uint64      // blobs numbered below this may be orphans; 0 if there can be no orphans
 	sweepPending   atomic.Bool // whether the orphan sweep has yet to finish
 	raftUnverified atomic.Bool // whether the Raft log was opened without being read
 }

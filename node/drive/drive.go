@@ -28,18 +28,18 @@ import (
 var (
 	// ErrWrongCluster means that the drive belongs to a different cluster.
 	ErrWrongCluster = errors.New("drive: belongs to another cluster")
-	// ErrFormat means that the drive was written by a newer release.
+	// ErrFormat means that the drive was written by a newer release, in an unsupported format.
 	ErrFormat = errors.New("drive: format is newer than this program supports")
 	// ErrLocked means that another process is using the drive.
 	ErrLocked = errors.New("drive: in use by another process")
-	// ErrNotFormatted means that the directory is not a drive. With Config.Create, it means that
-	// the directory is not empty either.
+	// ErrNotFormatted means that the directory has not been formatted as a drive. If Config.Create
+	// is set, it means that the directory cannot be formatted because it is not empty.
 	ErrNotFormatted = errors.New("drive: not a drive")
 )
 
-// ErrStillOpen is returned by Close if a component of an offline drive has not stopped yet.
-// Combined with kind.Full, it means that there is no space for the tables that Badger writes on
-// close. The drive keeps its lock and rejects all operations.
+// ErrStillOpen is returned by Close if a component of an offline drive has not stopped yet. If the
+// error is also of kind Full, there is no space for the tables that Badger writes when it closes.
+// In both cases the drive keeps its lock and rejects all operations.
 var ErrStillOpen = errors.New("drive: not closed yet")
 
 // Names of the files and directories in a drive's directory.
@@ -65,11 +65,12 @@ type Config struct {
 	// random one is generated.
 	Create bool
 	ID     id.Drive
-	// Mark is stored when the drive is formatted, and returned by ReadIdentity.
+	// Mark is a fingerprint of the root key. It is stored when the drive is formatted, and returned
+	// by ReadIdentity.
 	Mark string
-	// ReserveBytes is the free space below which the drive rejects new shards. It keeps Badger,
-	// which writes through mmap, from running out of space. The default is 1% of the file system,
-	// clamped to between 256 MiB and 4 GiB.
+	// ReserveBytes is the amount of free space below which the drive rejects new shards. The
+	// reserve keeps Badger, which writes through mmap, from running out of space. The default is 1%
+	// of the file system, but at least 256 MiB and at most 4 GiB.
 	ReserveBytes int64
 	// BlobBytes is the minimum size of a shard that is stored in its own file. The default is 256
 	// KiB.
@@ -92,17 +93,19 @@ type Config struct {
 
 	hangTimeout       time.Duration // how long a disk call may block before the drive is reported offline
 	deferredWorkDelay time.Duration // delay between Open and the start of the deferred work
-	// allocate, if set, replaces fallocate for the ballast in tests.
+	// allocate, if set, is used instead of fallocate to allocate the files of the kv.Ballast. It is
+	// for tests.
 	allocate func(f *os.File, n int64) error
 }
 
 const (
-	// defaultBlobBytes is the size below which the log is faster than separate files. With 16
-	// writers, it is 3 times as fast at 64 KiB, 1.3 times at 256 KiB, and equal at 512 KiB (see
-	// BenchmarkThreshold). Each file costs an fdatasync, an inode and part of a directory sync,
-	// whereas the log costs a copy and zero-filling.
+	// defaultBlobBytes is the shard size below which the log is faster than separate files. With 16
+	// writers, the log is 3 times as fast at 64 KiB, 1.3 times as fast at 256 KiB, and equally fast
+	// at 512 KiB (see BenchmarkThreshold). Each file costs an fdatasync, an inode and part of a
+	// directory sync, whereas the log costs a copy and zero-filling.
 	defaultBlobBytes = 256 << 10
-	// maxBlobBytes ensures that a shard stored in the log fits in one record.
+	// maxBlobBytes is the upper limit for Config.BlobBytes. It ensures that a shard stored in the
+	// log fits in one record.
 	maxBlobBytes = log.MaxPayload / 2
 )
 
@@ -183,7 +186,7 @@ type Drive struct {
 	closeResult     chan error    // result of a close attempt, which may outlive the Close call
 	closeErr        error
 
-	manifestFailed atomic.Bool // see markManifest
+	manifestFailed atomic.Bool // whether an update of Badger's manifest has failed
 }
 
 var _ node.Drive = (*Drive)(nil)
@@ -199,7 +202,7 @@ func Open(ctx context.Context, cfg Config) (*Drive, error) {
 		d, err = tryOpen(ctx, cfg)
 	}
 	if err != nil && kind.Of(err) == kind.Unknown && mentionsErrno(err.Error(), func(e syscall.Errno) bool { return vfs.IsFull(e) }) {
-		// out of inodes or quota; a retry succeeds once space is freed
+		// The file system is out of inodes or quota. A retry will succeed once space is freed.
 		err = kind.Wrap(kind.Full, err, "drive: open %s", cfg.Path)
 	}
 	return d, err
@@ -333,7 +336,7 @@ func (d *Drive) OpenRaftLog(replay func(p log.Pos, kind uint8, payload []byte) e
 
 func (d *Drive) raftConfig() log.Config {
 	cfg := d.logConfig(raftName)
-	cfg.Contiguous = true // several records are in flight, and each continues the previous one
+	cfg.Contiguous = true // several records can be in flight, and each one depends on the previous one
 	if cfg.Spares = raftSpares; cfg.SegmentBytes == 0 {
 		cfg.SegmentBytes = raftSegmentBytes
 	}

@@ -11,9 +11,9 @@ import (
 )
 
 // IsDeviceError reports whether err indicates that the device or file system has failed or
-// disappeared. The errno depends on the device and its driver (EIO, ENODATA, EREMOTEIO, EILSEQ,
-// EBADE and others). Every errno therefore counts unless it is known to be transient, caused by the
-// request, or due to a full file system.
+// disappeared. The errno for such a failure depends on the device and its driver (EIO, ENODATA,
+// EREMOTEIO, EILSEQ, EBADE and others). Every errno is therefore treated as a device error, unless
+// it is known to be transient, caused by the request, or due to a full file system.
 func IsDeviceError(err error) bool {
 	return !errors.Is(err, fs.ErrNotExist) && slices.ContainsFunc(collectErrnos(err), isDeviceErrno)
 }

@@ -19,7 +19,7 @@ import (
 func (d *Drive) Fail(err error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		if gone := d.checkDirIdentity(); gone != nil {
-			err = gone // more informative than the first missing file
+			err = gone // this error is more informative than one about a single missing file
 		}
 	}
 	if err == nil || !d.failure.CompareAndSwap(nil, &err) {
@@ -33,8 +33,8 @@ func (d *Drive) Fail(err error) {
 }
 
 // IsRecoverable reports whether the drive is offline for a reason that reopening can fix: a full
-// file system, or a temporary shortage of file descriptors or memory. It also matches the error
-// message, because Badger and Raft do not wrap their causes.
+// file system, or a temporary shortage of file descriptors or memory. It also inspects the error
+// text, because Badger and Raft do not wrap the underlying errors.
 func (d *Drive) IsRecoverable() bool {
 	err := d.Failed()
 	if err == nil || isOutOfSpace(err) {
@@ -66,8 +66,9 @@ func (d *Drive) Failed() error {
 	return nil
 }
 
-// defaultHangTimeout exceeds both the internal retry time of most disks and the latency of a disk
-// that is merely overloaded.
+// defaultHangTimeout is how long a disk call may block before the disk is considered hung. It
+// exceeds both the internal retry time of most disks and the latency of a disk that is merely
+// overloaded.
 const defaultHangTimeout = 30 * time.Second
 
 // checkHung returns an error if a disk call has been blocked for longer than the hang timeout.

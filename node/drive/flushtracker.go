@@ -8,9 +8,9 @@ import (
 // tables.
 type flushTracker struct {
 	pos       log.Pos // position known to be flushed
-	bytes     int64   // log bytes up to pos
-	next      log.Pos // position that is flushed once version is
-	nextBytes int64   // log bytes up to next
+	bytes     int64   // number of log bytes up to pos
+	next      log.Pos // becomes pos once Badger has flushed all transactions up to version
+	nextBytes int64   // number of log bytes up to next
 	version   uint64
 }
 
@@ -29,7 +29,8 @@ const (
 	// maxReplayBytes is the approximate limit on how much of the shard log must be replayed after a
 	// crash. At 500 MB/s, that takes a few seconds.
 	maxReplayBytes = 1 << 30
-	// replayCheckInterval is the number of log bytes between checks of maxReplayBytes.
+	// replayCheckInterval is the number of bytes written to the log between two checks against
+	// maxReplayBytes.
 	replayCheckInterval = 128 << 20
 )
 
@@ -41,9 +42,9 @@ func (c *collector) recordApplied(n int64) {
 	}
 }
 
-// limitReplaySize forces a memtable flush if more than maxReplayBytes of the log would have to be
-// replayed. Badger only flushes full memtables, and one memtable can index many gigabytes of
-// shards, so the memtable is padded until it is full.
+// limitReplaySize forces a memtable flush if a crash would require replaying more than
+// maxReplayBytes of the log. This can happen because one memtable can index many gigabytes of
+// shards. Badger flushes only full memtables, so the memtable is padded until it is full.
 func (d *Drive) limitReplaySize() error {
 	if err := d.Failed(); err != nil {
 		return nil

@@ -16,10 +16,10 @@ const (
 	maxLivePercent = 50
 	// maxLivePercentLowSpace replaces maxLivePercent when free space is low.
 	maxLivePercentLowSpace = 90
-	// maxDeletionPercent is the percentage of the log that deletion records may occupy before the
-	// oldest segment is collected so that they can be dropped.
+	// maxDeletionPercent is the percentage of the log that deletion records may occupy. Above it,
+	// the oldest segment is collected, which allows deletion records to be dropped.
 	maxDeletionPercent = 25
-	// lowSpaceFactor defines low free space as less than this multiple of the reserve.
+	// Free space is considered low when it is less than lowSpaceFactor times the reserve.
 	lowSpaceFactor = 2
 )
 
@@ -127,11 +127,13 @@ func (d *Drive) pickGCCandidate() (best gcCandidate, ok bool) {
 	deletions := excessDeletionBytes(segments, stats)
 	for i, s := range segments {
 		c := gcCandidate{SegmentInfo: s, stats: stats[s.ID]}
-		// A deletion record must be kept while the record it deletes could reappear, either because
-		// it is in an older segment or because a replay would start before the deletion.
+		// A deletion record must be kept as long as the deleted shard could reappear. That is
+		// possible if the shard's record is in an older segment, or if a replay would start before
+		// the deletion.
 		c.keepDeletions = i > 0 || flushedPos.Segment <= s.ID
-		// A single long-lived shard would pin all deletion records forever, so collect the oldest
-		// segment no matter how much of it is live.
+		// One long-lived shard in the oldest segment would keep all deletion records from ever
+		// being dropped. If they take up too much space, collect that segment no matter how much of
+		// it is live.
 		forced := !c.keepDeletions && deletions > s.Bytes
 		if !s.Sealed || !forced && c.liveBytes()*100 > s.Bytes*limit {
 			continue

@@ -85,16 +85,16 @@ func (d *Drive) loadOrCreateIdentity() error {
 	return nil
 }
 
-// startName is the file in which the server records each of its starts on this drive.
+// startName is the name of the file that the server writes to this drive each time it starts.
 const startName = "start.json"
 
 // IsAllowedBeforeFormat reports whether a directory that contains a file with this name still
 // counts as empty, and can be formatted as a drive.
 func IsAllowedBeforeFormat(name string) bool {
 	switch name {
-	// left by an interrupted first start, or created by the file system
+	// These files are left by an interrupted first start, or created by the file system.
 	case lockName, identityName + ".new", "lost+found":
-	// files that belong to the node
+	// These files belong to the node, not to the drive.
 	case "node.json", "node.json.new", "forming.json", "forming.json.new", "keyring.json", "keyring.json.new":
 	case startName, startName + ".new": // left if the drive was removed while the server was recording its start
 	default:
@@ -117,8 +117,9 @@ func (d *Drive) format() (Identity, error) {
 			return Identity{}, fmt.Errorf("%w: %s is not empty (%s)", ErrNotFormatted, d.cfg.Path, n.Name())
 		}
 	}
-	// An earlier drive's start file would make the new drive look like a restored copy. Writing the
-	// identity syncs the removal.
+	// Remove any start file left by an earlier drive, which would make the new drive look as if it
+	// had been restored from a backup. The removal becomes durable when the identity file is
+	// written.
 	if err := d.cfg.FS.Remove(filepath.Join(d.cfg.Path, startName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return Identity{}, fmt.Errorf("drive: format %s: %w", d.cfg.Path, err)
 	}

@@ -9,20 +9,24 @@ import (
 )
 
 const (
-	// inodeBytes is the size of the smallest shard that has its own file. One inode is reserved for
-	// each inodeBytes of the drive's reserve.
+	// bytesPerInode is the number of bytes of the drive's reserve for which one inode is reserved.
+	// It equals the size of the smallest shard that has its own file.
 	inodeBytes = defaultBlobBytes
-	// inodeShare limits the reserved inodes to a quarter of all, for file systems that have few.
+	// inodeReserveDivisor limits the reserved inodes to a quarter of all inodes. The limit matters
+	// on file systems with few inodes.
 	inodeShare = 4
 )
 
-// limitByInodes returns the free bytes, reduced if inodes are nearly exhausted. It maps the
-// reserved inodes onto the reserved bytes, so the drive first rejects shards while still accepting
-// deletions. It then goes offline before Badger fails to create a file, which would kill the
-// process. inodes is the number of free inodes if they are the limiting resource, and otherwise 0.
+// limitByInodes returns the number of free bytes, reduced if inodes are nearly exhausted. It also
+// returns the number of free inodes if they are the limiting resource, and 0 otherwise.
+//
+// Free inodes are scaled so that the inode reserve corresponds to the byte reserve. As inodes run
+// out, the drive therefore first rejects shards while still accepting deletions. It then goes
+// offline before Badger fails to create a file, which would kill the process.
 func (s *spaceTracker) limitByInodes(free int64) (limited int64, inodes uint64) {
 	var st unix.Statfs_t
-	if err := unix.Statfs(s.path, &st); err != nil || st.Files == 0 { // the file system allocates inodes on demand
+	// Files is 0 if the file system allocates inodes on demand
+	if err := unix.Statfs(s.path, &st); err != nil || st.Files == 0 {
 		return free, 0
 	}
 	inodes = uint64(st.Ffree) //nolint:unconvert // its type differs by system

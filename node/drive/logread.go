@@ -33,8 +33,8 @@ func (d *Drive) readBlockFromLog(e index.Entry, n, off int, dst []byte) (sum uin
 	return node.Checksum((*b)[off:][:len(dst)]), nil
 }
 
-// verifyRecord verifies the log record of a shard. If the record contains the blocks, it also
-// verifies them and adds them to the sketch.
+// verifyRecord verifies the log record of a shard. If the record contains the shard's blocks, they
+// are also verified and added to digest.
 func (d *Drive) verifyRecord(e index.Entry, to *sketch.Sketch) error {
 	b := buffer.Get(int(e.Bytes))
 	defer buffer.Put(b)

@@ -11,15 +11,15 @@ import (
 
 // A drive that has lost part of its shard log does not know which shards were affected. Finding out
 // requires a scrub of all groups, which takes hours. Open detects most losses only once, because
-// the index advances past them, but detects a loss in the last segment on every start. The
-// lost-shards file therefore records which losses still need a scrub.
+// the index then advances past them. A loss in the last segment, however, is detected on every
+// start. The lost-shards file therefore records which losses still need a scrub.
 
 // HasLostShards reports whether files or records of the shard log have been lost since the last
 // call to ClearLostShards.
 func (d *Drive) HasLostShards() bool { return d.lost.Load() }
 
-// ClearLostShards records that all groups have been scrubbed since the loss, so the missing shards
-// are known.
+// ClearLostShards records that all groups have been scrubbed since the loss, which means that the
+// missing shards have been identified.
 func (d *Drive) ClearLostShards() {
 	d.lost.Store(false)
 	if d.beginOp() != nil {

@@ -8,8 +8,8 @@ import (
 	"holdfast/node"
 )
 
-// pendingCommits tracks the shards that are being committed. A writer may time out and delete its
-// shard before the index contains it, so deletions must wait for pending commits.
+// pendingCommits tracks the shards that are being committed. Deletions must wait for these commits,
+// because a writer may time out and delete its shard before the shard is in the index.
 type pendingCommits struct {
 	mu        sync.Mutex
 	shards    map[node.Shard]int

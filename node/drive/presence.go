@@ -16,9 +16,9 @@ import (
 // presenceCheckInterval is how often a drive checks that its directory is still in place.
 const presenceCheckInterval = 2 * time.Second
 
-// presence identifies the directory of an open drive, so that a replacement at the same path can be
-// detected. Open files remain writable after their directory is deleted, replaced or unmounted, so
-// the drive would otherwise accept shards that are gone after a restart.
+// dirIdentity identifies the directory of an open drive, so that a replacement at the same path can
+// be detected. Open files remain writable after their directory is deleted, replaced or unmounted.
+// Without this check, the drive would accept shards that are gone after a restart.
 type presence struct {
 	device uint64      // device ID of the directory; 0 if unavailable
 	lock   fs.FileInfo // the lock file, which is held open so that its inode number cannot be reused
@@ -68,8 +68,8 @@ func (d *Drive) checkPresence() {
 	}
 }
 
-// checkRaftLog reports the Raft log as corrupt, at most once, if its files were deleted. Its votes
-// and entries would be lost in the next crash.
+// checkRaftLog reports the Raft log as corrupt if its files were deleted, because the votes and
+// entries in it would be lost in the next crash. It reports this at most once.
 func (d *Drive) checkRaftLog() {
 	d.raftMu.Lock()
 	l := d.raft

@@ -34,7 +34,7 @@ func encodeDeletions(list []index.Deletion) []byte {
 	return b
 }
 
-// decodeRecord converts the record at p to an index operation.
+// decodeRecord converts the log record at pos to an index operation.
 func decodeRecord(p log.Pos, recordKind uint8, payload []byte) (index.Op, error) {
 	op := index.Op{Pos: p, Bytes: log.RecordSize(len(payload))}
 	switch recordKind {

@@ -16,18 +16,19 @@ import (
 // the tables that Badger may be writing, and is reopened once the reserve is free again.
 
 const (
-	// tablesShare sets aside half of the reserve for Badger's tables.
+	// tablesReserveDivisor sets aside half of the reserve for Badger's tables.
 	tablesShare = 2
-	// compactionShare requires compactions to leave a quarter of the reserve free.
+	// compactionReserveDivisor makes compactions leave a quarter of the reserve free.
 	compactionShare = 4
-	// compactingTablesShare replaces tablesShare during a compaction, lowering the threshold to an
-	// eighth of the reserve. The drive must not go offline for lack of space that the compaction is
-	// about to free.
+	// compactingTablesReserveDivisor replaces tablesReserveDivisor during a compaction, so that
+	// only an eighth of the reserve must be free. The drive must not go offline for lack of space
+	// that the compaction is about to free.
 	compactingTablesShare = 8
-	// blocksShare lets shard writes in progress use a quarter of the reserve, in case their space
-	// was taken by growing logs or by other drives on the same file system.
+	// blocksReserveDivisor lets shard writes in progress use a quarter of the reserve. They need it
+	// if the space set aside for them was taken by growing logs or by other drives on the same file
+	// system.
 	blocksShare = 4
-	// spaceCheckMaxAge is the maximum age of the free space value used in these checks.
+	// spaceCheckMaxAge is how long the space checks may reuse a measurement of the free space.
 	spaceCheckMaxAge = 20 * time.Millisecond
 	// spacePollInterval is how often WaitForSpace checks the free space.
 	spacePollInterval = 500 * time.Millisecond
@@ -41,8 +42,9 @@ func (d *Drive) checkSpace() error {
 	return d.requireFreeBytes(d.space.reserve / tablesShare)
 }
 
-// checkSpaceForOpen is like checkSpace, but deletes unused tables if space is short. An interrupted
-// compaction may have used up the space, and Badger only deletes its output after opening.
+// checkSpaceForOpen is like checkSpace, but deletes unused tables if space is short. The output of
+// an interrupted compaction may have used up the space, and Badger deletes that output only after
+// it has opened the database.
 func (d *Drive) checkSpaceForOpen() error {
 	err := d.checkSpace()
 	if kind.Is(err, kind.Full) && removeUnusedTables(d.path(badgerName)) {
@@ -58,11 +60,11 @@ func (d *Drive) checkSpaceForCompaction(n int64) error {
 	return d.requireFreeBytes(d.space.reserve/compactionShare + n)
 }
 
-// ballastFits implements kv.BallastConfig.Fits. New ballast must leave the drive writable. Ballast
-// that was temporarily released may be refilled from the part of the reserve that shard writes in
-// progress can use.
+// ballastFits implements kv.BallastConfig.Fits. New ballast may be allocated only if the drive
+// remains writable afterwards. Ballast that was temporarily released may be refilled from the part
+// of the reserve that is available to shard writes in progress.
 func (d *Drive) ballastFits(n int64, refill bool) bool {
-	free, _ := d.space.freeBytes(0) // on error, this is the last known value
+	free, _ := d.space.freeBytes(0) // on error, free is the last known value
 	if refill {
 		return free-n >= d.space.reserve-d.space.reserve/blocksShare
 	}
@@ -76,12 +78,12 @@ func (d *Drive) syncBallast() {
 	}
 }
 
-// spareSpace implements kv.Config.Spare.
+// spareSpace implements kv.Config.SpareSpace.
 func (d *Drive) spareSpace() (bytes int64, short bool) {
 	if d.Failed() != nil || d.space.usage().Free >= lowSpaceFactor*d.space.reserve {
 		return 0, false
 	}
-	free, _ := d.space.freeBytes(0) // on error, this is the last known value
+	free, _ := d.space.freeBytes(0) // on error, free is the last known value
 	return free - d.space.reserve/compactionShare, true
 }
 
@@ -104,8 +106,8 @@ func (d *Drive) requireFreeBytes(minFree int64) error {
 	return nil
 }
 
-// checkSpaceForTables is called before writes to Badger. It takes the drive offline if checkSpace
-// fails.
+// failIfLowOnSpace takes the drive offline and returns an error if there is not enough free space
+// for Badger's tables. It is called before writes to Badger.
 func (d *Drive) checkSpaceForTables() error {
 	err := d.checkSpace()
 	if err != nil {
@@ -114,8 +116,8 @@ func (d *Drive) checkSpaceForTables() error {
 	return err
 }
 
-// checkSpaceForClose is like checkSpaceForTables, but makes no allowance for a running compaction,
-// which no longer waits for space once the database is closing.
+// failIfNoSpaceToClose is like failIfLowOnSpace, but does not lower the threshold for a running
+// compaction. Once the database is closing, compactions no longer wait for space.
 func (d *Drive) checkSpaceForClose() error {
 	if err := d.requireFreeBytes(d.space.reserve / tablesShare); err != nil {
 		d.Fail(err)
@@ -146,9 +148,9 @@ func CheckSpace(cfg Config) error {
 // WaitForSpace calls the package-level WaitForSpace with this drive's configuration.
 func (d *Drive) WaitForSpace(ctx context.Context) error { return WaitForSpace(ctx, d.cfg) }
 
-// WaitForSpace blocks until CheckSpace no longer returns kind.Full. It always waits at least
-// spacePollInterval, because with exhausted quota or inodes there appears to be free space, and the
-// caller would retry in a busy loop.
+// WaitForSpace blocks until CheckSpace no longer returns kind.Full. It always waits for at least
+// spacePollInterval. Otherwise the caller would retry in a busy loop when a quota or the inodes are
+// exhausted, because the file system then appears to have free space.
 func WaitForSpace(ctx context.Context, cfg Config) error {
 	tick := time.NewTicker(spacePollInterval)
 	defer tick.Stop()

@@ -16,8 +16,8 @@ import (
 	"holdfast/node/sketch"
 )
 
-// openShards opens the index, replays the shard log into it, and recovers or schedules the cleanup
-// of unindexed blobs.
+// openShards opens the index and replays the shard log into it. Blobs that are missing from the
+// index are either recovered immediately or scheduled for cleanup.
 func (d *Drive) openShards(ctx context.Context) error {
 	var err error
 	d.index, err = index.Open(index.Config{
@@ -45,7 +45,7 @@ func (d *Drive) openShards(ctx context.Context) error {
 	cfg := d.logConfig(shardsName)
 	cfg.AllowGaps = true
 	cfg.Salvage = func(from, to log.Pos, err error) {
-		// this range was already scrubbed after an earlier start
+		// Ignore a range that was already scrubbed after an earlier start.
 		if d.corruptEnd = to; !d.fresh && !searched.Less(to) {
 			return
 		}
@@ -75,8 +75,8 @@ func (d *Drive) openShards(ctx context.Context) error {
 	return nil
 }
 
-// deleteStaleCopy asynchronously deletes a garbage collection copy that was written after its shard
-// was deleted. Otherwise the copy could outlive the original deletion record.
+// deleteStaleCopy asynchronously deletes a copy of a shard that garbage collection wrote after the
+// shard had been deleted. Otherwise the copy could outlive the original deletion record.
 func (d *Drive) deleteStaleCopy(gone index.Deletion) {
 	list := []index.Deletion{gone}
 	payload := encodeDeletions(list)
@@ -87,8 +87,8 @@ func (d *Drive) deleteStaleCopy(gone index.Deletion) {
 	})
 }
 
-// dropMissingSegments drops the statistics of segments that no longer exist, because they were
-// removed just before a crash or were lost. It records a loss if they held live shards.
+// dropMissingSegments drops the statistics of segments that no longer exist. Such segments were
+// either removed just before a crash or lost. If they held live shards, the loss is recorded.
 func (d *Drive) dropMissingSegments() {
 	exists := make(map[uint64]bool)
 	for _, s := range d.shard.Segments() {
@@ -141,8 +141,8 @@ func (d *Drive) ReadBlock(ctx context.Context, want node.Spec, n, off int, dst [
 // moved.
 const maxReadAttempts = 4
 
-// withEntry looks up a shard and calls read with its index entry. It retries if the shard was moved
-// in the meantime.
+// withEntry looks up a shard and passes its index entry to the read callback. It retries if the
+// shard was moved during the read.
 func (d *Drive) withEntry(ctx context.Context, s node.Shard, read func(index.Entry) error) error {
 	var last index.Entry
 	for range maxReadAttempts {
@@ -253,8 +253,8 @@ func (d *Drive) delete(ctx context.Context, shards []node.Shard) error {
 }
 
 // append writes a record to the shard log, submits it to the index, and waits until it is durable.
-// fill is called on the log's goroutine to complete the index operation. If free is not nil, it is
-// called once the payload is no longer needed.
+// The fillOp callback runs on the log's goroutine to complete the index operation. If
+// releasePayload is not nil, it is called once the payload is no longer needed.
 func (d *Drive) append(ctx context.Context, recordKind uint8, payload [][]byte, fill func(*index.Op), free func()) error {
 	size := 0
 	for _, p := range payload {

@@ -27,7 +27,7 @@ const (
 	markerMagic      = "HFR1"
 	markerHeaderLen  = len(markerMagic) + 1 + 3*8
 	flagSweepPending = 1
-	maxSummaryBytes  = 64 << 20 // above this size, a replay is not much slower
+	maxSummaryBytes  = 64 << 20 // for a larger summary, replaying the log is not much slower
 )
 
 func (r shutdownMarker) encode() []byte {
@@ -47,8 +47,8 @@ func (r shutdownMarker) encode() []byte {
 	return binary.LittleEndian.AppendUint64(b, xxh3.Hash(b))
 }
 
-// decodeShutdownMarker decodes a marker. If b is invalid, the result requires both an orphan sweep
-// and a replay of the Raft log.
+// decodeShutdownMarker decodes a clean shutdown marker. If b is invalid, it returns a marker that
+// forces both an orphan sweep and a replay of the Raft log.
 func decodeShutdownMarker(b []byte) shutdownMarker {
 	if len(b) == 0 {
 		return shutdownMarker{}
@@ -84,16 +84,17 @@ func (d *Drive) buildShutdownMarker() shutdownMarker {
 	return r
 }
 
-// SetRaftSummary sets the summary that ResumeRaftLog provides after a clean shutdown and the next
-// Open. The Raft log must already be closed.
+// SetRaftSummary sets the summary of the Raft log to be saved on a clean shutdown. After the next
+// Open, ResumeRaftLog passes the summary back to its caller. The Raft log must already be closed.
 func (d *Drive) SetRaftSummary(summary []byte) {
 	d.raftMu.Lock()
 	defer d.raftMu.Unlock()
 	d.summary = summary
 }
 
-// ResumeRaftLog opens the Raft log without replaying it, provided that the last shutdown was clean
-// and accept approves its summary. Otherwise it returns nil, and the caller must use OpenRaftLog.
+// ResumeRaftLog opens the Raft log without replaying it. This requires that the last shutdown was
+// clean and that the acceptSummary callback returns nil for the saved summary. Otherwise
+// ResumeRaftLog returns nil, and the caller must use OpenRaftLog.
 func (d *Drive) ResumeRaftLog(accept func(summary []byte) error) *log.Log {
 	d.raftMu.Lock()
 	defer d.raftMu.Unlock()
@@ -115,8 +116,8 @@ func (d *Drive) ResumeRaftLog(accept func(summary []byte) error) *log.Log {
 	return d.raft
 }
 
-// reportRaftLogCorruption logs err and calls Config.OnCorruption if err indicates that the Raft log
-// is corrupt.
+// reportRaftLogCorruption logs err and calls Config.OnReopenNeeded if err indicates that the Raft
+// log is corrupt.
 func (d *Drive) reportRaftLogCorruption(err error) {
 	if kind.Is(err, kind.Corrupt) {
 		d.log.Error("the raft log is corrupt; rebuilding it", "error", err)

@@ -15,13 +15,13 @@ const (
 	minReserve = 256 << 20
 	maxReserve = 4 << 30
 	// statfsTTL is how long a statfs result is cached. Bytes written in the meantime are subtracted
-	// from it.
+	// from the cached free space.
 	statfsTTL = time.Second
-	// statfsTimeout is how long callers wait for statfs. It may never return on a hung disk, and
-	// shard placement queries every drive.
+	// statfsTimeout is how long callers wait for statfs. The limit is needed because statfs may
+	// never return on a hung disk, and shard placement queries every drive.
 	statfsTimeout = 100 * time.Millisecond
-	// hysteresisShare requires a quarter of the reserve to be free, on top of the reserve itself,
-	// before a full drive accepts shards again.
+	// hysteresisReserveDivisor sets how much space must be free, in addition to the reserve, before
+	// a full drive accepts shards again: a quarter of the reserve.
 	hysteresisShare = 4
 )
 
@@ -30,18 +30,18 @@ type spaceTracker struct {
 	fs      vfs.FS
 	path    string
 	reserve int64
-	pool    uint64 // see disks.Location
+	pool    uint64 // identifies the storage pool; see disks.Location
 
-	qgroup    string                    // see btrfsQgroup; empty on other file systems
+	qgroup    string                    // Btrfs quota group directory; empty on other file systems
 	committed atomic.Pointer[time.Time] // when commitIfLowSpace last started a commit
 
 	mu             sync.Mutex
 	last           vfs.Space
-	inodes         uint64 // see limitByInodes
+	inodes         uint64 // free inodes if they limit the free space, otherwise 0
 	refreshedAt    time.Time
 	written        int64 // bytes written since refreshedAt
 	pending        int64 // bytes allocated to shards but not yet written; an upload may take hours
-	full           bool  // set below the reserve, cleared at resumeThreshold
+	full           bool  // set when free space falls below the reserve; cleared at resumeThreshold
 	failed         error
 	refreshDone    chan struct{} // closed when the running statfs returns; nil if none is running
 	refreshStarted time.Time     // when the running statfs started
@@ -78,7 +78,8 @@ func (s *spaceTracker) statfs() (vfs.Space, error) {
 	return limitByQgroup(now, s.qgroup)
 }
 
-// commitIfLowSpace makes btrfs account for deleted files promptly while free space is low.
+// commitIfLowSpace starts a Btrfs commit if free space is low, so that the space of deleted files
+// is counted as free promptly.
 func (s *spaceTracker) commitIfLowSpace(free int64) {
 	if s.qgroup == "" || free >= lowSpaceFactor*s.reserve {
 		return
@@ -89,8 +90,8 @@ func (s *spaceTracker) commitIfLowSpace(free int64) {
 	}
 }
 
-// queryUsage queries the file system for its size and free space. See limitByInodes for the inodes
-// result.
+// queryUsage queries the file system for its size and free space. It also returns the number of
+// free inodes if they limit the free space, and 0 otherwise.
 func (s *spaceTracker) queryUsage() (now vfs.Space, inodes uint64, err error) {
 	if now, err = s.statfs(); err != nil {
 		return now, 0, err
@@ -108,8 +109,8 @@ func (s *spaceTracker) usage() vfs.Space {
 	return vfs.Space{Total: s.last.Total, Free: max(0, s.last.Free-s.written), Device: s.last.Device}
 }
 
-// freeBytes returns the free space as of at most maxAge ago, or the last known value if statfs does
-// not return in time.
+// freeBytes returns the free space from a measurement that is at most maxAge old. If statfs does
+// not return in time, it returns the last known value.
 func (s *spaceTracker) freeBytes(maxAge time.Duration) (int64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -146,7 +147,7 @@ func (s *spaceTracker) runRefresh(done chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	defer close(done)
-	if s.refreshDone != done { // invalidate was called in the meantime
+	if s.refreshDone != done { // the result is stale, because invalidate was called in the meantime
 		return
 	}
 	if s.refreshDone, s.failed = nil, err; err == nil {
@@ -164,9 +165,9 @@ func (s *spaceTracker) invalidate() {
 // resumeThreshold returns the free space at which a full drive accepts shards again.
 func (s *spaceTracker) resumeThreshold() int64 { return s.reserve + s.reserve/hysteresisShare }
 
-// readOnly reports whether free space has fallen below the reserve and not yet recovered to
-// resumeThreshold. The hysteresis keeps the state from flapping with each write or deletion,
-// because all nodes react to every change.
+// readOnly reports whether free space has fallen below the reserve and has not yet recovered to
+// resumeThreshold. The gap between the two thresholds keeps the state from flapping with each write
+// or deletion. Flapping would be costly, because all nodes react to every change.
 func (s *spaceTracker) readOnly() bool {
 	free := s.usage().Free
 	s.mu.Lock()
@@ -205,7 +206,7 @@ func (s *spaceTracker) recordWritten(n int64) {
 	s.written += n
 }
 
-// release returns n allocated bytes that will not be written.
+// release gives back n bytes that were set aside by allocate but will not be written.
 func (s *spaceTracker) release(n int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -20,10 +20,12 @@ func (d *Drive) path(name string) string { return filepath.Join(d.cfg.Path, name
 // sweepPageSize is the number of index entries read at a time.
 const sweepPageSize = 4096
 
-// reconcileBlobs handles the unindexed blob files numbered below the given limit, after a crash or
-// an index rebuild. An intact file is added to the index unless its shard already exists. Either
-// its log record was lost, or it was about to be committed and the cluster will remove it as an
-// orphan. All other files are incomplete or obsolete, and are removed.
+// reconcileBlobs recovers or removes the blob files that are numbered below limit and are not in
+// the index. It runs after a crash or an index rebuild.
+//
+// An intact file is added to the index unless its shard already exists. Either the file's log
+// record was lost, or the file was about to be committed, in which case the cluster later removes
+// it as an orphan. All other files are incomplete or obsolete, and are removed.
 func (d *Drive) reconcileBlobs(ctx context.Context, below uint64, pageDelay time.Duration) error {
 	known, err := d.indexedBlobs(ctx, pageDelay)
 	if err != nil {

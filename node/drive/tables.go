@@ -70,7 +70,7 @@ func openTables(ctx context.Context, dir string) (*kv.Tables, error) {
 	return kv.OpenTables(ctx, dir, slices.Collect(maps.Keys(tables)))
 }
 
-// verifyTables verifies the tables listed in the manifest, reading rate bytes per second.
+// verifyTables verifies the tables listed in the manifest, reading at most bytesPerSecond.
 //
 // Other table files are not part of the database. They are being written or deleted, or were left
 // by a power failure, and Badger removes them.
@@ -88,7 +88,7 @@ func verifyTables(ctx context.Context, dir string, rate int64) error {
 			}
 			verifyErr = kv.VerifyTable(path)
 		}
-		// a missing table was compacted, since Badger opened successfully
+		// Badger opened successfully, so a table that is now missing must have been compacted.
 		if verifyErr == nil || errors.Is(verifyErr, fs.ErrNotExist) {
 			continue
 		}
@@ -102,8 +102,8 @@ func verifyTables(ctx context.Context, dir string, rate int64) error {
 	return err
 }
 
-// manifestTables returns the tables listed in the manifest by number, or nil if there is no
-// manifest.
+// manifestTables returns the tables listed in Badger's manifest, keyed by table number. It returns
+// nil if there is no manifest.
 func manifestTables(dir string) (map[uint64]badger.TableManifest, error) {
 	f, err := os.Open(filepath.Join(dir, badger.ManifestFilename))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -120,17 +120,17 @@ func manifestTables(dir string) (map[uint64]badger.TableManifest, error) {
 	return m.Tables, nil
 }
 
-// removeUnusedTables deletes the table files that the manifest of a closed database does not list,
-// as Badger does when it opens. It reports whether it deleted any.
+// removeUnusedTables deletes the table files that are not listed in the manifest, as Badger does on
+// startup, and reports whether it deleted any. The database must be closed.
 func removeUnusedTables(dir string) (removed bool) {
-	if kv.RepairManifest(dir) != nil { // the record of a failed compaction unlists tables in use
+	if kv.RepairManifest(dir) != nil { // until repaired, the manifest may omit tables that are still in use
 		return false
 	}
 	used, err := manifestTables(dir)
 	if err != nil || len(used) == 0 || checkCorruptionMarker(dir) != nil {
 		return false // keep the files of a corrupt database
 	}
-	files, _ := os.ReadDir(dir) // opening the database reports the error
+	files, _ := os.ReadDir(dir) // any error is reported when the database is opened
 	for _, f := range files {
 		number, isTable := table.ParseFileID(f.Name())
 		if _, listed := used[number]; isTable && !listed && os.Remove(filepath.Join(dir, f.Name())) == nil {

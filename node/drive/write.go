@@ -54,7 +54,7 @@ type writer struct {
 	spec      node.Spec
 	next      int // number of the next block
 	closed    bool
-	allocated int64 // bytes from spaceTracker.allocate that are not yet written
+	allocated int64 // bytes set aside by spaceTracker.allocate that have not been written yet
 }
 
 // recordWritten records that up to n of the allocated bytes have been written.
@@ -89,8 +89,8 @@ func (w *writer) checkComplete() error {
 	return nil
 }
 
-// commit writes the record that makes the shard visible. free is called once the log write has
-// finished.
+// commit writes the log record that makes the shard visible. The onWritten callback is called once
+// the log write has finished.
 func (w *writer) commit(ctx context.Context, h shard.Header, payload []byte, free func()) error {
 	h.Encode(payload)
 	err := w.d.append(ctx, kindShard, [][]byte{payload}, func(op *index.Op) {
@@ -195,7 +195,8 @@ func (w *blobWriter) Commit(ctx context.Context) error {
 	return w.commit(ctx, h, make([]byte, shard.HeaderLen), done)
 }
 
-// sync makes the file durable. Syncing can be slow, so it removes the file if ctx is done by then.
+// sync makes the blob file durable. If ctx is done by the time the sync finishes, it removes the
+// file and returns an error.
 func (w *blobWriter) sync(ctx context.Context) error {
 	if err := w.file.Commit(); err != nil {
 		return err

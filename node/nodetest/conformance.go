@@ -14,8 +14,8 @@ import (
 	"holdfast/node"
 )
 
-// RunConformanceTests checks the contract of node.Drive. open is called once per subtest and must
-// return an empty drive. It is responsible for registering its own cleanup.
+// RunConformanceTests checks that a drive satisfies the contract of node.Drive. The newDrive
+// function is called once per subtest. It must return an empty drive and register any cleanup.
 func RunConformanceTests(t *testing.T, open func() node.Drive) {
 	for _, c := range []struct {
 		name string
@@ -47,8 +47,8 @@ func RunConformanceTests(t *testing.T, open func() node.Drive) {
 // of the page size.
 const testBlockLen = 4 * (64<<10 + 16)
 
-// testShardLengths covers shards with zero, partial, one and several blocks, both small enough for
-// the log and large enough for a blob file.
+// testShardLengths covers shards that are empty, or that have a partial block, one block or several
+// blocks. Some are small enough for the log, and others are large enough for a blob file.
 var testShardLengths = []uint64{0, 1, 100, 4095, 4096, 65552, testBlockLen - 1, testBlockLen, testBlockLen + 1, 3 * testBlockLen, 5*testBlockLen + 4097}
 
 func testSpec(n int, length uint64) node.Spec {

@@ -62,8 +62,8 @@ func (d *Drive) injectFaults(ctx context.Context, op Op) error {
 	return err
 }
 
-// Fail makes calls of op return err once the given number of calls have succeeded. A nil err clears
-// the fault.
+// Fail makes calls of op return err, after allowing the given number of calls to succeed. A nil err
+// clears the fault.
 func (d *Drive) Fail(op Op, err error, after int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -186,8 +186,8 @@ func (d *Drive) ModifySpec(s node.Shard, change func(*node.Spec)) bool {
 	return d.modifyShard(s, func(st *storedShard) { change(&st.spec) })
 }
 
-// Misdirect stores shard s of drive from, unchanged, under the ID to, simulating a misdirected
-// write. It reports whether s exists.
+// Misdirect simulates a misdirected write. It copies srcShard from the drive src and stores it on
+// d, unchanged, under the ID dstShard. It reports whether srcShard exists.
 func (d *Drive) Misdirect(from *Drive, s, to node.Shard) bool {
 	st, err := from.getShard(s)
 	if err != nil {

@@ -85,7 +85,7 @@ func (s *Server) writeShard(ctx context.Context, in *rpc.Stream, m *writeMessage
 			}
 			return in.Send(&nodepb.Empty{})
 		}
-		if n == 0 { // acknowledge the first block, so that the client knows it needs no spare drive
+		if n == 0 { // Acknowledge the first block, so that the client knows that this drive has accepted the shard.
 			if err := in.Send(&nodepb.Empty{}); err != nil {
 				return err
 			}
@@ -101,7 +101,8 @@ func (s *Server) writeShard(ctx context.Context, in *rpc.Stream, m *writeMessage
 	}
 }
 
-// writeBlock writes the block of a message to the drive, if it has one.
+// writeBlock writes the block in m to the drive. It does nothing for a commit message without a
+// block.
 func (s *Server) writeBlock(ctx context.Context, g *driveGate, w node.Writer, m *writeMessage) error {
 	if m.block == nil {
 		if !m.Commit {

@@ -175,7 +175,7 @@ func (s *Server) allGates() []*driveGate {
 	return all
 }
 
-// do waits for a free slot and then calls the drive.
+// do waits for a free slot and then calls fn with the drive.
 func (l *driveGate) do(ctx context.Context, call func(node.Drive) error) error {
 	select {
 	case l.slots <- struct{}{}:

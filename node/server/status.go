@@ -16,8 +16,8 @@ import (
 // blocked in a system call, and is reported to peers as offline.
 const statusTimeout = time.Second
 
-// statusCheck queries a drive's status, with at most one query in flight no matter how long it
-// takes.
+// statusCheck queries a drive's status. It runs at most one query at a time, so that queries do not
+// pile up on a hung drive.
 type statusCheck struct {
 	mu      sync.Mutex
 	pending chan struct{} // closed when the query in flight returns; nil if there is none

@@ -6,7 +6,7 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// maxHandles is the target limit on blob files kept open for reading.
+// maxHandles is a soft limit on the number of blob files kept open for reading.
 const maxHandles = 128
 
 // handle is a reference-counted open blob file.

@@ -45,8 +45,8 @@ func (x *Index) applyPending() error {
 	}
 }
 
-// Submit queues a log record to be applied and makes it visible immediately. Records must be
-// submitted in log order.
+// Submit queues the op for a log record to be applied, and makes its effect visible to lookups
+// immediately. Ops must be submitted in log order.
 func (x *Index) Submit(op Op) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -55,7 +55,7 @@ func (x *Index) Submit(op Op) {
 		x.overlay[op.Shard.Shard] = overlayEntry{op.Pos, op.entry()}
 	case Delete:
 		for _, d := range op.Deleted {
-			if d.At == op.Pos { // otherwise it is a copy of an earlier deletion
+			if d.At == op.Pos { // ignore copies of earlier deletions
 				x.overlay[d.Shard] = overlayEntry{op.Pos, nil}
 			}
 		}
@@ -170,7 +170,7 @@ func (x *Index) nextBatch() ([]Op, bool) {
 type batchChanges struct {
 	txn             *kv.Txn
 	state           state
-	statsDeltas     map[uint64]SegmentStats // by segment
+	statsDeltas     map[uint64]SegmentStats // changes to the statistics, keyed by segment
 	removedSegments []uint64
 	freed           []uint64
 	stale           []Deletion
@@ -308,8 +308,8 @@ func (x *Index) applyOp(c *batchChanges, op *Op) error {
 	return nil
 }
 
-// isValidCopy reports whether the garbage collection copy e should be applied. See "Copies and
-// deletions" in the package comment.
+// isValidCopy reports whether a copy made by garbage collection should be applied, given the
+// shard's existing entry, which may be nil. See "Copies and deletions" in the package comment.
 func (x *Index) isValidCopy(e, old *Entry) bool {
 	r := x.replaying
 	if r == nil || !r.from.Less(e.Origin) {
@@ -333,8 +333,8 @@ func (x *Index) applyDeletion(c *batchChanges, d Deletion) error {
 	return nil
 }
 
-// removeEntry subtracts an entry from the statistics, and schedules its blob for removal unless
-// that is keepBlob.
+// removeEntry subtracts an entry from the statistics. It also schedules the entry's blob for
+// removal, unless the blob's number is keepBlob.
 func (c *batchChanges) removeEntry(e *Entry, keepBlob uint64) {
 	c.addStats(e.Location.Segment, SegmentStats{Shards: -int64(e.Bytes)})
 	c.hasGarbage = true

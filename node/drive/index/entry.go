@@ -39,7 +39,8 @@ type Op struct {
 	Deleted []Deletion   // set for Delete
 }
 
-// Deletion deletes a shard if its origin precedes At.
+// Deletion records the deletion of a shard. It applies only if the shard's first record precedes
+// the log position At.
 type Deletion struct {
 	Shard node.Shard
 	At    log.Pos
@@ -156,7 +157,7 @@ func decodeState(b []byte) (state, error) {
 // SegmentStats holds the size in bytes of the live records in a log segment.
 type SegmentStats struct {
 	Shards    int64
-	Deletions int64 // counts all deletion records, since their liveness depends on other segments
+	Deletions int64 // includes all deletion records, because whether one is live depends on other segments
 }
 
 const statsLen = 16

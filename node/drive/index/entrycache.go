@@ -20,8 +20,8 @@ func (r *entryCache) invalidate() {
 	r.generation++
 }
 
-// add caches an entry of a multi-block shard, unless the cache was invalidated since it was read at
-// the given generation.
+// add caches the entry of a multi-block shard. generation is the cache's generation at the time the
+// entry was read. If the cache has been invalidated since, the entry is ignored.
 func (r *entryCache) add(e *Entry, generation uint64) {
 	if generation != r.generation || e.Spec.Blocks() < 2 {
 		return

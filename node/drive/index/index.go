@@ -16,10 +16,11 @@ import (
 )
 
 const (
-	// applyThreshold is the number of pending ops at which they are applied immediately.
+	// applyThreshold is the number of pending ops at which a batch is applied without waiting for
+	// maxApplyDelay.
 	applyThreshold = 256
-	// maxApplyDelay is how long an op may wait to be batched with others. It is already visible and
-	// durable, so the only cost is a slightly longer replay after a crash.
+	// maxApplyDelay is how long an op may wait to be batched with others. A waiting op is already
+	// visible and durable, so the only cost of the delay is a slightly longer replay after a crash.
 	maxApplyDelay = 100 * time.Millisecond
 	// maxPending is the number of pending ops above which WaitForCapacity blocks.
 	maxPending = 32 << 10
@@ -33,7 +34,7 @@ type Config struct {
 	// DB is the drive's database.
 	DB *kv.DB
 	// FreeBlob removes a blob file that is no longer referenced. It is called before the
-	// transaction commits, so it may be called again after a crash.
+	// transaction commits, so after a crash it may be called again for the same file.
 	FreeBlob func(number uint64) error
 	// OnGarbage, if set, is called by the apply goroutine after log records have become garbage.
 	OnGarbage func()
@@ -41,7 +42,8 @@ type Config struct {
 	// applied.
 	OnApplied func(bytes int64)
 	// OnStaleCopy, if set, is called by the apply goroutine when a shard was deleted before its
-	// copy was applied. The callback must append the given deletion to the log, after the copy.
+	// garbage collection copy was applied. The callback must append the given deletion to the log,
+	// so that it follows the copy.
 	OnStaleCopy func(Deletion)
 	// OnFailure is called when Badger or FreeBlob fails. The index then stops applying ops.
 	OnFailure func(error)
@@ -73,15 +75,15 @@ type Index struct {
 	done      chan struct{}
 }
 
-// overlayEntry is the effect of the unapplied op at pos on a shard. A nil entry means that the
-// shard was deleted.
+// overlayEntry is the effect on a shard of an op that has not been applied yet. pos is the op's log
+// position, and entry is nil if the op deletes the shard.
 type overlayEntry struct {
 	pos   log.Pos
 	entry *Entry
 }
 
-// Open loads the index state from Badger. The caller must then pass the log records after Applied
-// to Replay, and call Start.
+// Open loads the index state from Badger. The caller must then call Replay for each log record
+// after the position returned by Applied, and finally call Start.
 func Open(cfg Config) (*Index, error) {
 	x := &Index{
 		cfg:     cfg,
@@ -160,9 +162,10 @@ func (x *Index) SegmentStats() map[uint64]SegmentStats {
 	return maps.Clone(x.stats)
 }
 
-// RetainSegments drops the statistics of all segments for which exists returns false. Missing
-// segments that still had live shards are returned instead. Their statistics are kept until those
-// shards are rewritten or deleted, so that the loss is detected again after a restart.
+// RetainSegments drops the statistics of the segments for which the exists callback returns false.
+// The exceptions are missing segments that still had live shards, which it returns. Their
+// statistics are kept until those shards are rewritten or deleted, so that the loss is detected
+// again after a restart.
 func (x *Index) RetainSegments(exists func(segment uint64) bool) (lost []uint64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -173,7 +176,8 @@ func (x *Index) RetainSegments(exists func(segment uint64) bool) (lost []uint64)
 				continue
 			}
 			delete(x.stats, segment)
-			x.removedSegments = append(x.removedSegments, segment) // deleted by the next transaction; harmless if there is none
+			// the next transaction deletes the stored stats; it is harmless if none follows
+			x.removedSegments = append(x.removedSegments, segment)
 		}
 	}
 	return lost

@@ -14,20 +14,21 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// The ballast is allocated in pieces of 5/16 of a memtable. Each piece is a separate file, because
-// btrfs rejects even a truncation when the quota is exhausted, whereas closing a file cannot fail.
+// The ballast is allocated in pieces, each 5/16 of the size of a memtable. Each piece is a separate
+// file, so that it can be freed by closing it, which cannot fail. Truncating a single file would
+// not work, because btrfs rejects even a truncation when the quota is exhausted.
 const (
-	// flushPieces is the number of pieces that compactions must leave for the next flush and the
-	// drive's other writes.
+	// flushPieces is the number of ballast pieces that compactions may not borrow. They are kept
+	// for the next memtable flush and the drive's other writes.
 	flushPieces = 6
-	// ballastPieces is the full size of the ballast: enough for one flush, and the same again for
-	// compactions.
+	// ballastPieces is the number of pieces in a full ballast: enough for one flush, and as many
+	// again for compactions.
 	ballastPieces = 2 * flushPieces
 	// marginBytes is added to the size of each table to cover the manifest and file system
 	// metadata.
 	marginBytes = 1 << 20
-	// probeInterval is the delay before a failed allocation is retried. Each failure forces a btrfs
-	// commit.
+	// probeInterval is the delay before a failed allocation is retried. Retries are limited because
+	// each failure forces a btrfs commit.
 	probeInterval = time.Second
 )
 
@@ -35,8 +36,8 @@ const (
 type BallastConfig struct {
 	Dir           string // directory that holds the tables
 	MemTableBytes int64
-	// Fits reports whether statfs shows enough free space for n more bytes of ballast. refill is
-	// true if the ballast is regaining space that it lent to a table.
+	// Fits reports whether statfs shows enough free space for n more bytes of ballast. The refill
+	// argument is true if the ballast is reallocating space that it released for a table.
 	Fits func(n int64, refill bool) bool
 	// Sync, if set, blocks until recently freed space can be allocated again.
 	Sync func()
@@ -44,23 +45,24 @@ type BallastConfig struct {
 	Allocate func(f *os.File, n int64) error
 }
 
-// Ballast is disk space that is allocated in advance for Badger's next tables.
+// Ballast is disk space that is allocated in advance for the tables that Badger will write next.
 //
 // Badger creates each table as a sparse file with O_EXCL, so the table itself cannot be
-// preallocated. Unnamed files hold the space instead, and some are closed to lend it to a table
-// just before Badger writes (see loan.go). A limit that statfs does not show, such as a quota, then
-// causes an allocation error instead of a SIGBUS.
+// preallocated. Unnamed files hold the space instead. Just before Badger writes a table, some of
+// them are closed to free their space, which is called a loan (see loan.go). A limit that statfs
+// does not show, such as a quota, then causes an allocation error instead of a SIGBUS.
 //
-// Close to such a limit, the ballast holds only enough for the current contents of the memtable,
+// Near such a limit, the ballast holds only enough space for the current contents of the memtable,
 // and leaves the rest for deletions (see Limited). While statfs shows low free space, the ballast
-// stays partial or empty, and only the caller's free space checks protect the tables. The exported
-// methods are no-ops on a nil Ballast.
+// stays partial or empty, and only the caller's free space checks protect the tables.
+//
+// The exported methods are no-ops on a nil Ballast.
 type Ballast struct {
 	cfg     BallastConfig
 	piece   int64                 // size of one piece in bytes
-	limited atomic.Pointer[error] // why the ballast is at its minimum size
-	blocked atomic.Pointer[error] // why a compaction is waiting
-	lending atomic.Bool           // whether writes must be charged to the loan
+	limited atomic.Pointer[error] // the error that keeps the ballast at its minimum size, or nil
+	blocked atomic.Pointer[error] // the error that a compaction is waiting on, or nil
+	lending atomic.Bool           // whether a loan is active, so that other writes must release ballast too
 	writing atomic.Int64          // total bytes of the writes in progress
 
 	mu         sync.Mutex
@@ -73,9 +75,11 @@ type Ballast struct {
 	loan       loan
 }
 
-// NewBallast returns the ballast for a database, or nil if the file system cannot preallocate. It
-// returns a kind.Full error if a hidden limit leaves no space for the files that Badger maps while
-// opening. The space is left free for those files, and is allocated later by New.
+// NewBallast returns the ballast for a database, or nil if the file system does not support
+// preallocation. It returns a kind.Full error if a limit that statfs does not show leaves no space
+// for the files that Badger maps on startup.
+//
+// The ballast starts empty, to leave the space free for those files. New fills it later.
 func NewBallast(cfg BallastConfig) (*Ballast, error) {
 	const blockBytes = 64 << 10 // a multiple of the block size of every file system
 	if cfg.Allocate == nil {
@@ -86,7 +90,8 @@ func NewBallast(cfg BallastConfig) (*Ballast, error) {
 	}
 	b := &Ballast{cfg: cfg, piece: (cfg.MemTableBytes*5/16/blockBytes + 1) * blockBytes}
 	b.keep = b.piecesFor(marginBytes)
-	f, err := createUnnamed(filepath.Dir(cfg.Dir)) // detects a lack of support even if no piece fits
+	// detects missing support for unnamed files, even if there is no space for a piece
+	f, err := createUnnamed(filepath.Dir(cfg.Dir))
 	if err != nil {
 		err = b.wrapAllocError(err, b.keep)
 	} else if err = b.probe(2 * ballastPieces); kind.Is(err, kind.Full) {
@@ -124,8 +129,9 @@ func (b *Ballast) Close() {
 	}
 }
 
-// Limited returns an error once the full ballast could not be allocated, until twice that amount is
-// available again. In that state the drive should accept only writes that free space.
+// Limited returns an error if the full ballast could not be allocated. It keeps returning the error
+// until twice that much space is available. Meanwhile the drive should accept only writes that free
+// space.
 func (b *Ballast) Limited() error {
 	if b == nil {
 		return nil
@@ -136,7 +142,8 @@ func (b *Ballast) Limited() error {
 	return nil
 }
 
-// Blocked returns an error while a compaction waits because its space cannot be allocated.
+// Blocked returns an error if a compaction is waiting because the space for its table cannot be
+// allocated.
 func (b *Ballast) Blocked() error {
 	if b == nil {
 		return nil
@@ -147,7 +154,8 @@ func (b *Ballast) Blocked() error {
 	return nil
 }
 
-// refill reallocates the space that was lent, unless tables are still being written.
+// refill reallocates the space that was released for tables, unless those tables are still being
+// written.
 func (b *Ballast) refill() {
 	if b == nil {
 		return
@@ -157,9 +165,9 @@ func (b *Ballast) refill() {
 	_ = b.reserve(b.keep) // a failure is reported by the next commit that needs more space
 }
 
-// reserve refills the ballast, and returns an error if it cannot hold at least the given number of
-// pieces. It returns errOnLoan while tables are being written, because refilling would take their
-// space.
+// reserve refills the ballast, and returns an error if it cannot allocate at least the given number
+// of pieces. While tables are being written it returns errOnLoan, because refilling would take the
+// space released for them.
 func (b *Ballast) reserve(pieces int64) error {
 	if !b.tryEndLoan() {
 		return errOnLoan
@@ -191,9 +199,9 @@ func (b *Ballast) setLimited(err error) {
 	b.failedAt = time.Now()
 }
 
-// probe returns an error if the ballast could not grow to the given number of pieces, or to as many
-// as statfs allows. It makes a single allocation, which btrfs rejects without taking the remaining
-// space from other writers.
+// probe tests whether the ballast could grow to the given number of pieces, or to as many as statfs
+// allows, and returns an error if not. It tests with a single allocation, because btrfs rejects one
+// that is too large without taking the remaining space from other writers.
 func (b *Ballast) probe(pieces int64) error {
 	missing := pieces - b.pieces()
 	for missing > 0 && !b.cfg.Fits(missing*b.piece, false) {
@@ -202,7 +210,9 @@ func (b *Ballast) probe(pieces int64) error {
 	if missing <= 0 {
 		return nil
 	}
-	if !b.lending.Swap(true) { // other file systems do take the space, so make new writes wait for mu
+	// Outside btrfs, a failed allocation does take the remaining space, so make new writes wait for
+	// b.mu.
+	if !b.lending.Swap(true) {
 		defer b.lending.Store(false)
 	}
 	f, err := b.allocate(missing * b.piece)
@@ -213,9 +223,9 @@ func (b *Ballast) probe(pieces int64) error {
 	return nil
 }
 
-// grow extends the ballast to at most the given number of pieces, and undoes its work on error. It
-// checks the free space before each piece, because other drives on the file system may be
-// allocating too.
+// grow extends the ballast to at most the given number of pieces. On error, it frees the pieces
+// that it added. It checks the free space before each piece, because other drives on the file
+// system may be allocating too.
 func (b *Ballast) grow(pieces int64) error {
 	before := b.pieces()
 	for b.pieces() < pieces && b.cfg.Fits(b.piece, b.filled) {
@@ -253,9 +263,9 @@ func (b *Ballast) allocate(n int64) (f *os.File, err error) {
 	return f, nil
 }
 
-// discard closes an unnamed file and frees its space.
+// discardFile closes an unnamed file and frees its space.
 func discard(f *os.File) {
-	_ = f.Truncate(0) // a forked child shares the descriptor until it calls exec
+	_ = f.Truncate(0) // closing alone may not free the space: a forked child shares the descriptor until exec
 	_ = f.Close()
 }
 

@@ -17,8 +17,9 @@ const entryOverhead = int64(skl.MaxNodeSize) + 32
 // entryBytes returns an upper bound on the size of an entry in a memtable.
 func entryBytes(key, value []byte) int64 { return int64(len(key)+len(value)) + entryOverhead }
 
-// flushBytes returns an upper bound on the size of the table written for n bytes of memtable.
-// Entries are smaller in a table, but the index repeats one key per block.
+// flushBytes returns an upper bound on the size of the table that results from flushing a memtable
+// of n bytes. Entries take less space in a table than in a memtable, but the table's index repeats
+// one key per block.
 func flushBytes(n int64) int64 { return n + n/4 }
 
 // memtable is the state of Badger's current memtable.
@@ -28,11 +29,12 @@ type memtable struct {
 	version uint64 // version of the newest entry, or 0 if empty
 }
 
-// readMemtable returns the state of the memtable. No commit may be in progress.
+// readMemtable returns the state of Badger's current memtable. No commit may be in progress.
 //
-// Badger does not export this state, and logs a flush only after it has started it. An estimate
-// would release the space for the table long before the flush, so this reads the fields that
-// Badger's memTable.isFull reads. TestDependencyAssumptionsHold fails if that function changes.
+// Badger does not export this state, and logs a flush only after starting it. With an estimate, the
+// space for the table would have to be released long before the flush. This function therefore uses
+// reflection to read the same fields as Badger's memTable.isFull. TestDependencyAssumptionsHold
+// fails if that method changes.
 func readMemtable(db *badger.DB) memtable {
 	mt := nestedField(reflect.ValueOf(db), "mt")
 	if mt.IsNil() { // Badger failed to create the memtable
@@ -49,11 +51,11 @@ func nestedField(v reflect.Value, path ...string) reflect.Value {
 	return v
 }
 
-// commit commits a transaction whose entries take at most n bytes, if there is space for them.
-// Every write to Badger must use it.
+// commit commits a transaction if there is enough disk space for it. n is an upper bound on the
+// size of its entries in bytes. All writes to Badger must go through this method.
 //
-// With a ballast, commits run one at a time, so that each knows whether it will rotate the
-// memtable. Badger applies them one at a time anyway.
+// If there is a ballast, commits run one at a time, so that each one knows whether it will rotate
+// the memtable. Badger applies them one at a time anyway.
 func (d *DB) commit(txn *badger.Txn, n int64) error {
 	if err := d.CheckSpace(); err != nil {
 		return err
@@ -72,7 +74,7 @@ func (d *DB) commit(txn *badger.Txn, n int64) error {
 		if readMemtable(d.cfg.Badger) == mt {
 			d.ballast.cancelFlush(flushBytes(mt.bytes))
 		} else {
-			d.redirectNewestLog() // the loan covers only this commit's part of the new log
+			d.redirectNewestLog() // the space released covers only this commit's writes to the new memtable log
 		}
 	}
 	return err
@@ -106,9 +108,9 @@ func (d *DB) claimSpace(mt memtable, n int64) error {
 	if !mt.full {
 		return d.ballast.reserveForMemtable(flushBytes(mt.bytes + n))
 	}
-	// A flush that stalled on a full level 0 would hold its loan and block the compaction that it
-	// is waiting for, so stall the commit instead. Allow for one more table from the previous
-	// flush.
+	// If level 0 is full, stall the commit rather than the flush. A stalled flush would hold on to
+	// its loan, and so block the compaction that it is waiting for. The +1 allows for a table from
+	// the previous flush.
 	if d.cfg.Badger.Levels()[0].NumTables+1 >= d.cfg.Badger.Opts().NumLevelZeroTablesStall {
 		if err := d.ballast.Blocked(); err != nil {
 			return err
@@ -118,7 +120,7 @@ func (d *DB) claimSpace(mt memtable, n int64) error {
 	return d.ballast.lendToFlush(flushBytes(mt.bytes)+n, flushBytes(n), func() bool { return d.isFlushed(mt.version) })
 }
 
-// prepareLastFlush releases the space for the table that Badger writes on close.
+// prepareLastFlush releases ballast to make space for the table that Badger writes when it closes.
 func (d *DB) prepareLastFlush() {
 	if d.ballast == nil {
 		return

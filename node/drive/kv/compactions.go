@@ -19,13 +19,13 @@ import (
 	"holdfast/internal/wait"
 )
 
-// Compactions is a Badger logger that delays compactions while space is short, and counts the
-// tables that they should have written.
+// Compactions is a Badger logger that observes compactions through their log messages. It delays
+// them while space is short, and counts the tables that they should have written.
 //
 // Badger 4.9.6 ignores the error when it fails to write a table, for example for lack of inodes or
 // file descriptors, or after a failed fsync. It continues without that table and deletes the input
-// tables. The loss is detectable because Badger logs every table before writing it, and its
-// manifest lists the tables actually written.
+// tables. The loss is detectable because Badger logs every table before writing it, whereas its
+// manifest lists only the tables actually written.
 //
 // TestDependencyAssumptionsHold fails if a Badger update changes these log messages.
 type Compactions struct {
@@ -33,14 +33,14 @@ type Compactions struct {
 	checkSpace    func(tableBytes int64) error
 	ballast       *Ballast
 	db            atomic.Pointer[DB] // nil while Badger is opening
-	beforeMerge   func()             // called by Flatten before each compaction
+	beforeMerge   func()             // called before each compaction that Badger's Flatten runs
 	flushes       atomic.Uint64      // number of memtables queued for flushing
 	closing       atomic.Bool        // disables checkSpace, which could otherwise block Badger's Close
 	rotated       chan struct{}      // signaled when Badger is about to start a new memtable
 
 	mu         sync.Mutex
-	inProgress map[int]int // tables written by running compactions, by worker
-	completed  int         // tables written by successful compactions
+	inProgress map[int]int // number of tables written by running compactions, keyed by worker
+	completed  int         // number of tables written by successful compactions
 	lastEnd    time.Time   // when the last compaction ended
 }
 
@@ -50,17 +50,17 @@ const (
 	logFormatTable  = "[%d] LOG Compact. Added %d keys. Skipped %d keys. Iteration took: %v"
 	logFormatDone   = "[Compactor: %d] Compaction for level: %d DONE"
 	logFormatFailed = "[Compactor: %d] LOG Compact FAILED with error: %+v: %+v"
-	// logFormatFlush is logged before the next memtable's log is opened. If opening it fails, the
-	// next commit crashes the process.
+	// logFormatFlush is logged before Badger opens the log of the next memtable. If that open
+	// fails, the next commit crashes the process.
 	logFormatFlush = "Flushing memtable, mt.size=%d size of flushChan: %d\n"
 )
 
-// logFormatMerge is logged by Flatten before each compaction.
+// logFormatMerge is logged by Badger's Flatten before each compaction.
 const logFormatMerge = "Attempting to compact with %+v\n"
 
-// NewCompactions returns a logger for one Badger instance that forwards all messages to logger.
-// checkSpace must return an error if a table of the given size cannot be written now. The ballast
-// may be nil, and is closed by DB.
+// NewCompactions returns a Compactions for one Badger instance. It forwards all messages to logger.
+// The checkSpace function must return an error if a table of the given size cannot be written now.
+// The ballast may be nil; if it is not, DB closes it.
 func NewCompactions(logger badger.Logger, checkSpace func(tableBytes int64) error, ballast *Ballast) *Compactions {
 	return &Compactions{Logger: logger, checkSpace: checkSpace, ballast: ballast, rotated: make(chan struct{}, 1), inProgress: map[int]int{}}
 }
@@ -69,11 +69,12 @@ func NewCompactions(logger badger.Logger, checkSpace func(tableBytes int64) erro
 const spacePollInterval = 100 * time.Millisecond
 
 // waitForResources blocks until disk space and a file descriptor are available for a table with the
-// given number of keys. Writing it without space would kill the process (see diskspace.go).
+// given number of keys. Writing a table without enough space would kill the process (see
+// diskspace.go).
 func (c *Compactions) waitForResources(keys uint64) {
 	waitForFileDescriptor()
-	// The table size is unknown until Badger has opened. The wait needs a deadline, because a
-	// failing Open waits for this compaction.
+	// Wait for Badger to finish opening, because the table size is unknown until then. The wait
+	// needs a deadline, because if Badger's Open fails, it waits for this compaction.
 	for deadline := time.Now().Add(loanTimeout); c.ballast != nil && c.db.Load() == nil && time.Now().Before(deadline); {
 		time.Sleep(loanPollInterval)
 	}
@@ -106,7 +107,7 @@ func (c *Compactions) claimSpace(keys uint64) error {
 	return c.ballast.lendToCompaction(n)
 }
 
-// waitForFileDescriptor blocks until the process can open a file, for at most a few seconds.
+// waitForFileDescriptor blocks until the process can open a file. It gives up after a few seconds.
 func waitForFileDescriptor() {
 	_ = vfs.RetryOpen(func() error { // Badger reports the error if it persists
 		f, err := os.Open(os.DevNull)
@@ -149,7 +150,7 @@ func (c *Compactions) Infof(format string, args ...any) {
 
 // Warningf implements badger.Logger.
 func (c *Compactions) Warningf(format string, args ...any) {
-	if format == logFormatFailed { // a failed compaction changes nothing
+	if format == logFormatFailed { // a failed compaction leaves the tables unchanged
 		c.recordEnd(args, false)
 	}
 	c.Logger.Warningf(format, args...)
@@ -166,10 +167,12 @@ func (c *Compactions) recordEnd(args []any, succeeded bool) {
 	c.lastEnd = time.Now()
 }
 
-// releaseDelay is how long after a compaction its input may still count as used space.
+// releaseDelay is how long the file system may still count a compaction's input tables as used
+// space after the compaction ends.
 const releaseDelay = 3 * time.Second
 
-// Active reports whether a compaction occupies space for both its input and its output.
+// Active reports whether a compaction is running or has just ended, so that both its input and its
+// output may occupy disk space.
 func (c *Compactions) Active() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -201,8 +204,8 @@ const (
 	changeHeaderLen   = 8 // length and checksum of a change set
 )
 
-// readNewRecords reads the records appended since the last call. It reports whether the manifest
-// was rewritten, which discards the compaction history.
+// readNewRecords reads the records appended since the last call. It reports whether Badger has
+// rewritten the manifest, in which case the compaction history is gone.
 func (m *manifestReader) readNewRecords() (rewritten bool, err error) {
 	f, err := os.Open(m.path)
 	if err != nil {
@@ -233,8 +236,8 @@ func (m *manifestReader) readNewRecords() (rewritten bool, err error) {
 	return rewritten, nil
 }
 
-// countCompactionOutputs returns the number of tables that a change set creates. It returns 0 if
-// the set deletes no tables, because it is then a memtable flush.
+// countCompactionOutputs returns the number of tables that a change set creates. It returns 0 for a
+// change set that deletes no tables, because that is a memtable flush and not a compaction.
 func countCompactionOutputs(changes *pb.ManifestChangeSet) (created int) {
 	deleted := false
 	for _, c := range changes.GetChanges() {
@@ -263,8 +266,8 @@ func (d *DB) checkCompactionOutputs() error {
 		return fmt.Errorf("kv: read %s: %w", d.manifestLog.path, err)
 	}
 	if rewritten {
-		// Assume that all earlier compactions were complete. This baseline is only valid if no
-		// compaction ran in the meantime.
+		// The history is gone, so assume that all earlier compactions wrote all of their tables.
+		// This baseline is valid only if no compaction ran while the manifest was being read.
 		d.manifestLog.created = made
 		if after, still := c.tableCounts(); making > 0 || still > 0 || after != made {
 			d.manifestLog.file = nil // retry on the next call

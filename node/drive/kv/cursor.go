@@ -30,8 +30,8 @@ type entrySource interface {
 	close()
 }
 
-// badgerSource iterates over the entries that are newer than a table set: those in Badger's
-// memtables and in tables written since.
+// badgerSource iterates over the entries that are newer than a tableSet. These are in Badger's
+// memtables, or in tables written after the set was created.
 type badgerSource struct {
 	cursorHead
 	it     *badger.Iterator
@@ -132,8 +132,9 @@ func (c *tableCursor) step() {
 	}
 }
 
-// advanceToVisible moves to the next entry that has the prefix and is visible at readTs. The cursor
-// never steps past a table's last key, so an invalid iterator means that a block is corrupt.
+// advanceToVisible moves to the next entry that has the prefix and is visible at readTs. If the
+// table iterator becomes invalid, a block must be corrupt, because the cursor never steps past a
+// table's last key.
 func (c *tableCursor) advanceToVisible() error {
 	for c.it != nil {
 		if !c.it.Valid() {

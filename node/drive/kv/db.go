@@ -29,7 +29,8 @@ const dirQuietPeriod = 2 * time.Second
 // errorLogInterval is the minimum interval between log messages about failed refreshes.
 const errorLogInterval = time.Minute
 
-// CorruptionMarkerName is the name of the file that marks the database in its directory as corrupt.
+// CorruptionMarkerName is the name of the file whose presence in a database directory marks the
+// database as corrupt.
 const CorruptionMarkerName = "DAMAGED"
 
 // Config configures a DB.
@@ -45,13 +46,13 @@ type Config struct {
 	CheckSpace func() error
 	// OnNoSpace, if set, is called when a commit fails because the ballast cannot be allocated.
 	OnNoSpace func(error)
-	// Spare, if set, returns how many bytes a compaction may write, and whether space is so short
-	// that deleted data should be compacted away. It requires Compactions.
+	// SpareSpace, if set, returns the number of bytes that a compaction may write, and whether
+	// space is so low that deleted data should be compacted away. Compactions must be set too.
 	Spare func() (bytes int64, short bool)
 	// Compactions, if set, must be the logger that Badger was opened with.
 	Compactions *Compactions
-	// Tables, if set, holds the tables that were opened before Badger. DB closes them, even if New
-	// fails.
+	// Tables, if set, holds the tables that OpenTables opened before Badger was started. DB takes
+	// ownership of them and closes them, even if New fails.
 	Tables *Tables
 	// Logger receives messages for operators. By default, nothing is logged.
 	Logger *slog.Logger
@@ -64,14 +65,14 @@ type DB struct {
 
 	refreshing sync.Mutex
 	mu         sync.Mutex
-	tables     map[uint64]*tableHandle // the handles in current, by table ID
+	tables     map[uint64]*tableHandle // handles of the current table set, keyed by table ID
 	current    *tableSet
-	layout     []tableLevel   // the layout of current, as reported by Badger
-	holds      []*versionHold // candidates for future table sets; guarded by refreshing
+	layout     []tableLevel   // levels of the current tables, as reported by Badger
+	holds      []*versionHold // version holds available to future table sets; guarded by refreshing
 	gaps       gapCache
 
 	ballast    *Ballast
-	committing chan struct{} // semaphore held during a commit if there is a ballast
+	committing chan struct{} // semaphore that serializes commits; used only with a ballast
 	written    atomic.Bool   // whether anything was written since the last garbage estimate
 	lowSpace   chan struct{} // wakes reclaimLoop
 
@@ -104,7 +105,7 @@ func New(cfg Config) (*DB, error) {
 		cfg.Compactions.db.Store(d)
 	}
 	d.addVersionHold()
-	// do this first, because tables compacted earlier are never verified
+	// Open the handles right away, because a table that is compacted before then is never verified.
 	if err := errors.Join(d.refresh(), d.checkCompactionOutputs()); err != nil {
 		d.releaseVersionHolds()
 		d.releaseTableSet(d.swapTableSet(&tableSet{refs: 1}, nil, nil))
@@ -138,8 +139,8 @@ func (d *DB) run() {
 }
 
 // refreshIfChanged refreshes the table handles if the tables may have changed. A failure, typically
-// a lack of file descriptors or mappings, is logged and retried on the next tick. Until then, newer
-// tables are not verified.
+// caused by a lack of file descriptors or memory mappings, is logged, and the refresh is retried on
+// the next tick. Until then, newer tables are not verified.
 func (d *DB) refreshIfChanged() {
 	d.refreshing.Lock()
 	d.addVersionHold()
@@ -160,9 +161,10 @@ func (d *DB) refreshIfChanged() {
 }
 
 // dirChangedRecently reports whether the directory changed after, or shortly before, the last
-// refresh. This is much cheaper than listing the tables. Badger registers a table shortly after
-// creating its file, and then deletes a log or the compacted tables, which changes the directory
-// again.
+// refresh. This check is much cheaper than listing the tables.
+//
+// It does not miss new tables. Badger registers a table shortly after creating its file, and then
+// deletes a memtable log or the compacted tables, which changes the directory again.
 func (d *DB) dirChangedRecently(now time.Time) bool {
 	info, err := os.Stat(d.cfg.Dir)
 	if err != nil {
@@ -191,8 +193,8 @@ func MarkCorrupt(dir string, cause error) error {
 	return os.WriteFile(filepath.Join(dir, CorruptionMarkerName), []byte(cause.Error()+"\n"), 0o600)
 }
 
-// ReportCorruption disables the database because of corruption detected elsewhere, as if a read had
-// found it.
+// ReportCorruption disables the database as if a read had detected corruption. It is for corruption
+// that was detected outside of DB.
 func (d *DB) ReportCorruption(err error) { _ = d.recordCorruption(err) }
 
 // recordCorruption records err, writes the marker and calls OnCorruption, unless corruption was
@@ -262,7 +264,7 @@ func (d *DB) installTableSet(layout []tableLevel, unpin func()) error {
 	for _, p := range layout {
 		h := tables[p.id]
 		if h != nil {
-			continue // listed twice because it was moving between levels
+			continue // the table is listed twice because it was moving between levels
 		}
 		if h = d.tables[p.id]; h == nil {
 			path := table.NewFilename(p.id, d.cfg.Dir)
@@ -289,7 +291,9 @@ func (d *DB) installTableSet(layout []tableLevel, unpin func()) error {
 	first := d.layout == nil
 	gone := d.swapTableSet(next, tables, layout)
 	defer d.releaseTableSet(gone)
-	if first { // the initial tables were not pinned, so any that were compacted are already truncated
+	// The initial tables were not pinned. If any were compacted, Badger has already truncated them,
+	// and they cannot be verified.
+	if first {
 		return nil
 	}
 	return d.verifyCompacted(gone, func(id uint64) bool { return tables[id] == nil })
@@ -299,13 +303,13 @@ func (d *DB) installTableSet(layout []tableLevel, unpin func()) error {
 func (d *DB) discardTableSet(s *tableSet, tables map[uint64]*tableHandle) {
 	for id, h := range tables {
 		if d.tables[id] == nil {
-			_ = h.close() // nothing was written
+			_ = h.close() // the mapping is only read, so the error does not matter
 		}
 	}
 	s.unpin()
 }
 
-// verifyCompacted verifies the tables in s for which compacted returns true.
+// verifyCompacted verifies each table in s for which wasCompacted returns true.
 func (d *DB) verifyCompacted(s *tableSet, compacted func(id uint64) bool) error {
 	for _, tables := range s.levels {
 		for _, h := range tables {
@@ -365,7 +369,7 @@ func (d *DB) releaseTableSet(s *tableSet) {
 	for _, tables := range s.levels {
 		for _, h := range tables {
 			if h.sets--; h.sets == 0 {
-				_ = h.close() // nothing was written
+				_ = h.close() // the mapping is only read, so the error does not matter
 			}
 		}
 	}
@@ -401,12 +405,12 @@ func (d *DB) close() error {
 	if d.CorruptionErr() != nil {
 		return err
 	}
-	_ = d.checkCompactionOutputs() // corruption is reported to the next Open through the marker
+	_ = d.checkCompactionOutputs() // any corruption is recorded in the marker file for the next Open
 	left, merr := d.manifestTables()
 	if merr != nil {
 		return errors.Join(err, merr)
 	}
-	// corruption is reported to the next Open through the marker
+	// Any corruption is recorded in the marker file for the next Open.
 	_ = d.verifyCompacted(last, func(id uint64) bool { _, ok := left[id]; return !ok })
 	return err
 }

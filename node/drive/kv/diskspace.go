@@ -30,8 +30,8 @@ func (d *DB) CheckSpace() error {
 	return d.cfg.CheckSpace()
 }
 
-// logLimitChange reports whether the ballast is limited, and logs a message if that differs from
-// wasLimited.
+// logLimitChange logs a message if the ballast has entered or left its limited state, given the
+// previous state wasLimited. It returns the current state.
 func (d *DB) logLimitChange(wasLimited bool) bool {
 	err := d.ballast.Limited()
 	if err != nil && !wasLimited {
@@ -42,8 +42,8 @@ func (d *DB) logLimitChange(wasLimited bool) bool {
 	return err != nil
 }
 
-// redirectLogsLoop redirects the log of each new memtable to memory. Compactions signals it just
-// before Badger creates the log.
+// redirectLogsLoop redirects the log of each new memtable to memory. It is woken by Compactions
+// just before Badger creates the log.
 func (d *DB) redirectLogsLoop() {
 	if d.cfg.Compactions == nil {
 		return
@@ -51,7 +51,7 @@ func (d *DB) redirectLogsLoop() {
 	for {
 		select {
 		case <-d.cfg.Compactions.rotated:
-			d.pinTables()() // blocks until the new log exists
+			d.pinTables()() // pinning blocks until Badger has created the new log
 			d.redirectNewestLog()
 		case <-d.stop:
 			return
@@ -68,7 +68,7 @@ func (d *DB) redirectNewestLog() {
 		}
 		unpin := d.pinTables() // this also pins the memtables
 		defer unpin()
-		// a newer log exists, which redirectLogsLoop will handle
+		// If a newer log has appeared, leave it to redirectLogsLoop.
 		if pinned, err := d.newestLogNumber(); err != nil || newest != pinned {
 			return err
 		}

@@ -21,12 +21,13 @@ import (
 // the same rules.
 type gapCache struct {
 	mu sync.Mutex
-	// indexed by emptyRanges or skippableRanges; each list is sorted, and its ranges never overlap
-	// or touch
+	// ranges holds two lists, indexed by emptyRanges and skippableRanges. Each list is sorted, and
+	// its ranges never overlap or touch.
 	ranges [2][]*gap
 
-	// writes is the sequence number of the next written key. A scan may miss keys committed after
-	// it started. Those keys are in latest, or in the iterator's writeWatch.
+	// writes is the sequence number of the next key to be written. A scan may miss keys that are
+	// committed after it started. Such keys are found in the latest array, or in the iterator's
+	// writeWatch.
 	writes         uint64
 	latest         [maxRecentWrites]recentWrite
 	watches        []*writeWatch
@@ -34,11 +35,12 @@ type gapCache struct {
 	committedBelow atomic.Uint64
 }
 
-// gap is an immutable range [from, to) that contains no keys, or no relevant keys.
+// gap is an immutable key range [from, to) that is either empty or contains no keys relevant to the
+// caller.
 type gap struct {
 	from, to      []byte
 	version       uint64
-	endIsRelevant bool // whether to is itself a relevant key
+	endIsRelevant bool // whether the key at the end of the range is itself relevant
 }
 
 // recentWrite is a key that was recently set or deleted.
@@ -53,16 +55,17 @@ const (
 )
 
 const (
-	// gapLookupInterval is the number of tombstones stepped over between lookups in the gap cache.
+	// gapLookupInterval is the number of tombstones that an iterator steps over between two lookups
+	// in the gap cache.
 	gapLookupInterval = 32
-	// minGapTombstones is the minimum number of tombstones in a range worth caching. Stepping over
-	// that many costs about as much as a seek.
+	// minGapTombstones is the minimum number of tombstones that a range must contain to be cached.
+	// Stepping over that many costs about as much as a seek.
 	minGapTombstones = 32
-	// maxGaps is the maximum number of ranges in each list. A listing of 1,000 common prefixes
-	// creates that many ranges in every group.
+	// maxGaps is the maximum number of ranges in each list. For scale, a listing that returns 1,000
+	// common prefixes creates 1,000 ranges in every group.
 	maxGaps = 32 << 10
-	// maxRecentWrites is the number of recent writes that a new range is checked against
-	// individually.
+	// maxRecentWrites is the number of recently written keys that the cache keeps, so that it can
+	// exclude them from a new range.
 	maxRecentWrites = 4096
 )
 
@@ -167,9 +170,9 @@ func (g *gapCache) lookup(kind int, key []byte, readTs uint64) *gap {
 	return nil
 }
 
-// add records a scanned range. committedBelow is the sequence number below which all writes were
-// visible to the scan. Keys set since then are excluded from the range, and nothing is recorded if
-// those keys are no longer known.
+// add records a scanned range. All writes with a sequence number below committedBelow were visible
+// to the scan. Keys that were set later are excluded from the range. If the cache no longer knows
+// all of those keys, nothing is recorded.
 func (g *gapCache) add(kind int, r gap, committedBelow uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -227,8 +230,8 @@ func (g *gapCache) insert(kind int, r gap) {
 	}
 }
 
-// evictHalf drops every second range, except for newest. Ranges that are still needed are soon
-// recorded again.
+// evictHalf drops every second range in a list, but always keeps the range that was just added.
+// Dropped ranges that are still needed are soon recorded again.
 func (g *gapCache) evictHalf(kind int, newest *gap) {
 	n := 0
 	g.ranges[kind] = slices.DeleteFunc(g.ranges[kind], func(r *gap) bool { n++; return n%2 == 0 && r != newest })
@@ -240,14 +243,15 @@ func (i *Iterator) skipKnownGap(key []byte) []byte {
 	if r == nil {
 		return key
 	}
-	// an uncommitted write of this transaction
+	// Do not skip a key that this transaction has written but not yet committed.
 	if own := i.t.sortedPendingKeys().ceiling(key); own != nil && bytes.Compare(own, r.to) < 0 {
 		return own
 	}
 	return r.to
 }
 
-// recordGap caches the empty range that ends at to, or at the end of the prefix if to is nil.
+// recordGap caches the empty range from i.gapStart to the given end key. If end is nil, the range
+// extends to the end of the prefix.
 func (i *Iterator) recordGap(to []byte) {
 	if i.tombstones < minGapTombstones || i.t.hasWrites() {
 		return
@@ -260,8 +264,8 @@ func (i *Iterator) recordGap(to []byte) {
 	i.t.db.gaps.add(emptyRanges, gap{from: bytes.Clone(i.gapStart), to: bytes.Clone(to), version: i.t.ReadTs()}, i.t.committedBelow)
 }
 
-// SkippableUntil returns the end of the range that contains key and was passed to MarkSkippable, or
-// nil if there is none. endIsRelevant reports whether the end is itself a relevant key. The
+// SkippableUntil returns the end of the range marked by MarkSkippable that contains key, or nil if
+// there is no such range. endIsRelevant reports whether the end key is itself relevant. The
 // transaction must not have written anything.
 func (t *Txn) SkippableUntil(key []byte) (to []byte, endIsRelevant bool) {
 	r := t.db.gaps.lookup(skippableRanges, key, t.ReadTs())
@@ -271,9 +275,9 @@ func (t *Txn) SkippableUntil(key []byte) (to []byte, endIsRelevant bool) {
 	return r.to, r.endIsRelevant
 }
 
-// MarkSkippable records that [from, to) contains no keys relevant to the caller, so that later
-// readers with the same criteria can skip it. Setting a key removes it from the range.
-// endIsRelevant specifies whether to is itself a relevant key.
+// MarkSkippable records that the range [start, end) contains no keys relevant to the caller, so
+// that later readers with the same criteria can skip it. Setting a key removes that key from the
+// range. endIsRelevant specifies whether the end key is itself relevant.
 func (t *Txn) MarkSkippable(from, to []byte, endIsRelevant bool) {
 	if t.err == nil && !t.hasWrites() {
 		t.db.gaps.add(skippableRanges, gap{bytes.Clone(from), bytes.Clone(to), t.ReadTs(), endIsRelevant}, t.committedBelow)

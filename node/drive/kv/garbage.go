@@ -25,7 +25,7 @@ func totalBytes(tables []*tableHandle) (n int64) {
 	return n
 }
 
-// estimateBytes estimates the total size of the values in s for which test returns true.
+// estimateBytes estimates the total size of the entries in s that satisfy the predicate.
 func (s *tableSet) estimateBytes(test entryPredicate) (int64, error) {
 	tables := slices.Concat(s.levels...)
 	stride := totalBytes(tables)/sampleBlocks + 1
@@ -43,8 +43,8 @@ func (s *tableSet) estimateBytes(test entryPredicate) (int64, error) {
 	return int64(sum), nil
 }
 
-// sampleFraction samples about n blocks and returns the fraction of bytes for which test returns
-// true.
+// sampleFraction samples about the given number of blocks, and returns the fraction of their bytes
+// that belong to entries satisfying the predicate.
 func (h *tableHandle) sampleFraction(n int, test entryPredicate) (share float64, err error) {
 	it := h.t.NewIterator(table.NOCACHE)
 	defer it.Close()
@@ -71,8 +71,8 @@ func (h *tableHandle) sampleFraction(n int, test entryPredicate) (share float64,
 	return share, nil
 }
 
-// isDroppable reports whether merging all tables of s would drop the given version of key. That
-// requires a newer version in the tables that is visible to the set's version hold.
+// isDroppable reports whether merging all tables of s would drop the given version of key. That is
+// the case if the tables hold a newer version that is visible to the set's version hold.
 func (s *tableSet) isDroppable(key []byte, version uint64) (bool, error) {
 	limit := s.maxVersion
 	if s.hold != nil {
@@ -82,9 +82,9 @@ func (s *tableSet) isDroppable(key []byte, version uint64) (bool, error) {
 	return newer.ts > 0, err
 }
 
-// nextMerge returns the tables that the next compaction of Badger's Flatten will merge. These are
-// all of level 0, or else the oldest table of the first nonempty level, plus the tables that they
-// overlap in the next level.
+// nextMerge returns the tables that the next compaction of Badger's Flatten will merge. It starts
+// with all of level 0 or, if that is empty, with the oldest table of the first nonempty level. It
+// then adds the overlapping tables of the next level.
 func (s *tableSet) nextMerge(baseLevel int) *tableSet {
 	merge := &tableSet{levels: make([][]*tableHandle, 2), maxVersion: s.maxVersion, hold: s.hold}
 	first := slices.IndexFunc(s.levels, func(tables []*tableHandle) bool { return len(tables) > 0 })

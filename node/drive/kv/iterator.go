@@ -11,7 +11,7 @@ type Iterator struct {
 	sources []entrySource
 	heads   []*cursorHead // current entry of each source
 
-	// low is the lower bound at which all sources are positioned. It is nil before the first Seek.
+	// low is the key that all sources were last advanced to. It is nil before the first Seek.
 	low   []byte
 	item  Item
 	valid bool
@@ -47,7 +47,7 @@ func (i *Item) UserMeta() byte { return i.userMeta }
 // transaction's Err after iterating.
 func (t *Txn) Iterate(prefix []byte) *Iterator {
 	i := &Iterator{t: t, prefix: prefix, set: t.db.acquireTableSet()}
-	if !t.write { // write transactions are short, and record no gaps once they have written
+	if !t.write { // a write transaction needs no watch: it is short, and records no gaps after its first write
 		i.watch = writeWatch{prefix: bytes.Clone(prefix), committedBelow: t.committedBelow}
 		t.db.gaps.startWatch(&i.watch)
 	}
@@ -125,8 +125,9 @@ func (i *Iterator) Next() {
 	})
 }
 
-// FirstKeyOrTombstone returns the first key at or after key, even if it is deleted, or nil if there
-// is none. It never scans over tombstones. It leaves the iterator unpositioned.
+// FirstKeyOrTombstone returns the first key that is greater than or equal to key, even if that key
+// has been deleted. It returns nil if there is none. Unlike Seek, it never scans over tombstones,
+// and it leaves the iterator unpositioned.
 func (i *Iterator) FirstKeyOrTombstone(key []byte) (first []byte) {
 	i.guardedMove(func() error {
 		if err := i.seek(key); err != nil {
@@ -200,8 +201,8 @@ func (i *Iterator) minSource() int {
 	return best
 }
 
-// maxVersionSteps is the number of versions of a key to step over before seeking instead. That many
-// steps cost about as much as a seek.
+// maxVersionSteps is the number of versions of one key that an iterator steps over before it seeks
+// past the key instead. That many steps cost about as much as a seek.
 const maxVersionSteps = 8
 
 // skipKey advances all sources past key, which must be the smallest current key.

@@ -19,13 +19,13 @@ import (
 //  3. The drive's other writes release their own space from the ballast, or wait (writes.go).
 
 const (
-	// loanTimeout limits the wait for a compaction's table, because Badger does not report a
-	// failure to create one.
+	// loanTimeout is how long a loan waits for a compaction to write its table. A timeout is needed
+	// because Badger does not report a failure to create a table.
 	loanTimeout = 30 * time.Second
 	// loanPollInterval is how often a waiter checks whether a loan has ended.
 	loanPollInterval = 5 * time.Millisecond
-	// compactionYield is how long compactions may not borrow space after a commit or write had to
-	// wait.
+	// compactionBackoff is how long compactions must wait before borrowing space, after a commit or
+	// another write was blocked by a loan.
 	compactionYield = 4 * loanPollInterval
 )
 
@@ -39,7 +39,7 @@ type loan struct {
 	lastID  uint64          // highest table ID before the loan started
 	flushed func() bool     // reports whether the flush has ended; nil if none is in progress
 	credit  int64           // bytes released but not yet assigned to a table or write
-	lentAt  time.Time       // when space was last lent to a table
+	lentAt  time.Time       // when space was last released for a table
 }
 
 // reserveForMemtable ensures that the ballast can cover a memtable flush of n bytes.
@@ -60,9 +60,11 @@ func (b *Ballast) reserveForMemtable(n int64) error {
 	return nil
 }
 
-// lendToFlush releases n bytes for flushing the memtable, and keeps next bytes for the following
-// memtable. flushed must report whether the table is in the manifest, because until then Badger
-// rewrites it after an error. If lendToFlush fails, the memtable must not be rotated.
+// lendToFlush releases flushSize bytes for flushing the current memtable, and keeps nextSize bytes
+// for the following one. If it fails, the memtable must not be rotated.
+//
+// The isFlushed callback must report whether the new table is in the manifest. The loan lasts until
+// then, because Badger rewrites the table after an error.
 func (b *Ballast) lendToFlush(n, next int64, flushed func() bool) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -80,7 +82,7 @@ func (b *Ballast) lendToFlush(n, next int64, flushed func() bool) error {
 }
 
 // cancelFlush undoes lendToFlush after a commit failed without rotating the memtable. n is the size
-// of that memtable's table.
+// in bytes of the table that this memtable will produce.
 func (b *Ballast) cancelFlush(n int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -88,7 +90,7 @@ func (b *Ballast) cancelFlush(n int64) {
 	if b.loan.tables--; b.loan.tables == 0 {
 		b.endLoan()
 	}
-	_ = b.reserve(b.keep) // on failure, refill retries
+	_ = b.reserve(b.keep) // on failure, the periodic call to refill tries again
 }
 
 // lendToClose releases the space reserved for the memtable, for the final flush when Badger closes.
@@ -122,7 +124,7 @@ func (b *Ballast) lendToCompaction(n int64) error {
 	return err
 }
 
-// lend releases space for a table of n bytes, keeping at least leave pieces in the ballast.
+// lend releases space for a table of n bytes, keeping at least minPieces pieces in the ballast.
 func (b *Ballast) lend(n, leave int64) error {
 	n += marginBytes
 	if b.loan.tables > 0 && b.extendLoan(n, leave) {
@@ -132,7 +134,7 @@ func (b *Ballast) lend(n, leave int64) error {
 	if !b.tryEndLoan() {
 		return errOnLoan
 	}
-	b.lending.Store(true) // set this first, so that each write either sees it or is counted in b.writing
+	b.lending.Store(true) // set this first, so that every write either sees the flag or is counted in b.writing
 	n += b.writing.Load()
 	if err := b.reserve(b.piecesFor(n) + leave); err != nil {
 		b.endLoan()
@@ -151,14 +153,15 @@ func (b *Ballast) addTable() {
 	b.loan.lentAt = time.Now()
 }
 
-// extendLoan adds n bytes to the loan. It returns false if fewer than leave pieces would remain.
+// extendLoan adds n bytes to the loan. It returns false if that would leave fewer than minPieces
+// pieces in the ballast.
 func (b *Ballast) extendLoan(n, leave int64) bool {
 	pieces := b.piecesFor(n - b.loan.credit)
 	if pieces > 0 && b.pieces()-pieces < leave {
 		return false
 	}
 	if pieces > 0 {
-		pieces = max(pieces, (b.pieces()-leave)/2) // Sync can be slow, so free some in advance
+		pieces = max(pieces, (b.pieces()-leave)/2) // cfg.Sync can be slow, so free extra pieces in advance
 		b.freePieces(pieces)
 	}
 	b.loan.credit += pieces*b.piece - n
@@ -173,8 +176,8 @@ func (b *Ballast) freePieces(pieces int64) {
 	}
 }
 
-// checkLoan records which tables are complete. Every compaction calls it, because it may delete
-// tables that have not been seen yet.
+// checkLoan records which of the loan's tables have been completely written. It is called for every
+// compaction, because a compaction may delete tables before they have been recorded.
 func (b *Ballast) checkLoan() {
 	if b != nil {
 		b.mu.Lock()
@@ -213,8 +216,8 @@ func (b *Ballast) endLoan() {
 	b.lending.Store(false)
 }
 
-// maxTableID returns the highest table ID. If the directory cannot be read, it returns the highest
-// possible ID, so that the loan can only end by timing out.
+// maxTableID returns the highest ID of any table in the directory. If the directory cannot be read,
+// it returns math.MaxUint64, so that the loan can only end by timing out.
 func (b *Ballast) maxTableID() uint64 {
 	ids := tableIDs(b.cfg.Dir)
 	if ids == nil {
@@ -223,8 +226,8 @@ func (b *Ballast) maxTableID() uint64 {
 	return slices.Max(ids)
 }
 
-// tableIDs returns the IDs of the tables in dir, preceded by 0. It returns nil if dir cannot be
-// read.
+// tableIDs returns the IDs of the tables in dir. The list starts with an extra 0, so that it is
+// never empty. It returns nil if dir cannot be read.
 func tableIDs(dir string) []uint64 {
 	files, err := os.ReadDir(dir)
 	if err != nil {
@@ -239,8 +242,8 @@ func tableIDs(dir string) []uint64 {
 	return ids
 }
 
-// isWritten reports whether Badger has finished copying a table into its file. The last bytes
-// copied are the checksum length, which is never zero.
+// isTableWritten reports whether Badger has finished copying a table into its file. It checks the
+// last four bytes, which hold the checksum length and are never all zero in a complete table.
 func isWritten(path string) bool {
 	f, err := os.Open(path)
 	if err != nil {

@@ -58,15 +58,17 @@ func RepairManifest(dir string) error {
 	return vfs.OS{}.SyncDir(dir)
 }
 
-// dropFailedRecords returns a manifest without incomplete records, and without those whose new
-// tables have all vanished although no later record deletes them.
+// dropFailedRecords returns the manifest without the records of failed updates. A record has failed
+// if it is incomplete, or if all the tables that it creates are missing and no later record deletes
+// them.
 func dropFailedRecords(dir string, manifest []byte) ([]byte, error) {
 	type record struct {
 		raw     []byte
 		created []uint64
 	}
 	var records []record
-	deletedBy := map[uint64]int{} // the last such record; Badger reuses IDs after it opens
+	// index of the last record that deletes each table; Badger reuses IDs after a restart
+	deletedBy := map[uint64]int{}
 	for b := manifest[manifestHeaderLen:]; ; {
 		set, start, end := nextRecord(b)
 		if set == nil {
@@ -90,7 +92,8 @@ func dropFailedRecords(dir string, manifest []byte) ([]byte, error) {
 			if err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return nil, err
 			}
-			applied = applied || deletedBy[id] > i || err == nil && info.Size() > 0 // Badger truncates, then removes
+			// an empty file counts as deleted, because Badger truncates a table before removing it
+			applied = applied || deletedBy[id] > i || err == nil && info.Size() > 0
 		}
 		if applied {
 			kept = append(kept, r.raw...)
@@ -99,8 +102,8 @@ func dropFailedRecords(dir string, manifest []byte) ([]byte, error) {
 	return kept, nil
 }
 
-// nextRecord returns the first complete manifest record in b and its position, or nil if there is
-// none. It skips what partial writes have left.
+// nextRecord returns the first complete manifest record in b, with its start and end offsets, or
+// nil if there is none. It skips any bytes left by partial writes.
 func nextRecord(b []byte) (set *pb.ManifestChangeSet, start, end int) {
 	for start := range b {
 		if payload, ok := parseManifestRecord(b[start:]); ok && len(payload) > 0 {

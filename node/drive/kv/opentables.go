@@ -20,7 +20,8 @@ import (
 // disk reads.
 const openConcurrency = 4
 
-// Tables holds table handles that were opened before Badger, to be passed to New.
+// Tables holds the handles of tables that were opened before Badger was started. Pass it to New in
+// Config.Tables.
 type Tables struct {
 	mu      sync.Mutex
 	handles map[uint64]*tableHandle
@@ -79,7 +80,7 @@ func (t *Tables) open(dir string, id uint64) error {
 // Close closes the tables. It is only needed if they were not passed to New.
 func (t *Tables) Close() {
 	for _, h := range t.handles {
-		_ = h.close() // nothing was written
+		_ = h.close() // the mapping is only read, so the error does not matter
 	}
 	t.handles = nil
 }

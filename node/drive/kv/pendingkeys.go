@@ -18,7 +18,8 @@ type pendingKeys struct {
 	dels   int        // number of elements of Txn.dels already added
 }
 
-// maxChunkLen limits the number of keys that an insertion has to move.
+// maxChunkLen is the maximum number of keys in a chunk of pendingKeys. It limits the number of keys
+// that an insertion has to move.
 const maxChunkLen = 256
 
 // sortedPendingKeys adds any keys written since the last call, and returns the sorted set.

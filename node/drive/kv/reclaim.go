@@ -19,14 +19,15 @@ import (
 const (
 	// reclaimInterval is the delay between garbage estimates while space is short.
 	reclaimInterval = 3 * time.Second
-	// garbageShare requires at least 1/32 of the tables to be garbage before they are rewritten.
-	// The garbage must also amount to at least half a memtable.
+	// minGarbageDivisor sets the threshold for rewriting the tables: at least 1/32 of their size
+	// must be garbage. The garbage must also amount to at least half a memtable.
 	garbageShare = 32
-	// mergeMargin adds a safety margin of 1/10 to the estimated output of a compaction.
+	// mergeMarginDivisor adds a safety margin of 1/10 to the estimated output size of a compaction.
 	mergeMargin = 10
 	// fillerKey is the key of the dummy values used to fill a memtable.
 	fillerKey = "sz"
-	// lowestKey and highestKey enclose all keys in use, which start with a letter. They are never set.
+	// lowestKey and highestKey sort before and after all keys in use, each of which starts with a
+	// letter. These two keys are never set.
 	lowestKey, highestKey = "\x00", "\xff"
 	// flushPollInterval is how often waitFor checks its condition.
 	flushPollInterval = 20 * time.Millisecond
@@ -100,12 +101,12 @@ func (d *DB) reclaim() error {
 	return d.rewriteLastLevel()
 }
 
-// rewriteLastLevel drops values that reached the last level together with their tombstones, because
-// a version hold or a reader still needed them. Badger rewrites a last-level table only when a
-// newer table overlaps it, so this deletes two unused keys to create a table that overlaps them
-// all.
+// rewriteLastLevel drops deleted values that reached the last level together with their tombstones.
+// That happens if a version hold or a reader still needed them at the time.
 //
-// That table can only be merged with the entire level, so it is created only if the result fits.
+// Badger rewrites a last-level table only when a newer table overlaps it. This method therefore
+// deletes lowestKey and highestKey, which creates a table that overlaps all others. That table can
+// only be merged with the entire level, so it is created only if there is space for the result.
 func (d *DB) rewriteLastLevel() error {
 	s := d.acquireTableSet()
 	n, err := s.mergedBytes()
@@ -132,8 +133,8 @@ func (d *DB) hasLowerLevel() bool {
 	return slices.ContainsFunc(d.tableLayout(), func(p tableLevel) bool { return p.level > 0 })
 }
 
-// fillLevel0 adds tables to a new database until Badger compacts level 0, because Flatten does
-// nothing while only one level has tables.
+// fillLevel0 adds tables to a new database until Badger compacts level 0. This is needed because
+// Badger's Flatten does nothing while only one level has tables.
 func (d *DB) fillLevel0() error {
 	for !d.hasLowerLevel() && len(d.tableLayout()) < d.cfg.Badger.Opts().NumLevelZeroTables {
 		if err := d.flush(); err != nil {
@@ -143,8 +144,8 @@ func (d *DB) fillLevel0() error {
 	return d.waitFor("compact level 0", d.hasLowerLevel)
 }
 
-// waitFor polls until done returns true, for at most a minute, and then refreshes the table
-// handles.
+// waitFor polls until the done callback returns true, and then refreshes the table handles. After a
+// minute it returns a timeout error that names the given action.
 func (d *DB) waitFor(what string, done func() bool) error {
 	for deadline := time.Now().Add(time.Minute); !done(); {
 		if time.Now().After(deadline) {
@@ -159,9 +160,9 @@ func (d *DB) waitFor(what string, done func() bool) error {
 	return d.refresh()
 }
 
-// estimateGarbage returns the total size of the tables and estimates how much of it is deleted or
-// overwritten. flushed is the part that a compaction can drop now, and unflushed is the part made
-// obsolete by newer writes.
+// estimateGarbage returns the total size of the tables, and estimates how many of those bytes are
+// deleted or overwritten. flushedGarbage is the amount that a compaction can drop now.
+// unflushedGarbage is the amount made obsolete by newer writes, which must be flushed first.
 func (d *DB) estimateGarbage() (size, flushed, unflushed int64, err error) {
 	s := d.acquireTableSet()
 	defer d.releaseTableSet(s)
@@ -203,8 +204,8 @@ func (d *DB) FillMemtable() error {
 	return nil
 }
 
-// writeFiller commits n bytes of entries that are never read. Unlike a Txn, it does not trigger
-// another garbage estimate.
+// writeFiller commits a transaction of about n bytes, whose entries are added by the write callback
+// and are never read. Unlike Txn.Commit, it does not trigger another garbage estimate.
 func (d *DB) writeFiller(n int64, write func(*badger.Txn) error) error {
 	txn := d.cfg.Badger.NewTransaction(true)
 	defer txn.Discard()
@@ -217,7 +218,8 @@ func (d *DB) writeFiller(n int64, write func(*badger.Txn) error) error {
 // flush forces the memtable to disk, and waits until the tables contain every transaction that was
 // committed before the call.
 func (d *DB) flush() error {
-	// Require twice the table size, so that there is space left to compact the filler away.
+	// Require twice the memtable size, so that enough space is left for the compaction that removes
+	// the filler.
 	if err := d.checkSpareSpace(2 * d.cfg.Badger.Opts().MemTableSize); err != nil {
 		return err
 	}
@@ -230,7 +232,8 @@ func (d *DB) flush() error {
 	return d.waitFor("flush the memtable", func() bool { return d.isFlushed(version) })
 }
 
-// checkSpareSpace returns nil if reclaiming should continue with a step that writes n bytes.
+// checkSpareSpace returns errReclaimDone if reclaiming should stop, and another error if there is
+// no space for a step that writes n bytes.
 func (d *DB) checkSpareSpace(n int64) error {
 	spare, short := d.cfg.Spare()
 	switch {
@@ -246,11 +249,13 @@ func (d *DB) checkSpareSpace(n int64) error {
 // abortFlatten is the panic value used to stop Flatten between two compactions.
 type abortFlatten struct{ err error }
 
-// flatten merges the levels one compaction at a time, for as long as space is short. A compaction
-// frees its input only at its end and cannot be canceled, so it starts only if its output fits.
+// flatten merges the levels, one compaction at a time, for as long as space is short. A compaction
+// starts only if there is space for its output, because it cannot be canceled and frees its input
+// only when it ends.
 //
-// Badger's Flatten cannot be canceled either. But it logs a line before each compaction, on the
-// caller's goroutine and without holding a lock, and restarts its compactors in a deferred call.
+// Badger's Flatten cannot be canceled either, so it is stopped with a panic from the logger. That
+// is safe because Flatten logs a line before each compaction, on the caller's goroutine and without
+// holding a lock, and restarts its compactors in a deferred call.
 func (d *DB) flatten() (err error) {
 	if err := d.checkNextMerge(); err != nil {
 		return err
@@ -273,7 +278,7 @@ func (d *DB) flatten() (err error) {
 }
 
 func (d *DB) checkNextMerge() error {
-	if err := d.refresh(); err != nil { // deletes the input of the previous compaction
+	if err := d.refresh(); err != nil { // this lets Badger delete the input tables of the previous compaction
 		return err
 	}
 	s := d.acquireTableSet()
@@ -286,8 +291,9 @@ func (d *DB) checkNextMerge() error {
 	return d.checkSpareSpace(n + n/mergeMargin + d.maxTableBytes(0))
 }
 
-// maxTableBytes estimates the largest table with the given number of keys that a compaction could
-// write now. Badger reports neither the size nor the level of the table.
+// maxTableBytes estimates the maximum size of a table with the given number of keys, if a
+// compaction wrote it now. An estimate is needed because Badger reports neither the size nor the
+// level of the table.
 func (d *DB) maxTableBytes(keys uint64) int64 {
 	levels := d.cfg.Badger.Levels()
 	n := levels[len(levels)-1].TargetFileSize

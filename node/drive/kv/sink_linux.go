@@ -14,10 +14,12 @@ import (
 // sinkBytes is the size of the memory region that absorbs Badger's memtable log writes.
 const sinkBytes = 1 << 20
 
-// redirectToMemory maps one small memory region repeatedly over a memtable log, discarding what
-// Badger writes to it. The log is never read, because the drive's own logs hold the same data.
-// Writing to a mapping on a hung disk is dangerous: the Go runtime cannot preempt a thread in a
-// page fault, so the next garbage collection would stall the whole process.
+// redirectToMemory discards what Badger writes to a memtable log, by mapping one small memory
+// region repeatedly over the log's address range. The log is never read, because the drive's own
+// logs hold the same data.
+//
+// This avoids writing to a mapping on a hung disk. The Go runtime cannot preempt a thread in a page
+// fault, so the next garbage collection would stall the whole process.
 //
 // The log must belong to the newest memtable and be pinned. Otherwise its address range may have
 // been reused.
@@ -45,8 +47,8 @@ func redirectToMemory(log string) error {
 	return nil
 }
 
-// releasePages removes the pages of a newly written table from the process's resident set. They
-// stay in the page cache. Otherwise the reported memory use would include everything that the
+// releasePages removes the pages of a newly written table from the process's resident set, leaving
+// them in the page cache. Without this, the reported memory use would include everything that the
 // process ever wrote. The table must be pinned.
 func releasePages(table string) error {
 	from, to, err := findMapping(table)
@@ -60,7 +62,7 @@ func releasePages(table string) error {
 }
 
 // findMapping returns the address range at which Badger has mapped a file, or zeros if it has not.
-// Badger's mappings are shared, whereas this package's are private.
+// It recognizes Badger's mappings because they are shared, whereas this package's are private.
 func findMapping(path string) (from, to uintptr, err error) {
 	dir, err := filepath.EvalSymlinks(filepath.Dir(path))
 	if err != nil {

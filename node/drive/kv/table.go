@@ -20,13 +20,13 @@ import (
 // bitDelete is the bit that marks a tombstone in the meta byte of a stored Badger value.
 const bitDelete = 1
 
-// tableHandle is an open table. It never releases its reference to t, because that would delete the
-// file.
+// tableHandle is an open table. It never releases its reference to the underlying table.Table,
+// because releasing the last reference would delete the file.
 type tableHandle struct {
 	t    *table.Table
 	path string
 	data []byte // the memory-mapped file
-	sets int    // number of table sets that contain it; guarded by DB.mu
+	sets int    // number of table sets that contain this table; guarded by DB.mu
 }
 
 // keyVersion describes one version of a key. The zero value means that no version was found.
@@ -74,9 +74,9 @@ func openTable(path string) (h *tableHandle, err error) {
 	return h, err
 }
 
-// copyIndexToMemory overwrites the end of a private mapping, from the index onward, with the file's
-// contents, so that later changes to the file do not affect it. A table ends with the index, the
-// index length, the checksum and the checksum length.
+// copyIndexToMemory copies a table's index, and everything after it, from the file into the private
+// mapping, so that later changes to the file cannot affect the index. A table ends with the index,
+// the index length, the checksum and the checksum length.
 func copyIndexToMemory(f *os.File, data []byte) error {
 	end := len(data) - 4
 	sum := int(binary.BigEndian.Uint32(data[end:]))
@@ -90,7 +90,7 @@ func copyIndexToMemory(f *os.File, data []byte) error {
 	}
 	// writing to a private mapping creates private copies of its pages
 	if _, err := f.ReadAt(data[end-index:], int64(end-index)); err != nil {
-		// not wrapped, so that it counts as corruption and not as a system error
+		// Do not wrap err, so that it counts as corruption and not as a system error.
 		return fmt.Errorf("%w: %s", errUnreadableBlock, err.Error())
 	}
 	return nil
@@ -140,8 +140,8 @@ func VerifyTable(path string) error {
 // prefetchBufferBytes is the size of each read in prefetch.
 const prefetchBufferBytes = 256 << 10
 
-// prefetch reads a file into the page cache, so that a hung disk blocks a system call instead of a
-// page fault. The Go runtime cannot preempt a thread in a page fault, so the next garbage
+// prefetch reads a file into the page cache, so that a hung disk blocks in a system call instead of
+// in a page fault. The Go runtime cannot preempt a thread in a page fault, so the next garbage
 // collection would stall the whole process.
 func prefetch(path string) error {
 	f, err := os.Open(path)
@@ -158,8 +158,8 @@ func prefetch(path string) error {
 	}
 }
 
-// newestVersion returns the newest version of a key in the table. key must end with the highest
-// version to consider, and hash is Badger's hash of the key without that suffix.
+// newestVersion returns the newest version of a key in the table. versionedKey is the key followed
+// by the highest version to consider, and hash is Badger's hash of the key without the version.
 func (h *tableHandle) newestVersion(key []byte, hash uint32) (v keyVersion, err error) {
 	if y.CompareKeys(key, h.t.Biggest()) > 0 || h.t.DoesNotHave(hash) {
 		return keyVersion{}, nil
@@ -167,7 +167,7 @@ func (h *tableHandle) newestVersion(key []byte, hash uint32) (v keyVersion, err 
 	it := h.t.NewIterator(table.NOCACHE)
 	defer it.Close()
 	it.Seek(key)
-	if !it.Valid() { // the table's largest key is not below key, so Seek must find an entry
+	if !it.Valid() { // the table has a key at or after the one sought, so Seek must find an entry
 		return keyVersion{}, corruptTableError(h.path, errUnreadableBlock)
 	}
 	if y.SameKey(key, it.Key()) {

@@ -14,8 +14,8 @@ type tableSet struct {
 	refs   int    // guarded by DB.mu; the current set has one extra reference
 	unpin  func() // allows Badger to delete the files
 
-	// The tables contain every transaction up to maxVersion. hold keeps Badger from dropping newer
-	// versions.
+	// The tables contain every transaction up to maxVersion. The version hold keeps Badger from
+	// dropping newer versions.
 	maxVersion uint64
 	hold       *versionHold
 }

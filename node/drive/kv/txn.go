@@ -15,14 +15,14 @@ type Txn struct {
 	deleted map[string]struct{} // keys that are currently deleted in this transaction
 	sets    [][]byte            // keys passed to Set, in call order
 	dels    [][]byte            // keys passed to Delete, in call order
-	pending pendingKeys         // sets and dels in sorted order, built lazily for iterators
+	pending pendingKeys         // the keys of sets and dels in sorted order, built lazily for iterators
 	size    int64               // upper bound on the memtable size of the writes
 	err     error
 
 	committed *badger.Txn // read transaction for iterators, created lazily after the first write
 
 	write          bool
-	committedBelow uint64 // writes with a lower gapCache sequence number are visible
+	committedBelow uint64 // all writes with a gapCache sequence number below this are visible
 }
 
 // Begin starts a transaction. A write transaction sees its own writes.
@@ -34,8 +34,8 @@ func (d *DB) Begin(write bool) *Txn {
 // hasWrites reports whether the transaction has set or deleted any key.
 func (t *Txn) hasWrites() bool { return len(t.sets) > 0 || len(t.deleted) > 0 }
 
-// Err returns the corruption error that the transaction encountered, if any. If it is not nil,
-// nothing read in the transaction may be used.
+// Err returns the corruption error that the transaction encountered, if any. After such an error,
+// nothing that was read in the transaction may be used.
 func (t *Txn) Err() error { return t.err }
 
 // ReadTs returns the highest version visible to the transaction.
@@ -65,9 +65,9 @@ func (t *Txn) Discard() {
 	}
 }
 
-// iteratorTxn returns the Badger transaction in which to open iterators. After the first write this
-// is a separate read transaction, because Badger would sort all pending writes for each iterator.
-// It may see newer versions, which the caller must skip.
+// iteratorTxn returns the Badger transaction in which to open iterators. After the first write, it
+// returns a separate read transaction, because Badger would otherwise sort all pending writes for
+// each iterator. That transaction may see newer versions, which the caller must skip.
 func (t *Txn) iteratorTxn() *badger.Txn {
 	if !t.hasWrites() {
 		return t.txn
@@ -146,7 +146,8 @@ func (t *Txn) getUnverified(key []byte) (item *badger.Item, err error) {
 	return item, err
 }
 
-// newestInTables returns the newest visible version of key in the tables that is higher than above.
+// newestInTables returns the newest visible version of key in the tables, ignoring versions up to
+// and including floor.
 func (t *Txn) newestInTables(key []byte, above uint64) (v keyVersion, err error) {
 	s := t.db.acquireTableSet()
 	defer t.db.releaseTableSet(s)
@@ -166,9 +167,10 @@ func (t *Txn) failCorrupt(err error) error {
 // maxResolveAttempts limits how often resolveMismatch retries while the tables are changing.
 const maxResolveAttempts = 5
 
-// resolveMismatch determines why the tables hold a newer version of key than Badger found (0 if it
-// found none). It returns nil if the key was deleted in a memtable or in a table that had no handle
-// yet. Otherwise Badger cannot read that version, which is reported as corruption.
+// resolveMismatch determines why the tables hold a newer version of key than foundVersion, the
+// version that Badger returned (0 if none). It returns nil if the key was deleted in a memtable or
+// in a table that had no handle yet. Otherwise Badger is unable to read the newer version, which is
+// reported as corruption.
 func (t *Txn) resolveMismatch(key []byte, found uint64, inTables keyVersion) error {
 	for range maxResolveAttempts {
 		shown, err := t.newestInBadger(key)
@@ -199,8 +201,8 @@ func (t *Txn) handleReadError(err error) error {
 }
 
 // newestInBadger returns the newest visible version of key in Badger, including tombstones. It uses
-// a separate transaction, because a write transaction allows only one iterator. t itself keeps
-// Badger from dropping any version visible to it.
+// a separate Badger transaction, because a write transaction allows only one iterator. That is safe
+// because, while t is open, Badger cannot drop any version that is visible to t.
 func (t *Txn) newestInBadger(key []byte) (v keyVersion, err error) {
 	txn := t.db.cfg.Badger.NewTransaction(false)
 	defer txn.Discard()

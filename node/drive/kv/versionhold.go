@@ -18,11 +18,11 @@ type versionHold struct {
 	refs int // guarded by DB.mu
 }
 
-// maxHolds is the maximum number of candidate transactions kept open.
+// maxHolds is the maximum number of version holds kept open for future table sets.
 const maxHolds = 16
 
-// addVersionHold opens a candidate transaction for a future table set. If there are too many, every
-// second one is discarded. d.refreshing must be held.
+// addVersionHold opens a version hold for a future table set. If there are more than maxHolds,
+// every second one is discarded. d.refreshing must be held.
 func (d *DB) addVersionHold() {
 	txn := d.cfg.Badger.NewTransaction(false)
 	if n := len(d.holds); n > 0 && d.holds[n-1].txn.ReadTs() == txn.ReadTs() {
@@ -44,9 +44,9 @@ func (d *DB) addVersionHold() {
 	d.holds = kept
 }
 
-// takeVersionHold returns the newest hold at or below version since, possibly that of the current
-// set, and discards older candidates. It returns nil if Badger was opened with existing memtables
-// and no hold is old enough. d.refreshing must be held.
+// takeVersionHold returns the newest hold at or below maxVersion, which may be the hold of the
+// current table set, and discards older unused holds. It returns nil if no hold is old enough,
+// which happens if Badger was opened with existing memtables. d.refreshing must be held.
 func (d *DB) takeVersionHold(since uint64) *versionHold {
 	newest, taken := d.current.hold, 0
 	for ; taken < len(d.holds) && d.holds[taken].txn.ReadTs() <= since; taken++ {
@@ -59,7 +59,7 @@ func (d *DB) takeVersionHold(since uint64) *versionHold {
 	return newest
 }
 
-// releaseVersionHolds discards all candidate transactions.
+// releaseVersionHolds discards all version holds that no table set has taken.
 func (d *DB) releaseVersionHolds() {
 	for _, h := range d.holds {
 		h.txn.Discard()

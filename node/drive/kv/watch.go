@@ -6,9 +6,11 @@ import (
 )
 
 // writeWatch lets an Iterator record gaps no matter how long it runs. It tracks the keys with the
-// iterator's prefix that were set since the transaction started and have dropped out of the recent
-// writes. To stay small it may also cover keys that were not set, which shrinks the recorded gaps
-// but never hides a key. It is guarded by gapCache.mu.
+// iterator's prefix that were set after the transaction started and are no longer among the
+// gapCache's recent writes.
+//
+// To stay small, a watch may also cover keys that were not set. That shrinks the recorded gaps but
+// never hides a key. A watch is guarded by gapCache.mu.
 type writeWatch struct {
 	prefix         []byte
 	committedBelow uint64 // copied from the iterator's transaction
@@ -18,9 +20,9 @@ type writeWatch struct {
 // span is an immutable range [from, to) in which keys were set.
 type span struct{ from, to []byte }
 
-// maxSpans is the maximum number of spans in a writeWatch. At most 256 adjacent pairs can share the
-// shortest common prefix. That is less than half of the pairs that coarsenSpans considers, so it
-// never merges them.
+// maxSpans is the maximum number of spans in a writeWatch. It is large enough that coarsenSpans
+// never merges the neighbors with the shortest common prefix. There are at most 256 such pairs,
+// which is less than half of the pairs that coarsenSpans considers.
 const maxSpans = 1024
 
 func singleKeySpan(key []byte) span {
@@ -28,7 +30,8 @@ func singleKeySpan(key []byte) span {
 	return span{to[:len(key):len(key)], to}
 }
 
-// startWatch registers w to receive writes, unless it has already missed one.
+// startWatch registers w to be notified of writes, unless a write that w needs has already dropped
+// out of the recent writes.
 func (g *gapCache) startWatch(w *writeWatch) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -56,7 +59,8 @@ func (g *gapCache) findWatch(r *gap, committedBelow uint64) *writeWatch {
 	return nil
 }
 
-// recordSet records the key set by write number n, just before it drops out of the recent writes.
+// recordSet records that the write with sequence number seq set key. It is called just before that
+// write drops out of the gapCache's recent writes.
 func (w *writeWatch) recordSet(n uint64, key []byte) {
 	if n < w.committedBelow || !bytes.HasPrefix(key, w.prefix) {
 		return
@@ -73,8 +77,8 @@ func mergeOverlapping(spans []span) []span {
 }
 
 // coarsenSpans halves a long list of sorted, disjoint spans. It merges the neighbors with the
-// longest common prefixes, such as keys in a busy directory, because a run of tombstones is more
-// likely to lie between the others.
+// longest common prefixes, such as keys in a busy directory. Those are the least likely to have a
+// run of tombstones between them.
 func coarsenSpans(spans []span) []span {
 	if len(spans) <= maxSpans*3/4 {
 		return spans

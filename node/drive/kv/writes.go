@@ -7,11 +7,13 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// writeOverhead is added to each write for the partial blocks at both of its ends.
+// writeOverhead is the number of bytes added to the size of each write, to cover partial file
+// system blocks at both ends.
 const writeOverhead = 8 << 10
 
-// GuardWrites returns a file system whose writes cannot take the space that the ballast has lent to
-// a table. ballast is called when a file is opened, and may return nil.
+// GuardWrites wraps a file system so that its writes cannot take the space that the ballast has
+// released for a table. The getBallast function is called whenever a file is opened, and may return
+// nil.
 func GuardWrites(inner vfs.FS, ballast func() *Ballast) vfs.FS { return guardedFS{inner, ballast} }
 
 type guardedFS struct {
@@ -49,8 +51,8 @@ func (f guardedFile) WriteVec(bufs [][]byte, off int64) (int64, error) {
 	return f.File.WriteVec(bufs, off)
 }
 
-// startWrite adds n bytes to the writes in progress. During a loan it first releases that much
-// ballast, or waits for at most loanTimeout until the loan has ended.
+// startWrite registers a write of n bytes as in progress. During a loan, it first releases that
+// much ballast. If it cannot, it waits up to loanTimeout for the loan to end.
 func (b *Ballast) startWrite(n int64) {
 	if b.writing.Add(n); !b.lending.Load() {
 		return
@@ -62,7 +64,8 @@ func (b *Ballast) startWrite(n int64) {
 	}
 }
 
-// chargeWrite reports whether a write of n bytes may start.
+// chargeWrite tries to release ballast for a write of n bytes, if a loan is active, and reports
+// whether the write may start.
 func (b *Ballast) chargeWrite(n int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -12,7 +12,8 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// maxOpenSegments limits the number of segment files kept open. A large drive has thousands.
+// maxOpenSegments limits the number of segment files kept open. A large drive has thousands of
+// segments.
 const maxOpenSegments = 64
 
 // segment is one file of the log. Its fields are guarded by segmentSet.mu.
@@ -96,7 +97,8 @@ func (f *segmentSet) acquire(id uint64) (*segment, error) {
 	return s, nil
 }
 
-// evict closes the least recently used sealed segment other than keep if too many are open.
+// evict closes the file of the least recently used sealed segment if too many files are open. The
+// segment passed as keep is never closed.
 func (f *segmentSet) evict(keep *segment) {
 	if len(f.open) <= maxOpenSegments {
 		return
@@ -141,8 +143,8 @@ func (f *segmentSet) update(s *segment, end int64, sealed bool) {
 	s.end, s.sealed = end, sealed
 }
 
-// removeFirst removes the oldest sealed segment for which pick returns true, and reports whether
-// there was one. The caller must sync the directory.
+// removeFirst removes the oldest sealed segment for which shouldRemove returns true, and reports
+// whether there was one. The caller must sync the directory.
 func (f *segmentSet) removeFirst(pick func(id uint64) bool) (bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -194,8 +196,8 @@ func (f *segmentSet) list() []SegmentInfo {
 	return all
 }
 
-// closeAll closes all files. It does not set them to nil, so that a reader that still holds a
-// segment gets an error instead of a panic.
+// closeAll closes all segment files. It leaves the file fields set, so that a reader that still
+// holds a segment gets an error instead of a panic.
 func (f *segmentSet) closeAll() {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -55,21 +55,22 @@ type Config struct {
 	// SegmentBytes is the full size of a segment. The first few segments are smaller. The default
 	// is 64 MiB.
 	SegmentBytes int64
-	// Spares is the number of removed full-size segments to keep for reuse, which avoids filling
-	// new ones with zeros. The default is 0.
+	// Spares is the number of removed full-size segments to keep for reuse. Reusing a segment
+	// avoids the cost of filling a new one with zeros. The default is 0.
 	Spares int
 	// QueueBytes is the amount of queued data above which Append blocks. The default is 64 MiB.
 	QueueBytes int64
 	// AllowGaps permits missing segments, for a log whose segments are removed in any order.
 	// Otherwise a missing segment is treated as corruption.
 	AllowGaps bool
-	// Contiguous is for records that depend on their predecessors. After one record is rejected for
-	// any reason, including a full file system, the log fails and rejects all later records until
-	// it is reopened. The stored records are therefore always a prefix of the appended ones.
+	// Contiguous must be set if each record depends on the previous ones. After a record is
+	// rejected for any reason, including a full file system, the log then fails and rejects all
+	// later records until it is reopened. The stored records are therefore always a prefix of the
+	// appended ones.
 	Contiguous bool
-	// Salvage, if set, is called for each corrupt range [from, to) that Open finds, and Open
-	// continues after the range. If it is nil, Open fails with ErrCorrupt. It is also called if the
-	// end of the log was lost.
+	// Salvage, if set, is called for each corrupt range [from, to) that Open finds, including a
+	// lost range at the end of the log. Open then continues after the range. If Salvage is nil, a
+	// corrupt range makes Open fail with ErrCorrupt.
 	Salvage func(from, to Pos, err error)
 	// OnFailure is called once when a write or fdatasync fails, on the goroutine that detected the
 	// failure.
@@ -85,7 +86,8 @@ const (
 	// times as large, up to SegmentBytes.
 	firstSegmentBytes = 1 << 20
 	segmentGrowth     = 4
-	// maxSegmentBytes ensures that offsets fit in the header's 32-bit field.
+	// maxSegmentBytes is the upper limit for Config.SegmentBytes. It ensures that offsets fit in
+	// the 32-bit field of the record header.
 	maxSegmentBytes = 1 << 30
 )
 
@@ -123,12 +125,13 @@ type Log struct {
 	failOnce sync.Once
 }
 
-// Open opens or creates the log in cfg.Dir and calls replay, in order, for every record at or after
-// from. A zero from replays the entire log. The payload is valid only during the call.
+// Open opens or creates the log in cfg.Dir. It calls replay, in order, for every record at or after
+// the start position. If start is the zero Pos, the entire log is replayed. The payload is valid
+// only during the call.
 //
-// Segments before from.Segment are not read, and that segment must exist unless Config.AllowGaps is
-// set. A torn tail is discarded. On corruption, Open returns an error that wraps ErrCorrupt, after
-// replaying the preceding records.
+// Segments before start.Segment are not read, and that segment must exist unless Config.AllowGaps
+// is set. A torn tail is discarded. On corruption, Open replays the preceding records and then
+// returns an error that wraps ErrCorrupt.
 func Open(cfg Config, from Pos, replay func(p Pos, kind uint8, payload []byte) error) (*Log, error) {
 	return openLog(cfg, func(l *Log) error { return l.recover(from, replay) })
 }
@@ -158,9 +161,9 @@ func openLog(cfg Config, findEnd func(*Log) error) (*Log, error) {
 	return l, nil
 }
 
-// Append queues a record whose payload is the concatenation of the given slices. done is called
-// with the record's position once it is durable, or with an error. The slices must not be modified
-// until then. Callbacks run in Append order on the writer goroutine, and must not block.
+// Append queues a record whose payload is the concatenation of the given slices. The done callback
+// receives the record's position once the record is durable, or an error. The slices must not be
+// modified until then. Callbacks run in Append order on the writer goroutine, and must not block.
 //
 // Append blocks while more than Config.QueueBytes are queued. After Close, it calls done
 // immediately with ErrClosed.

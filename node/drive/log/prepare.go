@@ -7,13 +7,15 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// zeroSyncBytes is the number of zeros written between syncs. It is small so that it barely delays
-// an fdatasync of another file that waits for the same journal commit.
+// zeroSyncBytes is the number of zero bytes written between syncs while a segment is being
+// prepared. It is kept small because an fdatasync of another file may have to wait for the same
+// journal commit.
 const zeroSyncBytes = 1 << 20
 
-// zeroWriteBytes is the number of zeros per write. The page cache uses folios as large as the
-// writes that created them (ext4 since Linux 6.16), and writing to a larger folio costs more CPU.
-// In measurements, writing and syncing 8 KiB cost 40% more after 1 MiB writes.
+// zeroWriteBytes is the number of zero bytes per write while a segment is being prepared. It is
+// kept small because the page cache uses folios as large as the writes that created them (ext4
+// since Linux 6.16), and writing to a larger folio costs more CPU. In measurements, writing and
+// syncing 8 KiB cost 40% more after 1 MiB writes.
 const zeroWriteBytes = 64 << 10
 
 // preparedSegment is a segment that is ready for use, or the error from preparing it.
@@ -32,8 +34,8 @@ func (l *Log) nextSegmentSize(prevSize int64) int64 {
 	return min(prevSize*segmentGrowth, l.cfg.SegmentBytes)
 }
 
-// prepareSegment creates a segment in the background and sends the result to l.next. Only one may
-// be in progress at a time.
+// prepareSegment creates a segment in the background and sends the result to l.next. Only one
+// segment may be in preparation at a time.
 func (l *Log) prepareSegment(id uint64, size int64) {
 	go func() {
 		p := preparedSegment{id: id, size: size}

@@ -11,8 +11,9 @@ import (
 	"holdfast/internal/racecheck"
 )
 
-// SegmentInfo describes a segment. Bytes is the size of its records. For a segment that was already
-// sealed at Open, it is the file size, which may be larger by up to one record.
+// SegmentInfo describes a segment. Bytes is the total size of its records. For a segment that was
+// already sealed when the log was opened, Bytes is the file size, which may be larger by up to one
+// record.
 type SegmentInfo struct {
 	ID     uint64
 	Bytes  int64
@@ -54,8 +55,9 @@ func (l *Log) Read(p Pos, dst []byte) (kind uint8, payload []byte, err error) {
 	return h.kind, dst, nil
 }
 
-// ReadPart fills bufs, in order, with the payload of the record at p, starting at off. It verifies
-// nothing, so it is only suitable for payloads that contain their own checksums.
+// ReadPart reads part of the payload of the record at p into bufs, starting at offset off within
+// the payload. It verifies no checksums, so it is only suitable for payloads that contain their
+// own.
 func (l *Log) ReadPart(p Pos, off int64, bufs ...[]byte) error {
 	s, err := l.files.acquire(p.Segment)
 	if err != nil {
@@ -83,7 +85,7 @@ func readFull(s *segment, dst []byte, off int64) error {
 	return fmt.Errorf("log: read segment %d: %w", s.id, err)
 }
 
-// RemoveBefore durably deletes the sealed segments with numbers below segment.
+// RemoveBefore durably deletes the sealed segments whose numbers are lower than the given one.
 func (l *Log) RemoveBefore(segment uint64) error {
 	return l.remove(func(id uint64) bool { return id < segment })
 }
@@ -93,9 +95,9 @@ func (l *Log) Remove(segment uint64) error {
 	return l.remove(func(id uint64) bool { return id == segment })
 }
 
-// remove deletes the sealed segments selected by pick, oldest first, and syncs after each one.
-// Otherwise a power failure could keep a segment while removing its successor, which would look
-// like corruption.
+// remove deletes the sealed segments for which shouldRemove returns true, oldest first, and syncs
+// the directory after each one. Otherwise a segment could survive a power failure while its
+// successor does not, which would look like corruption.
 func (l *Log) remove(pick func(uint64) bool) error {
 	for {
 		removed, err := l.files.removeFirst(pick)

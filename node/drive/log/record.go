@@ -12,13 +12,13 @@ import (
 const (
 	// headerLen is the length of a record's header in bytes.
 	headerLen = 40
-	// recordAlign is the alignment of records, which lets a search for a header step by that
-	// amount.
+	// recordAlign is the alignment of records in bytes. A search for a header needs to check only
+	// offsets that are multiples of it.
 	recordAlign = 8
 	// magic is the first field of every header: "HFL1" in little-endian order.
 	magic = 0x314c4648
-	// MaxPayload is the maximum payload size in bytes. It also limits what a corrupt length can
-	// make a reader allocate.
+	// MaxPayload is the maximum payload size in bytes. It also limits how much memory a reader
+	// allocates for a record with a corrupt length.
 	MaxPayload = 8 << 20
 )
 

@@ -8,11 +8,12 @@ import (
 	"holdfast/internal/buffer"
 )
 
-// maxTornBytes is the most that one interrupted write can leave after the last acknowledged record.
+// maxTornBytes is the maximum number of bytes that one interrupted write can leave after the last
+// acknowledged record.
 const maxTornBytes = max(maxBatchBytes, MaxPayload) + 1<<20
 
-// checksumChain holds the checksum that the next record's header must reference. It is unknown at
-// the start and after a corrupt range.
+// checksumChain holds the checksum that the next record's header must reference. The checksum is
+// unknown at the start of a replay and after a corrupt range.
 type checksumChain struct {
 	sum   uint64
 	known bool
@@ -28,8 +29,8 @@ type recovery struct {
 	synced int64 // start offset of the batch that contains the last record
 }
 
-// recover lists the segments, replays the records starting at from, and positions the writer after
-// the last one.
+// recover lists the segments, replays the records from startPos onward, and positions the writer
+// after the last record.
 func (l *Log) recover(from Pos, replay func(Pos, uint8, []byte) error) error {
 	r := &recovery{Log: l, from: from, replay: replay}
 	if err := r.listSegments(); err != nil {
@@ -54,8 +55,9 @@ func (l *Log) recover(from Pos, replay func(Pos, uint8, []byte) error) error {
 	return nil
 }
 
-// ensureAppendsAfter handles a log whose end was lost. It makes the writer start a new segment, so
-// that new records come after from and every other position that the caller has seen.
+// ensureAppendsAfter ensures that new records are written after pos, the last position that the
+// caller has seen. If the end of the log was lost, so that it no longer reaches pos, the writer is
+// made to start a new segment.
 func (r *recovery) ensureAppendsAfter(from Pos) {
 	w := &r.w
 	if w.seg == nil || from.IsZero() {
@@ -159,7 +161,8 @@ func (r *recovery) firstSegmentIndex() (int, error) {
 	return i, nil
 }
 
-// replaySegment verifies and replays one segment. If last is true, the writer continues in it.
+// replaySegment verifies and replays one segment. If it is the last segment, the writer is
+// positioned at its end.
 func (r *recovery) replaySegment(id uint64, last bool) error {
 	s, done, err := r.openScanner(id)
 	if err != nil {
@@ -219,7 +222,7 @@ func (r *recovery) checkSequence(h header, payload []byte, p Pos) error {
 }
 
 // handleInvalidRecord determines whether an invalid record is the end of the log, a torn tail, or
-// corruption. It returns the offset at which to continue, or -1 at the end of the segment.
+// corruption. It returns the offset at which to continue, or -1 if the segment has no more records.
 func (r *recovery) handleInvalidRecord(s *scanner, off int64, h header, last bool, cause error) (int64, error) {
 	if last {
 		witness, err := s.findHeader(off, s.size, func(h header) bool { return int64(h.synced) > off })
@@ -282,9 +285,9 @@ func (r *recovery) truncateTail(s *scanner, off int64, mark header, last bool) e
 	return r.rewriteLastBatch(s, off)
 }
 
-// rewriteLastBatch makes the batch that ends at end durable. Without a mark after it, it may have
-// been read from the page cache only. A sync alone is not enough: after a failed fdatasync, Linux
-// marks the pages clean without having written them.
+// rewriteLastBatch rewrites and syncs the batch that ends at the given offset. If no mark follows
+// the batch, it may exist only in the page cache. A sync alone is not enough, because after a
+// failed fdatasync Linux marks the pages clean without having written them.
 func (r *recovery) rewriteLastBatch(s *scanner, end int64) error {
 	if r.synced >= end {
 		return nil

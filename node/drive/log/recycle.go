@@ -22,8 +22,9 @@ const sparePrefix = "spare-"
 
 func (f *segmentSet) sparePath(name string) string { return filepath.Join(f.dir, name) }
 
-// adoptSpare keeps or removes a spare left by an earlier run. A power failure during a rename can
-// leave a file under both names. It is then still a live segment, and must not be overwritten.
+// adoptSpare keeps or removes a spare file left by an earlier run. A power failure during a rename
+// can leave a file under both its segment name and its spare name. Such a file is still a live
+// segment and must not be overwritten, so only the spare name is removed.
 func (f *segmentSet) adoptSpare(name string, size int64) error {
 	_, err := f.fs.Stat(f.sparePath(strings.TrimPrefix(name, sparePrefix) + ".log"))
 	if alsoSegment := err == nil; !alsoSegment && len(f.spares) < f.maxSpares && size == f.spareSize {
@@ -58,8 +59,8 @@ func (f *segmentSet) recycleOrDelete(s *segment) error {
 	return nil
 }
 
-// reuseSpare renames a spare to segment id and opens it. It returns nil if there is no spare of the
-// given size.
+// reuseSpare renames a spare file so that it becomes the segment with the given number, and opens
+// it. It returns nil if there is no spare of the given size.
 func (f *segmentSet) reuseSpare(id uint64, size int64) (vfs.File, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

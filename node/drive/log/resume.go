@@ -16,8 +16,8 @@ type Tail struct {
 	Sum uint64
 }
 
-// Tail returns the end of the log for a later Resume. It must be called after Close, and returns
-// false if the log has to be opened with Open.
+// Tail returns the end of the log, for a later call to Resume. It must be called after Close. The
+// second result is false if the log cannot be resumed and must be opened with Open.
 func (l *Log) Tail() (Tail, bool) {
 	w := &l.w
 	if w.failed != nil || w.seg == nil || w.needsHead || w.sealed || !w.marked {
@@ -26,9 +26,9 @@ func (l *Log) Tail() (Tail, bool) {
 	return Tail{Pos{w.seg.id, w.pos}, w.prevSum}, true
 }
 
-// Resume opens a log at a known end without replaying it. The caller must have saved any state that
-// it needs along with the Tail. The mark at that position proves that nothing has been appended
-// since. If the log ends elsewhere, the error wraps ErrTailMismatch.
+// Resume opens a log whose end is known, without replaying it. The caller must therefore have saved
+// any state that it needs along with the Tail. The mark record at the end proves that nothing has
+// been appended since. If the log ends elsewhere, the error wraps ErrTailMismatch.
 func Resume(cfg Config, end Tail) (*Log, error) {
 	return openLog(cfg, func(l *Log) error { return l.resumeAt(end) })
 }

@@ -70,7 +70,7 @@ func (s *scanner) readRecord(off int64) (h header, payload []byte, err error) {
 	return h, payload, nil
 }
 
-// findHeader returns the offset of the first intact header in [off, limit) for which want returns
+// findHeader returns the offset of the first intact header in [off, limit) for which match returns
 // true, or -1 if there is none.
 func (s *scanner) findHeader(off, limit int64, want func(header) bool) (int64, error) {
 	var mark [4]byte

@@ -18,7 +18,7 @@ func (l *Log) Verify(ctx context.Context) error {
 	for _, info := range l.Segments() {
 		last, err := l.verifySegment(ctx, info, c)
 		switch {
-		case errors.Is(err, ErrNoSegment): // removed since it was listed
+		case errors.Is(err, ErrNoSegment): // the segment was removed after it was listed
 			c = checksumChain{}
 			continue
 		case err != nil:
@@ -48,7 +48,7 @@ func (f *segmentSet) isFileDeleted(id uint64) bool {
 	if !gone() {
 		return false
 	}
-	f.mu.Lock() // the log itself may have removed it since it was listed
+	f.mu.Lock() // check again under the lock, because the log itself may have just removed the segment
 	defer f.mu.Unlock()
 	return f.byID[id] != nil && gone()
 }

@@ -9,8 +9,9 @@ import (
 )
 
 const (
-	// maxBatchBytes limits the data covered by one write and fdatasync. It keeps the first record
-	// of a burst from waiting for all the others, and limits the size of a torn tail.
+	// maxBatchBytes is the maximum amount of data covered by one write and fdatasync. The limit
+	// keeps the first record of a burst from waiting for all the others, and bounds the size of a
+	// torn tail.
 	maxBatchBytes = 4 << 20
 	// copyThreshold is the size below which a payload part is copied to the staging buffer instead
 	// of getting its own entry in the write vector.
@@ -22,7 +23,7 @@ const (
 // writer holds the state of the writer goroutine, which has exclusive access to it between Open and
 // Close.
 type writer struct {
-	seg       *segment // pinned; nil until the first segment exists
+	seg       *segment // the active segment, which is kept open; nil until the first segment exists
 	size      int64    // nominal segment size; no record starts beyond it
 	pos       int64    // offset of the next record; everything before it is synced
 	prevSum   uint64   // header checksum of the last record
@@ -34,7 +35,7 @@ type writer struct {
 	failed    error
 
 	stage     []byte   // staging buffer for the headers and small parts of a batch
-	flushed   int      // number of bytes of stage already in vec
+	flushed   int      // number of bytes of the staging buffer already added to vec
 	vec       [][]byte // write vector of the current batch
 	positions []Pos
 }
@@ -61,7 +62,8 @@ func (l *Log) run() {
 // commit writes and syncs as many entries of batch as fit in one write, and returns the rest.
 func (l *Log) commit(batch []entry) []entry {
 	w := &l.w
-	if size := batch[0].size; size > MaxPayload { // planBatch never places such a record after another
+	// an oversized record is always first, because planBatch ends a batch before it
+	if size := batch[0].size; size > MaxPayload {
 		failEntries(batch[:1], l.reject(fmt.Errorf("log: record of %d bytes exceeds the limit of %d", size, MaxPayload)))
 		return batch[1:]
 	}
@@ -101,8 +103,8 @@ func failEntries(batch []entry, err error) []entry {
 	return nil
 }
 
-// reject returns the error for records that are not written. A contiguous log fails, because a
-// later record would leave a gap.
+// reject returns the error to report for records that are not written. With Config.Contiguous it
+// also fails the log, because accepting a later record would leave a gap.
 func (l *Log) reject(err error) error {
 	if l.cfg.Contiguous && l.w.failed == nil {
 		l.w.failed = l.fail(err)
@@ -111,8 +113,9 @@ func (l *Log) reject(err error) error {
 	return err
 }
 
-// handleWriteError handles a failed write. Unless the log is contiguous, a full file system is not
-// fatal: the header is erased, the batch is rejected, and the next batch overwrites it.
+// handleWriteError handles a failed write and returns the entries that remain to be written. A full
+// file system is not fatal unless Config.Contiguous is set: the batch is rejected, its first header
+// is erased, and the next batch overwrites it.
 func (l *Log) handleWriteError(batch []entry, b encodedBatch, err error) []entry {
 	w := &l.w
 	if vfs.IsFull(err) && !l.cfg.Contiguous {
@@ -124,7 +127,8 @@ func (l *Log) handleWriteError(batch []entry, b encodedBatch, err error) []entry
 	return failEntries(batch, w.failed)
 }
 
-// failEncodedBatch fails the entries that were encoded in b, and returns the rest.
+// failEncodedBatch fails the entries of batch that were encoded for the failed write, and returns
+// the remaining entries.
 func failEncodedBatch(batch []entry, b encodedBatch, err error) []entry {
 	n := max(b.entries, 1)
 	failEntries(batch[:n], fmt.Errorf("log: write: %w", err))
@@ -148,7 +152,7 @@ func (l *Log) ensureActiveSegment() error {
 		l.prepareSegment(id, l.nextSegmentSize(w.size))
 	}
 	p := <-l.next
-	if ahead && vfs.IsFull(p.err) { // space may have been freed since the attempt
+	if ahead && vfs.IsFull(p.err) { // the background attempt ran out of space, but some may have been freed since
 		l.prepareSegment(id, l.nextSegmentSize(w.size))
 		p = <-l.next
 	}
@@ -265,8 +269,8 @@ func (l *Log) encodeRecord(b *encodedBatch, h header, parts [][]byte) {
 	b.prevSum = h.sum
 }
 
-// padToPage appends zeros up to the next page boundary, so that the kernel need not read the old
-// contents of a reused segment.
+// padToPage appends zeros up to the next page boundary. Writing whole pages saves the kernel from
+// reading the old contents of a reused segment.
 func (w *writer) padToPage(end int64) {
 	n := min((end+pageBytes-1)/pageBytes*pageBytes, w.size) - end
 	if n <= 0 {
@@ -277,7 +281,7 @@ func (w *writer) padToPage(end int64) {
 	clear(w.stage[at:])
 }
 
-// flushStage moves what was staged since the last call into the write vector.
+// flushStage adds the bytes staged since the last call to the write vector.
 func (w *writer) flushStage() {
 	if len(w.stage) > w.flushed {
 		w.vec = append(w.vec, w.stage[w.flushed:])
@@ -285,9 +289,8 @@ func (w *writer) flushStage() {
 	}
 }
 
-// writeMark writes a mark record, which proves that all earlier records were synced. It needs no
-// fdatasync of its own, because it only helps to detect later corruption and is flushed by a later
-// sync.
+// writeMark writes a mark record, which proves that all earlier records were synced. The mark
+// itself is not synced here. It only helps to detect later corruption, and a later sync flushes it.
 func (l *Log) writeMark() {
 	w := &l.w
 	if w.failed != nil || w.seg == nil || w.needsHead || w.sealed || w.marked {
