@@ -137,7 +137,7 @@ func (a *response) append(buf []byte) []byte {
 }
 
 // decodeResponses calls visit for each response in frame. Payloads alias the frame.
-func decodeResponses(frame []byte, visit func(a response)) error {
+func decodeResponses(frame []byte, visit func(response)) error {
 	d, err := openFrame(frame)
 	if err != nil {
 		return err

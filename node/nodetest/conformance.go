@@ -105,7 +105,7 @@ func checkShard(t *testing.T, d node.Drive, spec node.Spec, salt uint64) {
 func tryCheckShard(d node.Drive, spec node.Spec, salt uint64) error {
 	ctx := context.Background()
 	if have, err := d.Stat(ctx, spec.Shard); err != nil || have != spec {
-		return fmt.Errorf("stat: %+v, %w", have, err)
+		return fmt.Errorf("Stat returned unexpected spec %+v or failed: %w", have, err)
 	}
 	if err := d.Verify(ctx, spec.Shard, nil); err != nil {
 		return fmt.Errorf("verify: %w", err)
@@ -145,7 +145,7 @@ func wantNotFound(t *testing.T, d node.Drive, spec node.Spec) {
 		wantKind(t, readFirstByte(d, spec), kind.NotFound, "read")
 	}
 	if specs, err := d.List(ctx, node.Shard{}, 1000); err != nil || slices.Contains(specs, spec) {
-		t.Errorf("list: %v, %v", specs, err)
+		t.Errorf("List = %v, %v; want no error and the shard to be absent", specs, err)
 	}
 }
 
@@ -267,7 +267,7 @@ func testAbort(t *testing.T, d node.Drive) {
 		wantNotFound(t, d, spec)
 	}
 	if specs, err := d.List(ctx, node.Shard{}, 10); err != nil || len(specs) != 0 {
-		t.Errorf("list after aborts: %v, %v", specs, err)
+		t.Errorf("List after aborts = %v, %v; want no shards", specs, err)
 	}
 }
 
@@ -352,7 +352,7 @@ func testWrongSpec(t *testing.T, d node.Drive) {
 		change(&spec)
 		if w, err := d.Create(context.Background(), spec); err == nil {
 			w.Abort()
-			t.Errorf("%s: accepted", name)
+			t.Errorf("%s: Create succeeded, want an error", name)
 		}
 	}
 }
@@ -395,7 +395,7 @@ func testReplace(t *testing.T, d node.Drive) {
 	}
 	specs, err := d.List(context.Background(), node.Shard{}, 10)
 	if err != nil || len(specs) != 1 || specs[0] != small {
-		t.Errorf("list: %v, %v", specs, err)
+		t.Errorf("List = %v, %v; want only the last shard written", specs, err)
 	}
 }
 
@@ -446,7 +446,7 @@ func testList(t *testing.T, d node.Drive) {
 		for {
 			page, err := d.List(ctx, after, limit)
 			if err != nil || len(page) > limit {
-				t.Fatalf("a page of %d: %v", len(page), err)
+				t.Fatalf("List returned a page of %d shards and error %v; want a page within the limit and no error", len(page), err)
 			}
 			if len(page) == 0 {
 				break
