@@ -239,7 +239,7 @@ func parseQueryAuth(q *queryAuthParams) (auth, *Error) {
 		return a, queryMalformed(msgExpiresSign, argExpires)
 	case seconds > maxExpires:
 		return a, queryMalformed(msgExpiresWeek, argExpires)
-	case seconds == 0: // a URL that was never valid is reported as expired
+	case seconds == 0: // a URL with a lifetime of zero is reported as expired
 		return a, accessDenied(msgExpired)
 	}
 	a.expires = time.Duration(seconds) * time.Second

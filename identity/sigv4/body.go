@@ -14,13 +14,13 @@ import (
 	"holdfast/internal/racecheck"
 )
 
-// Body returns a reader for the decoded body of a request. id and p must be the results of a
-// successful Verify. The reader yields exactly p.DecodedLength bytes or fails with an *Error. It
-// completes all checks before it returns the last byte. An empty body is checked before Body
-// returns.
+// Body returns a reader for the decoded body of a request. The id and payload arguments must come
+// from a successful call to Verify. The reader yields exactly payload.DecodedLength bytes or fails
+// with an *Error. It completes all checks before it returns the last byte. An empty body is checked
+// before Body returns.
 //
-// trailers returns the trailers by lower-case name, or nil if the payload has none. After the last
-// byte has been read, the map contains every declared trailer.
+// The trailers function returns the trailers by lower-case name, or nil if the payload has none.
+// After the last byte has been read, the map contains every declared trailer.
 //
 // Reads of 64 KiB or more go directly into the caller's buffer.
 func (v *Verifier) Body(r *http.Request, id Identity, p Payload) (body io.Reader, trailers func() map[string]string, err error) {
@@ -53,7 +53,8 @@ func (v *Verifier) Body(r *http.Request, id Identity, p Payload) (body io.Reader
 	return f, func() map[string]string { return nil }, nil
 }
 
-// plainReader reads a body that is not chunked, and verifies its hash if that was signed.
+// plainReader reads a body that is not chunked. If the request signed the body's hash, plainReader
+// verifies it.
 type plainReader struct {
 	src       io.Reader
 	remaining int64

@@ -28,15 +28,16 @@ type scratch struct {
 	sorted []encodedParam
 }
 
-// scratchPool holds scratch values without their byte buffers, which come from package buffer.
+// scratchPool is a pool of scratch values. Their byte buffers are pooled separately, by package
+// buffer.
 var scratchPool = sync.Pool{New: func() any { return new(scratch) }}
 
 const (
 	// scratchSize is a buffer size that suffices for most requests, and encodedQuerySize is the
 	// part reserved for the query.
 	scratchSize, encodedQuerySize = 4 << 10, 1 << 10
-	// maxPooledParams is the largest parameter capacity with which a scratch is returned to the
-	// pool.
+	// maxPooledParams is the largest capacity of scratch.query that is kept for reuse. A scratch
+	// with a larger one is not returned to the pool.
 	maxPooledParams = 1 << 10
 )
 
@@ -104,8 +105,8 @@ func isUnreserved(c byte) bool {
 // EscapePath returns the canonical encoding of a request path.
 func EscapePath(path string) string { return string(appendEscaped(nil, path, true)) }
 
-// appendEscaped appends s, percent-encoding all bytes except unreserved characters and, in a path,
-// '/'.
+// appendEscaped appends s to b, percent-encoding all bytes except unreserved characters. If
+// keepSlashes is true, '/' is not encoded either.
 func appendEscaped(b []byte, s string, path bool) []byte {
 	const digits = "0123456789ABCDEF"
 	for i := 0; i < len(s); i++ {
@@ -266,13 +267,14 @@ func dropUnsignedHash(h http.Header, a *auth) *Error {
 	return nil
 }
 
-// listHeaders lists the x-amz-* headers that clients repeat for each list element.
+// listHeaders contains the list-valued x-amz-* headers, which clients may send once per element.
 var listHeaders = [...]string{"X-Amz-Trailer", "X-Amz-Object-Attributes", "X-Amz-Optional-Object-Attributes"}
 
 // checkRepeatedAmzHeaders rejects repeated x-amz-* headers. The value "a,b" has the same signature
-// as two headers "a" and "b", so an intermediary could truncate a value by splitting it. Metadata
-// headers are exempt because they are joined again, and repeated checksum headers are rejected
-// where they are parsed.
+// as two headers "a" and "b", so an intermediary could truncate a value by splitting it.
+//
+// Metadata headers are exempt because the server joins their values. Checksum headers are exempt
+// because the code that parses them rejects repetitions.
 func checkRepeatedAmzHeaders(h http.Header) *Error {
 	for name, values := range h {
 		if len(values) < 2 || !strings.HasPrefix(name, "X-Amz-") || slices.Contains(listHeaders[:], name) ||
@@ -284,7 +286,8 @@ func checkRepeatedAmzHeaders(h http.Header) *Error {
 	return nil
 }
 
-// isSigned reports whether name, in any case, is in a sorted list of lower-case names.
+// isSigned reports whether signed, a sorted list of lower-case header names, contains name. The
+// comparison ignores case.
 func isSigned(signed []string, name string) bool {
 	_, found := slices.BinarySearchFunc(signed, name, func(e, t string) int {
 		for i := 0; i < len(e) && i < len(t); i++ {

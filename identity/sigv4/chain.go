@@ -7,8 +7,8 @@ import (
 	"hash"
 )
 
-// Chain holds the state of a signature chain: the signing key, the scope, and the previous
-// signature, which the next one covers.
+// Chain holds the state of a signature chain, in which each signature covers the previous one. The
+// state consists of the signing key, the scope and the latest signature.
 type Chain struct {
 	key         *signingKey
 	date, scope string

@@ -10,7 +10,7 @@ type Error struct {
 	Code    string    // S3 error code for the XML response
 	Kind    kind.Kind // the kind that corresponds to Code
 	Message string    // for the client; matches AWS where AWS documents it
-	Region  string    // the expected region, if the request was signed for a wrong one
+	Region  string    // the expected region, if the request was signed for the wrong region
 	Header  string    // the offending header or query parameter, if any
 
 	err error // underlying error from reading the body

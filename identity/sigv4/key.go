@@ -76,8 +76,8 @@ func (v *Verifier) authenticate(r *http.Request, a *auth, s *scratch, payloadHas
 }
 
 // verifySignature looks up the secret key, calls sign to compute the expected signature, and
-// compares it with the request's. To avoid timing leaks, every failure costs one lookup, one key
-// derivation and one HMAC, whether the key is unknown, known or cached.
+// compares the result with the signature in the request. To avoid timing leaks, every failure costs
+// one lookup, one key derivation and one HMAC, whether the key is unknown, known or cached.
 func (v *Verifier) verifySignature(ctx context.Context, a *auth, sign func(*Chain)) (Identity, error) {
 	creds, known, err := v.cfg.Lookup(ctx, a.accessKey)
 	if err == nil && known && creds.Session != nil {
@@ -127,8 +127,8 @@ func (v *Verifier) verifySignature(ctx context.Context, a *auth, sign func(*Chai
 	}, nil
 }
 
-// sign computes the seed signature of a canonical request. It reuses the request's buffer for the
-// string to sign, and returns it.
+// sign computes the seed signature of a canonical request and stores it in c.prev. It overwrites
+// canonical with the string to sign, and returns that buffer for reuse.
 func (c *Chain) sign(canonical []byte) []byte {
 	sum := sha256.Sum256(canonical)
 	b := append(canonical[:0], algorithm...)

@@ -55,7 +55,8 @@ type Payload struct {
 }
 
 // parsePayload parses x-amz-content-sha256, x-amz-decoded-content-length and x-amz-trailer. For a
-// presigned request, the hash may also be in the query. a is nil for an anonymous request.
+// presigned request, the hash may also be in the query. For an anonymous request, the auth argument
+// is nil.
 func parsePayload(r *http.Request, a *auth, query []param) (Payload, *Error) {
 	p := Payload{DecodedLength: r.ContentLength, hash: r.Header.Get(argSHA256)}
 	if a != nil && a.method == authQuery {
@@ -112,8 +113,8 @@ func (p *Payload) parsePresignedHash(query []param) *Error {
 }
 
 // parseTrailerNames parses x-amz-trailer, and rejects trailers that would not be verified. If the
-// payload kind has no trailers, each name must be present as a regular header, which is what the
-// AWS SDK for Java 2 sends over plain HTTP.
+// payload kind has no trailers, each declared name must be present as a regular header. The AWS SDK
+// for Java 2 sends such requests over plain HTTP.
 func (p *Payload) parseTrailerNames(r *http.Request) *Error {
 	declared := r.Header["X-Amz-Trailer"]
 	if len(declared) == 0 {

@@ -88,8 +88,8 @@ func computeSignature(r *http.Request, a *auth, secret, payloadHash string) *Cha
 	return chain
 }
 
-// headersToSign returns the sorted lower-case names of host and all headers in h that are not in
-// neverSigned.
+// headersToSign returns the sorted, lower-case names of the headers to sign: "host", and every
+// header in h that is not in neverSigned.
 func headersToSign(h http.Header) []string {
 	names := append(make([]string, 0, len(h)+1), "host")
 	for name := range h {

@@ -38,12 +38,13 @@ type Credentials struct {
 	// Expires is the expiry time, or zero for none. A correctly signed request with expired
 	// credentials fails with ExpiredToken.
 	Expires time.Time
-	// Who is copied to Identity.Who. If it implements AuthObserver, it is notified first.
+	// Who identifies the owner of the credentials, and is copied to Identity.Who. If it implements
+	// AuthObserver, it is notified of each successful authentication.
 	Who any
 }
 
-// An AuthObserver is notified of each request that is authenticated with its credentials.
-// Authenticated must return quickly.
+// An AuthObserver is notified whenever a request is authenticated with the Credentials whose Who
+// field holds the observer. Its Authenticated method must return quickly.
 type AuthObserver interface {
 	Authenticated(service, region string, at time.Time)
 }
@@ -60,17 +61,19 @@ func (c Credentials) MarshalJSON() ([]byte, error) { return []byte(`"REDACTED"`)
 // LogValue implements slog.LogValuer. It redacts the secrets.
 func (c Credentials) LogValue() slog.Value { return slog.StringValue(c.String()) }
 
-// Lookup returns the credentials of an access key. For an unknown key it returns (Credentials{},
-// false, nil). It also returns false for a key that exists but must not be used, and may then set
-// only AccessKey. An error means that the lookup failed, and is returned to the caller unchanged.
+// Lookup returns the credentials of an access key, and reports whether the key is usable. For an
+// unknown key, it returns zero Credentials and false. For a key that exists but must not be used,
+// it returns false and may set the AccessKey field, but no other. An error means that the lookup
+// itself failed. The Verifier returns such an error unchanged.
 type Lookup func(ctx context.Context, accessKey string) (Credentials, bool, error)
 
 // Config configures a Verifier.
 type Config struct {
 	// Lookup resolves access keys. Required.
 	Lookup Lookup
-	// Regions lists the regions that requests may be signed for. The first is reported to clients
-	// that use a different one. An empty list accepts any region, and "" stands for us-east-1.
+	// Regions lists the regions that requests may be signed for. A client that uses an unlisted
+	// region gets an error that names the first one. An empty list accepts any region, and ""
+	// stands for us-east-1.
 	Regions []string
 	// Service is the service that requests must be signed for. The default is "s3".
 	Service string
@@ -122,9 +125,9 @@ type Identity struct {
 // IsHeaderSigned reports whether the signature covers the given header.
 func (id Identity) IsHeaderSigned(header string) bool { return isSigned(id.SignedHeaders, header) }
 
-// Verify authenticates r by its Authorization header or its query, and returns how the body must be
-// verified. It does not read the body. A request with no authentication data is Anonymous, whereas
-// invalid authentication data is always an error.
+// Verify authenticates r by its Authorization header or its query. It does not read the body, but
+// returns a Payload that describes how to verify it. A request with no authentication data is
+// Anonymous, whereas invalid authentication data is always an error.
 func (v *Verifier) Verify(r *http.Request) (Identity, Payload, error) {
 	s := newScratch()
 	defer s.release()

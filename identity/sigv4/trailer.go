@@ -128,7 +128,7 @@ func (c *chunkReader) verifyTrailers(signature string) error {
 	return nil
 }
 
-// expectBlankLine reads a line and returns fail() unless it is just CRLF.
+// expectBlankLine reads a line. If the line is not a lone CRLF, it returns the result of newError.
 func (c *chunkReader) expectBlankLine(fail func() error) error {
 	line, err := c.readLine()
 	if err != nil {

@@ -21,19 +21,19 @@ const (
 	argV2Expires   = "Expires"
 )
 
-// maxExpiresV2 is the latest accepted expiry, in the year 5138. A client that sends milliseconds
-// exceeds it and gets an error that asks for seconds.
+// maxExpiresV2 is the latest accepted expiry, in Unix seconds (the year 5138). An expiry that was
+// mistakenly given in milliseconds exceeds this limit and is rejected.
 const maxExpiresV2 = 1e11
 
 // VersionTwo is the Identity.Version of requests signed with Signature Version 2, as used in
 // policies.
 const VersionTwo = "AWS"
 
-// QueryV2 configures the verification of URLs that are presigned with Signature Version 2. That
-// signature covers only some query parameters, so the Verifier must know which.
+// QueryV2 configures the verification of URLs that are presigned with Signature Version 2. Such a
+// signature covers only some of the query parameters, so the Verifier needs a way to identify them.
 type QueryV2 struct {
-	// Bucket returns the bucket in a virtual-hosted host name, or "". Clients sign it as the first
-	// path segment.
+	// Bucket returns the bucket name in a virtual-hosted host name, or "" if there is none. Clients
+	// sign the bucket name as the first path segment.
 	Bucket func(host string) string
 	// SubResource reports whether a query parameter selects an operation or a part of the object.
 	// Only such parameters are signed, and the holder of a URL can change the others.
@@ -124,8 +124,8 @@ func (v *Verifier) checkExpires(expires string) *Error {
 }
 
 // signedHeadersV2 returns the Content-MD5, Content-Type and x-amz-* headers, sorted by lower-case
-// name. Clients move these into the query when they presign. A request header takes precedence over
-// such a parameter.
+// name. It also looks for them in the query, where clients move them when they presign a URL. A
+// request header takes precedence over a query parameter of the same name.
 func signedHeadersV2(h http.Header, query []param) ([]param, *Error) {
 	var all []param
 	for name, values := range h {
@@ -169,8 +169,9 @@ func (q *QueryV2) signedParams(query []param) ([]param, *Error) {
 		if !q.isSignedParam(p.name) {
 			continue
 		}
-		// Values are signed unescaped, so "a&versionId=1" has the same signature as two parameters.
-		// The holder of the URL could use that to drop one.
+		// Values are signed unescaped, so the single value "a&versionId=1" has the same signature
+		// as two parameters. The holder of the URL could remove a parameter by merging it into the
+		// previous value.
 		for i, part := range strings.Split(p.value, "&") {
 			if name, _, _ := strings.Cut(part, "="); i > 0 && q.isSignedParam(name) {
 				return nil, invalidArgument("The value of "+p.name+" is ambiguous, because it contains another signed parameter. Sign this URL with Signature Version 4.", p.name)
@@ -224,8 +225,8 @@ func (t *stringToSignV2) header(name string) string {
 	return ""
 }
 
-// buildCandidates returns the string to sign for each of the resources. The results use the buffer
-// of s.
+// buildCandidates returns the string to sign for each of the resources. The results point into
+// s.buf.
 func (t *stringToSignV2) buildCandidates(s *scratch, resources []string) [][]byte {
 	texts := make([][]byte, 0, len(resources))
 	s.buf = s.buf[:0]
@@ -259,7 +260,7 @@ func (t *stringToSignV2) appendTo(b []byte, resource string) []byte {
 }
 
 // verifySignatureV2 looks up an access key and checks that signature is the HMAC-SHA1 of one of the
-// texts.
+// candidate strings to sign.
 func (v *Verifier) verifySignatureV2(ctx context.Context, accessKey, signature, token string, texts ...[]byte) (Identity, error) {
 	if len(accessKey) > maxAccessKeyLen || len(token) > maxTokenLen {
 		return Identity{}, unknownKey()

@@ -15,15 +15,17 @@ import (
 const (
 	// ArchiveDir is the subdirectory that holds the protected lines of deleted log files.
 	ArchiveDir = "changes"
-	// originalKey precedes the trailer that an archived line had in the main log.
+	// originalKey is the JSON key under which an archived line stores its trailer from the main
+	// log.
 	originalKey = `,"original":{`
-	// archiveBatch is the number of bytes that are appended to the archive in one write.
+	// archiveBatchBytes is the number of bytes that are appended to the archive in one write.
 	archiveBatch = 256 << 10
 )
 
 // archiveKind describes which lines an archive keeps, and where.
 type archiveKind struct {
-	// dir is the subdirectory. The archive's ID is the log's ID, a hyphen and dir.
+	// dir is the name of the archive's subdirectory. The archive's ID is the log ID followed by a
+	// hyphen and this name.
 	dir string
 	// parseIfKept parses a line and reports whether it belongs in the archive.
 	parseIfKept func(line []byte) (storedLine, bool)
@@ -33,8 +35,8 @@ var changeArchive = archiveKind{ArchiveDir, parseProtected}
 
 func (k archiveKind) idSuffix() string { return "-" + k.dir }
 
-// archive is a separate log, with its own numbers and chain, that receives some lines of a log file
-// before that file is deleted.
+// archive is a separate log that preserves selected lines of deleted log files. It has its own
+// sequence numbers and hash chain.
 type archive struct {
 	kind archiveKind
 	cfg  Config
@@ -45,12 +47,13 @@ type archive struct {
 	pending      []byte
 }
 
-// archiveFile copies the lines selected by kind from the log file at path to the archive, and syncs
-// them. next is the path of the following file. It returns the entry that records the deletion of
-// the file.
+// archiveFile copies the lines that belong in the given kind of archive from the log file at path,
+// and syncs the archive. nextPath is the path of the following log file. archiveFile returns the
+// entry with which the caller records the deletion of the file.
 //
 // Archived lines get a new hash chain, which must not hide earlier tampering. The file is therefore
-// verified while it is copied, and a failure is recorded as a line that Verify reports.
+// verified while it is copied. If verification fails, an EventDamage line is added to the archive,
+// and Verify reports it.
 func archiveFile(cfg Config, kind archiveKind, logID, path, next string) (*Entry, error) {
 	first := firstLine(path)
 	a := &archive{kind: kind, cfg: cfg, coveredSince: first.Time}
@@ -109,8 +112,8 @@ func (a *archive) copyLines(path string, first, following storedLine) (*Entry, e
 	return trim, err
 }
 
-// countCopiedLines returns the number of lines at the start of a file that an interrupted attempt
-// has already processed.
+// countCopiedLines returns the number of leading lines of a file that an earlier, interrupted
+// attempt to archive it has already processed.
 func (a *archive) countCopiedLines(path string, first storedLine) (n int, err error) {
 	all, err := listLogFiles(a.cfg.Dir)
 	if err != nil {
@@ -168,7 +171,8 @@ func (a *archive) flush() error {
 	return err
 }
 
-// close makes the archive durable, including the names of its files.
+// close syncs and closes the archive's current file. It also syncs the directories, so that new
+// files survive a crash.
 func (a *archive) close() error {
 	if a.w.file == nil {
 		return nil
@@ -176,7 +180,8 @@ func (a *archive) close() error {
 	return errors.Join(a.w.file.Sync(), a.w.file.Close(), syncDir(a.cfg.Dir), syncDir(filepath.Dir(a.cfg.Dir)))
 }
 
-// parseProtected parses a line if it is protected. Most other lines are rejected without parsing.
+// parseProtected parses a line and reports whether it is protected. A substring check rules out
+// most unprotected lines without parsing them.
 func parseProtected(line []byte) (storedLine, bool) {
 	if !bytes.Contains(line, []byte(`"changes":true`)) && !bytes.Contains(line, []byte(`"event":"`)) {
 		return storedLine{}, false
@@ -185,8 +190,8 @@ func parseProtected(line []byte) (storedLine, bool) {
 	return w, err == nil && w.isProtected()
 }
 
-// trailerOffset returns the offset of the log ID, sequence number and chain hash that the writer
-// appended to line, or -1.
+// trailerOffset returns the offset in line of the trailer (log ID, sequence number and chain hash),
+// or -1 if there is no trailer.
 func trailerOffset(line []byte) int {
 	seq := bytes.LastIndex(line, []byte(`,"seq":`))
 	if seq < 0 {
@@ -208,13 +213,14 @@ func parseTrailer(line []byte) (t trailer, ok bool) {
 	return t, err == nil
 }
 
-// toArchived moves the ID, number and chain of a valid line into the field "original".
+// toArchivedLine converts a valid log line for the archive, by moving its trailer into the
+// "original" field.
 func toArchived(line []byte) []byte {
 	cut := trailerOffset(line)
 	return fmt.Appendf(nil, "%s%s%s}\n", line[:cut], originalKey, line[cut+1:])
 }
 
-// fromArchived returns a line of the archive exactly as it was in the log.
+// restoreOriginalLine converts an archived line back to the exact form that it had in the main log.
 func fromArchived(line []byte) []byte {
 	cut, end := bytes.LastIndex(line, []byte(originalKey)), trailerOffset(line)
 	if cut < 0 || end < cut+len(originalKey) {

@@ -39,7 +39,8 @@ func (e *Entry) Caller() string {
 	return "anonymous"
 }
 
-// resource returns the resource part of User if that is an ARN, and otherwise User.
+// userResource returns the resource part of e.User if e.User is an ARN. Otherwise it returns e.User
+// unchanged.
 func (e *Entry) resource() string {
 	if parts := strings.SplitN(e.User, ":", 6); len(parts) == 6 && parts[0] == "arn" {
 		return parts[5]
@@ -47,7 +48,7 @@ func (e *Entry) resource() string {
 	return e.User
 }
 
-// isReserved reports whether Caller uses name for something other than an IAM user.
+// isReservedName reports whether Caller uses name for something other than an IAM user.
 func isReserved(name string) bool {
 	return slices.Contains([]string{"root", "lifecycle", "anonymous"}, strings.ToLower(name))
 }
@@ -73,7 +74,8 @@ func (e *Entry) matchesUser(name string) bool {
 	if kind != "assumed-role" {
 		return strings.HasSuffix(resource, "/"+name) || name == kind+"/"+lastElement(path)
 	}
-	// The caller chooses the name of a role session, so that name alone matches nothing.
+	// Callers choose the names of their role sessions freely, so a session name matches only
+	// together with its role.
 	role, _, _ := strings.Cut(path, "/")
 	return name == "role/"+role || name == path && role != "user" && role != "role"
 }

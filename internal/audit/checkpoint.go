@@ -11,11 +11,11 @@ import (
 
 const (
 	checkpointFile = "checkpoint.json"
-	// maxStateBytes limits the size of a checkpoint or of a target's position when it is read.
+	// maxStateBytes is the maximum size of a file that loadState reads.
 	maxStateBytes = 4 << 10
 )
 
-// loadState decodes a small JSON file of the log's directory into v. A missing file is not an
+// loadState decodes the named JSON file in the log directory into v. A missing file is not an
 // error.
 func (c *Config) loadState(name string, v any) error {
 	text, err := vfs.ReadFile(c.stateFS, filepath.Join(c.Dir, name), maxStateBytes)
@@ -28,7 +28,8 @@ func (c *Config) loadState(name string, v any) error {
 	return json.Unmarshal(text, v)
 }
 
-// saveState replaces a small JSON file of the log's directory, atomically and durably.
+// saveState atomically and durably replaces the named file in the log directory with the JSON
+// encoding of v.
 func (c *Config) saveState(name string, v any) error {
 	text, err := json.Marshal(v)
 	if err != nil {
@@ -48,8 +49,9 @@ func (w *writer) loadCheckpoint() trailer {
 	return saved
 }
 
-// saveCheckpoint records the end of the chain, so that the next start can continue it even if the
-// newest file has been truncated or moved. A failure is only logged: the files take precedence.
+// saveCheckpoint records the end of the chain, so that the chain can be continued after a restart
+// even if the newest file has been truncated or moved. Errors are logged but not returned, because
+// the checkpoint is only a fallback for the log files.
 func (w *writer) saveCheckpoint(event string) {
 	err := w.file.Sync() // the checkpoint must never be ahead of the durable lines
 	if err == nil {

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// fileBytes is the size at which a file is rotated. It is reduced if the log is too small for
-	// minFiles files.
+	// fileBytes is the default size at which a file is rotated. A smaller size is used if
+	// Config.TotalBytes cannot hold minFiles files of this size.
 	fileBytes = 64 << 20
 	// minFiles is the minimum number of files that a log is divided into, since space is freed one
 	// file at a time.
@@ -21,10 +21,10 @@ const (
 	maxQueue = 16 << 20
 	// flushDelay is how long asynchronous lines may be buffered in memory.
 	flushDelay = 100 * time.Millisecond
-	// syncInterval is how often the file is synced. A power failure can lose the lines of one
-	// interval.
+	// syncInterval is how often the file is synced. A power failure can lose the lines written
+	// since the last sync.
 	syncInterval = time.Second
-	// writeTimeout is how long the response to a change waits for its line to be written.
+	// writeTimeout is the maximum time that RecordChange waits for its line to be written.
 	writeTimeout = 2 * time.Second
 	// retryDelay is the delay after a failed write.
 	retryDelay = time.Second
@@ -38,10 +38,11 @@ type Config struct {
 	Node, Deployment string
 	// TotalBytes limits the size of all files, including the archive. The default is 1 GiB.
 	TotalBytes int64
-	// MinCoverage is the time that the log should cover. The server exports it for alerts.
+	// MinCoverage is the minimum period of history that the log should hold. The server exports it
+	// as a metric, for use in alerts.
 	MinCoverage time.Duration
-	// Required rejects changes while the log cannot be written, and syncs the line of each change
-	// before its response is sent.
+	// Required causes changes to be rejected while the log cannot be written. It also causes the
+	// line for each change to be synced before the response is sent.
 	Required bool
 	// Targets lists event targets that also receive every line. The server sends the lines with
 	// Ship.

@@ -25,7 +25,8 @@ const (
 	EventGap   = "gap"
 	// EventTrim records that the oldest file was deleted.
 	EventTrim = "trim"
-	// EventDamage records in the archive that a file failed verification when it was deleted.
+	// EventDamage appears in an archive, and records that a log file failed verification when it
+	// was archived.
 	EventDamage = "damage"
 )
 
@@ -51,10 +52,11 @@ type Entry struct {
 	// ClaimedAccessKey is the access key of a request whose signature was not verified. If it is
 	// set, AccessKey, User and Account are empty.
 	ClaimedAccessKey string `json:"claimedAccessKey,omitempty"`
-	// ParentKeys are the access keys and sessions that led to the caller's session, oldest first.
+	// ParentKeys lists the access keys and sessions from which the caller's session was derived,
+	// oldest first.
 	ParentKeys []string `json:"parentKeys,omitempty"`
-	// Issuer and Subject come from the verified OpenID Connect token that the caller presented, or
-	// that led to the caller's session.
+	// Issuer and Subject come from a verified OpenID Connect token. The token was either presented
+	// with this request or used to create the caller's session.
 	Issuer  string `json:"issuer,omitempty"`
 	Subject string `json:"subject,omitempty"`
 	// NewAccessKey is the ID of the access key or session that the request created.
@@ -70,21 +72,21 @@ type Entry struct {
 	Lost  uint64 `json:"lost,omitempty"`        // EventGap: number of lost lines
 	Chain string `json:"after_chain,omitempty"` // EventFile: chain hash of the previous line
 
-	// LostUnprotected is how many of the Lost lines are known to be unprotected.
+	// LostUnprotected is the number of lost lines that are known to be unprotected.
 	LostUnprotected uint64 `json:"lost_unprotected,omitempty"`
-	// Complete marks the first line of an archive that has all changes since line 1 of the log.
+	// Complete is set on line 1 of an archive that covers the main log from its very first line.
 	Complete bool `json:"complete,omitempty"`
-	// Trimmed describes the file of an EventTrim or EventDamage.
+	// Trimmed describes the log file that an EventTrim or EventDamage line refers to.
 	Trimmed *Trimmed `json:"trimmed,omitempty"`
-	// NoEffect marks a change that failed with status 499 or 5xx before it was authorized. Without
-	// it, a request with such a status may have taken effect.
+	// NoEffect is set if a mutating request failed with status 499 or 5xx before it was authorized.
+	// If NoEffect is not set, a request with such a status may have taken effect.
 	NoEffect bool `json:"noEffect,omitempty"`
 	// Truncated is set if values were shortened to fit the size limit of a line.
 	Truncated bool `json:"truncated,omitempty"`
 }
 
-// Trimmed describes a deleted file: the numbers of its first and last line, and how many of its
-// lines were kept in the archive or dropped.
+// Trimmed describes a deleted log file: the sequence numbers of its first and last lines, how many
+// lines were kept in an archive, and how many were dropped.
 type Trimmed struct {
 	First   uint64 `json:"first"`
 	Last    uint64 `json:"last"`
@@ -99,7 +101,8 @@ type API struct {
 	Object       string `json:"object,omitempty"`
 	VersionID    string `json:"versionId,omitempty"`
 	DeleteMarker bool   `json:"deleteMarker,omitempty"` // VersionID refers to a delete marker
-	// The version was permanently deleted. Removing a delete marker restores the object.
+	// Removed is set if the version was permanently deleted. Removing a delete marker restores the
+	// object.
 	Removed    bool        `json:"removed,omitempty"`
 	Objects    []Object    `json:"objects,omitempty"` // set for multi-object operations
 	Source     *Source     `json:"source,omitempty"`  // set for copies

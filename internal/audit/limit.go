@@ -10,11 +10,12 @@ import (
 )
 
 const (
-	// maxUnprotectedLine is the maximum encoded size of an unprotected line, which keeps it below 8
-	// KiB including the trailer. Any object key fits, even if all its bytes need escaping.
+	// maxUnprotectedLine is the maximum encoded size of an unprotected line without its trailer.
+	// With the trailer, the line stays below 8 KiB. Any object key fits, even if all its bytes need
+	// escaping.
 	maxUnprotectedLine = 8<<10 - 256
-	// minValueBytes is the length below which values are not shortened. Times, IDs and error codes
-	// are shorter.
+	// minValueBytes is the minimum length to which a value is truncated. Timestamps, IDs and error
+	// codes are shorter, so they always stay intact.
 	minValueBytes = 64
 
 	// The HTTP statuses that determine whether a request can have changed something.
@@ -24,8 +25,9 @@ const (
 )
 
 // isProtected reports whether the entry records a change that the server or an authenticated client
-// has made, or may have made. Only protected entries can evict a protected entry from the log,
-// because a client without write permission can generate all other kinds.
+// has made, or may have made. A protected entry can be evicted from the log only by other protected
+// entries. This matters because even a client without write permission can generate unprotected
+// entries.
 func (e *Entry) isProtected() bool {
 	if e.API == nil {
 		return e.Event == EventStart && e.Clean != nil && !*e.Clean || e.Lost > e.LostUnprotected
@@ -45,9 +47,9 @@ func (o Object) maybeDeleted() bool {
 	return slices.Contains([]string{"", "InternalError", "SlowDown", "ServiceUnavailable", "ClientClosedRequest"}, o.Error)
 }
 
-// truncateEntry returns a copy of the entry encoded in line whose encoding has at most limit bytes.
-// It truncates the longest values first. It operates on the JSON, so it covers every field of
-// Entry.
+// truncateEntry decodes the entry in line and shortens it until its encoding fits in limit bytes.
+// It truncates the longest values first. It operates on generic JSON values, so it covers every
+// field of Entry.
 func truncateEntry(line []byte, limit int) (*Entry, error) {
 	var tree map[string]any
 	dec := json.NewDecoder(bytes.NewReader(line))
@@ -91,7 +93,8 @@ func truncateValue(v any, size int) any {
 			}
 		}
 	case map[string]any:
-		// No struct has this many fields or such long names, so only maps lose members.
+		// No struct in an Entry has this many fields, or a field name long enough to be truncated,
+		// so members are removed only from Go maps.
 		const maxMembers = 48
 		for i, name := range slices.Sorted(maps.Keys(v)) {
 			if i >= maxMembers || truncateString(name, size) != name {

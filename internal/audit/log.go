@@ -19,8 +19,9 @@ var errWriteTimeout = errors.New("disk write timed out")
 // entries.
 type Log struct {
 	cfg    Config
-	writer writer // used only by run
-	// trimmed is closed when the last trim has finished. Only run uses it.
+	writer writer // used only by the run goroutine
+	// trimDone is closed when the most recent trim has finished. It is accessed only by the run
+	// goroutine.
 	trimmed chan struct{}
 
 	mu      sync.Mutex
@@ -52,8 +53,8 @@ type batch struct {
 
 func newBatch(buf []byte) *batch { return &batch{lines: buf[:0], done: make(chan struct{})} }
 
-// Open opens the log and continues after its last line. If the files cannot be written, Open fails
-// if Config.Required is set. Otherwise it succeeds and the log retries later.
+// Open opens the log for appending. If the files cannot be written and Config.Required is set, Open
+// returns an error. If Config.Required is not set, Open succeeds and the log retries later.
 func Open(cfg Config) (*Log, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -85,8 +86,8 @@ func (l *Log) Close() error {
 // Enabled reports whether audit logging is enabled.
 func (l *Log) Enabled() bool { return l != nil }
 
-// Counts returns the number of lines that were written, that were lost because they could not be
-// written, and that were deleted before a target received them.
+// Counts returns three line counts: lines that were written, lines that were lost because they
+// could not be written, and lines that were deleted before a target received them.
 func (l *Log) Counts() (written, lost, unsent uint64) {
 	if l == nil {
 		return 0, 0, 0
@@ -105,9 +106,9 @@ func (l *Log) RecordRead(e *Entry) {
 	}
 }
 
-// RecordChange logs a change and waits until the line is in the file, where it survives a process
-// crash. It waits at most writeTimeout. If the disk hangs, the line is written later or counted as
-// lost. If Config.Required is set, it returns an error unless the line is durable.
+// RecordChange logs a change and waits up to writeTimeout for the line to reach the file, where it
+// survives a process crash. If the disk hangs, the line is written later or counted as lost. If
+// Config.Required is set, RecordChange returns an error unless the line is durable.
 func (l *Log) RecordChange(e *Entry) error {
 	if l == nil {
 		return nil
@@ -179,8 +180,9 @@ func (l *Log) enqueue(e *Entry, wait bool) *batch {
 	return b
 }
 
-// encodeWithin stamps an entry with the time and encodes it into l.line, shortened if it exceeds
-// limit. The caller must hold l.mu. It is released during the shortening, which is slow.
+// encodeWithin sets the entry's timestamp and encodes the entry into l.line, truncating it if it
+// exceeds limit bytes. The caller must hold l.mu. Truncation is slow, so encodeWithin releases the
+// lock while it truncates.
 func (l *Log) encodeWithin(e *Entry, limit int) (err error) {
 	for {
 		e.Time = l.cfg.Now().UTC() // set under the lock, so that lines are in time order
@@ -271,8 +273,9 @@ func (l *Log) reportFailure(err error) {
 	}
 }
 
-// persistQueuedCount records how many lines would be lost if the process were killed now: the given
-// number plus all lines queued or dropped since. Zero clears the count.
+// persistQueuedCount records how many lines would be lost if the process were killed now. The count
+// is batchLines, the size of the batch that could not be written, plus all lines queued or dropped
+// after that batch. If batchLines is zero, the count is cleared.
 func (l *Log) persistQueuedCount(lines uint64) {
 	if lines > 0 {
 		l.mu.Lock()

@@ -57,8 +57,8 @@ func parseLine(line []byte) (w storedLine, err error) {
 	return w, err
 }
 
-// firstLine returns the first line of a file. The result is zero if the file is missing or empty,
-// or if the line is corrupt.
+// firstLine returns the first line of a file. It returns the zero value if the file is missing or
+// empty, or if the line is corrupt.
 func firstLine(path string) (w storedLine) {
 	_ = scanLines(path, func(line []byte) bool {
 		w, _ = parseLine(line)

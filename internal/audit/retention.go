@@ -30,12 +30,12 @@ func (l *Log) waitForTrim() {
 	}
 }
 
-// trim deletes files until there is space for the current file to fill up, and for the copy of one
-// file in the archive.
+// trim deletes old files until the size limit leaves space for two more files: the current file
+// once it is full, and the archived copy of one file.
 //
-// A file of the archive is deleted only while the archive exceeds half of the total size. Since
-// the archive holds only protected lines, no number of other lines can displace them. The session
-// archive has a separate share, which comes out of the other half.
+// Archive files are deleted only while the archive takes up more than half of the size limit. The
+// archive holds only protected lines, so unprotected lines can never displace them. The session
+// archive has a separate quota, which comes out of the other half.
 func (l *Log) trim(logID string) error {
 	for {
 		select {
@@ -70,8 +70,8 @@ func (l *Log) trim(logID string) error {
 	}
 }
 
-// trimFile archives the protected lines of a file and deletes it. If they cannot be archived, it
-// deletes the file only if force is set: the log must not fill the disk.
+// trimFile archives the protected lines of a file and then deletes the file. If archiving fails,
+// the file is deleted only if force is set, which keeps the log from filling the disk.
 func (l *Log) trimFile(logID, path, next string, force bool) error {
 	e, err := archiveFile(l.cfg, changeArchive, logID, path, next)
 	if err != nil {
@@ -119,9 +119,9 @@ func (l *Log) Dropped() uint64 {
 	return l.counts.dropped.Load()
 }
 
-// Coverage returns how many seconds of history the log holds, for all lines and for changes. A
-// result is +Inf until such a line has been deleted, so that a new log is not reported as too
-// short.
+// Coverage returns how many seconds of history the log holds, for all lines and for changes only.
+// Each result is +Inf until a line of that kind has been deleted, so that a new log does not
+// trigger an alert about short coverage.
 func (l *Log) Coverage() (all, changes float64) {
 	if l == nil {
 		return math.Inf(1), math.Inf(1)
@@ -136,8 +136,9 @@ func (l *Log) Coverage() (all, changes float64) {
 	return seconds(recent), seconds(archived)
 }
 
-// oldestLines returns the first line of the log and the first line of the archive. Without an
-// archive, both are the first line of the log. Complete is set if there were no earlier lines.
+// oldestLines returns the oldest line of the main log and the oldest line of the archive. If there
+// is no archive, it returns the oldest line of the main log for both. A result has Complete set if
+// no earlier lines ever existed.
 func (l *Log) oldestLines() (recent, archived storedLine) {
 	first := func(dir string) storedLine {
 		all, _ := listLogFiles(dir) // the writer reports a directory that cannot be read

@@ -16,8 +16,9 @@ import (
 )
 
 const (
-	// MaxResults and maxResultBytes limit the lines and bytes of a search result, because results
-	// are sent between nodes. The first line is always included.
+	// MaxResults and maxResultBytes limit the number of lines and bytes in a search result, because
+	// results are sent between nodes. The first matching line is returned even if it exceeds the
+	// byte limit.
 	MaxResults     = 1000
 	maxResultBytes = 2 << 20
 )
@@ -28,14 +29,15 @@ type Filter struct {
 	// Key is a key prefix, or the exact key if Whole is set.
 	Key   string `json:"key,omitempty"`
 	Whole bool   `json:"whole,omitempty"`
-	// User is an ARN, a name as Entry.Caller returns it, role/NAME, an OpenID Connect subject, or an
-	// access key. A key also matches its creation, its sessions, and failed attempts to use it.
+	// User is an ARN, a name returned by Entry.Caller, role/NAME, an OpenID Connect subject, or an
+	// access key. An access key also matches the request that created it, the sessions derived from
+	// it, and failed attempts to use it.
 	User string `json:"user,omitempty"`
 	// Operation is matched case-insensitively.
 	Operation string    `json:"operation,omitempty"`
 	Since     time.Time `json:"since,omitzero"`
 	Until     time.Time `json:"until,omitzero"`
-	// Changes excludes read-only requests.
+	// Changes, if set, excludes read-only requests.
 	Changes bool `json:"changes,omitempty"`
 	// Limit is the maximum number of lines, up to MaxResults. The newest matches are returned.
 	Limit int `json:"limit"`
@@ -47,9 +49,10 @@ type SearchResult struct {
 	Lines []json.RawMessage `json:"lines"`
 	// More is set if there are older matches.
 	More bool `json:"more"`
-	// Begins is the time from which the log is complete.
+	// Begins is the time of the oldest line in the main log. The log is complete from then on.
 	Begins time.Time `json:"begins"`
-	// ChangesBegin is the time from which the log has all changes. Release 0.3.0 does not set it.
+	// ChangesBegin is the start of the period for which the log and its archive contain all
+	// changes. Release 0.3.0 does not set it.
 	ChangesBegin time.Time `json:"changes_begin,omitzero"`
 }
 
@@ -80,9 +83,9 @@ func (l *Log) Search(f Filter) (SearchResult, error) {
 type searcher struct {
 	filter     Filter
 	substrings [][]byte
-	bytesLeft  int // bytes left in the result
+	bytesLeft  int // remaining size budget of the result
 	found      SearchResult
-	// oldest is the first line of the oldest file that was searched outside the archive.
+	// oldest is the first line of the oldest file of the main log that has been searched.
 	oldest storedLine
 }
 
@@ -112,7 +115,7 @@ func (s *searcher) searchArchives(dirs ...string) error {
 			return err
 		}
 		for i, line := range one.found.Lines {
-			w, _ := parseLine(line) // searchFile has parsed it
+			w, _ := parseLine(line) // cannot fail: searchFile has already parsed the line
 			matches = append(matches, match{line, w.Time, w.Seq, one.found.More && i == len(one.found.Lines)-1})
 		}
 	}
@@ -176,7 +179,8 @@ func (s *searcher) searchFile(file string) (first storedLine, matches []json.Raw
 		case err != nil || !s.filter.match(&w.Entry):
 		case w.Original == nil:
 			matches = append(matches, slices.Clone(line))
-		// Otherwise the line was already found in the main log.
+		// Add an archived line only if it predates the files of the main log that were searched.
+		// Otherwise it has already been found there.
 		case s.oldest.Seq == 0 || w.Original.Seq < s.oldest.Seq || w.Time.Before(s.oldest.Time):
 			matches = append(matches, fromArchived(line))
 		}

@@ -6,18 +6,20 @@ import (
 )
 
 const (
-	// SessionDir is the subdirectory that holds the session creations of deleted log files.
+	// SessionDir is the subdirectory of the session archive, which preserves the lines that record
+	// new sessions after their log files are deleted.
 	SessionDir = "sessions"
-	// sessionShare limits the session archive to 1/sessionShare of the total size.
+	// sessionArchiveDivisor limits the session archive to Config.TotalBytes/sessionArchiveDivisor.
 	sessionShare = 8
 )
 
-// sessionArchive keeps the lines that record the creation of a session. Any holder of a key can
-// create sessions without a permission, so these lines must not share the archive of changes.
+// sessionArchive keeps the lines that record the creation of a session. Creating a session requires
+// only an access key and no permission, so these lines are archived separately and cannot displace
+// changes.
 var sessionArchive = archiveKind{SessionDir, parseSessionCreation}
 
-// parseSessionCreation parses a line if it records a new session. The creation of a permanent key
-// is a change.
+// parseSessionCreation parses a line and reports whether it records a new session. It returns false
+// for the creation of a permanent access key, which is archived as a change.
 func parseSessionCreation(line []byte) (storedLine, bool) {
 	if !bytes.Contains(line, []byte(`"newAccessKey":"`)) {
 		return storedLine{}, false
@@ -26,8 +28,9 @@ func parseSessionCreation(line []byte) (storedLine, bool) {
 	return w, err == nil && w.NewAccessKey != "" && !w.Changes
 }
 
-// archiveSessions copies the session creations of a log file to their archive, and returns their
-// number. A failure is only logged, because it must not stop the archiving of changes.
+// archiveSessions copies the lines that record new sessions from a log file to the session archive,
+// and returns how many there are. Errors are logged but not returned, so that they do not prevent
+// changes from being archived.
 func (l *Log) archiveSessions(logID, path, next string) uint64 {
 	found := false
 	err := scanLines(path, func(line []byte) bool {

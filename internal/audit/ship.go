@@ -24,9 +24,9 @@ type shipPosition struct {
 }
 
 // Ship sends all lines to the named target, in order, until ctx is done. The log files serve as the
-// queue, so a slow target never delays a request, and shipping resumes after a restart. send
-// returns how many leading lines were delivered. After a failure, the target may receive
-// duplicates.
+// queue, so a slow target never delays a request, and shipping resumes after a restart. The send
+// callback returns the number of lines, counted from the start of the batch, that it delivered.
+// After a failure, the target may receive duplicates.
 func (l *Log) Ship(ctx context.Context, name string, send func(ctx context.Context, lines [][]byte) (int, error)) {
 	stateFile := "sent-" + name + ".json"
 	var at shipPosition
@@ -99,14 +99,15 @@ func (l *Log) markShipping(name string) bool {
 	return before
 }
 
-// readLinesAfter returns the next batch of lines after seq, and the number of lines between seq and
-// the batch that no longer exist.
+// readLinesAfter returns the next batch of lines after sequence number seq. It also returns the
+// number of lines that are missing between seq and the start of the batch.
 func (l *Log) readLinesAfter(seq uint64) (next [][]byte, missing uint64, err error) {
 	all, err := listLogFiles(l.cfg.Dir)
 	if err != nil || len(all) == 0 {
 		return nil, 0, err
 	}
-	// Start at the last file that begins at or before the next line, or else at the oldest file.
+	// Start at the file that should contain line seq+1. If that file has been deleted, start at the
+	// oldest file.
 	i := len(all) - 1
 	for ; i > 0; i-- {
 		if first, _ := parseFileName(all[i]); first <= seq+1 {

@@ -10,12 +10,13 @@ import (
 )
 
 // unwrittenCounter persists the number of lines that are queued in memory because the log cannot be
-// written. If the process is killed, the next one reports them as lost. The file has a fixed
-// length, so it can be overwritten even on a full disk.
+// written. If the process is killed, those lines are reported as lost after the restart. The file
+// has a fixed length, so it can be overwritten even on a full disk.
 type unwrittenCounter struct {
 	file   *os.File
 	stored uint64
-	// inherited is the count left by the previous process. It is cleared once it has been logged.
+	// inherited is the count left by the previous process. It is reset to zero after it has been
+	// recorded in a gap event.
 	inherited uint64
 }
 

@@ -15,7 +15,7 @@ import (
 type Report struct {
 	Node  string `json:"node"` // node name in the last line
 	LogID string `json:"logid,omitempty"`
-	// Archive is set for an archive, whose lines have separate numbers.
+	// Archive is set if the log is an archive, which has its own sequence numbers.
 	Archive bool      `json:"archive,omitempty"`
 	First   uint64    `json:"first"` // sequence number
 	Last    uint64    `json:"last"`
@@ -93,10 +93,12 @@ type chainSet struct {
 	reports   []*Report
 }
 
-// verifierFor returns the verifier for a line, and creates it if the line starts another log.
+// verifierForLine returns the verifier of the log that a line belongs to. It creates a verifier if
+// the line is the first of its log.
 //
-// Lines written by release 0.3.0 have no log ID. If the line or the chain has none, the line
-// belongs to the chain that its hash continues, or else to the chain with the same node name.
+// Lines are normally matched by log ID, but release 0.3.0 did not write one. If the line or the log
+// has no ID, the line is assigned to the log whose hash chain it continues or, failing that, to the
+// log with the same node name.
 func (c *chainSet) verifierFor(line []byte, w *storedLine) *verifier {
 	var named *verifier
 	cut := bytes.LastIndex(line, []byte(chainKey))
@@ -127,7 +129,8 @@ func (c *chainSet) verifierFor(line []byte, w *storedLine) *verifier {
 
 func isArchived(w *storedLine) bool { return archiveName(w.LogID) != "" }
 
-// archiveName returns the directory name of the archive with the given ID, or "" for a log's ID.
+// archiveName returns the directory name of the archive with the given log ID, or "" if the ID
+// belongs to a main log.
 func archiveName(logID string) string {
 	for _, kind := range []archiveKind{changeArchive, sessionArchive} {
 		if strings.HasSuffix(logID, kind.idSuffix()) {
@@ -137,7 +140,7 @@ func archiveName(logID string) string {
 	return ""
 }
 
-// ArchiveName returns "changes" or "sessions" for the report of an archive, and otherwise "".
+// ArchiveName returns "changes" or "sessions" if r describes an archive, and "" otherwise.
 func (r *Report) ArchiveName() string { return archiveName(r.LogID) }
 
 // fileHead holds the path of a file, and the node, log ID, sequence number and time of its first
@@ -147,12 +150,13 @@ type fileHead struct {
 	node, id string
 	first    uint64
 	at       time.Time
-	// singleChain is set for a file written by a node, which holds exactly one chain.
+	// singleChain is set if the file was written by a node rather than by a target. Such a file
+	// holds exactly one chain.
 	singleChain bool
 }
 
-// sortFiles orders files by time. Files of the same node are ordered by sequence number, because
-// its clock may have jumped.
+// sortFiles orders files by time. Files from the same node are ordered by sequence number instead,
+// because the node's clock may have jumped.
 func sortFiles(paths []string) ([]fileHead, error) {
 	var parts []fileHead
 	for _, path := range paths {
@@ -173,8 +177,8 @@ func sortFiles(paths []string) ([]fileHead, error) {
 	return parts, nil
 }
 
-// sortGroups sorts each group of files with the same non-empty key by sequence number, reusing the
-// positions that the group occupies.
+// sortGroups groups files by key and sorts each group by sequence number. Files are exchanged only
+// within their group, and files with an empty key do not move.
 func sortGroups(parts []fileHead, key func(fileHead) string) {
 	places := map[string][]int{}
 	for i, p := range parts {
@@ -193,8 +197,8 @@ func sortGroups(parts []fileHead, key func(fileHead) string) {
 	}
 }
 
-// duplicateWindow is the number of recent lines that a verifier recognizes as duplicates. After a
-// failure, a target can receive up to one batch twice.
+// duplicateWindow is the number of recent lines that a verifier tracks to detect duplicates. After
+// a failure, a target can receive up to one batch twice.
 const duplicateWindow = 2 * maxShipLines
 
 type verifier struct {
@@ -203,7 +207,7 @@ type verifier struct {
 	line  int
 	chain string
 	names map[string]bool // all names that the node has had
-	// recent maps the sequence numbers of recent lines to their hashes under seed.
+	// recent maps the sequence numbers of recent lines to their maphash values.
 	recent map[uint64]uint64
 	seed   maphash.Seed
 }
@@ -229,7 +233,7 @@ func (v *verifier) verifyLine(line []byte, w *storedLine, err error) {
 	switch {
 	case v.Last == 0:
 		v.First, v.From = w.Seq, w.Time
-		before = w.Chain // the chain before this file; "" at the start of the log
+		before = w.Chain // the chain hash that precedes this file; "" at the start of the log
 	case w.Seq <= v.Last:
 		v.addFault("line number %d comes after number %d", w.Seq, v.Last)
 		return

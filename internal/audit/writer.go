@@ -44,15 +44,16 @@ type writer struct {
 	out       []byte
 	// rotated, if not nil, is called after a full file has been replaced by a new one.
 	rotated func()
-	// complete is the value of Entry.Complete in line 1.
+	// complete is the value to write as Entry.Complete in the first line of the log.
 	complete bool
-	// before holds the values of size, seq and chain before the last append.
+	// beforeAppend holds the values that size, seq and chain had before the last append, so that it
+	// can be undone.
 	before struct {
 		size  int64
 		seq   uint64
 		chain string
 	}
-	// initialSeq is 1 plus the number of the last line that existed at startup, or 0 until the
+	// initialSeq is the sequence number of the first line written after startup. It is 0 until the
 	// files have been opened.
 	initialSeq atomic.Uint64
 }
@@ -135,9 +136,9 @@ func (w *writer) writeEvent(e *Entry) error {
 	return w.append(line.Bytes())
 }
 
-// openNewestFile opens the newest file and continues the chain after its last line, or after the
-// checkpoint saved if that is further ahead. clean reports whether the previous shutdown was clean
-// or the log is new.
+// openNewestFile opens the newest file and resumes the chain from the file's last line or from the
+// checkpoint, whichever is later. The clean result is true if the previous shutdown was clean or
+// the log is new.
 func (w *writer) openNewestFile(saved trailer) (clean bool, err error) {
 	all, err := listLogFiles(w.cfg.Dir)
 	if err != nil {
@@ -176,7 +177,7 @@ func (w *writer) openNewestFile(saved trailer) (clean bool, err error) {
 		w.cfg.Logger.Warn("the last lines of the audit log were removed or moved while the node was stopped",
 			"file", newest, "ends_at", last.Seq, "expected", saved.Seq)
 		w.resume(saved)
-	default: // The end of the chain is unknown. Skip all numbers that the file can have used.
+	default: // The end of the chain is unknown. Skip every sequence number that the file could have used.
 		w.cfg.Logger.Error("newest audit log file is corrupt; starting a new file", "file", newest)
 		w.resume(trailer{LogID: saved.LogID, Seq: max(saved.Seq, first+uint64(info.Size()))}) //nolint:gosec // a size
 	}
@@ -186,7 +187,8 @@ func (w *writer) openNewestFile(saved trailer) (clean bool, err error) {
 	return intact && saved.Event == EventStop, w.startFile()
 }
 
-// resume makes the next line follow last. It generates a log ID if there is none yet.
+// resume continues the sequence numbers and the hash chain from the given trailer. It generates a
+// log ID if there is none yet.
 func (w *writer) resume(last trailer) {
 	w.id, w.seq, w.chain = cmp.Or(last.LogID, w.id, rand.Text()[:idLength]), last.Seq, last.ChainSum
 	w.initialSeq.CompareAndSwap(0, last.Seq+1)
@@ -247,12 +249,12 @@ func (w *writer) writeHeader() error {
 	return w.writeEvent(&Entry{Event: EventFile, Chain: w.chain, Complete: w.complete && w.seq == 0})
 }
 
-// checkSize handles a file whose size another program has changed. If the file was emptied, as by
-// logrotate's copytruncate, it gets a new header. Otherwise it is left untouched and a new file is
-// started.
+// checkSize detects whether another program has changed the size of the current file. If the file
+// was emptied, for example by logrotate's copytruncate, checkSize writes a new header. After any
+// other change, it leaves the file untouched and starts a new one.
 //
 // A truncation right after the check is harmless. The file is opened with O_APPEND, so the lines
-// land at its start, and the next check starts a new file.
+// are written at its start, and the next check starts a new file.
 func (w *writer) checkSize() error {
 	info, err := w.file.Stat()
 	switch {

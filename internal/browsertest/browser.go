@@ -32,7 +32,8 @@ type Browser struct {
 // Firefox, and any other selects Chromium.
 const BrowserEnvVar = "TEST_BROWSER"
 
-// findExecutable returns the path of the first installed program in names, or "".
+// findExecutable returns the path of the first of the named programs that is installed, or "" if
+// none is.
 func findExecutable(names ...string) string {
 	for _, name := range names {
 		if path, err := exec.LookPath(name); name != "" && err == nil {
@@ -60,7 +61,8 @@ func Start(t *testing.T) *Browser {
 	defer shared.mu.Unlock()
 	if shared.users == 0 {
 		var err error
-		// t.TempDir would fail the test if a browser subprocess is still writing to it
+		// Avoid t.TempDir, whose cleanup fails the test if a browser subprocess is still writing to
+		// the directory.
 		if shared.dir, err = os.MkdirTemp("", "holdfast-browser-"); err != nil {
 			t.Fatal(err)
 		}
@@ -75,8 +77,8 @@ func Start(t *testing.T) *Browser {
 	return &b
 }
 
-// shared is the browser used by all concurrently running tests, because starting one takes longer
-// than most tests. Their pages are isolated from each other.
+// shared is the browser that all concurrently running tests use. It is shared because starting a
+// browser takes longer than most tests. The pages of different tests are isolated from each other.
 var shared sharedBrowser
 
 type sharedBrowser struct {
@@ -86,7 +88,7 @@ type sharedBrowser struct {
 	users   int
 }
 
-// release drops a reference to the browser and closes it after the last test.
+// release drops a reference to the browser, and closes the browser if no references remain.
 func (r *sharedBrowser) release() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -137,7 +139,7 @@ func (b *Browser) findDownload(name string) string {
 			names[d.GUID] = d.SuggestedFilename
 		}
 		if written := []rune(names[d.GUID]); d.State == "completed" && slices.EqualFunc(written, []rune(name), func(w, r rune) bool { return w == r || w == '_' }) {
-			// otherwise the download belongs to another test
+			// If the file is not in this test's directory, the download belongs to another test.
 			if _, err := os.Stat(filepath.Join(b.downloads, string(written))); err == nil {
 				return string(written)
 			}

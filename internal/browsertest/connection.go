@@ -34,8 +34,8 @@ type connection struct {
 	events  []message
 }
 
-// connect returns a connection that writes commands with send, and reads responses and events from
-// next until it fails.
+// connect returns a connection that sends commands by calling send. It reads responses and events
+// by calling receive until that function returns an error.
 func connect(send func(text []byte) error, next func() (message, error)) *connection {
 	c := &connection{send: send, pending: map[int]chan message{}}
 	go c.readLoop(next)

@@ -65,8 +65,8 @@ func startFirefox(t *testing.T, path, dir string) *Browser {
 	return b
 }
 
-// dialWhenReady waits until the browser has written its listening address to file, and connects to
-// it.
+// dialWhenReady waits until the browser has written its listening address to the named file, and
+// then connects to that address.
 func dialWhenReady(file string) (*socket, error) {
 	for end := time.Now().Add(Timeout); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		var at struct {

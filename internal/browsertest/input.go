@@ -31,7 +31,7 @@ const (
 // enabled and stationary, and retries if the click misses because the element moved.
 func (p *Page) Click(name string) {
 	p.t.Helper()
-	// hit is undefined if the click loaded another page
+	// globalThis.hit is undefined if the click loaded another page.
 	for hit := false; !hit; p.Eval("globalThis.hit !== false", &hit) {
 		place := struct{ X, Y float64 }{}
 		p.WaitUntil("globalThis.place = await stillPlace(" + quote(name) + ", " + quote(buttonSelector) + ")")
@@ -51,7 +51,7 @@ func (p *Page) Fill(name, text string) {
 	p.call("Input.insertText", values{"text": text}, nil)
 }
 
-// SelectOption selects the first option of a field whose text starts with option.
+// SelectOption selects the first option whose text starts with prefix in the named field.
 func (p *Page) SelectOption(name, option string) {
 	p.t.Helper()
 	at := "findByName(" + quote(name) + ", " + quote(inputSelector) + ")"
@@ -59,7 +59,8 @@ func (p *Page) SelectOption(name, option string) {
 	p.Eval("(() => { const e = "+at+"; e.value = [...e.options].find((o) => o.text.startsWith("+quote(option)+")).value; e.dispatchEvent(new Event('change', {bubbles: true})); })()", nil)
 }
 
-// Press presses a key, such as Tab, Enter or 9, given its name and key code.
+// Press presses and releases a key, given its name (such as "Tab", "Enter" or "9") and its key
+// code.
 func (p *Page) Press(key string, code int) {
 	p.t.Helper()
 	text := map[string]string{"Enter": "\r"}[key]

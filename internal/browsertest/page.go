@@ -136,7 +136,7 @@ func (p *Page) WaitUntil(expression string) {
 	p.t.Fatalf("timed out waiting for: %s %s\nPage text:\n%s\nErrors: %s", expression, failure, text, p.Errors())
 }
 
-// WaitForText waits until the page shows text.
+// WaitForText waits until the page displays the given text.
 func (p *Page) WaitForText(text string) {
 	p.t.Helper()
 	p.WaitUntil("document.body.innerText.includes(" + quote(text) + ")")

@@ -14,12 +14,13 @@ const (
 	// contentionDelay is how long a request waits before it first calls OnContention. Most requests
 	// are granted sooner.
 	contentionDelay = 200 * time.Millisecond
-	// contentionInterval is the interval between further calls.
+	// contentionInterval is the interval between subsequent calls to OnContention.
 	contentionInterval = time.Second
-	// congestionStart and congestionEnd are divisors of Config.MaxWait. While the oldest waiter has
-	// waited between MaxWait/congestionStart and MaxWait/congestionEnd, grants alternate between
-	// the oldest and the newest waiter, because the queue may be full of clients that will stall in
-	// turn. After that, the oldest waiters are close to timing out and have priority again.
+	// The budget is congested while the oldest request has waited for between one tenth and one
+	// half of Config.MaxWait. During congestion, grants alternate between the oldest and the newest
+	// request, because the queue may be full of slow clients that would each stall once they get
+	// memory. Past the upper limit, the oldest requests are close to timing out and regain
+	// priority.
 	congestionStart, congestionEnd = 10, 2
 )
 
@@ -27,9 +28,11 @@ const (
 type Config struct {
 	// Bytes is the total size of the budget.
 	Bytes int64
-	// TryLimit is the usage up to which TryAcquire succeeds. Zero disables TryAcquire.
+	// TryLimit is the maximum number of bytes that may be in use after a successful TryAcquire.
+	// Zero disables TryAcquire.
 	TryLimit int64
-	// MaxWait is how long Acquire waits. Zero means until the context is done.
+	// MaxWait is the maximum time that Acquire waits. If it is zero, Acquire waits until its
+	// context is done.
 	MaxWait time.Duration
 	// OnContention, if not nil, is called by each waiting request after a short delay and then
 	// every second, so that the owner can free memory.
@@ -37,7 +40,8 @@ type Config struct {
 }
 
 // Budget limits the number of bytes in use. Requests are granted in arrival order, so that small
-// ones do not starve large ones. Under congestion, every second grant goes to the newest request.
+// ones do not starve large ones. Under congestion, grants alternate between the oldest and the
+// newest request.
 type Budget struct {
 	cfg        Config
 	mu         sync.Mutex
@@ -74,7 +78,7 @@ func (b *Budget) Acquire(ctx context.Context, n int64) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	select {
-	case <-w.ready: // The request was granted concurrently, so release it.
+	case <-w.ready: // The memory was granted just as the wait ended, so release it.
 		b.used -= n
 	default:
 		b.queue.Remove(place)
@@ -135,8 +139,8 @@ func (b *Budget) hasSpare(n int64) bool {
 	return b.queue.Len() == 0 && b.used+n <= min(b.cfg.TryLimit, b.cfg.Bytes)
 }
 
-// ForceAcquire reserves n bytes even if that exceeds the budget. It is for the few requests that
-// others depend on to make progress.
+// ForceAcquire reserves n bytes even if that exceeds the budget. Use it only for a request that
+// must proceed before other requests can make progress.
 func (b *Budget) ForceAcquire(n int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -8,8 +8,8 @@ import (
 	"holdfast/internal/kind"
 )
 
-// Meter measures how fast a request body arrives. A Sender embeds it, and other goroutines may
-// query it.
+// Meter measures how fast a request body arrives. It is meant to be embedded in a Sender, and may
+// be queried from other goroutines.
 type Meter struct {
 	BytesRead atomic.Int64
 	Aborted   atomic.Bool // the body was too slow; further reads fail

@@ -15,10 +15,11 @@ const (
 	defaultGracePeriod = 5 * time.Second
 	// packetSize is the typical payload of one network packet, in bytes.
 	packetSize = 1460
-	// contentionResetDelay is how long no request must have waited for a period of contention to
-	// end.
+	// contentionResetDelay is the quiet time that ends a period of contention. The period ends once
+	// no request has been waiting for this long.
 	contentionResetDelay = 3 * time.Second
-	// maxDoublings limits the uploads aborted per call to 1,024.
+	// maxDoublings caps the growth of the abort limit, so that one call to AbortSlowest aborts at
+	// most 1,024 uploads.
 	maxDoublings = 10
 )
 
@@ -45,10 +46,11 @@ type Senders struct {
 	mu  sync.Mutex
 	all map[Sender]Pace // progress at the last successful rate check
 
-	contendedSince, lastContended time.Time // start and latest report of the current contention
+	// when the current period of contention started, and when it was last observed
+	contendedSince, lastContended time.Time
 }
 
-// Add starts tracking b.
+// Add starts tracking a sender.
 func (s *Senders) Add(b Sender) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -58,7 +60,7 @@ func (s *Senders) Add(b Sender) {
 	s.all[b] = Pace{}
 }
 
-// Remove stops tracking b. It is idempotent.
+// Remove stops tracking a sender. It is idempotent.
 func (s *Senders) Remove(b Sender) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -72,10 +74,11 @@ func (s *Senders) Len() int {
 	return len(s.all)
 }
 
-// AbortSlowest aborts the slowest uploads that are below minRate, so that their clients retry. Each
-// request that is waiting for memory calls it once per second. It aborts one upload at first, and
-// doubles that number for each second of contention, because a slow upload may hold far less memory
-// than the waiter needs.
+// AbortSlowest aborts the slowest of the uploads that are below minRate, which makes their clients
+// retry. Each request that is waiting for memory calls it once per second.
+//
+// At first, a call aborts at most one upload. The limit doubles for each second of contention,
+// because a slow upload may hold far less memory than the waiting request needs.
 func (s *Senders) AbortSlowest(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -88,7 +91,8 @@ func (s *Senders) AbortSlowest(now time.Time) {
 	}
 }
 
-// abortLimit records contention at now, and returns how many uploads one call may abort.
+// abortLimit records that there is contention at the given time, and returns how many uploads one
+// call to AbortSlowest may abort.
 func (s *Senders) abortLimit(now time.Time) int {
 	if now.Sub(s.lastContended) > contentionResetDelay {
 		s.contendedSince = now
@@ -102,7 +106,7 @@ type slowBody struct {
 	rate float64 // bytes per second
 }
 
-// findSlow returns the uploads that are too slow, and records the progress of the others.
+// findSlowUploads returns the uploads that are too slow, and records the progress of the others.
 func (s *Senders) findSlow(now time.Time) (list []slowBody) {
 	long := now.Sub(s.contendedSince) >= s.baseGracePeriod()
 	for b, before := range s.all {
@@ -120,9 +124,9 @@ func (s *Senders) findSlow(now time.Time) (list []slowBody) {
 	return list
 }
 
-// gracePeriodFor returns the grace period for a client that has sent the given number of bytes. It
-// is shorter under sustained contention. Freed memory may go to more slow uploads, and each round
-// of them must not cost a full grace period.
+// effectiveGracePeriod returns the grace period for a client that has sent the given number of
+// bytes. The period is shorter under sustained contention, because freed memory may go to yet more
+// slow uploads. Waiting a full grace period for each such wave would take too long.
 func (s *Senders) gracePeriodFor(sustained bool, bytes int64) time.Duration {
 	switch {
 	case !sustained:

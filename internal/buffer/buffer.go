@@ -10,8 +10,8 @@ import (
 const Align = 4096
 
 // classes lists the capacities of pooled buffers, in pages of Align bytes. The small classes double
-// in size. From 17 on, they fit 1 to 5, 8, 16 and 32 sealed chunks plus a trailer. The last class
-// fits the largest message between nodes.
+// in size. The classes from 17 to 513 pages hold 1, 2, 3, 4, 5, 8, 16 and 32 sealed chunks plus a
+// trailer. The last class holds the largest message between nodes.
 var classes = [...]int{1, 2, 4, 8, 17, 33, 49, 65, 81, 129, 257, 513, 1025, 2049}
 
 // pools holds one process-wide pool per size class. The garbage collector drains them.
@@ -33,7 +33,8 @@ func Get(n int) *[]byte {
 	return &b
 }
 
-// Put returns a buffer obtained from Get to the pool. Its length may have changed.
+// Put returns a buffer obtained from Get to the pool. The caller may have changed the buffer's
+// length.
 func Put(b *[]byte) {
 	class := sizeClass(cap(*b))
 	if poisoning {

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// maxReturns and minReturns limit the number of Put calls tracked per size class.
-	// maxQuarantineBytes limits the total size of their buffers.
+	// maxReturns and minReturns are the upper and lower limits on the number of Put calls that are
+	// tracked per size class. maxQuarantineBytes limits the total size of the tracked buffers.
 	maxReturns, minReturns = 64, 4
 	maxQuarantineBytes     = 8 << 20
 
@@ -32,11 +32,12 @@ var poisonPage = func() (page [Align]byte) {
 // enabled.
 var quarantines [len(classes)]quarantine
 
-// mode is set by the linker: -ldflags=-X=holdfast/internal/buffer.mode=hostile. Unlike a build tag,
-// that does not recompile the packages that import this one.
+// mode enables poisoning if it is set at link time with
+// -ldflags=-X=holdfast/internal/buffer.mode=hostile. Unlike a build tag, a linker flag does not
+// force the importing packages to be recompiled.
 var mode string
 
-// poisoning is enabled by mode, and in test binaries that do not run benchmarks.
+// poisoning is true if mode enables it, and in test binaries that do not run benchmarks.
 var poisoning = func() bool {
 	bench := func(arg string) bool { return strings.HasPrefix(arg, "-test.bench=") }
 	return mode == "hostile" || testing.Testing() && !slices.ContainsFunc(os.Args, bench)
@@ -83,8 +84,8 @@ func poisoningPut(class int, b *[]byte) {
 	}
 }
 
-// Poison marks the contents of b as invalid, for memory that is reused without the pool. If
-// poisoning is enabled, it overwrites b with the poison pattern.
+// Poison overwrites b with the poison pattern if poisoning is enabled. Call it to mark the contents
+// as invalid when memory is reused without going through the pool.
 func Poison(b []byte) {
 	if poisoning {
 		fillPoison(b)
@@ -93,8 +94,8 @@ func Poison(b []byte) {
 }
 
 // fillPoison overwrites b with the poison pattern. It bypasses the race detector, which is slow on
-// large ranges; markWritten provides enough coverage. It avoids copy, which the compiler would
-// instrument.
+// large ranges. Callers use markWritten to report a sample of the writes instead. fillPoison avoids
+// the built-in copy, which the compiler would instrument.
 //
 //go:norace
 func fillPoison(b []byte) {
@@ -169,9 +170,9 @@ func (r *freedBuffer) formatStack() string {
 	}
 }
 
-// quarantine is a ring of the most recently returned buffers of one size class. It is hidden from
-// the race detector, because its lock would order all buffer uses and so mask races that exist in
-// production.
+// quarantine is a ring of the most recently returned buffers of one size class. Its lock is hidden
+// from the race detector. Otherwise the lock would synchronize all users of the pool, and mask
+// races that exist in production.
 type quarantine struct {
 	mu   sync.Mutex
 	ring [maxReturns]freedBuffer
@@ -181,8 +182,9 @@ type quarantine struct {
 // quarantineLen returns how many Put calls are tracked for buffers of the given size.
 func quarantineLen(size int) int { return max(minReturns, min(maxReturns, maxQuarantineBytes/size)) }
 
-// push poisons a buffer and stores it, evicting the oldest entry, which it returns as old. If the
-// buffer was already returned, push leaves it untouched and returns the earlier entry as first.
+// push poisons a buffer and stores it in place of the oldest entry, which it returns as evicted. If
+// the buffer is already in quarantine, push leaves it untouched and returns the existing entry as
+// duplicate.
 //
 //go:norace
 func (s *quarantine) push(r freedBuffer) (first, old freedBuffer) {

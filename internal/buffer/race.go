@@ -7,7 +7,7 @@ import (
 	"unsafe"
 )
 
-// markEvery is the distance in bytes between the writes of markWritten.
+// markEvery is the distance between the bytes that markWritten writes.
 const markEvery = 128
 
 // markWritten writes to b at intervals, so that the race detector reports any concurrent use.

@@ -12,8 +12,9 @@ import (
 // unlimited is the threshold above which a cgroup v1 value means "no limit".
 const unlimited = 1 << 60
 
-// MemoryLimit returns the lowest memory limit in bytes of the process's group and its ancestors,
-// or 0 if there is none or it cannot be read. root is the root of the file system.
+// MemoryLimit returns the lowest memory limit, in bytes, among the process's cgroup and its
+// ancestors. It returns 0 if there is no limit or the limit cannot be read. The root argument is
+// the file system that contains /proc and /sys.
 func MemoryLimit(root fs.FS) (limit int64) {
 	read := func(name string) string {
 		b, _ := fs.ReadFile(root, strings.TrimPrefix(name, "/")) // A missing file sets no limit.
@@ -26,7 +27,7 @@ func MemoryLimit(root fs.FS) (limit int64) {
 		}
 	}
 	hasMemory := func(list string) bool { return slices.Contains(strings.Split(list, ","), "memory") }
-	groups := map[string]string{} // by file system type
+	groups := map[string]string{} // cgroup paths, keyed by file system type
 	for line := range strings.Lines(read("/proc/self/cgroup")) {
 		switch f := strings.SplitN(strings.TrimSpace(line), ":", 3); {
 		case len(f) < 3:

@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// Watch enables keepalive probes on c after it has been idle for idle. The kernel closes the
-// connection if a probe or data stays unacknowledged or unsent for limit.
+// Watch configures c to detect a dead peer. Keepalive probes start once the connection has been
+// idle for idleTime. The kernel closes the connection if a probe or data stays unacknowledged or
+// unsent for longer than timeout.
 func Watch(c *net.TCPConn, idle, limit time.Duration) error {
 	if err := c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: idle, Interval: limit, Count: 1}); err != nil {
 		return fmt.Errorf("enable TCP keepalive: %w", err)

@@ -11,10 +11,11 @@ import (
 
 // Location describes the storage behind a directory. Unknown fields are zero.
 type Location struct {
-	// Pool identifies the Btrfs file system or ZFS pool. Its subvolumes or datasets have different
-	// device numbers, but share their free space.
+	// Pool identifies the Btrfs file system or ZFS pool. Subvolumes and datasets in the same pool
+	// have different device numbers, but share their free space.
 	Pool uint64
-	// Disks names the whole disks, such as sda, or the pool if its disks are unknown.
+	// Disks lists the names of the whole disks, such as sda. If the disks of a pool are unknown, it
+	// holds the name of the pool.
 	Disks []string
 }
 
@@ -25,7 +26,7 @@ func Locate(dir string) Location {
 		return Location{}
 	}
 	defer f.Close()
-	// Without these files, as on other systems, no mount matches.
+	// If these files are missing, as on systems other than Linux, no mount matches.
 	info, _ := os.ReadFile(fmt.Sprintf("/proc/self/fdinfo/%d", f.Fd()))
 	mounts, _ := os.ReadFile("/proc/self/mountinfo")
 	_, rest, _ := strings.Cut(string(info), "mnt_id:")
@@ -38,7 +39,8 @@ func Locate(dir string) Location {
 	return Location{}
 }
 
-// locateMount interprets a line of mountinfo. sys is the mount point of sysfs.
+// locateMount returns the location of the mount that a line of mountinfo describes. sysfsDir is the
+// mount point of sysfs.
 func locateMount(line, sys string) (l Location) {
 	before, after, _ := strings.Cut(line, " - ")
 	mount, system := strings.Fields(before), strings.Fields(after)
@@ -67,7 +69,8 @@ func locateMount(line, sys string) (l Location) {
 	return l
 }
 
-// wholeDisks follows a block device in sysfs through partitions, LVM, encryption and RAID.
+// wholeDisks returns the names of the physical disks behind a block device, given its sysfs path.
+// It resolves partitions, LVM, encryption and RAID.
 func wholeDisks(device string) (names []string) {
 	device, err := filepath.EvalSymlinks(device)
 	if err != nil {
@@ -76,7 +79,7 @@ func wholeDisks(device string) (names []string) {
 	if _, err := os.Stat(filepath.Join(device, "partition")); err == nil {
 		device = filepath.Dir(device)
 	}
-	lower, _ := os.ReadDir(filepath.Join(device, "slaves")) // A physical disk has none.
+	lower, _ := os.ReadDir(filepath.Join(device, "slaves")) // A physical disk has no underlying devices.
 	if len(lower) == 0 {
 		return []string{filepath.Base(device)}
 	}

@@ -26,8 +26,9 @@ type (
 	Drive [Size]byte
 	// Bucket identifies a bucket. A bucket that is deleted and recreated gets a new ID.
 	Bucket [Size]byte
-	// Data identifies a sequence of erasure-coded stripes, and together with an index, a shard. The
-	// first four bytes are the number of the owning group (see NewData). The rest is random.
+	// Data identifies a sequence of erasure-coded stripes. A data ID and a shard index together
+	// identify a shard. The first four bytes are the number of the owning group (see NewData). The
+	// rest is random.
 	Data [Size]byte
 	// Version identifies an object version.
 	Version [Size]byte
@@ -63,11 +64,13 @@ func NewData(group uint32, rand io.Reader) (Data, error) {
 // Group returns the number of the metadata group that owns the data.
 func (d Data) Group() uint32 { return binary.BigEndian.Uint32(d[:4]) }
 
-// uploadTimeLen is the length of the timestamp in an upload ID, which suffices until the year 4253.
+// uploadTimeLen is the length in bytes of the timestamp in an upload ID. Seven bytes are enough
+// until the year 4253.
 const uploadTimeLen = 7
 
-// NewUpload generates the ID of an upload that starts at now. The ID begins with the Unix time in
-// microseconds, because uploads are stored by ID and S3 lists the uploads of a key by start time.
+// NewUpload generates the ID of an upload that starts at the given time. The ID begins with the
+// Unix time in microseconds, because uploads are stored in ID order and S3 lists the uploads of a
+// key in order of start time.
 func NewUpload(now time.Time, rand io.Reader) (Upload, error) {
 	u, err := Random[Upload](rand)
 	if err != nil {

@@ -75,9 +75,9 @@ const (
 	forbiddenForGroup   fs.FileMode = 0o037 // allows group read access
 )
 
-// forbiddenPermissions returns the permission bits that a secret file must not have. This is
-// normally forbidden, but a file owned by another user may be group-readable, because Kubernetes
-// mounts secrets that way.
+// forbiddenPermissions returns the permission bits that a secret file must not have. It returns
+// defaultMask unless the file is owned by another user. Such a file may be group-readable, because
+// Kubernetes mounts secrets that way.
 func forbiddenPermissions(info fs.FileInfo, forbidden fs.FileMode) fs.FileMode {
 	if stat, ok := info.Sys().(*syscall.Stat_t); ok && int64(stat.Uid) != int64(os.Geteuid()) {
 		return forbiddenForGroup
@@ -140,8 +140,8 @@ func readBytes(path string, forbidden fs.FileMode) ([]byte, error) {
 // include the content.
 func ReadLine(path string) (string, error) { return readLine(path, forbiddenForPrivate) }
 
-// ReadGroupLine is like ReadLine, but also accepts group-readable files. Vault Agent, for example,
-// creates token files with mode 0640.
+// ReadLineAllowGroup is like ReadLine, but also accepts group-readable files. Vault Agent, for
+// example, creates token files with mode 0640.
 func ReadGroupLine(path string) (string, error) { return readLine(path, forbiddenForGroup) }
 
 func readLine(path string, forbidden fs.FileMode) (string, error) {

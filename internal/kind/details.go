@@ -10,8 +10,8 @@ type detailedError struct {
 
 func (a *detailedError) Unwrap() error { return a.error }
 
-// WithDetails attaches name-value pairs to err, which become elements of the S3 error response. The
-// kind and message are unchanged. Clients see the details, so they must not contain secrets.
+// WithDetails attaches name-value pairs to err without changing its kind or message. The pairs
+// become elements of the S3 error response. Clients see them, so they must not contain secrets.
 func WithDetails(err error, pairs ...string) error {
 	if err == nil {
 		return nil

@@ -18,7 +18,8 @@ const (
 	// Unavailable indicates a temporary failure, such as no leader, too few drives or overload. A
 	// retry may succeed.
 	Unavailable Kind = 1
-	// NotLeader means that the caller should try another replica. It never leaves package meta.
+	// NotLeader means that the caller should try another replica. It is used only within the meta
+	// packages.
 	NotLeader Kind = 2
 	// NotImplemented indicates a documented operation that this version of Holdfast does not
 	// support.
@@ -69,7 +70,7 @@ const (
 	InvalidPartNumber   Kind = 126
 	MalformedTrailer    Kind = 127
 	TooManyBuckets      Kind = 128
-	MethodNotAllowed    Kind = 129 // a delete marker addressed by version
+	MethodNotAllowed    Kind = 129 // the requested version is a delete marker
 	NoSuchKeyCondition  Kind = 130 // If-Match on a key that does not exist: 404 NoSuchKey
 
 	// InvalidAccessKeyID and the following kinds come from request authentication (identity/sigv4).
@@ -96,7 +97,7 @@ const (
 	SSECPartMismatch      Kind = 211 // the part's key differs from the upload's
 	SSECInsecure          Kind = 212 // over plain HTTP
 	SSECBlocked           Kind = 213 // blocked by the bucket
-	SSECMisspelledHeaders Kind = 214 // the short copy-source header names
+	SSECMisspelledHeaders Kind = 214 // the copy-source SSE-C headers use the incorrect short names
 
 	// MalformedXML and the following kinds are returned by api/s3 for requests that never reach the
 	// engine.
@@ -132,11 +133,11 @@ const (
 	NoBucketPolicy         Kind = 334
 	IllegalVersioning      Kind = 335
 	QuotaExceeded          Kind = 338 // the bucket quota is exceeded
-	UnexpectedContent      Kind = 336 // a body in addition to the equivalent headers
-	MissingSecurityHeader  Kind = 337 // neither a body nor headers
+	UnexpectedContent      Kind = 336 // the request has both a body and the equivalent headers
+	MissingSecurityHeader  Kind = 337 // the request has neither a body nor the equivalent headers
 	MalformedPolicy        Kind = 339 // the message has the details
 	NoWebsite              Kind = 340
-	Importing              Kind = 341 // clients still write to the source of the bucket's import
+	Importing              Kind = 341 // the bucket is being imported from a source that clients still write to
 	InvalidLogTarget       Kind = 342 // a bucket that access logs cannot be written to
 
 	// InvalidPolicyDocument and the following kinds come from browser-based POST uploads.
@@ -148,7 +149,7 @@ const (
 )
 
 // Error is an error with a kind, a human-readable message and an optional cause. Neither the
-// message nor the cause may contain a key.
+// message nor the cause may contain a secret key.
 type Error struct {
 	Kind    Kind
 	Message string

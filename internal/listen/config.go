@@ -18,9 +18,9 @@ const (
 
 // Config configures a Listener.
 type Config struct {
-	// TLS configures connections that start with a handshake. If it is nil, they are closed. The
-	// Listener uses a copy that requires TLS 1.2 or later, offers only HTTP/1.1 and disables
-	// dynamic record sizing.
+	// TLS is the configuration for connections that start with a TLS handshake. If it is nil, such
+	// connections are closed. The Listener uses a copy that requires TLS 1.2 or later, offers only
+	// HTTP/1.1 and disables dynamic record sizing.
 	TLS *tls.Config
 	// PeekTimeout is how long a new connection may take to send its first byte.
 	PeekTimeout time.Duration

@@ -34,8 +34,9 @@ type authority struct {
 	cert *x509.Certificate
 }
 
-// deriveAuthorityKey derives the authority's key from secret. If a scalar exceeds the curve order
-// (a chance of 1 in 2^32), it tries the next one.
+// deriveAuthorityKey derives the authority's key from secret. If the derived scalar exceeds the
+// curve order, which happens with probability 2^-32, it increments a counter and derives another
+// one.
 func deriveAuthorityKey(secret []byte) (*ecdsa.PrivateKey, error) {
 	for n := range 16 {
 		scalar, err := hkdf.Key(sha256.New, secret, nil, fmt.Sprintf("%s/%d", caInfo, n), 32)
@@ -125,7 +126,7 @@ func newSerial(rand io.Reader) (*big.Int, error) {
 	if _, err := io.ReadFull(rand, b[:]); err != nil {
 		return nil, fmt.Errorf("pki: read random bytes: %w", err)
 	}
-	b[0] = b[0]&0x7f | 0x40 // positive and of full length
+	b[0] = b[0]&0x7f | 0x40 // make the serial number positive and exactly 16 bytes long
 	return new(big.Int).SetBytes(b[:]), nil
 }
 

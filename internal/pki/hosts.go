@@ -20,8 +20,8 @@ type hosts struct {
 	ips   []net.IP
 }
 
-// newHosts splits extra into host names and IP addresses, and adds the loopback hosts. A leading
-// "*." is allowed, for virtual-hosted-style buckets.
+// newHosts sorts the given hosts into DNS names and IP addresses, and adds localhost and the
+// loopback addresses. A name may start with "*.", to support virtual-hosted-style bucket URLs.
 func newHosts(extra []string) (hosts, error) {
 	h := hosts{}
 	pattern := regexp.MustCompile(hostPattern)

@@ -18,8 +18,8 @@ import (
 	"holdfast/internal/release"
 )
 
-// Peer certificates are short-lived and exist only in memory. A node renews its certificate after
-// half of the lifetime. Issuing one requires the cluster secret.
+// Peer certificates are short-lived and exist only in memory. A node renews its certificate halfway
+// through its lifetime. Issuing a certificate requires the cluster secret.
 const (
 	PeerLifetime = 24 * time.Hour
 
@@ -43,7 +43,7 @@ var (
 	ErrFormerSecret = fmt.Errorf("%w: the peer was started with the former cluster secret, which is no longer accepted", ErrSecretMismatch)
 )
 
-// PeerConfig configures this node's identity toward other nodes.
+// PeerConfig configures the identity that this node presents to other nodes.
 type PeerConfig struct {
 	Secret []byte // 32 bytes, derived from the cluster secret for this purpose only
 	Node   id.Node
@@ -55,8 +55,9 @@ type PeerConfig struct {
 	Rand    io.Reader // crypto/rand.Reader, except in tests
 }
 
-// Peer holds this node's certificates and the authorities that it trusts. These are separate from
-// the authority that S3 clients trust. It is safe for concurrent use.
+// Peer holds the certificates that this node presents to other nodes, and the authorities that it
+// trusts. These authorities are separate from the one that S3 clients trust. A Peer is safe for
+// concurrent use.
 type Peer struct {
 	cfg PeerConfig
 
@@ -64,7 +65,8 @@ type Peer struct {
 	role    string
 	issuers []*issuer
 	trusted []trustedAuthority // includes the authorities in issuers
-	// introductions is set until the first call to SetTrust. See PeerTrust.
+	// acceptIntroductions is true until SetTrust is first called. While it is true, the node also
+	// trusts any authority that has an introduction voucher from its own authority. See PeerTrust.
 	introductions bool
 }
 
@@ -126,8 +128,8 @@ func (p *Peer) Certificate() (*tls.Certificate, error) {
 	return p.selectCertificate(func(*issuer) bool { return true })
 }
 
-// selectCertificate returns a certificate from the first issuer that accepted approves, or else
-// from the first issuer.
+// selectCertificate returns a certificate from the first issuer for which peerTrusts returns true.
+// If there is no such issuer, it uses the default issuer.
 func (p *Peer) selectCertificate(accepted func(*issuer) bool) (*tls.Certificate, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -176,7 +178,7 @@ func (p *Peer) issue(ca *PeerAuthority, now time.Time) (*tls.Certificate, error)
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}, nil
 }
 
-// Verify checks the certificate chain that a peer presented in a handshake, and returns its
+// Verify checks the certificate chain that a peer presented in a handshake, and returns the peer's
 // identity.
 func (p *Peer) Verify(chain []*x509.Certificate) (PeerName, error) {
 	if len(chain) == 0 {

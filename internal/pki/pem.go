@@ -13,14 +13,15 @@ import (
 	"holdfast/internal/plaintext"
 )
 
-// maxPEMSize is the maximum size of a PEM file. A bundle of all public CAs is about a quarter of
-// this.
+// maxPEMSize is the maximum size of a PEM file. It is about four times the size of a bundle of all
+// public CAs.
 const maxPEMSize = 1 << 20
 
 const certificateBlock = "CERTIFICATE"
 
-// normalizePEM undoes common copy-and-paste damage: indentation from YAML, and quotes and literal
-// \n escapes from JSON. encoding/pem would silently skip such blocks.
+// normalizePEM repairs PEM text that was copied from another file format. It removes YAML
+// indentation and JSON quotes, and converts literal \n escapes to newlines. Without these repairs,
+// encoding/pem would silently skip the blocks.
 func normalizePEM(text []byte) []byte {
 	text = bytes.ReplaceAll(text, []byte(`\r`), nil)
 	text = bytes.ReplaceAll(text, []byte(`\n`), []byte("\n"))
@@ -162,8 +163,8 @@ func noCertificateError(text []byte) error {
 	return errors.New("no certificate in PEM form")
 }
 
-// ValidityProblem returns the reason why c is outside its validity period at now, or "" if it is
-// within it.
+// ValidityProblem describes why c is expired or not yet valid at the given time. It returns "" if c
+// is within its validity period.
 func ValidityProblem(c *x509.Certificate, now time.Time) string {
 	switch {
 	case now.After(c.NotAfter):

@@ -148,8 +148,8 @@ func (s *Server) refresh(current *activeCert) (*activeCert, error) {
 	return s.issue()
 }
 
-// install starts serving h, and warns if an externally issued certificate is invalid or expires
-// soon.
+// install starts serving cert. It logs a warning if cert was issued externally and is invalid or
+// expires soon.
 func (s *Server) install(h *activeCert) {
 	now := s.cfg.Now()
 	if !h.selfIssued {

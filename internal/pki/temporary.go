@@ -11,11 +11,12 @@ import (
 	"time"
 )
 
-// temporaryLifetime is longer than any node will wait for its cluster to form.
+// temporaryLifetime is the lifetime of a temporary certificate. It is longer than any node will
+// wait for its cluster to form.
 const temporaryLifetime = 10 * 365 * 24 * time.Hour
 
-// NewTemporaryCertificate returns a self-signed certificate. It is never stored, because a
-// container may have no writable directory.
+// NewTemporaryCertificate returns a self-signed certificate for a node whose cluster has not formed
+// yet. The certificate is never stored, because a container may have no writable directory.
 func NewTemporaryCertificate(hosts []string, now time.Time, rand io.Reader) (*tls.Certificate, error) {
 	h, err := newHosts(hosts)
 	if err != nil {

@@ -17,16 +17,19 @@ import (
 )
 
 // During a rotation of the cluster secret there are two authorities, and a node may have the key of
-// only one. Each side of a handshake advertises the authorities that it trusts: the client in the
-// server name, and the server in its list of acceptable CAs. The other side presents a certificate
-// from one of them if it can. Otherwise a voucher in the chain may help. A voucher is a certificate
-// that one authority issues for the other.
+// only one. Each side of a handshake therefore advertises the authorities that it trusts. The
+// client encodes them in the TLS server name, and the server in its list of acceptable CAs. If
+// possible, the other side presents a certificate from one of these authorities. Otherwise it
+// relies on a voucher in its certificate chain. A voucher is a certificate that one authority
+// issues for the other.
 const (
-	// vouchIntroduction marks a voucher in which the new authority introduces the previous one to
-	// nodes that know only the new secret.
+	// vouchIntroduction is the URI path of an introduction voucher. The new authority issues this
+	// voucher for the previous one, so that nodes that have only the new secret can accept peers
+	// that still use the previous secret.
 	vouchIntroduction = "/introduction"
-	// vouchSuccessor marks a voucher in which the previous authority identifies its replacement. It
-	// grants no access. It lets a node with the previous secret determine why it is rejected.
+	// vouchSuccessor is the URI path of a succession voucher, which the previous authority issues
+	// for its replacement. The voucher grants no access. It only lets a node that has the previous
+	// secret determine why it is being rejected.
 	vouchSuccessor = "/successor"
 	voucherHost    = "authority"
 
@@ -35,8 +38,8 @@ const (
 	IntroductionLifetime = 7 * 24 * time.Hour
 
 	fingerprintSize = 8
-	// sniSuffix turns the list of fingerprints into a host name, because crypto/tls sends only host
-	// names.
+	// sniSuffix is appended to the list of fingerprints to form a host name, because crypto/tls
+	// sends only host names as the server name.
 	sniSuffix = ".holdfast"
 	// maxChain is the maximum number of certificates examined in a peer's chain.
 	maxChain = 4
@@ -59,16 +62,16 @@ func NewPeerAuthority(secret []byte, now time.Time, rand io.Reader) (*PeerAuthor
 		return nil, err
 	}
 	a := &authority{key: key}
-	// Backdate the certificate by years. It lasts as long as the process and must survive clock
-	// jumps.
+	// Backdate the certificate by several years. It is never renewed while the process runs, so it
+	// must stay valid if the clock jumps.
 	if err := a.selfSign(peerAuthName, now.Add(-caLifetime/2), rand); err != nil {
 		return nil, err
 	}
 	return &PeerAuthority{a, fingerprint(a.cert)}, nil
 }
 
-// fingerprint returns a public identifier for an authority. All peer authorities have the same
-// name.
+// fingerprint returns a public identifier for an authority. Names cannot serve this purpose,
+// because all peer authorities have the same name.
 func fingerprint(ca *x509.Certificate) string {
 	sum := sha256.Sum256(ca.RawSubjectPublicKeyInfo)
 	return hex.EncodeToString(sum[:fingerprintSize])
@@ -80,16 +83,18 @@ type trustedAuthority struct {
 	fingerprint string
 }
 
-// Certificate returns the authority's DER-encoded certificate, which can verify peers but not issue
-// certificates.
+// Certificate returns the authority's DER-encoded certificate. The certificate is enough to verify
+// peers, but not to issue certificates.
 func (a *PeerAuthority) Certificate() []byte { return a.cert.Raw }
 
-// IssueIntroduction returns a voucher in which a introduces the previous authority.
+// IssueIntroduction returns a voucher, signed by this authority, that introduces the previous
+// authority to nodes that have only the new secret.
 func (a *PeerAuthority) IssueIntroduction(former *PeerAuthority, now time.Time, rand io.Reader) ([]byte, error) {
 	return a.issueVoucher(former, vouchIntroduction, now, IntroductionLifetime, rand)
 }
 
-// IssueSuccession returns a voucher in which a declares that successor has replaced it.
+// IssueSuccession returns a voucher, signed by this authority, that identifies the given successor
+// as its replacement.
 func (a *PeerAuthority) IssueSuccession(successor *PeerAuthority, now time.Time, rand io.Reader) ([]byte, error) {
 	return a.issueVoucher(successor, vouchSuccessor, now, caLifetime, rand)
 }
@@ -108,8 +113,9 @@ func (a *PeerAuthority) issueVoucher(other *PeerAuthority, voucherPath string, n
 		BasicConstraintsValid: true,
 		IsCA:                  true,
 		MaxPathLenZero:        true,
-		AuthorityKeyId:        a.cert.SubjectKeyId, // crypto/x509 omits it if the names are equal
-		URIs:                  []*url.URL{{Scheme: peerScheme, Host: voucherHost, Path: voucherPath}},
+		// crypto/x509 omits this field if the issuer and subject names are equal
+		AuthorityKeyId: a.cert.SubjectKeyId,
+		URIs:           []*url.URL{{Scheme: peerScheme, Host: voucherHost, Path: voucherPath}},
 	}
 	der, err := x509.CreateCertificate(rand, template, a.cert, &other.key.PublicKey, a.key)
 	if err != nil {
@@ -118,12 +124,14 @@ func (a *PeerAuthority) issueVoucher(other *PeerAuthority, voucherPath string, n
 	return der, nil
 }
 
-// PeerTrust specifies which certificates a node presents and accepts. Until SetTrust is called, a
-// node has one authority and also accepts any authority introduced by it, because the node may have
-// been started with the new secret while others still have the previous one.
+// PeerTrust specifies which certificates a node presents and accepts.
+//
+// Until SetTrust is called, a node has a single authority, and also trusts any authority that has
+// an introduction voucher from it. This is necessary because the node may have been started with
+// the new secret while other nodes still use the previous one.
 type PeerTrust struct {
-	// Own lists the authorities that this node can issue certificates under. The first is the
-	// default for peers that advertise none of them.
+	// Own lists the authorities that this node can issue certificates under. The first one is used
+	// if a peer advertises none of them.
 	Own []OwnAuthority
 	// Accepted lists the DER certificates of trusted authorities whose key this node does not have.
 	Accepted [][]byte
@@ -132,7 +140,7 @@ type PeerTrust struct {
 // OwnAuthority is an authority whose secret this node has.
 type OwnAuthority struct {
 	Secret   []byte   // see NewPeerAuthority
-	Vouchers [][]byte // sent along with its certificates
+	Vouchers [][]byte // sent along with each certificate issued under this authority
 }
 
 // SetTrust replaces the authorities that the node uses and accepts.
@@ -162,16 +170,17 @@ func (p *Peer) SetTrust(t PeerTrust) error {
 	return nil
 }
 
-// Trusts reports whether the authority with the given fingerprint is currently trusted. Introduced
-// authorities are trusted until SetTrust is called.
+// Trusts reports whether the authority with the given fingerprint is currently trusted. Until
+// SetTrust is called, it returns true for every fingerprint, so that authorities introduced by a
+// voucher remain trusted.
 func (p *Peer) Trusts(authority string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.introductions || slices.ContainsFunc(p.trusted, func(c trustedAuthority) bool { return c.fingerprint == authority })
 }
 
-// ServerName returns the TLS server name in which a client advertises the authorities that it
-// trusts.
+// ServerName returns the TLS server name that this node sends as a client. The name encodes the
+// fingerprints of the authorities that the node trusts.
 func (p *Peer) ServerName() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -182,9 +191,9 @@ func (p *Peer) ServerName() string {
 	return strings.Join(marks, ".") + sniSuffix
 }
 
-// Authorities returns the pool in which a server advertises the authorities that it trusts. The
-// fingerprints are encoded as subjects, because crypto/tls sends only the subjects. The pool is not
-// used for verification.
+// Authorities returns the acceptable CAs that this node advertises as a server. Each trusted
+// authority is represented by a placeholder certificate with the fingerprint as its subject,
+// because crypto/tls sends only the subjects. The pool is not used for verification.
 func (p *Peer) Authorities() *x509.CertPool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

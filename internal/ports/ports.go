@@ -48,9 +48,9 @@ func reservePair(host string, lock int) (string, func(), error) {
 	return address, func() { _ = held.Close() }, nil
 }
 
-// checkUnused returns an error if another program is using address. It dials instead of listening
-// on the TCP port, because a concurrently forked child would inherit the listener and hold the port
-// until it calls exec.
+// checkUnused returns an error if another program is using address. It tests the TCP port by
+// dialing rather than listening, because a concurrently forked child would inherit the listener and
+// hold the port until it calls exec.
 func checkUnused(address string) error {
 	if c, err := net.DialTimeout("tcp", address, time.Second); err == nil {
 		return errors.Join(errors.New("ports: another program is listening on "+address), c.Close())

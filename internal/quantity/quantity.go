@@ -28,7 +28,7 @@ func cutQuantity(text string) (n *big.Rat, unit, rest string, ok bool) {
 	return n, unit, strings.TrimSpace(text[len(unit):]), ok
 }
 
-// leadingRun returns the longest prefix of text whose runes all satisfy in.
+// leadingRun returns the longest prefix of text in which match is true for every rune.
 func leadingRun(text string, in func(rune) bool) string {
 	return text[:len(text)-len(strings.TrimLeftFunc(text, in))]
 }
@@ -38,8 +38,8 @@ func leadingRun(text string, in func(rune) bool) string {
 const MaxBytes = 1 << 62
 
 // ParseBytes parses a size such as 500GB, 1.5 TiB, 512MiB or a plain number of bytes. As in
-// Kubernetes, K, M, G and T, with or without B, are powers of 1000. KiB, MiB, GiB and TiB are
-// powers of 1024.
+// Kubernetes, the suffixes K, M, G and T, with or without a B, are powers of 1000. The suffixes
+// KiB, MiB, GiB and TiB are powers of 1024.
 func ParseBytes(text string) (int64, error) {
 	n, unit, rest, ok := cutQuantity(strings.TrimPrefix(strings.TrimSpace(text), "+"))
 	scale := sizeUnit(unit)

@@ -49,8 +49,9 @@ func Text(s string) string {
 	return out.String() + s[copied:]
 }
 
-// appendDecoded appends c in lower case, and decodes the escapes that it completes. A decoded byte
-// can complete another escape, so one pass removes any number of encoding layers.
+// appendDecoded appends the lower-case form of c to b. If c completes an escape sequence, the
+// sequence is replaced with the byte that it encodes. That byte can in turn complete another escape
+// sequence, so one pass removes any number of encoding layers.
 func appendDecoded(b []byte, c byte) []byte {
 	for {
 		if 'A' <= c && c <= 'Z' {
@@ -92,7 +93,8 @@ func endsWithSecretName(text []byte) bool {
 		return true
 	}
 	// The remaining names are secret only inside a query, since "signature=1" could also be part of
-	// a key. A name with an invalid escape cannot be identified, so it is treated as secret.
+	// an object key. A name with an invalid escape cannot be identified, so it is treated as
+	// secret.
 	inQuery := start > 0 && strings.IndexByte(`?&;," `, text[start-1]) >= 0
 	return inQuery && (string(name) == "signature" || bytes.HasPrefix(name, []byte("%")))
 }
@@ -102,8 +104,8 @@ func isNameByte(c byte) bool {
 }
 
 // valueLen returns the length of the parameter value at the start of s. A value ends at the next
-// parameter, at a closing quote, or where an error message continues with its cause. It does not
-// end at a space, because query decoding turns each '+' of a base64 value into one.
+// parameter, at a closing quote, or at the ": " that separates an error message from its cause. A
+// space does not end a value, because query decoding turns each '+' in a base64 value into a space.
 func valueLen(s string) int {
 	for i := len(s) - len(strings.TrimLeft(s, `\" `)); i < len(s); i++ {
 		if s[i] == '&' || s[i] == '"' || strings.HasPrefix(s[i:], ": ") {

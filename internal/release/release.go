@@ -66,13 +66,14 @@ const (
 	Base Level = 1
 	// Outbox lets commands carry events, which groups store until they are delivered.
 	Outbox Level = 2
-	// Sources lets a version exist locally while its data is still in the store that it is being
-	// imported from.
+	// Sources allows an object version to exist locally while its data is still in the source store
+	// of an import.
 	Sources Level = 2
-	// Replication gives a version a timestamp separate from the command's, and prevents replicas
-	// from weakening object locks.
+	// Replication gives an object version its own timestamp, independent of the command that stores
+	// it. It also prevents versions replicated from another site from weakening object locks.
 	Replication Level = 3
-	// Writers records who stored each version, and makes groups track usage per writer.
+	// Writers records which user wrote each object version, and makes groups track usage per
+	// writer.
 	Writers Level = 3
 	// AccessLogs makes every node log the requests to buckets that have access logging enabled.
 	AccessLogs Level = 3

@@ -121,10 +121,13 @@ const (
 	// CallTimeout applies on both sides to unary calls whose context has no deadline.
 	CallTimeout = 10 * time.Second
 
-	// Flow control windows, in bytes. serverWindow limits the data buffered per stream at a server
-	// with a slow drive. It covers several shard blocks, so that a sender does not stall in the
-	// middle of one. clientWindow is larger, because clients read responses immediately and each
-	// quarter of a window costs an update. connWindow is shared by all streams of a connection.
+	// Flow control windows, in bytes.
+	//
+	// serverWindow limits the data that a server with a slow drive buffers per stream. It holds
+	// several shard blocks, so that a sender does not stall in the middle of a block. clientWindow
+	// is larger, because clients read responses immediately and a larger window needs fewer updates
+	// (gRPC sends one per quarter of the window). connWindow is shared by all streams of a
+	// connection.
 	serverWindow = 4 << 20
 	clientWindow = 16 << 20
 	connWindow   = 64 << 20
@@ -135,7 +138,7 @@ const (
 	// pingInterval is how long a connection may be idle before the peer is pinged. It is the
 	// minimum that gRPC allows for clients.
 	pingInterval = 10 * time.Second
-	// idleTimeout is how long a connection is kept without calls.
+	// idleTimeout is how long an unused connection stays open.
 	idleTimeout = 10 * time.Minute
 )
 

@@ -14,7 +14,8 @@ import (
 	"holdfast/internal/kind"
 )
 
-// conn is a lightweight handle for a peer's address. Each call acquires a link from the pool.
+// conn is a lightweight handle for calling the peer at an address. Each call acquires a gRPC
+// connection (a link) from the pool.
 type conn struct {
 	pool    *Pool
 	address string
@@ -56,8 +57,8 @@ func (c *conn) outgoingContext(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, clusterKey, formatClusterID(c.pool.identity.cfg.Cluster()))
 }
 
-// checkCluster rejects a response from a node of a different cluster. Normally that node has
-// already rejected the call.
+// checkCluster rejects a response from a node of a different cluster. This is a second line of
+// defense, since such a node should already have rejected the call.
 func (c *conn) checkCluster(header metadata.MD) error {
 	theirs, err := parseClusterID(header)
 	if err != nil {
@@ -91,8 +92,8 @@ func (c *conn) callError(l *link, err error, method string, sent bool) error {
 	return err
 }
 
-// NewStream implements grpc.ClientConnInterface. Streams are opened by Pool.Stream and
-// Pool.Exchange.
+// NewStream implements grpc.ClientConnInterface. It always returns an error. Use Pool.Stream or
+// Pool.Exchange to open a stream.
 func (c *conn) NewStream(_ context.Context, _ *grpc.StreamDesc, method string, _ ...grpc.CallOption) (grpc.ClientStream, error) {
 	return nil, kind.New(kind.NotImplemented, "rpc: %s at %s: use Pool.Stream to open streams", method, c.address)
 }

@@ -37,8 +37,8 @@ func PeerFromContext(ctx context.Context) (Peer, bool) {
 	return Peer{Node: info.node, Role: info.role, Address: p.Addr.String(), Program: info.program, authority: info.authority}, true
 }
 
-// authInfoFromContext returns the handshake result for the call's connection. Its conn is nil if
-// there is none.
+// authInfoFromContext returns the handshake result for the call's connection. If ctx has no
+// handshake result, it returns the zero authInfo, whose conn field is nil.
 func authInfoFromContext(ctx context.Context) authInfo {
 	if p, ok := peer.FromContext(ctx); ok {
 		info, _ := p.AuthInfo.(authInfo)
@@ -71,10 +71,11 @@ type creds struct {
 
 // ALPN protocol names (RFC 7301).
 const (
-	// protocol is gRPC over package record. The name changes only if the record format does. The
-	// gRPC payloads are versioned by protocol levels (see package release).
+	// protocol identifies gRPC over the encryption layer in package record. The name changes only
+	// if the record format changes. The gRPC payloads are versioned by protocol levels (see package
+	// release).
 	protocol = "holdfast/1"
-	// channelProtocol is a Channel over package record.
+	// channelProtocol identifies a Channel over the encryption layer in package record.
 	channelProtocol = "holdfast-channel/1"
 	// oldProtocol and oldTransfers are the protocols of release 0.1.0. Clients offer oldProtocol so
 	// that the handshake can identify a peer that runs that release.
@@ -123,8 +124,8 @@ func (c *creds) logHandshakeFailure(raw net.Conn, err error) {
 	}
 }
 
-// handshake authenticates the peer, negotiates the protocol, and switches the connection from TLS
-// to package record.
+// handshake authenticates the peer and negotiates the protocol over TLS. It then replaces TLS with
+// the encryption layer in package record.
 func (c *creds) handshake(ctx context.Context, raw net.Conn, side func(net.Conn, *tls.Config) *tls.Conn, protocols ...string) (info authInfo, negotiated string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.identity.cfg.PeerTimeout)
 	defer cancel()
@@ -136,13 +137,13 @@ func (c *creds) handshake(ctx context.Context, raw net.Conn, side func(net.Conn,
 	cfg := c.identity.tlsConfig(func(n pki.PeerName) { name = n }, protocols)
 	cfg.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		old = slices.Equal(hello.SupportedProtos, []string{oldProtocol}) || slices.Equal(hello.SupportedProtos, []string{oldTransfers})
-		return nil, nil // TLS rejects the client with an alert that it understands.
+		return nil, nil // Let crypto/tls reject the client, with an alert that the old release understands.
 	}
 	conn := side(&handshakeConn{Conn: raw}, cfg)
 	err = conn.HandshakeContext(ctx)
 	if err == nil || old {
-		// Check after the handshake, so that both sides have the other's certificate and can report
-		// the reason.
+		// Check the versions after the handshake, so that each side has the other's certificate and
+		// can report why they are incompatible.
 		if why := release.CheckCompatible(c.identity.Program(), name.Program); why != nil {
 			c.identity.recordIncompatible(raw.RemoteAddr().String(), why)
 			err = fmt.Errorf("%w: %w", ErrVersion, why)
@@ -172,7 +173,8 @@ func (c *creds) handshake(ctx context.Context, raw net.Conn, side func(net.Conn,
 // 8446, section 6.2) does not include the reason.
 var errCertificateRejected = fmt.Errorf("%w: the peer does not accept this node's certificate: it has a different cluster secret, or the clocks differ by an hour or more", ErrRefused)
 
-// ErrFormerSecret is the ErrSecret for a peer that has not been restarted with the new secret.
+// ErrFormerSecret means that the peer has not been restarted with the new cluster secret. It wraps
+// ErrSecret.
 var ErrFormerSecret = fmt.Errorf("%w (the previous one): start that node with the new secret, using --cluster-secret-file or HOLDFAST_CLUSTER_SECRET", ErrSecret)
 
 // translateHandshakeError maps certificate errors and TLS alerts to this package's errors.

@@ -12,15 +12,15 @@ import (
 	"holdfast/internal/kind"
 )
 
-// Sentinel errors that failed calls may wrap, in addition to having a kind.
+// Sentinel errors. The error from a failed call has a kind, and may also wrap one of these.
 var (
 	// ErrRefused means that one node rejects the other. Retrying will not help until an operator
 	// intervenes. ErrSecret, ErrSecretReplaced, ErrCluster, ErrRole and ErrVersion all wrap it.
 	ErrRefused = errors.New("rpc: refused")
 	// ErrSecret means that the peer has a different cluster secret.
 	ErrSecret = fmt.Errorf("%w: the peer has a different cluster secret", ErrRefused)
-	// ErrSecretReplaced means that the cluster secret was rotated without this node, for example
-	// while it was offline.
+	// ErrSecretReplaced means that this node missed a rotation of the cluster secret, for example
+	// because it was offline.
 	ErrSecretReplaced = fmt.Errorf("%w: the cluster secret was changed, and this node has the former one: start it with the new secret, using --cluster-secret-file or HOLDFAST_CLUSTER_SECRET", ErrRefused)
 	// ErrCluster means that the peer belongs to a different cluster, or that only the peer belongs
 	// to a cluster.
@@ -74,7 +74,7 @@ func toStatus(err error) error {
 	case kind.NotImplemented:
 		code = codes.Unimplemented
 	}
-	// gRPC drops the details if the text is not valid UTF-8
+	// gRPC drops the status details if the message is not valid UTF-8.
 	s := status.New(code, kind.TruncateMessage(err.Error(), maxErrorLen))
 	if k != kind.Unknown {
 		if with, err := s.WithDetails(wrapperspb.UInt32(uint32(k))); err == nil {
@@ -89,8 +89,8 @@ func rejectionError(code codes.Code, format string, args ...any) error {
 	return status.Errorf(code, format, args...)
 }
 
-// fromStatus converts a gRPC client error to an error with a kind. sent is false if the call
-// definitely did not reach the peer.
+// fromStatus converts a gRPC client error to an error with a kind. The sent argument is false if
+// the call definitely did not reach the peer.
 func fromStatus(err error, method, address string, sent bool) error {
 	s := status.Convert(err)
 	k, fromHandler := statusKind(s)

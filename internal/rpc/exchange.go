@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// streamIdleTimeout is how long an unused stream is kept. maxIdleStreams limits the idle
-	// streams per peer and method, and covers the shards in flight during a burst of uploads. Each
-	// stream costs a few KiB on both sides.
+	// streamIdleTimeout is how long an unused stream is kept. maxIdleStreams limits the number of
+	// idle streams per peer and method. It is high enough for all shards that are in flight during
+	// a burst of uploads. Each stream costs a few KiB on both sides.
 	streamIdleTimeout = time.Minute
 	maxIdleStreams    = 128
 )
@@ -127,8 +127,8 @@ func (x *Exchange) Close(completed bool) {
 	x.stream = nil
 }
 
-// takeIdleStream removes and returns an idle stream, or nil. It picks the most recently used, so
-// that surplus streams expire.
+// takeIdleStream removes an idle stream from the pool and returns it, or returns nil if there is
+// none. It picks the most recently used stream, so that surplus streams expire.
 func (p *Pool) takeIdleStream(key streamKey) *Stream {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -15,11 +15,13 @@ import (
 // Identity holds this process's certificate, role and cluster. It is shared by Server and Pool, and
 // is safe for concurrent use.
 type Identity struct {
-	cfg          Config
-	peer         *pki.Peer
-	role         atomic.Uint32
-	active       atomic.Uint32 // the cluster's active protocol level
-	generation   atomic.Uint64 // incremented when role, level or trust change, which makes existing connections stale
+	cfg    Config
+	peer   *pki.Peer
+	role   atomic.Uint32
+	active atomic.Uint32 // the cluster's active protocol level
+	// incremented when the role, level or trust changes; connections from earlier generations are
+	// stale
+	generation   atomic.Uint64
 	rejections   rejectionLog
 	watches      trustWatchers
 	incompatible incompatiblePeers

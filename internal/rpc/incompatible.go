@@ -47,8 +47,8 @@ func (i *Identity) recordIncompatible(address string, reason error) {
 	}
 }
 
-// IncompatiblePeers returns one line for each node that was recently rejected because of its
-// version, including the remedy.
+// IncompatiblePeers returns one message for each node that was recently rejected because of its
+// version. Each message explains how to resolve the problem.
 func (i *Identity) IncompatiblePeers() (lines []string) {
 	s := &i.incompatible
 	s.mu.Lock()

@@ -6,11 +6,11 @@ import (
 	"google.golang.org/grpc"
 )
 
-// Unary builds the descriptor of a unary method without generated code. S is the service type, and
-// Q and A are the request and response message types. For example, Unary("Stat", (*Service).stat)
-// describes
+// Unary builds the descriptor of a unary method without generated code. S is the service type, Q is
+// the request message type, and A is the response message type. For example, Unary("Stat",
+// (*Service).stat) describes
 //
-//	func (s *Service) stat(ctx context.Context, q *pb.StatRequest) (*pb.StatAnswer, error)
+//	func (s *Service) stat(ctx context.Context, req *pb.StatRequest) (*pb.StatAnswer, error)
 func Unary[S, Q, A any](name string, call func(S, context.Context, *Q) (*A, error)) grpc.MethodDesc {
 	return grpc.MethodDesc{
 		MethodName: name,

@@ -31,12 +31,12 @@ type Pool struct {
 	closed bool
 }
 
-// maxStreamLinks is the maximum number of stream connections per peer. Each connection encrypts on
-// a single goroutine.
+// maxStreamLinks is the maximum number of connections per peer that carry streams. Several are
+// needed because each connection encrypts on a single goroutine.
 const maxStreamLinks = 4
 
-// linkKey identifies a connection. Number 0 carries unary calls, and 1 to maxStreamLinks carry
-// streams, so that they do not block each other.
+// linkKey identifies a connection to a peer. Connection 0 carries unary calls, and connections 1 to
+// maxStreamLinks carry streams, so that large transfers do not block unary calls.
 type linkKey struct {
 	address string
 	n       int
@@ -149,8 +149,8 @@ func (p *Pool) dropLink(key linkKey, l *link) {
 	}
 }
 
-// sweep periodically closes idle streams and links. It needs no timer, because the nodes' health
-// checks use the pool constantly.
+// sweep closes idle streams and links, unless it has already done so recently. It runs whenever a
+// link is acquired. No timer is needed, because the nodes' health checks use the pool constantly.
 func (p *Pool) sweep(now time.Time) {
 	if now.Sub(p.swept) < streamIdleTimeout/4 {
 		return

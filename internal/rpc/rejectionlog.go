@@ -13,7 +13,7 @@ import (
 
 const (
 	rejectionLogInterval = time.Minute     // how often a reason is logged, with all affected peers
-	rejectionBatchDelay  = 5 * time.Second // shorter interval if a new peer is affected
+	rejectionBatchDelay  = 5 * time.Second // minimum time between messages when a new peer is rejected
 	maxRejectedPeers     = 256             // rejections of further peers are not logged
 )
 
@@ -47,8 +47,8 @@ func (r *rejectionLog) record(address, reason string) {
 	}
 }
 
-// hostsToLog adds a rejection, and returns the hosts that should be logged for its reason now, if
-// any.
+// hostsToLog records that host was rejected. If a log message for the reason is due, it returns all
+// hosts that were rejected for that reason. Otherwise it returns nil.
 func (r *rejectionLog) hostsToLog(host, reason string, now time.Time) []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -59,7 +59,8 @@ func (r *rejectionLog) hostsToLog(host, reason string, now time.Time) []string {
 	if c == nil {
 		c = &rejectionReason{peers: map[string]bool{}}
 	}
-	if now.Sub(c.logged) >= rejectionLogInterval { // The earlier peers may have been accepted since.
+	// Discard the earlier peers, which may have been accepted in the meantime.
+	if now.Sub(c.logged) >= rejectionLogInterval {
 		r.peers -= len(c.peers)
 		clear(c.peers)
 	}

@@ -64,8 +64,9 @@ func NewServer(identity *Identity, cfg ServerConfig) (*Server, error) {
 	return s, nil
 }
 
-// Handle registers a service. It must be called before Serve. roles maps each short method name to
-// the roles that may call it, and must list exactly the methods of the service.
+// Handle registers a service. It must be called before Serve. The roles argument maps each
+// unqualified method name to the roles that may call the method. It must list exactly the methods
+// of the service.
 func (s *Server) Handle(desc *grpc.ServiceDesc, impl any, roles map[string]Roles) error {
 	var names []string
 	for _, m := range desc.Methods {

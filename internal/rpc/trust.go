@@ -16,8 +16,8 @@ const purposePeers = "peer-ca"
 // Trust specifies the cluster secrets that this node uses and accepts. There are two during a
 // rotation.
 type Trust struct {
-	// Own lists the secrets that this node has. The first is the default for peers that advertise
-	// none of them.
+	// Own lists the secrets that this node has. The first one is used if a peer advertises none of
+	// the corresponding authorities.
 	Own []OwnSecret
 	// Accepted lists the DER certificates of trusted authorities whose secret this node does not
 	// have.
@@ -73,8 +73,8 @@ type trustWatcher struct {
 	end       func()
 }
 
-// add registers end to be called when the authority is no longer trusted. Calling stop unregisters
-// it.
+// add registers a function to be called when the authority is no longer trusted. The returned stop
+// function unregisters it.
 func (w *trustWatchers) add(authority string, end func()) (stop func()) {
 	entry := &trustWatcher{authority, end}
 	w.mu.Lock()

@@ -18,8 +18,8 @@ import (
 // Size is the length of a cluster secret in bytes.
 const Size = 32
 
-// minDistinct is the minimum number of distinct byte values in a secret. It rejects hand-written
-// secrets such as "AAAA…". The chance that 32 random bytes fail is 1 in 10^30.
+// minDistinct is the minimum number of distinct byte values in a secret. It rules out hand-written
+// secrets such as "AAAA…". The chance that 32 random bytes fail this check is 1 in 10^30.
 const minDistinct = 8
 
 // ErrInvalid is returned for text that is not a cluster secret.
@@ -71,7 +71,7 @@ func Load(path string) (Cluster, error) {
 }
 
 // LoadOrCreate reads the cluster secret from path. If the file does not exist, it generates a
-// secret from rand and saves it. created reports whether it did so.
+// secret from rand and saves it. The created result reports whether this call created the file.
 func LoadOrCreate(path string, rand io.Reader) (c Cluster, created bool, err error) {
 	c, err = Load(path)
 	if !errors.Is(err, fs.ErrNotExist) {
@@ -90,7 +90,7 @@ func LoadOrCreate(path string, rand io.Reader) (c Cluster, created bool, err err
 	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return Cluster{}, false, fmt.Errorf("secret: write cluster secret: %w", err)
 	}
-	created = err == nil // Otherwise another process created the file first, so use its secret.
+	created = err == nil // If the file exists, another process created it first, and its secret is used.
 	c, err = Load(path)
 	return c, created && err == nil, err
 }
@@ -102,8 +102,8 @@ func (c Cluster) Reveal() string { return base64.StdEncoding.EncodeToString(c.by
 // IsZero reports whether the secret is unset.
 func (c Cluster) IsZero() bool { return len(c.bytes()) == 0 }
 
-// Derive returns an n-byte key for a purpose, such as "gossip". It uses HKDF-SHA256 with the
-// purpose under a Holdfast-specific prefix, so different purposes never share a key.
+// Derive returns an n-byte key for a purpose, such as "gossip". It uses HKDF-SHA256 with an info
+// string that consists of a fixed prefix and the purpose, so different purposes never share a key.
 func (c Cluster) Derive(purpose string, n int) ([]byte, error) {
 	if c.IsZero() {
 		return nil, errors.New("secret: no cluster secret")

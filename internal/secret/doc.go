@@ -17,8 +17,9 @@ import (
 // Redacted is printed in place of a secret.
 const Redacted = "REDACTED"
 
-// redactedBytes holds a secret behind two pointers. fmt cannot call methods on unexported fields,
-// and for a mismatched verb it follows one pointer, but never two.
+// redactedBytes holds a secret behind two levels of pointers, so that fmt can never print it. The
+// redacting methods alone are not enough: fmt cannot call methods on unexported fields, and with a
+// mismatched verb it dereferences one pointer. It never dereferences two.
 type redactedBytes struct{ p **[]byte }
 
 func newRedactedBytes(b []byte) redactedBytes {

@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// parseAssignment parses a NAME=value line with shell syntax, so that a shell can source the same
-// file. Unlike a shell, it allows spaces around the equals sign, and expands nothing, because
-// passwords may contain dollar signs. name is "" for a blank line or a comment. Errors never
-// include the line.
+// parseAssignment parses a NAME=value line. It uses shell syntax, so that a shell can source the
+// same file. Unlike a shell, it allows spaces around the equals sign. It also does not expand
+// variables, because passwords may contain dollar signs. The returned name is empty for a blank
+// line or a comment. Errors never include the line.
 func parseAssignment(line string) (name, value string, err error) {
 	line = strings.TrimSpace(line)
 	if line == "" || line[0] == '#' {
@@ -30,8 +30,8 @@ func parseAssignment(line string) (name, value string, err error) {
 	return name, value, err
 }
 
-// parseShellValue removes the quotes around a value and any trailing comment. spaced reports
-// whether white space preceded the value.
+// parseShellValue removes the quotes around a value and any trailing comment. leadingSpace
+// indicates that white space preceded the value, in which case an initial '#' starts a comment.
 func parseShellValue(text string, spaced bool) (string, error) {
 	if text == "" || text[0] != '"' && text[0] != '\'' {
 		for i := range len(text) {

@@ -17,8 +17,8 @@ const (
 	EnvPassword = "HOLDFAST_ROOT_PASSWORD"
 )
 
-// Constraints on root credentials. The user name is an S3 access key ID, which is delimited by
-// slashes and commas in the Authorization header.
+// Constraints on root credentials. The user name serves as an S3 access key ID, so it must not
+// contain the slashes and commas that act as delimiters in the Authorization header.
 const (
 	rootUser       = "holdfast-root"
 	passwordLength = 40 // 238 bits with an alphabet of 62

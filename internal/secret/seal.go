@@ -44,8 +44,9 @@ func (c Cluster) Fingerprint() string {
 	return hex.EncodeToString(b)
 }
 
-// Seal encrypts inner under c, and returns the nonce followed by the AES-256-GCM ciphertext. The
-// key depends on context, so Open must be given the same context.
+// Seal encrypts the inner secret with a key derived from c, and returns the nonce followed by the
+// AES-256-GCM ciphertext. The key also depends on the context string, so Open must be given the
+// same string.
 func (c Cluster) Seal(inner Cluster, context string, rand io.Reader) ([]byte, error) {
 	if len(inner.bytes()) != Size {
 		return nil, errors.New("secret: cannot seal an empty secret")

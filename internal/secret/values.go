@@ -9,8 +9,8 @@ import (
 	"holdfast/internal/keyfile"
 )
 
-// LoadValues reads a file of NAME=VALUE lines, in which every NAME must be one of names. Errors
-// never include a value.
+// LoadValues reads a file of NAME=VALUE lines, and rejects any NAME that is not among the given
+// names. Errors never include a value.
 func LoadValues(path string, names ...string) (map[string]string, error) {
 	b, err := keyfile.Read(path)
 	if err != nil {

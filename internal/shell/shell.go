@@ -1,5 +1,6 @@
-// Package shell sanitizes values for the commands that messages suggest. Users copy these commands,
-// so a value must not be able to inject another command.
+// Package shell sanitizes values that are inserted into the shell commands suggested by Holdfast's
+// messages. Users copy and run these commands, so a value must not be able to inject another
+// command.
 package shell
 
 import "strings"
@@ -12,8 +13,8 @@ const (
 	safePunctuation = "-_./:@%+,="
 )
 
-// Word returns text if a shell would read it as one literal word. Otherwise it returns placeholder,
-// such as NAME.
+// Word returns text if a shell would read it as one literal word. Otherwise it returns the given
+// placeholder, which is typically a word like "NAME".
 func Word(text, placeholder string) string {
 	if text == "" || len(text) > maxWordLen || text[0] == '-' || strings.ContainsFunc(text, isSpecial) {
 		return placeholder

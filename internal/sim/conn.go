@@ -108,7 +108,7 @@ func (f *pipe) write(p []byte) (int, error) {
 		return 0, net.ErrClosed
 	case !f.writeDeadline.IsZero() && !now.Before(f.writeDeadline):
 		return 0, os.ErrDeadlineExceeded
-	case f.closed: // only reads report this: gRPC spins if writes fail while reads succeed
+	case f.closed: // Discard the data, and let only reads fail. gRPC busy-loops if writes fail while reads succeed.
 		return len(p), nil
 	}
 	if at := now.Add(delay); at.After(f.lastArrival) {
@@ -119,8 +119,8 @@ func (f *pipe) write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// closeWithError closes the pipe. net.ErrClosed closes the reading end and discards unread data.
-// Any other error closes the writing end.
+// closeWithError closes one end of the pipe. If err is net.ErrClosed, it closes the reading end and
+// discards unread data. For any other error, it closes the writing end.
 func (f *pipe) closeWithError(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -172,7 +172,8 @@ func (f *pipe) read(p []byte) (int, error) {
 	}
 }
 
-// readArrived copies the data that has arrived by now into p. f.mu must be held.
+// readArrived copies the data that has arrived by the given time into p. The caller must hold the
+// pipe's lock.
 func (f *pipe) readArrived(p []byte, now time.Time) (n int) {
 	for n < len(p) && len(f.segments) > 0 && !now.Before(f.segments[0].arrival) {
 		m := copy(p[n:], f.segments[0].data)

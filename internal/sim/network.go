@@ -87,7 +87,8 @@ type Host struct {
 // Host returns a handle for a new process on the host with the given IP address.
 func (n *Network) Host(ip string) *Host { return &Host{net: n, ip: ip} }
 
-// Crash simulates a crash of the process. It resets its connections and discards its later traffic.
+// Crash simulates a crash of the process. The process's connections are reset, and any traffic that
+// it sends later is discarded.
 func (h *Host) Crash() {
 	h.mu.Lock()
 	h.crashed = true

@@ -18,7 +18,8 @@ import (
 // spend a fifth of their CPU time on garbage collection.
 const gcPercent = 400
 
-// Main is the TestMain of a package whose tests allocate heavily. GOGC takes precedence.
+// Main implements TestMain for packages whose tests allocate heavily. It makes garbage collection
+// less frequent, unless GOGC is set.
 func Main(m *testing.M) {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)

@@ -35,7 +35,7 @@ type Repair struct {
 	FailedRebuilds int64     // counter; failed rebuilds are retried
 	ScrubbedShards int64     // counter
 	DamagedShards  int64     // counter; corrupt or missing shards found by scrub
-	WrongShards    int64     // counter; the subset detected only by comparison with other shards
+	WrongShards    int64     // counter; the damaged shards that were detected only by comparison with other shards
 	LostData       int64     // data IDs with too few shards left
 	UndecidedData  int64     // data IDs with inconsistent shards after the last scrub
 	DamagedObjects int64     // found by the last deep scrub

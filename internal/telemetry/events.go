@@ -8,7 +8,8 @@ import (
 
 // Events holds the delivery stats of an event target, for the groups that this node leads.
 type Events struct {
-	Delivered, Failed, Dropped uint64        // counters; Failed counts attempts, the others events
+	// counters; Failed counts delivery attempts, Delivered and Dropped count events
+	Delivered, Failed, Dropped uint64
 	Backlog                    uint64        // undelivered events
 	Behind                     time.Duration // age of the oldest undelivered event
 	Refused                    uint64        // counter; versions that cannot be replicated

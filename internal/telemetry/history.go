@@ -31,7 +31,7 @@ type Sample struct {
 	Latency  []int64   `json:"latency"` // request counts per latency bucket, plus an overflow bucket
 }
 
-// Add adds the counts of o to s.
+// Add adds the counts in other to s.
 func (s *Sample) Add(o *Sample) {
 	s.Requests, s.Rejected, s.Failed = s.Requests+o.Requests, s.Rejected+o.Rejected, s.Failed+o.Failed
 	s.Received, s.Sent = s.Received+o.Received, s.Sent+o.Sent
@@ -88,7 +88,8 @@ func (m *Metrics) RecordHistory(ctx context.Context) {
 	}
 }
 
-// takeSample records the change since the previous call. If at is zero, it only sets the baseline.
+// takeSample records the change in the totals since the previous call. If timestamp is zero, it
+// only sets the baseline.
 func (m *Metrics) takeSample(at time.Time) {
 	now := m.requests.totals()
 	m.history.mu.Lock()

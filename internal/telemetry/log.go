@@ -11,9 +11,9 @@ import (
 	"holdfast/internal/redact"
 )
 
-// NewLogger creates the process's logger. format is "text" or "json". level is "debug", "detail",
-// "info", "warn" or "error". Each line includes the request ID from its context, if any (see
-// WithRequestID). The secrets of presigned URLs are redacted.
+// NewLogger creates the process's logger. The format must be "text" or "json", and the level must
+// be "debug", "detail", "info", "warn" or "error". Each line includes the request ID from its
+// context, if any (see WithRequestID). The secrets of presigned URLs are redacted.
 func NewLogger(w io.Writer, format, level string) (*slog.Logger, error) {
 	var l slog.Level
 	if strings.EqualFold(level, loglevel.DetailName) {
@@ -36,7 +36,8 @@ func NewLogger(w io.Writer, format, level string) (*slog.Logger, error) {
 	return slog.New(requestHandler{h}), nil
 }
 
-// replaceDetailLevel prints loglevel.Detail by its name, which slog does not know.
+// replaceDetailLevel replaces the level loglevel.Detail with its name, because slog has no name for
+// this custom level.
 func replaceDetailLevel(groups []string, a slog.Attr) slog.Attr {
 	if a.Key == slog.LevelKey && len(groups) == 0 && a.Value.Any() == loglevel.Detail {
 		a.Value = slog.StringValue(loglevel.DetailName)
@@ -44,7 +45,8 @@ func replaceDetailLevel(groups []string, a slog.Attr) slog.Attr {
 	return a
 }
 
-// redactAttr removes the secrets of presigned URLs, which can be part of any key or error.
+// redactAttr removes the secrets of presigned URLs from an attribute. Such URLs can appear in any
+// object key or error message.
 func redactAttr(a slog.Attr) slog.Attr {
 	if k := a.Value.Kind(); k == slog.KindString || k == slog.KindAny {
 		text := a.Value.String()

@@ -11,8 +11,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
-// Config holds the callbacks that supply metrics at each scrape. The metrics of a nil callback are
-// omitted.
+// Config holds the callbacks that supply metrics at each scrape. If a callback is nil, its metrics
+// are omitted.
 type Config struct {
 	// Version is the value of the version label of holdfast_build_info.
 	Version string
@@ -26,7 +26,8 @@ type Config struct {
 	Lifecycle func() Lifecycle
 	// Events returns the delivery stats by target.
 	Events func() map[string]Events
-	// Buckets returns bucket usage, or nothing if another node aggregates it.
+	// Buckets returns the usage of each bucket, or an empty list if another node is responsible for
+	// aggregating it.
 	Buckets func() []Bucket
 	// Logger receives scrape errors.
 	Logger *slog.Logger
@@ -99,12 +100,12 @@ func (m *Metrics) Observe(op string, code int, seconds float64, in, out int64) {
 	m.requests.observe(op, code, seconds, in, out)
 }
 
-// RegisterCounter adds a counter whose value is obtained from read at each scrape.
+// RegisterCounter adds a counter. The read callback is called at each scrape to obtain its value.
 func (m *Metrics) RegisterCounter(name, help string, read func() float64) error {
 	return m.registry.Register(prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, read))
 }
 
-// RegisterGauge adds a gauge whose value is obtained from read at each scrape.
+// RegisterGauge adds a gauge. The read callback is called at each scrape to obtain its value.
 func (m *Metrics) RegisterGauge(name, help string, read func() float64) error {
 	return m.registry.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, read))
 }

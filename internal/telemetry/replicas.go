@@ -1,6 +1,7 @@
 package telemetry
 
-// Replicas holds a node's replication stats for one bucket and target since the node started.
+// ReplicationStats holds a node's bucket replication counters for one bucket and target since the
+// node started.
 type Replicas struct {
 	Target   string `json:"target"`
 	Bucket   string `json:"bucket"`

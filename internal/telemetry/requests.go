@@ -13,8 +13,8 @@ import (
 // operation names cannot exhaust memory.
 const MaxSeries = 1024
 
-// latencyBuckets, in seconds, range from an in-memory response to the largest upload. Each is about
-// 2.5 times the previous one.
+// latencyBuckets holds the upper bounds of the latency histogram, in seconds. They cover everything
+// from an in-memory response to the largest upload. Each bound is about 2.5 times the previous one.
 var latencyBuckets = []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300}
 
 // seriesKey identifies a set of request metrics.

@@ -27,7 +27,8 @@ const (
 	numOps
 )
 
-// Call describes a pending call: the Nth call of its Op, counting from 1, on Path.
+// Call describes a file system call that is about to be made. N counts the calls with the same Op,
+// starting at 1.
 type Call struct {
 	Op   Op
 	Path string
@@ -40,9 +41,9 @@ type Call struct {
 type Fault struct {
 	// Err is returned instead of making the call.
 	Err error
-	// Short is the number of bytes that a write writes before it fails with Err.
+	// Short is the number of bytes that are written before a write fails with Err.
 	Short int
-	// Lie makes the call succeed without doing anything, like a drive that ignores fsync.
+	// FakeSuccess makes the call succeed without doing anything, like a drive that ignores fsync.
 	Lie bool
 	// Space overrides the result of OpSpace.
 	Space *Space
@@ -61,7 +62,8 @@ type Faulty struct {
 
 var _ FS = (*Faulty)(nil)
 
-// NewFaulty returns a Faulty that wraps inner and calls decide before each operation.
+// NewFaulty returns a Faulty that wraps inner. Before each operation, it calls the decide callback
+// to choose a fault.
 func NewFaulty(inner FS, decide func(Call) Fault) *Faulty {
 	return &Faulty{FS: inner, decide: decide}
 }

@@ -23,7 +23,7 @@ type Mem struct {
 	mu     sync.Mutex
 	dirs   map[string]*memDir
 	locked map[string]bool
-	// Room is the value that Space returns.
+	// Capacity is the value that the Space method returns.
 	Room Space
 }
 
@@ -32,8 +32,8 @@ type memDir struct {
 	names, synced map[string]*memInode
 }
 
-// memInode is a file, with its current data, the data made durable by Sync, and the sectors that
-// differ.
+// memInode is a file. It holds the current data, the data made durable by Sync, and the set of
+// sectors in which the two differ.
 type memInode struct {
 	mu     sync.RWMutex
 	data   []byte
@@ -56,9 +56,9 @@ func newMemDir() *memDir {
 	return &memDir{names: map[string]*memInode{}, synced: map[string]*memInode{}}
 }
 
-// Crash returns a possible state of the file system after a power failure. Synced data survives. r
-// decides for each unsynced sector and directory entry whether it survives. Directories always
-// survive.
+// Crash returns a possible state of the file system after a power failure. Synced data and all
+// directories survive. Whether each unsynced sector and directory entry survives is chosen at
+// random, using r.
 func (m *Mem) Crash(r *rand.Rand) *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()

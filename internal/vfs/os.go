@@ -53,8 +53,8 @@ func (OS) ReadDir(path string) ([]fs.DirEntry, error) { return os.ReadDir(path) 
 // Stat implements FS.
 func (OS) Stat(path string) (fs.FileInfo, error) { return os.Stat(path) }
 
-// SyncDir implements FS. Callers treat a failure as data loss, so it retries if it merely runs out
-// of file descriptors.
+// SyncDir implements FS. Callers treat a failure as data loss, so SyncDir retries if the process
+// has only run out of file descriptors.
 func (OS) SyncDir(path string) error {
 	var d *os.File
 	err := RetryOpen(func() (err error) {

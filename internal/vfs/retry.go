@@ -12,9 +12,9 @@ const (
 	maxOpenRetries = 100
 )
 
-// RetryOpen calls open, and retries while it fails for lack of file descriptors or memory. Such
-// shortages are usually brief and should not take a drive offline. open must have no effect when it
-// fails, and must not sync data written by other callers.
+// RetryOpen calls the open function, and retries while it fails for lack of file descriptors or
+// memory. Such shortages are usually brief and should not take a drive offline. The function must
+// have no effect when it fails, and must not sync data written by other callers.
 func RetryOpen(open func() error) error {
 	err := open()
 	for range maxOpenRetries {

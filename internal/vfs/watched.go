@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// maxWatchedCalls is the number of concurrent calls that are tracked. Further calls are not.
+// maxWatchedCalls is the maximum number of concurrent calls that Watched tracks. Calls beyond this
+// limit run untracked.
 const maxWatchedCalls = 64
 
 // Watched wraps a file system and tracks the age of its oldest call in progress, in order to detect
@@ -36,8 +37,8 @@ func (w *Watched) OldestCallAge() time.Duration {
 
 func (w *Watched) now() int64 { return int64(time.Since(w.start)) + 1 }
 
-// trackCall records the start of a call in a free slot and returns the slot. The caller stores 0 in
-// it when the call ends.
+// trackCall records the start time of a call in a free slot and returns the slot. The caller must
+// store 0 in the slot when the call ends.
 func (w *Watched) trackCall() *atomic.Int64 {
 	now := w.now()
 	for range maxWatchedCalls {

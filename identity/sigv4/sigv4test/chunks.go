@@ -48,8 +48,8 @@ func (c *Chain) sign(kind string, hashes ...string) string {
 	return c.last
 }
 
-// EncodeChunks encodes body in chunks of size bytes. chain is nil for unsigned chunks, and trailers
-// is nil if the payload kind has none.
+// EncodeChunks encodes body in chunks of the given size. If chain is nil, the chunks are unsigned.
+// For a payload kind without trailers, trailers must be nil.
 func EncodeChunks(body string, chain *Chain, size int, trailers map[string]string) string {
 	var b strings.Builder
 	for more := true; more; {

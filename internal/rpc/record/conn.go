@@ -12,25 +12,26 @@ import (
 )
 
 // Records are aligned with gRPC's writes, so that the payload of an HTTP/2 frame is encrypted
-// directly from its source block and decrypted directly into gRPC's read buffer. TLS would copy
-// each byte twice more.
+// directly from its source buffer and decrypted directly into gRPC's read buffer. TLS would need
+// two more copies of each byte.
 const (
 	headerLen = 4
 	// maxRecord is the maximum plaintext size of a record. It equals gRPC's frame size.
 	maxRecord = 16 << 10
-	// minSeparateRecord is the size from which a write gets its own record. Smaller writes are
+	// minSeparateRecord is the smallest write that gets its own record. Smaller writes are
 	// coalesced.
 	minSeparateRecord = 4 << 10
-	// writeLen is the number of bytes batched into one system call. It is half of a typical L2
-	// cache.
+	// writeBatchLen is the number of bytes batched into one system call. It is half the size of a
+	// typical L2 cache.
 	writeLen = 128 << 10
-	// writeBufferLen fits a full batch plus the record that crosses the limit.
+	// writeBufferLen is the size of the write buffer. It holds a full batch plus one more record,
+	// because the last record may extend past writeBatchLen.
 	writeBufferLen = writeLen + headerLen + maxRecord + tagLen
-	// readLen is the read buffer size under load. idleLen is the size that an idle connection
-	// keeps.
+	// readBufferLen is the size of the read buffer under load. idleBufferLen is the size of the
+	// smaller buffer that an idle connection keeps.
 	readLen, idleLen = 128 << 10, 4 << 10
-	// flushDelay is how long to wait for an expected next frame, which flow control may be holding
-	// back.
+	// flushDelay is how long Write buffers data when it expects another frame. The wait must be
+	// limited, because flow control may be holding that frame back.
 	flushDelay = time.Millisecond
 
 	frameHeaderLen = 9  // HTTP/2 frame header (RFC 9113, section 4.1)
@@ -43,11 +44,11 @@ var ErrRecord = errors.New("rpc: received a malformed or tampered record")
 // Conn encrypts a connection between two nodes.
 type Conn struct {
 	net.Conn
-	done chan struct{} // closed once Write no longer reads caller memory
+	done chan struct{} // closed once the connection is closed and no Write is in progress
 
 	// Read state. Only one goroutine may read.
 	readKeys *Keys
-	pooled   *[]byte // pooled buffer that backs in, or nil if idle does
+	pooled   *[]byte // backing array of c.in, or nil while c.in uses c.idle
 	idle     [idleLen]byte
 	in       []byte
 	r, w     int    // in[r:w] has been read but not decrypted
@@ -88,7 +89,9 @@ func (c *Conn) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// decryptRecord decrypts the next record into p if it fits, and otherwise in place.
+// decryptRecord decrypts the next record. If the plaintext fits in p, it is written to p and its
+// length is returned. Otherwise the record is decrypted in place and stored in c.rest, and the
+// result is 0.
 func (c *Conn) decryptRecord(p []byte) (int, error) {
 	if err := c.fill(headerLen); err != nil {
 		return 0, err
@@ -148,7 +151,7 @@ func (c *Conn) fill(n int) error {
 	return nil
 }
 
-// Write implements net.Conn. gRPC writes frames in pieces without buffering, so Write buffers data
+// Write implements net.Conn. gRPC writes each frame in several pieces, so Write buffers the data
 // until the frame is complete and no further frame is expected.
 func (c *Conn) Write(p []byte) (int, error) {
 	c.mu.Lock()
@@ -252,8 +255,8 @@ func (c *Conn) scheduleFlush() {
 	})
 }
 
-// Done returns a channel that is closed once the connection is closed and no longer reads memory
-// passed to Write.
+// Done returns a channel that is closed once the connection has been closed and no longer accesses
+// any buffer that was passed to Write.
 func (c *Conn) Done() <-chan struct{} { return c.done }
 
 // Close implements net.Conn. After it returns, memory passed to Write is no longer read.

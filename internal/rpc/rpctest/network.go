@@ -23,9 +23,9 @@ type bubble struct {
 	ports   atomic.Int32 // number of ports allocated
 }
 
-// Bubble runs a test under synctest, with its nodes and proxies on the given network. The clock
-// advances only when all goroutines are blocked, so a busy machine cannot cause a timeout. Use it
-// when a step must finish within a short timeout.
+// Bubble runs a test in a synctest bubble, with the test's nodes and proxies on the given network.
+// The clock advances only when all goroutines are blocked, so a busy machine cannot cause a
+// timeout. Use Bubble when a step must finish within a short timeout.
 func Bubble(t *testing.T, network Network, test func(testing.TB)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -37,8 +37,9 @@ func Bubble(t *testing.T, network Network, test func(testing.TB)) {
 	})
 }
 
-// Timeout returns a Config timeout that the test should never reach. In a Bubble it is zero, which
-// selects the default. With the real clock, it is longer than any stall on a busy machine.
+// Timeout returns a value for rpc.Config.PeerTimeout that the test should never reach. In a Bubble,
+// it returns zero, which selects the default. With the real clock, it returns a duration longer
+// than any stall on a busy machine.
 func Timeout(t testing.TB) time.Duration {
 	if _, ok := t.(*bubble); ok {
 		return 0

@@ -23,7 +23,8 @@ type Proxy struct {
 	closed   bool
 }
 
-// NewProxy returns a proxy that listens on loopback and forwards all connections to the address to.
+// NewProxy returns a proxy that listens on loopback and forwards all connections to the target
+// address.
 func NewProxy(t testing.TB, to string) *Proxy {
 	t.Helper()
 	l := Listen(t)
@@ -135,8 +136,8 @@ func (p *Proxy) DropConnections() {
 	p.conns = nil
 }
 
-// Record starts capturing traffic for Recorded. Use it only for small amounts, because the race
-// detector multiplies memory use.
+// Record starts capturing traffic, which Recorded returns. Use it only for small amounts of
+// traffic, because the race detector multiplies memory use.
 func (p *Proxy) Record() *Proxy {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -39,8 +39,8 @@ func Secret(t testing.TB, n byte) secret.Cluster {
 	return s
 }
 
-// New returns a storage node with cluster ID {1} and secret 1. edit, if not nil, can modify its
-// configuration. The node is closed when the test ends.
+// New returns a storage node with cluster ID {1} and the secret Secret(t, 1). If configure is not
+// nil, it is called to adjust the node's configuration. The node is closed when the test ends.
 func New(t testing.TB, edit func(*rpc.Config)) *Node {
 	t.Helper()
 	node, err := id.Random[id.Node](rand.Reader)
