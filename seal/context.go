@@ -19,8 +19,8 @@ const (
 	MaxContext      = 2048 // bytes, in canonical encoding
 	MaxContextPairs = 32
 
-	// ContextARN is the name of the pair that S3 adds to every context. Its value is the ARN of the
-	// object or bucket.
+	// ContextARN is the name of the entry that S3 adds to every encryption context. The entry's
+	// value is the ARN of the object or bucket.
 	ContextARN = "aws:s3:arn"
 )
 
@@ -43,8 +43,8 @@ func (c Context) Canonical() []byte {
 	return b
 }
 
-// DecodeContext decodes the output of Canonical, and returns a kind.Corrupt error for any other
-// input. Empty input, from a record without the field, yields an empty context.
+// DecodeContext decodes the output of Canonical. Empty input, which comes from records that have no
+// context field, yields an empty context. For any other input it returns a kind.Corrupt error.
 func DecodeContext(b []byte) (Context, error) {
 	if len(b) == 0 {
 		return nil, nil
@@ -98,7 +98,7 @@ func ParseContext(header string) (Context, error) {
 }
 
 // parsePairs parses a single flat JSON object with no trailing data. It reads tokens instead of
-// decoding into a map, which detects duplicate names and avoids the need for a nesting limit.
+// decoding into a map, so that it can detect duplicate names and needs no nesting limit.
 func parsePairs(d *json.Decoder) (Context, bool) {
 	if t, err := d.Token(); err != nil || t != json.Delim('{') {
 		return nil, false

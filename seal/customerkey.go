@@ -31,9 +31,9 @@ func ErrWrongKey() error { return kind.New(kind.SSECWrongKey, msgWrongKey) }
 // prints it as REDACTED. Copies of a CustomerKey share the key bytes, so Zero clears all of them.
 type CustomerKey struct{ redactedKey }
 
-// ParseCustomerKey parses the three SSE-C headers of a request that has at least one of them. It
-// validates them in the same order as AWS. Errors have one of the SSEC kinds and the AWS error
-// message.
+// ParseCustomerKey parses the three SSE-C headers. Call it only if the request has at least one of
+// them. It validates the headers in the same order as AWS, and returns errors with a kind such as
+// kind.SSECKeyInvalid and the AWS error message.
 func ParseCustomerKey(algorithm, key, keyMD5 string) (*CustomerKey, error) {
 	switch {
 	case algorithm == "":
@@ -73,9 +73,9 @@ func decodeCustomerKey(text string) (*CustomerKey, bool) {
 	return c, true
 }
 
-// encodedKeyHint returns a hint to append to the error message if an invalid key is itself a base64
-// or hex encoding of a key. This happens when a client sends the contents of a text key file
-// without decoding it.
+// encodedKeyHint returns a hint for the error message if the invalid key was encoded twice, that
+// is, if it decodes to the base64 or hex text of a key. Otherwise it returns "". Double encoding
+// happens when a client sends the contents of a text key file without decoding them.
 func encodedKeyHint(key string) string {
 	var buf [72]byte
 	defer clear(buf[:])
@@ -105,8 +105,8 @@ func encodedKeyHint(key string) string {
 	return " It is the " + encoding + " text of a key: decode it, and send the 32 bytes."
 }
 
-// MD5 returns the base64-encoded MD5 of the key, which responses echo, or "" if the key has been
-// zeroed. The result must not be stored, because it is an unsalted hash of the key.
+// MD5 returns the base64-encoded MD5 of the key, for use in response headers. It returns "" if the
+// key has been zeroed. The result must not be stored, because it is an unsalted hash of the key.
 func (c *CustomerKey) MD5() string {
 	s, err := c.material()
 	if err != nil {
@@ -142,8 +142,9 @@ func (c *CustomerKey) Clone() (*CustomerKey, error) {
 	return copied, nil
 }
 
-// ExportHeaders passes the values of the three SSE-C headers to set. They may be used only in a TLS
-// request to the store that holds the object, for an import or a restore.
+// ExportHeaders calls setHeaders with the values of the three SSE-C headers. The values contain the
+// key, so they may be sent only over TLS, and only to the store that holds the object, during an
+// import or a restore.
 func (c *CustomerKey) ExportHeaders(set func(algorithm, key, keyMD5 string)) error {
 	s, err := c.material()
 	if err != nil {

@@ -16,8 +16,8 @@ const (
 	wrappedDataSize = 1 + nonceSize + KeySize + Overhead
 )
 
-// ErrKeyUsed is returned on an attempt to seal a second stream with a data key, which would reuse
-// nonces.
+// ErrKeyUsed is returned on an attempt to seal a second stream with the same data key. Doing so
+// would reuse nonces.
 var ErrKeyUsed = errors.New("seal: data key is already used or is decrypt-only; create a new key")
 
 // DataKey encrypts one stream of chunks: a part, or an object uploaded in a single request. A key
@@ -25,8 +25,9 @@ var ErrKeyUsed = errors.New("seal: data key is already used or is decrypt-only; 
 // at all. Callers therefore cannot cause nonce reuse. A DataKey prints as REDACTED.
 type DataKey struct{ redactedKey }
 
-// NewDataKey generates the data key for one attempt to write a part. Objects without parts use part
-// number 1. It also returns the key wrapped under k and bound to the part number and stream ID.
+// NewDataKey generates the data key for one attempt to write a part. It returns the key and its
+// wrapped form, which is encrypted under k and bound to the part number and stream ID. Objects
+// without parts use part number 1.
 func (k *ObjectKey) NewDataKey(part uint32, stream [16]byte, rand io.Reader) (*DataKey, []byte, error) {
 	object, err := k.keyBytes()
 	if err != nil {
@@ -101,7 +102,8 @@ func (d *DataKey) keyBytes() ([]byte, error) {
 	return s.b[:], nil
 }
 
-// markUsed consumes the key's single use. It returns ErrKeyUsed if the key cannot seal stream.
+// markUsed records that the key has been used to seal a stream. It returns ErrKeyUsed if the key
+// was already used, is decrypt-only, or was created for a different stream.
 func (d *DataKey) markUsed(stream [16]byte) error {
 	if stream != (*d.p).stream || !(*d.p).unused.Swap(false) {
 		return ErrKeyUsed

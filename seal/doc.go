@@ -1,6 +1,7 @@
-// Package seal encrypts and decrypts object data. The top-level key is either sent by the client
-// with each request and never stored (SSE-C), or is a data key from a KMS (SSE-S3 and SSE-KMS; see
-// package kms). The package performs no I/O, and callers supply the random source.
+// Package seal encrypts and decrypts object data. With SSE-C, the top-level key is a customer key,
+// which the client sends with each request and the server never stores. With SSE-S3 and SSE-KMS, it
+// is a data key from a KMS (see package kms). The package performs no I/O, and callers supply the
+// random source.
 //
 // # Terminology
 //
@@ -31,7 +32,8 @@
 // # Format
 //
 // Integers are big-endian. LP(x) is the length of x in 4 bytes, followed by x. The info string of a
-// derivation is LP(domain) followed by LP of each field, so different field lists never collide.
+// key derivation is LP(domain) followed by LP(field) for each field. The length prefixes ensure
+// that different lists of fields never produce the same string.
 //
 // Envelope, version 1. Its four fields are stored separately (see meta.proto):
 //
@@ -50,8 +52,8 @@
 //	             key-committing. Both halves come from one derivation, so finding a second key
 //	             that opens an envelope requires a SHA-256 collision.
 //
-// Managed envelope, version 2. It has the same salt, wrapped key and commitment, plus the fields
-// needed to get the data key from the KMS:
+// Managed envelope, version 2. It has a salt, a wrapped key and a commitment as in version 1. It
+// also has these fields, which are needed to get the data key from the KMS:
 //
 //	method      1 = SSE-S3, 2 = SSE-KMS
 //	key ID      name of the master key, 1 to 256 bytes
@@ -70,8 +72,8 @@
 //	okm[32:64] = the commitment, compared before decryption
 //
 // An envelope therefore opens only for the object version it is bound to, regardless of what the
-// KMS authenticates. No field can be modified, or replaced with a field from another envelope under
-// the same data key.
+// KMS authenticates. It fails to open if any field is modified, even if the new value comes from
+// another envelope that uses the same data key.
 //
 // Wrapped data key:
 //
@@ -94,11 +96,12 @@
 //	additional data = version 1 (1 byte) | stream ID (16)
 //
 // The final chunk holds 1 to 65536 bytes of plaintext; it is empty only in an empty stream. A
-// stream has no header, and uses the version of its wrapped data key. The metadata records the
-// plaintext length, which determines the index of the final chunk, so a stream truncated at a chunk
-// boundary fails to open.
+// stream has no header; its format version is stored in its wrapped data key. The index of the
+// final chunk is computed from the plaintext length in the metadata. A stream therefore fails to
+// open even if it is truncated exactly at a chunk boundary.
 //
-// Small values (plaintext checksums), sealed under an object key or data key K and a label:
+// A small value, such as a checksum of the plaintext, is sealed under a key derived from a label
+// and from K, which is an object key or a data key:
 //
 //	┌───────────┬──────────┬──────────────┬────────┐
 //	│ version 1 │ nonce 12 │ ciphertext n │ tag 16 │
@@ -108,39 +111,42 @@
 //	key = okm[0:32]; additional data = version (1 byte)
 //	okm[32:64] is the writer's nonce key (see "Random numbers"); readers do not need it.
 //
-// The label is "checksum" for the checksum of an object or part, and "crc64nvme" for the
-// CRC-64/NVME that a part stores in addition to another checksum.
+// The label is "checksum" for the checksum of an object or part. A part that has another kind of
+// checksum also stores a CRC-64/NVME, with the label "crc64nvme".
 //
 // # Random numbers
 //
-// Readers use salts, nonces and keys exactly as stored. The writer derives them so as to limit the
-// damage from a random source that repeats:
+// Readers use salts, nonces and keys exactly as stored. The writer does not use random bytes
+// directly for them. It mixes in other inputs, to limit the damage if the random source repeats its
+// output:
 //
 //   - The salt and nonce of an envelope are HKDF(object key, random bytes, binding). Different
 //     object keys never share a salt, and therefore never share a wrapping key.
-//   - A data key and its nonce are HKDF(object key, random bytes, part number, stream ID).
-//     Different parts, and attempts with different stream IDs, never share a data key, even if the
-//     random bytes are identical.
+//   - A data key and its nonce are HKDF(object key, random bytes, part number, stream ID). Even if
+//     the random bytes are identical, two data keys differ as long as their part numbers or stream
+//     IDs differ.
 //   - The nonce of a small value is an HMAC of random bytes and the plaintext.
 //   - A data key from NewDataKey can seal only once, and a key from OpenDataKey cannot seal at all
 //     (ErrKeyUsed).
 //
-// One risk remains. If the source repeats, NewObjectKey can return equal keys. If the part number,
-// stream ID and random bytes for the data key also repeat, two streams share a key. Guard detects
-// such a source and returns an error.
+// One risk remains. If the random source repeats its output, NewObjectKey can return the same key
+// twice. Two streams then share a data key if they also have the same part number, stream ID and
+// random bytes. A source wrapped with Guard detects the repetition and returns an error.
 //
 // # Invariants
 //
 //   - Every fmt verb and encoder prints a key as REDACTED, even inside another struct.
-//   - No (key, nonce) pair seals two plaintexts.
-//   - An Opener writes no plaintext until the whole chunk has been authenticated at its position.
-//   - A seal reader never returns the final chunk if its source fails, or is too short or too long.
+//   - No (key, nonce) pair is used to seal two different plaintexts.
+//   - An Opener writes the plaintext of a chunk only after it has authenticated the whole chunk and
+//     its position in the stream.
+//   - A reader from NewSealReader never returns the final chunk if its source returns an error or
+//     has the wrong length.
 //
 // The list of parts in an object is not authenticated. Each part is bound to its object key, part
 // number and stream ID, so parts cannot be reordered, modified or copied from another object.
 // However, an attacker who can write the metadata could remove a whole part. The list cannot be
 // sealed, because an upload is completed without the customer key.
 //
-// Zero clears only the key bytes that this package holds. Go provides no way to clear key schedules
-// inside crypto/aes, or copies that the runtime makes, for example when a stack grows.
+// Zero clears only the key bytes that this package holds. It cannot clear the key schedules inside
+// crypto/aes. Nor can it clear copies that the Go runtime makes, for example when a stack grows.
 package seal

@@ -69,8 +69,9 @@ func (k *ObjectKey) Zero() {
 	}
 }
 
-// Wrap encrypts the object key under the customer key and binds it to b. To rotate the customer
-// key, unwrap the object key and wrap it under the new one; the object data does not change.
+// Wrap encrypts the object key under the customer key and binds the resulting envelope to b. To
+// rotate the customer key, unwrap the object key and wrap it under the new customer key; the object
+// data does not change.
 func (k *ObjectKey) Wrap(c *CustomerKey, b Binding, rand io.Reader) (Envelope, error) {
 	object, err := k.keyBytes()
 	if err != nil {

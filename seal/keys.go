@@ -32,11 +32,12 @@ type keyMaterial struct {
 	unused atomic.Bool // DataKey only; true until it has sealed
 }
 
-// redactedKey is embedded in every key type. It holds the key material and implements the
-// formatting and encoding interfaces to print Redacted instead.
+// redactedKey is embedded in every key type. It holds the key material, and implements the
+// formatting and encoding interfaces so that they print Redacted instead of the key.
 //
-// The double pointer protects keys in unexported fields, whose methods fmt cannot call. For a
-// mismatched verb, such as %s on a struct, fmt dereferences one pointer but never two.
+// fmt cannot call those methods on a key in an unexported struct field, so the material is also
+// kept behind two pointers. When a verb does not match its operand, as with %s on a struct, fmt
+// follows one pointer but never two.
 type redactedKey struct{ p **keyMaterial }
 
 // newRedactedKey copies b into a new key and zeroes b.

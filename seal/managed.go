@@ -137,9 +137,9 @@ type ManagedEnvelope struct {
 	Commitment []byte
 }
 
-// WrapManaged encrypts the object key under the data key w and binds it to b. r specifies how to
-// get w back from the KMS. Wrapping an unwrapped key again rotates the envelope without changing
-// the object data.
+// WrapManaged encrypts the object key under kmsKey and binds the resulting envelope to b. ref
+// specifies how to get kmsKey from the KMS again. To rotate the KMS key, unwrap the object key and
+// wrap it again; the object data does not change.
 func (k *ObjectKey) WrapManaged(w *KMSKey, r KeyRef, b Binding, rand io.Reader) (ManagedEnvelope, error) {
 	if err := r.validate(); err != nil {
 		return ManagedEnvelope{}, err
@@ -168,9 +168,10 @@ func (k *ObjectKey) WrapManaged(w *KMSKey, r KeyRef, b Binding, rand io.Reader) 
 	}, nil
 }
 
-// UnwrapManaged decrypts the object key in m, using the data key w that the KMS decrypted from
-// m.Blob. If the envelope was modified or belongs to another object, it returns kind.Corrupt. There
-// is no wrong-key error, because the client does not supply the key.
+// UnwrapManaged decrypts the object key in an envelope. kmsKey is the data key that the KMS
+// decrypted from envelope.Blob. If the envelope was modified or belongs to another object,
+// UnwrapManaged returns kind.Corrupt. There is no wrong-key error, because the client does not
+// supply the key.
 func UnwrapManaged(m ManagedEnvelope, w *KMSKey, b Binding) (*ObjectKey, error) {
 	if m.Version != ManagedVersion {
 		return nil, fmt.Errorf("%w: managed envelope version %d", ErrFormat, m.Version)

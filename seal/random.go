@@ -27,10 +27,10 @@ type guardedReader struct {
 	broken bool
 }
 
-// Guard wraps a random source to detect one that is stuck or has a short cycle. If a read of at
-// least 12 bytes repeats one of the last 1,024, that read and all later reads fail with ErrRandom.
-// A false positive occurs about once in 10^16 reads. The result is safe for concurrent use if rand
-// is.
+// Guard wraps a random source to detect whether it is stuck or has a short cycle. If a read of at
+// least 12 bytes returns the same bytes as one of the last 1,024 reads, that read and all later
+// reads fail with ErrRandom. A false positive occurs about once in 10^16 reads. The returned reader
+// is safe for concurrent use if rand is.
 func Guard(rand io.Reader) io.Reader {
 	return &guardedReader{rand: rand, seed: maphash.MakeSeed(), seen: make(map[uint64]struct{}, guardWindow)}
 }
@@ -48,8 +48,8 @@ func (g *guardedReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// recordIfNew records output and reports whether it may be used. After the first repeat, it always
-// returns false.
+// recordIfNew records the bytes of one read and reports whether they are safe to use. Once any
+// output has repeated, it always returns false.
 func (g *guardedReader) recordIfNew(output []byte) bool {
 	sum := maphash.Bytes(g.seed, output)
 	g.mu.Lock()

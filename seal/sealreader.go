@@ -100,8 +100,8 @@ func (r *sealReader) sealNext(buf []byte) error {
 	return nil
 }
 
-// expectEOF checks that the source has no more data. Readers that verify a signature or checksum
-// report a mismatch on this final read.
+// expectEOF checks that the source has no more data. A source that verifies a signature or checksum
+// reports any mismatch during this final read.
 func (r *sealReader) expectEOF() error {
 	var one [1]byte
 	for range maxEmptyReads {

@@ -65,8 +65,9 @@ func sealSmall(key []byte, label string, plaintext []byte, rand io.Reader) ([]by
 	if _, err := io.ReadFull(rand, random[:]); err != nil {
 		return nil, fmt.Errorf("seal: read random bytes: %w", err)
 	}
-	// Derive the nonce from the plaintext as well. The key for a label is used more than once, and
-	// a repeating random source must not give two plaintexts the same nonce.
+	// Derive the nonce from the plaintext as well as the random bytes. The key for a label is used
+	// more than once, so two plaintexts must get different nonces even if the random source
+	// repeats.
 	mac := hmac.New(sha256.New, nonceKey)
 	mac.Write(random[:])
 	mac.Write(plaintext)

@@ -6,7 +6,8 @@ import (
 	"holdfast/internal/kind"
 )
 
-// Error messages for clients. Those from AWS S3 are copied verbatim, because clients match on them.
+// Error messages for clients. The messages that AWS S3 also returns are copied verbatim, because
+// clients match on them.
 const (
 	msgMethod            = "The encryption method specified is not supported"
 	msgNeedsKMS          = "Server Side Encryption with AWS KMS managed key requires HTTP header x-amz-server-side-encryption : aws:kms"
@@ -48,8 +49,8 @@ func (h SSEHeaders) isSet() bool {
 }
 
 // Parse parses the headers of a request that creates an object or starts an upload. Errors are
-// kind.SSECIncompatible, kind.InvalidArgument with the AWS error message, or kind.NotImplemented for
-// aws:kms:dsse.
+// kind.SSECIncompatible, kind.InvalidArgument with the AWS error message, or kind.NotImplemented
+// for aws:kms:dsse.
 func (h SSEHeaders) Parse() (SSERequest, error) {
 	switch {
 	case !h.isSet():
@@ -99,8 +100,8 @@ func (h SSEHeaders) CheckAbsent() error {
 }
 
 // ParseMethod parses an x-amz-server-side-encryption header or the SSEAlgorithm of a bucket
-// configuration. It returns kind.NotImplemented for dual-layer encryption and kind.InvalidArgument for any
-// unknown value.
+// configuration. It returns kind.NotImplemented for dual-layer encryption and kind.InvalidArgument
+// for any unknown value.
 func ParseMethod(text string) (Method, error) {
 	switch text {
 	case SSES3.Header():

@@ -20,8 +20,9 @@ const (
 	Overhead = 16
 	// SealedChunkSize is the stored size in bytes of a full chunk.
 	SealedChunkSize = ChunkSize + Overhead
-	// MaxStream is the maximum plaintext size of a stream in bytes, equal to the largest S3 object.
-	// That is about 80 million chunks, far below the counter's limit of 2^88.
+	// MaxStream is the maximum plaintext size of a stream in bytes, equal to the size of the
+	// largest S3 object. Such a stream has about 80 million chunks, far below the chunk counter's
+	// limit of 2^88.
 	MaxStream = 5 << 40
 )
 
@@ -85,9 +86,9 @@ type chunkCipher struct {
 	tail  int             // plaintext size of the final chunk
 }
 
-// newChunkCipher derives the chunk key from the data key. The stream ID is part of the derivation
-// as well as the additional data, so even a data key used for two streams would not repeat a (key,
-// nonce) pair.
+// newChunkCipher returns the cipher for a stream with size bytes of plaintext. It derives the chunk
+// key from the data key and the stream ID, which is also part of the additional data. As a result,
+// no (key, nonce) pair would repeat even if one data key were used for two streams.
 func newChunkCipher(k *DataKey, stream [16]byte, size int64) (*chunkCipher, error) {
 	if size < 0 || size > MaxStream {
 		return nil, fmt.Errorf("seal: invalid stream size %d", size)

@@ -75,7 +75,9 @@ func (s *storage) attachDrive(ctx context.Context, path string) (*drive.Drive, e
 		}
 	}
 	if d.IsRecoverable() || d.KV().CorruptionErr() != nil {
-		s.opener.MarkSuspect(d.ID(), nil) // the drive's own report was ignored because it was not yet in s.drives
+		// an earlier corruption report from the drive was ignored, because the drive was not yet in
+		// s.drives
+		s.opener.MarkSuspect(d.ID(), nil)
 	}
 	return d, nil
 }

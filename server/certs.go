@@ -59,8 +59,8 @@ func (c *certificateFiles) load(times [2]time.Time) error {
 	return nil
 }
 
-// warnUncoveredDomains logs a warning for each domain, and each bucket wildcard under it, that the
-// certificate does not cover.
+// warnUncoveredDomains logs a warning for each name that the certificate does not cover. It checks
+// every domain, and the wildcard name for the buckets under that domain.
 func warnUncoveredDomains(leaf *x509.Certificate, domains []string, logger *slog.Logger) {
 	for _, d := range domains {
 		for _, name := range []string{d, "*." + d} {
@@ -121,7 +121,7 @@ func certificateHosts(cfg *config) []string {
 // names contain an underscore, which is not allowed.
 func isValidCertHost(name string) bool { return name != "" && !strings.Contains(name, "_") }
 
-// routableAddresses returns the global unicast addresses in all, up to maxCertAddresses.
+// routableAddresses returns up to maxCertAddresses global unicast addresses from addrs.
 func routableAddresses(all []net.Addr) (own []string) {
 	for _, a := range all {
 		if n, ok := a.(*net.IPNet); ok && n.IP.IsGlobalUnicast() && len(own) < maxCertAddresses {

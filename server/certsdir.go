@@ -14,9 +14,10 @@ import (
 // certsDir returns the directory for generated certificates and other state that is kept outside
 // the drives.
 //
-// Without --certs-dir, it is next to the first drive, as in release 0.1.0. An unprivileged user may
-// own the drives but not their parent directory, in which case the user's state directory is used.
-// A location that an earlier start has used takes precedence.
+// Without --certs-dir, the directory is next to the first drive, as in release 0.1.0. If that
+// location is not writable, the user's state directory is used instead; an unprivileged user may
+// own the drives but not their parent directory. If an earlier start has used either location, that
+// location takes precedence.
 func (c *Config) certsDir() string {
 	switch {
 	case c.CertsDir != "":
@@ -49,8 +50,8 @@ func stateDir() string {
 	return filepath.Join(home, ".local", "state")
 }
 
-// hasCertificates reports whether a server has used dir before. An unreadable directory counts as
-// used, because it may hold this cluster's files.
+// hasCertificates reports whether dir contains certificates or a cluster file from an earlier
+// start. It also returns true if dir is unreadable, because dir may then hold this cluster's files.
 func hasCertificates(dir string) bool {
 	return slices.ContainsFunc([]string{"ca.pem", "public.crt", clusterFileName}, func(name string) bool {
 		_, err := os.Stat(filepath.Join(dir, name))

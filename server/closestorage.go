@@ -17,16 +17,16 @@ import (
 // Shutdown does not need to wait for a hung disk. Every acknowledged write is in the logs, which
 // the next start replays.
 const (
-	// replicaStopTimeout is how long shutdown waits for the group replicas to stop. It also applies
-	// to a drive repair, which is stopped first.
+	// replicaStopTimeout is how long shutdown waits for the group replicas to stop. Before that,
+	// shutdown waits up to the same time for a running drive repair to stop.
 	replicaStopTimeout = 5 * time.Second
 	// driveCloseTimeout is how long shutdown waits for all drives to flush their memtables and
-	// close. This can take more than ten seconds on a busy machine, and a drive that does not
-	// finish must replay its logs at the next start.
+	// close. Flushing can take more than ten seconds on a busy machine. A drive that does not
+	// finish in time must replay its logs at the next start.
 	driveCloseTimeout = 20 * time.Second
 )
 
-// runWithTimeout calls do and reports whether it returned within timeout. After a timeout, do keeps
+// runWithTimeout calls fn and reports whether it returned within timeout. After a timeout, fn keeps
 // running in the background.
 func runWithTimeout(timeout time.Duration, do func()) bool {
 	done := make(chan struct{})
@@ -44,9 +44,9 @@ func runWithTimeout(timeout time.Duration, do func()) bool {
 	}
 }
 
-// closeShards closes the fan-out, waiting briefly for drive operations that have outlived their
-// requests. If a disk hangs, it abandons them, and the orphan sweep later removes any shards they
-// wrote.
+// closeShards closes the shard reader and writer, waiting briefly for drive operations that have
+// outlived their requests. If a disk hangs, closeShards abandons those operations, and the orphan
+// sweep later removes any shards they wrote.
 func closeShards(f io.Closer, logger *slog.Logger) error {
 	closed := make(chan error, 1)
 	if !runWithTimeout(replicaStopTimeout, func() { closed <- f.Close() }) {
@@ -56,8 +56,9 @@ func closeShards(f io.Closer, logger *slog.Logger) error {
 	return <-closed
 }
 
-// close stops the replicas and then closes the drives. It returns in bounded time even if a drive
-// hangs. Abandoned work may resume later, so s.host stays set and rejects its calls.
+// close stops the replicas and then closes the drives. It uses timeouts, so it returns even if a
+// drive hangs. It does not set s.host to nil, because abandoned work may resume later and call it;
+// the stopped host rejects such calls.
 func (s *storage) close() error {
 	if !runWithTimeout(replicaStopTimeout, s.opener.Stop) {
 		s.cfg.Logger.Warn("timed out waiting for a drive repair to stop; continuing shutdown", "after", replicaStopTimeout.String())
@@ -77,7 +78,8 @@ func (s *storage) close() error {
 }
 
 // closeDrives closes all drives except those in skip. It closes them in parallel, because each may
-// have to flush a table. A drive that has failed or hangs is logged and does not cause an error.
+// have to flush a memtable. If a drive had already failed or does not close in time, closeDrives
+// logs a warning instead of returning an error.
 func (s *storage) closeDrives(timeout time.Duration, skip ...id.Drive) error {
 	s.mu.Lock()
 	drives := slices.DeleteFunc(slices.Clone(s.drives), func(d *drive.Drive) bool { return slices.Contains(skip, d.ID()) })

@@ -16,8 +16,9 @@ import (
 // line is the cluster ID. The other lines are the mount points of the --data directories at the
 // last start, except for the root file system.
 //
-// The file distinguishes a new drive from an unmounted one, since both appear as an empty
-// directory. Data written to an unmounted directory would be hidden once the disk is mounted.
+// The file is needed to distinguish a new drive from an unmounted one, because both appear as an
+// empty directory. Data written to the mount point of an unmounted disk would be hidden once the
+// disk is mounted.
 const clusterFileName = "cluster"
 
 // clusterFile holds the parsed cluster file. Only path is set if the file does not exist.

@@ -81,8 +81,7 @@ type Config struct {
 	// ReclaimAfter is the minimum time that deleted data stays on the drives, so that reads in
 	// progress can finish.
 	ReclaimAfter time.Duration
-	// ScrubInterval is the period in which every shard is verified once. A negative value disables
-	// scrubbing.
+	// ScrubInterval is how often each shard is verified. A negative value disables scrubbing.
 	ScrubInterval time.Duration
 	// LifecycleInterval is the time between runs of the lifecycle rules. The default is 24 hours,
 	// and a negative value disables them.
@@ -96,8 +95,8 @@ type Config struct {
 	// DrainTimeout is how long shutdown waits for in-flight requests before it closes their
 	// connections.
 	DrainTimeout time.Duration
-	// ElectionTimeout is how long a starting server waits for the metadata groups to elect leaders
-	// before it reports that too few drives are present. The default of 30 seconds allows for
+	// ElectionTimeout is how long a starting server waits for the metadata groups to elect leaders.
+	// After that, it logs that too many drives are missing. The default of 30 seconds allows for
 	// several elections.
 	ElectionTimeout time.Duration
 	// MemoryLimit is the soft heap limit in bytes. If it is 0, the limit grows with the live heap.
@@ -110,8 +109,8 @@ type Config struct {
 	Audit audit.Config
 	// Console enables the web console at /-/console/.
 	Console bool
-	// Bootstrap specifies buckets, users and policies to create or update at each start. Errors in
-	// it do not prevent the server from starting.
+	// Bootstrap specifies buckets, users and policies to create or update at each start. The server
+	// starts even if some of them cannot be applied.
 	Bootstrap bootstrap.Source
 	// OnDriveAdded is called with the path of each drive that is added at run time, so that the
 	// caller can include it in Data at the next start. It may be nil.
@@ -165,12 +164,13 @@ type Ready struct {
 // config extends Config with state that is determined during startup.
 type config struct {
 	Config
-	// keys manages the root key, from which all other keys are derived; see openKeyring. root is
-	// that key, or zero until it is known.
+	// keys manages the root key, from which all other keys are derived; see openKeyring. root holds
+	// the root key, and is zero until the key is known.
 	keys       *keyring.Keeper
 	root       secret.Cluster
 	newCluster bool // no formatted drive was found at startup
-	// shardBufferBytes is fanout.Config.BufferLimit, derived from the memory limit of the cgroup.
+	// shardBufferBytes is the value for fanout.Config.BufferLimit. It is derived from the cgroup's
+	// memory limit.
 	shardBufferBytes int64
 }
 
@@ -203,8 +203,9 @@ func (c *Config) validate() error {
 type Network struct {
 	// Join lists the peer addresses (host:port) to contact to find the cluster.
 	Join []string
-	// Expect is the number of storage nodes that must be present to form a new cluster. It prevents
-	// them from forming several clusters. If it is 0, the node only joins an existing cluster.
+	// Expect is the number of storage nodes that must be present to form a new cluster. Waiting for
+	// all of them prevents subsets of the nodes from forming separate clusters. If Expect is 0, the
+	// node can only join an existing cluster.
 	Expect int
 	// Zone is this node's failure domain, such as its rack. Data is spread across zones.
 	Zone string
@@ -220,7 +221,8 @@ type Network struct {
 	// ReadCache is the size in bytes of the cache for blocks that are read repeatedly from other
 	// nodes. Zero disables the cache.
 	ReadCache int64
-	// ReadCacheIsDefault allows the server to reduce ReadCache to fit the memory limit of its cgroup.
+	// ReadCacheIsDefault reports that the operator did not set ReadCache. The server may then
+	// reduce ReadCache to fit the cgroup's memory limit.
 	ReadCacheIsDefault bool
 }
 

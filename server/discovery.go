@@ -94,9 +94,9 @@ func (s *server) discoverCluster(ctx context.Context) (*discovery, error) {
 	return b, n.identity.SetRole(role)
 }
 
-// runFormation determines the cluster ID. If needsCluster is set, the node serves only formation
-// RPCs in the meantime. A node that was interrupted while formatting its drives resumes with the
-// saved plan.
+// runFormation finds or forms the cluster and records its ID. If needsCluster is set, the node does
+// not belong to a cluster yet, and serves only formation RPCs until it does. A node that was
+// interrupted while formatting its drives resumes with the saved plan.
 func (b *discovery) runFormation(ctx context.Context, n *network, needsCluster bool) (*formation.Plan, error) {
 	if needsCluster {
 		if err := n.startRPCServer(b.former.Register); err != nil {
@@ -115,7 +115,7 @@ func (b *discovery) runFormation(ctx context.Context, n *network, needsCluster b
 	return result.Plan, nil
 }
 
-// applyPlan takes the scheme, this node's drive IDs and the initial replica placement from the
+// applyPlan copies the scheme, this node's drive IDs and the initial replica placement from the
 // formation plan.
 func (b *discovery) applyPlan(p *formation.Plan, self id.Node) {
 	b.scheme, b.drives = p.Scheme, map[string]id.Drive{}
@@ -134,8 +134,8 @@ func (b *discovery) applyPlan(p *formation.Plan, self id.Node) {
 	b.beginning.Placement = func(group uint32) []id.Drive { return places[group] }
 }
 
-// designCluster chooses the erasure scheme and the numbers of groups and replicas for a new
-// cluster.
+// chooseClusterParams chooses the erasure coding scheme, the number of groups and the number of
+// replicas per group for a new cluster.
 func designCluster(drivesPerNode []int, scheme erasure.Scheme) (d formation.ClusterParams, err error) {
 	total := 0
 	for _, n := range drivesPerNode {
@@ -154,17 +154,21 @@ func designCluster(drivesPerNode []int, scheme erasure.Scheme) (d formation.Clus
 		return d, err
 	}
 	replicas := replica.ReplicationFactor(total, scheme.M)
-	// If one node has most drives, the default parity must not make that node indispensable.
+	// If one node has most of the drives, the replica count implied by the default scheme may put a
+	// quorum on that node. Use fewer replicas, so that the cluster can survive the loss of that
+	// node.
 	for isDefault && len(drivesPerNode) >= 3 && replicas > minReducedReplicas && quorumOnOneNode(drivesPerNode, replicas) {
 		replicas -= 2
 	}
 	return formation.ClusterParams{Scheme: scheme, Groups: int(meta.DefaultGroups), Replicas: replicas}, nil
 }
 
-// minReducedReplicas is the lowest number of replicas to which designCluster reduces a group.
+// minReducedReplicas is the lower limit when chooseClusterParams reduces the number of replicas per
+// group.
 const minReducedReplicas = 5
 
-// quorumOnOneNode reports whether spreading the replicas evenly puts a majority on one node.
+// quorumOnOneNode reports whether one node would hold a majority of a group's replicas, even if the
+// replicas were spread as evenly as the drives allow.
 func quorumOnOneNode(drivesPerNode []int, replicas int) bool {
 	fit := 0
 	for _, drives := range drivesPerNode {

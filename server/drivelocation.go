@@ -23,9 +23,9 @@ func (s *server) checkNewDrivePath(path string) (operations.Location, error) {
 	return describeLocation(path, s.core.storage.localDriveStatuses(), s.cfg.OneDisk)
 }
 
-// describeLocation describes the file system that contains path. It adds a warning if that is the
-// system disk, which often indicates a mistyped path, or if another drive uses it. oneDisk
-// suppresses both warnings.
+// describeLocation describes the file system that contains path. It adds a warning if the file
+// system is on the system disk, which often indicates a mistyped path, and another if an existing
+// drive already uses the file system. oneDisk suppresses both warnings.
 func describeLocation(path string, drives []node.Status, oneDisk bool) (operations.Location, error) {
 	existing := path
 	for !pathExists(existing) && existing != filepath.Dir(existing) {
@@ -65,8 +65,8 @@ func describeLocation(path string, drives []node.Status, oneDisk bool) (operatio
 	return p, nil
 }
 
-// describeMount looks up a mount point in the contents of mountsFile, and returns its type and
-// device, such as "xfs on /dev/sdb1".
+// describeMount returns the file system type and device of a mount point, such as "xfs on
+// /dev/sdb1". mounts holds the contents of mountsFile.
 func describeMount(mounts, point string) (found string) {
 	escaped := strings.NewReplacer(`\`, `\134`, " ", `\040`, "\t", `\011`, "\n", `\012`).Replace(point)
 	for line := range strings.Lines(mounts) {

@@ -15,8 +15,8 @@ import (
 	"holdfast/seal/kms"
 )
 
-// newEventDelivery creates the event targets, and a background job that delivers the events of the
-// groups that this node leads.
+// newEventDelivery creates the event targets and returns them together with a background job. The
+// job delivers the events of the groups that this node leads.
 func (s *server) newEventDelivery(engine *object.Engine, accessStore *access.Store, names kms.Names) (t *targets.Targets, run func(context.Context), err error) {
 	c := s.core
 	checkAuthor := func(ctx context.Context, b *object.BucketInfo, i *object.Info, destination string) error {
@@ -41,7 +41,8 @@ func (s *server) newEventDelivery(engine *object.Engine, accessStore *access.Sto
 }
 
 // newDecryptCheck returns a function that reports whether a principal is allowed to decrypt objects
-// with a master key. It is used to authorize the replication rules that the principal has created.
+// with a master key. Replication uses this function to check the permissions of the principal who
+// created a rule.
 func newDecryptCheck(accessStore *access.Store, names kms.Names) func(ctx context.Context, principal, key string) (bool, error) {
 	return func(ctx context.Context, principal, key string) (bool, error) {
 		i, err := accessStore.Principal(ctx, principal)

@@ -11,9 +11,10 @@ import (
 // needs several hundred descriptors, and each connection needs one.
 const recommendedOpenFiles = 4096
 
-// maxClientConns returns the maximum number of concurrent client connections, which is half of the
-// open file limit. The other half is reserved for the drives, whose databases can crash the process
-// if they cannot open a file. The Go runtime has already raised the soft limit.
+// maxClientConns returns the maximum number of concurrent client connections. Connections may use
+// at most half of the open file limit. The rest is reserved for the drives, because their databases
+// can crash the process if they cannot open a file. The Go runtime has already raised the soft
+// limit at startup.
 func maxClientConns(log *slog.Logger) int {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {

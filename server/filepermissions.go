@@ -13,7 +13,8 @@ import (
 	"holdfast/internal/shell"
 )
 
-// hiddenFromService lists the directories that ProtectHome hides in the packaged systemd unit.
+// hiddenFromService lists the directories that the server cannot access when it runs under the
+// packaged systemd unit, which sets ProtectHome.
 var hiddenFromService = []string{"/home", "/root", "/run/user"}
 
 // ExplainPermission extends a file permission error with the name of the current user and a command

@@ -25,12 +25,13 @@ import (
 // transfers no data for a minute.
 const (
 	readHeaderTimeout = 10 * time.Second
-	// writeTimeout restarts with each request on a connection. Package api/s3 extends it while a
-	// body is being transferred.
+	// writeTimeout is the time allowed for writing each response. Package api/s3 extends the
+	// deadline while a body is being transferred.
 	writeTimeout   = time.Minute
 	idleTimeout    = 2 * time.Minute
 	maxHeaderBytes = 32 << 10 // S3 allows 8 KiB of headers and a 1 KiB key; the rest is for proxies
-	// bodyTimeout applies to the request bodies of all APIs except S3. They are at most 256 KiB.
+	// bodyTimeout is the time allowed for receiving a request body in all APIs except S3. Those
+	// bodies are at most 256 KiB.
 	bodyTimeout = 30 * time.Second
 )
 
@@ -42,8 +43,8 @@ type frontend struct {
 	apis        atomic.Pointer[handlers]     // nil until the engine has started
 	earlyAdmin  atomic.Pointer[admin.Server] // admin calls that work without metadata; nil until the drives are open
 	bodyTimeout time.Duration                // 0 means the default
-	// audit records all requests except S3 requests, which api/s3 records itself. Both fields must
-	// be set before apis.
+	// audit records all requests except S3 requests, which api/s3 records itself. audit and client
+	// must be set before apis is stored.
 	audit  *audit.Log // nil if auditing is disabled
 	client func(*http.Request) (address string, secure bool)
 	former atomic.Pointer[formation.Participant] // reports which nodes startup is waiting for; nil if standalone
@@ -54,7 +55,7 @@ type frontend struct {
 type handlers struct {
 	s3, admin, iam http.Handler
 	since          time.Time   // when the engine started
-	seenHealthy    atomic.Bool // the cluster has been fully healthy at some point since then
+	seenHealthy    atomic.Bool // whether the cluster has been fully healthy at any time since the engine started
 }
 
 // start begins routing requests to the S3, admin and IAM/STS handlers.
@@ -76,8 +77,9 @@ func (f *frontend) serveAudited(w http.ResponseWriter, r *http.Request, api http
 func (f *frontend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	f.requests.Add(1)
 	defer f.requests.Done()
-	// Clients and proxies unescape semicolons in presigned URLs. A semicolon is not a separator
-	// (RFC 3986), but net/url would drop the parameter that contains it.
+	// Escape semicolons, which clients and proxies may have unescaped in a presigned URL. RFC 3986
+	// does not treat a semicolon as a separator, but net/url would drop any parameter that contains
+	// one.
 	r.URL.RawQuery = strings.ReplaceAll(r.URL.RawQuery, ";", "%3B")
 	hosted := s3.IsVirtualHosted(r.Host, f.domains)
 	if !hosted {
@@ -108,16 +110,17 @@ func (f *frontend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// isBrowserRootRequest reports whether r comes from a user who typed the server's address into a
-// browser. S3 would respond to it with an error.
+// isBrowserRootRequest reports whether r appears to come from a user who typed the server's address
+// into a browser. The S3 API would respond to such a request with an error.
 func isBrowserRootRequest(r *http.Request) bool {
 	return r.URL.Path == "/" && r.URL.RawQuery == "" && r.Method == http.MethodGet && r.Header.Get("Authorization") == "" &&
 		strings.Contains(r.Header.Get("Accept"), "text/html")
 }
 
-// setBodyDeadline limits the time to receive the request body. This is needed even if the handler
-// ignores the body, because net/http drains part of it before releasing the connection. net/http
-// clears the deadline at the end of the body, so requests without a body must not get one.
+// setBodyDeadline limits the time to receive the request body. The deadline is needed even if the
+// handler ignores the body, because net/http reads part of an unread body before it releases the
+// connection. Requests without a body get no deadline, because net/http clears the deadline only
+// when it reaches the end of a body.
 func (f *frontend) setBodyDeadline(w http.ResponseWriter, r *http.Request) {
 	if r.Body != nil && r.Body != http.NoBody {
 		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(cmp.Or(f.bodyTimeout, bodyTimeout)))

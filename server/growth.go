@@ -13,10 +13,11 @@ import (
 )
 
 const (
-	// maxBucketMetrics is the number of buckets, largest first, that get their own metrics.
+	// maxBucketMetrics is the maximum number of buckets that have their own metrics. The largest
+	// buckets are chosen.
 	maxBucketMetrics = 100
-	// otherBuckets is the label for the total of all remaining buckets. It is not a valid bucket
-	// name.
+	// otherBuckets is the bucket label under which all remaining buckets are totaled. It cannot
+	// collide with a real bucket, because it is not a valid bucket name.
 	otherBuckets = "(others)"
 )
 

@@ -21,8 +21,8 @@ type opsHandler struct {
 	console http.Handler
 	// token is the bearer token for /-/metrics. If it is empty, only loopback clients have access.
 	token string
-	// signIn is served without authentication, because the console needs it before the user has
-	// signed in.
+	// signIn holds the OpenID Connect sign-in settings. They are served without authentication,
+	// because the console needs them before the user has signed in.
 	signIn oidc.SignIn
 	// checkReadiness returns the reasons why this server is not ready, if any, and the problems
 	// that affect the whole cluster.
@@ -107,8 +107,9 @@ func (o *opsHandler) serveReady(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, status, Readiness{Ready: len(reasons) == 0, Reasons: reasons, Degraded: degraded})
 }
 
-// canReadMetrics reports whether r has the metrics token. If no token is set, it allows loopback
-// clients, except for requests that were forwarded by a proxy.
+// canReadMetrics reports whether r is allowed to read the metrics. If a metrics token is set, r
+// must present it. Otherwise r must come from a loopback address and must not have been forwarded
+// by a proxy.
 func (o *opsHandler) canReadMetrics(r *http.Request) bool {
 	if o.token != "" {
 		given, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")

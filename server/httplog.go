@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// httpLogHandler receives the error log of net/http, which mostly reports failed handshakes. It
-// logs a client's rejection of the server certificate as a warning, because that is the most common
-// setup mistake, and everything else at debug level.
+// httpLogHandler receives the error log of net/http, which mostly reports failed TLS handshakes. If
+// a client rejected the server's certificate, the handler logs a warning, because that is the most
+// common setup mistake. It logs all other messages at debug level.
 type httpLogHandler struct {
 	slog.Handler
 	now func() time.Time

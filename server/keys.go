@@ -59,8 +59,8 @@ func (m masterKeys) Disable(ctx context.Context, name string) error {
 	return err
 }
 
-// kmsNames returns the naming scheme under which clients see master keys. All master keys belong to
-// the first account.
+// kmsNames returns the settings for converting between master key names and ARNs. account is the ID
+// of the first account, which owns all master keys.
 func (c *Config) kmsNames(account string) kms.Names {
 	n := kms.Names{Region: c.Region, Account: account}
 	if c.Vault != nil {

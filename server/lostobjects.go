@@ -12,7 +12,8 @@ import (
 // lostObjects finds the versions that have too few available shards to be read.
 type lostObjects struct{ s *server }
 
-// driveAvailability returns a snapshot of which drives are serving now and which may serve again.
+// driveAvailability returns a function that reports whether a drive is available now and whether it
+// may become available again. The function uses a snapshot of the current drive states.
 func (l lostObjects) driveAvailability() object.DriveStatusFunc {
 	view := l.s.directory.View()
 	removed := map[id.Node]bool{}
@@ -28,11 +29,13 @@ func (l lostObjects) driveAvailability() object.DriveStatusFunc {
 	}
 	return func(d id.Drive) (now, again bool) {
 		s, known := all[d]
-		return s.now, s.again || !known // revived metadata may be missing a drive
+		// an unknown drive may return, because metadata recovered by revive may not list every
+		// drive
+		return s.now, s.again || !known
 	}
 }
 
-// Lost implements admin.Lost.
+// FindLostVersions implements admin.Lost.
 func (l lostObjects) FindLostVersions(ctx context.Context, bucket string, from *object.LostCursor, confirm string) (*object.LostPage, error) {
 	e, serving, cluster := l.s.engine.Load(), l.driveAvailability(), l.s.core.storage.cluster.String()
 	if confirm != "" && confirm != cluster {

@@ -19,23 +19,23 @@ const (
 	maxScrubBackoff = time.Hour
 )
 
-// drivesWithLostShards returns the local drives that have lost an unknown set of shards. Only a
-// scrub of all groups can identify those shards.
+// drivesWithLostShards returns the local drives that have lost shards but do not know which ones.
+// Only a scrub of all groups can identify those shards.
 func (s *storage) drivesWithLostShards() []*drive.Drive {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(s.drives), func(d *drive.Drive) bool { return !d.HasLostShards() })
 }
 
-// hasLostShards reports whether lost shards on a local drive reduce redundancy. It returns false
-// during an upgrade, because older nodes cannot complete the required scrub and the upgrade must
-// not be blocked.
+// hasLostShards reports whether a local drive has lost shards, which means that redundancy is
+// reduced. It always returns false during an upgrade. Older nodes cannot complete the scrub that
+// clears this state, so reporting it would block the upgrade.
 func (s *server) hasLostShards(st *storage) bool {
 	return s.directory.View().Level >= release.Levels().Max && len(st.drivesWithLostShards()) > 0
 }
 
 // findLostShards starts a cluster-wide scrub when a local drive has lost shards, and retries until
-// every node has completed one.
+// every node has completed a scrub.
 func (s *server) findLostShards(ctx context.Context) {
 	st := s.currentCore().storage
 	s.operator.SetLostShardsCheck(func() bool { return s.hasLostShards(st) })
@@ -70,9 +70,11 @@ func (s *server) findLostShards(ctx context.Context) {
 
 // lossSearch tracks the progress of a search for lost shards.
 type lossSearch struct {
-	drives      []*drive.Drive       // drives that had lost shards when the scrub was requested
-	lastScrubs  map[string]time.Time // each node's last completed scrub at that time; nil before the first request
-	nextAttempt time.Time            // earliest time for another scrub request
+	drives []*drive.Drive // drives that had lost shards when the scrub was requested
+	// time of each node's last completed scrub when the scrub was requested; nil before the first
+	// request
+	lastScrubs  map[string]time.Time
+	nextAttempt time.Time // earliest time for another scrub request
 	attempts    int
 }
 
@@ -89,11 +91,11 @@ const (
 // only when every node has completed a scrub since the request.
 func (l *lossSearch) nextStep(st *operations.Status, now time.Time) searchStep {
 	silent := slices.ContainsFunc(st.Nodes, func(n operations.NodeStatus) bool { return n.Drives > 0 && !n.Answered })
-	// A resumed scrub does not count, because it may be an older scrub on a node that missed the
-	// request.
+	// A resumed scrub does not count. The node may have missed the request and resumed a scrub that
+	// started before it.
 	owes := func(n operations.NodeScrub) bool { return n.Resumed || !n.Last.After(l.lastScrubs[n.Node]) }
 	switch {
-	case st.Scrub.Running: // it may have started before the shards were lost
+	case st.Scrub.Running: // the running scrub may have started before the shards were lost
 		return stepWait
 	case l.lastScrubs != nil && silent: // wait for unreachable nodes to scrub their groups
 		return stepWait

@@ -9,13 +9,13 @@ import (
 	"holdfast/node/cache"
 )
 
-// baseMemory and driveMemory are the memory in bytes that a node and each of its drives need under
-// load.
+// baseMemory is the memory in bytes that a node needs under load, and driveMemory is the additional
+// memory that it needs per drive.
 const baseMemory, driveMemory = 150 << 20, 150 << 20
 
-// fitMemory adapts the memory defaults to limit, the cgroup's memory limit in bytes (0 if
-// unlimited), and warns about settings that exceed it. It returns the upper bound for the default
-// heap limit.
+// fitMemory adjusts the default memory settings to fit within limit, and logs a warning if the
+// settings still exceed it. limit is the cgroup's memory limit in bytes, or 0 if there is none.
+// fitMemory returns the maximum value for the default heap limit.
 func (c *config) fitMemory(limit int64) (maxHeap int64) {
 	if limit == 0 {
 		return math.MaxInt64
@@ -26,8 +26,8 @@ func (c *config) fitMemory(limit int64) (maxHeap int64) {
 			n.ReadCache = 0
 		}
 	}
-	// The read cache is outside the heap. A quarter of the rest is left for mapped files and the
-	// kernel.
+	// The read cache is allocated outside the heap. Of the remaining memory, leave a quarter for
+	// mapped files and the kernel.
 	maxHeap = max(limit-n.ReadCache, limit/4) / 4 * 3
 	c.shardBufferBytes = maxHeap / 4
 	heap := c.MemoryLimit

@@ -13,15 +13,16 @@ import (
 	"holdfast/internal/wait"
 )
 
-// staleDNSTimeout is how long a node waits for its name to resolve to a local address. It exceeds
-// the 30 s for which Kubernetes caches the address of a replaced pod.
+// staleDNSTimeout is how long a node waits for its name to resolve to a local address. It must be
+// longer than 30 s, because Kubernetes caches the address of a replaced pod for that long.
 const staleDNSTimeout = 45 * time.Second
 
-// nameCheckInterval is how often a node that assumed it is behind NAT resolves its name again.
+// nameCheckInterval is how often a node resolves its own name again after it has assumed that it is
+// behind NAT.
 const nameCheckInterval = 10 * time.Second
 
-// errStaleAddress stops a node that advertises the wrong address. A gossip member cannot change its
-// address, so the node must be restarted.
+// errStaleAddress is the error with which a node stops if it advertises an outdated address. The
+// node must be restarted, because a gossip member cannot change its address.
 var errStaleAddress = errors.New("this node advertises an outdated address and must be restarted")
 
 // nameResolver resolves the name that this node advertises.
@@ -32,8 +33,8 @@ type nameResolver struct {
 }
 
 // resolve returns the IP address of host, preferring IPv4. It retries failed lookups until ctx is
-// done. It accepts a non-local address only after staleDNSTimeout, assuming that the node is behind
-// NAT.
+// done. If host still resolves only to non-local addresses after staleDNSTimeout, resolve assumes
+// that the node is behind NAT and returns the first of them.
 func (r nameResolver) resolve(ctx context.Context, host string) (string, error) {
 	if _, err := netip.ParseAddr(host); err == nil || host == "" {
 		return host, nil
@@ -62,22 +63,25 @@ func (r nameResolver) resolve(ctx context.Context, host string) (string, error) 
 	}
 }
 
-// addresses returns the addresses of host, IPv4 first, and the local one to advertise, if any.
+// lookupAddresses returns the addresses of host, with IPv4 addresses first. It also returns the
+// address to advertise if a suitable one belongs to this machine, or nil otherwise.
 func (r nameResolver) addresses(ctx context.Context, host string) (all []net.IP, local net.IP, err error) {
 	ctx, cancel := context.WithTimeout(ctx, dnsTimeout)
 	defer cancel()
 	all, err = r.lookup(ctx, "ip", host)
 	slices.SortStableFunc(all, func(a, b net.IP) int { return len(b.To4()) - len(a.To4()) })
-	// A local IPv6 address does not replace an IPv4 address, which peers may depend on.
+	// If the name has an IPv4 address, do not choose a local IPv6 address instead, because peers
+	// may depend on IPv4.
 	if i := slices.IndexFunc(all, r.isLocal); i >= 0 && len(all[i].To4()) == len(all[0].To4()) {
 		local = all[i]
 	}
 	return all, local, err
 }
 
-// watch detects whether resolve wrongly assumed NAT when it returned advertised. It returns
-// errStaleAddress once host resolves to a local address instead. It returns nil when ctx is done,
-// or immediately if advertised is local or was configured explicitly.
+// watch detects whether resolve was wrong to assume that the node is behind NAT. advertised is the
+// address that resolve returned for host. If host later resolves to a local address instead, watch
+// returns errStaleAddress. It returns nil when ctx is done, or immediately if advertised is local
+// or was configured explicitly.
 func (r nameResolver) watch(ctx context.Context, host, advertised string) error {
 	ip := net.ParseIP(advertised)
 	if host == advertised || r.isLocal(ip) {

@@ -55,16 +55,16 @@ type network struct {
 	leaderErr       error
 }
 
-// finishWritesTimeout is how long a stopping node waits for incoming shard writes. It allows a slow
-// client to send a block or two.
+// finishWritesTimeout is how long a stopping node waits for incoming shard writes to finish. It is
+// long enough for a slow client to send one or two more blocks.
 const finishWritesTimeout = 5 * time.Second
 
 // peerStopTimeout is how long shutdown waits for RPCs from peers. It is short because peers can
 // retry on another node.
 const peerStopTimeout = 2 * time.Second
 
-// resignTimeout limits the time spent on leadership transfers. Two ordinary elections would take no
-// longer.
+// resignTimeout is how long a stopping node waits for leadership transfers. Waiting longer would
+// not help, because the groups could hold two ordinary elections in that time.
 const resignTimeout = 3 * time.Second
 
 // newNetwork creates this node's peer certificate and opens the peer port, but does not start
@@ -103,8 +103,9 @@ func (n *network) updateTrust(peers rpc.Trust, secrets []secret.Cluster) error {
 	return errors.Join(err, n.gossip.SetSecrets(secrets))
 }
 
-// startGossip joins the gossip and creates the cluster directory, which keeps the drive clients in
-// routes up to date. abort is called if the advertised address turns out to be outdated.
+// startGossip starts the gossip protocol and creates the cluster directory, which keeps the drive
+// clients in routes up to date. It calls abort if the advertised address later turns out to be
+// outdated.
 func (n *network) startGossip(ctx context.Context, clusterID id.Cluster, routes *nodeclient.Drives, seeds func(context.Context) []string, abort func(error)) (err error) {
 	n.self.Cluster = clusterID
 	_, port, err := net.SplitHostPort(n.cfg.Network.Gossip)
@@ -154,8 +155,8 @@ func (n *network) newRemoteDrive(address string, drive id.Drive) cluster.RemoteD
 	return r
 }
 
-// serve starts serving the local drives and metadata replicas to peers. Each function in more
-// registers an additional service.
+// serve starts serving the local drives and metadata replicas to peers. Each function in
+// extraServices registers an additional RPC service.
 func (n *network) serve(local *nodeclient.Drives, host *replica.Host, more ...func(*rpc.Server) error) error {
 	drives, err := nodeserver.New(nodeserver.Config{Node: n.self.ID, Drives: local, Logger: n.cfg.Logger})
 	if err != nil {
@@ -178,7 +179,8 @@ func (n *network) serve(local *nodeclient.Drives, host *replica.Host, more ...fu
 	})
 }
 
-// startRPCServer starts serving the services that register adds on the peer port.
+// startRPCServer starts an RPC server on the peer port. It first calls register to add the
+// services.
 func (n *network) startRPCServer(register func(*rpc.Server) error) (err error) {
 	l := n.listener
 	if l == nil { // a previous RPC server closed the listener
@@ -276,8 +278,8 @@ func (n *network) driveStatuses() []node.Status {
 	return withoutLostDrives(all, v)
 }
 
-// groupMembers returns the drives that hold a replica of each group, including groups led by other
-// nodes.
+// groupMembers returns, for each group, the drives that hold its replicas. It includes groups that
+// other nodes lead.
 func (n *network) groupMembers(ctx context.Context) map[uint32][]id.Drive {
 	return shardmove.MembersByGroup(n.router.Status(ctx).Groups)
 }
@@ -303,8 +305,8 @@ func (n *network) resign(host *replica.Host) {
 	host.Resign(ctx)
 }
 
-// finishWrites waits for other nodes to finish writing shards to the local drives. An upload would
-// fail if it lost several drives at the same time.
+// finishWrites waits for other nodes to finish writing shards to the local drives. Otherwise an
+// upload could lose all of this node's drives at the same time and fail.
 func (n *network) finishWrites() {
 	if n != nil && n.driveServer != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), finishWritesTimeout)

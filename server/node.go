@@ -16,8 +16,8 @@ import (
 	"holdfast/object"
 )
 
-// openNode implements open for a cluster node. It finds or forms the cluster, opens the local
-// drives, and serves them to peers.
+// openNode finds or forms the cluster, opens the local drives, and serves them to peers. It is the
+// part of server.open that is specific to cluster nodes.
 func (s *server) openNode(ctx context.Context) error {
 	entry, err := s.discoverCluster(ctx)
 	if err != nil {
@@ -66,8 +66,8 @@ const (
 	startupRetryInterval = 200 * time.Millisecond
 )
 
-// joinNode implements join for a cluster node. It waits indefinitely for the system group, because
-// the other nodes may still be starting.
+// joinNode is the part of server.join that is specific to cluster nodes. It waits indefinitely for
+// the system group, because the other nodes may still be starting.
 func (s *server) joinNode(ctx context.Context) error {
 	c, n := s.core, s.network
 	return s.registerAndStart(ctx, &cluster.Membership{
@@ -75,8 +75,8 @@ func (s *server) joinNode(ctx context.Context) error {
 	}, s.retryUntilReady, func(ctx context.Context) { n.reportUnreachableDrives(ctx, c.storage.host) }, n.trackFeatureLevel)
 }
 
-// retryUntilReady calls try until it succeeds or fails with a permanent error. It periodically logs
-// what it is waiting for.
+// retryUntilReady calls op until it succeeds or fails with a permanent error. While it retries, it
+// periodically logs what it is waiting for.
 func (s *server) retryUntilReady(ctx context.Context, what string, try func(context.Context) error) error {
 	lastLogged, timeout := time.Now().Add(firstWaitLogDelay-waitLogInterval), firstWaitLogDelay
 	for {
@@ -109,9 +109,9 @@ func (s *server) describeWait() string {
 	return withReviveHint(s.describeMissingMembers(), s.network != nil, time.Since(s.startTime))
 }
 
-// describeMissingMembers describes the --join nodes that are not responding or, if all of them
-// respond, the missing drives. It returns "" if nothing is known to be missing. At this stage the
-// node cannot know how many of them are needed for a quorum.
+// describeMissingMembers describes the --join nodes that are not responding. If all nodes respond,
+// it describes the missing drives instead, and returns "" if there are none. It does not state how
+// many nodes are needed for a quorum, because a starting node cannot know that yet.
 func (s *server) describeMissingMembers() string {
 	f := s.frontend.former.Load()
 	if f == nil { // standalone server
@@ -135,7 +135,7 @@ func (s *server) invalidateBucket(name string) {
 	}
 }
 
-// dataBeingRead returns the IDs in data that requests on this node are currently reading.
+// dataBeingRead returns the subset of dataIDs that requests on this node are currently reading.
 func (s *server) dataBeingRead(data []id.Data) []id.Data {
 	if e := s.engine.Load(); e != nil {
 		return e.FilterInUse(data)

@@ -9,9 +9,10 @@ import (
 	"holdfast/node/drive"
 )
 
-// awaitFirstDrive retries the drives that are full or failed with a transient error until at least
-// one drive is open. A server without drives is useless, and exiting would only cause a restart
-// loop. The remaining retryable drives are opened later, in the background.
+// awaitFirstDrive waits until at least one drive is open, by retrying the drives that were full or
+// had a transient error. It waits instead of failing because the server cannot work without a
+// drive, and exiting would only cause a restart loop. Any remaining drives with such errors are
+// retried later, in the background.
 func (s *storage) awaitFirstDrive(ctx context.Context, configs []drive.Config, drives []*drive.Drive, errs []error) error {
 	var pending []int
 	opened := false
@@ -53,5 +54,5 @@ func (s *storage) awaitFirstDrive(ctx context.Context, configs []drive.Config, d
 // restart.
 func isRetryable(err error) bool { return kind.Is(err, kind.Full) || drive.IsTemporary(err) }
 
-// openRetryInterval is how often a server without any open drive retries.
+// openRetryInterval is the time between attempts to open the drives while none of them is open.
 const openRetryInterval = time.Second

@@ -14,7 +14,7 @@ func (s *server) newOperator() (*operations.Operator, error) {
 		Metadata: c.meta, Layout: s.directory, Repair: c.repair, Rebalance: c.rebalance, Groups: c.storage.host, Healed: c.storage.opener.RepairCount,
 		Condition: s.condition, RepairAfter: s.cfg.Network.RepairAfter, Secrets: s.cfg.keys, History: s.metrics.History, Replicas: s.replicationStats, Version: s.cfg.Version, Audit: s.audit, Logger: s.cfg.Logger,
 	}
-	if len(s.cfg.Data) > 0 { // front nodes cannot add drives, which would go missing at every restart
+	if len(s.cfg.Data) > 0 { // a front node cannot add drives, because they would be missing after every restart
 		cfg.AddDrive, cfg.Locate = s.addDrive, s.checkNewDrivePath
 	}
 	if n == nil {

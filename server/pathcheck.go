@@ -7,17 +7,17 @@ import (
 	"strings"
 )
 
-// Patterns that match a list of directories passed as a single path. pathListPattern always
-// applies. Braces, wildcards, quotes and spaces can be part of the real name of a missing drive, so
-// suspiciousPathPattern applies only before any drives exist.
+// Patterns that detect a list of directories that was passed as a single path. pathListPattern is
+// always checked. suspiciousPathPattern is checked only at the first start. Later, a nonexistent
+// path with braces, wildcards, quotes or spaces may be the real name of a missing drive.
 const (
 	pathListPattern       = `,|[\s;:]+[/~]`
 	suspiciousPathPattern = `[\s{}*?"']`
 )
 
 // LooksLikePathList reports whether a nonexistent path appears to be a list of several paths. Using
-// it would create one drive where several were intended. firstStart indicates that no drives exist
-// yet.
+// such a path would create one drive where several were intended. firstStart indicates that no
+// drives exist yet.
 func LooksLikePathList(path string, firstStart bool) bool {
 	parent := filepath.Dir(path)
 	for !pathExists(parent) && parent != filepath.Dir(parent) {

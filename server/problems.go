@@ -57,8 +57,8 @@ func (s *storage) corruptDrives() (all []operations.CorruptDrive) {
 	return all
 }
 
-// maxClockSkew is the clock difference above which the status reports a problem. Signature
-// verification fails at 15 minutes.
+// maxClockSkew is the largest clock difference between nodes that the status does not report as a
+// problem. It is well below the 15 minutes at which signature verification fails.
 const maxClockSkew = time.Minute
 
 // clockProblem returns a warning if the local clock differs from most other nodes by more than
@@ -83,8 +83,9 @@ func clockProblem(now time.Time, others []time.Time) string {
 	return fmt.Sprintf("its clock is %s %s the other nodes. Synchronize it, for example with chrony; at 15 minutes of skew, client requests are rejected", median.Abs(), side)
 }
 
-// maxExpiryWarning is how long before a certificate expires the status starts to warn. Short-lived
-// certificates get a shorter period, because they are renewed closer to expiry.
+// maxExpiryWarning is how long before a certificate's expiry the status starts to show a warning.
+// The period is shorter for short-lived certificates, because they are renewed closer to their
+// expiry.
 const maxExpiryWarning = 14 * 24 * time.Hour
 
 // certificateProblem returns a warning if the certificate is not currently valid or expires soon,

@@ -35,8 +35,8 @@ func (s *storage) startReopener(serve func(*drive.Drive), driveStatuses func() [
 	}
 }
 
-// localDriveStatuses returns the status of this node's drives. On a standalone server, these are
-// all the drives.
+// localDriveStatuses returns the status of this node's drives. On a standalone server, the result
+// covers the whole cluster.
 func (s *storage) localDriveStatuses() (all []node.Status) {
 	for _, d := range s.routes.All() {
 		all = append(all, d.Status())
@@ -47,8 +47,8 @@ func (s *storage) localDriveStatuses() (all []node.Status) {
 	return all
 }
 
-// withoutLostDrives removes the drives that are permanently offline, so that the repair of a
-// corrupt drive does not wait for them.
+// withoutLostDrives returns statuses without the drives that are permanently offline, so that the
+// repair of a corrupt drive does not wait for them.
 func withoutLostDrives(all []node.Status, v *cluster.View) []node.Status {
 	lost := map[id.Drive]bool{}
 	for i := range v.Drives {
@@ -80,12 +80,13 @@ func (s *storage) Reopen(ctx context.Context, old *drive.Drive) (*drive.Drive, e
 	return fresh, nil
 }
 
-// openAndStartReplicas opens a drive on a running node and starts its replicas. Unless want is
+// openAndStartReplicas opens a drive on a running node and starts its replicas. If wantID is not
 // zero, the drive must have that ID. After a kind.Full error, the caller should retry once space is
 // available.
 func (s *storage) openAndStartReplicas(ctx context.Context, config drive.Config, want id.Drive) (*drive.Drive, error) {
 	path := filepath.Clean(config.Path)
-	// if closing fails, Open either recovers the drive or reports the error
+	// Close the drive if an earlier attempt left it open. Other close errors are ignored, because
+	// Open either recovers the drive or reports the problem.
 	if before, ok := s.unclosed.LoadAndDelete(path); ok {
 		if err := s.closeUnusedDrive(path, before.(*drive.Drive)); errors.Is(err, drive.ErrStillOpen) {
 			return nil, err

@@ -14,11 +14,13 @@ import (
 )
 
 const (
-	// restoreCheckTimeout is how long a token mismatch is retried before it becomes fatal. Revived
-	// metadata may accept a node before it has reset the start tokens.
+	// restoreCheckTimeout is how long the check is retried after a start token mismatch before
+	// startup fails. A mismatch can be temporary, because revived metadata may accept a node before
+	// the start tokens have been reset.
 	restoreCheckTimeout = 15 * time.Second
-	// recordStartDelay is how long a node runs before it records its start in the system group. It
-	// must exceed the time for which a disk that ignores sync requests can cache a write.
+	// recordStartDelay is how long a node runs before it records its start tokens in the system
+	// group. Some disks ignore sync requests, so the delay must be longer than such a disk can keep
+	// a write in its cache.
 	recordStartDelay = 30 * time.Second
 	// recordStartRetryInterval is the time between attempts to record the start.
 	recordStartRetryInterval = 10 * time.Second
@@ -41,7 +43,7 @@ func (s *server) restoreCheck(c *cluster.RestoreGuard, members *cluster.Membersh
 			}
 			err := c.Verify(ctx, drives)
 			var mixed *cluster.MixedBackupsError
-			// on a cluster node, the caller retries
+			// Retry here only on a standalone server. On a cluster node, the caller retries.
 			if s.network != nil || !errors.As(err, &mixed) || !kind.Is(err, kind.Unavailable) {
 				return err
 			}

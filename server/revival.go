@@ -10,9 +10,9 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// enableRevival enables the admin calls that recover metadata groups after a loss of quorum. They
-// must work without any metadata, so until the engine starts they accept only the root credentials
-// in this node's configuration.
+// enableRevival enables the admin calls that recover metadata groups after a loss of quorum. These
+// calls must work without any metadata. Until the engine starts, they therefore accept only the
+// root credentials from this node's configuration.
 func (s *server) enableRevival(c *core) error {
 	groups := revive.Groups(c.storage.host)
 	if s.network != nil {
@@ -33,13 +33,14 @@ func (s *server) enableRevival(c *core) error {
 	return nil
 }
 
-// reviveHintDelay is how long a cluster node waits for a quorum before it mentions revive. Until
-// then the other nodes are probably still opening their drives.
+// reviveHintDelay is how long a cluster node waits for a quorum before its messages suggest the
+// revive command. Until then, the other nodes are probably still opening their drives.
 const reviveHintDelay = 10 * time.Minute
 
-// withReviveHint appends a reference to the revive command to missing, unless a slow start could
-// explain the missing nodes or drives. A standalone server gets the hint immediately, because it
-// has already opened all its drives.
+// withReviveHint appends a hint about the revive command to a message that lists missing nodes or
+// drives. A cluster node gets the hint only after it has waited for reviveHintDelay, because the
+// other nodes may just be slow to start. A standalone server gets it immediately, because it has
+// already opened all its drives.
 func withReviveHint(missing string, clustered bool, waited time.Duration) string {
 	if missing == "" || clustered && waited < reviveHintDelay {
 		return missing

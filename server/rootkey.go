@@ -29,8 +29,9 @@ func openKeyring(cfg *config) (err error) {
 			continue
 		}
 		cfg.newCluster = false
-		// A drive from release 0.1.0 has no keyring, and its root key is the cluster secret. If the
-		// mark does not match on a cluster node, ask the peers instead.
+		// A drive from release 0.1.0 has no keyring, and its root key is the cluster secret.
+		// However, if the drive's key fingerprint does not match the secret, a cluster node fetches
+		// the root key from its peers instead.
 		if cfg.keys.Record() == nil && (!cfg.Network.Enabled() || d.Mark == "" || d.Mark == rootKeyFingerprint(cfg.Secret)) {
 			cfg.keys.UseSecretAsRoot()
 		}
@@ -42,8 +43,8 @@ func openKeyring(cfg *config) (err error) {
 	return err
 }
 
-// awaitRootKey obtains the root key for a cluster node. It uses the formation plan of a new
-// cluster, and otherwise fetches the key from the other nodes.
+// awaitRootKey obtains the root key for a cluster node. For a new cluster, it takes the key from
+// the formation plan. Otherwise it fetches the key from the other nodes.
 func (s *server) awaitRootKey(ctx context.Context, former *formation.Participant, cluster id.Cluster, plan *formation.Plan) error {
 	k := s.cfg.keys
 	if plan != nil && k.Root().IsZero() {
@@ -66,8 +67,8 @@ func (s *server) awaitRootKey(ctx context.Context, former *formation.Participant
 	return err
 }
 
-// onSecretReplaced aborts the startup of a node whose cluster secret has been rotated out. It does
-// nothing once the node is ready; a running node only logs the problem.
+// onSecretReplaced aborts the startup of a node whose cluster secret has been replaced by a
+// rotation. It does nothing once the node is ready; a running node only logs the problem.
 func (s *server) onSecretReplaced(err error) {
 	if cancel := s.cancelStartup.Load(); cancel != nil {
 		(*cancel)(err)

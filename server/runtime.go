@@ -14,12 +14,13 @@ import (
 )
 
 const (
-	// gcPercent trades memory for CPU time. The live heap is small compared with what requests
-	// allocate, so it can grow fivefold between collections. In benchmarks with four processes,
-	// this improved small writes more than any other setting.
+	// gcPercent is the default for GOGC. It lets the heap grow fivefold between collections, which
+	// saves CPU time and is affordable because the live heap is small compared with what requests
+	// allocate. In benchmarks with four processes, it sped up small writes more than any other
+	// setting.
 	gcPercent = 400
-	// defaultMemoryLimit is the initial soft heap limit, in bytes. It keeps a burst of uploads from
-	// growing the process fivefold. Allocations above it do not fail.
+	// defaultMemoryLimit is the initial soft heap limit, in bytes. Without it, gcPercent would let
+	// the heap grow fivefold during a burst of uploads. Allocations above the limit do not fail.
 	defaultMemoryLimit = 512 << 20
 	// memoryLimitInterval is how often the default memory limit is recalculated.
 	memoryLimitInterval = time.Second
@@ -27,10 +28,12 @@ const (
 	monitorSlack = 1_000_000
 )
 
-// throttleMonitorThread makes the Go runtime's monitor thread wake up less often. While disk and
-// socket writes block, that thread wakes every 70 µs, which accounts for a quarter of the CPU time
-// of a large PUT when four nodes share two cores. Once per millisecond is sufficient. Linux allows
-// only root to set the slack of another thread.
+// throttleMonitorThread makes the Go runtime's monitor thread wake up at most once per millisecond,
+// by increasing its timer slack. By default the thread wakes every 70 µs while disk and socket
+// writes block. When four nodes share two cores, these wake-ups take a quarter of the CPU time of a
+// large PUT.
+//
+// Linux allows only root to set the slack of another thread.
 func throttleMonitorThread() error {
 	monitor, err := monitorThreadID()
 	if err != nil {
@@ -40,8 +43,8 @@ func throttleMonitorThread() error {
 }
 
 // monitorThreadID returns the ID of the runtime's monitor thread, which is the first thread created
-// after the main thread. If thread IDs have wrapped around, it may return another thread, which
-// then merely wakes up slightly late.
+// after the main thread. If thread IDs have wrapped around, it may return the wrong thread. That is
+// harmless, because the only effect is that this thread wakes up slightly late.
 func monitorThreadID() (int, error) {
 	all, err := listThreadIDs()
 	if err != nil {
@@ -75,9 +78,10 @@ func writeThreadSlack(thread, slack int) error {
 
 func slackFile(thread int) string { return fmt.Sprintf("/proc/%d/timerslack_ns", thread) }
 
-// tuneMemory configures the garbage collector, except for settings made through GOGC or GOMEMLIMIT.
-// limit is Config.MemoryLimit. If it is 0, a default limit of at most maxHeap is adjusted in the
-// background until ctx is done.
+// tuneMemory configures the garbage collector. It does not override GOGC. If limit
+// (Config.MemoryLimit) is positive, it becomes the soft heap limit. Otherwise, unless GOMEMLIMIT is
+// set, tuneMemory sets a default limit of at most maxHeap and adjusts it in the background until
+// ctx is done.
 func tuneMemory(ctx context.Context, limit, maxHeap int64) {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
@@ -91,9 +95,10 @@ func tuneMemory(ctx context.Context, limit, maxHeap int64) {
 	}
 }
 
-// adjustMemoryLimit keeps the default memory limit at least 50% above the live heap. With many
-// drives and small writes, the tables being built exceed a fixed limit. The collector would then
-// run continuously, which was measured to use a third of the CPU.
+// adjustMemoryLimit keeps the default memory limit at least 50% above the live heap, up to maxHeap.
+// A fixed limit would be too low with many drives and small writes, because the database tables
+// that are being built would exceed it. The garbage collector would then run continuously, which
+// used a third of the CPU in measurements.
 func adjustMemoryLimit(ctx context.Context, maxHeap int64) {
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	for set := min(defaultMemoryLimit, maxHeap); ; {
@@ -110,7 +115,7 @@ func adjustMemoryLimit(ctx context.Context, maxHeap int64) {
 	}
 }
 
-// memoryLimitFor returns the memory limit for a live heap of the given size in bytes.
+// heapMemoryLimit returns the soft memory limit for a live heap of the given size.
 func memoryLimitFor(live uint64) int64 {
 	return max(defaultMemoryLimit, int64(min(live, 1<<40))*3/2)
 }

@@ -19,8 +19,8 @@ func (s *server) verifyGroupObjects(ctx context.Context, group uint32, sink io.W
 	return repair.ObjectCounts{Read: x.Read, Damaged: x.Damaged, Closed: x.KeyUnavailable, Unread: x.Unreadable}, err
 }
 
-// onDataRebuilt evicts cached blocks and clears the suspect mark after silently corrupted shards
-// have been rebuilt.
+// onDataRebuilt is called after silently corrupted shards have been rebuilt. It evicts the cached
+// blocks of the given data and clears its suspect mark.
 func (s *server) onDataRebuilt(data []id.Data) {
 	s.mu.Lock()
 	c := s.core
@@ -36,16 +36,16 @@ func (s *server) onDataRebuilt(data []id.Data) {
 	}
 }
 
-// markDataSuspect marks data whose shards are inconsistent when the corrupt shard cannot be
-// identified.
+// markDataSuspect marks the given data as suspect. It is called when the shards are inconsistent
+// but the corrupt shard cannot be identified.
 func (s *server) markDataSuspect(data []id.Data) {
 	if e := s.engine.Load(); e != nil {
 		e.MarkSuspect(data)
 	}
 }
 
-// broadcastRebuilt notifies all nodes, including this one, that corrupt shards of data have been
-// rebuilt.
+// broadcastRebuilt notifies all nodes, including this one, that the corrupt shards of dataID have
+// been rebuilt.
 func (s *server) broadcastRebuilt(data id.Data) {
 	s.onDataRebuilt([]id.Data{data})
 	if s.network != nil {
@@ -53,7 +53,7 @@ func (s *server) broadcastRebuilt(data id.Data) {
 	}
 }
 
-// broadcastSuspect notifies all nodes, including this one, that the shards of data are
+// broadcastSuspect notifies all nodes, including this one, that the shards of dataID are
 // inconsistent.
 func (s *server) broadcastSuspect(data id.Data) {
 	s.markDataSuspect([]id.Data{data})

@@ -84,7 +84,7 @@ type core struct {
 	fanout    *fanout.Fanout
 	repair    *repair.Repairer      // nil until the system group has responded
 	rebalance *rebalance.Rebalancer // nil until the system group has responded
-	lifecycle *lifecycle.Runner     // as above, and nil if lifecycle rules are disabled
+	lifecycle *lifecycle.Runner     // nil until the system group has responded, or if lifecycle rules are disabled
 	scheme    erasure.Scheme
 }
 
@@ -284,8 +284,8 @@ func (s *server) join(ctx context.Context) error {
 }
 
 // registerAndStart registers the local drives, waits for a layout that includes them, and starts
-// maintenance and the engine. retry runs the steps that need the system group. The jobs in more run
-// for as long as maintenance does.
+// the maintenance jobs and the engine. Steps that need the system group are run through the retry
+// callback. extraJobs are started and stopped together with the maintenance jobs.
 func (s *server) registerAndStart(
 	ctx context.Context, members *cluster.Membership,
 	retry func(ctx context.Context, what string, try func(context.Context) error) error, more ...func(context.Context),
@@ -305,7 +305,9 @@ func (s *server) registerAndStart(
 	if s.cfg.Scheme != (erasure.Scheme{}) && s.cfg.Scheme != state.Scheme {
 		return fmt.Errorf("--scheme %s: the cluster has scheme %s, which cannot change; remove --scheme", s.cfg.Scheme, state.Scheme)
 	}
-	if s.discardFormationPlan != nil { // only now: until the cluster record exists, only the plan has the scheme
+	// The plan cannot be discarded earlier, because it holds the only copy of the scheme until the
+	// cluster record exists.
+	if s.discardFormationPlan != nil {
 		if err := s.discardFormationPlan(); err != nil {
 			return err
 		}
@@ -321,7 +323,7 @@ func (s *server) registerAndStart(
 }
 
 // startMaintenance starts the background jobs for repair, rebalancing, lifecycle rules and drive
-// registration, along with the jobs in more.
+// registration, as well as extraJobs.
 func (s *server) startMaintenance(state cluster.JoinResult, members *cluster.Membership, more ...func(context.Context)) error {
 	if err := s.openAudit(); err != nil {
 		return err

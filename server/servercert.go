@@ -29,9 +29,10 @@ func (c *servingCertificate) getCertificate(hello *tls.ClientHelloInfo) (*tls.Ce
 	return (*c.current.Load())(hello)
 }
 
-// selectCertificate installs the operator's certificate, or else one issued by the cluster's CA. In
-// the latter case, it returns the path of the CA file that clients must trust. Until the root key
-// is known, it installs a temporary certificate so that /-/live and /-/ready can respond.
+// selectCertificate installs the operator's certificate if one is configured. Otherwise it installs
+// a certificate issued by the cluster's CA, and returns the path of the CA file that clients must
+// trust. Issuing requires the root key, so until that key is known, selectCertificate installs a
+// temporary certificate that lets /-/live and /-/ready respond.
 func (s *server) selectCertificate() (ca string, err error) {
 	c := &s.certificate
 	if c.final {

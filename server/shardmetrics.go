@@ -7,7 +7,7 @@ import (
 	"holdfast/internal/telemetry"
 )
 
-// registerShardMetrics exports the fan-out's statistics as metrics.
+// registerShardMetrics exports the statistics of shard reads and writes as metrics.
 func registerShardMetrics(m *telemetry.Metrics, f *fanout.Fanout) error {
 	var errs []error
 	for _, c := range []struct {

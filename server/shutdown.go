@@ -17,13 +17,13 @@ const (
 	stageMaintenance                      // repair, rebalancing and lifecycle rules also need shards and metadata
 	stageJobs                             // imports, replication and events need authorization and decryption
 	stageAccess                           // the IAM store queries the metadata
-	stageAudit                            // no further requests or changes can occur
-	stageKeys                             // no further encryption or decryption can occur
+	stageAudit                            // stops once there are no more requests or changes to record
+	stageKeys                             // stops once no component encrypts or decrypts anymore
 	stageLayoutWatch                      // standalone only; in a cluster, the watch stops with the network
 	stageMembership                       // transfers leadership and leaves gossip while the drives still serve
 	stageShards                           // drive operations may outlive their requests
-	stageDrives                           // the replicas, then the drives under them
-	stageNetwork                          // peers need it to reach the local replicas and shards until they close
+	stageDrives                           // stops the replicas, then closes their drives
+	stageNetwork                          // last, because peers use it to reach the local replicas and shards
 	numStages
 )
 
@@ -52,15 +52,17 @@ func (s *server) onShutdown(stage shutdownStage, stop func()) {
 	}
 }
 
-// abortedRequestTimeout is how long shutdown waits for handlers after closing their connections.
-// They return immediately unless a disk hangs.
+// abortedRequestTimeout is how long shutdown waits for request handlers after it has closed their
+// connections. The handlers return immediately unless a disk hangs.
 const abortedRequestTimeout = 2 * time.Second
 
 // drainClients marks the server as not ready, stops accepting requests and waits for in-flight
 // requests to finish.
 func (s *server) drainClients() error {
 	s.frontend.operations.stopping.Store(true)
-	if s.currentCore() != nil { // otherwise no load balancer has sent traffic here yet
+	// Skip the delay if the drives were never opened, because no load balancer has sent traffic
+	// here yet.
+	if s.currentCore() != nil {
 		time.Sleep(s.cfg.ShutdownDelay)
 	}
 	err := drainServer(s.http, s.cfg.DrainTimeout, s.cfg.Logger)

@@ -22,7 +22,7 @@ import (
 // standaloneNodeID returns the node ID of a standalone server, which equals its cluster ID.
 func standaloneNodeID(c id.Cluster) id.Node { return id.Node(c) }
 
-// openStandalone creates the directory and the core of a standalone server on top of its open
+// openStandalone creates the cluster directory and the core of a standalone server from its open
 // drives.
 func (s *server) openStandalone(st *storage) (err error) {
 	name, _ := os.Hostname() // on error, the node is displayed by its ID
@@ -47,8 +47,8 @@ func (s *server) openStandalone(st *storage) (err error) {
 	return nil
 }
 
-// joinStandalone implements join for a standalone server. It does not retry, because all replicas
-// are local and the system group already has a leader.
+// joinStandalone is the part of server.join that is specific to standalone servers. It does not
+// retry, because all replicas are local and the system group already has a leader.
 func (s *server) joinStandalone(ctx context.Context, scheme erasure.Scheme) error {
 	once := func(ctx context.Context, _ string, try func(context.Context) error) error { return try(ctx) }
 	return s.registerAndStart(ctx, &cluster.Membership{
@@ -57,7 +57,7 @@ func (s *server) joinStandalone(ctx context.Context, scheme erasure.Scheme) erro
 }
 
 // isDriveLeaving reports whether the drive or its node is being drained or removed. It returns
-// false if d is nil.
+// false if directory is nil.
 func isDriveLeaving(d *cluster.Directory, driveID id.Drive) bool {
 	if d == nil {
 		return false

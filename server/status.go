@@ -22,19 +22,20 @@ const (
 	// readyTimeout is how long /-/ready waits for the groups. Most health probes time out after one
 	// second.
 	readyTimeout = 800 * time.Millisecond
-	// startupGracePeriod is how long cluster-wide problems keep a newly started node from being
-	// ready. This makes a rolling restart wait for the cluster to recover before it moves to the
-	// next node.
+	// startupGracePeriod is the time after startup during which a node reports itself as not ready
+	// if there are cluster-wide problems. This makes a rolling restart wait for the cluster to
+	// recover before it moves to the next node.
 	startupGracePeriod = 2 * time.Minute
 )
 
 // checkReadiness returns the reasons why this node is not ready, and the problems that affect the
-// whole cluster. After startup, cluster-wide problems do not make the node unready as long as most
-// reads succeed, because other nodes would do no better.
+// whole cluster. After startup, cluster-wide problems make the node unready only if most reads
+// fail. Sending clients to another node would not help, because it has the same problems.
 func (s *server) checkReadiness(r *http.Request) (reasons, degraded []string) {
 	c := s.currentCore()
 	if peers := s.peers.Load(); peers != nil {
-		// once this node has been healthy, conflicting peers are assumed to be at fault
+		// Incompatible peers make this node unready only until it has seen a healthy cluster. After
+		// that, the peers are assumed to be at fault.
 		if h := s.frontend.apis.Load(); h == nil || !h.seenHealthy.Load() {
 			reasons = peers.IncompatiblePeers()
 		}
@@ -77,8 +78,8 @@ func (s *server) checkReadiness(r *http.Request) (reasons, degraded []string) {
 	return nil, degraded
 }
 
-// isUnready reports whether the cluster-wide problems make this node unready. They do if most reads
-// fail, or if the node started recently and has not yet seen a healthy cluster.
+// isUnready reports whether cluster-wide problems make this node unready. It returns true if most
+// reads fail, or if the node started recently and has not yet seen a healthy cluster.
 func (h *handlers) isUnready(problems []string, readsFailing bool, now time.Time) bool {
 	if len(problems) == 0 {
 		h.seenHealthy.Store(true)
@@ -134,9 +135,9 @@ func (s *server) driveStats() []telemetry.Drive {
 	return append(all, unopenedDriveStats(s.cfg.Data, all)...)
 }
 
-// unopenedDriveStats returns an offline entry for each data directory without an open drive, such
-// as one whose disk was missing at startup. Without it, no alert would fire once the data has been
-// rebuilt elsewhere. Only the path is set.
+// unopenedDriveStats returns an offline entry for each data directory without an open drive, for
+// example because its disk was missing at startup. These entries keep alerts firing even after the
+// drive's data has been rebuilt elsewhere. Only the path identifies each entry.
 func unopenedDriveStats(dirs []string, open []telemetry.Drive) (down []telemetry.Drive) {
 	for _, path := range dirs {
 		if !slices.ContainsFunc(open, func(d telemetry.Drive) bool { return filepath.Clean(d.Path) == filepath.Clean(path) }) {
@@ -171,8 +172,8 @@ func (s *server) groupStats() []telemetry.Group {
 	return all
 }
 
-// toGroupStats converts a group's status to metrics. Followers also report whether there is a
-// leader, because the monitoring system may be unable to reach the leader's node.
+// toGroupStats converts a group's status to metrics. Even a follower reports whether the group has
+// a leader, because the monitoring system may be unable to reach the leader's node.
 func toGroupStats(g *replica.GroupStatus) telemetry.Group {
 	f := telemetry.Group{Number: g.Group, Leader: !g.Leader.IsZero(), Term: g.Term}
 	for _, r := range g.Replicas {
@@ -196,15 +197,16 @@ func (s *server) repairStats() telemetry.Repair {
 	}
 }
 
-// allDrivesUp reports whether no drive is down. A down drive reduces redundancy, because its data
-// is not rebuilt while it may still return.
+// allDrivesUp reports whether all drives are up. A drive that is down reduces redundancy, because
+// its data is not rebuilt as long as the drive may still return.
 func (s *server) allDrivesUp() bool {
 	drives := s.directory.View().Drives
 	return !slices.ContainsFunc(drives, func(d cluster.DriveView) bool { return cluster.EffectiveDriveState(&d, false) == cluster.DriveDown })
 }
 
 // allGroupsRedundant reports whether, as far as this node knows, every group has a leader and all
-// its voters. Moving a healthy replica does not reduce redundancy.
+// of its voters are available. A group whose healthy replica is being moved still counts as
+// redundant.
 func (s *server) allGroupsRedundant(c *core) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), statusTimeout)
 	defer cancel()

@@ -31,8 +31,9 @@ const (
 	// minIdleChecks is the number of consecutive idle checks (ten seconds) after which the slack is
 	// increased.
 	minIdleChecks = 40
-	// maxIdleBytes is the most that an idle server writes to drives and connections between two
-	// checks. It allows for heartbeats and other background traffic.
+	// maxIdleBytes is the maximum number of bytes that a server can write to drives and connections
+	// between two checks and still count as idle. It allows for heartbeats and other background
+	// traffic.
 	maxIdleBytes = 64 << 10
 )
 
@@ -95,9 +96,9 @@ func writtenBytes() (uint64, error) {
 	return 0, fmt.Errorf("%s has no %q field", path, field)
 }
 
-// setTimerSlack sets the timer slack, in nanoseconds, of the runtime's monitor thread and of all
-// other threads. New threads inherit their parent's slack, so it repeats until it finds no new
-// thread.
+// setTimerSlack sets the timer slack of the runtime's monitor thread to monitorThread nanoseconds,
+// and the slack of all other threads to otherThreads nanoseconds. A thread created in the meantime
+// may inherit the old slack, so setTimerSlack repeats until it finds no new thread.
 func setTimerSlack(others, monitor int) error {
 	first, err := monitorThreadID()
 	if err != nil {

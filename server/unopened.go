@@ -20,13 +20,14 @@ type unopenedDrives struct {
 }
 
 const (
-	// adviceAutomatic is for a drive that the node picks up without a restart.
+	// adviceAutomatic is the advice for a drive that the node opens automatically once the problem
+	// is fixed.
 	adviceAutomatic = "Once this is fixed, the node opens the drive automatically"
-	// adviceFreeSpace is for a drive that is waiting for free space.
+	// adviceFreeSpace is the advice for a drive whose file system is full.
 	adviceFreeSpace = "Free up space on its file system; the node then opens the drive automatically"
-	// adviceRetry is for a drive that failed with a transient error.
+	// adviceRetry is the advice for a drive that failed with a transient error.
 	adviceRetry = "The node retries automatically. If the error persists, raise the limit on open files or memory"
-	// adviceRestart is for a drive that is not retried until the next start.
+	// adviceRestart is the advice for a drive that is not retried until the next start.
 	adviceRestart = "Restart the node to try again"
 )
 

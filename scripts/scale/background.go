@@ -19,8 +19,8 @@ const (
 	// lifecycleIntervalEnv shortens the lifecycle interval, so that a scan begins soon after the
 	// server starts.
 	lifecycleIntervalEnv = "HOLDFAST_LIFECYCLE_INTERVAL=1m"
-	// lifecycleSampleSize is the number of scanned objects to measure. Scans are rate-limited, so a
-	// full scan would take too long.
+	// lifecycleSampleSize is the number of objects that must be scanned before the cost is
+	// computed. Scans are rate-limited, so a full scan would take too long.
 	lifecycleSampleSize = 50_000
 	// deleteConcurrency is the number of clients that empty the bucket.
 	deleteConcurrency = 32

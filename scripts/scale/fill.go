@@ -63,7 +63,7 @@ type fillStats struct {
 	took, cpu time.Duration
 }
 
-// fill writes objects until the bucket holds the given number.
+// fill writes objects until the bucket holds total objects.
 func (f *filler) fill(ctx context.Context, objects int) (stats fillStats, err error) {
 	progressPath := f.progressFile()
 	have := 0
@@ -122,7 +122,7 @@ func (f *filler) makeBucket(ctx context.Context) error {
 	return s.Client.MakeBucket(ctx, bucket, minio.MakeBucketOptions{})
 }
 
-// writeObjects concurrently writes the objects numbered [from, to).
+// writeObjects concurrently writes the objects with numbers in the range [start, end).
 func (f *filler) writeObjects(ctx context.Context, engine *object.Engine, from, to int) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -152,7 +152,7 @@ func (f *filler) objectBody(n int) []byte {
 	return b
 }
 
-// withEngine runs a server in this process and calls do with its object engine.
+// withEngine runs a server in this process and calls fn with the server's object engine.
 func (f *filler) withEngine(ctx context.Context, do func(*object.Engine) error) error {
 	root, err := secret.NewRoot(solo.User, solo.Password)
 	if err != nil {

@@ -25,7 +25,7 @@ const (
 	// smallOpCount and listPageCount are the numbers of requests per measurement. deleteBatchSize
 	// is the number of keys per DeleteObjects request.
 	smallOpCount, listPageCount, deleteBatchSize = 4000, 40, 1000
-	// repairTimeout limits the time to rebuild a lost drive.
+	// repairTimeout is the maximum time to wait for a lost drive to be rebuilt.
 	repairTimeout = 6 * time.Hour
 )
 
@@ -106,8 +106,8 @@ func (m *measurement) waitIdle(ctx context.Context) error {
 	return errors.New("timed out waiting for the server to become idle")
 }
 
-// measureOperation calls do repeatedly, and records the server's CPU time per operation and the
-// median latency.
+// measureOperation calls op repeatedly, and records the server's CPU time per call and the median
+// latency.
 func (m *measurement) measureOperation(ctx context.Context, name string, clients, operations int, do func(n int) error) error {
 	var mu sync.Mutex
 	var took []time.Duration
@@ -131,8 +131,8 @@ func (m *measurement) measureOperation(ctx context.Context, name string, clients
 	return m.waitIdle(ctx)
 }
 
-// forEachParallel calls do for 0 through n-1 from the given number of goroutines. It stops at the
-// first error.
+// forEachParallel calls fn for each number from 0 to n-1, using the given number of worker
+// goroutines. It stops at the first error.
 func forEachParallel(ctx context.Context, clients, n int, do func(n int) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -255,7 +255,8 @@ func (m *measurement) measureList(ctx context.Context) error {
 func (m *measurement) measureRestart(ctx context.Context) error {
 	m.Stop()
 	err := m.measureStartup(ctx, "start after a clean stop")
-	// Measure now, before garbage obscures the growth.
+	// Measure memory immediately after the start, before uncollected garbage hides how it grows
+	// with the object count.
 	m.recordResult("memory after start", "MiB", float64(m.Memory())/(1<<20))
 	return err
 }

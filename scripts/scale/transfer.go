@@ -82,8 +82,8 @@ func (m *measurement) measureReplication(ctx context.Context) error {
 	return m.waitIdle(ctx)
 }
 
-// withSecondServer starts a temporary second server, calls do, and then removes the server and its
-// data.
+// withSecondServer starts a temporary second server, calls fn, and then stops the server and
+// deletes its data.
 func (m *measurement) withSecondServer(ctx context.Context, do func(other *solo.Server) error) error {
 	other := &solo.Server{Binary: m.Binary, Dir: filepath.Join(m.Dir, "other")}
 	if err := os.MkdirAll(other.Dir, 0o700); err != nil {

@@ -25,8 +25,8 @@ type filler struct {
 	account string // ID of the first account
 }
 
-// fill stores an example of every kind of data. Listings and other global responses are recorded
-// last, after all writes.
+// fill stores an example of every kind of data. Responses that depend on all of the data, such as
+// listings, are recorded after the last write.
 func fill(ctx context.Context, c *set.Client, s *set.Set) error {
 	f := &filler{ctx: ctx, c: c, s: s}
 	f.createIdentities()
@@ -129,8 +129,8 @@ func (f *filler) recordGet(target string, prefixes ...string) {
 	}
 }
 
-// recordRejection records a request that later versions must reject with the same error code. The
-// message is not recorded, so it may change.
+// recordRejection sends a request that must be rejected, and records the error code that later
+// releases must return for it. The error message is not recorded, so it may change.
 func (f *filler) recordRejection(r set.Request) {
 	f.recordResponse(r, "Error/Code=", "code=")
 	if n := len(f.s.Answers); f.err == nil && f.s.Answers[n-1].Status/100 != 4 {

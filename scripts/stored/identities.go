@@ -9,7 +9,7 @@ import (
 	"holdfast/scripts/stored/set"
 )
 
-// queryRequest builds an IAM or STS request. list holds alternating parameter names and values.
+// queryRequest builds an IAM or STS request. params holds alternating parameter names and values.
 func queryRequest(service, action string, list ...string) set.Request {
 	version := "2010-05-08"
 	if service == "sts" {

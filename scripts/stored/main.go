@@ -76,9 +76,9 @@ func makeSets(ctx context.Context, binary, dir, release string) error {
 	return nil
 }
 
-// setSpec describes the deployment that produces a data set. A killed server leaves its last
-// commands only in the Raft log, so the later version must replay them. A clean shutdown leaves
-// them applied to the tables.
+// setSpec describes the deployment that produces a data set. If stopSignal is SIGKILL, the last
+// commands exist only in the Raft log, and the release that opens the set must replay them. After a
+// clean shutdown, they have already been applied to the database.
 type setSpec struct {
 	name          string
 	nodes, drives int
@@ -108,8 +108,9 @@ func makeSet(ctx context.Context, binary, path, release string, spec setSpec) er
 	if err := newSecret(ctx, binary, filepath.Join(dir, set.SecretName)); err != nil {
 		return err
 	}
-	// The system group records the token of the first start. The next two starts are too short for
-	// that, so start.json ends up with both a last token and a list of pending ones.
+	// Start the servers three times. The first run lasts until the system group has recorded its
+	// start token. The other two runs end before their tokens are recorded, so start.json ends up
+	// with both a recorded token and a list of pending tokens.
 	if err := withServers(ctx, binary, dir, s, syscall.SIGTERM, func(*set.Client) error { return awaitStartTokens(ctx, dir, s) }); err != nil {
 		return err
 	}

@@ -12,7 +12,8 @@ import (
 	"holdfast/scripts/stored/set"
 )
 
-// startTokenTimeout limits the wait for start tokens, which a node records 30 s after its start.
+// startTokenTimeout is the maximum time to wait for start tokens to be recorded. A node records
+// them 30 s after it starts.
 const startTokenTimeout = 2 * time.Minute
 
 // awaitStartTokens waits until the system group has recorded the start token of every drive.

@@ -88,9 +88,9 @@ func (f *filler) storeMultipartObject(bucket, key string, customerKey bool, args
 	f.recordObjectContent(bucket, key, "", content, customerKey)
 }
 
-// createOpenUploads creates multipart uploads and leaves them incomplete. It uploads only the last
-// part, which is the only one that may be small. A large encrypted part would not compress in the
-// archive.
+// createOpenUploads creates multipart uploads and leaves them incomplete. To keep the archive
+// small, it uploads only the last part of each: all other parts must be large, and encrypted data
+// does not compress.
 func (f *filler) createOpenUploads() {
 	f.put("/open", "")
 	for _, u := range []struct {

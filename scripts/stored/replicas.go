@@ -9,8 +9,8 @@ import (
 	"holdfast/scripts/stored/set"
 )
 
-// storeReplicas adds a replication source and delivers a version and a delete marker as that
-// source. Both keep their timestamps from the source (protocol level 3).
+// storeReplicas adds a replication source, and uses its credentials to replicate a version and a
+// delete marker. Both keep the timestamps that the source sends, which requires protocol level 3.
 func (f *filler) storeReplicas() {
 	const (
 		version  = "0123456789abcdef0123456789abcdef"
@@ -37,16 +37,16 @@ func (f *filler) storeReplicas() {
 	f.recordGet("/replicas?versions=")
 	f.recordGet(adminPath("replication/sources"), "sources/")
 
-	// Delivery is idempotent, so repeating it verifies the source's access key and its allowed
-	// buckets.
+	// Replicating a version is idempotent, so the same request can be replayed later to verify the
+	// source's access key and its allowed buckets.
 	f.recordResponse(put)
 	put.Target = "/versions/key"
 	f.recordRejection(put)
 	f.recordRejection(set.Request{As: "source", Target: "/replicas/key"})
 }
 
-// replicaRequest returns a request that replicates a version. description is the version's metadata
-// in JSON.
+// replicaRequest returns a request that replicates a version. metadata describes the version in
+// JSON.
 func replicaRequest(target, body, description string) set.Request {
 	return set.Request{
 		As: "source", Method: "PUT", Target: target, Body: body,

@@ -16,7 +16,7 @@ import (
 	"holdfast/scripts/stored/set"
 )
 
-// readyTimeout limits the wait for a server to become ready.
+// readyTimeout is the maximum time to wait for a server to become ready.
 const readyTimeout = time.Minute
 
 func newSecret(ctx context.Context, binary, path string) error {
@@ -27,7 +27,7 @@ func newSecret(ctx context.Context, binary, path string) error {
 	return nil
 }
 
-// withServers starts a process for each node of the set, calls do with a client for the first node,
+// withServers starts a process for each node of the set, calls fn with a client for the first node,
 // and stops the nodes with stopSignal. It forms a new cluster if the set has no CA yet.
 func withServers(ctx context.Context, binary, dir string, s *set.Set, stopSignal syscall.Signal, do func(*set.Client) error) (err error) {
 	var addresses []string

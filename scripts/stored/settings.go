@@ -67,8 +67,8 @@ func (f *filler) configureBucket() {
 	f.recordRejection(set.Request{As: "alice", Target: "/settings/listed?tagging="})
 }
 
-// enableAccessLog enables access logging for a bucket. The target's contents are not recorded,
-// because every later request to the bucket adds to them.
+// enableAccessLog enables access logging for a bucket. The contents of the target bucket are not
+// recorded, because they change with every request to the logged bucket.
 func (f *filler) enableAccessLog() {
 	f.put("/logged", "")
 	f.put("/logs", "")
@@ -80,16 +80,16 @@ func (f *filler) enableAccessLog() {
 	f.s.AccessLog = &set.AccessLog{Bucket: "logged", Target: "logs", Prefix: "logged/"}
 }
 
-// recordUsageByWriter stores an object as a user and records the usage per writer (protocol level
-// 3).
+// recordUsageByWriter stores an object as an IAM user and records the per-user usage report, which
+// requires protocol level 3.
 func (f *filler) recordUsageByWriter() {
 	f.send(set.Request{As: "bob", Method: "PUT", Target: "/plain/bob", Body: string(set.Content(77))})
 	f.recordObject("plain", "bob", "", 77, false)
 	f.recordGet(adminPath("usage?prefix=plain&users=true"), "buckets/users/")
 }
 
-// recordAuditSearches records the results of audit log searches. The upper time limit excludes
-// later entries.
+// recordAuditSearches records the results of audit log searches. Each search ends at the current
+// time, so that entries added later do not change its result.
 func (f *filler) recordAuditSearches() {
 	until := "&until=" + url.QueryEscape(time.Now().UTC().Format(time.RFC3339Nano))
 	for _, filter := range []string{"bucket=versions&key=deleted&changes=true", "user=bob", "operation=iam:PutUserPolicy"} {

@@ -125,8 +125,8 @@ func (b *Builtin) saveRecord(ctx context.Context, name string, old []byte, r rec
 	if err := b.cfg.Store.Save(ctx, name, old, r.encode()); err != nil {
 		return fmt.Errorf("kms: save master key %q: %w", name, err)
 	}
-	// Invalidate the cache instead of reloading it, so that a failed read cannot fail a successful
-	// save.
+	// Invalidate the cache instead of reloading it, so that a read error cannot make a successful
+	// save look like a failure.
 	b.mu.Lock()
 	b.loadedAt, b.lastAttempt = time.Time{}, time.Time{}
 	b.mu.Unlock()
@@ -147,7 +147,9 @@ func (b *Builtin) addVersion(r *record, now time.Time) error {
 	if _, err := io.ReadFull(b.cfg.Rand, key); err != nil {
 		return fmt.Errorf("kms: read random bytes: %w", err)
 	}
-	b.mu.RLock() // keep Close from zeroing the wrapping key, which would make the saved key unrecoverable
+	// Prevent Close from zeroing the wrapping key during the wrap. Otherwise the saved key could
+	// never be decrypted.
+	b.mu.RLock()
 	wrapped, err := wrapParams{domain: domainMaster, name: r.name, version: number}.wrap(b.wrappingKey, key, b.cfg.Rand)
 	b.mu.RUnlock()
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 type BucketConfig struct {
 	Now func() time.Time // returns the current time
 
-	// MaxAge is how long a generated or decrypted data key is cached. It is also the maximum delay
-	// before disabling its master key takes effect. The default is 5 minutes.
+	// MaxAge is how long a generated or decrypted data key is cached. A cached key remains usable
+	// for up to this long after its master key is disabled. The default is 5 minutes.
 	MaxAge time.Duration
 	// MaxUses is the maximum number of objects wrapped under one bucket key. The default is 10,000.
 	MaxUses int
@@ -81,7 +81,8 @@ func (b *BucketKeyCache) ForWrite(ctx context.Context, k KMS, keyID string, c se
 	return b.getOrFetch(ctx, id, func() (DataKey, error) { return k.GenerateDataKey(ctx, keyID, c) })
 }
 
-// ForRead returns a copy of the bucket key that blob decrypts to. The caller must zero it.
+// ForRead decrypts the bucket key in blob, or finds it in the cache, and returns a copy. The caller
+// must zero the copy.
 func (b *BucketKeyCache) ForRead(ctx context.Context, k KMS, keyID string, blob []byte, c seal.Context) (*seal.KMSKey, error) {
 	id := bucketKeyID{keyID: keyID, context: string(c.Canonical()), blob: string(blob)}
 	d, err := b.getOrFetch(ctx, id, func() (DataKey, error) {
@@ -91,8 +92,9 @@ func (b *BucketKeyCache) ForRead(ctx context.Context, k KMS, keyID string, blob 
 	return d.Key, err
 }
 
-// getOrFetch returns the cached key or calls fetch. Concurrent callers share one KMS call and its
-// result. If they tried in turn, an unresponsive KMS would block the last caller for minutes.
+// getOrFetch returns the cached key, or calls fetch to get it from the KMS. Concurrent callers
+// share one KMS call and its result, even an error. If each of them retried in turn, an
+// unresponsive KMS would block the last caller for minutes.
 func (b *BucketKeyCache) getOrFetch(ctx context.Context, id bucketKeyID, fetch func() (DataKey, error)) (DataKey, error) {
 	for {
 		e, created := b.findOrCreateEntry(id)
@@ -162,7 +164,7 @@ func (b *BucketKeyCache) fillEntry(ctx context.Context, e *bucketEntry, fetch fu
 }
 
 // copyKey returns a copy of the entry's key. If the key is missing, has expired or has reached
-// MaxUses, it evicts the entry and returns false, and the caller retries.
+// MaxUses, copyKey evicts the entry and returns false, in which case the caller should retry.
 func (b *BucketKeyCache) copyKey(e *bucketEntry) (DataKey, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

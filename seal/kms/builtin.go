@@ -18,8 +18,8 @@ import (
 type Store interface {
 	// Load returns all records.
 	Load(ctx context.Context) ([][]byte, error)
-	// Save writes the record for name if the stored record equals old, where nil means that no
-	// record exists. Otherwise it returns kind.Conflict.
+	// Save writes the record for name if the stored record equals old, and returns kind.Conflict
+	// otherwise. A nil old means that the record must not exist yet.
 	Save(ctx context.Context, name string, old, record []byte) error
 }
 
@@ -43,8 +43,8 @@ const (
 	defaultMaxAge   = 5 * time.Second
 	defaultMaxStale = 5 * time.Minute
 
-	// minReloadInterval limits how often an unknown key triggers a reload, so that clients cannot
-	// overload the store by inventing key names.
+	// minReloadInterval is the minimum time between reloads caused by an unknown key name. It
+	// prevents clients from overloading the store with requests for nonexistent keys.
 	minReloadInterval = 250 * time.Millisecond
 )
 
@@ -66,8 +66,8 @@ type Builtin struct {
 	cfg         Config
 	wrappingKey *seal.KMSKey
 	loading     chan struct{} // semaphore held while reading the store
-	// guards the fields below; read-locked while a master key is in use, so that it cannot be
-	// zeroed
+	// mu guards the fields below. It is read-locked while a master key is in use, so that the key
+	// cannot be zeroed concurrently.
 	mu          sync.RWMutex
 	keys        map[string]*masterKey
 	loadedAt    time.Time
@@ -224,7 +224,8 @@ func (b *Builtin) reloadRateLimited(ctx context.Context) error {
 	return b.load(ctx, now)
 }
 
-// load reads the store, unless another goroutine has loaded it after since.
+// load reads the store, unless another goroutine has already loaded it more recently than the given
+// time.
 func (b *Builtin) load(ctx context.Context, since time.Time) error {
 	select {
 	case b.loading <- struct{}{}:

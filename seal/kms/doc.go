@@ -19,9 +19,9 @@
 //	                                          ▼
 //	                                       data key ──► object key       package seal
 //
-// Rotation adds a version. New data keys are wrapped under it, and old blobs can still be
-// decrypted. Copying an object onto itself moves it to the newest version: it gets a new envelope,
-// and its data is not rewritten.
+// Rotating a master key adds a version to it. New data keys are wrapped under the new version, and
+// old blobs can still be decrypted. To switch an object to the newest version of its master key,
+// copy the object onto itself. This replaces its envelope without rewriting its data.
 //
 // # Format
 //
@@ -68,8 +68,9 @@
 //
 //   - Keys are never printed, because master keys and data keys are of type seal.KMSKey.
 //   - A corrupt record makes only its own key unusable.
-//   - A disabled key cannot generate or decrypt data keys. Other nodes apply the change within
-//     Config.MaxAge. Cached bucket keys remain usable for up to BucketConfig.MaxAge longer.
+//   - A disabled key cannot generate or decrypt data keys. Other nodes see that the key is disabled
+//     within Config.MaxAge. Bucket keys that they have cached remain usable for up to
+//     BucketConfig.MaxAge after that.
 //   - If the store cannot be read, cached records are used for up to Config.MaxStale. After that,
 //     all operations fail.
 //

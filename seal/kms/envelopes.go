@@ -17,15 +17,15 @@ type Envelopes struct {
 	Rand    io.Reader       // source for salts and nonces
 }
 
-// ObjectLocation identifies an object version. Its envelope is bound to the Binding, and its
-// encryption context to the bucket name and key.
+// ObjectLocation identifies an object version. The version's envelope is bound to the Binding, and
+// the ARN in its encryption context is built from BucketName and the object's key.
 type ObjectLocation struct {
 	seal.Binding
 	BucketName string
 }
 
-// Wrap creates the envelope for an object key. s.KeyID is the name of the master key (see
-// Names.ParseKeyID). It is ignored for SSE-S3, which always uses KeyS3.
+// Wrap creates the envelope for an object key. sse.KeyID is the name of the master key (see
+// Names.ParseKeyID), and is ignored for SSE-S3, which always uses KeyS3.
 func (e *Envelopes) Wrap(ctx context.Context, key *seal.ObjectKey, s seal.SSE, p ObjectLocation) (seal.ManagedEnvelope, error) {
 	r := seal.KeyRef{Method: s.Method, KeyID: s.KeyID, Context: s.Context, BucketKey: s.BucketKey}
 	if s.Method == seal.SSES3 {
@@ -69,7 +69,7 @@ func (e *Envelopes) Unwrap(ctx context.Context, m seal.ManagedEnvelope, p Object
 	return seal.UnwrapManaged(m, data, p.Binding)
 }
 
-// selectKMS returns the KMS for r.Method and the encryption context to send to it.
+// selectKMS returns the KMS for ref.Method and the encryption context to send to it.
 func (e *Envelopes) selectKMS(r seal.KeyRef, p ObjectLocation) (KMS, seal.Context, error) {
 	c, err := r.Context.WithARN(p.BucketName, p.Key, r.BucketKey)
 	if err != nil {

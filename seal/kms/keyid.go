@@ -24,7 +24,9 @@ const maxKeyIDLen = 2048 // bytes, as on AWS
 type Names struct {
 	Region  string // region in ARNs, such as "us-east-1"
 	Account string // twelve-digit account ID in ARNs
-	Default string // key to use if none is specified; defaults to KeyDefault, which is not a valid name in Vault
+	// key to use if the client specifies none; defaults to KeyDefault, a name that Vault does not
+	// accept
+	Default string
 }
 
 // ParseKeyID returns the master key name in a key ID sent by a client. It accepts NAME, key/NAME,

@@ -12,8 +12,8 @@ import (
 // KMS generates and decrypts data keys under master keys that it never exposes. Errors are of type
 // *Error. Implementations must be safe for concurrent use.
 type KMS interface {
-	// GenerateDataKey generates a data key under a master key. Decrypting the blob requires the
-	// same context.
+	// GenerateDataKey generates a data key under a master key. Decrypting the key's blob requires
+	// the same encryption context.
 	GenerateDataKey(ctx context.Context, keyID string, c seal.Context) (DataKey, error)
 	// Decrypt decrypts the blob of a data key. The caller must zero the returned key.
 	Decrypt(ctx context.Context, keyID string, blob []byte, c seal.Context) (*seal.KMSKey, error)
@@ -95,9 +95,9 @@ func decryptError(keyID, reason string) error {
 		Err: fmt.Errorf("cannot decrypt data key under master key %q: %s", keyID, reason)}
 }
 
-// Mux combines several KMS implementations. New generates all new data keys, and each blob is
-// decrypted by the KMS that created it. A cluster that switches to a different KMS can therefore
-// still read older objects.
+// Mux combines several KMS implementations. The KMS in the New field generates all new data keys,
+// and each blob is decrypted by the KMS that created it. A cluster that switches to a different KMS
+// can therefore still read older objects.
 type Mux struct {
 	New  KMS
 	Open map[byte]KMS // keyed by the first byte of the blob

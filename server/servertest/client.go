@@ -19,8 +19,8 @@ import (
 // Root holds the root credentials of every Fixture.
 var Root = sigv4.Credentials{AccessKey: "tester", SecretKey: "tester-password"}
 
-// SendRequest sends a request signed with c for the given service, and returns the status code and
-// body. If c is zero, the request is unsigned. headers holds alternating names and values.
+// SendRequest sends a request signed with creds for the given service, and returns the status code
+// and body. If creds is zero, the request is unsigned. headers holds alternating names and values.
 func (r *Server) SendRequest(t *testing.T, c sigv4.Credentials, service, method, target, body string, headers ...string) (int, string) {
 	t.Helper()
 	q, err := http.NewRequest(method, "https://"+r.Address+target, strings.NewReader(body))
@@ -82,8 +82,9 @@ func PolicyDocument(list ...string) string {
 	return `{"Version":"2012-10-17","Statement":[` + strings.Join(list, ",") + `]}`
 }
 
-// ReserveAddress reserves a loopback address for TCP and UDP until the test ends. Use it where an
-// open listener cannot be passed, as for gossip. Otherwise, prefer Fixture.Listen.
+// ReserveAddress reserves a loopback address for TCP and UDP until the test ends. Use it for
+// components that cannot be given an open listener, such as gossip. Otherwise, prefer
+// Fixture.Listen.
 func ReserveAddress(t *testing.T) string {
 	t.Helper()
 	address, release, err := ports.Reserve("127.0.0.1")

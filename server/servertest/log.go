@@ -25,7 +25,7 @@ func (l *Log) String() string {
 	return l.b.String()
 }
 
-// tailBytes is the length of the result of Tail, about thirty lines.
+// tailBytes is the maximum number of bytes that Tail returns, about thirty lines.
 const tailBytes = 4000
 
 // Tail returns the end of the log, for use in failure messages.

@@ -21,12 +21,12 @@ func newEmulator(dir, address, subcommand string, args ...string) (emulator, err
 	return emulator{newProgram(dir, address, self, append([]string{subcommand, dir}, args...)...), dir}, err
 }
 
-// ackFile is the file to which an emulator writes the name of the last signal after switching
-// modes.
+// ackFile is the file in which an emulator acknowledges a mode switch, by writing the name of the
+// signal that requested it.
 const ackFile = "told"
 
-// SetMode applies the mode to the process, signals the emulator to switch to it, and waits for the
-// acknowledgment.
+// SetMode calls Program.SetMode. If the emulator is then reachable, SetMode also signals it to
+// switch modes and waits for its acknowledgment.
 func (i *emulator) SetMode(ctx context.Context, w Mode) error {
 	if err := i.Program.SetMode(ctx, w); err != nil || w.IsUnreachable() {
 		return err
@@ -55,7 +55,7 @@ func (i *emulator) SetMode(ctx context.Context, w Mode) error {
 // rejecting modes in response to signals.
 func runEmulator(dir string, start func() (behave func(Mode), err error)) error {
 	signals := make(chan os.Signal, 1)
-	// register before the server becomes reachable
+	// Register the signals before the server becomes reachable.
 	signal.Notify(signals, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2)
 	behave, err := start()
 	if err != nil {

@@ -45,8 +45,8 @@ func (in *Inbox) AddMessage(message []byte) error {
 	return nil
 }
 
-// recordEvent records an event. Duplicates are allowed, but the first delivery must not follow a
-// newer event. The caller must hold mu.
+// recordEvent records an event and ignores duplicates. If a newer event for the same key has
+// already arrived, the event is also recorded as out of order. The caller must hold mu.
 func (in *Inbox) recordEvent(key string, e event) {
 	in.Count++
 	all := in.keys[key]
@@ -63,8 +63,8 @@ func (in *Inbox) recordEvent(key string, e event) {
 	in.keys[key] = slices.Insert(all, at, e)
 }
 
-// Missing returns the changes for which no event was received. It tolerates extra events, which
-// come from changes whose response was lost.
+// Missing returns the changes for which no event was received. Extra events are allowed, because a
+// change may have been applied even though the client never received the response.
 func (in *Inbox) Missing(all map[string][]Change) (missing []Change) {
 	in.mu.Lock()
 	defer in.mu.Unlock()

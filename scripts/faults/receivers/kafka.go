@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Kafka is an emulated Kafka broker. Acknowledged messages survive when it is killed.
+// Kafka is an emulated Kafka broker. It keeps acknowledged messages even if its process is killed.
 type Kafka struct {
 	emulator
 	Inbox

@@ -20,7 +20,7 @@ type Change struct {
 	Key     string
 	Event   string // event name, as it appears in notifications
 	Version string
-	Number  int // sequence number, increasing for each key and starting at 1
+	Number  int // sequence number; starts at 1 and increases with each change to the key
 	// Started is when the request was sent, and Acked is when the response was received.
 	Started, Acked time.Time
 }
@@ -109,7 +109,7 @@ func (w Mode) IsUnreachable() bool { return w == Down || w == Hanging }
 type Receiver interface {
 	// SetMode switches the receiver to the given mode.
 	SetMode(ctx context.Context, w Mode) error
-	// Missing returns the given changes that have not been received. It must not be called while
-	// the receiver is unreachable.
+	// Missing returns the subset of the changes that the receiver has not received. It must not be
+	// called while the receiver is unreachable.
 	Missing(ctx context.Context, all map[string][]Change) ([]Change, error)
 }

@@ -58,7 +58,7 @@ func (n *NATS) SetMode(ctx context.Context, w Mode) error {
 			return fmt.Errorf("nats did not reload its configuration: %w", err)
 		}
 	}
-	if w == Full { // read all messages first, because a limited stream may discard old ones
+	if w == Full { // Read all messages first, because the stream may discard old messages once it has a size limit.
 		if _, err := n.Missing(ctx, nil); err != nil {
 			return err
 		}
@@ -77,7 +77,8 @@ func (n *NATS) SetMode(ctx context.Context, w Mode) error {
 	})
 }
 
-// deniesPublish reports whether the server rejects events, by publishing a harmless empty one.
+// deniesPublish reports whether the server rejects events. It tests this by publishing a harmless
+// empty event.
 func (n *NATS) deniesPublish() bool {
 	conn, err := nats.Connect("nats://"+n.address, nats.UserInfo(NATSUser, NATSPassword), nats.Timeout(readTimeout), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
 	if err != nil {

@@ -35,8 +35,8 @@ const (
 	startTimeout = 5 * time.Minute
 )
 
-// SetMode kills, suspends or throttles the process as the mode requires. For modes that the server
-// itself implements, it only ensures that the process is running.
+// SetMode kills, suspends or throttles the process as the mode requires. For the other modes, which
+// the caller must configure in the server, it only ensures that the process is running.
 func (p *Program) SetMode(ctx context.Context, w Mode) error {
 	if p.stopThrottle != nil {
 		p.stopThrottle()
@@ -66,8 +66,8 @@ func (p *Program) SetMode(ctx context.Context, w Mode) error {
 	return nil
 }
 
-// suspend sends SIGSTOP and waits until all threads have stopped, which can take a while on a busy
-// machine.
+// suspend sends SIGSTOP and waits until all threads have stopped. Stopping is not immediate on a
+// busy machine.
 func (p *Program) suspend(ctx context.Context) error {
 	if err := p.process.Signal(syscall.SIGSTOP); err != nil {
 		return err
@@ -101,7 +101,7 @@ func (p *Program) startThrottle() {
 	var done sync.WaitGroup
 	done.Go(func() {
 		for ctx.Err() == nil {
-			_ = p.process.Signal(syscall.SIGSTOP) // the process's clients detect if it has exited
+			_ = p.process.Signal(syscall.SIGSTOP) // if the process has exited, its clients will report that
 			time.Sleep(throttlePause)
 			_ = p.process.Signal(syscall.SIGCONT)
 			time.Sleep(throttleRun)
@@ -110,7 +110,7 @@ func (p *Program) startThrottle() {
 	p.stopThrottle = func() { cancel(); done.Wait() }
 }
 
-// End kills the process if it is running.
+// Abort kills the process if it is running.
 func (p *Program) Abort() {
 	if p.stopThrottle != nil {
 		p.stopThrottle()

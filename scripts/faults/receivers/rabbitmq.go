@@ -20,9 +20,11 @@ type RabbitMQ struct {
 	*Program
 	Inbox
 	dir, address string
-	epmd         *Program // started explicitly, because Erlang would leave its own instance running
-	control      string   // address at which the server accepts Erlang expressions
-	stopped      bool
+	// Erlang port mapper; started explicitly, because one that Erlang starts would outlive the
+	// server
+	epmd    *Program
+	control string // address at which the server accepts Erlang expressions
+	stopped bool
 }
 
 // rabbitServer is the path of the server on Debian. The script of the same name in PATH would
@@ -34,7 +36,8 @@ const rabbitServer = "/usr/lib/rabbitmq/bin/rabbitmq-server"
 func NewRabbitMQ(dir, port string) (*RabbitMQ, error) {
 	var more [2]string
 	for i := range more {
-		// held until this process exits, because the server is restarted
+		// The port stays reserved until this process exits, because the server needs it again after
+		// each restart.
 		address, _, err := ports.Reserve("127.0.0.1")
 		if err != nil {
 			return nil, err
@@ -53,8 +56,9 @@ func NewRabbitMQ(dir, port string) (*RabbitMQ, error) {
 	}, nil
 }
 
-// SetMode implements Receiver. In Down mode it stops the broker but keeps the Erlang process, which
-// is very slow to start. In Full mode it sets the memory watermark to zero.
+// SetMode implements Receiver. In Down mode it stops the broker but keeps the Erlang process
+// running, because that process is very slow to start. In Full mode it sets the memory watermark to
+// zero.
 func (r *RabbitMQ) SetMode(ctx context.Context, w Mode) error {
 	if r.epmd.process == nil {
 		if err := r.epmd.SetMode(ctx, Healthy); err != nil {
@@ -81,7 +85,8 @@ func (r *RabbitMQ) SetMode(ctx context.Context, w Mode) error {
 	case Rejecting:
 		write = "^$"
 	}
-	// Close the connections if the permissions change, because channels cache them for a minute.
+	// Close the connections if the permissions change, because channels cache permissions for a
+	// minute.
 	if err := r.eval(ctx, `ok = vm_memory_monitor:set_vm_memory_high_watermark(`+memory+`),
 		[#{write := Was}] = [maps:from_list(P) || P <- rabbit_auth_backend_internal:list_user_permissions(<<"guest">>)],
 		ok = rabbit_auth_backend_internal:set_permissions(<<"guest">>, <<"/">>, <<".*">>, <<"`+write+`">>, <<".*">>, <<"faults">>),
@@ -95,7 +100,7 @@ func (r *RabbitMQ) SetMode(ctx context.Context, w Mode) error {
 	})
 }
 
-// End kills the server and its port mapper.
+// Abort kills the server and its port mapper.
 func (r *RabbitMQ) Abort() { r.Program.Abort(); r.epmd.Abort() }
 
 // eval evaluates an Erlang expression on the server. The expression must return the atom done.

@@ -9,7 +9,7 @@ import (
 	"github.com/gomodule/redigo/redis"
 )
 
-// Redis is a real Redis server. Acknowledged messages survive when it is killed.
+// Redis is a real Redis server. It keeps acknowledged messages even if its process is killed.
 type Redis struct {
 	*Program
 	Inbox
@@ -17,7 +17,7 @@ type Redis struct {
 	consumed int64 // number of messages read so far
 }
 
-// readTimeout limits one inspection of a receiver, which may be in Slow mode.
+// readTimeout is the timeout for querying a receiver. It allows for a receiver in Slow mode.
 const readTimeout = 30 * time.Second
 
 // NewRedis returns a Redis server that has not been started.

@@ -22,8 +22,8 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// Store emulates a third-party S3 store. It is a proxy in front of a Holdfast server that strips
-// the Holdfast replication header. It receives only the newest version of each key.
+// Store emulates a third-party S3 store by proxying requests to a Holdfast server and removing the
+// Holdfast replication header from them. A Store receives only the newest version of each key.
 type Store struct {
 	emulator
 	backend    *minio.Core
@@ -41,8 +41,8 @@ const (
 	StoreRegion = "us-east-1"
 )
 
-// NewStore returns a store emulator that has not been started. It forwards to the Holdfast server
-// at address, whose CA certificate is in the file ca.
+// NewStore returns a store emulator that has not been started. The emulator forwards requests to
+// the Holdfast server at address, and verifies that server with the CA certificate in caFile.
 func NewStore(dir, port, address, ca, bucket string, backend *minio.Core, ledger *Ledger) (*Store, error) {
 	i, err := newEmulator(dir, "127.0.0.1:"+port, StoreSubcommand, port, address, ca)
 	return &Store{emulator: i, backend: backend, bucket: bucket, ledger: ledger, seen: map[string]int{}}, err

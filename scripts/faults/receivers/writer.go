@@ -21,7 +21,7 @@ type Writer struct {
 	Gap    time.Duration // mean delay between changes
 }
 
-// writeTimeout limits one change. It is generous because the machine may be busy.
+// writeTimeout is the timeout for one change. It is generous because the machine may be busy.
 const writeTimeout = time.Minute
 
 // Run writes, overwrites, tags and deletes objects until stop is closed.
@@ -42,7 +42,7 @@ func (w *Writer) Run(ctx context.Context, seed uint64, stop <-chan struct{}) err
 		err := w.applyChange(one, &c, r.IntN(20<<10))
 		cancel()
 		if err != nil {
-			// the server itself has no faults, so any error is fatal
+			// Faults are injected only into the receivers, so any error from the server is fatal.
 			return fmt.Errorf("change %d of %s: %w", n, c.Key, err)
 		}
 		if newest[c.Key] = c.Version; c.Event == Deleted {

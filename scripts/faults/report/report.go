@@ -55,9 +55,11 @@ func LoadStats(l *load.Load) Stats {
 	}
 }
 
-// New starts the report of a run. minRate is the minimum number of acknowledged writes per second.
-// If it is positive, a run without any acknowledged write fails even when limits are not enforced,
-// because a server that rejects every write would trivially lose nothing.
+// New returns the report for a new run. minRate is the minimum number of acknowledged writes per
+// second.
+//
+// If minRate is positive, a run without any acknowledged write always fails, even when performance
+// limits are not enforced. Otherwise a server could pass by rejecting every write.
 func New(kind string, seed uint64, minRate float64) *Report {
 	return &Report{kind: kind, seed: seed, minRate: minRate, begin: time.Now(), out: os.Stdout, faults: map[string]int{}}
 }
@@ -72,7 +74,7 @@ func (p *Report) RecordFault(kind string) {
 	p.faults[kind]++
 }
 
-// FailedPrefix starts the verdict line of a failed run.
+// FailedPrefix is the prefix of the verdict line of a failed run.
 const FailedPrefix = "FAILED:"
 
 // EnvMustRun is an environment variable that turns skipped tests into failures when it is set to 1,
@@ -118,8 +120,9 @@ func (p *Report) SetStats(d Stats) {
 	p.stats = d
 }
 
-// Close prints the report and appends it to the file summary, if that is not empty. It returns an
-// error if err is not nil, if a failure was recorded, or if too few writes were acknowledged.
+// Close prints the report and, if summaryFile is not empty, appends the report to that file. It
+// returns an error if err is not nil, if a failure was recorded, or if too few writes were
+// acknowledged.
 func (p *Report) Close(summary string, err error) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

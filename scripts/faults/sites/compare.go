@@ -16,8 +16,9 @@ import (
 // readConcurrency is the number of versions that are read concurrently from a site.
 const readConcurrency = 8
 
-// Compare waits until both sites have the same versions, tags and locks in the same order,
-// including every acknowledged version. It returns the number of versions.
+// Compare waits until both sites have every acknowledged version and agree on the order, tags and
+// locks of all versions. It returns the number of versions, and an error if the sites still differ
+// after timeout.
 func Compare(ctx context.Context, a, b *Site, timeout time.Duration) (int, error) {
 	end := time.Now().Add(timeout)
 	for {
@@ -124,7 +125,8 @@ func (s *Site) describeVersions(ctx context.Context) (map[string]string, error) 
 	return all, failed
 }
 
-// describeAttributes describes the headers and tags of a version, which a listing does not include.
+// describeAttributes returns a description of a version's headers and tags, which listings do not
+// include.
 func (s *Site) describeAttributes(ctx context.Context, r *rand.Rand, o *minio.ObjectInfo) (text string, err error) {
 	err = s.sendWithRetry(ctx, r, func(ctx context.Context, c *minio.Core) error {
 		info, err := c.StatObject(ctx, s.Bucket, o.Key, minio.StatObjectOptions{VersionID: o.VersionID, Checksum: true})

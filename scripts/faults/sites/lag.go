@@ -11,8 +11,8 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// LagMonitor compares the replication lag that a site reports with the actual lag of the other
-// site.
+// LagMonitor checks that the replication lag reported by the site From matches how far the site To
+// is actually behind.
 type LagMonitor struct {
 	From, To *Site
 	// Reported returns the lag of To, as reported by From.
@@ -21,7 +21,7 @@ type LagMonitor struct {
 	// actual lag.
 	UnderTolerance, OverTolerance time.Duration
 
-	replicated int // number of leading versions in From's ledger that To has received
+	replicated int // index of the first version in From's ledger that To is not known to have
 	samples    int
 	longest    time.Duration
 	badStreak  int // number of consecutive incorrect samples
@@ -48,8 +48,8 @@ func (w *LagMonitor) Run(ctx context.Context, stop <-chan struct{}) error {
 	}
 }
 
-// sample measures the actual lag before and after fetching the reported lag, which must lie between
-// the two values, within the tolerances.
+// sample fetches the reported lag, and measures the actual lag before and after doing so. The
+// sample is correct if the reported lag lies between the two measurements, within the tolerances.
 func (w *LagMonitor) sample(ctx context.Context) error {
 	most, err := w.actualLag(ctx)
 	if err != nil {

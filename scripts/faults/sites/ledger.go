@@ -25,8 +25,8 @@ type Site struct {
 	Name   string
 	Fronts *load.Fronts
 	Bucket string
-	// AllowPending permits versions with pending or failed replication, for use when the other site
-	// is or was down.
+	// AllowPending makes Compare accept versions whose replication status is PENDING or FAILED. Set
+	// it if the other site has been down.
 	AllowPending bool
 	Ledger       Ledger
 }

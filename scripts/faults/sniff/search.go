@@ -13,8 +13,8 @@ import (
 // windowLen is the number of bytes of a file that are searched at a time.
 const windowLen = 4 << 20
 
-// ImageSuffix is the file name suffix of mounted file system images. Search skips them, because it
-// reads their files through the mount point and the images are mostly empty.
+// ImageSuffix is the file name suffix of mounted file system images. Search skips these images,
+// because they are mostly empty and it reads the files in them through their mount points.
 const ImageSuffix = ".image"
 
 // Search searches every file under dir for the named patterns. It returns the files that contain

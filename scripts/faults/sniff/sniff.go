@@ -38,16 +38,17 @@ type Sniffer struct {
 }
 
 const (
-	// snapLen is large enough for unsegmented packets, which virtual interfaces pass on as they
-	// are.
+	// snapLen is the maximum number of bytes captured per packet. It is large because virtual
+	// interfaces forward packets without segmenting them.
 	snapLen = 128 << 10
 	// bufferBytes is the size of the socket buffer, which absorbs packets while this process is not
 	// scheduled.
 	bufferBytes = 128 << 20
 )
 
-// Start begins capturing all IPv4 packets between the given hosts. The patterns are keyed by name.
-// Each should be repeated often enough in the data that some packet contains it in full.
+// Start starts capturing all IPv4 packets between the given hosts. The patterns are keyed by name.
+// Packets are searched individually, so each pattern should occur often enough in the traffic that
+// at least one packet contains all of it.
 func Start(hosts []netip.Addr, patterns map[string][]byte) (*Sniffer, error) {
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, int(htons(unix.ETH_P_ALL)))
 	if err != nil {

@@ -26,8 +26,8 @@ var stepSyscalls = map[uint32]string{
 	unix.SYS_OPENAT: "create", unix.SYS_WRITE: "write",
 }
 
-// Exec replaces this process with the program args[0], under a filter that blocks each step until
-// the parent allows it.
+// Exec replaces this process with the program args[0]. The program runs under a seccomp filter that
+// blocks each step until the parent process allows it.
 func Exec(args []string) error {
 	runtime.LockOSThread() // the filter is per thread, so exec must run on the same thread
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
@@ -54,7 +54,7 @@ func installFilter() (listener int, err error) {
 	}
 	code = append(code, ret(unix.SECCOMP_RET_ALLOW))
 	prog := unix.SockFprog{Len: uint16(len(code)), Filter: &code[0]}
-	// keeps Go's preemption signals from interrupting a step
+	// WAIT_KILLABLE_RECV prevents Go's preemption signals from interrupting a step.
 	const flags = unix.SECCOMP_FILTER_FLAG_NEW_LISTENER | unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV
 	fd, _, errno := unix.RawSyscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags, uintptr(unsafe.Pointer(&prog)))
 	runtime.KeepAlive(code)
@@ -64,7 +64,8 @@ func installFilter() (listener int, err error) {
 	return int(fd), nil
 }
 
-// ruleFor returns the instructions that decide whether a call is reported to the listener.
+// syscallRule returns the BPF instructions that decide whether a call of system call nr is reported
+// to the listener.
 func ruleFor(nr uint32) []unix.SockFilter {
 	notify, allow := ret(unix.SECCOMP_RET_USER_NOTIF), ret(unix.SECCOMP_RET_ALLOW)
 	switch nr {
@@ -72,8 +73,9 @@ func ruleFor(nr uint32) []unix.SockFilter {
 		const creates = unix.O_CREAT | unix.O_TMPFILE&^unix.O_DIRECTORY
 		return []unix.SockFilter{loadArg(2), jump(unix.BPF_JSET, creates, 0, 1), notify, allow}
 	case unix.SYS_WRITE:
-		// Go's runtime wakes its poller by writing 8 bytes. That must not block before the listener
-		// has been handed over, and neither must an error message.
+		// Allow two kinds of writes that must not block before the parent has received the
+		// listener: error messages on stderr, and the 8-byte write with which the Go runtime wakes
+		// its poller.
 		const stderr, wakeUpBytes = 2, 8
 		return []unix.SockFilter{
 			loadArg(0), jump(unix.BPF_JGT, stderr, 0, 3),
@@ -87,10 +89,12 @@ func load(offset uint32) unix.SockFilter {
 	return unix.SockFilter{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: offset}
 }
 
-// loadArg loads the low half of a call's n-th argument on a little-endian machine.
+// loadArg returns an instruction that loads the low 32 bits of a system call's n-th argument. It
+// assumes a little-endian machine.
 func loadArg(n uint32) unix.SockFilter { return load(16 + 8*n) }
 
-// jump compares the loaded value with k, and skips the given number of instructions.
+// jump returns an instruction that compares the loaded value with k, and skips ifTrue or ifFalse
+// instructions depending on the result.
 func jump(test uint16, k uint32, ifTrue, ifFalse uint8) unix.SockFilter {
 	return unix.SockFilter{Code: unix.BPF_JMP | test | unix.BPF_K, Jt: ifTrue, Jf: ifFalse, K: k}
 }

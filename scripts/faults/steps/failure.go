@@ -29,11 +29,11 @@ func StartFailing(cmd *exec.Cmd, f Failure) (*Tracer, error) {
 	return start(&Tracer{cmd: cmd, failure: f})
 }
 
-// Fail resets the step counters and arms f.
+// Fail resets the step counters and schedules the failure f.
 func (w *Tracer) Fail(f Failure) { w.arm(0, f) }
 
-// Disarm cancels the failure if it has not occurred. Otherwise it waits until the program has
-// received the error, and returns a description of the step.
+// Disarm cancels the scheduled failure if it has not occurred yet. If it has occurred, Disarm waits
+// until the program has received the error and returns a description of the failed step.
 func (w *Tracer) Disarm() (failed string) {
 	w.mu.Lock()
 	failed, w.failed, w.failure = w.failed, "", Failure{}
@@ -42,16 +42,17 @@ func (w *Tracer) Disarm() (failed string) {
 	return failed
 }
 
-// Kinds returns the number of steps of each kind since the counts were restarted. A kind consists
-// of the call, the parent directory and the file, with N for any number: "pwrite raft/N.log".
+// Kinds returns the number of steps of each kind since the counters were last reset. A kind
+// consists of the system call, the parent directory and the file name, with every number replaced
+// by N, as in "pwrite raft/N.log".
 func (w *Tracer) Kinds() map[string]int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return maps.Clone(w.kinds)
 }
 
-// maybeFailStep counts a step by its kind and fails it if it matches the armed Failure. It reports
-// whether it did so. The caller must hold mu.
+// maybeFailStep counts a step by its kind, and makes the step fail if it matches the scheduled
+// Failure. It reports whether the step matched. The caller must hold mu.
 func (w *Tracer) maybeFailStep(id uint64, call, path string) bool {
 	kind := stepKind(call, path)
 	if w.kinds == nil {
@@ -72,7 +73,7 @@ func (w *Tracer) maybeFailStep(id uint64, call, path string) bool {
 	return true
 }
 
-// numbers matches decimal numbers, and hexadecimal ones that are a whole word.
+// numbers matches decimal numbers anywhere, and hexadecimal numbers that form a whole word.
 var numbers = regexp.MustCompile(`\b[0-9a-f]{2,}\b|[0-9]+`)
 
 func stepKind(call, path string) string {
@@ -104,7 +105,8 @@ func isFile(path string) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-// readString returns the path at an address in the watched program, or "" if it has exited.
+// readString returns the NUL-terminated path at the given address in the memory of process pid, or
+// "" if the process has exited.
 func readString(pid uint32, address uint64) string {
 	memory, err := os.Open(fmt.Sprintf("/proc/%d/mem", pid))
 	if err != nil {

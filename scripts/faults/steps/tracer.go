@@ -126,14 +126,15 @@ func (w *Tracer) respond(r response) {
 	_, _, _ = unix.Syscall(unix.SYS_IOCTL, uintptr(w.listener), unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&r)))
 }
 
-// handleStep counts a step and reports whether it may proceed. At the armed step it kills the
-// program, which may also interrupt steps that other threads have just started, as in a real crash.
+// handleStep counts a step and reports whether it may proceed. When the count reaches killAt, it
+// kills the program. As in a real crash, this may also interrupt steps that other threads have just
+// started.
 func (w *Tracer) handleStep(n *notification) bool {
 	call, path := stepSyscalls[uint32(n.nr)], syscallPath(n)
 	if n.nr == unix.SYS_WRITE && path == "" { // not a file
 		return true
 	}
-	if n.nr == unix.SYS_OPENAT && isFile(path) { // nothing is created
+	if n.nr == unix.SYS_OPENAT && isFile(path) { // opening an existing file is not a step
 		return true
 	}
 	w.mu.Lock()

@@ -49,7 +49,8 @@ type Dataset struct {
 	versions []*Version         // oldest first
 }
 
-// New creates the buckets. The key is used for SSE-C.
+// New creates the test buckets and returns an empty Dataset. customerKey is the key for SSE-C
+// objects.
 func New(ctx context.Context, core *minio.Core, seed uint64, key []byte) (*Dataset, error) {
 	s := &Dataset{core: core, rand: rand.New(rand.NewPCG(seed, 7))}
 	var err error
@@ -77,7 +78,8 @@ func testSizes() []int {
 	return all
 }
 
-// testKeys returns object keys, most of which are awkward as file names.
+// testKeys returns the object keys to test. Most of them would be invalid or ambiguous as file
+// names.
 func testKeys() []string {
 	return []string{
 		"a", "a/b", "folder/", "../up", "x//y", "/root", ".", "ü/ö ä", "name with \\ and \"quotes\"", strings.Repeat("long", 256), "2026/report.pdf", "A", "new\nline",
@@ -148,7 +150,8 @@ func (s *Dataset) encryptionFor(kind string) (encrypt.ServerSide, error) {
 	return nil, nil
 }
 
-// newVersion generates random attributes for a version and the matching upload options.
+// newVersion returns a Version with random attributes, and the upload options that set those
+// attributes.
 func (s *Dataset) newVersion(bucket, key, kind string) (*Version, minio.PutObjectOptions, error) {
 	v := &Version{Bucket: bucket, Key: key, Encryption: kind, Metadata: fmt.Sprint("blue ", s.rand.IntN(9)), Tags: fmt.Sprint("n=", s.rand.IntN(9))}
 	sse, err := s.encryptionFor(kind)

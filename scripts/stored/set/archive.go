@@ -25,7 +25,8 @@ const fullSizeRecord = "HOLDFAST.size"
 // zstdWindowSize is large enough for the compressor to match identical shards on different drives.
 const zstdWindowSize = 64 << 20
 
-// pack recursively writes the named entries of dir to the archive for path.
+// pack archives the named files and directories in dir, recursively, to the file
+// path+archiveSuffix.
 func pack(path, dir string, names []string) (err error) {
 	f, err := os.Create(path + archiveSuffix)
 	if err != nil {
@@ -78,7 +79,7 @@ func addEntry(t *tar.Writer, dir, path string, d fs.DirEntry) error {
 	return err
 }
 
-// unpack extracts the archive for path into dir.
+// unpack extracts the file path+archiveSuffix into dir.
 func unpack(path, dir string) error {
 	f, err := os.Open(path + archiveSuffix)
 	if err != nil {

@@ -24,13 +24,14 @@ import (
 
 // Request describes a request that a Client signs and sends.
 type Request struct {
-	As          string            `json:"as"`                // name of the signing identity
-	Service     string            `json:"service,omitempty"` // defaults to s3
-	Method      string            `json:"method"`
-	Target      string            `json:"target"` // escaped path and query
-	Header      map[string]string `json:"header,omitempty"`
-	CustomerKey bool              `json:"customer_key,omitempty"` // whether to add SSE-C headers for CustomerKey
-	Body        string            `json:"body,omitempty"`
+	As      string            `json:"as"`                // name of the signing identity
+	Service string            `json:"service,omitempty"` // defaults to s3
+	Method  string            `json:"method"`
+	Target  string            `json:"target"` // escaped path and query
+	Header  map[string]string `json:"header,omitempty"`
+	// whether to send SSE-C headers with the key that the CustomerKey function returns
+	CustomerKey bool   `json:"customer_key,omitempty"`
+	Body        string `json:"body,omitempty"`
 }
 
 // Response is an HTTP response with its complete body.
@@ -58,8 +59,8 @@ func (s *Set) Client(address string) *Client {
 // Close closes the client's idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
-// maxReadAttempts limits the attempts for a read that fails with status 503, which can happen
-// during a leader election.
+// maxReadAttempts is the maximum number of attempts for a read that fails with status 503, as reads
+// can during a leader election.
 const maxReadAttempts = 5
 
 // Do signs and sends a request.

@@ -62,7 +62,8 @@ type Set struct {
 	// Nodes lists the drive directories of each node, relative to the archive's root.
 	Nodes [][]string `json:"nodes"`
 
-	// The fields of this group are absent from the sets of 0.1.0 and 0.2.0.
+	// The fields of this group, from Level to Export, are absent from the sets of releases 0.1.0
+	// and 0.2.0.
 
 	// Level is the active protocol level.
 	Level int `json:"level,omitempty"`
@@ -72,7 +73,8 @@ type Set struct {
 	Starts map[string]Start `json:"starts,omitempty"`
 	// AuditLines holds the number of lines in the audit log of each node.
 	AuditLines []int `json:"audit_lines,omitempty"`
-	// AccessLog names a bucket with access logging, and its target.
+	// AccessLog identifies a bucket that has access logging enabled, and the bucket that receives
+	// its logs.
 	AccessLog *AccessLog `json:"access_log,omitempty"`
 	// Export is an export of all accounts, encrypted to ExportKey.
 	Export []byte `json:"export,omitempty"`
@@ -140,8 +142,8 @@ type Answer struct {
 	Fields []string `json:"fields,omitempty"` // see Response.Fields
 }
 
-// Content returns n bytes of test data. The data compresses well, but varies enough to reveal
-// reordered blocks.
+// Content returns n bytes of test data. The data compresses well, but varies enough that swapping
+// blocks changes its hash.
 func Content(n int) []byte {
 	b := make([]byte, n)
 	for i := range b {

@@ -162,9 +162,10 @@ func (c *Client) doRequest(ctx context.Context, method, path string, token secre
 	return resp.StatusCode, nil
 }
 
-// handleStandby closes idle connections and returns a retryable error for a redirect from a standby
-// node. A standby redirects if it does not forward requests or has just lost the active node. A
-// retry may reach the active node after a failover, or through a new connection to a load balancer.
+// handleStandby handles a redirect from a Vault standby node, by closing idle connections and
+// returning a retryable error. A standby redirects if it does not forward requests or has just lost
+// contact with the active node. A retry may reach the active node, either after a failover or
+// because a load balancer routes the new connection differently.
 //
 // The redirect is not followed, because that would send the token to a host that the operator did
 // not configure.
@@ -200,9 +201,9 @@ func extractErrorMessage(body []byte) string {
 	return text
 }
 
-// getToken returns a token from the configuration, the token file or an AppRole login, replacing
-// the cached token if it has expired or equals rejected. Concurrent callers that need a new token
-// share one login and its result.
+// getToken returns a token from the configuration, the token file or an AppRole login. It replaces
+// the cached token if that token has expired or is the one that Vault rejected, which the caller
+// passes as rejected. Concurrent callers that need a new token share one login and its result.
 func (c *Client) getToken(ctx context.Context, rejected secret.Text) (secret.Text, error) {
 	if !c.cfg.Token.IsZero() {
 		return c.cfg.Token, nil

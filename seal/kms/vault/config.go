@@ -51,7 +51,7 @@ const (
 
 func (c *Config) validate() error {
 	c.Address = strings.TrimSpace(c.Address)
-	// do not echo an address with "@", which may contain a password
+	// Do not include an address with "@" in the error, because it may contain a password.
 	if c.Address != "" && !strings.Contains(c.Address, "://") && !strings.Contains(c.Address, "@") {
 		return fmt.Errorf("vault: --vault-address %q has no scheme; use https://%s", c.Address, c.Address)
 	}
@@ -89,8 +89,8 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// isValidMount reports whether m is a slash-separated path of valid segments, which excludes "."
-// and "..".
+// isValidMount reports whether mount is a slash-separated path of valid segments. "." and ".." are
+// not valid segments.
 func isValidMount(m string) bool {
 	for s := range strings.SplitSeq(m, "/") {
 		if !isValidSegment(s) {

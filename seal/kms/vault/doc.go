@@ -8,17 +8,19 @@
 //	mode 2, other AEAD keys               encrypt and decrypt with associated_data; the data key is
 //	                                      generated locally, because datakey takes no associated data
 //
-// Vault before 1.13 ignores associated_data. A mode 2 key is therefore probed once, and rejected if
-// a ciphertext decrypts with different associated data. Data keys that earlier Holdfast releases
-// wrapped with such a Vault are decrypted without associated_data, even after Vault is upgraded.
+// Vault before 1.13 ignores associated_data. The client therefore tests each mode 2 key once, and
+// rejects the key if Vault decrypts a ciphertext with the wrong associated data. Earlier Holdfast
+// releases did wrap data keys with such Vault versions. Those data keys are decrypted without
+// associated_data, even after Vault is upgraded.
 //
 // Keys that support neither mode, such as RSA keys, are rejected, because their data keys would
-// decrypt under any context. The client reads a key before using it, because the encrypt endpoint
-// creates missing keys if the policy allows create.
+// decrypt under any context. The client checks that a key exists before using it, because the
+// encrypt endpoint would create a missing key if the policy grants the create capability.
 //
 // A blob consists of the byte 2, the mode (1 byte) and Vault's ciphertext ("vault:v1:…"). The
 // context is sent as the SHA-256 of the domain "holdfast/vault-context/v1" followed by its
-// canonical form (seal.Context.Canonical). Vault does not limit its size, but proxies do.
+// canonical form (seal.Context.Canonical). It is hashed because proxies limit the request size,
+// although Vault does not limit the size of the context.
 //
 // Each master key NAME requires this policy:
 //

@@ -10,9 +10,9 @@ import (
 	"holdfast/seal/kms"
 )
 
-// Limits of the key mode cache. A key's type never changes, but modes expire because the key may be
-// deleted and recreated. Rejections are cached just long enough to limit the load on Vault, so that
-// a fix takes effect quickly.
+// Limits of the key mode cache. A key's type never changes, but cached modes expire because the key
+// may be deleted and recreated. Rejections are cached only briefly, which limits the load on Vault
+// but lets a corrected key work soon.
 const (
 	modeCacheTTL      = 5 * time.Minute
 	rejectionCacheTTL = 10 * time.Second

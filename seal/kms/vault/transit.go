@@ -36,8 +36,8 @@ func (c *Client) GenerateDataKey(ctx context.Context, keyID string, ec seal.Cont
 	return c.generateLocally(ctx, keyID, ec)
 }
 
-// generateInVault has Vault generate a data key under a derived master key, which binds it to the
-// context.
+// generateInVault has Vault generate a data key under a derived master key. Vault's key derivation
+// binds the data key to the encryption context.
 func (c *Client) generateInVault(ctx context.Context, keyID string, ec seal.Context) (kms.DataKey, error) {
 	in := struct {
 		Bits    int    `json:"bits"`
@@ -170,7 +170,7 @@ func isValidCiphertext(s string) bool {
 		strings.Trim(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/=") == ""
 }
 
-// hashContext returns the hash of the encryption context that is sent to Vault.
+// hashContext returns the hash that is sent to Vault in place of the encryption context.
 func hashContext(ec seal.Context) []byte {
 	sum := sha256.Sum256(append([]byte(domainContext), ec.Canonical()...))
 	return sum[:]
