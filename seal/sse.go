@@ -13,7 +13,7 @@ const (
 	msgNeedsKMS          = "Server Side Encryption with AWS KMS managed key requires HTTP header x-amz-server-side-encryption : aws:kms"
 	msgIncompatible      = "Server Side Encryption with Customer provided key is incompatible with the encryption method specified"
 	msgNotSupportedForOp = "x-amz-server-side-encryption header is not supported for this operation."
-	msgBucketKey         = "The value of x-amz-server-side-encryption-bucket-key-enabled is true or false"
+	msgBucketKey         = "The value of x-amz-server-side-encryption-bucket-key-enabled must be true or false"
 	msgDuplicateHeader   = "A server-side encryption header was specified more than once."
 )
 

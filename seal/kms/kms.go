@@ -118,7 +118,7 @@ func (m Mux) Decrypt(ctx context.Context, keyID string, blob []byte, c seal.Cont
 	}
 	k := m.Open[blob[0]]
 	if k == nil {
-		return nil, &Error{Code: Unavailable, Message: "The key management service of this object is not configured.",
+		return nil, &Error{Code: Unavailable, Message: "The key management service that encrypted this object is not configured.",
 			Err: fmt.Errorf("blob format %d", blob[0])}
 	}
 	return k.Decrypt(ctx, keyID, blob, c)

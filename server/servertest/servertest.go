@@ -177,7 +177,7 @@ func (r *Server) CheckObject(t *testing.T, key string, body []byte, sse encrypt.
 	}
 	defer o.Close()
 	if got, err := io.ReadAll(o); err != nil || !bytes.Equal(got, body) {
-		t.Errorf("%s: read %d bytes, %v; want the %d that were put", key, len(got), err, len(body))
+		t.Errorf("%s: read %d bytes with error %v; want the %d bytes that were written", key, len(got), err, len(body))
 	}
 }
 

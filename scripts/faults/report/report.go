@@ -157,7 +157,7 @@ func (p *Report) checkStats() {
 	switch rate := p.stats.writeRate(); {
 	case rate >= p.minRate:
 	case p.stats.Writes == 0:
-		p.failures = append(p.failures, "no write was acknowledged: a server that rejects everything is not correct")
+		p.failures = append(p.failures, "no write was acknowledged; at least one is required for the run to pass")
 	default:
 		if err := limit.Missed("%.1f writes per second were acknowledged; the minimum is %g", rate, p.minRate); err != nil {
 			p.failures = append(p.failures, err.Error())
