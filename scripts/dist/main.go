@@ -222,7 +222,8 @@ func setTimes(dir string, modTime time.Time) error {
 	})
 }
 
-// checksumsFile is the name of the checksum list, which is in the format of sha256sum --check.
+// checksumsFile is the name of the file that lists the checksums of the artifacts, in the format
+// that "sha256sum --check" reads.
 const checksumsFile = "SHA256SUMS"
 
 func (b *builder) writeChecksums() error {

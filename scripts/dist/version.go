@@ -13,8 +13,8 @@ import (
 	"holdfast/internal/release"
 )
 
-// revisionLen is the number of commit hash digits in a version. It matches the length that holdfast
-// itself uses.
+// revisionLen is the number of digits of the commit hash that appear in a version string. The
+// holdfast binary uses the same length.
 const revisionLen = 12
 
 // buildVersion holds the version strings and timestamp of a build.

@@ -10,9 +10,10 @@ import (
 	"strings"
 )
 
-// testBitFlips corrupts one bit in a random file of a stopped server, verifies all data, scrubs and
-// waits for repair. It then corrupts another bit while the server is running. After the last round
-// it deletes two drives, which would lose any data that was not repaired.
+// testBitFlips tests recovery from silent corruption. Each round stops the server, flips one bit in
+// a random file, restarts the server, verifies all data, and waits for a scrub and its repairs. The
+// round then flips another bit while the server is running. Finally, the test deletes two drives,
+// so that any incomplete repair shows up as data loss.
 func testBitFlips(ctx context.Context, r *serverTest) error {
 	r.load.Write(ctx, 60)
 	for round := range r.rounds {
@@ -79,8 +80,9 @@ func (r *serverTest) scrub(ctx context.Context) error {
 	return r.srv.waitFullRedundancy(ctx)
 }
 
-// flipRandomBit flips one bit in a random file under dir. Files are weighted by size, except that
-// one time in three they are chosen uniformly so that small files are covered too.
+// flipRandomBit flips one bit in a random file under dir. Two times out of three, it chooses the
+// file with a probability proportional to its size. Otherwise all files are equally likely, so that
+// small files are covered too.
 func (r *serverTest) flipRandomBit(dir string) (location string, undo func() error, err error) {
 	var files []string
 	var total int64
@@ -123,8 +125,8 @@ func (r *serverTest) flipRandomBit(dir string) (location string, undo func() err
 	return fmt.Sprintf("%s at offset %d of %d", rel, off, sizes[path]), undo, err
 }
 
-// identityFile holds a drive's identity. It cannot be reconstructed, so if it is corrupt the server
-// exits and leaves the decision to the operator.
+// identityFile is the name of the file that identifies a drive. The file cannot be reconstructed,
+// so if it is corrupt, the server exits and the operator must intervene.
 const identityFile = "drive.json"
 
 // rejectedDrive reports whether the server's log ends with a startup error that identifies drive as

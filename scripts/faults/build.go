@@ -16,17 +16,17 @@ import (
 // poisonFlag makes the buffer pool overwrite released memory, which exposes use-after-release bugs.
 const poisonFlag = "-ldflags=-X=holdfast/internal/buffer.mode=hostile"
 
-// build compiles the server under test and writes it to the path binary.
+// buildServer compiles the server under test and writes the executable to outputPath.
 func build(ctx context.Context, binary string, flags ...string) error {
 	return buildPackage(ctx, "./cmd/holdfast", binary, flags...)
 }
 
-// buildPackage compiles the program pkg with buffer poisoning enabled and writes it to the path
-// binary.
+// buildPackage compiles the program pkg with buffer poisoning enabled and writes the executable to
+// outputPath.
 //
-// "go build" links again for every new output path, whereas "go run" keeps the executable in the
-// build cache. With -exec=cp it copies the executable instead of running it, so all scenarios share
-// one link step.
+// It uses "go run -exec=cp", which copies the executable instead of running it. Unlike "go build",
+// which links again for every new output path, "go run" caches the executable, so all scenarios
+// share one link step.
 func buildPackage(ctx context.Context, pkg, binary string, flags ...string) error {
 	args := append([]string{"run", "-exec=cp", poisonFlag}, flags...)
 	if out, err := exec.CommandContext(ctx, "go", append(args, pkg, binary)...).CombinedOutput(); err != nil {
@@ -35,16 +35,17 @@ func buildPackage(ctx context.Context, pkg, binary string, flags ...string) erro
 	return nil
 }
 
-// levelFile is the source file that defines the protocol levels. buildWithExtraLevel replaces
-// currentLevelSource with nextLevelSource in it.
+// levelFile is the source file that defines the protocol levels. To add a level,
+// buildWithExtraLevel replaces the text currentLevelSource in that file with nextLevelSource.
 const (
 	levelFile          = "internal/release/release.go"
 	currentLevelSource = "maxLevel = "
 	nextLevelSource    = "maxLevel = 1 + "
 )
 
-// buildWithExtraLevel is like build, but adds one protocol level, so that an upgrade raises the
-// level even if this version has added none. It uses dir for temporary files.
+// buildWithExtraLevel is like buildServer, but adds one protocol level. Upgrading to the resulting
+// binary therefore raises the cluster's level, even if the current version defines no new one.
+// Temporary files are written to tempDir.
 func buildWithExtraLevel(ctx context.Context, dir, binary string) error {
 	source, err := os.ReadFile(levelFile)
 	if err != nil {
@@ -71,8 +72,9 @@ func buildWithExtraLevel(ctx context.Context, dir, binary string) error {
 
 var errNoCommit = errors.New("commit not found in this clone; fetch it or specify a different one")
 
-// buildCommit returns the path of the server binary of commit, using dir for temporary files. The
-// binary is cached by commit, Go version and platform, and callers must not modify it.
+// buildCommit builds the server at the given Git commit and returns the path of the binary.
+// Temporary files are written to tempDir. The binary is cached by commit, Go version and platform,
+// so callers must not modify it.
 func buildCommit(ctx context.Context, dir, commit string) (string, error) {
 	out, err := exec.CommandContext(ctx, "git", "rev-parse", "--verify", commit+"^{commit}").Output()
 	if err != nil {
@@ -95,15 +97,16 @@ func buildCommit(ctx context.Context, dir, commit string) (string, error) {
 	})
 }
 
-// cacheDir returns the same directory as CACHE in the Makefile.
+// cacheDir returns the directory for cached binaries. It must match the CACHE variable in the
+// Makefile.
 func cacheDir() string {
 	base := cmp.Or(os.Getenv("XDG_CACHE_HOME"), filepath.Join(os.Getenv("HOME"), ".cache"))
 	return cmp.Or(os.Getenv("HOLDFAST_CACHE"), filepath.Join(base, "holdfast"))
 }
 
-// cachedFile returns the absolute form of path, after calling create if the file does not exist.
-// create writes to a temporary path that is synced and then renamed, so neither a concurrent run
-// nor a later one sees a partial file.
+// cachedFile creates the file at path if it does not exist, and returns its absolute path. The
+// create callback writes the content to a temporary file, which is then synced and renamed, so
+// other runs never see a partial file.
 func cachedFile(path string, create func(temp string) error) (string, error) {
 	path, err := filepath.Abs(path)
 	if err != nil {
@@ -134,9 +137,10 @@ func cachedFile(path string, create func(temp string) error) (string, error) {
 	return path, os.Rename(temp, path)
 }
 
-// downloadModules adds the dependencies of commit to the module cache, using dir for temporary
-// files. Earlier releases need modules that this version does not, and they are built inside a
-// network namespace that cannot reach a proxy.
+// downloadModules adds the dependencies of the given commit to the module cache, using tempDir for
+// temporary files. Earlier releases need modules that the current version does not. These must be
+// downloaded in advance, because the build runs in a network namespace that cannot reach a module
+// proxy.
 func downloadModules(ctx context.Context, dir, commit string) error {
 	for _, name := range []string{"go.mod", "go.sum"} {
 		content, err := exec.CommandContext(ctx, "git", "show", commit+":"+name).Output()

@@ -21,8 +21,9 @@ import (
 	"holdfast/scripts/faults/sniff"
 )
 
-// canaries holds the marker strings that are searched for in network traffic and files. Secrets
-// must never be found, and control strings must be.
+// canaries holds the marker strings that the test searches for in network traffic and files.
+// Finding a secret marker indicates a leak. The other markers are controls, which must be found to
+// prove that the search works.
 type canaries struct {
 	key                     []byte // SSE-C key
 	encrypted, plain, clear string // object contents: SSE-C over HTTPS, unencrypted over HTTPS, unencrypted over HTTP
@@ -45,8 +46,8 @@ const (
 	clearName     = "the content of an object uploaded over HTTP"
 )
 
-// secrets returns, by description, the values that may exist only on the client and in a node's
-// memory.
+// secrets returns the values that must never appear on disk or in the traffic between nodes. The
+// map is keyed by a description of each value.
 func (c *canaries) secrets() map[string][]byte {
 	sum := md5.Sum(c.key)
 	return map[string][]byte{
@@ -60,8 +61,8 @@ func (c *canaries) secrets() map[string][]byte {
 	}
 }
 
-// canarySizes returns one object size for each storage path: inline, in the shard log, and in
-// separate files with several stripes.
+// canarySizes returns one object size for each way of storing data: inline in the metadata, in the
+// shard log, and as several stripes in separate files.
 func canarySizes() []int { return []int{3 << 10, 100 << 10, 5 << 20} }
 
 const canaryBucket = "canaries"

@@ -17,20 +17,20 @@ import (
 )
 
 const (
-	// clockJump and clockDrift are the offsets applied to a node's clock, in both directions. With
-	// clockJump the node rejects request signatures. With clockDrift it accepts them, but its
-	// timestamps differ from those of the other nodes.
+	// clockJump and clockDrift are the amounts by which a node's clock is moved forward and
+	// backward. clockJump is large enough to make the node reject request signatures. clockDrift is
+	// not, but it makes the node's timestamps differ from those of the other nodes.
 	clockJump, clockDrift = time.Hour, 10 * time.Minute
-	// clockHoldTime is how long each clock offset stays in effect.
+	// clockOffsetDuration is how long each clock offset stays in effect.
 	clockHoldTime = 4 * time.Second
 	// clockPollInterval is how often a node rereads its clock offset. It is compiled into
 	// pollerSource.
 	clockPollInterval = 20 * time.Millisecond
 )
 
-// All nodes share the machine's clock, so the server is built with a patched time package whose Now
-// adds an offset, read from a file, to the wall clock. The monotonic clock and timers are
-// unaffected, just as when a real system clock is set.
+// All nodes share the machine's clock. To give each node its own time, the server is built with a
+// patched time package, in which Now adds an offset that is read from a file. The monotonic clock
+// and timers are unaffected, just as when a real system clock is set.
 const (
 	originalNow = "	sec, nsec, mono := runtimeNow()\n	if mono == 0 {\n"
 	patchedNow  = "	sec, nsec, mono := runtimeNow()\n	sec += shifted.Load()\n	if mono == 0 {\n"

@@ -132,7 +132,7 @@ func (s *scenarioRunner) execute(ctx context.Context, dir string) (err error) {
 }
 
 // minClusterWriteRate is the minimum number of acknowledged writes per second under load. It is
-// less than a tenth of what two cores achieve.
+// less than a tenth of the rate on a two-core machine.
 const minClusterWriteRate = 1
 
 // reportTitle returns the command name and the flags that select scenarios.
@@ -185,8 +185,8 @@ func (s *scenarioRunner) selectedScenarios() []scenario {
 	return slices.DeleteFunc(all, func(sc scenario) bool { return s.only != "" && !containsAny(sc.name, strings.Split(s.only, ",")) })
 }
 
-// runScenarios runs the selected scenarios. A failed scenario aborts the run only if it is
-// impossible to continue.
+// runScenarios runs the selected scenarios. A failed check is recorded in the report and does not
+// stop the run. runScenarios returns an error only if the run cannot continue.
 func (s *scenarioRunner) runScenarios(ctx context.Context) error {
 	for _, sc := range s.selectedScenarios() {
 		if err := sc.run(ctx); err != nil {
@@ -218,7 +218,7 @@ func (s *scenarioRunner) runFinalChecks(ctx context.Context) error {
 	}
 	errs := []error{s.reportIdleCPU(ctx), s.checkNetworkTraffic(ctx)}
 	if _, err := s.fleet.waitRebalanced(ctx, redundancyTimeout, reclaimDelay); err != nil {
-		errs = append(errs, err) // still take the census
+		errs = append(errs, err) // continue, so that the drives are still checked
 	}
 	for _, m := range s.fleet.allNodes() {
 		errs = append(errs, m.stop())
@@ -249,8 +249,8 @@ func (s *scenarioRunner) takeCensus(ctx context.Context) (*census.Report, error)
 // idleDuration is how long CPU usage is measured on the idle cluster.
 const idleDuration = 5 * time.Second
 
-// reportIdleCPU reports the CPU usage of each node without load. It checks nothing, so short runs
-// skip it.
+// reportIdleCPU logs the CPU usage of each node while there is no load. The measurement is only
+// informational, so it is skipped with --short.
 func (s *scenarioRunner) reportIdleCPU(ctx context.Context) error {
 	if s.short {
 		return nil

@@ -15,8 +15,8 @@ import (
 	"holdfast/scripts/faults/limit"
 )
 
-// The metadata directories of a drive. If either is corrupt, the running node replaces it and
-// rebuilds its replicas.
+// The metadata directories of a drive. If either directory is corrupt, the running node replaces it
+// and rebuilds the drive's replicas.
 const (
 	tablesDir = "badger"
 	raftDir   = "raft"
@@ -26,9 +26,9 @@ const (
 // requested.
 const healTimeout = 60 * time.Second
 
-// corruptionScenario flips a bit in a drive's database table and then in its Raft log, under load,
-// and triggers a scrub after each. The node must recover from its peers without a restart while
-// requests continue.
+// corruptionScenario returns a scenario that flips a bit in one of a drive's database tables, and
+// then a bit in its Raft log. It triggers a scrub after each flip. The node must recover from its
+// peers under load, without a restart.
 func (s *scenarioRunner) corruptionScenario(m *member) scenario {
 	title := "damage " + m.host.Name
 	return scenario{title, func(ctx context.Context) error {
@@ -47,8 +47,8 @@ func (s *scenarioRunner) corruptionScenario(m *member) scenario {
 	}}
 }
 
-// ensureTablesExist restarts the node if its first drive has no table files yet. Stopping a node
-// flushes its tables.
+// ensureTablesExist restarts the node if its first drive has no table files yet, because a shutdown
+// flushes the in-memory tables to disk.
 func (s *scenarioRunner) ensureTablesExist(ctx context.Context, m *member) error {
 	if tables, _ := filepath.Glob(filepath.Join(m.drives[0], tablesDir, "*.sst")); len(tables) > 0 {
 		return nil
@@ -134,9 +134,9 @@ func (s *scenarioRunner) flipMetadataBit(drive, dir string) (path string, err er
 	return path, flipBit(path, off, s.rand.IntN(8))
 }
 
-// scrubUntilHealed waits until one more drive has been healed. It requests scrubs repeatedly,
-// because a scrub in progress may already have passed the corrupt byte. It returns false if the
-// file was deleted before the corruption was detected.
+// scrubUntilHealed waits until the cluster's count of healed drives exceeds healedBefore. It
+// requests scrubs repeatedly, because a scrub in progress may already have passed the corrupt byte.
+// It returns false if the file at path was deleted before the corruption was detected.
 func (s *scenarioRunner) scrubUntilHealed(ctx context.Context, m *member, before int64, path string) (bool, error) {
 	start, timeout := time.Now(), limit.Relaxed(healTimeout)
 	for {
@@ -164,8 +164,9 @@ func (s *scenarioRunner) scrubUntilHealed(ctx context.Context, m *member, before
 	}
 }
 
-// countRebuiltReplicas searches the logs of all nodes and returns how many of the drive's replicas
-// have been rebuilt, on any drive, since the given time.
+// countRebuiltReplicas returns the number of replicas from the given drive that have been rebuilt
+// since the given time, regardless of the destination drive. It gets this information from the logs
+// of all nodes.
 func (s *scenarioRunner) countRebuiltReplicas(since time.Time, drive string) (n int, err error) {
 	for _, other := range s.fleet.members {
 		f, err := os.Open(other.logPath())

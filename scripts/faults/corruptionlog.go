@@ -25,8 +25,8 @@ var corruptionMessages = []string{
 // releasedCorruptionMessages is the equivalent of corruptionMessages for releases up to 0.3.0.
 var releasedCorruptionMessages = []string{"wrong bytes", "another checksum than it was stored with"}
 
-// checkCorruptionLogs returns an error if any node has logged silent corruption. The logs are the
-// only evidence, because comparing the drives reveals nothing once the data has been repaired.
+// checkCorruptionLogs returns an error if any node has logged silent corruption. Once the data has
+// been repaired, the drives look correct, so the logs are the only evidence.
 func (f *fleet) checkCorruptionLogs() (err error) {
 	for _, m := range f.allNodes() {
 		line, readErr := firstMatchingLine(m.logPath(), slices.Concat(corruptionMessages, releasedCorruptionMessages))

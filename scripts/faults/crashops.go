@@ -17,20 +17,21 @@ import (
 	"holdfast/scripts/faults/load"
 )
 
-// A keyOperation is an operation on a dedicated key, with the key's expected versions before and
-// after it, newest first.
+// A keyOperation is an operation on a key that no other operation modifies. It records the versions
+// that the key should have before and after the operation, newest first.
 type keyOperation struct {
 	bucket, key   string
 	before, after []string // content digests or deleteMarker
 	sse           encrypt.ServerSide
-	do            func(context.Context) error // can be retried
+	do            func(context.Context) error // sends the request; safe to retry
 	acknowledged  bool
 }
 
 // deleteMarker represents a delete marker in a list of versions.
 const deleteMarker = "marker"
 
-// Body sizes that are stored inline, in the shard log, and across several stripes, respectively.
+// Object sizes for each storage path. A small body is stored inline, a medium body is stored in the
+// shard log, and a large body spans several stripes.
 const smallBody, mediumBody, largeBody = 3 << 10, 200 << 10, 3<<20 + 17
 
 // An operation is a named kind of request. Its prepare function sets up a keyOperation while no
@@ -109,7 +110,8 @@ func (d *keyOperation) versionsAfterPut(newest string) []string {
 	return append([]string{newest}, d.before...)
 }
 
-// setAction sets the request to perform and the versions expected afterwards, and returns d.
+// setAction sets the request that the operation sends and the versions that the key should have
+// afterwards. It returns the receiver.
 func (d *keyOperation) setAction(after []string, do func(context.Context) error) *keyOperation {
 	d.after = after
 	d.do = func(ctx context.Context) error {
@@ -163,7 +165,8 @@ func prepareComplete(ctx context.Context, w *crashWalk) (*keyOperation, error) {
 	}), nil
 }
 
-// partBytes is the minimum size of any part except the last.
+// partBytes is the minimum size that S3 allows for a part of a multipart upload, other than the
+// last part.
 const partBytes = 5 << 20
 
 // prepareCopy prepares copying a large object over a small one.
@@ -188,8 +191,8 @@ func prepareCopy(ctx context.Context, w *crashWalk) (*keyOperation, error) {
 	}), nil
 }
 
-// prepareDelete prepares the deletion of an object or, if version is set, of the newer of its two
-// versions.
+// prepareDelete prepares a DeleteObject request. If byVersionID is true, the request deletes only
+// the newer of the object's two versions.
 func (w *crashWalk) prepareDelete(ctx context.Context, bucket string, version bool) (*keyOperation, error) {
 	d, err := w.newKeyOperation(ctx, bucket, largeBody, mediumBody)
 	if err != nil {
@@ -210,8 +213,8 @@ func (w *crashWalk) prepareDelete(ctx context.Context, bucket string, version bo
 	return d.setAction(after, func(ctx context.Context) error { return w.core.RemoveObject(ctx, d.bucket, d.key, opts) }), nil
 }
 
-// readVersions returns the digests of all versions of a key. It returns an error if they are
-// inconsistent with the listings, sizes, ETags or an unversioned read.
+// readVersions returns the digests of all versions of the operation's key, newest first. It returns
+// an error if the listings, the sizes, the ETags and a read without a version ID do not all agree.
 func (w *crashWalk) readVersions(ctx context.Context, d *keyOperation) ([]string, error) {
 	defer func(began time.Time) { w.stats.VerifyTime += time.Since(began) }(time.Now())
 	all := []string{}
@@ -256,8 +259,8 @@ func (w *crashWalk) readVersions(ctx context.Context, d *keyOperation) ([]string
 	return all, err
 }
 
-// readVersion returns the digest of a version, or of the newest one if version is "". The size and
-// ETag must match the listing.
+// readVersion reads one version of the operation's key and returns its digest. An empty versionID
+// selects the newest version. The size and ETag must match the listed values.
 func (w *crashWalk) readVersion(ctx context.Context, d *keyOperation, listed minio.ObjectInfo, version string) (string, error) {
 	body, info, _, err := w.core.GetObject(ctx, d.bucket, d.key, minio.GetObjectOptions{ServerSideEncryption: d.sse, VersionID: version})
 	if err != nil {
@@ -275,7 +278,7 @@ func (w *crashWalk) readVersion(ctx context.Context, d *keyOperation, listed min
 	return digest(content), nil
 }
 
-// checkDrives takes a census of the drives. The server must be stopped.
+// checkDrives verifies the contents of the drives with package census. The server must be stopped.
 func (w *crashWalk) checkDrives(ctx context.Context) error {
 	var drives []string
 	for _, d := range w.disks {

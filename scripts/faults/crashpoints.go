@@ -30,15 +30,17 @@ const (
 	// shortWalkDuration is how long crash points are tested with --short.
 	shortWalkDuration = 45 * time.Second
 	// minWalkWriteRate is the minimum number of acknowledged writes per second, including the time
-	// for restarts. It is less than a tenth of what two cores achieve.
+	// for restarts. It is less than a tenth of the rate on a two-core machine.
 	minWalkWriteRate = 0.2
-	// The server is considered idle once it has taken no step for idleThreshold. idleTimeout limits
-	// the wait for that.
+	// The server is considered idle once it has made no traced system call for idleThreshold.
+	// idleTimeout is the maximum time to wait for the server to become idle.
 	idleThreshold, idleTimeout = 40 * time.Millisecond, 90 * time.Second
 )
 
-// crashWalk kills the server before each step of each operation and cuts the power of its drives at
-// that point. It then fails individual steps with out-of-space errors; see enospc.go.
+// crashWalk holds the state of the walk command, which injects a fault at every step of an
+// operation. A step is a system call that modifies a drive. The first phase kills the server before
+// each step and cuts the power to its drives. The second phase makes individual steps fail with
+// out-of-space errors; see enospc.go.
 type crashWalk struct {
 	short     bool
 	only      string
@@ -53,9 +55,9 @@ type crashWalk struct {
 	completed []*keyOperation // operations whose final state is verified again at the end
 
 	startupSteps     int // number of steps in the previous startup
-	startupCrashStep int // step of the next startup before which to cut the power; 0 for none
+	startupCrashStep int // the next startup loses power before this step; 0 disables the power cut
 
-	startFailure steps.Failure // step of the next startup to fail
+	startFailure steps.Failure // failure to inject during the next startup
 }
 
 // walkMain implements the walk command, which runs in isolated namespaces.
@@ -104,7 +106,7 @@ func (w *crashWalk) execute(ctx context.Context, dir, binary string) error {
 	if w.fault == "power" {
 		return nil
 	}
-	// One drive is the strictest case, because no other can take its place.
+	// A single drive is the hardest case, because writes cannot fall back to another drive.
 	for _, drives := range []int{1, walkDrives} {
 		deadline := time.Now().Add(shortSpaceDuration)
 		err := w.withServer(ctx, filepath.Join(dir, fmt.Sprint("enospc", drives)), binary, drives,
@@ -237,7 +239,7 @@ func (w *crashWalk) findCrashPoints(ctx context.Context) ([]crashPoint, error) {
 	return turns, nil
 }
 
-// waitIdle waits until the server has stopped taking steps.
+// waitIdle waits until the server has stopped making traced system calls.
 func (w *crashWalk) waitIdle(ctx context.Context) error {
 	return w.srv.waitUntil(ctx, "quiet", idleTimeout, func() bool {
 		_, since := w.watch.Count()
@@ -328,8 +330,9 @@ func (w *crashWalk) powerCycle(ctx context.Context) error {
 	}
 }
 
-// cutPower cuts the power of all drives. In half of the cuts, all unsynced data is lost. In the
-// others, each drive keeps it at random, because a real disk may write data without being asked to.
+// cutPower simulates a power failure on all drives. Half of the time, all unsynced data is lost.
+// Otherwise, randomly chosen drives keep their unsynced data, because a real disk may persist data
+// before it is synced.
 func (w *crashWalk) cutPower() error {
 	lucky := w.rand.IntN(2) == 0
 	errs := make([]error, len(w.disks))
@@ -347,9 +350,10 @@ func (w *crashWalk) cutPower() error {
 	return errors.Join(errs...)
 }
 
-// checkAtomicity verifies the result of a possibly interrupted operation. An acknowledged operation
-// must be fully applied, and any other must be applied fully or not at all. If it was not applied,
-// it is retried, as a client would do, and must succeed.
+// checkAtomicity verifies the result of an operation that may have been interrupted. An
+// acknowledged operation must be fully applied. An unacknowledged one must be applied fully or not
+// at all. If the operation was not applied, checkAtomicity retries it, as a client would, and the
+// retry must succeed.
 func (w *crashWalk) checkAtomicity(ctx context.Context, d *keyOperation, acknowledged bool) (outcome string, err error) {
 	got, err := w.readVersions(ctx, d)
 	if err != nil {
@@ -376,7 +380,7 @@ func (w *crashWalk) checkAtomicity(ctx context.Context, d *keyOperation, acknowl
 	return "old", err
 }
 
-// runFinalChecks verifies all keys again, stops the server and takes a census of the drives.
+// runFinalChecks verifies all keys again, stops the server, and checks the contents of the drives.
 func (w *crashWalk) runFinalChecks(ctx context.Context) error {
 	for _, d := range w.completed {
 		got, err := w.readVersions(ctx, d)

@@ -22,8 +22,8 @@ import (
 // mixedBackupsMessage is part of the startup error of a node that was restored from an old backup.
 const mixedBackupsMessage = "different backups were mixed"
 
-// worstMain implements the worst command, which tests disaster recovery: losing the cluster secret,
-// restoring a node from an old backup, and permanently losing half of the nodes.
+// disasterMain implements the "worst" command, which tests disaster recovery: losing the cluster
+// secret, restoring a node from an old backup, and permanently losing half of the nodes.
 func worstMain(args []string) error {
 	o := clusterOptions{drives: 1, repairAfter: 20 * time.Second}
 	sizes, changes := []int{4, 6}, 0
@@ -128,12 +128,12 @@ func (d *disasterTest) testLostSecret(ctx context.Context) error {
 	return d.verifyVersions(ctx, nil)
 }
 
-// restoreDetectionDelay is how long a node must run before a backup taken before its start is
-// detected as stale.
+// restoreDetectionDelay is how long a node must run before it can recognize a backup from before
+// that run as stale.
 const restoreDetectionDelay = 40 * time.Second
 
-// testStaleRestore restores one node from an outdated backup. The node must refuse to start, and
-// must then start with an empty drive.
+// testStaleRestore restores one node from an outdated backup and checks that the node refuses to
+// start. It then wipes the drive and checks that the node starts.
 func (d *disasterTest) testStaleRestore(ctx context.Context) error {
 	f := d.fleet
 	m := f.members[d.rand.IntN(len(f.members))]
@@ -215,8 +215,8 @@ func (d *disasterTest) testQuorumLoss(ctx context.Context) error {
 	return d.verifyVersions(ctx, lost)
 }
 
-// reviveMetadata forces a quorum in the metadata groups that lost theirs, and returns the cluster
-// ID.
+// reviveMetadata runs "holdfast admin revive" to recover the metadata groups that have lost their
+// quorum. It returns the cluster ID.
 func (d *disasterTest) reviveMetadata(ctx context.Context, missing int) (string, error) {
 	var l revive.LossReport
 	runRevive := func(args ...string) error {

@@ -24,7 +24,8 @@ func (s *scenarioRunner) diskScenarios() []scenario {
 	return all
 }
 
-// skip records that this machine cannot run a scenario. With CI_MUST_RUN=1 that fails the run.
+// skip records that this machine cannot run a scenario. If CI_MUST_RUN=1 is set, a skipped scenario
+// fails the run.
 func (s *scenarioRunner) skip(name, reason string) {
 	s.page.Skip(name, reason)
 }
@@ -140,8 +141,8 @@ func (s *scenarioRunner) hungDiskScenario(m *member) scenario {
 }
 
 // permanentHangScenario freezes a node's disks until the cluster has rebuilt their contents
-// elsewhere. It adds a node if necessary, because this needs one more node than the erasure scheme
-// does.
+// elsewhere. Rebuilding requires a spare node, so the scenario adds one if the cluster still has
+// its initial size.
 func (s *scenarioRunner) permanentHangScenario(m *member) scenario {
 	hangs := s.newHangScenario("disk hangs for good "+m.host.Name, m, faultPlan{maxLatency: maxHungDiskLatency, inject: func(ctx context.Context) error {
 		return s.fleet.waitDrivesRetired(ctx, m, s.repairAfter+redundancyTimeout)

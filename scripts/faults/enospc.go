@@ -21,30 +21,30 @@ import (
 	"holdfast/scripts/faults/steps"
 )
 
-// The second part of the walk fails one step at a time with ENOSPC or EDQUOT, as a copy-on-write
-// file system or a quota can while statfs reports free space.
+// The second part of the walk command makes one step at a time fail with ENOSPC or EDQUOT. A
+// copy-on-write file system or a quota can cause these errors even when statfs reports free space.
 
 const (
-	// shortSpaceDuration is the time, including setup, after which a --short run fails no further
-	// steps.
+	// shortENOSPCDuration is how long a --short run keeps injecting out-of-space errors. It
+	// includes the setup time.
 	shortSpaceDuration = 14 * time.Second
-	// spaceShortOperations is the number of operations that a --short run tests.
+	// shortENOSPCOperations is the number of operations that a --short run tests.
 	spaceShortOperations = 4
-	// maxStepsPerKind is the maximum number of steps of one kind to fail in an activity.
+	// maxStepsPerKind limits how many steps of the same kind are tested in each activity.
 	maxStepsPerKind = 8
-	// failureDelay is how long a step blocks before it fails, so that later records queue up behind
-	// it.
+	// failureDelay is how long a system call blocks before it returns the injected error. The delay
+	// lets later log records queue up behind the failing one.
 	failureDelay = 150 * time.Millisecond
-	// burstWrites is the number of small objects written during failureDelay. It is high enough
-	// that the metadata group of a rejected record almost always has another record queued.
+	// burstWrites is the number of small objects written during failureDelay. With this many
+	// writes, the metadata group whose record fails almost always has another record queued.
 	burstWrites = 48
 	// raftWrite is the kind of step that appends to the Raft log.
 	raftWrite = "pwrite raft/N.log"
-	// gapMessage is logged by a server that finds a gap in a Raft log. It recovers from the gap, so
-	// clients cannot detect it.
+	// gapMessage is logged by a server that finds a gap in a Raft log. The server recovers
+	// automatically, so clients do not notice the gap.
 	gapMessage = "the raft log has a gap"
-	// replacedMessage is logged by a server that discards a metadata database. Clients cannot detect
-	// that either, as long as the Raft log has not been truncated.
+	// replacedMessage is logged by a server that discards a metadata database. Clients do not
+	// notice the loss unless the Raft log has been truncated.
 	replacedMessage = "metadata on the drive cannot be opened"
 	// lostTableMessage identifies the only acceptable reason for discarding a database: Badger
 	// ignores a failure to write a table during compaction. See docs/decisions/badger.md.
@@ -54,12 +54,13 @@ const (
 // An activity is an operation, a shutdown or a startup of the server.
 type activity struct {
 	name string
-	// run arms f and performs the activity. It returns the operation to verify.
+	// run performs the activity with the failure f injected. It returns the operation to verify.
 	run    func(ctx context.Context, f steps.Failure) (*keyOperation, error)
 	serves bool // the server accepts requests during the activity
 }
 
-// A spacePoint identifies the n-th step of one kind in an activity.
+// A failurePoint identifies a step at which to inject an error: the n-th step of the given kind in
+// an activity.
 type spacePoint struct {
 	activity activity
 	kind     string
@@ -107,8 +108,8 @@ func (w *crashWalk) writeTestObject(ctx context.Context) (*keyOperation, error) 
 	return d, d.do(ctx)
 }
 
-// failInStop injects f during shutdown and leaves the server stopped. The server may report the
-// error, but must not crash.
+// failDuringShutdown injects the failure while the server shuts down, and leaves the server
+// stopped. The server may report the error, but must not crash.
 func (w *crashWalk) failInStop(ctx context.Context, f steps.Failure) (*keyOperation, error) {
 	d, err := w.writeTestObject(ctx)
 	if err != nil {
@@ -152,8 +153,9 @@ func (s *server) isRunning() bool {
 	}
 }
 
-// findSpacePoints performs each activity once and returns its steps in random order, except that
-// each kind occurs once before any is repeated, and that a write to the Raft log comes first.
+// findFailurePoints performs each activity once and returns the steps at which an error can be
+// injected. The order is random, with two exceptions: a write to the Raft log comes first, and
+// every kind of step appears once before any kind is repeated.
 func (w *crashWalk) findSpacePoints(ctx context.Context) ([]spacePoint, error) {
 	byKind := map[string][]spacePoint{}
 	activities := w.activities()
@@ -198,7 +200,7 @@ func (w *crashWalk) findSpacePoints(ctx context.Context) ([]spacePoint, error) {
 	return points, nil
 }
 
-// failSteps fails each step in turn. With --short it stops at the deadline.
+// failSteps injects an error at each failure point in turn. With --short it stops at the deadline.
 func (w *crashWalk) failSteps(ctx context.Context, deadline time.Time) error {
 	points, err := w.findSpacePoints(ctx)
 	if err != nil {
@@ -227,8 +229,9 @@ func (w *crashWalk) failSteps(ctx context.Context, deadline time.Time) error {
 	return nil
 }
 
-// failStep fails one step. The server must become writable without a restart. After a power cut
-// its drives must open, with everything that was acknowledged.
+// failStep injects errno at one step and checks that the server becomes writable again without a
+// restart. It then cuts the power and checks that the drives open and still hold all acknowledged
+// data.
 func (w *crashWalk) failStep(ctx context.Context, p spacePoint, errno syscall.Errno) (occurred bool, err error) {
 	f := steps.Failure{Kind: p.kind, N: p.n, Errno: errno}
 	b := &writeBurst{core: w.core, prefix: fmt.Sprintf("burst%06d/", len(w.completed)), body: w.randomBody(smallBody)}
@@ -273,7 +276,7 @@ func (w *crashWalk) failStep(ctx context.Context, p spacePoint, errno syscall.Er
 func (w *crashWalk) checkLog() error {
 	log, err := os.ReadFile(filepath.Join(w.srv.dir, "holdfast.log"))
 	for line := range strings.Lines(string(log)) {
-		// A --short run does not fail any database steps.
+		// A --short run injects no errors into database writes, so this check does not apply.
 		replaced := !w.short && strings.Contains(line, replacedMessage) && !strings.Contains(line, lostTableMessage)
 		if replaced || strings.Contains(line, gapMessage) {
 			return fmt.Errorf("the injected error caused corruption: %s", strings.TrimSpace(line))
@@ -282,8 +285,8 @@ func (w *crashWalk) checkLog() error {
 	return err
 }
 
-// awaitWritable waits until the server is ready with all drives, stores an object, and can read
-// the key of d.
+// awaitWritable waits until the server is ready, has all drives online, accepts a write, and can
+// read the key that op modified.
 func (w *crashWalk) awaitWritable(ctx context.Context, d *keyOperation) error {
 	probe, body := &keyOperation{bucket: plainBucket, key: "probe"}, w.randomBody(mediumBody)
 	var got []string

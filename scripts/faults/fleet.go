@@ -175,13 +175,14 @@ func (f *fleet) addNode(ctx context.Context, name string) (*member, error) {
 	if m.front, err = f.fronts.Add(name, m.address()); err != nil {
 		return nil, err
 	}
-	m.setCondition(load.Absent) // keep the load away until the node is ready
+	m.setCondition(load.Absent) // send no requests to the node until it is ready
 	f.members = append(f.members, m)
 	return m, m.start(ctx)
 }
 
-// removeNode drops a permanently stopped node and removes it from the --join list, as an operator
-// would. A node with empty drives can find its cluster only through that list.
+// removeNode removes a permanently stopped node from the fleet and from the --join list, as an
+// operator would. The list must stay current, because a node with empty drives has no other way to
+// find its cluster.
 func (f *fleet) removeNode(removed *member) {
 	var left []*member
 	f.seeds = nil
@@ -336,8 +337,8 @@ func (f *fleet) status(ctx context.Context) (*operations.Status, error) {
 	return s, json.Unmarshal(out, s)
 }
 
-// waitRebalanced waits until there has been nothing left to move for stableFor, and returns the
-// final status.
+// waitRebalanced waits until the cluster has stayed fully rebalanced for the duration stableFor,
+// and returns the final status.
 func (f *fleet) waitRebalanced(ctx context.Context, timeout, stableFor time.Duration) (*operations.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -16,7 +16,7 @@ import (
 	"holdfast/scripts/faults/report"
 )
 
-// bytesOptions holds the flags of the bytes command, which verifies every stored byte.
+// integrityOptions holds the flags of the "bytes" command, which verifies every stored byte.
 type bytesOptions struct {
 	clusterOptions
 	duration time.Duration
@@ -49,7 +49,7 @@ func (o *bytesOptions) parse(args []string) error {
 	return err
 }
 
-// bytesMain implements the bytes command, which runs in isolated namespaces.
+// integrityMain implements the "bytes" command, which runs in isolated namespaces.
 func bytesMain(args []string) error {
 	var o bytesOptions
 	if err := o.parse(args); err != nil {
@@ -73,10 +73,10 @@ func bytesMain(args []string) error {
 
 const (
 	// minBurstWriteRate is the minimum number of acknowledged writes per second during bursts. It
-	// is less than a tenth of what two cores achieve.
+	// is less than a tenth of the rate on a two-core machine.
 	minBurstWriteRate = 3
-	// minCompared is the minimum number of complete objects, and of data records, that a run must
-	// compare.
+	// minCompared is the minimum number of objects that a run must verify in full. The same minimum
+	// applies to the data records whose shards are compared.
 	minCompared = 100
 	// burstDuration is how long the clients run before and after each fault.
 	burstDuration = 4 * time.Second
@@ -148,7 +148,7 @@ func (p *integrityTest) verify(ctx context.Context, all bool) (objects int, err 
 }
 
 // runFaults injects faults until the requested duration has passed or a check fails. The first pass
-// runs the most revealing faults first, and later passes use a random order.
+// starts with the faults that are most likely to expose bugs. Later passes use a random order.
 func (p *integrityTest) runFaults(ctx context.Context) error {
 	if p.o.old != "" {
 		if err := p.runFault(ctx, burstFault{"upgrade", p.upgradeNodes}, true); err != nil {

@@ -28,7 +28,8 @@ func (p *integrityTest) upgradeNodes(ctx context.Context, _ *member) error {
 	return nil
 }
 
-// A burstFault is a fault used by the bytes command. The fault has ended when inject returns.
+// A burstFault is a fault that the "bytes" command can inject. Its inject function returns once the
+// fault is over.
 type burstFault struct {
 	name   string
 	inject func(context.Context, *member) error
@@ -53,16 +54,16 @@ func (p *integrityTest) selectedFaults() (selected []burstFault) {
 }
 
 const (
-	// resetDuration is how long connections are reset. It is long enough for idle connections to
-	// send a packet.
+	// resetDuration is how long the network keeps resetting connections. It is long enough that
+	// even an idle connection sends a packet and is reset.
 	resetDuration = 1500 * time.Millisecond
 	// maxPauseDuration is the longest time for which a node is paused. It is chosen so that some
 	// requests time out and others do not.
 	maxPauseDuration = 6 * time.Second
 )
 
-// rollingRestart restarts every storage node except the one that receives most requests, which
-// breaks all of that node's open streams.
+// rollingRestart restarts every storage node except hotNode, which receives most requests. This
+// breaks all streams that hotNode has open to its peers.
 func (p *integrityTest) rollingRestart(ctx context.Context, _ *member) error {
 	for _, m := range p.fleet.members {
 		if m == p.hotNode {

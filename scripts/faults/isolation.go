@@ -33,7 +33,7 @@ const (
 )
 
 // runIsolated builds the server, creates a working directory, and then calls run in a child process
-// with new namespaces. The child's mounts and processes disappear when it exits. In the child, e
+// with new namespaces. The child's mounts and processes disappear when it exits. In the child, cfg
 // holds the binary and seed chosen by the parent.
 func runIsolated(title string, e *isolationConfig, run func(ctx context.Context, dir string) error) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -75,7 +75,7 @@ func runIsolated(title string, e *isolationConfig, run func(ctx context.Context,
 	} else if e.binary, err = filepath.Abs(e.binary); err != nil {
 		return err
 	}
-	// not fatal, because most runs do not need them
+	// A failed download is not fatal, because most runs do not build the previous release.
 	if err := downloadModules(ctx, dir, previousRelease); err != nil {
 		fmt.Fprintln(os.Stderr, "building the previous release may fail:", err)
 	}

@@ -15,16 +15,16 @@ import (
 type resourceUsage struct {
 	goroutines int
 	sockets    int
-	files      int // excludes the first read-only descriptor of each file, which drives cache
+	files      int // excludes one read-only descriptor per file, because drives cache those
 }
 
 func (l resourceUsage) String() string {
 	return fmt.Sprintf("%d goroutines, %d sockets, %d files", l.goroutines, l.sockets, l.files)
 }
 
-// withinBaseline reports whether l is close enough to baseline to rule out a leak. The margins
-// allow for goroutines of newly led groups, idle peer connections, and additional log files on
-// drives that hold more data.
+// withinBaseline reports whether the usage is close enough to baseline to rule out a leak. The
+// margins allow for normal growth: the node may lead more groups, keep idle peer connections, and
+// have more log files open.
 func (l resourceUsage) withinBaseline(baseline resourceUsage) bool {
 	const few = 10
 	return l.goroutines <= 5*baseline.goroutines/4+few && l.sockets <= 2*baseline.sockets+few && l.files <= 2*baseline.files+few
@@ -85,8 +85,8 @@ const (
 	// serverReleaseTimeout is how long a server may take to release resources after a load. It must
 	// be short enough to catch leaked files before the garbage collector closes them.
 	serverReleaseTimeout = 30 * time.Second
-	// nodeReleaseTimeout is the equivalent for a cluster node, which keeps idle peer connections
-	// for a minute.
+	// nodeReleaseTimeout is how long a cluster node may take to release resources after a load. It
+	// is longer because a node keeps idle peer connections open for a minute.
 	nodeReleaseTimeout = 90 * time.Second
 )
 

@@ -41,7 +41,7 @@ func (s *scenarioRunner) linearizabilityScenario(faults int) scenario {
 		if err == nil {
 			err = s.fleet.waitFullRedundancy(ctx, s.repairAfter+redundancyTimeout)
 		}
-		// outside the run's directory, so that it is kept
+		// Write the visualization outside the run's directory, which is deleted when the run ends.
 		page := filepath.Join(os.TempDir(), fmt.Sprintf("holdfast-%s-%d.html", bucket, s.seed))
 		v, errCheck := r.Check(ctx, page, int(struck.Seconds())*minHistoryRate)
 		found := "confirmed linearizability"
@@ -55,7 +55,8 @@ func (s *scenarioRunner) linearizabilityScenario(faults int) scenario {
 	}}
 }
 
-// injectNodeFault kills, pauses or partitions a random node, depending on n, and then restores it.
+// injectNodeFault kills, pauses or partitions a random node, and then restores it. The round number
+// selects the kind of fault.
 func (s *scenarioRunner) injectNodeFault(ctx context.Context, n int) error {
 	m := s.fleet.members[s.rand.IntN(len(s.fleet.members))]
 	switch n % 3 {

@@ -94,7 +94,7 @@ var guarantees = []guarantee{
 // powerCutTest is the Go test that cuts the power of a real file system.
 const powerCutTest = "TestAckedWritesSurvivePowerCuts"
 
-// requirementsFor returns the machine capabilities that a command requires.
+// commandRequirements returns the machine capabilities that a command requires.
 func requirementsFor(command string) (all []requirement) {
 	args, ours := strings.CutPrefix(command, harnessCommand)
 	switch {

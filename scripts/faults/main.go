@@ -92,8 +92,9 @@ type serverTest struct {
 	page *report.Report
 }
 
-// serverTests maps command names to single-server tests. The number is the minimum rate of
-// acknowledged writes per second under load, which is less than a tenth of what two cores achieve.
+// serverTests maps command names to single-server tests. Each entry includes the minimum number of
+// acknowledged writes per second under load, which is less than a tenth of the rate on a two-core
+// machine.
 var serverTests = map[string]struct {
 	play  func(context.Context, *serverTest) error
 	least float64

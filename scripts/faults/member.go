@@ -44,8 +44,8 @@ const (
 	s3Port = "9000"
 	// startTimeout is generous because the machine may be busy with other work.
 	startTimeout = 90 * time.Second
-	// stopTimeout is how long a node may take to shut down. It exceeds the time allowed for
-	// draining requests.
+	// stopTimeout is how long a node may take to shut down. It is longer than the node's own
+	// timeout for finishing in-flight requests.
 	stopTimeout = 60 * time.Second
 )
 
@@ -73,7 +73,8 @@ func (m *member) launch() error {
 	m.cmd = m.host.Command(cmp.Or(m.binary, m.f.binary), args...)
 	m.cmd.Env = append(os.Environ(), "HOLDFAST_ROOT_USER="+accessKey, "HOLDFAST_ROOT_PASSWORD="+secretKey)
 	m.cmd.Stdout, m.cmd.Stderr = log, log
-	// keep Ctrl-C from reaching the node; the harness stops it
+	// Use a separate process group so that Ctrl-C does not reach the node. The harness stops the
+	// node itself.
 	m.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := m.cmd.Start(); err != nil {
 		return err

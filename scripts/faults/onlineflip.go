@@ -90,7 +90,7 @@ func (r *serverTest) healedDriveCount(ctx context.Context) (n int64, pid int, er
 	return *status.Healed, r.srv.cmd.Process.Pid, nil
 }
 
-// randomDriveWith returns a random drive that has a file matching pattern.
+// randomDriveWithFile returns a random drive that has a file matching pattern.
 func (r *serverTest) randomDriveWith(pattern string) (string, error) {
 	names, err := filepath.Glob(filepath.Join(r.srv.data, "drive?", pattern))
 	if err != nil || len(names) == 0 {
@@ -130,9 +130,9 @@ func randomTableByte(rnd *rand.Rand, drive string) (path string, off int64, err 
 	return path, rnd.Int64N(info.Size()), nil
 }
 
-// randomRaftByte picks a random byte in a record header of the drive's Raft log, which avoids
-// padding and the unused space after the last record. It uses the oldest segment, because newer
-// ones may still be empty.
+// randomRaftByte picks a random byte in a record header of the drive's Raft log. Choosing a header
+// avoids the padding and the unused space after the last record. The byte is in the oldest segment,
+// because newer segments may still be empty.
 func randomRaftByte(rnd *rand.Rand, drive string) (path string, off int64, err error) {
 	segments, err := filepath.Glob(filepath.Join(drive, "raft", "*.log"))
 	if err != nil || len(segments) == 0 {

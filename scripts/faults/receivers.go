@@ -21,11 +21,11 @@ const (
 	sourceBucket = "told"
 	// keysPerReceiver is the number of keys written for each event receiver.
 	keysPerReceiver = 4
-	// sourceWriteGap is the mean delay between a writer's operations. Each event receiver has one
-	// writer.
+	// sourceWriteInterval is the mean delay between a writer's operations. Each event receiver has
+	// one writer.
 	sourceWriteGap = 250 * time.Millisecond
-	// deliveryTimeout limits each wait for an expected outcome. It is much longer than the server's
-	// maximum retry backoff.
+	// deliveryTimeout is the maximum time to wait for a delivery or a status change. It is much
+	// longer than the server's maximum retry backoff.
 	deliveryTimeout = 2 * time.Minute
 	// statusPollInterval is the time between status checks.
 	statusPollInterval = 200 * time.Millisecond
@@ -36,8 +36,8 @@ type destination struct {
 	receivers.Receiver
 	name    string // target name, and the prefix of the keys that it receives
 	allKeys bool   // receives the changes of all keys
-	// newestOnly is set if the destination receives only the newest version of each key. Its
-	// contents can be inspected in any mode.
+	// newestOnly is true if the destination receives only the newest version of each key. The test
+	// can inspect such a destination even while it is down or hung.
 	newestOnly bool
 	mode       receivers.Mode
 	since      time.Time // when the current mode was set
@@ -74,8 +74,9 @@ func (p *destination) expectedChanges(all map[string][]receivers.Change) map[str
 	return mine
 }
 
-// missingChanges returns the changes that the destination has definitely not received. If it is
-// down or hung and cannot be inspected, these are the changes made since it entered that mode.
+// missingChanges returns the changes that the destination has definitely not received. If the
+// destination cannot be inspected because it is down or hung, missingChanges returns the changes
+// made since it became unreachable.
 func (p *destination) missingChanges(ctx context.Context, all map[string][]receivers.Change) (missing []receivers.Change, err error) {
 	if !p.mode.IsUnreachable() || p.newestOnly {
 		if missing, err = p.Missing(ctx, p.expectedChanges(all)); err != nil {
@@ -104,9 +105,9 @@ type deliveryTest struct {
 	lastWaitReason string         // the last condition that waitUntilDone waited for
 }
 
-// testReceivers applies each failure mode to each event receiver, a remote site and a third-party
-// store. Each round fails half of the destinations, each in a different mode. Ten rounds cover all
-// modes.
+// testReceivers tests delivery to failing destinations: the event receivers, a remote site and a
+// third-party store. In each round, half of the destinations fail, each in a different way. After
+// ten rounds, every destination has been through every failure mode.
 func testReceivers(ctx context.Context, r *serverTest) (err error) {
 	t := &deliveryTest{serverTest: r, backlogSeen: map[string]int{}}
 	defer t.stopAll()
@@ -178,8 +179,8 @@ func (t *deliveryTest) startWriters(ctx context.Context, stop <-chan struct{}) (
 	return func() error { all.Wait(); return failed }
 }
 
-// runRound fails half of the destinations and restores the other half, which must then receive all
-// of their changes.
+// runRound puts half of the destinations into a failure mode and restores the other half. The
+// restored destinations must then receive all of their changes.
 func (t *deliveryTest) runRound(ctx context.Context, n int) error {
 	var failing, healthy []*destination
 	var change []func(context.Context) error
@@ -218,7 +219,8 @@ func (t *deliveryTest) runRound(ctx context.Context, n int) error {
 	return errors.Join(err, tests())
 }
 
-// allHaveNewChanges reports whether every destination has more changes in now than in before.
+// allHaveNewChanges reports whether the number of changes for every destination has grown between
+// the two snapshots.
 func allHaveNewChanges(before, now map[string][]receivers.Change) bool {
 	oldCounts, newCounts := map[string]int{}, map[string]int{}
 	for _, one := range []struct {
@@ -238,7 +240,7 @@ func allHaveNewChanges(before, now map[string][]receivers.Change) bool {
 	return len(newCounts) > 0
 }
 
-// describeMissing describes the undelivered changes of the first destination that has any. It
+// describeUndelivered describes the undelivered changes of the first destination that has any. It
 // returns "" if there are none.
 func (t *deliveryTest) describeMissing(ctx context.Context, dests []*destination, all map[string][]receivers.Change) (string, error) {
 	for _, p := range dests {
@@ -253,8 +255,8 @@ func (t *deliveryTest) describeMissing(ctx context.Context, dests []*destination
 	return "", nil
 }
 
-// waitUntilDone polls until pending returns "". Each poll also compares the reported status of
-// every destination with its actual contents.
+// waitUntilDone polls until the pending callback returns an empty string. Each poll also compares
+// the reported status of every destination with its actual contents.
 func (t *deliveryTest) waitUntilDone(ctx context.Context, goal string, pending func(*reportedStatus) (string, error)) error {
 	t.lastWaitReason = ""
 	for end := time.Now().Add(deliveryTimeout); ; {

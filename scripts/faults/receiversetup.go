@@ -66,7 +66,8 @@ func (t *deliveryTest) setUp(ctx context.Context) error {
 			}
 		}
 		dir := filepath.Join(t.srv.dir, q.kind)
-		// held until this process exits, because the receiver is restarted
+		// The port stays reserved until this process exits, so that the receiver can reuse it after
+		// a restart.
 		address, _, err := ports.Reserve("127.0.0.1")
 		if err == nil {
 			err = os.Mkdir(dir, 0o700)

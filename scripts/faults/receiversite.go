@@ -17,7 +17,7 @@ import (
 type replicaSite struct {
 	*receivers.Program
 	srv, from      *server
-	deliveredCount map[string]int // per key, the number of leading changes known to be delivered
+	deliveredCount map[string]int // per key, the index of the first change not known to be delivered
 	prevMode       receivers.Mode
 }
 
@@ -66,8 +66,8 @@ func (s *replicaSite) registerTarget(ctx context.Context) error {
 	return err
 }
 
-// SetMode implements receivers.Receiver. It simulates a full site with a bucket quota, and a
-// rejecting site by revoking the source's credentials.
+// SetMode implements receivers.Receiver. To simulate a full site, it sets a bucket quota. To
+// simulate a site that rejects requests, it revokes the source's credentials.
 func (s *replicaSite) SetMode(ctx context.Context, w receivers.Mode) error {
 	prev := s.prevMode
 	s.prevMode = w

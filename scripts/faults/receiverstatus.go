@@ -23,8 +23,8 @@ type reportedStatus struct {
 	errors map[string]string // last error, by target
 }
 
-// versionsToCheck is how many of each key's newest versions have their replication status checked
-// per poll.
+// versionsToCheck is the number of versions per key, newest first, whose replication status is
+// checked in each poll.
 const versionsToCheck = 2
 
 // checkStatus fetches the target status through the admin API, the metrics and the S3 API, and
@@ -36,10 +36,10 @@ func (t *deliveryTest) checkStatus(ctx context.Context) (*reportedStatus, error)
 	if err != nil {
 		return nil, err
 	}
-	// the data behind "target status" and "replication status"
+	// The "target status" and "replication status" commands use this endpoint.
 	out, err := callAdminAPI(ctx, c, rootCredentials(), http.MethodGet, t.srv.address, "targets")
 	if err != nil {
-		return nil, err // the status must be available however a target fails
+		return nil, err // the status must be available even when a target is failing
 	}
 	var all []targets.Status
 	if err := json.Unmarshal(out, &all); err != nil {
@@ -82,7 +82,7 @@ func (t *deliveryTest) checkStatus(ctx context.Context) (*reportedStatus, error)
 			wrong = append(wrong, fmt.Errorf("%s %s, and %s, but %d changes were not delivered, for example %s", p.name, p.describeMode(), what, len(missing), missing[0]))
 		}
 		oldest := slices.MinFunc(missing, func(a, b receivers.Change) int { return a.Acked.Compare(b.Acked) })
-		// a lower bound, because a change precedes its acknowledgment
+		// This is a lower bound on the lag, because a change is applied before it is acknowledged.
 		lag := began.Sub(oldest.Acked).Truncate(time.Second)
 		if all[at].Backlog == 0 {
 			mismatch("its status shows no backlog")
@@ -115,7 +115,8 @@ func (t *deliveryTest) replicationStatuses(ctx context.Context, all map[string][
 				return nil, fmt.Errorf("stat %s: %w", changes[i], err)
 			}
 			switch s := info.ReplicationStatus; {
-			// the store rejected the version permanently
+			// FAILED is valid only for the third-party store, which can reject a version
+			// permanently.
 			case s == "COMPLETED", s == "PENDING", s == "FAILED" && strings.HasPrefix(changes[i].Key, storeName+"/"):
 				status[changes[i].Version] = s
 			default:
@@ -127,8 +128,8 @@ func (t *deliveryTest) replicationStatuses(ctx context.Context, all map[string][
 }
 
 // startTargetTests sends a test event to each target in the background. The returned function
-// cancels any unfinished tests and reports the results that contradict a target's mode. It must be
-// called before the modes change.
+// cancels any unfinished tests, and returns an error if a failing target passed its test or a
+// healthy target failed it. The caller must call that function before changing any target's mode.
 func (t *deliveryTest) startTargetTests(ctx context.Context) (result func() error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var (
@@ -137,7 +138,8 @@ func (t *deliveryTest) startTargetTests(ctx context.Context) (result func() erro
 		wrong error
 	)
 	for _, p := range t.destinations {
-		// testing a replication target does not write to it
+		// Skip slow targets. Also skip full replication targets, which pass because the test writes
+		// nothing.
 		if p.mode == receivers.Slow || (p.allKeys || p.newestOnly) && p.mode == receivers.Full {
 			continue
 		}

@@ -88,9 +88,10 @@ func (s *thirdPartyStore) registerTarget(ctx context.Context, region string) err
 	return err
 }
 
-// SetMode implements receivers.Receiver. Every second rejection is caused by configuring the wrong
-// region. When the store stops rejecting, the replication rules are put again, as an operator would
-// do, so that permanently failed versions are resent.
+// SetMode implements receivers.Receiver. Every other time that the Rejecting mode is set, it causes
+// the rejections by registering the target with the wrong region. When the store leaves that mode,
+// SetMode reapplies the replication rules, as an operator would, so that permanently failed
+// versions are sent again.
 func (s *thirdPartyStore) SetMode(ctx context.Context, w receivers.Mode) error {
 	prev, region, behave := s.prevMode, receivers.StoreRegion, w
 	s.prevMode = w

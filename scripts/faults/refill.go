@@ -24,8 +24,9 @@ import (
 
 const (
 	refillBucket = "filler"
-	// refillDiskBytes is just large enough for an emptied drive to accept writes again. That
-	// requires 320 MiB of free space, and logs, ballast and btrfs metadata can occupy 400 MiB.
+	// refillDiskBytes is the size of each file system. It is just large enough for an emptied drive
+	// to accept writes again: the drive needs 320 MiB of free space, and its logs, its ballast file
+	// and the btrfs metadata can occupy another 400 MiB.
 	refillDiskBytes = 768 << 20
 	// refillWorkers is the number of concurrent requests used to write and read objects.
 	refillWorkers = 8
@@ -35,8 +36,9 @@ const (
 	// fullAfterRejections is the number of consecutive rejected writes after which the cluster is
 	// considered full.
 	fullAfterRejections = 50
-	// fillTimeout limits the time to fill the cluster, and resumeTimeout the time until it accepts
-	// writes again. The shards of deleted objects are kept for a minute if they were read recently.
+	// fillTimeout is the maximum time to fill the cluster. resumeTimeout is the maximum time for
+	// the emptied cluster to accept writes again. It allows for the shards of recently read
+	// objects, which are kept for a minute after deletion.
 	fillTimeout, resumeTimeout = 5 * time.Minute, 2 * time.Minute
 )
 
@@ -44,14 +46,14 @@ const (
 type refillTest struct {
 	*scenarioRunner
 	quota  *disk.Btrfs // the file system whose subvolume has a quota
-	hidden *disk.Btrfs // the file system that gets a hidden quota
+	hidden *disk.Btrfs // the file system that gets a quota that the node cannot detect
 	next   atomic.Uint64
 
 	mu      sync.Mutex
 	objects []filler // all attempted writes, including rejected ones
 }
 
-// A filler is an object whose content is derived from its number.
+// A fillerObject is an object written to fill the cluster. Its content is derived from its number.
 type filler struct {
 	number uint64
 	size   int
@@ -177,8 +179,9 @@ func (r *refillTest) fillAndEmpty(ctx context.Context, inlinePerSharded uint64) 
 	return nil
 }
 
-// exhaustHiddenQuota writes until a drive has exhausted a quota that its node cannot see. The node
-// must survive, and the drive must return when the quota is raised.
+// exhaustHiddenQuota writes until a drive has exhausted a quota that its node cannot detect in
+// advance. The node must keep running, and the drive must return to service when the quota is
+// raised.
 func (r *refillTest) exhaustHiddenQuota(ctx context.Context) error {
 	r.page.RecordFault("hidden quota exhausted")
 	if err := r.hidden.SetHiddenQuota(refillDiskBytes / 5); err != nil {
@@ -201,8 +204,8 @@ func (r *refillTest) exhaustHiddenQuota(ctx context.Context) error {
 
 func (r *refillTest) client() *minio.Core { return r.fleet.fronts.Next().Core() }
 
-// runWorkers calls fn concurrently with increasing numbers. Each worker stops when fn returns false
-// or an error.
+// runWorkers runs refillWorkers goroutines that call fn repeatedly, passing the next value of a
+// shared counter. Each goroutine stops when fn returns false or an error.
 func runWorkers(fn func(n int) (more bool, err error)) error {
 	var next atomic.Int64
 	var workers sync.WaitGroup

@@ -29,7 +29,7 @@ func allRequirements() []requirement {
 	return []requirement{needNamespaces, needPowerCuts, needSteps, needStrace, needDocker, needBtrfs}
 }
 
-// probe tries out the capability and returns an error if this machine does not have it.
+// probe returns an error if this machine does not meet the requirement.
 func (n requirement) probe() error {
 	switch n {
 	case needNamespaces:

@@ -30,12 +30,12 @@ import (
 type rescueOptions struct {
 	clusterOptions
 	rounds, changes int
-	old             string // binary that writes the drives
+	old             string // path of the server binary that populates the drives
 }
 
 const (
-	// maxLostDrives is the maximum number of the six drives to remove. It is high enough to leave
-	// fewer than four, which makes large objects unrecoverable with a 4+2 scheme.
+	// maxLostDrives is the maximum number of drives to remove, out of six. Removing more than two
+	// makes objects stored with the 4+2 scheme unrecoverable, so the test covers that case too.
 	maxLostDrives = 5
 	// minRecovered is the minimum number of versions that a run must recover and compare.
 	minRecovered = 100
@@ -133,7 +133,7 @@ func (w *rescueTest) populateAndKill(ctx context.Context) error {
 	if err := f.waitFullRedundancy(ctx, redundancyTimeout); err != nil {
 		return err
 	}
-	for _, m := range f.allNodes() { // leaves the latest writes only in the logs
+	for _, m := range f.allNodes() { // killing the nodes leaves the latest writes only in the logs
 		m.kill()
 	}
 	w.page.RecordFault("all killed")
@@ -141,8 +141,8 @@ func (w *rescueTest) populateAndKill(ctx context.Context) error {
 	return w.locateVersions(ctx, f.drivePaths())
 }
 
-// locateVersions finds the drives that hold each version. It works on copies, because opening a
-// drive modifies it.
+// locateVersions finds the drives that hold each version. It works on copies of the drives, because
+// opening a drive modifies it.
 func (w *rescueTest) locateVersions(ctx context.Context, drives []string) error {
 	w.drives = map[id.Drive]string{}
 	var copies []string

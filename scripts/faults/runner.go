@@ -33,7 +33,7 @@ type scenarioRunner struct {
 type scenarioResult struct {
 	name            string
 	duration        time.Duration
-	baseline, fault load.Report // before the fault, and from the fault until recovery
+	baseline, fault load.Report // load statistics before the fault, and from the fault until recovery
 	recovered       time.Duration
 	failures        []string
 }
@@ -42,8 +42,8 @@ type scenarioResult struct {
 const (
 	// warmupDuration is how long the load runs before a fault, to establish a baseline.
 	warmupDuration = 3 * time.Second
-	// redundancyTimeout is how long restoring full redundancy may take, in addition to
-	// --repair-after.
+	// redundancyTimeout is the maximum time for the cluster to restore full redundancy, not
+	// counting the --repair-after delay.
 	redundancyTimeout = 3 * time.Minute
 )
 

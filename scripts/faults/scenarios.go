@@ -104,8 +104,8 @@ func (s *scenarioRunner) wipeScenario(lost ...*member) scenario {
 	}}
 }
 
-// driveRemovalScenario deletes a node's data while it is running. Its drives must be taken offline
-// immediately, and it must shut down promptly. It then rejoins as a new node.
+// driveRemovalScenario deletes the data of a running node. The node must take its drives offline
+// immediately and must still shut down promptly. After a restart, it rejoins as a new node.
 func (s *scenarioRunner) driveRemovalScenario(m *member) scenario {
 	name := "drives gone " + m.host.Name
 	return scenario{name, func(ctx context.Context) error {
@@ -160,8 +160,8 @@ func (s *scenarioRunner) addNodeScenario(name string) scenario {
 	}}
 }
 
-// interruptedAddScenario adds a node and pauses another once replicas have started to move, so that
-// new leaders must take over moves that are in progress.
+// interruptedAddScenario adds a node, waits until replicas have started moving to it, and then
+// pauses a different node. This forces new leaders to take over moves that are in progress.
 func (s *scenarioRunner) interruptedAddScenario(name string, other *member) scenario {
 	title := "add " + name + " amid"
 	return scenario{title, func(ctx context.Context) error {
@@ -191,8 +191,9 @@ func (s *scenarioRunner) interruptedAddScenario(name string, other *member) scen
 // timeout.
 const interruptDuration = 4 * time.Second
 
-// rebalanceStableTime is how long the cluster must report nothing left to move. After a leader
-// change, the new leader needs time to rediscover pending moves.
+// rebalanceStableTime is how long the cluster must report no pending moves before rebalancing
+// counts as finished. The delay is needed because a new leader takes time to rediscover pending
+// moves.
 const rebalanceStableTime = time.Second
 
 // checkRebalance waits until rebalancing has finished and checks that the new node m has received

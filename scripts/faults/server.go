@@ -55,7 +55,9 @@ func newServer(ctx context.Context, dir, binary string) (*server, error) {
 			return nil, err
 		}
 	}
-	address, _, err := ports.Reserve("127.0.0.1") // held until this process exits, because the server is restarted
+	// The port stays reserved until this process exits, so that the server can reuse it after a
+	// restart.
+	address, _, err := ports.Reserve("127.0.0.1")
 	if err != nil {
 		return nil, err
 	}

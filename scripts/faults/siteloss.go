@@ -138,8 +138,8 @@ func (s *server) putBucketConfig(ctx context.Context, name, body string) error {
 	return err
 }
 
-// writeDuring runs writers against the given sites for siteLossWriteTime, and then for as long as
-// the optional action takes.
+// writeDuring runs writers against the given sites for siteLossWriteTime. If action is not nil,
+// writeDuring then calls it and keeps the writers running until it returns.
 func (l *siteLossTest) writeDuring(ctx context.Context, action func() error, targets ...*sites.Site) error {
 	stop, failed := make(chan struct{}), make(chan error, len(targets)*l.writers)
 	var all sync.WaitGroup
@@ -270,7 +270,7 @@ func (l *siteLossTest) finishImport(ctx context.Context, user sigv4.Credentials)
 		return err
 	}
 	for _, s := range l.sites {
-		s.AllowPending = true // the surviving site has versions pending for the lost site
+		s.AllowPending = true // the surviving site still has versions queued for the destroyed site
 	}
 	count, err := sites.Compare(ctx, l.sites[0], l.sites[1], 0)
 	if err != nil {

@@ -35,10 +35,13 @@ const (
 	siteRecoveryTime = 10 * time.Second
 	// convergenceTimeout is how long the sites may take to converge after the last write.
 	convergenceTimeout = 2 * time.Minute
-	// maxLagUnderreport and maxLagOverreport limit how far the reported lag may differ from the age
-	// of the oldest missing version. The reported lag can be higher because it includes tag and
-	// lock changes, which the ledger omits, because deliveries are acknowledged once per second,
-	// and because a failed target is retried after up to 15 s.
+	// maxLagUnderreport and maxLagOverreport limit how far the reported replication lag may be
+	// below or above the age of the oldest missing version. The reported lag can be higher for
+	// three reasons:
+	//
+	//   - It includes tag and lock changes, which the ledger omits.
+	//   - Deliveries are acknowledged only once per second.
+	//   - A failed target is retried after a delay of up to 15 s.
 	maxLagUnderreport, maxLagOverreport = 3 * time.Second, 45 * time.Second
 )
 
@@ -249,7 +252,7 @@ func (p *sitePair) injectFaults(ctx context.Context) error {
 	if err == nil {
 		err = sleep(ctx, siteRecoveryTime)
 	}
-	if err == nil { // kill the node that receives the replicas
+	if err == nil { // kill the node that receives the replicated objects
 		p.fleets[1].frontNodes[0].kill()
 		p.page.RecordFault("replication target killed")
 		err = p.fleets[1].frontNodes[0].start(ctx)

@@ -17,15 +17,15 @@ const (
 	// injectedDelay is the latency added to a slow node's traffic, in each direction, or to its
 	// disk I/O.
 	injectedDelay = 300 * time.Millisecond
-	// The 99th percentile read latency through the healthy nodes may rise to maxSlowdownFactor
-	// times its baseline or to latencyFloor, whichever is higher. The floor allows for noise when
-	// everything shares two cores.
+	// During the fault, the 99th percentile read latency through the healthy nodes must not exceed
+	// the larger of latencyFloor and maxSlowdownFactor times the baseline. The floor allows for
+	// noise when all processes share two cores.
 	maxSlowdownFactor, latencyFloor = 3, 100 * time.Millisecond
-	// reconnectDelay is the time that peers get to reconnect through the proxy before it starts
-	// adding latency.
+	// reconnectDelay is how long to wait for peers to reconnect through the proxy before adding
+	// latency.
 	reconnectDelay = time.Second
-	// leaderTransferDelay is the time that the slow node gets to transfer its leaderships before
-	// reads are measured. Until then, reads from its groups are slow.
+	// leaderTransferDelay is how long to wait before measuring reads, so that the slow node can
+	// transfer leadership of its groups. Until it has done so, reads from those groups are slow.
 	leaderTransferDelay = 3 * time.Second
 	// measureDuration is how long read latency is measured, both before and during the fault.
 	measureDuration      = 5 * time.Second
@@ -163,7 +163,7 @@ func (f *fleet) busiestLeader(ctx context.Context) (leader *member, n int, err e
 	return leader, n, nil
 }
 
-// countLedGroups returns the number of metadata groups that a node leads.
+// countGroupsLedByNode returns the number of metadata groups whose leader is on the node m.
 func countLedGroups(s *operations.Status, m *member) int {
 	i := slices.IndexFunc(s.Nodes, func(n operations.NodeStatus) bool { return n.Name == m.host.Name })
 	if i < 0 {

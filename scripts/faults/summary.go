@@ -13,11 +13,12 @@ import (
 // logf adds a line to the report.
 func (s *scenarioRunner) logf(format string, args ...any) { s.page.Logf(format, args...) }
 
-// recordFailure adds a failure to the report that is not part of a scenarioResult.
+// recordFailure adds a failure directly to the report. It is used for failures that do not belong
+// to a scenarioResult.
 func (s *scenarioRunner) recordFailure(source, message string) { s.page.Fail(source, message) }
 
-// recordMissedLimit reports a measurement outside its limit, which is a failure if limits are
-// enforced.
+// recordMissedLimit reports a measurement that is outside its limit. The run fails only if
+// TEST_LIMITS=1 is set.
 func (s *scenarioRunner) recordMissedLimit(source, format string, args ...any) {
 	if err := limit.Missed(format, args...); err != nil {
 		s.recordFailure(source, err.Error())

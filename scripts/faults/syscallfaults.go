@@ -36,8 +36,8 @@ var syscallFaults = []syscallFault{
 const (
 	// fakeSyncDuration is how long a drive reports successful syncs without syncing.
 	fakeSyncDuration = 4 * time.Second
-	// driveOfflineTimeout is how long it may take until a failing drive is taken offline. The
-	// failure is detected only when the drive is used.
+	// driveOfflineTimeout is the maximum time for a node to take a failing drive offline. The node
+	// detects the failure only when it uses the drive.
 	driveOfflineTimeout = 10 * time.Second
 	// attachTimeout is how long strace may take to attach to a node.
 	attachTimeout = 90 * time.Second

@@ -78,13 +78,14 @@ type upgradeTest struct {
 	old string // path of the old binary
 }
 
-// buildOld builds the binary of the given commit, unless an old binary was specified.
+// buildOldBinary builds the server at the given commit, unless an old binary was specified.
 func (u *upgradeTest) buildOld(ctx context.Context, dir, commit string) (err error) {
 	if u.old != "" {
 		return nil
 	}
 	u.old, err = buildCommit(ctx, dir, commit)
-	// in a shallow clone, upgrade from HEAD to HEAD with an extra level
+	// A shallow clone lacks the previous release, so start from HEAD instead. The new binary still
+	// differs by its extra protocol level.
 	if errors.Is(err, errNoCommit) && commit == previousRelease {
 		u.logf("%s is not in this clone; upgrading from HEAD instead", commit)
 		u.old, err = buildCommit(ctx, dir, "HEAD")
@@ -149,8 +150,9 @@ func (u *upgradeTest) runUpgradeSteps(ctx context.Context, extraLevel bool) erro
 	return u.finishUpgrade(ctx, extraLevel)
 }
 
-// switchBinary restarts the given nodes with another binary, one at a time. Meanwhile, SDK clients
-// must see no errors and the history of a second set of clients must be linearizable.
+// switchBinary restarts the given nodes with another binary, one at a time. During the restarts,
+// SDK clients must see no errors, and the operations recorded by package history must be
+// linearizable.
 func (u *upgradeTest) switchBinary(ctx context.Context, name string, members []*member, binary string) error {
 	sdks, err := u.load.StartSDKClients(ctx)
 	if err != nil {
@@ -181,7 +183,7 @@ func (u *upgradeTest) switchBinary(ctx context.Context, name string, members []*
 	if len(sdkReport.Failed) > 0 {
 		u.recordFailure(name, "SDK requests failed: "+sdkReport.Failed[0])
 	}
-	// outside the run's directory, so that it is kept
+	// Write the visualization outside the run's directory, which is deleted when the run ends.
 	page := filepath.Join(os.TempDir(), fmt.Sprintf("holdfast-upgrade-%d-%d.html", len(u.results), u.seed))
 	v, errCheck := r.Check(ctx, page, int(time.Since(began).Seconds())*minHistoryRate/5)
 	if errCheck != nil {
@@ -207,9 +209,9 @@ func (u *upgradeTest) compareReplicas(ctx context.Context) error {
 	return u.fleet.forEachNode(func(m *member) error { return m.waitReady(ctx) })
 }
 
-// finishUpgrade finalizes the upgrade. If that raises the protocol level, a node with the old
-// version must be rejected and must report why. Only a binary from --holdfast may leave the level
-// unchanged.
+// finishUpgrade finalizes the upgrade. If this raises the protocol level, it checks that a node
+// running the old version is rejected and reports the reason. If extraLevel is true, it is an error
+// for the level to stay the same.
 func (u *upgradeTest) finishUpgrade(ctx context.Context, extraLevel bool) error {
 	state, err := u.fleet.upgradeState(ctx)
 	if err != nil {

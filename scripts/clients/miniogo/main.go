@@ -30,7 +30,8 @@ type client struct {
 	http      *http.Client
 	bucket    string
 	key, key2 encrypt.ServerSide // SSE-C keys, sent with every object request; nil without SSE-C
-	// encryption applies to uploads, and encryption2 to copies. Nil means unencrypted.
+	// encryption is the server-side encryption for uploads, and encryption2 is the one for the
+	// destination of a copy. A nil value means no encryption.
 	encryption, encryption2 encrypt.ServerSide
 }
 

@@ -26,7 +26,8 @@ type Config struct {
 	Seed   uint64
 	// Clients is the number of concurrent clients. Each performs one operation at a time.
 	Clients int
-	// DataShards is the k of the cluster's erasure scheme. It determines the object sizes.
+	// DataShards is the number of data shards in the cluster's erasure scheme. It determines the
+	// object sizes.
 	DataShards int
 }
 
@@ -48,7 +49,7 @@ type Load struct {
 	acked, rejected, unknown atomic.Int64 // writes, by outcome
 	reads, objects, bytes    atomic.Int64 // reads verified during bursts; objects and bytes checked by Verify
 	violationCount           atomic.Int64 // total number of violations
-	bursting, verifying      atomic.Int64 // nanoseconds
+	bursting, verifying      atomic.Int64 // total time spent in bursts and in Verify
 }
 
 // New creates the bucket and the clients, but does not start them.
@@ -129,7 +130,8 @@ func (l *Load) nextWriteNumber(k *key) uint64 {
 	return uint64(len(l.writes))
 }
 
-// keyOfWrite returns the name of the key that a write went to, or "" if there is no such write.
+// keyNameForWrite returns the name of the key that the given write modified, or "" if there is no
+// such write.
 func (l *Load) keyOfWrite(write uint64) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -178,9 +180,9 @@ func (l *Load) Err() error {
 	return errors.New(strings.Join(l.violations, "\n"))
 }
 
-// OperationSummary returns the number of operations of each kind. It fails if every attempt of one
-// kind failed. A kind that was never attempted counts only as a missed limit, because slow clients
-// may not reach it.
+// OperationSummary returns a summary of the number of operations of each kind. It returns an error
+// if all attempts of some kind failed. If a kind was never attempted, it calls limit.Missed
+// instead, because clients on a slow machine may not get to every kind.
 func (l *Load) OperationSummary() (string, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

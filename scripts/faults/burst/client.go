@@ -17,12 +17,12 @@ import (
 const (
 	// keysPerClient is the number of keys that each client overwrites repeatedly.
 	keysPerClient = 16
-	// initialUploads is the number of uploads with which most clients start a burst.
+	// initialUploads is the number of uploads that most clients perform at the start of a burst.
 	initialUploads = 8
 	// requestTimeout is generous because many clients share the machine with the servers.
 	requestTimeout = 30 * time.Second
-	// maxCancelDelay is the maximum delay before a request chosen for cancellation is canceled. It
-	// is short enough that most such requests are still in flight.
+	// maxCancelDelay is the maximum delay before a client deliberately cancels a request. It is
+	// short enough that most requests are still in flight when they are canceled.
 	maxCancelDelay = 80 * time.Millisecond
 )
 
@@ -47,8 +47,8 @@ func newClient(l *Load, n int) *client {
 }
 
 // newKey creates a key with a random encryption type. At least half of the keys are unencrypted,
-// because corrupt bytes can be traced to their source only there. In encrypted objects they just
-// cause read errors.
+// because corrupt bytes can be traced to their source only in unencrypted objects. Corruption in an
+// encrypted object causes a read error instead.
 func (c *client) newKey() *key {
 	c.keyCount++
 	k := c.l.kinds[c.rand.IntN(2)*c.rand.IntN(len(c.l.kinds))]
@@ -114,7 +114,8 @@ func (c *client) dropKey(k *key) {
 	}
 }
 
-// pickFront returns the node for the next request, which is usually the burst's preferred node.
+// pickFront returns the node for the next request. Three times out of four it returns the burst's
+// preferred node, if there is one. Otherwise it rotates over all nodes.
 func (c *client) pickFront() *load.Front {
 	if f := c.l.hotFront.Load(); f != nil && c.rand.IntN(4) > 0 {
 		return f

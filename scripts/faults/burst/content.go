@@ -11,7 +11,8 @@ import (
 	"slices"
 )
 
-// cellLen is the size in bytes of the smallest unit of content that identifies its write.
+// cellLen is the size of a cell in bytes. A cell is the smallest unit of content that can be traced
+// to the write that produced it.
 const cellLen = aes.BlockSize
 
 // A piece is a byte range of one write.
@@ -20,8 +21,8 @@ type piece struct {
 	from, len int64
 }
 
-// content describes an object's bytes. It has pieces of several writes if the object was assembled
-// from copied parts.
+// content describes an object's bytes as a sequence of pieces. An object that was assembled from
+// copied parts has pieces from several writes.
 type content []piece
 
 func (c content) size() (n int64) {
@@ -91,7 +92,8 @@ func (r *reader) Read(dst []byte) (n int, err error) {
 	return n, nil
 }
 
-// equal reports whether b is a prefix of the content or, if complete is set, all of it.
+// equal reports whether got matches the content c. If complete is false, got may be a prefix of the
+// content.
 func (g generator) equal(b []byte, c content, complete bool) bool {
 	if size := c.size(); int64(len(b)) > size || complete && int64(len(b)) != size {
 		return false
@@ -107,8 +109,9 @@ func (g generator) equal(b []byte, c content, complete bool) bool {
 	return true
 }
 
-// describeMismatch describes where b differs from the content and which write the differing bytes
-// came from. keyOfWrite returns the key of a write, or "" if there is no such write.
+// describeMismatch describes where got differs from the content c, and which write the differing
+// bytes came from. The keyOfWrite callback returns the key name for a write number, or "" if there
+// is no such write.
 func (g generator) describeMismatch(b []byte, c content, keyOfWrite func(write uint64) string) string {
 	want := make([]byte, c.size())
 	_, _ = io.ReadFull(g.newReader(c), want) // never fails

@@ -1,6 +1,6 @@
 // Package burst detects data corruption that appears only under heavy concurrency. Many clients
-// start at the same moment and never pause, so a buffer that the server wrongly shares between two
-// requests is likely to be used by both.
+// start at the same moment and never pause. If the server mistakenly shares a buffer between two
+// requests, both requests are then likely to use it at the same time.
 //
 // # Contents
 //
@@ -10,12 +10,12 @@
 //
 // # Keys
 //
-// Each key has a single writer and tracks every content that it may have. A write with an unknown
-// outcome may have been applied, or may be applied later. Any client may read a key at any time,
-// and must get a content that was possible during the read.
+// Each key has a single writer, and the package tracks every value that the key may have. A write
+// with an unknown outcome may have been applied, or may be applied later. Any client may read a key
+// at any time, and must get a value that the key could have had during the read.
 //
 // # Checks
 //
-// Clients verify what they read during a burst. Verify reads complete objects while there are no
-// writes, each through a different node from the one that stored it.
+// Clients verify what they read during a burst. Between bursts, Verify reads each object in full
+// through a different node from the one that stored it.
 package burst

@@ -31,8 +31,8 @@ func (k encryptionType) customerKey() encrypt.ServerSide {
 	return nil
 }
 
-// copyHeaders returns the headers for copying an object of type from to an object encrypted with
-// sse.
+// copyHeaders returns the encryption headers for a copy request. The source object is encrypted as
+// described by srcType, and the destination is to be encrypted with dstSSE.
 func copyHeaders(from encryptionType, sse encrypt.ServerSide) map[string]string {
 	h := http.Header{}
 	if customer := from.customerKey(); customer != nil {

@@ -7,7 +7,7 @@ import (
 	"holdfast/scripts/faults/load"
 )
 
-// object is the state that a write gives a key.
+// object describes the state of a key after a write.
 type object struct {
 	content  content
 	absent   bool        // the write was a deletion
@@ -61,16 +61,16 @@ func (k *key) firstPossibleState() int {
 	return k.first
 }
 
-// statesSince returns the states that a read may have observed, given the result of
-// firstPossibleState when it started.
+// statesSince returns the states that a read may have observed. The argument is the value that
+// firstPossibleState returned when the read started.
 func (k *key) statesSince(first int) []*object {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(k.states[first:]), func(o *object) bool { return o.rejected })
 }
 
-// definiteObject returns the object that the key must hold, or nil if it is absent or uncertain.
-// Only the key's writer may call it.
+// definiteObject returns the key's current object. It returns nil if the object does not exist or
+// the key has more than one possible state. Only the key's writer may call it.
 func (k *key) definiteObject() *object {
 	if o := k.statesSince(k.firstPossibleState()); len(o) == 1 && !o[0].absent {
 		return o[0]
@@ -78,8 +78,8 @@ func (k *key) definiteObject() *object {
 	return nil
 }
 
-// markInvalid retires the key after a violation, which preserves its object. It reports whether
-// this is the key's first violation.
+// markInvalid retires the key after a violation, so that its object is preserved for inspection. It
+// reports whether this is the key's first violation.
 func (k *key) markInvalid() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -7,7 +7,8 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// minPartSize is the minimum size in bytes of any part except the last.
+// minPartSize is the minimum size in bytes that S3 allows for a part of a multipart upload, other
+// than the last part.
 const minPartSize = 5 << 20
 
 // errInBody represents an error that S3 sends in the body of a 200 response.

@@ -25,9 +25,10 @@ func (s byteRange) apply(c content) content {
 	return c.slice(s.from, s.to)
 }
 
-// readAndCheck reads a key through a node and returns the matching state among those that were
-// possible during the read. It returns nil if the read failed without data, or if no state matches,
-// in which case it records a violation.
+// readAndCheck reads a key through the given node and compares the result with the states that the
+// key could have had during the read. It returns the matching state. If no state matches, it
+// records a violation and returns nil. It also returns nil if the read failed before any data
+// arrived.
 func (l *Load) readAndCheck(ctx context.Context, body *bytes.Buffer, k *key, front *load.Front, r byteRange) (*object, error) {
 	first := k.firstPossibleState()
 	opts := minio.GetObjectOptions{ServerSideEncryption: k.kind.customerKey()}
@@ -77,9 +78,10 @@ func frontName(f *load.Front) string {
 }
 
 // Verify reads complete objects and compares every byte, using a different node from the one that
-// stored each object. No writes may be in progress. Unless all is set, it reads only the objects
-// written since the previous call. It returns the number of objects read. Violations are reported
-// by Err, and Verify stops reading after maxViolations of them.
+// stored each object. It returns the number of objects read. If allObjects is false, it reads only
+// the objects written since the previous call. No writes may be in progress.
+//
+// Use Err to retrieve the violations. Verify stops reading once maxViolations have been found.
 func (l *Load) Verify(ctx context.Context, all bool) (int, error) {
 	defer func(began time.Time) { l.verifying.Add(int64(time.Since(began))) }(time.Now())
 	type task struct {

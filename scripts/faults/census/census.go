@@ -24,7 +24,8 @@ import (
 type Config struct {
 	// Drives lists the directories of all drives of the cluster. Their nodes must be stopped.
 	Drives []string
-	// Groups is the number of object groups. It defaults to meta.DefaultGroups.
+	// Groups is the number of Raft groups that hold object metadata. It defaults to
+	// meta.DefaultGroups.
 	Groups uint32
 	// Logger receives the log output of drives and replicas. By default it is discarded.
 	Logger *slog.Logger
@@ -46,8 +47,8 @@ type census struct {
 	report     Report
 }
 
-// Take performs a census. It returns an error only if the census could not be completed. Problems
-// with the data are recorded in the Report.
+// Take verifies the contents of all drives and returns a report. It returns an error only if the
+// verification could not be completed. Problems with the data are recorded in the report.
 func Take(ctx context.Context, cfg Config) (_ *Report, err error) {
 	if cfg.Groups == 0 {
 		cfg.Groups = meta.DefaultGroups

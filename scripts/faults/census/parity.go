@@ -63,8 +63,8 @@ func isConsistent(codec *erasure.Codec, scheme erasure.Scheme, stored [][]byte, 
 	return true, nil
 }
 
-// describeInconsistency identifies the shard whose exclusion makes the stripe consistent. That
-// requires at least two parity blocks.
+// describeInconsistency describes an inconsistent stripe. If the scheme has at least two parity
+// blocks, it tries to identify the corrupt shard by excluding each shard in turn.
 func (c *census) describeInconsistency(codec *erasure.Codec, scheme erasure.Scheme, stored [][]byte, shards []*drive.Drive) string {
 	for i := range stored {
 		if scheme.M < 2 {

@@ -60,7 +60,7 @@ func (c *census) checkGroup(ctx context.Context, g replica.GroupStatus, want int
 	}
 	for _, r := range g.Replicas {
 		if !drives[r.Drive] {
-			c.report.StaleReplicas++ // its drive deletes it after learning of the removal
+			c.report.StaleReplicas++ // the drive deletes the replica once it learns that the replica was removed
 		}
 	}
 }

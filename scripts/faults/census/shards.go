@@ -68,8 +68,9 @@ func (c *census) loadTopology() error {
 	return nil
 }
 
-// forEachRecord calls visit for the data records of all groups. It also counts queued repairs and
-// records garbage, whose shards may legitimately still be on disk.
+// forEachRecord calls visit for each data record in every group. It also counts the queued repairs,
+// and marks the shards of data that is awaiting deletion as referenced, because those shards may
+// still be on disk.
 func (c *census) forEachRecord(ctx context.Context, visit func(*metapb.DataRecord)) error {
 	for group := uint32(1); group <= c.meta.Groups(); group++ {
 		err := c.scanPages(ctx, group, func(after []byte) *metapb.Query {

@@ -6,7 +6,7 @@ import (
 	"strconv"
 )
 
-// parentGroup is the parent of the subvolume's quota group.
+// parentGroup is the ID of the btrfs quota group that contains the subvolume's own quota group.
 const parentGroup = "1/1"
 
 // Btrfs is a btrfs file system with quotas enabled and one subvolume.

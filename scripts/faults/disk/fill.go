@@ -9,13 +9,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fillerName is the name of a file next to the drive directory. It stands in for unrelated data on
-// the same file system.
+// fillerName is the name of the file that Fill creates next to the drive directory. The file
+// simulates unrelated data on the same file system.
 const fillerName = "filler"
 
 const (
-	// Fill allocates space in chunks that shrink from maxFillChunk to minFillChunk, which is one
-	// block.
+	// Fill starts with allocations of maxFillChunk bytes and halves the size as space runs out,
+	// down to minFillChunk, which is one file system block.
 	maxFillChunk, minFillChunk = 1 << 30, 4096
 )
 

@@ -7,11 +7,12 @@ import (
 	"path/filepath"
 )
 
-// probeBytes is large enough for an ext4 file system with a journal.
+// probeBytes is the size of the image that Probe creates. It is large enough for an ext4 file
+// system with a journal.
 const probeBytes = 16 << 20
 
-// Probe returns an error if this machine cannot simulate power cuts. It performs one and checks
-// that synced data survives and unsynced data does not.
+// Probe returns an error if this machine cannot simulate power cuts. It cuts the power of a
+// temporary disk and checks that synced data survives and unsynced data does not.
 func Probe() error {
 	dir, err := os.MkdirTemp("", "holdfast-disk-")
 	if err != nil {

@@ -105,8 +105,8 @@ func (l *Ledger) write(ctx context.Context, key string) {
 	}
 }
 
-// CycleMode sets and returns the webhook's mode for round n. Successive values of n cycle through
-// the modes.
+// CycleMode sets the webhook's mode for the given round and returns that mode. Successive rounds
+// cycle through the modes.
 func (l *Ledger) CycleMode(n int) (Mode, error) {
 	m := Mode(n % int(numLedgerModes))
 	return m, l.receiver.Set(m)

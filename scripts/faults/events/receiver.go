@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// receiver records the events that the webhook has received. The size of an object encodes the
-// number of its change, starting at 1.
+// receiver records the events that the webhook has received. The changes to each key are numbered
+// from 1, and each change writes an object whose size equals its number.
 type receiver struct {
 	*Webhook
 	mu         sync.Mutex

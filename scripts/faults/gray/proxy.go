@@ -1,4 +1,5 @@
-// Package gray simulates gray failures with a TCP proxy that delays traffic without dropping it.
+// Package gray simulates gray failures, in which a node is slow but not down. It provides a TCP
+// proxy that delays traffic without dropping it.
 package gray
 
 import (

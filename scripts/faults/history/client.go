@@ -73,7 +73,7 @@ func (c *client) runOperation(ctx context.Context) {
 		out.unknown = true
 	case code == "NoSuchKey" || code == "NoSuchVersion" || code == "PreconditionFailed" || code == "MethodNotAllowed":
 		out.failed = true
-	default: // a conflict or throttling: not applied, and reveals nothing about the key
+	default: // a conflict or throttling error; the request was not applied and reveals nothing about the key
 		return
 	}
 	c.history.add(c.number, in, out, call)
@@ -176,7 +176,8 @@ func (c *client) newBody(value uint32) []byte {
 	return []byte(fmt.Sprintf("%010d", value) + strings.Repeat(".", n-10))
 }
 
-// readVersion reads a version, or the current one if id is "", and decodes its value.
+// readVersion reads a version of an object and decodes the value in its body. An empty versionID
+// selects the current version.
 func readVersion(ctx context.Context, core *minio.Core, bucket, key, id string) (value uint32, v version, err error) {
 	body, info, _, err := core.GetObject(ctx, bucket, key, minio.GetObjectOptions{VersionID: id})
 	if err != nil {

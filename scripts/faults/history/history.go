@@ -24,7 +24,7 @@ func newHistory() *History { return &History{begin: time.Now(), seen: map[uint32
 
 func (h *History) now() int64 { return int64(time.Since(h.begin)) }
 
-// add records an operation that started at time call and has just returned.
+// add records an operation that started at startTime and has just returned.
 func (h *History) add(client int, in input, out output, call int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -42,9 +42,9 @@ func (h *History) add(client int, in input, out output, call int64) {
 	h.ops = append(h.ops, porcupine.Operation{ClientId: client, Input: in, Output: out, Call: call, Return: end})
 }
 
-// annotateAndPrune annotates each write with the final position of its version. It drops writes
-// with an unknown outcome whose version was never observed and is not in the final listing, because
-// they cannot have been applied.
+// annotateAndPrune annotates each write with the final position of its version. It also drops
+// writes that cannot have been applied: a write is dropped if its outcome is unknown, no client
+// observed its version, and the version is not in the final listing.
 func (h *History) annotateAndPrune() {
 	listed := map[uint32]finalPosition{}
 	for i := range h.ops {
@@ -80,7 +80,8 @@ type Result struct {
 // checkTimeout limits the search. A search that times out is inconclusive and counts as a failure.
 const checkTimeout = 10 * time.Minute
 
-// check searches for a valid linearization. It writes any counterexample to path as an HTML page.
+// check searches for a valid linearization. If there is none, it writes an HTML visualization of
+// the counterexample to htmlPath.
 func (h *History) check(path string) (Result, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -38,24 +38,24 @@ type input struct {
 	position finalPosition // position of value in the final listing
 }
 
-// finalPosition is the position of a version in the final listing, or the zero value if it was
-// deleted. Attaching it to the write lets the checker reject a wrong order immediately, instead of
-// trying every order of all writes before it reaches the listing.
+// finalPosition is the position of a version in the final listing. It is zero if the version was
+// deleted. Knowing the position of each write lets the checker reject a wrong order immediately.
+// Otherwise it would try every order of the writes before reaching the listing.
 type finalPosition struct {
 	rank    uint32 // 1-based index from the bottom, not counting delete markers
 	markers uint32 // number of delete markers below the version
 }
 
-// state is the model state of one key. It holds the version stack and the rank of the latest write
-// that appears in the final listing.
+// state is the model state of one key. It holds the version stack and the rank of the most recently
+// applied write whose version appears in the final listing.
 type state struct {
 	stack   string
 	rank    uint32
 	markers uint32 // delete markers created so far
 }
 
-// push adds value to the top of the stack and reports whether that is consistent with its final
-// position.
+// push adds value to the top of the stack. It reports whether the resulting order is consistent
+// with the final position pos, and returns the new state.
 func (s state) push(value uint32, pos finalPosition) (bool, any) {
 	s.stack = push(s.stack, value)
 	switch {

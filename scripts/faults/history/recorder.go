@@ -116,9 +116,9 @@ func (r *Recorder) recordVersion(slot int, name string, v version) {
 	}
 }
 
-// Finish stops the clients, lists all versions and checks the history for linearizability. It
-// writes any counterexample to path as an HTML page. All faults must have ended before it is
-// called.
+// Finish stops the clients, lists all versions and checks the history for linearizability. If the
+// check fails, it writes an HTML visualization of the counterexample to htmlPath. The caller must
+// first end all injected faults.
 func (r *Recorder) Finish(ctx context.Context, path string) (Result, error) {
 	close(r.stop)
 	r.running.Wait()
@@ -158,8 +158,9 @@ func (r *Recorder) recordListing(ctx context.Context, c *minio.Core, name string
 	return nil
 }
 
-// Check calls Finish, and also fails if no operation had a definite outcome, because a cluster that
-// rejects everything is not correct. Fewer than minOps operations count as a missed limit.
+// Check is like Finish, but also returns an error if no operation had a definite outcome, because a
+// cluster that fails every request would otherwise pass. If the history has fewer than minOps
+// operations, Check calls limit.Missed.
 func (r *Recorder) Check(ctx context.Context, path string, minOps int) (Result, error) {
 	v, err := r.Finish(ctx, path)
 	switch {

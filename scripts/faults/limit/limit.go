@@ -11,10 +11,11 @@ import (
 	"time"
 )
 
-// Env is the environment variable that enforces the limits when it is set to 1.
+// Env is the name of the environment variable that controls enforcement. The limits are enforced if
+// it is set to 1.
 const Env = "TEST_LIMITS"
 
-// slack is the factor by which Relaxed extends a duration.
+// relaxFactor is the factor by which Relaxed extends a duration.
 const slack = 6
 
 func isEnforced() bool { return os.Getenv(Env) == "1" }
@@ -31,7 +32,7 @@ func Missed(format string, args ...any) error {
 }
 
 // Relaxed returns d if limits are enforced, and a generous multiple of d otherwise. Use it for a
-// timeout or tolerance that is also a promise about speed.
+// timeout or tolerance that also serves as a performance requirement.
 func Relaxed(d time.Duration) time.Duration {
 	if isEnforced() {
 		return d

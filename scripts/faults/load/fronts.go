@@ -23,7 +23,7 @@ type Front struct {
 	core          *minio.Core
 }
 
-// Core returns an S3 client for the node that does not retry.
+// Core returns an S3 client for the node. The client does not retry failed requests.
 func (f *Front) Core() *minio.Core { return f.core }
 
 // HTTP returns a client for the node's non-S3 endpoints.
@@ -122,8 +122,8 @@ func (f *Fronts) SetCondition(name string, condition Condition) {
 	}
 }
 
-// worstConditionSince returns the worst condition that a node has been in since begin. It
-// determines whether a request that started then was allowed to fail.
+// worstConditionSince returns the worst condition that a node has been in since begin. Callers use
+// it to decide whether a request that started at that time was allowed to fail.
 func (f *Fronts) worstConditionSince(x *Front, begin time.Time) Condition {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -176,12 +176,12 @@ func (f *Fronts) RandomRunning(r *rand.Rand) *Front {
 	return f.all[r.IntN(len(f.all))]
 }
 
-// AllExcept returns all nodes except x.
+// AllExcept returns all nodes except the given one.
 func (f *Fronts) AllExcept(x *Front) []*Front {
 	return slices.DeleteFunc(f.All(), func(other *Front) bool { return other == x })
 }
 
-// HealthyExcept returns all healthy nodes except x.
+// HealthyExcept returns all healthy nodes except the given one.
 func (f *Fronts) HealthyExcept(x *Front) []*Front {
 	return slices.DeleteFunc(f.healthy(), func(other *Front) bool { return other == x })
 }

@@ -18,7 +18,7 @@ import (
 type LatencyProbe struct {
 	fronts         []*Front
 	bucket, prefix string
-	order          []int // each object and node pair occurs once, to avoid cache hits
+	order          []int // read order; each object is read only once through each node, to avoid cache hits
 }
 
 // Latency summarizes the durations of individual reads.
@@ -32,8 +32,8 @@ func (p Latency) String() string {
 }
 
 const (
-	// probeObjects and probeObjectSize are the number and size of the probe's objects. They are too
-	// large to be stored inline.
+	// probeObjects and probeObjectSize are the number and size of the probe's objects. The size is
+	// above the limit for inline storage.
 	probeObjects, probeObjectSize = 200, 64 << 10
 	// probeReaders is the number of concurrent readers, and probeInterval is the delay after each
 	// read.
@@ -73,8 +73,8 @@ func runReaders(fn func(reader int) error) error {
 	return errors.Join(errs...)
 }
 
-// Measure reads for the given duration, or longer until it has minSamples samples. It fails if any
-// read fails.
+// Measure reads objects for the given duration and returns their latency. It continues for longer
+// if necessary to collect minSamples samples. It returns an error if any read fails.
 func (p *LatencyProbe) Measure(ctx context.Context, duration time.Duration) (Latency, error) {
 	end := time.Now().Add(duration)
 	took := make([][]time.Duration, probeReaders)

@@ -15,7 +15,8 @@ import (
 	"github.com/minio/minio-go/v7/pkg/encrypt"
 )
 
-// state is the hash of a key's content, or absent.
+// state identifies the content of a key. It is either a hash of the content or the special value
+// absent.
 type state [32]byte
 
 // absent is the state of a key that has no object. No content hashes to it.
@@ -77,7 +78,7 @@ func CustomerKey(seed uint64) []byte {
 	return sum[:]
 }
 
-// recordFor returns the record of a key, creating it if necessary. The caller must hold mu.
+// getOrCreateRecord returns the record of a key, creating it if necessary. The caller must hold mu.
 func (l *Ledger) recordFor(key string) *keyRecord {
 	a := l.records[key]
 	if a == nil {
@@ -149,8 +150,8 @@ func (l *Ledger) expectedState(key string) (s state, encrypted bool) {
 	return a.acked, a.encrypted[a.acked]
 }
 
-// readState reads the state of a key from a node. It first uses the encryption that the ledger
-// expects, and tries the other if the request is rejected.
+// readState reads the state of a key from a node. It sends the SSE-C key only if the ledger expects
+// the object to be encrypted. If the request is rejected, it retries with the opposite choice.
 func (l *Ledger) readState(ctx context.Context, c *minio.Core, key string) (state, error) {
 	_, sealed := l.expectedState(key)
 	s, err := l.getObjectState(ctx, c, key, sealed)

@@ -26,8 +26,9 @@ type Config struct {
 	TargetFaultyNode bool
 	// Gap is the mean delay between a writer's operations. Zero means no delay.
 	Gap time.Duration
-	// LargePercent is the percentage of bodies with a size of 1 to 10 MiB. Multipart uploads make
-	// up half that percentage of all operations.
+	// LargePercent is the percentage of object bodies that are between 1 and 10 MiB in size. It
+	// also sets the share of multipart uploads, which are about LargePercent/2 percent of all
+	// operations.
 	LargePercent int
 	// OnSlow, if set, is called when a request to a healthy node has been in flight for three
 	// seconds.
@@ -153,7 +154,8 @@ func (l *Load) VerifyRecent(ctx context.Context, phase string) error {
 	return l.verify(ctx, phase, resampleRatio)
 }
 
-// resampleRatio makes VerifyRecent reread one in this many unchanged keys.
+// resampleOneIn sets the sampling rate of VerifyRecent, which rereads an unchanged key with
+// probability 1/resampleOneIn.
 const resampleRatio = 20
 
 func (l *Load) verify(ctx context.Context, phase string, ratio int) error {

@@ -72,8 +72,9 @@ type outcome struct {
 	mayStillApply bool // an attempt had no definite response and may be applied later
 }
 
-// runWithRetry calls f until it gets a definite response, retryTimeout expires or ctx is done. If
-// pinned is not nil, all attempts use that node. Otherwise each attempt uses the next healthy node.
+// runWithRetry calls the send callback until it gets a definite response, retryTimeout expires or
+// ctx is done. If pinned is not nil, all attempts use that node. Otherwise each attempt uses the
+// next healthy node.
 func (l *Load) runWithRetry(ctx context.Context, op string, r *rand.Rand, pinned *Front, f func(context.Context, *minio.Core) error) outcome {
 	begin := time.Now()
 	backoff, out := minBackoff, outcome{}
@@ -131,7 +132,8 @@ func (l *Load) startSlowTimer(front *Front) *time.Timer {
 // slowRequestThreshold is the request duration after which OnSlow is called.
 const slowRequestThreshold = 3 * time.Second
 
-// formatAttempt describes one attempt, for explaining slow operations.
+// formatAttempt formats the node, duration and error of one attempt, for use in reports of slow
+// operations.
 func formatAttempt(front *Front, took time.Duration, err error) string {
 	text := fmt.Sprintf("%s %dms", front.Name, took.Milliseconds())
 	if err != nil {

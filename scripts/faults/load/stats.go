@@ -19,7 +19,7 @@ type stats struct {
 type phaseStats struct {
 	name          string
 	begin         time.Time
-	latencies     map[string][]time.Duration // per operation through healthy nodes, including retries
+	latencies     map[string][]time.Duration // latencies by operation name, for healthy nodes only, including retries
 	errors        map[string]int             // failed attempts by error, with those on faulty nodes labeled separately
 	failed        []string                   // operations that never got a definite response
 	hung          []string
@@ -37,8 +37,8 @@ func newPhaseStats(name string) *phaseStats {
 
 func newStats() *stats { return &stats{current: newPhaseStats("set up")} }
 
-// recordAttempt records one request. The condition is the node's worst while the request was in
-// flight.
+// recordAttempt records one request. The condition argument is the worst condition that the node
+// was in while the request was in flight.
 func (s *stats) recordAttempt(op string, elapsed time.Duration, out outcome, front *Front, condition Condition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -59,7 +59,7 @@ func (s *stats) recordOperation(op string, begin time.Time, attempts []string, o
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if pinned {
-		return // no guarantees apply to a pinned operation; only its attempts count
+		return // an operation pinned to one node may fail, so only its individual attempts are recorded
 	}
 	t, now := s.current, time.Now()
 	took := now.Sub(begin)
@@ -105,7 +105,7 @@ type Report struct {
 	Name       string
 	Duration   time.Duration
 	Operations int      // operations with a definite response
-	Failed     []string // operations without one, despite retries
+	Failed     []string // operations that got no definite response despite retries
 	Hung       []string // requests that exceeded attemptTimeout
 	Errors     map[string]int
 	Attempts   int

@@ -139,7 +139,8 @@ func (w *writer) put(ctx context.Context, pinned *Front, key string, slot int, b
 }
 
 // checkNotRejected records a violation if a valid request was rejected. It ignores a rejection that
-// follows an attempt with an unknown outcome, because that attempt may have caused it.
+// follows an attempt with an unknown outcome, because the earlier attempt may have caused the
+// rejection.
 func (w *writer) checkNotRejected(op string, out outcome) {
 	if out.result == rejected && !out.mayStillApply {
 		w.l.ledger.recordViolation("REJECTED: %s: %v", op, out.err)

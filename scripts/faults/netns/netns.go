@@ -74,8 +74,8 @@ func (n *Net) DropTraffic(ctx context.Context, from, to *Host) error {
 	return run(ctx, fmt.Sprintf("ip netns exec %s iptables -w -A INPUT -s %s -j DROP", to.Name, from.IP))
 }
 
-// ResetConnections makes h reply with a TCP reset to all incoming packets whose source or
-// destination port is port, until Heal is called.
+// ResetConnections makes h reply with a TCP reset to all incoming packets to or from the given
+// port, until Heal is called.
 func (n *Net) ResetConnections(ctx context.Context, h *Host, port string) error {
 	reject := "ip netns exec " + h.Name + " iptables -w -A INPUT ! -i lo -p tcp --%s " + port + " -j REJECT --reject-with tcp-reset"
 	return run(ctx, fmt.Sprintf(reject, "dport"), fmt.Sprintf(reject, "sport"))
@@ -92,8 +92,8 @@ func (h *Host) Command(name string, args ...string) *exec.Cmd {
 	return exec.Command("ip", append([]string{"netns", "exec", h.Name, name}, args...)...)
 }
 
-// Redirect forwards incoming connections from one port of the host to another, and resets the
-// existing connections to the first port.
+// Redirect redirects the host's incoming connections from fromPort to toPort, and resets the
+// existing connections to fromPort.
 func (n *Net) Redirect(ctx context.Context, h *Host, from, to string) error {
 	tables := "ip netns exec " + h.Name + " iptables -w"
 	return run(ctx,
