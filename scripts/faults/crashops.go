@@ -224,7 +224,7 @@ func (w *crashWalk) readVersions(ctx context.Context, d *keyOperation) ([]string
 		case o.Err != nil:
 			return nil, fmt.Errorf("list the versions of %s/%s: %w", d.bucket, d.key, o.Err)
 		case o.IsLatest != (len(all) == 0):
-			return nil, fmt.Errorf("MIXED: version %d of %s/%s has an incorrect IsLatest value: %v", len(all)+1, d.bucket, d.key, o.IsLatest)
+			return nil, fmt.Errorf("inconsistent state: version %d of %s/%s has an incorrect IsLatest value: %v", len(all)+1, d.bucket, d.key, o.IsLatest)
 		case o.IsDeleteMarker:
 			all = append(all, deleteMarker)
 			continue
@@ -246,7 +246,7 @@ func (w *crashWalk) readVersions(ctx context.Context, d *keyOperation) ([]string
 		listed = o
 	}
 	if listed.ETag != newest.ETag || listed.Size != newest.Size {
-		return nil, fmt.Errorf("MIXED: %s/%s is listed with %d bytes and ETag %q, but its newest version has %d bytes and ETag %q", d.bucket, d.key, listed.Size, listed.ETag, newest.Size, newest.ETag)
+		return nil, fmt.Errorf("inconsistent state: %s/%s is listed with %d bytes and ETag %q, but its newest version has %d bytes and ETag %q", d.bucket, d.key, listed.Size, listed.ETag, newest.Size, newest.ETag)
 	}
 	sum, err := w.readVersion(ctx, d, newest, "")
 	var gone minio.ErrorResponse
@@ -254,7 +254,7 @@ func (w *crashWalk) readVersions(ctx context.Context, d *keyOperation) ([]string
 		return all, nil
 	}
 	if err == nil && (len(all) == 0 || sum != all[0]) {
-		err = fmt.Errorf("MIXED: %s/%s has digest %s, but its versions are %v", d.bucket, d.key, sum, all)
+		err = fmt.Errorf("inconsistent state: %s/%s has digest %s, but its versions are %v", d.bucket, d.key, sum, all)
 	}
 	return all, err
 }
@@ -272,7 +272,7 @@ func (w *crashWalk) readVersion(ctx context.Context, d *keyOperation, listed min
 		err = errors.New("size or ETag does not match the listing")
 	}
 	if err != nil {
-		return "", fmt.Errorf("MIXED: read version %q of %s/%s: %w", version, d.bucket, d.key, err)
+		return "", fmt.Errorf("inconsistent state: read version %q of %s/%s: %w", version, d.bucket, d.key, err)
 	}
 	w.stats.Reads++
 	return digest(content), nil

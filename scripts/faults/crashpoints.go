@@ -258,7 +258,7 @@ func (w *crashWalk) testCrashPoints(ctx context.Context, points []crashPoint) er
 		became, where, err := w.crashAt(ctx, p)
 		if err != nil {
 			if where == "" {
-				where = "the operation finished earlier"
+				where = "the operation finished before this step"
 			}
 			return fmt.Errorf("%s, power cut before step %d (%s): %w", p.operation.name, p.step, where, err)
 		}
@@ -367,7 +367,7 @@ func (w *crashWalk) checkAtomicity(ctx context.Context, d *keyOperation, acknowl
 		return "new", nil
 	case acknowledged || !slices.Equal(got, d.before):
 		w.stats.Violations++
-		return "", fmt.Errorf("LOST or WRONG: %s/%s has versions %v; want %v (before) or %v (after), acknowledged: %v", d.bucket, d.key, got, d.before, d.after, acknowledged)
+		return "", fmt.Errorf("data lost or corrupt: %s/%s has versions %v; want %v (before) or %v (after), acknowledged: %v", d.bucket, d.key, got, d.before, d.after, acknowledged)
 	}
 	if err := d.do(ctx); err != nil {
 		return "", fmt.Errorf("retry of the interrupted operation failed: %w", err)
@@ -375,7 +375,7 @@ func (w *crashWalk) checkAtomicity(ctx context.Context, d *keyOperation, acknowl
 	w.stats.Writes++
 	if got, err = w.readVersions(ctx, d); err == nil && !slices.Equal(got, d.after) {
 		w.stats.Violations++
-		err = fmt.Errorf("LOST or WRONG after retry: %s/%s has versions %v, want %v", d.bucket, d.key, got, d.after)
+		err = fmt.Errorf("data lost or corrupt after retry: %s/%s has versions %v, want %v", d.bucket, d.key, got, d.after)
 	}
 	return "old", err
 }
@@ -389,7 +389,7 @@ func (w *crashWalk) runFinalChecks(ctx context.Context) error {
 		}
 		if !slices.Equal(got, d.after) {
 			w.stats.Violations++
-			return fmt.Errorf("LOST or WRONG in the final check: %s/%s has versions %v, want %v", d.bucket, d.key, got, d.after)
+			return fmt.Errorf("data lost or corrupt in the final check: %s/%s has versions %v, want %v", d.bucket, d.key, got, d.after)
 		}
 	}
 	if err := w.srv.waitFullRedundancy(ctx); err != nil {

@@ -266,7 +266,7 @@ func (d *disasterTest) verifyVersions(ctx context.Context, lost map[string]bool)
 		name := v.Bucket + "/" + v.Key + "/" + v.ID
 		wrong, err := d.dataset.VerifyVersion(ctx, core, v)
 		if wrong || (err != nil) != lost[name] {
-			errs = append(errs, fmt.Errorf("%q: listed as lost: %v; read: %v", name, lost[name], err))
+			errs = append(errs, fmt.Errorf("unexpected read result for %q (listed as lost: %v): read error: %v", name, lost[name], err))
 		}
 	}
 	return errors.Join(errs[:min(len(errs), 10)]...)

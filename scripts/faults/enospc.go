@@ -214,7 +214,7 @@ func (w *crashWalk) failSteps(ctx context.Context, deadline time.Time) error {
 		errno := []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT}[w.rand.IntN(2)]
 		occurred, err := w.failStep(ctx, p, errno)
 		if err != nil {
-			return fmt.Errorf("%s, %q at step %d of kind %q: %w", p.activity.name, errno, p.n, p.kind, err)
+			return fmt.Errorf("%s: injected %q at step %d of kind %q: %w", p.activity.name, errno, p.n, p.kind, err)
 		}
 		if tried++; occurred {
 			failed++
@@ -224,7 +224,7 @@ func (w *crashWalk) failSteps(ctx context.Context, deadline time.Time) error {
 	if failed == 0 && len(points) > 0 {
 		return errors.New("no step could be made to fail")
 	}
-	w.page.RecordCheck("%d of %d steps failed once with ENOSPC or EDQUOT, and the server recovered; %d did not occur again; drives: %d",
+	w.page.RecordCheck("the server recovered from ENOSPC or EDQUOT at %d of %d steps; %d steps were not reached; drives: %d",
 		failed, len(points), tried-failed, len(w.disks))
 	return nil
 }
@@ -306,7 +306,7 @@ func (w *crashWalk) awaitWritable(ctx context.Context, d *keyOperation) error {
 	}
 	if d.acknowledged && !slices.Equal(got, d.after) {
 		w.stats.Violations++
-		return fmt.Errorf("LOST or WRONG: %s/%s has versions %v, want %v", d.bucket, d.key, got, d.after)
+		return fmt.Errorf("data lost or corrupt: %s/%s has versions %v, want %v", d.bucket, d.key, got, d.after)
 	}
 	return nil
 }
@@ -348,7 +348,7 @@ func (b *writeBurst) verify(ctx context.Context) error {
 			return fmt.Errorf("read the acknowledged object %s: %w", key, err)
 		}
 		if !bytes.Equal(got, b.body) {
-			return fmt.Errorf("LOST or WRONG: %s has different content", key)
+			return fmt.Errorf("data lost or corrupt: the content of %s differs from the upload", key)
 		}
 	}
 	return nil

@@ -109,9 +109,9 @@ func measureBaseline(ctx context.Context, measure func() (resourceUsage, error))
 // waitForBaseline waits until a process's resource usage has returned to its baseline.
 func waitForBaseline(ctx context.Context, timeout time.Duration, baseline resourceUsage, measure func() (resourceUsage, error)) (resourceUsage, error) {
 	var l resourceUsage
-	return l, poll(ctx, timeout, "LEAK: the baseline was "+baseline.String(), func() (err error) {
+	return l, poll(ctx, timeout, "resource leak: the baseline was "+baseline.String(), func() (err error) {
 		if l, err = measure(); err == nil && !l.withinBaseline(baseline) {
-			err = fmt.Errorf("after %s there are %s", timeout, l)
+			err = fmt.Errorf("usage after %s: %s", timeout, l)
 		}
 		return err
 	})

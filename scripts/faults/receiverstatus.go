@@ -75,11 +75,11 @@ func (t *deliveryTest) checkStatus(ctx context.Context) (*reportedStatus, error)
 		t.backlogSeen[p.name]++
 		for _, c := range missing {
 			if (p.allKeys || p.newestOnly) && status[c.Version] == "COMPLETED" && c.Event == receivers.Put {
-				wrong = append(wrong, fmt.Errorf("%s %s, and %s is marked COMPLETED, but it was not delivered", p.name, p.describeMode(), c))
+				wrong = append(wrong, fmt.Errorf("%s %s: %s is marked COMPLETED but was not delivered", p.name, p.describeMode(), c))
 			}
 		}
 		mismatch := func(what string) {
-			wrong = append(wrong, fmt.Errorf("%s %s, and %s, but %d changes were not delivered, for example %s", p.name, p.describeMode(), what, len(missing), missing[0]))
+			wrong = append(wrong, fmt.Errorf("%s %s: %s, but %d changes were not delivered, for example %s", p.name, p.describeMode(), what, len(missing), missing[0]))
 		}
 		oldest := slices.MinFunc(missing, func(a, b receivers.Change) int { return a.Acked.Compare(b.Acked) })
 		// This is a lower bound on the lag, because a change is applied before it is acknowledged.

@@ -48,7 +48,7 @@ func rescueMain(args []string) error {
 	fs.IntVar(&o.changes, "changes", 150, "number of random changes to make after writing one object of each kind")
 	fs.Uint64Var(&o.seed, "seed", uint64(time.Now().UnixNano()), "random seed, for reproducing a run")
 	fs.StringVar(&o.binary, "holdfast", "", "path of the holdfast binary (default: build from source)")
-	fs.StringVar(&o.old, "old", "", "holdfast binary that writes the drives, or \"release\" to build the previous release")
+	fs.StringVar(&o.old, "old", "", "holdfast binary to populate the drives with, or \"release\" to build the previous release")
 	fs.BoolVar(&o.keep, "keep", false, "keep the drives and logs if the run fails")
 	fs.StringVar(&o.summary, "summary", "", "append the report to this file")
 	if err := fs.Parse(args); err != nil {

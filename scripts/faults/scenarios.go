@@ -215,7 +215,7 @@ func (s *scenarioRunner) checkRebalance(ctx context.Context, title string, m *me
 		s.recordFailure(title, "the new node received no shards")
 	}
 	moved := status.Rebalance
-	s.logf("%s: rebalanced %s after the node was ready; moved %d shards and %d replicas, %.1f MB (minimum %.1f MB); the node now has %d shards",
+	s.logf("%s: rebalancing finished %s after the node was ready; moved %d shards and %d replicas, %.1f MB (minimum %.1f MB); the node now has %d shards",
 		title, time.Since(begin).Round(100*time.Millisecond), moved.MovedShards, moved.MovedReplicas, float64(moved.MovedBytes)/1e6, float64(moved.LeastBytes)/1e6, shards)
 	return nil
 }

@@ -137,7 +137,7 @@ func (s *scenarioRunner) newSlowNodeScenario(name string, newSlowdown func(conte
 		if err != nil {
 			return err
 		}
-		s.logf("%s: the node led %d groups, and %d after %s; read latency through other nodes was %s before and %s during the fault", name, led, left, leaderTransferDelay, before, meanwhile)
+		s.logf("%s: the node led %d groups before the fault and %d after %s; read latency through other nodes was %s before and %s during the fault", name, led, left, leaderTransferDelay, before, meanwhile)
 		if meanwhile.P99 > max(maxSlowdownFactor*before.P99, latencyFloor) {
 			s.recordMissedLimit(name, "read latency was %s before and %s during the fault", before, meanwhile)
 		}

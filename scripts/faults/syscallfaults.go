@@ -151,7 +151,7 @@ func (m *member) waitDriveOffline(ctx context.Context) error {
 			}
 		}
 		if sleep(ctx, 100*time.Millisecond) != nil {
-			return fmt.Errorf("%s has a failing drive, but none was taken offline within %s (%w)", m.host.Name, timeout, err)
+			return fmt.Errorf("%s did not take its failing drive offline within %s (%w)", m.host.Name, timeout, err)
 		}
 	}
 }

@@ -143,7 +143,7 @@ func (c *client) write(ctx context.Context, op string, k *key, o object, send fu
 		c.l.acked.Add(1)
 	case load.IsRejected(err):
 		c.l.rejected.Add(1)
-		c.l.recordViolation(k, "REJECTED: %s %s through %s: %v", op, k.name, o.front.Name, err)
+		c.l.recordViolation(k, "valid request was rejected: %s %s through %s: %v", op, k.name, o.front.Name, err)
 	default:
 		c.l.unknown.Add(1)
 	}
@@ -201,6 +201,6 @@ func (c *client) get(ctx context.Context) {
 	if err == nil {
 		c.l.reads.Add(1)
 	} else if load.IsRejected(err) {
-		c.l.recordViolation(k, "REJECTED: %s %s through %s: %v", op, k.name, front.Name, err)
+		c.l.recordViolation(k, "valid request was rejected: %s %s through %s: %v", op, k.name, front.Name, err)
 	}
 }

@@ -141,7 +141,7 @@ func (g generator) identifySource(b []byte, keyOfWrite func(write uint64) string
 		}
 	}
 	if head := b[:min(len(b), 4*cellLen)]; bytes.Count(head, head[:1]) == len(head) {
-		return fmt.Sprintf("they are all %#x", head[0])
+		return fmt.Sprintf("all bytes are %#x", head[0])
 	}
-	return fmt.Sprintf("they match no write: %x", b[:min(len(b), cellLen)])
+	return fmt.Sprintf("the bytes match no known write: %x", b[:min(len(b), cellLen)])
 }

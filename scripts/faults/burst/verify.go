@@ -60,11 +60,11 @@ func (l *Load) readAndCheck(ctx context.Context, body *bytes.Buffer, k *key, fro
 	last := states[len(states)-1]
 	switch {
 	case status == http.StatusNotFound:
-		l.recordViolation(k, "LOST: %s (%d bytes) was not found through %s", k.name, last.content.size(), front.Name)
+		l.recordViolation(k, "object lost: %s (%d bytes) was not found through %s", k.name, last.content.size(), front.Name)
 	case err != nil && body.Len() == 0:
 		return nil, err
 	default:
-		l.recordViolation(k, "WRONG BYTES: %s (%d bytes), stored through %s and read through %s, range %v, %d possible states: %s",
+		l.recordViolation(k, "content mismatch: %s (%d bytes), stored through %s and read through %s, range %v, %d possible states: %s",
 			k.name, last.content.size(), frontName(last.front), front.Name, r, len(states), l.generator.describeMismatch(body.Bytes(), r.apply(last.content), l.keyOfWrite))
 	}
 	return nil, err
@@ -129,7 +129,7 @@ func (l *Load) verifyKey(ctx context.Context, r *rand.Rand, body *bytes.Buffer, 
 		return
 	}
 	if err != nil {
-		l.recordViolation(k, "UNREADABLE: %s: %v", k.name, err)
+		l.recordViolation(k, "cannot read %s: %v", k.name, err)
 	}
 	if found == nil {
 		return // the violation has been recorded

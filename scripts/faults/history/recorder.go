@@ -166,7 +166,7 @@ func (r *Recorder) Check(ctx context.Context, path string, minOps int) (Result, 
 	switch {
 	case err != nil:
 	case v.Operations-v.Unknown <= v.Keys: // Finish adds one listing per key
-		err = fmt.Errorf("history: no client operation had a definite outcome; %d had none", v.Unknown)
+		err = fmt.Errorf("history: the outcome of all %d client operations is unknown", v.Unknown)
 	case v.Operations < minOps:
 		err = limit.Missed("history: %d operations were recorded; the minimum is %d", v.Operations, minOps)
 	}

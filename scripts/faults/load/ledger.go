@@ -138,7 +138,7 @@ func (l *Ledger) checkRead(phase, key string, got state) {
 	a := l.recordFor(key)
 	a.verified = true
 	if want := a.acked; !a.observe(got) {
-		l.violations = append(l.violations, fmt.Sprintf("LOST or WRONG %s: %s has hash %x (zero means absent), want %x or one of %d unconfirmed writes", phase, key, got[:4], want[:4], len(a.pending)))
+		l.violations = append(l.violations, fmt.Sprintf("data lost or corrupt %s: %s has hash %x (zero means absent), want %x or one of %d unconfirmed writes", phase, key, got[:4], want[:4], len(a.pending)))
 	}
 }
 
@@ -222,12 +222,12 @@ func (l *Ledger) summarizeKeys(match func(string) bool) map[string]keySummary {
 func (l *Ledger) checkListing(phase string, known map[string]keySummary, listed map[string]bool) {
 	for key := range listed {
 		if o := known[key]; !o.exists && !o.uncertain {
-			l.recordViolation("GHOST %s: %s is listed, but was deleted or never written", phase, key)
+			l.recordViolation("incorrect listing %s: %s is listed, but was deleted or never written", phase, key)
 		}
 	}
 	for key, o := range known {
 		if o.exists && !o.uncertain && !listed[key] {
-			l.recordViolation("UNLISTED %s: %s exists but is not listed", phase, key)
+			l.recordViolation("incorrect listing %s: %s exists but is not listed", phase, key)
 		}
 	}
 }

@@ -215,7 +215,7 @@ func (l *Load) verifyKey(ctx context.Context, r *rand.Rand, phase, key string) e
 		return err
 	})
 	if out.result != succeeded {
-		return fmt.Errorf("UNREADABLE %s: %s: %w", phase, key, out.err)
+		return fmt.Errorf("verify %s: cannot read %s: %w", phase, key, out.err)
 	}
 	l.ledger.checkRead(phase, key, got)
 	return nil
@@ -238,7 +238,7 @@ func (l *Load) verifyListing(ctx context.Context, phase, prefix string, known ma
 			sleep(ctx, maxBackoff)
 		}
 		if out.result != succeeded {
-			return fmt.Errorf("UNLISTABLE %s through %s: %w", phase, front.Name, out.err)
+			return fmt.Errorf("verify %s: cannot list objects through %s: %w", phase, front.Name, out.err)
 		}
 		l.ledger.checkListing(phase+" through "+front.Name, known, listed)
 	}

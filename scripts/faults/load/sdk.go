@@ -93,7 +93,7 @@ func (s *SDKClients) run(ctx context.Context, l *Load, r *rand.Rand, prefix stri
 		if err == nil {
 			got, err := get(ctx, key)
 			if err == nil && !bytes.Equal(got, body) {
-				err = fmt.Errorf("WRONG: content of %s differs from the upload", key)
+				err = fmt.Errorf("content of %s differs from the upload", key)
 			}
 			s.recordOperation("get", err)
 		}

@@ -143,7 +143,7 @@ func (w *writer) put(ctx context.Context, pinned *Front, key string, slot int, b
 // rejection.
 func (w *writer) checkNotRejected(op string, out outcome) {
 	if out.result == rejected && !out.mayStillApply {
-		w.l.ledger.recordViolation("REJECTED: %s: %v", op, out.err)
+		w.l.ledger.recordViolation("valid request was rejected: %s: %v", op, out.err)
 	}
 }
 
@@ -165,7 +165,7 @@ func (w *writer) putNewKey(ctx context.Context, pinned *Front) {
 	key := fmt.Sprintf("%sonce/%05d", w.prefix, w.once)
 	out := w.put(ctx, pinned, key, -1, w.randomBody(), "absent")
 	if out.result == rejected && !out.mayStillApply {
-		w.l.ledger.recordViolation("CONDITION: creating %s was rejected (%v), but the key never existed", key, out.err)
+		w.l.ledger.recordViolation("conditional write of %s was rejected (%v), but the key never existed", key, out.err)
 	}
 }
 
@@ -177,7 +177,7 @@ func (w *writer) putWithFalseCondition(ctx context.Context, pinned *Front) {
 		condition = "absent"
 	}
 	if out := w.put(ctx, pinned, key, slot, w.randomBody(), condition); out.result == succeeded {
-		w.l.ledger.recordViolation("CONDITION: %s was written although the condition (%s) did not hold", key, condition)
+		w.l.ledger.recordViolation("conditional write of %s succeeded although its condition (%s) was false", key, condition)
 	}
 }
 
