@@ -11,14 +11,17 @@ import (
 // ones cannot be identified.
 var ErrInconsistentShards = errors.New("shards are inconsistent, and too few remain to identify the corrupt ones")
 
-// maxCandidateSets limits how many sets of blocks are tested for being the corrupt ones. The search
-// then takes seconds at worst, even for schemes much wider than the defaults.
+// maxCandidateSets is the maximum number of sets of possibly corrupt blocks that FindCorruptBlocks
+// tests. It limits the search to a few seconds, even for schemes with many more shards than the
+// defaults.
 const maxCandidateSets = 20_000
 
-// FindCorruptBlocks returns the indexes of the blocks, or shard sketches, that are inconsistent
-// with the rest of their stripe. Missing blocks must be nil. The result is the smallest set whose
-// removal leaves at least K+1 consistent blocks, since corrupt blocks are unlikely to form a
-// codeword by chance. With K or fewer blocks nothing can be compared, and the result is empty.
+// FindCorruptBlocks returns the indexes of the blocks that are inconsistent with the rest of their
+// stripe. It also accepts shard sketches in place of blocks. Missing blocks must be nil.
+//
+// The result is the smallest set whose removal leaves at least K+1 consistent blocks. This is
+// reliable because corrupt blocks are unlikely to be consistent by chance. With K or fewer blocks
+// nothing can be compared, and the result is empty.
 func (c *Codec) FindCorruptBlocks(blocks [][]byte) (corrupt []int, err error) {
 	if len(blocks) != c.scheme.Shards() {
 		return nil, fmt.Errorf("erasure: check consistency %s: got %d blocks", c.scheme, len(blocks))
@@ -56,8 +59,8 @@ func (c *Codec) FindCorruptBlocks(blocks [][]byte) (corrupt []int, err error) {
 	return nil, ErrInconsistentShards
 }
 
-// isConsistent reports whether the blocks in set belong to the same stripe. The set must contain at
-// least K blocks.
+// isConsistent reports whether the blocks selected by the bit mask set are consistent with each
+// other. The mask must select at least K blocks.
 func (c *Codec) isConsistent(blocks [][]byte, set uint32) (bool, error) {
 	some, want := make([][]byte, len(blocks)), make([]bool, len(blocks))
 	for n, i := range Members(set) {
@@ -78,7 +81,7 @@ func (c *Codec) isConsistent(blocks [][]byte, set uint32) (bool, error) {
 	return true, nil
 }
 
-// Members returns the indexes of the bits that are set in set.
+// BitIndexes returns the indexes of the one bits in mask, in ascending order.
 func Members(set uint32) []int {
 	var all []int
 	for ; set != 0; set &= set - 1 {

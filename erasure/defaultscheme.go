@@ -6,8 +6,8 @@ const (
 	// maxDefaultShards is the largest K+M of a default scheme. With more shards, the extra seeks
 	// per object outweigh the space saved on parity.
 	maxDefaultShards = 16
-	// minNodesForWriteAvailability is the smallest cluster that still accepts writes after losing
-	// any one node.
+	// minNodesForWriteAvailability is the minimum number of nodes that a cluster needs to keep
+	// accepting writes after losing any one node.
 	minNodesForWriteAvailability = 4
 )
 

@@ -9,28 +9,29 @@ import (
 )
 
 // SealedChunk is the length of an encrypted chunk in bytes. Every block length is a multiple of it.
-// The value is duplicated from package seal, which this package must not import, and a test there
-// checks that they match.
+// The value is duplicated from package seal, which this package must not import. A test in package
+// seal checks that the two values match.
 const SealedChunk = 64<<10 + 16
 
 const (
-	// targetChunksPerStripe is the preferred number of data chunks in a stripe. At 1 MiB, the
-	// per-stripe overhead is small and 96 stripes can still be in flight.
+	// targetChunksPerStripe is the preferred number of data chunks in a stripe. The resulting 1 MiB
+	// stripes are large enough to keep the per-stripe overhead low, and small enough for 96 of them
+	// to be in flight.
 	targetChunksPerStripe = 16
-	// minChunksPerBlock is the minimum number of chunks in a block. With 128 KiB blocks and a 6+2
-	// scheme, per-block overhead, mostly in transfers between nodes, took an eighth of the CPU time
-	// of Put and Get.
+	// minChunksPerBlock is the minimum number of chunks in a block. Smaller blocks are too
+	// expensive: with 128 KiB blocks and a 6+2 scheme, per-block overhead took an eighth of the CPU
+	// time of Put and Get, mostly in transfers between nodes.
 	minChunksPerBlock = 4
-	// minChunksPerLongBlock replaces minChunksPerBlock when memory is plentiful, which saves
-	// another tenth of the CPU time.
+	// minChunksPerLongBlock is used instead of minChunksPerBlock when memory is plentiful. The
+	// longer blocks reduce CPU time by about 10%.
 	minChunksPerLongBlock = 8
 )
 
 // BlockLen returns the length in bytes of a full block for a scheme with k data shards.
 func BlockLen(k int) int { return max(minChunksPerBlock, targetChunksPerStripe/k) * SealedChunk }
 
-// LongBlockLen returns a larger block length than BlockLen where possible, trading memory for less
-// CPU time per byte.
+// LongBlockLen is like BlockLen but returns a length of at least minChunksPerLongBlock chunks.
+// Longer blocks use more memory but less CPU time per byte.
 func LongBlockLen(k int) int { return max(BlockLen(k), minChunksPerLongBlock*SealedChunk) }
 
 // Layout describes how a piece of data is divided into stripes and blocks. Its methods implement
@@ -89,8 +90,9 @@ func (l Layout) ShardLen() int64 {
 // Stripe returns the index of the stripe that contains offset off.
 func (l Layout) Stripe(off int64) int { return int(off / l.StripeLen()) }
 
-// Span returns the range [from, to) within data block i of stripe n that overlaps the data range
-// [off, end), excluding padding. If there is no overlap, from equals to.
+// Span returns the byte range [from, to) within the given data block of the given stripe that
+// overlaps the data range [off, end), excluding padding. If there is no overlap, the range is
+// empty.
 func (l Layout) Span(n, i int, off, end int64) (from, to int) {
 	start := int64(n) * l.StripeLen()
 	size := l.BlockSize(n)

@@ -41,8 +41,8 @@ func Parse(text string) (Scheme, error) {
 }
 
 // Default returns the default scheme for a new cluster with the given number of drives. Two drives
-// are not supported, because the metadata quorum would need both, so the second drive would only
-// reduce availability.
+// are not supported: the metadata quorum would need both, so the cluster would be less available
+// than with one drive.
 func Default(drives int) (Scheme, error) {
 	switch {
 	case drives < 1 || drives == 2:

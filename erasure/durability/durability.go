@@ -26,20 +26,20 @@ import (
 // Year is the time unit of all failure rates.
 const Year = 365 * 24 * time.Hour
 
-// Cluster holds the parameters of a durability estimate.
+// Cluster describes the cluster whose durability is estimated.
 type Cluster struct {
 	Scheme erasure.Scheme
 	Drives int // at least k+m
 	Nodes  int // drives, and the shards of each object, are spread evenly over the nodes
 	// AFR is the annualized failure rate of a drive as a fraction, for example 0.015 for 1.5%.
 	AFR float64
-	// NodeAFR is the annualized rate at which a node fails with all of its drives. Zero ignores
-	// node failures.
+	// NodeAFR is the annualized rate at which a node fails with all of its drives. If it is zero,
+	// node failures are ignored.
 	NodeAFR float64
 	// Repair is the mean time from a failure until full redundancy is restored.
 	Repair time.Duration
-	// Objects is the number of objects larger than the inline limit. Each is placed on its drives
-	// independently.
+	// Objects is the number of objects that are too large to be stored inline. The drives of each
+	// object are chosen independently.
 	Objects float64
 }
 
@@ -80,15 +80,15 @@ func spreadEvenly(n, bins int) []int {
 	return out
 }
 
-// unavailability returns the fraction of time that a component with the given annual failure rate
-// is down.
+// unavailability returns the fraction of time that a component is down, given its annual failure
+// rate.
 func (c *Cluster) unavailability(rate float64) float64 {
 	repair := float64(c.Repair) / float64(Year)
 	return repair * rate / (1 + repair*rate)
 }
 
-// objectLossRate returns the annual rate at which an object with shards[i] shards on node i loses
-// more than m of them.
+// objectLossRate returns the annual rate at which an object loses more than m shards.
+// shardsPerNode[i] is the number of the object's shards on node i.
 func (c *Cluster) objectLossRate(shards []int, m int) (sum float64) {
 	u, v := c.unavailability(c.AFR), c.unavailability(c.NodeAFR)
 	for i, s := range shards {
@@ -116,8 +116,9 @@ func (c *Cluster) objectLossRate(shards []int, m int) (sum float64) {
 	return sum
 }
 
-// nodeLossDistribution returns the probabilities that 0, 1, … of the s shards on a node are
-// unavailable.
+// nodeLossDistribution returns a slice whose element i is the probability that exactly i of a
+// node's shards are unavailable. driveDown and nodeDown are the probabilities that a drive and a
+// node are down.
 func nodeLossDistribution(s int, u, v float64) []float64 {
 	out := make([]float64, s+1)
 	for i := range out {
@@ -141,8 +142,8 @@ func convolve(a, b []float64) []float64 {
 // of any object unavailable.
 func (c *Cluster) anyObjectLossRate(n, m int) (sum float64) {
 	u := c.unavailability(c.AFR)
-	// Compute the probability that a set of m+1 drives holds m+1 shards of a given object, and then
-	// of at least one object.
+	// Compute the probability that a set of m+1 drives holds m+1 shards of a given object. Then
+	// compute the probability that this is true for at least one object.
 	one := math.Exp(logChoose(n, m+1) - logChoose(c.Drives, m+1))
 	some := -math.Expm1(c.Objects * math.Log1p(-min(one, 1-1e-16)))
 	for j := m; j < c.Drives; j++ {

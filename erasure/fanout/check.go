@@ -20,8 +20,8 @@ func NewSketches(ref Ref, compare bool) []*sketch.Sketch {
 	return all
 }
 
-// CheckShard checks that shard i exists on its drive with the expected geometry. If to is not nil,
-// the drive also reads and verifies the whole shard, and computes its sketch.
+// CheckShard checks that shard i exists on its drive with the expected geometry. If dst is not nil,
+// the drive also reads and verifies the whole shard, and stores the shard's sketch in dst.
 func (f *Fanout) CheckShard(ctx context.Context, ref Ref, i int, to *sketch.Sketch) error {
 	name := ref.Drives[i]
 	if name.IsZero() {
@@ -45,8 +45,8 @@ func (f *Fanout) CheckShard(ctx context.Context, ref Ref, i int, to *sketch.Sket
 	return drive.Verify(ctx, want.Shard, to)
 }
 
-// Compare returns the shards that have valid checksums but are inconsistent with the other shards,
-// which indicates silent corruption. Shards without a sketch are ignored. An error of kind Damaged
+// Compare returns the shards that have valid checksums but are inconsistent with the other shards.
+// Such shards are silently corrupted. Shards without a sketch are ignored. An error of kind Corrupt
 // means that the shards are inconsistent, but too few remain to identify the corrupt ones.
 func (f *Fanout) Compare(ref Ref, sketches []*sketch.Sketch) (corrupt []int, err error) {
 	codec, err := f.codecs.Get(ref.Layout.Scheme)
@@ -60,7 +60,8 @@ func (f *Fanout) Compare(ref Ref, sketches []*sketch.Sketch) (corrupt []int, err
 		}
 	}
 	corrupt, err = codec.FindCorruptBlocks(sums)
-	// With K = 1 the shards are plain copies, and two copies of the same wrong object also agree.
+	// With K = 1 the shards are plain copies. A majority proves nothing, because two copies of the
+	// same incorrect data also match.
 	if err == nil && ref.Layout.K == 1 && len(corrupt) > 0 {
 		corrupt, err = nil, erasure.ErrInconsistentShards
 	}

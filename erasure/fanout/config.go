@@ -27,34 +27,36 @@ type Drives interface {
 type Config struct {
 	Drives Drives
 	// OnMemoryPressure is called shortly after a write starts to wait for memory, and then every
-	// second. It can be used to abort slow uploads. It must not block, and may be nil.
+	// second. The callback can abort slow uploads to free memory. It must not block, and may be
+	// nil.
 	OnMemoryPressure func()
 	// IsLocal reports whether a drive is on this machine, so that reading it needs no network
 	// transfer. If nil, all drives are local.
 	IsLocal func(id.Drive) bool
 	// Cache holds blocks read from remote drives for later reads. If nil, nothing is cached.
 	Cache *cache.Cache
-	// BroadcastInvalidation makes all nodes evict their cached blocks of a data ID, which may be
-	// corrupt (see EvictCached). It must not block, and may be nil.
+	// BroadcastInvalidation tells all nodes to evict their cached blocks of a data ID, because
+	// those blocks may be corrupt (see EvictCached). It must not block, and may be nil.
 	BroadcastInvalidation func(id.Data)
 	// OnDamage is called for each corrupt or missing shard, at most once per request. It may be
 	// called concurrently, and after the request has returned if the drive responds late. It must
 	// not block, and may be nil.
 	OnDamage func(node.Shard, id.Drive, error)
 	Logger   *slog.Logger
-	// BufferLimit lowers the limits on buffer memory for writes and for reads, in bytes. Zero keeps
-	// the defaults.
+	// BufferLimit is the maximum buffer memory in bytes, applied separately to writes and to reads.
+	// It can only lower the default limits. If it is zero, the defaults are used.
 	BufferLimit int64
 
 	// The remaining fields are set only by tests.
 
-	// maxPutBytes and maxGetBytes limit the block buffers of all writes and of all reads, and thus
-	// the number of concurrent requests. The default is 512 MiB each, or about 340 writes with 4+2.
-	// The budgets are separate because a copy holds memory from one while it waits for the other.
+	// maxPutBytes and maxGetBytes limit the total buffer memory of writes and of reads, and thus
+	// the number of concurrent requests. The default is 512 MiB each, enough for about 340 writes
+	// with a 4+2 scheme. The budgets are separate because copying an object holds memory from one
+	// budget while waiting for the other.
 	maxPutBytes, maxGetBytes int64
-	// readAheadBytes is the usage of either budget up to which a request may have more than one
-	// stripe in flight. The default is 96 stripes of 4+2. Higher values did not improve throughput
-	// with 64 clients.
+	// readAheadBytes is the threshold for reading ahead. A request may have more than one stripe in
+	// flight only while the usage of its budget stays within this many bytes. The default is 96
+	// stripes of a 4+2 scheme. Higher values did not improve throughput with 64 clients.
 	readAheadBytes int64
 	// hedgeMin and hedgeMax limit the delay before a hedged read is sent to another shard.
 	// hedgeInitial is the delay used until latencies have been measured. hedgeMax is also how long
@@ -67,7 +69,8 @@ type Config struct {
 
 const (
 	// putMemoryTimeout is how long a write waits for memory before it fails with kind.Unavailable.
-	// Slow uploads can hold all memory for hours, and a rejected client can try another node.
+	// Slow uploads can hold all memory for hours, so it is better to fail and let the client try
+	// another node.
 	putMemoryTimeout = 30 * time.Second
 	// stallTimeout is how long a sink may take for one stripe before the read releases its memory
 	// and continues in small chunks.
@@ -79,12 +82,13 @@ const (
 	// wait is extended by slowDriveGraceFraction of the time that the write has taken.
 	slowDriveGrace         = 500 * time.Millisecond
 	slowDriveGraceFraction = 0.5
-	// maxCommitGrace limits that wait after the body has been read, regardless of the write's
-	// duration. Until a record references them, the durable shards look like orphans to the sweep.
+	// maxCommitGrace is the maximum wait for slow drives after the body has been read, regardless
+	// of the write's duration. The wait must be short because the sweep treats durable shards as
+	// orphans until a record references them.
 	maxCommitGrace = 10 * time.Second
-	// maxStuck is the number of outstanding abandoned writes at which a drive is skipped, and the
-	// number of outstanding late reads at which it is tried last. Each of these operations pins a
-	// block buffer.
+	// maxStuck limits the blocked operations on a drive, each of which pins a block buffer. Writes
+	// skip a drive that has this many abandoned writes outstanding. Reads try a drive last if it
+	// has this many late reads outstanding.
 	maxStuck = 4
 )
 
@@ -176,8 +180,8 @@ func (r *Ref) validate() error {
 	return nil
 }
 
-// Close waits for the drive operations left behind by finished requests. It does not wait for
-// requests that are still in progress.
+// Close waits for drive operations that are still running after their request has finished. It does
+// not wait for requests that are still in progress.
 func (f *Fanout) Close() error {
 	f.background.Wait()
 	return nil

@@ -33,8 +33,8 @@ func (f *Fanout) deleteOrLog(ctx context.Context, data id.Data, drives []id.Driv
 	}
 }
 
-// runCleanup runs work in the background with a timeout of cleanupTimeout, and waits for it for at
-// most maxCleanupWait.
+// runCleanup calls the cleanup function in a new goroutine with a timeout of cleanupTimeout. It
+// returns when the function has finished or after maxCleanupWait, whichever comes first.
 func (f *Fanout) runCleanup(ctx context.Context, work func(context.Context)) {
 	done := make(chan struct{})
 	f.background.Go(func() {
@@ -51,9 +51,9 @@ func (f *Fanout) runCleanup(ctx context.Context, work func(context.Context)) {
 	}
 }
 
-// Delete removes shard i of data from drives[i], on all drives concurrently. Zero drive IDs are
-// skipped. If Delete returns nil, the deletion is durable. Otherwise the error lists every drive
-// that failed.
+// Delete deletes the shards with the given data ID concurrently, where drives[i] holds shard i.
+// Zero drive IDs are skipped. If Delete returns nil, the deletion is durable. Otherwise the error
+// lists every drive that failed.
 func (f *Fanout) Delete(ctx context.Context, data id.Data, drives []id.Drive) error {
 	errs := make([]error, len(drives))
 	var wg sync.WaitGroup

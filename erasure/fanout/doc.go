@@ -12,19 +12,20 @@
 // for their disks in parallel.
 //
 //  1. Put succeeds only if at least K+Margin shards are durable. On failure it deletes the shards
-//     from all drives that respond within the grace period, and deletes later commits as they
-//     complete. A drive that never responds keeps an orphan for the sweep.
+//     from all drives that respond within the grace period. Shards that are committed later are
+//     deleted when their commit completes. If a drive never responds, its shard is left for the
+//     orphan sweep.
 //  2. A spare replaces a drive that is missing or fails before it has written a stripe. For
 //     single-stripe data, a spare also replaces a drive that fails later. Otherwise the shard is
-//     lost and the others continue.
-//  3. A drive that is slower than a quorum of the others may delay a write by slowDriveGrace plus
-//     slowDriveGraceFraction of the write's duration in total, and by at most maxCommitGrace once
-//     enough shards are durable. After that the drive is abandoned and its shard is reported as
-//     missing. If the shard commits later and nothing references it, the sweep deletes it. At most
-//     M-Margin drives can be abandoned.
-//  4. A write keeps the memory for a stripe until it finishes, so it never waits for another write.
-//     A block that an abandoned drive still holds is not reused. A drive that holds maxStuck such
-//     blocks is skipped.
+//     lost and the other shards continue.
+//  3. A drive lags if it is slower than a quorum of the other drives. A write waits for lagging
+//     drives for a total of slowDriveGrace plus slowDriveGraceFraction of the write's duration.
+//     Once enough shards are durable, it waits at most maxCommitGrace. After that the drive is
+//     abandoned and its shard is reported as missing. If the shard commits later and nothing
+//     references it, the sweep deletes it. At most M-Margin drives can be abandoned.
+//  4. A write keeps the memory for one stripe until the write finishes, so it never waits for
+//     another write. A block that an abandoned drive still holds is not reused. A drive that holds
+//     maxStuck such blocks is skipped.
 //  5. Padding is always zero, regardless of the previous contents of the buffers.
 //  6. The caller's goroutine reads exactly Length bytes from src. An error from src aborts the
 //     write, even if it is returned together with the last bytes.
@@ -42,23 +43,23 @@
 //     check the shard's geometry against the request, so a stale, swapped or corrupt shard causes
 //     an error instead of bad data.
 //  2. Unreachable drives are not contacted. An error immediately triggers a read from another
-//     shard. A slow read does so after the hedge delay. This is the median of the drives' expected
-//     latencies (mean plus four deviations), clamped to fixed limits, or three times the time in
-//     which half of the stripe arrived, if that is less. Each shard is tried once per stripe, so
-//     there are at most M extra reads.
-//  3. Get does not wait for a late read, but lets it run for a while to measure the drive's
+//     shard. A slow read does so after the hedge delay, which is the smaller of two values. The
+//     first is the median of the drives' expected latencies (mean plus four deviations), clamped to
+//     fixed limits. The second is three times as long as half of the stripe took to arrive. Each
+//     shard is tried once per stripe, so there are at most M extra reads.
+//  3. Get does not wait for a late read, but lets it run for up to hedgeMax to measure the drive's
 //     latency. A drive that is much slower than the median is tried last, except for occasional
-//     background probes. So is a drive with maxStuck late reads outstanding.
+//     background probes. A drive with maxStuck late reads outstanding is also tried last.
 //  4. A corrupt block only lowers the priority of its shard. A stripe is readable as long as any K
-//     of its blocks are.
+//     of its blocks are readable.
 //  5. A read holds one stripe, or two if memory is plentiful. If the sink takes longer than
 //     stallTimeout for a stripe, the read releases everything except the block that the sink is
-//     using, and continues one sealed chunk at a time. This keeps slow clients from starving the
-//     others.
+//     using, and continues one sealed chunk at a time. This keeps slow clients from starving other
+//     clients.
 //
 // # Errors
 //
 // An error has kind Unavailable if the operation could succeed once unresponsive drives return, and
-// Damaged if it could not. It has kind Full if all failed drives are full, and Canceled if the
+// Corrupt if it could not. It has kind Full if all failed drives are full, and Canceled if the
 // context is done.
 package fanout

@@ -24,15 +24,16 @@ func (s span) hull(o span) span {
 // stripeFetch is the state of reading one stripe. It fetches either specific spans of the data
 // blocks, or a number of whole blocks from any shards. It is guarded by getOp.mu.
 type stripeFetch struct {
-	g           *getOp
-	n           int                  // stripe number
-	size        int                  // block size
-	want        [node.MaxShards]span // wanted span of each data block; empty if none
-	hull        span                 // smallest span that covers all wanted spans; decoding needs it from K blocks
-	quota       int                  // number of hull spans to fetch from any shards
+	g    *getOp
+	n    int                  // stripe number
+	size int                  // block size
+	want [node.MaxShards]span // wanted span of each data block; empty if none
+	// smallest span that covers all wanted spans; decoding needs this span from K blocks
+	hull        span
+	quota       int // if nonzero, the number of shards from which to read the hull span
 	reads       []*blockRead
 	readsBuf    [8]*blockRead // backing array for reads
-	unusedGrant int64         // bytes of the granted memory not yet used
+	unusedGrant int64         // bytes reserved for this stripe that have not been allocated yet
 	err         error
 	out         [node.MaxShards][]byte // result: the wanted bytes of each data block
 	decoded     [node.MaxShards]lease  // buffers of the decoded blocks
@@ -41,7 +42,7 @@ type stripeFetch struct {
 // blockRead is a single ReadBlock call.
 type blockRead struct {
 	g        *getOp
-	st       *stripeFetch // must not be accessed once detached
+	st       *stripeFetch // must not be accessed once detached is set
 	n        int          // stripe number
 	shard    int
 	span     span
@@ -49,7 +50,7 @@ type blockRead struct {
 	began    time.Time
 	latency  time.Duration // set when the drive responds; 0 for a cache hit
 	state    readState
-	slow     bool // hedged or a probe, so the fetch does not wait for it
+	slow     bool // the read is late or only measures latency, so the fetch does not wait for it
 	detached bool // the stripe was released, so the goroutine must free the buffer
 }
 
@@ -72,8 +73,9 @@ func (st *stripeFetch) startRead(shard int, sp span) *blockRead {
 	return r
 }
 
-// allocBuffer allocates a block from the memory granted for the stripe. Hedged reads and decoded
-// blocks can exceed the grant by at most M blocks, which are charged without waiting.
+// allocBuffer allocates a block from the memory reserved for the stripe. Hedged reads and decoding
+// can need up to M more blocks than were reserved. These extra blocks are charged to the budget
+// without waiting.
 func (st *stripeFetch) allocBuffer(size int) lease {
 	b := lease{block: st.g.f.blocks.get(size)}
 	if st.unusedGrant -= b.bytes(); st.unusedGrant < 0 {
@@ -82,7 +84,8 @@ func (st *stripeFetch) allocBuffer(size int) lease {
 	return b
 }
 
-// lease is a block together with the budget to which it is charged individually, if any.
+// lease holds a block buffer. If the buffer is not covered by its stripe's reservation, the lease
+// also records the budget that the buffer is charged to.
 type lease struct {
 	block   block // nil if the lease is empty
 	charged *budget.Budget
@@ -200,8 +203,8 @@ func (st *stripeFetch) ready() bool {
 	return st.countShards(readArrived) >= max(st.quota, st.g.layout.K)
 }
 
-// allWantedArrived reports whether every wanted span has been read directly, so that no decoding is
-// needed.
+// allWantedSpansArrived reports whether every wanted span has been read directly, so that no
+// decoding is needed.
 func (st *stripeFetch) allWantedArrived() bool {
 	for i := range st.want {
 		if !st.want[i].empty() && st.findRead(i, st.want[i], readArrived) == nil {
@@ -211,8 +214,8 @@ func (st *stripeFetch) allWantedArrived() bool {
 	return true
 }
 
-// findRead returns a read of the shard that is in the given state and covers sp, or nil if there is
-// none.
+// findRead returns a read of the shard that is in the given state and covers the span sp. It
+// returns nil if there is no such read.
 func (st *stripeFetch) findRead(shard int, sp span, state readState) *blockRead {
 	for _, r := range st.reads {
 		if r.shard == shard && r.state == state && r.span.covers(sp) {
@@ -222,8 +225,8 @@ func (st *stripeFetch) findRead(shard int, sp span, state readState) *blockRead 
 	return nil
 }
 
-// countShards returns the number of shards that have a read in the given state covering the hull.
-// Slow reads do not count as pending.
+// countShards returns the number of shards with a read that is in the given state and covers
+// st.hull. Slow reads do not count as pending.
 func (st *stripeFetch) countShards(state readState) int {
 	n := 0
 	for i := range st.g.shards {
@@ -234,8 +237,8 @@ func (st *stripeFetch) countShards(state readState) int {
 	return n
 }
 
-// allWantedInFlight reports whether every wanted span has arrived or has a pending read that is not
-// slow. If so, no further reads are needed.
+// allWantedSpansInFlight reports whether every wanted span has arrived or has a pending read that
+// is not slow. If so, no further reads are needed.
 func (st *stripeFetch) allWantedInFlight() bool {
 	if st.quota > 0 {
 		return false
@@ -279,8 +282,8 @@ func (st *stripeFetch) issueReads() {
 	}
 }
 
-// nextCandidate returns the best shard from which the hull has not been requested yet, or -1 if
-// there is none.
+// nextCandidate returns the best-ranked shard from which st.hull has not been requested yet, or -1
+// if there is none.
 func (st *stripeFetch) nextCandidate() int {
 	best, bestRank := -1, rankNever
 	for i := range st.g.shards {
@@ -318,8 +321,9 @@ func (st *stripeFetch) alreadyTried(shard int) bool {
 	return false
 }
 
-// assemble fills out with the wanted spans of a ready stripe, decoding them if necessary. The
-// caller must not hold the lock. Pending reads do not touch the buffers that it uses.
+// assemble stores the wanted spans of a ready stripe in st.out, decoding them if necessary. The
+// caller must not hold getOp.mu. Decoding without the lock is safe because pending reads use other
+// buffers.
 func (st *stripeFetch) assemble() error {
 	g := st.g
 	g.mu.Lock()
@@ -354,7 +358,7 @@ func (st *stripeFetch) assemble() error {
 	return st.decode(blocks[:len(g.shards)], missing[:len(g.shards)])
 }
 
-// decode reconstructs the hull span of each missing data block.
+// decode reconstructs the byte range st.hull of each missing data block.
 func (st *stripeFetch) decode(blocks [][]byte, missing []bool) error {
 	g := st.g
 	size := st.hull.to - st.hull.from
@@ -392,7 +396,7 @@ func (st *stripeFetch) releaseExcept(keep int) {
 		case r.state == readPending:
 			r.detached = true
 			g.shards[r.shard].health.lateReads.Add(1)
-			r.buf.charge(g.budget) // the grant is reused for the next stripe
+			r.buf.charge(g.budget) // charge the buffer separately, because the next stripe reuses the reservation
 		case r.shard == keep && r.state == readArrived && st.decoded[keep].block == nil:
 			st.reads = append(st.reads, r)
 		default:

@@ -11,7 +11,7 @@ import (
 	"holdfast/internal/wait"
 )
 
-// getOp is the state of one Get, or of the read side of a rebuild.
+// getOp holds the state of one Get call, or of the reads for one rebuild.
 type getOp struct {
 	f          *Fanout
 	ref        Ref
@@ -31,7 +31,7 @@ type getOp struct {
 	cur          *stripeFetch   // the stripe being passed to the sink
 	next         *stripeFetch   // the stripe being prefetched, or nil
 	sinkBlock    int            // index of the data block that the sink is using, or -1
-	stalled      bool           // the sink timed out; cur and next are released except for its block
+	stalled      bool           // the sink timed out, and all buffers except the one it is using have been released
 	hasLateReads bool           // a stripe completed without waiting for one of its reads
 }
 
@@ -96,7 +96,7 @@ func (f *Fanout) newGetOp(ctx context.Context, ref Ref) (*getOp, func(), error) 
 		late := g.hasLateReads
 		g.mu.Unlock()
 		if late && ctx.Err() == nil {
-			// Let late reads finish, or the latency of a slow drive would never be measured.
+			// Let late reads finish. Otherwise the latency of a slow drive would never be measured.
 			time.AfterFunc(f.cfg.hedgeMax, cancel)
 		} else {
 			cancel()
@@ -108,9 +108,11 @@ func (f *Fanout) newGetOp(ctx context.Context, ref Ref) (*getOp, func(), error) 
 	}, nil
 }
 
-// forEachStripe fetches stripes first through last as configured by plan, and passes them to use in
-// order. It waits for memory only for the first stripe. It prefetches a second one only if memory
-// is available, so a read that has started never waits for another read.
+// forEachStripe fetches the stripes in the range [first, last] and calls fn for each one in order.
+// The configure callback selects the parts of each stripe to read.
+//
+// Only the first stripe waits for memory. The next stripe is prefetched only if memory is
+// available, so a read that has started never waits for another read.
 func (g *getOp) forEachStripe(ctx context.Context, first, last int, plan func(*stripeFetch), use func(*stripeFetch) error) error {
 	cur := g.newFetch(first, plan)
 	stripeBytes := cur.bufferBytes()

@@ -45,7 +45,8 @@ func (d *driveHealth) recordLatency(latency time.Duration) {
 	d.devNS.Store(dev + (max(diff, -diff)-dev)/4)
 }
 
-// expectedLatency returns a latency that reads rarely exceed, or 0 if there are no samples.
+// expectedLatency returns an estimated upper bound on the drive's read latency: the mean plus four
+// deviations. It returns 0 if there are no samples.
 func (d *driveHealth) expectedLatency() time.Duration {
 	return time.Duration(d.meanNS.Load() + 4*d.devNS.Load())
 }

@@ -7,7 +7,7 @@ import "time"
 // most M more reads than decoding requires.
 func (st *stripeFetch) hedge() (next time.Duration) {
 	threshold := st.hedgeThreshold()
-	// include the reads added by issueReads, because a hedged read can be late too
+	// Recheck the length on each iteration, because issueReads appends reads that can be late too.
 	for i := 0; i < len(st.reads); i++ {
 		r := st.reads[i]
 		if r.state != readPending || r.slow || st.nextCandidate() < 0 {
@@ -15,8 +15,8 @@ func (st *stripeFetch) hedge() (next time.Duration) {
 		}
 		waited := time.Since(r.began)
 		if left := threshold - waited; left > 0 {
-			// Arriving reads lower the threshold without waking this goroutine, so poll at doubling
-			// intervals.
+			// Reads that complete can lower the threshold without waking this goroutine, so check
+			// again at intervals that double each time.
 			left = min(left, max(waited, st.g.f.cfg.hedgeMin))
 			if next == 0 || left < next {
 				next = left
@@ -30,9 +30,9 @@ func (st *stripeFetch) hedge() (next time.Duration) {
 	return next
 }
 
-// hedgeThreshold returns how long a read may take before it counts as late. The latency history may
-// be stale, so it also considers the completed reads of the same stripe, which reflect the current
-// load.
+// hedgeThreshold returns how long a read may take before it counts as late. Because the latency
+// history may be stale, the threshold also depends on the completed reads of the same stripe, which
+// reflect the current load.
 func (st *stripeFetch) hedgeThreshold() time.Duration {
 	g, n, longest := st.g, 0, time.Duration(0)
 	for _, r := range st.reads {
@@ -47,12 +47,11 @@ func (st *stripeFetch) hedgeThreshold() time.Duration {
 	return min(g.hedgeDelay, max(peerLatencyFactor*longest, g.f.cfg.hedgeMin))
 }
 
-// peerLatencyFactor is how long a read may take, as a multiple of the time in which half of its
-// stripe arrived.
+// peerLatencyFactor determines when a read is late compared with the other reads of its stripe. A
+// read is late if it takes this many times as long as half of the stripe took to arrive.
 const peerLatencyFactor = 3
 
-// demoteSlowShards marks shards with late reads as slow, so that they are tried last from the next
-// stripe on.
+// demoteSlowShards marks shards with late reads as slow, so that subsequent stripes try them last.
 func (st *stripeFetch) demoteSlowShards() {
 	for _, r := range st.reads {
 		if r.state == readPending && r.slow {

@@ -25,9 +25,9 @@ type PutSpec struct {
 	// Margin is the number of shards beyond K that must be durable. It must be between 1 and M, or
 	// 0 if M is 0.
 	Margin int
-	// Inspect, if set, is called with the bytes of src in order. The calls are sequential, and run
-	// in a separate goroutine while Put is still reading. They all complete before Put returns.
-	// Inspect must not modify or retain data.
+	// Inspect, if set, is called with the bytes read from the source, in order. The calls are
+	// sequential, and run in a separate goroutine while Put is still reading. They all complete
+	// before Put returns. Inspect must not modify or retain its argument.
 	Inspect func(data []byte)
 }
 
@@ -48,9 +48,9 @@ func (s *PutSpec) validate() (erasure.Layout, error) {
 	return l, nil
 }
 
-// BlockLen returns the PutSpec.BlockLen to use for a new write. It returns a long block while there
-// is enough memory to read ahead, and a short one otherwise, so that each write uses less memory
-// under high concurrency.
+// BlockLen returns the PutSpec.BlockLen to use for a new write. It returns erasure.LongBlockLen if
+// there is enough memory to read ahead. Otherwise it returns the shorter erasure.BlockLen, so that
+// each write uses less memory under high concurrency.
 func (f *Fanout) BlockLen(s erasure.Scheme) int {
 	long := erasure.LongBlockLen(s.K)
 	if f.putBudget.CanAcquire(int64(stripesInFlight*s.Shards()) * blockBytes(long)) {
@@ -210,9 +210,9 @@ func (p *putOp) startShards() {
 	}
 }
 
-// acquireStripe returns buffers for stripe n. It allocates new ones if the budget allows, and
-// otherwise waits to reuse a stripe that every live shard has written. A write keeps its memory
-// until it finishes, so once started it never waits for another write.
+// acquireStripe returns buffers for stripe n. It allocates new buffers if the budget allows.
+// Otherwise it waits to reuse those of a stripe that every live shard has written. A write that has
+// started never waits for another write, because it keeps its memory until it finishes.
 func (p *putOp) acquireStripe(ctx context.Context, n int) (*stripe, error) {
 	var lag lagTimer
 	defer lag.stop()

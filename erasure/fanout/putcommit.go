@@ -33,8 +33,8 @@ func (l *lagTimer) elapsed() time.Duration {
 	return time.Since(l.start)
 }
 
-// wait blocks until wake is signaled or ctx is done. While drives are lagging, it also returns
-// after timeout.
+// wait blocks until the wake channel is signaled or ctx is done. While drives are lagging, it also
+// returns when the timeout expires.
 func (l *lagTimer) wait(ctx context.Context, wake <-chan struct{}, timeout time.Duration) error {
 	var expired <-chan time.Time
 	if l.active() {
@@ -60,8 +60,8 @@ func (l *lagTimer) stop() {
 	}
 }
 
-// remainingGrace returns how much longer the write may wait for slow drives, given that the current
-// wait has lasted for lag.
+// remainingGrace returns how much longer the write may wait for slow drives. currentWait is the
+// duration so far of the wait in progress.
 func (p *putOp) remainingGrace(lag time.Duration) time.Duration {
 	waited := p.lagged + lag
 	worked := time.Since(p.began) - waited
@@ -97,8 +97,8 @@ func (p *putOp) waitForCommits(ctx context.Context) error {
 	}
 }
 
-// finish completes the write and releases its buffers, rolling back if err is not nil. Afterwards
-// only abandoned shards may access a block, and only the one that they own.
+// finish completes the write and releases its buffers. If err is not nil, it rolls the write back.
+// After finish returns, the only blocks still in use are those owned by abandoned shards.
 func (p *putOp) finish(ctx context.Context, err error) ([]id.Drive, error) {
 	if err != nil {
 		p.abortShards()
@@ -160,7 +160,7 @@ func (p *putOp) abortShards() {
 	}
 }
 
-// rollback deletes the shards that a failed write has or may have committed.
+// rollback deletes every shard that a failed write may have committed.
 func (p *putOp) rollback(ctx context.Context, drives []id.Drive) {
 	p.f.runCleanup(ctx, func(ctx context.Context) { p.deleteAllShards(ctx, drives) })
 }

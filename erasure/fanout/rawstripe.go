@@ -47,8 +47,8 @@ func (f *Fanout) ReadStripe(ctx context.Context, ref Ref, n int) (*RawStripe, er
 		return nil, err
 	}
 	s := &RawStripe{codec: codec, layout: ref.Layout, n: n, blocks: make([][]byte, len(ref.Drives)), f: f, budget: f.getBudget}
-	// Reserve memory for all blocks, for the blocks decoded for comparison, and for two copies of
-	// the data.
+	// Reserve memory for all blocks, for the decoded blocks that they are compared with, and for
+	// two copies of the data.
 	memory := blockBytes(ref.Layout.BlockSize(n)) * int64(2*ref.Layout.Shards()+ref.Layout.K)
 	if err := f.getBudget.Acquire(ctx, memory); err != nil {
 		return nil, fmt.Errorf("fanout: read stripe %d of %s: %w", n, ref.Data, err)
@@ -148,7 +148,8 @@ func (s *RawStripe) decodeByMajority() (data []byte, v Verdict, ok bool) {
 		return nil, v, false
 	}
 	wrong, err := s.codec.FindCorruptBlocks(s.blocks)
-	// With K = 1 the shards are plain copies, and two copies of the same wrong object also agree.
+	// With K = 1 the shards are plain copies. A majority proves nothing, because two copies of the
+	// same incorrect data also match.
 	if err != nil || s.layout.K == 1 && len(wrong) > 0 {
 		return nil, v, false
 	}

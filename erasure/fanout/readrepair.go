@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// maxConcurrentReadRepairs is the maximum number of read repairs in progress. Further requests
-	// are dropped, and the next reader triggers them again.
+	// maxConcurrentReadRepairs is the maximum number of read repairs in progress. Additional
+	// repairs are skipped, and are triggered again by the next read of the data.
 	maxConcurrentReadRepairs = 4
 	// The timeout for repairing a shard is readRepairBaseTimeout plus one second per
 	// readRepairMinRate bytes. It is generous because the repair reads from many drives.
@@ -21,14 +21,14 @@ const (
 	readRepairMinRate     = 1 << 20
 )
 
-// StartReadRepair repairs silently corrupted shards in place, in the background. In each given
-// stripe it rebuilds the corrupt blocks from the intact blocks only, because a block that the
-// reader could not read may be corrupt too. Other stripes are not modified, since different shards
-// may be corrupt there. If no shard is corrupt, the bad data came from a cache, so the caches are
-// invalidated.
+// StartReadRepair repairs silently corrupted shards in place, in the background. The verdicts map
+// is keyed by stripe number. In each of these stripes, the corrupt blocks are rebuilt only from
+// blocks known to be intact, because a block that was unreadable may be corrupt too. Other stripes
+// are not modified, since different shards may be corrupt there. If no shard is corrupt, the bad
+// data came from a cache, so the caches are invalidated.
 //
-// It does nothing if too many repairs are in progress, or if this data is already being repaired.
-// The next reader will detect the corruption again.
+// StartReadRepair does nothing if too many repairs are in progress, or if this data is already
+// being repaired. The next reader will detect the corruption again.
 func (f *Fanout) StartReadRepair(ref Ref, stripes map[int]Verdict) {
 	var corrupt []int
 	for _, v := range stripes {
@@ -61,17 +61,19 @@ func (f *Fanout) StartReadRepair(ref Ref, stripes map[int]Verdict) {
 	})
 }
 
-// repairShard repairs shard i. It times out even if the drive hangs and ignores the context. Such a
-// drive receives no further repairs until the call returns.
+// repairShard repairs shard i. It times out even if the drive hangs and ignores the context. A hung
+// drive receives no further repairs until its blocked operation returns.
 func (f *Fanout) repairShard(ref Ref, i int, stripes map[int]Verdict) error {
 	ctx, cancel := context.WithTimeout(context.Background(), readRepairBaseTimeout+time.Duration(ref.Layout.ShardLen()/readRepairMinRate)*time.Second)
 	done := make(chan error, 1)
 	f.background.Go(func() {
 		defer cancel()
 		err := f.rewriteShard(ctx, ref, i, stripes)
-		f.InvalidateCaches(ref.Data) // even on error, because the response to a commit can be lost
+		// invalidate even on error, because the commit may have succeeded and its response been
+		// lost
+		f.InvalidateCaches(ref.Data)
 		if err == nil {
-			// makes the repair worker compare the shards again
+			// Report the shard so that the repair worker compares the shards again.
 			f.cfg.OnDamage(ref.Layout.Spec(ref.Data, i).Shard, ref.Drives[i], ErrReadRepaired)
 			f.stats.readRepairs.Add(1)
 			f.cfg.Logger.Info("repaired a silently corrupted shard", "data", ref.Data, "shard", i)
@@ -105,8 +107,8 @@ func (f *Fanout) repairShard(ref Ref, i int, stripes map[int]Verdict) error {
 // again.
 var ErrReadRepaired = errors.New("shard was silently corrupted and has just been repaired")
 
-// rewriteShard rewrites shard i, replacing the blocks that are marked as corrupt in stripes or that
-// fail their checksum.
+// rewriteShard rewrites shard i, replacing the blocks that fail their checksum or that a verdict
+// lists as corrupt.
 func (f *Fanout) rewriteShard(ctx context.Context, ref Ref, i int, stripes map[int]Verdict) error {
 	drive, ok := f.cfg.Drives.Drive(ref.Drives[i])
 	if !ok || f.health.forDrive(ref.Drives[i]).abandonedWrites.Load() > 0 {
@@ -179,7 +181,8 @@ func (f *Fanout) EvictCached(data id.Data) {
 	}
 }
 
-// WaitForReadRepair blocks until any repair of data started by StartReadRepair has finished.
+// WaitForReadRepair blocks until the read repair of the given data ID has finished. It returns
+// immediately if no repair is in progress.
 func (f *Fanout) WaitForReadRepair(ctx context.Context, data id.Data) error {
 	done, busy := f.repairDone.Load(data)
 	if !busy {

@@ -14,20 +14,21 @@ import (
 	"holdfast/node"
 )
 
-// Rebuild reconstructs the missing shards of ref and writes shard missing[i] to drive to[i], which
-// may be its original drive. If it returns an error, some shards may already have been written.
+// Rebuild reconstructs the missing shards of ref and writes shard missing[i] to the drive
+// targets[i], which may be the shard's original drive. If Rebuild returns an error, some shards may
+// already have been written.
 //
 // If more than K blocks of a stripe are readable, one extra block is used for verification. On a
-// mismatch all blocks are read, and those outvoted by the others are excluded and reported. If only
-// K blocks are readable, the result is compared with any surviving blocks of the missing shards,
-// and a mismatch returns erasure.ErrInconsistentShards.
+// mismatch all blocks are read, and blocks that disagree with the majority are excluded and
+// reported. If only K blocks are readable, the result is compared with any surviving blocks of the
+// missing shards, and a mismatch returns erasure.ErrInconsistentShards.
 func (f *Fanout) Rebuild(ctx context.Context, ref Ref, missing []int, to []id.Drive) error {
 	return f.rebuild(ctx, ref, missing, to, false)
 }
 
 // RebuildVerified is like Rebuild, but fails with kind.Unavailable if only K blocks of a stripe are
-// readable. Use it for shards that are not lost, which must not be replaced by a shard built from a
-// corrupt source.
+// readable. Use it to replace shards that still exist, so that a good shard is never replaced by
+// one decoded from corrupt blocks.
 func (f *Fanout) RebuildVerified(ctx context.Context, ref Ref, missing []int, to []id.Drive) error {
 	return f.rebuild(ctx, ref, missing, to, true)
 }
@@ -77,7 +78,7 @@ type rebuildOp struct {
 	want           []bool
 	mustVerify     bool          // see RebuildVerified
 	partlyReadable []int         // missing shards that may still have readable blocks
-	oldBlock       []byte        // buffer for reading those blocks
+	oldBlock       []byte        // buffer for reading the blocks of partlyReadable shards
 	writers        []node.Writer // one per missing shard
 }
 
@@ -157,9 +158,9 @@ func (b *rebuildOp) rebuildStripe(ctx context.Context, st *stripeFetch) error {
 	})
 }
 
-// compareWithOldBlocks compares blocks that were decoded from exactly K sources with the blocks
-// that they replace. A shard with one corrupt block still has intact ones, and they may be the only
-// evidence that a source is corrupt.
+// compareWithOldBlocks compares blocks that were decoded from exactly K shards with the old blocks
+// that they replace. A shard with one corrupt block still has intact blocks, which may be the only
+// evidence that one of the K shards is corrupt.
 func (b *rebuildOp) compareWithOldBlocks(ctx context.Context, st *stripeFetch, rebuilt [][]byte) error {
 	for _, i := range slices.Clone(b.partlyReadable) {
 		if b.oldBlock == nil {
@@ -177,7 +178,7 @@ func (b *rebuildOp) compareWithOldBlocks(ctx context.Context, st *stripeFetch, r
 }
 
 // decodeInconsistentStripe reads all blocks of an inconsistent stripe, excludes the corrupt ones,
-// and decodes the missing blocks into rebuilt.
+// and decodes the missing blocks into the rebuilt slice.
 func (b *rebuildOp) decodeInconsistentStripe(ctx context.Context, n int, rebuilt [][]byte) error {
 	g := b.g
 	st := g.newFetch(n, func(st *stripeFetch) {
@@ -221,15 +222,15 @@ func (b *rebuildOp) decodeInconsistentStripe(ctx context.Context, n int, rebuilt
 	return nil
 }
 
-// errInconsistentShard is reported for a shard that has valid checksums but is outvoted by the
-// other shards.
+// errInconsistentShard is reported for a shard that has valid checksums but disagrees with the
+// majority of the shards.
 var errInconsistentShard = errors.New("silent corruption: shard is inconsistent with the other shards")
 
 func (b *rebuildOp) commit(ctx context.Context) error {
 	return b.forEachMissing(func(j int) error { return b.writers[j].Commit(ctx) })
 }
 
-// forEachMissing calls step concurrently for each missing shard, and returns the first error.
+// forEachMissingShard calls fn concurrently for each missing shard, and returns the first error.
 func (b *rebuildOp) forEachMissing(step func(j int) error) error {
 	errs := make([]error, len(b.missing))
 	var wg sync.WaitGroup

@@ -17,7 +17,7 @@ type shardWrite struct {
 	health       *driveHealth
 	commitCalled bool    // Commit was called, so the shard may be durable on drive
 	busy         *stripe // stripe whose block the drive is currently writing
-	owned        block   // block handed over to an abandoned write
+	owned        block   // block that an abandoned write still uses and must free
 	err          error   // most recent failure
 }
 
@@ -128,9 +128,9 @@ func (p *putOp) writeToDrive(i int, drive node.Drive) error {
 // the caller.
 var errWriteFinished = fmt.Errorf("fanout: write has already finished")
 
-// borrowBlock waits until stripe n is encoded, and returns the block for shard i. It returns nil if
-// the shard should no longer be written. It does not return the stripe, which may be reused as soon
-// as the lock is released.
+// borrowBlock waits until stripe n is encoded, and returns the block for shard i and its checksum.
+// It returns nil if the shard should no longer be written. The stripe itself is not returned,
+// because it may be reused as soon as the lock is released.
 func (p *putOp) borrowBlock(i, n int) (block []byte, sum uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -164,7 +164,8 @@ func (p *putOp) returnBlock(i int, ok bool) bool {
 		return true
 	}
 	s.pos++
-	// Wake the caller if a stripe has become free, or if only slow drives are delaying it.
+	// Wake the goroutine running Put if a stripe has become free, or if only slow drives are
+	// delaying the write.
 	if p.minStripesWritten() == s.pos || p.isLagging() {
 		p.notify()
 	}
@@ -193,12 +194,12 @@ func (p *putOp) recordResult(i int, drive node.Drive, err error) bool {
 		if s.state == shardAbandoned {
 			s.health.abandonedWrites.Add(-1)
 		} else if s.state == shardWriting {
-			// Deleting the shard takes time, and abandon must not count a write that has already
-			// returned.
+			// Mark the shard as lost before the slow deletion below, so that abandon does not count
+			// this finished write as outstanding.
 			s.state = shardLost
 		}
 		late := s.commitCalled
-		if late && !p.failed { // if the write still fails, rollback deletes this shard too
+		if late && !p.failed { // if the write fails later, rollback deletes this shard too
 			p.uncertain = append(p.uncertain, uncertainShard{drive: drive, shard: p.shardID(i)})
 			late = false
 		}
@@ -219,7 +220,7 @@ func (p *putOp) recordResult(i int, drive node.Drive, err error) bool {
 	if s.commitCalled {
 		p.uncertain = append(p.uncertain, uncertainShard{drive: drive, shard: p.shardID(i)})
 	}
-	// A spare needs all stripes, so retry only if the first one is still buffered.
+	// A spare drive must receive every stripe, so retry only if the first stripe is still buffered.
 	if s.pos == 0 || p.numStripes == 1 {
 		s.pos, s.health = 0, nil
 		return false
@@ -228,7 +229,7 @@ func (p *putOp) recordResult(i int, drive node.Drive, err error) bool {
 	return true
 }
 
-// The methods below are called by the caller's goroutine with putOp.mu held.
+// The methods below are called by the goroutine running Put, with putOp.mu held.
 
 func (p *putOp) countShards(state shardState) int {
 	n := 0
@@ -264,8 +265,8 @@ func (p *putOp) minStripesWritten() int {
 
 // isLagging reports whether only slow drives are delaying the write. This is the case if a quorum
 // has written all encoded stripes, and the encoder and inspector are ahead of the slowest drive.
-// Being one stripe behind does not count, because even a marginally slower drive ends up there and
-// causes only a marginal delay.
+// Merely being one stripe behind the other drives is not lagging: even a marginally slower drive
+// falls that far behind, and it causes little delay.
 func (p *putOp) isLagging() bool {
 	if p.processedStripes() <= p.minStripesWritten() {
 		return false

@@ -8,7 +8,8 @@ import (
 	"holdfast/node"
 )
 
-// shardSource is a reader's view of one shard. Its mutable fields are guarded by getOp.mu.
+// shardSource holds the state of one shard during a read. Its mutable fields are guarded by
+// getOp.mu.
 type shardSource struct {
 	drive       node.Drive // nil if the drive is unreachable
 	health      *driveHealth
@@ -19,7 +20,7 @@ type shardSource struct {
 	slow        bool // decoding from other shards is expected to be faster
 	probe       bool // slow, but gets one background read to measure its latency
 	localParity bool // parity shard on a local drive
-	remoteData  bool // remote data shard that is replaced by a local parity shard
+	remoteData  bool // data shard on a remote drive; a local parity shard is read instead
 	cached      bool // blocks may be read from and added to Config.Cache
 	reported    bool
 }
@@ -106,8 +107,8 @@ func (g *getOp) enableCache() {
 }
 
 // demoteStuckDrives marks drives with maxStuck outstanding late reads as slow, because another read
-// would also block and pin a buffer. It does nothing if more than M drives qualify. The whole
-// system is then overloaded, and decoding would add to the load.
+// would also block and pin a buffer. If more than M drives qualify, it marks none of them, because
+// the whole system is overloaded and decoding would add to the load.
 func (g *getOp) demoteStuckDrives() {
 	var stuck [node.MaxShards]bool
 	count := 0
@@ -155,9 +156,9 @@ func (g *getOp) applyLatencyEstimates() {
 	}
 }
 
-// preferLocalParity substitutes local parity shards for remote data shards, because decoding a byte
-// costs a sixth as much as fetching it. It is used only for reads of at least one stripe, since
-// decoding needs whole blocks.
+// preferLocalParity arranges for local parity shards to be read instead of remote data shards,
+// because fetching a byte costs six times as much as decoding it. It is used only for reads of at
+// least one stripe, since decoding needs whole blocks.
 func (g *getOp) preferLocalParity() {
 	if g.f.cfg.IsLocal == nil {
 		return

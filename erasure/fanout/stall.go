@@ -12,9 +12,9 @@ import (
 var errStalled = errors.New("fanout: the sink stalled")
 
 // streamStripes reads whole stripes with prefetching, and returns the position reached. If the sink
-// takes longer than stallTimeout for a stripe, it releases all memory except the sink's current
-// block and returns errStalled. Otherwise a few slow clients could hold the whole budget and block
-// all reads.
+// takes longer than stallTimeout for a stripe, streamStripes releases all memory except the sink's
+// current block and returns errStalled. This prevents a few slow clients from holding the whole
+// budget and blocking all reads.
 func (g *getOp) streamStripes(ctx context.Context, pos, end int64, sink func([]byte) error) (int64, error) {
 	g.mu.Lock()
 	g.budget, g.stalled, g.sinkBlock = g.f.getBudget, false, -1
@@ -43,8 +43,8 @@ func (g *getOp) streamStripes(ctx context.Context, pos, end int64, sink func([]b
 	return pos, err
 }
 
-// lendBlock returns data block i and marks it as in use by the sink. A negative i marks no block as
-// in use.
+// lendBlock returns data block i and marks it as in use by the sink. If i is negative, it clears
+// the mark.
 func (g *getOp) lendBlock(st *stripeFetch, i int) ([]byte, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -58,8 +58,8 @@ func (g *getOp) lendBlock(st *stripeFetch, i int) ([]byte, error) {
 	return st.out[i], nil
 }
 
-// onStall frees all buffers except the one that the stalled sink is using, which it charges to the
-// budget for stalled readers.
+// onStall frees all buffers except the one that the stalled sink is using. That buffer is charged
+// to the budget for stalled readers.
 func (g *getOp) onStall() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -82,9 +82,9 @@ func (g *getOp) onStall() {
 	g.granted = 0
 }
 
-// streamChunks serves a stalled sink one sealed chunk at a time, using at most one block outside
-// the read budget. It returns early once the sink has kept up for a whole stripe and memory is
-// available.
+// streamChunks passes data to a stalled sink one sealed chunk at a time. It uses at most one block,
+// which is not charged to the read budget. It returns early once the sink has kept up for a whole
+// stripe and memory is available.
 func (g *getOp) streamChunks(ctx context.Context, pos, end int64, sink func([]byte) error) (int64, error) {
 	g.mu.Lock()
 	g.budget, g.stripeBytes = g.f.stalledBudget, 0
@@ -96,7 +96,8 @@ func (g *getOp) streamChunks(ctx context.Context, pos, end int64, sink func([]by
 		if err := g.readChunk(ctx, pos, to, sink); err != nil {
 			return pos, err
 		}
-		// Require twice the rate at which the sink would stall again.
+		// To resume reading whole stripes, the sink must be at least twice as fast as the rate that
+		// counts as a stall.
 		if stripe := g.layout.StripeLen(); time.Since(began) > time.Duration(float64(stallTimeout)/2*float64(to-pos)/float64(stripe)) {
 			fastBytes = 0
 		} else if fastBytes += to - pos; fastBytes >= stripe {
@@ -138,7 +139,8 @@ func (g *getOp) readChunk(ctx context.Context, pos, to int64, sink func([]byte) 
 	return nil
 }
 
-// chunkEnd returns the end of the sealed chunk that contains pos, limited to the end of its block.
+// chunkEnd returns the end offset of the sealed chunk that contains pos, or the end offset of the
+// chunk's block if that comes first.
 func (g *getOp) chunkEnd(pos int64) int64 {
 	n := g.layout.Stripe(pos)
 	size := int64(g.layout.BlockSize(n))

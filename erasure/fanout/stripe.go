@@ -18,7 +18,7 @@ type stripe struct {
 	sums    [node.MaxShards]uint64 // checksums of slices, set by encode
 }
 
-// newStripe allocates a stripe with count blocks of up to size bytes.
+// newStripe allocates a stripe with the given number of blocks and maximum block size.
 func (f *Fanout) newStripe(count, size int) *stripe {
 	s := f.stripePool.Get().(*stripe)
 	s.count = count
@@ -46,8 +46,8 @@ func (s *stripe) reset(n, dataLen, size int) {
 
 func (s *stripe) blocks() [][]byte { return s.slices[:s.count] }
 
-// encode computes the parity blocks and the checksum of every block. The checksums accompany the
-// blocks to the drives and back.
+// encode computes the parity blocks and the checksum of every block. Each checksum is sent to the
+// drive with its block, and is returned when the block is read.
 func (s *stripe) encode(c *erasure.Codec) error {
 	if err := c.Encode(s.blocks()); err != nil {
 		return err
@@ -64,13 +64,13 @@ func (s *stripe) data(i int) []byte {
 	return s.slices[i][:max(0, min(s.size, left))]
 }
 
-// fill reads the data into the k data blocks and zeroes the padding. It calls filled after each
-// block.
+// fill reads from src into the k data blocks and zeroes the padding. After each block, it calls the
+// progress callback with the number of bytes read.
 func (s *stripe) fill(src io.Reader, k int, filled func(bytes int)) error {
 	first := *s.bufs[0]
 	if k > 1 && s.dataLen <= cap(first)-node.BlockTrailer {
-		// Read a short stripe in one call and then split it into blocks. An encrypting reader needs
-		// space for whole chunks to work in place.
+		// Read a short stripe in one call and then split it into blocks, because a reader that
+		// encrypts in place needs space for whole chunks.
 		whole := first[:s.dataLen]
 		if err := readFull(src, whole); err != nil {
 			return err
@@ -96,8 +96,8 @@ func (s *stripe) fill(src io.Reader, k int, filled func(bytes int)) error {
 	return nil
 }
 
-// readFull is like io.ReadFull, but does not discard an error returned with the last bytes. A body
-// whose signature or checksum fails at the end must not be stored.
+// readFull is like io.ReadFull, but does not discard an error returned with the last bytes. Such an
+// error can report an invalid signature or checksum, in which case the body must not be stored.
 func readFull(src io.Reader, p []byte) error {
 	for len(p) > 0 {
 		n, err := src.Read(p)

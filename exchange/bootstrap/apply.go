@@ -24,7 +24,7 @@ import (
 	"holdfast/object"
 )
 
-// retryInterval is the delay between attempts to apply the file.
+// retryInterval is the delay between attempts to apply the bootstrap file.
 const retryInterval = 10 * time.Second
 
 // Users stores users, groups, policies and access keys. It is implemented by *access.Store.
@@ -61,7 +61,8 @@ type Source struct {
 // IsZero reports whether the source specifies neither a file nor any buckets.
 func (s Source) IsZero() bool { return s.Path == "" && len(s.Buckets) == 0 }
 
-// load reads the source. Entries that cannot be read are reported in File.Problems.
+// load reads the bootstrap file, if any, and adds s.Buckets to it. Entries that cannot be read are
+// reported in File.Problems.
 func (s Source) load() *File {
 	f := &File{}
 	if s.Path != "" {
@@ -86,15 +87,17 @@ type Applier struct {
 	Explain func(error) error
 	Logger  *slog.Logger
 
-	file *File           // most recently loaded file
-	done map[string]bool // completed steps; not repeated, so later changes by operators are preserved
+	file *File // most recently loaded file
+	// names of completed steps, which are not repeated so that later changes by operators are
+	// preserved
+	done map[string]bool
 
 	mu       sync.Mutex
 	problems []Problem
 }
 
-// Run applies the source and retries until every entry has been applied, so correcting the file
-// does not require a restart. It returns only after reading the same contents twice in a row,
+// Run applies a.Source and retries until every entry has been applied, so correcting the bootstrap
+// file does not require a restart. It returns only after reading the same contents twice in a row,
 // because the first read may have seen a partially saved file.
 func (a *Applier) Run(ctx context.Context) {
 	for last := (*File)(nil); ; last = a.file {
@@ -171,7 +174,7 @@ func (a *Applier) runSteps(ctx context.Context) (problems []Problem) {
 		case errors.As(err, &refused) || access:
 			problems = append(problems, Problem{s.name, err})
 			if strings.HasPrefix(s.name, "bucket ") {
-				refusedBucket = s.name // skip its settings, which would be rejected too
+				refusedBucket = s.name // skip the bucket's settings, which would be rejected too
 			}
 		default: // the cluster is unavailable, so the remaining steps would fail too
 			return append(problems, Problem{s.name, err})
@@ -233,7 +236,7 @@ func (a *Applier) ensureBucket(ctx context.Context, name string, b *Bucket) (boo
 	case err == nil:
 		res.Body.Close()
 		return false, nil
-	// on 400, let the PUT return a detailed error
+	// On status 400, continue so that the PUT below returns a detailed error.
 	case !errors.As(err, &e) || e.Status != http.StatusNotFound && e.Status != http.StatusBadRequest:
 		return false, err
 	}

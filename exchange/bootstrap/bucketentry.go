@@ -72,7 +72,7 @@ func parseBucket(v yamlfile.Value) (b Bucket, err error) {
 	return b, err
 }
 
-// noEncryption is the value that removes a bucket's default encryption.
+// noEncryption is the value of the encryption setting that removes a bucket's default encryption.
 const noEncryption = "none"
 
 func parseEncryption(v yamlfile.Value) (*encryption.Config, error) {

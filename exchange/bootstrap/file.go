@@ -40,8 +40,8 @@ func (f *File) addProblem(entry string, err error) {
 }
 
 // Load reads a bootstrap file and the secret files it references. An invalid entry is skipped
-// entirely and reported in Problems, because a partly configured user or bucket may be worse than
-// none. Load returns an error only if the file as a whole is unreadable.
+// entirely and reported in Problems, because partly configuring a user or bucket may be worse than
+// not creating it. Load returns an error only if the file as a whole is unreadable.
 func Load(path string) (*File, error) {
 	text, err := plaintext.ReadFile(path, maxFileSize)
 	if err != nil {
@@ -85,7 +85,8 @@ func (f *File) parseTopLevel(entry string, v yamlfile.Value, known map[string]fu
 	}
 }
 
-// parseFields calls the matching parser in known for each field of v. Null fields are skipped.
+// parseFields parses each field of v with the parser registered under the field's name. Null fields
+// are skipped.
 func parseFields(v yamlfile.Value, known map[string]func(yamlfile.Value) error) error {
 	entries, err := v.Entries()
 	errs := []error{err}

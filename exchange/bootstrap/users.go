@@ -83,8 +83,8 @@ func (a *Applier) ensureMembership(ctx context.Context, account, group, user str
 	return true, a.Users.AddUserToGroup(ctx, account, group, user)
 }
 
-// ensureAccessKey ensures that the access key exists, belongs to user and has the secret from the
-// file. A key that belongs to another user is reassigned.
+// ensureAccessKey ensures that the access key exists, belongs to the given user and has the secret
+// specified by the bootstrap file. A key that belongs to another user is reassigned.
 func (a *Applier) ensureAccessKey(ctx context.Context, account, user string, k *AccessKey) (bool, error) {
 	moved, err := a.deleteKeyOfOtherUser(ctx, account, user, k.AccessKey)
 	if err != nil {

@@ -77,9 +77,9 @@ type Client struct {
 	region        string
 }
 
-// New returns a Client for the store at address. The ca argument holds PEM-encoded root
-// certificates; if it is empty, the system roots are used. The client keeps at most the given
-// number of idle connections.
+// New returns a Client for the store at the given address. caPEM holds PEM-encoded root
+// certificates; if it is empty, the system roots are used. The client keeps at most maxIdleConns
+// idle connections.
 func New(address, ca, region string, credentials sigv4.Credentials, connections int) (*Client, error) {
 	var roots *x509.CertPool
 	if ca != "" {
@@ -111,9 +111,9 @@ func NewWithRoots(address string, roots *x509.CertPool, region string, credentia
 	return &Client{base: base, transport: t, slowTransport: slow, credentials: credentials, region: region}, nil
 }
 
-// LimitConnections caps the number of open connections at the idle limit, so that additional
-// requests wait for a free connection. To avoid deadlock, the caller must not start a request while
-// reading the response to another.
+// LimitConnections limits the total number of connections to the maximum number of idle
+// connections, so that additional requests wait for a free connection. To avoid deadlock, the
+// caller must not start a request while reading the response to another.
 func (c *Client) LimitConnections() {
 	if t, ok := c.transport.(*http.Transport); ok {
 		t.MaxConnsPerHost = t.MaxIdleConnsPerHost
@@ -149,8 +149,8 @@ func (c *Client) Do(ctx context.Context, method, bucket, key string, query url.V
 	return c.send(ctx, method, bucket, key, query, header, r, int64(len(body)), hex.EncodeToString(sum[:]))
 }
 
-// PutStream uploads an object or part of size bytes. The payload is unsigned and relies on TLS for
-// integrity.
+// PutStream uploads an object or part of the given size. The payload is not signed, so its
+// integrity depends on TLS.
 func (c *Client) PutStream(ctx context.Context, bucket, key string, query url.Values, header http.Header, body io.Reader, size int64) (*http.Response, error) {
 	return c.send(ctx, http.MethodPut, bucket, key, query, header, body, size, "UNSIGNED-PAYLOAD")
 }

@@ -55,8 +55,8 @@ type listVersionsResult struct {
 	} `xml:",any"`
 }
 
-// WalkVersions calls fn in key order for each key that sorts after the given key, passing all of
-// its versions, newest first.
+// WalkVersions calls fn once for each key that sorts after startAfter, in key order. Each call
+// receives all versions of the key, newest first.
 func (c *Client) WalkVersions(ctx context.Context, bucket, prefix, after string, fn func([]Version) error) error {
 	q := VersionsQuery(prefix)
 	if after != "" {

@@ -19,8 +19,9 @@ import (
 //	source  the name of the source
 //	ended   when the import was abandoned, RFC 3339
 //
-// The mark allows a new import from the same source although the bucket has objects, unless clients
-// have written to it since. An import that opens the bucket for writes removes the mark.
+// This marker allows a new import from the same source even though the bucket has objects, unless
+// clients have written to the bucket in the meantime. An import that opens the bucket for writes
+// removes the marker.
 
 // abandonedSetting is the name of the bucket document that marks an abandoned import.
 const abandonedSetting = "import-abandoned"
@@ -32,12 +33,13 @@ type abandonMarker struct {
 	Ended  time.Time `json:"ended"`
 }
 
-// maxClockSkew is the largest possible clock difference between nodes; beyond it, certificate
-// validation fails. Versions written within this margin are checked against the source.
+// maxClockSkew is the largest possible clock difference between nodes, because certificate
+// validation fails with a larger one. Versions written up to this long before an import was
+// abandoned are still checked against the source.
 const maxClockSkew = time.Hour
 
 // checkResumable returns an error unless an abandoned import can be resumed in the non-empty bucket
-// b. It cannot be resumed if clients have written to the bucket since.
+// b. An import cannot be resumed if clients have written to the bucket after it was abandoned.
 func (r *remote) checkResumable(ctx context.Context, engine Engine, b *object.BucketInfo) error {
 	var a abandonMarker
 	if text := b.Documents[abandonedSetting]; len(text) == 0 || json.Unmarshal(text, &a) != nil || a.Source != r.name {
@@ -96,8 +98,8 @@ func (r *remote) listKeyVersions(ctx context.Context, bucket, key string) (all [
 	}
 }
 
-// abandonBuckets opens the given buckets for writes if they are being imported from source, and
-// marks them so that the import can be restarted.
+// abandonBuckets opens the given buckets for writes if they are being imported from the named
+// source, and marks them so that the import can be restarted.
 func (i *Importer) abandonBuckets(ctx context.Context, source string, buckets []string) error {
 	text, err := json.Marshal(abandonMarker{Source: source, Ended: time.Now().UTC()})
 	if err != nil {
@@ -115,7 +117,8 @@ func (i *Importer) abandonBuckets(ctx context.Context, source string, buckets []
 	return nil
 }
 
-// isImporting reports whether the bucket is read-only because it is being imported from source.
+// isImporting reports whether the bucket is read-only because it is being imported from the named
+// source.
 func (i *Importer) isImporting(ctx context.Context, source, bucket string) (bool, error) {
 	b, err := i.cfg.Engine.HeadBucket(ctx, bucket)
 	if kind.Is(err, kind.NoSuchBucket) {
@@ -124,8 +127,8 @@ func (i *Importer) isImporting(ctx context.Context, source, bucket string) (bool
 	return err == nil && string(b.Documents[Setting]) == source, err
 }
 
-// allowWrites opens a bucket for client writes. If mark is not nil, it is stored as the marker of
-// an abandoned import.
+// allowWrites opens a bucket for client writes. If marker is not nil, it is stored with the bucket
+// to record that the import was abandoned.
 func (i *Importer) allowWrites(ctx context.Context, bucket string, mark []byte) error {
 	_, err := i.cfg.Engine.UpdateBucket(ctx, bucket, object.BucketChange{Documents: map[string][]byte{Setting: nil, abandonedSetting: mark}})
 	return err

@@ -14,8 +14,8 @@ import (
 	"holdfast/object"
 )
 
-// countPauseFactor limits the cost of counting stubs: the pause between two counts is at least this
-// many times as long as the last count took.
+// countPauseFactor limits the cost of counting stubs. The pause between two counts is at least
+// countPauseFactor times the duration of the previous count.
 const countPauseFactor = 20
 
 // backfillBucket does the work that remains for a bucket after the switch: it runs any requested
@@ -63,8 +63,8 @@ func (r *jobRunner) backfillBucket(ctx context.Context, job *Job, m *BucketState
 	return c.backfill(ctx, job.Parallel, left, report)
 }
 
-// abortVerification marks a pending verification as finished when the bucket has been deleted on
-// either side.
+// abortVerification marks a pending verification as finished. It is called when the bucket has been
+// deleted, either locally or at the source.
 func (m *BucketState) abortVerification(job *Job, failures ...Failure) {
 	if !m.needsVerification(job) {
 		return
@@ -78,8 +78,8 @@ func (m *BucketState) abortVerification(job *Job, failures ...Failure) {
 // IsEmpty reports whether a count has confirmed that no data remains at the source.
 func (l *Remaining) IsEmpty() bool { return l != nil && l.Versions+l.Customer == 0 }
 
-// waitForNextBackfill returns true immediately if all data has been copied. Otherwise it waits
-// until the next backfill round is due and returns false.
+// waitForNextBackfill reports whether all data has been copied. If not, it waits until the next
+// backfill round is due before returning.
 func (r *jobRunner) waitForNextBackfill(ctx context.Context, source string) (done bool) {
 	pause := max(r.i.cfg.PassInterval, countPauseFactor*r.countDuration)
 	r.countDuration = 0
@@ -183,8 +183,8 @@ func (b *backfiller) copyData(ctx context.Context, e *object.VersionEntry) error
 	return b.fillStub(ctx, sourceVersion(stub), &keyResult{})
 }
 
-// recordResult updates the progress with the result of one copy. A version that failed still counts
-// as remaining.
+// recordResult updates the progress with the result of one copy. A version that could not be copied
+// still counts as remaining.
 func (b *backfiller) recordResult(e *object.VersionEntry, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -16,8 +16,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// claimBucket creates the local bucket if necessary, with the source's object lock mode, and blocks
-// client writes to it.
+// claimBucket blocks client writes to the local bucket. If the bucket does not exist, it is first
+// created with the same object lock mode as at the source.
 func (r *jobRunner) claimBucket(ctx context.Context, m *BucketState) error {
 	ours, err := r.i.checkDestination(ctx, r.from, m.Bucket)
 	if ours || err != nil && !kind.Is(err, kind.NoSuchBucket) {
@@ -62,8 +62,8 @@ func (i *Importer) checkDestination(ctx context.Context, from *remote, name stri
 	return false, err
 }
 
-// blockWrites makes a bucket read-only for clients. It undoes this and returns an error if an
-// operator has skipped the bucket or stopped the import in the meantime.
+// blockWrites makes a bucket read-only for clients. If an operator has concurrently skipped the
+// bucket or stopped the import, blockWrites makes the bucket writable again and returns an error.
 func (r *jobRunner) blockWrites(ctx context.Context, name string) error {
 	if _, err := r.i.cfg.Engine.UpdateBucket(ctx, name, object.BucketChange{Documents: map[string][]byte{Setting: []byte(r.source.Name)}}); err != nil {
 		return err
@@ -110,8 +110,8 @@ func (i *Importer) unselectedBuckets(ctx context.Context, j *Job) ([]string, err
 	return slices.DeleteFunc(names, func(name string) bool { return slices.Contains(j.Buckets, name) || slices.Contains(j.Skipped, name) }), nil
 }
 
-// checkAllBucketsSelected returns an error if the job should import all buckets but new ones have
-// been created at the source since it started.
+// checkAllBucketsSelected returns an error if the job is meant to import all buckets, but the
+// source has buckets that were created after the job started.
 func (i *Importer) checkAllBucketsSelected(ctx context.Context, j *Job) error {
 	if !j.All {
 		return nil
@@ -155,7 +155,8 @@ func (i *Importer) Skip(ctx context.Context, source string, buckets []string) (*
 		return nil, err
 	}
 	for _, name := range buckets {
-		// keep the state: the bucket may have stubs to backfill after the switch
+		// Keep the state if a pass has run, because the bucket may have stubs to backfill after the
+		// switch.
 		if m := moved[name]; m == nil || m.Now.Number > 0 {
 			continue
 		}

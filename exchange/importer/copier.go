@@ -42,14 +42,16 @@ type keyResult struct {
 
 // copier copies the keys of a bucket.
 type copier struct {
-	from       *remote
-	to         Engine
-	bucket     string
-	source     string                                       // name of the source
-	throttle   func(ctx context.Context, bytes int64) error // enforces the job's rate limit
-	verify     bool                                         // also compare metadata, tags and locks
-	verifyOnly bool                                         // the bucket is open for writes, so only compare
-	// clients are waiting for the switch, so import large objects as stubs
+	from     *remote
+	to       Engine
+	bucket   string
+	source   string                                       // name of the source
+	throttle func(ctx context.Context, bytes int64) error // enforces the job's rate limit
+	verify   bool                                         // also compare metadata, tags and locks
+	// compare without copying, because the bucket is open for writes
+	verifyOnly bool
+	// deferLargeObjects causes large objects to be imported as stubs. It is set while clients are
+	// waiting for the switch to complete.
 	deferLargeObjects bool
 	objectLock        bool // the bucket has object lock enabled
 }
@@ -103,9 +105,9 @@ func (c *copier) syncExistingVersion(ctx context.Context, v *version, local []ob
 }
 
 // pruneVersions deletes the local versions that no longer exist at the source, and returns the
-// rest. It also deletes those that are newer than a missing version, because versions can only be
-// added in order. A null version that is about to be replaced is kept, so that clients can read it
-// until then.
+// remaining versions. Because versions can only be added in order, it also deletes local versions
+// that are newer than a version that has not been copied yet. A null version that is about to be
+// replaced is kept, so that clients can read it in the meantime.
 func (c *copier) pruneVersions(ctx context.Context, h keyHistory, local []object.VersionEntry, out *keyResult) ([]object.VersionEntry, error) {
 	var kept []object.VersionEntry
 	null := slices.ContainsFunc(h.versions, func(v version) bool { return v.Null && !v.Marker })
@@ -134,7 +136,8 @@ func (c *copier) pruneVersions(ctx context.Context, h keyHistory, local []object
 }
 
 // checkStillImporting returns an error if the bucket has been opened for writes, possibly by
-// another node. Versions that exist only locally may then have been written by clients.
+// another node. In such a bucket, versions that exist only locally may have been written by clients
+// and must not be deleted.
 func (c *copier) checkStillImporting(ctx context.Context) error {
 	b, err := c.to.HeadBucket(ctx, c.bucket)
 	if err == nil && string(b.Documents[Setting]) != c.source {
@@ -143,7 +146,8 @@ func (c *copier) checkStillImporting(ctx context.Context) error {
 	return err
 }
 
-// copyVersion copies v and adds it after the newest local version.
+// copyVersion copies v from the source and stores it as the successor of prev, the newest local
+// version.
 func (c *copier) copyVersion(ctx context.Context, v *version, after id.Version, out *keyResult) error {
 	if c.deferLargeObjects && v.Size > maxSwitchCopySize && !v.Marker {
 		return c.createStub(ctx, v, after, out)
@@ -189,7 +193,8 @@ func (c *copier) fillStub(ctx context.Context, v *version, out *keyResult) error
 		return err
 	}
 	err = c.to.FillData(ctx, a)
-	if kind.Is(err, kind.Conflict) || kind.Is(err, kind.NoSuchVersion) { // a client has already read or deleted it
+	// a client has deleted the version, or a client read has already copied its data
+	if kind.Is(err, kind.Conflict) || kind.Is(err, kind.NoSuchVersion) {
 		return nil
 	}
 	out.bytes += v.Size

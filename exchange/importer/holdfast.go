@@ -22,7 +22,7 @@ const adminAPI, accountsPath = "-", "admin/v1/accounts"
 // clusterInfo records whether a source is a Holdfast cluster.
 type clusterInfo struct {
 	isHoldfast   bool
-	firstAccount access.Account // set only if the source credentials are the cluster's root
+	firstAccount access.Account // set only if the source is accessed with its root user's credentials
 }
 
 // detectCluster determines whether the source is a Holdfast cluster and caches the result. It
@@ -71,7 +71,8 @@ func convertACL(ctx context.Context, from *remote, text []byte) (convertedSettin
 	return convertedSetting{text: text}, err
 }
 
-// exportUsers fetches the IAM data of a Holdfast source, encrypted for a newly generated key.
+// exportUsers fetches the IAM data of a Holdfast source. It returns a newly generated key and the
+// data, which is encrypted with that key.
 func (r *remote) exportUsers(ctx context.Context) (*access.Importer, []byte, error) {
 	key, err := access.NewImporter()
 	if err != nil {
@@ -119,9 +120,9 @@ func (i *Importer) importHoldfastUsers(ctx context.Context, r *remote, root stri
 	return out, err
 }
 
-// ensureRootKeyUser returns the unique ID of the user that receives the access keys of the source's
-// root. If the user does not exist, it is created with access to all buckets and no administrative
-// permissions.
+// ensureRootKeyUser returns the unique ID of the local user that receives the access keys of the
+// source's root user. If the local user does not exist, it is created with access to all buckets
+// and no administrative permissions.
 func (i *Importer) ensureRootKeyUser(ctx context.Context, name string, out *ImportedUsers) (string, error) {
 	account := i.cfg.Users.FirstAccount().ID
 	canned, _ := policy.FindCanned(rootPolicy)

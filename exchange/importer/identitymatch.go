@@ -11,9 +11,9 @@ import (
 	"holdfast/identity/policy"
 )
 
-// A matching name does not prove a matching identity: a local "ann" or "admins" may be unrelated to
-// the one at the source. A local entity is treated as the same only if that gives no user more
-// permissions than they had at the source.
+// A matching name does not prove a matching identity: a local user or group may be unrelated to the
+// one with the same name at the source. The two are treated as the same only if doing so gives no
+// user more permissions than they had at the source.
 
 // isSameUser reports whether an existing local user can be treated as the source's user. This is
 // the case if they share a secret key, or if the local user has no keys, policies or groups.
@@ -55,13 +55,14 @@ func (u *userImport) isSameGroup(ctx context.Context, name string) (bool, error)
 	return !slices.ContainsFunc(g.Attached, func(a access.Attachment) bool { return !slices.Contains(arns, a.ARN) }), nil
 }
 
-// policyNames splits the comma-separated policy list of a MinIO mapping.
+// policyNames splits a comma-separated list of policy names, as found in MinIO's user and group
+// policy mappings.
 func policyNames(list string) []string {
 	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
 }
 
-// isSamePolicy reports whether the local policy equals the source's document or, for a built-in
-// policy, allows no more than it.
+// isSamePolicy reports whether the local policy is equal to doc, the source's policy document. A
+// built-in local policy also qualifies if it allows no more than doc allows.
 func isSamePolicy(local *access.ManagedPolicy, doc string) bool {
 	if local.Account == "aws" {
 		return coversCannedPolicy(doc, local.Name)
@@ -72,7 +73,7 @@ func isSamePolicy(local *access.ManagedPolicy, doc string) bool {
 }
 
 // coversCannedPolicy reports whether doc allows everything that the named built-in policy allows.
-// The source's policy of that name may have been modified.
+// Matching names are not enough, because the policy may have been modified at the source.
 func coversCannedPolicy(doc, name string) bool {
 	canned, ok := policy.FindCanned(name)
 	there, plain := unconditionalActions(doc)

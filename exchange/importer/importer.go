@@ -28,12 +28,13 @@ type Config struct {
 	// Groups reports whether this node leads the system group. Jobs run only on the leader. If
 	// Groups is nil, this node never runs jobs.
 	Groups interface{ IsLeader(group uint32) bool }
-	// S3 is the S3 API of this process, and Root holds its root credentials. Required.
+	// S3 is the S3 API handler of this process, and Root holds the root user's credentials. Both
+	// are required.
 	S3   http.Handler
 	Root sigv4.Credentials
 	// Users receives imported users. If it is nil, users cannot be imported.
 	Users Users
-	// Region is the signing region for requests to S3.
+	// Region is the region used to sign requests to the S3 handler.
 	Region string
 	// Secret is the cluster's root key, used to encrypt the secret keys of sources. Required.
 	Secret secret.Cluster
@@ -137,8 +138,8 @@ func (i *Importer) Run(ctx context.Context) {
 // leader has time to stop its jobs.
 const leaderGracePolls = 5
 
-// loadJobs returns all import jobs. On an error or timeout it returns none, which stops the running
-// jobs, because another node may have become the leader.
+// loadJobs returns all import jobs. On an error or timeout it returns no jobs, which makes Run stop
+// the running ones. This is intentional, because another node may have become the leader.
 func (i *Importer) loadJobs(ctx context.Context) []Job {
 	ctx, cancel := context.WithTimeout(ctx, 2*i.cfg.PollInterval+time.Second)
 	defer cancel()
@@ -149,8 +150,8 @@ func (i *Importer) loadJobs(ctx context.Context) []Job {
 	return jobs
 }
 
-// hasWorkAfterSwitch reports whether a switched job still has data to backfill or a verification to
-// run.
+// hasWorkAfterSwitch reports whether a job in the Switched state still has data to backfill or a
+// verification to run.
 func (i *Importer) hasWorkAfterSwitch(ctx context.Context, j *Job) bool {
 	if j.State != Switched {
 		return false

@@ -10,8 +10,8 @@ import (
 )
 
 // convertLifecycle drops the lifecycle rules that this cluster does not support, such as those with
-// MinIO-specific elements. It drops whole rules, because a rule stripped of an element could delete
-// the wrong objects.
+// MinIO-specific elements. It drops whole rules, because removing only the unsupported element
+// could make a rule delete the wrong objects.
 func convertLifecycle(_ context.Context, _ *remote, text []byte) (convertedSetting, error) {
 	if _, err := lifecycle.Parse(string(text)); err == nil {
 		return convertedSetting{text: text}, nil

@@ -50,7 +50,7 @@ type keyHistory struct {
 	versions []version
 }
 
-// walkKeys calls fn in key order for each key that sorts after the given key.
+// walkKeys calls fn in key order for each key that sorts after startAfter.
 func (r *remote) walkKeys(ctx context.Context, bucket, after string, fn func(keyHistory) error) error {
 	return r.WalkVersions(ctx, bucket, "", after, func(all []client.Version) error {
 		h := keyHistory{all[0].Key, make([]version, len(all))}
@@ -67,9 +67,9 @@ func newVersion(v *client.Version) version {
 	return own
 }
 
-// assignID derives the local version ID. MinIO's IDs are UUIDs and are preserved. Other IDs do not
-// fit and are hashed. The ID of a null version is a hash of its attributes, so that an overwrite
-// yields a different ID.
+// assignID sets v.ID, the local version ID. MinIO's version IDs are UUIDs and are preserved. IDs in
+// other formats do not fit in an id.Version and are hashed. The ID of a null version is a hash of
+// its attributes, so that an overwrite yields a different ID.
 func (v *version) assignID() {
 	v.Null = v.Name == client.NullVersion
 	if v.Null {

@@ -91,11 +91,12 @@ func (r *remote) bucketNames(ctx context.Context) ([]string, error) {
 	return l.Names, err
 }
 
-// minioOwnerID is the fixed owner ID that MinIO reports for all buckets. Unlike the Server header,
-// it is not altered by proxies.
+// minioOwnerID is the fixed owner ID that MinIO reports for all buckets. It identifies MinIO more
+// reliably than the Server header, which proxies may alter.
 const minioOwnerID = "02d6176db174dc93cb1b899f7c6078f08654445fe8cf1b6ce98d8855f66bdbf4"
 
-// isMinIO reports whether the source is MinIO, which interprets policies differently.
+// isMinIO reports whether the source is a MinIO server. This matters because MinIO interprets
+// policies differently from Holdfast.
 func (r *remote) isMinIO(ctx context.Context) (bool, error) {
 	l, err := r.listBuckets(ctx)
 	return l.Owner == minioOwnerID, err
@@ -115,8 +116,8 @@ type PlannedBucket struct {
 	Notes    []string `json:"notes,omitempty"`    // settings that will be rewritten
 }
 
-// Plan counts the contents of the given buckets, or of all buckets if only is empty, and reports
-// the settings that cannot be imported.
+// Plan counts the contents of the given source buckets and reports the settings that cannot be
+// imported. If no buckets are given, it covers all buckets.
 func (i *Importer) Plan(ctx context.Context, source string, only []string) ([]PlannedBucket, error) {
 	r, err := i.connect(ctx, source)
 	if err != nil {
@@ -172,8 +173,8 @@ func (r *remote) countBucket(ctx context.Context, bucket string) PlannedBucket {
 	return b
 }
 
-// selectBuckets returns the buckets in only, after checking that they exist at the source. If only
-// is empty, it returns all buckets.
+// selectBuckets returns the requested buckets after checking that they exist at the source. If none
+// are requested, it returns all buckets.
 func (r *remote) selectBuckets(ctx context.Context, only []string) ([]string, error) {
 	all, err := r.bucketNames(ctx)
 	if err != nil || len(only) == 0 {
@@ -187,12 +188,12 @@ func (r *remote) selectBuckets(ctx context.Context, only []string) ([]string, er
 	return only, nil
 }
 
-// featureWaitTimeout is a generous limit on the time that the nodes of a new cluster need to agree
-// on their common features.
+// featureWaitTimeout is how long to wait for the nodes of a new cluster to agree on the features
+// that they all support.
 const featureWaitTimeout = 20 * time.Second
 
-// waitForStubSupport waits until all nodes are known to support versions without data. It returns
-// false on timeout or cancellation.
+// waitForStubSupport waits until all nodes are known to support stubs, which are versions whose
+// data is still at the source. It returns false on timeout or cancellation.
 func (i *Importer) waitForStubSupport(ctx context.Context) bool {
 	for end := time.Now().Add(featureWaitTimeout); !i.cfg.Engine.SupportsRemoteVersions(); _ = wait.Sleep(ctx, i.cfg.PollInterval) {
 		if ctx.Err() != nil || time.Now().After(end) {
@@ -256,11 +257,12 @@ func (i *Importer) Stop(ctx context.Context, source string) (*Job, error) {
 	})
 }
 
-// Switch requests the final pass. If force is set, keys that cannot be copied do not block the
-// switch. If compare is set, the pass also runs a full verification.
+// Switch requests the final pass, after which the buckets are opened for writes. If force is set,
+// keys that cannot be copied do not block the switch. If verify is set, the pass also runs a full
+// verification.
 func (i *Importer) Switch(ctx context.Context, source string, force, compare bool) (*Job, error) {
 	return i.modifyJob(ctx, source, func(j *Job) error {
-		// restart a final pass that lacks the requested verification
+		// Start the final pass, or restart it if it is running without the requested verification.
 		if !j.isPastFinalPass() && (j.State != Switching || compare && !j.Verify.Equal(j.Asked)) {
 			if err := i.checkImportable(ctx, j); err != nil {
 				return err
@@ -282,8 +284,8 @@ func (i *Importer) Switch(ctx context.Context, source string, force, compare boo
 	})
 }
 
-// Verify requests a full comparison with the source. Before the switch, differences are copied
-// again. After the switch, they are only counted.
+// Verify requests a full comparison with the source. Before the switch, the comparison also updates
+// the local copy. After the switch, it only counts the differences.
 func (i *Importer) Verify(ctx context.Context, source string) (*Job, error) {
 	return i.modifyJob(ctx, source, func(j *Job) error {
 		if j.State == Stopped {
@@ -303,9 +305,9 @@ func (i *Importer) Verify(ctx context.Context, source string) (*Job, error) {
 	})
 }
 
-// requestTime returns a timestamp for an operator request. It is later than the start of every pass
-// so far, regardless of clock skew between nodes, so that only a later pass can satisfy the
-// request.
+// requestTime returns a timestamp for an operator's request. The timestamp is later than the start
+// of every pass so far, even if the nodes' clocks differ. Only a pass that starts after the request
+// can therefore satisfy it.
 func (i *Importer) requestTime(ctx context.Context, source string) (time.Time, error) {
 	now := time.Now().UTC()
 	moved, err := i.loadBucketStates(ctx, source)
@@ -319,8 +321,8 @@ func (i *Importer) requestTime(ctx context.Context, source string) (time.Time, e
 	return now, err
 }
 
-// Finish removes a source and its import job. Before the switch it requires abandon, which keeps
-// the objects copied so far and opens the buckets for writes.
+// Finish removes a source and its import job. If the switch has not completed, abandon must be
+// true. Abandoning an import keeps the objects copied so far and opens the buckets for writes.
 func (i *Importer) Finish(ctx context.Context, source string, abandon bool) error {
 	j, err := i.loadJob(ctx, source)
 	switch {
@@ -342,8 +344,8 @@ func (i *Importer) Finish(ctx context.Context, source string, abandon bool) erro
 			return err
 		}
 	}
-	// Include skipped buckets. An interrupted Skip may have left one read-only, and it could not be
-	// opened once the job is gone.
+	// Include skipped buckets, because an interrupted Skip may have left a bucket read-only. Once
+	// the job is deleted, nothing could make that bucket writable again.
 	if err := i.abandonBuckets(ctx, source, slices.Concat(j.Buckets, j.Skipped)); err != nil {
 		return err
 	}
@@ -416,7 +418,8 @@ type Status struct {
 	Moved []BucketState `json:"moved"`
 }
 
-// Status returns the status of the import from source, or of all imports if source is empty.
+// Status returns the status of the import from the named source, or of all imports if the name is
+// empty.
 func (i *Importer) Status(ctx context.Context, source string) ([]Status, error) {
 	jobs, err := documents.Read[Job](ctx, i.cfg.Metadata, jobCollection)
 	if err != nil {

@@ -22,8 +22,8 @@ const (
 	maxFailures = 20
 )
 
-// runPass synchronizes a bucket with the source and calls report periodically. It resumes after the
-// key p.After and clears p.After on success.
+// runPass synchronizes a bucket with the source and periodically passes its progress to the report
+// callback. It resumes after the key p.After and clears p.After on success.
 func (c *copier) runPass(parent context.Context, p *Pass, parallel int, report func(Pass)) error {
 	running, ctx := errgroup.WithContext(parent)
 	running.SetLimit(parallel)
@@ -58,7 +58,8 @@ func (c *copier) runPass(parent context.Context, p *Pass, parallel int, report f
 	return err
 }
 
-// passRunner copies keys concurrently and tracks the key up to which all of them are done.
+// passRunner copies keys concurrently. It records how far the pass has completed without gaps, so
+// that the pass can be resumed.
 type passRunner struct {
 	*copier
 	running *errgroup.Group
@@ -89,7 +90,8 @@ func (w *passRunner) start(ctx context.Context, h keyHistory, local []object.Ver
 			return err
 		}
 		out := w.syncKey(ctx, h, local)
-		// abort the pass; the job later resumes at this key
+		// If the source is unavailable or ctx is done, abort the pass. The job later resumes at
+		// this key.
 		if errors.Is(out.err, client.ErrUnavailable) && !w.from.isObjectUnreadable(ctx, out.err) || ctx.Err() != nil {
 			return out.err
 		}
@@ -113,7 +115,8 @@ func (w *passRunner) recordResult(u *pendingKey, h *keyHistory, out *keyResult) 
 	}
 }
 
-// localLister iterates over the versions of a local bucket in step with the source listing.
+// localLister iterates over the versions of a local bucket, so that they can be compared with the
+// source's listing key by key.
 type localLister struct {
 	engine    Engine
 	bucket    string
@@ -123,9 +126,9 @@ type localLister struct {
 	buffered  []object.VersionEntry
 }
 
-// advanceTo consumes the listing up to and including key. It returns the versions of the preceding
-// keys, grouped by key, and the versions of key itself, all oldest first. An empty key consumes the
-// rest of the listing.
+// advanceTo consumes the listing up to and including the given key. It returns the versions of the
+// preceding keys, grouped by key, and the versions of the given key. Versions are ordered oldest
+// first. If the key is empty, advanceTo consumes the rest of the listing.
 func (s *localLister) advanceTo(ctx context.Context, key string) (before [][]object.VersionEntry, same []object.VersionEntry, err error) {
 	for {
 		h, err := s.peekKey(ctx)

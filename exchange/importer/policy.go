@@ -12,7 +12,7 @@ import (
 // translatedPolicy is a MinIO policy rewritten to have the same meaning in Holdfast.
 type translatedPolicy struct {
 	text       string // empty if no statements remain
-	unexpanded string // without the added entries, as earlier releases imported it
+	unexpanded string // the policy without the added entries, which is how earlier releases imported it
 	withAdmin  bool   // MinIO admin statements were removed because they have no effect here
 	added      []string
 	skipped    []string // resources for which no safe bucket pattern exists
@@ -25,7 +25,8 @@ type translatedPolicy struct {
 //   - In user policies, BUCKET/* also covers the bucket itself. In bucket policies it does not.
 //   - The Id element is spelled ID.
 //
-// Deny statements are translated too. Where the meaning is uncertain, the result allows less.
+// Deny statements are translated too. If a statement is ambiguous, the more restrictive
+// interpretation is used.
 func translateMinIOPolicy(doc []byte, isBucketPolicy bool) translatedPolicy {
 	t := translatedPolicy{text: string(doc), unexpanded: string(doc)}
 	var p map[string]json.RawMessage
@@ -71,9 +72,9 @@ func translateMinIOPolicy(doc []byte, isBucketPolicy bool) translatedPolicy {
 	return t
 }
 
-// impliedActions maps each action that MinIO also applies to versioned requests to the separate
-// action that Holdfast requires. Version deletion is never granted implicitly, because some MinIO
-// releases and forks require s3:DeleteObjectVersion.
+// impliedActions lists the actions that in MinIO also cover requests for specific versions. Each is
+// paired with the separate action that Holdfast requires for such requests. Version deletion is
+// never granted implicitly, because some MinIO releases and forks require s3:DeleteObjectVersion.
 var impliedActions = []struct {
 	right, here string
 	given       bool
@@ -124,7 +125,8 @@ func (t *translatedPolicy) expandStatement(s map[string]json.RawMessage, isBucke
 	}
 }
 
-// updateList stores list in the statement if it has grown beyond oldLen, and records the additions.
+// updateList stores the list in the given field of the statement if it has more than oldLen
+// entries, and records the new entries in t.added.
 func (t *translatedPolicy) updateList(s map[string]json.RawMessage, field string, list []string, oldLen int) {
 	if len(list) > oldLen {
 		s[field], _ = json.Marshal(list)
@@ -135,8 +137,9 @@ func (t *translatedPolicy) updateList(s map[string]json.RawMessage, field string
 const s3ARN = "arn:aws:s3:::"
 
 // bucketResource returns the bucket ARN for a resource of the form BUCKET/*, or "" for any other
-// resource. The result is exact if it matches no additional objects. A wildcard in the middle of
-// the name is not exact, because it can match across a slash.
+// resource. The exact result reports whether the ARN matches no objects beyond those that the
+// resource matches. It is false if the bucket name has a wildcard in the middle, because that
+// wildcard can match across a slash.
 func bucketResource(resource string) (bucket string, exact bool) {
 	text, ok := strings.CutPrefix(resource, s3ARN)
 	name, all := strings.CutSuffix(strings.TrimRight(text, "*"), "/")
@@ -147,7 +150,8 @@ func bucketResource(resource string) (bucket string, exact bool) {
 	return s3ARN + name, !strings.ContainsAny(fixed, "*?$")
 }
 
-// matchesAction reports whether any name or pattern in list matches action.
+// matchesAction reports whether the action matches any of the patterns, which may contain
+// wildcards.
 func matchesAction(list []string, action string) bool {
 	return slices.ContainsFunc(list, func(pattern string) bool {
 		ok, err := path.Match(strings.ToLower(pattern), strings.ToLower(action))
@@ -164,8 +168,8 @@ func parseStringList(raw json.RawMessage) []string {
 	return toStrings(v)
 }
 
-// isAdminOnly reports whether all actions are MinIO admin actions. Such statements have no Resource
-// element, which Holdfast requires.
+// isAdminOnly reports whether all actions are MinIO admin actions. A statement with only such
+// actions is invalid in Holdfast, because it has no Resource element.
 func isAdminOnly(actions []string) bool {
 	return len(actions) > 0 && !slices.ContainsFunc(actions, func(a string) bool { return !strings.HasPrefix(strings.ToLower(a), "admin:") })
 }

@@ -10,8 +10,9 @@ import (
 	"holdfast/identity/policy"
 )
 
-// userExportTTL is how long a source's user export is cached, because the source logs every export.
-// A rejected policy is not re-evaluated against fresh data until the cache expires.
+// userExportTTL is how long a source's user export is cached. Caching keeps the source's log small,
+// because the source logs every export. As a result, a rejected policy is not checked against fresh
+// data until the cache expires.
 const userExportTTL = 10 * time.Minute
 
 // userExport is a cached, encrypted export of a source's users.
@@ -23,8 +24,9 @@ type userExport struct {
 }
 
 // checkPrincipals rejects a bucket policy from a Holdfast source if it refers to a user or role
-// whose name belongs to a different identity in this cluster. The policy is rewritten to use the
-// local first account, so that identity would otherwise gain the permissions.
+// whose name belongs to a different identity in this cluster. Importing the policy would grant its
+// permissions to that unrelated identity, because the policy is rewritten to refer to this
+// cluster's first account.
 func (r *jobRunner) checkPrincipals(ctx context.Context, bucket string, text []byte, finalPass bool) error {
 	c, err := r.from.detectCluster(ctx)
 	if err != nil || c.firstAccount.ID == "" || r.i.cfg.Users == nil {

@@ -15,9 +15,9 @@ import (
 // quotaName is the name under which a quota is reported among the bucket settings.
 const quotaName = "quota"
 
-// fetchQuota returns the quota of a source bucket in bytes, or 0 if it has none. S3 has no quota
-// API, so it uses MinIO's admin API, which Holdfast also implements. Other stores are assumed to
-// have no quotas.
+// fetchQuota returns the quota of a source bucket in bytes, or 0 if the bucket has none. Because S3
+// has no quota API, fetchQuota uses MinIO's admin API, which Holdfast also implements. Other stores
+// are assumed to have no quotas.
 func (r *remote) fetchQuota(ctx context.Context, bucket string) (int64, error) {
 	text, err := r.DoDocument(ctx, http.MethodGet, "minio", "admin/v3/get-bucket-quota", url.Values{"bucket": {bucket}}, nil)
 	var s3Err *client.Error

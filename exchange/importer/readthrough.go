@@ -51,8 +51,8 @@ func newFetcher() fetcher {
 	return fetcher{queue: make(chan fetchRequest), sourceCache: map[string]*cachedSource{}, running: map[id.Version]chan struct{}{}}
 }
 
-// RunFetchWorkers copies large objects that clients have read, until ctx is done. It runs on every
-// node that serves clients.
+// RunFetchWorkers copies large objects from their source in the background when clients read them.
+// It runs on every node that serves clients, and returns when ctx is done.
 func (i *Importer) RunFetchWorkers(ctx context.Context) {
 	var all sync.WaitGroup
 	defer all.Wait()
@@ -167,7 +167,7 @@ func (i *Importer) toClientError(err error, from *remote, customer *seal.Custome
 	return err
 }
 
-// cachedRemote returns a connection to the named source, reusing it for sourceCacheTTL.
+// cachedRemote returns a connection to the named source. Connections are cached for sourceCacheTTL.
 func (i *Importer) cachedRemote(ctx context.Context, name string) (*remote, error) {
 	i.mu.Lock()
 	k := i.sourceCache[name]

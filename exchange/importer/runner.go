@@ -77,8 +77,9 @@ func (r *jobRunner) stop() {
 	}
 }
 
-// beginRound returns the current job and a context that is canceled when a job change invalidates
-// the round. It returns false if the runner has been stopped.
+// beginRound starts a round, which is one pass over each bucket. It returns the current job and a
+// context that is canceled if a change to the job invalidates the round. It returns false if the
+// runner has been stopped.
 func (r *jobRunner) beginRound(ctx context.Context) (Job, context.Context, context.CancelFunc, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -86,7 +87,7 @@ func (r *jobRunner) beginRound(ctx context.Context) (Job, context.Context, conte
 	return r.job, ctx, r.cancel, !r.stopped
 }
 
-// loop runs rounds of passes until the job finishes or is stopped.
+// loop runs passes over all buckets repeatedly until the job finishes or is stopped.
 func (r *jobRunner) loop(ctx context.Context) {
 	defer close(r.done)
 	log := r.i.cfg.Logger.With("source", r.name)
@@ -98,7 +99,8 @@ func (r *jobRunner) loop(ctx context.Context) {
 			return
 		}
 		failed, err := int64(0), error(nil)
-		if !job.isOpeningBuckets() { // once buckets are being opened, a pass would overwrite client writes
+		// once the buckets are being opened for writes, a pass would overwrite client writes
+		if !job.isOpeningBuckets() {
 			failed, err = r.runRound(round, &job)
 		}
 		switch {
@@ -190,8 +192,8 @@ func (r *jobRunner) runRound(ctx context.Context, job *Job) (failed int64, err e
 	return failed, first
 }
 
-// retryWhileUnavailable calls try up to maxAttempts times while the source is unreachable, and
-// records each error in the bucket's status.
+// retryWhileUnavailable calls fn and retries while the source is unreachable, up to maxAttempts
+// calls in total. It records each error in the bucket's state.
 func (r *jobRunner) retryWhileUnavailable(ctx context.Context, m *BucketState, try func() error) error {
 	for n := 1; ; n++ {
 		err := try()
@@ -264,9 +266,9 @@ func (r *jobRunner) newCopier(ctx context.Context, job *Job, m *BucketState) (*c
 		verifyOnly: job.State == Switched, deferLargeObjects: job.State == Switching, objectLock: b.ObjectLock}, err
 }
 
-// nextPass returns the initial state of the next pass. Its start time is never before job.Verify,
-// which may come from another node's clock, because callers wait for a verification that started
-// after their request.
+// nextPass returns the initial state of the next pass. Callers wait for a verification that started
+// after their request, so the start time is never earlier than job.VerifyRequestedAt, even if that
+// time came from a node whose clock is ahead.
 func (m *BucketState) nextPass(job *Job) Pass {
 	p := Pass{Number: m.Now.Number + 1, Began: time.Now().UTC(), Whole: m.needsVerification(job), Asked: job.Asked}
 	if p.Began.Before(job.Verify) {
@@ -276,8 +278,8 @@ func (m *BucketState) nextPass(job *Job) Pass {
 }
 
 // needsVerification reports whether a requested full verification is still outstanding. A
-// verification that is part of the switch counts only if it had no failures, because a regular pass
-// would not detect them again.
+// verification during the switch is repeated if it had failures, because a regular pass would not
+// detect those failures.
 func (m *BucketState) needsVerification(job *Job) bool {
 	if job.Verify.IsZero() || !slices.Contains(job.Buckets, m.Bucket) {
 		return false
@@ -320,8 +322,8 @@ func (r *jobRunner) abortStaleUploads(ctx context.Context, bucket string) error 
 	return nil
 }
 
-// saveProgress persists the state of a bucket, even if ctx is canceled. A failure is harmless and
-// only causes work to be repeated.
+// saveProgress persists the state of a bucket, even if ctx is canceled. Errors are only logged,
+// because lost progress merely causes work to be repeated.
 func (r *jobRunner) saveProgress(ctx context.Context, m *BucketState) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), saveTimeout)
 	defer cancel()

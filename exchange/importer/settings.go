@@ -28,18 +28,21 @@ import (
 // subresource name.
 type setting struct {
 	name           string
-	permission     string   // needed to read it at the source
-	absentCodes    []string // error codes meaning that it is not set
-	presenceMarker string   // substring that a non-empty configuration contains
+	permission     string   // permission required to read the setting at the source
+	absentCodes    []string // error codes that mean the setting is not configured
+	presenceMarker string   // substring that appears in the document only if the setting is configured
 	atSwitch       bool     // imported only during the switch
-	holdfastOnly   bool     // imported only from Holdfast; other stores interpret it differently or return a listing
-	required       bool     // affects how objects are stored, so the import cannot proceed without it
+	// imported only from Holdfast sources; other stores interpret the setting differently or
+	// respond with an object listing
+	holdfastOnly bool
+	required     bool // affects how objects are stored, so the import cannot proceed without it
 	// convert adapts a document to this cluster. If nil, the document is used unchanged.
 	convert func(ctx context.Context, from *remote, text []byte) (convertedSetting, error)
-	// validate checks a document in advance. If nil, errors surface when the document is applied.
+	// validate checks a document without applying it. If nil, errors are detected only when the
+	// document is applied.
 	validate func(bucket, text string) error
-	// normalize formats a document as this cluster stores it. If nil, the document is stored as
-	// sent, apart from white space.
+	// normalize returns a document in the form in which this cluster stores it. If nil, the
+	// document is stored unchanged except for white space.
 	normalize func(text string) (string, error)
 }
 
@@ -51,7 +54,8 @@ type convertedSetting struct {
 	notes  []string // parts that were rewritten
 }
 
-// withParser returns s with normalize and, unless already set, validate derived from parse.
+// withParser returns a copy of s whose normalize function uses the given parser. If s.validate is
+// nil, it is also set to use the parser.
 func withParser[T xmlio.Writable](s setting, parse func(string) (T, error)) setting {
 	s.normalize = func(text string) (string, error) {
 		w, err := parse(text)
@@ -90,14 +94,15 @@ func bucketSettings() []setting {
 		{name: "policy", permission: policy.GetBucketPolicy, absentCodes: []string{"NoSuchBucketPolicy"}, convert: convertPolicy, validate: checkPolicy},
 		// This setting rejects new public policies and ACLs, so it must be applied after them.
 		withParser(setting{name: "publicAccessBlock", permission: policy.GetBucketPublicAccessBlock, absentCodes: []string{"NoSuchPublicAccessBlockConfiguration"}, holdfastOnly: true}, acl.ParsePublicAccessBlock),
-		// Before the switch, the two sides would expire objects at different times, and each pass
-		// would restore those that the source still has.
+		// Lifecycle rules are imported only during the switch. Otherwise the two stores would
+		// expire objects at different times, and each pass would restore objects that the source
+		// still has.
 		withParser(setting{name: "lifecycle", permission: policy.GetLifecycleConfiguration, absentCodes: []string{"NoSuchLifecycleConfiguration"}, atSwitch: true, convert: convertLifecycle}, lifecycle.Parse),
-		// These rules refer to targets. If the operator has not defined them in this cluster, the
-		// status lists the rules as not imported.
+		// Notification rules refer to targets. If the operator has not defined the targets in this
+		// cluster, the status lists the rules as not imported.
 		withParser(setting{name: "notification", permission: policy.GetBucketNotification, presenceMarker: "<Event>", atSwitch: true, validate: needsTarget}, notification.Parse),
-		// By the time of the switch, the log bucket and its policy exist if they are part of the
-		// import.
+		// Logging is imported during the switch, when the log bucket and its policy have already
+		// been imported.
 		withParser(setting{name: "logging", permission: policy.GetBucketLogging, presenceMarker: "<LoggingEnabled>", atSwitch: true}, logging.Parse),
 		withParser(setting{name: "replication", permission: policy.GetReplicationConfiguration, absentCodes: []string{"ReplicationConfigurationNotFoundError"}, atSwitch: true, validate: needsTarget}, replication.Parse),
 	}
@@ -131,7 +136,8 @@ func permissionError(err error, permission string) error {
 
 // isAbsent reports whether a response means that the setting is not configured on the bucket.
 func (s *setting) isAbsent(text []byte, err error) bool {
-	if s.name == "acl" && err == nil { // every bucket has an ACL, and a single grant is the owner's default
+	// every bucket has an ACL, and the default ACL has a single grant for the owner
+	if s.name == "acl" && err == nil {
 		return bytes.Count(text, []byte("<Grant>")) < 2
 	}
 	return err == nil && !bytes.Contains(text, []byte(s.presenceMarker)) || client.IsCode(err, s.absentCodes...)

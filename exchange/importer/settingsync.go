@@ -20,9 +20,9 @@ func (r *jobRunner) importInitialSettings(ctx context.Context, m *BucketState, f
 	return r.importSettings(ctx, m, slices.DeleteFunc(bucketSettings(), func(s setting) bool { return s.atSwitch }), finalPass)
 }
 
-// importFinalSettings imports the settings that must wait until after the final pass. If they were
-// applied earlier, replication rules would miss objects copied later, a quota could reject them,
-// and lifecycle rules would delete objects that the next pass restores.
+// importFinalSettings imports the settings that must wait until after the final pass. Applying them
+// earlier would interfere with the import: replication rules would miss objects copied later, a
+// quota could reject objects, and lifecycle rules would delete objects that the next pass restores.
 func (r *jobRunner) importFinalSettings(ctx context.Context, m *BucketState) error {
 	lost, notes := m.Settings, m.Notes
 	m.Settings, m.Notes = nil, nil
@@ -35,8 +35,9 @@ func (r *jobRunner) importFinalSettings(ctx context.Context, m *BucketState) err
 	return err
 }
 
-// recordLostSetting records a permanent error as a setting that could not be imported. A transient
-// error is returned instead.
+// recordSettingError handles an error from importing the named setting. If the error is permanent,
+// it records the setting as not imported and returns nil. If the error is transient, it returns the
+// error.
 func (m *BucketState) recordLostSetting(ctx context.Context, name string, err error) error {
 	if err == nil || errors.Is(err, client.ErrUnavailable) || ctx.Err() != nil {
 		return err
@@ -54,7 +55,8 @@ func (r *jobRunner) importSettings(ctx context.Context, m *BucketState, all []se
 		if found[n], err = r.from.fetchSetting(ctx, m.Bucket, s); err != nil && s.required {
 			return fmt.Errorf("read %s setting from the source: %w", s.name, err)
 		}
-		// remove it first, because it may forbid other settings
+		// Remove obsolete settings before applying the others, because an obsolete setting may
+		// forbid a new one.
 		if err == nil && found[n].absent && slices.Contains(m.Taken, s.name) {
 			err = r.removeSetting(ctx, m, s)
 		}
@@ -74,7 +76,8 @@ func (r *jobRunner) importSettings(ctx context.Context, m *BucketState, all []se
 }
 
 // applySetting applies a source setting to the local bucket. Replication rules are reapplied even
-// if unchanged, because that triggers replication of the objects copied since.
+// if unchanged, because doing so triggers replication of the objects copied since the rules were
+// last applied.
 func (r *jobRunner) applySetting(ctx context.Context, m *BucketState, s *setting, text []byte, finalPass bool) error {
 	before := m.Taken
 	m.Taken = union(before, []string{s.name})
@@ -121,7 +124,7 @@ func (r *jobRunner) removeSetting(ctx context.Context, m *BucketState, s *settin
 	return res.Body.Close()
 }
 
-// settingMatches reports whether the local bucket's setting is equivalent to text.
+// settingMatches reports whether the local bucket's setting is equivalent to the given document.
 func (r *jobRunner) settingMatches(ctx context.Context, bucket string, s *setting, text []byte) bool {
 	here, err := r.local.DoDocument(ctx, http.MethodGet, bucket, "", url.Values{s.name: {""}}, nil)
 	if err != nil {
@@ -140,7 +143,8 @@ func (r *jobRunner) hasSetting(ctx context.Context, bucket string, s *setting) b
 	return err == nil && !s.isAbsent(text, nil)
 }
 
-// localOnlySuffix marks a difference in which a setting exists only in this cluster.
+// localOnlySuffix is appended to a setting's name in the result of diffSettings if the setting
+// exists only in this cluster.
 const localOnlySuffix = ": the source has none"
 
 // diffSettings lists the bucket settings that differ between this cluster and the source. Settings
@@ -179,17 +183,20 @@ func (r *jobRunner) diffSettings(ctx context.Context, bucket string, switched bo
 	return all, err
 }
 
-// IsTargetDifference reports whether a difference concerns rules that refer to targets, which are
-// defined separately in each cluster.
+// IsTargetDifference reports whether an entry of BucketState.DifferingSettings concerns
+// notification or replication rules. These rules refer to targets, which are defined separately in
+// each cluster.
 func IsTargetDifference(difference string) bool {
 	name, _, _ := strings.Cut(difference, ":")
 	return name == "notification" || name == "replication"
 }
 
-// IsLocalOnly reports whether a difference is a setting that exists only in this cluster.
+// IsLocalOnly reports whether an entry of BucketState.DifferingSettings describes a setting that
+// exists only in this cluster.
 func IsLocalOnly(difference string) bool { return strings.HasSuffix(difference, localOnlySuffix) }
 
-// IsQuotaDifference reports whether a difference concerns the bucket quota, which operators manage.
+// IsQuotaDifference reports whether an entry of BucketState.DifferingSettings concerns the bucket
+// quota, which is managed by operators.
 func IsQuotaDifference(difference string) bool {
 	name, _, _ := strings.Cut(difference, ":")
 	return name == quotaName

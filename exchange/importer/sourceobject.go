@@ -33,8 +33,8 @@ var multipartETag = regexp.MustCompile(`^[0-9a-f]{32}-([0-9]{1,5})$`)
 // plainETag matches an ETag that has the form of an MD5 digest.
 var plainETag = regexp.MustCompile(`^[0-9a-f]{32}$`)
 
-// openVersion returns an Adoption that streams a version from the source as the data is stored. The
-// caller must call done to close the response.
+// openVersion returns an object.Adoption whose data is streamed from the source while it is being
+// stored. The caller must call closeBody when finished.
 func (r *remote) openVersion(ctx context.Context, bucket string, v *version) (a *object.Adoption, done func(), err error) {
 	a = &object.Adoption{Key: v.Key, ID: v.ID, Null: v.Null, DeleteMarker: v.Marker, Modified: v.Modified, ETag: v.ETag, Size: v.Size}
 	if v.Marker {
@@ -94,8 +94,9 @@ func (r *remote) openVersion(ctx context.Context, bucket string, v *version) (a 
 	return a, done, nil
 }
 
-// isObjectUnreadable reports whether an error that looks like an outage affects only one object.
-// For example, MinIO returns SlowDownRead when too many shards of an object are corrupt.
+// isObjectUnreadable reports whether err affects only one object, even though it looks like an
+// outage of the source. For example, MinIO returns SlowDownRead when too many shards of an object
+// are corrupt.
 func (r *remote) isObjectUnreadable(ctx context.Context, err error) bool {
 	var s3Err *client.Error
 	if !errors.As(err, &s3Err) || s3Err.Code == "" {
@@ -105,7 +106,7 @@ func (r *remote) isObjectUnreadable(ctx context.Context, err error) bool {
 	return err == nil
 }
 
-// bodyOpener returns an Open function that yields the body of an existing response.
+// bodyOpener returns a function for object.AdoptedPart.Open that returns the body of res.
 func bodyOpener(res *http.Response) func(context.Context) (io.ReadCloser, int64, error) {
 	return func(context.Context) (io.ReadCloser, int64, error) { return res.Body, res.ContentLength, nil }
 }
@@ -174,14 +175,14 @@ func (r *remote) headObject(ctx context.Context, bucket string, v *version) (htt
 	return res.Header, res.Body.Close()
 }
 
-// isETagMD5 reports whether the object's ETag is the MD5 of its data, which is not the case with
-// SSE-KMS.
+// isETagMD5 reports whether the object's ETag is the MD5 digest of its data. This is true unless
+// the object is encrypted with SSE-KMS.
 func isETagMD5(h http.Header) bool {
 	return !strings.HasPrefix(h.Get("X-Amz-Server-Side-Encryption"), "aws:kms")
 }
 
-// loadAttributes fills in a from the response headers h and fetches the version's tags, if it has
-// any.
+// loadAttributes sets the attributes of dst from the response headers h. If the version has tags,
+// it also fetches them.
 func (r *remote) loadAttributes(ctx context.Context, bucket string, v *version, h http.Header, a *object.Adoption) error {
 	a.Attributes = parseAttributes(h)
 	if h.Get("X-Amz-Server-Side-Encryption") != "" {

@@ -27,19 +27,21 @@ const (
 
 // Job describes the import of buckets from a source, as requested by operators.
 type Job struct {
-	Source   string    `json:"source"`
-	State    string    `json:"state"`
-	Buckets  []string  `json:"buckets"`
-	Skipped  []string  `json:"skipped,omitempty"` // buckets excluded by an operator
-	All      bool      `json:"all,omitempty"`     // import all buckets of the source
-	Missed   []string  `json:"missed,omitempty"`  // other buckets found at the source when verification was requested
-	Parallel int       `json:"parallel"`          // number of keys copied concurrently
-	Rate     int64     `json:"rate,omitempty"`    // limit in bytes per second; 0 means unlimited
-	Force    bool      `json:"force,omitempty"`   // switch even if some keys cannot be copied
-	Started  time.Time `json:"started"`           // when the job was first started
-	Asked    time.Time `json:"asked,omitzero"`    // when the switch was requested
-	Verify   time.Time `json:"verify,omitzero"`   // when a full verification was requested
-	// when the switch completed; while Switching, when the final pass ended
+	Source  string   `json:"source"`
+	State   string   `json:"state"`
+	Buckets []string `json:"buckets"`
+	Skipped []string `json:"skipped,omitempty"` // buckets excluded by an operator
+	All     bool     `json:"all,omitempty"`     // import all buckets of the source
+	// source buckets that were neither imported nor skipped when verification was requested
+	Missed   []string  `json:"missed,omitempty"`
+	Parallel int       `json:"parallel"`        // number of keys copied concurrently
+	Rate     int64     `json:"rate,omitempty"`  // limit in bytes per second; 0 means unlimited
+	Force    bool      `json:"force,omitempty"` // switch even if some keys cannot be copied
+	Started  time.Time `json:"started"`         // when the job was first started
+	Asked    time.Time `json:"asked,omitzero"`  // when the switch was requested
+	Verify   time.Time `json:"verify,omitzero"` // when a full verification was requested
+	// Switched is the time at which the switch completed. While State is Switching, it is the time
+	// at which the final pass ended, or zero if that pass is still running.
 	Switched time.Time `json:"switched,omitzero"`
 }
 
@@ -53,12 +55,13 @@ func (j *Job) isPastFinalPass() bool { return j.State == Switched || j.isOpening
 
 // BucketState holds the import progress of one bucket. It is written by the node that runs the job.
 type BucketState struct {
-	Source   string     `json:"source"`
-	Bucket   string     `json:"bucket"`
-	Waiting  string     `json:"waiting,omitempty"`  // why copying is currently blocked
-	Settings []string   `json:"settings,omitempty"` // settings that could not be imported, with reasons
-	Notes    []string   `json:"notes,omitempty"`    // settings that were rewritten
-	Taken    []string   `json:"taken,omitempty"`    // imported settings; removed when the source drops them
+	Source   string   `json:"source"`
+	Bucket   string   `json:"bucket"`
+	Waiting  string   `json:"waiting,omitempty"`  // why copying is currently blocked
+	Settings []string `json:"settings,omitempty"` // settings that could not be imported, with reasons
+	Notes    []string `json:"notes,omitempty"`    // settings that were rewritten
+	// names of imported settings; each is removed locally if it is removed at the source
+	Taken    []string   `json:"taken,omitempty"`
 	Now      Pass       `json:"now"`
 	Last     *Pass      `json:"last,omitempty"` // last completed pass
 	Versions int64      `json:"versions"`       // total copied by all passes
@@ -76,12 +79,13 @@ type Pass struct {
 	Number int       `json:"number"`
 	Whole  bool      `json:"whole,omitempty"` // also compares metadata, tags and locks
 	Began  time.Time `json:"began,omitzero"`
-	// copy of Job.Asked; ties a final pass to its switch despite clock skew
+	// SwitchRequestedAt is copied from the job when the pass starts. It identifies the switch
+	// request that a final pass belongs to, without comparing the clocks of different nodes.
 	Asked    time.Time `json:"asked,omitzero"`
 	Ended    time.Time `json:"ended,omitzero"`
 	After    string    `json:"after,omitempty"` // all keys up to and including this one are done
 	Keys     int64     `json:"keys"`            // keys compared
-	Seen     int64     `json:"seen"`            // source versions of those keys
+	Seen     int64     `json:"seen"`            // number of source versions of the compared keys
 	Versions int64     `json:"versions"`        // versions copied
 	Bytes    int64     `json:"bytes"`
 	Removed  int64     `json:"removed"`  // versions deleted because the source no longer has them
@@ -89,7 +93,7 @@ type Pass struct {
 	Renamed  int64     `json:"renamed"`  // versions whose local ID differs from the source's
 	Settled  int64     `json:"settled"`  // versions whose tags or locks were updated from the source
 	Missing  int64     `json:"missing"`  // versions found missing locally after the switch
-	Failed   int64     `json:"failed"`   // keys that failed
+	Failed   int64     `json:"failed"`   // keys that could not be copied or verified
 	Failures []Failure `json:"failures,omitempty"`
 }
 

@@ -33,7 +33,7 @@ func jobNotFoundError(source string) error {
 	return kind.New(kind.NotFound, "There is no import from %q. Start one with: holdfast admin import start %s", source, shell.Word(source, "SOURCE"))
 }
 
-// modifyJob applies modify to an existing job and stores the result.
+// modifyJob calls the modify callback on an existing job and stores the result.
 func (i *Importer) modifyJob(ctx context.Context, source string, modify func(*Job) error) (*Job, error) {
 	return documents.Update(ctx, i.cfg.Metadata, jobCollection, source, func(j *Job, there bool) error {
 		if !there {

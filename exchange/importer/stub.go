@@ -21,14 +21,14 @@ import (
 // first imported as stubs.
 const maxSwitchCopySize = 1 << 20
 
-// buildStub returns an Adoption for a version whose data stays at the source for now. The
+// buildStub returns an object.Adoption for a version whose data stays at the source for now. The
 // objectLock argument specifies whether the bucket has object lock enabled.
 func (r *remote) buildStub(ctx context.Context, bucket string, v *version, objectLock bool) (*object.Adoption, error) {
 	a := &object.Adoption{Key: v.Key, ID: v.ID, Null: v.Null, Modified: v.Modified, ETag: v.ETag, Size: v.Size,
 		Origin: &metapb.Origin{Source: r.name, Version: v.Name}}
 	h, err := r.headObject(ctx, bucket, v)
 	var s3Err *client.Error
-	// implies SSE-C; HEAD responses carry no error code
+	// Treat status 400 as a sign of SSE-C, because HEAD responses carry no error code.
 	if errors.As(err, &s3Err) && s3Err.Status == http.StatusBadRequest {
 		a.Origin.Customer = true
 		a.Attributes, err = r.attributesWithoutKey(ctx, bucket, v, objectLock)
@@ -42,7 +42,8 @@ func (r *remote) buildStub(ctx context.Context, bucket string, v *version, objec
 	return a, err
 }
 
-// attributesWithoutKey returns the attributes of an SSE-C object that can be read without its key.
+// attributesWithoutKey returns those attributes of an SSE-C object that are readable without the
+// customer key.
 func (r *remote) attributesWithoutKey(ctx context.Context, bucket string, v *version, objectLock bool) (a object.Attributes, err error) {
 	tags, err := r.fetchTags(ctx, bucket, v)
 	if err != nil && !client.IsCode(err, "NoSuchTagSet") {
@@ -87,9 +88,9 @@ func (r *remote) fetchLockHeaders(ctx context.Context, bucket string, v *version
 	return nil
 }
 
-// checkTagAndLockAccess uses a sample object to check that the credentials can read tags and locks,
-// because stores silently omit them when the permission is missing. Unreadable tags are reported in
-// lost. Unreadable locks are an error that blocks the import.
+// checkTagAndLockAccess uses a sample object to check that the credentials can read tags and locks.
+// The check is needed because stores silently omit tags and locks when the permission is missing.
+// Unreadable tags produce a warning. Unreadable locks produce an error, which blocks the import.
 func (r *remote) checkTagAndLockAccess(ctx context.Context, bucket string) (lost []string, err error) {
 	page, err := r.ListVersions(ctx, bucket, client.VersionsQuery(""))
 	if err != nil {

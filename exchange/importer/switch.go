@@ -10,9 +10,9 @@ import (
 	"holdfast/internal/wait"
 )
 
-// completeSwitch opens the buckets for writes after the final pass. It first persists that the
-// switch is irreversible, so that after an interruption the next leader opens the remaining buckets
-// instead of running a pass that would overwrite client writes.
+// completeSwitch opens the buckets for writes after the final pass. It first records durably that
+// the final pass has ended. If it is then interrupted, the next leader opens the remaining buckets
+// instead of running another pass, which would overwrite client writes.
 func (r *jobRunner) completeSwitch(ctx context.Context, passed *Job) error {
 	job, err := r.i.modifyJob(ctx, passed.Source, func(j *Job) error {
 		if j.State != Switching || !j.Asked.Equal(passed.Asked) || !slices.Equal(j.Buckets, passed.Buckets) {
@@ -44,8 +44,8 @@ func (r *jobRunner) completeSwitch(ctx context.Context, passed *Job) error {
 	}
 }
 
-// openBuckets opens the buckets that are still read-only. A failure in one bucket does not block
-// the others.
+// openBuckets enables client writes to the job's buckets that are still read-only. A failure in one
+// bucket does not block the others.
 func (r *jobRunner) openBuckets(ctx context.Context, job *Job) error {
 	if err := r.connect(ctx, job.Source); err != nil {
 		return err

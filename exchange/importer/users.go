@@ -50,8 +50,8 @@ type ImportedUsers struct {
 // ImportUsers imports users, groups, policies and access keys from a Holdfast or MinIO source.
 // Existing users and policies are kept, and no user gets more permissions than at the source.
 //
-// If root is not empty, it names the local user that receives the access keys of the source's root.
-// For MinIO, it must be the name of the source's root user.
+// If rootKeyUser is not empty, it names the local user that receives the access keys of the
+// source's root user. For MinIO, it must be the same as the name of the source's root user.
 func (i *Importer) ImportUsers(ctx context.Context, source, root string) (*ImportedUsers, error) {
 	if i.cfg.Users == nil {
 		return nil, errors.New("importer: no user store is configured")
@@ -81,8 +81,8 @@ func (i *Importer) ImportUsers(ctx context.Context, source, root string) (*Impor
 	return u.out, errors.Join(u.addPolicies(ctx), u.addUsers(ctx), u.addGroups(ctx), u.addServiceAccounts(ctx))
 }
 
-// validateRootName rejects a root name that belongs to a regular user or service account at the
-// source.
+// validateRootName checks the name given for the source's root user. It returns an error if the
+// name belongs to a regular user or service account at the source.
 func (e *minioExport) validateRootName(root string) error {
 	_, user := e.users[root]
 	_, mapped := e.userPolicies[root]
@@ -108,9 +108,9 @@ func (u *userImport) addNote(format string, args ...any) {
 	u.out.Notes = append(u.out.Notes, fmt.Sprintf(format, args...))
 }
 
-// recordResult records the result of creating an entity. On success it increments count. An
-// existing entity is counted as kept, and an IAM rejection becomes a note so that the import
-// continues. Other errors are returned.
+// recordResult records the result of creating an entity. On success it increments *count. An entity
+// that already exists is counted as kept. Any other IAM error is recorded as a note, so that the
+// import continues. All remaining errors are returned.
 func (u *userImport) recordResult(count *int, subject string, err error) error {
 	accessErr, ok := access.AsError(err)
 	switch {
@@ -165,8 +165,8 @@ func (u *userImport) addPolicies(ctx context.Context) error {
 	return nil
 }
 
-// addUser creates a user if necessary and reports whether the local user corresponds to the
-// source's.
+// addUser creates the named user if necessary, and reports whether the local user is the same
+// identity as the user at the source.
 func (u *userImport) addUser(ctx context.Context, name string) (bool, error) {
 	_, err := u.to.Create(ctx, access.Entity{Kind: access.User, Account: u.account, Name: name})
 	made := err == nil
@@ -255,8 +255,8 @@ func (u *userImport) addGroups(ctx context.Context) error {
 	return nil
 }
 
-// attachPolicies attaches the named policies to a user or group, skipping those that differ from
-// the source's.
+// attachPolicies attaches the named policies to a user or group. It skips policies whose local
+// definition differs from the definition at the source.
 func (u *userImport) attachPolicies(ctx context.Context, k access.Kind, name, policies string) error {
 	for _, p := range policyNames(policies) {
 		what := fmt.Sprintf("policy %s of %s %s", p, k, name)
@@ -272,13 +272,13 @@ func (u *userImport) attachPolicies(ctx context.Context, k access.Kind, name, po
 	return nil
 }
 
-// rootPolicy is the policy for the service accounts of the source's root. It allows access to all
-// buckets but no administration.
+// rootPolicy is the policy given to the service accounts of the source's root user. It allows
+// access to all buckets but grants no administrative permissions.
 const rootPolicy = "readwrite"
 
 // addServiceAccounts imports service accounts as access keys, preserving their session policies.
-// Those of the source's root are assigned to a regular user, because a root key in this cluster
-// would have more permissions.
+// The service accounts of the source's root user are assigned to a regular user, because as keys of
+// this cluster's root user they would gain permissions.
 func (u *userImport) addServiceAccounts(ctx context.Context) error {
 	ofRoot, err := u.to.Keys(ctx, u.account, "")
 	if err != nil {
@@ -286,7 +286,7 @@ func (u *userImport) addServiceAccounts(ctx context.Context) error {
 	}
 	for _, name := range sortedKeys(u.from.serviceAccounts) {
 		x := u.from.serviceAccounts[name]
-		// release 0.2.0 imported them as root keys
+		// Release 0.2.0 imported the root user's service accounts as root keys.
 		if slices.ContainsFunc(ofRoot, func(k *access.Key) bool { return k.AccessKey == name }) {
 			u.addNote("access key %s is a key of the root in this cluster and has full access: delete it as root and import again", name)
 			continue
@@ -324,7 +324,8 @@ func (u *userImport) addServiceAccount(ctx context.Context, name string, x *expo
 		u.addNote("access key %s is inactive because its user %s is disabled at the source", name, x.Parent)
 	}
 	if len(x.SessionPolicy) > 0 && string(x.SessionPolicy) != "null" {
-		// never drop the policy, or the key would get all of its user's permissions
+		// Never drop the session policy, because the key would then get all of its user's
+		// permissions.
 		given.Policy = cmp.Or(translateMinIOPolicy(x.SessionPolicy, false).text, string(x.SessionPolicy))
 	}
 	var expires time.Time
@@ -335,8 +336,8 @@ func (u *userImport) addServiceAccount(ctx context.Context, name string, x *expo
 	return u.recordResult(&u.out.AccessKeys, "access key "+name, err)
 }
 
-// addRootKeyUser creates the user that receives the service accounts of the source's root. Later
-// calls do nothing.
+// addRootKeyUser creates the user that receives the service accounts of the source's root user.
+// Later calls do nothing.
 func (u *userImport) addRootKeyUser(ctx context.Context) error {
 	if _, done := u.users[u.root]; done {
 		return nil

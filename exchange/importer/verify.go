@@ -11,12 +11,14 @@ import (
 	"holdfast/object"
 )
 
-// timeTolerance is the allowed difference between modification times. Some stores list times in
-// whole seconds, and versions within the same second get distinct times locally.
+// timeTolerance is the allowed difference between the local and source modification times of a
+// version. Some stores list times in whole seconds, whereas this cluster assigns distinct times to
+// versions created within the same second.
 const timeTolerance = time.Second
 
-// verifyKey compares the versions of a key that exist on both sides. Tags and locks can change at
-// the source without creating a version, so until the switch it also updates them locally.
+// verifyKey compares the versions of a key that exist both locally and at the source. Before the
+// switch it also updates local tags and locks, because these can change at the source without a new
+// version being created.
 func (c *copier) verifyKey(ctx context.Context, h keyHistory, local []object.VersionEntry, out *keyResult) error {
 	last := -1
 	for i := range h.versions {
@@ -66,7 +68,8 @@ func (c *copier) verifyVersion(ctx context.Context, v *version, e *object.Versio
 			u.Retention = &object.Retention{}
 		}
 	}
-	// clients can distinguish a released hold from one that was never set
+	// Also copy a released legal hold, because clients can distinguish it from a hold that was
+	// never set.
 	if a.LegalHold != here.LegalHold || a.HoldReleased && !here.HoldReleased {
 		u.LegalHold = &a.LegalHold
 	}
@@ -81,8 +84,8 @@ func (c *copier) verifyVersion(ctx context.Context, v *version, e *object.Versio
 	return err
 }
 
-// errMismatch indicates that a version differs from the source. After the switch, a client may have
-// changed it.
+// errMismatch indicates that a local version differs from the version at the source. After the
+// switch, the cause may be a change made by a client.
 var errMismatch = errors.New("mismatch with the source")
 
 func sameRetention(a, b *object.Retention) bool {
