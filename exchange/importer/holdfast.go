@@ -133,7 +133,7 @@ func (i *Importer) ensureRootKeyUser(ctx context.Context, name string, out *Impo
 		}
 		if err == nil {
 			out.Users++
-			out.Notes = append(out.Notes, fmt.Sprintf("the access keys of the source's root now belong to user %s, which has the policy %s", name, rootPolicy))
+			out.Notes = append(out.Notes, fmt.Sprintf("the access keys of the source's root user now belong to user %s, which has the policy %s", name, rootPolicy))
 			e, err = i.cfg.Users.Get(ctx, account, access.User, name)
 		}
 	}

@@ -288,7 +288,7 @@ func (u *userImport) addServiceAccounts(ctx context.Context) error {
 		x := u.from.serviceAccounts[name]
 		// Release 0.2.0 imported the root user's service accounts as root keys.
 		if slices.ContainsFunc(ofRoot, func(k *access.Key) bool { return k.AccessKey == name }) {
-			u.addNote("access key %s is a key of the root in this cluster and has full access: delete it as root and import again", name)
+			u.addNote("access key %s is a key of the root user in this cluster and has full access: delete it as root and import again", name)
 			continue
 		}
 		_, local := u.from.users[x.Parent]
@@ -346,7 +346,7 @@ func (u *userImport) addRootKeyUser(ctx context.Context) error {
 	if u.users[u.root] = ok; err != nil || !ok {
 		return err
 	}
-	u.addNote("the service accounts of the source's root now belong to user %s, which has the policy %s", u.root, rootPolicy)
+	u.addNote("the service accounts of the source's root user now belong to user %s, which has the policy %s", u.root, rootPolicy)
 	canned, _ := policy.FindCanned(rootPolicy)
 	return u.recordResult(new(int), "policy of user "+u.root, u.to.Attach(ctx, u.account, access.User, u.root, canned.ARN))
 }
