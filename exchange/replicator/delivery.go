@@ -35,12 +35,13 @@ type outcome struct {
 }
 
 // SendAll replicates the versions referenced by the events of one bucket. Events for the same key
-// are sent in order, and different keys concurrently. It returns the number of leading events that
-// were handled.
+// are sent in order; events for different keys are sent concurrently. It returns the number of
+// events that were handled, counting from the start of the slice.
 //
-// An error means that the destination cannot accept versions at the moment. A version that it
-// rejects permanently gets the status FAILED instead. If all events were handled but the author of
-// the rules was denied access to a version, the error wraps outbox.ErrDenied.
+// If the destination rejects a version permanently, the version gets the status FAILED and its
+// event counts as handled. If all events were handled but the author of the rules was denied access
+// to a version, the error wraps outbox.ErrDenied. Any other error means that the destination cannot
+// accept versions at the moment.
 func (p *Peer) SendAll(ctx context.Context, events []*metapb.Event) (int, error) {
 	var (
 		mu      sync.Mutex
@@ -136,12 +137,14 @@ func (p *Peer) replicateEvent(ctx context.Context, e *metapb.Event, out *outcome
 	return p.recordOutcome(ctx, &rules, &i, e, version, out)
 }
 
-// alreadyReplicated reports whether an event merely repeats a completed replication.
+// alreadyReplicated reports whether the version has already been replicated and the event carries
+// no new change.
 func alreadyReplicated(i *object.Info, event string) bool {
 	return i.Replication == replication.Completed && (event == eventExisting || event == eventPut || i.DeleteMarker)
 }
 
-// authorize returns an error if the rules are not permitted to replicate the version to destBucket.
+// authorize returns an error unless the bucket owner and the author of the rules have permission to
+// replicate the version to destBucket.
 func (p *Peer) authorize(ctx context.Context, rules *bucketRules, i *object.Info, destBucket string) error {
 	if p.permissions.CheckDestination != nil {
 		if err := p.permissions.CheckDestination(rules.source.BucketOwner, destBucket); err != nil {
@@ -177,11 +180,11 @@ func (p *Peer) recordOutcome(ctx context.Context, rules *bucketRules, i *object.
 	switch {
 	case i.Replication == replication.Replica, i.DeleteMarker && i.Replication == "":
 		return nil, nil
-	case !gets && len(all) > 0: // pending for other targets, which have their own events
+	case !gets && len(all) > 0: // the version is pending for other targets, which have their own events
 		return nil, nil
 	case out.status == "" && waits && gets && len(all) > 1: // only other targets need this version
 		out.status = replication.Completed
-	case out.status == "" && waits: // no target needs it, so clear the status
+	case out.status == "" && waits: // no target needs the version, so clear its status
 	case out.status == "", i.Replication == out.status && (out.status == replication.Completed || len(all) == 1 && i.ReplicationError == reason):
 		return nil, nil
 	}
@@ -215,8 +218,8 @@ func sanitizeHeaderValue(text string) string {
 	return text[:min(len(text), maxReasonLength)]
 }
 
-// statusNotification returns the notification for a change of replication status, or nil if no rule
-// subscribes to it.
+// statusNotification returns the event notification for a change of replication status, or nil if
+// no notification rule of the bucket matches.
 func (r *bucketRules) statusNotification(e *metapb.Event, out *outcome) *metapb.Outgoing {
 	event := notification.ReplicationCompleted
 	if out.status == replication.Failed {
@@ -261,7 +264,7 @@ func failureCode(err error) string {
 func isRetryable(e *client.Error) bool {
 	switch e.Code {
 	case "IncompleteBody", "RequestTimeout", "OperationAborted", "InvalidBucketState",
-		// the target is misconfigured
+		// These codes mean that the target is misconfigured.
 		"AuthorizationHeaderMalformed", "ExpiredToken", "InvalidToken", "IllegalLocationConstraintException":
 		return true
 	}
@@ -274,8 +277,8 @@ func isRetryable(e *client.Error) bool {
 	return e.Status < http.StatusBadRequest || e.Status >= http.StatusInternalServerError
 }
 
-// logInterval is the minimum interval between log messages about permanent failures. Every SSE-C
-// object causes one, so they can be numerous.
+// logInterval is the minimum interval between log messages about permanent failures. Such failures
+// can be numerous, because every SSE-C object fails to replicate.
 const logInterval = time.Minute
 
 // recordFailure counts a permanent failure and logs it, at most once per logInterval.
@@ -291,8 +294,9 @@ func (p *Peer) recordFailure(bucket string, err error) {
 	p.lastFailureLog, p.suppressedLogs = time.Now(), 0
 }
 
-// logDenial logs a denial at most once per logInterval for each bucket and reason, so that other
-// failures cannot hide it. There are only a few distinct reasons.
+// logDenial logs a denial at most once per logInterval for each bucket and reason. Denials are
+// rate-limited separately so that other failures cannot suppress them. The log volume stays low
+// because there are only a few distinct reasons.
 func (p *Peer) logDenial(bucket string, d *replication.Denial) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

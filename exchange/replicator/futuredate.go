@@ -7,12 +7,13 @@ import (
 	"holdfast/object"
 )
 
-// maxFutureWait is how far in the future a version may be dated and still wait in its outbox.
-// Outboxes are delivered in order, so a waiting version delays the later versions of its bucket.
+// maxFutureWait is the longest that a version with a future timestamp may wait in its outbox. The
+// wait is limited because outboxes are delivered in order, so a waiting version delays all later
+// versions of its bucket.
 const maxFutureWait = time.Hour
 
-// failIfFarFuture converts the error with which a destination defers a future-dated version into a
-// permanent failure, if the version would wait longer than maxFutureWait. It returns other errors
+// failIfFarFuture returns a permanent error if the destination rejected a version because of its
+// future timestamp, and that timestamp is more than maxFutureWait away. Otherwise it returns err
 // unchanged.
 func failIfFarFuture(err error, i *object.Info) error {
 	date := i.ExactModified

@@ -18,21 +18,22 @@ import (
 	"holdfast/object"
 )
 
-// headerVersion is the metadata header that records the source version ID on a copy in a
-// non-Holdfast store.
+// headerVersion is the user metadata header that stores the source version ID when an object is
+// replicated to a store other than Holdfast.
 const headerVersion = "X-Amz-Meta-Holdfast-Version"
 
 // errNotNewest indicates that a version was skipped because the destination receives only the
 // newest version of each key.
 var errNotNewest = errors.New("a newer version exists")
 
-// replicateCurrent replicates a version to a store that assigns its own version IDs. Such stores
-// receive only the newest version.
+// replicateCurrentVersion replicates a version to a store that assigns its own version IDs. Such
+// stores receive only the newest version of each key.
 func (p *Peer) replicateCurrent(ctx context.Context, destBucket string, i *object.Info, version, event string) error {
 	if err := p.checkNewest(ctx, i); err != nil {
 		return err
 	}
-	// a multipart upload may have completed even though its response was lost
+	// Check whether the destination already has the version. For example, an earlier multipart
+	// upload may have completed even though its response was lost.
 	if event == eventExisting || !i.DeleteMarker && (event != eventPut || i.Size > minPartSize) {
 		if exists, err := p.syncTagsIfPresent(ctx, destBucket, i); exists || err != nil {
 			return err
@@ -112,12 +113,12 @@ func objectHeaders(i *object.Info) http.Header {
 	return h
 }
 
-// destinationHasVersion reports whether the destination already has the version or, for a delete
-// marker, no longer shows the key.
+// destinationHasVersion reports whether the destination already has the version. For a delete
+// marker, it reports whether the key is absent from the destination.
 //
-// The originals of imported objects and copies sent by release 0.2.0 lack headerVersion and are
-// compared by size and ETag. Such an object does not count if it is older than the version, because
-// the metadata may differ.
+// Two kinds of destination objects lack headerVersion: the originals of imported objects, and
+// copies sent by release 0.2.0. They are compared by size and ETag instead. Such an object is not a
+// match if it is older than the version, because its metadata may differ.
 func (p *Peer) destinationHasVersion(ctx context.Context, destBucket string, i *object.Info) (bool, error) {
 	res, err := p.store.Do(ctx, http.MethodHead, destBucket, i.Key, nil, nil, nil)
 	s3Err := new(client.Error)
@@ -125,7 +126,9 @@ func (p *Peer) destinationHasVersion(ctx context.Context, destBucket string, i *
 	case client.IsCode(err, "NotFound", "NoSuchKey"):
 		return i.DeleteMarker, nil
 	case errors.As(err, &s3Err) && (s3Err.Status == http.StatusForbidden || s3Err.Status == http.StatusBadRequest):
-		return false, nil // the key may lack read permission (403), or the object uses SSE-C and is not a copy (400)
+		// Either the access key lacks read permission (403), or the object uses SSE-C and so cannot
+		// be a replica (400).
+		return false, nil
 	case err != nil:
 		return false, err
 	}
@@ -141,8 +144,8 @@ func (p *Peer) destinationHasVersion(ctx context.Context, destBucket string, i *
 // with a larger skew.
 const maxClockSkew = 15 * time.Minute
 
-// maxBufferedSize is the size in bytes up to which data is buffered in memory instead of being read
-// twice.
+// maxBufferedSize is the size in bytes of the largest upload that is buffered in memory. Larger
+// uploads are read twice: once to compute the MD5 and once to send the data.
 const maxBufferedSize = 1 << 20
 
 // uploadWithMD5 uploads data with a Content-MD5 header, which many stores require for buckets with
@@ -184,7 +187,8 @@ func (p *Peer) uploadWithMD5(ctx context.Context, destBucket, key string, query 
 	return p.streamUpload(ctx, destBucket, key, query, h, rd)
 }
 
-// closeResponse closes a response whose body is not needed and returns any error.
+// closeResponse returns err if it is not nil. Otherwise it closes the response body without reading
+// it.
 func closeResponse(res *http.Response, err error) error {
 	if err != nil {
 		return err

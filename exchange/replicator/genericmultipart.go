@@ -60,7 +60,7 @@ func (p *Peer) sendPartsAndComplete(ctx context.Context, destBucket string, i *o
 	}
 	err := retryWhileUnavailable(ctx, func() error {
 		err := upload.Complete(ctx)
-		// an error in a 200 response may be transient
+		// CompleteMultipartUpload can report an error in a 200 response. Treat it as transient.
 		if refused := new(client.Error); errors.As(err, &refused) && refused.Status == http.StatusOK {
 			return fmt.Errorf("%w: %w", client.ErrUnavailable, err)
 		}

@@ -42,7 +42,7 @@ func (p *Peer) protectImportSource(ctx context.Context, destBucket string, i *ob
 	case err == nil:
 		res.Body.Close()
 		if res.Header.Get("Etag") != `"`+stub.ETag+`"` || res.Header.Get(headerVersion) == null.Identity.String() {
-			return nil // a different object, or a replica of the local one
+			return nil // the destination holds a different object, or a replica of the local version
 		}
 	case !errors.As(err, &s3Err) || errors.Is(err, client.ErrUnavailable):
 		return err

@@ -29,8 +29,8 @@ func (s *Scan) updateFromOutboxes(all []*metapb.Outbox, now time.Time) (waiting 
 	case dropped: // rescan the bucket to recover the dropped events
 		since := s.Since
 		if !s.Arrived.IsZero() || since.IsZero() {
-			// drops are detected quickly, so the oldest remaining event approximates the first
-			// dropped one
+			// Dropped events are detected quickly, so the time of the oldest remaining event is
+			// close to the time of the first dropped event.
 			since = oldest
 		}
 		*s = Scan{Bucket: s.Bucket, Began: now, Since: since, Stores: s.Stores, revision: s.revision}
@@ -61,9 +61,9 @@ func LoadScans(ctx context.Context, m documents.Querier) ([]Scan, error) {
 	return all, nil
 }
 
-// LagStartTimes returns, for each target with an unfinished scan, the time since which it may be
-// missing versions. A scan is unfinished until all of its versions have been delivered. Any other
-// lag is tracked by the outboxes.
+// LagStartTimes returns the time at which replication started to lag, for each target with an
+// unfinished scan. A scan is unfinished until all of its versions have been delivered. Lag that is
+// not caused by a scan is tracked by the outboxes.
 func LagStartTimes(scans []Scan) map[string]time.Time {
 	all := map[string]time.Time{}
 	for i := range scans {
@@ -82,7 +82,8 @@ func (s *Scanner) recordLags(scans []Scan) {
 	s.lags = LagStartTimes(scans)
 }
 
-// Lags returns the replication lag of each target that is caused by scans running on this node.
+// Lags returns the replication lag of each target. It includes only the lag caused by scans that
+// run on this node.
 func (s *Scanner) Lags() map[string]time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()

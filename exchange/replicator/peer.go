@@ -30,16 +30,17 @@ type Engine interface {
 const (
 	// maxConcurrentKeys is the number of keys that are replicated concurrently.
 	maxConcurrentKeys = 8
-	// headerReplica is the header of the replication protocol implemented by api/s3.
+	// headerReplica is the HTTP header that carries Holdfast's replication protocol. Package api/s3
+	// implements the receiving side.
 	headerReplica = "X-Holdfast-Replica"
 	// replicaRefused is the headerReplica value that Holdfast returns if the credentials belong to
 	// a user instead of a replication source.
 	replicaRefused = "refused"
 )
 
-// Permissions holds the authorization checks for replication. They are needed because rules run
-// with the target's credentials and the cluster's keys, not with the credentials of the user who
-// set them.
+// Permissions holds the authorization checks for replication. The checks are needed because
+// replication uses the target's credentials and the cluster's encryption keys, not the credentials
+// of the user who set the rules.
 type Permissions struct {
 	// CheckDestination returns an error if the source bucket's owner, given by canonical ID, may
 	// not replicate to the destination bucket. If nil, all destinations are allowed.
@@ -47,13 +48,14 @@ type Permissions struct {
 	// CanDecrypt reports whether a principal, given by unique ID, may decrypt data keys with an
 	// SSE-KMS master key.
 	CanDecrypt func(ctx context.Context, principal, key string) (bool, error)
-	// CheckAuthor checks each version before it is sent. nil allows all versions.
+	// CheckAuthor verifies that the author of the rules may replicate a version. It is called
+	// before each version is sent. If nil, all versions are allowed.
 	CheckAuthor AuthorCheck
 }
 
 // An AuthorCheck returns a *replication.Denial unless the author of the bucket's rules may
-// replicate the version i to the bucket named destination. After any other error the version is
-// retried.
+// replicate the given version to the destination bucket. If it returns any other error, the version
+// is retried.
 type AuthorCheck func(ctx context.Context, b *object.BucketInfo, i *object.Info, destination string) error
 
 // Peer replicates versions to one destination store. It is safe for concurrent use.
@@ -69,7 +71,7 @@ type Peer struct {
 	protocolCache  map[string]protocolInfo // by destination bucket
 	stats          map[string]*bucketStats // by source bucket
 	lastFailureLog time.Time               // when a permanent failure was last logged
-	suppressedLogs uint64                  // failures not logged since then
+	suppressedLogs uint64                  // failures whose log message was suppressed since lastFailureLog
 	rulesCache     map[string]bucketRules
 }
 
@@ -77,10 +79,12 @@ type Peer struct {
 type bucketRules struct {
 	bucket        *object.BucketInfo
 	config        *replication.Config
-	defaultTarget string               // target for rules that do not specify one
-	kmsPrincipal  string               // user who set the rules for SSE-KMS objects; empty if set by release 0.2.0
-	events        *notification.Config // nil if the bucket has no event notifications
-	source        *metapb.EventSource
+	defaultTarget string // target for rules that do not specify one
+	// principal whose kms:Decrypt permission applies to SSE-KMS objects; empty for rules stored by
+	// release 0.2.0
+	kmsPrincipal string
+	events       *notification.Config // nil if the bucket has no event notifications
+	source       *metapb.EventSource
 }
 
 // NewPeer returns a Peer for the named target. It does not connect to the store.
@@ -95,7 +99,8 @@ func (p *Peer) Close() { p.store.Close() }
 // that the credentials may write replicas.
 func (p *Peer) Test(ctx context.Context) error {
 	res, err := p.store.Do(ctx, http.MethodGet, "", "", nil, http.Header{headerReplica: {"?"}}, nil)
-	if client.IsCode(err, "AccessDenied") { // the key is valid and does not need permission to list buckets
+	// the access key is valid; replication does not need permission to list buckets
+	if client.IsCode(err, "AccessDenied") {
 		return nil
 	}
 	if err != nil {

@@ -21,8 +21,8 @@ type protocolInfo struct {
 	checked    time.Time
 }
 
-// supportsReplicaProtocol reports whether a destination bucket accepts replicas with their version
-// IDs, which only Holdfast does.
+// supportsReplicaProtocol reports whether a destination bucket is served by Holdfast, and can
+// therefore preserve the version IDs of replicas.
 func (p *Peer) supportsReplicaProtocol(ctx context.Context, bucket string) (bool, error) {
 	p.mu.Lock()
 	known := p.protocolCache[bucket]
@@ -48,8 +48,8 @@ func (p *Peer) supportsReplicaProtocol(ctx context.Context, bucket string) (bool
 	return isHoldfast, nil
 }
 
-// sendDescriptor sends a version descriptor to a Holdfast destination. It returns the first missing
-// part, or 0 if the version is complete.
+// sendDescriptor sends a version descriptor to a Holdfast destination. It returns the number of the
+// first part that the destination is missing, or 0 if the version is complete.
 func (p *Peer) sendDescriptor(ctx context.Context, bucket, key, descriptor string) (missing int, err error) {
 	res, err := p.store.Do(ctx, http.MethodPut, bucket, key, nil, http.Header{headerReplica: {descriptor}}, nil)
 	if err != nil {
@@ -59,10 +59,10 @@ func (p *Peer) sendDescriptor(ctx context.Context, bucket, key, descriptor strin
 	return p.parseMissingPart(bucket, res.Header)
 }
 
-// parseMissingPart returns the first part that a Holdfast destination still needs, or 0 if the
-// version is complete. A response without the header means that the destination has been replaced
-// by a different kind of store. The cached protocol is then discarded, so that the retry uses plain
-// S3.
+// parseMissingPart returns the number of the first part that a Holdfast destination still needs, or
+// 0 if the version is complete. A response without headerReplica means that the destination has
+// been replaced by a different kind of store. In that case parseMissingPart discards the cached
+// protocol, so that the retry uses plain S3.
 func (p *Peer) parseMissingPart(bucket string, header http.Header) (missing int, err error) {
 	switch text := header.Get(headerReplica); text {
 	case "done":

@@ -26,7 +26,7 @@ func invalidArgument(format string, args ...any) error {
 // to fix the problem.
 func Probe(ctx context.Context, to *client.Client, bucket string) error {
 	text, err := to.DoDocument(ctx, http.MethodGet, bucket, "", url.Values{"versioning": {""}}, nil)
-	if client.IsCode(err, "AccessDenied") { // the key may lack permission to read bucket settings
+	if client.IsCode(err, "AccessDenied") { // the access key may lack permission to read bucket settings
 		_, err = to.DoDocument(ctx, http.MethodHead, bucket, "", nil, nil)
 	}
 	var s3Err *client.Error
@@ -54,11 +54,12 @@ type sourceCredentials struct {
 }
 
 // RegisterSource registers this cluster as a replication source for a bucket in another Holdfast
-// cluster, which requires the client to have operator credentials there. It returns the new
-// replication-only credentials, or nil if the client's own credentials should be kept.
+// cluster. The dest client must have operator credentials for that cluster. RegisterSource returns
+// new credentials that are valid only for replication, or nil if the caller should keep using the
+// credentials of dest.
 //
 // The lookupSecret function returns the secret key of a source that is already configured in this
-// cluster, or "" if it is unknown.
+// cluster, or "" if the access key is unknown.
 func RegisterSource(ctx context.Context, to *client.Client, cluster, bucket string, lookupSecret func(accessKey string) (secretKey string)) (*sigv4.Credentials, error) {
 	res, err := to.Do(ctx, http.MethodGet, "", "", nil, http.Header{"X-Holdfast-Replica": {"?"}}, nil)
 	if err != nil {

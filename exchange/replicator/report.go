@@ -12,8 +12,8 @@ import (
 const bucketPageSize = 1000
 
 // Report returns all scans, plus an Idle entry for each bucket whose rules specify no target and
-// therefore replicate nothing. Such rules were accepted by releases that stored replication rules
-// without executing them.
+// therefore replicate nothing. Such rules come from earlier releases, which stored replication
+// rules but did not execute them.
 func (s *Scanner) Report(ctx context.Context) ([]Scan, error) {
 	all, err := s.Scans(ctx)
 	for after, more := "", true; more && err == nil; {

@@ -10,15 +10,15 @@ import (
 	"holdfast/seal"
 )
 
-// Names of replication events, which start with object.ReplicaEvent.
+// Names of replication events. Each starts with the prefix object.ReplicaEvent.
 const (
 	eventPut      = object.ReplicaEvent + "Put"
 	eventExisting = object.ReplicaExisting
 )
 
-// offerThreshold returns the object size in bytes from which a version is offered to the
-// destination before its data is sent. The threshold is lower for events where the destination is
-// more likely to have the data already.
+// offerThreshold returns the minimum object size, in bytes, for which the destination is asked
+// whether it needs the data before the data is sent. The threshold is lower for events where the
+// destination is more likely to have the data already.
 func offerThreshold(event string) int64 {
 	switch event {
 	case eventPut:
@@ -29,8 +29,8 @@ func offerThreshold(event string) int64 {
 	return 0
 }
 
-// winningRules returns, for each destination bucket, the highest-priority enabled rule that matches
-// a version.
+// highestPriorityRules returns, for each destination bucket, the highest-priority enabled rule that
+// matches a version.
 func winningRules(c bucketRules, i *object.Info) (all []*replication.Rule) {
 	for n := range c.config.Rules {
 		r := &c.config.Rules[n]
@@ -50,7 +50,7 @@ func winningRules(c bucketRules, i *object.Info) (all []*replication.Rule) {
 	return all
 }
 
-// targetOf returns the name of a rule's target.
+// targetName returns the name of a rule's target, or the default target if the rule specifies none.
 func (c *bucketRules) targetOf(r *replication.Rule) string {
 	return cmp.Or(r.Destination.TargetName(), c.defaultTarget)
 }
@@ -61,7 +61,7 @@ func (p *Peer) applicableRules(c bucketRules, i *object.Info, event string) []*r
 	return slices.DeleteFunc(winningRules(c, i), func(r *replication.Rule) bool { return c.targetOf(r) != p.name || !shouldReplicate(r, i, event) })
 }
 
-// targetsFor returns the names of all targets that should receive a version.
+// versionTargets returns the names of all targets that should receive a version.
 func targetsFor(c bucketRules, i *object.Info, event string) (all []string) {
 	for _, r := range winningRules(c, i) {
 		if name := c.targetOf(r); shouldReplicate(r, i, event) && !slices.Contains(all, name) {
@@ -95,10 +95,13 @@ func shouldReplicate(r *replication.Rule, i *object.Info, event string) bool {
 	return true
 }
 
-// isMetadataOnly reports whether only the tags and locks of a version should be sent. This applies
-// to a modified replica, whose original may have been permanently deleted and must not be
-// recreated. It also applies when a scan finds a replicated version that has since changed, because
-// the change event may have been dropped.
+// isMetadataOnly reports whether only the tags and locks of a version should be sent. There are two
+// such cases:
+//
+//   - The version is a modified replica. Its original may have been permanently deleted and must
+//     not be recreated.
+//   - A scan found a version that changed after it was replicated. The event for the change may
+//     have been dropped.
 func isMetadataOnly(r *replication.Rule, i *object.Info, event string) bool {
 	arrived := event == eventExisting && i.Replication == replication.Completed && r.ExistingObjects != replication.On
 	return !i.Changed.IsZero() && (i.Replication == replication.Replica || arrived)

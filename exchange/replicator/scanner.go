@@ -19,18 +19,18 @@ import (
 )
 
 const (
-	// collection holds one document per bucket that is or has been scanned.
+	// collection is the name of the document collection that stores scans, one per bucket.
 	collection = "replication-scans"
 	// scanPageSize is the number of versions enqueued at a time.
 	scanPageSize = 1000
-	// maxQueuedEvents is the backlog of a bucket at which its scan pauses, so that the outbox does
-	// not overflow and drop events.
+	// maxQueuedEvents is the number of queued events at which the scan of a bucket pauses, so that
+	// the outbox does not overflow and drop events.
 	maxQueuedEvents = 10_000
 	// maxVersionsPerKeyBatch limits how many versions of one key are enqueued at a time, because
 	// they all go to the same outbox.
 	maxVersionsPerKeyBatch = 5000
-	// ruleGracePeriod is how long a scan waits for its rules to appear. They are stored after the
-	// scan is created.
+	// ruleGracePeriod is how long a new scan waits for the bucket's replication rules to appear.
+	// The wait is needed because the scan is stored before the rules.
 	ruleGracePeriod = time.Minute
 )
 
@@ -40,16 +40,17 @@ type Scan struct {
 	Began  time.Time `json:"began"`
 	Ended  time.Time `json:"ended,omitzero"`
 	After  string    `json:"after,omitempty"` // all keys up to and including this one have been enqueued
-	// Version is the newest enqueued version of the next key, if that key has too many versions for
-	// one batch.
+	// Version is the ID of the last version enqueued for the key that follows After. It is set only
+	// if that key has too many versions for one batch.
 	Version string `json:"version,omitempty"`
 	Seen    int64  `json:"seen"`            // versions enqueued
 	Total   int64  `json:"total"`           // versions in the bucket when the scan started
 	Bytes   int64  `json:"bytes,omitempty"` // total size of the enqueued versions
-	// Since is the time since which the targets listed in Stores may be missing versions.
+	// Since is the time at which replication started to lag. The scan's targets may be missing
+	// versions written after this time.
 	Since  time.Time `json:"since,omitzero"`
 	Stores []string  `json:"targets,omitempty"`
-	// Arrived is the time at which all enqueued versions had been delivered.
+	// Delivered is the time at which delivery of all enqueued versions finished.
 	Arrived time.Time `json:"arrived,omitzero"`
 	// Idle is true if the bucket's rules specify no target, so nothing is replicated.
 	Idle bool `json:"idle,omitempty"`
@@ -72,18 +73,18 @@ type Store interface {
 type ScannerConfig struct {
 	Store    Store
 	Metadata documents.Group
-	// Groups reports whether this node leads the system group. Scans run only on the leader. If
-	// Groups is nil, this node never runs scans.
+	// Groups is used to check whether this node leads the system group. Scans run only on the
+	// leader. If Groups is nil, this node never runs scans.
 	Groups interface{ IsLeader(group uint32) bool }
-	// Targets looks up a target by name and returns "" if it does not exist. If Targets is nil, all
-	// targets are assumed to exist.
+	// Targets is used to check that a target exists; its Find method returns "" for an unknown
+	// name. If Targets is nil, all targets are assumed to exist.
 	Targets interface {
 		Find(ctx context.Context, name string) (string, error)
 	}
 	// PollInterval is how often the Scanner checks for work. The default is 5 s.
 	PollInterval time.Duration
-	// StartDelay is the delay before a new scan starts, which lets all nodes learn the new rules.
-	// The default is 5 s.
+	// StartDelay is the delay before a new scan starts. It gives all nodes time to load the new
+	// rules. The default is 5 s.
 	StartDelay time.Duration
 	Now        func() time.Time
 	Logger     *slog.Logger
@@ -93,7 +94,7 @@ type ScannerConfig struct {
 type Scanner struct {
 	cfg  ScannerConfig
 	mu   sync.Mutex
-	lags map[string]time.Time // for scans running on this node; see LagStartTimes
+	lags map[string]time.Time // result of LagStartTimes for the scans running on this node
 }
 
 // NewScanner returns a Scanner. Call Run to start it.
@@ -110,9 +111,9 @@ func NewScanner(cfg ScannerConfig) (*Scanner, error) {
 	return &Scanner{cfg: cfg}, nil
 }
 
-// Begin schedules a scan of a bucket whose replication rules have changed. If existing is false,
-// the rules do not apply to existing versions, and only versions that are pending or failed under
-// earlier rules are sent. In that case a bucket that never had rules needs no scan.
+// Begin schedules a scan of a bucket whose replication rules have changed. If includeExisting is
+// false, the scan sends only the versions that are pending or failed under earlier rules, and a
+// bucket that never had rules is not scanned at all.
 func (s *Scanner) Begin(ctx context.Context, bucket string, existing bool) error {
 	now := s.cfg.Now().UTC()
 	scan := &Scan{Bucket: bucket, Began: now, Since: now}
@@ -219,7 +220,8 @@ func (s *Scanner) processScan(ctx context.Context, scan *Scan, boxes []*metapb.O
 // advance enqueues versions until the scan ends or about maxQueuedEvents have been added.
 func (s *Scanner) advance(ctx context.Context, scan *Scan) error {
 	switch age := s.cfg.Now().Sub(scan.Began); {
-	// keep the record, so that future rules pick up pending versions; see Begin
+	// End the scan but keep its record, so that pending versions are scanned if rules are added
+	// later. See Begin.
 	case len(scan.Stores) == 0 && age > ruleGracePeriod:
 		scan.Ended = s.cfg.Now().UTC()
 		scan.Arrived = scan.Ended
@@ -227,7 +229,8 @@ func (s *Scanner) advance(ctx context.Context, scan *Scan) error {
 	case len(scan.Stores) == 0 || age < s.cfg.StartDelay:
 		return nil
 	}
-	// events for a removed target are dropped, which would trigger endless rescans
+	// Pause the scan if a target has been removed. Its events would be dropped, which would trigger
+	// endless rescans.
 	for _, store := range scan.Stores {
 		if s.cfg.Targets == nil {
 			break
@@ -279,8 +282,8 @@ func (s *Scanner) enqueuePage(ctx context.Context, scan *Scan) error {
 	return s.save(ctx, scan)
 }
 
-// nextPage returns the next keys after scan.After, each with all of its versions, oldest first, and
-// advances scan.After.
+// nextPage returns all versions of the next keys after scan.After, and advances scan.After. The
+// versions of each key are ordered oldest first.
 func (s *Scanner) nextPage(ctx context.Context, scan *Scan) (all []object.VersionEntry, more bool, err error) {
 	r := object.ListVersionsRequest{Bucket: scan.Bucket, KeyAfter: scan.After, Limit: scanPageSize}
 	for {
@@ -310,9 +313,9 @@ func (s *Scanner) nextPage(ctx context.Context, scan *Scan) (all []object.Versio
 	return all, more, nil
 }
 
-// limitBatch returns the part of a page that can be enqueued in one batch. This is the whole page,
-// unless it consists of one key with too many versions. Then it is the oldest versions that have
-// not been enqueued yet.
+// limitBatch returns the part of a page that can be enqueued in one batch. If the page consists of
+// a single key with more than maxVersionsPerKeyBatch versions, it returns the oldest versions that
+// have not been enqueued yet. Otherwise it returns the whole page.
 func (s *Scan) limitBatch(page []object.VersionEntry) []object.VersionEntry {
 	announced := s.Version
 	s.Version = ""

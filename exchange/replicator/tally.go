@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	// tallyTimeLimit limits the duration of one Tally call. The next call resumes where it stopped.
+	// tallyTimeLimit is the maximum duration of one Tally call. The caller can resume the count
+	// with another call.
 	tallyTimeLimit = 15 * time.Second
 	// tallyConcurrency is the number of versions that are read concurrently.
 	tallyConcurrency = 32
@@ -29,7 +30,8 @@ type Tally struct {
 	Arrived  int64  `json:"arrived"`  // replicated to or received from another store
 	Waiting  int64  `json:"waiting"`  // pending
 	Failed   int64  `json:"failed"`   // failed permanently
-	// SSE-C versions, which are never replicated because only clients have the keys
+	// SSEC is the number of SSE-C versions. They are never replicated, because only clients have
+	// their encryption keys.
 	Customer  int64       `json:"sse_c"`
 	Uncovered int64       `json:"uncovered"` // objects that match no rule or predate the rules
 	Examples  []TallyItem `json:"examples"`  // a sample of the failed versions

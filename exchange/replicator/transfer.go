@@ -73,13 +73,14 @@ func (p *Peer) replicateMetadata(ctx context.Context, destBucket string, isHoldf
 		_, err := p.syncTagsIfPresent(ctx, destBucket, i)
 		return err
 	}
-	// Make sure that the offer cannot create the version. No release creates a version from a
-	// descriptor with a nonzero size and no data, but it would for an empty object. Use the
-	// internal ID, because null version IDs are rejected.
+	// The offer must not create the version at the destination. In every release, an offer without
+	// data creates the version only if its size is zero, so always report a nonzero size. Use the
+	// internal version ID, because the destination rejects null version IDs.
 	known := *i
 	known.VersionID, known.Size = i.Identity.String(), max(1, i.Size)
-	// The change may have come from the destination. On equal timestamps the stricter lock wins, so
-	// backdate the change to avoid imposing the local lock there.
+	// The change may have originated at the destination. If the timestamps are equal, the stricter
+	// lock wins, so backdate the change to avoid overriding the destination's lock with the local
+	// one.
 	if event == eventExisting {
 		known.Changed = known.Changed.Add(-time.Millisecond)
 	}
@@ -87,8 +88,8 @@ func (p *Peer) replicateMetadata(ctx context.Context, destBucket string, isHoldf
 	return err
 }
 
-// replicateParts sends the parts of an object in batches, starting with the first part that the
-// destination is missing. Parts that it already has are not resent after a failure.
+// replicateParts sends the parts of an object in batches, starting with part number firstMissing.
+// After a failure, parts that the destination already has are not resent.
 func (p *Peer) replicateParts(ctx context.Context, destBucket string, obj *object.Reader, version string, missing int) error {
 	for missing > 0 {
 		if missing > len(obj.PartList) {
@@ -117,8 +118,8 @@ func (p *Peer) replicateParts(ctx context.Context, destBucket string, obj *objec
 	return nil
 }
 
-// sendPartRange sends the parts that make up the byte range r. It returns the first part that the
-// destination is still missing, or 0 if the version is complete.
+// sendPartRange sends the parts that make up byteRange. It returns the number of the first part
+// that the destination is still missing, or 0 if the version is complete.
 func (p *Peer) sendPartRange(ctx context.Context, destBucket string, obj *object.Reader, version string, parts []object.PartInfo, r *object.Range) (missing int, err error) {
 	text, err := object.EncodeReplica(&obj.Info, len(obj.PartList), parts)
 	if err != nil {
@@ -139,8 +140,8 @@ func (p *Peer) sendPartRange(ctx context.Context, destBucket string, obj *object
 	return p.parseMissingPart(destBucket, answer)
 }
 
-// offerVersion sends the descriptor of a version to a Holdfast destination. It returns the first
-// part that the destination needs, or 0 if it needs no data.
+// offerVersion sends the descriptor of a version to a Holdfast destination. It returns the number
+// of the first part that the destination needs, or 0 if the destination needs no data.
 func (p *Peer) offerVersion(ctx context.Context, destBucket string, i *object.Info, parts int) (missing int, err error) {
 	text, err := object.EncodeReplica(i, parts, nil)
 	if err != nil {

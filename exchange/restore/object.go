@@ -29,15 +29,14 @@ const (
 	actionNone            action = iota
 	actionCompare                // the data is the same; restore only if the metadata differs
 	actionCopy                   // copy the old version
-	actionUndelete               // remove the delete markers above the old version
+	actionUndelete               // remove the delete markers that are newer than the old version
 	actionDelete                 // the object did not exist, so add a delete marker
 	actionSkipUnversioned        // versioning was not enabled
 	actionSkipExpired            // the old version may have expired
 )
 
-// chooseAction compares the newest version of an object with the one that was current at the
-// restore time. It returns the index of that version, or -1 if there is none, and the action to
-// take.
+// chooseAction compares the newest version of an object with the version that was current at the
+// restore time. It returns the index of the latter (or -1 if there is none) and the action to take.
 func (r *restorer) chooseAction(versions []client.Version) (at int, act action) {
 	now := &versions[0]
 	at = slices.IndexFunc(versions, func(v client.Version) bool { return !v.Modified.Truncate(time.Second).After(r.cfg.To) })
@@ -49,7 +48,7 @@ func (r *restorer) chooseAction(versions []client.Version) (at int, act action) 
 	switch {
 	case at == 0:
 		return at, actionNone
-	// a null version may have overwritten the wanted one
+	// A later null version may have overwritten the version to restore.
 	case slices.ContainsFunc(later, func(v client.Version) bool { return v.ID == client.NullVersion }):
 		return at, actionSkipUnversioned
 	case at < 0 && r.minExpiry > 0 && oldest.Add(r.minExpiry).Before(r.cfg.Now()):
@@ -66,9 +65,9 @@ func (r *restorer) chooseAction(versions []client.Version) (at int, act action) 
 
 const olderVersionNote = "a lifecycle rule may have deleted the version from that time, so an earlier version was used"
 
-// mayHaveExpiredGap reports whether a lifecycle rule with a tag or size filter may have deleted a
-// version between versions[at] and its successor. A rule without such a filter would have deleted
-// versions[at] as well.
+// mayHaveExpiredVersion reports whether a lifecycle rule with a tag or size filter may have deleted
+// a version between versions[index] and its successor. A rule without such a filter would have
+// deleted versions[index] as well.
 func (r *restorer) mayHaveExpiredGap(versions []client.Version, at int) bool {
 	return at > 0 && r.minFilteredExpiry > 0 && versions[at-1].Modified.Add(r.minFilteredExpiry).Before(r.cfg.Now())
 }
@@ -122,8 +121,8 @@ func (r *restorer) restoreObject(ctx context.Context, versions []client.Version)
 	}
 }
 
-// restoreVersion makes the last (oldest) of versions current again, unless it equals the newest. It
-// returns the action taken.
+// restoreVersion makes the last element of versions, which is the oldest, the current version. It
+// does nothing if the current version is already identical. It returns the action taken.
 func (r *restorer) restoreVersion(ctx context.Context, versions []client.Version, act action) (action, error) {
 	now, then := &versions[0], &versions[len(versions)-1]
 	source, err := r.describeVersion(ctx, then.Key, then.ID, act == actionCompare)
@@ -139,8 +138,8 @@ func (r *restorer) restoreVersion(ctx context.Context, versions []client.Version
 	if err == nil && !r.cfg.DryRun {
 		err = r.copyVersion(ctx, now, then, source)
 	}
-	// A version that cannot be copied, because of a missing key or its size, can still be restored
-	// if all newer versions are delete markers.
+	// A version cannot be copied if its SSE-C key is missing or if it is too large. It can still be
+	// restored if all newer versions are delete markers.
 	later := versions[:len(versions)-1]
 	if !errors.Is(err, errCustomerKeyRequired) && !client.IsCode(err, "EntityTooLarge") || slices.ContainsFunc(later, func(v client.Version) bool { return !v.Marker }) {
 		return actionCopy, err
@@ -165,8 +164,8 @@ const (
 )
 
 // comparedHeaders lists the headers, other than user metadata, that distinguish versions with the
-// same data. Server-side encryption and storage class are excluded, because a copy may have to
-// differ in them.
+// same data. Server-side encryption and storage class are excluded, because they may legitimately
+// differ between a version and its copy.
 var comparedHeaders = []string{
 	"Cache-Control", "Content-Disposition", "Content-Encoding", "Content-Language", "Content-Type", "Expires", headerSSE + "-Customer-Key-Md5",
 }
@@ -269,9 +268,11 @@ func (r *restorer) copyVersion(ctx context.Context, latest, wanted *client.Versi
 	if !isPreconditionFailure(err) && (err != nil || newVersion != "") {
 		return r.checkNewVersion(newVersion, err)
 	}
-	// Check the current version. Either another client changed the object, or an earlier attempt
-	// succeeded and its response was lost, or the response to a long copy started before the
-	// version ID was known.
+	// Inspect the current version to distinguish three cases:
+	//
+	//   - Another client changed the object.
+	//   - An earlier attempt succeeded, but its response was lost.
+	//   - The copy was slow, so the server sent the response headers before it knew the version ID.
 	current, headErr := r.headVersion(ctx, latest.Key, "", source.customer)
 	if err == nil && headErr == nil {
 		return r.checkNewVersion(current.version, nil)
@@ -284,8 +285,8 @@ func (r *restorer) copyVersion(ctx context.Context, latest, wanted *client.Versi
 	return nil
 }
 
-// addDeleteMarker deletes an object while keeping its versions, provided that it has not changed
-// since it was listed.
+// addDeleteMarker adds a delete marker to an object, provided that the object has not changed since
+// it was listed.
 func (r *restorer) addDeleteMarker(ctx context.Context, latest *client.Version) error {
 	marker, err := r.deleteObject(ctx, latest.Key, nil, http.Header{"If-Match": {`"` + latest.ETag + `"`}})
 	if !isPreconditionFailure(err) {
@@ -300,7 +301,8 @@ func (r *restorer) addDeleteMarker(ctx context.Context, latest *client.Version) 
 
 // removeDeleteMarkers permanently deletes the given delete markers.
 func (r *restorer) removeDeleteMarkers(ctx context.Context, markers []client.Version) error {
-	for _, m := range slices.Backward(markers) { // newest last, so that the object stays deleted until the end
+	// remove the newest marker last, so that the object stays deleted until the end
+	for _, m := range slices.Backward(markers) {
 		removed, err := r.deleteObject(ctx, m.Key, url.Values{"versionId": {m.ID}}, nil)
 		if err = r.checkNewVersion(removed, err); err != nil {
 			return err

@@ -1,6 +1,6 @@
 // Package restore performs a point-in-time restore of a bucket through the S3 API. It never deletes
-// data: a changed object gets a new version that shares the data of the old one, and an object that
-// did not exist yet gets a delete marker.
+// data. An object that has changed gets a new version that shares the data of the old version. An
+// object that did not exist at the restore time gets a delete marker.
 package restore
 
 import (
@@ -30,8 +30,8 @@ const (
 	// maxConsecutiveTimeouts is the number of objects in a row that may time out before the restore
 	// is aborted.
 	maxConsecutiveTimeouts = 3
-	// maxProblems is the maximum number of objects listed with a failure reason or note. All of
-	// them are counted.
+	// maxProblems is the maximum number of failures, and of notes, that a Report lists. The
+	// Report's counters are not limited.
 	maxProblems = 100
 )
 
@@ -42,16 +42,16 @@ type Config struct {
 	Nodes []*client.Client
 	// Bucket must have versioning enabled. Only keys that start with Prefix are restored.
 	Bucket, Prefix string
-	// To is the time to restore to. Stores report times in whole seconds, so the entire second is
-	// included.
+	// RestoreTime is the time to restore to. Stores report times in whole seconds, so versions
+	// written during that second are included.
 	To time.Time
-	// KeepNew keeps objects that did not exist at that time.
+	// KeepNew keeps objects that did not exist at the restore time.
 	KeepNew bool
 	// DryRun reports what would change without modifying anything.
 	DryRun bool
 	// CustomerKeys holds the keys to try for SSE-C objects.
 	CustomerKeys []*seal.CustomerKey
-	// Parallel is the number of objects processed concurrently. Required.
+	// Concurrency is the number of objects processed concurrently. Required.
 	Parallel int
 	// Now returns the current time. Required.
 	Now func() time.Time
@@ -65,8 +65,8 @@ type Report struct {
 	Unchanged int64     `json:"unchanged"`      // already in the wanted state
 	Restored  int64     `json:"restored"`       // restored to their earlier content
 	Bytes     int64     `json:"restored_bytes"` // total size of the restored objects
-	Deleted   int64     `json:"deleted"`        // had no version at that time and got a delete marker
-	Kept      int64     `json:"kept"`           // had no version at that time but were kept
+	Deleted   int64     `json:"deleted"`        // did not exist at the restore time and got a delete marker
+	Kept      int64     `json:"kept"`           // did not exist at the restore time but were kept because of KeepNew
 	Failed    int64     `json:"failed"`
 	Problems  []Problem `json:"problems"` // the first maxProblems failures
 	Noted     int64     `json:"noted"`    // restored or deleted with a caveat
@@ -90,17 +90,17 @@ type Problem struct {
 type restorer struct {
 	cfg                 Config
 	minExpiry           time.Duration // shortest lifecycle expiration of noncurrent versions; 0 if none
-	minFilteredExpiry   time.Duration // the same, for rules with a tag or size filter
+	minFilteredExpiry   time.Duration // like minExpiry, but only for rules with a tag or size filter
 	stop                context.CancelCauseFunc
-	node                atomic.Int64 // selects the node that last responded
-	consecutiveTimeouts atomic.Int64 // objects in a row for which no node responded
+	node                atomic.Int64 // index of the node to use, modulo len(cfg.Nodes)
+	consecutiveTimeouts atomic.Int64 // number of consecutive objects for which no node responded
 
 	mu     sync.Mutex
 	report Report
 }
 
-// Run restores a bucket. Changes made before an error remain in effect, and running it again
-// completes the restore.
+// Run restores a bucket. If it fails, the changes made so far remain in effect, and calling Run
+// again completes the restore.
 func Run(ctx context.Context, cfg Config) (Report, error) {
 	cfg.To = cfg.To.Truncate(time.Second)
 	ctx, stop := context.WithCancelCause(ctx)
@@ -246,8 +246,8 @@ func (r *restorer) withFailover(ctx context.Context, fn func(*client.Client) err
 	}
 }
 
-// checkNewVersion aborts the restore if a write did not create a new version, which means that
-// versioning was suspended and an object was overwritten.
+// checkNewVersion aborts the restore if a successful write did not create a new version. This
+// happens if versioning was suspended, in which case the write has overwritten an object.
 func (r *restorer) checkNewVersion(version string, err error) error {
 	if err == nil && (version == "" || version == client.NullVersion) {
 		r.stop(errSuspended)
@@ -256,7 +256,8 @@ func (r *restorer) checkNewVersion(version string, err error) error {
 	return err
 }
 
-// recordObject counts an object, applies update to the report and reports progress.
+// recordObject counts one object, calls the update function on the report, and then calls the
+// Progress callback.
 func (r *restorer) recordObject(update func(*Report)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

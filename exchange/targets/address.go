@@ -33,7 +33,8 @@ func (t *Target) parseURL() error {
 	}
 	u, err := url.Parse(text) // converts the scheme to lower case
 	switch {
-	case err != nil || u.Host == "" || !slices.Contains(known, u.Scheme): // omit err, which would quote the address
+	// do not include err in the message, because it quotes the address
+	case err != nil || u.Host == "" || !slices.Contains(known, u.Scheme):
 		return invalidArgument("The address of a target of kind %s must start with %s:// (or %s:// for TLS) and include a host.", t.Kind, known[0], known[1])
 	case u.User != nil || strings.Contains(more, "@"):
 		return invalidArgument("A target address must not contain a user or password. Provide them in a file with --target-credentials.")
@@ -61,7 +62,7 @@ func (t *Target) isInsecureRemote() bool {
 }
 
 // requireTLS rejects an S3 target that would send objects over the network unencrypted, unless
-// AllowHTTP is set or the address is already in use.
+// AllowHTTP is set or an existing S3 target has the same address.
 func (t *Targets) requireTLS(target Target) error {
 	if err := target.parseURL(); err != nil {
 		return err

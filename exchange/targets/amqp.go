@@ -58,8 +58,9 @@ func newAMQP(t *Target, c *Credentials) (sender, error) {
 	return a, nil
 }
 
-// startWatchdog closes the socket after sendTimeout unless stop is called first. A broker that is
-// low on memory stops reading, and the library would block indefinitely, even in Close.
+// startWatchdog closes the socket after sendTimeout unless the returned function is called first.
+// When a broker is low on memory it stops reading, and without the watchdog the library would block
+// indefinitely, even in Close.
 func (a *amqpSender) startWatchdog() (stop func() bool) {
 	return time.AfterFunc(sendTimeout, func() {
 		if conn := a.socket.Load(); conn != nil {
@@ -95,7 +96,8 @@ func (a *amqpSender) connect() error {
 }
 
 // closeWhenBlocked closes conn as soon as the broker reports that it is low on memory or disk
-// space, because it then stops confirming messages. It returns when the connection is closed.
+// space, because a broker in that state stops confirming messages. closeWhenBlocked returns when
+// the connection is closed.
 func closeWhenBlocked(notifications <-chan amqp.Blocking, conn net.Conn, reason chan<- error) {
 	for b := range notifications {
 		if !b.Active {
@@ -109,8 +111,8 @@ func closeWhenBlocked(notifications <-chan amqp.Blocking, conn net.Conn, reason 
 	}
 }
 
-// failureCause returns the broker's reason for a failure, or err if it gave none. a.mu must be
-// held.
+// failureCause returns the broker's reason for a failure, or err if the broker reported none. a.mu
+// must be held.
 func (a *amqpSender) failureCause(err error) error {
 	select {
 	case err := <-a.blocked:
@@ -127,8 +129,8 @@ func (a *amqpSender) failureCause(err error) error {
 	return err
 }
 
-// returnBufferSize exceeds the largest outbox batch, because the library blocks when the buffer for
-// returned messages is full.
+// returnBufferSize is the capacity of the channel for returned messages. It must exceed the largest
+// outbox batch, because the library blocks when the channel is full.
 const returnBufferSize = 1024
 
 func (a *amqpSender) disconnect() {
@@ -174,7 +176,7 @@ func (a *amqpSender) sendAll(ctx context.Context, all []message) (int, error) {
 		}
 	}
 	select {
-	case r := <-a.returned: // a return always precedes the confirmation
+	case r := <-a.returned: // the broker returns an unroutable message before confirming it
 		a.disconnect()
 		return 0, fmt.Errorf("the messages were not routed to any queue: %s", strings.ToLower(r.ReplyText))
 	default:

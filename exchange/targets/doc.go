@@ -8,8 +8,8 @@
 // and whenever it encounters an unknown name. A bucket's notification configuration refers to a
 // target by ARN.
 //
-// To add a kind of receiver, define a constant (target.go), its URL schemes (address.go), and a
-// sender that openReceiver creates (sender.go).
+// To add a kind of receiver, define a constant in target.go, add its URL schemes to address.go, and
+// create its sender in newMessageSender.
 //
 // Errors and status output never contain credentials or the query string of an address, which may
 // hold a token.

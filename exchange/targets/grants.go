@@ -17,7 +17,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// maxGrants is the maximum number of accounts per target, and of buckets per grant.
+// maxGrants is the maximum number of accounts per target. It is also the maximum number of buckets
+// per grant.
 const maxGrants = 1000
 
 // Accounts looks up accounts. It is implemented by *access.Store.
@@ -44,7 +45,7 @@ func isGranted(all []Grant, account, bucket string) bool {
 }
 
 // Permit returns an error unless the account may use the target and the destination bucket. This
-// check is needed because rules run with the target's credentials instead of the account's. For
+// check is needed because deliveries use the target's credentials instead of the account's. For
 // event targets, bucket is empty.
 func (t *Targets) Permit(ctx context.Context, name, account, bucket string) error {
 	if err := t.refresh(ctx, refreshInterval); err != nil {
@@ -88,8 +89,9 @@ func (t *Targets) checkOwnerAccess(target *Target, owner, bucket string) error {
 	return nil
 }
 
-// effectiveGrants returns the grants of a target. A target stored by release 0.2.0 has none and is
-// implicitly granted to the first account and to all accounts whose buckets already use it.
+// effectiveGrants returns the grants of a target. A target stored by release 0.2.0 has no explicit
+// grants. It is implicitly available to the first account and to all accounts whose buckets already
+// use it.
 func (t *Targets) effectiveGrants(ctx context.Context, target *Target) ([]Grant, error) {
 	if len(target.Allow) > 0 {
 		return target.Allow, nil
@@ -117,8 +119,8 @@ func (t *Targets) effectiveGrants(ctx context.Context, target *Target) ([]Grant,
 	return all, err
 }
 
-// targetUsage reports whether a bucket's rules use a target, and returns the destination buckets
-// that they refer to.
+// targetUsage returns the destination buckets that a bucket's rules specify for a target, and
+// reports whether the rules use the target at all.
 func targetUsage(b *object.BucketInfo, target *Target) (destBuckets []string, used bool) {
 	if target.Kind != S3 {
 		config, err := notification.Parse(string(b.Documents[object.DocumentEvents]))
@@ -145,8 +147,8 @@ func targetUsage(b *object.BucketInfo, target *Target) (destBuckets []string, us
 	return destBuckets, len(destBuckets) > 0
 }
 
-// Allow grants an account access to a target. The given destination buckets are added to its grant.
-// If there are none, all buckets are allowed.
+// Allow grants an account access to a target and adds the given destination buckets to the grant.
+// If buckets is empty, all destination buckets are allowed.
 func (t *Targets) Allow(ctx context.Context, name, account string, buckets []string) (*Status, error) {
 	return t.updateGrant(ctx, name, account, func(old []string) *Grant {
 		if len(buckets) > 0 {
@@ -163,8 +165,8 @@ func (t *Targets) Deny(ctx context.Context, name, account string) (*Status, erro
 	return t.updateGrant(ctx, name, account, func([]string) *Grant { return nil })
 }
 
-// updateGrant replaces an account's grant for a target. The change function receives the currently
-// granted buckets and returns the new grant, or nil to revoke it.
+// updateGrant replaces an account's grant for a target. The update function receives the currently
+// granted buckets and returns the new grant, or nil to revoke access.
 func (t *Targets) updateGrant(ctx context.Context, name, account string, change func(old []string) *Grant) (*Status, error) {
 	if err := t.refresh(ctx, 0); err != nil {
 		return nil, err

@@ -20,8 +20,8 @@ type kafkaSender struct {
 	closing sync.WaitGroup // failed clients that are being closed
 }
 
-// kafkaClient is a shared client that is replaced after any failure. Otherwise it would keep using
-// the old ID of a topic that has been deleted and recreated.
+// kafkaClient is a Kafka client that is shared by concurrent deliveries. It is replaced after any
+// failure, because a client keeps using the old ID of a topic that has been deleted and recreated.
 type kafkaClient struct {
 	*kgo.Client
 	users sync.WaitGroup
@@ -37,7 +37,7 @@ func newKafka(t *Target, c *Credentials) (sender, error) {
 		kgo.ClientID("holdfast"),
 		kgo.RequiredAcks(kgo.AllISRAcks()),
 		kgo.RecordDeliveryTimeout(sendTimeout),
-		// otherwise it waits forever if a broker fails after receiving a record
+		// Without this option, the client waits forever if a broker fails after receiving a record.
 		kgo.AllowIdempotentProduceCancellation(),
 		kgo.DialTimeout(dialTimeout),
 		kgo.ProducerLinger(0), // the outbox has already batched the events
@@ -54,7 +54,7 @@ func newKafka(t *Target, c *Credentials) (sender, error) {
 	return &kafkaSender{options: options, topic: t.Topic}, nil
 }
 
-// acquireClient returns the shared client. The caller must call users.Done when it is finished.
+// acquireClient returns the shared client. The caller must call users.Done on the client after use.
 func (k *kafkaSender) acquireClient() (*kafkaClient, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -9,8 +9,9 @@ import (
 )
 
 // SendLines sends JSON lines to an event target in order, one per message. A webhook with batching
-// receives several newline-separated lines per request. Receivers that preserve per-key order use
-// key as the ordering key. SendLines returns the number of leading lines that were delivered.
+// receives several newline-separated lines per request. The key parameter is the ordering key, for
+// receivers that preserve order per key. SendLines returns the number of lines that were delivered,
+// counting from the start of the slice.
 func (t *Targets) SendLines(ctx context.Context, name, key string, lines [][]byte) (int, error) {
 	target, s, err := t.lookup(ctx, name)
 	if err == outbox.ErrNoTarget { //nolint:errorlint // it comes as it is

@@ -93,7 +93,7 @@ func newEventRecord(e *metapb.Event) eventRecord {
 	r.S3.SchemaVersion, r.S3.ConfigurationID = "1.0", e.Rule
 	r.S3.Bucket.Name, r.S3.Bucket.OwnerIdentity.PrincipalID, r.S3.Bucket.ARN = src.GetBucket(), src.GetBucketOwner(), "arn:aws:s3:::"+src.GetBucket()
 	o := &r.S3.Object
-	// Comparing sequencers as strings gives the order of a key's events. An event keeps its
+	// Consumers compare sequencers as strings to order the events of a key. An event keeps its
 	// sequencer when it is redelivered.
 	o.Key, o.Sequencer = strings.ReplaceAll(url.QueryEscape(e.Key), "%2F", "/"), fmt.Sprintf("%016X", e.Sequence)
 	if len(e.VersionId) > 0 {

@@ -59,7 +59,8 @@ func newNATS(t *Target, c *Credentials) (sender, error) {
 	return n, nil
 }
 
-// connect returns the current connection, or a new one if it has been lost.
+// connect returns the current connection. If there is none or it has been lost, connect opens a new
+// one.
 func (n *natsSender) connect() (*natsConn, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -89,8 +90,8 @@ func (n *natsSender) send(ctx context.Context, m *message) error {
 	return err
 }
 
-// sendAll publishes messages and closes the connection on failure, because it may be dead and would
-// keep reporting its last error.
+// sendAll publishes messages. On failure it closes the connection, because the connection may be
+// dead and would keep reporting its last error.
 func (n *natsSender) sendAll(ctx context.Context, all []message) (done int, err error) {
 	l, err := n.connect()
 	if err != nil {

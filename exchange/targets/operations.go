@@ -161,20 +161,21 @@ func (t *Targets) Status(ctx context.Context) ([]Status, error) {
 	return all, nil
 }
 
-// errorDisplayPeriod is how long an error stays visible despite later successes, as long as events
-// from before the error are still queued. A target may reject only some events. The period is
-// longer than the retry interval.
+// errorDisplayPeriod is how long an error stays in a target's status despite later successes,
+// provided that events from before the error are still queued. This is needed because a target may
+// reject some events and accept others. The period is longer than the retry interval.
 const errorDisplayPeriod = time.Minute
 
-// denialDisplayPeriod is how long a denial stays visible despite later successes. Denied events
-// leave no backlog, so a busy bucket would otherwise hide the denials of another.
+// denialDisplayPeriod is how long a permission error stays in a target's status despite later
+// successes. Denied events leave no backlog, so the successes of a busy bucket would otherwise hide
+// the denials of another bucket.
 const denialDisplayPeriod = 15 * time.Minute
 
 // Denied reports whether LastError is about events that were discarded for lack of permission.
 func (s *Status) Denied() bool { return strings.HasPrefix(s.LastError, outbox.ErrDenied.Error()) }
 
-// aggregate fills in s from the target states and outboxes of all groups. If since is not zero, an
-// unfinished scan means that the target may be missing versions from that time on.
+// aggregate fills in s from the target states and outboxes of all groups. A nonzero lagStart is the
+// time at which the target started to lag because of an unfinished scan.
 func (s *Status) aggregate(states []*metapb.TargetState, boxes []*metapb.Outbox, since, now time.Time) {
 	var success, failed int64
 	for _, one := range states {

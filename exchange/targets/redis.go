@@ -36,8 +36,8 @@ func newRedis(t *Target, c *Credentials) (sender, error) {
 		return nil, err
 	}
 	r := &redisSender{options: o, user: c.User, password: c.Password, tls: config, list: t.Topic}
-	// The callers limit the active connections. Do not set Wait: a canceled waiter panics if the
-	// pool is closed at the same time.
+	// The pool needs no limit on active connections, because the callers limit their concurrency.
+	// Do not set Wait: a canceled waiter panics if the pool is closed at the same time.
 	r.pool = &redis.Pool{
 		DialContext: r.dial, MaxIdle: maxIdleRedisConns, IdleTimeout: o.maxIdleTime, MaxConnLifetime: o.maxLifetime,
 	}
@@ -75,14 +75,16 @@ func (r *redisSender) authenticate(ctx context.Context, conn redis.Conn) error {
 	if r.password == "" && (r.user == "" || !r.options.authEmptyPassword) {
 		return nil
 	}
-	// With a user name, AUTH also succeeds on a server that needs no password.
+	// Always send a user name, because that form of AUTH also succeeds on a server that requires no
+	// password.
 	_, err := redis.DoContext(conn, ctx, "AUTH", cmp.Or(r.user, "default"), r.password)
 	var rejected redis.Error
 	if r.user == "" && errors.As(err, &rejected) { // Redis versions before 6 do not support user names
 		_, err = redis.DoContext(conn, ctx, "AUTH", r.password)
 	}
 	if errors.As(err, &rejected) {
-		// The reply to an unknown command quotes its arguments, and thus the password.
+		// Truncate the reply, because the error for an unknown command quotes its arguments,
+		// including the password.
 		reason, _, _ := strings.Cut(string(rejected), ", with args")
 		return fmt.Errorf("failed to authenticate: %s", reason)
 	}
@@ -94,7 +96,7 @@ func (r *redisSender) send(ctx context.Context, m *message) error {
 	return err
 }
 
-// sendAll appends all messages or none.
+// sendAll appends the messages to the list atomically.
 func (r *redisSender) sendAll(ctx context.Context, all []message) (int, error) {
 	args := append(make([]any, 0, 1+len(all)), r.list)
 	for i := range all {

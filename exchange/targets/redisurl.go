@@ -13,8 +13,8 @@ import (
 // defaultRedisIdleTime is how long an unused connection stays eligible for reuse.
 const defaultRedisIdleTime = 30 * time.Minute
 
-// ignoredRedisOptions are query options of go-redis, the client of releases up to 0.3.0. They have
-// no effect, but stored addresses may contain them.
+// ignoredRedisOptions lists query options of go-redis, the client library used up to release 0.3.0.
+// The options have no effect, but are accepted because stored addresses may contain them.
 var ignoredRedisOptions = []string{
 	"conn_max_lifetime_jitter", "conn_max_lifetime_reap_interval", "context_timeout_enabled",
 	"dial_timeout", "dialer_retries", "dialer_retry_timeout", "disable_identity", "identity_suffix",
@@ -30,14 +30,15 @@ type redisOptions struct {
 	database                 int
 	clientName               string
 	authEmptyPassword        bool          // authenticate a user who has no password
-	maxIdleTime, maxLifetime time.Duration // connection limits; unlimited unless positive
+	maxIdleTime, maxLifetime time.Duration // connection limits; zero means no limit
 }
 
 // parseRedisURL parses redis://HOST:PORT/DATABASE?OPTIONS. Its errors quote no part of the query,
 // which may contain a secret.
 func parseRedisURL(at *address) (*redisOptions, error) {
 	u, query := at.url, at.url.Query()
-	// take removes an option and its aliases. It returns the last value of the first one present.
+	// take removes an option and its aliases from the query, and returns the option's value.
+	// Earlier names take precedence. If a name is repeated, its last value is used.
 	take := func(names ...string) (value string) {
 		for _, name := range slices.Backward(names) {
 			if values := query[name]; len(values) > 0 {

@@ -28,9 +28,9 @@ type Remote struct {
 	Credentials
 }
 
-// Connect returns the name of the target for a remote bucket. If no target has the same address and
-// access key, it creates an implicit one, which Release removes later. If name is not empty,
-// Connect updates that target instead.
+// Connect returns the name of the target for a remote bucket. If name is empty, it looks for a
+// target with the same address and access key. If there is none, it creates an implicit target,
+// which Release can remove later. If name is not empty, Connect updates the target with that name.
 func (t *Targets) Connect(ctx context.Context, name string, r Remote) (string, error) {
 	if err := t.refresh(ctx, 0); err != nil {
 		return "", err
@@ -139,7 +139,8 @@ func normalizeAddress(address string) string {
 }
 
 // probeAndRegister checks that the remote bucket can receive replicas. If the store is a Holdfast
-// cluster, it registers this cluster as a source and replaces the credentials in r.
+// cluster, probeAndRegister also registers this cluster as a replication source and stores the
+// resulting credentials in remote.
 func (t *Targets) probeAndRegister(ctx context.Context, target *Target, r *Remote) error {
 	if r.User == "" || r.Password == "" {
 		return invalidArgument("The remote bucket requires an access key and a secret key.")
@@ -164,8 +165,8 @@ func (t *Targets) probeAndRegister(ctx context.Context, target *Target, r *Remot
 	return err
 }
 
-// lookupSecretKey returns the secret key that any S3 target uses with accessKey, or "". It searches
-// all targets because a store may have several addresses.
+// lookupSecretKey returns the secret key for accessKey, or "" if no S3 target uses that access key.
+// It searches all S3 targets because a store may have several addresses.
 func (t *Targets) lookupSecretKey(accessKey string) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -239,7 +240,7 @@ func referencesTarget(b *object.BucketInfo, store string) bool {
 	}
 	config, err := replication.Parse(string(doc))
 	if err != nil {
-		return true // assume that unparsable rules do
+		return true // assume that unparsable rules refer to the target
 	}
 	return slices.ContainsFunc(config.Rules, func(r replication.Rule) bool {
 		return cmp.Or(r.Destination.TargetName(), string(b.Documents[object.DocumentReplicaStore])) == store

@@ -12,8 +12,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// maxS3Connections is the maximum number of versions sent to one S3 target concurrently. Across all
-// groups many more may be ready, and opening a connection costs more than sending a small version.
+// maxS3Connections is the maximum number of concurrent connections to one S3 target. The outboxes
+// of all groups may have many more versions ready to send, but opening a connection costs more than
+// sending a small version.
 const maxS3Connections = 64
 
 // s3Sender replicates versions to an S3 target. It does not deliver messages.
@@ -45,8 +46,8 @@ func (s s3Sender) sendEvents(ctx context.Context, events []*metapb.Event) (int, 
 
 func (s s3Sender) close() { s.Close() }
 
-// ReplicationStats returns this node's replication counters for each S3 target, since it connected
-// to that target.
+// ReplicationStats returns this node's replication counters for each S3 target. The counters start
+// when the node connects to the target.
 func (t *Targets) ReplicationStats() (all []telemetry.Replicas) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -58,8 +59,8 @@ func (t *Targets) ReplicationStats() (all []telemetry.Replicas) {
 	return all
 }
 
-// Find returns the name of the matching S3 target, or "" if there is none. An empty name matches
-// the only S3 target if exactly one exists.
+// Find returns name if an S3 target with that name exists, and "" otherwise. If name is empty and
+// exactly one S3 target exists, Find returns the name of that target.
 func (t *Targets) Find(ctx context.Context, name string) (string, error) {
 	if err := t.refresh(ctx, 0); err != nil {
 		return "", err

@@ -18,7 +18,8 @@ type sender interface {
 
 // bulkSender is a sender that can deliver a batch faster than individual messages.
 type bulkSender interface {
-	// sendAll returns the number of leading messages that the target accepted.
+	// sendAll sends messages in order and returns the number that the target accepted before the
+	// first failure.
 	sendAll(ctx context.Context, all []message) (int, error)
 }
 
@@ -54,7 +55,7 @@ func openReceiver(t *Target, c *Credentials) (sender, error) {
 	return nil, errors.New("this version does not support targets of kind " + t.Kind)
 }
 
-// stripURL removes the URL from a net/http error, because it may contain a token.
+// stripURL removes the URL from a net/http error, because the URL may contain a token.
 func stripURL(err error) error {
 	var u *url.Error
 	if errors.As(err, &u) {
@@ -63,7 +64,8 @@ func stripURL(err error) error {
 	return err
 }
 
-// deliver sends events and returns the number of leading events that were delivered.
+// deliver sends events to a target and returns the number that were delivered before the first
+// failure.
 func deliver(ctx context.Context, s sender, t *Target, events []*metapb.Event) (int, error) {
 	if all, ok := s.(eventSender); ok {
 		return all.sendEvents(ctx, events)
@@ -85,7 +87,8 @@ func deliver(ctx context.Context, s sender, t *Target, events []*metapb.Event) (
 	return deliverByKey(ctx, s, t, events)
 }
 
-// orderingKey returns the key within which events must stay in order.
+// orderingKey returns the ordering key of an event. Events with the same ordering key must be
+// delivered in order.
 func orderingKey(e *metapb.Event) string { return e.GetSource().GetBucket() + "/" + e.Key }
 
 func deliverBatches(ctx context.Context, s sender, t *Target, events []*metapb.Event) (int, error) {
@@ -103,8 +106,8 @@ func deliverBatches(ctx context.Context, s sender, t *Target, events []*metapb.E
 	return len(events), nil
 }
 
-// deliverByKey sends each event as a separate message. Events for the same key are sent in order,
-// and different keys concurrently.
+// deliverByKey sends each event as a separate message. Events for the same key are sent in order;
+// events for different keys are sent concurrently.
 func deliverByKey(ctx context.Context, s sender, t *Target, events []*metapb.Event) (int, error) {
 	if len(events) == 1 {
 		return deliverBatches(ctx, s, &Target{Batch: 1, Format: t.Format}, events)

@@ -46,8 +46,8 @@ type Target struct {
 	Exchange string `json:"exchange,omitempty"`
 	// Batch is the maximum number of events per webhook request.
 	Batch int `json:"batch,omitempty"`
-	// Core selects core NATS instead of JetStream. Subscribers then miss events while they are
-	// disconnected.
+	// Core selects core NATS instead of JetStream. With core NATS, subscribers miss the events that
+	// are published while they are disconnected.
 	Core bool `json:"core,omitempty"`
 	// AllowHTTP permits an S3 target without TLS. Anyone on the network path can then read and
 	// modify replicated data.

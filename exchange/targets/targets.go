@@ -57,9 +57,10 @@ type Config struct {
 	// Accounts resolves bucket owners. Required.
 	Accounts Accounts
 	// CanDecrypt reports whether a principal, given by unique ID, may decrypt data keys with a
-	// master key. If it is nil, no principal may.
+	// master key. If it is nil, decryption is always denied.
 	CanDecrypt func(ctx context.Context, principal, key string) (bool, error)
-	// CheckAuthor checks each version before it is replicated. nil allows all versions.
+	// CheckAuthor verifies that the author of a bucket's rules may replicate a version. If it is
+	// nil, all versions are allowed.
 	CheckAuthor replicator.AuthorCheck
 	// Region is the region used in target ARNs.
 	Region string
@@ -170,7 +171,8 @@ func (t *Targets) refresh(ctx context.Context, maxAge time.Duration) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.refreshed = now
-	if latest == revision && latest != 0 || latest < t.revision { // unchanged, or a concurrent refresh loaded a newer revision
+	// the collection is unchanged, or a concurrent refresh loaded a newer revision
+	if latest == revision && latest != 0 || latest < t.revision {
 		return nil
 	}
 	t.revision = latest
@@ -190,7 +192,7 @@ func (t *Targets) replaceEntries(documents []*metapb.Document) error {
 		if err := json.Unmarshal(d.Value, &e.Target); err != nil {
 			return kind.Wrap(kind.Corrupt, err, "targets: invalid record for %q", d.Name)
 		}
-		if err := e.parseURL(); err != nil { // may be a kind added by a later release
+		if err := e.parseURL(); err != nil { // the target's kind may have been added by a later release
 			t.cfg.Logger.Error("cannot use event or replication target", "target", d.Name, "error", err)
 		}
 		if e.isInsecureRemote() && !e.AllowHTTP {
@@ -279,7 +281,8 @@ func (t *Targets) Deliver(ctx context.Context, name string, events []*metapb.Eve
 	return deliver(ctx, s, target, events)
 }
 
-// Known reports whether an event target with the given name exists. S3 targets do not count.
+// Known reports whether an event target with the given name exists. It returns false for S3
+// targets.
 func (t *Targets) Known(ctx context.Context, name string) (bool, error) {
 	target, _, err := t.lookup(ctx, name)
 	if errors.Is(err, outbox.ErrNoTarget) {

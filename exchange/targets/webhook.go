@@ -17,10 +17,11 @@ const (
 	dialTimeout = 5 * time.Second
 	// sendTimeout is the timeout for one request or message. Delivery is retried after a timeout.
 	sendTimeout = 10 * time.Second
-	// webhookConnections is the number of keys per outbox that are sent concurrently.
+	// webhookConnections is the maximum number of concurrent requests per outbox. Concurrent
+	// requests are always for different object keys.
 	webhookConnections = 4
-	// maxDrainSize is the maximum number of response bytes that are read so that the connection can
-	// be reused.
+	// maxDrainSize is the maximum number of bytes that are read and discarded from a response body.
+	// Draining the body allows the connection to be reused.
 	maxDrainSize = 64 << 10
 )
 

@@ -45,9 +45,9 @@ func (s *Store) FindAccount(ctx context.Context, name string) (Account, error) {
 	return Account{}, errNotFound("account", name)
 }
 
-// isFirstAccount reports whether name refers to the first account, whose former name was the root
-// access key. An older account may also be named "root", so callers must search the other accounts
-// first.
+// isFirstAccount reports whether name refers to the first account. It also accepts the root access
+// key, which earlier releases used as the account's name. An account created by an earlier release
+// may itself be named "root", so callers must search the other accounts first.
 func (s *Store) isFirstAccount(name string) bool {
 	a := &s.root.Account
 	return strings.EqualFold(name, a.Name) || strings.EqualFold(name, s.cfg.Root.User) || name == a.ID || name == a.Canonical
@@ -68,7 +68,7 @@ type AccountSpec struct {
 	Key         *KeySpec // the root access key; generated if nil
 }
 
-// CreateAccount creates an account and an access key for its root. The secret key cannot be
+// CreateAccount creates an account and an access key for its root user. The secret key cannot be
 // retrieved later.
 func (s *Store) CreateAccount(ctx context.Context, a AccountSpec) (Account, sigv4.Credentials, error) {
 	var none sigv4.Credentials
@@ -166,8 +166,8 @@ func (s *Store) UpdateAccount(ctx context.Context, name string, email *string, d
 	})
 }
 
-// findAccountDoc returns the document name and document of the account with the given name or ID.
-// It fails for the first account, which has no document.
+// findAccountDoc finds an account by name or ID, and returns the name of its document and the
+// document itself. It returns an error for the first account, which has no document.
 func (s *Store) findAccountDoc(n *snapshot, name string) (string, *accountDoc, error) {
 	for low, r := range n.tables[tableAccounts].docs {
 		if d, ok := r.value.(*accountDoc); ok && (strings.EqualFold(d.Name, name) || d.ID == name || d.Canonical == name) {
@@ -180,8 +180,8 @@ func (s *Store) findAccountDoc(n *snapshot, name string) (string, *accountDoc, e
 	return "", nil, errNotFound("account", name)
 }
 
-// DeleteAccount deletes an account and its root keys. The account must have no users, groups, roles
-// or policies. The caller must check that it owns no buckets.
+// DeleteAccount deletes an account and the access keys of its root user. The account must have no
+// users, groups, roles or policies. The caller must check that the account owns no buckets.
 func (s *Store) DeleteAccount(ctx context.Context, name string) error {
 	return s.transact(ctx, func(c *changeSet) error {
 		low, d, err := s.findAccountDoc(c.n, name)

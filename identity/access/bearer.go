@@ -48,9 +48,9 @@ func (b *Bearer) ConditionKeys() map[string][]string {
 	return keys
 }
 
-// claimConditionKeys returns a lower-case condition key PROVIDER:CLAIM for each claim. It adds each
-// key with and without a slash after the provider, because the issuer and the policy may differ in
-// a trailing slash.
+// claimConditionKeys returns a lower-case condition key PROVIDER:CLAIM for each claim. It also
+// returns each key in the form PROVIDER/:CLAIM, because a policy may spell the issuer with or
+// without a trailing slash.
 func claimConditionKeys(provider string, claims map[string][]string) map[string][]string {
 	provider = strings.ToLower(strings.TrimSuffix(provider, "/"))
 	keys := make(map[string][]string, 2*len(claims)+2)
@@ -60,8 +60,9 @@ func claimConditionKeys(provider string, claims map[string][]string) map[string]
 	return keys
 }
 
-// NewBearerRequest returns a policy request by the bearer to perform action on role. It adds keys
-// to the bearer's condition keys, which take precedence.
+// NewBearerRequest returns a policy request in which the bearer performs an action on a role. The
+// request has the bearer's condition keys plus extraKeys. On a conflict, the bearer's keys take
+// precedence.
 func (s *Store) NewBearerRequest(b *Bearer, role *Entity, action string, keys map[string][]string) *policy.Request {
 	all := b.ConditionKeys()
 	for k, v := range keys {

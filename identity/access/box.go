@@ -7,7 +7,8 @@ import (
 	"holdfast/internal/secret"
 )
 
-// Box encrypts secrets that other packages store, in the same way as the secrets of access keys.
+// Box encrypts secrets on behalf of other packages. It uses the same scheme that protects stored
+// secret access keys.
 type Box struct{ sealed box }
 
 // NewBox returns a Box whose key is derived from the cluster's root key for the given purpose.

@@ -28,11 +28,12 @@ const (
 type Config struct {
 	// Metadata provides access to the system group. Required.
 	Metadata documents.Group
-	// Secret is the cluster's root key, under which secret keys are sealed. Required.
+	// Secret is the cluster's root key, which is used to encrypt secret access keys. Required.
 	Secret secret.Cluster
-	// Sessions returns the secrets for session tokens. New tokens are sealed under the first, and
-	// all are tried to open a token. They rotate with the cluster secret, because anyone who knows
-	// one can forge tokens. The default is Secret.
+	// Sessions returns the secrets that protect session tokens. New tokens are encrypted with the
+	// first secret, and all secrets are tried for decryption. Anyone who knows one of these secrets
+	// can forge tokens, so they are rotated with the cluster secret. By default, only Secret is
+	// used.
 	Sessions func() []secret.Cluster
 	// Root holds the root credentials of the first account. Required.
 	Root secret.Root

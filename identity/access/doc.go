@@ -4,22 +4,23 @@
 // Terms:
 //
 //   - Account: the owner of buckets and objects. It has a 12-digit ID, a canonical ID (64 hex
-//     digits, used in ACLs), a name, and a root identity with full access to the account. The first
+//     digits, used in ACLs), a name, and a root user with full access to the account. The first
 //     account belongs to the root credentials that the server is started with. Small installations
 //     have no other account.
 //   - User: a person or program in an account, with access keys. Its permissions come from its own
 //     policies and the policies of its groups.
 //   - Role: an identity that is assumed temporarily through STS. Session credentials are not
-//     stored. They are contained in the session token, which is sealed under the cluster secret.
+//     stored. They are contained in the session token, which is encrypted with a key derived from
+//     the cluster secret.
 //   - Provider: an OpenID Connect identity provider whose users can assume roles.
 //   - Bearer: a user of such a provider who has presented a valid token.
-//   - Identity: the caller of a request, with everything that is needed to authorize it.
+//   - Identity: the caller of a request, with everything that is needed to authorize the request.
 //
-// Package sigv4 looks up the Identity to verify a signature. From extracts it from the result,
-// which avoids a second lookup.
+// Package sigv4 looks up the Identity when it verifies a signature. The From function extracts the
+// Identity from the verification result, which avoids a second lookup.
 //
 // The data is stored as documents in the system group (metapb.Document), with one collection per
-// type. Every node caches all of it in memory and polls for changes every second. Revoking a
+// type. Every node caches all documents in memory and polls for changes every second. Revoking a
 // permission takes effect on all nodes within two seconds.
 package access
 
@@ -49,17 +50,18 @@ type Identity struct {
 	Session  []*policy.Policy    // session policies, which restrict Policies; nil if there are none
 	Tags     map[string][]string // the identity's condition keys in lower case, such as aws:principaltag/NAME
 	Expires  time.Time           // session expiry; zero means never
-	// Ends is the expiry of the access key that the identity derives from, or zero if the key never
-	// expires. Credentials created by this identity expire no later.
+	// Ends is the expiry time of the access key that the identity derives from, or zero if the key
+	// never expires. Credentials created by this identity cannot outlive that key.
 	Ends time.Time
-	// Temporary reports whether the credentials belong to a session of a role, user or root.
+	// Temporary reports whether the credentials are session credentials of a role, a user or the
+	// root user.
 	Temporary bool
 	// Lineage records the origin of a session. It is zero for an access key.
 	Lineage Lineage
 
 	sessionTags map[string][]string // the subset of Tags that comes from the session
 
-	key    *Key    // the stored access key, or the one that created the session; see Reference
+	key    *Key    // the identity's access key or, for a session, the key that created it; see Reference
 	claims *claims // nil unless the identity is a session
 
 	usage     *keyUsage // last use of the access key; nil for sessions

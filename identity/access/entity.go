@@ -88,7 +88,7 @@ func (e *Entity) validateAttributes() error {
 	return nil
 }
 
-// Get returns the entity with the given name, which is case-insensitive.
+// Get returns the entity with the given name. Names are case-insensitive.
 func (s *Store) Get(ctx context.Context, account string, k Kind, name string) (*Entity, error) {
 	n, err := s.currentSnapshot(ctx)
 	if err != nil {
@@ -129,7 +129,7 @@ func (n *snapshot) members(g *Entity) []*Entity {
 	return listInAccount(n, tableUsers, g.Account, func(u *Entity) bool { return slices.Contains(u.Groups, g.ID) })
 }
 
-// GroupsOf returns the groups that a user belongs to, sorted by name.
+// UserGroups returns the groups that a user belongs to, sorted by name.
 func (s *Store) GroupsOf(ctx context.Context, u *Entity) ([]*Entity, error) {
 	n, err := s.currentSnapshot(ctx)
 	if err != nil {
@@ -138,7 +138,7 @@ func (s *Store) GroupsOf(ctx context.Context, u *Entity) ([]*Entity, error) {
 	return listInAccount(n, tableGroups, u.Account, func(g *Entity) bool { return slices.Contains(u.Groups, g.ID) }), nil
 }
 
-// updateEntity applies f to a copy of an entity and stores the result.
+// updateEntity calls the update function on a copy of an entity and stores the result.
 func (s *Store) updateEntity(ctx context.Context, account string, k Kind, name string, f func(n *snapshot, e *Entity) error) error {
 	return s.transact(ctx, func(c *changeSet) error {
 		old, err := c.n.entity(account, k, name)
@@ -279,7 +279,7 @@ func (s *Store) RemoveUserFromGroup(ctx context.Context, account, group, user st
 	})
 }
 
-// UpdateTags replaces the tags of an entity with the result of f.
+// UpdateTags replaces the tags of an entity with the result of the update function.
 func (s *Store) UpdateTags(ctx context.Context, account string, k Kind, name string, f func([]Tag) []Tag) error {
 	return s.updateEntity(ctx, account, k, name, func(_ *snapshot, e *Entity) error {
 		e.Tags = f(e.Tags)
@@ -287,8 +287,8 @@ func (s *Store) UpdateTags(ctx context.Context, account string, k Kind, name str
 	})
 }
 
-// UpdateRole applies f to a copy of a role and stores its trust policy, description and duration
-// limits.
+// UpdateRole calls the update function on a copy of a role. Only changes to the trust policy, the
+// description and the duration limits are stored.
 func (s *Store) UpdateRole(ctx context.Context, account, name string, f func(e *Entity)) error {
 	return s.updateEntity(ctx, account, Role, name, func(n *snapshot, e *Entity) error {
 		c := *e
@@ -342,8 +342,8 @@ func (n *snapshot) checkDeletable(e *Entity, keys int) error {
 	return nil
 }
 
-// AccountSummary returns an account's entity counts and quotas, keyed as in IAM's
-// GetAccountSummary.
+// AccountSummary returns an account's entity counts and quotas. The map keys are the names used by
+// IAM's GetAccountSummary.
 func (s *Store) AccountSummary(ctx context.Context, account string) (map[string]int, error) {
 	n, err := s.currentSnapshot(ctx)
 	if err != nil {

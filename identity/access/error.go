@@ -11,7 +11,7 @@ import (
 // Error describes a rejected request. Code and Message follow AWS IAM and STS.
 type Error struct {
 	Code    string // a Code constant of this package or of package policy
-	Message string // shown to the client; mentions only resources that the client requested
+	Message string // shown to the client; must not mention resources that the request did not name
 }
 
 func (e *Error) Error() string { return "access: " + e.Code + ": " + e.Message }
@@ -26,7 +26,7 @@ const (
 	CodeValidation           = "ValidationError"        // 400
 	CodeUnmodifiable         = "UnmodifiableEntity"     // 400
 	CodeConcurrent           = "ConcurrentModification" // 409
-	CodeNoPolicies           = "InvalidParameterValue"  // 400; the token lists no existing policy
+	CodeNoPolicies           = "InvalidParameterValue"  // 400; none of the policies listed in the token exists
 	CodePackedPolicyTooLarge = policy.CodePackedPolicyTooLarge
 )
 

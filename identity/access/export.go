@@ -40,7 +40,7 @@ type exportedKey struct {
 	AccessKey string    `json:"access_key"`
 	SecretKey string    `json:"secret_key"`
 	Account   string    `json:"account"`
-	User      string    `json:"user,omitempty"` // unique ID; empty for the account's root
+	User      string    `json:"user,omitempty"` // unique ID of the owner; empty for the root user
 	Off       bool      `json:"off,omitempty"`
 	Created   time.Time `json:"created"`
 	Expires   time.Time `json:"expires,omitzero"`
@@ -55,7 +55,7 @@ func (k *exportedKey) Format(f fmt.State, _ rune) {
 	_, _ = io.WriteString(f, "key "+k.AccessKey+" (REDACTED)")
 }
 
-// Importer holds the private key that decrypts an export. Each import uses a new one.
+// Importer holds the private key that decrypts an export. Each import uses a new Importer.
 type Importer struct{ key hpke.PrivateKey }
 
 // NewImporter returns an Importer with a newly generated key.
@@ -119,7 +119,8 @@ func (n *snapshot) unreadableRecords() (all []string) {
 	return all
 }
 
-// decryptExport decrypts an export and replaces the source cluster's first account with first.
+// decryptExport decrypts an export and replaces all references to the source cluster's first
+// account with localAccount.
 func (i *Importer) decryptExport(sealed []byte, first *Account) (*Export, error) {
 	packed, err := hpke.Open(i.key, hpke.HKDFSHA256(), hpke.AES256GCM(), []byte(exportInfo), sealed)
 	if err != nil {
@@ -149,8 +150,8 @@ func (i *Importer) decryptExport(sealed []byte, first *Account) (*Export, error)
 	return &e, nil
 }
 
-// ReplaceAccount replaces all references to one account with another in a policy, ACL or other
-// document. It also handles policies that are embedded in JSON strings.
+// ReplaceAccount rewrites a policy, ACL or other document so that all references to one account
+// refer to another account. It also handles policies that are embedded in JSON strings.
 func ReplaceAccount(doc string, from, to Account) string {
 	if from.ID == "" || from.Canonical == "" {
 		return doc

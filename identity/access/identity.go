@@ -11,8 +11,8 @@ import (
 )
 
 // From returns the Identity that Store.Lookup attached to a verified request. It returns Anonymous
-// if the request is unsigned or was verified with a different Lookup. This is the only way to get
-// the identity of a session, because it cannot be looked up by access key.
+// if the request is unsigned or was verified with a different lookup function. From is the only way
+// to get the identity of a session, because sessions cannot be looked up by access key alone.
 func From(id sigv4.Identity) *Identity {
 	if identity, ok := id.Who.(*Identity); ok && !id.Anonymous {
 		return identity
@@ -41,10 +41,10 @@ func (i *Identity) Authenticated(service, region string, at time.Time) {
 	}
 }
 
-// IsRoot reports whether the identity is the root of its account.
+// IsRoot reports whether the identity is the root user of its account.
 func (i *Identity) IsRoot() bool { return i.Type == policy.Root }
 
-// RootARN returns the ARN of an account's root.
+// RootARN returns the ARN of an account's root user.
 func RootARN(account string) string { return "arn:aws:iam::" + account + ":root" }
 
 // ARN returns the ARN of an entity or policy. kind is "user", "group", "role" or "policy", and path
@@ -54,7 +54,7 @@ func ARN(account, kind, path, name string) string {
 }
 
 // ParseARN splits an IAM ARN into the account, the resource type (such as user, role or policy) and
-// the name without its path. The name is empty for a root.
+// the name without its path. The name is empty for a root user.
 func ParseARN(arn string) (account, kind, name string, ok bool) {
 	part := strings.SplitN(arn, ":", 6)
 	if len(part) != 6 || part[0] != "arn" || part[1] != "aws" || part[2] != "iam" || part[3] != "" {

@@ -14,11 +14,12 @@ import (
 )
 
 const (
-	// maxImportBatch is the number of records at which a command is full. It leaves space for the
-	// second record of an account and for the change marker.
+	// maxImportBatch is the number of document changes after which an import starts a new metadata
+	// command. The value leaves space in the command for an account's email record and for the
+	// change marker.
 	maxImportBatch = 40
-	// maxImportBatchBytes is the size at which a command is full. A command must fit in one message
-	// between nodes.
+	// maxImportBatchBytes is the size in bytes after which an import starts a new metadata command.
+	// Each command must fit in one message between nodes.
 	maxImportBatchBytes = 512 << 10
 )
 
@@ -27,16 +28,16 @@ type ImportResult struct {
 	Accounts, Policies, Groups, Users, Roles, Providers, Keys int // number of records created or updated
 
 	Same  int      // number of records that already existed and are identical
-	Notes []string // records that were left unchanged or not imported, with reasons
+	Notes []string // explanations for the records that were left unchanged or not imported
 }
 
 // ImportOptions configures Store.Import.
 type ImportOptions struct {
 	// Update overwrites previously imported records with their current state at the source.
 	Update bool
-	// RootUser is the unique ID of the user who receives the access keys of the source's root. As
-	// root keys of this cluster they would gain permissions. If RootUser is empty, these keys are
-	// not imported.
+	// RootUser is the unique ID of the local user who receives the access keys of the source
+	// cluster's root user. Importing them as root keys of this cluster would give them additional
+	// permissions. If RootUser is empty, these keys are not imported.
 	RootUser string
 }
 
@@ -50,7 +51,8 @@ type importJob struct {
 	result           *ImportResult
 }
 
-// importOutcome is the result of importing one record: a counter to increment, or a note.
+// importOutcome is the result of importing one record. It holds either the ImportResult counter to
+// increment or a note for the operator.
 type importOutcome struct {
 	count *int
 	note  string
@@ -60,11 +62,11 @@ type importOutcome struct {
 type importStep func(c *changeSet) (importOutcome, error)
 
 // Import imports the IAM data of another cluster. It preserves unique IDs and uses them to
-// recognize records from earlier imports. An unrelated local record with the same name is left
-// unchanged and receives no keys from the source.
+// recognize records from earlier imports. If an unrelated local record has the same name as an
+// imported record, the local record is left unchanged and receives no access keys from the source.
 //
 // A user is skipped if any of its policies or groups cannot be imported, because a missing Deny
-// statement could give it more permissions than it has at the source.
+// statement could give the user more permissions than it has at the source.
 func (s *Store) Import(ctx context.Context, key *Importer, sealed []byte, o ImportOptions) (*ImportResult, error) {
 	from, err := key.decryptExport(sealed, &s.root.Account)
 	if err != nil {
@@ -85,11 +87,12 @@ func (s *Store) Import(ctx context.Context, key *Importer, sealed []byte, o Impo
 	return a.result, nil
 }
 
-// runSteps runs the steps, batching their writes into as few commands as the limits allow.
+// runSteps runs the import steps, batching their writes into as few metadata commands as the batch
+// limits allow.
 func (a *importJob) runSteps(ctx context.Context, steps []importStep) error {
 	for len(steps) > 0 {
 		var done []importOutcome
-		err := a.s.transact(ctx, func(c *changeSet) error { // may run more than once
+		err := a.s.transact(ctx, func(c *changeSet) error { // this function may run more than once
 			done = done[:0]
 			for _, do := range steps {
 				if len(c.changes) >= maxImportBatch || totalValueSize(c.changes) >= maxImportBatchBytes {
@@ -127,8 +130,9 @@ func totalValueSize(changes []*metapb.DocumentChange) (n int) {
 	return n
 }
 
-// putRecord writes want if the record is new, or if it differs and Update is set. have is the local
-// record, or nil.
+// putRecord writes an imported record unless a local record already exists. If the local record
+// differs, it is overwritten only if Update is set. The local parameter is nil if there is no local
+// record.
 func (a *importJob) putRecord(c *changeSet, table int, docName, label string, have, want any, count *int) importOutcome {
 	switch {
 	case have != nil && sameRecord(have, want):
@@ -163,7 +167,9 @@ func (a *importJob) accountSteps() (steps []importStep) {
 			}
 			if have != nil {
 				d := *d
-				d.Email = have.Email // keep the local address, because the source's may be in use
+				// keep the local email address, because the one from the source may belong to
+				// another account
+				d.Email = have.Email
 				return a.putRecord(c, tableAccounts, at, what, have, &d, &a.result.Accounts), nil
 			}
 			if _, taken := c.n.tables[tableEmails].docs[strings.ToLower(d.Email)]; taken {
@@ -260,7 +266,7 @@ func (a *importJob) entitySteps(k Kind) (steps []importStep) {
 				a.ids[e.ID] = ""
 				return nameConflict(what), nil
 			}
-			if existing := c.n.byID[e.ID]; existing != nil { // renamed at the source
+			if existing := c.n.byID[e.ID]; existing != nil { // the entity was renamed at the source
 				if !a.Update || existing.Kind != k {
 					return importOutcome{note: what + " is named " + existing.Name + " in this cluster and was not renamed"}, nil
 				}
@@ -297,7 +303,7 @@ func (e *Entity) isEquivalent(other *Entity) bool {
 }
 
 // withLocalIDs returns a copy of a source entity that references groups, policies and users by
-// their local IDs. complete reports whether all of its policies and groups were imported.
+// their local IDs. It also reports whether all of the entity's policies and groups were imported.
 func (a *importJob) withLocalIDs(from *Entity) (e *Entity, complete bool) {
 	e = from.clone()
 	complete = true
@@ -312,8 +318,8 @@ func (a *importJob) withLocalIDs(from *Entity) (e *Entity, complete bool) {
 	if len(from.TrustIDs) > 0 {
 		e.TrustIDs = map[string]string{}
 		for arn, id := range from.TrustIDs {
-			// a skipped principal keeps its source ID, so it cannot match a local one with the same
-			// name
+			// A skipped principal keeps its source ID, so that it cannot match a local principal
+			// with the same name.
 			e.TrustIDs[arn] = cmp.Or(a.localID(id), id)
 		}
 	}

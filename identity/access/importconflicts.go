@@ -10,7 +10,7 @@ import (
 )
 
 // sharesKey reports whether a local user and a source user have an access key and secret in common.
-// That proves they are the same user, whereas names and policies can match by chance.
+// A shared key proves that they are the same user, whereas names and policies can match by chance.
 func (e *Export) sharesKey(n *snapshot, localID, sourceID string) bool {
 	own := collectRecords(n, tableKeys, n.tables[tableKeys].names, func(k *Key) bool { return k.User == localID })
 	return sourceID != "" && localID != "" && slices.ContainsFunc(e.Keys, func(x *exportedKey) bool {
@@ -18,9 +18,9 @@ func (e *Export) sharesKey(n *snapshot, localID, sourceID string) bool {
 	})
 }
 
-// ConflictingPrincipals returns the principals in a source cluster's policy whose names belong to
-// different users or roles in this cluster. The account IDs in named must already be translated to
-// this cluster's.
+// ConflictingPrincipals checks the principals of a policy from the source cluster, and returns the
+// names that refer to a different user or role in this cluster. The caller must already have
+// replaced the source's account IDs with local IDs.
 func (s *Store) ConflictingPrincipals(ctx context.Context, key *Importer, sealed []byte, named []policy.PrincipalRef) ([]string, error) {
 	from, err := key.decryptExport(sealed, &s.root.Account)
 	if err != nil {
@@ -52,8 +52,9 @@ func (s *Store) ConflictingPrincipals(ctx context.Context, key *Importer, sealed
 	return conflicts, nil
 }
 
-// reportExtraKeys adds a note for each access key of an imported user that does not exist at the
-// source. Only an operator knows whether such a key was deleted at the source or created locally.
+// reportExtraKeys adds a note for each local access key that belongs to an imported user but does
+// not exist at the source. Such keys are not deleted, because only an operator knows whether they
+// were deleted at the source or created locally.
 func (a *importJob) reportExtraKeys(ctx context.Context) error {
 	n, err := a.s.freshSnapshot(ctx)
 	if err != nil {
@@ -70,7 +71,7 @@ func (a *importJob) reportExtraKeys(ctx context.Context) error {
 	delete(owners, "")
 	for _, d := range a.source.Accounts {
 		if !a.rejectedAccounts[d.ID] {
-			owners[d.ID] = true // the account's root
+			owners[d.ID] = true // owner of the root user's keys
 		}
 	}
 	for _, k := range listAll[*Key](n, tableKeys) {

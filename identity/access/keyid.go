@@ -8,8 +8,9 @@ import (
 )
 
 // IsKeyID reports whether text is known to be an access key ID, rather than a secret key that a
-// client sent by mistake. This is true for any existing key, even if it is disabled or has expired,
-// and for any string in the format of generated IDs. It returns false if lookup fails.
+// client sent by mistake. It returns true for any string in the format of generated IDs, and for
+// any existing key, even if the key is disabled or has expired. It returns false if the lookup
+// function fails.
 func IsKeyID(ctx context.Context, lookup sigv4.Lookup, text string) bool {
 	for _, prefix := range []string{prefixUserKey, prefixSession, prefixSource} {
 		if id, ok := strings.CutPrefix(text, prefix); ok && len(id) == idLen && strings.Trim(id, idAlphabet) == "" {

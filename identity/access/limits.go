@@ -2,8 +2,8 @@ package access
 
 import "strings"
 
-// IAM quotas. Where AWS has an equivalent, the value is its default or the maximum that it grants
-// on request. The quotas keep the snapshot that every node caches small.
+// IAM quotas. Where AWS has an equivalent quota, the value is either AWS's default or the maximum
+// that AWS grants on request. The quotas limit the size of the snapshot that every node caches.
 const (
 	maxAccounts         = 1000
 	maxUsers            = 5000
@@ -95,13 +95,14 @@ func validateTags(tags []Tag) error {
 	return nil
 }
 
-// MergeTags returns list with the tags in more added, replacing any tags with the same keys.
+// MergeTags returns the union of tags and updates. If both contain a key, the tag in updates wins.
 func MergeTags(list, more []Tag) []Tag {
 	out := RemoveTags(list, more)
 	return append(out, more...)
 }
 
-// RemoveTags returns list without the tags whose keys appear in drop. Keys are case-insensitive.
+// RemoveTags returns a copy of tags without the keys that appear in toRemove. Keys are
+// case-insensitive.
 func RemoveTags(list, drop []Tag) []Tag {
 	var out []Tag
 	for _, t := range list {

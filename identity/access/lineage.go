@@ -24,7 +24,8 @@ type Lineage struct {
 	Subject string `json:"subject,omitempty"`
 }
 
-// Extend returns the lineage of a session that is created with accessKey, whose lineage is l.
+// Extend returns the lineage for a new session that is created with accessKey. The receiver is the
+// lineage of accessKey itself.
 func (l Lineage) Extend(accessKey string) Lineage {
 	l.Keys = append(slices.Clone(l.Keys), accessKey)
 	if extra := len(l.Keys) - maxLineageKeys; extra > 0 {
@@ -38,8 +39,8 @@ func (b *Bearer) Lineage() Lineage {
 	return Lineage{Issuer: b.Issuer, Subject: kind.TruncateMessage(b.Subject, maxSubject)}
 }
 
-// lineage returns the session's lineage. For a session of a user or root, it consists only of the
-// key in Of.
+// lineage returns the session's lineage. For a session of a user or the root user, the lineage
+// consists only of the access key that created the session.
 func (c *claims) lineage() Lineage {
 	if len(c.Lineage.Keys) == 0 && c.Of != "" {
 		return c.Lineage.Extend(c.Of)

@@ -11,7 +11,7 @@ import (
 )
 
 // CreatePolicy creates a managed policy with doc as its first version. The account, name, path,
-// description and tags are taken from m.
+// description and tags are taken from spec.
 func (s *Store) CreatePolicy(ctx context.Context, m ManagedPolicy, doc string) (*ManagedPolicy, error) {
 	if err := validateName("policyName", m.Name, 128); err != nil {
 		return nil, err
@@ -83,8 +83,9 @@ func (n *snapshot) policyByName(account, name string) (*ManagedPolicy, error) {
 	return nil, errNotFound("policy", name)
 }
 
-// Policies returns the managed policies whose path starts with pathPrefix, sorted by name without
-// regard to case. own selects the account's policies, and canned selects the built-in ones.
+// Policies returns the managed policies whose path starts with pathPrefix, sorted by
+// case-insensitive name. The result includes the account's policies if includeOwn is set, and the
+// built-in policies if includeBuiltIn is set.
 func (s *Store) Policies(ctx context.Context, account, pathPrefix string, own, canned bool) ([]*ManagedPolicy, error) {
 	n, err := s.currentSnapshot(ctx)
 	if err != nil {
@@ -105,7 +106,8 @@ func (s *Store) Policies(ctx context.Context, account, pathPrefix string, own, c
 	return out, nil
 }
 
-// comparePolicyNames orders policies by case-insensitive name, which matches the order of a table.
+// comparePolicyNames orders policies by case-insensitive name, which is also the order of the
+// policy table in a snapshot.
 func comparePolicyNames(a, b *ManagedPolicy) int {
 	return cmp.Or(strings.Compare(strings.ToLower(a.Name), strings.ToLower(b.Name)), strings.Compare(a.Name, b.Name))
 }
@@ -128,14 +130,14 @@ func (n *snapshot) entitiesWithPolicy(account string, m *ManagedPolicy) (out []*
 	return out
 }
 
-// AttachmentCounts returns the number of the account's entities that each policy is attached to.
-// The caller must not modify the map.
+// AttachmentCounts returns, for each policy, the number of the account's entities to which it is
+// attached. The caller must not modify the map.
 func (s *Store) AttachmentCounts(ctx context.Context, account string) (map[Attachment]int, error) {
 	n, err := s.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if known, ok := n.attachmentCounts.Load(account); ok { // cached, so that a paginated listing counts only once
+	if known, ok := n.attachmentCounts.Load(account); ok { // cached to avoid recounting for every page of a listing
 		return known.(map[Attachment]int), nil
 	}
 	count := map[Attachment]int{}
@@ -216,7 +218,7 @@ func errVersionNotFound(arn, version string) error {
 	return newError(CodeNoSuchEntity, "Policy %s version %s does not exist or is not attachable.", arn, version)
 }
 
-// UpdatePolicyTags replaces the tags of a managed policy with the result of f.
+// UpdatePolicyTags replaces the tags of a managed policy with the result of the update function.
 func (s *Store) UpdatePolicyTags(ctx context.Context, account, arn string, f func([]Tag) []Tag) error {
 	return s.updatePolicy(ctx, account, arn, func(m *ManagedPolicy) error {
 		m.Tags = f(m.Tags)
@@ -224,7 +226,8 @@ func (s *Store) UpdatePolicyTags(ctx context.Context, account, arn string, f fun
 	})
 }
 
-// updatePolicy applies f to a copy of one of the account's policies and stores the result.
+// updatePolicy calls the update function on a copy of one of the account's policies and stores the
+// result.
 func (s *Store) updatePolicy(ctx context.Context, account, arn string, f func(m *ManagedPolicy) error) error {
 	return s.transact(ctx, func(c *changeSet) error {
 		old, err := c.n.modifiablePolicy(account, arn)

@@ -10,11 +10,12 @@ import (
 	"holdfast/identity/policy"
 )
 
-// As in MinIO, a token claim can list the policies of the user who signs in. Such a session has no
-// role: the provider that the operator configured determines its permissions in the first account.
+// As in MinIO, a token claim can list the policies of the user who signs in. The resulting session
+// has no role. It belongs to the first account, and its permissions are determined by the identity
+// provider that the operator configured.
 
-// federatedSessionClaims lists the claims that such policies can use as jwt:NAME. They identify the
-// user.
+// federatedSessionClaims lists the claims that the policies of a federated session can use as
+// jwt:NAME condition keys. These claims identify the user.
 var federatedSessionClaims = []string{"sub", "aud", "azp", "iss", "preferred_username", "upn", "email", "name", "given_name", "family_name"}
 
 func jwtConditionKeys(claims map[string][]string) map[string][]string {
@@ -87,8 +88,8 @@ func (s *Store) resolvePolicyClaim(ctx context.Context, raw string) (*Bearer, []
 }
 
 // federatedName converts a subject to a name that is valid in an ARN. A subject that is too long or
-// has invalid characters is replaced by "~" and its hash, which cannot collide with a valid
-// subject.
+// has invalid characters is replaced by "~" followed by its hash. The result cannot collide with a
+// valid subject, because valid names do not contain "~".
 func federatedName(subject string) string {
 	if isValidName(subject, namePunctuation, 128) {
 		return subject

@@ -84,9 +84,9 @@ func (s *Store) Principal(ctx context.Context, id string) (*Identity, error) {
 	return s.sessionIdentity(n, &claims{Account: e.Account, Entity: e.ID, Name: session}), nil
 }
 
-// OutlivesSession reports whether Store.Principal returns the same permissions for this identity
-// after its session has expired. That is not the case if they depend on session policies or on the
-// session's condition keys.
+// IsSessionIndependent reports whether the identity's permissions can be reconstructed by
+// Store.Principal after its session has expired. They cannot if they depend on session policies or
+// on the session's condition keys.
 func (i *Identity) OutlivesSession() bool {
 	return len(i.Session) == 0 && i.Type != policy.Federated && !slices.ContainsFunc(i.Policies, func(p *policy.Policy) bool {
 		return slices.ContainsFunc(p.ConditionKeys(), func(key string) bool { return i.sessionTags[key] != nil })
@@ -142,8 +142,9 @@ func (e *Entity) resolveTrustPrincipals(n *snapshot) error {
 	return nil
 }
 
-// TrustDocument returns a role's trust policy as it was submitted. As on AWS, a renamed principal
-// is shown with its new name, and a deleted one with its unique ID.
+// TrustDocument returns a role's trust policy as it was submitted, with two exceptions that match
+// AWS. A renamed principal is shown with its new name, and a deleted principal is shown with its
+// unique ID.
 func (s *Store) TrustDocument(ctx context.Context, role *Entity) string {
 	if len(role.TrustIDs) == 0 {
 		return role.Trust

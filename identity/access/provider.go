@@ -72,8 +72,8 @@ func (n *snapshot) provider(account, arn string) (*Provider, error) {
 	return nil, newError(CodeNoSuchEntity, "OpenIDConnect Provider not found for arn %s", arn)
 }
 
-// CreateProvider registers a provider with the account, issuer, client IDs, thumbprints and tags in
-// p.
+// CreateProvider registers an identity provider. The account, issuer, client IDs, thumbprints and
+// tags are taken from p.
 func (s *Store) CreateProvider(ctx context.Context, p Provider) (*Provider, error) {
 	if err := p.validate(); err != nil {
 		return nil, err
@@ -83,8 +83,8 @@ func (s *Store) CreateProvider(ctx context.Context, p Provider) (*Provider, erro
 		if _, ok := c.n.enabledAccount(p.Account); !ok {
 			return errNotFound("account", p.Account)
 		}
-		// Condition keys ignore case and a trailing slash, so policies could not distinguish
-		// issuers that differ only in these.
+		// Condition keys ignore case and a trailing slash, so treat issuers that differ only in
+		// those respects as duplicates. Policies could not distinguish them.
 		same := func(have *Provider) bool {
 			return strings.EqualFold(strings.TrimSuffix(have.Name(), "/"), strings.TrimSuffix(p.Name(), "/"))
 		}
@@ -117,7 +117,7 @@ func (s *Store) Providers(ctx context.Context, account string) ([]*Provider, err
 	return listInAccount(n, tableProviders, account, matchAll[*Provider]), nil
 }
 
-// UpdateProvider applies f to a copy of a provider and stores the result.
+// UpdateProvider calls the update function on a copy of a provider and stores the result.
 func (s *Store) UpdateProvider(ctx context.Context, account, arn string, f func(p *Provider)) error {
 	return s.transact(ctx, func(c *changeSet) error {
 		old, err := c.n.provider(account, arn)

@@ -62,8 +62,8 @@ type emailDoc struct {
 
 type keyDoc struct {
 	Account string    `json:"account"`
-	User    string    `json:"user,omitempty"` // unique ID; empty for the account's root
-	Secret  []byte    `json:"secret"`         // sealed and bound to the access key
+	User    string    `json:"user,omitempty"` // unique ID of the owner; empty for the root user
+	Secret  []byte    `json:"secret"`         // encrypted, with the access key as additional data
 	Off     bool      `json:"off,omitempty"`
 	Paused  bool      `json:"paused,omitempty"` // disabled together with its user; see SetUserActive
 	Created time.Time `json:"created"`
@@ -71,9 +71,9 @@ type keyDoc struct {
 	Policy  string    `json:"policy,omitempty"` // restricts the key to a subset of its user's permissions
 }
 
-// additionalData returns the authenticated data that the secret is sealed with. It includes the
-// key's policy, so that a release without key policies cannot decrypt the secret and use the key
-// unrestricted.
+// additionalData returns the AEAD additional data for the key's secret. It includes the key's
+// policy, so that a release that predates key policies cannot decrypt the secret. Such a release
+// would otherwise accept the key without its restrictions.
 func (d *keyDoc) additionalData(accessKey string) string {
 	if d.Policy == "" {
 		return accessKey
@@ -116,8 +116,8 @@ var traits = [...]kindTraits{
 // String returns "user", "group" or "role".
 func (k Kind) String() string { return traits[k].name }
 
-// Attachment references a managed policy. The ID distinguishes it from a later policy with the same
-// ARN.
+// Attachment references a managed policy. The ID distinguishes the policy from one that is created
+// later with the same ARN.
 type Attachment struct {
 	ARN string `json:"arn"`
 	ID  string `json:"id"`
@@ -137,12 +137,13 @@ type Entity struct {
 	Tags     []Tag             `json:"tags,omitempty"`
 	Groups   []string          `json:"groups,omitempty"` // group IDs; users only
 
-	// trust policy; this and the following fields apply only to roles
+	// Trust is the trust policy. This field and the following ones apply only to roles.
 	Trust       string            `json:"trust,omitempty"`
 	TrustIDs    map[string]string `json:"trust_ids,omitempty"` // unique IDs of the principals in Trust, by ARN
 	Description string            `json:"description,omitempty"`
 	MaxSession  int               `json:"max_session,omitempty"` // seconds
-	// OAuth sign-in duration in seconds, stored but unused; 0 if unset
+	// MaxSignin is the maximum OAuth sign-in duration in seconds, or 0 if unset. It is stored but
+	// has no effect.
 	MaxSignin int `json:"max_signin,omitempty"`
 
 	inlinePolicies []*policy.Policy // compiled from Inline, sorted by name
@@ -217,7 +218,7 @@ type ManagedPolicy struct {
 	Versions    []Version `json:"versions"`
 	Tags        []Tag     `json:"tags,omitempty"`
 
-	compiled *policy.Policy // the default version
+	compiled *policy.Policy // compiled form of the default version
 }
 
 // ARN returns the policy's ARN.
@@ -248,7 +249,7 @@ func (m *ManagedPolicy) compile(log *slog.Logger) {
 type Key struct {
 	AccessKey string
 	Account   string
-	User      string // unique ID of the owner; empty for the account's root
+	User      string // unique ID of the owner; empty for the root user
 	Active    bool
 	Paused    bool // inactive because its user is disabled
 	Created   time.Time
@@ -277,8 +278,8 @@ func (k *Key) isUsable(now time.Time) bool {
 	return k.Active && (k.Expires.IsZero() || now.Before(k.Expires))
 }
 
-// decodeDocument decodes a document of table t. It logs an error and returns nil if the document is
-// unreadable.
+// decodeDocument decodes a document of the given table. It logs an error and returns nil if the
+// document is unreadable.
 func (s *Store) decodeDocument(t int, name string, value []byte) any {
 	var v any
 	switch t {

@@ -2,19 +2,22 @@ package access
 
 import "context"
 
-// A Reference identifies the credentials that stored a rule, so that the rule can later act with
-// their permissions. It contains no secrets, and is stored as JSON.
+// A Reference identifies the credentials that were used to create a rule, such as a replication
+// rule, so that the rule can later run with their permissions. It contains no secrets and is stored
+// as JSON.
 //
-// A Reference survives the expiry of a session and the rotation of an access key, because rules are
-// meant to outlive both. It never sheds the policies or tags that restricted them.
+// A Reference stays valid after a session expires or an access key is rotated, because rules are
+// meant to outlive both. Any policies or tags that restricted the original credentials continue to
+// apply.
 type Reference struct {
 	Account string `json:"account"`
-	// User is the unique ID of the user. It is empty for the account's root and for sessions.
+	// User is the unique ID of the user. It is empty for the root user and for sessions.
 	User string `json:"user,omitempty"`
-	// Key is the ID of the access key, or of the key that created the session of a user or root.
+	// Key is the ID of the access key. For a session of a user or the root user, it is the key that
+	// created the session.
 	Key string `json:"key,omitempty"`
-	// KeyHasPolicy reports whether Key had its own policy. The Reference is then valid only while
-	// the key exists, because the policy is deleted with it.
+	// KeyHasPolicy reports whether the access key had its own policy. If so, the Reference is valid
+	// only while the key exists, because deleting the key also deletes its policy.
 	KeyHasPolicy bool `json:"key_has_policy,omitempty"`
 	// Session holds the claims of a session token, without the credentials.
 	Session *claims `json:"session,omitempty"`
@@ -37,10 +40,11 @@ func (i *Identity) Reference() Reference {
 	return ref
 }
 
-// CheckAs calls check with the current permissions of ref, and returns its result. The identity is
-// nil if the user, role or restricted key was deleted, or if the account is deleted or disabled.
+// CheckAs resolves ref to an identity with its current permissions, passes the identity to the
+// check function, and returns the result. The identity is nil if the user, the role or an access
+// key with its own policy was deleted, or if the account is deleted or disabled.
 //
-// If check fails, CheckAs calls it again with IAM data read from the system group, so that an
+// If the check fails, CheckAs repeats it with IAM data read from the system group, so that an
 // outdated cache on this node cannot cause a permanent failure.
 func (s *Store) CheckAs(ctx context.Context, ref *Reference, check func(*Identity) error) error {
 	n, err := s.currentSnapshot(ctx)
@@ -56,7 +60,7 @@ func (s *Store) CheckAs(ctx context.Context, ref *Reference, check func(*Identit
 	return check(s.resolveReference(n, ref))
 }
 
-// resolveReference returns the identity for ref in snapshot n, or nil if there is none.
+// resolveReference returns the identity for ref in the given snapshot, or nil if there is none.
 func (s *Store) resolveReference(n *snapshot, ref *Reference) *Identity {
 	user := ref.User
 	if ref.Session != nil {

@@ -21,22 +21,22 @@ const (
 	// maxSources is the maximum number of sources per cluster, and maxSourceBuckets the maximum
 	// number of buckets per source.
 	maxSources, maxSourceBuckets = 100, 1000
-	// rejectedCollection records recent attempts to replicate with a user's key, in up to
-	// rejectedSlots documents. A hash of the bucket name selects the document.
+	// rejectedCollection records recent attempts to replicate with a user's access key. It has at
+	// most rejectedSlots documents, and a hash of the bucket name selects the document.
 	rejectedCollection, rejectedSlots = "replication-refused", 64
-	// rejectedWriteInterval is the minimum time between writes to one such document, and
-	// rejectedTTL is how long an attempt is reported.
+	// rejectedWriteInterval is the minimum time between writes to one document in
+	// rejectedCollection. rejectedTTL is how long a rejected attempt is reported.
 	rejectedWriteInterval, rejectedTTL = 10 * time.Minute, time.Hour
 )
 
-// Source is another cluster whose only permission is to replicate to specific buckets. It is not a
-// principal, so Lookup, policies and sessions do not apply to it. Only the S3 API authenticates it,
-// with LookupSource.
+// Source is another cluster that is allowed to replicate to specific buckets and has no other
+// permissions. A Source is not a principal, so Lookup, policies and sessions do not apply to it.
+// Only the S3 API authenticates sources, by calling LookupSource.
 type Source struct {
 	Name      string    `json:"name"`
 	AccessKey string    `json:"access_key"`
 	Buckets   []string  `json:"buckets"`
-	LiftLocks bool      `json:"lift_locks"` // whether it may remove legal holds and governance retention
+	LiftLocks bool      `json:"lift_locks"` // whether the source may remove legal holds and governance retention
 	Created   time.Time `json:"created"`
 	Changed   time.Time `json:"changed"`
 
@@ -49,8 +49,9 @@ func (s Source) Format(f fmt.State, _ rune) {
 	_, _ = io.WriteString(f, "source "+s.Name+" (REDACTED)")
 }
 
-// CanReplicateTo reports whether the source may replicate to a bucket. The owner must match, so a
-// bucket that another account recreates under the same name is excluded.
+// CanReplicateTo reports whether the source may replicate to a bucket. The bucket's owner must be
+// the one recorded when access was granted, so access is lost if another account recreates the
+// bucket.
 func (s *Source) CanReplicateTo(bucket, owner string) bool {
 	own, ok := s.owners[bucket]
 	return ok && own == owner
@@ -81,7 +82,7 @@ type RejectedSource struct {
 type sourceDoc struct {
 	Name      string            `json:"name"`
 	AccessKey string            `json:"access_key"`
-	Secret    []byte            `json:"secret"`  // sealed and bound to the access key
+	Secret    []byte            `json:"secret"`  // encrypted, with the access key as additional data
 	Buckets   map[string]string `json:"buckets"` // canonical ID of each bucket's owner, by bucket name
 	LiftLocks bool              `json:"lift_locks,omitempty"`
 	Created   time.Time         `json:"created"`
@@ -143,9 +144,9 @@ func (s *Store) Sources(ctx context.Context) ([]*Source, error) {
 	return n.sources(), nil
 }
 
-// AddSource allows the named source to replicate to the buckets in owners, which maps bucket names
-// to the canonical IDs of their owners. If the source already exists, the buckets are added to it,
-// it keeps its credentials, and the returned secret key is empty.
+// AddSource allows the named source to replicate to a set of buckets. The owners map holds the
+// canonical ID of each bucket's owner, by bucket name. If the source already exists, AddSource adds
+// the buckets, keeps the existing credentials, and returns an empty secret key.
 func (s *Store) AddSource(ctx context.Context, name string, owners map[string]string, liftLocks bool) (*Source, sigv4.Credentials, error) {
 	if err := validateName("source", name, 64); err != nil {
 		return nil, sigv4.Credentials{}, err
@@ -213,8 +214,8 @@ func (s *Store) RemoveSource(ctx context.Context, name string) error {
 	})
 }
 
-// RecordRejectedSource records, for operators, that another cluster tried to replicate to a bucket
-// with a user's key. It is best effort.
+// RecordRejectedSource records that another cluster tried to replicate to a bucket with a user's
+// access key, so that operators can diagnose the problem. Recording is best effort.
 func (s *Store) RecordRejectedSource(ctx context.Context, bucket, accessKey string) {
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(bucket))
@@ -234,8 +235,8 @@ func (s *Store) RecordRejectedSource(ctx context.Context, bucket, accessKey stri
 	}
 }
 
-// RejectedSources returns the attempts that were rejected in the last hour, except for buckets that
-// have since been given a source.
+// RejectedSources returns the replication attempts that were rejected in the last hour. It omits
+// buckets for which a source has been registered since the attempt.
 func (s *Store) RejectedSources(ctx context.Context) ([]RejectedSource, error) {
 	n, err := s.currentSnapshot(ctx)
 	if err != nil {

@@ -153,7 +153,7 @@ func (n *snapshot) enabledAccount(id string) (*Account, bool) {
 	return a, ok && !a.Disabled
 }
 
-// rootIdentity returns the identity of an account's root.
+// rootIdentity returns the identity of an account's root user.
 func rootIdentity(a *Account, u *keyUsage) *Identity {
 	return &Identity{
 		Principal: policy.Principal{Type: policy.Root, Account: a.ID, CanonicalID: a.Canonical, ARN: RootARN(a.ID), ID: a.ID},
@@ -199,8 +199,8 @@ func (n *snapshot) newIdentity(account, user string, u *keyUsage) *Identity {
 	return n.userIdentity(a, e, u)
 }
 
-// listInAccount returns the account's records in a table that satisfy match, sorted by
-// case-insensitive name.
+// listInAccount returns the account's records in a table for which the match function returns true,
+// sorted by case-insensitive name.
 func listInAccount[T any](n *snapshot, table int, account string, match func(T) bool) []T {
 	return collectRecords(n, table, n.tables[table].namesInAccount(account), match)
 }

@@ -24,7 +24,7 @@ import (
 type Store struct {
 	cfg           Config
 	secrets, macs box
-	root          *Identity // root of the first account
+	root          *Identity // root user of the first account
 	rootSecret    string
 	canned        map[string]*ManagedPolicy
 
@@ -76,12 +76,13 @@ func New(cfg Config) (*Store, error) {
 	return s, nil
 }
 
-// firstAccountName is the name of the first account. It appears in listings of public buckets, so
-// it must not be the root access key.
+// firstAccountName is the name of the first account. The name appears in listings of public
+// buckets, so using the root access key here would disclose that key.
 const firstAccountName = "root"
 
-// FirstAccount returns the account of the configured root. Its IDs are derived from the cluster
-// secret, so they are the same on every node and reveal nothing about the credentials.
+// FirstAccount returns the account that belongs to the configured root credentials. Its IDs are
+// derived from the cluster secret, so they are the same on every node and reveal nothing about the
+// credentials.
 func FirstAccount(cfg Config) (Account, error) {
 	canonical, err := cfg.Secret.Derive("owner", 32)
 	if err != nil {
@@ -103,7 +104,7 @@ func formatAccountID(b []byte) string {
 	return fmt.Sprintf("%012d", 100_000_000_000+n%900_000_000_000)
 }
 
-// FirstAccount returns the first account, whose root has all permissions.
+// FirstAccount returns the first account, whose root user has all permissions.
 func (s *Store) FirstAccount() Account { return s.root.Account }
 
 // Run polls for changes and periodically saves key usage, until ctx is done.
@@ -151,7 +152,8 @@ func (s *Store) refresh(ctx context.Context) error {
 	}
 	defer done()
 	old := s.state.Load()
-	if old != nil && old.validAt.After(called) { // another goroutine refreshed it while we waited
+	// another goroutine refreshed the snapshot while we waited for the lock
+	if old != nil && old.validAt.After(called) {
 		return nil
 	}
 	at := s.cfg.Now()
@@ -193,10 +195,12 @@ func (s *Store) listDocuments(ctx context.Context, q *metapb.ListDocuments) (*me
 	return s.cfg.Metadata.Query(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_ListDocuments{ListDocuments: q}})
 }
 
-// pageSize is the maximum number of documents per query. The group also limits their total size.
+// pageSize is the maximum number of documents per query. The system group also limits the total
+// size of a response.
 const pageSize = 1000
 
-// readTable reads a collection. It returns cached if the collection has not changed.
+// readTable reads a table from the system group. It returns the cached table if the collection has
+// not changed.
 func (s *Store) readTable(ctx context.Context, t int, cached table) (table, error) {
 	all, revision, err := documents.List(ctx, s.cfg.Metadata, collections[t], cached.revision)
 	if err != nil {
@@ -217,8 +221,9 @@ func (s *Store) readTable(ctx context.Context, t int, cached table) (table, erro
 	return out, nil
 }
 
-// applyToSnapshot installs a snapshot that is n with changes applied, which avoids rereading the
-// tables after a write. No other write may have been committed since n was read.
+// applyToSnapshot applies changes to a copy of base and makes the result the current snapshot. This
+// avoids rereading the tables after a write. The caller must ensure that no other write was
+// committed since base was read.
 func (s *Store) applyToSnapshot(ctx context.Context, n *snapshot, changes []*metapb.DocumentChange, revision uint64, at time.Time) error {
 	done, err := acquireLock(ctx, s.refreshLock)
 	if err != nil {
@@ -252,7 +257,8 @@ type changeSet struct {
 	err     error
 }
 
-// put writes a document, on condition that it has not changed since the snapshot.
+// put adds a write to the change set. The commit fails if the document has changed since the
+// snapshot.
 func (e *changeSet) put(t int, name string, value any) {
 	b, err := json.Marshal(value)
 	if err != nil && e.err == nil {
@@ -262,13 +268,15 @@ func (e *changeSet) put(t int, name string, value any) {
 	e.changes = append(e.changes, &metapb.DocumentChange{Collection: collections[t], Name: name, Value: b, IfRevision: old.revision, IfAbsent: !exists})
 }
 
-// delete deletes a document, on condition that it has not changed since the snapshot.
+// delete adds a deletion to the change set. The commit fails if the document has changed since the
+// snapshot.
 func (e *changeSet) delete(t int, name string) {
 	e.changes = append(e.changes, &metapb.DocumentChange{Collection: collections[t], Name: name, IfRevision: e.n.tables[t].docs[name].revision})
 }
 
-// transact calls build with a fresh snapshot and commits the resulting changes. It retries if any
-// of the affected documents changed in the meantime, so build may be called several times.
+// transact calls the build function with a change set based on a fresh snapshot, and commits the
+// resulting changes. It retries if any of the affected documents changed in the meantime, so the
+// function may be called several times.
 func (s *Store) transact(ctx context.Context, build func(e *changeSet) error) error {
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
@@ -290,8 +298,8 @@ func (s *Store) transact(ctx context.Context, build func(e *changeSet) error) er
 			return e.err
 		}
 		marker := &metapb.DocumentChange{Collection: changesCollection, Name: changesName, Value: []byte{1}}
-		// the first attempt requires that nothing else changed, so the new state is known without a
-		// read
+		// The first attempt succeeds only if no other IAM data has changed. In that case the new
+		// snapshot can be computed without reading the tables again.
 		optimistic := try == 0
 		if optimistic {
 			marker.IfRevision, marker.IfAbsent = n.changeRevision, n.changeRevision == 0
@@ -331,9 +339,10 @@ func (s *Store) AccountByEmail(email string) (Account, bool) {
 }
 
 // lookupAccount finds an account with the given lookup function. If the system group is
-// unavailable, it uses the last snapshot, or else one that has only the first account. This is safe
-// because an account's IDs never change and grant no permissions. Without the fallback, a bucket
-// owner would be denied access instead of getting a retryable error.
+// unavailable, it falls back to the last snapshot or, if there is none, to a snapshot with only the
+// first account. The fallback is safe because an account's IDs never change and grant no
+// permissions. Without it, a bucket owner would be denied access instead of getting a retryable
+// error.
 func (s *Store) lookupAccount(lookup func(*snapshot) *Account) (Account, bool) {
 	n, err := s.currentSnapshot(context.Background())
 	if last := s.state.Load(); err != nil && last != nil {
@@ -350,7 +359,7 @@ func (s *Store) lookupAccount(lookup func(*snapshot) *Account) (Account, bool) {
 
 var _ Directory = (*Store)(nil)
 
-// Lookup is a sigv4.Lookup. It finds the root of the first account, active access keys, and
+// Lookup is a sigv4.Lookup. It finds the server's root credentials, active access keys, and
 // sessions.
 func (s *Store) Lookup(ctx context.Context, accessKey string) (sigv4.Credentials, bool, error) {
 	switch {

@@ -14,28 +14,30 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// Session credentials are not stored on the server. The session token contains all of them:
+// Session credentials are not stored on the server. They are contained in the session token:
 //
 //	unpadded base64url of a box (see secrets.go) of the claims as JSON, bound to the access key
 //
 // A session's permissions follow the current policies of its user or role, and deleting the user or
-// role invalidates the session. A session of a user or root is also invalidated with the access key
-// that created it. Otherwise brief possession of a key would give access for 36 hours.
+// role invalidates the session. A session of a user or the root user also becomes invalid when the
+// access key that created it does. Otherwise brief possession of a key would give access for 36
+// hours.
 
 const (
 	sessionKeyLen = len(prefixSession) + idLen
-	maxTokenLen   = 8 << 10 // encoded length; the most that package sigv4 accepts
+	maxTokenLen   = 8 << 10 // encoded length; the maximum that package sigv4 accepts
 )
 
 // claims is the content of a session token.
 type claims struct {
-	Key     string       `json:"key"`
-	Secret  string       `json:"secret"`
-	Account string       `json:"account"`
-	Entity  string       `json:"entity,omitempty"` // unique ID of the user or role; empty for the account's root
-	Of      string       `json:"of,omitempty"`     // access key that created the session of a user or root
-	Mark    []byte       `json:"mark,omitempty"`   // MAC of that key's secret; such a session is invalid without it
-	Name    string       `json:"name,omitempty"`   // role session name
+	Key     string `json:"key"`
+	Secret  string `json:"secret"`
+	Account string `json:"account"`
+	Entity  string `json:"entity,omitempty"` // unique ID of the user or role; empty for the root user
+	Of      string `json:"of,omitempty"`     // access key that created the session; empty for role sessions
+	// MAC of the parent key's secret; must match for the session to be valid
+	Mark    []byte       `json:"mark,omitempty"`
+	Name    string       `json:"name,omitempty"` // role session name
 	Policy  string       `json:"policy,omitempty"`
 	Managed []Attachment `json:"managed,omitempty"`
 	Tags    []Tag        `json:"tags,omitempty"`
@@ -44,15 +46,15 @@ type claims struct {
 	Ends    int64        `json:"ends,omitempty"` // Identity.Ends for a role session
 	Padding string       `json:"padding,omitempty"`
 	Web     *webIdentity `json:"web,omitempty"`    // set if the session was created with an identity provider's token
-	Lineage Lineage      `json:"lineage,omitzero"` // releases up to 0.3.0 ignore it
+	Lineage Lineage      `json:"lineage,omitzero"` // ignored by releases up to 0.3.0
 
-	outlivesKey bool // set for a Reference, which stays valid after the key in Of is rotated
+	outlivesKey bool // set for a Reference, which stays valid after the parent key is rotated
 }
 
-// additionalData returns the authenticated data that the claims are sealed with. It differs when
-// Web is set, so that a release without that field cannot open the token. Such a release would miss
-// Deny statements that depend on Web, and would mistake a session without a role for a root
-// session.
+// additionalData returns the AEAD additional data for the claims. The data has a suffix if the Web
+// field is set, so that a release that predates the field cannot decrypt the token. Such a release
+// would miss Deny statements that depend on the field, and would mistake a session without a role
+// for a root session.
 func (c *claims) additionalData() string {
 	if c.Web == nil {
 		return c.Key
@@ -62,11 +64,12 @@ func (c *claims) additionalData() string {
 
 const webSuffix = "\nweb"
 
-// maxRootSession is the maximum duration of a session of an account's root.
+// maxRootSession is the maximum duration of a root user's session.
 const maxRootSession = 36 * time.Hour
 
-// limitRootSession shortens a root session to maxRootSession. It is also applied when a token is
-// decoded, because release 0.3.0 issues root sessions for up to a week.
+// limitRootSession limits the duration of a root user's session to maxRootSession. The limit is
+// also applied when a token is decoded, because release 0.3.0 issues root sessions that last up to
+// a week.
 func (c *claims) limitRootSession() {
 	if c.Entity == "" && c.Web == nil {
 		c.Expires = min(c.Expires, c.Issued+int64(maxRootSession/time.Second))
@@ -77,7 +80,7 @@ func (c *claims) limitRootSession() {
 type Session struct {
 	sigv4.Credentials
 	Expires time.Time
-	Packed  int // percentage of the maximum token size that is used
+	Packed  int // token size as a percentage of the maximum
 	// ARN and ID are set only for a federated session, which has no role.
 	ARN, ID string
 }
@@ -108,11 +111,12 @@ func isSessionKey(accessKey string) bool {
 // maxSessionPolicies is the maximum number of managed session policies.
 const maxSessionPolicies = 10
 
-// NewUserSession creates a session for the user or root who signed with accessKey. It uses only
-// Duration, MinTokenLen and the policies in t, which restrict the session to a subset of the
-// caller's permissions.
+// NewUserSession creates a session for the user or root user who signed with accessKey. Of the
+// options, only Duration, MinTokenLen, Policy and PolicyARNs are used. The policies restrict the
+// session to a subset of the caller's permissions.
 func (s *Store) NewUserSession(ctx context.Context, identity *Identity, accessKey string, t SessionOptions) (Session, error) {
-	// session policies are additive, so this could exceed the key's policy
+	// The key's own policy acts as a session policy, and session policies are additive. Adding
+	// another one could grant more than the key's policy allows.
 	if len(identity.Session) > 0 && (t.Policy != "" || len(t.PolicyARNs) > 0) {
 		return Session{}, newError(CodeValidation, "The access key has its own policy, so its sessions cannot have a session policy. Use a key without a policy.")
 	}
@@ -124,7 +128,7 @@ func (s *Store) NewUserSession(ctx context.Context, identity *Identity, accessKe
 }
 
 // NewRoleSession creates a session for a role. The caller must already have authorized the request
-// to assume it.
+// to assume the role.
 func (s *Store) NewRoleSession(ctx context.Context, role *Entity, t SessionOptions) (Session, error) {
 	if t.Bearer != nil {
 		t.Lineage = t.Bearer.Lineage()
@@ -136,7 +140,7 @@ func (s *Store) NewRoleSession(ctx context.Context, role *Entity, t SessionOptio
 	return s.newSession(ctx, claims{Account: role.Account, Entity: role.ID}, t)
 }
 
-// newSession validates t and creates a session for the account and entity in c.
+// newSession validates opts and creates a session for the account and entity in c.
 func (s *Store) newSession(ctx context.Context, c claims, t SessionOptions) (Session, error) {
 	c.Name, c.Tags, c.Web, c.Lineage = t.Name, t.Tags, t.web, t.Lineage
 	if err := validateTags(t.Tags); err != nil {
@@ -168,8 +172,8 @@ func (s *Store) newSession(ctx context.Context, c claims, t SessionOptions) (Ses
 	return s.issueSession(c, t.Duration, t.MinTokenLen, t.KeyExpires, t.NotAfter)
 }
 
-// issueSession generates credentials and a token for c. The session expires after d or at the
-// earliest nonzero deadline, whichever comes first.
+// issueSession generates credentials and a token for c. The session expires after the given
+// duration or at the earliest nonzero deadline, whichever comes first.
 func (s *Store) issueSession(c claims, d time.Duration, minTokenLen int, deadlines ...time.Time) (out Session, err error) {
 	if c.Key, err = randomString(s.cfg.Rand, prefixSession, idAlphabet, idLen); err != nil {
 		return out, err
@@ -235,10 +239,11 @@ func (s *Store) decodeToken(accessKey, token string) (c claims, ok bool) {
 	return c, false
 }
 
-// purposeTokens is the key derivation label for session tokens and the secret MACs in them.
+// purposeTokens is the key derivation label for session tokens and for the MACs that they contain.
 const purposeTokens = "session-tokens"
 
-// tokenBoxes returns the boxes that can open session tokens. New tokens are sealed with the first.
+// tokenBoxes returns the boxes that can decrypt session tokens. The first box is used to encrypt
+// new tokens.
 func (s *Store) tokenBoxes() (boxes []box, err error) {
 	for _, clusterSecret := range s.cfg.Sessions() {
 		key, err := clusterSecret.Derive(purposeTokens, 32)
@@ -319,7 +324,8 @@ func (s *Store) sessionIdentity(n *snapshot, c *claims) *Identity {
 		identity.Ends = time.Unix(c.Ends, 0).UTC()
 	}
 	if k, ok := n.tables[tableKeys].docs[c.Of].value.(*Key); ok && c.Of != "" && identity.Type != policy.AssumedRole {
-		// the key's policy was added later; see NewUserSession
+		// The key was given a policy after this session was created. NewUserSession explains why a
+		// key policy cannot be combined with session policies.
 		if len(k.limits) > 0 && (c.Policy != "" || len(c.Managed) > 0) {
 			return nil
 		}
@@ -338,15 +344,15 @@ func (s *Store) sessionIdentity(n *snapshot, c *claims) *Identity {
 		maps.Copy(identity.sessionTags, c.Web.conditionKeys())
 	}
 	maps.Copy(identity.Tags, identity.sessionTags)
-	// Role sessions are revoked with a Deny statement on their issue time. As on AWS, only sessions
-	// have these condition keys.
+	// Policies revoke role sessions with a Deny statement on aws:TokenIssueTime. As on AWS, only
+	// sessions have these two condition keys.
 	identity.Tags["aws:tokenissuetime"] = []string{time.Unix(c.Issued, 0).UTC().Format(time.RFC3339)}
 	identity.Tags["aws:multifactorauthpresent"] = []string{"false"}
 	if c.Policy != "" {
 		identity.Session = append(identity.Session, compileOrDenyAll(s.cfg.Logger, c.Policy, policy.Rules{Kind: policy.Session, Name: "session"}))
 	}
 	for _, m := range c.Managed {
-		bound := policy.DenyAll(policy.Session, m.ARN) // applies if the policy was deleted
+		bound := policy.DenyAll(policy.Session, m.ARN) // deny everything if the policy was deleted
 		if p, err := n.managedPolicy(c.Account, m.ARN); err == nil && p.ID == m.ID {
 			bound = p.compiled
 		}

@@ -12,9 +12,10 @@ import (
 const (
 	// pollsPerUsageSave is the number of polls between calls to saveUsage.
 	pollsPerUsageSave = 60
-	// usageGranularity is the minimum time between two saved uses of a key.
+	// usageGranularity is the minimum interval between updates to a key's stored last-use time.
 	usageGranularity = 15 * time.Minute
-	// maxUsageBatch is the maximum number of documents per save. Any others wait for the next save.
+	// maxUsageBatch is the maximum number of documents that one call to saveUsage writes. The
+	// remaining documents are written by later calls.
 	maxUsageBatch = 50
 )
 
@@ -78,7 +79,8 @@ func (s *Store) saveUsage(ctx context.Context) {
 	}
 }
 
-// LastUsed returns the last use of an access key, as saved by any node or seen by this one.
+// LastUsed returns the last use of an access key. It is the later of the stored use and the last
+// use observed on this node.
 func (s *Store) LastUsed(ctx context.Context, accessKey string) (LastUse, error) {
 	var found LastUse
 	if accessKey == "" {

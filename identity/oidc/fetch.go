@@ -101,9 +101,10 @@ func (v *Verifier) fetchDocument(ctx context.Context, p *Provider, address strin
 	return text, nil
 }
 
-// certificateVerifier returns a function for tls.Config.VerifyConnection. It accepts a certificate
-// that chains to a trusted CA, or to a presented certificate with one of the thumbprints. host is
-// passed explicitly, because the connection's ServerName is empty for an IP address.
+// certificateVerifier returns a function for tls.Config.VerifyConnection. The function accepts a
+// certificate that chains either to a trusted CA or to a presented certificate that matches one of
+// the thumbprints. The host is passed explicitly because the connection's ServerName is empty for
+// an IP address.
 func (v *Verifier) certificateVerifier(host string, thumbprints []string) func(tls.ConnectionState) error {
 	return func(c tls.ConnectionState) error {
 		if len(c.PeerCertificates) == 0 {
@@ -120,7 +121,7 @@ func (v *Verifier) certificateVerifier(host string, thumbprints []string) func(t
 		}
 		var have []string
 		for _, cert := range c.PeerCertificates {
-			sum := sha1.Sum(cert.Raw) // see the comment on the import
+			sum := sha1.Sum(cert.Raw) // SHA-1 is required by the AWS thumbprint format
 			thumbprint := hex.EncodeToString(sum[:])
 			have = append(have, thumbprint)
 			if slices.ContainsFunc(thumbprints, func(t string) bool { return strings.EqualFold(t, thumbprint) }) {

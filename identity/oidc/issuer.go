@@ -13,16 +13,17 @@ import (
 // maxIssuerLen is the maximum length of an issuer in bytes, as on AWS.
 const maxIssuerLen = 255
 
-// reservedKeyPrefixes lists the prefixes of built-in condition keys, such as aws in aws:SourceIp.
-// An issuer's host and path, which prefix its own condition keys, must differ from them.
+// reservedKeyPrefixes lists the prefixes of built-in condition keys, such as "aws" in aws:SourceIp.
+// An issuer's host and path form the prefix of its own condition keys, so they must not equal any
+// of these prefixes.
 var reservedKeyPrefixes = []string{"aws", "iam", "jwt", "kms", "s3", "sts"}
 
 // discoveryPath is appended to the issuer to form the URL of its discovery document.
 const discoveryPath = "/.well-known/openid-configuration"
 
-// ParseIssuer validates and normalizes a provider URL. It also accepts a URL without https://, and
-// the discovery URL that MinIO requires. It preserves a trailing slash, which is part of some
-// issuers.
+// ParseIssuer validates and normalizes a provider URL. The https:// scheme may be omitted. For
+// compatibility with MinIO, the URL of the discovery document is also accepted. A trailing slash is
+// preserved, because it is part of some issuers.
 func ParseIssuer(text string) (string, error) {
 	text = strings.TrimSpace(text)
 	for strings.HasSuffix(text, discoveryPath) {

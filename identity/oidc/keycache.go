@@ -26,10 +26,11 @@ const (
 	// minFetchInterval is the minimum time between fetches. It is needed because anyone can send
 	// tokens signed with unknown keys.
 	minFetchInterval = 10 * time.Second
-	// staleRetryInterval is the time between refresh attempts while the cached keys are still
-	// valid. A hung provider therefore delays only one sign-in per minute.
+	// staleRetryInterval is the time between attempts to refresh keys that are due for a refresh
+	// but still valid. It ensures that a hung provider delays at most one sign-in per minute.
 	staleRetryInterval = time.Minute
-	// maxKeys is the maximum number of keys per provider. Verification tries each of them.
+	// maxKeys is the maximum number of keys per provider. The number is limited because
+	// verification tries every key.
 	maxKeys = 50
 	// maxKeyCaches is the maximum number of providers whose keys are cached.
 	maxKeyCaches = 1000
@@ -44,7 +45,7 @@ type keyCache struct {
 	mu          sync.Mutex
 	keys        []crypto.PublicKey
 	fetchedAt   time.Time // time of the last successful fetch
-	lastAttempt time.Time // time of the last fetch
+	lastAttempt time.Time // time of the last fetch, successful or not
 	lastErr     error     // error from the last fetch
 }
 
@@ -76,8 +77,8 @@ func (s *keyCache) cachedKeys() (keys []crypto.PublicKey, refreshDue bool, lastE
 	return keys, age >= keyRefreshInterval && now.Sub(s.lastAttempt) >= retryInterval, s.lastErr
 }
 
-// fetch refreshes the keys, unless another fetch finished after since. If a fetch is in progress
-// and wait is false, it returns immediately.
+// fetch refreshes the keys, unless another fetch has finished after the given time. If a fetch is
+// already in progress, the wait parameter selects whether to wait for it or to return immediately.
 func (s *keyCache) fetch(ctx context.Context, since time.Time, wait bool) {
 	if wait {
 		select {
@@ -115,7 +116,7 @@ func (s *keyCache) fetch(ctx context.Context, since time.Time, wait bool) {
 }
 
 // keySet is an oidclib.KeySet that verifies a single token with the keys in a keyCache. It records
-// the outcome, because the library flattens errors to strings.
+// the outcome of the verification, because the library converts errors to plain strings.
 type keySet struct {
 	cache    *keyCache
 	verified bool

@@ -168,7 +168,7 @@ func (t *Token) parseTags(subpath string, v any) {
 	if subpath == "" {
 		o, _ = o[principalTags].(map[string]any)
 	} else if subpath != principalTags {
-		return // ignore transitive_tag_keys, because role sessions do not pass on tags
+		return // ignore transitive_tag_keys, because tags are not inherited by chained role sessions
 	}
 	for _, key := range slices.Sorted(maps.Keys(o)) {
 		t.addTag(key, scalarStrings(o[key]))

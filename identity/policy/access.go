@@ -8,14 +8,14 @@ import (
 
 // Access describes a principal's permissions on the objects whose keys match a pattern.
 type Access struct {
-	Keys  string `json:"keys"` // "*" for all keys
+	Keys  string `json:"keys"` // key pattern; "*" matches all keys
 	Read  bool   `json:"read,omitempty"`
 	Write bool   `json:"write,omitempty"`
 }
 
-// ListAccess returns a principal's permissions in a bucket. It evaluates an example key for each
-// resource pattern in the Allow statements, so it never reports access that would be denied.
-// Conditions are evaluated with the keys in r.
+// ListAccess returns a principal's permissions in a bucket. It evaluates an example object key for
+// each resource pattern in the Allow statements, so it never reports access that would be denied.
+// Conditions are evaluated with the condition keys in r.
 func ListAccess(r *Request, p *Policies, bucket string) []Access {
 	q := *r
 	try := func(keys, key string) Access {

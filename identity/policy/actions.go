@@ -1,7 +1,7 @@
 package policy
 
 // S3 actions that Holdfast authorizes. An operation that specifies a version ID requires only the
-// Version form of its action.
+// versioned action, such as GetObjectVersion instead of GetObject.
 const (
 	AbortMultipartUpload             = "s3:AbortMultipartUpload"
 	BypassGovernanceRetention        = "s3:BypassGovernanceRetention"
@@ -34,7 +34,7 @@ const (
 	GetInventoryConfiguration        = "s3:GetInventoryConfiguration"
 	GetLifecycleConfiguration        = "s3:GetLifecycleConfiguration"
 	GetMetricsConfiguration          = "s3:GetMetricsConfiguration"
-	GetObject                        = "s3:GetObject" // also HeadObject
+	GetObject                        = "s3:GetObject" // also authorizes HeadObject
 	GetObjectAcl                     = "s3:GetObjectAcl"
 	GetObjectAttributes              = "s3:GetObjectAttributes" // required in addition to GetObject
 	GetObjectLegalHold               = "s3:GetObjectLegalHold"
@@ -47,7 +47,8 @@ const (
 	GetObjectVersionTagging          = "s3:GetObjectVersionTagging"
 	GetReplicationConfiguration      = "s3:GetReplicationConfiguration"
 	ListAllMyBuckets                 = "s3:ListAllMyBuckets"
-	// also HeadBucket, and getting 404 instead of 403 for a missing key
+	// ListBucket also authorizes HeadBucket. Without it, a request for a missing key gets 403
+	// instead of 404.
 	ListBucket                       = "s3:ListBucket"
 	ListBucketMultipartUploads       = "s3:ListBucketMultipartUploads"
 	ListBucketVersions               = "s3:ListBucketVersions"
@@ -71,18 +72,19 @@ const (
 	PutInventoryConfiguration        = "s3:PutInventoryConfiguration"
 	PutLifecycleConfiguration        = "s3:PutLifecycleConfiguration"
 	PutMetricsConfiguration          = "s3:PutMetricsConfiguration"
-	PutObject                        = "s3:PutObject" // also the target of a copy, POST uploads and multipart uploads
-	PutObjectAcl                     = "s3:PutObjectAcl"
-	PutObjectLegalHold               = "s3:PutObjectLegalHold"
-	PutObjectRetention               = "s3:PutObjectRetention"
-	PutObjectTagging                 = "s3:PutObjectTagging"
-	PutObjectVersionAcl              = "s3:PutObjectVersionAcl"
-	PutObjectVersionTagging          = "s3:PutObjectVersionTagging"
-	PutReplicationConfiguration      = "s3:PutReplicationConfiguration"
-	ReplicateDelete                  = "s3:ReplicateDelete"
-	ReplicateObject                  = "s3:ReplicateObject"
-	ReplicateTags                    = "s3:ReplicateTags"
-	RestoreObject                    = "s3:RestoreObject"
+	// also authorizes copy destinations, POST uploads and multipart uploads
+	PutObject                   = "s3:PutObject"
+	PutObjectAcl                = "s3:PutObjectAcl"
+	PutObjectLegalHold          = "s3:PutObjectLegalHold"
+	PutObjectRetention          = "s3:PutObjectRetention"
+	PutObjectTagging            = "s3:PutObjectTagging"
+	PutObjectVersionAcl         = "s3:PutObjectVersionAcl"
+	PutObjectVersionTagging     = "s3:PutObjectVersionTagging"
+	PutReplicationConfiguration = "s3:PutReplicationConfiguration"
+	ReplicateDelete             = "s3:ReplicateDelete"
+	ReplicateObject             = "s3:ReplicateObject"
+	ReplicateTags               = "s3:ReplicateTags"
+	RestoreObject               = "s3:RestoreObject"
 )
 
 // KMS actions that Holdfast authorizes. Their resources are ARNs.

@@ -14,7 +14,7 @@ const (
 	onObject
 )
 
-// s3Action describes an action of Amazon S3. Policies can use it even if Holdfast does not
+// s3Action describes an Amazon S3 action. Policies can refer to an action even if Holdfast does not
 // implement it.
 type s3Action struct {
 	name      string
@@ -40,7 +40,8 @@ const (
 	objectWrite = keysPut | keysACL | keysEncryption | keysCopy | keysRequestTag | keysLock | keysWrite
 )
 
-// s3Actions is the table from "Actions, resources, and condition keys for Amazon S3".
+// s3Actions lists the S3 actions, as documented in AWS's "Actions, resources, and condition keys
+// for Amazon S3".
 var s3Actions = func() []s3Action {
 	var all []s3Action
 	add := func(l resourceLevel, keys keySet, names ...string) {
@@ -85,7 +86,8 @@ var s3Actions = func() []s3Action {
 		"CreateBucketMetadataTableConfiguration", "GetBucketMetadataTableConfiguration",
 		"DeleteBucketMetadataTableConfiguration", "UpdateBucketMetadataInventoryTableConfiguration", "UpdateBucketMetadataJournalTableConfiguration",
 		"TagResource", "UntagResource", "ListTagsForResource")
-	// This action is authorized with the retention days that the configuration would set.
+	// For this action, the retention condition keys hold the retention period in the new
+	// configuration.
 	add(onBucket, keysRetention|keysLock|keysBucketTag, PutBucketObjectLockConfiguration)
 
 	add(onAccount, 0, ListAllMyBuckets, "GetAccountPublicAccessBlock", "PutAccountPublicAccessBlock", "ListAccessPoints", "CreateAccessPoint",
@@ -94,7 +96,8 @@ var s3Actions = func() []s3Action {
 	return all
 }()
 
-// lowerActions maps known actions to lower case, so that Evaluate need not convert them.
+// lowerActions maps the names of known actions to their lower-case form, so that Evaluate need not
+// convert them for each request.
 var lowerActions = func() map[string]string {
 	m := make(map[string]string, len(s3Actions))
 	for i := range s3Actions {

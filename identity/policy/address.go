@@ -8,15 +8,16 @@ import (
 const keySourceIP = "aws:sourceip"
 
 // UnknownAddress is the value of aws:SourceIp for a client whose address cannot be determined.
-// Omitting the key instead would let the client escape a Deny with IpAddress, and satisfy an Allow
-// with NotIpAddress.
+// Omitting the key instead would let the client bypass a Deny statement with IpAddress, and satisfy
+// an Allow statement with NotIpAddress.
 //
-// Every condition or resource that reads an unknown address, with any operator or as a variable,
-// matches in a Deny and does not match in an Allow. Any other value that is not an address is
-// treated the same way.
+// A condition or resource that depends on an unknown address always matches in a Deny statement and
+// never matches in an Allow statement. This holds for all operators and for policy variables. Any
+// other value that is not an IP address is treated the same way.
 const UnknownAddress = "unknown"
 
-// readsUnknownAddress reports whether keys includes aws:SourceIp and its value is not an address.
+// readsUnknownAddress reports whether keys includes aws:SourceIp and the request's value for that
+// key is not an IP address.
 func (e *env) readsUnknownAddress(keys []string) bool {
 	return slices.Contains(keys, keySourceIP) && slices.ContainsFunc(e.Keys[keySourceIP], func(v string) bool {
 		_, err := netip.ParseAddr(v)

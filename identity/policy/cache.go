@@ -2,14 +2,14 @@ package policy
 
 import "slices"
 
-// maxCachedResults is the maximum number of results that a Cache keeps per condition. A condition's
-// inputs can differ between the few actions that one request needs. Inputs that differ for every
-// object, such as s3:VersionId, are not worth caching.
+// maxCachedResults is the maximum number of results that a Cache keeps per condition. A few are
+// needed because one request can require several actions, each with different inputs to the
+// condition. More would not help, because inputs such as s3:VersionId differ for every object.
 const maxCachedResults = 4
 
-// A Cache holds the results of conditions for an HTTP request that is authorized for many objects
-// or buckets. A result is reused only if all keys that the condition reads have the same values,
-// so a Cache never changes a decision.
+// A Cache holds the results of conditions while one HTTP request is authorized for many objects or
+// buckets. A result is reused only if all condition keys that the condition reads have the same
+// values, so a Cache never changes a decision.
 //
 // The zero Cache is ready to use. It is not safe for concurrent use.
 type Cache struct {
@@ -17,7 +17,7 @@ type Cache struct {
 }
 
 type cachedResult struct {
-	inputs [][]string // the values of condition.reads
+	inputs [][]string // values of the condition keys listed in condition.reads
 	result bool
 }
 
@@ -35,7 +35,8 @@ func (c *Cache) evaluate(cond *condition, e *env) bool {
 	r := cachedResult{result: cond.evaluate(e)}
 	if len(known) < maxCachedResults {
 		for _, key := range cond.reads {
-			r.inputs = append(r.inputs, slices.Clone(e.lookupKey(key))) // lookup reuses its result
+			// clone, because lookupKey reuses the slice that it returns
+			r.inputs = append(r.inputs, slices.Clone(e.lookupKey(key)))
 		}
 		if c.results == nil {
 			c.results = map[*condition][]cachedResult{}

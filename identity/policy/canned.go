@@ -2,16 +2,16 @@ package policy
 
 // Canned is a built-in policy, which exists in every cluster and cannot be modified.
 type Canned struct {
-	Name     string // as in MinIO (lower-case initial) or AWS
+	Name     string // the name used by MinIO (starts in lower case) or by AWS
 	ARN      string
 	Document string
 }
 
 const awsManaged = "arn:aws:iam::aws:policy/"
 
-// cannedPolicies lists the built-in policies. MinIO's policies grant the same permissions as in
-// MinIO, so readonly does not allow listing a bucket. The admin: actions apply to Holdfast's admin
-// API.
+// cannedPolicies lists the built-in policies. The policies taken from MinIO grant the same
+// permissions as they do there; for example, "readonly" does not allow listing a bucket. Actions
+// with the prefix "admin:" apply to Holdfast's admin API.
 var cannedPolicies = []Canned{
 	{"readonly", awsManaged + "readonly",
 		`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:GetBucketLocation","s3:GetObject"],"Resource":"arn:aws:s3:::*"}]}`},

@@ -186,7 +186,8 @@ func parseDate(s string) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// maxEpoch limits Unix timestamps. It lies after the year 9999.
+// maxEpoch is the upper limit for Unix timestamps, in seconds. It corresponds to a date after the
+// year 9999.
 const maxEpoch = 1 << 38
 
 // parseNetwork parses an IP address or a CIDR prefix. Host bits are ignored.

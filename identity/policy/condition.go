@@ -15,7 +15,7 @@ type condition struct {
 	ifExists bool
 	key      string // in lower case
 	values   []conditionValue
-	reads    []string // key and the keys of all variables in values
+	reads    []string // condition keys that affect the result: the key field and any variables in the values
 
 	operatorText, keyText string // as written in the document
 }
@@ -239,7 +239,8 @@ func parseARNPattern(text string, variables bool) ([]pattern, bool) {
 	return all, true
 }
 
-// splitARN splits text at the first five colons that are outside variables.
+// splitARN splits text into the six parts of an ARN. Colons inside policy variables are not treated
+// as separators.
 func splitARN(text string, variables bool) (parts [6]string, ok bool) {
 	n, from, inside := 0, 0, false
 	for i := 0; i < len(text) && n < 5; i++ {

@@ -25,8 +25,8 @@ const (
 	keysOther // features that Holdfast lacks, such as access points and jobs
 )
 
-// s3Keys maps S3 condition keys, in lower case, to their groups. Keys that end in a slash are
-// followed by a tag key.
+// s3Keys maps S3 condition keys, in lower case, to their groups. An entry that ends in a slash is a
+// prefix, which a policy completes with a tag key.
 var s3Keys = map[string]keySet{
 	"s3:authtype":             keysAll, // REST-HEADER, REST-QUERY-STRING or POST
 	"s3:resourceaccount":      keysAll,
@@ -83,7 +83,7 @@ var s3Keys = map[string]keySet{
 	"s3:requestjobpriority":                              keysOther,
 }
 
-// SupportsConditionKey reports whether an action supports an S3 condition key. Both are
+// SupportsConditionKey reports whether an action supports an S3 condition key. Both arguments are
 // case-insensitive.
 func SupportsConditionKey(action, key string) bool {
 	key = strings.ToLower(key)

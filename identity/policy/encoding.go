@@ -18,8 +18,8 @@ func DecodeText(saved []byte, k Kind) ([]byte, error) {
 	return text, nil
 }
 
-// TooLongError returns the error for a document whose size exceeds MaxRaw, so that callers need not
-// read it.
+// TooLongError returns the error for a document whose size exceeds MaxRaw. It lets callers reject
+// an oversized document without reading it.
 func TooLongError(k Kind, size int64) error { return Rules{Kind: k}.errTooLong(size) }
 
 func (r Rules) errTooLong(size int64) error {

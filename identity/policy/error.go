@@ -11,13 +11,13 @@ import (
 type Error struct {
 	Code    string // one of the Code constants
 	Message string // AWS's message, which is often too generic to locate the problem
-	Cause   string // the location of the problem and how to fix it; reveals nothing beyond the document
+	Cause   string // location of the problem and how to fix it; based only on the document's own content
 }
 
 func (e *Error) Error() string { return "policy: " + e.Code + ": " + e.ClientMessage() }
 
-// ClientMessage returns the message for the client. It starts with AWS's message, which programs
-// match on, and appends the cause.
+// ClientMessage returns the message for the client: AWS's message followed by the cause. AWS's
+// message comes first because client programs match on it.
 func (e *Error) ClientMessage() string {
 	if e.Cause == "" {
 		return e.Message
@@ -40,7 +40,7 @@ func AsError(err error) (*Error, bool) {
 	return e, ok
 }
 
-// fault classifies a problem in a document. S3 and IAM report each with a different message.
+// fault classifies a problem in a document. S3 and IAM use different messages for the same fault.
 type fault uint8
 
 const (
@@ -114,7 +114,7 @@ var iamMessages = [...]string{
 	faultTooMany:       "Syntax errors in policy.",
 }
 
-// maxQuotedLen is the maximum number of bytes of a document that an error quotes at a time.
+// maxQuotedLen is the maximum length in bytes of a document excerpt in an error message.
 const maxQuotedLen = 200
 
 // truncate shortens text to maxQuotedLen bytes for use in an error message.
@@ -127,8 +127,8 @@ func truncate(text string) string {
 
 func quoted(text string) string { return `"` + truncate(text) + `"` }
 
-// newError returns the Error for a fault. subject is the offending name or value, for messages that
-// quote it. cause explains the problem and how to fix it.
+// newError returns the Error for a fault. The subject is the offending name or value, which some
+// messages quote. The cause explains what is wrong and how to fix it.
 func (r Rules) newError(f fault, subject, cause string) error {
 	subject = truncate(subject)
 	code, message := CodeMalformedPolicyDocument, iamMessages[f]

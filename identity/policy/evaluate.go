@@ -2,8 +2,8 @@ package policy
 
 import "strings"
 
-// Policies holds all policies that apply to a request. A policy that cannot be read must not be
-// omitted: use DenyAll in its place.
+// Policies holds all policies that apply to a request. If a policy cannot be read, the caller must
+// substitute DenyAll instead of omitting it.
 type Policies struct {
 	// Identity holds the managed and inline policies of the user or role, and of the user's groups.
 	Identity []*Policy
@@ -15,11 +15,12 @@ type Policies struct {
 	// ACL reports whether the bucket or object ACL grants the action to the principal's account or
 	// to everyone.
 	ACL bool
-	// RestrictPublicBuckets is the public access block setting of that name. If it is set, a public
-	// policy grants access only within the bucket owner's account.
+	// RestrictPublicBuckets is the Block Public Access setting of the same name. If it is set, a
+	// public policy grants access only within the bucket owner's account.
 	RestrictPublicBuckets bool
 	// RootAccessRemoved reports whether the bucket policy was set with
-	// x-amz-confirm-remove-self-bucket-access. The policy can then lock out the owner's root too.
+	// x-amz-confirm-remove-self-bucket-access. If so, the policy can also lock out the bucket
+	// owner's root user.
 	RootAccessRemoved bool
 }
 
@@ -45,8 +46,8 @@ func (e Effect) String() string {
 // Decision is the result of an evaluation. It identifies the deciding statement for the audit log.
 type Decision struct {
 	Effect Effect
-	// By is the kind of policy that decided, such as "bucket policy", or else "root" or "acl". For
-	// an implicit deny, it is the kind of policy that failed to allow the request.
+	// By is the source of the decision: "root", "acl", or a kind of policy such as "bucket policy".
+	// For an implicit deny, it is the kind of policy that failed to allow the request.
 	By        string
 	Policy    string // name of the policy
 	Sid       string // Sid of the statement, if any
@@ -88,8 +89,9 @@ func implicitDecision(effect Effect, by string) Decision {
 	return Decision{Effect: effect, By: by, Statement: -1}
 }
 
-// findMatches stores the policy's first matching Deny statement in deny. It updates allow with the
-// Allow statement that matches the principal most specifically.
+// findMatches searches the policy for statements that match the request. It stores the first
+// matching Deny statement in *deny. It updates *allow if an Allow statement matches the principal
+// more specifically than the current value.
 func (p *Policy) findMatches(e *env, deny, allow *statementMatch) {
 	for i := range p.statements {
 		s := &p.statements[i]
@@ -130,7 +132,7 @@ func collectMatches(e *env, p *Policies) (v matchSet) {
 	return v
 }
 
-// Evaluate reports whether the policies allow or deny a request.
+// Evaluate decides whether the policies allow or deny a request.
 func Evaluate(r *Request, p *Policies) Decision {
 	e := newEnv(r)
 	v := collectMatches(&e, p)
@@ -152,9 +154,9 @@ func Evaluate(r *Request, p *Policies) Decision {
 	return v.decideCrossAccount(r, p)
 }
 
-// isOwnerManagingPolicy reports whether the root of the bucket's owner is getting, putting or
-// deleting the bucket policy. The policy cannot deny this unless RootAccessRemoved is set, so the
-// owner can always repair it.
+// isOwnerManagingPolicy reports whether the bucket owner's root user is getting, putting or
+// deleting the bucket policy. The bucket policy cannot deny these actions, so that the owner can
+// always repair it. The result is false if RootAccessRemoved is set.
 func isOwnerManagingPolicy(e *env, p *Policies) bool {
 	if e.Principal.Type != Root || e.Principal.Account == "" || e.Principal.Account != e.Resource.BucketOwner || p.RootAccessRemoved {
 		return false
@@ -176,8 +178,8 @@ func canBucketPolicyAllow(r *Request, p *Policies) bool {
 	return ownAccount || r.Principal.Type == Service || !p.RestrictPublicBuckets || !p.Bucket.public
 }
 
-// decideWithoutAccount decides a request by an anonymous or service principal, which has no
-// identity policies.
+// decideWithoutAccount decides a request by an anonymous or service principal. Such principals have
+// no identity policies.
 func (v *matchSet) decideWithoutAccount(p *Policies) Decision {
 	switch {
 	case v.bucket.policy != nil:
@@ -205,8 +207,8 @@ func (v *matchSet) decideSameAccount(r *Request, p *Policies) Decision {
 	return implicitDecision(ImplicitDeny, Identity.String())
 }
 
-// decideCrossAccount decides a request by a principal in another account. Both accounts must allow
-// it.
+// decideCrossAccount decides a request by a principal outside the account that owns the resource.
+// Both accounts must allow the request.
 func (v *matchSet) decideCrossAccount(r *Request, p *Policies) Decision {
 	switch {
 	case v.identity.policy == nil && r.Principal.Type != Root:
@@ -222,8 +224,8 @@ func (v *matchSet) decideCrossAccount(r *Request, p *Policies) Decision {
 }
 
 // EvaluateAssumeRole decides whether a principal can assume a role. It works like Evaluate, with
-// the trust policy in place of the bucket policy. r.Resource must hold the role's ARN, and the
-// role's account as BucketOwner.
+// the trust policy in place of the bucket policy. The caller must set r.Resource.ARN to the role's
+// ARN and r.Resource.BucketOwner to the role's account.
 func EvaluateAssumeRole(r *Request, trust *Policy, identity []*Policy, session []*Policy) Decision {
 	if r.Principal.Type == Anonymous {
 		return implicitDecision(ImplicitDeny, Trust.String())

@@ -15,9 +15,9 @@ const (
 const providerARNMarker = ":oidc-provider/"
 
 // EvaluateWebIdentity decides whether a caller with an identity provider's token can assume a role
-// or tag its session. Only the role's trust policy applies. It must name the provider, because "*"
-// matches only principals with credentials. r.Principal must hold the provider's ARN, and r.Keys
-// the claims.
+// or tag its session. Only the role's trust policy applies. The policy must name the provider
+// explicitly, because "*" matches only principals with credentials. The caller must set
+// r.Principal.ARN to the provider's ARN and put the token's claims in r.Keys.
 func EvaluateWebIdentity(r *Request, trust *Policy) Decision {
 	e := newEnv(r)
 	allowed := -1
@@ -38,7 +38,8 @@ func EvaluateWebIdentity(r *Request, trust *Policy) Decision {
 }
 
 // trustsProviderUser reports whether the statement names the token's provider and is restricted to
-// some of its users. Policies stored by releases without OpenID Connect may lack that restriction.
+// some of the provider's users. The restriction is checked at evaluation time because policies
+// stored by releases without OpenID Connect support may lack it.
 func (s *statement) trustsProviderUser(e *env) bool {
 	return s.principals.hasEntity(&e.Principal) && (e.Action != AssumeRoleWithWebIdentity || s.restrictsUsers(e.Principal.ARN))
 }
@@ -54,7 +55,7 @@ type FailedCondition struct {
 }
 
 // FailedConditions returns the unmet conditions of the Allow statements that match the request's
-// action and name its provider. named reports whether there is any such statement.
+// action and name its provider. It also reports whether the policy has any such statement.
 func (p *Policy) FailedConditions(r *Request) (all []FailedCondition, named bool) {
 	e := newEnv(r)
 	for i := range p.statements {
@@ -92,7 +93,7 @@ func (r Rules) validateFederated(s *statement) error {
 	return nil
 }
 
-// sharedClaims lists the claims that do not identify a user of an application.
+// sharedClaims lists the claims that cannot distinguish between the users of an application.
 var sharedClaims = []string{"aud", "iss", "exp", "iat", "nbf", "auth_time", "jti", "typ"}
 
 // restrictsUsers reports whether the statement has a condition on a claim that excludes some of the

@@ -3,7 +3,8 @@ package policy
 import "strconv"
 
 // String formats the policy as one line of JSON, with elements in the order of AWS's grammar.
-// Compiling the result with the same rules yields an equivalent policy with the same String.
+// Compiling the result with the same rules yields an equivalent policy that formats to the same
+// string.
 func (p *Policy) String() string {
 	b := []byte{'{'}
 	if p.version != "" {

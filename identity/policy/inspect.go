@@ -2,8 +2,8 @@ package policy
 
 import "slices"
 
-// ConditionKeys returns the condition keys that the policy uses in conditions and variables, in
-// lower case, sorted and without duplicates. No other keys of a Request affect the policy. The
+// ConditionKeys returns the condition keys that the policy uses in conditions and variables. The
+// keys are in lower case, sorted and unique. No other keys of a Request affect the policy. The
 // caller must not modify the slice.
 func (p *Policy) ConditionKeys() []string { return p.keys }
 
@@ -22,9 +22,9 @@ func (p *Policy) collectConditionKeys() []string {
 	return slices.Compact(sorted(all))
 }
 
-// countQuestionMarks returns the number of ? wildcards in the policy. Their number is limited
-// because each may be tried at every position of a key, for every policy and for each of the 1000
-// keys in a delete request.
+// countQuestionMarks returns the number of ? wildcards in the policy. Compile limits this number
+// because these wildcards are expensive: each may be tried at every position of an object key, and
+// a delete request can contain 1000 keys, each checked against every policy.
 func (p *Policy) countQuestionMarks() (n int) {
 	p.forEachToken(func(t *token) {
 		if t.kind == anyOne {

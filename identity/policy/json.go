@@ -10,8 +10,8 @@ import (
 	"unicode/utf8"
 )
 
-// maxDepth is the maximum nesting depth of a policy: document, statement list, statement,
-// condition, operator and value list.
+// maxDepth is the maximum JSON nesting depth of a policy. The six levels are the document,
+// statement list, statement, condition, operator and value list.
 const maxDepth = 6
 
 var (
@@ -46,8 +46,8 @@ type member struct {
 }
 
 // parseJSON parses a document that consists of exactly one JSON value. It rejects duplicate object
-// keys, compared exactly, because parsers disagree on which one applies. On error it also returns
-// the byte offset of the problem.
+// keys, because parsers disagree on which duplicate takes effect. Keys are compared
+// case-sensitively. On error, it also returns the byte offset of the problem.
 func parseJSON(doc []byte) (node, int, error) {
 	if !utf8.Valid(doc) {
 		return node{}, len(doc) - len(skipValidUTF8(doc)), errEncoding
@@ -161,8 +161,8 @@ func (n node) stringValues() ([]string, bool) {
 	return nil, false
 }
 
-// scalarValues returns the text of a string, number or Boolean, or of each element in an array of
-// these.
+// scalarValues returns the text of a string, number or Boolean. For an array of such values, it
+// returns the text of each element.
 func (n node) scalarValues() ([]string, bool) {
 	switch n.typ {
 	case jsonString, jsonScalar:

@@ -44,8 +44,9 @@ func Compile(doc []byte, r Rules) (*Policy, error) {
 	return p, nil
 }
 
-// parseDocument parses the top-level elements and returns the unparsed statements. Their meaning
-// depends on Version, which may come after them.
+// parseDocument parses the top-level elements and returns the statements unparsed. Statements are
+// parsed later because their meaning depends on the Version element, which may follow them in the
+// document.
 func (r Rules) parseDocument(p *Policy, n node) ([]node, error) {
 	var statements *node
 	for i := range n.members {
@@ -81,8 +82,8 @@ func (r Rules) parseDocument(p *Policy, n node) ([]node, error) {
 	return statements.items, nil
 }
 
-// missingStatementHint returns the cause for a missing Statement. It is empty for bucket policies,
-// whose AWS message already names the element.
+// missingStatementHint returns the Error.Cause for a document without a Statement element. It
+// returns "" for bucket policies, because S3's message already names the element.
 func (r Rules) missingStatementHint() string {
 	if r.Kind == Bucket {
 		return ""
@@ -245,7 +246,7 @@ func (r Rules) parseActions(s *statement, n, not *node) error {
 	}
 	for _, text := range texts {
 		a := action{text: text}
-		a.pattern, _ = parsePattern(strings.ToLower(text), true, false) // cannot fail without variables
+		a.pattern, _ = parsePattern(strings.ToLower(text), true, false) // cannot fail, because variables are disabled
 		if err := r.validateAction(a); err != nil {
 			return err
 		}

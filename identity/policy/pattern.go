@@ -32,8 +32,8 @@ type pattern struct {
 	dynamic bool // whether the pattern has variables
 }
 
-// parsePattern compiles text. If wildcards is false, * and ? are literals. If variables is false,
-// as in policy version 2008-10-17, ${ is a literal.
+// parsePattern compiles text into a pattern. If allowWildcards is false, "*" and "?" are literal
+// characters. If allowVariables is false, as in policy version 2008-10-17, "${" is literal text.
 func parsePattern(text string, wildcards, variables bool) (pattern, error) {
 	var p pattern
 	for text != "" {
@@ -130,8 +130,9 @@ func (p pattern) isLiteral() bool {
 	return true
 }
 
-// matches reports whether the pattern matches all of text, with variables taken from e. If a
-// variable has no value, both results are false.
+// matches reports whether the pattern matches the entire text, with variables taken from e. The
+// second result reports whether all variables could be resolved; if not, the pattern does not
+// match.
 func (p pattern) matches(e *env, text string) (match, resolved bool) {
 	if !p.dynamic {
 		return matchTokens(p.tokens, text), true
@@ -160,9 +161,10 @@ func (e *env) expandVariables(tokens, buf []token) ([]token, bool) {
 	return buf, true
 }
 
-// matchTokens reports whether tokens match all of text. The tokens before the first star must match
-// a prefix, and the tokens after the last star a suffix. Each run between stars is matched at its
-// leftmost position. That leaves the most text for later runs, so no backtracking is needed.
+// matchTokens reports whether the tokens match the entire text. The tokens before the first star
+// must match a prefix, and the tokens after the last star must match a suffix. Each run of tokens
+// between two stars is matched at its leftmost position. That leaves the most text for later runs,
+// so no backtracking is needed.
 func matchTokens(tokens []token, text string) bool {
 	first := indexStar(tokens)
 	if first < 0 {
@@ -234,7 +236,8 @@ func matchSuffix(run []token, text string) bool {
 	return true
 }
 
-// findRun finds the first match of a run in text, and returns the offset of its end.
+// findRun finds the first match of a run of tokens in text, and returns the offset at which the
+// match ends.
 func findRun(run []token, text string) (n int, ok bool) {
 	if len(run) == 0 {
 		return 0, true

@@ -31,7 +31,7 @@ func (k Kind) String() string {
 
 // Size limits for documents, in bytes, excluding white space between elements.
 const (
-	MaxBucket  = 20 << 10 // "Bucket policies are limited to 20 KB in size"
+	MaxBucket  = 20 << 10 // documented limit of Amazon S3
 	MaxManaged = 6144
 	MaxUser    = 2048 // total of a user's inline policies
 	MaxGroup   = 5120
@@ -55,20 +55,20 @@ type Rules struct {
 	// Bucket is the bucket that a bucket policy belongs to. All of the policy's resources must be
 	// in it.
 	Bucket string
-	// Account is the default for principal ARNs that have no account, such as Ceph's
-	// arn:aws:iam:::user/NAME. If it is empty, such ARNs are rejected, as on AWS.
+	// Account is the account ID to use for principal ARNs that omit it, such as Ceph's
+	// arn:aws:iam:::user/NAME. If Account is empty, such ARNs are rejected, as on AWS.
 	Account string
 	// IDs maps the ARNs of users, roles and role sessions to the unique IDs that they had when the
-	// document was stored. These principals are matched by ID, so they keep their permissions when
-	// renamed, and a new principal with the old name gets none.
+	// document was stored. These principals are matched by ID. A renamed principal therefore keeps
+	// its permissions, and a new principal that reuses the name does not inherit them.
 	IDs map[string]string
 	// Strict enables extra checks. As in S3, a bucket policy's actions must apply to its resources,
-	// and its condition keys to its actions. A trust policy must not allow every user of an
-	// identity provider. Set Strict only for new documents, because stored ones may have been
-	// accepted by a different release.
+	// and its condition keys must apply to its actions. A trust policy must not allow every user of
+	// an identity provider. Set Strict only for new documents, because stored documents may have
+	// been accepted by a release with different checks.
 	Strict bool
-	// MaxSize is the size limit in bytes. Zero selects the default for the Kind, which is
-	// MaxManaged for Identity.
+	// MaxSize is the size limit in bytes. Zero selects the default limit for the Kind. The default
+	// for identity policies is MaxManaged.
 	MaxSize int
 }
 
@@ -130,7 +130,7 @@ type PrincipalRef struct {
 }
 
 // Principals returns the AWS and CanonicalUser principals in the document, except for "*". Callers
-// use it to check that they exist before storing the policy, as AWS does.
+// use the result to check that each principal exists before they store the policy, as AWS does.
 func (p *Policy) Principals() []PrincipalRef {
 	var all []PrincipalRef
 	for i := range p.statements {
@@ -152,9 +152,9 @@ func UnknownPrincipalError(k Kind, ref PrincipalRef) error {
 	return withStatement(err, ref.statementIndex, ref.sid)
 }
 
-// WithCurrentNames returns a stored document with up-to-date principal names. r.IDs holds the
-// principals' unique IDs, and name returns the current ARN for an ID. A deleted principal is shown
-// as its ID. If nothing has changed, text is returned as is.
+// WithCurrentNames returns a stored document with up-to-date principal names. The principals'
+// unique IDs are taken from rules.IDs, and lookupARN returns the current ARN for an ID. A deleted
+// principal is shown as its ID. If no name has changed, text is returned unmodified.
 func WithCurrentNames(text string, r Rules, name func(id string) (string, bool)) string {
 	renames := map[string]string{}
 	for old, id := range r.IDs {
@@ -174,7 +174,8 @@ func WithCurrentNames(text string, r Rules, name func(id string) (string, bool))
 	return p.formatWithNames(func(old string) string { return cmp.Or(renames[old], old) })
 }
 
-// formatWithNames formats the document with each principal replaced by the result of name.
+// formatWithNames formats the document with each principal name replaced by the result of the
+// rename function.
 func (p *Policy) formatWithNames(name func(string) string) string {
 	c := *p
 	c.statements = slices.Clone(p.statements)
@@ -245,7 +246,8 @@ func (s *statement) matchesAction(lower string) bool {
 }
 
 // matchesResource evaluates Resource or NotResource. A resource with an unresolved variable matches
-// nothing. That would widen an Allow with NotResource, so such a statement does not match.
+// nothing. In an Allow statement with NotResource, this would grant more than intended, so such a
+// statement does not match at all.
 func (s *statement) matchesResource(e *env) bool {
 	if s.anyResource {
 		return true
@@ -254,7 +256,7 @@ func (s *statement) matchesResource(e *env) bool {
 	for i := range s.resources {
 		match, resolved := s.resources[i].matches(e)
 		if e.readsUnknownAddress(s.resources[i].reads) {
-			match = s.allow == s.notResource // widens a Deny and narrows an Allow
+			match = s.allow == s.notResource // fail closed: a Deny statement applies, and an Allow statement does not
 		}
 		if match {
 			return !s.notResource

@@ -58,8 +58,9 @@ func (s *principals) match(p *Principal) matchGrade {
 	return gradeNone
 }
 
-// isExcluded reports whether NotPrincipal lists p itself. As on AWS, listing an account excludes
-// only its root, so users and roles must be listed separately.
+// isExcluded reports whether a NotPrincipal element exempts p from the statement. As on AWS,
+// listing an account exempts only its root user, so other users and roles must be listed
+// separately.
 func (s *principals) isExcluded(p *Principal) bool {
 	switch {
 	case s.everyone:
@@ -177,7 +178,8 @@ func (s *principals) add(provider, name string, ids map[string]string) bool {
 	return false
 }
 
-// maxPrincipalLen is the maximum length of a principal in bytes. The longest role ARN has about 600.
+// maxPrincipalLen is the maximum length of a principal in bytes. The longest possible role ARN has
+// about 600 bytes.
 const maxPrincipalLen = 2048
 
 func (s *principals) addAWS(name, id string) bool {
@@ -224,8 +226,8 @@ func splitPrincipalARN(arn string) (service, account, entity string, ok bool) {
 	return part[2], part[4], part[5], isAccountName(part[4])
 }
 
-// isAccountID reports whether s is a 12-digit AWS account ID, the only form that is valid outside
-// an ARN.
+// isAccountID reports whether s is a 12-digit AWS account ID. This is the only form of account name
+// that a principal may use outside an ARN.
 func isAccountID(s string) bool {
 	return len(s) == 12 && strings.Trim(s, "0123456789") == ""
 }

@@ -6,13 +6,14 @@ import (
 	"strings"
 )
 
-// IsBucketVisible reports whether the principal's own policies allow listing the bucket or getting
-// its location, or name the bucket and allow access to an object in it. Object access to all
-// buckets does not qualify, so it does not reveal bucket names. r supplies the principal, time and
-// condition keys.
+// IsBucketVisible reports whether the principal's own policies give it a reason to see a bucket.
+// That is the case if they allow listing the bucket or getting its location, or if they name the
+// bucket and allow access to an object in it. Access to the objects of all buckets does not
+// qualify, so that such a grant does not reveal bucket names. The principal, time and condition
+// keys are taken from r.
 //
-// It evaluates example requests derived from the policies. It has no false positives, but unusual
-// patterns or conditions can cause false negatives.
+// IsBucketVisible evaluates example requests derived from the policies. It has no false positives,
+// but unusual patterns or conditions can cause false negatives.
 func IsBucketVisible(r *Request, p *Policies, bucket string) bool {
 	own := Policies{Identity: p.Identity, Session: p.Session}
 	q := *r
@@ -79,8 +80,8 @@ func IsAllowedOnAnyBucket(r *Request, p *Policies) bool {
 	return false
 }
 
-// exampleKey returns an object key that the pattern matches, provided that it matches any object in
-// the bucket.
+// exampleKey returns an example of an object key that the pattern matches. If the pattern matches
+// no objects, the result is arbitrary.
 func (p pattern) exampleKey(e *env) string {
 	if _, key, _ := strings.Cut(p.example(e), "/"); key != "" {
 		return key
@@ -103,9 +104,9 @@ func (p pattern) example(e *env) string {
 	return text.String()
 }
 
-// DeniedKeyCandidates returns example keys under prefix that a Deny statement might match, one or
-// two for each resource in such a statement. Use Evaluate to check whether they are actually
-// denied.
+// DeniedKeyCandidates returns example object keys under prefix that a Deny statement might match.
+// It returns one or two keys for each resource in a Deny statement. Use Evaluate to check whether a
+// key is actually denied.
 func DeniedKeyCandidates(r *Request, p *Policies, bucket, prefix string) (keys []string) {
 	e := newEnv(r)
 	all := slices.Concat(p.Identity, p.Session)

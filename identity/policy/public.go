@@ -5,10 +5,11 @@ import (
 	"strings"
 )
 
-// IsPublic reports whether a bucket policy is public by AWS's rules ("The meaning of public"). It
-// is public if a statement allows everyone and has no condition that requires fixed values for one
-// of the keys that AWS lists. Values with wildcards or variables are not fixed, and conditions that
-// hold when the key is missing do not count.
+// IsPublic reports whether a bucket policy is public, as defined in "The meaning of public" in the
+// S3 User Guide. A policy is public if any statement allows everyone without a restricting
+// condition. A restricting condition requires fixed values for one of the condition keys that AWS
+// lists. Values with wildcards or variables are not fixed, and a condition that is true when its
+// key is missing does not restrict access.
 func (p *Policy) IsPublic() bool { return p.public }
 
 func (p *Policy) isPublic() bool {

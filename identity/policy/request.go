@@ -13,10 +13,12 @@ type Request struct {
 	Principal Principal
 	// Keys maps the request's condition keys, in lower case, to their values. Examples are
 	// "aws:sourceip" and "s3:existingobjecttag/team". A key with no values counts as missing. Keys
-	// that derive from the other fields are computed by lookupKey and ignored here.
+	// that can be derived from the other fields, such as "aws:username", are computed during
+	// evaluation, and entries for them in this map are ignored.
 	Keys map[string][]string
-	Time time.Time // source of aws:CurrentTime and aws:EpochTime, which are missing if it is zero
-	// Cache, if not nil, is shared by the decisions of one HTTP request.
+	Time time.Time // value of aws:CurrentTime and aws:EpochTime; if zero, both keys are missing
+	// Cache, if not nil, caches condition results across all authorization checks for one HTTP
+	// request.
 	Cache *Cache
 }
 
@@ -29,8 +31,8 @@ type Resource struct {
 	// principal's account, and a bucket policy cannot allow access.
 	BucketOwner string
 	// ObjectOwner is the account that owns the object, if that differs from BucketOwner. Leave it
-	// empty when bucket permissions apply: for Put and Delete, and for all requests under
-	// BucketOwnerEnforced.
+	// empty if the bucket owner controls access. This is the case for Put and Delete requests, and
+	// for all requests if object ownership is BucketOwnerEnforced.
 	ObjectOwner string
 }
 
@@ -62,11 +64,11 @@ type PrincipalType uint8
 
 const (
 	Anonymous PrincipalType = iota
-	Root                    // the owner of an account
+	Root                    // the root user of an account
 	User                    // a user or a user's session
 	AssumedRole
 	Federated // a user of an identity provider who has no local user or role
-	Service   // a server component that acts for a bucket owner; only the bucket policy or ACL can grant it access
+	Service   // a server component that acts for a bucket owner; authorized only by the bucket policy or ACL
 )
 
 // String returns the value of aws:PrincipalType.
@@ -98,7 +100,7 @@ type Principal struct {
 	ARN        string
 	SessionARN string // for an assumed role: arn:aws:sts::ACCOUNT:assumed-role/ROLE/SESSION
 	Name       string // the user name (aws:username), or a service name such as LogDelivery
-	ID         string // aws:userid, which is a user's unique ID, a root's account ID or ROLEID:SESSION
+	ID         string // aws:userid: the unique ID for a user, the account ID for a root user, or ROLEID:SESSION
 }
 
 // env holds a request and the values derived from it during evaluation.

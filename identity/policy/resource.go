@@ -6,11 +6,11 @@ import "strings"
 type resource struct {
 	text string
 	all  bool // "*"
-	s3   bool // whether the ARN starts with arn:aws:s3:::, in which case rest is the remainder
+	s3   bool // whether the ARN starts with arn:aws:s3:::; if so, only the rest field is used
 	head [5]pattern
 	rest pattern
 
-	reads []string // the keys of the variables in rest
+	reads []string // condition keys that the rest pattern uses as variables
 }
 
 // matches reports whether the entry matches the request's resource. A wildcard in the last part of
@@ -37,8 +37,8 @@ func (s *resource) matches(e *env) (match, resolved bool) {
 	return s.rest.matches(e, text)
 }
 
-// parseResource compiles one resource. variables indicates whether the policy's version supports
-// variables.
+// parseResource compiles one resource. The allowVariables parameter specifies whether the policy's
+// version supports variables.
 func (r Rules) parseResource(text string, variables bool) (resource, error) {
 	s := resource{text: text}
 	if text == "*" && r.Kind != Bucket {
@@ -88,8 +88,8 @@ func (r Rules) resourceHint(text string) string {
 		quoted(s3Prefix+r.Bucket+"/") + " for objects"
 }
 
-// resourceError returns an error for an invalid resource. Bucket policies get S3's generic message,
-// and other policies get the given one.
+// resourceError returns an error for an invalid resource. The error has S3's generic message for a
+// bucket policy, and the given message for any other policy.
 func (r Rules) resourceError(message, text string) error {
 	if r.Kind == Bucket {
 		return r.newError(faultResource, text, r.resourceHint(text))

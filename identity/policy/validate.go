@@ -41,7 +41,8 @@ func matchesS3Action(a action) bool {
 }
 
 // validateApplicability performs the checks that S3 applies to a new bucket policy. Each action
-// must apply to one of the statement's resources, and each S3 condition key to one of its actions.
+// must apply to one of the statement's resources, and each S3 condition key must apply to one of
+// the statement's actions.
 func (r Rules) validateApplicability(s *statement) error {
 	if s.notAction || s.notResource {
 		return nil

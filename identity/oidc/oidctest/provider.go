@@ -98,8 +98,9 @@ func (p *Provider) ServeDefault(w http.ResponseWriter, r *http.Request) {
 // Claims maps claim names to values.
 type Claims map[string]any
 
-// Sign returns a token for the client "app" and the user "ann" that is valid for an hour from now.
-// overrides adds or replaces claims, and a nil value removes one.
+// Sign returns a token for the client "app" and the user "ann" that is valid for one hour from the
+// given time. Entries in overrides add or replace claims; an entry with a nil value removes the
+// claim.
 func (p *Provider) Sign(t testing.TB, now time.Time, overrides Claims) string {
 	t.Helper()
 	all := Claims{"iss": p.Issuer, "sub": "ann", "aud": "app", "iat": now.Unix(), "exp": now.Add(time.Hour).Unix()}
