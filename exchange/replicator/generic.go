@@ -58,7 +58,7 @@ func (p *Peer) replicateCurrent(ctx context.Context, destBucket string, i *objec
 	if i.Tags != "" && client.IsCode(err, "NotImplemented") {
 		h.Del("X-Amz-Tagging")
 		if err = send(); err == nil {
-			return &permanentError{"NotImplemented", "the store takes no tags: it has the object without them"}
+			return &permanentError{"NotImplemented", "the destination does not support tags; the object was replicated without them"}
 		}
 	}
 	return err

@@ -25,7 +25,7 @@ const (
 // replicateVersion copies a version to a bucket of the destination store.
 func (p *Peer) replicateVersion(ctx context.Context, destBucket string, isHoldfast bool, i *object.Info, version, event string) error {
 	if i.Sealed {
-		return &permanentError{"SrcObjectNotEligible", "only the client has its key (SSE-C)"}
+		return &permanentError{"SrcObjectNotEligible", "the object is encrypted with SSE-C, and only the client has its key"}
 	}
 	if !isHoldfast {
 		return p.replicateCurrent(ctx, destBucket, i, version, event)
