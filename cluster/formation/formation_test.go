@@ -71,7 +71,7 @@ func TestFourNodesFormOneCluster(t *testing.T) {
 			if h.formed() {
 				t.Fatal("three nodes of four formed a cluster")
 			}
-			if text := h.logOutput(); !strings.Contains(text, "waiting for 1 more node to form the cluster; here: node1, node2, node3") || strings.Count(text, "\n") > 361 {
+			if text := h.logOutput(); !strings.Contains(text, "waiting for 1 more node to form the cluster; available nodes: node1, node2, node3") || strings.Count(text, "\n") > 361 {
 				t.Fatalf("%d lines: %.300s", strings.Count(text, "\n"), text)
 			}
 		}
@@ -363,7 +363,7 @@ func TestConfigMismatchIdentifiesNode(t *testing.T) {
 		p.bootAll()
 		time.Sleep(time.Minute)
 		text := hosts[0].logOutput()
-		for _, want := range []string{"waiting for 2 more nodes to form the cluster; here: node1, node2", "node3 (host3:9001) was started with --expect 5, this node with --expect 4",
+		for _, want := range []string{"waiting for 2 more nodes to form the cluster; available nodes: node1, node2", "node3 (host3:9001) was started with --expect 5, this node with --expect 4",
 			"node4 (host4:9001) was started with --scheme 4+4, this node with 0+0"} {
 			if !strings.Contains(text, want) {
 				t.Errorf("the log does not contain %q:\n%s", want, text)
@@ -406,7 +406,7 @@ func TestWaitReasonListsMissingNodes(t *testing.T) {
 		first.boot()
 		second.boot()
 		time.Sleep(15 * time.Second)
-		if text := first.logOutput(); !strings.Contains(text, "waiting for host3, host4 to form the cluster; here: node1, node2") {
+		if text := first.logOutput(); !strings.Contains(text, "waiting for host3, host4 to form the cluster; available nodes: node1, node2") {
 			t.Error(text)
 		}
 		if text := second.logOutput(); !strings.Contains(text, "waiting for 2 of host3, host4, host5 to form the cluster") {

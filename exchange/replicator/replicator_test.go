@@ -275,7 +275,7 @@ func TestSSECObjectIsNotReplicated(t *testing.T) {
 	res, err := a.HTTP.Client().Do((&http.Request{Method: http.MethodHead, URL: u, Header: h}).WithContext(t.Context()))
 	must(t, err)
 	must(t, res.Body.Close())
-	if got := res.Header.Get("X-Holdfast-Replication-Error"); got != "SrcObjectNotEligible: only the client has its key (SSE-C)" {
+	if got := res.Header.Get("X-Holdfast-Replication-Error"); got != "SrcObjectNotEligible: the object is encrypted with SSE-C, and only the client has its key" {
 		t.Errorf("the reason is %q", got)
 	}
 	a.put(t, "after", "x", minio.PutObjectOptions{})

@@ -79,9 +79,9 @@ func TestCheckListing(t *testing.T) {
 	}{
 		{[]string{"there"}, ""},
 		{[]string{"there", "doubtful"}, ""},
-		{nil, "UNLISTED"},
-		{[]string{"there", "deleted"}, "GHOST"},
-		{[]string{"there", "never"}, "GHOST"},
+		{nil, "exists but is not listed"},
+		{[]string{"there", "deleted"}, "was deleted or never written"},
+		{[]string{"there", "never"}, "was deleted or never written"},
 	} {
 		l.violations = nil
 		listed := map[string]bool{}
