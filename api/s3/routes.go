@@ -152,7 +152,7 @@ func objectRoutes() []route {
 		{op: "PutObjectRetention", method: put, level: o, query: "retention", run: (*call).putObjectRetention},
 		{op: "PutObjectTagging", method: put, level: o, query: "tagging", run: (*call).putObjectTagging},
 		{op: "UploadPartCopy", method: put, level: o, query: "uploadId", header: headerCopySource, run: (*call).uploadPartCopy},
-		// A request with parsePartNumber but no uploadId must not be routed to PutObject and overwrite
+		// A request with partNumber but no uploadId must not be routed to PutObject and overwrite
 		// the key.
 		{op: "UploadPartCopy", method: put, level: o, query: "partNumber", header: headerCopySource, run: (*call).uploadPartCopy},
 		{op: "UploadPart", method: put, level: o, query: "uploadId", run: (*call).uploadPart},
