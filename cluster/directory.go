@@ -142,12 +142,12 @@ type localCandidate struct {
 
 // NewDirectory returns a Directory for the given local drives. It knows no other drives until Run
 // is called.
-func NewDirectory(cfg DirectoryConfig, local ...node.Drive) (*Directory, error) {
+func NewDirectory(cfg DirectoryConfig, localDrives ...node.Drive) (*Directory, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	d := &Directory{cfg: cfg, local: local, refreshLayout: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
-	for _, drive := range local {
+	d := &Directory{cfg: cfg, local: localDrives, refreshLayout: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
+	for _, drive := range localDrives {
 		cfg.Routes.Add(drive)
 	}
 	s := &directoryState{d: d, started: cfg.Now(), routed: map[id.Drive]route{}}
@@ -180,7 +180,7 @@ func (d *Directory) View() *View { return d.latest.Load().view }
 func (d *Directory) Changed() <-chan struct{} { return d.latest.Load().changed }
 
 // NodeAddress returns the address of the remote node to which the drive is attached.
-func (d *Directory) NodeOf(drive id.Drive) (address string, ok bool) {
+func (d *Directory) NodeAddress(drive id.Drive) (address string, ok bool) {
 	address, ok = d.latest.Load().address[drive]
 	return address, ok
 }

@@ -72,7 +72,7 @@ func TestViewCombinesLayoutAndLiveness(t *testing.T) {
 			if d.ID != driveID("drive-"+name) || d.Node != n.ID || !d.Alive || d.Local != n.Local || d.Zone != n.Zone || d.CapacityBytes != 100 || d.Status.FreeBytes != 50 {
 				t.Errorf("drive of %s: %+v", name, d)
 			}
-			address, ok := r.NodeOf(d.ID)
+			address, ok := r.NodeAddress(d.ID)
 			if ok == n.Local || ok && address != name+":9001" {
 				t.Errorf("the address for the drive of %s is %q", name, address)
 			}
@@ -128,7 +128,7 @@ func TestPlacementSkipsDeadNode(t *testing.T) {
 			t.Fatalf("%+v", d)
 		}
 		way, _ = r.routes.Drive(driveID("drive-c"))
-		if address, _ := r.NodeOf(driveID("drive-c")); address != "elsewhere:1" || way.(*fakeRemoteDrive).address != address || way.Status().Out {
+		if address, _ := r.NodeAddress(driveID("drive-c")); address != "elsewhere:1" || way.(*fakeRemoteDrive).address != address || way.Status().Out {
 			t.Fatalf("got address %q and route %v", address, way)
 		}
 	})
@@ -340,7 +340,7 @@ func TestRoutesWorkWithoutLayout(t *testing.T) {
 		front.Storage = false
 		v.addNode(front)
 		synctest.Wait()
-		if address, ok := r.NodeOf(driveID("drive-b2")); !ok || address != "b:9001" {
+		if address, ok := r.NodeAddress(driveID("drive-b2")); !ok || address != "b:9001" {
 			t.Fatalf("address = %q", address)
 		}
 		if _, ok := r.routes.Drive(driveID("drive-b2")); !ok || len(r.Nodes()) != 1 || !r.Nodes()[0].Alive {
@@ -381,7 +381,7 @@ func TestMovedDriveIsRoutedToNewNode(t *testing.T) {
 		r.gossip.addNode(newStorageNode("c", "z-c"), driveStatus("drive-c"), driveStatus("drive-b"))
 		advanceTime(3 * time.Second)
 		d := r.driveView(t, "drive-b")
-		if address, _ := r.NodeOf(d.ID); d.Node != nodeID("c") || d.Zone != "z-c" || !d.Alive || address != "c:9001" {
+		if address, _ := r.NodeAddress(d.ID); d.Node != nodeID("c") || d.Zone != "z-c" || !d.Alive || address != "c:9001" {
 			t.Fatalf("%+v at %q", d, address)
 		}
 	})

@@ -122,78 +122,78 @@ func newFakeGossip() *fakeGossip {
 	return &fakeGossip{members: map[id.Node]gossip.Member{}, peers: map[string]*fakePeer{}, changed: make(chan struct{})}
 }
 
-func (v *fakeGossip) update(f func()) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
+func (g *fakeGossip) update(f func()) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	f()
-	close(v.changed)
-	v.changed = make(chan struct{})
+	close(g.changed)
+	g.changed = make(chan struct{})
 }
 
 // addNode adds a live node with the given drives.
-func (v *fakeGossip) addNode(n gossip.Node, drives ...node.Status) {
-	v.update(func() {
-		v.members[n.ID] = gossip.Member{Node: n, Alive: true}
-		v.peers[n.PeerAddress] = &fakePeer{drives: drives}
+func (g *fakeGossip) addNode(n gossip.Node, drives ...node.Status) {
+	g.update(func() {
+		g.members[n.ID] = gossip.Member{Node: n, Alive: true}
+		g.peers[n.PeerAddress] = &fakePeer{drives: drives}
 	})
 }
 
-func (v *fakeGossip) kill(n id.Node) {
-	v.update(func() {
-		m := v.members[n]
+func (g *fakeGossip) kill(n id.Node) {
+	g.update(func() {
+		m := g.members[n]
 		m.Alive = false
-		v.members[n] = m
-		v.peers[m.PeerAddress].hung = true
+		g.members[n] = m
+		g.peers[m.PeerAddress].hung = true
 	})
 }
 
 // pollCount returns the total number of polls.
-func (v *fakeGossip) pollCount() int {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return v.polls
+func (g *fakeGossip) pollCount() int {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.polls
 }
 
-func (v *fakeGossip) notificationCount() int {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return v.nudges
+func (g *fakeGossip) notificationCount() int {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.nudges
 }
 
 // updatePeer changes a node's poll response without signaling a gossip change.
-func (v *fakeGossip) updatePeer(address string, f func(h *fakePeer)) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	f(v.peers[address])
+func (g *fakeGossip) updatePeer(address string, f func(h *fakePeer)) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	f(g.peers[address])
 }
 
-func (v *fakeGossip) Members() []gossip.Member {
-	v.mu.Lock()
-	defer v.mu.Unlock()
+func (g *fakeGossip) Members() []gossip.Member {
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	var all []gossip.Member
-	for _, m := range v.members {
+	for _, m := range g.members {
 		all = append(all, m)
 	}
 	return all
 }
 
-func (v *fakeGossip) Changed() <-chan struct{} {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return v.changed
+func (g *fakeGossip) Changed() <-chan struct{} {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.changed
 }
 
-func (v *fakeGossip) NotifyLayoutChanged() { v.update(func() { v.nudges++ }) }
+func (g *fakeGossip) NotifyLayoutChanged() { g.update(func() { g.nudges++ }) }
 
-func (v *fakeGossip) poll(ctx context.Context, address string) (client.Report, error) {
-	v.mu.Lock()
-	v.polls++
-	h := v.peers[address]
+func (g *fakeGossip) poll(ctx context.Context, address string) (client.Report, error) {
+	g.mu.Lock()
+	g.polls++
+	h := g.peers[address]
 	if h != nil && !h.hung {
-		defer v.mu.Unlock()
+		defer g.mu.Unlock()
 		return client.Report{Drives: slices.Clone(h.drives), Clock: time.Now().Add(h.clockSkew)}, nil
 	}
-	v.mu.Unlock()
+	g.mu.Unlock()
 	if h == nil {
 		return client.Report{}, errors.New("connection refused")
 	}
@@ -294,15 +294,15 @@ func newTestNode(t *testing.T, self gossip.Node, v *fakeGossip, g *fakeGroup, lo
 }
 
 // membership returns a Membership that uses the node's Directory and system group.
-func (r *testNode) membership(self gossip.Node, locals ...node.Drive) Membership {
-	return Membership{Metadata: r.group, Drives: client.NewDrives(locals...), Cluster: self.Cluster, Node: self, Directory: r.Directory,
+func (tn *testNode) membership(self gossip.Node, locals ...node.Drive) Membership {
+	return Membership{Metadata: tn.group, Drives: client.NewDrives(locals...), Cluster: self.Cluster, Node: self, Directory: tn.Directory,
 		Scheme: erasure.Scheme{K: 2, M: 2}, Now: time.Now, Logger: slog.New(slog.DiscardHandler)}
 }
 
 // driveView returns the named drive from the current View.
-func (r *testNode) driveView(t *testing.T, name string) DriveView {
+func (tn *testNode) driveView(t *testing.T, name string) DriveView {
 	t.Helper()
-	for _, d := range r.View().Drives {
+	for _, d := range tn.View().Drives {
 		if d.ID == driveID(name) {
 			return d
 		}
@@ -311,9 +311,9 @@ func (r *testNode) driveView(t *testing.T, name string) DriveView {
 	return DriveView{}
 }
 
-func (r *testNode) nodeView(t *testing.T, name string) NodeView {
+func (tn *testNode) nodeView(t *testing.T, name string) NodeView {
 	t.Helper()
-	for _, n := range r.View().Nodes {
+	for _, n := range tn.View().Nodes {
 		if n.ID == nodeID(name) {
 			return n
 		}

@@ -108,12 +108,12 @@ func (m Membership) join(ctx context.Context, scheme erasure.Scheme) (JoinResult
 }
 
 // registerNode writes this node's record to the layout unless it is already up to date.
-func (m Membership) registerNode(ctx context.Context, st *JoinResult, nodes []*metapb.Node) error {
+func (m Membership) registerNode(ctx context.Context, result *JoinResult, nodes []*metapb.Node) error {
 	if m.Node.ID == (id.Node{}) {
 		return nil
 	}
 	n := m.Node
-	if err := m.removeStaleFrontNodes(ctx, st, nodes); err != nil {
+	if err := m.removeStaleFrontNodes(ctx, result, nodes); err != nil {
 		return err
 	}
 	want := &metapb.PutNode{IfAbsent: true, Node: &metapb.Node{Id: n.ID[:], Name: n.Name, Zone: n.Zone, PeerAddress: n.PeerAddress, S3Address: n.S3Address, Storage: n.Storage,
@@ -134,18 +134,18 @@ func (m Membership) registerNode(ctx context.Context, st *JoinResult, nodes []*m
 			return nil
 		}
 	}
-	return m.apply(ctx, st, &metapb.Command{Op: &metapb.Command_PutNode{PutNode: want}})
+	return m.apply(ctx, result, &metapb.Command{Op: &metapb.Command_PutNode{PutNode: want}})
 }
 
 // removeStaleFrontNodes deletes the node records left by earlier runs of this front node. A front
 // node has no drive on which to store its ID and gets a new one on every start, so the old records
 // are identified by address.
-func (m Membership) removeStaleFrontNodes(ctx context.Context, st *JoinResult, nodes []*metapb.Node) error {
+func (m Membership) removeStaleFrontNodes(ctx context.Context, result *JoinResult, nodes []*metapb.Node) error {
 	for _, old := range nodes {
 		if m.Node.Storage || old.Storage || old.Removed || old.PeerAddress != m.Node.PeerAddress || string(old.Id) == string(m.Node.ID[:]) {
 			continue
 		}
-		if err := m.apply(ctx, st, RemoveFrontNodeCommand(old.Id)); err != nil {
+		if err := m.apply(ctx, result, RemoveFrontNodeCommand(old.Id)); err != nil {
 			return err
 		}
 	}
@@ -153,8 +153,8 @@ func (m Membership) removeStaleFrontNodes(ctx context.Context, st *JoinResult, n
 }
 
 // RemoveFrontNodeCommand returns a command that deletes the record of a front node.
-func RemoveFrontNodeCommand(node []byte) *metapb.Command {
-	return &metapb.Command{Op: &metapb.Command_PutNode{PutNode: &metapb.PutNode{Node: &metapb.Node{Id: node}, Forget: true}}}
+func RemoveFrontNodeCommand(nodeID []byte) *metapb.Command {
+	return &metapb.Command{Op: &metapb.Command_PutNode{PutNode: &metapb.PutNode{Node: &metapb.Node{Id: nodeID}, Forget: true}}}
 }
 
 // Leave removes this node from the layout if it is a front node, so that other nodes do not wait
@@ -168,42 +168,42 @@ func (m Membership) Leave(ctx context.Context) error {
 
 // registerDrive writes a local drive's record to the layout unless it is already up to date. It
 // reports whether an operator has removed the drive.
-func (m Membership) registerDrive(ctx context.Context, st *JoinResult, s node.Status, old *metapb.Drive) (removed bool, err error) {
-	want := &metapb.PutDrive{IfAbsent: true, Drive: &metapb.Drive{Id: s.ID[:], Path: s.Path, Zone: m.Node.Zone, CapacityBytes: uint64(max(s.TotalBytes, 0))}}
+func (m Membership) registerDrive(ctx context.Context, result *JoinResult, status node.Status, record *metapb.Drive) (removed bool, err error) {
+	want := &metapb.PutDrive{IfAbsent: true, Drive: &metapb.Drive{Id: status.ID[:], Path: status.Path, Zone: m.Node.Zone, CapacityBytes: uint64(max(status.TotalBytes, 0))}}
 	if m.Node.ID != (id.Node{}) {
 		want.Drive.Node = m.Node.ID[:]
 	}
 	if m.Directory != nil {
-		if other, ok := m.Directory.remoteOwner(s.ID); ok {
-			return false, fmt.Errorf("cluster: drive %s (%s) is in use by node %s; was its directory copied? A drive can be moved, but two nodes cannot use it at the same time", s.ID, s.Path, other)
+		if other, ok := m.Directory.remoteOwner(status.ID); ok {
+			return false, fmt.Errorf("cluster: drive %s (%s) is in use by node %s; was its directory copied? A drive can be moved, but two nodes cannot use it at the same time", status.ID, status.Path, other)
 		}
 	}
-	if old != nil {
-		want.IfAbsent, want.IfState = false, []metapb.Drive_State{old.State}
-		want.Drive.State, want.Drive.Removed, want.Drive.SinceMs = old.State, old.Removed, old.SinceMs
+	if record != nil {
+		want.IfAbsent, want.IfState = false, []metapb.Drive_State{record.State}
+		want.Drive.State, want.Drive.Removed, want.Drive.SinceMs = record.State, record.Removed, record.SinceMs
 		switch {
-		case old.Removed:
+		case record.Removed:
 			removed = true
-			m.Logger.Warn("an operator removed this drive from the cluster; it is not used", "drive", s.ID, "path", s.Path)
-		case old.State == metapb.Drive_GONE || old.State == metapb.Drive_RETIRED:
-			m.Logger.Info("a drive that was declared lost is back", "drive", s.ID, "path", s.Path)
+			m.Logger.Warn("an operator removed this drive from the cluster; it is not used", "drive", status.ID, "path", status.Path)
+		case record.State == metapb.Drive_GONE || record.State == metapb.Drive_RETIRED:
+			m.Logger.Info("a drive that was declared lost is back", "drive", status.ID, "path", status.Path)
 			want.Drive.State = metapb.Drive_ACTIVE
-		case len(old.Node) > 0 && string(old.Node) != string(want.Drive.Node):
-			m.Logger.Info("a drive was moved here from another node", "drive", s.ID, "path", s.Path, "from", fmt.Sprintf("%x", old.Node))
+		case len(record.Node) > 0 && string(record.Node) != string(want.Drive.Node):
+			m.Logger.Info("a drive was moved here from another node", "drive", status.ID, "path", status.Path, "from", fmt.Sprintf("%x", record.Node))
 		}
-		if s.TotalBytes == 0 || s.Out { // capacity is unknown
-			want.Drive.CapacityBytes = old.CapacityBytes
+		if status.TotalBytes == 0 || status.Out { // capacity is unknown
+			want.Drive.CapacityBytes = record.CapacityBytes
 		}
-		if proto.Equal(want.Drive, old) {
+		if proto.Equal(want.Drive, record) {
 			return removed, nil
 		}
 	}
-	return removed, m.apply(ctx, st, &metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: want}})
+	return removed, m.apply(ctx, result, &metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: want}})
 }
 
 // classifyMissingDrives finds the drives that are in the layout but not present locally, and adds
 // them to result.Absent or result.Lost. It marks drives that were replaced as lost in the layout.
-func (m Membership) classifyMissingDrives(ctx context.Context, st *JoinResult, known map[id.Drive]*metapb.Drive, present map[id.Drive]bool, usedPaths map[string]bool) error {
+func (m Membership) classifyMissingDrives(ctx context.Context, result *JoinResult, known map[id.Drive]*metapb.Drive, present map[id.Drive]bool, usedPaths map[string]bool) error {
 	for drive, old := range known {
 		if present[drive] || old.State == metapb.Drive_RETIRED {
 			continue
@@ -214,32 +214,32 @@ func (m Membership) classifyMissingDrives(ctx context.Context, st *JoinResult, k
 			}
 			if !usedPaths[filepath.Clean(old.Path)] {
 				m.Logger.Warn("a drive is missing; mount its disk and check --data, then restart. To rebuild the data on a new disk, mount an empty one at the same path", "drive", drive, "path", old.Path)
-				st.Absent = append(st.Absent, drive)
+				result.Absent = append(result.Absent, drive)
 				continue
 			}
 			m.Logger.Warn("a drive was replaced; rebuilding its data", "drive", drive, "path", old.Path)
-			if err := m.setState(ctx, st, drive, metapb.Drive_GONE, old.State); err != nil {
+			if err := m.setDriveState(ctx, result, drive, metapb.Drive_GONE, old.State); err != nil {
 				return err
 			}
 		}
-		st.Lost = append(st.Lost, drive)
+		result.Lost = append(result.Lost, drive)
 	}
 	return nil
 }
 
-func (m Membership) setState(ctx context.Context, st *JoinResult, drive id.Drive, state, from metapb.Drive_State) error {
-	if err := CheckDriveTransition(from, state); err != nil {
+func (m Membership) setDriveState(ctx context.Context, result *JoinResult, drive id.Drive, newState, oldState metapb.Drive_State) error {
+	if err := CheckDriveTransition(oldState, newState); err != nil {
 		return err
 	}
-	return m.apply(ctx, st, &metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{
-		Drive: &metapb.Drive{Id: drive[:], State: state}, StateOnly: true, IfState: []metapb.Drive_State{from}}}})
+	return m.apply(ctx, result, &metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{
+		Drive: &metapb.Drive{Id: drive[:], State: newState}, StateOnly: true, IfState: []metapb.Drive_State{oldState}}}})
 }
 
 // apply executes cmd in the system group and records the new layout version in result.Version.
-func (m Membership) apply(ctx context.Context, st *JoinResult, cmd *metapb.Command) error {
+func (m Membership) apply(ctx context.Context, result *JoinResult, cmd *metapb.Command) error {
 	cmd.NowMs = m.Now().UnixMilli()
 	done, err := m.Metadata.Apply(ctx, meta.SystemGroup, cmd)
-	st.Version = max(st.Version, done.GetLayoutVersion())
+	result.Version = max(result.Version, done.GetLayoutVersion())
 	if err == nil && m.Directory != nil {
 		m.Directory.NotifyLayoutChanged()
 	}

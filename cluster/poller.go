@@ -88,7 +88,7 @@ func (s *directoryState) run(ctx context.Context, metadata Metadata) {
 		case <-s.d.wake:
 			s.publish()
 		case <-tick.C:
-			tick.Reset(wait.NextTick(s.interval()))
+			tick.Reset(wait.NextTick(s.currentPollInterval()))
 			s.pollNodes(ctx)
 			s.publish()
 		}
@@ -97,7 +97,7 @@ func (s *directoryState) run(ctx context.Context, metadata Metadata) {
 
 // currentPollInterval returns the time between polls of a node, which grows with the number of
 // nodes.
-func (s *directoryState) interval() time.Duration {
+func (s *directoryState) currentPollInterval() time.Duration {
 	return max(pollInterval, time.Duration(len(s.nodes))*time.Second/maxPollsPerSecond)
 }
 
@@ -181,14 +181,14 @@ func (s *directoryState) pollTargets() map[id.Node]pollTarget {
 // dropReplacedNodes removes the poll targets whose address now belongs to another node. A node
 // whose drives were wiped restarts with a new ID, and its responses must not be attributed to its
 // old ID.
-func (s *directoryState) dropReplacedNodes(all map[id.Node]pollTarget) {
+func (s *directoryState) dropReplacedNodes(targets map[id.Node]pollTarget) {
 	now, here := map[string]bool{}, s.d.cfg.Self.PeerAddress
-	for _, t := range all {
+	for _, t := range targets {
 		now[t.address] = now[t.address] || t.gossipAlive
 	}
-	for n, t := range all {
+	for n, t := range targets {
 		if t.address == here || now[t.address] && !t.gossipAlive {
-			delete(all, n)
+			delete(targets, n)
 		}
 	}
 }

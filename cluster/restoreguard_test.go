@@ -34,33 +34,33 @@ func newRestoreFixture(t *testing.T) *restoreFixture {
 	return s
 }
 
-func (s *restoreFixture) start(drives ...node.Status) error {
+func (f *restoreFixture) start(drives ...node.Status) error {
 	if len(drives) == 0 {
-		drives = s.drives
+		drives = f.drives
 	}
-	c := s.newGuard()
-	if err := c.Verify(s.t.Context(), drives); err != nil {
+	c := f.newGuard()
+	if err := c.Verify(f.t.Context(), drives); err != nil {
 		return err
 	}
-	return c.RecordTokens(s.t.Context())
+	return c.RecordTokens(f.t.Context())
 }
 
-func (s *restoreFixture) newGuard() *RestoreGuard {
-	return &RestoreGuard{Metadata: s.groups, FS: vfs.OS{}, Rand: rand.Reader, Logger: slog.New(slog.DiscardHandler)}
+func (f *restoreFixture) newGuard() *RestoreGuard {
+	return &RestoreGuard{Metadata: f.groups, FS: vfs.OS{}, Rand: rand.Reader, Logger: slog.New(slog.DiscardHandler)}
 }
 
-func (s *restoreFixture) must(err error) {
-	s.t.Helper()
+func (f *restoreFixture) must(err error) {
+	f.t.Helper()
 	if err != nil {
-		s.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 }
 
 // tokens returns the tokens recorded in the system group, by drive ID.
-func (s *restoreFixture) tokens() map[string]string {
-	s.t.Helper()
-	all, _, err := documents.List(s.t.Context(), s.groups, startsCollection, 0)
-	s.must(err)
+func (f *restoreFixture) tokens() map[string]string {
+	f.t.Helper()
+	all, _, err := documents.List(f.t.Context(), f.groups, startsCollection, 0)
+	f.must(err)
 	out := map[string]string{}
 	for _, d := range all {
 		out[d.Name] = string(d.Value)
@@ -69,19 +69,19 @@ func (s *restoreFixture) tokens() map[string]string {
 }
 
 // restore overwrites the tokens in the system group, as restoring old metadata would.
-func (s *restoreFixture) restore(tokens map[string]string) {
-	s.t.Helper()
+func (f *restoreFixture) restore(tokens map[string]string) {
+	f.t.Helper()
 	for name, value := range tokens {
-		_, err := documents.ApplyChanges(s.t.Context(), s.groups, &metapb.DocumentChange{Collection: startsCollection, Name: name, Value: []byte(value)})
-		s.must(err)
+		_, err := documents.ApplyChanges(f.t.Context(), f.groups, &metapb.DocumentChange{Collection: startsCollection, Name: name, Value: []byte(value)})
+		f.must(err)
 	}
 }
 
-func (s *restoreFixture) wantMismatch(err error, paths ...string) {
-	s.t.Helper()
+func (f *restoreFixture) wantMismatch(err error, paths ...string) {
+	f.t.Helper()
 	var mixed *MixedBackupsError
 	if !errors.As(err, &mixed) || len(mixed.Paths) != len(paths) || mixed.Paths[0] != paths[0] {
-		s.t.Errorf("got %v, want a mismatch for %v", err, paths)
+		f.t.Errorf("got %v, want a mismatch for %v", err, paths)
 	}
 }
 

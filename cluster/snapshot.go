@@ -119,11 +119,11 @@ func (s *directoryState) nodeViews() []NodeView {
 }
 
 // NewNodeView converts a node record from the layout to a NodeView.
-func NewNodeView(nodeID id.Node, n *metapb.Node) NodeView {
-	v := NodeView{ID: nodeID, Name: n.Name, Zone: n.Zone, PeerAddress: n.PeerAddress, S3Address: n.S3Address, Storage: n.Storage, State: n.State, Removed: n.Removed,
-		Program: Program{Version: n.Version, Levels: fsm.NodeLevels(n)}}
-	if n.ReplacedMs != 0 {
-		v.Program.Replaced = time.UnixMilli(n.ReplacedMs)
+func NewNodeView(nodeID id.Node, record *metapb.Node) NodeView {
+	v := NodeView{ID: nodeID, Name: record.Name, Zone: record.Zone, PeerAddress: record.PeerAddress, S3Address: record.S3Address, Storage: record.Storage, State: record.State, Removed: record.Removed,
+		Program: Program{Version: record.Version, Levels: fsm.NodeLevels(record)}}
+	if record.ReplacedMs != 0 {
+		v.Program.Replaced = time.UnixMilli(record.ReplacedMs)
 	}
 	return v
 }

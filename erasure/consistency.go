@@ -48,7 +48,7 @@ func (c *Codec) FindCorruptBlocks(blocks [][]byte) (corrupt []int, err error) {
 		switch len(found) {
 		case 0:
 		case 1:
-			return Members(found[0]), nil
+			return BitIndexes(found[0]), nil
 		default:
 			return nil, ErrInconsistentShards
 		}
@@ -63,7 +63,7 @@ func (c *Codec) FindCorruptBlocks(blocks [][]byte) (corrupt []int, err error) {
 // other. The mask must select at least K blocks.
 func (c *Codec) isConsistent(blocks [][]byte, set uint32) (bool, error) {
 	some, want := make([][]byte, len(blocks)), make([]bool, len(blocks))
-	for n, i := range Members(set) {
+	for n, i := range BitIndexes(set) {
 		if n < c.scheme.K {
 			some[i] = blocks[i]
 		} else {
@@ -82,17 +82,17 @@ func (c *Codec) isConsistent(blocks [][]byte, set uint32) (bool, error) {
 }
 
 // BitIndexes returns the indexes of the one bits in mask, in ascending order.
-func Members(set uint32) []int {
+func BitIndexes(mask uint32) []int {
 	var all []int
-	for ; set != 0; set &= set - 1 {
-		all = append(all, bits.TrailingZeros32(set))
+	for ; mask != 0; mask &= mask - 1 {
+		all = append(all, bits.TrailingZeros32(mask))
 	}
 	return all
 }
 
 // Subsets yields every n-element subset of a bit set.
 func Subsets(set uint32, n int) func(yield func(uint32) bool) {
-	all := Members(set)
+	all := BitIndexes(set)
 	return func(yield func(uint32) bool) {
 		var grow func(from int, chosen uint32, left int) bool
 		grow = func(from int, chosen uint32, left int) bool {

@@ -93,11 +93,11 @@ func (l Layout) Stripe(off int64) int { return int(off / l.StripeLen()) }
 // Span returns the byte range [from, to) within the given data block of the given stripe that
 // overlaps the data range [off, end), excluding padding. If there is no overlap, the range is
 // empty.
-func (l Layout) Span(n, i int, off, end int64) (from, to int) {
-	start := int64(n) * l.StripeLen()
-	size := l.BlockSize(n)
-	stop := min(end-start, int64(l.StripeData(n)))
-	blockStart := int64(i) * int64(size)
+func (l Layout) Span(stripe, block int, off, end int64) (from, to int) {
+	start := int64(stripe) * l.StripeLen()
+	size := l.BlockSize(stripe)
+	stop := min(end-start, int64(l.StripeData(stripe)))
+	blockStart := int64(block) * int64(size)
 	first := max(off-start, blockStart)
 	last := min(stop, blockStart+int64(size))
 	if first >= last {

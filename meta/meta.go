@@ -21,9 +21,9 @@ const (
 // GroupForKey returns the group, from 1 to numGroups, that owns a key in a bucket. It uses the
 // XXH3-64 hash of the bucket ID and the key, modulo numGroups. The mapping is part of the storage
 // format, so the number of groups in a cluster never changes.
-func GroupForKey(groups uint32, bucket id.Bucket, key string) uint32 {
+func GroupForKey(numGroups uint32, bucket id.Bucket, key string) uint32 {
 	var buf [256]byte
 	b := append(buf[:0], bucket[:]...)
 	b = append(b, key...)
-	return 1 + uint32(xxh3.Hash(b)%uint64(groups))
+	return 1 + uint32(xxh3.Hash(b)%uint64(numGroups))
 }

@@ -103,7 +103,7 @@ type Drive interface {
 	Stat(ctx context.Context, s Shard) (Spec, error)
 	// Verify reads the entire shard and verifies all of its checksums. If digest is not nil, the
 	// shard's contents are added to it.
-	Verify(ctx context.Context, s Shard, to *sketch.Sketch) error
+	Verify(ctx context.Context, s Shard, digest *sketch.Sketch) error
 	// Delete durably removes the given shards. Shards that do not exist are ignored.
 	Delete(ctx context.Context, shards []Shard) error
 	// List returns up to limit shards that sort after the given shard, in ascending order.

@@ -142,20 +142,20 @@ func (e *Engine) newBackdatedCommand(t target, a *Adoption) (cmd *metapb.Command
 	return cmd, modifiedMs
 }
 
-func (e *Engine) adoptDeleteMarker(ctx context.Context, t target, a *Adoption, c *metapb.Condition) error {
+func (e *Engine) adoptDeleteMarker(ctx context.Context, t target, a *Adoption, cond *metapb.Condition) error {
 	t, err := e.refreshEvents(ctx, t, a.Events)
 	if err != nil {
 		return err
 	}
 	cmd, modifiedMs := e.newBackdatedCommand(t, a)
-	cmd.Op = &metapb.Command_DeleteVersion{DeleteVersion: &metapb.DeleteVersion{Condition: c, MarkerId: a.ID[:], Versioning: t.versioning, Order: t.order, Owner: a.Owner, ModifiedMs: modifiedMs,
+	cmd.Op = &metapb.Command_DeleteVersion{DeleteVersion: &metapb.DeleteVersion{Condition: cond, MarkerId: a.ID[:], Versioning: t.versioning, Order: t.order, Owner: a.Owner, ModifiedMs: modifiedMs,
 		Replication: a.replicationStatus()}}
 	_, err = e.commit(ctx, t, cmd)
 	return err
 }
 
 // adoptSinglePart stores an object that was uploaded in a single request.
-func (e *Engine) adoptSinglePart(ctx context.Context, t target, a *Adoption, c *metapb.Condition) error {
+func (e *Engine) adoptSinglePart(ctx context.Context, t target, a *Adoption, cond *metapb.Condition) error {
 	if len(a.Parts) != 1 {
 		return kind.New(kind.InvalidArgument, "object: a non-multipart object must have exactly 1 part, got %d", len(a.Parts))
 	}
@@ -198,7 +198,7 @@ func (e *Engine) adoptSinglePart(ctx context.Context, t target, a *Adoption, c *
 	if e.protocolLevel() >= release.Replication { // see the handling of Fill in package fsm
 		cmd.Needs = max(cmd.Needs, uint32(release.Replication))
 	}
-	cmd.Op = &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{Manifest: m, Condition: c, Versioning: t.versioning, Fill: a.fill, Order: t.order}}
+	cmd.Op = &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{Manifest: m, Condition: cond, Versioning: t.versioning, Fill: a.fill, Order: t.order}}
 	if err = e.commitWithinQuota(ctx, t, cmd, bytesAdded(cmd)); err != nil && definitelyFailed(err) {
 		e.discardShards(ctx, s.part)
 	}
@@ -210,14 +210,14 @@ func errSourceSizeMismatch(got, want int64) error {
 }
 
 // storeFromSource reads a part from its source and stores it.
-func (e *Engine) storeFromSource(ctx context.Context, p *AdoptedPart, c bodySpec) (storedPart, error) {
+func (e *Engine) storeFromSource(ctx context.Context, p *AdoptedPart, spec bodySpec) (storedPart, error) {
 	body, size, err := p.Open(ctx)
 	if err != nil {
 		return storedPart{}, err
 	}
 	defer body.Close()
-	c.body, c.size = body, size
-	s, err := e.storeBody(ctx, c)
+	spec.body, spec.size = body, size
+	s, err := e.storeBody(ctx, spec)
 	if err != nil {
 		return storedPart{}, err
 	}
@@ -226,7 +226,7 @@ func (e *Engine) storeFromSource(ctx context.Context, p *AdoptedPart, c bodySpec
 
 // adoptMultipart stores an object through a multipart upload, which preserves the part boundaries
 // of the source.
-func (e *Engine) adoptMultipart(ctx context.Context, t target, a *Adoption, c *metapb.Condition) error {
+func (e *Engine) adoptMultipart(ctx context.Context, t target, a *Adoption, cond *metapb.Condition) error {
 	upload, err := id.NewUpload(e.cfg.Now(), e.cfg.Rand)
 	if err != nil {
 		return err
@@ -242,7 +242,7 @@ func (e *Engine) adoptMultipart(ctx context.Context, t target, a *Adoption, c *m
 	if _, err := e.commit(ctx, t, cmd); err != nil {
 		return err
 	}
-	if err := e.copyPartsAndComplete(ctx, t, a, u, key, c); err != nil {
+	if err := e.copyPartsAndComplete(ctx, t, a, u, key, cond); err != nil {
 		// Clean up the stored parts even if ctx is already done.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), resolveOutcomeTimeout)
 		defer cancel()
@@ -256,7 +256,7 @@ func (e *Engine) adoptMultipart(ctx context.Context, t target, a *Adoption, c *m
 	return nil
 }
 
-func (e *Engine) copyPartsAndComplete(ctx context.Context, t target, a *Adoption, u *metapb.Upload, key *seal.ObjectKey, c *metapb.Condition) error {
+func (e *Engine) copyPartsAndComplete(ctx context.Context, t target, a *Adoption, u *metapb.Upload, key *seal.ObjectKey, cond *metapb.Condition) error {
 	parts, sums, err := e.adoptAllParts(ctx, t, a, u, key)
 	if err != nil {
 		return err
@@ -264,7 +264,7 @@ func (e *Engine) copyPartsAndComplete(ctx context.Context, t target, a *Adoption
 	if whole := md5.Sum(slices.Concat(sums...)); a.VerifyETag && a.ETag != fmt.Sprintf("%x-%d", whole, len(parts)) { //nolint:gosec // see the import
 		return kind.New(kind.BadDigest, "object: ETag mismatch: computed %x-%d, source reports %q", whole, len(parts), a.ETag)
 	}
-	return e.completeAdoptionUpload(ctx, t, a, u, parts, key, c)
+	return e.completeAdoptionUpload(ctx, t, a, u, parts, key, cond)
 }
 
 // newAdoptionUpload returns the record of the multipart upload that receives the parts of an
@@ -282,7 +282,7 @@ func (e *Engine) newAdoptionUpload(a *Adoption, upload id.Upload, envelope *meta
 }
 
 // completeAdoptionUpload creates the version from the parts of upload u.
-func (e *Engine) completeAdoptionUpload(ctx context.Context, t target, a *Adoption, u *metapb.Upload, parts []*metapb.Part, key *seal.ObjectKey, c *metapb.Condition) (err error) {
+func (e *Engine) completeAdoptionUpload(ctx context.Context, t target, a *Adoption, u *metapb.Upload, parts []*metapb.Part, key *seal.ObjectKey, cond *metapb.Condition) (err error) {
 	if size := totalPartSize(parts); size != a.Size {
 		return errSourceSizeMismatch(size, a.Size)
 	}
@@ -296,7 +296,7 @@ func (e *Engine) completeAdoptionUpload(ctx context.Context, t target, a *Adopti
 			r.Parts[i].ChecksumAlgorithm, r.Parts[i].Checksum = u.ChecksumAlgorithm, formatChecksum(sum, metapb.Checksum_FULL_OBJECT, 0)
 		}
 	}
-	complete := &metapb.CompleteUpload{UploadId: u.UploadId, VersionId: u.VersionId, Condition: c, Versioning: t.versioning, Parts: toCompleteParts(parts), Etag: a.ETag, ExpectSize: 1 + a.Size, Fill: a.fill, Order: t.order, Replication: a.replicationStatus()}
+	complete := &metapb.CompleteUpload{UploadId: u.UploadId, VersionId: u.VersionId, Condition: cond, Versioning: t.versioning, Parts: toCompleteParts(parts), Etag: a.ETag, ExpectSize: 1 + a.Size, Fill: a.fill, Order: t.order, Replication: a.replicationStatus()}
 	if complete.Checksum, _, err = e.computeUploadChecksum(u, parts, r, key); err != nil {
 		return err
 	}

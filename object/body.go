@@ -51,29 +51,29 @@ const maxCommitDelay = 5 * time.Minute
 
 // checkCommitDeadline checks that the stored part can still be committed before the orphan sweep
 // might delete its shards. If not, it deletes the shards and returns an error.
-func (e *Engine) checkCommitDeadline(ctx context.Context, s storedPart) error {
+func (e *Engine) checkCommitDeadline(ctx context.Context, stored storedPart) error {
 	now := time.Now()
 	// Check both clocks. The monotonic clock stops while a virtual machine is paused, and the wall
 	// clock can be set back.
-	if elapsed := max(now.Sub(s.end), now.Round(0).Sub(s.end.Round(0))); s.part.Placement == nil || elapsed <= maxCommitDelay {
+	if elapsed := max(now.Sub(stored.end), now.Round(0).Sub(stored.end.Round(0))); stored.part.Placement == nil || elapsed <= maxCommitDelay {
 		return nil
 	}
-	e.discardShards(ctx, s.part)
+	e.discardShards(ctx, stored.part)
 	return kind.New(kind.Unavailable, "storing the request body took too long; retry the request")
 }
 
 // storeBody writes a body to shards, or inline in the part record if it is small. On error it
 // deletes any shards it has written.
-func (e *Engine) storeBody(ctx context.Context, c bodySpec) (storedPart, error) {
+func (e *Engine) storeBody(ctx context.Context, spec bodySpec) (storedPart, error) {
 	w := partWriter{
-		bodySpec: c,
-		digests:  newDigests(c.etagIsMD5 || c.needMD5 || c.contentMD5 != nil, c.combine, c.checksum),
-		src:      &exactReader{src: c.body, remaining: c.size},
-		part:     &metapb.Part{Number: c.number, Size: uint64(c.size), ModifiedMs: e.cfg.Now().UnixMilli()},
-		length:   c.size,
+		bodySpec: spec,
+		digests:  newDigests(spec.etagIsMD5 || spec.needMD5 || spec.contentMD5 != nil, spec.combine, spec.checksum),
+		src:      &exactReader{src: spec.body, remaining: spec.size},
+		part:     &metapb.Part{Number: spec.number, Size: uint64(spec.size), ModifiedMs: e.cfg.Now().UnixMilli()},
+		length:   spec.size,
 	}
-	if c.objectKey != nil {
-		w.length = seal.SealedLen(c.size)
+	if spec.objectKey != nil {
+		w.length = seal.SealedLen(spec.size)
 	}
 	err := e.writePartData(ctx, &w)
 	if err == nil {

@@ -146,17 +146,17 @@ func (e *Engine) CreateBucket(ctx context.Context, r CreateBucketRequest) error 
 }
 
 // UpdateBucket changes the settings of a bucket. When it returns, all nodes use the new settings.
-func (e *Engine) UpdateBucket(ctx context.Context, name string, c BucketChange) (BucketInfo, error) {
+func (e *Engine) UpdateBucket(ctx context.Context, name string, change BucketChange) (BucketInfo, error) {
 	b, err := e.lookupBucket(ctx, name)
 	if err != nil {
 		return BucketInfo{}, err
 	}
-	if err := e.requireLevelForRules(ctx, &c); err != nil {
+	if err := e.requireLevelForRules(ctx, &change); err != nil {
 		return BucketInfo{}, err
 	}
-	u := &metapb.UpdateBucket{Name: name, Id: b.id[:], Documents: c.Documents, Versioning: c.Versioning, IfRevision: c.IfRevision, MaxDocument: MaxSetting}
-	if c.ObjectLock {
-		u.ObjectLock = &c.ObjectLock
+	u := &metapb.UpdateBucket{Name: name, Id: b.id[:], Documents: change.Documents, Versioning: change.Versioning, IfRevision: change.IfRevision, MaxDocument: MaxSetting}
+	if change.ObjectLock {
+		u.ObjectLock = &change.ObjectLock
 	}
 	defer e.InvalidateBucket(name)
 	res, err := e.applySystemCommand(ctx, &metapb.Command{NowMs: e.cfg.Now().UnixMilli(), Op: &metapb.Command_UpdateBucket{UpdateBucket: u}})
@@ -183,9 +183,9 @@ func (e *Engine) HeadBucket(ctx context.Context, name string) (BucketInfo, error
 
 // ListBuckets returns up to limit buckets, sorted by name. It includes only names that start with
 // prefix and sort later than startAfter. It also reports whether more buckets follow.
-func (e *Engine) ListBuckets(ctx context.Context, prefix, after string, limit int) ([]BucketInfo, bool, error) {
+func (e *Engine) ListBuckets(ctx context.Context, prefix, startAfter string, limit int) ([]BucketInfo, bool, error) {
 	a, err := e.cfg.Metadata.Query(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_ListBuckets{
-		ListBuckets: &metapb.ListBuckets{Prefix: prefix, After: after, Limit: uint32(limit)}}})
+		ListBuckets: &metapb.ListBuckets{Prefix: prefix, After: startAfter, Limit: uint32(limit)}}})
 	if err != nil {
 		return nil, false, err
 	}

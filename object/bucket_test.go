@@ -65,9 +65,9 @@ type afterQueryHook struct {
 	after func()
 }
 
-func (g *afterQueryHook) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
-	a, err := g.Metadata.Query(ctx, group, q)
-	if f := g.after; f != nil {
+func (h *afterQueryHook) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
+	a, err := h.Metadata.Query(ctx, group, q)
+	if f := h.after; f != nil {
 		f()
 	}
 	return a, err

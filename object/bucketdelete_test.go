@@ -24,12 +24,12 @@ type hookedEngine struct {
 	intercept func(group uint32, cmd *metapb.Command, apply func() (*metapb.Result, error)) (*metapb.Result, error)
 }
 
-func (f *hookedEngine) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
-	apply := func() (*metapb.Result, error) { return f.Metadata.Apply(ctx, group, cmd) }
-	if f.intercept == nil {
+func (e *hookedEngine) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
+	apply := func() (*metapb.Result, error) { return e.Metadata.Apply(ctx, group, cmd) }
+	if e.intercept == nil {
 		return apply()
 	}
-	return f.intercept(group, cmd, apply)
+	return e.intercept(group, cmd, apply)
 }
 
 func (s *testStore) newHookedEngine() *hookedEngine {
@@ -44,9 +44,9 @@ func (s *testStore) newHookedEngine() *hookedEngine {
 }
 
 // beforeFirstCommand runs fn once, before the first command that satisfies match.
-func (f *hookedEngine) beforeFirstCommand(match func(*metapb.Command) bool, fn func()) {
+func (e *hookedEngine) beforeFirstCommand(match func(*metapb.Command) bool, fn func()) {
 	var once sync.Once
-	f.intercept = func(_ uint32, cmd *metapb.Command, apply func() (*metapb.Result, error)) (*metapb.Result, error) {
+	e.intercept = func(_ uint32, cmd *metapb.Command, apply func() (*metapb.Result, error)) (*metapb.Result, error) {
 		if match(cmd) {
 			once.Do(fn)
 		}
@@ -54,8 +54,8 @@ func (f *hookedEngine) beforeFirstCommand(match func(*metapb.Command) bool, fn f
 	}
 }
 
-func (f *hookedEngine) putObject(ctx context.Context, bucket, key string) error {
-	_, err := f.Put(ctx, PutRequest{Bucket: bucket, Key: key, Body: strings.NewReader("x"), Size: 1})
+func (e *hookedEngine) putObject(ctx context.Context, bucket, key string) error {
+	_, err := e.Put(ctx, PutRequest{Bucket: bucket, Key: key, Body: strings.NewReader("x"), Size: 1})
 	return err
 }
 
@@ -151,10 +151,10 @@ func TestDeleteBucketDoesNotWaitForUnreachableGroup(t *testing.T) {
 
 // crashAtCommand makes the nth command and all later ones fail. If applyFirst is set, the nth
 // command is applied and only its response is lost.
-func (f *hookedEngine) crashAtCommand(n int, applyFirst bool) (crashed func() bool) {
+func (e *hookedEngine) crashAtCommand(n int, applyFirst bool) (crashed func() bool) {
 	var mu sync.Mutex
 	count := 0
-	f.intercept = func(_ uint32, _ *metapb.Command, apply func() (*metapb.Result, error)) (*metapb.Result, error) {
+	e.intercept = func(_ uint32, _ *metapb.Command, apply func() (*metapb.Result, error)) (*metapb.Result, error) {
 		mu.Lock()
 		defer mu.Unlock()
 		count++
@@ -219,13 +219,13 @@ func TestCrashedDeletionIsResolvedByNextRequest(t *testing.T) {
 
 // injectRandomFaults randomly delays commands, drops them, or applies them after the caller has
 // given up.
-func (f *hookedEngine) injectRandomFaults(r *rand.Rand, late *sync.WaitGroup) {
+func (e *hookedEngine) injectRandomFaults(r *rand.Rand, late *sync.WaitGroup) {
 	var mu sync.Mutex
 	draw := func(n int) int { mu.Lock(); defer mu.Unlock(); return r.IntN(n) }
 	slow := time.Duration(1+draw(60)) * time.Millisecond
 	unlucky := 5 + draw(100)
 	wait := func() { time.Sleep(time.Duration(draw(int(slow)))) }
-	f.intercept = func(_ uint32, _ *metapb.Command, apply func() (*metapb.Result, error)) (*metapb.Result, error) {
+	e.intercept = func(_ uint32, _ *metapb.Command, apply func() (*metapb.Result, error)) (*metapb.Result, error) {
 		wait()
 		if draw(unlucky) > 0 {
 			defer wait()

@@ -25,11 +25,11 @@ type pinnedBucket struct {
 type bucketPinKey struct{}
 
 // Value implements context.Context.
-func (m *bucketPinContext) Value(key any) any {
+func (c *bucketPinContext) Value(key any) any {
 	if key == (bucketPinKey{}) {
-		return m
+		return c
 	}
-	return m.Context.Value(key)
+	return c.Context.Value(key)
 }
 
 // WithPinnedBuckets returns a request context that binds each bucket name to the first bucket it

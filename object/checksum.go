@@ -100,10 +100,10 @@ func verifyClientChecksum(c *Checksum, sum []byte) error {
 }
 
 // formatChecksum formats a raw checksum as it appears in S3 headers.
-func formatChecksum(raw []byte, typ metapb.Checksum_Type, parts uint32) string {
+func formatChecksum(raw []byte, typ metapb.Checksum_Type, partCount uint32) string {
 	s := base64.StdEncoding.EncodeToString(raw)
 	if typ == metapb.Checksum_COMPOSITE {
-		s += "-" + strconv.FormatUint(uint64(parts), 10)
+		s += "-" + strconv.FormatUint(uint64(partCount), 10)
 	}
 	return s
 }
@@ -113,19 +113,19 @@ func newChecksumValue(c *metapb.Checksum, raw []byte) *ChecksumValue {
 }
 
 // compositeChecksum returns the checksum of the concatenated part checksums.
-func compositeChecksum(a metapb.Checksum_Algorithm, parts [][]byte) []byte {
-	h := a.NewHash()
-	for _, p := range parts {
+func compositeChecksum(algorithm metapb.Checksum_Algorithm, partSums [][]byte) []byte {
+	h := algorithm.NewHash()
+	for _, p := range partSums {
 		h.Write(p)
 	}
 	return h.Sum(nil)
 }
 
 // fullObjectChecksum combines the CRCs of consecutive parts into the CRC of the whole object.
-func fullObjectChecksum(a metapb.Checksum_Algorithm, parts [][]byte, sizes []uint64) ([]byte, error) {
+func fullObjectChecksum(algorithm metapb.Checksum_Algorithm, partSums [][]byte, sizes []uint64) ([]byte, error) {
 	var poly uint64
 	var bits int
-	switch a {
+	switch algorithm {
 	case metapb.Checksum_CRC32:
 		poly, bits = crc32.IEEE, 32
 	case metapb.Checksum_CRC32C:
@@ -133,10 +133,10 @@ func fullObjectChecksum(a metapb.Checksum_Algorithm, parts [][]byte, sizes []uin
 	case metapb.Checksum_CRC64NVME:
 		poly, bits = nvmePolynomial, 64
 	default:
-		return nil, fmt.Errorf("object: %s checksums of parts cannot be combined", a)
+		return nil, fmt.Errorf("object: %s checksums of parts cannot be combined", algorithm)
 	}
 	var crc uint64
-	for i, p := range parts {
+	for i, p := range partSums {
 		crc = combineCRC(poly, crc, decodeBigEndian(p), sizes[i])
 	}
 	out := binary.BigEndian.AppendUint64(nil, crc)

@@ -142,7 +142,7 @@ func (n *testNode) setAddress(address string) {
 // testPeers is a node's view of the other nodes.
 type testPeers struct{ n *testNode }
 
-func (p testPeers) NodeOf(drive id.Drive) (string, bool) {
+func (p testPeers) NodeAddress(drive id.Drive) (string, bool) {
 	p.n.f.mu.Lock()
 	defer p.n.f.mu.Unlock()
 	for _, n := range p.n.f.nodes {

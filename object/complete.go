@@ -123,9 +123,9 @@ func selectParts(uploaded []*metapb.Part, requested []CompletePart) ([]*metapb.P
 }
 
 // errInvalidPart returns an InvalidPart error with the part number and ETag that the client sent.
-func errInvalidPart(n *CompletePart) error {
+func errInvalidPart(part *CompletePart) error {
 	err := kind.New(kind.InvalidPart, "One or more of the specified parts could not be found.  The part may not have been uploaded, or the specified entity tag may not match the part's entity tag.")
-	return kind.WithDetails(err, "PartNumber", strconv.Itoa(n.Number), "ETag", n.ETag)
+	return kind.WithDetails(err, "PartNumber", strconv.Itoa(part.Number), "ETag", part.ETag)
 }
 
 func totalPartSize(parts []*metapb.Part) (size int64) {

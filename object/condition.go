@@ -10,12 +10,12 @@ import (
 // check evaluates the conditions in the order defined by RFC 9110, section 13.2.2, where ETag
 // conditions take precedence over dates. It returns nil, kind.PreconditionFailed or
 // kind.NotModified.
-func (c ReadCondition) check(i Info) error {
+func (c ReadCondition) check(info Info) error {
 	failed := kind.New(kind.PreconditionFailed, "At least one of the pre-conditions you specified did not hold")
-	seconds := i.Modified.Truncate(time.Second)
+	seconds := info.Modified.Truncate(time.Second)
 	switch {
 	case len(c.IfMatch) > 0:
-		if !matchesETag(c.IfMatch, i.ETag) {
+		if !matchesETag(c.IfMatch, info.ETag) {
 			return failed
 		}
 	case !c.IfUnmodifiedSince.IsZero():
@@ -26,7 +26,7 @@ func (c ReadCondition) check(i Info) error {
 	unmodified := kind.New(kind.NotModified, "Not Modified")
 	switch {
 	case len(c.IfNoneMatch) > 0:
-		if matchesETag(c.IfNoneMatch, i.ETag) {
+		if matchesETag(c.IfNoneMatch, info.ETag) {
 			return unmodified
 		}
 	case !c.IfModifiedSince.IsZero():
@@ -38,8 +38,8 @@ func (c ReadCondition) check(i Info) error {
 }
 
 // checkCopySource is like check, but reports an unmodified object as kind.PreconditionFailed.
-func (c ReadCondition) checkCopySource(i Info) error {
-	err := c.check(i)
+func (c ReadCondition) checkCopySource(info Info) error {
+	err := c.check(info)
 	if kind.Is(err, kind.NotModified) {
 		return kind.New(kind.PreconditionFailed, "At least one of the pre-conditions you specified did not hold")
 	}

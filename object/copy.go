@@ -99,8 +99,8 @@ func (r CopyRequest) canShareData(t target, src resolvedVersion) bool {
 	return src.remote == nil && sameKey && r.encryption().sameMethod(src.manifest.Envelope) && (r.ChecksumAlgorithm == metapb.Checksum_NONE || r.ChecksumAlgorithm == src.checksumAlgorithm())
 }
 
-func (f resolvedVersion) checksumAlgorithm() metapb.Checksum_Algorithm {
-	return f.manifest.GetChecksum().GetAlgorithm()
+func (v resolvedVersion) checksumAlgorithm() metapb.Checksum_Algorithm {
+	return v.manifest.GetChecksum().GetAlgorithm()
 }
 
 // copyMetadataOnly commits a version that has a new envelope and new metadata but shares the parts
@@ -143,11 +143,11 @@ func (e *Engine) copyData(ctx context.Context, t target, src resolvedVersion, r 
 
 // requestChecksum returns a Checksum that requests the given algorithm but has no client value to
 // verify against. It returns nil if the algorithm is NONE.
-func requestChecksum(a metapb.Checksum_Algorithm) *Checksum {
-	if a == metapb.Checksum_NONE {
+func requestChecksum(algorithm metapb.Checksum_Algorithm) *Checksum {
+	if algorithm == metapb.Checksum_NONE {
 		return nil
 	}
-	return &Checksum{Algorithm: a, Type: metapb.Checksum_FULL_OBJECT}
+	return &Checksum{Algorithm: algorithm, Type: metapb.Checksum_FULL_OBJECT}
 }
 
 // newSourcePipe returns a reader for a byte range of src. Close stops the reading goroutine and

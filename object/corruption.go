@@ -61,12 +61,12 @@ type corruptDataIDs []id.Data
 
 // repairShards starts rebuilding the shards that an authentication or checksum failure revealed to
 // be corrupt. If corruptIDs is not nil, the data ID is appended to it.
-func (e *Engine) repairShards(ref fanout.Ref, stripes map[int]fanout.Verdict, repairing *corruptDataIDs) {
-	if repairing != nil {
-		*repairing = append(*repairing, ref.Data)
+func (e *Engine) repairShards(ref fanout.Ref, verdicts map[int]fanout.Verdict, corruptIDs *corruptDataIDs) {
+	if corruptIDs != nil {
+		*corruptIDs = append(*corruptIDs, ref.Data)
 	}
 	corrupt := map[int][]int{}
-	for n, v := range stripes {
+	for n, v := range verdicts {
 		if len(v.Corrupt) > 0 {
 			corrupt[n] = v.Corrupt
 		}
@@ -76,7 +76,7 @@ func (e *Engine) repairShards(ref fanout.Ref, stripes map[int]fanout.Verdict, re
 	} else {
 		e.cfg.Logger.Error("object checksum revealed corrupt shards; rebuilding them", "data", ref.Data, "shards", corrupt)
 	}
-	e.cfg.Shards.StartReadRepair(ref, stripes)
+	e.cfg.Shards.StartReadRepair(ref, verdicts)
 }
 
 // isAuthentic reports whether ciphertext authenticates as the plaintext range [off, off+n). It

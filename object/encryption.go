@@ -15,8 +15,8 @@ import (
 // Keys wraps and unwraps object keys with server-managed master keys. It is implemented by
 // *kms.Envelopes.
 type Keys interface {
-	Wrap(ctx context.Context, key *seal.ObjectKey, s seal.SSE, p kms.ObjectLocation) (seal.ManagedEnvelope, error)
-	Unwrap(ctx context.Context, m seal.ManagedEnvelope, p kms.ObjectLocation) (*seal.ObjectKey, error)
+	Wrap(ctx context.Context, key *seal.ObjectKey, sse seal.SSE, location kms.ObjectLocation) (seal.ManagedEnvelope, error)
+	Unwrap(ctx context.Context, envelope seal.ManagedEnvelope, location kms.ObjectLocation) (*seal.ObjectKey, error)
 }
 
 // encryptionSpec specifies how to encrypt a new object. The zero value means no encryption.
@@ -32,21 +32,21 @@ func (s encryptionSpec) sameMethod(env *metapb.Envelope) bool {
 	return s.isUnencrypted() == (env == nil) && seal.Method(env.GetMethod()) == s.sse.Method
 }
 
-func (t target) kmsBinding(v id.Version) kms.ObjectLocation {
+func (t target) kmsLocation(v id.Version) kms.ObjectLocation {
 	return kms.ObjectLocation{Binding: seal.Binding{Bucket: t.bucket, Key: t.key, Version: v}, BucketName: t.bucketName}
 }
 
 // newEnvelope generates an object key and wraps it for the given version. It returns a nil key and
 // envelope if spec specifies no encryption.
-func (e *Engine) newEnvelope(ctx context.Context, s encryptionSpec, t target, v id.Version) (*seal.ObjectKey, *metapb.Envelope, error) {
-	if s.isUnencrypted() {
+func (e *Engine) newEnvelope(ctx context.Context, spec encryptionSpec, t target, v id.Version) (*seal.ObjectKey, *metapb.Envelope, error) {
+	if spec.isUnencrypted() {
 		return nil, nil, nil
 	}
 	key, err := seal.NewObjectKey(e.cfg.Rand)
 	if err != nil {
 		return nil, nil, err
 	}
-	env, err := e.wrapObjectKey(ctx, key, s, t, v)
+	env, err := e.wrapObjectKey(ctx, key, spec, t, v)
 	if err != nil {
 		key.Zero()
 		return nil, nil, err
@@ -54,19 +54,19 @@ func (e *Engine) newEnvelope(ctx context.Context, s encryptionSpec, t target, v 
 	return key, env, nil
 }
 
-func (e *Engine) wrapObjectKey(ctx context.Context, key *seal.ObjectKey, s encryptionSpec, t target, v id.Version) (*metapb.Envelope, error) {
-	if s.customer == nil {
+func (e *Engine) wrapObjectKey(ctx context.Context, key *seal.ObjectKey, spec encryptionSpec, t target, v id.Version) (*metapb.Envelope, error) {
+	if spec.customer == nil {
 		if e.cfg.Keys == nil {
 			return nil, errSSENotConfigured()
 		}
-		m, err := e.cfg.Keys.Wrap(ctx, key, s.sse, t.kmsBinding(v))
+		m, err := e.cfg.Keys.Wrap(ctx, key, spec.sse, t.kmsLocation(v))
 		if err != nil {
 			return nil, err
 		}
 		return &metapb.Envelope{Version: m.Version, Salt: m.Salt, WrappedKey: m.WrappedKey, Commitment: m.Commitment,
 			Method: uint32(m.Method), KmsKeyId: m.KeyID, KmsBlob: m.Blob, KmsContext: m.Context.Canonical(), BucketKey: m.BucketKey}, nil
 	}
-	env, err := key.Wrap(s.customer, t.kmsBinding(v).Binding, e.cfg.Rand)
+	env, err := key.Wrap(spec.customer, t.kmsLocation(v).Binding, e.cfg.Rand)
 	if err != nil {
 		return nil, err
 	}
@@ -80,14 +80,14 @@ func errSSENotConfigured() error {
 // unwrapObjectKey unwraps the object key in env with the given SSE-C key or with a server-managed
 // key. If the SSE-C key is missing or not applicable, it returns the error that S3 uses for reads.
 // For an unencrypted object it returns a nil key.
-func (e *Engine) unwrapObjectKey(ctx context.Context, env *metapb.Envelope, c *seal.CustomerKey, t target, version []byte) (*seal.ObjectKey, error) {
+func (e *Engine) unwrapObjectKey(ctx context.Context, env *metapb.Envelope, customerKey *seal.CustomerKey, t target, version []byte) (*seal.ObjectKey, error) {
 	managed := env.GetMethod() != 0
 	switch {
-	case env == nil && c == nil:
+	case env == nil && customerKey == nil:
 		return nil, nil
-	case (env == nil || managed) && c != nil:
+	case (env == nil || managed) && customerKey != nil:
 		return nil, errSSECNotApplicable()
-	case c == nil && !managed:
+	case customerKey == nil && !managed:
 		return nil, errSSECRequired()
 	}
 	v, err := id.FromBytes[id.Version](version)
@@ -97,7 +97,7 @@ func (e *Engine) unwrapObjectKey(ctx context.Context, env *metapb.Envelope, c *s
 	if managed {
 		return e.unwrapManagedKey(ctx, env, t, v)
 	}
-	return seal.Unwrap(seal.Envelope{Version: env.Version, Salt: env.Salt, WrappedKey: env.WrappedKey, Commitment: env.Commitment}, c, t.kmsBinding(v).Binding)
+	return seal.Unwrap(seal.Envelope{Version: env.Version, Salt: env.Salt, WrappedKey: env.WrappedKey, Commitment: env.Commitment}, customerKey, t.kmsLocation(v).Binding)
 }
 
 func errSSECNotApplicable() error {
@@ -119,7 +119,7 @@ func (e *Engine) unwrapManagedKey(ctx context.Context, env *metapb.Envelope, t t
 	return e.cfg.Keys.Unwrap(ctx, seal.ManagedEnvelope{
 		Version: env.Version, Salt: env.Salt, WrappedKey: env.WrappedKey, Commitment: env.Commitment,
 		KeyRef: seal.KeyRef{Method: seal.Method(env.Method), KeyID: env.KmsKeyId, Blob: env.KmsBlob, Context: pairs, BucketKey: env.BucketKey},
-	}, t.kmsBinding(v))
+	}, t.kmsLocation(v))
 }
 
 // sseFromEnvelope returns the encryption settings to report to clients. It omits the encryption
@@ -146,8 +146,8 @@ func hasMD5ETag(env *metapb.Envelope) bool {
 
 // unwrapUploadKey is like unwrapObjectKey, but returns the errors that S3 uses for multipart
 // uploads.
-func (e *Engine) unwrapUploadKey(ctx context.Context, u *metapb.Upload, c *seal.CustomerKey, t target) (*seal.ObjectKey, error) {
-	key, err := e.unwrapObjectKey(ctx, u.Envelope, c, t, u.VersionId)
+func (e *Engine) unwrapUploadKey(ctx context.Context, u *metapb.Upload, customerKey *seal.CustomerKey, t target) (*seal.ObjectKey, error) {
+	key, err := e.unwrapObjectKey(ctx, u.Envelope, customerKey, t, u.VersionId)
 	switch kind.Of(err) {
 	case kind.SSECNotApplicable, kind.SSECRequired:
 		return nil, kind.New(kind.SSECPartRequired, "The multipart upload initiate requested encryption. Subsequent part requests must include the appropriate encryption parameters.")

@@ -50,12 +50,12 @@ func (e *Engine) recordBucketLevel(b *bucketRecord) {
 // requireLevelForRules checks a change that configures event notifications, replication or access
 // logging. It returns an error if any node still runs a release that would lose events or log
 // lines. Otherwise it adds the current protocol level to the change.
-func (e *Engine) requireLevelForRules(ctx context.Context, c *BucketChange) error {
+func (e *Engine) requireLevelForRules(ctx context.Context, change *BucketChange) error {
 	required := release.Outbox
 	switch {
-	case len(c.Documents[DocumentLogging]) > 0:
+	case len(change.Documents[DocumentLogging]) > 0:
 		required = release.AccessLogs
-	case len(c.Documents[DocumentEvents]) == 0 && len(c.Documents[DocumentReplication]) == 0:
+	case len(change.Documents[DocumentEvents]) == 0 && len(change.Documents[DocumentReplication]) == 0:
 		return nil
 	}
 	level := e.protocolLevel()
@@ -71,16 +71,16 @@ func (e *Engine) requireLevelForRules(ctx context.Context, c *BucketChange) erro
 			return err
 		}
 	}
-	c.Documents = maps.Clone(c.Documents)
-	c.Documents[documentLevel] = []byte(strconv.FormatUint(uint64(level), 10))
+	change.Documents = maps.Clone(change.Documents)
+	change.Documents[documentLevel] = []byte(strconv.FormatUint(uint64(level), 10))
 	return nil
 }
 
 // MatchEventRules returns the subscribers whose notification rules match key, or nil if there are
 // none. The rules are matched against markerEvent if the command creates a delete marker, and
 // against eventName otherwise.
-func MatchEventRules(rules *notification.Config, key, event, marker string) *metapb.Outgoing {
-	return outbox.MatchSubscribers(rules, key, event, marker)
+func MatchEventRules(rules *notification.Config, key, eventName, markerEvent string) *metapb.Outgoing {
+	return outbox.MatchSubscribers(rules, key, eventName, markerEvent)
 }
 
 const (
@@ -110,20 +110,20 @@ type outboxKey struct {
 
 // QueueReadEvent queues an event that reports a read of the given version to each subscriber in
 // outgoing.
-func (e *Engine) QueueReadEvent(ctx context.Context, i *Info, o *metapb.Outgoing) {
-	t, err := e.resolveTarget(ctx, i.Bucket, i.Key)
+func (e *Engine) QueueReadEvent(ctx context.Context, info *Info, outgoing *metapb.Outgoing) {
+	t, err := e.resolveTarget(ctx, info.Bucket, info.Key)
 	if err != nil {
 		return
 	}
 	a := &e.readEvents
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for _, s := range o.GetSubscribers() {
+	for _, s := range outgoing.GetSubscribers() {
 		if a.count >= maxPendingReadEvents {
 			return
 		}
-		event := &metapb.Event{Name: s.Name, Rule: s.Rule, TimeMs: e.cfg.Now().UnixMilli(), Key: i.Key, Size: uint64(i.Size), Etag: i.ETag, ContentType: i.Headers["Content-Type"], Source: o.Source}
-		if version, err := hex.DecodeString(i.VersionID); err == nil {
+		event := &metapb.Event{Name: s.Name, Rule: s.Rule, TimeMs: e.cfg.Now().UnixMilli(), Key: info.Key, Size: uint64(info.Size), Etag: info.ETag, ContentType: info.Headers["Content-Type"], Source: outgoing.Source}
+		if version, err := hex.DecodeString(info.VersionID); err == nil {
 			event.VersionId = version
 		}
 		if a.count == 0 {

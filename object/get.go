@@ -91,19 +91,19 @@ func (r *Reader) WriteTo(ctx context.Context, w io.Writer) (int64, error) {
 func (r *Reader) Close() { r.key.Zero() }
 
 // selectBytes sets the byte range of r from the range or part number in the request.
-func (r *Reader) selectBytes(m *metapb.Manifest, q GetRequest) error {
-	if q.WithParts {
+func (r *Reader) selectBytes(m *metapb.Manifest, req GetRequest) error {
+	if req.WithParts {
 		if err := r.fillPartList(m); err != nil {
 			return err
 		}
 	}
 	switch {
-	case q.PartNumber > 0:
-		return r.selectPart(m, q.PartNumber)
-	case q.Range == nil:
+	case req.PartNumber > 0:
+		return r.selectPart(m, req.PartNumber)
+	case req.Range == nil:
 		return nil
 	}
-	first, length, err := q.Range.resolve(r.Size)
+	first, length, err := req.Range.resolve(r.Size)
 	if err != nil {
 		return err
 	}
@@ -188,7 +188,7 @@ func (r *Range) resolve(size int64) (first, length int64, err error) {
 //
 // A caller that needs the parts sets requireLocal. An object that is still being imported is then
 // copied to this cluster first.
-func (e *Engine) findVersion(ctx context.Context, bucket, key, version string, c *seal.CustomerKey, q *metapb.GetVersion, requireLocal bool) (resolvedVersion, error) {
+func (e *Engine) findVersion(ctx context.Context, bucket, key, version string, customerKey *seal.CustomerKey, q *metapb.GetVersion, requireLocal bool) (resolvedVersion, error) {
 	t, err := e.resolveTarget(ctx, bucket, key)
 	if err != nil {
 		return resolvedVersion{}, err
@@ -203,17 +203,17 @@ func (e *Engine) findVersion(ctx context.Context, bucket, key, version string, c
 	}
 	if m.Origin != nil {
 		q.PlaceFrom, q.PlaceTo = from, to // restore the range for the second query
-		return e.resolveRemoteVersion(ctx, t, m, c, q, requireLocal)
+		return e.resolveRemoteVersion(ctx, t, m, customerKey, q, requireLocal)
 	}
-	return e.resolveLocalVersion(ctx, t, m, c)
+	return e.resolveLocalVersion(ctx, t, m, customerKey)
 }
 
 // resolveLocalVersion returns the resolvedVersion for a manifest whose data is stored in this
 // cluster.
-func (e *Engine) resolveLocalVersion(ctx context.Context, t target, m *metapb.Manifest, c *seal.CustomerKey) (resolvedVersion, error) {
+func (e *Engine) resolveLocalVersion(ctx context.Context, t target, m *metapb.Manifest, customerKey *seal.CustomerKey) (resolvedVersion, error) {
 	f := resolvedVersion{target: t, manifest: m, Info: infoFromManifest(t, m)}
-	if f.SSE.Method == 0 || c != nil {
-		if err := e.loadObjectKey(ctx, &f, c); err != nil {
+	if f.SSE.Method == 0 || customerKey != nil {
+		if err := e.loadObjectKey(ctx, &f, customerKey); err != nil {
 			return resolvedVersion{}, err
 		}
 	}
@@ -222,17 +222,17 @@ func (e *Engine) resolveLocalVersion(ctx context.Context, t target, m *metapb.Ma
 
 // loadManagedKey unwraps the version's object key through the KMS if the version uses SSE-S3 or
 // SSE-KMS.
-func (e *Engine) loadManagedKey(ctx context.Context, f *resolvedVersion) error {
-	if f.SSE.Method == 0 {
+func (e *Engine) loadManagedKey(ctx context.Context, version *resolvedVersion) error {
+	if version.SSE.Method == 0 {
 		return nil
 	}
-	return e.loadObjectKey(ctx, f, nil)
+	return e.loadObjectKey(ctx, version, nil)
 }
 
 // loadObjectKey unwraps the version's object key and uses it to decrypt the checksum.
-func (e *Engine) loadObjectKey(ctx context.Context, f *resolvedVersion, c *seal.CustomerKey) error {
-	m := f.manifest
-	key, err := e.unwrapObjectKey(ctx, m.Envelope, c, f.target, m.VersionId)
+func (e *Engine) loadObjectKey(ctx context.Context, version *resolvedVersion, customerKey *seal.CustomerKey) error {
+	m := version.manifest
+	key, err := e.unwrapObjectKey(ctx, m.Envelope, customerKey, version.target, m.VersionId)
 	if err != nil {
 		return err
 	}
@@ -241,9 +241,9 @@ func (e *Engine) loadObjectKey(ctx context.Context, f *resolvedVersion, c *seal.
 		key.Zero()
 		return err
 	}
-	f.key = key
+	version.key = key
 	if sum != nil {
-		f.Checksum = newChecksumValue(m.Checksum, sum)
+		version.Checksum = newChecksumValue(m.Checksum, sum)
 	}
 	return nil
 }
@@ -269,26 +269,26 @@ func infoFromManifest(t target, m *metapb.Manifest) Info {
 }
 
 // streamObject writes bytes [off, off+n) of an object to w.
-func (e *Engine) streamObject(ctx context.Context, f resolvedVersion, off, n int64, w io.Writer) (int64, error) {
-	if f.remote != nil {
+func (e *Engine) streamObject(ctx context.Context, version resolvedVersion, off, n int64, w io.Writer) (int64, error) {
+	if version.remote != nil {
 		out := &countingWriter{w: w}
-		err := f.remote.Read(ctx, off, n, out)
+		err := version.remote.Read(ctx, off, n, out)
 		return out.n, err
 	}
-	if err := checkDataNotLost(f.manifest.Parts, off, n); err != nil {
+	if err := checkDataNotLost(version.manifest.Parts, off, n); err != nil {
 		return 0, err
 	}
-	defer e.readers.register(f.manifest.Parts)()
-	if p := f.newVerifyingWriter(off, n, w); p != nil {
+	defer e.readers.register(version.manifest.Parts)()
+	if p := version.newVerifyingWriter(off, n, w); p != nil {
 		w = p
 		defer func() {
 			if p.err != nil {
-				e.onChecksumMismatch(ctx, f)
+				e.onChecksumMismatch(ctx, version)
 			}
 		}()
 	}
 	out := &countingWriter{w: w}
-	for _, p := range f.manifest.Parts {
+	for _, p := range version.manifest.Parts {
 		size := int64(p.Size)
 		if off >= size {
 			off -= size
@@ -298,20 +298,20 @@ func (e *Engine) streamObject(ctx context.Context, f resolvedVersion, off, n int
 			break
 		}
 		take := min(n, size-off)
-		if err := e.streamPart(ctx, f.key, p, off, take, out, f.corrupt); err != nil {
+		if err := e.streamPart(ctx, version.key, p, off, take, out, version.corrupt); err != nil {
 			return out.n, err
 		}
 		off, n = 0, n-take
 	}
 	if n > 0 {
-		return out.n, kind.New(kind.Corrupt, "the parts of %q add up to less than the object size", f.Key)
+		return out.n, kind.New(kind.Corrupt, "the parts of %q add up to less than the object size", version.Key)
 	}
 	return out.n, nil
 }
 
 // streamPart writes bytes [off, off+n) of a part to w. If it finds corrupt shards, it appends the
 // part's data ID to corruptIDs.
-func (e *Engine) streamPart(ctx context.Context, key *seal.ObjectKey, p *metapb.Part, off, n int64, w io.Writer, corrupt *corruptDataIDs) error {
+func (e *Engine) streamPart(ctx context.Context, key *seal.ObjectKey, p *metapb.Part, off, n int64, w io.Writer, corruptIDs *corruptDataIDs) error {
 	k, stream, err := unwrapDataKey(key, p)
 	if err != nil {
 		return err
@@ -325,7 +325,7 @@ func (e *Engine) streamPart(ctx context.Context, key *seal.ObjectKey, p *metapb.
 	verdicts := map[int]fanout.Verdict{} // stripes with corrupt shards, by stripe number
 	defer func() {
 		if ref, err := shardRefForPart(p); err == nil && len(verdicts) > 0 {
-			e.repairShards(ref, verdicts, corrupt)
+			e.repairShards(ref, verdicts, corruptIDs)
 		}
 	}()
 	if k != nil && e.suspects.containsPart(p) {

@@ -41,14 +41,14 @@ const never = math.MaxInt64
 
 func newHistory() *history { return &history{keys: map[string]*keyHistory{}} }
 
-func (d *history) tick() int64 { return d.clock.Add(1) }
+func (h *history) tick() int64 { return h.clock.Add(1) }
 
 // window is the logical time interval during which a page was read.
 type window [2]int64
 
 // possibleETags returns every state that List may show for the key during w.
-func (b *keyHistory) possibleETags(w window) (etags []string) {
-	states := append([]keyState{{}}, b.states...)
+func (h *keyHistory) possibleETags(w window) (etags []string) {
+	states := append([]keyState{{}}, h.states...)
 	for i, s := range states {
 		if s.begin <= w[1] && (i+1 == len(states) || states[i+1].end >= w[0]) {
 			etags = append(etags, s.etag)
@@ -86,7 +86,7 @@ func (p *plainPage) covers(key string) bool {
 }
 
 // checkPage returns the ways in which a page contradicts the history.
-func (d *history) checkPage(p *plainPage) (violations []string) {
+func (h *history) checkPage(p *plainPage) (violations []string) {
 	shown := map[string]string{}
 	for i, e := range p.Entries {
 		if i > 0 && e.Key <= p.Entries[i-1].Key {
@@ -95,7 +95,7 @@ func (d *history) checkPage(p *plainPage) (violations []string) {
 		shown[e.Key] = e.ETag
 	}
 	needed, possible := map[string]bool{}, map[string]bool{} // common prefixes
-	for key, b := range d.keys {
+	for key, b := range h.keys {
 		if !p.covers(key) {
 			continue
 		}
@@ -127,20 +127,20 @@ type versionsPage struct {
 
 // checkVersionsPage returns the ways in which a page of versions contradicts the history. The
 // argument prev is the last entry of the previous page.
-func (d *history) checkVersionsPage(p *versionsPage, prev *VersionEntry) (violations []string) {
+func (h *history) checkVersionsPage(p *versionsPage, prev *VersionEntry) (violations []string) {
 	type place struct {
 		key string
 		age int // the newest version of a key comes first
 	}
 	at := func(e *VersionEntry) place {
-		b := d.keys[e.Key]
+		b := h.keys[e.Key]
 		return place{e.Key, -slices.IndexFunc(b.versions, func(l versionLifetime) bool { return l.version == e.VersionID })}
 	}
 	behind := func(a, b place) bool { return a.key > b.key || a.key == b.key && a.age > b.age }
 	shown := map[place]bool{}
 	for i := range p.Entries {
 		e := &p.Entries[i]
-		if d.keys[e.Key].indeterminate {
+		if h.keys[e.Key].indeterminate {
 			continue
 		}
 		here := at(e)
@@ -155,7 +155,7 @@ func (d *history) checkVersionsPage(p *versionsPage, prev *VersionEntry) (violat
 		}
 		shown[here] = true
 	}
-	for key, b := range d.keys {
+	for key, b := range h.keys {
 		for i := range b.versions {
 			l, here := &b.versions[i], place{key, -i}
 			if b.indeterminate || prev != nil && !behind(here, at(prev)) || p.More && behind(here, at(&p.Entries[len(p.Entries)-1])) {

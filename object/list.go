@@ -75,7 +75,7 @@ func (e *Engine) ListUploads(ctx context.Context, r ListUploadsRequest) (Uploads
 }
 
 // fetchPageFunc fetches up to limit entries from one group, starting after the entry lastEntry.
-type fetchPageFunc func(ctx context.Context, group uint32, last *metapb.Entry, limit int) (*metapb.Answer, error)
+type fetchPageFunc func(ctx context.Context, group uint32, lastEntry *metapb.Entry, limit int) (*metapb.Answer, error)
 
 // groupCursor tracks the position of a listing in one group.
 type groupCursor struct {

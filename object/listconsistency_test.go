@@ -29,13 +29,13 @@ type keyWriter struct {
 }
 
 // changeRandomKey modifies a random key through a random node.
-func (s *keyWriter) changeRandomKey(t *testing.T) {
-	key := s.keys[s.rand.IntN(len(s.keys))]
-	e := s.f.nodes[s.rand.IntN(len(s.f.nodes))].process.Load()
+func (w *keyWriter) changeRandomKey(t *testing.T) {
+	key := w.keys[w.rand.IntN(len(w.keys))]
+	e := w.f.nodes[w.rand.IntN(len(w.f.nodes))].process.Load()
 	for e.ctx.Err() != nil { // skip nodes that are down, which a client could not reach
-		e = s.f.nodes[s.rand.IntN(len(s.f.nodes))].process.Load()
+		e = w.f.nodes[w.rand.IntN(len(w.f.nodes))].process.Load()
 	}
-	b := s.d.keys[key]
+	b := w.d.keys[key]
 	if b.indeterminate {
 		return
 	}
@@ -45,10 +45,10 @@ func (s *keyWriter) changeRandomKey(t *testing.T) {
 			alive = append(alive, i)
 		}
 	}
-	begin := s.d.tick()
+	begin := w.d.tick()
 	var err error
 	made, gone := "", -1
-	switch n := s.rand.IntN(10); {
+	switch n := w.rand.IntN(10); {
 	case n < 6 || len(alive) == 0:
 		body := []byte(fmt.Sprint(key, begin))
 		var r PutResult
@@ -59,35 +59,35 @@ func (s *keyWriter) changeRandomKey(t *testing.T) {
 		r, err = e.Delete(e.ctx, DeleteRequest{Bucket: "b", Key: key})
 		made = r.VersionID + " "
 	default:
-		gone = alive[s.rand.IntN(len(alive))]
+		gone = alive[w.rand.IntN(len(alive))]
 		_, err = e.Delete(e.ctx, DeleteRequest{Bucket: "b", Key: key, VersionID: b.versions[gone].version})
 	}
-	b.recordChange(t, [2]int64{begin, s.d.tick()}, made, gone, err)
+	b.recordChange(t, [2]int64{begin, w.d.tick()}, made, gone, err)
 }
 
 // recordChange records the creation or deletion of a version.
-func (b *keyHistory) recordChange(t *testing.T, when [2]int64, created string, deleted int, err error) {
+func (h *keyHistory) recordChange(t *testing.T, when [2]int64, created string, deleted int, err error) {
 	switch {
 	case err != nil:
-		b.indeterminate = true
+		h.indeterminate = true
 		if k := kind.Of(err); k != kind.Timeout && k != kind.Unavailable && k != kind.Canceled && k != kind.Unknown {
 			t.Errorf("unexpected error: %v", err)
 		}
 		return
 	case deleted >= 0:
-		b.versions[deleted].deleted = when
+		h.versions[deleted].deleted = when
 	default:
 		l := versionLifetime{created: when, deleted: [2]int64{never, never}}
 		_, _ = fmt.Sscan(created, &l.version, &l.etag)
-		b.versions = append(b.versions, l)
+		h.versions = append(h.versions, l)
 	}
 	current := ""
-	for _, l := range b.versions {
+	for _, l := range h.versions {
 		if l.deleted[0] == never {
 			current = l.etag
 		}
 	}
-	b.states = append(b.states, keyState{when[0], when[1], current})
+	h.states = append(h.states, keyState{when[0], when[1], current})
 }
 
 // lister repeatedly lists the bucket through one node and keeps the pages.
@@ -100,16 +100,16 @@ type lister struct {
 }
 
 // list reads all pages of a List request. It stops at the first error, since the node may be down.
-func (r *lister) list(t *testing.T) {
-	q := ListRequest{Bucket: "b", Limit: 1 + r.rand.IntN(40), Prefix: []string{"", "", "a", "b/"}[r.rand.IntN(4)], Delimiter: []string{"", "/"}[r.rand.IntN(2)]}
+func (l *lister) list(t *testing.T) {
+	q := ListRequest{Bucket: "b", Limit: 1 + l.rand.IntN(40), Prefix: []string{"", "", "a", "b/"}[l.rand.IntN(4)], Delimiter: []string{"", "/"}[l.rand.IntN(2)]}
 	for {
-		p := &plainPage{ListRequest: q, window: window{r.d.tick()}}
-		e, err := r.n.process.Load(), error(nil)
+		p := &plainPage{ListRequest: q, window: window{l.d.tick()}}
+		e, err := l.n.process.Load(), error(nil)
 		if p.ListPage, err = e.List(e.ctx, q); err != nil {
 			return
 		}
-		p.window[1] = r.d.tick()
-		r.plain = append(r.plain, p)
+		p.window[1] = l.d.tick()
+		l.plain = append(l.plain, p)
 		if !p.More {
 			return
 		}
@@ -118,23 +118,23 @@ func (r *lister) list(t *testing.T) {
 	}
 }
 
-func (r *lister) listVersions(t *testing.T) {
-	q := ListVersionsRequest{Bucket: "b", Limit: 1 + r.rand.IntN(60)}
+func (l *lister) listVersions(t *testing.T) {
+	q := ListVersionsRequest{Bucket: "b", Limit: 1 + l.rand.IntN(60)}
 	var all []*versionsPage
 	for {
-		p := &versionsPage{ListVersionsRequest: q, window: window{r.d.tick()}}
-		e, err := r.n.process.Load(), error(nil)
+		p := &versionsPage{ListVersionsRequest: q, window: window{l.d.tick()}}
+		e, err := l.n.process.Load(), error(nil)
 		if p.VersionsPage, err = e.ListVersions(e.ctx, q); err != nil {
 			break
 		}
-		p.window[1] = r.d.tick()
+		p.window[1] = l.d.tick()
 		all = append(all, p)
 		if !p.More {
 			break
 		}
 		q.KeyAfter, q.VersionAfter = p.Entries[len(p.Entries)-1].Key, p.NextVersion
 	}
-	r.versions = append(r.versions, all)
+	l.versions = append(l.versions, all)
 }
 
 // TestListingsIncludeCompletedWrites lists through every node with random page sizes and
@@ -198,9 +198,9 @@ func TestListingsIncludeCompletedWrites(t *testing.T) {
 	d.checkAllListings(t, readers)
 }
 
-func (d *history) checkAllListings(t *testing.T, readers []*lister) {
+func (h *history) checkAllListings(t *testing.T, readers []*lister) {
 	pages, doubtful := 0, 0
-	for _, b := range d.keys {
+	for _, b := range h.keys {
 		if b.indeterminate {
 			doubtful++
 		}
@@ -214,24 +214,24 @@ func (d *history) checkAllListings(t *testing.T, readers []*lister) {
 	for _, r := range readers {
 		for _, p := range r.plain {
 			pages++
-			note(r, d.checkPage(p))
+			note(r, h.checkPage(p))
 		}
 		for _, all := range r.versions {
 			var before *VersionEntry
 			for _, p := range all {
 				pages++
-				note(r, d.checkVersionsPage(p, before))
+				note(r, h.checkVersionsPage(p, before))
 				if len(p.Entries) > 0 {
 					before = &p.Entries[len(p.Entries)-1]
 				}
 			}
 		}
 	}
-	t.Logf("%d pages, %d of %d keys indeterminate", pages, doubtful, len(d.keys))
+	t.Logf("%d pages, %d of %d keys indeterminate", pages, doubtful, len(h.keys))
 	if len(wrong) > 0 {
 		t.Errorf("%d pages were wrong; the first:\n%v", len(wrong), errors.Join(wrong[:min(len(wrong), 10)]...))
 	}
-	if pages < 50 || doubtful > len(d.keys)/3 {
+	if pages < 50 || doubtful > len(h.keys)/3 {
 		t.Error("too few pages or keys were checked")
 	}
 }

@@ -19,9 +19,9 @@ type putHookShards struct {
 	do func()
 }
 
-func (m putHookShards) Put(ctx context.Context, spec fanout.PutSpec, src io.Reader) ([]id.Drive, error) {
-	m.do()
-	return m.Shards.Put(ctx, spec, src)
+func (s putHookShards) Put(ctx context.Context, spec fanout.PutSpec, src io.Reader) ([]id.Drive, error) {
+	s.do()
+	return s.Shards.Put(ctx, spec, src)
 }
 
 // TestWriteUsesVersioningStateAtCommit checks that the previous version is kept if versioning is

@@ -70,33 +70,33 @@ type DriveStatusFunc func(d id.Drive) (online, mayReturn bool)
 
 // FindLostVersions scans one page of versions and returns the unreadable ones. If bucket is empty,
 // the scan covers all buckets.
-func (e *Engine) FindLostVersions(ctx context.Context, bucket string, from *LostCursor, driveStatus DriveStatusFunc) (*LostPage, error) {
-	if from == nil {
-		from = &LostCursor{Bucket: bucket, Group: 1}
+func (e *Engine) FindLostVersions(ctx context.Context, bucket string, cursor *LostCursor, driveStatus DriveStatusFunc) (*LostPage, error) {
+	if cursor == nil {
+		cursor = &LostCursor{Bucket: bucket, Group: 1}
 	}
-	if from.Bucket == "" {
+	if cursor.Bucket == "" {
 		next, err := e.nextBucketName(ctx, "")
 		if err != nil || next == "" {
 			return &LostPage{}, err
 		}
-		from = &LostCursor{Bucket: next, Group: 1}
+		cursor = &LostCursor{Bucket: next, Group: 1}
 	}
-	page, err := e.findLostInGroup(ctx, *from, driveStatus)
+	page, err := e.findLostInGroup(ctx, *cursor, driveStatus)
 	if kind.Is(err, kind.NoSuchBucket) && bucket == "" { // the bucket was deleted during the scan
 		page, err = &LostPage{}, nil
 	}
 	if err != nil || page.Next != nil || bucket != "" {
 		return page, err
 	}
-	next, err := e.nextBucketName(ctx, from.Bucket)
+	next, err := e.nextBucketName(ctx, cursor.Bucket)
 	if next != "" {
 		page.Next = &LostCursor{Bucket: next, Group: 1}
 	}
 	return page, err
 }
 
-func (e *Engine) nextBucketName(ctx context.Context, name string) (string, error) {
-	buckets, _, err := e.ListBuckets(ctx, "", name, 1)
+func (e *Engine) nextBucketName(ctx context.Context, current string) (string, error) {
+	buckets, _, err := e.ListBuckets(ctx, "", current, 1)
 	if err != nil || len(buckets) == 0 {
 		return "", err
 	}
@@ -181,12 +181,12 @@ func assessDataLoss(m *metapb.Manifest, driveStatus DriveStatusFunc) (l *LostVer
 
 // MarkVersionLost removes permanently lost drives from the data records of a version, so that the
 // drives can be retired. The version remains, but its data cannot be read.
-func (e *Engine) MarkVersionLost(ctx context.Context, l *LostVersion, driveStatus DriveStatusFunc) error {
-	t, err := e.resolveTarget(ctx, l.Bucket, l.Key)
+func (e *Engine) MarkVersionLost(ctx context.Context, version *LostVersion, driveStatus DriveStatusFunc) error {
+	t, err := e.resolveTarget(ctx, version.Bucket, version.Key)
 	if err != nil {
 		return err
 	}
-	m, err := e.queryVersion(ctx, t, l.VersionID, &metapb.GetVersion{})
+	m, err := e.queryVersion(ctx, t, version.VersionID, &metapb.GetVersion{})
 	if kind.Is(err, kind.NoSuchKey) || kind.Is(err, kind.NoSuchVersion) {
 		return nil
 	}

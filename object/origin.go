@@ -46,7 +46,7 @@ func (e *Engine) SetOrigins(o Origins) { e.origins.Store(&o) }
 func (e *Engine) SupportsRemoteVersions() bool { return e.protocolLevel() >= release.Sources }
 
 // adoptWithoutData stores only the metadata of a version.
-func (e *Engine) adoptWithoutData(ctx context.Context, t target, a *Adoption, c *metapb.Condition) error {
+func (e *Engine) adoptWithoutData(ctx context.Context, t target, a *Adoption, cond *metapb.Condition) error {
 	if !e.SupportsRemoteVersions() {
 		return kind.New(kind.NotImplemented, "object: some nodes do not support versions without local data; finish the cluster upgrade first")
 	}
@@ -54,7 +54,7 @@ func (e *Engine) adoptWithoutData(ctx context.Context, t target, a *Adoption, c 
 	m.Parts, m.Size, m.Etag, m.ModifiedMs, m.Origin = nil, uint64(a.Size), a.ETag, a.Modified.UnixMilli(), a.Origin
 	cmd := e.newCommand(t)
 	cmd.Needs = uint32(release.Sources)
-	cmd.Op = &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{Manifest: m, Condition: c, Versioning: t.versioning}}
+	cmd.Op = &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{Manifest: m, Condition: cond, Versioning: t.versioning}}
 	return e.commitWithinQuota(ctx, t, cmd, bytesAdded(cmd))
 }
 
@@ -97,11 +97,11 @@ func newRemoteVersion(t target, m *metapb.Manifest) (*RemoteVersion, error) {
 
 // resolveRemoteVersion prepares a version whose data is in another store for reading. The result
 // refers to the local copy if the data could be fetched, and to the other store if not.
-func (e *Engine) resolveRemoteVersion(ctx context.Context, t target, m *metapb.Manifest, c *seal.CustomerKey, q *metapb.GetVersion, requireLocal bool) (resolvedVersion, error) {
+func (e *Engine) resolveRemoteVersion(ctx context.Context, t target, m *metapb.Manifest, customerKey *seal.CustomerKey, q *metapb.GetVersion, requireLocal bool) (resolvedVersion, error) {
 	switch {
-	case m.Origin.Customer && c == nil:
+	case m.Origin.Customer && customerKey == nil:
 		return resolvedVersion{}, errSSECRequired()
-	case !m.Origin.Customer && c != nil:
+	case !m.Origin.Customer && customerKey != nil:
 		return resolvedVersion{}, errSSECNotApplicable()
 	}
 	origins := e.origins.Load()
@@ -112,7 +112,7 @@ func (e *Engine) resolveRemoteVersion(ctx context.Context, t target, m *metapb.M
 	if err != nil {
 		return resolvedVersion{}, err
 	}
-	remote, err := (*origins).Fetch(ctx, v, c, requireLocal)
+	remote, err := (*origins).Fetch(ctx, v, customerKey, requireLocal)
 	if err != nil {
 		return resolvedVersion{}, err
 	}
@@ -124,7 +124,7 @@ func (e *Engine) resolveRemoteVersion(ctx context.Context, t target, m *metapb.M
 		case local.Origin != nil:
 			return resolvedVersion{}, kind.New(kind.Unavailable, "the object's data is still missing after it was fetched from %q", m.Origin.Source)
 		}
-		return e.resolveLocalVersion(ctx, t, local, c)
+		return e.resolveLocalVersion(ctx, t, local, customerKey)
 	}
 	if remote.Headers != nil {
 		m.Headers, m.Metadata, m.StorageClass = remote.Headers, remote.Metadata, remote.StorageClass

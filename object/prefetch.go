@@ -32,17 +32,17 @@ type prefetchedReader struct {
 	src   io.Reader
 }
 
-func (b *prefetchedReader) Read(p []byte) (n int, err error) {
-	if len(b.first) > 0 {
-		n = copy(p, b.first)
-		if b.first = b.first[n:]; len(b.first) > 0 {
+func (r *prefetchedReader) Read(p []byte) (n int, err error) {
+	if len(r.first) > 0 {
+		n = copy(p, r.first)
+		if r.first = r.first[n:]; len(r.first) > 0 {
 			return n, nil
 		}
-		b.first = nil // release the buffer, since the upload may take hours
-		return n, b.err
+		r.first = nil // release the buffer, since the upload may take hours
+		return n, r.err
 	}
-	if b.err != nil {
-		return 0, b.err
+	if r.err != nil {
+		return 0, r.err
 	}
-	return b.src.Read(p)
+	return r.src.Read(p)
 }

@@ -63,11 +63,11 @@ func (e *Engine) putVersion(ctx context.Context, r PutRequest, version id.Versio
 }
 
 // newManifest returns the manifest of a single-part object.
-func newManifest(version id.Version, a Attributes, p *metapb.Part) *metapb.Manifest {
+func newManifest(version id.Version, attrs Attributes, p *metapb.Part) *metapb.Manifest {
 	return &metapb.Manifest{
 		VersionId: version[:], NullVersion: true, Size: p.Size, Etag: p.Etag, ModifiedMs: p.ModifiedMs,
-		Parts: []*metapb.Part{p}, Headers: a.Headers, Metadata: a.Metadata, StorageClass: a.StorageClass, Tags: a.Tags,
-		Retention: a.Retention.toProto(), LegalHold: a.LegalHold, HoldReleased: a.HoldReleased, Owner: a.Owner, Acl: a.ACL, Writer: a.Writer,
+		Parts: []*metapb.Part{p}, Headers: attrs.Headers, Metadata: attrs.Metadata, StorageClass: attrs.StorageClass, Tags: attrs.Tags,
+		Retention: attrs.Retention.toProto(), LegalHold: attrs.LegalHold, HoldReleased: attrs.HoldReleased, Owner: attrs.Owner, Acl: attrs.ACL, Writer: attrs.Writer,
 	}
 }
 

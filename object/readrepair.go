@@ -31,14 +31,14 @@ type readRepair struct {
 
 // onChecksumMismatch starts repairing an object that failed checksum verification, so that the
 // client's retry succeeds. It waits until the repair finishes or ctx is done.
-func (e *Engine) onChecksumMismatch(ctx context.Context, f resolvedVersion) {
-	first := slices.IndexFunc(f.manifest.Parts, func(p *metapb.Part) bool { return len(p.DataId) == id.Size })
+func (e *Engine) onChecksumMismatch(ctx context.Context, version resolvedVersion) {
+	first := slices.IndexFunc(version.manifest.Parts, func(p *metapb.Part) bool { return len(p.DataId) == id.Size })
 	if first < 0 {
 		return
 	}
-	done := e.readRepair.start(id.Data(f.manifest.Parts[first].DataId), func(ctx context.Context) {
-		err := e.verifyAndRepair(ctx, f, io.Discard)
-		e.cfg.Logger.Error("checksum mismatch while reading object", "bucket", f.Bucket, "key", f.Key, "version", f.VersionID, "still_damaged", err)
+	done := e.readRepair.start(id.Data(version.manifest.Parts[first].DataId), func(ctx context.Context) {
+		err := e.verifyAndRepair(ctx, version, io.Discard)
+		e.cfg.Logger.Error("checksum mismatch while reading object", "bucket", version.Bucket, "key", version.Key, "version", version.VersionID, "still_damaged", err)
 	})
 	select {
 	case <-done:
@@ -49,35 +49,35 @@ func (e *Engine) onChecksumMismatch(ctx context.Context, f resolvedVersion) {
 // start runs the repair function in the background, unless a repair of the same data is already
 // running or the concurrency limit is reached. The returned channel is closed when no repair of
 // that data is running.
-func (h *readRepair) start(data id.Data, work func(context.Context)) <-chan struct{} {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if done := h.running[data]; done != nil {
+func (r *readRepair) start(data id.Data, repair func(context.Context)) <-chan struct{} {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if done := r.running[data]; done != nil {
 		return done
 	}
 	done := make(chan struct{})
-	if h.closed || len(h.running) >= maxConcurrentReadRepairs { // a later read will trigger the repair again
+	if r.closed || len(r.running) >= maxConcurrentReadRepairs { // a later read will trigger the repair again
 		close(done)
 		return done
 	}
-	h.running[data] = done
-	h.tasks.Go(func() {
+	r.running[data] = done
+	r.tasks.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), readRepairTimeout)
 		defer cancel()
-		h.tasks.Go(func() {
+		r.tasks.Go(func() {
 			select {
-			case <-h.stop:
+			case <-r.stop:
 				cancel()
 			case <-ctx.Done():
 			}
 		})
 		defer func() {
-			h.mu.Lock()
-			defer h.mu.Unlock()
-			delete(h.running, data)
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			delete(r.running, data)
 			close(done)
 		}()
-		work(ctx)
+		repair(ctx)
 	})
 	return done
 }

@@ -40,8 +40,8 @@ func (e *Engine) versionOrder(b *bucketRecord) metapb.Order {
 
 // initialReplicationStatus returns replication.Pending if any subscriber in outgoing is a
 // replication target, and "" otherwise.
-func initialReplicationStatus(o *metapb.Outgoing) string {
-	for _, s := range o.GetSubscribers() {
+func initialReplicationStatus(outgoing *metapb.Outgoing) string {
+	for _, s := range outgoing.GetSubscribers() {
 		if strings.HasPrefix(s.Name, ReplicaEvent) {
 			return replication.Pending
 		}
@@ -58,12 +58,12 @@ func (a *Adoption) replicationStatus() string {
 
 // AddSubscriber appends s to the subscribers in outgoing and returns outgoing. If outgoing is nil,
 // a new value is allocated.
-func AddSubscriber(o *metapb.Outgoing, s *metapb.Subscriber) *metapb.Outgoing {
-	if o == nil {
-		o = &metapb.Outgoing{Keep: outbox.MaxEventsPerOutbox, KeepAll: outbox.MaxEventsPerGroup}
+func AddSubscriber(outgoing *metapb.Outgoing, s *metapb.Subscriber) *metapb.Outgoing {
+	if outgoing == nil {
+		outgoing = &metapb.Outgoing{Keep: outbox.MaxEventsPerOutbox, KeepAll: outbox.MaxEventsPerGroup}
 	}
-	o.Subscribers = append(o.Subscribers, s)
-	return o
+	outgoing.Subscribers = append(outgoing.Subscribers, s)
+	return outgoing
 }
 
 // ReplicaExisting is the name of the event with which a bucket scan queues an existing version for

@@ -50,11 +50,11 @@ const maxTimestampMs = 253_402_300_799_999
 // EncodeReplica encodes the description of a version for another cluster. totalParts is the
 // version's number of parts, or 0 if it is not multipart. The parts slice lists the parts that are
 // sent in the same request.
-func EncodeReplica(i *Info, count int, parts []PartInfo) (string, error) {
+func EncodeReplica(info *Info, totalParts int, parts []PartInfo) (string, error) {
 	t := replicaJSON{
-		Count: count,
-		ID:    i.Identity.String(), Null: i.VersionID == nullVersion || i.VersionID == "", Marker: i.DeleteMarker, ModifiedMs: i.ExactModified.UnixMilli(), ETag: i.ETag, Size: i.Size,
-		Encryption: i.SSE.Method != 0, Headers: i.Headers, Metadata: i.Metadata, StorageClass: i.StorageClass, Tags: i.Tags, Hold: i.LegalHold, HoldReleased: i.HoldReleased,
+		Count: totalParts,
+		ID:    info.Identity.String(), Null: info.VersionID == nullVersion || info.VersionID == "", Marker: info.DeleteMarker, ModifiedMs: info.ExactModified.UnixMilli(), ETag: info.ETag, Size: info.Size,
+		Encryption: info.SSE.Method != 0, Headers: info.Headers, Metadata: info.Metadata, StorageClass: info.StorageClass, Tags: info.Tags, Hold: info.LegalHold, HoldReleased: info.HoldReleased,
 	}
 	for _, p := range parts {
 		t.Sizes = append(t.Sizes, p.Size)
@@ -62,13 +62,13 @@ func EncodeReplica(i *Info, count int, parts []PartInfo) (string, error) {
 	if len(parts) > 0 {
 		t.First = parts[0].Number
 	}
-	if !i.Changed.IsZero() {
-		t.ChangedMs = i.Changed.UnixMilli()
+	if !info.Changed.IsZero() {
+		t.ChangedMs = info.Changed.UnixMilli()
 	}
-	if r := i.Retention; r != nil {
+	if r := info.Retention; r != nil {
 		t.Mode, t.UntilMs = r.Mode.String(), r.Until.UnixMilli()
 	}
-	if c := i.Checksum; c != nil {
+	if c := info.Checksum; c != nil {
 		t.Algorithm, t.Type, t.Checksum = c.Algorithm.String(), c.Type.String(), c.Value
 	}
 	b, err := json.Marshal(t)
@@ -128,10 +128,10 @@ func ParseReplica(bucket, key, encoded string, body io.Reader) (*Replica, error)
 
 // splitIntoParts divides body into parts of the given sizes, numbered from firstNumber. The
 // returned parts must be read in order.
-func splitIntoParts(body io.Reader, first int, sizes []int64) []AdoptedPart {
+func splitIntoParts(body io.Reader, firstNumber int, sizes []int64) []AdoptedPart {
 	parts := make([]AdoptedPart, len(sizes))
 	for i, n := range sizes {
-		parts[i] = AdoptedPart{Number: first + i, Open: func(context.Context) (io.ReadCloser, int64, error) {
+		parts[i] = AdoptedPart{Number: firstNumber + i, Open: func(context.Context) (io.ReadCloser, int64, error) {
 			return io.NopCloser(io.LimitReader(body, n)), n, nil
 		}}
 	}

@@ -17,10 +17,10 @@ type multipartSource struct {
 	parts [][]byte
 }
 
-func (a *multipartSource) replica(first, count int) *Replica {
-	r := &Replica{First: first, Count: len(a.parts), Adoption: *newTestAdoption(1, nil)}
+func (s *multipartSource) replica(first, count int) *Replica {
+	r := &Replica{First: first, Count: len(s.parts), Adoption: *newTestAdoption(1, nil)}
 	r.Multipart, r.VerifyETag, r.ETag, r.Parts = true, false, "e-9", nil
-	for i, body := range a.parts {
+	for i, body := range s.parts {
 		if r.Size += int64(len(body)); i+1 >= first && i+1 < first+count {
 			r.Parts = append(r.Parts, newAdoptedPart(i+1, body))
 		}
@@ -29,37 +29,37 @@ func (a *multipartSource) replica(first, count int) *Replica {
 }
 
 // deliver sends the missing parts until the replica is complete, as a source cluster would.
-func (a *multipartSource) deliver() {
-	a.s.t.Helper()
+func (s *multipartSource) deliver() {
+	s.s.t.Helper()
 	missing := 1
 	for tries := 0; missing > 0; tries++ {
 		var err error
-		missing, err = a.s.AcceptReplica(a.s.t.Context(), a.replica(missing, len(a.parts)))
-		must(a.s.t, err)
+		missing, err = s.s.AcceptReplica(s.s.t.Context(), s.replica(missing, len(s.parts)))
+		must(s.s.t, err)
 		if tries > 3 {
-			a.s.t.Fatalf("part %d is still missing", missing)
+			s.s.t.Fatalf("part %d is still missing", missing)
 		}
 	}
 }
 
 // assertReplicated checks that the object is readable and that no extra versions or uploads remain.
-func (a *multipartSource) assertReplicated() {
-	a.s.t.Helper()
-	if got, _, err := a.s.get(GetRequest{Key: "k"}); err != nil || !bytes.Equal(got, slices.Concat(a.parts...)) {
-		a.s.t.Errorf("the replica has %d bytes, %v", len(got), err)
+func (s *multipartSource) assertReplicated() {
+	s.s.t.Helper()
+	if got, _, err := s.s.get(GetRequest{Key: "k"}); err != nil || !bytes.Equal(got, slices.Concat(s.parts...)) {
+		s.s.t.Errorf("the replica has %d bytes, %v", len(got), err)
 	}
-	if all := a.s.listAllVersions(10, false); len(all) != 1 {
-		a.s.t.Errorf("got versions %q, want exactly one", all)
+	if all := s.s.listAllVersions(10, false); len(all) != 1 {
+		s.s.t.Errorf("got versions %q, want exactly one", all)
 	}
-	if up := a.uploads(); len(up) > 0 {
-		a.s.t.Errorf("leftover uploads: %+v", up)
+	if up := s.uploads(); len(up) > 0 {
+		s.s.t.Errorf("leftover uploads: %+v", up)
 	}
 }
 
-func (a *multipartSource) uploads() []UploadEntry {
-	a.s.t.Helper()
-	page, err := a.s.ListUploads(a.s.t.Context(), ListUploadsRequest{Bucket: "b", Limit: 10})
-	must(a.s.t, err)
+func (s *multipartSource) uploads() []UploadEntry {
+	s.s.t.Helper()
+	page, err := s.s.ListUploads(s.s.t.Context(), ListUploadsRequest{Bucket: "b", Limit: 10})
+	must(s.s.t, err)
 	return page.Entries
 }
 
@@ -124,12 +124,12 @@ type uploadQueryHook struct {
 	first func()
 }
 
-func (a *uploadQueryHook) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
-	if first := a.first; first != nil && (q.GetListUploads() != nil || q.GetGetUpload() != nil) {
-		a.first = nil
+func (h *uploadQueryHook) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
+	if first := h.first; first != nil && (q.GetListUploads() != nil || q.GetGetUpload() != nil) {
+		h.first = nil
 		first()
 	}
-	return a.Metadata.Query(ctx, group, q)
+	return h.Metadata.Query(ctx, group, q)
 }
 
 // TestRetriedReplicaCreatesOneVersion covers an early retry that finds no version just before the

@@ -14,7 +14,7 @@ import (
 // shards. If there is no majority or the MD5 does not match, it tries every combination of shards.
 // Each combination is applied to all inconsistent stripes of a part. The md5Matched argument
 // indicates whether a normal read of the parts matched the MD5.
-func (e *Engine) findCorruptShards(ctx context.Context, span md5Span, md5Matched bool, sink io.Writer, repairing *corruptDataIDs) error {
+func (e *Engine) findCorruptShards(ctx context.Context, span md5Span, md5Matched bool, sink io.Writer, corruptIDs *corruptDataIDs) error {
 	var refs []fanout.Ref
 	for _, useMajority := range []bool{true, false} {
 		search := fanout.NewSearch(md5.New(), useMajority)
@@ -29,7 +29,7 @@ func (e *Engine) findCorruptShards(ctx context.Context, span md5Span, md5Matched
 				// If a read returned corrupt data although all shards are intact, the corruption
 				// must be in a cache.
 				if stripes := corrupt[ref.Data]; len(stripes) > 0 || len(corrupt) == 0 && !md5Matched {
-					e.repairShards(ref, stripes, repairing)
+					e.repairShards(ref, stripes, corruptIDs)
 				}
 			}
 			return nil

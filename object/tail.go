@@ -16,7 +16,7 @@ import (
 // browser form upload. It stores the first r.Size bytes, where r.Size is a lower bound on the
 // length, and then calls readTail to get the short remainder. The object is stored in up to two
 // parts but appears to readers as a single-part object.
-func (e *Engine) PutWithTail(ctx context.Context, r PutRequest, tail func() ([]byte, error)) (PutResult, error) {
+func (e *Engine) PutWithTail(ctx context.Context, r PutRequest, readTail func() ([]byte, error)) (PutResult, error) {
 	t, err := e.resolveTarget(ctx, r.Bucket, r.Key)
 	if err != nil {
 		return PutResult{}, err
@@ -34,7 +34,7 @@ func (e *Engine) PutWithTail(ctx context.Context, r PutRequest, tail func() ([]b
 		r.Checksum = requestChecksum(metapb.Checksum_CRC64NVME)
 	}
 	objectDigests := newDigests(hasMD5ETag(envelope) || r.ContentMD5 != nil, false, r.Checksum)
-	pieces, err := e.storeBodyAndTail(ctx, bodySpec{group: t.group, body: r.Body, size: r.Size, objectKey: objectKey}, objectDigests, tail)
+	pieces, err := e.storeBodyAndTail(ctx, bodySpec{group: t.group, body: r.Body, size: r.Size, objectKey: objectKey}, objectDigests, readTail)
 	var m *metapb.Manifest
 	var sum []byte
 	if err == nil {
@@ -78,23 +78,23 @@ func (e *Engine) buildJoinedManifest(version id.Version, pieces []storedPart, r 
 
 // storeBodyAndTail stores the body and its tail as separate parts, and feeds both to objectDigests.
 // On error it returns the parts stored so far, which the caller must discard.
-func (e *Engine) storeBodyAndTail(ctx context.Context, c bodySpec, objectDigests *digests, tail func() ([]byte, error)) ([]storedPart, error) {
-	c.number, c.body = 1, io.TeeReader(c.body, digestWriter{objectDigests})
-	first, err := e.storeBody(ctx, c)
+func (e *Engine) storeBodyAndTail(ctx context.Context, spec bodySpec, objectDigests *digests, readTail func() ([]byte, error)) ([]storedPart, error) {
+	spec.number, spec.body = 1, io.TeeReader(spec.body, digestWriter{objectDigests})
+	first, err := e.storeBody(ctx, spec)
 	if err != nil {
 		return nil, err
 	}
 	pieces := []storedPart{first}
-	rest, err := tail()
+	rest, err := readTail()
 	if err != nil || len(rest) == 0 {
 		return pieces, err
 	}
-	if c.size+int64(len(rest)) > MaxPutSize {
+	if spec.size+int64(len(rest)) > MaxPutSize {
 		return pieces, kind.New(kind.EntityTooLarge, "Your proposed upload exceeds the maximum allowed size")
 	}
 	objectDigests.write(rest)
-	c.number, c.body, c.size = 2, bytes.NewReader(rest), int64(len(rest))
-	second, err := e.storeBody(ctx, c)
+	spec.number, spec.body, spec.size = 2, bytes.NewReader(rest), int64(len(rest))
+	second, err := e.storeBody(ctx, spec)
 	if err != nil {
 		return pieces, err
 	}

@@ -146,53 +146,53 @@ func newFaultFixture(t *testing.T) *faultFixture {
 }
 
 // injectFaults replaces the given drives with faulty copies until restore is called.
-func (p *faultFixture) injectFaults(indexes []int, faults []driveFault) (restore func()) {
+func (f *faultFixture) injectFaults(indexes []int, faults []driveFault) (restore func()) {
 	var opened []*drive.Drive
 	var good []node.Drive
 	// removed by restore, since a run can create hundreds
-	base, err := os.MkdirTemp(filepath.Dir(p.dirs[0]), "harmed")
-	must(p.t, err)
+	base, err := os.MkdirTemp(filepath.Dir(f.dirs[0]), "harmed")
+	must(f.t, err)
 	for n, i := range indexes {
 		name := id.Drive{byte(i + 1)}
-		old, _ := p.routes.Drive(name)
+		old, _ := f.routes.Drive(name)
 		good = append(good, old)
-		p.routes.Remove(name)
+		f.routes.Remove(name)
 		if faults[n].missing {
 			continue
 		}
 		dir := filepath.Join(base, fmt.Sprint("d", i))
-		must(p.t, os.CopyFS(dir, os.DirFS(p.dirs[i])))
+		must(f.t, os.CopyFS(dir, os.DirFS(f.dirs[i])))
 		if faults[n].files != nil {
-			faults[n].files(p.t, p, i, dir)
+			faults[n].files(f.t, f, i, dir)
 		}
 		faulty := vfs.NewFaulty(vfs.OS{}, nil)
-		if d, err := openDrive(p.t, dir, i, faulty); err == nil { // a drive that fails to open counts as missing
+		if d, err := openDrive(f.t, dir, i, faulty); err == nil { // a drive that fails to open counts as missing
 			faulty.SetFaults(faults[n].call)
 			opened = append(opened, d)
-			p.routes.Add(d)
+			f.routes.Add(d)
 		}
 	}
 	return func() {
 		for _, d := range good {
-			p.routes.Add(d)
+			f.routes.Add(d)
 		}
 		for _, d := range opened {
 			_ = d.Close() // drives that were taken offline may return an error
 		}
-		must(p.t, os.RemoveAll(base))
+		must(f.t, os.RemoveAll(base))
 	}
 }
 
 // verifyAllObjects reads every object and fails the test if any returned data is corrupt. It
 // returns read errors to the caller, which may expect them.
-func (p *faultFixture) verifyAllObjects(what string) (err error) {
-	for key, body := range p.bodies {
-		got, _, e := p.get(GetRequest{Key: key})
+func (f *faultFixture) verifyAllObjects(what string) (err error) {
+	for key, body := range f.bodies {
+		got, _, e := f.get(GetRequest{Key: key})
 		if e != nil {
 			err = e
 		}
 		if e == nil && !bytes.Equal(got, body) || !bytes.HasPrefix(body, got) {
-			p.t.Fatalf("%s: %s returned corrupt data", what, key)
+			f.t.Fatalf("%s: %s returned corrupt data", what, key)
 		}
 	}
 	return err

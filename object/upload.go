@@ -159,19 +159,19 @@ func (e *Engine) partGrowth(ctx context.Context, t target, u *metapb.Upload, p *
 // all of its parts. If the upload has no algorithm, the completed object gets a CRC64NVME. In that
 // case, needCRC reports whether a CRC64NVME must be computed for the part in addition to the
 // checksum that the client requested.
-func choosePartChecksum(u *metapb.Upload, c *Checksum) (_ *Checksum, combine bool, _ error) {
+func choosePartChecksum(u *metapb.Upload, requested *Checksum) (_ *Checksum, needCRC bool, _ error) {
 	none := u.ChecksumAlgorithm == metapb.Checksum_NONE
 	switch {
-	case none && c == nil:
+	case none && requested == nil:
 		return requestChecksum(metapb.Checksum_CRC64NVME), false, nil
 	case none:
-		return c, c.Algorithm != metapb.Checksum_CRC64NVME, nil
-	case c == nil:
+		return requested, requested.Algorithm != metapb.Checksum_CRC64NVME, nil
+	case requested == nil:
 		return requestChecksum(u.ChecksumAlgorithm), false, nil
-	case c.Algorithm != u.ChecksumAlgorithm:
-		return nil, false, kind.New(kind.InvalidRequest, "Checksum Type mismatch occurred, expected checksum Type: %s, actual checksum Type: %s", lowercaseAlgorithm(u.ChecksumAlgorithm), lowercaseAlgorithm(c.Algorithm))
+	case requested.Algorithm != u.ChecksumAlgorithm:
+		return nil, false, kind.New(kind.InvalidRequest, "Checksum Type mismatch occurred, expected checksum Type: %s, actual checksum Type: %s", lowercaseAlgorithm(u.ChecksumAlgorithm), lowercaseAlgorithm(requested.Algorithm))
 	}
-	return c, false, nil
+	return requested, false, nil
 }
 
 func newPartInfo(p *metapb.Part, sum []byte) PartInfo {

@@ -104,18 +104,18 @@ const writersPageSize = 1000
 // UsageByWriter returns the total usage of a bucket and the usage of each writer, keyed by
 // Attributes.Writer. Data stored by replication, by an import or by an older release has no writer
 // and appears only in the total.
-func (e *Engine) UsageByWriter(ctx context.Context, bucket string) (all Usage, byWriter map[string]Usage, err error) {
+func (e *Engine) UsageByWriter(ctx context.Context, bucket string) (bucketUsage Usage, byWriter map[string]Usage, err error) {
 	total, err := e.Usage(ctx, bucket)
 	if err != nil || e.protocolLevel() < release.Writers {
 		return total, nil, err
 	}
 	b, err := e.lookupBucket(ctx, bucket)
 	if err != nil {
-		return all, nil, err
+		return bucketUsage, nil, err
 	}
 	// Query the object totals again together with the per-writer usage, so that both come from the
 	// same snapshot.
-	all, byWriter = Usage{UploadBytes: total.UploadBytes, Quota: total.Quota}, map[string]Usage{}
+	bucketUsage, byWriter = Usage{UploadBytes: total.UploadBytes, Quota: total.Quota}, map[string]Usage{}
 	var mu sync.Mutex
 	err = e.forEachGroup(ctx, func(ctx context.Context, group uint32) error {
 		for q := (&metapb.GetUsage{Writers: writersPageSize}); ; {
@@ -125,7 +125,7 @@ func (e *Engine) UsageByWriter(ctx context.Context, bucket string) (all Usage, b
 			}
 			mu.Lock()
 			if q.WriterAfter == "" {
-				all = all.plus(a.Usage)
+				bucketUsage = bucketUsage.plus(a.Usage)
 			}
 			for _, w := range a.Writers {
 				byWriter[w.Writer] = byWriter[w.Writer].plus(w.Usage)
@@ -137,14 +137,14 @@ func (e *Engine) UsageByWriter(ctx context.Context, bucket string) (all Usage, b
 			}
 		}
 	})
-	return all, byWriter, err
+	return bucketUsage, byWriter, err
 }
 
-func (u Usage) plus(more *metapb.Usage) Usage {
-	u.Objects += int64(more.Objects)
-	u.Versions += int64(more.Versions)
-	u.DeleteMarkers += int64(more.DeleteMarkers)
-	u.Bytes += int64(more.Bytes)
+func (u Usage) plus(other *metapb.Usage) Usage {
+	u.Objects += int64(other.Objects)
+	u.Versions += int64(other.Versions)
+	u.DeleteMarkers += int64(other.DeleteMarkers)
+	u.Bytes += int64(other.Bytes)
 	return u
 }
 
@@ -280,7 +280,7 @@ func (e *Engine) transferQuota(ctx context.Context, t target, bytes uint64) erro
 // reclaimQuota takes at least neededBytes of quota from the groups other than exceptGroup, starting
 // with the group that has the most unused quota. It takes at least half of a group's unused share,
 // so that the next request does not need another transfer.
-func (e *Engine) reclaimQuota(ctx context.Context, b bucketRecord, except uint32, shares []*metapb.Usage, revision, need uint64) (taken uint64, err error) {
+func (e *Engine) reclaimQuota(ctx context.Context, b bucketRecord, exceptGroup uint32, shares []*metapb.Usage, revision, neededBytes uint64) (taken uint64, err error) {
 	order := make([]int, len(shares))
 	for i := range order {
 		order[i] = i
@@ -289,13 +289,13 @@ func (e *Engine) reclaimQuota(ctx context.Context, b bucketRecord, except uint32
 	for _, i := range order {
 		group := meta.SystemGroup + 1 + uint32(i)
 		spare := unusedQuota(shares[i])
-		if group == except || spare == 0 {
+		if group == exceptGroup || spare == 0 {
 			continue
 		}
-		if taken >= need {
+		if taken >= neededBytes {
 			break
 		}
-		res, err := e.applyQuotaGrant(ctx, b, group, &metapb.GrantQuota{QuotaRevision: revision, TakeBytes: min(max(need-taken, spare/2), spare)})
+		res, err := e.applyQuotaGrant(ctx, b, group, &metapb.GrantQuota{QuotaRevision: revision, TakeBytes: min(max(neededBytes-taken, spare/2), spare)})
 		if err != nil {
 			return taken, err
 		}

@@ -30,7 +30,7 @@ type VerifyStats struct {
 // objects that need an SSE-C key. If parity alone cannot identify the corrupt shards of an object,
 // VerifyObjects uses the checksum to find them and starts rebuilding them. All data is also written
 // to sink, which can throttle the scan.
-func (e *Engine) VerifyObjects(ctx context.Context, group uint32, sink io.Writer, onProgress func(part float64)) (VerifyStats, error) {
+func (e *Engine) VerifyObjects(ctx context.Context, group uint32, sink io.Writer, onProgress func(fraction float64)) (VerifyStats, error) {
 	var stats VerifyStats
 	for after := ""; ; {
 		buckets, more, err := e.ListBuckets(ctx, "", after, bucketPageSize)
@@ -126,14 +126,14 @@ func (e *Engine) verifyVersion(ctx context.Context, t target, entry *metapb.Entr
 
 // verifyAndRepair reads an object in full. Whenever it finds corrupt shards, it waits for them to
 // be rebuilt and reads the object again.
-func (e *Engine) verifyAndRepair(ctx context.Context, f resolvedVersion, sink io.Writer) (err error) {
+func (e *Engine) verifyAndRepair(ctx context.Context, version resolvedVersion, sink io.Writer) (err error) {
 	for range maxVerifyAttempts {
 		var corrupt corruptDataIDs
-		f.corrupt = &corrupt
-		if f.key != nil {
-			_, err = e.streamObject(ctx, f, 0, f.Size, sink) // verified by the authentication tag of each chunk
+		version.corrupt = &corrupt
+		if version.key != nil {
+			_, err = e.streamObject(ctx, version, 0, version.Size, sink) // verified by the authentication tag of each chunk
 		} else {
-			err = e.verifyUnencrypted(ctx, f, sink)
+			err = e.verifyUnencrypted(ctx, version, sink)
 		}
 		if err != nil || len(corrupt) == 0 {
 			return err
@@ -169,8 +169,8 @@ const maxVerifyAttempts = 10
 
 // verifyUnencrypted verifies an unencrypted object against its MD5. A multipart object is verified
 // part by part.
-func (e *Engine) verifyUnencrypted(ctx context.Context, f resolvedVersion, sink io.Writer) error {
-	m := f.manifest
+func (e *Engine) verifyUnencrypted(ctx context.Context, version resolvedVersion, sink io.Writer) error {
+	m := version.manifest
 	defer e.readers.register(m.Parts)()
 	if !m.Multipart {
 		// Accept the ETag of either the object or its part, because neither is always an MD5. Parts
@@ -180,10 +180,10 @@ func (e *Engine) verifyUnencrypted(ctx context.Context, f resolvedVersion, sink 
 		if len(m.Parts) == 1 {
 			etags = append(etags, m.Parts[0].Etag)
 		}
-		return e.verifySpan(ctx, md5Span{m.Parts, etags}, sink, f.corrupt)
+		return e.verifySpan(ctx, md5Span{m.Parts, etags}, sink, version.corrupt)
 	}
 	for i, p := range m.Parts {
-		if err := e.verifySpan(ctx, md5Span{m.Parts[i : i+1], []string{p.Etag}}, sink, f.corrupt); err != nil {
+		if err := e.verifySpan(ctx, md5Span{m.Parts[i : i+1], []string{p.Etag}}, sink, version.corrupt); err != nil {
 			return err
 		}
 	}
@@ -200,10 +200,10 @@ func (s md5Span) matches(sum hash.Hash) bool {
 	return slices.Contains(s.etags, hex.EncodeToString(sum.Sum(nil)))
 }
 
-func (e *Engine) verifySpan(ctx context.Context, span md5Span, sink io.Writer, corrupt *corruptDataIDs) error {
+func (e *Engine) verifySpan(ctx context.Context, span md5Span, sink io.Writer, corruptIDs *corruptDataIDs) error {
 	sum := md5.New()
 	for _, p := range span.parts {
-		if err := e.streamPart(ctx, nil, p, 0, int64(p.Size), io.MultiWriter(sum, sink), corrupt); err != nil {
+		if err := e.streamPart(ctx, nil, p, 0, int64(p.Size), io.MultiWriter(sum, sink), corruptIDs); err != nil {
 			return err
 		}
 	}
@@ -215,5 +215,5 @@ func (e *Engine) verifySpan(ctx context.Context, span md5Span, sink io.Writer, c
 	if md5Matched && !slices.ContainsFunc(span.parts, e.suspects.containsPart) {
 		return nil
 	}
-	return e.findCorruptShards(ctx, span, md5Matched, sink, corrupt)
+	return e.findCorruptShards(ctx, span, md5Matched, sink, corruptIDs)
 }

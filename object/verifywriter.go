@@ -30,50 +30,50 @@ type verifyingWriter struct {
 // newVerifyingWriter returns a writer that verifies the version's data against its checksum. It
 // returns nil for range reads and for objects without a checksum. It also returns nil for encrypted
 // objects, which are verified by their authentication tags.
-func (f *resolvedVersion) newVerifyingWriter(off, n int64, w io.Writer) *verifyingWriter {
-	c := f.manifest.Checksum
+func (v *resolvedVersion) newVerifyingWriter(off, n int64, w io.Writer) *verifyingWriter {
+	c := v.manifest.Checksum
 	p := &verifyingWriter{w: w, sum: c.GetAlgorithm().NewHash(), want: c.GetValue(), remaining: n}
-	if f.key != nil || off != 0 || n != f.Size || n == 0 || p.sum == nil || len(p.want) != p.sum.Size() {
+	if v.key != nil || off != 0 || n != v.Size || n == 0 || p.sum == nil || len(p.want) != p.sum.Size() {
 		return nil
 	}
 	if c.Type == metapb.Checksum_COMPOSITE {
-		if len(f.manifest.Parts) != int(c.Parts) {
+		if len(v.manifest.Parts) != int(c.Parts) {
 			return nil
 		}
-		p.composite, p.parts = c.Algorithm.NewHash(), f.manifest.Parts
+		p.composite, p.parts = c.Algorithm.NewHash(), v.manifest.Parts
 	}
 	return p
 }
 
 // Write implements io.Writer.
-func (p *verifyingWriter) Write(b []byte) (int, error) {
-	if p.err != nil {
-		return 0, p.err
+func (w *verifyingWriter) Write(b []byte) (int, error) {
+	if w.err != nil {
+		return 0, w.err
 	}
 	racecheck.Reads(b)
-	p.updateHash(b)
-	if p.remaining -= int64(len(b)); p.remaining == 0 && !bytes.Equal(p.checksum(), p.want) {
-		p.err = kind.New(kind.Corrupt, "the object's data does not match its stored checksum; its shards are being checked, retry the request")
-		return 0, p.err
+	w.updateHash(b)
+	if w.remaining -= int64(len(b)); w.remaining == 0 && !bytes.Equal(w.checksum(), w.want) {
+		w.err = kind.New(kind.Corrupt, "the object's data does not match its stored checksum; its shards are being checked, retry the request")
+		return 0, w.err
 	}
-	return p.w.Write(b)
+	return w.w.Write(b)
 }
 
-func (p *verifyingWriter) updateHash(b []byte) {
-	for p.composite != nil && len(p.parts) > 0 && uint64(len(b)) >= p.parts[0].Size-p.partOffset {
-		end := p.parts[0].Size - p.partOffset
-		p.sum.Write(b[:end])
-		p.composite.Write(p.sum.Sum(nil))
-		p.sum.Reset()
-		b, p.parts, p.partOffset = b[end:], p.parts[1:], 0
+func (w *verifyingWriter) updateHash(b []byte) {
+	for w.composite != nil && len(w.parts) > 0 && uint64(len(b)) >= w.parts[0].Size-w.partOffset {
+		end := w.parts[0].Size - w.partOffset
+		w.sum.Write(b[:end])
+		w.composite.Write(w.sum.Sum(nil))
+		w.sum.Reset()
+		b, w.parts, w.partOffset = b[end:], w.parts[1:], 0
 	}
-	p.sum.Write(b)
-	p.partOffset += uint64(len(b))
+	w.sum.Write(b)
+	w.partOffset += uint64(len(b))
 }
 
-func (p *verifyingWriter) checksum() []byte {
-	if p.composite != nil {
-		return p.composite.Sum(nil)
+func (w *verifyingWriter) checksum() []byte {
+	if w.composite != nil {
+		return w.composite.Sum(nil)
 	}
-	return p.sum.Sum(nil)
+	return w.sum.Sum(nil)
 }

@@ -18,9 +18,9 @@ const nullVersion = "null"
 
 // formatVersionID returns the version ID as shown by the S3 API. It returns "" for a bucket that
 // has never had versioning enabled.
-func formatVersionID(m *metapb.Manifest, v metapb.Versioning) string {
+func formatVersionID(m *metapb.Manifest, versioning metapb.Versioning) string {
 	switch {
-	case m == nil || v == metapb.Versioning_UNVERSIONED && m.NullVersion:
+	case m == nil || versioning == metapb.Versioning_UNVERSIONED && m.NullVersion:
 		return ""
 	case m.NullVersion:
 		return nullVersion
@@ -30,8 +30,8 @@ func formatVersionID(m *metapb.Manifest, v metapb.Versioning) string {
 
 // formatNewVersionID returns the version ID to report for a write. If versioning is suspended, AWS
 // reports the ID "null" for reads but no ID for writes.
-func formatNewVersionID(version []byte, v metapb.Versioning) string {
-	if v != metapb.Versioning_ENABLED {
+func formatNewVersionID(version []byte, versioning metapb.Versioning) string {
+	if versioning != metapb.Versioning_ENABLED {
 		return ""
 	}
 	return hex.EncodeToString(version)
@@ -245,7 +245,7 @@ func (e *Engine) queryVersion(ctx context.Context, t target, version string, q *
 
 // parseVersionID parses an S3 version ID. It also accepts the UUID form with dashes, which clients
 // use for objects imported from MinIO.
-func parseVersionID(s string) (version []byte, null bool, err error) {
+func parseVersionID(s string) (version []byte, isNull bool, err error) {
 	if s == "null" {
 		return nil, true, nil
 	}

@@ -45,13 +45,13 @@ func (b *Bucket) toProto() *metapb.Bucket {
 }
 
 // saveBuckets writes the settings of all known buckets to the buckets file in dir.
-func saveBuckets(dir string, all map[string]*metapb.Bucket) error {
-	if len(all) == 0 { // keep the file from an earlier run, if any
+func saveBuckets(dir string, buckets map[string]*metapb.Bucket) error {
+	if len(buckets) == 0 { // keep the file from an earlier run, if any
 		return nil
 	}
 	var list []Bucket
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		list = append(list, bucketFromProto(all[name]))
+	for _, name := range slices.Sorted(maps.Keys(buckets)) {
+		list = append(list, bucketFromProto(buckets[name]))
 	}
 	text, err := json.MarshalIndent(list, "", "\t")
 	if err != nil {

@@ -72,9 +72,9 @@ func (f *Folder) Close() error {
 }
 
 // Put implements Target.
-func (f *Folder) Put(ctx context.Context, v *Item) error {
-	if v.DeleteMarker {
-		f.vacatePlainPath(v.Entry)
+func (f *Folder) Put(ctx context.Context, item *Item) error {
+	if item.DeleteMarker {
+		f.vacatePlainPath(item.Entry)
 		return nil
 	}
 	name := path.Join(f.tempDir(), fmt.Sprint(f.tempCounter.Add(1)))
@@ -83,37 +83,37 @@ func (f *Folder) Put(ctx context.Context, v *Item) error {
 		return err
 	}
 	defer func() { _ = f.root.Remove(name) }()
-	err = v.Read(ctx, file, 0, v.NumParts)
+	err = item.Read(ctx, file, 0, item.NumParts)
 	if closed := file.Close(); err == nil && closed != nil {
 		err = targetError{closed}
 	}
 	if err != nil {
 		return err
 	}
-	if err := f.root.Chtimes(name, v.Modified, v.Modified); err != nil {
+	if err := f.root.Chtimes(name, item.Modified, item.Modified); err != nil {
 		return err
 	}
-	f.vacatePlainPath(v.Entry)
-	for _, to := range candidatePaths(v.Entry) {
-		if v.State == Sealed {
+	f.vacatePlainPath(item.Entry)
+	for _, to := range candidatePaths(item.Entry) {
+		if item.State == Sealed {
 			to += sealedSuffix
 		}
 		if err = f.publish(name, to); err == nil {
-			v.File = to
-			f.removeSealedCopy(v)
+			item.File = to
+			f.removeSealedCopy(item)
 			return nil
 		}
 	}
-	return fmt.Errorf("cannot create a file for %s/%s: %w", v.Bucket, v.Key, err)
+	return fmt.Errorf("cannot create a file for %s/%s: %w", item.Bucket, item.Key, err)
 }
 
 // removeSealedCopy removes the encrypted copy of a version that an earlier run saved because it
 // lacked the key.
-func (f *Folder) removeSealedCopy(v *Item) {
-	if v.Encryption == "" || v.State == Sealed {
+func (f *Folder) removeSealedCopy(item *Item) {
+	if item.Encryption == "" || item.State == Sealed {
 		return
 	}
-	sealed := *v.Entry
+	sealed := *item.Entry
 	sealed.State = Sealed
 	for _, to := range candidatePaths(&sealed) {
 		_ = f.root.Remove(to + sealedSuffix) // usually does not exist
@@ -123,17 +123,17 @@ func (f *Folder) removeSealedCopy(v *Item) {
 // candidatePaths returns the paths at which a version can be saved, in order of preference.
 // Fallbacks are needed because a path can be invalid or already in use. For example, a file cannot
 // also be a directory, and some file systems ignore case.
-func candidatePaths(v *Entry) (all []string) {
-	if isValidFilePath(v.Key) {
-		if v.Newest && v.State != Sealed {
-			all = append(all, plainPath(v))
+func candidatePaths(entry *Entry) (paths []string) {
+	if isValidFilePath(entry.Key) {
+		if entry.Newest && entry.State != Sealed {
+			paths = append(paths, plainPath(entry))
 		}
-		all = append(all, path.Join(AuxDirName, "versions", v.Bucket, v.Key, v.Version))
+		paths = append(paths, path.Join(AuxDirName, "versions", entry.Bucket, entry.Key, entry.Version))
 	}
-	sum := sha256.Sum256([]byte(v.Key))
-	last := path.Join(AuxDirName, "keys", v.Bucket, hex.EncodeToString(sum[:]), v.Version)
+	sum := sha256.Sum256([]byte(entry.Key))
+	last := path.Join(AuxDirName, "keys", entry.Bucket, hex.EncodeToString(sum[:]), entry.Version)
 	// a key can have several null versions
-	return append(all, last, fmt.Sprintf("%s-%d", last, v.Modified.UnixMilli()))
+	return append(paths, last, fmt.Sprintf("%s-%d", last, entry.Modified.UnixMilli()))
 }
 
 // isValidFilePath reports whether key can be used as a relative file path.
@@ -148,13 +148,13 @@ func isValidFilePath(key string) bool {
 
 // linkNoReplace makes the file src available at the path dst. It fails if a file with different
 // content already exists there.
-func (f *Folder) linkNoReplace(name, to string) error {
-	if err := f.root.MkdirAll(path.Dir(to), privateDirMode); err != nil {
+func (f *Folder) linkNoReplace(src, dst string) error {
+	if err := f.root.MkdirAll(path.Dir(dst), privateDirMode); err != nil {
 		return err
 	}
-	err := f.root.Link(name, to) // unlike rename, link never overwrites
+	err := f.root.Link(src, dst) // unlike rename, link never overwrites
 	if errors.Is(err, fs.ErrExist) {
-		if f.sameContent(name, to) { // saved by a run that stopped before updating the list
+		if f.sameContent(src, dst) { // saved by a run that stopped before updating the list
 			return nil
 		}
 		return err
@@ -163,11 +163,11 @@ func (f *Folder) linkNoReplace(name, to string) error {
 		return nil
 	}
 	// The file system may not support hard links. Reserve the path, then rename.
-	file, err := f.root.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, privateFileMode)
+	file, err := f.root.OpenFile(dst, os.O_CREATE|os.O_EXCL|os.O_WRONLY, privateFileMode)
 	if err != nil {
 		return err
 	}
-	return errors.Join(file.Close(), f.root.Rename(name, to))
+	return errors.Join(file.Close(), f.root.Rename(src, dst))
 }
 
 func (f *Folder) sameContent(a, b string) bool {

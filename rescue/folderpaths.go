@@ -87,15 +87,15 @@ func (f *Folder) Withdraw(e *Entry) error {
 
 // vacatePlainPath moves an older version's file away from BUCKET/KEY, so that the given version can
 // be saved there. Files that the rescue did not create are never moved.
-func (f *Folder) vacatePlainPath(v *Entry) {
-	h, ok := f.plainPathOwners[xxh3.HashString128(plainPath(v))]
-	if !ok || !v.Newest || h.modified.After(v.Modified) {
+func (f *Folder) vacatePlainPath(entry *Entry) {
+	h, ok := f.plainPathOwners[xxh3.HashString128(plainPath(entry))]
+	if !ok || !entry.Newest || h.modified.After(entry.Modified) {
 		return
 	}
-	old := Entry{Bucket: v.Bucket, Key: v.Key, Version: h.version, Modified: h.modified}
+	old := Entry{Bucket: entry.Bucket, Key: entry.Key, Version: h.version, Modified: h.modified}
 	// on failure, Put saves the version at a fallback path
-	if f.linkNoReplace(plainPath(v), noncurrentPath(&old)) == nil {
-		_ = f.root.Remove(plainPath(v))
-		v.movedOlderFile = true
+	if f.linkNoReplace(plainPath(entry), noncurrentPath(&old)) == nil {
+		_ = f.root.Remove(plainPath(entry))
+		entry.movedOlderFile = true
 	}
 }

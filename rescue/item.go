@@ -17,7 +17,7 @@ import (
 type Target interface {
 	// Put stores a version and records its location in the item's Entry. A *RejectedError affects
 	// only this version; any other error aborts the run.
-	Put(ctx context.Context, v *Item) error
+	Put(ctx context.Context, item *Item) error
 	// Withdraw retracts a version that an earlier run stored, after newer metadata has shown that
 	// the version was deleted. If the operator must do this manually, Withdraw returns a
 	// *RejectedError with instructions.
@@ -101,12 +101,12 @@ func (e *sourceError) Unwrap() error { return e.error }
 
 // verifyMD5 reads the sink from offset start to the end and checks that the data has the expected
 // MD5.
-func verifyMD5(w Sink, start int64, want string) error {
-	if _, err := w.Seek(start, io.SeekStart); err != nil {
+func verifyMD5(sink Sink, start int64, want string) error {
+	if _, err := sink.Seek(start, io.SeekStart); err != nil {
 		return targetError{err}
 	}
 	sum := md5.New() //nolint:gosec // see the import
-	if _, err := io.Copy(sum, w); err != nil {
+	if _, err := io.Copy(sum, sink); err != nil {
 		return targetError{err}
 	}
 	if hex.EncodeToString(sum.Sum(nil)) != want {

@@ -34,7 +34,7 @@ type keyUnwrapper struct {
 
 // RootKey uses the cluster secret to decrypt the root key that is stored on the drives at the given
 // paths. It is safe to call while the servers are running.
-func RootKey(s secret.Cluster, paths []string) (secret.Cluster, error) {
+func RootKey(clusterSecret secret.Cluster, paths []string) (secret.Cluster, error) {
 	var drives []*disk.Drive
 	for _, path := range paths {
 		d, err := disk.ReadIdentity(path)
@@ -43,7 +43,7 @@ func RootKey(s secret.Cluster, paths []string) (secret.Cluster, error) {
 		}
 		drives = append(drives, d)
 	}
-	return decryptRootKey(s, drives, nil)
+	return decryptRootKey(clusterSecret, drives, nil)
 }
 
 // verifyRootKey returns an error if root is not the root key of the given drives.
@@ -64,9 +64,9 @@ var errRootKeyCorrupt = errors.New("all copies of the root key (keyring.json) ar
 // decryptRootKey decrypts the root key with the cluster secret. It first tries systemCopy, the
 // optional copy from the system group, and then the copy on each drive. See FORMATS.md, "The root
 // key".
-func decryptRootKey(s secret.Cluster, drives []*disk.Drive, systemCopy []byte) (secret.Cluster, error) {
-	if s.IsZero() {
-		return s, nil
+func decryptRootKey(clusterSecret secret.Cluster, drives []*disk.Drive, systemCopy []byte) (secret.Cluster, error) {
+	if clusterSecret.IsZero() {
+		return clusterSecret, nil
 	}
 	copies := [][]byte{systemCopy}
 	for _, d := range drives {
@@ -87,20 +87,20 @@ func decryptRootKey(s secret.Cluster, drives []*disk.Drive, systemCopy []byte) (
 			continue
 		}
 		for _, box := range [][]byte{r.Current.Root, r.Next.Root} {
-			if root, err := s.Open(box, "root/"+r.Cluster); err == nil {
+			if root, err := clusterSecret.Open(box, "root/"+r.Cluster); err == nil {
 				return root, nil
 			}
 		}
 		driveFingerprint = r.Current.Secret
-		secretMatches = secretMatches || driveFingerprint == s.Fingerprint() || r.Next.Secret == s.Fingerprint()
+		secretMatches = secretMatches || driveFingerprint == clusterSecret.Fingerprint() || r.Next.Secret == clusterSecret.Fingerprint()
 	}
 	switch {
 	case secretMatches, len(copies) > 1 && driveFingerprint == "":
 		return secret.Cluster{}, errRootKeyCorrupt
 	case driveFingerprint != "":
-		return secret.Cluster{}, fmt.Errorf("the cluster secret (fingerprint %s) does not match the drives (fingerprint %s)", s.Fingerprint(), driveFingerprint)
+		return secret.Cluster{}, fmt.Errorf("the cluster secret (fingerprint %s) does not match the drives (fingerprint %s)", clusterSecret.Fingerprint(), driveFingerprint)
 	}
-	return s, verifyRootKey(s, drives) // in release 0.1.0, the secret is the root key
+	return clusterSecret, verifyRootKey(clusterSecret, drives) // in release 0.1.0, the secret is the root key
 }
 
 // readOnlyKeyStore is a read-only kms.Store that holds the master keys of the built-in KMS.
@@ -116,18 +116,18 @@ func (readOnlyKeyStore) Save(context.Context, string, []byte, []byte) error {
 
 // newKeyUnwrapper returns a keyUnwrapper for the given root key, master keys and SSE-C keys. The
 // vault argument may be nil.
-func newKeyUnwrapper(root secret.Cluster, master [][]byte, vault kms.KMS, customer []*seal.CustomerKey) (*keyUnwrapper, error) {
-	k := &keyUnwrapper{customer: customer, hasVault: vault != nil}
-	if root.IsZero() {
+func newKeyUnwrapper(rootKey secret.Cluster, masterKeys [][]byte, vault kms.KMS, customerKeys []*seal.CustomerKey) (*keyUnwrapper, error) {
+	k := &keyUnwrapper{customer: customerKeys, hasVault: vault != nil}
+	if rootKey.IsZero() {
 		return k, nil
 	}
-	all := make(readOnlyKeyStore, len(master))
-	for i, r := range master {
+	all := make(readOnlyKeyStore, len(masterKeys))
+	for i, r := range masterKeys {
 		if all[i] = append([]byte(nil), r...); len(r) > 1 {
 			all[i][1] = 1 // treat disabled keys as enabled, because there is no server to re-enable them
 		}
 	}
-	builtin, err := kms.NewBuiltin(kms.Config{Secret: root, Store: all, Rand: rand.Reader, Now: time.Now, MaxAge: 1000 * time.Hour, MaxStale: 1000 * time.Hour})
+	builtin, err := kms.NewBuiltin(kms.Config{Secret: rootKey, Store: all, Rand: rand.Reader, Now: time.Now, MaxAge: 1000 * time.Hour, MaxStale: 1000 * time.Hour})
 	if err != nil {
 		return nil, err
 	}
@@ -160,7 +160,7 @@ func (k *keyUnwrapper) unwrapKey(ctx context.Context, v *version) error {
 	return errNoKey
 }
 
-func (k *keyUnwrapper) unwrapManagedKey(ctx context.Context, v *version, place kms.ObjectLocation) error {
+func (k *keyUnwrapper) unwrapManagedKey(ctx context.Context, v *version, location kms.ObjectLocation) error {
 	env := v.manifest.Envelope
 	switch {
 	case k.envelopes == nil:
@@ -172,16 +172,16 @@ func (k *keyUnwrapper) unwrapManagedKey(ctx context.Context, v *version, place k
 	if err != nil {
 		return err
 	}
-	v.objectKey, err = k.envelopes.Unwrap(ctx, toManagedEnvelope(env, pairs), place)
+	v.objectKey, err = k.envelopes.Unwrap(ctx, toManagedEnvelope(env, pairs), location)
 	if err != nil {
 		return fmt.Errorf("master key %q: %w", env.KmsKeyId, err)
 	}
 	return nil
 }
 
-func toManagedEnvelope(env *metapb.Envelope, pairs seal.Context) seal.ManagedEnvelope {
+func toManagedEnvelope(env *metapb.Envelope, encryptionContext seal.Context) seal.ManagedEnvelope {
 	return seal.ManagedEnvelope{
 		Version: env.Version, Salt: env.Salt, WrappedKey: env.WrappedKey, Commitment: env.Commitment,
-		KeyRef: seal.KeyRef{Method: seal.Method(env.Method), KeyID: env.KmsKeyId, Blob: env.KmsBlob, Context: pairs, BucketKey: env.BucketKey},
+		KeyRef: seal.KeyRef{Method: seal.Method(env.Method), KeyID: env.KmsKeyId, Blob: env.KmsBlob, Context: encryptionContext, BucketKey: env.BucketKey},
 	}
 }

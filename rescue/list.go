@@ -66,7 +66,7 @@ func keyHash(e *Entry) xxh3.Uint128 { return xxh3.HashString128(e.Bucket + "\x00
 
 // openList opens or creates the version list in dir. It keeps the entry of a previously saved
 // version only if existsInTarget returns true for it.
-func openList(dir string, ident listIdentity, target Target, has func(*Entry) bool) (*versionList, error) {
+func openList(dir string, ident listIdentity, target Target, existsInTarget func(*Entry) bool) (*versionList, error) {
 	if err := os.MkdirAll(dir, privateDirMode); err != nil {
 		return nil, err
 	}
@@ -78,11 +78,11 @@ func openList(dir string, ident listIdentity, target Target, has func(*Entry) bo
 		return nil, errors.Join(err, lock.Close())
 	}
 	l := &versionList{
-		dir: dir, target: target, existsInTarget: has, lock: lock, recovered: map[xxh3.Uint128]int{}, newer: map[xxh3.Uint128]int{}, reasons: map[xxh3.Uint128]string{}, nullModTimes: map[xxh3.Uint128]int64{},
+		dir: dir, target: target, existsInTarget: existsInTarget, lock: lock, recovered: map[xxh3.Uint128]int{}, newer: map[xxh3.Uint128]int{}, reasons: map[xxh3.Uint128]string{}, nullModTimes: map[xxh3.Uint128]int64{},
 		newNullModTimes: map[xxh3.Uint128]int64{}, sealed: map[xxh3.Uint128]bool{}, decrypted: map[xxh3.Uint128]bool{}, deleted: map[xxh3.Uint128]*Entry{}, flushed: time.Now(),
 	}
 	err = l.rewrite(func(e *Entry) bool {
-		if e.State != Recovered && e.State != Sealed || !has(e) {
+		if e.State != Recovered && e.State != Sealed || !existsInTarget(e) {
 			return false
 		}
 		l.indexEntry(e)

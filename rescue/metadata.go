@@ -77,33 +77,33 @@ func readMetadata(drives []*disk.Drive) (*metadata, error) {
 
 // mayMissCommits reports whether the missing replicas of a group could form a quorum. If so, they
 // may hold commits that none of the available replicas has.
-func mayMissCommits(all []*disk.Replica) bool {
+func mayMissCommits(available []*disk.Replica) bool {
 	voters := 0
-	for _, r := range all {
+	for _, r := range available {
 		voters = max(voters, r.Voters)
 	}
-	return len(all) <= voters-(voters/2+1)
+	return len(available) <= voters-(voters/2+1)
 }
 
 // selectReplicas chooses the replicas from which a group is reconstructed. logSource is the replica
 // with the most recent usable log, and base is a replica on whose records that log can be replayed.
 // upToDate reports whether the log includes the latest command that any replica has seen.
-func selectReplicas(all []*disk.Replica) (records, commands *disk.Replica, upToDate bool) {
-	all = slices.SortedFunc(slices.Values(all), func(a, b *disk.Replica) int {
+func selectReplicas(replicas []*disk.Replica) (base, logSource *disk.Replica, upToDate bool) {
+	replicas = slices.SortedFunc(slices.Values(replicas), func(a, b *disk.Replica) int {
 		return cmp.Or(compareLogPositions(b.Last, a.Last), cmp.Compare(b.Applied, a.Applied))
 	})
 	intact := func(r *disk.Replica) bool { return r.Drive.Corruption == nil }
-	for _, commands := range all {
-		for _, r := range all {
-			if !r.HasBaseState || !commands.ContinuesFrom(r) {
+	for _, logSource := range replicas {
+		for _, r := range replicas {
+			if !r.HasBaseState || !logSource.ContinuesFrom(r) {
 				continue
 			}
-			if records == nil || intact(r) && !intact(records) || intact(r) == intact(records) && r.Applied > records.Applied {
-				records = r
+			if base == nil || intact(r) && !intact(base) || intact(r) == intact(base) && r.Applied > base.Applied {
+				base = r
 			}
 		}
-		if records != nil {
-			return records, commands, !slices.ContainsFunc(all, func(r *disk.Replica) bool { return compareLogPositions(r.LastSeen, commands.Last) > 0 })
+		if base != nil {
+			return base, logSource, !slices.ContainsFunc(replicas, func(r *disk.Replica) bool { return compareLogPositions(r.LastSeen, logSource.Last) > 0 })
 		}
 	}
 	return nil, nil, false
@@ -118,18 +118,18 @@ func compareLogPositions(a, b func() (term, index uint64)) int {
 
 // replayCommands calls the apply callback for each command in the log of logSource that the base
 // replica has not yet applied.
-func replayCommands(records, commands *disk.Replica, apply func(index uint64, cmd *metapb.Command) error) error {
-	return commands.Commands(records.Applied, func(index uint64, b []byte) error {
+func replayCommands(base, logSource *disk.Replica, apply func(index uint64, cmd *metapb.Command) error) error {
+	return logSource.Commands(base.Applied, func(index uint64, b []byte) error {
 		cmd := &metapb.Command{}
 		if err := proto.Unmarshal(b, cmd); err != nil {
-			return fmt.Errorf("command %d of group %d: %w", index, records.Group, err)
+			return fmt.Errorf("command %d of group %d: %w", index, base.Group, err)
 		}
 		return apply(index, cmd)
 	})
 }
 
-func (m *metadata) readSystem(all []*disk.Replica) (err error) {
-	records, commands, upToDate := selectReplicas(all)
+func (m *metadata) readSystem(replicas []*disk.Replica) (err error) {
+	records, commands, upToDate := selectReplicas(replicas)
 	if records == nil {
 		m.system, err = history.NewSystem(nil)
 		m.missing = append(m.missing, systemGroup)
@@ -147,8 +147,8 @@ func (m *metadata) readSystem(all []*disk.Replica) (err error) {
 	return err
 }
 
-func readGroup(number uint32, all []*disk.Replica) *group {
-	records, commands, upToDate := selectReplicas(all)
+func readGroup(number uint32, replicas []*disk.Replica) *group {
+	records, commands, upToDate := selectReplicas(replicas)
 	if records == nil {
 		return nil
 	}
@@ -159,7 +159,7 @@ func readGroup(number uint32, all []*disk.Replica) *group {
 	g.incomplete = g.corrupt || !upToDate
 	g.baseReplica = records
 	_, g.lastIndex = commands.Last()
-	for _, r := range all {
+	for _, r := range replicas {
 		if r.HasBaseState {
 			g.fullReplicas = append(g.fullReplicas, r)
 		}
@@ -172,11 +172,11 @@ const placeholderPrefix = "bucket-"
 
 // bucketByID returns the metadata of a bucket, or a placeholder with a generated name if the
 // metadata is lost.
-func (m *metadata) bucketByID(b id.Bucket) *metapb.Bucket {
-	if m.buckets[b] == nil {
-		m.buckets[b] = &metapb.Bucket{Name: placeholderPrefix + b.String(), Id: b[:], Versioning: metapb.Versioning_ENABLED}
+func (m *metadata) bucketByID(bucketID id.Bucket) *metapb.Bucket {
+	if m.buckets[bucketID] == nil {
+		m.buckets[bucketID] = &metapb.Bucket{Name: placeholderPrefix + bucketID.String(), Id: bucketID[:], Versioning: metapb.Versioning_ENABLED}
 	}
-	return m.buckets[b]
+	return m.buckets[bucketID]
 }
 
 // forEachKey calls the visit callback with the versions of each key, newest first. If
@@ -250,27 +250,27 @@ func (m *metadata) visitMerged(g *group, visit func(versions []*version, deleted
 
 // mergeVersions returns the union of two version lists, newest first. Only the latest null version
 // is kept.
-func mergeVersions(all, older []*metapb.Manifest) []*metapb.Manifest {
-	all = slices.Clone(all)
+func mergeVersions(current, older []*metapb.Manifest) []*metapb.Manifest {
+	current = slices.Clone(current)
 	in := func(list []*metapb.Manifest, v *metapb.Manifest) int {
 		return slices.IndexFunc(list, func(m *metapb.Manifest) bool { return bytes.Equal(m.VersionId, v.VersionId) })
 	}
 	at := 0
 	for _, v := range older {
-		if i := in(all, v); i >= 0 {
+		if i := in(current, v); i >= 0 {
 			at = i + 1
 			continue
 		}
-		if v.NullVersion && slices.ContainsFunc(all, func(m *metapb.Manifest) bool { return m.NullVersion }) {
+		if v.NullVersion && slices.ContainsFunc(current, func(m *metapb.Manifest) bool { return m.NullVersion }) {
 			continue
 		}
-		for at < len(all) && all[at].ModifiedMs > v.ModifiedMs && in(older, all[at]) < 0 {
+		for at < len(current) && current[at].ModifiedMs > v.ModifiedMs && in(older, current[at]) < 0 {
 			at++
 		}
-		all = slices.Insert(all, at, v)
+		current = slices.Insert(current, at, v)
 		at++
 	}
-	return all
+	return current
 }
 
 // visitDeleted visits the deleted versions of g, that is, those that exist only on older replicas.
@@ -306,9 +306,9 @@ func (m *metadata) visitDeleted(g *group, visit func(versions []*version, delete
 	return nil
 }
 
-func (m *metadata) newVersions(bucket id.Bucket, key string, all []*metapb.Manifest) []*version {
-	list := make([]*version, len(all))
-	for i, manifest := range all {
+func (m *metadata) newVersions(bucket id.Bucket, key string, manifests []*metapb.Manifest) []*version {
+	list := make([]*version, len(manifests))
+	for i, manifest := range manifests {
 		list[i] = &version{bucketID: bucket, bucket: m.bucketByID(bucket), key: key, manifest: manifest, newest: i == 0, newerVersions: i}
 	}
 	return list

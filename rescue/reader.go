@@ -66,13 +66,13 @@ func (r *reader) readPart(ctx context.Context, v *version, i int, w Sink) error 
 }
 
 // tryReadPart reads and verifies a part without using the excluded shards.
-func (r *reader) tryReadPart(ctx context.Context, v *version, p *metapb.Part, d *shardSet, exclude []int, check *partVerifier, w io.Writer) error {
-	out := io.MultiWriter(check.reset(), targetWriter{w})
+func (r *reader) tryReadPart(ctx context.Context, v *version, p *metapb.Part, shards *shardSet, exclude []int, verifier *partVerifier, w io.Writer) error {
+	out := io.MultiWriter(verifier.reset(), targetWriter{w})
 	if v.objectKey == nil {
-		if err := d.read(ctx, exclude, func(b []byte) error { _, err := out.Write(b); return err }); err != nil {
+		if err := shards.read(ctx, exclude, func(b []byte) error { _, err := out.Write(b); return err }); err != nil {
 			return err
 		}
-		return check.verify()
+		return verifier.verify()
 	}
 	key, err := v.objectKey.OpenDataKey(p.WrappedKey, p.Number, [16]byte(p.StreamId))
 	if err != nil {
@@ -80,16 +80,16 @@ func (r *reader) tryReadPart(ctx context.Context, v *version, p *metapb.Part, d 
 	}
 	defer key.Zero()
 	opener := seal.NewOpener(key, [16]byte(p.StreamId), int64(p.Size), 0, int64(p.Size), out)
-	if err := d.read(ctx, exclude, opener.Write); err != nil {
+	if err := shards.read(ctx, exclude, opener.Write); err != nil {
 		return err
 	}
 	if err := opener.Close(); err != nil {
 		return err
 	}
-	return check.verify()
+	return verifier.verify()
 }
 
-func readInlinePart(v *version, p *metapb.Part, check *partVerifier, w io.Writer) error {
+func readInlinePart(v *version, p *metapb.Part, verifier *partVerifier, w io.Writer) error {
 	b := p.Inline
 	if v.objectKey != nil {
 		key, err := v.objectKey.OpenDataKey(p.WrappedKey, p.Number, [16]byte(p.StreamId))
@@ -101,8 +101,8 @@ func readInlinePart(v *version, p *metapb.Part, check *partVerifier, w io.Writer
 			return err
 		}
 	}
-	_, _ = check.reset().Write(b)
-	if err := check.verify(); err != nil {
+	_, _ = verifier.reset().Write(b)
+	if err := verifier.verify(); err != nil {
 		return err
 	}
 	_, err := targetWriter{w}.Write(b)
@@ -177,9 +177,9 @@ func (v *version) objectMD5() string {
 }
 
 // reset clears the digests and returns a writer that updates them.
-func (c *partVerifier) reset() io.Writer {
+func (v *partVerifier) reset() io.Writer {
 	all := []io.Writer{io.Discard}
-	for _, h := range []hash.Hash{c.md5, c.sum} {
+	for _, h := range []hash.Hash{v.md5, v.sum} {
 		if h != nil {
 			h.Reset()
 			all = append(all, h)
@@ -188,15 +188,15 @@ func (c *partVerifier) reset() io.Writer {
 	return io.MultiWriter(all...)
 }
 
-func (c *partVerifier) verify() error {
-	if c.sum != nil && !bytes.Equal(c.sum.Sum(nil), c.want) {
+func (v *partVerifier) verify() error {
+	if v.sum != nil && !bytes.Equal(v.sum.Sum(nil), v.want) {
 		return errChecksumMismatch
 	}
-	if c.md5 == nil {
+	if v.md5 == nil {
 		return nil
 	}
-	got := hex.EncodeToString(c.md5.Sum(nil))
-	for _, right := range c.wantMD5s {
+	got := hex.EncodeToString(v.md5.Sum(nil))
+	for _, right := range v.wantMD5s {
 		if got == right {
 			return nil
 		}

@@ -123,6 +123,6 @@ func (m *progressMeter) progress() Progress {
 	return p
 }
 
-func sortProblems(all []Entry) {
-	slices.SortStableFunc(all, func(a, b Entry) int { return slices.Compare([]string{a.Bucket, a.Key}, []string{b.Bucket, b.Key}) })
+func sortProblems(problems []Entry) {
+	slices.SortStableFunc(problems, func(a, b Entry) int { return slices.Compare([]string{a.Bucket, a.Key}, []string{b.Bucket, b.Key}) })
 }

@@ -79,7 +79,7 @@ func Resend(ctx context.Context, dir string, cfg Config) (*Report, error) {
 }
 
 // load reads the saved versions from the list at path, sorted by key and then oldest first.
-func (s *savedDir) load(path string) (all []Entry, err error) {
+func (s *savedDir) load(path string) (entries []Entry, err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -94,29 +94,29 @@ func (s *savedDir) load(path string) (all []Entry, err error) {
 		}
 		switch e.State {
 		case Recovered, Sealed:
-			all = append(all, e)
+			entries = append(entries, e)
 		case Deleted:
 			s.deleted = append(s.deleted, e)
 		}
 	}
 	recovered := map[xxh3.Uint128]bool{}
-	for i := range all {
-		if all[i].State == Recovered {
-			recovered[versionHash(&all[i])] = true
+	for i := range entries {
+		if entries[i].State == Recovered {
+			recovered[versionHash(&entries[i])] = true
 		}
 	}
 	// Drop the Sealed entries of versions that were later decrypted. A run that was killed can
 	// leave such entries behind.
-	all = slices.DeleteFunc(all, func(e Entry) bool { return e.State == Sealed && recovered[versionHash(&e)] })
-	slices.SortStableFunc(all, func(a, b Entry) int {
+	entries = slices.DeleteFunc(entries, func(e Entry) bool { return e.State == Sealed && recovered[versionHash(&e)] })
+	slices.SortStableFunc(entries, func(a, b Entry) int {
 		return cmp.Or(cmp.Compare(a.Bucket, b.Bucket), cmp.Compare(a.Key, b.Key), cmp.Compare(b.Newer, a.Newer), a.Modified.Compare(b.Modified))
 	})
-	return all, lines.Err()
+	return entries, lines.Err()
 }
 
-func (r *run) resend(ctx context.Context, s *savedDir, all []Entry) error {
-	for i := range all {
-		e := &all[i]
+func (r *run) resend(ctx context.Context, s *savedDir, entries []Entry) error {
+	for i := range entries {
+		e := &entries[i]
 		if !r.includesBucket(e.Bucket) {
 			continue
 		}
@@ -128,7 +128,7 @@ func (r *run) resend(ctx context.Context, s *savedDir, all []Entry) error {
 			r.countEntry(e, true)
 			continue
 		}
-		late := slices.ContainsFunc(all[i+1:min(len(all), i+1+e.Newer)], func(o Entry) bool { return o.Key == e.Key && o.Bucket == e.Bucket && r.list.wasRecovered(&o) })
+		late := slices.ContainsFunc(entries[i+1:min(len(entries), i+1+e.Newer)], func(o Entry) bool { return o.Key == e.Key && o.Bucket == e.Bucket && r.list.wasRecovered(&o) })
 		item, err := s.newItem(ctx, e)
 		if err == nil {
 			item.OutOfOrder = late
@@ -232,7 +232,7 @@ func (s *savedDir) decryptParts(v *version, file string, w io.Writer, from, to i
 	return nil
 }
 
-func decryptPart(v *version, p *metapb.Part, from io.Reader, w io.Writer) error {
+func decryptPart(v *version, p *metapb.Part, src io.Reader, w io.Writer) error {
 	key, err := v.objectKey.OpenDataKey(p.WrappedKey, p.Number, [16]byte(p.StreamId))
 	if err != nil {
 		return &sourceError{err}
@@ -241,7 +241,7 @@ func decryptPart(v *version, p *metapb.Part, from io.Reader, w io.Writer) error 
 	opener := seal.NewOpener(key, [16]byte(p.StreamId), int64(p.Size), 0, int64(p.Size), targetWriter{w})
 	b := make([]byte, 1<<20)
 	for {
-		n, err := from.Read(b)
+		n, err := src.Read(b)
 		if err := opener.Write(b[:n]); err != nil {
 			return wrapSourceError(err)
 		}

@@ -26,26 +26,26 @@ type sentKeys struct {
 
 // loadLocked reads the file and opens it for writing, unless it is already open. The caller must
 // hold the mutex.
-func (c *sentKeys) loadLocked() error {
-	if c.file != nil {
+func (k *sentKeys) loadLocked() error {
+	if k.file != nil {
 		return nil
 	}
-	path := filepath.Join(c.dir, sentKeysFileName)
+	path := filepath.Join(k.dir, sentKeysFileName)
 	b, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	c.hashes = map[xxh3.Uint128]bool{}
+	k.hashes = map[xxh3.Uint128]bool{}
 	for r := bytes.NewReader(b); ; {
 		var h [16]byte
 		if n, _ := r.Read(h[:]); n < len(h) {
 			break
 		}
-		c.hashes[hashFromBytes(h)] = true
+		k.hashes[hashFromBytes(h)] = true
 	}
-	c.file, err = os.OpenFile(path, os.O_CREATE|os.O_WRONLY, privateFileMode)
+	k.file, err = os.OpenFile(path, os.O_CREATE|os.O_WRONLY, privateFileMode)
 	if err == nil { // If the last hash is truncated, seek to its start so that it is overwritten.
-		_, err = c.file.Seek(int64(len(b)/16*16), 0)
+		_, err = k.file.Seek(int64(len(b)/16*16), 0)
 	}
 	return err
 }
@@ -60,34 +60,34 @@ func hashFromBytes(b [16]byte) (h xxh3.Uint128) {
 func hashObjectKey(bucket, key string) xxh3.Uint128 { return xxh3.HashString128(bucket + "\x00" + key) }
 
 // has reports whether this run or an earlier run sent the key.
-func (c *sentKeys) has(bucket, key string) (bool, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	err := c.loadLocked()
-	return c.hashes[hashObjectKey(bucket, key)], err
+func (k *sentKeys) has(bucket, key string) (bool, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	err := k.loadLocked()
+	return k.hashes[hashObjectKey(bucket, key)], err
 }
 
-func (c *sentKeys) add(bucket, key string) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if err := c.loadLocked(); err != nil {
+func (k *sentKeys) add(bucket, key string) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if err := k.loadLocked(); err != nil {
 		return err
 	}
 	h := hashObjectKey(bucket, key)
-	if c.hashes[h] {
+	if k.hashes[h] {
 		return nil
 	}
-	c.hashes[h] = true
+	k.hashes[h] = true
 	b := h.Bytes()
-	_, err := c.file.Write(b[:])
+	_, err := k.file.Write(b[:])
 	return err
 }
 
-func (c *sentKeys) close() error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.file == nil {
+func (k *sentKeys) close() error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.file == nil {
 		return nil
 	}
-	return c.file.Close()
+	return k.file.Close()
 }

@@ -57,8 +57,8 @@ type targetBucket struct {
 // each version goes to a bucket with its original name, which is created if necessary. Otherwise
 // all versions go to that bucket, and each key is prefixed with the given prefix and the original
 // bucket name. The keys that were sent are recorded in scratchDir.
-func NewStore(c *client.Client, region, bucket, prefix, scratch string) *Store {
-	return &Store{client: c, region: region, bucket: bucket, prefix: prefix, scratch: scratch, sent: sentKeys{dir: scratch}, buckets: map[string]*targetBucket{}}
+func NewStore(c *client.Client, region, bucket, prefix, scratchDir string) *Store {
+	return &Store{client: c, region: region, bucket: bucket, prefix: prefix, scratch: scratchDir, sent: sentKeys{dir: scratchDir}, buckets: map[string]*targetBucket{}}
 }
 
 // Close closes the file of sent keys.
@@ -77,45 +77,45 @@ func (s *Store) Withdraw(*Entry) error {
 }
 
 // Put implements Target.
-func (s *Store) Put(ctx context.Context, v *Item) error {
-	if v.State == Sealed {
+func (s *Store) Put(ctx context.Context, item *Item) error {
+	if item.State == Sealed {
 		return nil // the version is still encrypted, and another store could not decrypt it
 	}
-	bucket, key := v.Bucket, v.Key
+	bucket, key := item.Bucket, item.Key
 	if s.bucket != "" {
-		bucket, key = s.bucket, s.prefix+v.Bucket+"/"+v.Key
+		bucket, key = s.bucket, s.prefix+item.Bucket+"/"+item.Key
 	}
 	if len(key) > maxKeyLen {
 		return newRejectedError("the target key is %d bytes long, but S3 allows at most %d", len(key), maxKeyLen)
 	}
-	b, err := s.ensureBucket(ctx, bucket, v)
+	b, err := s.ensureBucket(ctx, bucket, item)
 	if err != nil {
 		return err
 	}
-	if v.OutOfOrder {
+	if item.OutOfOrder {
 		return newRejectedError("an earlier run sent a newer version, which this version would supersede: rescue it to a directory instead")
 	}
-	if !b.versioned && !v.Newest {
+	if !b.versioned && !item.Newest {
 		return newRejectedError("versioning is not enabled on bucket %s: enable it, remove the objects already sent, and run the same command again with a new --list", bucket)
 	}
 	if err := s.checkKeyAvailable(ctx, bucket, key, b); err != nil {
 		return err
 	}
-	if v.DeleteMarker {
+	if item.DeleteMarker {
 		if err := s.sent.add(bucket, key); err != nil {
 			return err
 		}
 		return s.doRequest(ctx, http.MethodDelete, bucket, key, nil, nil)
 	}
-	header, secret, err := s.buildHeaders(v, b)
+	header, secret, err := s.buildHeaders(item, b)
 	if err != nil {
 		return err
 	}
-	if v.NumParts > 1 {
-		err = s.multipartUpload(ctx, bucket, key, v, header, secret)
+	if item.NumParts > 1 {
+		err = s.multipartUpload(ctx, bucket, key, item, header, secret)
 	} else {
 		maps.Copy(header, secret)
-		_, err = s.sendParts(ctx, bucket, key, nil, header, v, 0, v.NumParts)
+		_, err = s.sendParts(ctx, bucket, key, nil, header, item, 0, item.NumParts)
 	}
 	return err
 }
@@ -138,62 +138,62 @@ func (s *Store) checkKeyAvailable(ctx context.Context, bucket, key string, b *ta
 
 // buildHeaders returns the request headers for uploading an item. The SSE-C headers are returned
 // separately, because they must also be sent with every part.
-func (s *Store) buildHeaders(v *Item, b *targetBucket) (header, secret http.Header, err error) {
-	header, secret = http.Header{}, http.Header{}
-	for name, value := range v.Headers {
+func (s *Store) buildHeaders(item *Item, b *targetBucket) (header, ssecHeader http.Header, err error) {
+	header, ssecHeader = http.Header{}, http.Header{}
+	for name, value := range item.Headers {
 		header.Set(name, value)
 	}
-	for name, value := range v.Metadata {
+	for name, value := range item.Metadata {
 		header.Set("X-Amz-Meta-"+name, value)
 	}
-	if v.Tags != "" {
-		header.Set("X-Amz-Tagging", v.Tags)
+	if item.Tags != "" {
+		header.Set("X-Amz-Tagging", item.Tags)
 	}
 	switch {
-	case !b.objectLock && (v.LegalHold || v.LockUntil.After(time.Now())):
-		v.Reason = "saved without its lock: object lock is not enabled on the target bucket"
-	case b.objectLock && v.LockUntil.After(time.Now()):
-		header.Set("X-Amz-Object-Lock-Mode", v.LockMode)
-		header.Set("X-Amz-Object-Lock-Retain-Until-Date", v.LockUntil.Format(time.RFC3339))
+	case !b.objectLock && (item.LegalHold || item.LockUntil.After(time.Now())):
+		item.Reason = "saved without its lock: object lock is not enabled on the target bucket"
+	case b.objectLock && item.LockUntil.After(time.Now()):
+		header.Set("X-Amz-Object-Lock-Mode", item.LockMode)
+		header.Set("X-Amz-Object-Lock-Retain-Until-Date", item.LockUntil.Format(time.RFC3339))
 	}
-	if b.objectLock && v.LegalHold {
+	if b.objectLock && item.LegalHold {
 		header.Set("X-Amz-Object-Lock-Legal-Hold", "ON")
 	}
 	const sse = "X-Amz-Server-Side-Encryption"
 	switch {
-	case v.CustomerKey != nil && !s.client.Secure():
+	case item.CustomerKey != nil && !s.client.Secure():
 		return nil, nil, newRejectedError("the object uses SSE-C, which requires an https:// target")
-	case v.CustomerKey != nil:
-		err = v.CustomerKey.ExportHeaders(func(algorithm, key, sum string) {
-			secret.Set(sse+"-Customer-Algorithm", algorithm)
-			secret.Set(sse+"-Customer-Key", key)
-			secret.Set(sse+"-Customer-Key-Md5", sum)
+	case item.CustomerKey != nil:
+		err = item.CustomerKey.ExportHeaders(func(algorithm, key, sum string) {
+			ssecHeader.Set(sse+"-Customer-Algorithm", algorithm)
+			ssecHeader.Set(sse+"-Customer-Key", key)
+			ssecHeader.Set(sse+"-Customer-Key-Md5", sum)
 		})
-	case v.Encryption == "SSE-S3":
+	case item.Encryption == "SSE-S3":
 		header.Set(sse, "AES256")
-	case v.Encryption == "SSE-KMS":
+	case item.Encryption == "SSE-KMS":
 		header.Set(sse, "aws:kms")
-		header.Set(sse+"-Aws-Kms-Key-Id", v.KeyID)
-		if len(v.Context) > 0 {
-			text, err := json.Marshal(map[string]string(v.Context))
+		header.Set(sse+"-Aws-Kms-Key-Id", item.KeyID)
+		if len(item.Context) > 0 {
+			text, err := json.Marshal(map[string]string(item.Context))
 			if err != nil {
 				return nil, nil, err
 			}
 			header.Set(sse+"-Context", base64.StdEncoding.EncodeToString(text))
 		}
 	}
-	return header, secret, err
+	return header, ssecHeader, err
 }
 
 // sendParts uploads the item's parts in the range [from, to) in one request. It spools them to a
 // file first, so that only fully verified data is sent.
-func (s *Store) sendParts(ctx context.Context, bucket, key string, query url.Values, header http.Header, v *Item, from, to int) (etag string, err error) {
+func (s *Store) sendParts(ctx context.Context, bucket, key string, query url.Values, header http.Header, item *Item, from, to int) (etag string, err error) {
 	f, err := newSpool(s.scratch)
 	if err != nil {
 		return "", err
 	}
 	defer f.Close()
-	if err := v.Read(ctx, f, from, to); err != nil {
+	if err := item.Read(ctx, f, from, to); err != nil {
 		return "", err
 	}
 	sum := md5.New() //nolint:gosec // see the import
@@ -220,8 +220,8 @@ func (s *Store) sendParts(ctx context.Context, bucket, key string, query url.Val
 }
 
 // multipartUpload uploads an item with its original part boundaries, which preserves its ETag.
-func (s *Store) multipartUpload(ctx context.Context, bucket, key string, v *Item, header, secret http.Header) error {
-	maps.Copy(header, secret)
+func (s *Store) multipartUpload(ctx context.Context, bucket, key string, item *Item, header, ssecHeader http.Header) error {
+	maps.Copy(header, ssecHeader)
 	var upload *client.Upload
 	err := withRetry(ctx, func() (err error) {
 		upload, err = s.client.CreateMultipartUpload(ctx, bucket, key, header)
@@ -230,9 +230,9 @@ func (s *Store) multipartUpload(ctx context.Context, bucket, key string, v *Item
 	if err != nil {
 		return err
 	}
-	for i := 0; i < v.NumParts && err == nil; i++ {
+	for i := 0; i < item.NumParts && err == nil; i++ {
 		var etag string
-		etag, err = s.sendParts(ctx, bucket, key, upload.NextPartQuery(), secret, v, i, i+1)
+		etag, err = s.sendParts(ctx, bucket, key, upload.NextPartQuery(), ssecHeader, item, i, i+1)
 		upload.AddPart(etag)
 	}
 	if err == nil {
@@ -269,9 +269,9 @@ func (s *Store) doRequest(ctx context.Context, method, bucket, key string, query
 // withRetry calls fn, and retries with exponential backoff while the store is unavailable. S3
 // errors other than authentication and permission failures affect only one version, and are
 // returned as a *RejectedError.
-func withRetry(ctx context.Context, do func() error) (err error) {
+func withRetry(ctx context.Context, fn func() error) (err error) {
 	for attempt := 1; attempt <= maxAttempts; attempt++ {
-		if err = do(); !errors.Is(err, client.ErrUnavailable) {
+		if err = fn(); !errors.Is(err, client.ErrUnavailable) {
 			break
 		}
 		if err := wait.Sleep(ctx, wait.Backoff(attempt, initialBackoff, maxBackoff)); err != nil {
@@ -286,7 +286,7 @@ func withRetry(ctx context.Context, do func() error) (err error) {
 }
 
 // ensureBucket creates the target bucket if necessary and returns its properties.
-func (s *Store) ensureBucket(ctx context.Context, name string, v *Item) (*targetBucket, error) {
+func (s *Store) ensureBucket(ctx context.Context, name string, item *Item) (*targetBucket, error) {
 	s.mu.Lock()
 	b := s.buckets[name]
 	if b == nil {
@@ -294,17 +294,17 @@ func (s *Store) ensureBucket(ctx context.Context, name string, v *Item) (*target
 		s.buckets[name] = b
 	}
 	s.mu.Unlock()
-	b.once.Do(func() { b.err = s.initBucket(ctx, name, v, b) })
+	b.once.Do(func() { b.err = s.initBucket(ctx, name, item, b) })
 	if b.err != nil {
 		return nil, fmt.Errorf("bucket %s: %w", name, b.err)
 	}
 	return b, nil
 }
 
-func (s *Store) initBucket(ctx context.Context, name string, v *Item, b *targetBucket) error {
+func (s *Store) initBucket(ctx context.Context, name string, item *Item, b *targetBucket) error {
 	err := s.doRequest(ctx, http.MethodHead, name, "", nil, nil)
 	if client.IsCode(err, "NotFound", "NoSuchBucket") {
-		err = s.createBucket(ctx, name, v)
+		err = s.createBucket(ctx, name, item)
 		b.created = err == nil
 	}
 	if err != nil {
@@ -327,9 +327,9 @@ func (s *Store) initBucket(ctx context.Context, name string, v *Item, b *targetB
 
 // createBucket creates a bucket with the same versioning and object lock settings as the source
 // bucket.
-func (s *Store) createBucket(ctx context.Context, name string, v *Item) error {
+func (s *Store) createBucket(ctx context.Context, name string, item *Item) error {
 	header := http.Header{}
-	if v.Source.GetObjectLock() {
+	if item.Source.GetObjectLock() {
 		header.Set("X-Amz-Bucket-Object-Lock-Enabled", "true")
 	}
 	var body []byte
@@ -345,8 +345,8 @@ func (s *Store) createBucket(ctx context.Context, name string, v *Item) error {
 	})
 	// Always enable versioning on a shared target bucket, because it may also receive objects from
 	// versioned buckets.
-	plain := v.Source.GetVersioning() == metapb.Versioning_UNVERSIONED && s.bucket == ""
-	if err != nil || plain || v.Source.GetObjectLock() {
+	plain := item.Source.GetVersioning() == metapb.Versioning_UNVERSIONED && s.bucket == ""
+	if err != nil || plain || item.Source.GetObjectLock() {
 		return err
 	}
 	return withRetry(ctx, func() error {

@@ -60,16 +60,16 @@ func (s *shardFinder) find(dataID id.Data, length int64) (*shardSet, error) {
 	return best, err
 }
 
-func newTooFewShardsError(d *shardSet) error {
-	if d == nil {
+func newTooFewShardsError(shards *shardSet) error {
+	if shards == nil {
 		return fmt.Errorf("%w: found none", errTooFewShards)
 	}
-	return fmt.Errorf("%w: found %d of %d, need %d", errTooFewShards, d.numAvailable(), d.Shards(), d.K)
+	return fmt.Errorf("%w: found %d of %d, need %d", errTooFewShards, shards.numAvailable(), shards.Shards(), shards.K)
 }
 
 // numAvailable returns the number of shards that have at least one copy.
-func (d *shardSet) numAvailable() (n int) {
-	for _, copies := range d.shards {
+func (ss *shardSet) numAvailable() (n int) {
+	for _, copies := range ss.shards {
 		if len(copies) > 0 {
 			n++
 		}
@@ -82,7 +82,7 @@ const readAheadStripes = 2
 
 // read decodes the data stripe by stripe and passes it to the write callback. It does not use the
 // excluded shards.
-func (d *shardSet) read(ctx context.Context, exclude []int, write func([]byte) error) error {
+func (ss *shardSet) read(ctx context.Context, exclude []int, write func([]byte) error) error {
 	type stripe struct {
 		blocks [][]byte
 		err    error
@@ -92,8 +92,8 @@ func (d *shardSet) read(ctx context.Context, exclude []int, write func([]byte) e
 	next := make(chan stripe, readAheadStripes)
 	go func() {
 		defer close(next)
-		for n := range d.Stripes() {
-			blocks, err := d.readStripe(n, exclude)
+		for n := range ss.Stripes() {
+			blocks, err := ss.readStripe(n, exclude)
 			select {
 			case next <- stripe{blocks, err}:
 			case <-ctx.Done():
@@ -109,8 +109,8 @@ func (d *shardSet) read(ctx context.Context, exclude []int, write func([]byte) e
 		if s.err != nil {
 			return s.err
 		}
-		for i, block := range s.blocks[:d.K] {
-			from, to := d.Span(n, i, 0, d.Length)
+		for i, block := range s.blocks[:ss.K] {
+			from, to := ss.Span(n, i, 0, ss.Length)
 			if err := write(block[from:to]); err != nil {
 				return err
 			}
@@ -122,19 +122,19 @@ func (d *shardSet) read(ctx context.Context, exclude []int, write func([]byte) e
 
 // readStripe reads K blocks of stripe n, preferring data shards, and reconstructs any missing data
 // blocks.
-func (d *shardSet) readStripe(n int, exclude []int) ([][]byte, error) {
-	blocks := make([][]byte, d.Shards())
+func (ss *shardSet) readStripe(n int, exclude []int) ([][]byte, error) {
+	blocks := make([][]byte, ss.Shards())
 	got := 0
-	for next := 0; got < d.K && next < len(blocks); {
+	for next := 0; got < ss.K && next < len(blocks); {
 		var reads sync.WaitGroup
 		begin := next
-		for started := 0; got+started < d.K && next < len(blocks); next++ {
-			if slices.Contains(exclude, next) || len(d.shards[next]) == 0 {
+		for started := 0; got+started < ss.K && next < len(blocks); next++ {
+			if slices.Contains(exclude, next) || len(ss.shards[next]) == 0 {
 				continue
 			}
 			started++
 			i := next
-			reads.Go(func() { blocks[i] = readBlockFromAnyCopy(d.shards[i], n) })
+			reads.Go(func() { blocks[i] = readBlockFromAnyCopy(ss.shards[i], n) })
 		}
 		reads.Wait()
 		for _, b := range blocks[begin:next] {
@@ -143,25 +143,25 @@ func (d *shardSet) readStripe(n int, exclude []int) ([][]byte, error) {
 			}
 		}
 	}
-	if got < d.K {
+	if got < ss.K {
 		for _, i := range exclude {
-			if readBlockFromAnyCopy(d.shards[i], n) != nil {
+			if readBlockFromAnyCopy(ss.shards[i], n) != nil {
 				got++
 			}
 		}
-		if got >= d.K {
+		if got >= ss.K {
 			return nil, errTooManyExcluded
 		}
-		return nil, fmt.Errorf("%w in stripe %d of %d: found %d, need %d", errTooFewIntactShards, n+1, d.Stripes(), got, d.K)
+		return nil, fmt.Errorf("%w in stripe %d of %d: found %d, need %d", errTooFewIntactShards, n+1, ss.Stripes(), got, ss.K)
 	}
 	want := make([]bool, len(blocks))
 	missing := false
-	for i := range d.K {
+	for i := range ss.K {
 		want[i] = blocks[i] == nil
 		missing = missing || want[i]
 	}
 	if missing {
-		return blocks, d.codec.Reconstruct(blocks, want)
+		return blocks, ss.codec.Reconstruct(blocks, want)
 	}
 	return blocks, nil
 }
@@ -181,15 +181,15 @@ const maxReadAttempts = 200
 
 // exclusionSets returns the sets of shards to exclude in successive read attempts: the empty set,
 // then each single shard, then each pair, and so on while at least K shards remain.
-func (d *shardSet) exclusionSets() [][]int {
+func (ss *shardSet) exclusionSets() [][]int {
 	all := [][]int{nil}
 	for i := 0; i < len(all) && len(all) < maxReadAttempts; i++ {
 		last := -1
 		if set := all[i]; len(set) > 0 {
 			last = set[len(set)-1]
 		}
-		for next := last + 1; next < d.Shards(); next++ {
-			if len(d.shards[next]) > 0 && d.numAvailable()-len(all[i]) > d.K {
+		for next := last + 1; next < ss.Shards(); next++ {
+			if len(ss.shards[next]) > 0 && ss.numAvailable()-len(all[i]) > ss.K {
 				all = append(all, append(slices.Clone(all[i]), next))
 			}
 		}

@@ -37,11 +37,11 @@ func (s *nameSet) add(name string) bool {
 
 // publish links a finished temporary file to its final path. It overwrites an existing file only if
 // that file is a partially written copy of the same data.
-func (f *Folder) publish(temp, to string) error {
-	unused := f.usedNames.add(to)
-	err := f.linkNoReplace(temp, to)
-	if err != nil && unused && f.isTornCopy(to, temp) {
-		return f.root.Rename(temp, to)
+func (f *Folder) publish(tempPath, finalPath string) error {
+	unused := f.usedNames.add(finalPath)
+	err := f.linkNoReplace(tempPath, finalPath)
+	if err != nil && unused && f.isTornCopy(finalPath, tempPath) {
+		return f.root.Rename(tempPath, finalPath)
 	}
 	return err
 }
@@ -49,9 +49,9 @@ func (f *Folder) publish(temp, to string) error {
 // isTornCopy reports whether the named file is a partially written copy of the file at
 // completePath. Such a copy has the same modification time, and differs only by truncation or
 // zeroed bytes.
-func (f *Folder) isTornCopy(name, complete string) bool {
+func (f *Folder) isTornCopy(name, completePath string) bool {
 	got, err := f.root.Lstat(name)
-	want, errWant := f.root.Lstat(complete)
+	want, errWant := f.root.Lstat(completePath)
 	if err != nil || errWant != nil || !got.Mode().IsRegular() || !got.ModTime().Equal(want.ModTime()) {
 		return false
 	}
@@ -60,7 +60,7 @@ func (f *Folder) isTornCopy(name, complete string) bool {
 		return false
 	}
 	defer gotFile.Close()
-	wantFile, err := f.root.Open(complete)
+	wantFile, err := f.root.Open(completePath)
 	if err != nil {
 		return false
 	}

@@ -12,12 +12,12 @@ import (
 // noopReader reports a fixed number of bytes as read without writing to the buffer.
 type noopReader struct{ left int }
 
-func (z *noopReader) Read(p []byte) (int, error) {
-	if z.left == 0 {
+func (r *noopReader) Read(p []byte) (int, error) {
+	if r.left == 0 {
 		return 0, io.EOF
 	}
-	n := min(len(p), z.left)
-	z.left -= n
+	n := min(len(p), r.left)
+	r.left -= n
 	return n, nil
 }
 

@@ -8,13 +8,13 @@ import (
 // SealBytes seals plaintext as a complete stream in one call. It is meant for small objects that
 // are stored inline in the manifest. The data key must be unused (see DataKey). plaintext is not
 // modified.
-func SealBytes(k *DataKey, stream [16]byte, plaintext []byte) ([]byte, error) {
+func SealBytes(k *DataKey, streamID [16]byte, plaintext []byte) ([]byte, error) {
 	size := int64(len(plaintext))
-	c, err := newChunkCipher(k, stream, size)
+	c, err := newChunkCipher(k, streamID, size)
 	if err != nil {
 		return nil, err
 	}
-	if err := k.markUsed(stream); err != nil {
+	if err := k.markUsed(streamID); err != nil {
 		return nil, err
 	}
 	out := make([]byte, SealedLen(size))
@@ -28,12 +28,12 @@ func SealBytes(k *DataKey, stream [16]byte, plaintext []byte) ([]byte, error) {
 
 // OpenBytes decrypts a stream produced by SealBytes or NewSealReader. If any chunk fails
 // authentication, it returns a kind.Corrupt error and no plaintext. ciphertext is not modified.
-func OpenBytes(k *DataKey, stream [16]byte, ciphertext []byte) ([]byte, error) {
+func OpenBytes(k *DataKey, streamID [16]byte, ciphertext []byte) ([]byte, error) {
 	size, err := PlainLen(int64(len(ciphertext)))
 	if err != nil {
 		return nil, err
 	}
-	c, err := newChunkCipher(k, stream, size)
+	c, err := newChunkCipher(k, streamID, size)
 	if err != nil {
 		return nil, err
 	}

@@ -145,11 +145,11 @@ func (c *CustomerKey) Clone() (*CustomerKey, error) {
 // ExportHeaders calls setHeaders with the values of the three SSE-C headers. The values contain the
 // key, so they may be sent only over TLS, and only to the store that holds the object, during an
 // import or a restore.
-func (c *CustomerKey) ExportHeaders(set func(algorithm, key, keyMD5 string)) error {
+func (c *CustomerKey) ExportHeaders(setHeaders func(algorithm, key, keyMD5 string)) error {
 	s, err := c.material()
 	if err != nil {
 		return err
 	}
-	set(Algorithm, base64.StdEncoding.EncodeToString(s.b[:]), c.MD5())
+	setHeaders(Algorithm, base64.StdEncoding.EncodeToString(s.b[:]), c.MD5())
 	return nil
 }

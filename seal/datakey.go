@@ -28,13 +28,13 @@ type DataKey struct{ redactedKey }
 // NewDataKey generates the data key for one attempt to write a part. It returns the key and its
 // wrapped form, which is encrypted under k and bound to the part number and stream ID. Objects
 // without parts use part number 1.
-func (k *ObjectKey) NewDataKey(part uint32, stream [16]byte, rand io.Reader) (*DataKey, []byte, error) {
+func (k *ObjectKey) NewDataKey(part uint32, streamID [16]byte, rand io.Reader) (*DataKey, []byte, error) {
 	object, err := k.keyBytes()
 	if err != nil {
 		return nil, nil, err
 	}
 	partBytes := binary.BigEndian.AppendUint32(make([]byte, 0, 4), part)
-	okm, err := deriveHedged(object, hkdfInfo(domainDataKey, partBytes, stream[:]), KeySize+nonceSize, rand)
+	okm, err := deriveHedged(object, hkdfInfo(domainDataKey, partBytes, streamID[:]), KeySize+nonceSize, rand)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -45,8 +45,8 @@ func (k *ObjectKey) NewDataKey(part uint32, stream [16]byte, rand io.Reader) (*D
 	wrapped := make([]byte, 1+nonceSize, wrappedDataSize)
 	wrapped[0] = FormatVersion
 	copy(wrapped[1:], okm[KeySize:])
-	wrapped = wrapper.Seal(wrapped, okm[KeySize:], okm[:KeySize], dataKeyAAD(part, stream))
-	d := newDataKey(okm[:KeySize], stream)
+	wrapped = wrapper.Seal(wrapped, okm[KeySize:], okm[:KeySize], dataKeyAAD(part, streamID))
+	d := newDataKey(okm[:KeySize], streamID)
 	(*d.p).unused.Store(true)
 	return d, wrapped, nil
 }
@@ -54,7 +54,7 @@ func (k *ObjectKey) NewDataKey(part uint32, stream [16]byte, rand io.Reader) (*D
 // OpenDataKey unwraps the data key of a stored part. The object key has already been verified, so a
 // failure is reported as kind.Corrupt: the wrapped key was modified, or belongs to another object,
 // part or attempt.
-func (k *ObjectKey) OpenDataKey(wrapped []byte, part uint32, stream [16]byte) (*DataKey, error) {
+func (k *ObjectKey) OpenDataKey(wrapped []byte, part uint32, streamID [16]byte) (*DataKey, error) {
 	object, err := k.keyBytes()
 	if err != nil {
 		return nil, err
@@ -69,11 +69,11 @@ func (k *ObjectKey) OpenDataKey(wrapped []byte, part uint32, stream [16]byte) (*
 	if err != nil {
 		return nil, err
 	}
-	key, err := wrapper.Open(nil, wrapped[1:1+nonceSize], wrapped[1+nonceSize:], dataKeyAAD(part, stream))
+	key, err := wrapper.Open(nil, wrapped[1:1+nonceSize], wrapped[1+nonceSize:], dataKeyAAD(part, streamID))
 	if err != nil {
 		return nil, kind.New(kind.Corrupt, "seal: wrapped data key of part %d is corrupt or belongs to another part", part)
 	}
-	return newDataKey(key, stream), nil
+	return newDataKey(key, streamID), nil
 }
 
 // Zero clears the key. It must not be called concurrently with other methods. Existing readers and
@@ -85,9 +85,9 @@ func (d *DataKey) Zero() {
 }
 
 // newDataKey copies key into a new DataKey and zeroes key.
-func newDataKey(key []byte, stream [16]byte) *DataKey {
+func newDataKey(key []byte, streamID [16]byte) *DataKey {
 	d := &DataKey{newRedactedKey(key)}
-	(*d.p).stream = stream
+	(*d.p).stream = streamID
 	return d
 }
 
@@ -104,8 +104,8 @@ func (d *DataKey) keyBytes() ([]byte, error) {
 
 // markUsed records that the key has been used to seal a stream. It returns ErrKeyUsed if the key
 // was already used, is decrypt-only, or was created for a different stream.
-func (d *DataKey) markUsed(stream [16]byte) error {
-	if stream != (*d.p).stream || !(*d.p).unused.Swap(false) {
+func (d *DataKey) markUsed(streamID [16]byte) error {
+	if streamID != (*d.p).stream || !(*d.p).unused.Swap(false) {
 		return ErrKeyUsed
 	}
 	return nil
@@ -113,9 +113,9 @@ func (d *DataKey) markUsed(stream [16]byte) error {
 
 // dataKeyAAD returns the additional data that binds a wrapped data key to the format version, part
 // number and stream ID.
-func dataKeyAAD(part uint32, stream [16]byte) []byte {
+func dataKeyAAD(part uint32, streamID [16]byte) []byte {
 	b := make([]byte, 0, 1+4+16)
 	b = append(b, FormatVersion)
 	b = binary.BigEndian.AppendUint32(b, part)
-	return append(b, stream[:]...)
+	return append(b, streamID[:]...)
 }

@@ -72,7 +72,7 @@ func (k *ObjectKey) Zero() {
 // Wrap encrypts the object key under the customer key and binds the resulting envelope to b. To
 // rotate the customer key, unwrap the object key and wrap it under the new customer key; the object
 // data does not change.
-func (k *ObjectKey) Wrap(c *CustomerKey, b Binding, rand io.Reader) (Envelope, error) {
+func (k *ObjectKey) Wrap(customerKey *CustomerKey, b Binding, rand io.Reader) (Envelope, error) {
 	object, err := k.keyBytes()
 	if err != nil {
 		return Envelope{}, err
@@ -83,7 +83,7 @@ func (k *ObjectKey) Wrap(c *CustomerKey, b Binding, rand io.Reader) (Envelope, e
 		return Envelope{}, err
 	}
 	salt, nonce := fresh[:saltSize:saltSize], fresh[saltSize:]
-	aead, commitment, err := c.deriveWrappingKey(salt, b)
+	aead, commitment, err := customerKey.deriveWrappingKey(salt, b)
 	if err != nil {
 		return Envelope{}, err
 	}
@@ -100,7 +100,7 @@ func (k *ObjectKey) Wrap(c *CustomerKey, b Binding, rand io.Reader) (Envelope, e
 // Unwrap decrypts the object key in an envelope. It checks the commitment first, and returns
 // kind.SSECWrongKey if the key or binding is wrong. If the commitment matches but the wrapped key
 // was modified, it returns kind.Corrupt.
-func Unwrap(e Envelope, c *CustomerKey, b Binding) (*ObjectKey, error) {
+func Unwrap(e Envelope, customerKey *CustomerKey, b Binding) (*ObjectKey, error) {
 	if e.Version != EnvelopeVersion {
 		return nil, fmt.Errorf("%w: envelope version %d", ErrFormat, e.Version)
 	}
@@ -108,7 +108,7 @@ func Unwrap(e Envelope, c *CustomerKey, b Binding) (*ObjectKey, error) {
 		return nil, kind.New(kind.Corrupt, "seal: envelope has invalid field lengths: salt %d, wrapped key %d, commitment %d",
 			len(e.Salt), len(e.WrappedKey), len(e.Commitment))
 	}
-	aead, commitment, err := c.deriveWrappingKey(e.Salt, b)
+	aead, commitment, err := customerKey.deriveWrappingKey(e.Salt, b)
 	if err != nil {
 		return nil, err
 	}

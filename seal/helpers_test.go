@@ -24,13 +24,13 @@ type seededRand struct {
 
 func newSeededRand(seed string) *seededRand { return &seededRand{seed: seed} }
 
-func (d *seededRand) Read(p []byte) (int, error) {
+func (r *seededRand) Read(p []byte) (int, error) {
 	for n := range p {
-		if len(d.rest) == 0 {
-			sum := sha256.Sum256(binary.BigEndian.AppendUint64([]byte(d.seed), d.block))
-			d.rest, d.block = sum[:], d.block+1
+		if len(r.rest) == 0 {
+			sum := sha256.Sum256(binary.BigEndian.AppendUint64([]byte(r.seed), r.block))
+			r.rest, r.block = sum[:], r.block+1
 		}
-		p[n], d.rest = d.rest[0], d.rest[1:]
+		p[n], r.rest = r.rest[0], r.rest[1:]
 	}
 	return len(p), nil
 }
@@ -38,9 +38,9 @@ func (d *seededRand) Read(p []byte) (int, error) {
 // constantRand is a faulty random source that always returns the same byte.
 type constantRand byte
 
-func (s constantRand) Read(p []byte) (int, error) {
+func (r constantRand) Read(p []byte) (int, error) {
 	for n := range p {
-		p[n] = byte(s)
+		p[n] = byte(r)
 	}
 	return len(p), nil
 }

@@ -49,18 +49,18 @@ func newRedactedKey(b []byte) redactedKey {
 }
 
 // liveMaterial returns the key material, or ErrZeroed if the key has been zeroed or was never set.
-func (h redactedKey) liveMaterial() (*keyMaterial, error) {
-	if h.p == nil || !(*h.p).live {
+func (k redactedKey) liveMaterial() (*keyMaterial, error) {
+	if k.p == nil || !(*k.p).live {
 		return nil, ErrZeroed
 	}
-	return *h.p, nil
+	return *k.p, nil
 }
 
-func (h redactedKey) zero() {
-	if h.p != nil {
-		clear((*h.p).b[:])
-		clear((*h.p).md5Sum[:])
-		(*h.p).live = false
+func (k redactedKey) zero() {
+	if k.p != nil {
+		clear((*k.p).b[:])
+		clear((*k.p).md5Sum[:])
+		(*k.p).live = false
 	}
 }
 
@@ -95,8 +95,8 @@ func hkdfInfo(domain string, fields ...[]byte) string {
 }
 
 // hkdfExpand derives n bytes from a key that is already uniformly random (HKDF-Expand, RFC 5869).
-func hkdfExpand(key []byte, in string, n int) ([]byte, error) {
-	out, err := hkdf.Expand(sha256.New, key, in, n)
+func hkdfExpand(key []byte, info string, n int) ([]byte, error) {
+	out, err := hkdf.Expand(sha256.New, key, info, n)
 	if err != nil {
 		return nil, fmt.Errorf("seal: derive key: %w", err)
 	}
@@ -106,13 +106,13 @@ func hkdfExpand(key []byte, in string, n int) ([]byte, error) {
 // deriveHedged derives n bytes from key, the info string and fresh random bytes. The output repeats
 // only if all three inputs do. A faulty random source therefore cannot give two keys the same salt
 // or nonce, or two parts the same data key.
-func deriveHedged(key []byte, in string, n int, rand io.Reader) ([]byte, error) {
+func deriveHedged(key []byte, info string, n int, rand io.Reader) ([]byte, error) {
 	var random [KeySize]byte
 	if _, err := io.ReadFull(rand, random[:]); err != nil {
 		return nil, fmt.Errorf("seal: read random bytes: %w", err)
 	}
 	defer clear(random[:])
-	out, err := hkdf.Key(sha256.New, key, random[:], in, n)
+	out, err := hkdf.Key(sha256.New, key, random[:], info, n)
 	if err != nil {
 		return nil, fmt.Errorf("seal: derive key: %w", err)
 	}

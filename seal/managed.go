@@ -140,20 +140,20 @@ type ManagedEnvelope struct {
 // WrapManaged encrypts the object key under kmsKey and binds the resulting envelope to b. ref
 // specifies how to get kmsKey from the KMS again. To rotate the KMS key, unwrap the object key and
 // wrap it again; the object data does not change.
-func (k *ObjectKey) WrapManaged(w *KMSKey, r KeyRef, b Binding, rand io.Reader) (ManagedEnvelope, error) {
-	if err := r.validate(); err != nil {
+func (k *ObjectKey) WrapManaged(kmsKey *KMSKey, ref KeyRef, b Binding, rand io.Reader) (ManagedEnvelope, error) {
+	if err := ref.validate(); err != nil {
 		return ManagedEnvelope{}, err
 	}
 	object, err := k.keyBytes()
 	if err != nil {
 		return ManagedEnvelope{}, err
 	}
-	fresh, err := deriveHedged(object, hkdfInfo(domainHedgeManaged, r.boundFields(b)...), saltSize+nonceSize, rand)
+	fresh, err := deriveHedged(object, hkdfInfo(domainHedgeManaged, ref.boundFields(b)...), saltSize+nonceSize, rand)
 	if err != nil {
 		return ManagedEnvelope{}, err
 	}
 	salt, nonce := fresh[:saltSize:saltSize], fresh[saltSize:]
-	aead, commitment, err := r.deriveWrappingKey(w, salt, b)
+	aead, commitment, err := ref.deriveWrappingKey(kmsKey, salt, b)
 	if err != nil {
 		return ManagedEnvelope{}, err
 	}
@@ -161,9 +161,9 @@ func (k *ObjectKey) WrapManaged(w *KMSKey, r KeyRef, b Binding, rand io.Reader) 
 	copy(wrapped, nonce)
 	return ManagedEnvelope{
 		Version:    ManagedVersion,
-		KeyRef:     r,
+		KeyRef:     ref,
 		Salt:       salt,
-		WrappedKey: aead.Seal(wrapped, nonce, object, []byte(r.Method.domain())),
+		WrappedKey: aead.Seal(wrapped, nonce, object, []byte(ref.Method.domain())),
 		Commitment: commitment,
 	}, nil
 }
@@ -172,25 +172,25 @@ func (k *ObjectKey) WrapManaged(w *KMSKey, r KeyRef, b Binding, rand io.Reader) 
 // decrypted from envelope.Blob. If the envelope was modified or belongs to another object,
 // UnwrapManaged returns kind.Corrupt. There is no wrong-key error, because the client does not
 // supply the key.
-func UnwrapManaged(m ManagedEnvelope, w *KMSKey, b Binding) (*ObjectKey, error) {
-	if m.Version != ManagedVersion {
-		return nil, fmt.Errorf("%w: managed envelope version %d", ErrFormat, m.Version)
+func UnwrapManaged(envelope ManagedEnvelope, kmsKey *KMSKey, b Binding) (*ObjectKey, error) {
+	if envelope.Version != ManagedVersion {
+		return nil, fmt.Errorf("%w: managed envelope version %d", ErrFormat, envelope.Version)
 	}
-	if err := m.validate(); err != nil {
+	if err := envelope.validate(); err != nil {
 		return nil, err
 	}
-	if len(m.Salt) != saltSize || len(m.WrappedKey) != wrappedSize || len(m.Commitment) != commitmentSize {
+	if len(envelope.Salt) != saltSize || len(envelope.WrappedKey) != wrappedSize || len(envelope.Commitment) != commitmentSize {
 		return nil, kind.New(kind.Corrupt, "seal: managed envelope has invalid field lengths: salt %d, wrapped key %d, commitment %d",
-			len(m.Salt), len(m.WrappedKey), len(m.Commitment))
+			len(envelope.Salt), len(envelope.WrappedKey), len(envelope.Commitment))
 	}
-	aead, commitment, err := m.deriveWrappingKey(w, m.Salt, b)
+	aead, commitment, err := envelope.deriveWrappingKey(kmsKey, envelope.Salt, b)
 	if err != nil {
 		return nil, err
 	}
-	if subtle.ConstantTimeCompare(commitment, m.Commitment) != 1 {
+	if subtle.ConstantTimeCompare(commitment, envelope.Commitment) != 1 {
 		return nil, kind.New(kind.Corrupt, "seal: managed envelope was modified or belongs to another object")
 	}
-	object, err := aead.Open(nil, m.WrappedKey[:nonceSize], m.WrappedKey[nonceSize:], []byte(m.Method.domain()))
+	object, err := aead.Open(nil, envelope.WrappedKey[:nonceSize], envelope.WrappedKey[nonceSize:], []byte(envelope.Method.domain()))
 	if err != nil {
 		return nil, kind.New(kind.Corrupt, "seal: wrapped object key is corrupt")
 	}
@@ -219,8 +219,8 @@ func (r KeyRef) boundFields(b Binding) [][]byte {
 
 // deriveWrappingKey derives the wrapping key and the commitment in a single HKDF call, so that a
 // matching commitment implies the correct wrapping key.
-func (r KeyRef) deriveWrappingKey(w *KMSKey, salt []byte, b Binding) (cipher.AEAD, []byte, error) {
-	okm, err := w.Derive(salt, KeySize+commitmentSize, r.Method.domain(), r.boundFields(b)...)
+func (r KeyRef) deriveWrappingKey(kmsKey *KMSKey, salt []byte, b Binding) (cipher.AEAD, []byte, error) {
+	okm, err := kmsKey.Derive(salt, KeySize+commitmentSize, r.Method.domain(), r.boundFields(b)...)
 	if err != nil {
 		return nil, nil, err
 	}

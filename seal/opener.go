@@ -25,13 +25,13 @@ type Opener struct {
 // NewOpener returns an Opener for the range [off, off+n) of a stream with size bytes of plaintext.
 // It writes the plaintext to out, at most ChunkSize bytes at a time. An invalid key or range is
 // reported by Write and Close.
-func NewOpener(k *DataKey, stream [16]byte, size, off, n int64, out io.Writer) *Opener {
+func NewOpener(k *DataKey, streamID [16]byte, size, off, n int64, out io.Writer) *Opener {
 	o := &Opener{out: out, remaining: n}
 	if !isValidRange(off, n, size) {
 		o.err = fmt.Errorf("seal: invalid range %d+%d for a stream of %d bytes", off, n, size)
 		return o
 	}
-	if o.c, o.err = newChunkCipher(k, stream, size); o.err != nil {
+	if o.c, o.err = newChunkCipher(k, streamID, size); o.err != nil {
 		return o
 	}
 	_, length, first, skip := Locate(off, n, size)

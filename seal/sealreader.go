@@ -29,10 +29,10 @@ type sealReader struct {
 // The final chunk is sealed only after src returns io.EOF. Read returns io.ErrUnexpectedEOF if src
 // is too short and ErrSourceTooLong if it is too long, and it passes on errors from src. In each
 // case the stream is left incomplete.
-func NewSealReader(k *DataKey, stream [16]byte, src io.Reader, size int64) io.Reader {
-	c, err := newChunkCipher(k, stream, size)
+func NewSealReader(k *DataKey, streamID [16]byte, src io.Reader, size int64) io.Reader {
+	c, err := newChunkCipher(k, streamID, size)
 	if err == nil {
-		err = k.markUsed(stream)
+		err = k.markUsed(streamID)
 	}
 	return &sealReader{c: c, src: src, err: err}
 }
@@ -72,12 +72,12 @@ func (r *sealReader) Read(p []byte) (int, error) {
 }
 
 // stageChunk seals the next chunk into the staging buffer.
-func (r *sealReader) stageChunk(want int) {
+func (r *sealReader) stageChunk(sealedLen int) {
 	if r.staging == nil {
-		r.staging = make([]byte, want) // later chunks are never larger
+		r.staging = make([]byte, sealedLen) // later chunks are never larger
 	}
-	if r.err = r.sealNext(r.staging[:want]); r.err == nil {
-		r.pending = r.staging[:want]
+	if r.err = r.sealNext(r.staging[:sealedLen]); r.err == nil {
+		r.pending = r.staging[:sealedLen]
 	}
 }
 

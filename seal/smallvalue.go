@@ -108,8 +108,8 @@ func deriveSmallKeys(key []byte, label string) (cipher.AEAD, []byte, error) {
 }
 
 // deriveAEAD derives an AEAD for the given info string from a uniformly random key.
-func deriveAEAD(key []byte, in string) (cipher.AEAD, error) {
-	okm, err := hkdfExpand(key, in, KeySize)
+func deriveAEAD(key []byte, info string) (cipher.AEAD, error) {
+	okm, err := hkdfExpand(key, info, KeySize)
 	if err != nil {
 		return nil, err
 	}

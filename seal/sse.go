@@ -44,41 +44,41 @@ type SSERequest struct {
 	BucketKey *bool // nil to use the bucket's setting
 }
 
-func (h SSEHeaders) isSet() bool {
-	return len(h.Method)+len(h.KeyID)+len(h.Context)+len(h.BucketKey) > 0
+func (s SSEHeaders) isSet() bool {
+	return len(s.Method)+len(s.KeyID)+len(s.Context)+len(s.BucketKey) > 0
 }
 
 // Parse parses the headers of a request that creates an object or starts an upload. Errors are
 // kind.SSECIncompatible, kind.InvalidArgument with the AWS error message, or kind.NotImplemented
 // for aws:kms:dsse.
-func (h SSEHeaders) Parse() (SSERequest, error) {
+func (s SSEHeaders) Parse() (SSERequest, error) {
 	switch {
-	case !h.isSet():
+	case !s.isSet():
 		return SSERequest{}, nil
-	case h.Customer:
+	case s.Customer:
 		return SSERequest{}, kind.New(kind.SSECIncompatible, msgIncompatible)
-	case len(h.Method) > 1 || len(h.KeyID) > 1 || len(h.Context) > 1 || len(h.BucketKey) > 1:
+	case len(s.Method) > 1 || len(s.KeyID) > 1 || len(s.Context) > 1 || len(s.BucketKey) > 1:
 		return SSERequest{}, kind.New(kind.InvalidArgument, msgDuplicateHeader)
 	}
-	r := SSERequest{KeyID: firstValue(h.KeyID)}
-	if len(h.Method) > 0 {
+	r := SSERequest{KeyID: firstValue(s.KeyID)}
+	if len(s.Method) > 0 {
 		var err error
-		if r.Method, err = ParseMethod(h.Method[0]); err != nil {
+		if r.Method, err = ParseMethod(s.Method[0]); err != nil {
 			return SSERequest{}, err
 		}
 	}
-	if r.Method != SSEKMS && (r.KeyID != "" || len(h.Context) > 0) {
+	if r.Method != SSEKMS && (r.KeyID != "" || len(s.Context) > 0) {
 		return SSERequest{}, kind.New(kind.InvalidArgument, msgNeedsKMS)
 	}
-	if len(h.Context) > 0 {
+	if len(s.Context) > 0 {
 		var err error
-		if r.Context, err = ParseContext(h.Context[0]); err != nil {
+		if r.Context, err = ParseContext(s.Context[0]); err != nil {
 			return SSERequest{}, err
 		}
 	}
-	if len(h.BucketKey) > 0 {
-		on := strings.EqualFold(h.BucketKey[0], "true")
-		if !on && !strings.EqualFold(h.BucketKey[0], "false") {
+	if len(s.BucketKey) > 0 {
+		on := strings.EqualFold(s.BucketKey[0], "true")
+		if !on && !strings.EqualFold(s.BucketKey[0], "false") {
 			return SSERequest{}, kind.New(kind.InvalidArgument, msgBucketKey)
 		}
 		r.BucketKey = &on
@@ -89,11 +89,11 @@ func (h SSEHeaders) Parse() (SSERequest, error) {
 // CheckAbsent returns an error if any managed encryption header is present. It is for operations
 // such as Get and Head, which use the encryption settings of the stored object. The error is
 // kind.InvalidArgument or kind.SSECIncompatible.
-func (h SSEHeaders) CheckAbsent() error {
+func (s SSEHeaders) CheckAbsent() error {
 	switch {
-	case !h.isSet():
+	case !s.isSet():
 		return nil
-	case h.Customer:
+	case s.Customer:
 		return kind.New(kind.SSECIncompatible, msgIncompatible)
 	}
 	return kind.New(kind.InvalidArgument, msgNotSupportedForOp)
@@ -121,13 +121,13 @@ func ParseMethod(text string) (Method, error) {
 //   - The bucket's BucketKey setting applies unless the request overrides it.
 //
 // Do not call it for SSE-C requests, which override any default.
-func (r SSERequest) Resolve(bucket SSE) SSE {
-	out := SSE{Method: r.Method, KeyID: r.KeyID, Context: r.Context, BucketKey: bucket.BucketKey}
-	if r.Method == 0 {
-		out.Method, out.KeyID = bucket.Method, bucket.KeyID
+func (s SSERequest) Resolve(bucketDefault SSE) SSE {
+	out := SSE{Method: s.Method, KeyID: s.KeyID, Context: s.Context, BucketKey: bucketDefault.BucketKey}
+	if s.Method == 0 {
+		out.Method, out.KeyID = bucketDefault.Method, bucketDefault.KeyID
 	}
-	if r.BucketKey != nil {
-		out.BucketKey = *r.BucketKey
+	if s.BucketKey != nil {
+		out.BucketKey = *s.BucketKey
 	}
 	if out.Method != SSEKMS { // AWS ignores bucket keys unless the method is SSE-KMS
 		out.BucketKey, out.KeyID = false, ""

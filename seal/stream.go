@@ -89,7 +89,7 @@ type chunkCipher struct {
 // newChunkCipher returns the cipher for a stream with size bytes of plaintext. It derives the chunk
 // key from the data key and the stream ID, which is also part of the additional data. As a result,
 // no (key, nonce) pair would repeat even if one data key were used for two streams.
-func newChunkCipher(k *DataKey, stream [16]byte, size int64) (*chunkCipher, error) {
+func newChunkCipher(k *DataKey, streamID [16]byte, size int64) (*chunkCipher, error) {
 	if size < 0 || size > MaxStream {
 		return nil, fmt.Errorf("seal: invalid stream size %d", size)
 	}
@@ -97,14 +97,14 @@ func newChunkCipher(k *DataKey, stream [16]byte, size int64) (*chunkCipher, erro
 	if err != nil {
 		return nil, err
 	}
-	gcm, err := deriveAEAD(key, hkdfInfo(domainStream, stream[:]))
+	gcm, err := deriveAEAD(key, hkdfInfo(domainStream, streamID[:]))
 	if err != nil {
 		return nil, err
 	}
 	c := &chunkCipher{gcm: gcm, last: lastChunk(size)}
 	c.tail = int(size - c.last*ChunkSize)
 	c.aad[0] = FormatVersion
-	copy(c.aad[1:], stream[:])
+	copy(c.aad[1:], streamID[:])
 	return c, nil
 }
 

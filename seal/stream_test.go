@@ -185,9 +185,9 @@ type recordingReader struct {
 	into [][]byte
 }
 
-func (p *recordingReader) Read(b []byte) (int, error) {
-	p.into = append(p.into, b)
-	return p.Reader.Read(b)
+func (r *recordingReader) Read(b []byte) (int, error) {
+	r.into = append(r.into, b)
+	return r.Reader.Read(b)
 }
 
 func TestSealReaderSealsInPlace(t *testing.T) {

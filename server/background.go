@@ -12,10 +12,10 @@ const backgroundStopTimeout = 5 * time.Second
 
 // startBackground runs each function in its own goroutine. The returned function cancels their
 // context and waits for them to return.
-func startBackground(run ...func(context.Context)) (stop func()) {
+func startBackground(jobs ...func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var all sync.WaitGroup
-	for _, f := range run {
+	for _, f := range jobs {
 		all.Go(func() { f(ctx) })
 	}
 	return func() {

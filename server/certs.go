@@ -29,29 +29,29 @@ type certificateFiles struct {
 // certCheckInterval is the minimum time between checks for changed certificate files.
 const certCheckInterval = 10 * time.Second
 
-func openCertificateFiles(cert, key string, domains []string, logger *slog.Logger) (*certificateFiles, error) {
-	c := &certificateFiles{cert: cert, key: key, domains: domains, logger: logger}
+func openCertificateFiles(certFile, keyFile string, domains []string, logger *slog.Logger) (*certificateFiles, error) {
+	c := &certificateFiles{cert: certFile, key: keyFile, domains: domains, logger: logger}
 	if err := c.load(c.readModTimes()); err != nil {
 		return nil, err
 	}
 	return c, nil
 }
 
-func (c *certificateFiles) readModTimes() (t [2]time.Time) {
+func (c *certificateFiles) readModTimes() (modTimes [2]time.Time) {
 	for i, path := range []string{c.cert, c.key} {
 		if info, err := os.Stat(path); err == nil {
-			t[i] = info.ModTime()
+			modTimes[i] = info.ModTime()
 		}
 	}
-	return t
+	return modTimes
 }
 
-func (c *certificateFiles) load(times [2]time.Time) error {
+func (c *certificateFiles) load(modTimes [2]time.Time) error {
 	pair, err := pki.LoadKeyPair(c.cert, c.key)
 	if err != nil {
 		return err
 	}
-	c.current, c.modTimes = &pair, times
+	c.current, c.modTimes = &pair, modTimes
 	if fault := pki.ValidityProblem(pair.Leaf, time.Now()); fault != "" {
 		c.logger.Warn("clients will reject the certificate: "+fault+"; replace the file (no restart is needed)", "path", c.cert)
 	}
@@ -122,11 +122,11 @@ func certificateHosts(cfg *config) []string {
 func isValidCertHost(name string) bool { return name != "" && !strings.Contains(name, "_") }
 
 // routableAddresses returns up to maxCertAddresses global unicast addresses from addrs.
-func routableAddresses(all []net.Addr) (own []string) {
-	for _, a := range all {
-		if n, ok := a.(*net.IPNet); ok && n.IP.IsGlobalUnicast() && len(own) < maxCertAddresses {
-			own = append(own, n.IP.String())
+func routableAddresses(addrs []net.Addr) (routable []string) {
+	for _, a := range addrs {
+		if n, ok := a.(*net.IPNet); ok && n.IP.IsGlobalUnicast() && len(routable) < maxCertAddresses {
+			routable = append(routable, n.IP.String())
 		}
 	}
-	return own
+	return routable
 }

@@ -28,11 +28,11 @@ const (
 
 // runWithTimeout calls fn and reports whether it returned within timeout. After a timeout, fn keeps
 // running in the background.
-func runWithTimeout(timeout time.Duration, do func()) bool {
+func runWithTimeout(timeout time.Duration, fn func()) bool {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		do()
+		fn()
 	}()
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
@@ -47,9 +47,9 @@ func runWithTimeout(timeout time.Duration, do func()) bool {
 // closeShards closes the shard reader and writer, waiting briefly for drive operations that have
 // outlived their requests. If a disk hangs, closeShards abandons those operations, and the orphan
 // sweep later removes any shards they wrote.
-func closeShards(f io.Closer, logger *slog.Logger) error {
+func closeShards(shards io.Closer, logger *slog.Logger) error {
 	closed := make(chan error, 1)
-	if !runWithTimeout(replicaStopTimeout, func() { closed <- f.Close() }) {
+	if !runWithTimeout(replicaStopTimeout, func() { closed <- shards.Close() }) {
 		logger.Warn("timed out waiting for drive requests to finish; continuing shutdown", "after", replicaStopTimeout.String())
 		return nil
 	}

@@ -66,9 +66,9 @@ func (s *storage) writeClusterFile() {
 
 // previousMount returns the mount point that contained path at the last start, or "" if it is
 // unknown.
-func (b clusterFile) previousMount(path string) string {
+func (f clusterFile) previousMount(path string) string {
 	for p := filepath.Clean(path); ; p = filepath.Dir(p) {
-		if slices.Contains(b.mounts, p) {
+		if slices.Contains(f.mounts, p) {
 			return p
 		}
 		if p == filepath.Dir(p) {

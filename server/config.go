@@ -156,7 +156,7 @@ type Ready struct {
 	Engine   *object.Engine
 	Operator *operations.Operator
 	Reviver  *revive.Reviver
-	Lost     admin.Lost
+	Lost     admin.LostVersionFinder
 	// Permissions lists the permission that each route requires.
 	Permissions []permissions.Row
 }

@@ -76,7 +76,7 @@ func (s *server) discoverCluster(ctx context.Context) (*discovery, error) {
 			ID: self, Name: n.self.Name, Zone: n.self.Zone, PeerAddress: n.self.PeerAddress, GossipAddress: gossipAddress, S3Address: n.self.S3Address, Paths: s.cfg.Data,
 		},
 		Expect: expect, PreviousClusterFile: had, Scheme: s.cfg.Scheme, Join: s.cfg.Network.Join, Resolve: resolveHost, Cluster: p.cluster,
-		Caller: formation.NewCaller(n.pool), Store: files, ChooseParams: designCluster, Logger: s.cfg.Logger,
+		Caller: formation.NewCaller(n.pool), Store: files, ChooseParams: chooseClusterParams, Logger: s.cfg.Logger,
 		GenerateKeyring: s.cfg.keys.GenerateRecord, Keyring: s.cfg.keys.Record,
 	}); err != nil {
 		return nil, err
@@ -97,61 +97,61 @@ func (s *server) discoverCluster(ctx context.Context) (*discovery, error) {
 // runFormation finds or forms the cluster and records its ID. If needsCluster is set, the node does
 // not belong to a cluster yet, and serves only formation RPCs until it does. A node that was
 // interrupted while formatting its drives resumes with the saved plan.
-func (b *discovery) runFormation(ctx context.Context, n *network, needsCluster bool) (*formation.Plan, error) {
+func (di *discovery) runFormation(ctx context.Context, n *network, needsCluster bool) (*formation.Plan, error) {
 	if needsCluster {
-		if err := n.startRPCServer(b.former.Register); err != nil {
+		if err := n.startRPCServer(di.former.Register); err != nil {
 			return nil, err
 		}
 		defer n.stopServing()
 	}
-	result, err := b.former.Run(ctx)
+	result, err := di.former.Run(ctx)
 	if err != nil {
 		return nil, err
 	}
-	b.cluster = result.Cluster
+	di.cluster = result.Cluster
 	if p := result.Plan; p != nil {
-		b.applyPlan(p, n.self.ID)
+		di.applyPlan(p, n.self.ID)
 	}
 	return result.Plan, nil
 }
 
 // applyPlan copies the scheme, this node's drive IDs and the initial replica placement from the
 // formation plan.
-func (b *discovery) applyPlan(p *formation.Plan, self id.Node) {
-	b.scheme, b.drives = p.Scheme, map[string]id.Drive{}
-	for _, d := range p.Drives(self) {
-		b.drives[d.Path] = d.ID
+func (di *discovery) applyPlan(plan *formation.Plan, self id.Node) {
+	di.scheme, di.drives = plan.Scheme, map[string]id.Drive{}
+	for _, d := range plan.Drives(self) {
+		di.drives[d.Path] = d.ID
 	}
 	var all []placement.Candidate
-	b.beginning = &replica.Bootstrap{Replicas: p.Replicas}
-	for _, node := range p.Nodes {
+	di.bootstrap = &replica.Bootstrap{Replicas: plan.Replicas}
+	for _, node := range plan.Nodes {
 		for _, d := range node.Drives {
-			b.beginning.Drives = append(b.beginning.Drives, d.ID)
+			di.bootstrap.Drives = append(di.bootstrap.Drives, d.ID)
 			all = append(all, placement.Candidate{ID: d.ID, Zone: node.Zone, Node: node.ID, Weight: 1, Healthy: true})
 		}
 	}
-	places := placement.ReplicaPlan(all, uint32(p.Groups)+1, p.Replicas)
-	b.beginning.Placement = func(group uint32) []id.Drive { return places[group] }
+	places := placement.ReplicaPlan(all, uint32(plan.Groups)+1, plan.Replicas)
+	di.bootstrap.Placement = func(group uint32) []id.Drive { return places[group] }
 }
 
 // chooseClusterParams chooses the erasure coding scheme, the number of groups and the number of
 // replicas per group for a new cluster.
-func designCluster(drivesPerNode []int, scheme erasure.Scheme) (d formation.ClusterParams, err error) {
+func chooseClusterParams(drivesPerNode []int, scheme erasure.Scheme) (params formation.ClusterParams, err error) {
 	total := 0
 	for _, n := range drivesPerNode {
 		total += n
 	}
 	if total == 2 {
-		return d, errTwoDrives
+		return params, errTwoDrives
 	}
 	isDefault := scheme == (erasure.Scheme{})
 	if isDefault {
 		if scheme, err = erasure.DefaultForNodes(drivesPerNode); err != nil {
-			return d, err
+			return params, err
 		}
 	}
 	if err := checkScheme(scheme, total); err != nil {
-		return d, err
+		return params, err
 	}
 	replicas := replica.ReplicationFactor(total, scheme.M)
 	// If one node has most of the drives, the replica count implied by the default scheme may put a
@@ -183,7 +183,7 @@ const dnsTimeout = 2 * time.Second
 
 // resolveHost resolves the host name in a --join address to a list of ip:port addresses. It returns
 // nil if the host is an IP address or the lookup fails.
-func resolveHost(ctx context.Context, address string) (all []string) {
+func resolveHost(ctx context.Context, address string) (addresses []string) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil || net.ParseIP(host) != nil {
 		return nil
@@ -195,14 +195,14 @@ func resolveHost(ctx context.Context, address string) (all []string) {
 		return nil
 	}
 	for _, ip := range found {
-		all = append(all, net.JoinHostPort(ip, port))
+		addresses = append(addresses, net.JoinHostPort(ip, port))
 	}
-	return all
+	return addresses
 }
 
 // advertisedAddress combines host with the port of the listen address.
-func advertisedAddress(host, listen string) (string, error) {
-	_, port, err := net.SplitHostPort(listen)
+func advertisedAddress(host, listenAddress string) (string, error) {
+	_, port, err := net.SplitHostPort(listenAddress)
 	if err != nil {
 		return "", err
 	}

@@ -67,13 +67,13 @@ func describeLocation(path string, drives []node.Status, oneDisk bool) (operatio
 
 // describeMount returns the file system type and device of a mount point, such as "xfs on
 // /dev/sdb1". mounts holds the contents of mountsFile.
-func describeMount(mounts, point string) (found string) {
-	escaped := strings.NewReplacer(`\`, `\134`, " ", `\040`, "\t", `\011`, "\n", `\012`).Replace(point)
+func describeMount(mounts, mountPath string) (description string) {
+	escaped := strings.NewReplacer(`\`, `\134`, " ", `\040`, "\t", `\011`, "\n", `\012`).Replace(mountPath)
 	for line := range strings.Lines(mounts) {
 		mount, system, _ := strings.Cut(line, " - ")
 		if f, s := strings.Fields(mount), strings.Fields(system); len(f) > 4 && f[4] == escaped && len(s) > 1 {
-			found = s[0] + " on " + s[1] // later mounts hide earlier ones
+			description = s[0] + " on " + s[1] // later mounts hide earlier ones
 		}
 	}
-	return found
+	return description
 }

@@ -54,7 +54,7 @@ func TestPlanDrives(t *testing.T) {
 
 // With two drives, losing either one would lose the quorum.
 func TestTwoDriveClusterIsRejected(t *testing.T) {
-	if _, err := designCluster([]int{1, 1}, erasure.Scheme{K: 1, M: 1}); err == nil {
+	if _, err := chooseClusterParams([]int{1, 1}, erasure.Scheme{K: 1, M: 1}); err == nil {
 		t.Error("a cluster with two drives was accepted")
 	}
 }

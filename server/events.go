@@ -17,25 +17,25 @@ import (
 
 // newEventDelivery creates the event targets and returns them together with a background job. The
 // job delivers the events of the groups that this node leads.
-func (s *server) newEventDelivery(engine *object.Engine, accessStore *access.Store, names kms.Names) (t *targets.Targets, run func(context.Context), err error) {
+func (s *server) newEventDelivery(engine *object.Engine, accessStore *access.Store, names kms.Names) (eventTargets *targets.Targets, run func(context.Context), err error) {
 	c := s.core
 	checkAuthor := func(ctx context.Context, b *object.BucketInfo, i *object.Info, destination string) error {
 		return s.api.Load().CheckReplication(ctx, accessStore, b, i, destination) // s.api is set before run is called
 	}
-	t, err = targets.New(targets.Config{
+	eventTargets, err = targets.New(targets.Config{
 		Metadata: c.meta, Outboxes: engine, Versions: engine, Buckets: engine, Accounts: accessStore, Secret: s.cfg.root,
 		CanDecrypt: newDecryptCheck(accessStore, names), CheckAuthor: checkAuthor, Region: s.cfg.Region, Logger: s.cfg.Logger,
 	})
 	if err != nil {
 		return nil, nil, err
 	}
-	r, err := outbox.New(outbox.Config{Metadata: c.meta, Groups: c.storage.host, Receiver: t, Logger: s.cfg.Logger})
+	r, err := outbox.New(outbox.Config{Metadata: c.meta, Groups: c.storage.host, Receiver: eventTargets, Logger: s.cfg.Logger})
 	if err != nil {
 		return nil, nil, err
 	}
-	c.storage.events.Store(&eventDelivery{runner: r, targets: t})
-	return t, func(ctx context.Context) {
-		defer t.Close()
+	c.storage.events.Store(&eventDelivery{runner: r, targets: eventTargets})
+	return eventTargets, func(ctx context.Context) {
+		defer eventTargets.Close()
 		r.Run(ctx)
 	}, nil
 }
@@ -58,16 +58,16 @@ type replicationService struct {
 
 // newReplicationService creates the service that replicates the objects that already exist in a
 // bucket.
-func (s *server) newReplicationService(engine *object.Engine, t *targets.Targets) (*replicationService, error) {
+func (s *server) newReplicationService(engine *object.Engine, eventTargets *targets.Targets) (*replicationService, error) {
 	c := s.core
-	r, err := replicator.NewScanner(replicator.ScannerConfig{Store: engine, Metadata: c.meta, Groups: c.storage.host, Targets: t, Logger: s.cfg.Logger})
+	r, err := replicator.NewScanner(replicator.ScannerConfig{Store: engine, Metadata: c.meta, Groups: c.storage.host, Targets: eventTargets, Logger: s.cfg.Logger})
 	if err != nil {
 		return nil, err
 	}
 	if d := c.storage.events.Load(); d != nil {
 		c.storage.events.Store(&eventDelivery{d.runner, d.targets, r})
 	}
-	return &replicationService{t, r}, nil
+	return &replicationService{eventTargets, r}, nil
 }
 
 // forwardEvents passes new events from the local replicas to the outbox runner. It does nothing
@@ -86,7 +86,7 @@ type eventDelivery struct {
 }
 
 // replicationStats returns statistics on the objects that this node has replicated to other stores.
-func (s *server) replicationStats() []telemetry.Replicas {
+func (s *server) replicationStats() []telemetry.ReplicationStats {
 	if c := s.currentCore(); c != nil {
 		if d := c.storage.events.Load(); d != nil {
 			return d.targets.ReplicationStats()

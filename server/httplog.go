@@ -30,29 +30,29 @@ func newHTTPLogHandler(logger *slog.Logger) *httpLogHandler {
 
 // Enabled implements slog.Handler. It always returns true, because Handle derives the level from
 // the message.
-func (s *httpLogHandler) Enabled(context.Context, slog.Level) bool { return true }
+func (h *httpLogHandler) Enabled(context.Context, slog.Level) bool { return true }
 
 // Handle implements slog.Handler.
-func (s *httpLogHandler) Handle(ctx context.Context, r slog.Record) error {
+func (h *httpLogHandler) Handle(ctx context.Context, r slog.Record) error {
 	r.Level = slog.LevelDebug
-	if client, reason, ok := parseCertRejection(r.Message); ok && s.shouldWarn() {
+	if client, reason, ok := parseCertRejection(r.Message); ok && h.shouldWarn() {
 		r.Level, r.Message = slog.LevelWarn, "a client rejected this server's certificate: configure it to trust the cluster's ca.pem, use a name that the certificate covers, and check that the certificate has not expired"
 		r.AddAttrs(slog.String("client", client), slog.String("reason", reason))
 	}
-	if !s.Handler.Enabled(ctx, r.Level) {
+	if !h.Handler.Enabled(ctx, r.Level) {
 		return nil
 	}
-	return s.Handler.Handle(ctx, r)
+	return h.Handler.Handle(ctx, r)
 }
 
-func (s *httpLogHandler) shouldWarn() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	now := s.now()
-	if now.Before(s.nextWarning) {
+func (h *httpLogHandler) shouldWarn() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	now := h.now()
+	if now.Before(h.nextWarning) {
 		return false
 	}
-	s.nextWarning = now.Add(certWarningInterval)
+	h.nextWarning = now.Add(certWarningInterval)
 	return true
 }
 

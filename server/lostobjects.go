@@ -35,13 +35,13 @@ func (l lostObjects) driveAvailability() object.DriveStatusFunc {
 	}
 }
 
-// FindLostVersions implements admin.Lost.
-func (l lostObjects) FindLostVersions(ctx context.Context, bucket string, from *object.LostCursor, confirm string) (*object.LostPage, error) {
+// FindLostVersions implements admin.LostVersionFinder.
+func (l lostObjects) FindLostVersions(ctx context.Context, bucket string, cursor *object.LostCursor, confirm string) (*object.LostPage, error) {
 	e, serving, cluster := l.s.engine.Load(), l.driveAvailability(), l.s.core.storage.cluster.String()
 	if confirm != "" && confirm != cluster {
 		return nil, &operations.RejectedError{Code: operations.CodeInvalid, Reason: "to confirm that the data should be marked as lost, specify the cluster ID, " + cluster}
 	}
-	page, err := e.FindLostVersions(ctx, bucket, from, serving)
+	page, err := e.FindLostVersions(ctx, bucket, cursor, serving)
 	for i := 0; err == nil && confirm != "" && i < len(page.Lost); i++ {
 		if v := &page.Lost[i]; !v.Away {
 			err = e.MarkVersionLost(ctx, v, serving)

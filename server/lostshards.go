@@ -89,17 +89,17 @@ const (
 
 // nextStep returns the action to take. Each node scrubs only some of the groups, so the search ends
 // only when every node has completed a scrub since the request.
-func (l *lossSearch) nextStep(st *operations.Status, now time.Time) searchStep {
-	silent := slices.ContainsFunc(st.Nodes, func(n operations.NodeStatus) bool { return n.Drives > 0 && !n.Answered })
+func (l *lossSearch) nextStep(status *operations.Status, now time.Time) searchStep {
+	silent := slices.ContainsFunc(status.Nodes, func(n operations.NodeStatus) bool { return n.Drives > 0 && !n.Answered })
 	// A resumed scrub does not count. The node may have missed the request and resumed a scrub that
 	// started before it.
 	owes := func(n operations.NodeScrub) bool { return n.Resumed || !n.Last.After(l.lastScrubs[n.Node]) }
 	switch {
-	case st.Scrub.Running: // the running scrub may have started before the shards were lost
+	case status.Scrub.Running: // the running scrub may have started before the shards were lost
 		return stepWait
 	case l.lastScrubs != nil && silent: // wait for unreachable nodes to scrub their groups
 		return stepWait
-	case l.lastScrubs != nil && !slices.ContainsFunc(st.Scrub.Nodes, owes):
+	case l.lastScrubs != nil && !slices.ContainsFunc(status.Scrub.Nodes, owes):
 		return stepFinish
 	case now.Before(l.nextAttempt):
 		return stepWait
@@ -111,9 +111,9 @@ func (l *lossSearch) nextStep(st *operations.Status, now time.Time) searchStep {
 
 // lastScrubTimes returns the time at which each node last completed a scrub, according to that
 // node's clock.
-func lastScrubTimes(st *operations.Status) map[string]time.Time {
+func lastScrubTimes(status *operations.Status) map[string]time.Time {
 	all := map[string]time.Time{}
-	for _, n := range st.Scrub.Nodes {
+	for _, n := range status.Scrub.Nodes {
 		all[n.Node] = n.Last
 	}
 	return all

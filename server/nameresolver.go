@@ -41,7 +41,7 @@ func (r nameResolver) resolve(ctx context.Context, host string) (string, error) 
 	}
 	var logged, firstAnswer time.Time
 	for {
-		ips, local, err := r.addresses(ctx, host)
+		ips, local, err := r.lookupAddresses(ctx, host)
 		if local != nil {
 			return local.String(), nil
 		}
@@ -65,17 +65,17 @@ func (r nameResolver) resolve(ctx context.Context, host string) (string, error) 
 
 // lookupAddresses returns the addresses of host, with IPv4 addresses first. It also returns the
 // address to advertise if a suitable one belongs to this machine, or nil otherwise.
-func (r nameResolver) addresses(ctx context.Context, host string) (all []net.IP, local net.IP, err error) {
+func (r nameResolver) lookupAddresses(ctx context.Context, host string) (ips []net.IP, local net.IP, err error) {
 	ctx, cancel := context.WithTimeout(ctx, dnsTimeout)
 	defer cancel()
-	all, err = r.lookup(ctx, "ip", host)
-	slices.SortStableFunc(all, func(a, b net.IP) int { return len(b.To4()) - len(a.To4()) })
+	ips, err = r.lookup(ctx, "ip", host)
+	slices.SortStableFunc(ips, func(a, b net.IP) int { return len(b.To4()) - len(a.To4()) })
 	// If the name has an IPv4 address, do not choose a local IPv6 address instead, because peers
 	// may depend on IPv4.
-	if i := slices.IndexFunc(all, r.isLocal); i >= 0 && len(all[i].To4()) == len(all[0].To4()) {
-		local = all[i]
+	if i := slices.IndexFunc(ips, r.isLocal); i >= 0 && len(ips[i].To4()) == len(ips[0].To4()) {
+		local = ips[i]
 	}
-	return all, local, err
+	return ips, local, err
 }
 
 // watch detects whether resolve was wrong to assume that the node is behind NAT. advertised is the
@@ -88,7 +88,7 @@ func (r nameResolver) watch(ctx context.Context, host, advertised string) error 
 		return nil
 	}
 	for wait.Sleep(ctx, nameCheckInterval) == nil {
-		all, local, _ := r.addresses(ctx, host) // a failed lookup is retried
+		all, local, _ := r.lookupAddresses(ctx, host) // a failed lookup is retried
 		// A name may resolve to a loopback address while DNS is unavailable.
 		if local != nil && !local.IsLoopback() && !slices.ContainsFunc(all, ip.Equal) {
 			return fmt.Errorf("%w: %s resolved to %s at startup, and now resolves to %s", errStaleAddress, host, advertised, local)

@@ -69,7 +69,7 @@ const resignTimeout = 3 * time.Second
 
 // newNetwork creates this node's peer certificate and opens the peer port, but does not start
 // serving it.
-func newNetwork(cfg *config, self id.Node, clusterOf func() id.Cluster, role rpc.Role, s3Address string, onSecretReplaced func(error)) (_ *network, err error) {
+func newNetwork(cfg *config, self id.Node, clusterID func() id.Cluster, role rpc.Role, s3Address string, onSecretReplaced func(error)) (_ *network, err error) {
 	n := &network{cfg: cfg, self: gossip.Node{
 		ID: self, Name: cfg.Network.Name, Zone: cfg.Network.Zone, S3Address: s3Address, Storage: len(cfg.Data) > 0, Version: cfg.Version, Levels: release.Levels(),
 	}}
@@ -86,7 +86,7 @@ func newNetwork(cfg *config, self id.Node, clusterOf func() id.Cluster, role rpc
 		return nil, err
 	}
 	n.self.PeerAddress = net.JoinHostPort(cfg.Network.Advertise, port)
-	if n.identity, err = rpc.NewIdentity(rpc.Config{Secret: cfg.Secret, Node: self, Role: role, Cluster: clusterOf, Version: cfg.Version, OnSecretReplaced: onSecretReplaced, Rand: rand.Reader, Logger: cfg.Logger}); err != nil {
+	if n.identity, err = rpc.NewIdentity(rpc.Config{Secret: cfg.Secret, Node: self, Role: role, Cluster: clusterID, Version: cfg.Version, OnSecretReplaced: onSecretReplaced, Rand: rand.Reader, Logger: cfg.Logger}); err != nil {
 		return nil, err
 	}
 	n.pool = rpc.NewPool(n.identity, cfg.Sockets.Dial)
@@ -157,7 +157,7 @@ func (n *network) newRemoteDrive(address string, drive id.Drive) cluster.RemoteD
 
 // serve starts serving the local drives and metadata replicas to peers. Each function in
 // extraServices registers an additional RPC service.
-func (n *network) serve(local *nodeclient.Drives, host *replica.Host, more ...func(*rpc.Server) error) error {
+func (n *network) serve(local *nodeclient.Drives, host *replica.Host, extraServices ...func(*rpc.Server) error) error {
 	drives, err := nodeserver.New(nodeserver.Config{Node: n.self.ID, Drives: local, Logger: n.cfg.Logger})
 	if err != nil {
 		return err
@@ -172,7 +172,7 @@ func (n *network) serve(local *nodeclient.Drives, host *replica.Host, more ...fu
 	}
 	return n.startRPCServer(func(r *rpc.Server) error {
 		err := errors.Join(drives.Register(r), groups.Register(r))
-		for _, register := range more {
+		for _, register := range extraServices {
 			err = errors.Join(err, register(r))
 		}
 		return err

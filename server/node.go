@@ -77,11 +77,11 @@ func (s *server) joinNode(ctx context.Context) error {
 
 // retryUntilReady calls op until it succeeds or fails with a permanent error. While it retries, it
 // periodically logs what it is waiting for.
-func (s *server) retryUntilReady(ctx context.Context, what string, try func(context.Context) error) error {
+func (s *server) retryUntilReady(ctx context.Context, waitingFor string, op func(context.Context) error) error {
 	lastLogged, timeout := time.Now().Add(firstWaitLogDelay-waitLogInterval), firstWaitLogDelay
 	for {
 		attempt, cancel := context.WithTimeout(ctx, timeout)
-		err := try(attempt)
+		err := op(attempt)
 		cancel()
 		timeout = waitLogInterval
 		switch {
@@ -95,7 +95,7 @@ func (s *server) retryUntilReady(ctx context.Context, what string, try func(cont
 			if missing := s.describeWait(); missing != "" {
 				s.cfg.Logger.Warn(missing, "error", err)
 			} else {
-				s.cfg.Logger.Warn("waiting for "+what, "nodes", s.network.nodeSummary(), "error", err)
+				s.cfg.Logger.Warn("waiting for "+waitingFor, "nodes", s.network.nodeSummary(), "error", err)
 			}
 		}
 		if err := wait.Sleep(ctx, startupRetryInterval); err != nil {
@@ -136,9 +136,9 @@ func (s *server) invalidateBucket(name string) {
 }
 
 // dataBeingRead returns the subset of dataIDs that requests on this node are currently reading.
-func (s *server) dataBeingRead(data []id.Data) []id.Data {
+func (s *server) dataBeingRead(dataIDs []id.Data) []id.Data {
 	if e := s.engine.Load(); e != nil {
-		return e.FilterInUse(data)
+		return e.FilterInUse(dataIDs)
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ func (s *server) newOperator() (*operations.Operator, error) {
 	c, n := s.core, s.network
 	cfg := operations.Config{
 		Metadata: c.meta, Layout: s.directory, Repair: c.repair, Rebalance: c.rebalance, Groups: c.storage.host, Healed: c.storage.opener.RepairCount,
-		Condition: s.condition, RepairAfter: s.cfg.Network.RepairAfter, Secrets: s.cfg.keys, History: s.metrics.History, Replicas: s.replicationStats, Version: s.cfg.Version, Audit: s.audit, Logger: s.cfg.Logger,
+		Condition: s.condition, RepairAfter: s.cfg.Network.RepairAfter, Secrets: s.cfg.keys, History: s.metrics.History, ReplicationStats: s.replicationStats, Version: s.cfg.Version, Audit: s.audit, Logger: s.cfg.Logger,
 	}
 	if len(s.cfg.Data) > 0 { // a front node cannot add drives, because they would be missing after every restart
 		cfg.AddDrive, cfg.Locate = s.addDrive, s.checkNewDrivePath

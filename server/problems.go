@@ -33,28 +33,28 @@ func (s *server) condition() operations.Condition {
 
 // outOfSpaceDrives returns the drives that were taken offline because other programs filled their
 // file systems.
-func (s *storage) outOfSpaceDrives() (all []operations.UnopenedDrive) {
+func (s *storage) outOfSpaceDrives() (offline []operations.UnopenedDrive) {
 	s.mu.Lock()
 	drives := slices.Clone(s.drives)
 	s.mu.Unlock()
 	for _, d := range drives {
 		if d.IsOutOfSpace() {
 			st := d.Status()
-			all = append(all, operations.UnopenedDrive{Path: st.Path, Reason: st.Reason, Advice: adviceFreeSpace})
+			offline = append(offline, operations.UnopenedDrive{Path: st.Path, Reason: st.Reason, Advice: adviceFreeSpace})
 		}
 	}
-	return all
+	return offline
 }
 
 // corruptDrives returns the drives whose metadata is corrupt and waiting to be repaired.
-func (s *storage) corruptDrives() (all []operations.CorruptDrive) {
+func (s *storage) corruptDrives() (corrupt []operations.CorruptDrive) {
 	for d, reason := range s.opener.PendingRepairs() {
 		if open := s.Find(d); open != nil {
-			all = append(all, operations.CorruptDrive{Path: open.Status().Path, Reason: reason.Error()})
+			corrupt = append(corrupt, operations.CorruptDrive{Path: open.Status().Path, Reason: reason.Error()})
 		}
 	}
-	slices.SortFunc(all, func(a, b operations.CorruptDrive) int { return cmp.Compare(a.Path, b.Path) })
-	return all
+	slices.SortFunc(corrupt, func(a, b operations.CorruptDrive) int { return cmp.Compare(a.Path, b.Path) })
+	return corrupt
 }
 
 // maxClockSkew is the largest clock difference between nodes that the status does not report as a
@@ -63,12 +63,12 @@ const maxClockSkew = time.Minute
 
 // clockProblem returns a warning if the local clock differs from most other nodes by more than
 // maxClockSkew, and "" otherwise.
-func clockProblem(now time.Time, others []time.Time) string {
-	if len(others) == 0 {
+func clockProblem(now time.Time, peerClocks []time.Time) string {
+	if len(peerClocks) == 0 {
 		return ""
 	}
-	ahead := make([]time.Duration, len(others))
-	for i, t := range others {
+	ahead := make([]time.Duration, len(peerClocks))
+	for i, t := range peerClocks {
 		ahead[i] = now.Sub(t)
 	}
 	slices.SortFunc(ahead, func(a, b time.Duration) int { return cmp.Compare(a.Abs(), b.Abs()) })
@@ -90,12 +90,12 @@ const maxExpiryWarning = 14 * 24 * time.Hour
 
 // certificateProblem returns a warning if the certificate is not currently valid or expires soon,
 // and "" otherwise.
-func certificateProblem(c *x509.Certificate, path string, now time.Time) string {
-	if fault := pki.ValidityProblem(c, now); fault != "" {
+func certificateProblem(cert *x509.Certificate, path string, now time.Time) string {
+	if fault := pki.ValidityProblem(cert, now); fault != "" {
 		return fmt.Sprintf("clients reject its certificate %s: %s. Replace the file; the server loads it without a restart", path, fault)
 	}
-	if left := c.NotAfter.Sub(now); left < min(maxExpiryWarning, c.NotAfter.Sub(c.NotBefore)/6) {
-		return fmt.Sprintf("its certificate %s expires on %s UTC. Replace the file; the server loads it without a restart", path, c.NotAfter.UTC().Format(time.DateTime))
+	if left := cert.NotAfter.Sub(now); left < min(maxExpiryWarning, cert.NotAfter.Sub(cert.NotBefore)/6) {
+		return fmt.Sprintf("its certificate %s expires on %s UTC. Replace the file; the server loads it without a restart", path, cert.NotAfter.UTC().Format(time.DateTime))
 	}
 	return ""
 }

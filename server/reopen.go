@@ -37,25 +37,25 @@ func (s *storage) startReopener(serve func(*drive.Drive), driveStatuses func() [
 
 // localDriveStatuses returns the status of this node's drives. On a standalone server, the result
 // covers the whole cluster.
-func (s *storage) localDriveStatuses() (all []node.Status) {
+func (s *storage) localDriveStatuses() (statuses []node.Status) {
 	for _, d := range s.routes.All() {
-		all = append(all, d.Status())
+		statuses = append(statuses, d.Status())
 	}
 	if directory := s.directory.Load(); directory != nil {
-		return withoutLostDrives(all, directory.View())
+		return withoutLostDrives(statuses, directory.View())
 	}
-	return all
+	return statuses
 }
 
 // withoutLostDrives returns statuses without the drives that are permanently offline, so that the
 // repair of a corrupt drive does not wait for them.
-func withoutLostDrives(all []node.Status, v *cluster.View) []node.Status {
+func withoutLostDrives(statuses []node.Status, view *cluster.View) []node.Status {
 	lost := map[id.Drive]bool{}
-	for i := range v.Drives {
-		d := &v.Drives[i]
+	for i := range view.Drives {
+		d := &view.Drives[i]
 		lost[d.ID] = d.State == metapb.Drive_GONE || d.State == metapb.Drive_RETIRED
 	}
-	return slices.DeleteFunc(all, func(st node.Status) bool { return st.Out && lost[st.ID] })
+	return slices.DeleteFunc(statuses, func(st node.Status) bool { return st.Out && lost[st.ID] })
 }
 
 // Release implements reopen.Drives.
@@ -83,7 +83,7 @@ func (s *storage) Reopen(ctx context.Context, old *drive.Drive) (*drive.Drive, e
 // openAndStartReplicas opens a drive on a running node and starts its replicas. If wantID is not
 // zero, the drive must have that ID. After a kind.Full error, the caller should retry once space is
 // available.
-func (s *storage) openAndStartReplicas(ctx context.Context, config drive.Config, want id.Drive) (*drive.Drive, error) {
+func (s *storage) openAndStartReplicas(ctx context.Context, config drive.Config, wantID id.Drive) (*drive.Drive, error) {
 	path := filepath.Clean(config.Path)
 	// Close the drive if an earlier attempt left it open. Other close errors are ignored, because
 	// Open either recovers the drive or reports the problem.
@@ -96,8 +96,8 @@ func (s *storage) openAndStartReplicas(ctx context.Context, config drive.Config,
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", path, err)
 	}
-	if !want.IsZero() && d.ID() != want {
-		err = fmt.Errorf("%s now contains drive %s, expected %s", path, d.ID(), want)
+	if !wantID.IsZero() && d.ID() != wantID {
+		err = fmt.Errorf("%s now contains drive %s, expected %s", path, d.ID(), wantID)
 	} else if err = s.host.AddDrive(ctx, replicaHandle(d)); vfs.IsFull(err) {
 		err = kind.Wrap(kind.Full, err, "open %s", path)
 	}

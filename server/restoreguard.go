@@ -34,14 +34,14 @@ func (s *server) newRestoreGuard(members *cluster.Membership) *cluster.RestoreGu
 
 // restoreCheck returns a startup step that fails if the drives and the metadata were restored from
 // different backups.
-func (s *server) restoreCheck(c *cluster.RestoreGuard, members *cluster.Membership) func(context.Context) error {
+func (s *server) restoreCheck(guard *cluster.RestoreGuard, members *cluster.Membership) func(context.Context) error {
 	return func(ctx context.Context) error {
 		for {
 			var drives []node.Status
 			for _, d := range members.Drives.All() {
 				drives = append(drives, d.Status())
 			}
-			err := c.Verify(ctx, drives)
+			err := guard.Verify(ctx, drives)
 			var mixed *cluster.MixedBackupsError
 			// Retry here only on a standalone server. On a cluster node, the caller retries.
 			if s.network != nil || !errors.As(err, &mixed) || !kind.Is(err, kind.Unavailable) {
@@ -55,9 +55,9 @@ func (s *server) restoreCheck(c *cluster.RestoreGuard, members *cluster.Membersh
 }
 
 // recordStartJob returns a background job that records this start in the system group.
-func recordStartJob(c *cluster.RestoreGuard) func(context.Context) {
+func recordStartJob(guard *cluster.RestoreGuard) func(context.Context) {
 	return func(ctx context.Context) {
-		for pause := recordStartDelay; wait.Sleep(ctx, pause) == nil && c.RecordTokens(ctx) != nil; {
+		for pause := recordStartDelay; wait.Sleep(ctx, pause) == nil && guard.RecordTokens(ctx) != nil; {
 			pause = recordStartRetryInterval
 		}
 	}

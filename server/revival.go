@@ -41,9 +41,9 @@ const reviveHintDelay = 10 * time.Minute
 // drives. A cluster node gets the hint only after it has waited for reviveHintDelay, because the
 // other nodes may just be slow to start. A standalone server gets it immediately, because it has
 // already opened all its drives.
-func withReviveHint(missing string, clustered bool, waited time.Duration) string {
-	if missing == "" || clustered && waited < reviveHintDelay {
-		return missing
+func withReviveHint(message string, clustered bool, waited time.Duration) string {
+	if message == "" || clustered && waited < reviveHintDelay {
+		return message
 	}
-	return missing + ". Only if they are permanently lost, see `holdfast admin revive`"
+	return message + ". Only if they are permanently lost, see `holdfast admin revive`"
 }

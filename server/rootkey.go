@@ -45,7 +45,7 @@ func openKeyring(cfg *config) (err error) {
 
 // awaitRootKey obtains the root key for a cluster node. For a new cluster, it takes the key from
 // the formation plan. Otherwise it fetches the key from the other nodes.
-func (s *server) awaitRootKey(ctx context.Context, former *formation.Participant, cluster id.Cluster, plan *formation.Plan) error {
+func (s *server) awaitRootKey(ctx context.Context, participant *formation.Participant, cluster id.Cluster, plan *formation.Plan) error {
 	k := s.cfg.keys
 	if plan != nil && k.Root().IsZero() {
 		if len(plan.Keyring) == 0 {
@@ -58,7 +58,7 @@ func (s *server) awaitRootKey(ctx context.Context, former *formation.Participant
 		if len(s.cfg.Data) > 0 && !s.cfg.newCluster {
 			s.cfg.Logger.Warn("the drives were created with a different cluster secret; checking with the other nodes whether it was rotated", "error", k.UnsealError())
 		}
-		if err := former.AwaitKeyring(ctx, cluster, k.AdoptRecord); err != nil {
+		if err := participant.AwaitKeyring(ctx, cluster, k.AdoptRecord); err != nil {
 			return errors.Join(err, k.UnsealError())
 		}
 	}

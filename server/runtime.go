@@ -105,7 +105,7 @@ func adjustMemoryLimit(ctx context.Context, maxHeap int64) {
 		select {
 		case <-time.After(wait.NextTick(memoryLimitInterval)):
 			metrics.Read(live)
-			if want := min(memoryLimitFor(live[0].Value.Uint64()), maxHeap); want != set {
+			if want := min(heapMemoryLimit(live[0].Value.Uint64()), maxHeap); want != set {
 				set = want
 				debug.SetMemoryLimit(set)
 			}
@@ -116,6 +116,6 @@ func adjustMemoryLimit(ctx context.Context, maxHeap int64) {
 }
 
 // heapMemoryLimit returns the soft memory limit for a live heap of the given size.
-func memoryLimitFor(live uint64) int64 {
-	return max(defaultMemoryLimit, int64(min(live, 1<<40))*3/2)
+func heapMemoryLimit(liveBytes uint64) int64 {
+	return max(defaultMemoryLimit, int64(min(liveBytes, 1<<40))*3/2)
 }

@@ -10,54 +10,54 @@ import (
 )
 
 // verifyGroupObjects reads and verifies all objects in a group for a deep scrub.
-func (s *server) verifyGroupObjects(ctx context.Context, group uint32, sink io.Writer, report func(part float64)) (repair.ObjectCounts, error) {
+func (s *server) verifyGroupObjects(ctx context.Context, group uint32, sink io.Writer, reportProgress func(fraction float64)) (repair.ObjectCounts, error) {
 	e := s.engine.Load()
 	if e == nil {
 		return repair.ObjectCounts{}, kind.New(kind.Unavailable, "the node is starting")
 	}
-	x, err := e.VerifyObjects(ctx, group, sink, report)
+	x, err := e.VerifyObjects(ctx, group, sink, reportProgress)
 	return repair.ObjectCounts{Read: x.Read, Damaged: x.Damaged, Closed: x.KeyUnavailable, Unread: x.Unreadable}, err
 }
 
 // onDataRebuilt is called after silently corrupted shards have been rebuilt. It evicts the cached
 // blocks of the given data and clears its suspect mark.
-func (s *server) onDataRebuilt(data []id.Data) {
+func (s *server) onDataRebuilt(dataIDs []id.Data) {
 	s.mu.Lock()
 	c := s.core
 	s.mu.Unlock()
 	if c == nil {
 		return
 	}
-	for _, d := range data {
+	for _, d := range dataIDs {
 		c.fanout.EvictCached(d)
 	}
 	if e := s.engine.Load(); e != nil {
-		e.ClearSuspect(data...)
+		e.ClearSuspect(dataIDs...)
 	}
 }
 
 // markDataSuspect marks the given data as suspect. It is called when the shards are inconsistent
 // but the corrupt shard cannot be identified.
-func (s *server) markDataSuspect(data []id.Data) {
+func (s *server) markDataSuspect(dataIDs []id.Data) {
 	if e := s.engine.Load(); e != nil {
-		e.MarkSuspect(data)
+		e.MarkSuspect(dataIDs)
 	}
 }
 
 // broadcastRebuilt notifies all nodes, including this one, that the corrupt shards of dataID have
 // been rebuilt.
-func (s *server) broadcastRebuilt(data id.Data) {
-	s.onDataRebuilt([]id.Data{data})
+func (s *server) broadcastRebuilt(dataID id.Data) {
+	s.onDataRebuilt([]id.Data{dataID})
 	if s.network != nil {
-		s.network.broadcaster.QueueDataChanged(data)
+		s.network.broadcaster.QueueDataChanged(dataID)
 	}
 }
 
 // broadcastSuspect notifies all nodes, including this one, that the shards of dataID are
 // inconsistent.
-func (s *server) broadcastSuspect(data id.Data) {
-	s.markDataSuspect([]id.Data{data})
+func (s *server) broadcastSuspect(dataID id.Data) {
+	s.markDataSuspect([]id.Data{dataID})
 	if s.network != nil {
-		s.network.broadcaster.QueueDataSuspect(data)
+		s.network.broadcaster.QueueDataSuspect(dataID)
 	}
 }

@@ -288,7 +288,7 @@ func (s *server) join(ctx context.Context) error {
 // callback. extraJobs are started and stopped together with the maintenance jobs.
 func (s *server) registerAndStart(
 	ctx context.Context, members *cluster.Membership,
-	retry func(ctx context.Context, what string, try func(context.Context) error) error, more ...func(context.Context),
+	retry func(ctx context.Context, waitingFor string, op func(context.Context) error) error, extraJobs ...func(context.Context),
 ) error {
 	s.register, s.deregister = members.Join, members.Leave
 	var state cluster.JoinResult
@@ -316,7 +316,7 @@ func (s *server) registerAndStart(
 	if err := retry(ctx, "the cluster layout", func(ctx context.Context) error { return s.directory.WaitLayout(ctx, state.Version) }); err != nil {
 		return err
 	}
-	if err := s.startMaintenance(state, members, append(more, recordStartJob(copies))...); err != nil {
+	if err := s.startMaintenance(state, members, append(extraJobs, recordStartJob(copies))...); err != nil {
 		return err
 	}
 	return s.startEngine(state.Scheme)
@@ -324,7 +324,7 @@ func (s *server) registerAndStart(
 
 // startMaintenance starts the background jobs for repair, rebalancing, lifecycle rules and drive
 // registration, as well as extraJobs.
-func (s *server) startMaintenance(state cluster.JoinResult, members *cluster.Membership, more ...func(context.Context)) error {
+func (s *server) startMaintenance(state cluster.JoinResult, members *cluster.Membership, extraJobs ...func(context.Context)) error {
 	if err := s.openAudit(); err != nil {
 		return err
 	}
@@ -359,11 +359,11 @@ func (s *server) startMaintenance(state cluster.JoinResult, members *cluster.Mem
 	c.repair, c.rebalance, c.lifecycle, c.scheme = r, b, l, state.Scheme
 	s.mu.Unlock()
 	c.storage.opener.SetScheme(state.Scheme)
-	more = append(more, r.Run, b.Run, members.KeepRegistered)
+	extraJobs = append(extraJobs, r.Run, b.Run, members.KeepRegistered)
 	if l != nil {
-		more = append(more, l.Run)
+		extraJobs = append(extraJobs, l.Run)
 	}
-	s.onShutdown(stageMaintenance, startBackground(more...))
+	s.onShutdown(stageMaintenance, startBackground(extraJobs...))
 	return nil
 }
 

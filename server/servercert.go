@@ -33,7 +33,7 @@ func (c *servingCertificate) getCertificate(hello *tls.ClientHelloInfo) (*tls.Ce
 // a certificate issued by the cluster's CA, and returns the path of the CA file that clients must
 // trust. Issuing requires the root key, so until that key is known, selectCertificate installs a
 // temporary certificate that lets /-/live and /-/ready respond.
-func (s *server) selectCertificate() (ca string, err error) {
+func (s *server) selectCertificate() (caPath string, err error) {
 	c := &s.certificate
 	if c.final {
 		return c.ca, nil
@@ -61,7 +61,7 @@ func (s *server) selectCertificate() (ca string, err error) {
 
 // issueCertificate loads or issues a certificate signed by the cluster's CA, whose key is derived
 // from the root key.
-func issueCertificate(cfg *config) (get func(*tls.ClientHelloInfo) (*tls.Certificate, error), ca string, err error) {
+func issueCertificate(cfg *config) (getCertificate func(*tls.ClientHelloInfo) (*tls.Certificate, error), caPath string, err error) {
 	key, err := cfg.root.Derive(purposePKI, 32)
 	if err != nil {
 		return nil, "", err

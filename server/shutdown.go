@@ -31,9 +31,9 @@ const (
 type shutdownHooks [numStages]func() error
 
 // stop runs all hooks in stage order, even if some fail, and returns their joined errors.
-func (e *shutdownHooks) stop() error {
+func (h *shutdownHooks) stop() error {
 	var errs []error
-	for _, end := range e {
+	for _, end := range h {
 		if end != nil {
 			errs = append(errs, end())
 		}

@@ -58,11 +58,11 @@ func (s *server) joinStandalone(ctx context.Context, scheme erasure.Scheme) erro
 
 // isDriveLeaving reports whether the drive or its node is being drained or removed. It returns
 // false if directory is nil.
-func isDriveLeaving(d *cluster.Directory, driveID id.Drive) bool {
-	if d == nil {
+func isDriveLeaving(directory *cluster.Directory, driveID id.Drive) bool {
+	if directory == nil {
 		return false
 	}
-	v := d.View()
+	v := directory.View()
 	i := slices.IndexFunc(v.Drives, func(o cluster.DriveView) bool { return o.ID == driveID })
 	if i < 0 {
 		return false

@@ -138,13 +138,13 @@ func (s *server) driveStats() []telemetry.Drive {
 // unopenedDriveStats returns an offline entry for each data directory without an open drive, for
 // example because its disk was missing at startup. These entries keep alerts firing even after the
 // drive's data has been rebuilt elsewhere. Only the path identifies each entry.
-func unopenedDriveStats(dirs []string, open []telemetry.Drive) (down []telemetry.Drive) {
+func unopenedDriveStats(dirs []string, openDrives []telemetry.Drive) (offline []telemetry.Drive) {
 	for _, path := range dirs {
-		if !slices.ContainsFunc(open, func(d telemetry.Drive) bool { return filepath.Clean(d.Path) == filepath.Clean(path) }) {
-			down = append(down, telemetry.Drive{Path: path, Out: true})
+		if !slices.ContainsFunc(openDrives, func(d telemetry.Drive) bool { return filepath.Clean(d.Path) == filepath.Clean(path) }) {
+			offline = append(offline, telemetry.Drive{Path: path, Out: true})
 		}
 	}
-	return down
+	return offline
 }
 
 func toDriveStats(st node.Status) telemetry.Drive {

@@ -99,7 +99,7 @@ func writtenBytes() (uint64, error) {
 // setTimerSlack sets the timer slack of the runtime's monitor thread to monitorThread nanoseconds,
 // and the slack of all other threads to otherThreads nanoseconds. A thread created in the meantime
 // may inherit the old slack, so setTimerSlack repeats until it finds no new thread.
-func setTimerSlack(others, monitor int) error {
+func setTimerSlack(otherThreads, monitorThread int) error {
 	first, err := monitorThreadID()
 	if err != nil {
 		return err
@@ -115,9 +115,9 @@ func setTimerSlack(others, monitor int) error {
 				continue
 			}
 			done[thread] = true
-			slack := others
+			slack := otherThreads
 			if thread == first {
-				slack = monitor
+				slack = monitorThread
 			}
 			// the thread may have exited
 			if err := writeThreadSlack(thread, slack); err != nil && !errors.Is(err, fs.ErrNotExist) {

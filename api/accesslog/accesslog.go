@@ -248,9 +248,9 @@ func (l *Log) flushOnShutdown(ctx context.Context, store func(context.Context, *
 
 // deliver stores the batches that are due by the given time. If a batch fails, later batches with
 // the same source bucket and target are postponed.
-func (l *Log) deliver(ctx context.Context, store func(context.Context, *Batch) error, until time.Time) {
+func (l *Log) deliver(ctx context.Context, store func(context.Context, *Batch) error, dueBy time.Time) {
 	lanes := map[batchKey][]*Batch{}
-	for _, b := range l.takeDueBatches(until) {
+	for _, b := range l.takeDueBatches(dueBy) {
 		to := batchKey{bucket: b.bucket, document: b.document}
 		lanes[to] = append(lanes[to], b)
 	}
@@ -280,20 +280,20 @@ func (l *Log) deliver(ctx context.Context, store func(context.Context, *Batch) e
 }
 
 // takeDueBatches returns the batches that are due by the given time and closes them to new lines.
-func (l *Log) takeDueBatches(until time.Time) (list []*Batch) {
+func (l *Log) takeDueBatches(dueBy time.Time) (batches []*Batch) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, b := range l.pending {
-		if b.due.After(until) {
+		if b.due.After(dueBy) {
 			continue
 		}
 		if l.open[b.batchKey] == b {
 			delete(l.open, b.batchKey)
 		}
 		b.due = time.Now().Add(retryInterval) // retry time, in case this attempt fails
-		list = append(list, b)
+		batches = append(batches, b)
 	}
-	return list
+	return batches
 }
 
 // recordResult records the outcome of an attempt to store b.

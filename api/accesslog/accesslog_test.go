@@ -21,28 +21,28 @@ type fakeTarget struct {
 	stored []string // bucket name and one "|" per line
 }
 
-func (s *fakeTarget) store(_ context.Context, b *Batch) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.err != nil {
-		return s.err
+func (f *fakeTarget) store(_ context.Context, b *Batch) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.err != nil {
+		return f.err
 	}
-	s.stored = append(s.stored, b.Bucket+" "+strings.Repeat("|", strings.Count(string(b.Bytes()), "\n")))
+	f.stored = append(f.stored, b.Bucket+" "+strings.Repeat("|", strings.Count(string(b.Bytes()), "\n")))
 	return nil
 }
 
-func (s *fakeTarget) setError(err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.err = err
+func (f *fakeTarget) setError(err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.err = err
 }
 
-func (s *fakeTarget) takeStored() string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	slices.Sort(s.stored) // targets are written concurrently
-	all := strings.Join(s.stored, ", ")
-	s.stored = nil
+func (f *fakeTarget) takeStored() string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	slices.Sort(f.stored) // targets are written concurrently
+	all := strings.Join(f.stored, ", ")
+	f.stored = nil
 	return all
 }
 

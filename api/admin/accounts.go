@@ -20,8 +20,8 @@ type Accounts interface {
 	CreateAccount(ctx context.Context, a access.AccountSpec) (access.Account, sigv4.Credentials, error)
 	UpdateAccount(ctx context.Context, name string, email *string, disabled *bool) error
 	DeleteAccount(ctx context.Context, name string) error
-	CreateKey(ctx context.Context, account, user string, given *access.KeySpec, expires time.Time) (*access.Key, sigv4.Credentials, error)
-	Export(ctx context.Context, to []byte) ([]byte, error)
+	CreateKey(ctx context.Context, account, user string, spec *access.KeySpec, expires time.Time) (*access.Key, sigv4.Credentials, error)
+	Export(ctx context.Context, recipientKey []byte) ([]byte, error)
 	// PrincipalName returns the ARN of the user or role with the given unique ID, and whether it
 	// exists.
 	PrincipalName(ctx context.Context, id string) (string, bool, error)
@@ -68,7 +68,7 @@ func accountCalls(accounts Accounts, ownsBuckets func(ctx context.Context, accou
 		}},
 		"POST accounts/create": withSecretResponse(mutatingCall([]string{"name", "email", "id"}, func(ctx context.Context, q url.Values) (any, error) {
 			a, key, err := accounts.CreateAccount(ctx, access.AccountSpec{Name: q.Get("name"), Email: q.Get("email"), ID: q.Get("id")})
-			auditing.EntryFromContext(ctx).NewAccessKey = createdKey(key, err)
+			auditing.EntryFromContext(ctx).NewAccessKey = createdKeyID(key, err)
 			return NewAccount{toAccount(a), key.AccessKey, key.SecretKey}, err
 		})),
 		// The export contains all current secret keys, for import into another cluster. This is the
@@ -89,7 +89,7 @@ func accountCalls(accounts Accounts, ownsBuckets func(ctx context.Context, accou
 				return nil, err
 			}
 			_, key, err := accounts.CreateKey(ctx, a.ID, "", nil, time.Time{})
-			auditing.EntryFromContext(ctx).NewAccessKey = createdKey(key, err)
+			auditing.EntryFromContext(ctx).NewAccessKey = createdKeyID(key, err)
 			return NewAccount{toAccount(a), key.AccessKey, key.SecretKey}, err
 		})),
 		"POST accounts/set": mutatingCall([]string{"name", "email", "disabled"}, func(ctx context.Context, q url.Values) (any, error) {

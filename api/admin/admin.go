@@ -53,7 +53,7 @@ type Config struct {
 	// disabled.
 	Revival Revival
 	// Lost finds unreadable object versions. If nil, the calls for lost versions are disabled.
-	Lost Lost
+	Lost LostVersionFinder
 	// Activity reports client activity in the last hour. If nil, the activity call is disabled.
 	Activity Activity
 	// Accounts manages the cluster's accounts. If nil, the account calls are disabled.
@@ -142,7 +142,7 @@ func New(cfg Config) (*Server, error) {
 		maps.Copy(s.calls, revivalCalls(cfg.Revival))
 	}
 	if cfg.Lost != nil {
-		maps.Copy(s.calls, lostCalls(cfg.Lost))
+		maps.Copy(s.calls, lostVersionCalls(cfg.Lost))
 	}
 	if cfg.Activity != nil {
 		maps.Copy(s.calls, activityCalls(cfg.Activity))

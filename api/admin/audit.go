@@ -17,7 +17,7 @@ type Audit interface {
 
 // createdKeyID returns the access key ID of a newly created key. It returns "" if err is not nil or
 // no key was created.
-func createdKey(key sigv4.Credentials, err error) string {
+func createdKeyID(key sigv4.Credentials, err error) string {
 	if err != nil || key.SecretKey == "" {
 		return ""
 	}

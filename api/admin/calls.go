@@ -100,23 +100,23 @@ func withSecretResponse(c call) call {
 	return c
 }
 
-func namedTargetCall(arg string, do func(context.Context, string) (operations.Change, error)) call {
-	return mutatingCall([]string{arg}, func(ctx context.Context, q url.Values) (any, error) { return do(ctx, q.Get(arg)) })
+func namedTargetCall(param string, apply func(context.Context, string) (operations.Change, error)) call {
+	return mutatingCall([]string{param}, func(ctx context.Context, q url.Values) (any, error) { return apply(ctx, q.Get(param)) })
 }
 
-func removeCall(arg string, do func(context.Context, string, bool) (operations.Change, error)) call {
-	return mutatingCall([]string{arg, "force"}, func(ctx context.Context, q url.Values) (any, error) {
+func removeCall(param string, remove func(context.Context, string, bool) (operations.Change, error)) call {
+	return mutatingCall([]string{param, "force"}, func(ctx context.Context, q url.Values) (any, error) {
 		force, err := boolParam(q, "force")
 		if err != nil {
 			return nil, err
 		}
-		return do(ctx, q.Get(arg), force)
+		return remove(ctx, q.Get(param), force)
 	})
 }
 
-func dataLossCall(arg string, do func(ctx context.Context, name, cluster string) (operations.Change, error)) call {
-	return mutatingCall([]string{arg, "cluster"}, func(ctx context.Context, q url.Values) (any, error) {
-		return do(ctx, q.Get(arg), q.Get("cluster"))
+func dataLossCall(param string, remove func(ctx context.Context, name, cluster string) (operations.Change, error)) call {
+	return mutatingCall([]string{param, "cluster"}, func(ctx context.Context, q url.Values) (any, error) {
+		return remove(ctx, q.Get(param), q.Get("cluster"))
 	})
 }
 

@@ -15,7 +15,7 @@ type Imports interface {
 	AddSource(ctx context.Context, s importer.Source, secretKey string) (*importer.Source, error)
 	Sources(ctx context.Context) ([]importer.Source, error)
 	Plan(ctx context.Context, source string, buckets []string) ([]importer.PlannedBucket, error)
-	Start(ctx context.Context, source string, buckets []string, parallel int, rate int64) (*importer.Job, error)
+	Start(ctx context.Context, source string, buckets []string, concurrency int, bytesPerSecond int64) (*importer.Job, error)
 	Stop(ctx context.Context, source string) (*importer.Job, error)
 	Verify(ctx context.Context, source string) (*importer.Job, error)
 	Skip(ctx context.Context, source string, buckets []string) (*importer.Job, error)
@@ -40,20 +40,20 @@ func parseSourceKeys(text []byte) (any, error) {
 	return k, nil
 }
 
-func importCalls(i Imports) map[string]call {
+func importCalls(imports Imports) map[string]call {
 	add := mutatingCall([]string{"source", "url", "region"}, func(ctx context.Context, q url.Values) (any, error) {
 		k, _ := ctx.Value(bodyKey{}).(SourceKeys)
-		return i.AddSource(ctx, importer.Source{Name: q.Get("source"), URL: q.Get("url"), Region: q.Get("region"), CA: k.CA, AccessKey: k.AccessKey}, k.SecretKey)
+		return imports.AddSource(ctx, importer.Source{Name: q.Get("source"), URL: q.Get("url"), Region: q.Get("region"), CA: k.CA, AccessKey: k.AccessKey}, k.SecretKey)
 	})
 	add.parseBody = parseSourceKeys
 	return map[string]call{
 		"POST imports/sources/add": add,
-		"GET imports/sources":      {handle: func(ctx context.Context, _ url.Values) (any, error) { return i.Sources(ctx) }},
+		"GET imports/sources":      {handle: func(ctx context.Context, _ url.Values) (any, error) { return imports.Sources(ctx) }},
 		"GET imports/plan": {params: []string{"source", "buckets"}, handle: func(ctx context.Context, q url.Values) (any, error) {
-			return i.Plan(ctx, q.Get("source"), bucketsParam(q))
+			return imports.Plan(ctx, q.Get("source"), bucketsParam(q))
 		}},
 		"GET imports": {params: []string{"source"}, handle: func(ctx context.Context, q url.Values) (any, error) {
-			return i.Status(ctx, q.Get("source"))
+			return imports.Status(ctx, q.Get("source"))
 		}},
 		"POST imports/start": mutatingCall([]string{"source", "buckets", "parallel", "bytes_per_second"}, func(ctx context.Context, q url.Values) (any, error) {
 			parallel, err := optionalIntParam(q, "parallel")
@@ -64,19 +64,19 @@ func importCalls(i Imports) map[string]call {
 			if err != nil {
 				return nil, err
 			}
-			return i.Start(ctx, q.Get("source"), bucketsParam(q), int(min(parallel, 1<<20)), rate)
+			return imports.Start(ctx, q.Get("source"), bucketsParam(q), int(min(parallel, 1<<20)), rate)
 		}),
 		"POST imports/stop": mutatingCall([]string{"source"}, func(ctx context.Context, q url.Values) (any, error) {
-			return i.Stop(ctx, q.Get("source"))
+			return imports.Stop(ctx, q.Get("source"))
 		}),
 		"POST imports/skip": mutatingCall([]string{"source", "buckets"}, func(ctx context.Context, q url.Values) (any, error) {
-			return i.Skip(ctx, q.Get("source"), bucketsParam(q))
+			return imports.Skip(ctx, q.Get("source"), bucketsParam(q))
 		}),
 		"POST imports/users": mutatingCall([]string{"source", "root"}, func(ctx context.Context, q url.Values) (any, error) {
-			return i.ImportUsers(ctx, q.Get("source"), q.Get("root"))
+			return imports.ImportUsers(ctx, q.Get("source"), q.Get("root"))
 		}),
 		"POST imports/verify": mutatingCall([]string{"source"}, func(ctx context.Context, q url.Values) (any, error) {
-			return i.Verify(ctx, q.Get("source"))
+			return imports.Verify(ctx, q.Get("source"))
 		}),
 		"POST imports/switch": mutatingCall([]string{"source", "force", "compare"}, func(ctx context.Context, q url.Values) (any, error) {
 			force, err := boolParam(q, "force")
@@ -87,14 +87,14 @@ func importCalls(i Imports) map[string]call {
 			if err != nil {
 				return nil, err
 			}
-			return i.Switch(ctx, q.Get("source"), force, compare)
+			return imports.Switch(ctx, q.Get("source"), force, compare)
 		}),
 		"POST imports/finish": mutatingCall([]string{"source", "abandon"}, func(ctx context.Context, q url.Values) (any, error) {
 			abandon, err := boolParam(q, "abandon")
 			if err != nil {
 				return nil, err
 			}
-			return map[string]bool{"finished": true}, i.Finish(ctx, q.Get("source"), abandon)
+			return map[string]bool{"finished": true}, imports.Finish(ctx, q.Get("source"), abandon)
 		}),
 	}
 }

@@ -11,11 +11,11 @@ import (
 )
 
 // LostVersionFinder finds unreadable object versions.
-type Lost interface {
+type LostVersionFinder interface {
 	// FindLostVersions scans the next page of versions in bucket, or in all buckets if bucket is
 	// empty. If confirmClusterID is the cluster's ID, it also marks unrecoverable versions as lost,
 	// which removes their references to permanently missing drives.
-	FindLostVersions(ctx context.Context, bucket string, from *object.LostCursor, confirmClusterID string) (*object.LostPage, error)
+	FindLostVersions(ctx context.Context, bucket string, cursor *object.LostCursor, confirmClusterID string) (*object.LostPage, error)
 }
 
 // LostPage is one page of scan results. After is the cursor for the next page, and is empty on the
@@ -26,7 +26,7 @@ type LostPage struct {
 	After    string               `json:"after,omitempty"`
 }
 
-func lostCalls(l Lost) map[string]call {
+func lostVersionCalls(finder LostVersionFinder) map[string]call {
 	scan := func(ctx context.Context, q url.Values) (any, error) {
 		var from *object.LostCursor
 		if text := q.Get("after"); text != "" {
@@ -35,7 +35,7 @@ func lostCalls(l Lost) map[string]call {
 				return nil, &operations.RejectedError{Code: operations.CodeInvalid, Reason: "argument \"after\" must be the cursor returned with the previous page"}
 			}
 		}
-		found, err := l.FindLostVersions(ctx, q.Get("bucket"), from, q.Get("cluster"))
+		found, err := finder.FindLostVersions(ctx, q.Get("bucket"), from, q.Get("cluster"))
 		if err != nil {
 			return nil, err
 		}

@@ -13,7 +13,7 @@ import (
 // *revive.Reviver.
 type Revival interface {
 	FindLosses(ctx context.Context) (*revive.LossReport, error)
-	Revive(ctx context.Context, code string) (*revive.LossReport, error)
+	Revive(ctx context.Context, confirmationCode string) (*revive.LossReport, error)
 }
 
 func revivalCalls(r Revival) map[string]call {

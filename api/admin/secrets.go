@@ -11,7 +11,7 @@ import (
 // Secrets rotates the cluster secret. It is implemented by *operations.Operator.
 type Secrets interface {
 	SecretStatus(ctx context.Context) (operations.SecretStatus, error)
-	RotateSecret(ctx context.Context, next secret.Cluster) (operations.SecretStatus, error)
+	RotateSecret(ctx context.Context, newSecret secret.Cluster) (operations.SecretStatus, error)
 	FinishSecret(ctx context.Context, force, endSessions bool) (operations.SecretStatus, error)
 	CancelSecret(ctx context.Context, force bool) (operations.SecretStatus, error)
 }

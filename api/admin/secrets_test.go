@@ -17,22 +17,22 @@ type fakeSecrets struct {
 	calls        []string
 }
 
-func (v *fakeSecrets) SecretStatus(context.Context) (operations.SecretStatus, error) {
+func (s *fakeSecrets) SecretStatus(context.Context) (operations.SecretStatus, error) {
 	return operations.SecretStatus{Current: "abc"}, nil
 }
 
-func (v *fakeSecrets) RotateSecret(_ context.Context, next secret.Cluster) (operations.SecretStatus, error) {
-	v.fingerprints = append(v.fingerprints, next.Fingerprint())
+func (s *fakeSecrets) RotateSecret(_ context.Context, next secret.Cluster) (operations.SecretStatus, error) {
+	s.fingerprints = append(s.fingerprints, next.Fingerprint())
 	return operations.SecretStatus{New: next.Fingerprint()}, nil
 }
 
-func (v *fakeSecrets) FinishSecret(_ context.Context, force, endSessions bool) (operations.SecretStatus, error) {
-	v.calls = append(v.calls, fmt.Sprint("finish ", force, endSessions))
+func (s *fakeSecrets) FinishSecret(_ context.Context, force, endSessions bool) (operations.SecretStatus, error) {
+	s.calls = append(s.calls, fmt.Sprint("finish ", force, endSessions))
 	return operations.SecretStatus{}, nil
 }
 
-func (v *fakeSecrets) CancelSecret(_ context.Context, force bool) (operations.SecretStatus, error) {
-	v.calls = append(v.calls, fmt.Sprint("cancel ", force))
+func (s *fakeSecrets) CancelSecret(_ context.Context, force bool) (operations.SecretStatus, error) {
+	s.calls = append(s.calls, fmt.Sprint("cancel ", force))
 	return operations.SecretStatus{}, nil
 }
 

@@ -56,7 +56,7 @@ func sourceCalls(sources Sources, headBucket func(ctx context.Context, bucket st
 			return nil, kind.New(kind.InvalidArgument, "Specify at least one bucket that the source may replicate to.")
 		}
 		one, key, err := sources.AddSource(ctx, q.Get("source"), owners, lift)
-		auditing.EntryFromContext(ctx).NewAccessKey = createdKey(key, err)
+		auditing.EntryFromContext(ctx).NewAccessKey = createdKeyID(key, err)
 		return AddedSource{one, key.SecretKey}, err
 	})
 	add.returnsSecret = true

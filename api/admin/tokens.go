@@ -14,9 +14,9 @@ import (
 // Tokens verifies and evaluates identity provider tokens. It is implemented by *access.Store.
 type Tokens interface {
 	FirstAccount() access.Account
-	CheckToken(ctx context.Context, account, raw string) (*access.Bearer, []access.TrustCheck, error)
+	CheckToken(ctx context.Context, account, token string) (*access.Bearer, []access.TrustCheck, error)
 	HasPolicyClaim() bool
-	ClaimedPolicies(ctx context.Context, raw string) (*access.Bearer, []string, error)
+	ClaimedPolicies(ctx context.Context, token string) (*access.Bearer, []string, error)
 }
 
 var _ Tokens = (*access.Store)(nil)
@@ -48,11 +48,11 @@ func tokenCalls(t Tokens) map[string]call {
 	return map[string]call{"POST oidc/test": test}
 }
 
-func testToken(ctx context.Context, t Tokens, raw string) (*TokenTest, error) {
-	b, roles, err := t.CheckToken(ctx, t.FirstAccount().ID, raw)
+func testToken(ctx context.Context, tokens Tokens, token string) (*TokenTest, error) {
+	b, roles, err := tokens.CheckToken(ctx, tokens.FirstAccount().ID, token)
 	var policies []string
-	if t.HasPolicyClaim() {
-		if claimed, names, failed := t.ClaimedPolicies(ctx, raw); failed == nil {
+	if tokens.HasPolicyClaim() {
+		if claimed, names, failed := tokens.ClaimedPolicies(ctx, token); failed == nil {
 			policies = names
 			if err != nil { // the provider is configured by the operator but not registered in IAM
 				b, roles, err = claimed, []access.TrustCheck{}, nil

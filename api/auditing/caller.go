@@ -38,14 +38,14 @@ func SetClaimedKey(e *audit.Entry, r *http.Request, lookup sigv4.Lookup) {
 
 // SetAdminCall records the call name and the caller in the audit entry of an admin API request,
 // even if the request will be rejected. id is the zero value if authentication failed.
-func SetAdminCall(r *http.Request, name string, id sigv4.Identity, operator bool, lookup sigv4.Lookup) {
+func SetAdminCall(r *http.Request, name string, id sigv4.Identity, isOperator bool, lookup sigv4.Lookup) {
 	e, on := r.Context().Value(contextKey{}).(*audit.Entry)
 	if !on {
 		return
 	}
 	e.API.Name = name
 	switch {
-	case operator:
+	case isOperator:
 		e.SetOperator(id.AccessKey)
 	case id.AccessKey != "":
 		SetCaller(e, id.AccessKey, access.From(id))

@@ -74,15 +74,15 @@ type sparseFile struct {
 }
 
 // ReadAt implements io.ReaderAt.
-func (h sparseFile) ReadAt(p []byte, at int64) (int, error) {
+func (f sparseFile) ReadAt(p []byte, at int64) (int, error) {
 	for i := range p {
 		switch n := at + int64(i); {
-		case n < int64(len(h.head)):
-			p[i] = h.head[n]
-		case n < int64(len(h.head))+h.hole:
+		case n < int64(len(f.head)):
+			p[i] = f.head[n]
+		case n < int64(len(f.head))+f.hole:
 			p[i] = 0
-		case n < int64(len(h.head)+len(h.tail))+h.hole:
-			p[i] = h.tail[n-int64(len(h.head))-h.hole]
+		case n < int64(len(f.head)+len(f.tail))+f.hole:
+			p[i] = f.tail[n-int64(len(f.head))-f.hole]
 		default:
 			return i, io.EOF
 		}

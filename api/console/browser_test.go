@@ -40,17 +40,17 @@ type logBuffer struct {
 }
 
 // Write implements io.Writer.
-func (j *logBuffer) Write(p []byte) (int, error) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return j.text.Write(p)
+func (b *logBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.Write(p)
 }
 
 // contains reports whether text was logged.
-func (j *logBuffer) contains(text string) bool {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return bytes.Contains(j.text.Bytes(), []byte(text))
+func (b *logBuffer) contains(text string) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return bytes.Contains(b.text.Bytes(), []byte(text))
 }
 
 func newTestEnv(t *testing.T, drives int, scheme erasure.Scheme) *testEnv {
@@ -63,15 +63,15 @@ func newTestEnv(t *testing.T, drives int, scheme erasure.Scheme) *testEnv {
 }
 
 // openSignedIn opens the console, signs in and returns the page.
-func (s *testEnv) openSignedIn(t *testing.T, access, secret string) *browsertest.Page {
+func (e *testEnv) openSignedIn(t *testing.T, access, secret string) *browsertest.Page {
 	t.Helper()
-	p := s.browser.Open(t, "https://"+s.Address+console.Prefix)
+	p := e.browser.Open(t, "https://"+e.Address+console.Prefix)
 	p.Fill("Access key", access)
 	p.Fill("Secret key", "wrong"+secret)
 	p.Click("Sign in")
 	p.WaitForText("The access key or secret key is incorrect.")
 	if access == servertest.Root.AccessKey {
-		s.screenshot(p, "signin")
+		e.screenshot(p, "signin")
 	}
 	p.Fill("Secret key", secret)
 	p.Click("Sign in")
@@ -80,7 +80,7 @@ func (s *testEnv) openSignedIn(t *testing.T, access, secret string) *browsertest
 }
 
 // screenshot captures the page in both themes, at desktop and phone widths.
-func (s *testEnv) screenshot(p *browsertest.Page, name string) {
+func (e *testEnv) screenshot(p *browsertest.Page, name string) {
 	if *screenshotDir == "" {
 		return
 	}

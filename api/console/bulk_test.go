@@ -30,10 +30,10 @@ func blockRequests(p *browsertest.Page, condition string) {
 }
 
 // listKeys returns the keys under prefix, separated by spaces.
-func (s *testEnv) listKeys(t *testing.T, prefix string) string {
+func (e *testEnv) listKeys(t *testing.T, prefix string) string {
 	t.Helper()
 	var keys []string
-	for o := range s.ListObjects(t.Context(), "photos", minio.ListObjectsOptions{Prefix: prefix, Recursive: true}) {
+	for o := range e.ListObjects(t.Context(), "photos", minio.ListObjectsOptions{Prefix: prefix, Recursive: true}) {
 		if o.Err != nil {
 			t.Fatal(o.Err)
 		}

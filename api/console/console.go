@@ -101,17 +101,17 @@ var contentTypes = map[string]string{
 	".txt":  "text/plain; charset=utf-8",
 }
 
-func (h *Handler) addFile(name string, text []byte) error {
+func (h *Handler) addFile(name string, content []byte) error {
 	var packed bytes.Buffer
 	w := gzip.NewWriter(&packed)
-	if _, err := w.Write(text); err != nil {
+	if _, err := w.Write(content); err != nil {
 		return err
 	}
 	if err := w.Close(); err != nil {
 		return err
 	}
-	sum := sha256.Sum256(text)
-	h.files[name] = &file{contentType: contentTypes[path.Ext(name)], etag: `"` + hex.EncodeToString(sum[:12]) + `"`, plain: text, gzip: packed.Bytes()}
+	sum := sha256.Sum256(content)
+	h.files[name] = &file{contentType: contentTypes[path.Ext(name)], etag: `"` + hex.EncodeToString(sum[:12]) + `"`, plain: content, gzip: packed.Bytes()}
 	return nil
 }
 

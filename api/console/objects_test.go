@@ -42,23 +42,23 @@ func TestObjects(t *testing.T) {
 }
 
 // storeObject stores an object in the photos bucket.
-func (s *testEnv) storeObject(t *testing.T, key, body, contentType string) {
+func (e *testEnv) storeObject(t *testing.T, key, body, contentType string) {
 	t.Helper()
-	if _, err := s.PutObject(t.Context(), "photos", key, strings.NewReader(body), int64(len(body)), minio.PutObjectOptions{ContentType: contentType}); err != nil {
+	if _, err := e.PutObject(t.Context(), "photos", key, strings.NewReader(body), int64(len(body)), minio.PutObjectOptions{ContentType: contentType}); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // storeObjects stores n objects concurrently in the photos bucket. object returns the key and body
 // of each.
-func (s *testEnv) storeObjects(t *testing.T, n int, object func(int) (key, body string)) {
+func (e *testEnv) storeObjects(t *testing.T, n int, object func(int) (key, body string)) {
 	t.Helper()
 	var all sync.WaitGroup
 	for first := range 8 {
 		all.Go(func() {
 			for i := first; i < n; i += 8 {
 				key, body := object(i)
-				if _, err := s.PutObject(t.Context(), "photos", key, strings.NewReader(body), int64(len(body)), minio.PutObjectOptions{}); err != nil {
+				if _, err := e.PutObject(t.Context(), "photos", key, strings.NewReader(body), int64(len(body)), minio.PutObjectOptions{}); err != nil {
 					t.Error(err)
 				}
 			}
@@ -68,9 +68,9 @@ func (s *testEnv) storeObjects(t *testing.T, n int, object func(int) (key, body 
 }
 
 // checkContent fails the test unless the object has the given content.
-func (s *testEnv) checkContent(t *testing.T, key, want string) {
+func (e *testEnv) checkContent(t *testing.T, key, want string) {
 	t.Helper()
-	o, err := s.GetObject(t.Context(), "photos", key, minio.GetObjectOptions{})
+	o, err := e.GetObject(t.Context(), "photos", key, minio.GetObjectOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -260,9 +260,9 @@ func testRestoreAndShare(t *testing.T, s *testEnv, p *browsertest.Page) {
 }
 
 // oldestVersionID returns the ID of the first version of an object.
-func (s *testEnv) oldestVersionID(t *testing.T, key string) (version string) {
+func (e *testEnv) oldestVersionID(t *testing.T, key string) (version string) {
 	t.Helper()
-	for o := range s.ListObjects(t.Context(), "photos", minio.ListObjectsOptions{Prefix: key, WithVersions: true}) {
+	for o := range e.ListObjects(t.Context(), "photos", minio.ListObjectsOptions{Prefix: key, WithVersions: true}) {
 		version = o.VersionID
 	}
 	return version

@@ -56,7 +56,7 @@ func newFlakyProxy(t *testing.T, server string) *flakyProxy {
 	return c
 }
 
-func (c *flakyProxy) forward(from net.Conn, server string) {
+func (p *flakyProxy) forward(from net.Conn, server string) {
 	defer from.Close()
 	to, err := net.Dial("tcp", server)
 	if err != nil {
@@ -71,24 +71,24 @@ func (c *flakyProxy) forward(from net.Conn, server string) {
 			return
 		}
 		own += n
-		if c.sent.Add(int64(n)) > failAfterTotalBytes && own > minUploadBytes && c.failing.Load() {
+		if p.sent.Add(int64(n)) > failAfterTotalBytes && own > minUploadBytes && p.failing.Load() {
 			return
 		}
 	}
 }
 
 // startFailing makes the proxy interrupt uploads.
-func (c *flakyProxy) startFailing() {
-	c.sent.Store(0)
-	c.failing.Store(true)
+func (p *flakyProxy) startFailing() {
+	p.sent.Store(0)
+	p.failing.Store(true)
 }
 
-func (c *flakyProxy) stopFailing() { c.failing.Store(false) }
+func (p *flakyProxy) stopFailing() { p.failing.Store(false) }
 
 // checkObjectHash fails the test unless the object has the given SHA-256 hash.
-func (s *testEnv) checkObjectHash(t *testing.T, bucket, key string, sum [32]byte) {
+func (e *testEnv) checkObjectHash(t *testing.T, bucket, key string, sum [32]byte) {
 	t.Helper()
-	o, err := s.GetObject(t.Context(), bucket, key, minio.GetObjectOptions{})
+	o, err := e.GetObject(t.Context(), bucket, key, minio.GetObjectOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -234,7 +234,7 @@ func linkWithWrongSecret(t *testing.T, link string) string {
 }
 
 // clientForLink returns a client that uses the credentials obtained by a shared link's page.
-func (s *testEnv) clientForLink(t *testing.T, visitor *browsertest.Page) *minio.Client {
+func (e *testEnv) clientForLink(t *testing.T, visitor *browsertest.Page) *minio.Client {
 	t.Helper()
 	answer := ""
 	visitor.Eval(`(async () => {
@@ -251,11 +251,11 @@ func (s *testEnv) clientForLink(t *testing.T, visitor *browsertest.Page) *minio.
 		return answer;
 	})()`, &answer)
 	secret := servertest.XMLElement(answer, "SecretAccessKey")
-	if secret == "" || s.log.contains(secret) {
+	if secret == "" || e.log.contains(secret) {
 		t.Fatal("link session has no secret key, or the key was logged")
 	}
 	who := credentials.NewStaticV4(servertest.XMLElement(answer, "AccessKeyId"), secret, servertest.XMLElement(answer, "SessionToken"))
-	client, err := minio.New(s.Address, &minio.Options{Creds: who, Secure: true, Transport: s.HTTP.Transport, Region: "us-east-1"})
+	client, err := minio.New(e.Address, &minio.Options{Creds: who, Secure: true, Transport: e.HTTP.Transport, Region: "us-east-1"})
 	if err != nil {
 		t.Fatal(err)
 	}

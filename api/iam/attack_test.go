@@ -190,11 +190,11 @@ func TestAttack_A15_RoleSessionsCanBeRevoked(t *testing.T) {
 }
 
 // createKey creates an access key for a user. A zero expires means that the key never expires.
-func (b *fixture) createKey(user string, expires time.Time) sigv4.Credentials {
-	b.Helper()
-	_, c, err := b.store.CreateKey(b.Context(), b.accountID(), user, nil, expires)
+func (f *fixture) createKey(user string, expires time.Time) sigv4.Credentials {
+	f.Helper()
+	_, c, err := f.store.CreateKey(f.Context(), f.accountID(), user, nil, expires)
 	if err != nil {
-		b.Fatal(err)
+		f.Fatal(err)
 	}
 	return c
 }

@@ -195,7 +195,7 @@ func (c *call) listGroupsForUser() error {
 	if err != nil {
 		return err
 	}
-	groups, err := c.s.cfg.Store.GroupsOf(c.ctx, u)
+	groups, err := c.s.cfg.Store.UserGroups(c.ctx, u)
 	if err != nil {
 		return err
 	}
@@ -248,12 +248,12 @@ func (c *call) getRole() error {
 }
 
 // modifyRole updates the role specified in the request by passing it to the modify function.
-func (c *call) modifyRole(f func(e *access.Entity)) error {
+func (c *call) modifyRole(modify func(e *access.Entity)) error {
 	e, err := c.requestedEntity(access.Role)
 	if err != nil {
 		return err
 	}
-	return c.s.cfg.Store.UpdateRole(c.ctx, c.account, e.Name, f)
+	return c.s.cfg.Store.UpdateRole(c.ctx, c.account, e.Name, modify)
 }
 
 func (c *call) updateRole() error {

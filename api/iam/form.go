@@ -27,11 +27,11 @@ type formValues struct {
 }
 
 // Get returns the value of a parameter, or "" if it is absent.
-func (p formValues) Get(name string) string {
-	if p.seen != nil {
-		p.seen[name] = true
+func (v formValues) Get(name string) string {
+	if v.seen != nil {
+		v.seen[name] = true
 	}
-	return p.Values.Get(name)
+	return v.Values.Get(name)
 }
 
 func (c *call) param(name string) string { return c.form.Get(name) }
@@ -106,14 +106,14 @@ func (c *call) tagUpdater() (func(have []access.Tag) []access.Tag, error) {
 
 // writePage writes the requested page of a list, sorted case-insensitively by name, followed by the
 // marker for the next page.
-func writePage[T any](c *call, element string, all []T, name func(T) string, write func(T)) error {
-	part, next, err := c.paginate(len(all), func(i int) string { return name(all[i]) })
+func writePage[T any](c *call, element string, items []T, nameOf func(T) string, writeItem func(T)) error {
+	part, next, err := c.paginate(len(items), func(i int) string { return nameOf(items[i]) })
 	if err != nil {
 		return err
 	}
 	c.out.writeElement(element, func() {
 		for _, i := range part {
-			write(all[i])
+			writeItem(items[i])
 		}
 	})
 	c.writePageMarker(next)
@@ -123,7 +123,7 @@ func writePage[T any](c *call, element string, all []T, name func(T) string, wri
 // paginate sorts n items case-insensitively by name and returns the indexes of the items on the
 // page selected by the Marker and MaxItems parameters. nextMarker identifies the following page,
 // and is empty on the last page.
-func (c *call) paginate(n int, name func(i int) string) (indexes []int, next string, err error) {
+func (c *call) paginate(n int, nameAt func(i int) string) (indexes []int, nextMarker string, err error) {
 	limit := defaultItems
 	if v := c.param("MaxItems"); v != "" {
 		if limit, err = strconv.Atoi(v); err != nil || limit < 1 || limit > maxItems {
@@ -137,25 +137,25 @@ func (c *call) paginate(n int, name func(i int) string) (indexes []int, next str
 	for i := range indexes {
 		indexes[i] = i
 	}
-	slices.SortFunc(indexes, func(a, b int) int { return order(name(a), name(b)) })
+	slices.SortFunc(indexes, func(a, b int) int { return order(nameAt(a), nameAt(b)) })
 	if v := c.param("Marker"); v != "" {
 		after, err := base64.RawURLEncoding.DecodeString(v)
 		if err != nil {
 			return nil, "", apiError(access.CodeValidation, "Invalid Marker.")
 		}
-		for len(indexes) > 0 && order(name(indexes[0]), string(after)) <= 0 {
+		for len(indexes) > 0 && order(nameAt(indexes[0]), string(after)) <= 0 {
 			indexes = indexes[1:]
 		}
 	}
 	if len(indexes) > limit {
 		indexes = indexes[:limit]
-		next = base64.RawURLEncoding.EncodeToString([]byte(name(indexes[limit-1])))
+		nextMarker = base64.RawURLEncoding.EncodeToString([]byte(nameAt(indexes[limit-1])))
 	}
-	return indexes, next, nil
+	return indexes, nextMarker, nil
 }
 
 // writePageMarker writes the IsTruncated and Marker elements.
-func (c *call) writePageMarker(next string) {
-	c.out.Boolean("IsTruncated", next != "")
-	c.out.ElemIfNotEmpty("Marker", next)
+func (c *call) writePageMarker(nextMarker string) {
+	c.out.Boolean("IsTruncated", nextMarker != "")
+	c.out.ElemIfNotEmpty("Marker", nextMarker)
 }

@@ -66,7 +66,7 @@ func newFixture(t *testing.T) *fixture {
 	return b
 }
 
-func (b *fixture) clock() time.Time { return time.Unix(0, b.now.Add(1)).UTC() }
+func (f *fixture) clock() time.Time { return time.Unix(0, f.now.Add(1)).UTC() }
 
 // reply holds the status, error code and body of a response.
 type reply struct {
@@ -98,28 +98,28 @@ func (r reply) values(name string) (all []string) {
 
 // call sends a request with pairs as parameter names and values. The request is unsigned if c has
 // no access key.
-func (b *fixture) call(c sigv4.Credentials, service, action string, pairs ...string) reply {
-	b.Helper()
+func (f *fixture) call(c sigv4.Credentials, service, action string, pairs ...string) reply {
+	f.Helper()
 	form := url.Values{"Action": {action}, "Version": {"2010-05-08"}}
 	for i := 0; i < len(pairs); i += 2 {
 		form.Set(pairs[i], pairs[i+1])
 	}
-	return b.send(c, service, form.Encode())
+	return f.send(c, service, form.Encode())
 }
 
-func (b *fixture) send(c sigv4.Credentials, service, body string) reply {
-	b.Helper()
+func (f *fixture) send(c sigv4.Credentials, service, body string) reply {
+	f.Helper()
 	r := httptest.NewRequest(http.MethodPost, "https://127.0.0.1:9000/", strings.NewReader(body))
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	if c.AccessKey != "" {
 		sum := sha256.Sum256([]byte(body))
-		sigv4.Sign(r, c, "us-east-1", service, b.clock(), hex.EncodeToString(sum[:]))
+		sigv4.Sign(r, c, "us-east-1", service, f.clock(), hex.EncodeToString(sum[:]))
 	}
 	w := httptest.NewRecorder()
-	b.server.ServeHTTP(w, r)
+	f.server.ServeHTTP(w, r)
 	out := reply{status: w.Code, text: w.Body.String()}
 	if err := xml.Unmarshal(w.Body.Bytes(), new(struct{})); err != nil {
-		b.Errorf("%s: no XML: %v: %s", body, err, out.text)
+		f.Errorf("%s: no XML: %v: %s", body, err, out.text)
 	}
 	if out.status != http.StatusOK {
 		out.code = out.value("Code")
@@ -128,35 +128,35 @@ func (b *fixture) send(c sigv4.Credentials, service, body string) reply {
 }
 
 // mustCall calls an IAM operation and fails the test unless it succeeds.
-func (b *fixture) mustCall(c sigv4.Credentials, action string, pairs ...string) reply {
-	b.Helper()
-	r := b.call(c, ServiceIAM, action, pairs...)
+func (f *fixture) mustCall(c sigv4.Credentials, action string, pairs ...string) reply {
+	f.Helper()
+	r := f.call(c, ServiceIAM, action, pairs...)
 	if r.status != http.StatusOK {
-		b.Fatalf("%s %q: %d %s", action, pairs, r.status, r.text)
+		f.Fatalf("%s %q: %d %s", action, pairs, r.status, r.text)
 	}
 	return r
 }
 
-func (b *fixture) wantError(want string, r reply) {
-	b.Helper()
+func (f *fixture) wantError(want string, r reply) {
+	f.Helper()
 	if r.code != want {
-		b.Errorf("got %d %q (%s), want %s", r.status, r.code, r.value("Message"), want)
+		f.Errorf("got %d %q (%s), want %s", r.status, r.code, r.value("Message"), want)
 	}
 }
 
 // createUser creates a user with an access key and, unless policy is empty, an inline policy.
-func (b *fixture) createUser(name, policy string) sigv4.Credentials {
-	b.Helper()
-	b.mustCall(b.root, "CreateUser", "UserName", name)
+func (f *fixture) createUser(name, policy string) sigv4.Credentials {
+	f.Helper()
+	f.mustCall(f.root, "CreateUser", "UserName", name)
 	if policy != "" {
-		b.mustCall(b.root, "PutUserPolicy", "UserName", name, "PolicyName", "p", "PolicyDocument", policy)
+		f.mustCall(f.root, "PutUserPolicy", "UserName", name, "PolicyName", "p", "PolicyDocument", policy)
 	}
-	k := b.mustCall(b.root, "CreateAccessKey", "UserName", name)
+	k := f.mustCall(f.root, "CreateAccessKey", "UserName", name)
 	return sigv4.Credentials{AccessKey: k.value("AccessKeyId"), SecretKey: k.value("SecretAccessKey")}
 }
 
 // accountID returns the ID of the first account.
-func (b *fixture) accountID() string { return b.store.FirstAccount().ID }
+func (f *fixture) accountID() string { return f.store.FirstAccount().ID }
 
 func TestUserLifecycle(t *testing.T) {
 	b := newFixture(t)
@@ -394,12 +394,12 @@ func TestAttack_A15_EveryOperationRequiresPermission(t *testing.T) {
 }
 
 // snapshot returns a summary of the account's entities, policies and keys, for detecting changes.
-func (b *fixture) snapshot() string {
-	b.Helper()
-	r := b.mustCall(b.root, "GetAccountSummary")
+func (f *fixture) snapshot() string {
+	f.Helper()
+	r := f.mustCall(f.root, "GetAccountSummary")
 	return r.text[strings.Index(r.text, "<SummaryMap>"):strings.Index(r.text, "<ResponseMetadata>")] +
-		b.mustCall(b.root, "ListUserPolicies", "UserName", "low").value("PolicyNames") + strings.Join(b.mustCall(b.root, "ListAccessKeys", "UserName", "low").values("AccessKeyId"), ",") +
-		b.mustCall(b.root, "ListAttachedUserPolicies", "UserName", "low").value("PolicyArn")
+		f.mustCall(f.root, "ListUserPolicies", "UserName", "low").value("PolicyNames") + strings.Join(f.mustCall(f.root, "ListAccessKeys", "UserName", "low").values("AccessKeyId"), ",") +
+		f.mustCall(f.root, "ListAttachedUserPolicies", "UserName", "low").value("PolicyArn")
 }
 
 // A policy scoped to some users grants nothing on other users, whatever Path the request specifies.

@@ -41,7 +41,7 @@ func (c *call) createAccessKey() error {
 			return apiError(access.CodeValidation, "Expiration must be a time such as 2026-12-24T18:00:00Z")
 		}
 	}
-	if deadline := c.keyDeadline(); !deadline.IsZero() && (expires.IsZero() || expires.After(deadline)) {
+	if deadline := c.maxKeyExpiry(); !deadline.IsZero() && (expires.IsZero() || expires.After(deadline)) {
 		expires = deadline // a new key must not outlive the credentials that created it
 	}
 	k, secret, err := c.s.cfg.Store.CreateKey(c.ctx, c.account, user, nil, expires)
@@ -110,7 +110,7 @@ func (c *call) updateAccessKey() error {
 		return apiError(access.CodeValidation, "Value '%s' at 'status' failed to satisfy constraint: Member must satisfy enum value set: [Active, Inactive]", status)
 	}
 	if status == "Active" {
-		if err := c.checkEnable(user, key); err != nil {
+		if err := c.checkCanEnableKey(user, key); err != nil {
 			return err
 		}
 	}

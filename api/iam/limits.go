@@ -28,7 +28,7 @@ func (c *call) checkIAMCaller(op *operation) error {
 	case isOwnSession(c.caller):
 		return apiError(codeAccessDenied, "Session credentials of a user or root cannot call IAM. Sign with an access key, or assume a role.")
 	case len(c.caller.Session) > 0 && op.mutates && !c.revokesKey():
-		return c.policyLimitError()
+		return c.restrictedCredentialsError()
 	case !c.caller.Ends.IsZero() && slices.Contains(issuerTrustActions, c.action):
 		return apiError(codeAccessDenied, "Credentials that expire cannot call %s, because the provider's tokens would outlive them. "+
 			"Sign with an access key that does not expire.", c.action)
@@ -51,14 +51,14 @@ func (c *call) revokesKey() bool {
 	return c.action == "DeleteAccessKey" || c.action == "UpdateAccessKey" && c.param("Status") == "Inactive"
 }
 
-func (c *call) policyLimitError() error {
+func (c *call) restrictedCredentialsError() error {
 	return apiError(codeAccessDenied, "An access key or session that has its own policy cannot call %s, because the result would not "+
 		"be limited by that policy. Use a user or role with the required permissions instead.", c.action)
 }
 
 // maxKeyExpiry returns the latest expiry time allowed for access keys that the caller creates,
 // directly or through a role. It returns the zero time if there is no limit.
-func (c *call) keyDeadline() time.Time {
+func (c *call) maxKeyExpiry() time.Time {
 	if who := c.caller; isOwnSession(who) && (who.Ends.IsZero() || who.Expires.Before(who.Ends)) {
 		return who.Expires
 	}
@@ -67,8 +67,8 @@ func (c *call) keyDeadline() time.Time {
 
 // checkCanEnableKey returns an error if the given access key would outlive the caller's
 // credentials.
-func (c *call) checkEnable(user, accessKey string) error {
-	deadline := c.keyDeadline()
+func (c *call) checkCanEnableKey(user, accessKey string) error {
+	deadline := c.maxKeyExpiry()
 	if deadline.IsZero() {
 		return nil
 	}

@@ -11,16 +11,16 @@ import (
 )
 
 // createAdminRole creates a role that allows everything and trusts everyone, and returns its ARN.
-func (b *fixture) createAdminRole() string {
-	b.Helper()
-	arn := b.mustCall(b.root, "CreateRole", "RoleName", "admin", "AssumeRolePolicyDocument", trustEverybody).value("Arn")
-	b.mustCall(b.root, "PutRolePolicy", "RoleName", "admin", "PolicyName", "all", "PolicyDocument", allowAll)
+func (f *fixture) createAdminRole() string {
+	f.Helper()
+	arn := f.mustCall(f.root, "CreateRole", "RoleName", "admin", "AssumeRolePolicyDocument", trustEverybody).value("Arn")
+	f.mustCall(f.root, "PutRolePolicy", "RoleName", "admin", "PolicyName", "all", "PolicyDocument", allowAll)
 	return arn
 }
 
-func (b *fixture) assumeRole(c sigv4.Credentials, role string, pairs ...string) reply {
-	b.Helper()
-	return b.call(c, ServiceSTS, "AssumeRole", append([]string{"RoleArn", role, "RoleSessionName", "job"}, pairs...)...)
+func (f *fixture) assumeRole(c sigv4.Credentials, role string, pairs ...string) reply {
+	f.Helper()
+	return f.call(c, ServiceSTS, "AssumeRole", append([]string{"RoleArn", role, "RoleSessionName", "job"}, pairs...)...)
 }
 
 func TestRootSessionCannotCallIAM(t *testing.T) {

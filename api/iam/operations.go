@@ -93,11 +93,11 @@ func (c *call) deleteLoginProfile() error {
 func kindTitle(k access.Kind) string { return strings.ToUpper(k.String()[:1]) + k.String()[1:] }
 
 // addEntityOperations adds the operations that users, groups and roles have in common.
-func addEntityOperations(all map[string]operation, k access.Kind) {
+func addEntityOperations(ops map[string]operation, k access.Kind) {
 	name := kindTitle(k)
 	one := entityResource(k)
 	add := func(action string, do func(*call, access.Kind) error, about func(*call) (resource, error), changes bool) {
-		all["iam "+action] = operation{handle: func(c *call) error { return do(c, k) }, resource: about, mutates: changes}
+		ops["iam "+action] = operation{handle: func(c *call) error { return do(c, k) }, resource: about, mutates: changes}
 	}
 	add("Create"+name, (*call).createEntity, one, true)
 	add("Delete"+name, (*call).deleteEntity, one, true)

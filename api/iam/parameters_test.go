@@ -46,7 +46,7 @@ func ignoredParams() map[string]string {
 
 // validParams returns a valid value for every parameter. It assumes that the user ann, the group
 // staff, the role builder and the policy photos exist.
-func (b *fixture) validParams(operation string, policyARN, key string) map[string]string {
+func (f *fixture) validParams(operation string, policyARN, key string) map[string]string {
 	name := func(kind, there string) string {
 		if operation == "Create"+kind {
 			return "new"
@@ -57,7 +57,7 @@ func (b *fixture) validParams(operation string, policyARN, key string) map[strin
 		"UserName": name("User", "ann"), "GroupName": name("Group", "staff"), "RoleName": name("Role", "builder"), "PolicyName": name("Policy", "photos"),
 		"PolicyArn": policyARN, "PolicyDocument": allowAll, "AssumeRolePolicyDocument": trustEverybody, "Path": "/", "PathPrefix": "/", "NewPath": "/",
 		"AccessKeyId": key, "Status": "Active", "VersionId": "v1", "MaxSessionDuration": "3600", "DurationSeconds": "900", "MaxItems": "10", "Marker": "YQ",
-		"RoleArn": access.ARN(b.accountID(), "role", "/", "builder"), "RoleSessionName": "job", "Policy": allowAll, "PolicyArns.member.1.arn": policyARN,
+		"RoleArn": access.ARN(f.accountID(), "role", "/", "builder"), "RoleSessionName": "job", "Policy": allowAll, "PolicyArns.member.1.arn": policyARN,
 		"Description": "d", "Scope": "Local", "EntityFilter": "User", "PolicyUsageFilter": "PermissionsPolicy", "SetAsDefault": "true", "OnlyAttached": "true",
 		"MaxSigninSessionDuration": "7200", "ResetMaxSigninSessionDuration": "false", "MinimumSessionTokenSize": "4096",
 		"Url": "https://new.example.com", "ClientID": "app", "ClientIDList.member.1": "app", "ThumbprintList.member.1": strings.Repeat("a1", 20),

@@ -170,7 +170,7 @@ func (c *call) getPolicy() error {
 
 // filtersForBoundaries reports whether the request lists only policies used as permissions
 // boundaries. Holdfast does not support permissions boundaries, so such a list is always empty.
-func (c *call) boundariesOnly() (bool, error) {
+func (c *call) filtersForBoundaries() (bool, error) {
 	switch v := c.param("PolicyUsageFilter"); v {
 	case "", "PermissionsPolicy":
 		return false, nil
@@ -187,7 +187,7 @@ func (c *call) listPolicies() error {
 	if scope != "" && scope != "All" && scope != "AWS" && scope != "Local" {
 		return apiError(access.CodeValidation, "Value '%s' at 'scope' failed to satisfy constraint: Member must satisfy enum value set: [All, AWS, Local]", scope)
 	}
-	none, err := c.boundariesOnly()
+	none, err := c.filtersForBoundaries()
 	if err != nil {
 		return err
 	}
@@ -221,8 +221,8 @@ func (c *call) deletePolicy() error {
 	return c.s.cfg.Store.DeletePolicy(c.ctx, c.account, arn, false)
 }
 
-func (c *call) writeVersion(m *access.ManagedPolicy, v access.Version, withText bool) {
-	if withText {
+func (c *call) writeVersion(m *access.ManagedPolicy, v access.Version, withDocument bool) {
+	if withDocument {
 		c.out.writeDocument("Document", v.Document)
 	}
 	c.out.Elem("VersionId", v.ID)
@@ -293,7 +293,7 @@ func (c *call) deletePolicyVersion() error {
 	return c.applyToPolicyVersion(c.s.cfg.Store.DeleteVersion)
 }
 
-func (c *call) applyToPolicyVersion(f func(ctx context.Context, account, arn, version string) error) error {
+func (c *call) applyToPolicyVersion(apply func(ctx context.Context, account, arn, version string) error) error {
 	m, err := c.requestedPolicy()
 	if err != nil {
 		return err
@@ -302,7 +302,7 @@ func (c *call) applyToPolicyVersion(f func(ctx context.Context, account, arn, ve
 	if err != nil {
 		return err
 	}
-	return f(c.ctx, c.account, m.ARN(), version)
+	return apply(c.ctx, c.account, m.ARN(), version)
 }
 
 func (c *call) listEntitiesForPolicy() error {
@@ -314,7 +314,7 @@ func (c *call) listEntitiesForPolicy() error {
 	if err != nil {
 		return err
 	}
-	if none, err := c.boundariesOnly(); err != nil {
+	if none, err := c.filtersForBoundaries(); err != nil {
 		return err
 	} else if none {
 		holders = nil

@@ -11,12 +11,12 @@ import (
 const parameterProvider = "OpenIDConnectProviderArn"
 
 // addProviderOperations adds the operations on OpenID Connect providers.
-func addProviderOperations(all map[string]operation) {
+func addProviderOperations(ops map[string]operation) {
 	add := func(action string, do func(*call) error, changes bool) {
-		all["iam "+action] = operation{handle: do, resource: providerResource, mutates: changes}
+		ops["iam "+action] = operation{handle: do, resource: providerResource, mutates: changes}
 	}
-	all["iam CreateOpenIDConnectProvider"] = operation{handle: (*call).createProvider, resource: newProviderResource, mutates: true}
-	all["iam ListOpenIDConnectProviders"] = operation{handle: (*call).listProviders}
+	ops["iam CreateOpenIDConnectProvider"] = operation{handle: (*call).createProvider, resource: newProviderResource, mutates: true}
+	ops["iam ListOpenIDConnectProviders"] = operation{handle: (*call).listProviders}
 	add("GetOpenIDConnectProvider", (*call).getProvider, false)
 	add("DeleteOpenIDConnectProvider", (*call).deleteProvider, true)
 	add("UpdateOpenIDConnectProviderThumbprint", (*call).updateThumbprint, true)
@@ -149,12 +149,12 @@ func (c *call) deleteProvider() error {
 	return err
 }
 
-func (c *call) modifyProvider(f func(p *access.Provider)) error {
+func (c *call) modifyProvider(modify func(p *access.Provider)) error {
 	arn, err := c.requiredParam(parameterProvider)
 	if err != nil {
 		return err
 	}
-	return c.s.cfg.Store.UpdateProvider(c.ctx, c.account, arn, f)
+	return c.s.cfg.Store.UpdateProvider(c.ctx, c.account, arn, modify)
 }
 
 func (c *call) updateThumbprint() error {

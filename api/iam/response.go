@@ -37,26 +37,26 @@ func xmlNamespace(service string) string {
 }
 
 // send wraps the result in the response envelope and writes it to w.
-func (a *response) send(w http.ResponseWriter, service, action string) {
-	defer a.Free()
-	out := xmlio.New(len(a.B) + responseBufferSize)
+func (r *response) send(w http.ResponseWriter, service, action string) {
+	defer r.Free()
+	out := xmlio.New(len(r.B) + responseBufferSize)
 	defer out.Free()
 	out.B = append(out.B, "<"+action+`Response xmlns="`+xmlNamespace(service)+`">`...)
-	if a.hasResult {
+	if r.hasResult {
 		out.Open(action + "Result")
-		out.B = append(out.B, a.B[len(xmlio.Header):]...)
+		out.B = append(out.B, r.B[len(xmlio.Header):]...)
 		out.Close(action + "Result")
 	}
 	out.Open("ResponseMetadata")
-	out.Elem("RequestId", a.requestID)
+	out.Elem("RequestId", r.requestID)
 	out.Close("ResponseMetadata")
 	out.Close(action + "Response")
-	writeXML(w, http.StatusOK, a.requestID, out.B)
+	writeXML(w, http.StatusOK, r.requestID, out.B)
 }
 
 // sendError writes an error response to w.
-func (a *response) sendError(w http.ResponseWriter, service string, status int, code, message string) {
-	defer a.Free()
+func (r *response) sendError(w http.ResponseWriter, service string, status int, code, message string) {
+	defer r.Free()
 	out := xmlio.New(responseBufferSize)
 	defer out.Free()
 	fault := "Sender"
@@ -69,9 +69,9 @@ func (a *response) sendError(w http.ResponseWriter, service string, status int, 
 	out.Elem("Code", code)
 	out.Elem("Message", message)
 	out.Close("Error")
-	out.Elem("RequestId", a.requestID)
+	out.Elem("RequestId", r.requestID)
 	out.Close("ErrorResponse")
-	writeXML(w, status, a.requestID, out.B)
+	writeXML(w, status, r.requestID, out.B)
 }
 
 func writeXML(w http.ResponseWriter, status int, requestID string, body []byte) {
@@ -85,21 +85,21 @@ func writeXML(w http.ResponseWriter, status int, requestID string, body []byte) 
 }
 
 // writeElement writes an XML element, calling writeContent between its start and end tags.
-func (a *response) writeElement(name string, f func()) {
-	a.hasResult = true
-	a.Open(name)
-	f()
-	a.Close(name)
+func (r *response) writeElement(name string, writeContent func()) {
+	r.hasResult = true
+	r.Open(name)
+	writeContent()
+	r.Close(name)
 }
 
 // writeDate writes t with a precision of one second, as IAM does. It omits a zero time.
-func (a *response) writeDate(name string, t time.Time) {
+func (r *response) writeDate(name string, t time.Time) {
 	if !t.IsZero() {
-		a.Elem(name, t.UTC().Format("2006-01-02T15:04:05Z"))
+		r.Elem(name, t.UTC().Format("2006-01-02T15:04:05Z"))
 	}
 }
 
 // writeDocument writes a percent-encoded policy document, as IAM does.
-func (a *response) writeDocument(name, text string) {
-	a.Elem(name, strings.ReplaceAll(url.QueryEscape(text), "+", "%20"))
+func (r *response) writeDocument(name, text string) {
+	r.Elem(name, strings.ReplaceAll(url.QueryEscape(text), "+", "%20"))
 }

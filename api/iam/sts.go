@@ -127,12 +127,12 @@ func (c *call) assumeRole() error {
 	if err != nil {
 		return err
 	}
-	terms, err := c.parseSessionTerms()
+	terms, err := c.parseSessionOptions()
 	if err != nil {
 		return err
 	}
 	if len(c.caller.Session) > 0 {
-		return c.policyLimitError()
+		return c.restrictedCredentialsError()
 	}
 	role, err := c.authorizeRole(arn, actionAssumeRole)
 	if err != nil {
@@ -150,7 +150,7 @@ func (c *call) assumeRole() error {
 	if terms.Duration, err = c.sessionDuration(defaultRoleDuration, longest); err != nil {
 		return err
 	}
-	terms.KeyExpires, terms.NotAfter = c.keyDeadline(), c.caller.Expires
+	terms.KeyExpires, terms.NotAfter = c.maxKeyExpiry(), c.caller.Expires
 	terms.Lineage = c.caller.Lineage.Extend(c.accessKey)
 	s, err := c.s.cfg.Store.NewRoleSession(c.ctx, role, terms)
 	// The store reports an invalid tag with IAM's error code. Translate it to the code that STS
@@ -173,37 +173,37 @@ func (c *call) assumeRole() error {
 }
 
 // parseSessionOptions parses the name, policies, tags and token size of the requested session.
-func (c *call) parseSessionTerms() (t access.SessionOptions, err error) {
-	if t.Name, err = c.requiredParam("RoleSessionName"); err != nil {
-		return t, err
+func (c *call) parseSessionOptions() (opts access.SessionOptions, err error) {
+	if opts.Name, err = c.requiredParam("RoleSessionName"); err != nil {
+		return opts, err
 	}
 	violation := ""
 	switch {
-	case strings.ContainsFunc(t.Name, func(r rune) bool {
+	case strings.ContainsFunc(opts.Name, func(r rune) bool {
 		return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && !strings.ContainsRune(sessionNameSymbols, r)
 	}):
 		violation = `Member must satisfy regular expression pattern: [\w+=,.@-]*`
-	case len(t.Name) < minSessionName:
+	case len(opts.Name) < minSessionName:
 		violation = "Member must have length greater than or equal to " + strconv.Itoa(minSessionName)
-	case len(t.Name) > maxSessionName:
+	case len(opts.Name) > maxSessionName:
 		violation = "Member must have length less than or equal to " + strconv.Itoa(maxSessionName)
 	}
 	if violation != "" {
-		return t, apiError(access.CodeValidation, "1 validation error detected: Value '%s' at 'roleSessionName' failed to satisfy constraint: %s", t.Name, violation)
+		return opts, apiError(access.CodeValidation, "1 validation error detected: Value '%s' at 'roleSessionName' failed to satisfy constraint: %s", opts.Name, violation)
 	}
 	if c.form.Has("Policy") { // an accidentally empty policy must not grant full access
-		if t.Policy, err = c.policyParam("Policy"); err != nil {
-			return t, err
+		if opts.Policy, err = c.policyParam("Policy"); err != nil {
+			return opts, err
 		}
 	}
-	if t.PolicyARNs, err = c.listParam("PolicyArns", ".arn"); err != nil {
-		return t, err
+	if opts.PolicyARNs, err = c.listParam("PolicyArns", ".arn"); err != nil {
+		return opts, err
 	}
-	if t.MinTokenLen, err = c.minTokenSizeParam(); err != nil {
-		return t, err
+	if opts.MinTokenLen, err = c.minTokenSizeParam(); err != nil {
+		return opts, err
 	}
-	t.Tags, err = c.tagsParam()
-	return t, err
+	opts.Tags, err = c.tagsParam()
+	return opts, err
 }
 
 // minTokenSizeParam parses MinimumSessionTokenSize, which clients use to test that they can handle

@@ -55,7 +55,7 @@ func (c *call) assumeRoleWithWebIdentity() error {
 	if err != nil {
 		return err
 	}
-	terms, err := c.parseSessionTerms()
+	terms, err := c.parseSessionOptions()
 	if err != nil {
 		return err
 	}
@@ -100,7 +100,7 @@ func (c *call) trustsBearer(role *access.Entity, b *access.Bearer) bool {
 
 // createSessionFromClaim creates a session with the policies listed in the token's policy claim, as
 // MinIO does.
-func (c *call) createSessionFromClaim(raw string) (err error) {
+func (c *call) createSessionFromClaim(token string) (err error) {
 	var t access.SessionOptions
 	if c.form.Has("Policy") { // an accidentally empty policy must not grant full access
 		if t.Policy, err = c.policyParam("Policy"); err != nil {
@@ -110,7 +110,7 @@ func (c *call) createSessionFromClaim(raw string) (err error) {
 	if t.Duration, err = c.sessionDuration(defaultRoleDuration, maxClaimSessionDuration); err != nil {
 		return err
 	}
-	b, s, err := c.s.cfg.Store.NewClaimSession(c.ctx, raw, t)
+	b, s, err := c.s.cfg.Store.NewClaimSession(c.ctx, token, t)
 	if err != nil {
 		return err
 	}

@@ -17,10 +17,10 @@ import (
 )
 
 // startProvider starts an identity provider and registers it with the client ID "app".
-func (b *fixture) startProvider() *oidctest.Provider {
-	b.Helper()
-	p := oidctest.New(b)
-	b.mustCall(b.root, "CreateOpenIDConnectProvider", "Url", p.Issuer, "ClientIDList.member.1", "app")
+func (f *fixture) startProvider() *oidctest.Provider {
+	f.Helper()
+	p := oidctest.New(f)
+	f.mustCall(f.root, "CreateOpenIDConnectProvider", "Url", p.Issuer, "ClientIDList.member.1", "app")
 	return p
 }
 
@@ -32,9 +32,9 @@ func trustAnn(arn string) string {
 }
 
 // signIn sends an unsigned AssumeRoleWithWebIdentity request.
-func (b *fixture) signIn(role, token string, pairs ...string) reply {
-	b.Helper()
-	return b.call(sigv4.Credentials{}, ServiceSTS, actionWebIdentity, append([]string{"RoleArn", role, "RoleSessionName", "job", parameterToken, token}, pairs...)...)
+func (f *fixture) signIn(role, token string, pairs ...string) reply {
+	f.Helper()
+	return f.call(sigv4.Credentials{}, ServiceSTS, actionWebIdentity, append([]string{"RoleArn", role, "RoleSessionName", "job", parameterToken, token}, pairs...)...)
 }
 
 func (r reply) credentials() sigv4.Credentials {

@@ -39,7 +39,7 @@ func (s *Server) listBacklog(ctx context.Context, r *request, emit func(any) err
 	if err != nil {
 		return err
 	}
-	for _, store := range uniqueStores(to) {
+	for _, store := range uniqueTargetNames(to) {
 		events, err := s.cfg.Buckets.PendingEvents(ctx, bucket, store, backlogLimit)
 		if err != nil {
 			return err

@@ -167,11 +167,11 @@ type usageTotals struct{ buckets, objects, versions, markers, bytes int64 }
 // bucketPageSize is the number of buckets listed per query.
 const bucketPageSize = 1000
 
-func (s *Server) sumUsage(ctx context.Context) (t usageTotals, err error) {
+func (s *Server) sumUsage(ctx context.Context) (totals usageTotals, err error) {
 	for after := ""; ; {
 		page, more, err := s.cfg.Buckets.ListBuckets(ctx, "", after, bucketPageSize)
 		if err != nil {
-			return t, err
+			return totals, err
 		}
 		for i := range page {
 			after = page[i].Name
@@ -179,11 +179,11 @@ func (s *Server) sumUsage(ctx context.Context) (t usageTotals, err error) {
 			if err != nil {
 				continue // the bucket was deleted since the listing
 			}
-			t.buckets++
-			t.objects, t.versions, t.markers, t.bytes = t.objects+u.Objects, t.versions+u.Versions, t.markers+u.DeleteMarkers, t.bytes+u.Bytes
+			totals.buckets++
+			totals.objects, totals.versions, totals.markers, totals.bytes = totals.objects+u.Objects, totals.versions+u.Versions, totals.markers+u.DeleteMarkers, totals.bytes+u.Bytes
 		}
 		if !more || len(page) == 0 {
-			return t, nil
+			return totals, nil
 		}
 	}
 }

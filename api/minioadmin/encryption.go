@@ -43,11 +43,11 @@ var errDecrypt = errors.New("cannot decrypt request body: check the client's sec
 
 // deriveCipher derives a key from secret and salt, and returns a cipher that uses it. The algorithm
 // byte selects the key derivation function and the cipher.
-func deriveCipher(kind byte, secret string, salt []byte) (cipher.AEAD, error) {
-	switch kind {
+func deriveCipher(algorithm byte, secret string, salt []byte) (cipher.AEAD, error) {
+	switch algorithm {
 	case argonAES, argonChaCha:
 		key := argon2.IDKey([]byte(secret), salt, argonTime, argonMemory, argonThreads, 32)
-		if kind == argonChaCha {
+		if algorithm == argonChaCha {
 			return chacha20poly1305.New(key)
 		}
 		return newGCM(key)
@@ -84,10 +84,10 @@ func newChunkCipher(aead cipher.AEAD, nonce []byte) *chunkCipher {
 }
 
 // advance updates the nonce and additional data for the next chunk.
-func (c *chunkCipher) next(last bool) {
+func (c *chunkCipher) advance(isLast bool) {
 	c.n++
 	binary.LittleEndian.PutUint32(c.nonce[nonceLen:], c.n)
-	if last {
+	if isLast {
 		c.additionalData[0] = lastChunk
 	}
 }
@@ -105,7 +105,7 @@ func openBody(secret string, body []byte) ([]byte, error) {
 	var plain []byte
 	for {
 		n := min(len(rest), chunkLen+tagLen)
-		c.next(n == len(rest))
+		c.advance(n == len(rest))
 		if plain, err = c.aead.Open(plain, c.nonce, rest[:n], c.additionalData); err != nil {
 			return nil, errDecrypt
 		}
@@ -116,22 +116,22 @@ func openBody(secret string, body []byte) ([]byte, error) {
 }
 
 // sealBody encrypts a body. The algorithm byte selects the key derivation function and the cipher.
-func sealBody(kind byte, secret string, plain []byte, rand io.Reader) ([]byte, error) {
-	out := make([]byte, headerLen, headerLen+len(plain)+(len(plain)/chunkLen+1)*tagLen)
+func sealBody(algorithm byte, secret string, plaintext []byte, rand io.Reader) ([]byte, error) {
+	out := make([]byte, headerLen, headerLen+len(plaintext)+(len(plaintext)/chunkLen+1)*tagLen)
 	if _, err := io.ReadFull(rand, out); err != nil {
 		return nil, fmt.Errorf("minioadmin: read random bytes: %w", err)
 	}
-	out[saltLen] = kind
-	aead, err := deriveCipher(kind, secret, out[:saltLen])
+	out[saltLen] = algorithm
+	aead, err := deriveCipher(algorithm, secret, out[:saltLen])
 	if err != nil {
 		return nil, err
 	}
 	c := newChunkCipher(aead, out[saltLen+1:headerLen])
 	for {
-		n := min(len(plain), chunkLen)
-		c.next(n == len(plain))
-		out = c.aead.Seal(out, c.nonce, plain[:n], c.additionalData)
-		if plain = plain[n:]; len(plain) == 0 {
+		n := min(len(plaintext), chunkLen)
+		c.advance(n == len(plaintext))
+		out = c.aead.Seal(out, c.nonce, plaintext[:n], c.additionalData)
+		if plaintext = plaintext[n:]; len(plaintext) == 0 {
 			return out, nil
 		}
 	}

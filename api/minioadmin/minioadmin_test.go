@@ -32,7 +32,7 @@ func (fakeCluster) Status(context.Context) operations.Status {
 		Drives: []operations.DriveStatus{{ID: "d", Node: "n", Path: "/mnt/a", State: operations.StateActive, Alive: true, Total: 100, Free: 60}, {ID: "e", Node: "n", Path: "/mnt/b", State: operations.StateGone}}}
 }
 
-func (fakeCluster) ReplicationStats(context.Context) []telemetry.Replicas { return nil }
+func (fakeCluster) ReplicationStats(context.Context) []telemetry.ReplicationStats { return nil }
 
 // fixture is a Server on an in-memory store, with a client that uses the root credentials.
 type fixture struct {
@@ -44,17 +44,17 @@ type fixture struct {
 }
 
 // ServeHTTP forwards the MinIO calls that arrive at S3 URLs.
-func (b *fixture) ServeHTTP(w http.ResponseWriter, r *http.Request) { b.api.ServeHTTP(w, r) }
+func (f *fixture) ServeHTTP(w http.ResponseWriter, r *http.Request) { f.api.ServeHTTP(w, r) }
 
 // Find, Permit and Release resolve the targets of replication rules.
-func (b *fixture) Find(ctx context.Context, name string) (string, error) {
-	return b.targets.Find(ctx, name)
+func (f *fixture) Find(ctx context.Context, name string) (string, error) {
+	return f.targets.Find(ctx, name)
 }
-func (b *fixture) Permit(ctx context.Context, name, account, bucket string) error {
-	return b.targets.Permit(ctx, name, account, bucket)
+func (f *fixture) Permit(ctx context.Context, name, account, bucket string) error {
+	return f.targets.Permit(ctx, name, account, bucket)
 }
-func (b *fixture) Release(ctx context.Context, name string) error {
-	return b.targets.Release(ctx, name)
+func (f *fixture) Release(ctx context.Context, name string) error {
+	return f.targets.Release(ctx, name)
 }
 
 func newFixture(t *testing.T) *fixture {
@@ -79,24 +79,24 @@ func newFixture(t *testing.T) *fixture {
 
 // call sends a signed request. It optionally encrypts the body and decrypts the response with the
 // root's secret key.
-func (b *fixture) call(method, route, body string, encryptRequest, decryptResponse bool) (int, string) {
-	b.t.Helper()
+func (f *fixture) call(method, route, body string, encryptRequest, decryptResponse bool) (int, string) {
+	f.t.Helper()
 	if encryptRequest {
 		var err error
 		if body, err = minioadmin.Seal(storetest.Key, body); err != nil {
-			b.t.Fatal(err)
+			f.t.Fatal(err)
 		}
 	}
 	r := httptest.NewRequest(method, "https://store/minio/admin/v3/"+route, strings.NewReader(body))
 	sum := sha256.Sum256([]byte(body))
 	sigv4.Sign(r, sigv4.Credentials{AccessKey: storetest.User, SecretKey: storetest.Key}, "us-east-1", "s3", time.Now(), hex.EncodeToString(sum[:]))
 	w := httptest.NewRecorder()
-	b.api.ServeHTTP(w, r)
+	f.api.ServeHTTP(w, r)
 	text := w.Body.Bytes()
 	if decryptResponse && w.Code == http.StatusOK {
 		var err error
 		if text, err = minioadmin.Open(storetest.Key, text); err != nil {
-			b.t.Fatal(err)
+			f.t.Fatal(err)
 		}
 	}
 	return w.Code, string(text)

@@ -65,17 +65,17 @@ type remoteCredentials struct {
 
 // rejectUnsupportedOptions returns an error if the request uses an mc option that Holdfast does not
 // support. It accepts the defaults that mc always sends.
-func (b *remoteTarget) rejectUnsupportedOptions(r *request) error {
+func (t *remoteTarget) rejectUnsupportedOptions(r *request) error {
 	update := r.Get("update") == "true"
 	for _, o := range []struct {
 		asked        bool
 		option, hint string
 	}{
-		{b.Bandwidth > 0, "--bandwidth", "Replication has no bandwidth limit."},
-		{b.Synchronous, "--sync", "Replication is always asynchronous, so that writes never wait for the other site."},
-		{b.Path == "off", "--path off", "Remote stores are always addressed as https://HOST/BUCKET."},
-		{b.InsecureTLS, "--insecure", `Certificates are always verified. Register the store with its CA first (see holdfast admin replication target add --help).`},
-		{update && r.Get("proxy") == "true" && !b.NoProxy, "--proxy enable", "Reads of objects that are not yet replicated are not proxied to the other site."},
+		{t.Bandwidth > 0, "--bandwidth", "Replication has no bandwidth limit."},
+		{t.Synchronous, "--sync", "Replication is always asynchronous, so that writes never wait for the other site."},
+		{t.Path == "off", "--path off", "Remote stores are always addressed as https://HOST/BUCKET."},
+		{t.InsecureTLS, "--insecure", `Certificates are always verified. Register the store with its CA first (see holdfast admin replication target add --help).`},
+		{update && r.Get("proxy") == "true" && !t.NoProxy, "--proxy enable", "Reads of objects that are not yet replicated are not proxied to the other site."},
 	} {
 		if o.asked {
 			return newAPIError(http.StatusNotImplemented, "NotImplemented", "%s is not supported. %s Retry the command without this option.", o.option, o.hint)
@@ -109,7 +109,7 @@ func (s *Server) setRemote(ctx context.Context, r *request) (any, error) {
 		return nil, newAPIError(http.StatusBadRequest, "InvalidRequest", "A bucket cannot be replicated to itself. --remote-bucket must be a different bucket or a bucket in another cluster.")
 	}
 	if r.Get("update") == "true" {
-		if name = storeFromARN(b.ARN); name == "" {
+		if name = targetNameFromARN(b.ARN); name == "" {
 			return nil, remoteNotFoundError(b.ARN)
 		}
 		if r.Get("creds") != "true" { // credentials and address are the only settings that Holdfast can update
@@ -120,7 +120,7 @@ func (s *Server) setRemote(ctx context.Context, r *request) (any, error) {
 	if b.Secure {
 		address = "https://" + b.Endpoint
 	}
-	name, err = s.cfg.Stores.Connect(ctx, name, targets.Remote{From: source, URL: address, Region: b.Region, Bucket: b.Bucket,
+	name, err = s.cfg.Stores.Connect(ctx, name, targets.Remote{SourceBucket: source, URL: address, Region: b.Region, Bucket: b.Bucket,
 		Credentials: targets.Credentials{User: b.Credentials.AccessKey, Password: b.Credentials.SecretKey}})
 	if err != nil {
 		return nil, err
@@ -129,7 +129,7 @@ func (s *Server) setRemote(ctx context.Context, r *request) (any, error) {
 }
 
 // targetNameFromARN returns the target name in a remote bucket ARN.
-func storeFromARN(arn string) string {
+func targetNameFromARN(arn string) string {
 	d := replication.Destination{Bucket: arn}
 	return d.TargetName()
 }
@@ -141,7 +141,7 @@ func remoteNotFoundError(arn string) error {
 // removeRemote removes a remote store if no replication rule references it. Stores that the
 // operator registered explicitly are kept.
 func (s *Server) removeRemote(ctx context.Context, r *request) (any, error) {
-	return nil, s.cfg.Stores.Release(ctx, storeFromARN(r.Get("arn")))
+	return nil, s.cfg.Stores.Release(ctx, targetNameFromARN(r.Get("arn")))
 }
 
 // listRemotes lists the remote buckets referenced by a bucket's replication rules.
@@ -197,22 +197,22 @@ const pingTimeout = 5 * time.Second
 // destination is a remote bucket referenced by replication rules.
 type destination struct {
 	replication.Destination
-	store    string // target name, set even if the ARN omits it
-	existing bool   // an enabled rule also replicates existing objects
+	store              string // target name, set even if the ARN omits it
+	replicatesExisting bool   // an enabled rule also replicates existing objects
 }
 
 // uniqueTargetNames returns the distinct target names of dests.
-func uniqueStores(dests []destination) (all []string) {
+func uniqueTargetNames(dests []destination) (names []string) {
 	for i := range dests {
-		if !slices.Contains(all, dests[i].store) {
-			all = append(all, dests[i].store)
+		if !slices.Contains(names, dests[i].store) {
+			names = append(names, dests[i].store)
 		}
 	}
-	return all
+	return names
 }
 
 // listDestinations returns the distinct destinations of a bucket's replication rules.
-func (s *Server) listDestinations(ctx context.Context, bucket string) (all []destination, err error) {
+func (s *Server) listDestinations(ctx context.Context, bucket string) (dests []destination, err error) {
 	b, err := s.cfg.Buckets.HeadBucket(ctx, bucket)
 	if err != nil || len(b.Documents[object.DocumentReplication]) == 0 {
 		return nil, err
@@ -223,12 +223,12 @@ func (s *Server) listDestinations(ctx context.Context, bucket string) (all []des
 	}
 	for i := range config.Rules {
 		r := &config.Rules[i]
-		at := slices.IndexFunc(all, func(other destination) bool { return other.Bucket == r.Destination.Bucket })
+		at := slices.IndexFunc(dests, func(other destination) bool { return other.Bucket == r.Destination.Bucket })
 		if at < 0 {
 			store := cmp.Or(r.Destination.TargetName(), string(b.Documents[object.DocumentReplicaStore]))
-			at, all = len(all), append(all, destination{Destination: r.Destination, store: store})
+			at, dests = len(dests), append(dests, destination{Destination: r.Destination, store: store})
 		}
-		all[at].existing = all[at].existing || r.Enabled && r.ExistingObjects == replication.On
+		dests[at].replicatesExisting = dests[at].replicatesExisting || r.Enabled && r.ExistingObjects == replication.On
 	}
-	return all, nil
+	return dests, nil
 }

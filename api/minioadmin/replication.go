@@ -15,7 +15,7 @@ import (
 
 // Scanner replicates the existing objects of a bucket. It is implemented by *replicator.Scanner.
 type Scanner interface {
-	Begin(ctx context.Context, bucket string, existing bool) error
+	Begin(ctx context.Context, bucket string, includeExisting bool) error
 	Scans(ctx context.Context) ([]replicator.Scan, error)
 }
 
@@ -25,7 +25,7 @@ type versionCount struct {
 	Bytes float64 `json:"bytes"`
 }
 
-func (a *versionCount) add(versions uint64) { a.Count += float64(versions) }
+func (c *versionCount) add(versions uint64) { c.Count += float64(versions) }
 
 // failureStats counts the versions that a store has permanently rejected.
 type failureStats struct {
@@ -92,7 +92,7 @@ func (s *Server) replicationMetrics(ctx context.Context, r *request) (any, error
 			p.Failed.All.add(one.Failed)
 		}
 	}
-	for _, store := range uniqueStores(to) {
+	for _, store := range uniqueTargetNames(to) {
 		all.Queued.Current.add(countPending(known, store, bucket))
 	}
 	all.Queued.Average, all.Queued.Peak = all.Queued.Current, all.Queued.Current
@@ -166,7 +166,7 @@ func (s *Server) startResync(ctx context.Context, r *request) (any, error) {
 	if r.Get("older-than") != "" {
 		return nil, newAPIError(http.StatusNotImplemented, "NotImplemented", "--older-than is not supported. A resync checks all versions and sends the ones that the other site lacks. Retry the command without this option.")
 	}
-	if !slices.ContainsFunc(to, func(d destination) bool { return d.existing }) {
+	if !slices.ContainsFunc(to, func(d destination) bool { return d.replicatesExisting }) {
 		return nil, newAPIError(http.StatusBadRequest, "InvalidRequest", "The rule does not replicate existing objects. To enable that, run: mc replicate update ALIAS/%s --id ID --replicate existing-objects,delete-marker,metadata-sync", shell.Word(r.Get("bucket"), "BUCKET"))
 	}
 	if err := s.cfg.Scanner.Begin(ctx, r.Get("bucket"), true); err != nil {
@@ -186,27 +186,27 @@ func (s *Server) resyncStatus(ctx context.Context, r *request) (any, error) {
 	return s.listResyncs(ctx, r.Get("bucket"), to)
 }
 
-func (s *Server) listResyncs(ctx context.Context, bucket string, dests []destination) (out resyncList, err error) {
+func (s *Server) listResyncs(ctx context.Context, bucket string, dests []destination) (list resyncList, err error) {
 	scans, err := s.cfg.Scanner.Scans(ctx)
 	at := slices.IndexFunc(scans, func(one replicator.Scan) bool { return one.Bucket == bucket })
 	if err != nil || at < 0 {
-		return out, err
+		return list, err
 	}
 	known, err := s.cfg.Stores.Status(ctx)
 	if err != nil {
-		return out, err
+		return list, err
 	}
 	scan := &scans[at]
 	for i := range dests {
-		one := resyncInfo{ARN: dests[i].Bucket, ID: scan.Began.Format("20060102T150405Z"), StartTime: scan.Began, EndTime: scan.Arrived, Status: "Ongoing",
-			Count: max(0, scan.Seen-int64(countPending(known, dests[i].store, bucket))), Bytes: scan.Bytes}
-		if !scan.Arrived.IsZero() {
-			one.Status, one.Count = "Completed", scan.Seen
+		one := resyncInfo{ARN: dests[i].Bucket, ID: scan.Began.Format("20060102T150405Z"), StartTime: scan.Began, EndTime: scan.Delivered, Status: "Ongoing",
+			Count: max(0, scan.Enqueued-int64(countPending(known, dests[i].store, bucket))), Bytes: scan.Bytes}
+		if !scan.Delivered.IsZero() {
+			one.Status, one.Count = "Completed", scan.Enqueued
 		}
-		if scan.Seen > 0 { // estimate the bytes, because only the number of pending versions is known
-			one.Bytes = int64(float64(scan.Bytes) * float64(one.Count) / float64(scan.Seen))
+		if scan.Enqueued > 0 { // estimate the bytes, because only the number of pending versions is known
+			one.Bytes = int64(float64(scan.Bytes) * float64(one.Count) / float64(scan.Enqueued))
 		}
-		out.Targets = append(out.Targets, one)
+		list.Targets = append(list.Targets, one)
 	}
-	return out, nil
+	return list, nil
 }

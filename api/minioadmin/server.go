@@ -56,16 +56,16 @@ type Users interface {
 	FindByID(ctx context.Context, id string) (*access.Entity, bool, error)
 	Create(ctx context.Context, e access.Entity) (*access.Entity, error)
 	Delete(ctx context.Context, account string, k access.Kind, name string, force bool) error
-	GroupsOf(ctx context.Context, u *access.Entity) ([]*access.Entity, error)
+	UserGroups(ctx context.Context, u *access.Entity) ([]*access.Entity, error)
 	Members(ctx context.Context, g *access.Entity) ([]*access.Entity, error)
 	Keys(ctx context.Context, account, user string) ([]*access.Key, error)
 	Key(ctx context.Context, accessKey string) (*access.Key, error)
-	CreateKey(ctx context.Context, account, user string, given *access.KeySpec, expires time.Time) (*access.Key, sigv4.Credentials, error)
-	PutKey(ctx context.Context, account, user string, given access.KeySpec) error
+	CreateKey(ctx context.Context, account, user string, spec *access.KeySpec, expires time.Time) (*access.Key, sigv4.Credentials, error)
+	PutKey(ctx context.Context, account, user string, spec access.KeySpec) error
 	SetUserActive(ctx context.Context, account, user string, active bool) error
-	ChangeKey(ctx context.Context, account, user, accessKey string, want access.KeyChange) error
+	ChangeKey(ctx context.Context, account, user, accessKey string, change access.KeyChange) error
 	DeleteKey(ctx context.Context, account, user, accessKey string) error
-	Policies(ctx context.Context, account, pathPrefix string, own, canned bool) ([]*access.ManagedPolicy, error)
+	Policies(ctx context.Context, account, pathPrefix string, includeCustom, includeBuiltin bool) ([]*access.ManagedPolicy, error)
 	PolicyByName(ctx context.Context, account, name string) (*access.ManagedPolicy, error)
 	CreatePolicy(ctx context.Context, m access.ManagedPolicy, doc string) (*access.ManagedPolicy, error)
 	ReplacePolicy(ctx context.Context, account, arn, doc string) error
@@ -88,7 +88,7 @@ type Buckets interface {
 // Cluster reports the cluster's status and replication stats.
 type Cluster interface {
 	Status(ctx context.Context) operations.Status
-	ReplicationStats(ctx context.Context) []telemetry.Replicas
+	ReplicationStats(ctx context.Context) []telemetry.ReplicationStats
 }
 
 // Config configures a Server. All fields except IsOperator, Audit and Logger are required.
@@ -151,9 +151,9 @@ type call struct {
 // request holds the parameters and body of a call.
 type request struct {
 	url.Values
-	body []byte
-	root string // the caller's access key
-	host string // Host header of the request
+	body          []byte
+	rootAccessKey string // the caller's access key
+	host          string // Host header of the request
 }
 
 // maxAuditParamLen is the length in bytes to which audited parameters are truncated, so that an
@@ -254,7 +254,7 @@ func (s *Server) serve(ctx context.Context, w http.ResponseWriter, r *http.Reque
 	if !operator {
 		return nil, 0, newAPIError(http.StatusForbidden, "AccessDenied", permissions.OperatorOnlyMessage)
 	}
-	q := &request{Values: r.URL.Query(), root: identity.AccessKey, host: r.Host}
+	q := &request{Values: r.URL.Query(), rootAccessKey: identity.AccessKey, host: r.Host}
 	if bucket != "" {
 		q.Set("bucket", bucket)
 	}
@@ -323,9 +323,9 @@ func (s *Server) serve(ctx context.Context, w http.ResponseWriter, r *http.Reque
 // streamResponse runs a streaming call and writes each value as it is produced. An error that
 // occurs after the first value cannot be sent to the client, so it is logged and the response is
 // truncated.
-func (s *Server) streamResponse(ctx context.Context, w http.ResponseWriter, c call, q *request) error {
+func (s *Server) streamResponse(ctx context.Context, w http.ResponseWriter, c call, req *request) error {
 	out, started := json.NewEncoder(w), false
-	err := c.stream(ctx, q, func(v any) error {
+	err := c.stream(ctx, req, func(v any) error {
 		started = true
 		return out.Encode(v)
 	})

@@ -57,7 +57,7 @@ func (s *Server) groupInfo(ctx context.Context, r *request) (any, error) {
 // active access key whose ID is the user name.
 func (s *Server) describeUser(ctx context.Context, u *access.Entity) (userInfo, error) {
 	info := userInfo{PolicyName: attachedPolicyNames(u), Status: disabled, UpdatedAt: u.Created}
-	groups, err := s.cfg.Users.GroupsOf(ctx, u)
+	groups, err := s.cfg.Users.UserGroups(ctx, u)
 	if err != nil {
 		return info, err
 	}
@@ -159,8 +159,8 @@ type serviceAccountInfo struct {
 	Expiration    *time.Time `json:"expiration,omitempty"`
 }
 
-func describeKey(k *access.Key, parent string) serviceAccountInfo {
-	i := serviceAccountInfo{Parent: parent, Status: off, ImpliedPolicy: k.Policy == "", AccessKey: k.AccessKey, Policy: k.Policy}
+func describeKey(k *access.Key, owner string) serviceAccountInfo {
+	i := serviceAccountInfo{Parent: owner, Status: off, ImpliedPolicy: k.Policy == "", AccessKey: k.AccessKey, Policy: k.Policy}
 	if k.Active {
 		i.Status = on
 	}
@@ -172,8 +172,8 @@ func describeKey(k *access.Key, parent string) serviceAccountInfo {
 
 // toIAMUserName converts a MinIO user name to the form used by package access. MinIO identifies the
 // root user by its access key, whereas package access uses the empty string.
-func (r *request) storeUserName(name string) string {
-	if name == r.root {
+func (r *request) toIAMUserName(name string) string {
+	if name == r.rootAccessKey {
 		return ""
 	}
 	return name
@@ -182,7 +182,7 @@ func (r *request) storeUserName(name string) string {
 // serviceAccountsForUser returns the access keys of a user as MinIO service accounts. It omits the
 // key whose ID is the user name, because MinIO treats that key as the user itself.
 func (s *Server) serviceAccountsForUser(ctx context.Context, r *request, user string) ([]serviceAccountInfo, error) {
-	keys, err := s.cfg.Users.Keys(ctx, s.operatorAccountID(), r.storeUserName(user))
+	keys, err := s.cfg.Users.Keys(ctx, s.operatorAccountID(), r.toIAMUserName(user))
 	out := []serviceAccountInfo{}
 	for _, k := range keys {
 		if k.AccessKey != user {
@@ -198,7 +198,7 @@ func (s *Server) serviceAccountsForUser(ctx context.Context, r *request, user st
 }
 
 func (s *Server) listServiceAccounts(ctx context.Context, r *request) (any, error) {
-	list, err := s.serviceAccountsForUser(ctx, r, cmp.Or(r.Get("user"), r.root))
+	list, err := s.serviceAccountsForUser(ctx, r, cmp.Or(r.Get("user"), r.rootAccessKey))
 	return map[string]any{"accounts": list}, err
 }
 
@@ -210,13 +210,13 @@ func (s *Server) listKeys(ctx context.Context, r *request) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		users = []string{r.root}
+		users = []string{r.rootAccessKey}
 		for _, u := range all {
 			users = append(users, u.Name)
 		}
 	}
 	if len(users) == 0 {
-		users = []string{r.root}
+		users = []string{r.rootAccessKey}
 	}
 	out := map[string]any{}
 	for _, u := range users {
@@ -248,7 +248,7 @@ func (s *Server) addServiceAccount(ctx context.Context, r *request) (any, error)
 	if body.Expiration != nil && body.Expiration.Unix() > 0 {
 		expires = *body.Expiration
 	}
-	_, c, err := s.cfg.Users.CreateKey(ctx, s.operatorAccountID(), r.storeUserName(cmp.Or(body.TargetUser, r.root)), given, expires)
+	_, c, err := s.cfg.Users.CreateKey(ctx, s.operatorAccountID(), r.toIAMUserName(cmp.Or(body.TargetUser, r.rootAccessKey)), given, expires)
 	if err != nil {
 		return nil, err
 	}
@@ -278,7 +278,7 @@ func (s *Server) getServiceAccount(ctx context.Context, r *request) (any, error)
 	if err != nil {
 		return nil, err
 	}
-	return describeKey(k, cmp.Or(user, r.root)), nil
+	return describeKey(k, cmp.Or(user, r.rootAccessKey)), nil
 }
 
 // updateServiceAccount updates the specified fields of an access key. Key names and descriptions

@@ -25,10 +25,10 @@ import (
 
 // makePublic grants everyone full access to the bucket "docs", so that a request wrongly treated as
 // anonymous would succeed.
-func (b *testServer) makePublic() *testServer {
-	b.t.Helper()
-	b.wantStatus(204, b.do("PUT", "/docs?policy", docsBucketPolicy("Allow", anyPrincipal, allS3Actions)))
-	return b
+func (ts *testServer) makePublic() *testServer {
+	ts.t.Helper()
+	ts.wantStatus(204, ts.do("PUT", "/docs?policy", docsBucketPolicy("Allow", anyPrincipal, allS3Actions)))
+	return ts
 }
 
 // signHash signs r with an Authorization header that covers the SHA-256 of the body.

@@ -131,9 +131,9 @@ func malformedBodies(payload string) []malformedBody {
 }
 
 // malformedRequest builds the request for l. Its headers are validly signed.
-func (b *testServer) malformedRequest(payload, target string, l malformedBody) *http.Request {
-	b.t.Helper()
-	r := b.request("PUT", target, "")
+func (ts *testServer) malformedRequest(payload, target string, l malformedBody) *http.Request {
+	ts.t.Helper()
+	r := ts.request("PUT", target, "")
 	chunkedSigner(payload, false)(r, chunkData)
 	if l.decoded != "" {
 		r.Header.Set("X-Amz-Decoded-Content-Length", l.decoded)

@@ -86,13 +86,13 @@ func withOtherIdentity(identity *access.Identity) func(*Config) {
 var otherCredentials = sigv4.Credentials{AccessKey: "AKIAOTHER", SecretKey: "the secret of the other one"}
 
 // doAs sends a request signed with c, or an anonymous request if c is nil.
-func (b *testServer) doAs(c *sigv4.Credentials, method, target, body string, pairs ...string) reply {
-	b.t.Helper()
-	r := b.request(method, target, body, pairs...)
+func (ts *testServer) doAs(c *sigv4.Credentials, method, target, body string, pairs ...string) reply {
+	ts.t.Helper()
+	r := ts.request(method, target, body, pairs...)
 	if c != nil {
 		sigv4.Sign(r, *c, "us-east-1", "s3", testTime, sigv4.UnsignedPayload)
 	}
-	return b.send(r)
+	return ts.send(r)
 }
 
 // tryRoute sends a sample request for rt to a new server on which AKIAOTHER belongs to identity,

@@ -17,11 +17,11 @@ import (
 // discardResponseWriter is a ResponseWriter that discards the response.
 type discardResponseWriter struct{ h http.Header }
 
-func (s *discardResponseWriter) Header() http.Header              { return s.h }
-func (s *discardResponseWriter) Write(b []byte) (int, error)      { return len(b), nil }
-func (s *discardResponseWriter) WriteHeader(int)                  {}
-func (s *discardResponseWriter) SetReadDeadline(time.Time) error  { return nil }
-func (s *discardResponseWriter) SetWriteDeadline(time.Time) error { return nil }
+func (w *discardResponseWriter) Header() http.Header              { return w.h }
+func (w *discardResponseWriter) Write(b []byte) (int, error)      { return len(b), nil }
+func (w *discardResponseWriter) WriteHeader(int)                  {}
+func (w *discardResponseWriter) SetReadDeadline(time.Time) error  { return nil }
+func (w *discardResponseWriter) SetWriteDeadline(time.Time) error { return nil }
 
 // staticEngine serves one fixed object and one fixed listing page with negligible overhead.
 type staticEngine struct {

@@ -20,7 +20,7 @@ func testPrincipals() map[string]string {
 		"arn:aws:iam::" + otherAccount.ID + ":user/bob": "AIDABOB"}
 }
 
-func (d testAccounts) PrincipalID(_ context.Context, who policy.PrincipalRef) (string, bool, error) {
+func (ta testAccounts) PrincipalID(_ context.Context, who policy.PrincipalRef) (string, bool, error) {
 	for _, a := range []access.Account{rootAccount, otherAccount} {
 		if who.Name == a.ID || who.Name == a.Canonical || who.Name == access.RootARN(a.ID) {
 			return "", true, nil
@@ -30,7 +30,7 @@ func (d testAccounts) PrincipalID(_ context.Context, who policy.PrincipalRef) (s
 	return id, known, nil
 }
 
-func (d testAccounts) PrincipalName(_ context.Context, id string) (string, bool, error) {
+func (ta testAccounts) PrincipalName(_ context.Context, id string) (string, bool, error) {
 	for name, is := range testPrincipals() {
 		if is == id {
 			return name, true, nil
@@ -46,12 +46,12 @@ type changedAccounts struct {
 	err  error
 }
 
-func (d changedAccounts) PrincipalID(context.Context, policy.PrincipalRef) (string, bool, error) {
-	return "AIDAANN", true, d.err
+func (a changedAccounts) PrincipalID(context.Context, policy.PrincipalRef) (string, bool, error) {
+	return "AIDAANN", true, a.err
 }
 
-func (d changedAccounts) PrincipalName(context.Context, string) (string, bool, error) {
-	return d.name, d.name != "", d.err
+func (a changedAccounts) PrincipalName(context.Context, string) (string, bool, error) {
+	return a.name, a.name != "", a.err
 }
 
 func TestPolicyPrincipalsMustExist(t *testing.T) {

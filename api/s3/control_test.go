@@ -13,9 +13,9 @@ const docsTagsPath = "/v20180820/tags/arn%3Aaws%3As3%3A%3A%3Adocs"
 
 // doControl sends an S3 Control request as SDKs do, with the account ID in a header and as a host
 // name prefix.
-func (b *testServer) doControl(c *sigv4.Credentials, method, target, body string) reply {
-	b.t.Helper()
-	return b.doAs(c, method, target, body, "X-Amz-Account-Id", rootAccount.ID, "Host", rootAccount.ID+".s3.test")
+func (ts *testServer) doControl(c *sigv4.Credentials, method, target, body string) reply {
+	ts.t.Helper()
+	return ts.doAs(c, method, target, body, "X-Amz-Account-Id", rootAccount.ID, "Host", rootAccount.ID+".s3.test")
 }
 
 func tagRequest(pairs ...string) string {

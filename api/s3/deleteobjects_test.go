@@ -15,8 +15,8 @@ func signRegion(r *http.Request, region string) {
 	sigv4.Sign(r, testCredentials, region, "s3", testTime, sigv4.UnsignedPayload)
 }
 
-func (b *testServer) deleteKeys(body string, pairs ...string) reply {
-	return b.do("POST", "/docs?delete", body, append(pairs, "Content-MD5", md5Of(body))...)
+func (ts *testServer) deleteKeys(body string, pairs ...string) reply {
+	return ts.do("POST", "/docs?delete", body, append(pairs, "Content-MD5", md5Of(body))...)
 }
 
 func TestDeleteObjects(t *testing.T) {

@@ -49,7 +49,7 @@ func (c *call) deleteBucketEncryption() error {
 		return err
 	}
 	to := map[string][]byte{settingEncryption: nil}
-	if left := former.Reset(); left != nil {
+	if left := former.AfterDelete(); left != nil {
 		to[settingEncryption] = []byte(xmlio.Marshal(left))
 	}
 	if _, err := c.s.cfg.Engine.UpdateBucket(c.ctx, c.bucket, object.BucketChange{Documents: to}); err != nil {

@@ -125,12 +125,12 @@ func (testAccounts) find(is func(a *access.Account) bool) (access.Account, bool)
 	return access.Account{}, false
 }
 
-func (d testAccounts) Account(id string) (access.Account, bool) {
-	return d.find(func(a *access.Account) bool { return id == a.ID || id == a.Canonical })
+func (ta testAccounts) Account(id string) (access.Account, bool) {
+	return ta.find(func(a *access.Account) bool { return id == a.ID || id == a.Canonical })
 }
 
-func (d testAccounts) AccountByEmail(email string) (access.Account, bool) {
-	return d.find(func(a *access.Account) bool { return email == a.Email })
+func (ta testAccounts) AccountByEmail(email string) (access.Account, bool) {
+	return ta.find(func(a *access.Account) bool { return email == a.Email })
 }
 
 // rootIdentity returns the identity of an account's root user.
@@ -146,11 +146,11 @@ func lookupTestCredentials(_ context.Context, key string) (sigv4.Credentials, bo
 }
 
 // request returns an unsigned request. pairs holds alternating header names and values.
-func (b *testServer) request(method, target, body string, pairs ...string) *http.Request {
-	b.t.Helper()
-	r, err := http.NewRequest(method, b.http.URL+target, strings.NewReader(body))
+func (ts *testServer) request(method, target, body string, pairs ...string) *http.Request {
+	ts.t.Helper()
+	r, err := http.NewRequest(method, ts.http.URL+target, strings.NewReader(body))
 	if err != nil {
-		b.t.Fatal(err)
+		ts.t.Fatal(err)
 	}
 	for i := 0; i < len(pairs); i += 2 {
 		if pairs[i] == "Host" {
@@ -182,11 +182,11 @@ func (r reply) message() string {
 	return e.Message
 }
 
-func (b *testServer) send(r *http.Request) reply {
-	b.t.Helper()
-	resp, err := b.http.Client().Do(r)
+func (ts *testServer) send(r *http.Request) reply {
+	ts.t.Helper()
+	resp, err := ts.http.Client().Do(r)
 	if err != nil {
-		b.t.Fatalf("%s %s: %v", r.Method, r.URL, err)
+		ts.t.Fatalf("%s %s: %v", r.Method, r.URL, err)
 	}
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
@@ -194,41 +194,41 @@ func (b *testServer) send(r *http.Request) reply {
 }
 
 // do signs a request with testCredentials and sends it.
-func (b *testServer) do(method, target, body string, pairs ...string) reply {
-	b.t.Helper()
-	r := b.request(method, target, body, pairs...)
+func (ts *testServer) do(method, target, body string, pairs ...string) reply {
+	ts.t.Helper()
+	r := ts.request(method, target, body, pairs...)
 	sigv4.Sign(r, testCredentials, "us-east-1", "s3", testTime, sigv4.UnsignedPayload)
-	return b.send(r)
+	return ts.send(r)
 }
 
 // wantStatus fails the test unless r has the given status.
-func (b *testServer) wantStatus(status int, r reply) reply {
-	b.t.Helper()
+func (ts *testServer) wantStatus(status int, r reply) reply {
+	ts.t.Helper()
 	if r.StatusCode != status {
-		b.t.Fatalf("%s %s: got %d, want %d: %s", r.Request.Method, r.Request.URL.RequestURI(), r.StatusCode, status, r.body)
+		ts.t.Fatalf("%s %s: got %d, want %d: %s", r.Request.Method, r.Request.URL.RequestURI(), r.StatusCode, status, r.body)
 	}
 	return r
 }
 
 // wantError fails the test unless r has the given status and error code.
-func (b *testServer) wantError(status int, code string, r reply) reply {
-	b.t.Helper()
-	b.wantStatus(status, r)
+func (ts *testServer) wantError(status int, code string, r reply) reply {
+	ts.t.Helper()
+	ts.wantStatus(status, r)
 	if got := r.code(); got != code {
-		b.t.Fatalf("%s %s: got code %q, want %q: %s", r.Request.Method, r.Request.URL.RequestURI(), got, code, r.body)
+		ts.t.Fatalf("%s %s: got code %q, want %q: %s", r.Request.Method, r.Request.URL.RequestURI(), got, code, r.body)
 	}
 	return r
 }
 
 // createDocsBucket creates the bucket "docs" with one object per key. Each object contains its own
 // key.
-func (b *testServer) createDocsBucket(keys ...string) *testServer {
-	b.t.Helper()
-	b.wantStatus(200, b.do("PUT", "/docs", ""))
+func (ts *testServer) createDocsBucket(keys ...string) *testServer {
+	ts.t.Helper()
+	ts.wantStatus(200, ts.do("PUT", "/docs", ""))
 	for _, k := range keys {
-		b.wantStatus(200, b.do("PUT", "/docs/"+escapePath(k), k))
+		ts.wantStatus(200, ts.do("PUT", "/docs/"+escapePath(k), k))
 	}
-	return b
+	return ts
 }
 
 // escapePath percent-encodes a key as an SDK does.
@@ -236,16 +236,16 @@ func escapePath(key string) string {
 	return strings.ReplaceAll(url.PathEscape(key), "%2F", "/")
 }
 
-func (b *testServer) resetCalls() {
-	b.engine.mu.Lock()
-	defer b.engine.mu.Unlock()
-	b.engine.calls = nil
+func (ts *testServer) resetCalls() {
+	ts.engine.mu.Lock()
+	defer ts.engine.mu.Unlock()
+	ts.engine.calls = nil
 }
 
 // engineCalls returns the engine methods that were called, except HeadBucket, which authorization
 // uses.
-func (b *testServer) engineCalls() []string {
-	b.engine.mu.Lock()
-	defer b.engine.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(b.engine.calls), func(c string) bool { return c == "HeadBucket" })
+func (ts *testServer) engineCalls() []string {
+	ts.engine.mu.Lock()
+	defer ts.engine.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(ts.engine.calls), func(c string) bool { return c == "HeadBucket" })
 }

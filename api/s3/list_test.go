@@ -50,11 +50,11 @@ type v2Page struct {
 	NextMarker            string
 }
 
-func (b *testServer) listPage(target string) v2Page {
-	b.t.Helper()
+func (ts *testServer) listPage(target string) v2Page {
+	ts.t.Helper()
 	var p v2Page
-	if err := xml.Unmarshal([]byte(b.wantStatus(200, b.do("GET", target, "")).body), &p); err != nil {
-		b.t.Fatal(err)
+	if err := xml.Unmarshal([]byte(ts.wantStatus(200, ts.do("GET", target, "")).body), &p); err != nil {
+		ts.t.Fatal(err)
 	}
 	return p
 }
@@ -115,45 +115,45 @@ func decodedKeys(p v2Page) []string {
 	return list
 }
 
-func (b *testServer) walkV2(base string, size int) (all []string) {
+func (ts *testServer) walkV2(base string, size int) (all []string) {
 	token := ""
 	for range 100 {
 		target := fmt.Sprintf("%s&list-type=2&max-keys=%d", base, size)
 		if token != "" {
 			target += "&continuation-token=" + url.QueryEscape(token)
 		}
-		p := b.listPage(target)
+		p := ts.listPage(target)
 		keys := decodedKeys(p)
 		if len(keys) != p.KeyCount || len(keys) > size || p.IsTruncated != (p.NextContinuationToken != "") {
-			b.t.Errorf("page %+v of %d", p, size)
+			ts.t.Errorf("page %+v of %d", p, size)
 		}
 		all = append(all, keys...)
 		if token = p.NextContinuationToken; token == "" {
 			return all
 		}
 	}
-	b.t.Fatal("the listing does not end")
+	ts.t.Fatal("the listing does not end")
 	return nil
 }
 
-func (b *testServer) walkV1(base string, size int, delimiter string) (all []string) {
+func (ts *testServer) walkV1(base string, size int, delimiter string) (all []string) {
 	marker := ""
 	for range 100 {
-		p := b.listPage(fmt.Sprintf("%s&max-keys=%d&marker=%s", base, size, url.QueryEscape(marker)))
+		p := ts.listPage(fmt.Sprintf("%s&max-keys=%d&marker=%s", base, size, url.QueryEscape(marker)))
 		keys := decodedKeys(p)
 		all = append(all, keys...)
 		if !p.IsTruncated {
 			return all
 		}
 		if (p.NextMarker != "") != (delimiter != "") {
-			b.t.Errorf("next marker %q with delimiter %q", p.NextMarker, delimiter)
+			ts.t.Errorf("next marker %q with delimiter %q", p.NextMarker, delimiter)
 		}
 		marker = keys[len(keys)-1] // as clients do when there is no NextMarker
 		if p.NextMarker != "" {
 			marker, _ = url.PathUnescape(p.NextMarker)
 		}
 	}
-	b.t.Fatal("the listing does not end")
+	ts.t.Fatal("the listing does not end")
 	return nil
 }
 

@@ -98,10 +98,10 @@ func (f *browserForm) body() (string, string) {
 	return b.String(), w.FormDataContentType()
 }
 
-func (b *testServer) post(f *browserForm, pairs ...string) reply {
-	b.t.Helper()
+func (ts *testServer) post(f *browserForm, pairs ...string) reply {
+	ts.t.Helper()
 	body, typ := f.body()
-	return b.send(b.request("POST", "/docs", body, append(pairs, "Content-Type", typ)...))
+	return ts.send(ts.request("POST", "/docs", body, append(pairs, "Content-Type", typ)...))
 }
 
 func TestPostObject(t *testing.T) {

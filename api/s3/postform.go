@@ -254,11 +254,11 @@ type notifyingReader struct {
 	onDone func()
 }
 
-func (l *notifyingReader) Read(p []byte) (int, error) {
-	n, err := l.Reader.Read(p)
+func (r *notifyingReader) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p)
 	if err != nil {
-		l.Reader = http.NoBody // let the buffer be garbage collected
-		l.onDone()
+		r.Reader = http.NoBody // let the buffer be garbage collected
+		r.onDone()
 	}
 	return n, err
 }
@@ -280,12 +280,12 @@ type exactReader struct {
 	left int64
 }
 
-func (s *exactReader) Read(p []byte) (int, error) {
-	if s.left == 0 {
+func (r *exactReader) Read(p []byte) (int, error) {
+	if r.left == 0 {
 		return 0, io.EOF
 	}
-	n, err := s.r.Read(p[:min(int64(len(p)), s.left)])
-	if s.left -= int64(n); errors.Is(err, io.EOF) && s.left > 0 {
+	n, err := r.r.Read(p[:min(int64(len(p)), r.left)])
+	if r.left -= int64(n); errors.Is(err, io.EOF) && r.left > 0 {
 		err = kind.New(kind.MalformedPost, "The body of your POST request has more than %d bytes after the file.", maxPostTrailing)
 	}
 	return n, err

@@ -18,14 +18,14 @@ func withV2(c *Config) { c.PresignSignatureV2, c.Domains = true, []string{"s3.te
 
 // sendV2 presigns r with Signature Version 2, valid for one minute, and sends it. signed is the
 // part of the string to sign that follows the expiry time.
-func (b *testServer) sendV2(r *http.Request, signed string) reply {
-	b.t.Helper()
+func (ts *testServer) sendV2(r *http.Request, signed string) reply {
+	ts.t.Helper()
 	expires := strconv.FormatInt(testTime.Add(time.Minute).Unix(), 10)
 	h := hmac.New(sha1.New, []byte(testCredentials.SecretKey))
 	h.Write([]byte(r.Method + "\n\n" + r.Header.Get("Content-Type") + "\n" + expires + "\n" + signed))
 	r.URL.RawQuery = strings.TrimPrefix(r.URL.RawQuery+"&AWSAccessKeyId="+testCredentials.AccessKey+"&Expires="+expires+
 		"&Signature="+url.QueryEscape(base64.StdEncoding.EncodeToString(h.Sum(nil))), "&")
-	return b.send(r)
+	return ts.send(r)
 }
 
 func TestPresignedV2URLsWork(t *testing.T) {

@@ -189,16 +189,16 @@ func TestPutChecksums(t *testing.T) {
 }
 
 // putChunked sends a body in aws-chunked encoding with an unsigned trailer.
-func (b *testServer) putChunked(target, body string, declared int64, trailers map[string]string, announced string, pairs ...string) reply {
-	b.t.Helper()
-	r := b.request("PUT", target, sigv4test.EncodeChunks(body, nil, 8<<10, trailers), pairs...)
+func (ts *testServer) putChunked(target, body string, declared int64, trailers map[string]string, announced string, pairs ...string) reply {
+	ts.t.Helper()
+	r := ts.request("PUT", target, sigv4test.EncodeChunks(body, nil, 8<<10, trailers), pairs...)
 	r.Header.Set("X-Amz-Decoded-Content-Length", strconv.FormatInt(declared, 10))
 	r.Header.Set("Content-Encoding", "aws-chunked")
 	if announced != "" {
 		r.Header.Set("X-Amz-Trailer", announced)
 	}
 	sigv4.Sign(r, testCredentials, "us-east-1", "s3", testTime, sigv4.StreamingUnsigned)
-	return b.send(r)
+	return ts.send(r)
 }
 
 func TestChecksumsInTrailers(t *testing.T) {

@@ -96,10 +96,10 @@ type reauthReader struct {
 	remaining int64
 }
 
-func (a *reauthReader) Read(p []byte) (int, error) {
-	n, err := a.Reader.Read(p)
-	if a.remaining -= int64(n); n > 0 && a.remaining == 0 {
-		if refused := a.c.onBodyReceived(); refused != nil {
+func (r *reauthReader) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p)
+	if r.remaining -= int64(n); n > 0 && r.remaining == 0 {
+		if refused := r.c.onBodyReceived(); refused != nil {
 			return 0, refused
 		}
 	}

@@ -27,12 +27,12 @@ type changingCredentials struct {
 	disabled atomic.Bool
 }
 
-func (k *changingCredentials) lookup(ctx context.Context, key string) (sigv4.Credentials, bool, error) {
+func (cc *changingCredentials) lookup(ctx context.Context, key string) (sigv4.Credentials, bool, error) {
 	c, known, err := lookupTestCredentials(ctx, key)
-	if k.lookups.Add(1) == 1 || k.disabled.Load() {
+	if cc.lookups.Add(1) == 1 || cc.disabled.Load() {
 		return c, known, err
 	}
-	who := k.later.Load()
+	who := cc.later.Load()
 	c.Who = who
 	return c, known && who != nil, err
 }

@@ -67,10 +67,10 @@ func TestHeadErrorHeaders(t *testing.T) {
 }
 
 // headWithRegion sends a HEAD request signed for the given region.
-func (b *testServer) headWithRegion(region, target string) reply {
-	r := b.request("HEAD", target, "")
+func (ts *testServer) headWithRegion(region, target string) reply {
+	r := ts.request("HEAD", target, "")
 	sigv4.Sign(r, testCredentials, region, "s3", testTime, sigv4.UnsignedPayload)
-	return b.send(r)
+	return ts.send(r)
 }
 
 func TestResponsesIncludeBucketARNAndRegion(t *testing.T) {

@@ -8,10 +8,10 @@ import (
 )
 
 // replaceAfterStat stores a different object under key immediately after the nth Stat call.
-func (b *testServer) replaceAfterStat(key string, nth int, a object.Attributes) {
-	b.engine.afterStat = func() {
+func (ts *testServer) replaceAfterStat(key string, nth int, a object.Attributes) {
+	ts.engine.afterStat = func() {
 		if nth--; nth == 0 {
-			b.engine.store("docs", key, []byte("another one"), a, "", nil)
+			ts.engine.store("docs", key, []byte("another one"), a, "", nil)
 		}
 	}
 }

@@ -272,7 +272,7 @@ func (c *call) authorizeReplicationKey(r *replication.Rule, key string) error {
 // kms:Decrypt permission is checked for each master key at replication time, so it must be a
 // principal whose permissions can be looked up later.
 func (c *call) recordKMSPrincipal(b *object.BucketInfo, to *object.BucketChange) error {
-	if !c.principal.OutlivesSession() {
+	if !c.principal.IsSessionIndependent() {
 		return kind.New(kind.AccessDenied, "Replication rules for SSE-KMS objects cannot be set by a session or an access key that has its own policies or tags. Use the credentials of a user.")
 	}
 	conf, err := defaultEncryption(b)

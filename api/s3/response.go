@@ -21,54 +21,54 @@ type response struct {
 }
 
 // Unwrap returns the underlying writer for http.ResponseController.
-func (w *response) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+func (r *response) Unwrap() http.ResponseWriter { return r.ResponseWriter }
 
-func (w *response) WriteHeader(status int) {
-	w.status, w.started, w.startedAt = status, true, time.Now()
-	w.extendDeadline(w.startedAt)
-	w.ResponseWriter.WriteHeader(status)
+func (r *response) WriteHeader(status int) {
+	r.status, r.started, r.startedAt = status, true, time.Now()
+	r.extendDeadline(r.startedAt)
+	r.ResponseWriter.WriteHeader(status)
 }
 
 // Write sends b, preceded on the first call by the header with the pending status. An empty write
 // does not send the header, so an error response is still possible afterward.
-func (w *response) Write(b []byte) (int, error) {
+func (r *response) Write(b []byte) (int, error) {
 	if len(b) == 0 {
 		return 0, nil
 	}
-	if !w.started {
-		w.WriteHeader(w.pendingStatus())
+	if !r.started {
+		r.WriteHeader(r.pendingStatus())
 	} else {
-		w.extendDeadline(time.Now())
+		r.extendDeadline(time.Now())
 	}
-	n, err := w.ResponseWriter.Write(b)
-	w.out += int64(n)
+	n, err := r.ResponseWriter.Write(b)
+	r.out += int64(n)
 	if err != nil {
-		w.writeErr = err
+		r.writeErr = err
 	}
 	return n, err
 }
 
-func (w *response) pendingStatus() int {
-	if w.status != 0 {
-		return w.status
+func (r *response) pendingStatus() int {
+	if r.status != 0 {
+		return r.status
 	}
 	return http.StatusOK
 }
 
 // extendDeadline moves the write deadline to one idle timeout after now, which must be the real
 // time and not Config.Now. Writers that do not support deadlines, as in tests, are ignored.
-func (w *response) extendDeadline(now time.Time) {
-	if now.Sub(w.lastExtended) < w.idle/deadlineSlack {
+func (r *response) extendDeadline(now time.Time) {
+	if now.Sub(r.lastExtended) < r.idle/deadlineSlack {
 		return
 	}
-	w.lastExtended = now
-	_ = w.control.SetWriteDeadline(now.Add(w.idle))
+	r.lastExtended = now
+	_ = r.control.SetWriteDeadline(now.Add(r.idle))
 }
 
 // dropObjectHeaders removes all headers except the CORS headers and those common to every response.
-func (w *response) dropObjectHeaders() {
-	w.status = 0
-	h := w.Header()
+func (r *response) dropObjectHeaders() {
+	r.status = 0
+	h := r.Header()
 	for name := range h {
 		switch name {
 		case headerRequestID, headerHostID, headerNoSniff, headerServer, headerAllowedActions, "Connection":

@@ -24,17 +24,17 @@ import (
 
 // sendRawHeader opens a connection, writes the signed header of r without a body, and returns the
 // connection.
-func (b *testServer) sendRawHeader(r *http.Request, length int64) net.Conn {
-	b.t.Helper()
+func (ts *testServer) sendRawHeader(r *http.Request, length int64) net.Conn {
+	ts.t.Helper()
 	sigv4.Sign(r, testCredentials, "us-east-1", "s3", testTime, sigv4.UnsignedPayload)
-	c, err := b.dial(b.t.Context(), "tcp", b.http.Listener.Addr().String())
+	c, err := ts.dial(ts.t.Context(), "tcp", ts.http.Listener.Addr().String())
 	if err != nil {
-		b.t.Fatal(err)
+		ts.t.Fatal(err)
 	}
-	if b.http.TLS != nil {
+	if ts.http.TLS != nil {
 		c = tls.Client(c, &tls.Config{InsecureSkipVerify: true}) //nolint:gosec // a test's certificate
 	}
-	b.t.Cleanup(func() { c.Close() })
+	ts.t.Cleanup(func() { c.Close() })
 	var head strings.Builder
 	fmt.Fprintf(&head, "%s %s HTTP/1.1\r\nHost: %s\r\n", r.Method, r.URL.RequestURI(), r.Host)
 	if length >= 0 {
@@ -44,7 +44,7 @@ func (b *testServer) sendRawHeader(r *http.Request, length int64) net.Conn {
 		fmt.Fprintf(&head, "%s: %s\r\n", name, v[0])
 	}
 	if _, err := io.WriteString(c, head.String()+"\r\n"); err != nil {
-		b.t.Fatal(err)
+		ts.t.Fatal(err)
 	}
 	return c
 }
@@ -106,17 +106,17 @@ func newWatchServer(t *testing.T, idle time.Duration) (*testServer, *watchEngine
 
 // serveInMemory starts the server on an in-memory network for use with synctest, where a busy
 // machine cannot cause timeouts. start is httptest.Server's Start or StartTLS.
-func (b *testServer) serveInMemory(start func(*httptest.Server)) {
+func (ts *testServer) serveInMemory(start func(*httptest.Server)) {
 	host := sim.NewNetwork(rand.New(rand.NewPCG(1, 1))).Host("127.0.0.1")
 	l, err := host.Listen("127.0.0.1:9000")
 	if err != nil {
-		b.t.Fatal(err)
+		ts.t.Fatal(err)
 	}
-	b.http = &httptest.Server{Listener: l, Config: &http.Server{Handler: b.server, ReadHeaderTimeout: time.Minute}}
-	start(b.http)
-	b.dial = func(ctx context.Context, _, address string) (net.Conn, error) { return host.Dial(ctx, address) }
-	b.http.Client().Transport.(*http.Transport).DialContext = b.dial
-	b.t.Cleanup(b.http.Close)
+	ts.http = &httptest.Server{Listener: l, Config: &http.Server{Handler: ts.server, ReadHeaderTimeout: time.Minute}}
+	start(ts.http)
+	ts.dial = func(ctx context.Context, _, address string) (net.Conn, error) { return host.Dial(ctx, address) }
+	ts.http.Client().Transport.(*http.Transport).DialContext = ts.dial
+	ts.t.Cleanup(ts.http.Close)
 }
 
 // receiveWithTimeout receives from c, and fails the test after 20 seconds.

@@ -53,7 +53,7 @@ func indexSources(t *testing.T) *sourceIndex {
 	return x
 }
 
-func (x *sourceIndex) add(f *ast.File) {
+func (si *sourceIndex) add(f *ast.File) {
 	pkg, imports := f.Name.Name, map[string]string{}
 	for _, i := range f.Imports {
 		p, _ := strconv.Unquote(i.Path.Value)
@@ -64,8 +64,8 @@ func (x *sourceIndex) add(f *ast.File) {
 		imports[local] = path.Base(p)
 	}
 	note := func(name string, n ast.Node) {
-		x.decls[pkg+"."+name] = append(x.decls[pkg+"."+name], n)
-		x.imports[n] = imports
+		si.decls[pkg+"."+name] = append(si.decls[pkg+"."+name], n)
+		si.imports[n] = imports
 	}
 	for _, d := range f.Decls {
 		switch d := d.(type) {
@@ -101,8 +101,8 @@ type tableEntry struct {
 	imports  map[string]string
 }
 
-func (x *sourceIndex) reachableStrings(pkg string, imports map[string]string, roots ...ast.Node) map[string]bool {
-	r := &stringCollector{x: x, seen: map[string]bool{}, strings: map[string]bool{}}
+func (si *sourceIndex) reachableStrings(pkg string, imports map[string]string, roots ...ast.Node) map[string]bool {
+	r := &stringCollector{x: si, seen: map[string]bool{}, strings: map[string]bool{}}
 	for _, n := range roots {
 		r.walk(pkg, imports, n)
 	}
@@ -118,32 +118,32 @@ func (x *sourceIndex) reachableStrings(pkg string, imports map[string]string, ro
 	return r.strings
 }
 
-func (r *stringCollector) visit(pkg, name string) {
+func (c *stringCollector) visit(pkg, name string) {
 	full := pkg + "." + name
-	if r.seen[full] || full == "s3.routes" { // everything is reachable from the route table
+	if c.seen[full] || full == "s3.routes" { // everything is reachable from the route table
 		return
 	}
-	r.seen[full] = true
-	for _, n := range r.x.decls[full] {
-		r.walk(pkg, r.x.imports[n], n)
+	c.seen[full] = true
+	for _, n := range c.x.decls[full] {
+		c.walk(pkg, c.x.imports[n], n)
 	}
 }
 
-func (r *stringCollector) walk(pkg string, imports map[string]string, root ast.Node) {
+func (c *stringCollector) walk(pkg string, imports map[string]string, root ast.Node) {
 	ast.Inspect(root, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.BasicLit:
 			if n.Kind == token.STRING {
 				s, _ := strconv.Unquote(n.Value)
-				r.strings[strings.ToLower(s)] = true
+				c.strings[strings.ToLower(s)] = true
 			}
 		case *ast.SelectorExpr:
 			if x, ok := n.X.(*ast.Ident); ok && imports[x.Name] != "" {
-				r.visit(imports[x.Name], n.Sel.Name)
+				c.visit(imports[x.Name], n.Sel.Name)
 				return false
 			}
-			r.visit(pkg, n.Sel.Name)
-			r.walk(pkg, imports, n.X)
+			c.visit(pkg, n.Sel.Name)
+			c.walk(pkg, imports, n.X)
 			return false
 		case *ast.CompositeLit:
 			if _, table := n.Type.(*ast.MapType); !table {
@@ -152,9 +152,9 @@ func (r *stringCollector) walk(pkg string, imports map[string]string, root ast.N
 			for _, e := range n.Elts {
 				kv, _ := e.(*ast.KeyValueExpr)
 				if k, ok := kv.Key.(*ast.Ident); ok {
-					r.entries = append(r.entries, tableEntry{pkg + "." + k.Name, pkg, kv.Value, imports})
+					c.entries = append(c.entries, tableEntry{pkg + "." + k.Name, pkg, kv.Value, imports})
 				} else {
-					r.walk(pkg, imports, kv)
+					c.walk(pkg, imports, kv)
 				}
 			}
 			return false
@@ -162,10 +162,10 @@ func (r *stringCollector) walk(pkg string, imports map[string]string, root ast.N
 			if _, field := n.Key.(*ast.Ident); !field {
 				return true
 			}
-			r.walk(pkg, imports, n.Value)
+			c.walk(pkg, imports, n.Value)
 			return false
 		case *ast.Ident:
-			r.visit(pkg, n.Name)
+			c.visit(pkg, n.Name)
 		}
 		return true
 	})

@@ -164,12 +164,12 @@ func TestSSECBlockedErrorMessage(t *testing.T) {
 }
 
 // sendTo sends a signed request to s instead of the default listener.
-func (b *testServer) sendTo(s *httptest.Server, method, target, body string, pairs ...string) reply {
-	b.t.Helper()
-	old := b.http
-	b.http = s
-	defer func() { b.http = old }()
-	return b.do(method, target, body, pairs...)
+func (ts *testServer) sendTo(s *httptest.Server, method, target, body string, pairs ...string) reply {
+	ts.t.Helper()
+	old := ts.http
+	ts.http = s
+	defer func() { ts.http = old }()
+	return ts.do(method, target, body, pairs...)
 }
 
 func TestSSECRequiresTLSOrTrustedProxy(t *testing.T) {

@@ -52,7 +52,7 @@ type Store struct {
 }
 
 // New returns a Store. Each option can modify the configuration of the S3 API before it is created.
-func New(t *testing.T, edit ...func(*s3.Config)) *Store {
+func New(t *testing.T, options ...func(*s3.Config)) *Store {
 	t.Helper()
 	s := &Store{Meta: metatest.New(4)}
 	var drives []node.Drive
@@ -76,7 +76,7 @@ func New(t *testing.T, edit ...func(*s3.Config)) *Store {
 	s.Access, err = access.New(access.Config{Metadata: s.Meta, Secret: s.Secret, Root: root})
 	must(t, err)
 	config := s3.Config{Engine: s.Engine, Credentials: s.Access.Lookup, Directory: s.Access, Sources: s.Access}
-	for _, f := range edit {
+	for _, f := range options {
 		f(&config)
 	}
 	s.API, err = s3.New(config)

@@ -157,16 +157,16 @@ const elementID = "CanonicalUser/ID"
 
 // resolveID looks up u.ID in dir and returns the user found there, ignoring the display name that
 // the client sent. If dir is nil, it returns u. argumentName is reported in errors.
-func resolveID(u User, dir Directory, argument string) (User, error) {
+func resolveID(u User, dir Directory, argumentName string) (User, error) {
 	if u.ID == "" {
-		return User{}, invalidArgumentError(argument, u.ID, "Invalid id")
+		return User{}, invalidArgumentError(argumentName, u.ID, "Invalid id")
 	}
 	if dir == nil {
 		return u, nil
 	}
 	known, ok := dir.ByID(u.ID)
 	if !ok {
-		return User{}, invalidArgumentError(argument, u.ID, "Invalid id")
+		return User{}, invalidArgumentError(argumentName, u.ID, "Invalid id")
 	}
 	return known, nil
 }
@@ -190,8 +190,8 @@ func invalidArgumentError(name, value, message string) error {
 	return kind.WithDetails(kind.New(kind.InvalidArgument, "%s", message), "ArgumentName", name, "ArgumentValue", value)
 }
 
-func invalidGroupError(argument, uri string) error {
-	return invalidArgumentError(argument, uri, "Invalid group uri")
+func invalidGroupError(argumentName, uri string) error {
+	return invalidArgumentError(argumentName, uri, "Invalid group uri")
 }
 
 // CheckOwner returns AccessDenied if the owner in the ACL is not the given owner. Ownership of a

@@ -110,8 +110,8 @@ func (b PublicAccessBlock) CheckACL(l *List) error {
 }
 
 // CheckPolicy returns AccessDenied if the new policy is public and public policies are blocked.
-func (b PublicAccessBlock) CheckPolicy(public bool) error {
-	if b.BlockPublicPolicy && public {
+func (b PublicAccessBlock) CheckPolicy(isPublic bool) error {
+	if b.BlockPublicPolicy && isPublic {
 		return kind.New(kind.AccessDenied, "Access Denied")
 	}
 	return nil

@@ -118,10 +118,10 @@ func isValidOrigin(origin string) bool {
 // responseHeaders returns the CORS response headers for a request that matches r, as AWS would send
 // them. Credentials are allowed unless the origin is "*", and Vary lists the request headers that
 // affect the response.
-func (r *Rule) responseHeaders(origin string, requested []string) []Header {
+func (r *Rule) responseHeaders(origin string, requestedHeaders []string) []Header {
 	h := []Header{{"Access-Control-Allow-Origin", origin}, {"Access-Control-Allow-Methods", strings.Join(r.AllowedMethods, ", ")}}
-	if len(requested) > 0 {
-		h = append(h, Header{"Access-Control-Allow-Headers", strings.Join(requested, ", ")})
+	if len(requestedHeaders) > 0 {
+		h = append(h, Header{"Access-Control-Allow-Headers", strings.Join(requestedHeaders, ", ")})
 	}
 	if len(r.ExposeHeaders) > 0 {
 		h = append(h, Header{"Access-Control-Expose-Headers", strings.Join(r.ExposeHeaders, ", ")})

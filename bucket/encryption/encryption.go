@@ -135,7 +135,7 @@ func (c *Config) InheritBlocking(previous *Config) {
 
 // AfterDelete returns the configuration that remains after the bucket's encryption settings are
 // deleted. If c blocks SSE-C, the result contains only that setting. Otherwise it is nil.
-func (c *Config) Reset() *Config {
+func (c *Config) AfterDelete() *Config {
 	if c == nil || c.Blocked != BlockSSEC {
 		return nil
 	}

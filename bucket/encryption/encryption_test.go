@@ -118,11 +118,11 @@ func TestInheritBlocking(t *testing.T) {
 }
 
 func TestResetKeepsOnlySSECBlock(t *testing.T) {
-	if got := (&Config{Algorithm: SSEKMS, KeyID: "k", BucketKey: true, Blocked: BlockSSEC}).Reset(); got == nil || *got != (Config{Blocked: BlockSSEC}) {
+	if got := (&Config{Algorithm: SSEKMS, KeyID: "k", BucketKey: true, Blocked: BlockSSEC}).AfterDelete(); got == nil || *got != (Config{Blocked: BlockSSEC}) {
 		t.Errorf("got %+v", got)
 	}
 	for _, c := range []*Config{nil, {Algorithm: SSES3}, {Algorithm: SSES3, Blocked: BlockNone}} {
-		if got := c.Reset(); got != nil {
+		if got := c.AfterDelete(); got != nil {
 			t.Errorf("Reset of %+v returned %+v, want nil", c, got)
 		}
 	}

@@ -59,7 +59,7 @@ func (d *Decision) keepEarliest(a Action, due time.Time, rule *Rule) {
 }
 
 // Evaluate returns the earliest action for a version. Its cost is linear in the number of rules.
-func (c *Config) Evaluate(v *Version, day time.Duration) Decision {
+func (c *Config) Evaluate(v *Version, dayLength time.Duration) Decision {
 	var d Decision
 	for i := range c.Rules {
 		r := &c.Rules[i]
@@ -70,23 +70,23 @@ func (c *Config) Evaluate(v *Version, day time.Duration) Decision {
 		switch {
 		case !v.Current:
 			if r.NoncurrentDays > 0 && v.NewerNoncurrent >= r.NewerNoncurrent {
-				d.keepEarliest(RemoveNoncurrent, dueTime(v.NoncurrentSince, r.NoncurrentDays, day), r)
+				d.keepEarliest(RemoveNoncurrent, dueTime(v.NoncurrentSince, r.NoncurrentDays, dayLength), r)
 			}
 		case v.DeleteMarker && v.OnlyVersion:
 			if r.Markers == MarkersRemove {
 				d.keepEarliest(RemoveMarker, v.Modified.UTC(), r)
 			}
-			r.applyExpiration(&d, RemoveMarker, v.Modified, day)
+			r.applyExpiration(&d, RemoveMarker, v.Modified, dayLength)
 		case !v.DeleteMarker:
-			r.applyExpiration(&d, Expire, v.Modified, day)
+			r.applyExpiration(&d, Expire, v.Modified, dayLength)
 		}
 	}
 	return d
 }
 
-func (r *Rule) applyExpiration(d *Decision, a Action, modified time.Time, day time.Duration) {
+func (r *Rule) applyExpiration(d *Decision, a Action, modified time.Time, dayLength time.Duration) {
 	if r.ExpireDays > 0 {
-		d.keepEarliest(a, dueTime(modified, r.ExpireDays, day), r)
+		d.keepEarliest(a, dueTime(modified, r.ExpireDays, dayLength), r)
 	}
 	if !r.ExpireDate.IsZero() {
 		d.keepEarliest(a, r.ExpireDate, r)
@@ -94,11 +94,11 @@ func (r *Rule) applyExpiration(d *Decision, a Action, modified time.Time, day ti
 }
 
 // EvaluateUpload determines when to abort a multipart upload, given its key and start time.
-func (c *Config) EvaluateUpload(key string, initiated time.Time, day time.Duration) Decision {
+func (c *Config) EvaluateUpload(key string, initiated time.Time, dayLength time.Duration) Decision {
 	var d Decision
 	for i := range c.Rules {
 		if r := &c.Rules[i]; r.Enabled && r.AbortDays > 0 && r.Filter.MatchesKey(key) {
-			d.keepEarliest(AbortUpload, dueTime(initiated, r.AbortDays, day), r)
+			d.keepEarliest(AbortUpload, dueTime(initiated, r.AbortDays, dayLength), r)
 		}
 	}
 	return d
@@ -118,13 +118,13 @@ func (c *Config) HasActiveRules() bool {
 
 // dueTime returns the time that is the given number of days after t. If dayLength equals Day, the
 // result is rounded up to midnight UTC.
-func dueTime(t time.Time, n int64, day time.Duration) time.Time {
+func dueTime(t time.Time, days int64, dayLength time.Duration) time.Time {
 	t = t.UTC()
-	if day <= 0 || n > math.MaxInt64/int64(day) { // invalid day length, or the duration would overflow
+	if dayLength <= 0 || days > math.MaxInt64/int64(dayLength) { // invalid day length, or the duration would overflow
 		return time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC)
 	}
-	due := t.Add(time.Duration(n) * day)
-	if midnight := due.Truncate(Day); day == Day && midnight.Before(due) {
+	due := t.Add(time.Duration(days) * dayLength)
+	if midnight := due.Truncate(Day); dayLength == Day && midnight.Before(due) {
 		return midnight.Add(Day)
 	}
 	return due

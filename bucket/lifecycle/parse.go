@@ -50,7 +50,7 @@ func Parse(doc string) (*Config, error) {
 	return c, nil
 }
 
-func parseRule(e xmlio.Element) (r Rule, transitions bool, err error) {
+func parseRule(e xmlio.Element) (r Rule, hasTransition bool, err error) {
 	f, err := e.Fields("ID?", "Status", "Prefix?", "Filter/?", "Expiration/?", "NoncurrentVersionExpiration/?",
 		"AbortIncompleteMultipartUpload/?", "Transition/*", "NoncurrentVersionTransition/*")
 	if err != nil {
@@ -81,8 +81,8 @@ func parseRule(e xmlio.Element) (r Rule, transitions bool, err error) {
 			}
 		}
 	}
-	transitions = f.Has("Transition") || f.Has("NoncurrentVersionTransition")
-	return r, transitions, r.validate(transitions)
+	hasTransition = f.Has("Transition") || f.Has("NoncurrentVersionTransition")
+	return r, hasTransition, r.validate(hasTransition)
 }
 
 // parseFilter parses either a Filter element or a legacy top-level Prefix.
@@ -99,8 +99,8 @@ func (r *Rule) parseFilter(f xmlio.Fields) (err error) {
 	return err
 }
 
-func (r *Rule) validate(transitions bool) error {
-	if r.ExpireDays == 0 && r.ExpireDate.IsZero() && r.Markers == MarkersUnset && r.NoncurrentDays == 0 && r.AbortDays == 0 && !transitions {
+func (r *Rule) validate(hasTransitions bool) error {
+	if r.ExpireDays == 0 && r.ExpireDate.IsZero() && r.Markers == MarkersUnset && r.NoncurrentDays == 0 && r.AbortDays == 0 && !hasTransitions {
 		return kind.New(kind.InvalidRequest, "At least one action needs to be specified in a rule.")
 	}
 	for _, action := range []struct {

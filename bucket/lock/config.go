@@ -123,12 +123,12 @@ func (c *Config) WriteXML(x *xmlio.Writer) {
 // Retention returns the retention for a new version, or the zero Retention if no default is
 // configured. The period starts at the current time or at latestObserved, whichever is later.
 // latestObserved is the highest clock reading seen so far.
-func (d Default) Retention(now, latest time.Time) Retention {
+func (d Default) Retention(now, latestObserved time.Time) Retention {
 	if d.Mode == NoMode {
 		return Retention{}
 	}
-	if latest.After(now) {
-		now = latest
+	if latestObserved.After(now) {
+		now = latestObserved
 	}
 	until := now.UTC().AddDate(int(min(d.Years, maxYears)), 0, int(min(d.Days, maxDays)))
 	return Retention{Mode: d.Mode, Until: ceilMillisecond(until)}

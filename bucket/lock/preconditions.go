@@ -7,8 +7,8 @@ import (
 
 // CheckBucket returns an error if object lock is not enabled on the bucket, in which case its
 // versions cannot be locked.
-func CheckBucket(enabled bool) error {
-	if !enabled {
+func CheckBucket(lockEnabled bool) error {
+	if !lockEnabled {
 		return kind.New(kind.InvalidRequest, "Bucket is missing Object Lock Configuration")
 	}
 	return nil

@@ -40,9 +40,9 @@ func ParseRetention(doc string, now time.Time) (Retention, error) {
 
 // checkInFuture returns an error if the retention has already expired. argumentName is the element
 // or header that supplied the date.
-func (r Retention) checkInFuture(now time.Time, argument string) error {
+func (r Retention) checkInFuture(now time.Time, argumentName string) error {
 	if !r.Until.After(now) {
-		return invalidArgumentError(argument, r.Date(), "The retain until date must be in the future!")
+		return invalidArgumentError(argumentName, r.Date(), "The retain until date must be in the future!")
 	}
 	return nil
 }

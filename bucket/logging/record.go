@@ -132,20 +132,20 @@ func appendEscaped(b []byte, s string, escapeSpaces bool) []byte {
 }
 
 // cipherSuiteName returns the OpenSSL name of the cipher suite, as AWS logs it.
-func cipherSuiteName(t *tls.ConnectionState) string {
-	if t == nil {
+func cipherSuiteName(state *tls.ConnectionState) string {
+	if state == nil {
 		return ""
 	}
-	name := tls.CipherSuiteName(t.CipherSuite)
-	if t.Version >= tls.VersionTLS13 {
+	name := tls.CipherSuiteName(state.CipherSuite)
+	if state.Version >= tls.VersionTLS13 {
 		return name
 	}
 	return strings.NewReplacer("TLS_", "", "_WITH_", "-", "AES_", "AES", "POLY1305_SHA256", "POLY1305", "_CBC", "", "_", "-").Replace(name)
 }
 
-func tlsVersionName(t *tls.ConnectionState) string {
-	if t == nil {
+func tlsVersionName(state *tls.ConnectionState) string {
+	if state == nil {
 		return ""
 	}
-	return strings.Replace(tls.VersionName(t.Version), "TLS ", "TLSv", 1)
+	return strings.Replace(tls.VersionName(state.Version), "TLS ", "TLSv", 1)
 }

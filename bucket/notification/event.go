@@ -48,9 +48,9 @@ var unsupportedEvents = map[string]string{
 
 // parseWildcard returns the event name prefix that a pattern such as "ObjectCreated:*" matches. ok
 // is false if pattern is not a valid S3 wildcard.
-func parseWildcard(pattern string) (family string, ok bool) {
-	family, all := strings.CutSuffix(pattern, "*")
-	return family, all && strings.HasSuffix(family, ":") && family != eventPrefix
+func parseWildcard(pattern string) (prefix string, ok bool) {
+	prefix, all := strings.CutSuffix(pattern, "*")
+	return prefix, all && strings.HasSuffix(prefix, ":") && prefix != eventPrefix
 }
 
 // expandEvent returns the supported events that match name, which is an event name or wildcard from

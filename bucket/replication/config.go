@@ -156,16 +156,16 @@ func (d *Destination) writeXML(x *xmlio.Writer) {
 	x.Close("Destination")
 }
 
-func (t TimeThreshold) writeXML(x *xmlio.Writer, name, limit string) {
+func (t TimeThreshold) writeXML(x *xmlio.Writer, name, thresholdElement string) {
 	if t.Status == Unset {
 		return
 	}
 	x.Open(name)
 	x.Elem("Status", string(t.Status))
 	if t.Minutes > 0 {
-		x.Open(limit)
+		x.Open(thresholdElement)
 		x.Number("Minutes", t.Minutes)
-		x.Close(limit)
+		x.Close(thresholdElement)
 	}
 	x.Close(name)
 }

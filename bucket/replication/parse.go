@@ -250,21 +250,21 @@ func parseDestination(e xmlio.Element) (d Destination, err error) {
 	return d, err
 }
 
-func parseTimeThreshold(f xmlio.Fields, name, limit string) (t TimeThreshold, err error) {
+func parseTimeThreshold(f xmlio.Fields, name, thresholdElement string) (t TimeThreshold, err error) {
 	if !f.Has(name) {
 		return t, nil
 	}
-	if f, err = f[name][0].Fields("Status", limit+"/?"); err != nil {
+	if f, err = f[name][0].Fields("Status", thresholdElement+"/?"); err != nil {
 		return t, err
 	}
-	if t.Status, err = parseSwitch(f); err != nil || !f.Has(limit) {
+	if t.Status, err = parseSwitch(f); err != nil || !f.Has(thresholdElement) {
 		return t, err
 	}
-	if f, err = f[limit][0].Fields("Minutes"); err != nil {
+	if f, err = f[thresholdElement][0].Fields("Minutes"); err != nil {
 		return t, err
 	}
 	if t.Minutes, err = f.Int("Minutes"); err == nil && t.Minutes != 15 {
-		err = kind.New(kind.InvalidArgument, "%s must be 15 minutes", limit)
+		err = kind.New(kind.InvalidArgument, "%s must be 15 minutes", thresholdElement)
 	}
 	return t, err
 }

@@ -43,7 +43,7 @@ func ParseBucket(doc string) (Set, error) {
 		kind.New(kind.BadRequest, "Bucket tag count cannot be greater than %d", MaxBucketTags), "System tags cannot be added/updated by requester")
 }
 
-func parse(doc string, limit int, errTooMany error, reservedKeyMsg string) (Set, error) {
+func parse(doc string, maxTags int, errTooMany error, reservedKeyMsg string) (Set, error) {
 	root, err := xmlio.Decode(doc, "Tagging", MaxBytes)
 	if err != nil {
 		return nil, err
@@ -56,7 +56,7 @@ func parse(doc string, limit int, errTooMany error, reservedKeyMsg string) (Set,
 	if err != nil {
 		return nil, err
 	}
-	if len(list["Tag"]) > limit {
+	if len(list["Tag"]) > maxTags {
 		return nil, errTooMany
 	}
 	var s Set

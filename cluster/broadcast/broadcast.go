@@ -115,21 +115,21 @@ func (b *Broadcaster) BucketChanged(ctx context.Context, bucket string) error {
 // DataChanged notifies all other nodes to drop their cached blocks for the given data IDs, after
 // corrupt shards were repaired. Nodes that run an older release ignore the call and keep the blocks
 // until normal eviction.
-func (b *Broadcaster) DataChanged(ctx context.Context, data []id.Data) error {
-	return b.broadcastIDs(ctx, "DataChanged", data)
+func (b *Broadcaster) DataChanged(ctx context.Context, ids []id.Data) error {
+	return b.broadcastIDs(ctx, "DataChanged", ids)
 }
 
 // DataSuspect notifies all other nodes that the shards of the given data are inconsistent. A reader
 // with the encryption key can then identify the corrupt shards.
-func (b *Broadcaster) DataSuspect(ctx context.Context, data []id.Data) error {
-	return b.broadcastIDs(ctx, "DataDoubted", data)
+func (b *Broadcaster) DataSuspect(ctx context.Context, ids []id.Data) error {
+	return b.broadcastIDs(ctx, "DataDoubted", ids)
 }
 
 // broadcastIDs sends data IDs to all other live nodes. It ignores nodes that do not implement the
 // method.
-func (b *Broadcaster) broadcastIDs(ctx context.Context, method string, data []id.Data) error {
+func (b *Broadcaster) broadcastIDs(ctx context.Context, method string, ids []id.Data) error {
 	return b.callAll(ctx, func(ctx context.Context, conn grpc.ClientConnInterface) error {
-		_, err := rpc.Call[emptypb.Empty](ctx, conn, "/"+service+"/"+method, wrapperspb.Bytes(encodeIDs(data)))
+		_, err := rpc.Call[emptypb.Empty](ctx, conn, "/"+service+"/"+method, wrapperspb.Bytes(encodeIDs(ids)))
 		if kind.Is(err, kind.NotImplemented) {
 			return nil
 		}
@@ -137,19 +137,19 @@ func (b *Broadcaster) broadcastIDs(ctx context.Context, method string, data []id
 	})
 }
 
-func (b *Broadcaster) handleDataChanged(_ context.Context, data *wrapperspb.BytesValue) (*emptypb.Empty, error) {
-	return handleDataIDs(data, func(all []id.Data) {
+func (b *Broadcaster) handleDataChanged(_ context.Context, req *wrapperspb.BytesValue) (*emptypb.Empty, error) {
+	return handleDataIDs(req, func(all []id.Data) {
 		b.suspects.cancel(all...)
 		b.cfg.InvalidateData(all)
 	})
 }
 
-func (b *Broadcaster) handleDataSuspect(_ context.Context, data *wrapperspb.BytesValue) (*emptypb.Empty, error) {
-	return handleDataIDs(data, b.cfg.MarkSuspect)
+func (b *Broadcaster) handleDataSuspect(_ context.Context, req *wrapperspb.BytesValue) (*emptypb.Empty, error) {
+	return handleDataIDs(req, b.cfg.MarkSuspect)
 }
 
-func handleDataIDs(data *wrapperspb.BytesValue, handle func([]id.Data)) (*emptypb.Empty, error) {
-	ids, err := decodeIDs(data.Value)
+func handleDataIDs(req *wrapperspb.BytesValue, handle func([]id.Data)) (*emptypb.Empty, error) {
+	ids, err := decodeIDs(req.Value)
 	if err == nil {
 		handle(ids)
 	}
@@ -158,9 +158,9 @@ func handleDataIDs(data *wrapperspb.BytesValue, handle func([]id.Data)) (*emptyp
 
 // ActiveReads returns those of the given data IDs that any node is currently reading for a client.
 // It fails if a live node does not respond.
-func (b *Broadcaster) ActiveReads(ctx context.Context, data []id.Data) ([]id.Data, error) {
-	read := b.cfg.ActiveReads(data)
-	question := wrapperspb.Bytes(encodeIDs(data))
+func (b *Broadcaster) ActiveReads(ctx context.Context, ids []id.Data) ([]id.Data, error) {
+	read := b.cfg.ActiveReads(ids)
+	question := wrapperspb.Bytes(encodeIDs(ids))
 	var mu sync.Mutex
 	err := b.callAll(ctx, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		a, err := rpc.Call[wrapperspb.BytesValue](ctx, conn, "/"+service+"/Reading", question)
@@ -176,8 +176,8 @@ func (b *Broadcaster) ActiveReads(ctx context.Context, data []id.Data) ([]id.Dat
 	return read, err
 }
 
-func (b *Broadcaster) handleActiveReads(_ context.Context, data *wrapperspb.BytesValue) (*wrapperspb.BytesValue, error) {
-	ids, err := decodeIDs(data.Value)
+func (b *Broadcaster) handleActiveReads(_ context.Context, req *wrapperspb.BytesValue) (*wrapperspb.BytesValue, error) {
+	ids, err := decodeIDs(req.Value)
 	if err != nil {
 		return nil, err
 	}
@@ -185,9 +185,9 @@ func (b *Broadcaster) handleActiveReads(_ context.Context, data *wrapperspb.Byte
 }
 
 // encodeIDs concatenates data IDs.
-func encodeIDs(data []id.Data) []byte {
-	b := make([]byte, 0, len(data)*id.Size)
-	for _, d := range data {
+func encodeIDs(ids []id.Data) []byte {
+	b := make([]byte, 0, len(ids)*id.Size)
+	for _, d := range ids {
 		b = append(b, d[:]...)
 	}
 	return b

@@ -47,60 +47,60 @@ func (b *Broadcaster) QueueDataSuspect(data id.Data) { b.suspects.add(data) }
 // Close stops retrying queued broadcasts.
 func (b *Broadcaster) Close() { b.closed.Do(func() { close(b.done) }) }
 
-func (t *retryQueue) add(data id.Data) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.schedule(data, maxAttempts)
-	if !t.running {
-		t.running = true
-		go t.run()
+func (q *retryQueue) add(data id.Data) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.schedule(data, maxAttempts)
+	if !q.running {
+		q.running = true
+		go q.run()
 	}
 }
 
 // cancel stops retrying the given IDs.
-func (t *retryQueue) cancel(all ...id.Data) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, data := range all {
-		delete(t.pending, data)
-		if t.canceled != nil {
-			t.canceled[data] = true
+func (q *retryQueue) cancel(ids ...id.Data) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, data := range ids {
+		delete(q.pending, data)
+		if q.canceled != nil {
+			q.canceled[data] = true
 		}
 	}
 }
 
-func (t *retryQueue) schedule(data id.Data, attempts int) {
-	if t.pending == nil {
-		t.pending = map[id.Data]int{}
+func (q *retryQueue) schedule(data id.Data, attempts int) {
+	if q.pending == nil {
+		q.pending = map[id.Data]int{}
 	}
-	if len(t.pending) >= maxPendingIDs {
+	if len(q.pending) >= maxPendingIDs {
 		attempts = 1
 	}
-	t.pending[data] = max(attempts, t.pending[data])
+	q.pending[data] = max(attempts, q.pending[data])
 }
 
 // run sends pending IDs until none remain or the Broadcaster is closed.
-func (t *retryQueue) run() {
+func (q *retryQueue) run() {
 	for {
-		t.mu.Lock()
-		batch := t.pending
-		t.pending, t.running, t.canceled = nil, len(batch) > 0, map[id.Data]bool{}
-		t.mu.Unlock()
+		q.mu.Lock()
+		batch := q.pending
+		q.pending, q.running, q.canceled = nil, len(batch) > 0, map[id.Data]bool{}
+		q.mu.Unlock()
 		if len(batch) == 0 {
 			return
 		}
-		if t.send(batch) {
+		if q.send(batch) {
 			continue
 		}
-		t.mu.Lock()
+		q.mu.Lock()
 		for data, times := range batch {
-			if times > 1 && !t.canceled[data] {
-				t.schedule(data, times-1)
+			if times > 1 && !q.canceled[data] {
+				q.schedule(data, times-1)
 			}
 		}
-		t.mu.Unlock()
+		q.mu.Unlock()
 		select {
-		case <-t.broadcaster.done:
+		case <-q.broadcaster.done:
 			return
 		case <-time.After(retryInterval):
 		}
@@ -108,11 +108,11 @@ func (t *retryQueue) run() {
 }
 
 // send broadcasts a batch once and reports whether all nodes received it.
-func (t *retryQueue) send(batch map[id.Data]int) bool {
+func (q *retryQueue) send(batch map[id.Data]int) bool {
 	// An unreachable node may still be serving clients, so it counts as a failed delivery.
-	delivered := !slices.ContainsFunc(t.broadcaster.otherNodes(), func(n cluster.NodeView) bool { return !n.Alive })
+	delivered := !slices.ContainsFunc(q.broadcaster.otherNodes(), func(n cluster.NodeView) bool { return !n.Alive })
 	for some := range slices.Chunk(slices.Collect(maps.Keys(batch)), maxIDsPerCall) {
-		delivered = t.call(context.Background(), some) == nil && delivered // each call has its own timeout
+		delivered = q.call(context.Background(), some) == nil && delivered // each call has its own timeout
 	}
 	return delivered
 }

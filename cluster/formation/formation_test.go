@@ -481,8 +481,8 @@ type stubHelloCaller struct {
 	answer func() *formpb.Hello
 }
 
-func (l stubHelloCaller) Hello(_ context.Context, _ string, _ *formpb.Hello) (*formpb.Hello, error) {
-	return l.answer(), nil
+func (c stubHelloCaller) Hello(_ context.Context, _ string, _ *formpb.Hello) (*formpb.Hello, error) {
+	return c.answer(), nil
 }
 
 func TestParsePlanRejectsInvalidPlans(t *testing.T) {

@@ -115,8 +115,8 @@ func defaultParams(drives []int, scheme erasure.Scheme) (ClusterParams, error) {
 
 // addHost adds host n with two drives and Expect set to 4. join lists the hosts to use as its join
 // addresses.
-func (p *testEnv) addHost(n int, change func(*Config), join ...int) *host {
-	h := &host{place: p, n: n, address: hostAddress(n), disk: &disk{}}
+func (e *testEnv) addHost(n int, change func(*Config), join ...int) *host {
+	h := &host{place: e, n: n, address: hostAddress(n), disk: &disk{}}
 	h.disk.crash = h.crash
 	h.change = func(c *Config) {
 		for _, j := range join {
@@ -126,9 +126,9 @@ func (p *testEnv) addHost(n int, change func(*Config), join ...int) *host {
 			change(c)
 		}
 	}
-	p.mu.Lock()
-	p.hosts[h.address] = h
-	p.mu.Unlock()
+	e.mu.Lock()
+	e.hosts[h.address] = h
+	e.mu.Unlock()
 	return h
 }
 
@@ -186,14 +186,14 @@ func (h *host) formed() bool {
 	return !h.result.Cluster.IsZero()
 }
 
-func (p *testEnv) bootAll() {
-	for n := 1; n <= len(p.hosts); n++ {
-		p.hosts[hostAddress(n)].boot()
+func (e *testEnv) bootAll() {
+	for n := 1; n <= len(e.hosts); n++ {
+		e.hosts[hostAddress(n)].boot()
 	}
 }
 
-func (p *testEnv) stopAll() {
-	for _, h := range p.hosts {
+func (e *testEnv) stopAll() {
+	for _, h := range e.hosts {
 		if h.stop != nil {
 			h.stop()
 			<-h.done
@@ -204,21 +204,21 @@ func (p *testEnv) stopAll() {
 }
 
 // waitFor fails the test unless ok returns true within limit of virtual time.
-func (p *testEnv) waitFor(limit time.Duration, what string, ok func() bool) {
-	p.t.Helper()
+func (e *testEnv) waitFor(limit time.Duration, what string, ok func() bool) {
+	e.t.Helper()
 	for began := time.Now(); !ok(); {
 		if time.Since(began) > limit {
-			for a, h := range p.hosts {
-				p.t.Logf("%s: %+v %v\n%s", a, h.result.Cluster, h.err, h.logOutput())
+			for a, h := range e.hosts {
+				e.t.Logf("%s: %+v %v\n%s", a, h.result.Cluster, h.err, h.logOutput())
 			}
-			p.t.Fatalf("%s: not within %s", what, limit)
+			e.t.Fatalf("%s: not within %s", what, limit)
 		}
 		time.Sleep(50 * time.Millisecond)
 		synctest.Wait()
 	}
 }
 
-func (p *testEnv) allFormed(hosts ...*host) func() bool {
+func (e *testEnv) allFormed(hosts ...*host) func() bool {
 	return func() bool {
 		for _, h := range hosts {
 			if !h.formed() {
@@ -232,11 +232,11 @@ func (p *testEnv) allFormed(hosts ...*host) func() bool {
 // fakeCaller implements Caller on the simulated network.
 type fakeCaller struct{ from *host }
 
-func (w fakeCaller) connect(ctx context.Context, address string) (*Participant, error) {
-	p := w.from.place
+func (c fakeCaller) connect(ctx context.Context, address string) (*Participant, error) {
+	p := c.from.place
 	p.mu.Lock()
-	h, cut, slow := p.hosts[address], p.cut[[2]string{w.from.address, address}], p.slow[address]
-	alive := w.from.former != nil
+	h, cut, slow := p.hosts[address], p.cut[[2]string{c.from.address, address}], p.slow[address]
+	alive := c.from.former != nil
 	p.mu.Unlock()
 	if cut || !alive {
 		<-ctx.Done()
@@ -268,31 +268,31 @@ func deliverResponse[A any](w fakeCaller, address string, f *Participant, a A, e
 	return a, err
 }
 
-func (w fakeCaller) self() id.Node { return id.Node{byte(w.from.n)} }
+func (c fakeCaller) self() id.Node { return id.Node{byte(c.from.n)} }
 
-func (w fakeCaller) Hello(ctx context.Context, address string, h *formpb.Hello) (*formpb.Hello, error) {
-	f, err := w.connect(ctx, address)
+func (c fakeCaller) Hello(ctx context.Context, address string, h *formpb.Hello) (*formpb.Hello, error) {
+	f, err := c.connect(ctx, address)
 	if err != nil {
 		return nil, err
 	}
-	a, err := f.onHello(w.self(), proto.CloneOf(h))
-	return deliverResponse(w, address, f, a, err)
+	a, err := f.onHello(c.self(), proto.CloneOf(h))
+	return deliverResponse(c, address, f, a, err)
 }
 
-func (w fakeCaller) Accept(ctx context.Context, address string, p *formpb.Plan) (*formpb.Outcome, error) {
-	f, err := w.connect(ctx, address)
+func (c fakeCaller) Accept(ctx context.Context, address string, p *formpb.Plan) (*formpb.Outcome, error) {
+	f, err := c.connect(ctx, address)
 	if err != nil {
 		return nil, err
 	}
-	a, err := f.onAccept(w.self(), proto.CloneOf(p))
-	return deliverResponse(w, address, f, a, err)
+	a, err := f.onAccept(c.self(), proto.CloneOf(p))
+	return deliverResponse(c, address, f, a, err)
 }
 
-func (w fakeCaller) Decide(ctx context.Context, address string, d *formpb.Decision) (*formpb.Outcome, error) {
-	f, err := w.connect(ctx, address)
+func (c fakeCaller) Decide(ctx context.Context, address string, d *formpb.Decision) (*formpb.Outcome, error) {
+	f, err := c.connect(ctx, address)
 	if err != nil {
 		return nil, err
 	}
-	a, err := f.onDecide(w.self(), proto.CloneOf(d))
-	return deliverResponse(w, address, f, a, err)
+	a, err := f.onDecide(c.self(), proto.CloneOf(d))
+	return deliverResponse(c, address, f, a, err)
 }

@@ -20,10 +20,10 @@ const maxRejectedRounds = 10
 // AwaitKeyring requests the sealed root key from the cluster's nodes until the accept callback
 // returns nil for one of the responses. It fails if the reachable nodes keep rejecting this node's
 // cluster secret.
-func (f *Participant) AwaitKeyring(ctx context.Context, cluster id.Cluster, accept func([]byte) error) error {
+func (pa *Participant) AwaitKeyring(ctx context.Context, cluster id.Cluster, accept func([]byte) error) error {
 	refused, loggedAt := 0, time.Time{}
 	for {
-		found, err := f.fetchKeyring(ctx, cluster, accept)
+		found, err := pa.fetchKeyring(ctx, cluster, accept)
 		if found || ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -34,7 +34,7 @@ func (f *Participant) AwaitKeyring(ctx context.Context, cluster id.Cluster, acce
 		}
 		if now := time.Now(); now.Sub(loggedAt) >= logInterval {
 			loggedAt = now
-			f.cfg.Logger.Warn("waiting for a node of the cluster to send the root key", "error", err)
+			pa.cfg.Logger.Warn("waiting for a node of the cluster to send the root key", "error", err)
 		}
 		select {
 		case <-time.After(roundInterval):
@@ -46,29 +46,29 @@ func (f *Participant) AwaitKeyring(ctx context.Context, cluster id.Cluster, acce
 
 // FetchKeyring requests the sealed root key once from every known node, and passes each response to
 // the accept callback.
-func (f *Participant) FetchKeyring(ctx context.Context, cluster id.Cluster, accept func([]byte) error) error {
-	_, err := f.fetchKeyring(ctx, cluster, accept)
+func (pa *Participant) FetchKeyring(ctx context.Context, cluster id.Cluster, accept func([]byte) error) error {
+	_, err := pa.fetchKeyring(ctx, cluster, accept)
 	return err
 }
 
 // fetchKeyring requests the sealed root key once from every known address, and reports whether a
 // key was accepted. If several requests fail, it returns the most relevant error, in this order: a
 // node does not have a usable key yet, a node rejected the cluster secret, a node is unreachable.
-func (f *Participant) fetchKeyring(ctx context.Context, cluster id.Cluster, accept func([]byte) error) (found bool, err error) {
-	f.resolveJoinAddresses(ctx)
-	f.mu.Lock()
-	h := f.buildHello()
+func (pa *Participant) fetchKeyring(ctx context.Context, cluster id.Cluster, accept func([]byte) error) (found bool, err error) {
+	pa.resolveJoinAddresses(ctx)
+	pa.mu.Lock()
+	h := pa.buildHello()
 	var addresses []string
-	for a, t := range f.addresses {
+	for a, t := range pa.addresses {
 		if !t.self {
 			addresses = append(addresses, a)
 		}
 	}
-	f.mu.Unlock()
+	pa.mu.Unlock()
 	var mu sync.Mutex
 	var notReady, refused, unreachable error
 	forEachAddress(ctx, addresses, func(ctx context.Context, address string) {
-		a, failed := f.cfg.Caller.Hello(ctx, address, h)
+		a, failed := pa.cfg.Caller.Hello(ctx, address, h)
 		mu.Lock()
 		defer mu.Unlock()
 		switch {

@@ -16,8 +16,8 @@ import (
 // helloStubs is a Caller that maps each address to its Hello response.
 type helloStubs map[string]func() (*formpb.Hello, error)
 
-func (a helloStubs) Hello(_ context.Context, address string, _ *formpb.Hello) (*formpb.Hello, error) {
-	return a[address]()
+func (s helloStubs) Hello(_ context.Context, address string, _ *formpb.Hello) (*formpb.Hello, error) {
+	return s[address]()
 }
 func (helloStubs) Accept(context.Context, string, *formpb.Plan) (*formpb.Outcome, error) {
 	return nil, errors.New("not asked")

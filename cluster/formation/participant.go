@@ -40,8 +40,8 @@ type Participant struct {
 
 // peerState holds the latest Hello from a node and the time it arrived.
 type peerState struct {
-	hello *formpb.Hello
-	at    time.Time
+	hello      *formpb.Hello
+	receivedAt time.Time
 }
 
 // addressState holds the result of the last call to an address.
@@ -51,8 +51,8 @@ type addressState struct {
 	node id.Node
 	// gossipAddress is the node's gossip address. nextRefresh is the time at which to request it
 	// again.
-	gossip string
-	next   time.Time
+	gossipAddress string
+	nextRefresh   time.Time
 }
 
 // New returns a Participant that resumes from the saved state. The Participant can respond to
@@ -78,8 +78,8 @@ func New(cfg Config) (*Participant, error) {
 }
 
 // resume restores the in-memory state from the saved plan.
-func (f *Participant) resume() error {
-	p := f.saved.Plan
+func (pa *Participant) resume() error {
+	p := pa.saved.Plan
 	if p == nil {
 		return nil
 	}
@@ -87,98 +87,98 @@ func (f *Participant) resume() error {
 	if err != nil {
 		return fmt.Errorf("formation: invalid saved plan: %w", err)
 	}
-	if f.saved.Phase == formpb.Phase_COMMITTED && plan.Cluster == f.member {
-		f.member = id.Cluster{} // the drives are formatted, but MarkJoined was not called
+	if pa.saved.Phase == formpb.Phase_COMMITTED && plan.Cluster == pa.member {
+		pa.member = id.Cluster{} // the drives are formatted, but MarkJoined was not called
 	}
-	f.acceptedAt = time.Now()
+	pa.acceptedAt = time.Now()
 	for _, n := range p.Nodes {
-		f.addAddress(n.Info.GetPeerAddress())
+		pa.addAddress(n.Info.GetPeerAddress())
 	}
 	return nil
 }
 
-// addAddress adds an address to contact. f.mu must be held, except during construction.
-func (f *Participant) addAddress(address string) {
-	if address == "" || address == f.cfg.Self.PeerAddress || len(f.addresses) >= maxAddresses || len(address) > 261 {
+// addAddress adds an address to contact. pa.mu must be held, except during construction.
+func (pa *Participant) addAddress(address string) {
+	if address == "" || address == pa.cfg.Self.PeerAddress || len(pa.addresses) >= maxAddresses || len(address) > 261 {
 		return
 	}
-	if f.addresses[address] == nil {
-		f.addresses[address] = &addressState{}
+	if pa.addresses[address] == nil {
+		pa.addresses[address] = &addressState{}
 	}
 }
 
 // resolveJoinAddresses resolves the host names in --join again, unless that was done recently. The
 // rate limit is needed because gossip calls Seeds frequently.
-func (f *Participant) resolveJoinAddresses(ctx context.Context) {
-	f.mu.Lock()
-	recent := time.Since(f.resolvedAt) < seedRetryInterval
-	f.mu.Unlock()
+func (pa *Participant) resolveJoinAddresses(ctx context.Context) {
+	pa.mu.Lock()
+	recent := time.Since(pa.resolvedAt) < seedRetryInterval
+	pa.mu.Unlock()
 	if recent {
 		return
 	}
-	all := slices.Clone(f.cfg.Join)
-	if f.cfg.Resolve != nil {
-		for _, a := range f.cfg.Join {
-			if behind := f.cfg.Resolve(ctx, a); len(behind) > 1 {
+	all := slices.Clone(pa.cfg.Join)
+	if pa.cfg.Resolve != nil {
+		for _, a := range pa.cfg.Join {
+			if behind := pa.cfg.Resolve(ctx, a); len(behind) > 1 {
 				all = append(all, behind...)
 			}
 		}
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.resolvedAt = time.Now()
-	f.setJoinAddresses(all)
+	pa.mu.Lock()
+	defer pa.mu.Unlock()
+	pa.resolvedAt = time.Now()
+	pa.setJoinAddresses(all)
 }
 
-// setJoinAddresses replaces the set of --join addresses. f.mu must be held, except during
+// setJoinAddresses replaces the set of --join addresses. pa.mu must be held, except during
 // construction.
-func (f *Participant) setJoinAddresses(addresses []string) {
-	for _, a := range f.joinAddresses {
+func (pa *Participant) setJoinAddresses(addresses []string) {
+	for _, a := range pa.joinAddresses {
 		if !slices.Contains(addresses, a) {
-			delete(f.addresses, a)
+			delete(pa.addresses, a)
 		}
 	}
 	for _, a := range addresses {
-		f.addAddress(a)
+		pa.addAddress(a)
 	}
-	f.joinAddresses = addresses
+	pa.joinAddresses = addresses
 }
 
-// unreachableAddresses returns the --join addresses whose last call failed. f.mu must be held.
-func (f *Participant) unreachableAddresses() (all []string) {
-	for _, a := range f.joinAddresses {
-		if t := f.addresses[a]; t != nil && t.err != nil {
-			all = append(all, a)
+// unreachableAddresses returns the --join addresses whose last call failed. pa.mu must be held.
+func (pa *Participant) unreachableAddresses() (addresses []string) {
+	for _, a := range pa.joinAddresses {
+		if t := pa.addresses[a]; t != nil && t.err != nil {
+			addresses = append(addresses, a)
 		}
 	}
-	return all
+	return addresses
 }
 
-// phase returns this node's protocol phase. f.mu must be held.
-func (f *Participant) phase() formpb.Phase {
-	if !f.member.IsZero() {
+// phase returns this node's protocol phase. pa.mu must be held.
+func (pa *Participant) phase() formpb.Phase {
+	if !pa.member.IsZero() {
 		return formpb.Phase_MEMBER
 	}
-	if f.saved.Phase == formpb.Phase_MEMBER { // the saved state is stale: the drives no longer belong to that cluster
+	if pa.saved.Phase == formpb.Phase_MEMBER { // the saved state is stale: the drives no longer belong to that cluster
 		return formpb.Phase_IDLE
 	}
-	return f.saved.Phase
+	return pa.saved.Phase
 }
 
-// buildHello returns a Hello that describes this node's current state. f.mu must be held.
-func (f *Participant) buildHello() *formpb.Hello {
-	s := f.cfg.Self
+// buildHello returns a Hello that describes this node's current state. pa.mu must be held.
+func (pa *Participant) buildHello() *formpb.Hello {
+	s := pa.cfg.Self
 	h := &formpb.Hello{
 		Self:   &formpb.Info{Id: s.ID[:], Name: s.Name, Zone: s.Zone, PeerAddress: s.PeerAddress, GossipAddress: s.GossipAddress, S3Address: s.S3Address, Paths: s.Paths},
-		Expect: uint32(f.cfg.Expect), K: uint32(f.cfg.Scheme.K), M: uint32(f.cfg.Scheme.M), Phase: f.phase(),
+		Expect: uint32(pa.cfg.Expect), K: uint32(pa.cfg.Scheme.K), M: uint32(pa.cfg.Scheme.M), Phase: pa.phase(),
 	}
 	switch h.Phase {
 	case formpb.Phase_MEMBER:
-		h.Cluster = f.member[:]
+		h.Cluster = pa.member[:]
 	case formpb.Phase_ACCEPTED, formpb.Phase_COMMITTED:
-		h.PlanId, h.Cluster = f.saved.Plan.Id, f.saved.Plan.Cluster
+		h.PlanId, h.Cluster = pa.saved.Plan.Id, pa.saved.Plan.Cluster
 	}
-	for a := range f.addresses {
+	for a := range pa.addresses {
 		h.Known = append(h.Known, a)
 	}
 	slices.Sort(h.Known)
@@ -186,15 +186,15 @@ func (f *Participant) buildHello() *formpb.Hello {
 }
 
 // planVerdict reports the status of a peer's accepted plan as this node sees it: committed, pending
-// or unknown. f.mu must be held.
-func (f *Participant) planVerdict(planID, cluster []byte) formpb.Hello_Verdict {
-	phase := f.phase()
+// or unknown. pa.mu must be held.
+func (pa *Participant) planVerdict(planID, cluster []byte) formpb.Hello_Verdict {
+	phase := pa.phase()
 	switch {
 	case len(planID) == 0:
 		return formpb.Hello_UNASKED
-	case phase == formpb.Phase_MEMBER && bytes.Equal(f.member[:], cluster):
+	case phase == formpb.Phase_MEMBER && bytes.Equal(pa.member[:], cluster):
 		return formpb.Hello_HOLDS
-	case phase != formpb.Phase_ACCEPTED && phase != formpb.Phase_COMMITTED, !bytes.Equal(f.saved.Plan.Id, planID):
+	case phase != formpb.Phase_ACCEPTED && phase != formpb.Phase_COMMITTED, !bytes.Equal(pa.saved.Plan.Id, planID):
 		return formpb.Hello_UNKNOWN
 	case phase == formpb.Phase_COMMITTED:
 		return formpb.Hello_HOLDS
@@ -202,63 +202,63 @@ func (f *Participant) planVerdict(planID, cluster []byte) formpb.Hello_Verdict {
 	return formpb.Hello_PENDING
 }
 
-// recordHello validates and stores a peer's Hello, and returns the peer's ID. f.mu must be held.
-func (f *Participant) recordHello(h *formpb.Hello) (id.Node, error) {
+// recordHello validates and stores a peer's Hello, and returns the peer's ID. pa.mu must be held.
+func (pa *Participant) recordHello(h *formpb.Hello) (id.Node, error) {
 	n, err := id.FromBytes[id.Node](h.GetSelf().GetId())
 	if err != nil || len(h.Self.Paths) > maxPaths || len(h.Known) > maxAddresses {
 		return n, fmt.Errorf("formation: invalid Hello message")
 	}
-	if n == f.cfg.Self.ID {
+	if n == pa.cfg.Self.ID {
 		return n, nil
 	}
-	if f.peers[n] == nil && len(f.peers) >= maxAddresses {
+	if pa.peers[n] == nil && len(pa.peers) >= maxAddresses {
 		return n, fmt.Errorf("formation: more than %d nodes", maxAddresses)
 	}
-	f.peers[n] = &peerState{hello: h, at: time.Now()}
-	f.addAddress(h.Self.PeerAddress)
+	pa.peers[n] = &peerState{hello: h, receivedAt: time.Now()}
+	pa.addAddress(h.Self.PeerAddress)
 	// a node that already belongs to a cluster does not need to discover more peers
-	if f.phase() != formpb.Phase_MEMBER {
+	if pa.phase() != formpb.Phase_MEMBER {
 		for _, a := range h.Known {
-			f.addAddress(a)
+			pa.addAddress(a)
 		}
 	}
 	return n, nil
 }
 
-// savePhase durably stores the phase and the plan. f.mu must be held.
-func (f *Participant) savePhase(phase formpb.Phase, plan *formpb.Plan) error {
-	next := &formpb.Saved{Sequence: f.saved.Sequence + 1, Phase: phase, Plan: plan}
-	if err := f.cfg.Store.Save(proto.CloneOf(next)); err != nil {
+// savePhase durably stores the phase and the plan. pa.mu must be held.
+func (pa *Participant) savePhase(phase formpb.Phase, plan *formpb.Plan) error {
+	next := &formpb.Saved{Sequence: pa.saved.Sequence + 1, Phase: phase, Plan: plan}
+	if err := pa.cfg.Store.Save(proto.CloneOf(next)); err != nil {
 		return fmt.Errorf("formation: save plan: %w", err)
 	}
-	f.saved = next
+	pa.saved = next
 	if phase == formpb.Phase_ACCEPTED {
-		f.acceptedAt = time.Now()
-		clear(f.verdicts)
+		pa.acceptedAt = time.Now()
+		clear(pa.verdicts)
 	}
-	wait.Signal(f.wake)
+	wait.Signal(pa.wake)
 	return nil
 }
 
 // MarkJoined records that this node belongs to the cluster. Call it once the drives are formatted
 // and their Raft groups have started. The node then reports the cluster ID to joining nodes, and
 // skips formation on later starts.
-func (f *Participant) MarkJoined(cluster id.Cluster) error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.saved.Phase == formpb.Phase_COMMITTED {
-		if err := f.savePhase(formpb.Phase_MEMBER, nil); err != nil {
+func (pa *Participant) MarkJoined(cluster id.Cluster) error {
+	pa.mu.Lock()
+	defer pa.mu.Unlock()
+	if pa.saved.Phase == formpb.Phase_COMMITTED {
+		if err := pa.savePhase(formpb.Phase_MEMBER, nil); err != nil {
 			return err
 		}
 	}
-	f.member = cluster
+	pa.member = cluster
 	return nil
 }
 
-func nodeName(i *formpb.Info) string {
-	name := i.GetName()
+func nodeName(info *formpb.Info) string {
+	name := info.GetName()
 	if name == "" {
-		name = fmt.Sprintf("%x", i.GetId())
+		name = fmt.Sprintf("%x", info.GetId())
 	}
-	return fmt.Sprintf("%s (%s)", name, i.GetPeerAddress())
+	return fmt.Sprintf("%s (%s)", name, info.GetPeerAddress())
 }

@@ -29,81 +29,81 @@ type Result struct {
 // Run blocks until this node has formed a new cluster or found an existing one. It fails if its
 // peers belong to different clusters, if the state cannot be persisted, or if no erasure scheme
 // fits the drives.
-func (f *Participant) Run(ctx context.Context) (Result, error) {
+func (pa *Participant) Run(ctx context.Context) (Result, error) {
 	for {
-		if r, done, err := f.checkResult(ctx); done || err != nil {
+		if r, done, err := pa.checkResult(ctx); done || err != nil {
 			return r, err
 		}
-		f.sendHellos(ctx)
-		if err := f.step(ctx); err != nil {
+		pa.sendHellos(ctx)
+		if err := pa.step(ctx); err != nil {
 			return Result{}, err
 		}
-		f.logWaitReason()
-		f.mu.Lock()
-		phase := f.phase()
-		f.mu.Unlock()
+		pa.logWaitReason()
+		pa.mu.Lock()
+		phase := pa.phase()
+		pa.mu.Unlock()
 		if phase == formpb.Phase_COMMITTED || phase == formpb.Phase_MEMBER {
 			continue
 		}
 		select {
 		case <-ctx.Done():
 			return Result{}, ctx.Err()
-		case <-f.wake:
+		case <-pa.wake:
 		case <-time.After(roundInterval):
 		}
 	}
 }
 
 // checkResult returns the result and true if formation is complete for this node.
-func (f *Participant) checkResult(ctx context.Context) (Result, bool, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	switch f.phase() {
+func (pa *Participant) checkResult(ctx context.Context) (Result, bool, error) {
+	pa.mu.Lock()
+	defer pa.mu.Unlock()
+	switch pa.phase() {
 	case formpb.Phase_MEMBER:
-		return Result{Cluster: f.member}, true, nil
+		return Result{Cluster: pa.member}, true, nil
 	case formpb.Phase_COMMITTED:
-		p := f.saved.Plan
+		p := pa.saved.Plan
 		plan, err := parsePlan(p)
 		if err != nil {
 			return Result{}, false, err
 		}
-		f.mu.Unlock()
-		f.broadcastCommit(ctx, p)
-		f.mu.Lock()
-		f.cfg.Logger.Info("cluster formed", "cluster", plan.Cluster, "nodes", len(plan.Nodes), "scheme", plan.Scheme.String())
+		pa.mu.Unlock()
+		pa.broadcastCommit(ctx, p)
+		pa.mu.Lock()
+		pa.cfg.Logger.Info("cluster formed", "cluster", plan.Cluster, "nodes", len(plan.Nodes), "scheme", plan.Scheme.String())
 		return Result{Cluster: plan.Cluster, Plan: plan}, true, ctx.Err()
 	}
 	return Result{}, false, nil
 }
 
 // sendHellos sends a Hello to every known address and records the responses.
-func (f *Participant) sendHellos(ctx context.Context) {
-	f.resolveJoinAddresses(ctx)
-	f.mu.Lock()
-	h := f.buildHello()
-	asked := f.saved.GetPlan().GetId()
+func (pa *Participant) sendHellos(ctx context.Context) {
+	pa.resolveJoinAddresses(ctx)
+	pa.mu.Lock()
+	h := pa.buildHello()
+	asked := pa.saved.GetPlan().GetId()
 	var addresses []string
-	for a, t := range f.addresses {
+	for a, t := range pa.addresses {
 		if !t.self {
 			addresses = append(addresses, a)
 		}
 	}
-	f.mu.Unlock()
+	pa.mu.Unlock()
 	forEachAddress(ctx, addresses, func(ctx context.Context, address string) {
-		a, err := f.cfg.Caller.Hello(ctx, address, h)
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		t := f.addresses[address]
+		a, err := pa.cfg.Caller.Hello(ctx, address, h)
+		pa.mu.Lock()
+		defer pa.mu.Unlock()
+		t := pa.addresses[address]
 		if t == nil { // the address was dropped when its name was resolved again
 			return
 		}
 		if t.err = err; err != nil {
 			return
 		}
-		n, err := f.recordHello(a)
-		t.err, t.node, t.self = err, n, err == nil && n == f.cfg.Self.ID
-		if err == nil && asked != nil && bytes.Equal(asked, f.saved.GetPlan().GetId()) {
-			f.verdicts[n] = a.Verdict
+		n, err := pa.recordHello(a)
+		t.err, t.node, t.self = err, n, err == nil && n == pa.cfg.Self.ID
+		if err == nil && asked != nil && bytes.Equal(asked, pa.saved.GetPlan().GetId()) {
+			pa.verdicts[n] = a.Verdict
 		}
 	})
 }
@@ -125,57 +125,57 @@ func forEachAddress(ctx context.Context, addresses []string, call func(ctx conte
 }
 
 // step performs the next protocol action for the current phase.
-func (f *Participant) step(ctx context.Context) error {
-	f.mu.Lock()
-	switch f.phase() {
+func (pa *Participant) step(ctx context.Context) error {
+	pa.mu.Lock()
+	switch pa.phase() {
 	case formpb.Phase_IDLE:
-		defer f.mu.Unlock()
-		return f.joinOrPropose()
+		defer pa.mu.Unlock()
+		return pa.joinOrPropose()
 	case formpb.Phase_ACCEPTED:
-		p := f.saved.Plan
-		if bytes.Equal(p.Coordinator, f.cfg.Self.ID[:]) {
-			f.mu.Unlock()
-			return f.coordinate(ctx, p)
+		p := pa.saved.Plan
+		if bytes.Equal(p.Coordinator, pa.cfg.Self.ID[:]) {
+			pa.mu.Unlock()
+			return pa.coordinate(ctx, p)
 		}
-		defer f.mu.Unlock()
-		return f.resolveAcceptedPlan(p)
+		defer pa.mu.Unlock()
+		return pa.resolveAcceptedPlan(p)
 	}
-	f.mu.Unlock()
+	pa.mu.Unlock()
 	return nil
 }
 
 // joinOrPropose joins an existing cluster if one was found. Otherwise it proposes a plan if this
-// node should be the coordinator. f.mu must be held.
-func (f *Participant) joinOrPropose() error {
-	if joined, err := f.joinExistingCluster(); joined || err != nil {
+// node should be the coordinator. pa.mu must be held.
+func (pa *Participant) joinOrPropose() error {
+	if joined, err := pa.joinExistingCluster(); joined || err != nil {
 		return err
 	}
 	now := time.Now()
-	in := f.eligibleNodes(now)
+	in := pa.eligibleNodes(now)
 	names := ""
 	for _, i := range in {
 		names += string(i.Id)
 	}
-	settled := names == f.lastEligible
-	f.lastEligible = names
-	if f.cfg.Expect == 0 || len(in) < f.cfg.Expect || len(f.unreachableAddresses()) >= f.cfg.Expect || !settled || now.Before(f.notBefore) || !bytes.Equal(in[0].Id, f.cfg.Self.ID[:]) {
+	settled := names == pa.lastEligible
+	pa.lastEligible = names
+	if pa.cfg.Expect == 0 || len(in) < pa.cfg.Expect || len(pa.unreachableAddresses()) >= pa.cfg.Expect || !settled || now.Before(pa.notBefore) || !bytes.Equal(in[0].Id, pa.cfg.Self.ID[:]) {
 		return nil
 	}
-	p, err := newPlan(in[:f.cfg.Expect], f.cfg.Self.ID, &f.cfg, now)
+	p, err := newPlan(in[:pa.cfg.Expect], pa.cfg.Self.ID, &pa.cfg, now)
 	if err != nil {
 		return err
 	}
-	return f.savePhase(formpb.Phase_ACCEPTED, p)
+	return pa.savePhase(formpb.Phase_ACCEPTED, p)
 }
 
 // joinExistingCluster joins the cluster that the reachable peers belong to, if any, and reports
 // whether it did so.
-func (f *Participant) joinExistingCluster() (bool, error) {
+func (pa *Participant) joinExistingCluster() (bool, error) {
 	now := time.Now()
 	var found id.Cluster
 	var by *formpb.Info
-	for _, s := range f.peers {
-		if now.Sub(s.at) > peerTTL || s.hello.Phase != formpb.Phase_MEMBER && s.hello.Phase != formpb.Phase_COMMITTED {
+	for _, s := range pa.peers {
+		if now.Sub(s.receivedAt) > peerTTL || s.hello.Phase != formpb.Phase_MEMBER && s.hello.Phase != formpb.Phase_COMMITTED {
 			continue
 		}
 		c, err := id.FromBytes[id.Cluster](s.hello.Cluster)
@@ -191,19 +191,19 @@ func (f *Participant) joinExistingCluster() (bool, error) {
 	if by == nil {
 		return false, nil
 	}
-	f.cfg.Logger.Info("joining a cluster", "cluster", found, "by", nodeName(by))
-	f.member = found
+	pa.cfg.Logger.Info("joining a cluster", "cluster", found, "by", nodeName(by))
+	pa.member = found
 	return true, nil
 }
 
 // eligibleNodes returns this node and the reachable nodes that could form a cluster with it, sorted
 // by ID.
-func (f *Participant) eligibleNodes(now time.Time) []*formpb.Info {
-	self := f.buildHello()
+func (pa *Participant) eligibleNodes(now time.Time) []*formpb.Info {
+	self := pa.buildHello()
 	in := []*formpb.Info{self.Self}
-	for _, s := range f.peers {
+	for _, s := range pa.peers {
 		h := s.hello
-		if now.Sub(s.at) <= peerTTL && h.Phase == formpb.Phase_IDLE && len(h.Self.Paths) > 0 && f.configMismatch(h) == "" {
+		if now.Sub(s.receivedAt) <= peerTTL && h.Phase == formpb.Phase_IDLE && len(h.Self.Paths) > 0 && pa.configMismatch(h) == "" {
 			in = append(in, h.Self)
 		}
 	}
@@ -213,38 +213,38 @@ func (f *Participant) eligibleNodes(now time.Time) []*formpb.Info {
 
 // configMismatch describes how a peer's settings conflict with this node's, or returns "" if they
 // agree.
-func (f *Participant) configMismatch(h *formpb.Hello) string {
+func (pa *Participant) configMismatch(h *formpb.Hello) string {
 	switch {
-	case int(h.Expect) != f.cfg.Expect:
-		return fmt.Sprintf("%s was started with --expect %d, this node with --expect %d", nodeName(h.Self), h.Expect, f.cfg.Expect)
-	case int(h.K) != f.cfg.Scheme.K || int(h.M) != f.cfg.Scheme.M:
-		return fmt.Sprintf("%s was started with --scheme %d+%d, this node with %d+%d (0+0 means not set)", nodeName(h.Self), h.K, h.M, f.cfg.Scheme.K, f.cfg.Scheme.M)
+	case int(h.Expect) != pa.cfg.Expect:
+		return fmt.Sprintf("%s was started with --expect %d, this node with --expect %d", nodeName(h.Self), h.Expect, pa.cfg.Expect)
+	case int(h.K) != pa.cfg.Scheme.K || int(h.M) != pa.cfg.Scheme.M:
+		return fmt.Sprintf("%s was started with --scheme %d+%d, this node with %d+%d (0+0 means not set)", nodeName(h.Self), h.K, h.M, pa.cfg.Scheme.K, pa.cfg.Scheme.M)
 	}
 	return ""
 }
 
-// resolveAcceptedPlan commits or abandons the accepted plan according to the peers' verdicts. f.mu
+// resolveAcceptedPlan commits or abandons the accepted plan according to the peers' verdicts. pa.mu
 // must be held.
-func (f *Participant) resolveAcceptedPlan(p *formpb.Plan) error {
-	for _, v := range f.verdicts {
+func (pa *Participant) resolveAcceptedPlan(p *formpb.Plan) error {
+	for _, v := range pa.verdicts {
 		if v == formpb.Hello_HOLDS {
-			return f.savePhase(formpb.Phase_COMMITTED, p)
+			return pa.savePhase(formpb.Phase_COMMITTED, p)
 		}
 	}
-	if f.verdicts[id.Node(p.Coordinator)] == formpb.Hello_UNKNOWN {
-		f.cfg.Logger.Info("the coordinator canceled the plan for a new cluster; trying again")
-		return f.savePhase(formpb.Phase_IDLE, nil)
+	if pa.verdicts[id.Node(p.Coordinator)] == formpb.Hello_UNKNOWN {
+		pa.cfg.Logger.Info("the coordinator canceled the plan for a new cluster; trying again")
+		return pa.savePhase(formpb.Phase_IDLE, nil)
 	}
 	return nil
 }
 
 // coordinate sends the plan to the other nodes, and commits or aborts it according to their
 // responses.
-func (f *Participant) coordinate(ctx context.Context, p *formpb.Plan) error {
+func (pa *Participant) coordinate(ctx context.Context, p *formpb.Plan) error {
 	var mu sync.Mutex
 	waiting, refused := 0, ""
-	forEachAddress(ctx, f.peerAddresses(p), func(ctx context.Context, address string) {
-		o, err := f.cfg.Caller.Accept(ctx, address, p)
+	forEachAddress(ctx, pa.peerAddresses(p), func(ctx context.Context, address string) {
+		o, err := pa.cfg.Caller.Accept(ctx, address, p)
 		mu.Lock()
 		defer mu.Unlock()
 		switch {
@@ -254,46 +254,46 @@ func (f *Participant) coordinate(ctx context.Context, p *formpb.Plan) error {
 			refused = address + ": " + o.Reason
 		}
 	})
-	f.mu.Lock()
-	late := time.Since(f.acceptedAt) > acceptTimeout
+	pa.mu.Lock()
+	late := time.Since(pa.acceptedAt) > acceptTimeout
 	switch {
-	case ctx.Err() != nil || f.saved.Plan != p:
-		f.mu.Unlock()
+	case ctx.Err() != nil || pa.saved.Plan != p:
+		pa.mu.Unlock()
 		return ctx.Err()
 	case refused == "" && waiting == 0:
-		defer f.mu.Unlock()
-		return f.savePhase(formpb.Phase_COMMITTED, p)
+		defer pa.mu.Unlock()
+		return pa.savePhase(formpb.Phase_COMMITTED, p)
 	case refused == "" && !late:
-		f.mu.Unlock()
+		pa.mu.Unlock()
 		return nil
 	}
-	f.cfg.Logger.Warn("canceled the plan for a new cluster; trying again", "reason", cmp.Or(refused, fmt.Sprintf("%d nodes did not respond", waiting)))
-	err := f.savePhase(formpb.Phase_IDLE, nil)
-	f.notBefore = time.Now().Add(f.randomBackoff())
-	f.mu.Unlock()
+	pa.cfg.Logger.Warn("canceled the plan for a new cluster; trying again", "reason", cmp.Or(refused, fmt.Sprintf("%d nodes did not respond", waiting)))
+	err := pa.savePhase(formpb.Phase_IDLE, nil)
+	pa.notBefore = time.Now().Add(pa.randomBackoff())
+	pa.mu.Unlock()
 	if err != nil {
 		return err
 	}
-	forEachAddress(ctx, f.peerAddresses(p), func(ctx context.Context, address string) {
+	forEachAddress(ctx, pa.peerAddresses(p), func(ctx context.Context, address string) {
 		// best effort; nodes also poll for the outcome
-		_, _ = f.cfg.Caller.Decide(ctx, address, &formpb.Decision{PlanId: p.Id})
+		_, _ = pa.cfg.Caller.Decide(ctx, address, &formpb.Decision{PlanId: p.Id})
 	})
 	return nil
 }
 
 // randomBackoff returns a random duration below maxBackoff.
-func (f *Participant) randomBackoff() time.Duration {
+func (pa *Participant) randomBackoff() time.Duration {
 	var b [8]byte
-	if _, err := io.ReadFull(f.cfg.Rand, b[:]); err != nil {
+	if _, err := io.ReadFull(pa.cfg.Rand, b[:]); err != nil {
 		return maxBackoff
 	}
 	return time.Duration(binary.BigEndian.Uint64(b[:]) % uint64(maxBackoff))
 }
 
 // peerAddresses returns the addresses of the other nodes in the plan.
-func (f *Participant) peerAddresses(p *formpb.Plan) (addresses []string) {
+func (pa *Participant) peerAddresses(p *formpb.Plan) (addresses []string) {
 	for _, n := range p.Nodes {
-		if !bytes.Equal(n.Info.Id, f.cfg.Self.ID[:]) {
+		if !bytes.Equal(n.Info.Id, pa.cfg.Self.ID[:]) {
 			addresses = append(addresses, n.Info.PeerAddress)
 		}
 	}
@@ -302,16 +302,16 @@ func (f *Participant) peerAddresses(p *formpb.Plan) (addresses []string) {
 
 // broadcastCommit notifies the other nodes of the commit, retrying for up to commitTimeout. It does
 // nothing unless this node is the coordinator.
-func (f *Participant) broadcastCommit(ctx context.Context, p *formpb.Plan) {
-	if !bytes.Equal(p.Coordinator, f.cfg.Self.ID[:]) {
+func (pa *Participant) broadcastCommit(ctx context.Context, p *formpb.Plan) {
+	if !bytes.Equal(p.Coordinator, pa.cfg.Self.ID[:]) {
 		return
 	}
-	left := f.peerAddresses(p)
+	left := pa.peerAddresses(p)
 	for until := time.Now().Add(commitTimeout); len(left) > 0 && time.Now().Before(until) && ctx.Err() == nil; {
 		var mu sync.Mutex
 		var again []string
 		forEachAddress(ctx, left, func(ctx context.Context, address string) {
-			if _, err := f.cfg.Caller.Decide(ctx, address, &formpb.Decision{PlanId: p.Id, Commit: true}); err != nil {
+			if _, err := pa.cfg.Caller.Decide(ctx, address, &formpb.Decision{PlanId: p.Id, Commit: true}); err != nil {
 				mu.Lock()
 				again = append(again, address)
 				mu.Unlock()

@@ -36,35 +36,35 @@ func (c caller) Decide(ctx context.Context, address string, d *formpb.Decision) 
 
 // Register adds the formation service to s. Nodes that already belong to a cluster also register
 // it, so that joining nodes can learn the cluster ID.
-func (f *Participant) Register(s *rpc.Server) error {
+func (pa *Participant) Register(s *rpc.Server) error {
 	desc := &grpc.ServiceDesc{ServiceName: service, HandlerType: (*any)(nil), Methods: []grpc.MethodDesc{
 		rpc.Unary("Hello", (*Participant).serveHello), rpc.Unary("Accept", (*Participant).serveAccept), rpc.Unary("Decide", (*Participant).serveDecide),
 	}}
-	return s.Handle(desc, f, map[string]rpc.Roles{"Hello": rpc.Anyone, "Accept": rpc.Forming, "Decide": rpc.Forming | rpc.Storage})
+	return s.Handle(desc, pa, map[string]rpc.Roles{"Hello": rpc.Anyone, "Accept": rpc.Forming, "Decide": rpc.Forming | rpc.Storage})
 }
 
 var errUnknownCaller = errors.New("formation: caller is not authenticated")
 
-func (f *Participant) serveHello(ctx context.Context, h *formpb.Hello) (*formpb.Hello, error) {
+func (pa *Participant) serveHello(ctx context.Context, h *formpb.Hello) (*formpb.Hello, error) {
 	peer, ok := rpc.PeerFromContext(ctx)
 	if !ok {
 		return nil, errUnknownCaller
 	}
-	return f.onHello(peer.Node, h)
+	return pa.onHello(peer.Node, h)
 }
 
-func (f *Participant) serveAccept(ctx context.Context, p *formpb.Plan) (*formpb.Outcome, error) {
+func (pa *Participant) serveAccept(ctx context.Context, p *formpb.Plan) (*formpb.Outcome, error) {
 	peer, ok := rpc.PeerFromContext(ctx)
 	if !ok {
 		return nil, errUnknownCaller
 	}
-	return f.onAccept(peer.Node, p)
+	return pa.onAccept(peer.Node, p)
 }
 
-func (f *Participant) serveDecide(ctx context.Context, d *formpb.Decision) (*formpb.Outcome, error) {
+func (pa *Participant) serveDecide(ctx context.Context, d *formpb.Decision) (*formpb.Outcome, error) {
 	peer, ok := rpc.PeerFromContext(ctx)
 	if !ok {
 		return nil, errUnknownCaller
 	}
-	return f.onDecide(peer.Node, d)
+	return pa.onDecide(peer.Node, d)
 }

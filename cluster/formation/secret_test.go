@@ -27,7 +27,7 @@ func TestSecretMismatchIsReportedOnce(t *testing.T) {
 		"b:1, c:1: broken": {"b:1": {err: fmt.Errorf("rpc: Hello at b:1: rpc: not sent, rpc: peer b:1: broken")}, "c:1": {err: fmt.Errorf("rpc: Hello at c:1: rpc: not sent, rpc: peer c:1: broken")}},
 	} {
 		f := &Participant{addresses: addresses}
-		if got := f.problems(time.Now()); len(got) != 1 || !strings.Contains(got[0], want) {
+		if got := f.listProblems(time.Now()); len(got) != 1 || !strings.Contains(got[0], want) {
 			t.Errorf("got %q\nwant %q", got, want)
 		}
 	}

@@ -17,45 +17,45 @@ const (
 // Seeds returns the gossip addresses of other cluster members: those that respond at the --join
 // addresses, and those that formed the cluster together with this node. Seeds limits the rate of
 // its own requests, so it may be called frequently.
-func (f *Participant) Seeds(ctx context.Context) []string {
-	f.resolveJoinAddresses(ctx)
+func (pa *Participant) Seeds(ctx context.Context) []string {
+	pa.resolveJoinAddresses(ctx)
 	now := time.Now()
-	f.mu.Lock()
-	h := f.buildHello()
+	pa.mu.Lock()
+	h := pa.buildHello()
 	var due []string
-	for _, a := range f.joinAddresses {
-		if t := f.addresses[a]; t != nil && !t.self && !now.Before(t.next) {
+	for _, a := range pa.joinAddresses {
+		if t := pa.addresses[a]; t != nil && !t.self && !now.Before(t.nextRefresh) {
 			due = append(due, a)
 		}
 	}
-	f.mu.Unlock()
+	pa.mu.Unlock()
 	forEachAddress(ctx, due, func(ctx context.Context, address string) {
-		a, err := f.cfg.Caller.Hello(ctx, address, h)
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		t := f.addresses[address]
+		a, err := pa.cfg.Caller.Hello(ctx, address, h)
+		pa.mu.Lock()
+		defer pa.mu.Unlock()
+		t := pa.addresses[address]
 		if t == nil { // the address was dropped when its name was resolved again
 			return
 		}
-		if t.err, t.next = err, time.Now().Add(seedRetryInterval); err != nil {
+		if t.err, t.nextRefresh = err, time.Now().Add(seedRetryInterval); err != nil {
 			return
 		}
-		n, err := f.recordHello(a)
-		t.err, t.node, t.self = err, n, err == nil && n == f.cfg.Self.ID
-		if t.next = time.Now().Add(seedRefreshInterval); err == nil && bytes.Equal(a.Cluster, h.Cluster) {
-			t.gossip = a.Self.GossipAddress
+		n, err := pa.recordHello(a)
+		t.err, t.node, t.self = err, n, err == nil && n == pa.cfg.Self.ID
+		if t.nextRefresh = time.Now().Add(seedRefreshInterval); err == nil && bytes.Equal(a.Cluster, h.Cluster) {
+			t.gossipAddress = a.Self.GossipAddress
 		}
 	})
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	pa.mu.Lock()
+	defer pa.mu.Unlock()
 	var seeds []string
-	for _, t := range f.addresses {
-		if t.gossip != "" && !t.self {
-			seeds = append(seeds, t.gossip)
+	for _, t := range pa.addresses {
+		if t.gossipAddress != "" && !t.self {
+			seeds = append(seeds, t.gossipAddress)
 		}
 	}
-	for _, n := range f.saved.GetPlan().GetNodes() {
-		if g := n.Info.GetGossipAddress(); g != "" && !bytes.Equal(n.Info.Id, f.cfg.Self.ID[:]) {
+	for _, n := range pa.saved.GetPlan().GetNodes() {
+		if g := n.Info.GetGossipAddress(); g != "" && !bytes.Equal(n.Info.Id, pa.cfg.Self.ID[:]) {
 			seeds = append(seeds, g)
 		}
 	}

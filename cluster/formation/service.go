@@ -12,20 +12,20 @@ import (
 )
 
 // onHello handles a Hello request.
-func (f *Participant) onHello(peer id.Node, h *formpb.Hello) (*formpb.Hello, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	n, err := f.recordHello(h)
+func (pa *Participant) onHello(peer id.Node, h *formpb.Hello) (*formpb.Hello, error) {
+	pa.mu.Lock()
+	defer pa.mu.Unlock()
+	n, err := pa.recordHello(h)
 	if err != nil {
 		return nil, err
 	}
 	if n != peer {
 		return nil, fmt.Errorf("formation: node %s claims to be node %s", peer, n)
 	}
-	a := f.buildHello()
-	a.Verdict = f.planVerdict(h.PlanId, h.Cluster)
-	if f.cfg.Keyring != nil {
-		a.Keyring = f.cfg.Keyring()
+	a := pa.buildHello()
+	a.Verdict = pa.planVerdict(h.PlanId, h.Cluster)
+	if pa.cfg.Keyring != nil {
+		a.Keyring = pa.cfg.Keyring()
 	}
 	return a, nil
 }
@@ -35,7 +35,7 @@ func reject(format string, args ...any) (*formpb.Outcome, error) {
 }
 
 // onAccept durably accepts a plan, or returns the reason for rejecting it.
-func (f *Participant) onAccept(peer id.Node, p *formpb.Plan) (*formpb.Outcome, error) {
+func (pa *Participant) onAccept(peer id.Node, p *formpb.Plan) (*formpb.Outcome, error) {
 	plan, err := parsePlan(p)
 	if err != nil {
 		return nil, err
@@ -43,44 +43,44 @@ func (f *Participant) onAccept(peer id.Node, p *formpb.Plan) (*formpb.Outcome, e
 	if plan.Coordinator != peer {
 		return reject("the sender is not the plan's coordinator")
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	switch f.phase() {
+	pa.mu.Lock()
+	defer pa.mu.Unlock()
+	switch pa.phase() {
 	case formpb.Phase_MEMBER:
-		return reject("node already belongs to cluster %s", f.member)
+		return reject("node already belongs to cluster %s", pa.member)
 	case formpb.Phase_ACCEPTED, formpb.Phase_COMMITTED:
-		if bytes.Equal(f.saved.Plan.Id, p.Id) {
+		if bytes.Equal(pa.saved.Plan.Id, p.Id) {
 			return &formpb.Outcome{Done: true}, nil
 		}
-		return reject("node has already accepted a plan from node %x", f.saved.Plan.Coordinator)
+		return reject("node has already accepted a plan from node %x", pa.saved.Plan.Coordinator)
 	}
-	if reason := f.rejectionReason(plan); reason != "" {
+	if reason := pa.rejectionReason(plan); reason != "" {
 		return reject("%s", reason)
 	}
-	if err := f.savePhase(formpb.Phase_ACCEPTED, proto.CloneOf(p)); err != nil {
+	if err := pa.savePhase(formpb.Phase_ACCEPTED, proto.CloneOf(p)); err != nil {
 		return nil, err
 	}
-	f.cfg.Logger.Info("accepted the plan for a new cluster", "cluster", plan.Cluster, "coordinator", plan.Coordinator)
+	pa.cfg.Logger.Info("accepted the plan for a new cluster", "cluster", plan.Cluster, "coordinator", plan.Coordinator)
 	return &formpb.Outcome{Done: true}, nil
 }
 
 // rejectionReason returns the reason why this node cannot accept p, or "" if it can.
-func (f *Participant) rejectionReason(p *Plan) string {
-	if p.expect != f.cfg.Expect {
-		return fmt.Sprintf("node expects %d nodes, but the plan has %d", f.cfg.Expect, p.expect)
+func (pa *Participant) rejectionReason(p *Plan) string {
+	if p.expect != pa.cfg.Expect {
+		return fmt.Sprintf("node expects %d nodes, but the plan has %d", pa.cfg.Expect, p.expect)
 	}
-	if s := f.cfg.Scheme; s.K != 0 && s != p.Scheme {
+	if s := pa.cfg.Scheme; s.K != 0 && s != p.Scheme {
 		return fmt.Sprintf("node requires scheme %s, but the plan has %s", s, p.Scheme)
 	}
 	for _, n := range p.Nodes {
-		if n.ID != f.cfg.Self.ID {
+		if n.ID != pa.cfg.Self.ID {
 			continue
 		}
 		var paths []string
 		for _, d := range n.Drives {
 			paths = append(paths, d.Path)
 		}
-		if !slices.Equal(paths, f.cfg.Self.Paths) {
+		if !slices.Equal(paths, pa.cfg.Self.Paths) {
 			return "the node's drives have changed"
 		}
 		return ""
@@ -89,27 +89,27 @@ func (f *Participant) rejectionReason(p *Plan) string {
 }
 
 // onDecide handles the notification that a plan was committed or aborted.
-func (f *Participant) onDecide(peer id.Node, d *formpb.Decision) (*formpb.Outcome, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	phase := f.phase()
-	if phase == formpb.Phase_MEMBER || phase == formpb.Phase_IDLE || !bytes.Equal(f.saved.Plan.Id, d.PlanId) {
+func (pa *Participant) onDecide(peer id.Node, d *formpb.Decision) (*formpb.Outcome, error) {
+	pa.mu.Lock()
+	defer pa.mu.Unlock()
+	phase := pa.phase()
+	if phase == formpb.Phase_MEMBER || phase == formpb.Phase_IDLE || !bytes.Equal(pa.saved.Plan.Id, d.PlanId) {
 		return reject("unknown plan")
 	}
-	if !inPlan(f.saved.Plan, peer) {
+	if !inPlan(pa.saved.Plan, peer) {
 		return reject("node %s is not part of the plan", peer)
 	}
 	switch {
 	case d.Commit && phase == formpb.Phase_ACCEPTED:
-		if err := f.savePhase(formpb.Phase_COMMITTED, f.saved.Plan); err != nil {
+		if err := pa.savePhase(formpb.Phase_COMMITTED, pa.saved.Plan); err != nil {
 			return nil, err
 		}
 	case !d.Commit && phase == formpb.Phase_COMMITTED:
 		return reject("the plan is already committed")
-	case !d.Commit && !bytes.Equal(f.saved.Plan.Coordinator, peer[:]):
+	case !d.Commit && !bytes.Equal(pa.saved.Plan.Coordinator, peer[:]):
 		return reject("only the coordinator can abort a plan")
 	case !d.Commit:
-		if err := f.savePhase(formpb.Phase_IDLE, nil); err != nil {
+		if err := pa.savePhase(formpb.Phase_IDLE, nil); err != nil {
 			return nil, err
 		}
 	}

@@ -16,70 +16,70 @@ import (
 )
 
 // logWaitReason logs what formation is waiting for, at most once per logInterval.
-func (f *Participant) logWaitReason() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+func (pa *Participant) logWaitReason() {
+	pa.mu.Lock()
+	defer pa.mu.Unlock()
 	now := time.Now()
-	if now.Sub(f.loggedAt) < logInterval || f.hasCluster() {
+	if now.Sub(pa.loggedAt) < logInterval || pa.hasCluster() {
 		return
 	}
-	text := f.waitReason(now)
-	if text == f.lastLogged && now.Sub(f.loggedAt) < repeatLogInterval {
+	text := pa.waitReason(now)
+	if text == pa.lastLogged && now.Sub(pa.loggedAt) < repeatLogInterval {
 		return
 	}
-	f.loggedAt, f.lastLogged = now, text
-	f.cfg.Logger.Warn(text)
+	pa.loggedAt, pa.lastLogged = now, text
+	pa.cfg.Logger.Warn(text)
 }
 
-// hasCluster reports whether this node has formed or joined a cluster. f.mu must be held.
-func (f *Participant) hasCluster() bool {
-	return f.phase() == formpb.Phase_MEMBER || f.phase() == formpb.Phase_COMMITTED
+// hasCluster reports whether this node has formed or joined a cluster. pa.mu must be held.
+func (pa *Participant) hasCluster() bool {
+	return pa.phase() == formpb.Phase_MEMBER || pa.phase() == formpb.Phase_COMMITTED
 }
 
 // WaitReason describes which nodes formation is waiting for and what an operator can do. It returns
 // "" once this node has a cluster.
-func (f *Participant) WaitReason() string {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.hasCluster() {
+func (pa *Participant) WaitReason() string {
+	pa.mu.Lock()
+	defer pa.mu.Unlock()
+	if pa.hasCluster() {
 		return ""
 	}
-	return f.waitReason(time.Now())
+	return pa.waitReason(time.Now())
 }
 
 // UnreachableNodes returns the --join addresses whose last call failed. Ports are omitted if the
 // host names are unique.
-func (f *Participant) UnreachableNodes() []string {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return shortNames(f.unreachableAddresses())
+func (pa *Participant) UnreachableNodes() []string {
+	pa.mu.Lock()
+	defer pa.mu.Unlock()
+	return shortNames(pa.unreachableAddresses())
 }
 
-func (f *Participant) waitReason(now time.Time) string {
-	silent := f.unreachableAddresses()
+func (pa *Participant) waitReason(now time.Time) string {
+	silent := pa.unreachableAddresses()
 	text := "waiting for " + FormatMissing(1, shortNames(silent), "node") + " to join its cluster; to form a new cluster, set --expect"
-	if f.cfg.PreviousClusterFile != "" {
-		text = "all drives are empty, but this node previously belonged to a cluster: waiting for " + FormatMissing(1, shortNames(silent), "node") + " of that cluster. Check that the drives are mounted; to form a new cluster, delete " + f.cfg.PreviousClusterFile + " on all nodes and restart them"
+	if pa.cfg.PreviousClusterFile != "" {
+		text = "all drives are empty, but this node previously belonged to a cluster: waiting for " + FormatMissing(1, shortNames(silent), "node") + " of that cluster. Check that the drives are mounted; to form a new cluster, delete " + pa.cfg.PreviousClusterFile + " on all nodes and restart them"
 	}
 	switch {
-	case f.phase() == formpb.Phase_ACCEPTED:
-		text = f.planWaitReason(now)
-	case f.cfg.Expect > 0:
+	case pa.phase() == formpb.Phase_ACCEPTED:
+		text = pa.planWaitReason(now)
+	case pa.cfg.Expect > 0:
 		var here []string
-		in := f.eligibleNodes(now)
+		in := pa.eligibleNodes(now)
 		for _, i := range in {
 			here = append(here, cmp.Or(i.GetName(), i.GetPeerAddress()))
 		}
-		switch missing := f.cfg.Expect - len(in); {
+		switch missing := pa.cfg.Expect - len(in); {
 		case missing > 0:
 			text = "waiting for " + FormatMissing(missing, shortNames(silent), "node") + " to form the cluster; available nodes: " + strings.Join(here, ", ")
-		case len(silent) >= f.cfg.Expect:
+		case len(silent) >= pa.cfg.Expect:
 			text = "waiting for " + strings.Join(shortNames(silent), ", ") + " to respond, because a cluster may already exist there. Start the missing nodes, or remove them from --join"
 		default:
-			text = fmt.Sprintf("all %d nodes are available; waiting for %s to form the cluster", f.cfg.Expect, here[0])
+			text = fmt.Sprintf("all %d nodes are available; waiting for %s to form the cluster", pa.cfg.Expect, here[0])
 		}
 	}
-	if problems := f.problems(now); len(problems) > 0 {
+	if problems := pa.listProblems(now); len(problems) > 0 {
 		text += "; " + strings.Join(problems, "; ")
 	}
 	return text
@@ -87,9 +87,9 @@ func (f *Participant) waitReason(now time.Time) string {
 
 // FormatMissing describes n missing items out of the given candidates, for example "2 of node3,
 // node4, node5". If there are no candidates, it uses the given noun, as in "2 more nodes".
-func FormatMissing(n int, names []string, noun string) string {
-	list := strings.Join(names, ", ")
-	switch more := n - len(names); {
+func FormatMissing(n int, candidates []string, noun string) string {
+	list := strings.Join(candidates, ", ")
+	switch more := n - len(candidates); {
 	case more == 1 && list == "":
 		return "1 more " + noun
 	case more > 0 && list == "":
@@ -115,12 +115,12 @@ func shortNames(addresses []string) (hosts []string) {
 }
 
 // listProblems returns a description of each problem that prevents the cluster from forming. Nodes
-// that have not started yet are not reported. f.mu must be held.
-func (f *Participant) problems(now time.Time) (all []string) {
+// that have not started yet are not reported. pa.mu must be held.
+func (pa *Participant) listProblems(now time.Time) (problems []string) {
 	causes := map[string][]string{} // addresses by reason
 	var mismatched []string
 	peers := 0 // peers with the same secret
-	for a, t := range f.addresses {
+	for a, t := range pa.addresses {
 		switch {
 		case t.self:
 		case t.err == nil:
@@ -137,32 +137,32 @@ func (f *Participant) problems(now time.Time) (all []string) {
 	}
 	for reason, at := range causes {
 		slices.Sort(at)
-		all = append(all, strings.Join(at, ", ")+": "+reason)
+		problems = append(problems, strings.Join(at, ", ")+": "+reason)
 	}
 	if len(mismatched) > 0 {
 		slices.Sort(mismatched)
-		all = append(all, secretMismatchAdvice(shortNames(mismatched), peers))
+		problems = append(problems, secretMismatchAdvice(shortNames(mismatched), peers))
 	}
-	for _, s := range f.peers {
-		if now.Sub(s.at) <= peerTTL && s.hello.Phase == formpb.Phase_IDLE && len(s.hello.Self.Paths) > 0 && f.cfg.Expect > 0 {
-			if m := f.configMismatch(s.hello); m != "" {
-				all = append(all, m)
+	for _, s := range pa.peers {
+		if now.Sub(s.receivedAt) <= peerTTL && s.hello.Phase == formpb.Phase_IDLE && len(s.hello.Self.Paths) > 0 && pa.cfg.Expect > 0 {
+			if m := pa.configMismatch(s.hello); m != "" {
+				problems = append(problems, m)
 			}
 		}
 	}
-	slices.Sort(all)
-	return all
+	slices.Sort(problems)
+	return problems
 }
 
 // secretMismatchAdvice returns instructions for fixing a cluster secret mismatch between this node
 // and the given nodes. It recommends changing the secret on whichever side has fewer nodes.
 // numMatching is the number of other nodes that share this node's secret.
-func secretMismatchAdvice(mismatched []string, matching int) string {
+func secretMismatchAdvice(mismatched []string, numMatching int) string {
 	names := strings.Join(mismatched, ", ")
 	switch {
-	case matching >= len(mismatched):
+	case numMatching >= len(mismatched):
 		return fmt.Sprintf("a different cluster secret is in use on %s: copy %s from this node to %[1]s, and restart the server there", names, rpc.SecretFiles)
-	case matching == 0 && len(mismatched) > 1:
+	case numMatching == 0 && len(mismatched) > 1:
 		return fmt.Sprintf("this node has a different cluster secret from %s: copy %s from %s to this node, and restart the server here", names, rpc.SecretFiles, mismatched[0])
 	}
 	return fmt.Sprintf("this node has a different cluster secret from %s: copy %s from a node of the cluster to the nodes that differ, and restart the server there", names, rpc.SecretFiles)
@@ -182,9 +182,9 @@ func failureReason(err error, address string) string {
 	return text
 }
 
-func (f *Participant) planWaitReason(now time.Time) string {
-	p := f.saved.Plan
-	if bytes.Equal(p.Coordinator, f.cfg.Self.ID[:]) {
+func (pa *Participant) planWaitReason(now time.Time) string {
+	p := pa.saved.Plan
+	if bytes.Equal(p.Coordinator, pa.cfg.Self.ID[:]) {
 		return "waiting for all nodes to accept the plan for the new cluster"
 	}
 	name := fmt.Sprintf("%x", p.Coordinator)
@@ -194,7 +194,7 @@ func (f *Participant) planWaitReason(now time.Time) string {
 		}
 	}
 	text := "waiting for " + name + " to confirm the new cluster"
-	if now.Sub(f.acceptedAt) > time.Minute {
+	if now.Sub(pa.acceptedAt) > time.Minute {
 		text += "; no data is stored yet. If that node has failed permanently, stop all nodes, delete node.json and forming.json in their data directories, and start them again"
 	}
 	return text

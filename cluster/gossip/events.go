@@ -140,12 +140,12 @@ type layoutBroadcast struct {
 	payload []byte
 }
 
-func (n layoutBroadcast) Invalidates(other memberlist.Broadcast) bool {
+func (b layoutBroadcast) Invalidates(other memberlist.Broadcast) bool {
 	o, ok := other.(layoutBroadcast)
-	return ok && o.from == n.from
+	return ok && o.from == b.from
 }
-func (n layoutBroadcast) Message() []byte { return n.payload }
-func (n layoutBroadcast) Finished()       {}
+func (b layoutBroadcast) Message() []byte { return b.payload }
+func (b layoutBroadcast) Finished()       {}
 
 // NotifyLayoutChanged announces a layout change to all nodes. Delivery is best effort.
 func (g *Gossip) NotifyLayoutChanged() {

@@ -29,7 +29,7 @@ func (g *Gossip) recordStateChange(node id.Node, now time.Time) bool {
 
 // logFlappingSummaries logs a summary for each flapping node whose state has stopped changing, and
 // discards the change counts of all stable nodes.
-func (g *Gossip) endStreaks(now time.Time) {
+func (g *Gossip) logFlappingSummaries(now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for node, s := range g.streaks {

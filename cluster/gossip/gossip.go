@@ -92,17 +92,17 @@ func Start(cfg Config) (*Gossip, error) {
 
 // configureAddresses sets the bind and advertise addresses in cfg. It resolves host names, because
 // memberlist requires IP addresses.
-func configureAddresses(o *memberlist.Config, listen, advertise string) error {
+func configureAddresses(cfg *memberlist.Config, listen, advertise string) error {
 	host, port, err := net.SplitHostPort(listen)
 	if err != nil {
 		return fmt.Errorf("gossip: invalid listen address: %w", err)
 	}
-	if o.BindPort, err = strconv.Atoi(port); err != nil {
+	if cfg.BindPort, err = strconv.Atoi(port); err != nil {
 		return fmt.Errorf("gossip: invalid port in %s: %w", listen, err)
 	}
-	o.BindAddr, o.AdvertisePort = "0.0.0.0", o.BindPort
+	cfg.BindAddr, cfg.AdvertisePort = "0.0.0.0", cfg.BindPort
 	if host != "" {
-		if o.BindAddr, err = resolveHost(host); err != nil {
+		if cfg.BindAddr, err = resolveHost(host); err != nil {
 			return err
 		}
 	}
@@ -112,10 +112,10 @@ func configureAddresses(o *memberlist.Config, listen, advertise string) error {
 	if host, port, err = net.SplitHostPort(advertise); err != nil {
 		return fmt.Errorf("gossip: invalid advertise address: %w", err)
 	}
-	if o.AdvertisePort, err = strconv.Atoi(port); err != nil {
+	if cfg.AdvertisePort, err = strconv.Atoi(port); err != nil {
 		return fmt.Errorf("gossip: invalid port in %s: %w", advertise, err)
 	}
-	o.AdvertiseAddr, err = resolveHost(host)
+	cfg.AdvertiseAddr, err = resolveHost(host)
 	return err
 }
 

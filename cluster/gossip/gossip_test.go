@@ -71,29 +71,29 @@ func testNode(n int) Node {
 }
 
 // start starts node n. Its seed is node 1 unless change overrides that.
-func (w *testCluster) start(n int, change func(c *Config)) *Gossip {
-	w.t.Helper()
-	if w.logs[n] == nil {
-		w.logs[n] = &logBuffer{}
+func (tc *testCluster) start(n int, change func(c *Config)) *Gossip {
+	tc.t.Helper()
+	if tc.logs[n] == nil {
+		tc.logs[n] = &logBuffer{}
 	}
-	c := Config{Self: testNode(n), Secrets: []secret.Cluster{testSecret(w.t, "s")}, Transport: w.net.open(hostIP(n)),
+	c := Config{Self: testNode(n), Secrets: []secret.Cluster{testSecret(tc.t, "s")}, Transport: tc.net.open(hostIP(n)),
 		Seeds:  func(context.Context) []string { return []string{hostIP(1) + ":9002"} },
-		Logger: slog.New(slog.NewTextHandler(w.logs[n], nil))}
+		Logger: slog.New(slog.NewTextHandler(tc.logs[n], nil))}
 	if change != nil {
 		change(&c)
 	}
 	g, err := Start(c)
 	if err != nil {
-		w.t.Fatal(err)
+		tc.t.Fatal(err)
 	}
-	w.all[n] = g
+	tc.all[n] = g
 	return g
 }
 
-func (w *testCluster) close() {
-	for _, g := range w.all {
+func (tc *testCluster) close() {
+	for _, g := range tc.all {
 		if err := g.Close(); err != nil {
-			w.t.Error(err)
+			tc.t.Error(err)
 		}
 	}
 	time.Sleep(time.Minute) // let memberlist's goroutines exit on their timers
@@ -101,9 +101,9 @@ func (w *testCluster) close() {
 }
 
 // aliveNodes returns the space-separated numbers of the nodes that observer considers alive.
-func (w *testCluster) aliveNodes(observer int) string {
+func (tc *testCluster) aliveNodes(observer int) string {
 	var alive [256]bool
-	for _, m := range w.all[observer].Members() {
+	for _, m := range tc.all[observer].Members() {
 		alive[m.ID[0]] = m.Alive
 	}
 	var out []string
@@ -116,15 +116,15 @@ func (w *testCluster) aliveNodes(observer int) string {
 }
 
 // waitFor waits in virtual time until ok returns true, and returns the elapsed time.
-func (w *testCluster) waitFor(limit time.Duration, what string, ok func() bool) time.Duration {
-	w.t.Helper()
+func (tc *testCluster) waitFor(limit time.Duration, what string, ok func() bool) time.Duration {
+	tc.t.Helper()
 	began := time.Now()
 	for !ok() {
 		if time.Since(began) > limit {
-			for n, l := range w.logs {
-				w.t.Logf("node %d:\n%s", n, l)
+			for n, l := range tc.logs {
+				tc.t.Logf("node %d:\n%s", n, l)
 			}
-			w.t.Fatalf("%s: not within %s", what, limit)
+			tc.t.Fatalf("%s: not within %s", what, limit)
 		}
 		time.Sleep(10 * time.Millisecond)
 		synctest.Wait()
@@ -133,14 +133,14 @@ func (w *testCluster) waitFor(limit time.Duration, what string, ok func() bool) 
 }
 
 // startConnected starts nodes 1 to n and waits until each sees all the others.
-func (w *testCluster) startConnected(n int) {
-	w.t.Helper()
+func (tc *testCluster) startConnected(n int) {
+	tc.t.Helper()
 	for i := 1; i <= n; i++ {
-		w.start(i, nil)
+		tc.start(i, nil)
 	}
-	w.waitFor(20*time.Second, "all see all", func() bool {
+	tc.waitFor(20*time.Second, "all see all", func() bool {
 		for i := 1; i <= n; i++ {
-			if len(strings.Fields(w.aliveNodes(i))) != n-1 {
+			if len(strings.Fields(tc.aliveNodes(i))) != n-1 {
 				return false
 			}
 		}

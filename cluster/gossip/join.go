@@ -24,7 +24,7 @@ func (g *Gossip) joinLoop(ctx context.Context) {
 	attempts := map[string]*joinBackoff{}
 	for {
 		g.dropExpiredKeys()
-		g.endStreaks(time.Now())
+		g.logFlappingSummaries(time.Now())
 		targets := g.joinTargets(g.resolveSeeds(ctx, g.cfg.Seeds(ctx)))
 		for address := range attempts {
 			if _, wanted := targets[address]; !wanted {
@@ -119,12 +119,12 @@ func (g *Gossip) joinTargets(seeds []string) map[string]bool {
 var errClosed = errors.New("the peer closed the connection without responding; it may be shutting down, use a different cluster secret, or run another service on that port")
 
 // join tries to join the node at address. Failures are not logged if the node left gracefully.
-func (g *Gossip) join(address string, left bool) {
+func (g *Gossip) join(address string, leftGracefully bool) {
 	n, err := g.list.Join([]string{address})
 	switch {
 	case n > 0:
 		g.cfg.Logger.Debug("joined a gossip peer", "address", address)
-	case err == nil || left:
+	case err == nil || leftGracefully:
 	default:
 		if strings.HasSuffix(strings.TrimSpace(err.Error()), "EOF") {
 			err = errClosed

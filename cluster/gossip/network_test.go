@@ -86,24 +86,24 @@ type memoryAddr string
 func (a memoryAddr) Network() string { return "memory" }
 func (a memoryAddr) String() string  { return string(a) }
 
-func (p *memoryTransport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
-	host, _, err := net.SplitHostPort(p.address)
+func (m *memoryTransport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
+	host, _, err := net.SplitHostPort(m.address)
 	return net.ParseIP(host), 9002, err
 }
 
-func (p *memoryTransport) WriteTo(b []byte, to string) (time.Time, error) {
+func (m *memoryTransport) WriteTo(b []byte, to string) (time.Time, error) {
 	now := time.Now()
-	if dest, ok := p.net.route(p.address, to); ok {
+	if dest, ok := m.net.route(m.address, to); ok {
 		select {
-		case dest.packets <- &memberlist.Packet{Buf: append([]byte(nil), b...), From: memoryAddr(p.address), Timestamp: now}:
+		case dest.packets <- &memberlist.Packet{Buf: append([]byte(nil), b...), From: memoryAddr(m.address), Timestamp: now}:
 		default:
 		}
 	}
 	return now, nil
 }
 
-func (p *memoryTransport) PacketCh() <-chan *memberlist.Packet { return p.packets }
-func (p *memoryTransport) StreamCh() <-chan net.Conn           { return p.streams }
+func (m *memoryTransport) PacketCh() <-chan *memberlist.Packet { return m.packets }
+func (m *memoryTransport) StreamCh() <-chan net.Conn           { return m.streams }
 
 // pipe is one end of a stream.
 type pipe struct {
@@ -114,17 +114,17 @@ type pipe struct {
 func (p *pipe) RemoteAddr() net.Addr { return memoryAddr(p.to) }
 func (p *pipe) LocalAddr() net.Addr  { return memoryAddr(p.from) }
 
-func (p *memoryTransport) DialTimeout(to string, timeout time.Duration) (net.Conn, error) {
-	dest, ok := p.net.route(p.address, to)
-	if _, back := p.net.route(to, p.address); !ok || !back {
+func (m *memoryTransport) DialTimeout(to string, timeout time.Duration) (net.Conn, error) {
+	dest, ok := m.net.route(m.address, to)
+	if _, back := m.net.route(to, m.address); !ok || !back {
 		time.Sleep(timeout)
 		return nil, fmt.Errorf("dial %s: %w", to, errors.New("timeout"))
 	}
 	x, y := net.Pipe()
-	a, b := &pipe{x, p.address, to}, &pipe{y, to, p.address}
-	p.net.mu.Lock()
-	p.net.pipes[a] = true
-	p.net.mu.Unlock()
+	a, b := &pipe{x, m.address, to}, &pipe{y, to, m.address}
+	m.net.mu.Lock()
+	m.net.pipes[a] = true
+	m.net.mu.Unlock()
 	select {
 	case dest.streams <- b:
 		return a, nil
@@ -134,11 +134,11 @@ func (p *memoryTransport) DialTimeout(to string, timeout time.Duration) (net.Con
 }
 
 // Shutdown removes the transport from the network.
-func (p *memoryTransport) Shutdown() error {
-	p.net.mu.Lock()
-	defer p.net.mu.Unlock()
-	if p.net.at[p.address] == p {
-		delete(p.net.at, p.address)
+func (m *memoryTransport) Shutdown() error {
+	m.net.mu.Lock()
+	defer m.net.mu.Unlock()
+	if m.net.at[m.address] == m {
+		delete(m.net.at, m.address)
 	}
 	return nil
 }

@@ -91,7 +91,7 @@ func (l *streamLimiter) add(conn net.Conn) net.Conn {
 		victims = append(victims, l.evict(func(*stream) int { return 1 }))
 	}
 	l.mu.Unlock()
-	l.drop(victims)
+	l.closeStreams(victims)
 	return s
 }
 
@@ -121,8 +121,8 @@ func (l *streamLimiter) remove(s *stream) {
 
 // closeStreams closes streams that were evicted. l.mu must not be held, because Close waits for any
 // Read in progress.
-func (l *streamLimiter) drop(victims []*stream) {
-	for _, s := range victims {
+func (l *streamLimiter) closeStreams(streams []*stream) {
+	for _, s := range streams {
 		_ = s.Conn.Close() // the stream's reader reports the failure
 		l.onDrop(s.host)
 	}
@@ -151,7 +151,7 @@ func (l *streamLimiter) allow(host string, n int) bool {
 
 // isOversized reports whether the message on s exceeds maxStreamBytes, according to either its
 // header or the bytes received so far.
-func (s *stream) oversized() bool {
+func (s *stream) isOversized() bool {
 	return s.received > maxStreamBytes ||
 		s.header[0] == encryptedType && binary.BigEndian.Uint32(s.header[1:]) > maxStreamBytes-headerBytes
 }
@@ -159,7 +159,7 @@ func (s *stream) oversized() bool {
 // charge counts the data that s has received against the limits. It returns the streams that were
 // evicted as a result, which the caller must close. It returns an error if s itself was evicted or
 // closed, in which case the data must be discarded.
-func (l *streamLimiter) charge(s *stream, data []byte) (victims []*stream, err error) {
+func (l *streamLimiter) charge(s *stream, data []byte) (evicted []*stream, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if s.removed {
@@ -169,7 +169,7 @@ func (l *streamLimiter) charge(s *stream, data []byte) (victims []*stream, err e
 	copy(s.header[min(s.received, headerBytes):], data)
 	s.received += n
 	l.buffered += n
-	if s.oversized() {
+	if s.isOversized() {
 		l.remove(s)
 		return []*stream{s}, errStreamTooLarge
 	}
@@ -178,19 +178,19 @@ func (l *streamLimiter) charge(s *stream, data []byte) (victims []*stream, err e
 		return []*stream{s}, errStreamRate
 	}
 	for l.buffered > maxBufferedBytes {
-		victims = append(victims, l.evict(func(s *stream) int { return s.received }))
+		evicted = append(evicted, l.evict(func(s *stream) int { return s.received }))
 	}
 	if s.removed {
 		err = net.ErrClosed
 	}
-	return victims, err
+	return evicted, err
 }
 
 // Read implements net.Conn.
 func (s *stream) Read(p []byte) (int, error) {
 	n, err := s.Conn.Read(p[:min(len(p), maxRead)])
 	victims, limitErr := s.limiter.charge(s, p[:n])
-	s.limiter.drop(victims)
+	s.limiter.closeStreams(victims)
 	if limitErr != nil {
 		return 0, limitErr
 	}

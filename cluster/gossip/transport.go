@@ -48,14 +48,14 @@ func newLimitedTransport(inner memberlist.Transport, onDrop func(host string)) *
 		defer close(closed)
 		return inner.Shutdown()
 	})
-	go t.forward(closing, closed)
+	go t.forwardStreams(closing, closed)
 	return t
 }
 
 // forwardStreams passes incoming streams to memberlist until shutdown is complete. While shutdown
 // is in progress, it accepts and closes new streams, because the inner transport cannot shut down
 // while it is blocked delivering one.
-func (t *limitedTransport) forward(closing, closed <-chan struct{}) {
+func (t *limitedTransport) forwardStreams(closing, closed <-chan struct{}) {
 	for {
 		select {
 		case conn := <-t.Transport.StreamCh():

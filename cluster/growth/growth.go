@@ -155,19 +155,19 @@ func (r *Recorder) sample(ctx context.Context) error {
 }
 
 // storeDay stores d unless a record for that day exists, and deletes expired records.
-func (r *Recorder) storeDay(ctx context.Context, name string, d *Day) error {
+func (r *Recorder) storeDay(ctx context.Context, date string, d *Day) error {
 	text, err := json.Marshal(d)
 	if err != nil {
 		return err
 	}
-	change := []*metapb.DocumentChange{{Collection: collection, Name: name, Value: text, IfAbsent: true}}
+	change := []*metapb.DocumentChange{{Collection: collection, Name: date, Value: text, IfAbsent: true}}
 	there, _, err := documents.List(ctx, r.cfg.Metadata, collection, 0)
 	if err != nil {
 		return err
 	}
 	oldest := d.At.AddDate(0, 0, -retentionDays).Format(time.DateOnly)
 	for _, old := range there {
-		if old.Name == name {
+		if old.Name == date {
 			return nil
 		}
 		if old.Name <= oldest {
@@ -188,7 +188,7 @@ func (r *Recorder) Days(ctx context.Context) ([]Day, error) {
 // Rate returns the growth between two samples in bytes per day, and the time at which the cluster
 // will be full at that rate. The time is zero if the cluster is not growing or no estimate is
 // possible.
-func Rate(earlier, later *Day) (bytesPerDay int64, full time.Time) {
+func Rate(earlier, later *Day) (bytesPerDay int64, fullAt time.Time) {
 	days := later.At.Sub(earlier.At).Hours() / 24
 	if days <= 0 {
 		return 0, time.Time{}
@@ -207,9 +207,9 @@ func Rate(earlier, later *Day) (bytesPerDay int64, full time.Time) {
 
 // SplitLargest returns the n largest buckets and the combined usage of the rest. The buckets must
 // be sorted by size, largest first.
-func SplitLargest(all []Bucket, n int) (largest []Bucket, others Bucket) {
-	largest = all[:min(n, len(all))]
-	for _, b := range all[len(largest):] {
+func SplitLargest(buckets []Bucket, n int) (largest []Bucket, others Bucket) {
+	largest = buckets[:min(n, len(buckets))]
+	for _, b := range buckets[len(largest):] {
 		others.Objects, others.Versions, others.Bytes = others.Objects+b.Objects, others.Versions+b.Versions, others.Bytes+b.Bytes
 		others.UploadBytes += b.UploadBytes
 	}

@@ -19,7 +19,7 @@ const FileName = "keyring.json"
 // cannot be read is assumed to be on a failed drive, and is an error only if no other copy is
 // readable.
 func loadRecord(fsys vfs.FS, dirs []string) (newest *Record, raw []byte, err error) {
-	var unread []error
+	var readErrs []error
 	for _, dir := range dirs {
 		b, err := vfs.ReadFile(fsys, filepath.Join(dir, FileName), maxRecordSize+1)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -30,7 +30,7 @@ func loadRecord(fsys vfs.FS, dirs []string) (newest *Record, raw []byte, err err
 			r, err = parseRecord(b)
 		}
 		if err != nil {
-			unread = append(unread, fmt.Errorf("keyring: read %s in %s: %w", FileName, dir, err))
+			readErrs = append(readErrs, fmt.Errorf("keyring: read %s in %s: %w", FileName, dir, err))
 			continue
 		}
 		if newest == nil || r.Sequence > newest.Sequence {
@@ -38,7 +38,7 @@ func loadRecord(fsys vfs.FS, dirs []string) (newest *Record, raw []byte, err err
 		}
 	}
 	if newest == nil {
-		return nil, nil, errors.Join(unread...)
+		return nil, nil, errors.Join(readErrs...)
 	}
 	return newest, raw, nil
 }
@@ -49,7 +49,7 @@ const writeTimeout = 5 * time.Second
 
 // saveRecord writes the record to every directory that does not have it yet. If only some writes
 // fail, it returns their errors in dirErrs. If all fail, it returns err.
-func saveRecord(fsys vfs.FS, dirs []string, raw []byte) (failed []error, err error) {
+func saveRecord(fsys vfs.FS, dirs []string, raw []byte) (dirErrs []error, err error) {
 	type result struct {
 		dir string
 		err error
@@ -59,25 +59,25 @@ func saveRecord(fsys vfs.FS, dirs []string, raw []byte) (failed []error, err err
 		waiting[dir] = true
 		go func() { results <- result{dir, saveToDir(fsys, dir, raw)} }()
 	}
-	late := time.NewTimer(writeTimeout)
-	defer late.Stop()
+	timeout := time.NewTimer(writeTimeout)
+	defer timeout.Stop()
 	for len(waiting) > 0 {
 		select {
 		case r := <-results:
 			if delete(waiting, r.dir); r.err != nil {
-				failed = append(failed, r.err)
+				dirErrs = append(dirErrs, r.err)
 			}
-		case <-late.C:
+		case <-timeout.C:
 			for dir := range waiting {
-				failed = append(failed, fmt.Errorf("keyring: write %s in %s: timed out after %s", FileName, dir, writeTimeout))
+				dirErrs = append(dirErrs, fmt.Errorf("keyring: write %s in %s: timed out after %s", FileName, dir, writeTimeout))
 			}
 			clear(waiting)
 		}
 	}
-	if len(failed) > 0 && len(failed) == len(dirs) {
-		return nil, errors.Join(failed...)
+	if len(dirErrs) > 0 && len(dirErrs) == len(dirs) {
+		return nil, errors.Join(dirErrs...)
 	}
-	return failed, nil
+	return dirErrs, nil
 }
 
 func saveToDir(fsys vfs.FS, dir string, raw []byte) error {

@@ -64,14 +64,14 @@ type Keeper struct {
 
 	updateMu sync.Mutex // serializes changes to the record
 
-	mu       sync.Mutex // never held during disk I/O
-	saved    bool       // the record has been written to the data directories
-	record   *Record    // nil until a record is known
-	raw      []byte     // the encoded record
-	opened   unsealedKeys
-	trust    func(rpc.Trust, []secret.Cluster) error
-	metadata Metadata
-	peers    func(ctx context.Context) error
+	mu            sync.Mutex // never held during disk I/O
+	saved         bool       // the record has been written to the data directories
+	record        *Record    // nil until a record is known
+	raw           []byte     // the encoded record
+	keys          unsealedKeys
+	onTrustChange func(rpc.Trust, []secret.Cluster) error
+	metadata      Metadata
+	peerFetcher   func(ctx context.Context) error
 }
 
 // Open returns a Keeper with the record found in the data directories, if any. Use Root to check
@@ -85,7 +85,7 @@ func Open(cfg Config) (*Keeper, error) {
 	if k.record, k.raw, err = loadRecord(cfg.FS, cfg.Dirs); err != nil || k.record == nil {
 		return k, err
 	}
-	if k.opened, err = k.record.open(cfg.Secret); err != nil && !errors.Is(err, ErrSecretMismatch) {
+	if k.keys, err = k.record.open(cfg.Secret); err != nil && !errors.Is(err, ErrSecretMismatch) {
 		return nil, fmt.Errorf("keyring: open the root key in %s: %w", FileName, err)
 	}
 	return k, nil
@@ -95,7 +95,7 @@ func Open(cfg Config) (*Keeper, error) {
 func (k *Keeper) Root() secret.Cluster {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.opened.root
+	return k.keys.root
 }
 
 // SessionSecrets returns the secrets for client session tokens. The first is used to seal new
@@ -106,7 +106,7 @@ func (k *Keeper) SessionSecrets() []secret.Cluster {
 	if k.record == nil || k.hasStaleSecret() {
 		return []secret.Cluster{k.cfg.Secret}
 	}
-	return k.record.sessionSecrets(k.cfg.Secret, k.opened, k.cfg.Now())
+	return k.record.sessionSecrets(k.cfg.Secret, k.keys, k.cfg.Now())
 }
 
 // UnsealError returns the reason why the stored record cannot be unsealed. It returns nil if the
@@ -114,7 +114,7 @@ func (k *Keeper) SessionSecrets() []secret.Cluster {
 func (k *Keeper) UnsealError() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.record == nil || !k.opened.root.IsZero() {
+	if k.record == nil || !k.keys.root.IsZero() {
 		return nil
 	}
 	_, err := k.record.open(k.cfg.Secret)
@@ -134,7 +134,7 @@ func (k *Keeper) UseSecretAsRoot() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.record == nil {
-		k.opened.root = k.cfg.Secret
+		k.keys.root = k.cfg.Secret
 	}
 }
 
@@ -156,7 +156,7 @@ func (k *Keeper) GenerateRecord(cluster id.Cluster) ([]byte, error) {
 func (k *Keeper) Cluster() id.Cluster {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.record == nil || k.opened.root.IsZero() {
+	if k.record == nil || k.keys.root.IsZero() {
 		return id.Cluster{}
 	}
 	c, _ := id.Parse[id.Cluster](k.record.Cluster) // validated by parseRecord
@@ -167,7 +167,7 @@ func (k *Keeper) Cluster() id.Cluster {
 // key. If newCluster is set and there is no root key yet, it generates one.
 func (k *Keeper) EnsureRecord(cluster id.Cluster, newCluster bool) (secret.Cluster, error) {
 	k.mu.Lock()
-	root, record, raw := k.opened.root, k.record, k.raw
+	root, record, raw := k.keys.root, k.record, k.raw
 	k.mu.Unlock()
 	var err error
 	switch {
@@ -191,20 +191,20 @@ func (k *Keeper) EnsureRecord(cluster id.Cluster, newCluster bool) (secret.Clust
 
 // OnTrustChange registers a callback that receives the trusted secrets. The callback runs once
 // immediately, and again whenever the record changes.
-func (k *Keeper) OnTrustChange(trust func(rpc.Trust, []secret.Cluster) error) error {
+func (k *Keeper) OnTrustChange(callback func(rpc.Trust, []secret.Cluster) error) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.trust = trust
+	k.onTrustChange = callback
 	return k.notifyTrust()
 }
 
 // notifyTrust passes the currently trusted secrets to the OnTrustChange callback. k.mu must be
 // held.
 func (k *Keeper) notifyTrust() error {
-	if k.trust == nil || k.record == nil || k.hasStaleSecret() {
+	if k.onTrustChange == nil || k.record == nil || k.hasStaleSecret() {
 		return nil
 	}
-	return k.trust(k.record.trustedSecrets(k.cfg.Secret, k.opened))
+	return k.onTrustChange(k.record.trustedSecrets(k.cfg.Secret, k.keys))
 }
 
 // hasStaleSecret reports whether the record no longer accepts this node's secret. k.mu must be
@@ -227,7 +227,7 @@ func (k *Keeper) AdoptRecord(raw []byte) error {
 	k.updateMu.Lock()
 	defer k.updateMu.Unlock()
 	k.mu.Lock()
-	old, root, dirs, same := k.record, k.opened.root, k.cfg.Dirs, k.saved && bytes.Equal(raw, k.raw)
+	old, root, dirs, same := k.record, k.keys.root, k.cfg.Dirs, k.saved && bytes.Equal(raw, k.raw)
 	k.mu.Unlock()
 	if same || old != nil && old.Cluster == r.Cluster && !root.IsZero() && r.Sequence < old.Sequence {
 		return nil
@@ -251,7 +251,7 @@ func (k *Keeper) AdoptRecord(raw []byte) error {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.record, k.raw, k.opened, k.saved = r, slices.Clone(raw), o, true
+	k.record, k.raw, k.keys, k.saved = r, slices.Clone(raw), o, true
 	return k.notifyTrust()
 }
 

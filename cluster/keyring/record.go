@@ -107,37 +107,37 @@ type unsealedKeys struct {
 	dropped secret.Cluster // secret dropped by the last rotation; zero if its sessions were revoked
 }
 
-func (r *Record) open(s secret.Cluster) (o unsealedKeys, err error) {
+func (r *Record) open(s secret.Cluster) (keys unsealedKeys, err error) {
 	current := s
 	switch own := s.Fingerprint(); {
 	case own == r.Current.Secret:
-		o.root, err = s.Open(r.Current.Root, contextRoot+r.Cluster)
+		keys.root, err = s.Open(r.Current.Root, contextRoot+r.Cluster)
 	case r.Next != nil && own == r.Next.Secret:
-		o.root, err = s.Open(r.Next.Root, contextRoot+r.Cluster)
+		keys.root, err = s.Open(r.Next.Root, contextRoot+r.Cluster)
 		if err == nil {
-			o.former, err = s.Open(r.Next.Former, contextFormer+r.Cluster)
-			current = o.former
+			keys.former, err = s.Open(r.Next.Former, contextFormer+r.Cluster)
+			current = keys.former
 		}
 	default:
-		return o, fmt.Errorf("%w: its fingerprint is %s, but the cluster uses %s; set the correct secret with --cluster-secret-file or HOLDFAST_CLUSTER_SECRET", ErrSecretMismatch, own, r.formatFingerprints())
+		return keys, fmt.Errorf("%w: its fingerprint is %s, but the cluster uses %s; set the correct secret with --cluster-secret-file or HOLDFAST_CLUSTER_SECRET", ErrSecretMismatch, own, r.formatFingerprints())
 	}
 	if err == nil && len(r.Former) > 0 {
-		o.dropped, err = current.Open(r.Former, contextFormer+r.Cluster)
+		keys.dropped, err = current.Open(r.Former, contextFormer+r.Cluster)
 	}
-	return o, err
+	return keys, err
 }
 
 // sessionSecrets returns the secrets that are valid for session tokens. New tokens are sealed with
 // the first secret, because every node knows it.
-func (r *Record) sessionSecrets(s secret.Cluster, o unsealedKeys, now time.Time) (all []secret.Cluster) {
-	if !o.former.IsZero() {
-		all = append(all, o.former)
+func (r *Record) sessionSecrets(s secret.Cluster, keys unsealedKeys, now time.Time) (secrets []secret.Cluster) {
+	if !keys.former.IsZero() {
+		secrets = append(secrets, keys.former)
 	}
-	all = append(all, s)
-	if !o.dropped.IsZero() && now.Sub(r.Changed) < SessionLifetime {
-		all = append(all, o.dropped)
+	secrets = append(secrets, s)
+	if !keys.dropped.IsZero() && now.Sub(r.Changed) < SessionLifetime {
+		secrets = append(secrets, keys.dropped)
 	}
-	return all
+	return secrets
 }
 
 // formatFingerprints lists the fingerprints of the secrets that can unseal the record, for use in
@@ -207,7 +207,7 @@ func (r *Record) cancel() *Record {
 
 // trustedSecrets returns the RPC trust settings and the gossip secrets for a node that has secret
 // s. The first gossip secret is used for encryption.
-func (r *Record) trustedSecrets(s secret.Cluster, o unsealedKeys) (rpc.Trust, []secret.Cluster) {
+func (r *Record) trustedSecrets(s secret.Cluster, keys unsealedKeys) (rpc.Trust, []secret.Cluster) {
 	vouchers := func(all ...[]byte) (some [][]byte) {
 		for _, v := range all {
 			if len(v) > 0 {
@@ -220,9 +220,9 @@ func (r *Record) trustedSecrets(s secret.Cluster, o unsealedKeys) (rpc.Trust, []
 		return rpc.Trust{Own: []rpc.OwnSecret{{Secret: s, Vouchers: vouchers(r.Successor)}}}, []secret.Cluster{s}
 	}
 	current := rpc.OwnSecret{Secret: s, Vouchers: vouchers(r.Next.Introduce, r.Successor)}
-	if o.former.IsZero() {
+	if keys.former.IsZero() {
 		return rpc.Trust{Own: []rpc.OwnSecret{current}, Accepted: [][]byte{r.Next.Authority}}, []secret.Cluster{s}
 	}
-	current.Secret = o.former
-	return rpc.Trust{Own: []rpc.OwnSecret{current, {Secret: s, Vouchers: vouchers(r.Next.Successor)}}}, []secret.Cluster{o.former, s}
+	current.Secret = keys.former
+	return rpc.Trust{Own: []rpc.OwnSecret{current, {Secret: s, Vouchers: vouchers(r.Next.Successor)}}}, []secret.Cluster{keys.former, s}
 }

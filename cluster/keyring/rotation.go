@@ -64,14 +64,14 @@ func (k *Keeper) Attach(m Metadata) {
 func (k *Keeper) SetPeerFetcher(fetch func(ctx context.Context) error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.peers = fetch
+	k.peerFetcher = fetch
 }
 
 // fetchFromPeers fetches the record from other nodes if the local record shows a rotation in
 // progress.
 func (k *Keeper) fetchFromPeers(ctx context.Context) {
 	k.mu.Lock()
-	ask, changing := k.peers, k.record != nil && k.record.Next != nil
+	ask, changing := k.peerFetcher, k.record != nil && k.record.Next != nil
 	k.mu.Unlock()
 	if ask == nil || !changing {
 		return
@@ -171,7 +171,7 @@ func (k *Keeper) updateRecord(ctx context.Context, edit func(*Record, unsealedKe
 			return err
 		}
 		k.mu.Lock()
-		record, o := k.record, k.opened
+		record, o := k.record, k.keys
 		k.mu.Unlock()
 		next, err := edit(record, o)
 		if err != nil || next == nil {

@@ -17,34 +17,34 @@ import (
 const actionCost = 10
 
 // queryBucket runs q against bucket b in the scan's group.
-func (w *groupScan) queryBucket(ctx context.Context, b *bucket, q *metapb.Query) (*metapb.Answer, error) {
+func (g *groupScan) queryBucket(ctx context.Context, b *bucket, q *metapb.Query) (*metapb.Answer, error) {
 	q.Bucket = b.Id
-	return w.cfg.Metadata.Query(ctx, w.group, q)
+	return g.cfg.Metadata.Query(ctx, g.group, q)
 }
 
 // isOverdue reports whether the scan has been running for longer than one interval.
-func (w *groupScan) isOverdue() bool {
-	return w.cfg.Now().Sub(time.UnixMilli(w.cursor.BeganMs)) > w.cfg.Interval
+func (g *groupScan) isOverdue() bool {
+	return g.cfg.Now().Sub(time.UnixMilli(g.cursor.BeganMs)) > g.cfg.Interval
 }
 
-func (w *groupScan) countScanned(a *metapb.Answer) {
-	w.updateStats(func(s *Stats) { s.Scanned += int64(len(a.Entries)) })
+func (g *groupScan) countScanned(a *metapb.Answer) {
+	g.updateStats(func(s *Stats) { s.Scanned += int64(len(a.Entries)) })
 }
 
 // throttle is called after each page. It saves the scan's progress and sleeps as long as the rate
 // limit requires.
-func (w *groupScan) throttle(ctx context.Context, entries int) error {
-	if !w.isLeader(w.group) {
+func (g *groupScan) throttle(ctx context.Context, entries int) error {
+	if !g.isLeader(g.group) {
 		return errNotLeader
 	}
-	if err := w.saveCursor(ctx); err != nil {
+	if err := g.saveCursor(ctx); err != nil {
 		return err
 	}
 	weight := entries
-	if acted := int(w.commands.Swap(0)); !w.isOverdue() {
+	if acted := int(g.commands.Swap(0)); !g.isOverdue() {
 		weight += acted * actionCost
 	}
-	if wait.Sleep(ctx, time.Duration(weight)*time.Duration(w.cfg.concurrency)*time.Second/time.Duration(w.cfg.scanRate)) != nil {
+	if wait.Sleep(ctx, time.Duration(weight)*time.Duration(g.cfg.concurrency)*time.Second/time.Duration(g.cfg.scanRate)) != nil {
 		return ctx.Err()
 	}
 	return nil
@@ -54,48 +54,48 @@ func (w *groupScan) throttle(ctx context.Context, entries int) error {
 // success it adds delta to the stats. cmd.NowMs must be the time at which the rule was evaluated. A
 // command that is rejected because of a concurrent change or object lock is counted, but is not an
 // error.
-func (w *groupScan) applyAction(ctx context.Context, b *bucket, key string, cmd *metapb.Command, tally *Stats) (done bool, err error) {
-	if !w.isLeader(w.group) {
+func (g *groupScan) applyAction(ctx context.Context, b *bucket, key string, cmd *metapb.Command, delta *Stats) (deleted bool, err error) {
+	if !g.isLeader(g.group) {
 		return false, errNotLeader
 	}
-	if err := w.checkClock(time.UnixMilli(cmd.NowMs)); err != nil {
+	if err := g.checkClock(time.UnixMilli(cmd.NowMs)); err != nil {
 		return false, err
 	}
-	if err := w.checkBucketUnchanged(ctx, b); err != nil {
+	if err := g.checkBucketUnchanged(ctx, b); err != nil {
 		return false, err
 	}
-	if w.cfg.Audit.RejectsChanges() {
+	if g.cfg.Audit.RejectsChanges() {
 		return false, kind.New(kind.Unavailable, "lifecycle: the audit log cannot be written")
 	}
 	cmd.Bucket, cmd.Key = b.Id, key
-	w.commands.Add(1)
-	res, err := w.cfg.Metadata.Apply(ctx, w.group, cmd)
+	g.commands.Add(1)
+	res, err := g.cfg.Metadata.Apply(ctx, g.group, cmd)
 	switch k := kind.Of(err); {
 	case err == nil:
 		if cmd.GetDeleteVersion() != nil && !res.Found { // already deleted by another request
-			tally = &Stats{Changed: 1}
+			delta = &Stats{Changed: 1}
 		}
-		w.updateStats(func(s *Stats) { s.add(tally) })
-		if tally.Changed == 0 {
-			return true, w.auditAction(b, key, cmd)
+		g.updateStats(func(s *Stats) { s.add(delta) })
+		if delta.Changed == 0 {
+			return true, g.auditAction(b, key, cmd)
 		}
 		return true, nil
 	case ctx.Err() != nil || isTransient(err) || k == kind.NoSuchBucket:
 		return false, err
 	case k == kind.AccessDenied:
-		w.updateStats(func(s *Stats) { s.Locked++ })
+		g.updateStats(func(s *Stats) { s.Locked++ })
 	case k == kind.Conflict || k == kind.NoSuchUpload:
-		w.updateStats(func(s *Stats) { s.Changed++ })
+		g.updateStats(func(s *Stats) { s.Changed++ })
 	default:
-		w.updateStats(func(s *Stats) { s.Failed++ })
-		w.warnOnce(b, err)
+		g.updateStats(func(s *Stats) { s.Failed++ })
+		g.warnOnce(b, err)
 	}
 	return false, nil
 }
 
 // auditAction writes an audit log entry for cmd.
-func (w *groupScan) auditAction(b *bucket, key string, cmd *metapb.Command) error {
-	if !w.cfg.Audit.Enabled() {
+func (g *groupScan) auditAction(b *bucket, key string, cmd *metapb.Command) error {
+	if !g.cfg.Audit.Enabled() {
 		return nil
 	}
 	api := &audit.API{Name: "DeleteObject", Bucket: b.Name, Object: key}
@@ -107,17 +107,17 @@ func (w *groupScan) auditAction(b *bucket, key string, cmd *metapb.Command) erro
 	case b.Versioning == metapb.Versioning_ENABLED:
 		api.VersionID, api.DeleteMarker = hex.EncodeToString(del.MarkerId), true
 	}
-	return w.cfg.Audit.RecordChange(&audit.Entry{Trigger: audit.Internal, Changes: true, User: "lifecycle", API: api})
+	return g.cfg.Audit.RecordChange(&audit.Entry{Trigger: audit.Internal, Changes: true, User: "lifecycle", API: api})
 }
 
 // warnOnce logs a failed action. It logs at most one warning per bucket in each scan.
-func (w *groupScan) warnOnce(b *bucket, err error) {
-	w.mu.Lock()
-	alreadyWarned := w.warnedBucket == b.Name
-	w.warnedBucket = b.Name
-	w.mu.Unlock()
+func (g *groupScan) warnOnce(b *bucket, err error) {
+	g.mu.Lock()
+	alreadyWarned := g.warnedBucket == b.Name
+	g.warnedBucket = b.Name
+	g.mu.Unlock()
 	if !alreadyWarned {
-		w.cfg.Logger.Warn("cannot apply a lifecycle rule to an object; the next scan will retry", "bucket", b.Name, "group", w.group, "error", err)
+		g.cfg.Logger.Warn("cannot apply a lifecycle rule to an object; the next scan will retry", "bucket", b.Name, "group", g.group, "error", err)
 	}
 }
 

@@ -34,8 +34,8 @@ type cursor struct {
 }
 
 // intervalIndex returns the number of whole intervals between the Unix epoch and t.
-func intervalIndex(at time.Time, interval time.Duration) int64 {
-	return at.UnixNano() / int64(interval)
+func intervalIndex(t time.Time, interval time.Duration) int64 {
+	return t.UnixNano() / int64(interval)
 }
 
 // isDue reports whether a scan should start or continue now. A start time in the future, which an
@@ -48,24 +48,24 @@ func (c *cursor) isDue(now time.Time, interval time.Duration) bool {
 func cursorDocumentName(group uint32) string { return fmt.Sprintf("group-%05d", group) }
 
 // loadCursor reads the group's saved cursor. If it is missing or invalid, a new scan starts.
-func (w *groupScan) loadCursor(ctx context.Context) error {
-	w.cursor, w.saved, w.savedAt, w.revision = cursor{}, "", w.cfg.Now(), 0
-	all, _, err := documents.List(ctx, w.cfg.Metadata, collection, 0)
+func (g *groupScan) loadCursor(ctx context.Context) error {
+	g.cursor, g.saved, g.savedAt, g.revision = cursor{}, "", g.cfg.Now(), 0
+	all, _, err := documents.List(ctx, g.cfg.Metadata, collection, 0)
 	if err != nil {
 		return err
 	}
 	for _, d := range all {
-		if d.Name != cursorDocumentName(w.group) {
+		if d.Name != cursorDocumentName(g.group) {
 			continue
 		}
-		w.revision = d.Revision
+		g.revision = d.Revision
 		var at cursor
 		if json.Unmarshal(d.Value, &at) == nil && (at.Phase == phaseVersions || at.Phase == phaseUploads || at.Phase == phaseDone) {
-			w.cursor = at
+			g.cursor = at
 		}
-		w.saved = w.cursor.encode()
+		g.saved = g.cursor.encode()
 	}
-	w.resumed = true
+	g.resumed = true
 	return nil
 }
 
@@ -76,22 +76,22 @@ func (c cursor) encode() string {
 
 // saveCursor stores the cursor if it has changed, at most once per saveInterval. It returns
 // errNotLeader on a conflict, which means that another leader has saved its own cursor.
-func (w *groupScan) saveCursor(ctx context.Context) error {
-	now := w.cfg.Now()
-	text := w.cursor.encode()
-	if since := now.Sub(w.savedAt); text == w.saved || since >= 0 && since < w.cfg.saveInterval {
+func (g *groupScan) saveCursor(ctx context.Context) error {
+	now := g.cfg.Now()
+	text := g.cursor.encode()
+	if since := now.Sub(g.savedAt); text == g.saved || since >= 0 && since < g.cfg.saveInterval {
 		return nil
 	}
-	w.savedAt = now // also rate-limits attempts while the system group is unavailable
-	change := &metapb.DocumentChange{Collection: collection, Name: cursorDocumentName(w.group), Value: []byte(text), IfRevision: w.revision, IfAbsent: w.revision == 0}
-	revision, err := documents.ApplyChanges(ctx, w.cfg.Metadata, change)
+	g.savedAt = now // also rate-limits attempts while the system group is unavailable
+	change := &metapb.DocumentChange{Collection: collection, Name: cursorDocumentName(g.group), Value: []byte(text), IfRevision: g.revision, IfAbsent: g.revision == 0}
+	revision, err := documents.ApplyChanges(ctx, g.cfg.Metadata, change)
 	switch {
 	case kind.Is(err, kind.Conflict) || kind.Is(err, kind.Exists):
 		return errNotLeader
 	case err != nil:
-		w.cfg.Logger.Debug("cannot save lifecycle scan progress", "group", w.group, "error", err)
+		g.cfg.Logger.Debug("cannot save lifecycle scan progress", "group", g.group, "error", err)
 		return ctx.Err()
 	}
-	w.saved, w.revision = text, revision
+	g.saved, g.revision = text, revision
 	return nil
 }

@@ -24,12 +24,12 @@ const catchUpWorkers = 8
 
 // processKeys applies the rules to the pending versions of each key, and stops at the first error.
 // If truncated is set, the last key may have more versions on the next page.
-func (w *groupScan) processKeys(ctx context.Context, keys []*keyScan, more bool) error {
+func (g *groupScan) processKeys(ctx context.Context, keys []*keyScan, truncated bool) error {
 	var (
 		mu     sync.Mutex
 		next   int
 		failed error
-		all    sync.WaitGroup
+		wg     sync.WaitGroup
 	)
 	nextKey := func(err error) *keyScan { // returns nil when finished or after an error
 		mu.Lock()
@@ -44,24 +44,24 @@ func (w *groupScan) processKeys(ctx context.Context, keys []*keyScan, more bool)
 		return keys[next-1]
 	}
 	workers := 1
-	if w.isOverdue() {
+	if g.isOverdue() {
 		workers = catchUpWorkers
 	}
 	for range workers {
-		all.Go(func() {
+		wg.Go(func() {
 			for k := nextKey(nil); k != nil; {
-				k = nextKey(k.processPending(ctx, more && k == keys[len(keys)-1]))
+				k = nextKey(k.processPending(ctx, truncated && k == keys[len(keys)-1]))
 			}
 		})
 	}
-	all.Wait()
+	wg.Wait()
 	return failed
 }
 
 // keyScan holds the scan state of one key. It is not safe for concurrent use.
 type keyScan struct {
 	*groupScan
-	b               *bucket
+	bucket          *bucket
 	key             string
 	pending         []*metapb.Entry // versions not yet evaluated, newest first
 	latestMarker    *metapb.Entry   // current delete marker, evaluated after the key's last version
@@ -71,14 +71,14 @@ type keyScan struct {
 
 // processPending evaluates the pending versions. After the key's last version, it also evaluates
 // the current delete marker if no other version remains.
-func (k *keyScan) processPending(ctx context.Context, more bool) error {
+func (k *keyScan) processPending(ctx context.Context, truncated bool) error {
 	for _, e := range k.pending {
 		if err := k.processVersion(ctx, e); err != nil {
 			return err
 		}
 	}
 	k.pending = nil
-	if more || k.latestMarker == nil || k.newerNoncurrent > 0 {
+	if truncated || k.latestMarker == nil || k.newerNoncurrent > 0 {
 		return nil
 	}
 	v := versionFromEntry(k.latestMarker)
@@ -118,18 +118,18 @@ func versionFromEntry(e *metapb.Entry) lifecycle.Version {
 
 // applyRules performs the action that is due for a version, if any, and reports whether the version
 // was deleted.
-func (k *keyScan) applyRules(ctx context.Context, e *metapb.Entry, v *lifecycle.Version) (gone bool, err error) {
+func (k *keyScan) applyRules(ctx context.Context, e *metapb.Entry, v *lifecycle.Version) (deleted bool, err error) {
 	now := k.cfg.Now()
-	d := k.b.rules.Evaluate(v, k.cfg.Day)
+	d := k.bucket.rules.Evaluate(v, k.cfg.Day)
 	if !d.IsDue(now) {
 		return false, nil
 	}
 	// keep the version until it has been replicated
-	if e.Details.GetReplication() == replication.Pending && k.b.isReplicated(v) {
+	if e.Details.GetReplication() == replication.Pending && k.bucket.isReplicated(v) {
 		return false, nil
 	}
 	c := e.Current
-	del, needs := &metapb.DeleteVersion{Versioning: k.b.Versioning}, uint32(0)
+	del, needs := &metapb.DeleteVersion{Versioning: k.bucket.Versioning}, uint32(0)
 	var done *int64
 	tally := &Stats{}
 	switch d.Action {
@@ -141,7 +141,7 @@ func (k *keyScan) applyRules(ctx context.Context, e *metapb.Entry, v *lifecycle.
 		del.MarkerId, del.Condition = marker[:], &metapb.Condition{IfVersion: c.VersionId}
 		if k.cfg.Level() >= release.Replication {
 			del.Replication, needs = replication.Expired, uint32(release.Replication)
-			if k.b.Versioning == metapb.Versioning_ENABLED {
+			if k.bucket.Versioning == metapb.Versioning_ENABLED {
 				del.Order = metapb.Order_AFTER
 			}
 		}
@@ -159,13 +159,13 @@ func (k *keyScan) applyRules(ctx context.Context, e *metapb.Entry, v *lifecycle.
 		k.updateStats(func(s *Stats) { s.Locked++ })
 		return false, nil
 	}
-	if k.b.filtersByTag {
+	if k.bucket.filtersByTag {
 		del.IfTags = proto.String(e.Details.GetTags())
 	}
 	*done = 1
 	cmd := &metapb.Command{NowMs: now.UnixMilli(), Needs: needs, Op: &metapb.Command_DeleteVersion{DeleteVersion: del}}
-	outbox.Attach(cmd, k.b.expirationEvents(e.Key))
-	return k.applyAction(ctx, k.b, e.Key, cmd, tally)
+	outbox.Attach(cmd, k.bucket.expirationEvents(e.Key))
+	return k.applyAction(ctx, k.bucket, e.Key, cmd, tally)
 }
 
 // isReplicated reports whether an enabled replication rule covers v. Without this check, a version

@@ -14,9 +14,9 @@ import (
 // slowMetadata adds latency to every commit.
 type slowMetadata struct{ shardmove.Metadata }
 
-func (d slowMetadata) Apply(ctx context.Context, group uint32, c *metapb.Command) (*metapb.Result, error) {
+func (m slowMetadata) Apply(ctx context.Context, group uint32, c *metapb.Command) (*metapb.Result, error) {
 	time.Sleep(5 * time.Millisecond)
-	return d.Metadata.Apply(ctx, group, c)
+	return m.Metadata.Apply(ctx, group, c)
 }
 
 // TestOverdueScanCatchesUp checks that an overdue scan speeds up. Otherwise a bucket with a high

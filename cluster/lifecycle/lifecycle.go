@@ -47,20 +47,20 @@ func (r *Runner) Stats() Stats {
 	return r.stats
 }
 
-func (r *Runner) updateStats(f func(s *Stats)) {
+func (r *Runner) updateStats(update func(s *Stats)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	f(&r.stats)
+	update(&r.stats)
 }
 
 // Run applies lifecycle rules until ctx is done.
 func (r *Runner) Run(ctx context.Context) {
-	var all sync.WaitGroup
-	defer all.Wait()
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	for {
 		for g := meta.SystemGroup + 1; g <= r.cfg.Metadata.Groups(); g++ {
 			if r.isLeader(g) && r.claimGroup(g) {
-				all.Go(func() {
+				wg.Go(func() {
 					defer r.releaseGroup(g)
 					r.runGroup(ctx, g)
 				})
@@ -121,25 +121,25 @@ func (r *Runner) runGroup(ctx context.Context, group uint32) {
 }
 
 // scanIfDue starts or resumes the group's scan if one is due, after waiting for a free slot.
-func (w *groupScan) scanIfDue(ctx context.Context) error {
-	if !w.isLeader(w.group) {
+func (g *groupScan) scanIfDue(ctx context.Context) error {
+	if !g.isLeader(g.group) {
 		return errNotLeader
 	}
-	if !w.resumed {
-		if err := w.loadCursor(ctx); err != nil {
+	if !g.resumed {
+		if err := g.loadCursor(ctx); err != nil {
 			return err
 		}
 	}
-	if !w.cursor.isDue(w.cfg.Now(), w.cfg.Interval) {
-		return w.saveCursor(ctx)
+	if !g.cursor.isDue(g.cfg.Now(), g.cfg.Interval) {
+		return g.saveCursor(ctx)
 	}
 	select {
-	case w.slots <- struct{}{}:
-		defer func() { <-w.slots }()
+	case g.slots <- struct{}{}:
+		defer func() { <-g.slots }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	return w.scanBuckets(ctx)
+	return g.scanBuckets(ctx)
 }
 
 // isTransient reports whether err is a temporary failure that is worth retrying.

@@ -47,65 +47,65 @@ func newFixture(t *testing.T, state metapb.Versioning, rule string) *fixture {
 }
 
 // Apply implements shardmove.Metadata.
-func (w *fixture) Apply(ctx context.Context, group uint32, c *metapb.Command) (*metapb.Result, error) {
-	if f := w.before; f != nil && c.GetDeleteVersion() != nil {
-		w.before = nil
+func (fi *fixture) Apply(ctx context.Context, group uint32, c *metapb.Command) (*metapb.Result, error) {
+	if f := fi.before; f != nil && c.GetDeleteVersion() != nil {
+		fi.before = nil
 		f()
 	}
-	return w.groups.Apply(ctx, group, c)
+	return fi.groups.Apply(ctx, group, c)
 }
 
 // Ask implements shardmove.Metadata.
-func (w *fixture) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
-	if w.onQuery != nil {
-		w.onQuery(q)
+func (fi *fixture) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
+	if fi.onQuery != nil {
+		fi.onQuery(q)
 	}
-	return w.groups.Query(ctx, group, q)
+	return fi.groups.Query(ctx, group, q)
 }
 
-func (w *fixture) apply(group uint32, c *metapb.Command) {
-	w.t.Helper()
-	if _, err := w.groups.Apply(w.t.Context(), group, c); err != nil {
-		w.t.Fatal(err)
+func (fi *fixture) apply(group uint32, c *metapb.Command) {
+	fi.t.Helper()
+	if _, err := fi.groups.Apply(fi.t.Context(), group, c); err != nil {
+		fi.t.Fatal(err)
 	}
 }
 
 // put creates a version with the given age. If hold is set, the version is under a legal hold.
-func (w *fixture) put(state metapb.Versioning, key, version string, age time.Duration, hold bool) {
-	w.t.Helper()
-	w.apply(oneGroup, &metapb.Command{NowMs: w.now.Add(-age).UnixMilli(), Bucket: padID("b"), Key: key, Op: &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{
+func (fi *fixture) put(state metapb.Versioning, key, version string, age time.Duration, hold bool) {
+	fi.t.Helper()
+	fi.apply(oneGroup, &metapb.Command{NowMs: fi.now.Add(-age).UnixMilli(), Bucket: padID("b"), Key: key, Op: &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{
 		Versioning: state, Manifest: &metapb.Manifest{VersionId: padID(version), Etag: "e", LegalHold: hold}}}})
 }
 
 // putDeleteMarker adds a delete marker as the current version of key.
-func (w *fixture) putDeleteMarker(key, marker string, age time.Duration) {
-	w.t.Helper()
-	w.apply(oneGroup, &metapb.Command{NowMs: w.now.Add(-age).UnixMilli(), Bucket: padID("b"), Key: key, Op: &metapb.Command_DeleteVersion{DeleteVersion: &metapb.DeleteVersion{
+func (fi *fixture) putDeleteMarker(key, marker string, age time.Duration) {
+	fi.t.Helper()
+	fi.apply(oneGroup, &metapb.Command{NowMs: fi.now.Add(-age).UnixMilli(), Bucket: padID("b"), Key: key, Op: &metapb.Command_DeleteVersion{DeleteVersion: &metapb.DeleteVersion{
 		Versioning: metapb.Versioning_ENABLED, MarkerId: padID(marker)}}})
 }
 
-func (w *fixture) runner(change func(*Config)) *Runner {
-	w.t.Helper()
-	cfg := Config{Metadata: w, Interval: day, Day: day, pageSize: 2, scanRate: 1e9, saveInterval: time.Nanosecond, Now: func() time.Time {
-		w.now = w.now.Add(time.Microsecond)
-		return w.now
+func (fi *fixture) runner(change func(*Config)) *Runner {
+	fi.t.Helper()
+	cfg := Config{Metadata: fi, Interval: day, Day: day, pageSize: 2, scanRate: 1e9, saveInterval: time.Nanosecond, Now: func() time.Time {
+		fi.now = fi.now.Add(time.Microsecond)
+		return fi.now
 	}}
 	if change != nil {
 		change(&cfg)
 	}
 	r, err := New(cfg)
 	if err != nil {
-		w.t.Fatal(err)
+		fi.t.Fatal(err)
 	}
 	return r
 }
 
 // scanOnce runs one scan with a new Runner, as a new leader would.
-func (w *fixture) scanOnce() Stats {
-	w.t.Helper()
-	r := w.runner(nil)
-	if err := (&groupScan{Runner: r, group: oneGroup}).scanIfDue(w.t.Context()); err != nil {
-		w.t.Fatal(err)
+func (fi *fixture) scanOnce() Stats {
+	fi.t.Helper()
+	r := fi.runner(nil)
+	if err := (&groupScan{Runner: r, group: oneGroup}).scanIfDue(fi.t.Context()); err != nil {
+		fi.t.Fatal(err)
 	}
 	s := r.Stats()
 	s.LastWalk = time.Time{}
@@ -113,11 +113,11 @@ func (w *fixture) scanOnce() Stats {
 }
 
 // remainingVersions lists the bucket's versions as KEY/VERSION, with "-" for a delete marker.
-func (w *fixture) remainingVersions() string {
-	w.t.Helper()
-	a, err := w.Query(w.t.Context(), oneGroup, &metapb.Query{Bucket: padID("b"), Op: &metapb.Query_ListVersions{ListVersions: &metapb.ListVersions{Limit: 100}}})
+func (fi *fixture) remainingVersions() string {
+	fi.t.Helper()
+	a, err := fi.Query(fi.t.Context(), oneGroup, &metapb.Query{Bucket: padID("b"), Op: &metapb.Query_ListVersions{ListVersions: &metapb.ListVersions{Limit: 100}}})
 	if err != nil {
-		w.t.Fatal(err)
+		fi.t.Fatal(err)
 	}
 	var all []string
 	for _, e := range a.Entries {
@@ -130,13 +130,13 @@ func (w *fixture) remainingVersions() string {
 	return strings.Join(all, " ")
 }
 
-func (w *fixture) checkResult(got Stats, want Stats, left string) {
-	w.t.Helper()
+func (fi *fixture) checkResult(got Stats, want Stats, left string) {
+	fi.t.Helper()
 	if got != want {
-		w.t.Errorf("%+v, want %+v", got, want)
+		fi.t.Errorf("%+v, want %+v", got, want)
 	}
-	if got := w.remainingVersions(); got != left {
-		w.t.Errorf("remaining versions = %q, want %q", got, left)
+	if got := fi.remainingVersions(); got != left {
+		fi.t.Errorf("remaining versions = %q, want %q", got, left)
 	}
 }
 

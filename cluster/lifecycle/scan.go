@@ -69,100 +69,100 @@ type bucket struct {
 }
 
 // scanBuckets scans all remaining buckets, and then marks the scan as complete.
-func (w *groupScan) scanBuckets(ctx context.Context) error {
-	if w.cursor.Done || w.cursor.BeganMs == 0 {
-		w.cursor, w.warnedBucket = cursor{BeganMs: w.cfg.Now().UnixMilli()}, ""
+func (g *groupScan) scanBuckets(ctx context.Context) error {
+	if g.cursor.Done || g.cursor.BeganMs == 0 {
+		g.cursor, g.warnedBucket = cursor{BeganMs: g.cfg.Now().UnixMilli()}, ""
 	}
-	w.upcoming = nil
+	g.upcoming = nil
 	for {
-		b, err := w.nextBucket(ctx)
+		b, err := g.nextBucket(ctx)
 		if err != nil {
 			return err
 		}
 		if b == nil {
 			break
 		}
-		if err := w.scanBucket(ctx, b); err != nil {
+		if err := g.scanBucket(ctx, b); err != nil {
 			return err
 		}
 	}
-	w.cursor = cursor{BeganMs: w.cursor.BeganMs, Done: true}
-	w.updateStats(func(s *Stats) { s.Walks, s.LastWalk = s.Walks+1, w.cfg.Now() })
-	return w.saveCursor(ctx)
+	g.cursor = cursor{BeganMs: g.cursor.BeganMs, Done: true}
+	g.updateStats(func(s *Stats) { s.Walks, s.LastWalk = s.Walks+1, g.cfg.Now() })
+	return g.saveCursor(ctx)
 }
 
 // nextBucket returns the unfinished bucket at the cursor, or else the next bucket with rules. It
 // returns nil when no buckets remain.
-func (w *groupScan) nextBucket(ctx context.Context) (*bucket, error) {
-	if w.cursor.Phase != phaseDone {
-		b, err := w.loadBucket(ctx, w.cursor.Bucket)
+func (g *groupScan) nextBucket(ctx context.Context) (*bucket, error) {
+	if g.cursor.Phase != phaseDone {
+		b, err := g.loadBucket(ctx, g.cursor.Bucket)
 		if err != nil {
 			return nil, err
 		}
 		if b != nil {
-			if string(b.Id) != string(w.cursor.ID) { // the bucket was deleted and recreated
-				w.startBucket(b)
+			if string(b.Id) != string(g.cursor.ID) { // the bucket was deleted and recreated
+				g.startBucket(b)
 			}
 			return b, nil
 		}
-		w.finishBucket(w.cursor.Bucket)
+		g.finishBucket(g.cursor.Bucket)
 	}
 	for {
-		for len(w.upcoming) > 0 {
-			known := w.upcoming[0]
-			w.upcoming = w.upcoming[1:]
-			if w.isRuleless(known) {
-				w.finishBucket(known.Name)
+		for len(g.upcoming) > 0 {
+			known := g.upcoming[0]
+			g.upcoming = g.upcoming[1:]
+			if g.isRuleless(known) {
+				g.finishBucket(known.Name)
 				continue
 			}
-			b, err := w.loadBucket(ctx, known.Name)
+			b, err := g.loadBucket(ctx, known.Name)
 			switch {
 			case err != nil:
 				return nil, err
 			case b != nil:
-				w.startBucket(b)
+				g.startBucket(b)
 				return b, nil
 			}
-			w.finishBucket(known.Name)
+			g.finishBucket(known.Name)
 		}
-		a, err := w.cfg.Metadata.Query(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_ListBuckets{
-			ListBuckets: &metapb.ListBuckets{After: w.cursor.Bucket, Limit: bucketPageSize}}})
+		a, err := g.cfg.Metadata.Query(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_ListBuckets{
+			ListBuckets: &metapb.ListBuckets{After: g.cursor.Bucket, Limit: bucketPageSize}}})
 		if err != nil {
 			return nil, err
 		}
 		if len(a.Buckets) == 0 {
 			return nil, nil
 		}
-		w.upcoming = a.Buckets
+		g.upcoming = a.Buckets
 	}
 }
 
 // startBucket moves the cursor to the start of b.
-func (w *groupScan) startBucket(b *bucket) {
-	w.cursor = cursor{BeganMs: w.cursor.BeganMs, Bucket: b.Name, ID: b.Id, Phase: phaseVersions}
+func (g *groupScan) startBucket(b *bucket) {
+	g.cursor = cursor{BeganMs: g.cursor.BeganMs, Bucket: b.Name, ID: b.Id, Phase: phaseVersions}
 }
 
-func (w *groupScan) finishBucket(name string) {
-	w.cursor = cursor{BeganMs: w.cursor.BeganMs, Bucket: name}
+func (g *groupScan) finishBucket(name string) {
+	g.cursor = cursor{BeganMs: g.cursor.BeganMs, Bucket: name}
 }
 
 // scanBucket scans the rest of a bucket. It returns early if the bucket's settings change, so that
 // nextBucket reloads them.
-func (w *groupScan) scanBucket(ctx context.Context, b *bucket) error {
-	for w.cursor.Phase != phaseDone {
+func (g *groupScan) scanBucket(ctx context.Context, b *bucket) error {
+	for g.cursor.Phase != phaseDone {
 		var err error
-		if w.cursor.Phase == phaseVersions {
-			err = w.scanVersions(ctx, b)
+		if g.cursor.Phase == phaseVersions {
+			err = g.scanVersions(ctx, b)
 		} else {
-			err = w.scanUploads(ctx, b)
+			err = g.scanUploads(ctx, b)
 		}
 		switch {
 		case err != nil:
-			return w.handleScanError(ctx, b, err)
-		case w.cursor.Phase == phaseVersions:
-			w.cursor.Phase, w.cursor.Key = phaseUploads, ""
+			return g.handleScanError(ctx, b, err)
+		case g.cursor.Phase == phaseVersions:
+			g.cursor.Phase, g.cursor.Key = phaseUploads, ""
 		default:
-			w.finishBucket(b.Name)
+			g.finishBucket(b.Name)
 		}
 	}
 	return nil
@@ -171,33 +171,33 @@ func (w *groupScan) scanBucket(ctx context.Context, b *bucket) error {
 // handleScanError decides how to continue after an error in a bucket's scan. It returns the error
 // if the scan should be retried from the cursor. After repeated non-transient failures it skips the
 // bucket, so that one unreadable bucket cannot block the others.
-func (w *groupScan) handleScanError(ctx context.Context, b *bucket, err error) error {
+func (g *groupScan) handleScanError(ctx context.Context, b *bucket, err error) error {
 	switch {
 	case errors.Is(err, errBucketChanged):
 		return nil
 	case kind.Is(err, kind.NoSuchBucket):
-		w.finishBucket(b.Name)
+		g.finishBucket(b.Name)
 		return nil
 	case ctx.Err() != nil || errors.Is(err, errNotLeader) || isTransient(err):
 		return err
 	}
-	if at := w.cursor.encode(); at != w.failedCursor {
-		w.failures, w.failedCursor = 0, at
+	if at := g.cursor.encode(); at != g.failedCursor {
+		g.failures, g.failedCursor = 0, at
 	}
-	if w.failures++; w.failures < maxBucketAttempts {
+	if g.failures++; g.failures < maxBucketAttempts {
 		return err
 	}
-	w.updateStats(func(s *Stats) { s.Failed++ })
-	w.cfg.Logger.Warn("cannot finish applying lifecycle rules to a bucket; the next scan will retry", "bucket", b.Name, "group", w.group, "error", err)
-	w.finishBucket(b.Name)
+	g.updateStats(func(s *Stats) { s.Failed++ })
+	g.cfg.Logger.Warn("cannot finish applying lifecycle rules to a bucket; the next scan will retry", "bucket", b.Name, "group", g.group, "error", err)
+	g.finishBucket(b.Name)
 	return nil
 }
 
 // loadBucket reads a bucket and parses its rules. It returns nil if the bucket does not exist or
 // has no rule that deletes anything.
-func (w *groupScan) loadBucket(ctx context.Context, name string) (*bucket, error) {
-	now := w.cfg.Now()
-	rec, err := w.fetchBucketRecord(ctx, name)
+func (g *groupScan) loadBucket(ctx context.Context, name string) (*bucket, error) {
+	now := g.cfg.Now()
+	rec, err := g.fetchBucketRecord(ctx, name)
 	if err != nil || rec == nil {
 		return nil, err
 	}
@@ -205,13 +205,13 @@ func (w *groupScan) loadBucket(ctx context.Context, name string) (*bucket, error
 	if doc := rec.Documents[rulesDocument]; len(doc) > 0 {
 		// A parse error is unexpected, because rules are validated before they are stored.
 		if rules, err = lifecycle.Parse(string(doc)); err != nil {
-			w.updateStats(func(s *Stats) { s.Failed++ })
-			w.cfg.Logger.Warn("ignoring a bucket's unreadable lifecycle rules; set them again", "bucket", name, "error", err)
+			g.updateStats(func(s *Stats) { s.Failed++ })
+			g.cfg.Logger.Warn("ignoring a bucket's unreadable lifecycle rules; set them again", "bucket", name, "error", err)
 			return nil, nil
 		}
 	}
 	if rules == nil || !rules.HasActiveRules() {
-		w.markRuleless(rec)
+		g.markRuleless(rec)
 		return nil, nil
 	}
 	byTags := slices.ContainsFunc(rules.Rules, func(r lifecycle.Rule) bool { return r.Enabled && len(r.Filter.Tags) > 0 })
@@ -226,7 +226,7 @@ func (w *groupScan) loadBucket(ctx context.Context, name string) (*bucket, error
 	}
 	if doc := rec.Documents[eventsDocument]; len(doc) > 0 {
 		if b.events, err = notification.Parse(string(doc)); err != nil {
-			w.cfg.Logger.Warn("cannot parse a bucket's notification configuration, so expirations send no events; set it again", "bucket", name, "error", err)
+			g.cfg.Logger.Warn("cannot parse a bucket's notification configuration, so expirations send no events; set it again", "bucket", name, "error", err)
 		}
 	}
 	return b, nil
@@ -234,8 +234,8 @@ func (w *groupScan) loadBucket(ctx context.Context, name string) (*bucket, error
 
 // fetchBucketRecord returns a bucket's record, or nil if the bucket does not exist or is being
 // deleted.
-func (w *groupScan) fetchBucketRecord(ctx context.Context, name string) (*metapb.Bucket, error) {
-	a, err := w.cfg.Metadata.Query(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetBucket_{GetBucket_: &metapb.GetBucket{Name: name}}})
+func (g *groupScan) fetchBucketRecord(ctx context.Context, name string) (*metapb.Bucket, error) {
+	a, err := g.cfg.Metadata.Query(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetBucket_{GetBucket_: &metapb.GetBucket{Name: name}}})
 	switch {
 	case kind.Is(err, kind.NoSuchBucket):
 		return nil, nil
@@ -249,14 +249,14 @@ func (w *groupScan) fetchBucketRecord(ctx context.Context, name string) (*metapb
 
 // checkBucketUnchanged returns errBucketChanged if the bucket's record has changed since it was
 // loaded.
-func (w *groupScan) checkBucketUnchanged(ctx context.Context, b *bucket) error {
+func (g *groupScan) checkBucketUnchanged(ctx context.Context, b *bucket) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	now := w.cfg.Now()
+	now := g.cfg.Now()
 	if age := now.Sub(b.fetchedAt); age >= 0 && age < maxBucketAge {
 		return nil
 	}
-	rec, err := w.fetchBucketRecord(ctx, b.Name)
+	rec, err := g.fetchBucketRecord(ctx, b.Name)
 	switch {
 	case err != nil:
 		return err

@@ -9,45 +9,45 @@ import (
 )
 
 // scanUploads processes the bucket's incomplete uploads in this group, starting after the cursor.
-func (w *groupScan) scanUploads(ctx context.Context, b *bucket) error {
+func (g *groupScan) scanUploads(ctx context.Context, b *bucket) error {
 	prefix, any := commonRulePrefix(b.rules, func(r *lifecycle.Rule) bool { return r.AbortDays > 0 })
 	if !any {
 		return nil
 	}
-	key := w.cursor.Key
-	q := &metapb.ListUploads{Prefix: prefix, KeyAfter: key, Limit: uint32(w.cfg.pageSize)}
+	key := g.cursor.Key
+	q := &metapb.ListUploads{Prefix: prefix, KeyAfter: key, Limit: uint32(g.cfg.pageSize)}
 	for {
-		a, err := w.queryBucket(ctx, b, &metapb.Query{Op: &metapb.Query_ListUploads{ListUploads: q}})
+		a, err := g.queryBucket(ctx, b, &metapb.Query{Op: &metapb.Query_ListUploads{ListUploads: q}})
 		if err != nil {
 			return err
 		}
 		for _, e := range a.Entries {
 			if e.Key != key { // all uploads of the previous key are done
-				w.cursor.Key, key = key, e.Key
+				g.cursor.Key, key = key, e.Key
 			}
-			if err := w.abortIfExpired(ctx, b, e); err != nil {
+			if err := g.abortIfExpired(ctx, b, e); err != nil {
 				return err
 			}
 		}
-		w.countScanned(a)
+		g.countScanned(a)
 		if !a.Truncated || len(a.Entries) == 0 {
 			return nil
 		}
 		last := a.Entries[len(a.Entries)-1]
 		q.KeyAfter, q.UploadAfter = last.Key, last.Upload.GetUploadId()
-		if err := w.throttle(ctx, len(a.Entries)); err != nil {
+		if err := g.throttle(ctx, len(a.Entries)); err != nil {
 			return err
 		}
 	}
 }
 
-func (w *groupScan) abortIfExpired(ctx context.Context, b *bucket, e *metapb.Entry) error {
+func (g *groupScan) abortIfExpired(ctx context.Context, b *bucket, e *metapb.Entry) error {
 	began := time.UnixMilli(e.Upload.GetInitiatedMs())
-	now := w.cfg.Now()
-	if !b.rules.EvaluateUpload(e.Key, began, w.cfg.Day).IsDue(now) {
+	now := g.cfg.Now()
+	if !b.rules.EvaluateUpload(e.Key, began, g.cfg.Day).IsDue(now) {
 		return nil
 	}
-	_, err := w.applyAction(ctx, b, e.Key, &metapb.Command{NowMs: now.UnixMilli(),
+	_, err := g.applyAction(ctx, b, e.Key, &metapb.Command{NowMs: now.UnixMilli(),
 		Op: &metapb.Command_AbortUpload{AbortUpload: &metapb.AbortUpload{UploadId: e.Upload.GetUploadId()}}}, &Stats{Aborted: 1})
 	return err
 }

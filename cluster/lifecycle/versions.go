@@ -9,7 +9,7 @@ import (
 )
 
 // scanVersions processes the bucket's versions in this group, starting after the cursor.
-func (w *groupScan) scanVersions(ctx context.Context, b *bucket) error {
+func (g *groupScan) scanVersions(ctx context.Context, b *bucket) error {
 	prefix, any := commonRulePrefix(b.rules, func(r *lifecycle.Rule) bool {
 		return r.ExpireDays > 0 || !r.ExpireDate.IsZero() || r.Markers == lifecycle.MarkersRemove || r.NoncurrentDays > 0
 	})
@@ -17,33 +17,33 @@ func (w *groupScan) scanVersions(ctx context.Context, b *bucket) error {
 		return nil
 	}
 	var keys []*keyScan // this page's keys, including one carried over from the previous page
-	q := &metapb.ListVersions{Prefix: prefix, KeyAfter: w.cursor.Key, Limit: uint32(w.cfg.pageSize), Details: true}
+	q := &metapb.ListVersions{Prefix: prefix, KeyAfter: g.cursor.Key, Limit: uint32(g.cfg.pageSize), Details: true}
 	for {
-		a, err := w.queryBucket(ctx, b, &metapb.Query{Op: &metapb.Query_ListVersions{ListVersions: q}})
+		a, err := g.queryBucket(ctx, b, &metapb.Query{Op: &metapb.Query_ListVersions{ListVersions: q}})
 		if err != nil {
 			return err
 		}
 		for _, e := range a.Entries {
 			if n := len(keys); n == 0 || keys[n-1].key != e.Key {
-				keys = append(keys, &keyScan{groupScan: w, b: b, key: e.Key})
+				keys = append(keys, &keyScan{groupScan: g, bucket: b, key: e.Key})
 			}
 			k := keys[len(keys)-1]
 			k.pending = append(k.pending, e)
 		}
 		more := a.Truncated && len(a.Entries) > 0
-		if err := w.processKeys(ctx, keys, more); err != nil {
+		if err := g.processKeys(ctx, keys, more); err != nil {
 			return err
 		}
-		w.countScanned(a)
+		g.countScanned(a)
 		if !more {
 			return nil
 		}
 		if n := len(keys); n > 1 {
-			w.cursor.Key, keys = keys[n-2].key, keys[n-1:]
+			g.cursor.Key, keys = keys[n-2].key, keys[n-1:]
 		}
 		last := a.Entries[len(a.Entries)-1]
 		q.KeyAfter, q.SequenceAfter = last.Key, last.Current.GetSequence()
-		if err := w.throttle(ctx, len(a.Entries)); err != nil {
+		if err := g.throttle(ctx, len(a.Entries)); err != nil {
 			return err
 		}
 	}

@@ -33,16 +33,16 @@ type AuditPage struct {
 }
 
 // Audit searches the audit logs of all nodes.
-func (o *Operator) Audit(ctx context.Context, f audit.Filter) (AuditPage, error) {
-	if f.Limit <= 0 || f.Limit > audit.MaxResults {
-		f.Limit = audit.MaxResults
+func (o *Operator) Audit(ctx context.Context, filter audit.Filter) (AuditPage, error) {
+	if filter.Limit <= 0 || filter.Limit > audit.MaxResults {
+		filter.Limit = audit.MaxResults
 	}
 	var all []audit.SearchResult
 	var missing []string
 	if o.cfg.Audit == nil {
 		missing = append(missing, o.localNodeName())
 	} else {
-		found, err := o.cfg.Audit.Search(f)
+		found, err := o.cfg.Audit.Search(filter)
 		if err != nil {
 			return AuditPage{}, kind.Wrap(kind.Unavailable, err, "operations: search the audit log")
 		}
@@ -50,7 +50,7 @@ func (o *Operator) Audit(ctx context.Context, f audit.Filter) (AuditPage, error)
 	}
 	var mu sync.Mutex
 	forEachNodeWithTimeout(ctx, o.otherLiveNodes(), auditTimeout, func(ctx context.Context, _ int, n *cluster.NodeView) {
-		found, err := callNode[audit.SearchResult](ctx, o, n, methodAudit, f)
+		found, err := callNode[audit.SearchResult](ctx, o, n, methodAudit, filter)
 		mu.Lock()
 		defer mu.Unlock()
 		if err != nil { // the node is down, runs an older release, or has no audit log
@@ -64,7 +64,7 @@ func (o *Operator) Audit(ctx context.Context, f audit.Filter) (AuditPage, error)
 			missing = append(missing, cmp.Or(n.Name, n.ID.String()))
 		}
 	}
-	page := mergeAuditResults(all, f.Limit)
+	page := mergeAuditResults(all, filter.Limit)
 	slices.Sort(missing)
 	page.Missing = missing
 	return page, nil
@@ -80,16 +80,16 @@ func (o *Operator) localNodeName() string {
 }
 
 // searchLocalAudit searches this node's audit log on behalf of another node.
-func (o *Operator) searchLocalAudit(f *audit.Filter) (audit.SearchResult, error) {
+func (o *Operator) searchLocalAudit(filter *audit.Filter) (audit.SearchResult, error) {
 	if o.cfg.Audit == nil {
 		return audit.SearchResult{}, kind.New(kind.NotFound, "operations: this node has no audit log")
 	}
-	return o.cfg.Audit.Search(*f)
+	return o.cfg.Audit.Search(*filter)
 }
 
 // mergeAuditResults merges the nodes' entries, newest first. If a node's result was truncated,
 // entries older than its last one are deferred to the next page so that none are skipped.
-func mergeAuditResults(all []audit.SearchResult, limit int) AuditPage {
+func mergeAuditResults(results []audit.SearchResult, limit int) AuditPage {
 	type line struct {
 		at   time.Time
 		text json.RawMessage
@@ -97,7 +97,7 @@ func mergeAuditResults(all []audit.SearchResult, limit int) AuditPage {
 	var lines []line
 	var until time.Time
 	page := AuditPage{Lines: []json.RawMessage{}}
-	for _, found := range all {
+	for _, found := range results {
 		if found.Begins.After(page.Complete) {
 			page.Complete = found.Begins
 		}

@@ -23,26 +23,26 @@ func (o *Operator) Capacity() Capacity {
 	return p.capacity()
 }
 
-func (p *clusterState) capacity() (c Capacity) {
+func (cs *clusterState) capacity() (c Capacity) {
 	total, free := fileSystemSet{}, fileSystemSet{}
 	online := int64(0)
-	for _, d := range p.filterDrives(isInUse) {
-		if p.Disposition(d.ID) != shardmove.Staying {
+	for _, d := range cs.filterDrives(isInUse) {
+		if cs.Disposition(d.ID) != shardmove.Staying {
 			continue
 		}
 		if !total.testAndAdd(d) {
 			c.Total += d.Status.TotalBytes
 		}
 		// A drive can fail while others on the same file system stay online.
-		if p.Alive(d.ID) && !free.testAndAdd(d) {
+		if cs.Alive(d.ID) && !free.testAndAdd(d) {
 			c.Free += d.Status.FreeBytes
 			online += d.Status.TotalBytes
 		}
 	}
 	c.Away = c.Total - online
-	if s := p.View.Scheme; s.K > 0 {
-		pools, width := p.placementPools()
-		c.UsableFree = p.objectBytes(pools, width)
+	if s := cs.View.Scheme; s.K > 0 {
+		pools, width := cs.placementPools()
+		c.UsableFree = cs.objectBytes(pools, width)
 		// The growth forecast uses the difference between Usable and UsableFree, so that difference
 		// must depend only on the used space.
 		c.Usable = c.UsableFree + (c.Total-c.Free)/int64(s.Shards())*int64(s.K)
@@ -61,13 +61,13 @@ func availableBytes(d *cluster.DriveView) int64 {
 // placementPools groups the online, non-draining drives by file system. It also returns the width,
 // which is the number of shards that a write stores as long as no drive is full. The width is less
 // than the scheme's shard count if too many drives are offline.
-func (p *clusterState) placementPools() (pools []placement.Pool, width int) {
+func (cs *clusterState) placementPools() (pools []placement.Pool, width int) {
 	index := map[fileSystem]int{}
-	for _, c := range p.candidates(nil) {
-		if !c.Healthy || !p.Alive(c.ID) {
+	for _, c := range cs.candidates(nil) {
+		if !c.Healthy || !cs.Alive(c.ID) {
 			continue
 		}
-		d := p.Drive(c.ID)
+		d := cs.Drive(c.ID)
 		key := fileSystem{d.Node, d.Status.FileSystem}
 		i, ok := index[key]
 		if !ok || key.fsID == 0 {
@@ -78,26 +78,26 @@ func (p *clusterState) placementPools() (pools []placement.Pool, width int) {
 		pools[i].Drives, pools[i].Free = append(pools[i].Drives, c), max(pools[i].Free, availableBytes(d))
 		width++
 	}
-	return pools, max(min(width, p.View.Scheme.Shards()), p.View.Scheme.WriteQuorum())
+	return pools, max(min(width, cs.View.Scheme.Shards()), cs.View.Scheme.WriteQuorum())
 }
 
 // objectBytes returns how many bytes of object data fit into the pools. width is the number of
 // shards that each write stores.
-func (p *clusterState) objectBytes(pools []placement.Pool, width int) int64 {
-	return placement.Capacity(pools, width, p.View.Scheme.M) * int64(p.View.Scheme.K)
+func (cs *clusterState) objectBytes(pools []placement.Pool, width int) int64 {
+	return placement.Capacity(pools, width, cs.View.Scheme.M) * int64(cs.View.Scheme.K)
 }
 
 // spaceProblems returns a message if there is too little free space to store all shards of a large
 // write. This can happen before any drive is marked as full, because a drive rejects a shard that
 // would use its reserved space.
-func (p *clusterState) spaceProblems(c Capacity) []string {
-	s, large := p.View.Scheme, min(largeWrite, c.Total/largeWriteDivisor)
+func (cs *clusterState) spaceProblems(c Capacity) []string {
+	s, large := cs.View.Scheme, min(largeWrite, c.Total/largeWriteDivisor)
 	// Unavailable drives are reported by listProblems.
-	if c.UsableFree >= large || s.K == 0 || p.writeTolerance(driveDomain) < 0 {
+	if c.UsableFree >= large || s.K == 0 || cs.writeTolerance(driveDomain) < 0 {
 		return nil
 	}
 	const advice = "Delete objects or add drives"
-	if pools, _ := p.placementPools(); p.objectBytes(pools, s.WriteQuorum()) < large {
+	if pools, _ := cs.placementPools(); cs.objectBytes(pools, s.WriteQuorum()) < large {
 		return []string{fmt.Sprintf("large writes fail, because too few drives have free space above their reserve: scheme %s needs %d. %s",
 			s, s.WriteQuorum(), advice)}
 	}
@@ -107,14 +107,14 @@ func (p *clusterState) spaceProblems(c Capacity) []string {
 
 // strandedSpaceProblems returns a message if more than half of the free space is unusable because
 // of the placement rules.
-func (p *clusterState) strandedSpace(c Capacity) []string {
-	pools, width := p.placementPools()
+func (cs *clusterState) strandedSpaceProblems(c Capacity) []string {
+	pools, width := cs.placementPools()
 	free := int64(0)
 	for _, pool := range pools {
 		free += pool.Free
 	}
-	stranded := free - c.UsableFree/int64(p.View.Scheme.K)*int64(width)
-	if stranded <= max(free/2, largeWrite) || p.writeTolerance(driveDomain) < 0 {
+	stranded := free - c.UsableFree/int64(cs.View.Scheme.K)*int64(width)
+	if stranded <= max(free/2, largeWrite) || cs.writeTolerance(driveDomain) < 0 {
 		return nil
 	}
 	return []string{fmt.Sprintf("%s of free space cannot be used, because each object needs %d drives and the others fill up first. "+

@@ -26,13 +26,13 @@ type Change struct {
 }
 
 // newDriveChange returns a Change whose message is the drive's name followed by the formatted text.
-func (p *clusterState) newDriveChange(d *cluster.DriveView, changed bool, state, format string, args ...any) Change {
-	name := fmt.Sprintf("drive %s (%s:%s) ", d.ID.String()[:shortIDLen], p.nodeName(d.Node), d.Status.Path)
+func (cs *clusterState) newDriveChange(d *cluster.DriveView, changed bool, state, format string, args ...any) Change {
+	name := fmt.Sprintf("drive %s (%s:%s) ", d.ID.String()[:shortIDLen], cs.nodeName(d.Node), d.Status.Path)
 	return Change{Changed: changed, What: "drive", ID: d.ID.String(), State: state, Message: name + fmt.Sprintf(format, args...)}
 }
 
-func (p *clusterState) newNodeChange(n *cluster.NodeView, changed bool, state, format string, args ...any) Change {
-	return Change{Changed: changed, What: "node", ID: n.ID.String(), State: state, Message: "node " + p.nodeName(n.ID) + " " + fmt.Sprintf(format, args...)}
+func (cs *clusterState) newNodeChange(n *cluster.NodeView, changed bool, state, format string, args ...any) Change {
+	return Change{Changed: changed, What: "node", ID: n.ID.String(), State: state, Message: "node " + cs.nodeName(n.ID) + " " + fmt.Sprintf(format, args...)}
 }
 
 // applyChange calls the decide function with the latest cluster state. It retries the call if the
@@ -80,14 +80,14 @@ func (o *Operator) checkCanMoveData() error {
 
 // checkEnoughDrives returns an error if removing the leaving drives would leave too few drives for
 // the erasure scheme or for a group's replicas.
-func (p *clusterState) checkEnoughDrives(leaving map[id.Drive]bool) error {
-	before := len(p.filterDrives(func(d *cluster.DriveView) bool { return p.Disposition(d.ID) == shardmove.Staying }))
-	after := len(p.filterDrives(func(d *cluster.DriveView) bool { return p.Disposition(d.ID) == shardmove.Staying && !leaving[d.ID] }))
-	if n := p.View.Scheme.Shards(); after < n {
+func (cs *clusterState) checkEnoughDrives(leaving map[id.Drive]bool) error {
+	before := len(cs.filterDrives(func(d *cluster.DriveView) bool { return cs.Disposition(d.ID) == shardmove.Staying }))
+	after := len(cs.filterDrives(func(d *cluster.DriveView) bool { return cs.Disposition(d.ID) == shardmove.Staying && !leaving[d.ID] }))
+	if n := cs.View.Scheme.Shards(); after < n {
 		return reject(CodeTooFewDrives, "scheme %s needs %d drives; there are %d now, and only %d would remain. Add %s first, with `holdfast admin drive add` or another node",
-			p.View.Scheme, n, before, after, pluralize(n-after, "drive"))
+			cs.View.Scheme, n, before, after, pluralize(n-after, "drive"))
 	}
-	if n := p.maxVoters(); after < n {
+	if n := cs.maxVoters(); after < n {
 		return reject(CodeTooFewDrives, "each metadata group needs %d drives; there are %d now, and only %d would remain. Add %s first", n, before, after, pluralize(n-after, "drive"))
 	}
 	return nil
@@ -101,42 +101,42 @@ func pluralize(n int, noun string) string {
 }
 
 // drainWarnings returns warnings about draining the given drives.
-func (p *clusterState) drainWarnings(leaving map[id.Drive]bool) (all []string) {
-	warn := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
-	for i := range p.View.Drives {
-		if d := &p.View.Drives[i]; leaving[d.ID] && !p.Alive(d.ID) {
+func (cs *clusterState) drainWarnings(leaving map[id.Drive]bool) (warnings []string) {
+	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
+	for i := range cs.View.Drives {
+		if d := &cs.View.Drives[i]; leaving[d.ID] && !cs.Alive(d.ID) {
 			warn("drive %s is unreachable: its data is rebuilt from the other drives, not copied", d.ID.String()[:shortIDLen])
 		}
 	}
-	takers, free, used := p.drainSpace(leaving)
-	if n := p.View.Scheme.Shards(); takers < n {
-		warn("only %s can take data now, and scheme %s needs %d: some data waits until more drives are available", pluralize(takers, "other drive"), p.View.Scheme, n)
+	targets, free, used := cs.drainSpace(leaving)
+	if n := cs.View.Scheme.Shards(); targets < n {
+		warn("only %s can take data now, and scheme %s needs %d: some data waits until more drives are available", pluralize(targets, "other drive"), cs.View.Scheme, n)
 	}
 	if used > free {
 		warn("the other drives may fill up: up to %s must move, and they have %s free. Add drives", quantity.FormatBytes(used), quantity.FormatBytes(free))
 	}
-	if p.View.Settings.GetRebalancePaused() {
+	if cs.View.Settings.GetRebalancePaused() {
 		warn("data movement is paused; to start, run `holdfast admin rebalance resume`")
 	}
 	had := map[string]bool{}
-	for _, s := range p.placementProblems(nil) {
+	for _, s := range cs.placementProblems(nil) {
 		had[s] = true
 	}
-	for _, s := range p.placementProblems(leaving) {
+	for _, s := range cs.placementProblems(leaving) {
 		if !had[s] {
 			warn("after the drain: %s", s)
 		}
 	}
-	return all
+	return warnings
 }
 
-func (o *Operator) setDriveState(ctx context.Context, d id.Drive, removed bool, to metapb.Drive_State, from ...metapb.Drive_State) error {
-	return shardmove.SetDriveState(ctx, o.cfg.Metadata, o.cfg.Now().UnixMilli(), d, removed, to, from...)
+func (o *Operator) setDriveState(ctx context.Context, d id.Drive, removed bool, newState metapb.Drive_State, oldStates ...metapb.Drive_State) error {
+	return shardmove.SetDriveState(ctx, o.cfg.Metadata, o.cfg.Now().UnixMilli(), d, removed, newState, oldStates...)
 }
 
-func (o *Operator) setNodeState(ctx context.Context, n id.Node, removed bool, to metapb.Node_State, from ...metapb.Node_State) error {
+func (o *Operator) setNodeState(ctx context.Context, n id.Node, removed bool, newState metapb.Node_State, oldStates ...metapb.Node_State) error {
 	_, err := o.cfg.Metadata.Apply(ctx, meta.SystemGroup, &metapb.Command{NowMs: o.cfg.Now().UnixMilli(), Op: &metapb.Command_PutNode{PutNode: &metapb.PutNode{
-		Node: &metapb.Node{Id: n[:], State: to, Removed: removed}, StateOnly: true, IfState: from}}})
+		Node: &metapb.Node{Id: n[:], State: newState, Removed: removed}, StateOnly: true, IfState: oldStates}}})
 	return err
 }
 
@@ -148,8 +148,8 @@ func (o *Operator) recheckEnoughDrives(ctx context.Context, undo func() error) e
 		return nil // the first check passed, and any concurrent change rechecks too
 	}
 	if err := p.checkEnoughDrives(nil); err != nil {
-		if undone := undo(); undone != nil {
-			return fmt.Errorf("operations: %w; rollback also failed: %w", err, undone)
+		if undoErr := undo(); undoErr != nil {
+			return fmt.Errorf("operations: %w; rollback also failed: %w", err, undoErr)
 		}
 		return err
 	}

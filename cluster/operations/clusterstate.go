@@ -61,12 +61,12 @@ func withStandaloneNode(v *cluster.View) *cluster.View {
 }
 
 // mergeLayout returns a copy of v, updated with a layout that may be newer.
-func mergeLayout(v cluster.View, l *metapb.ClusterLayout) *cluster.View {
-	v.Version, v.Level = l.Version, fsm.ClusterLevel(l.Cluster)
-	v.Scheme = erasure.Scheme{K: int(l.Cluster.K), M: int(l.Cluster.M)}
-	v.Settings = l.Settings
+func mergeLayout(v cluster.View, layout *metapb.ClusterLayout) *cluster.View {
+	v.Version, v.Level = layout.Version, fsm.ClusterLevel(layout.Cluster)
+	v.Scheme = erasure.Scheme{K: int(layout.Cluster.K), M: int(layout.Cluster.M)}
+	v.Settings = layout.Settings
 	v.Nodes, v.Drives = slices.Clone(v.Nodes), slices.Clone(v.Drives)
-	for _, n := range l.Nodes {
+	for _, n := range layout.Nodes {
 		name, err := id.FromBytes[id.Node](n.Id)
 		if err != nil {
 			continue
@@ -78,7 +78,7 @@ func mergeLayout(v cluster.View, l *metapb.ClusterLayout) *cluster.View {
 		}
 		v.Nodes[i].State, v.Nodes[i].Removed = n.State, n.Removed
 	}
-	for _, d := range l.Drives {
+	for _, d := range layout.Drives {
 		name, err := id.FromBytes[id.Drive](d.Id)
 		if err != nil {
 			continue
@@ -96,61 +96,61 @@ func mergeLayout(v cluster.View, l *metapb.ClusterLayout) *cluster.View {
 	return &v
 }
 
-func (p *clusterState) nodeByID(n id.Node) *cluster.NodeView {
-	for i := range p.View.Nodes {
-		if p.View.Nodes[i].ID == n {
-			return &p.View.Nodes[i]
+func (cs *clusterState) nodeByID(n id.Node) *cluster.NodeView {
+	for i := range cs.View.Nodes {
+		if cs.View.Nodes[i].ID == n {
+			return &cs.View.Nodes[i]
 		}
 	}
 	return nil
 }
 
 // nodeName returns a node's display name, or its short ID if it has no name.
-func (p *clusterState) nodeName(n id.Node) string {
-	if v := p.nodeByID(n); v != nil && v.Name != "" {
+func (cs *clusterState) nodeName(n id.Node) string {
+	if v := cs.nodeByID(n); v != nil && v.Name != "" {
 		return v.Name
 	}
 	return n.String()[:shortIDLen]
 }
 
 // nodeDrives returns the drives of a node.
-func (p *clusterState) drivesOf(n id.Node) (all []*cluster.DriveView) {
-	for i := range p.View.Drives {
-		if d := &p.View.Drives[i]; d.Node == n {
-			all = append(all, d)
+func (cs *clusterState) nodeDrives(n id.Node) (drives []*cluster.DriveView) {
+	for i := range cs.View.Drives {
+		if d := &cs.View.Drives[i]; d.Node == n {
+			drives = append(drives, d)
 		}
 	}
-	return all
+	return drives
 }
 
 // filterDrives returns the drives for which match returns true.
-func (p *clusterState) filterDrives(match func(d *cluster.DriveView) bool) (all []*cluster.DriveView) {
-	for i := range p.View.Drives {
-		if d := &p.View.Drives[i]; match(d) {
-			all = append(all, d)
+func (cs *clusterState) filterDrives(match func(d *cluster.DriveView) bool) (drives []*cluster.DriveView) {
+	for i := range cs.View.Drives {
+		if d := &cs.View.Drives[i]; match(d) {
+			drives = append(drives, d)
 		}
 	}
-	return all
+	return drives
 }
 
 // candidates returns the placement candidates that are neither leaving the cluster nor excluded.
-func (p *clusterState) candidates(excluded map[id.Drive]bool) []placement.Candidate {
-	return p.Candidates(func(d id.Drive) bool { return p.Disposition(d) == shardmove.Staying && !excluded[d] })
+func (cs *clusterState) candidates(excluded map[id.Drive]bool) []placement.Candidate {
+	return cs.Candidates(func(d id.Drive) bool { return cs.Disposition(d) == shardmove.Staying && !excluded[d] })
 }
 
 // maxVoters returns the largest number of voters in any group.
-func (p *clusterState) maxVoters() (n int) {
-	for i := range p.groups {
-		n = max(n, len(voters(&p.groups[i])))
+func (cs *clusterState) maxVoters() (n int) {
+	for i := range cs.groups {
+		n = max(n, len(voters(&cs.groups[i])))
 	}
 	return n
 }
 
-func voters(g *replica.GroupStatus) (all []replica.MemberStatus) {
+func voters(g *replica.GroupStatus) (members []replica.MemberStatus) {
 	for _, m := range g.Members {
 		if m.Voter {
-			all = append(all, m)
+			members = append(members, m)
 		}
 	}
-	return all
+	return members
 }

@@ -44,10 +44,10 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 		}
 	}
 	if v.Scheme.K > 0 {
-		s.Placement = append(p.placementProblems(nil), p.strandedSpace(s.Capacity)...)
+		s.Placement = append(p.placementProblems(nil), p.strandedSpaceProblems(s.Capacity)...)
 	}
 	s.dataProblems = o.listProblems(p, reports, &s)
-	s.Trouble = slices.Concat(s.dataProblems, p.spaceProblems(s.Capacity), unplaced, versionMismatch(p, reports))
+	s.Trouble = slices.Concat(s.dataProblems, p.spaceProblems(s.Capacity), unplaced, versionMismatchProblems(p, reports))
 	redundant := isFullyRedundant(p, reports, &s)
 	s.moving = redundant && slices.ContainsFunc(p.groups, func(g replica.GroupStatus) bool {
 		_, learner := shardmove.Learner(&g)
@@ -63,7 +63,7 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 func isFullyRedundant(p *clusterState, reports []nodeReport, s *Status) bool {
 	for i := range reports {
 		r := &reports[i]
-		if r.err != nil || r.Unreached > 0 || !r.Idle && (r.Works || slices.ContainsFunc(p.drivesOf(r.node.ID), isInUse)) {
+		if r.err != nil || r.Unreached > 0 || !r.Idle && (r.Works || slices.ContainsFunc(p.nodeDrives(r.node.ID), isInUse)) {
 			return false
 		}
 	}
@@ -75,20 +75,20 @@ func isFullyRedundant(p *clusterState, reports []nodeReport, s *Status) bool {
 	return len(s.Groups) > 0 && len(p.View.Drives) > 0 && s.Repair.Queued == 0 && s.Redundancy.AwayDrives == 0 && s.Redundancy.LostDrives == 0
 }
 
-func (p *clusterState) nodeStatus(reports []nodeReport, groups []GroupStatus) []NodeStatus {
+func (cs *clusterState) nodeStatus(reports []nodeReport, groups []GroupStatus) []NodeStatus {
 	at := map[id.Node]*nodeReport{}
 	for i := range reports {
 		at[reports[i].node.ID] = &reports[i]
 	}
 	leads := map[id.Node]int{}
-	for i := range p.groups {
-		if d := p.Drive(p.groups[i].Leader); d != nil {
+	for i := range cs.groups {
+		if d := cs.Drive(cs.groups[i].Leader); d != nil {
 			leads[d.Node]++
 		}
 	}
-	all := make([]NodeStatus, 0, len(p.View.Nodes))
-	for i := range p.View.Nodes {
-		n := &p.View.Nodes[i]
+	all := make([]NodeStatus, 0, len(cs.View.Nodes))
+	for i := range cs.View.Nodes {
+		n := &cs.View.Nodes[i]
 		// a front node that was removed, or a stale record from before it restarted
 		if !n.Storage && n.State == metapb.Node_GONE {
 			continue
@@ -98,7 +98,7 @@ func (p *clusterState) nodeStatus(reports []nodeReport, groups []GroupStatus) []
 			Alive: n.Alive, Since: n.Since.UTC(), Storage: n.Storage, Leads: leads[n.ID],
 		}
 		s.Empty = s.Storage && n.State == metapb.Node_DRAINING
-		for _, d := range p.drivesOf(n.ID) {
+		for _, d := range cs.nodeDrives(n.ID) {
 			s.Empty = s.Empty && d.State == metapb.Drive_RETIRED // a lost drive's data is still being rebuilt
 			if isInUse(d) {
 				s.Drives++
@@ -137,34 +137,34 @@ func nodeStateName(s metapb.Node_State) string {
 
 // driveStateName returns the state to display for a drive. All drives of a draining node are shown
 // as draining.
-func (p *clusterState) driveStateName(d *cluster.DriveView) string {
+func (cs *clusterState) driveStateName(d *cluster.DriveView) string {
 	switch {
 	case d.State == metapb.Drive_RETIRED:
 		return StateRetired
 	case d.State == metapb.Drive_GONE:
 		return StateGone
-	case p.Disposition(d.ID) == shardmove.Leaving:
+	case cs.Disposition(d.ID) == shardmove.Leaving:
 		return StateDraining
 	}
 	return StateActive
 }
 
-func (p *clusterState) driveStatus(reports []nodeReport) []DriveStatus {
-	replicas := p.replicaCounts()
+func (cs *clusterState) driveStatus(reports []nodeReport) []DriveStatus {
+	replicas := cs.replicaCounts()
 	left, counted := map[string]DrainRemainder{}, true
 	for i := range reports {
 		r := &reports[i]
-		counted = counted && p.hasSurveyed(r)
+		counted = counted && cs.hasSurveyed(r)
 		for d, l := range r.Leaving {
 			sum := left[d]
 			left[d] = DrainRemainder{sum.Shards + l.Shards, sum.Bytes + l.Bytes, sum.Replicas + l.Replicas}
 		}
 	}
-	all := make([]DriveStatus, 0, len(p.View.Drives))
-	for i := range p.View.Drives {
-		d := &p.View.Drives[i]
+	all := make([]DriveStatus, 0, len(cs.View.Drives))
+	for i := range cs.View.Drives {
+		d := &cs.View.Drives[i]
 		s := DriveStatus{
-			ID: d.ID.String(), Node: d.Node.String(), NodeName: p.nodeName(d.Node), Zone: d.Zone, Path: d.Status.Path, State: p.driveStateName(d), Removed: d.Removed,
+			ID: d.ID.String(), Node: d.Node.String(), NodeName: cs.nodeName(d.Node), Zone: d.Zone, Path: d.Status.Path, State: cs.driveStateName(d), Removed: d.Removed,
 			Alive: d.Alive, Since: d.Since.UTC(), Out: d.Status.Out, Reason: d.Status.Reason, ReadOnly: d.Status.ReadOnly,
 			Total: d.Status.TotalBytes, Free: d.Status.FreeBytes, Shards: d.Status.Shards, Replicas: replicas[d.ID],
 		}
@@ -182,25 +182,25 @@ func (p *clusterState) driveStatus(reports []nodeReport) []DriveStatus {
 }
 
 // replicaCounts returns the number of metadata replicas on each drive.
-func (p *clusterState) replicaCounts() map[id.Drive]int {
+func (cs *clusterState) replicaCounts() map[id.Drive]int {
 	n := map[id.Drive]int{}
-	for i := range p.groups {
-		for _, m := range p.groups[i].Members {
+	for i := range cs.groups {
+		for _, m := range cs.groups[i].Members {
 			n[m.Drive]++
 		}
 	}
 	return n
 }
 
-func (p *clusterState) groupStatus() []GroupStatus {
-	all := make([]GroupStatus, 0, len(p.groups))
-	for i := range p.groups {
-		g := &p.groups[i]
-		s := GroupStatus{Number: g.Group, Term: g.Term, Replicas: len(g.Replicas), Joint: g.Joint, Trouble: p.groupProblems(g)}
+func (cs *clusterState) groupStatus() []GroupStatus {
+	all := make([]GroupStatus, 0, len(cs.groups))
+	for i := range cs.groups {
+		g := &cs.groups[i]
+		s := GroupStatus{Number: g.Group, Term: g.Term, Replicas: len(g.Replicas), Joint: g.Joint, Trouble: cs.groupProblems(g)}
 		if !g.Leader.IsZero() {
 			s.Leader = g.Leader.String()
-			if d := p.Drive(g.Leader); d != nil {
-				s.LeaderNode = p.nodeName(d.Node)
+			if d := cs.Drive(g.Leader); d != nil {
+				s.LeaderNode = cs.nodeName(d.Node)
 			}
 		}
 		for _, m := range voters(g) {
@@ -214,14 +214,14 @@ func (p *clusterState) groupStatus() []GroupStatus {
 	return all
 }
 
-func (p *clusterState) redundancy(queued int64) Redundancy {
-	r := Redundancy{Below: queued, MayFail: p.faultTolerance(queued > 0)}
-	for i := range p.View.Drives {
-		d := &p.View.Drives[i]
+func (cs *clusterState) redundancy(queued int64) Redundancy {
+	r := Redundancy{Below: queued, MayFail: cs.faultTolerance(queued > 0)}
+	for i := range cs.View.Drives {
+		d := &cs.View.Drives[i]
 		switch {
 		case d.State == metapb.Drive_GONE:
 			r.LostDrives++
-		case isInUse(d) && !p.Alive(d.ID):
+		case isInUse(d) && !cs.Alive(d.ID):
 			r.AwayDrives++
 			r.AwayShards += d.Status.Shards
 		}
@@ -266,24 +266,24 @@ func (o *Operator) repairStatus(p *clusterState, reports []nodeReport) RepairSta
 
 // hasSurveyed reports whether the node that sent r has finished counting the data to be moved in
 // the groups that it leads.
-func (p *clusterState) hasSurveyed(r *nodeReport) bool {
+func (cs *clusterState) hasSurveyed(r *nodeReport) bool {
 	if r.err != nil {
 		return false
 	}
-	leads := slices.ContainsFunc(p.groups, func(g replica.GroupStatus) bool {
-		d := p.Drive(g.Leader)
+	leads := slices.ContainsFunc(cs.groups, func(g replica.GroupStatus) bool {
+		d := cs.Drive(g.Leader)
 		return d != nil && d.Node == r.node.ID
 	})
 	// Older releases do not report the layout version.
-	return !r.Moves || !leads || r.Rebalance.Surveyed && (r.Layout == 0 || r.Layout >= p.View.Version)
+	return !r.Moves || !leads || r.Rebalance.Surveyed && (r.Layout == 0 || r.Layout >= cs.View.Version)
 }
 
-func (p *clusterState) rebalanceStatus(reports []nodeReport, drives []DriveStatus) RebalanceStatus {
-	s := RebalanceStatus{Paused: p.View.Settings.GetRebalancePaused(), LimitDefault: p.View.Settings.GetRebalanceBytesPerSecond() == 0, Surveyed: true}
+func (cs *clusterState) rebalanceStatus(reports []nodeReport, drives []DriveStatus) RebalanceStatus {
+	s := RebalanceStatus{Paused: cs.View.Settings.GetRebalancePaused(), LimitDefault: cs.View.Settings.GetRebalanceBytesPerSecond() == 0, Surveyed: true}
 	left := int64(0) // replicas left to move, including those on draining drives; at most one per group
 	for i := range reports {
 		r := &reports[i]
-		s.Surveyed = s.Surveyed && p.hasSurveyed(r)
+		s.Surveyed = s.Surveyed && cs.hasSurveyed(r)
 		if r.err != nil || !r.Moves {
 			continue
 		}
@@ -325,9 +325,9 @@ func (f *ScrubFindings) add(o *ScrubFindings) {
 	f.UnreadObjects += o.UnreadObjects
 }
 
-func (p *clusterState) scrubStatus(reports []nodeReport) ScrubStatus {
+func (cs *clusterState) scrubStatus(reports []nodeReport) ScrubStatus {
 	var s ScrubStatus
-	never, working := false, p.activeStorageNodes()
+	never, working := false, cs.activeStorageNodes()
 	for i := range reports {
 		r := &reports[i]
 		// front nodes do not scrub
@@ -335,7 +335,7 @@ func (p *clusterState) scrubStatus(reports []nodeReport) ScrubStatus {
 			continue
 		}
 		n := r.Scrub
-		n.Node, n.Name = r.node.ID.String(), p.nodeName(r.node.ID)
+		n.Node, n.Name = r.node.ID.String(), cs.nodeName(r.node.ID)
 		s.Nodes = append(s.Nodes, n)
 		s.add(&n.ScrubFindings)
 		s.Incomplete = s.Incomplete || n.Incomplete
@@ -355,9 +355,9 @@ func (p *clusterState) scrubStatus(reports []nodeReport) ScrubStatus {
 
 // placementProblems describes the placement problems that the cluster would have without the
 // excluded drives.
-func (p *clusterState) placementProblems(excluded map[id.Drive]bool) []string {
-	s := p.View.Scheme
-	return placement.RedundancyWarnings(p.candidates(excluded), s.K, s.M, p.maxVoters(), p.nodeName)
+func (cs *clusterState) placementProblems(excluded map[id.Drive]bool) []string {
+	s := cs.View.Scheme
+	return placement.RedundancyWarnings(cs.candidates(excluded), s.K, s.M, cs.maxVoters(), cs.nodeName)
 }
 
 // fileSystem identifies a file system on a node.

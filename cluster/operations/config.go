@@ -77,7 +77,7 @@ type Config struct {
 	// History, if not nil, returns this node's request samples for the last hour.
 	History func() []telemetry.Sample
 	// ReplicationStats, if not nil, returns this node's bucket replication counters since startup.
-	Replicas func() []telemetry.Replicas
+	ReplicationStats func() []telemetry.ReplicationStats
 	// Audit is this node's audit log, or nil if it has none.
 	Audit *audit.Log
 	// RepairAfter is how long a drive may be offline before it is marked as lost, unless the
@@ -143,4 +143,4 @@ func New(cfg Config) (*Operator, error) {
 // SetLostShardsCheck sets a function that reports whether local drives are missing shards that no
 // scrub has identified yet. As long as the function returns true, redundancy is not reported as
 // full.
-func (o *Operator) SetLostShardsCheck(lost func() bool) { o.hasLostShards.Store(&lost) }
+func (o *Operator) SetLostShardsCheck(check func() bool) { o.hasLostShards.Store(&check) }

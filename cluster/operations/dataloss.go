@@ -23,9 +23,9 @@ func (o *Operator) RemoveNodeWithDataLoss(ctx context.Context, name, clusterID s
 
 // requireConfirmation returns a removalCheck that passes if clusterID is the ID of this cluster and
 // none of the drives is alive.
-func (o *Operator) requireConfirmation(id string) removalCheck {
+func (o *Operator) requireConfirmation(clusterID string) removalCheck {
 	return func(_ context.Context, p *clusterState, drives []*cluster.DriveView) ([]string, error) {
-		if want := p.View.Cluster.String(); id != want {
+		if want := p.View.Cluster.String(); clusterID != want {
 			return nil, reject(CodeInvalid, "this can permanently lose data; to confirm, specify the ID of this cluster, %s", want)
 		}
 		for _, d := range drives {

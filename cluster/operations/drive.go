@@ -70,8 +70,8 @@ func (o *Operator) UndrainDrive(ctx context.Context, name string) (Change, error
 
 // isNodeDraining reports whether the drive's node is being drained, which overrides the drive's own
 // state.
-func (p *clusterState) isNodeDraining(d *cluster.DriveView) bool {
-	n := p.nodeByID(d.Node)
+func (cs *clusterState) isNodeDraining(d *cluster.DriveView) bool {
+	n := cs.nodeByID(d.Node)
 	return n != nil && n.State == metapb.Node_DRAINING
 }
 
@@ -119,9 +119,9 @@ func (o *Operator) removeDrive(ctx context.Context, name string, force bool, che
 	})
 }
 
-func (p *clusterState) notEmptyError(d *cluster.DriveView, checkErr error) error {
+func (cs *clusterState) notEmptyError(d *cluster.DriveView, checkErr error) error {
 	id := d.ID.String()[:shortIDLen]
-	holds := pluralize(int(d.Status.Shards), "shard") + " and " + pluralize(p.replicaCounts()[d.ID], "metadata replica")
+	holds := pluralize(int(d.Status.Shards), "shard") + " and " + pluralize(cs.replicaCounts()[d.ID], "metadata replica")
 	if checkErr != nil {
 		holds = "data, or could not be verified as empty"
 	}
@@ -192,7 +192,7 @@ func (o *Operator) AddDrive(ctx context.Context, node, path string) (Change, err
 	if err != nil {
 		return Change{}, err
 	}
-	for _, d := range p.drivesOf(n.ID) {
+	for _, d := range p.nodeDrives(n.ID) {
 		if isInUse(d) && d.Alive && filepath.Clean(d.Status.Path) == path {
 			return p.newDriveChange(d, false, p.driveStateName(d), "is already in use"), nil
 		}

@@ -69,44 +69,44 @@ func newFakeCluster(t *testing.T, scheme erasure.Scheme, perNode []int, zones ..
 	return w
 }
 
-func (w *fakeCluster) addDrive(n, d int, zone string) id.Drive {
+func (c *fakeCluster) addDrive(n, d int, zone string) id.Drive {
 	node, drive := nodeID(n), driveID(n, d)
-	w.mustApply(&metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{Drive: &metapb.Drive{
+	c.mustApply(&metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{Drive: &metapb.Drive{
 		Id: drive[:], Node: node[:], Zone: zone, Path: fmt.Sprintf("/mnt/%c", 'a'+d), CapacityBytes: 1000}}}})
 	return drive
 }
 
-func (w *fakeCluster) mustApply(cmd *metapb.Command) {
-	w.t.Helper()
-	if _, err := w.store.Apply(w.t.Context(), meta.SystemGroup, cmd); err != nil {
-		w.t.Fatal(err)
+func (c *fakeCluster) mustApply(cmd *metapb.Command) {
+	c.t.Helper()
+	if _, err := c.store.Apply(c.t.Context(), meta.SystemGroup, cmd); err != nil {
+		c.t.Fatal(err)
 	}
 }
 
 // Apply runs the before hook, if set, and then applies cmd.
-func (w *fakeCluster) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
-	w.mu.Lock()
-	before := w.before
-	w.before = nil
-	w.mu.Unlock()
+func (c *fakeCluster) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
+	c.mu.Lock()
+	before := c.before
+	c.before = nil
+	c.mu.Unlock()
 	if before != nil {
 		before(cmd)
 	}
-	return w.store.Apply(ctx, group, cmd)
+	return c.store.Apply(ctx, group, cmd)
 }
 
 // Ask implements shardmove.Metadata.
-func (w *fakeCluster) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
-	return w.store.Query(ctx, group, q)
+func (c *fakeCluster) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
+	return c.store.Query(ctx, group, q)
 }
 
 // Groups implements shardmove.Metadata.
-func (w *fakeCluster) Groups() uint32 { return objectGroups }
+func (c *fakeCluster) Groups() uint32 { return objectGroups }
 
 // assignReplicas gives every group factor replicas, on the drives that placement chooses.
-func (w *fakeCluster) assignReplicas(factor int) {
-	v := w.View()
-	w.status = nil
+func (c *fakeCluster) assignReplicas(factor int) {
+	v := c.View()
+	c.status = nil
 	for g := range uint32(objectGroups + 1) {
 		s := replica.GroupStatus{Group: g, Term: 3}
 		for i, d := range placement.Replicas(v.Candidates(), g, factor) {
@@ -115,19 +115,19 @@ func (w *fakeCluster) assignReplicas(factor int) {
 			}
 			s.Members = append(s.Members, replica.MemberStatus{RaftID: uint64(i + 1), Drive: d, Voter: true, Active: true})
 		}
-		w.status = append(w.status, s)
+		c.status = append(c.status, s)
 	}
 }
 
 // kill makes the drives unreachable and marks their replicas inactive.
-func (w *fakeCluster) kill(drives ...id.Drive) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (c *fakeCluster) kill(drives ...id.Drive) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	for _, d := range drives {
-		w.dead[d] = true
-		for i := range w.status {
-			for j := range w.status[i].Members {
-				if m := &w.status[i].Members[j]; m.Drive == d {
+		c.dead[d] = true
+		for i := range c.status {
+			for j := range c.status[i].Members {
+				if m := &c.status[i].Members[j]; m.Drive == d {
 					m.Active = false
 				}
 			}
@@ -136,9 +136,9 @@ func (w *fakeCluster) kill(drives ...id.Drive) {
 }
 
 // removeReplicas removes all metadata replicas from a drive.
-func (w *fakeCluster) removeReplicas(d id.Drive) {
-	for i := range w.status {
-		g := &w.status[i]
+func (c *fakeCluster) removeReplicas(d id.Drive) {
+	for i := range c.status {
+		g := &c.status[i]
 		g.Members = slices.DeleteFunc(slices.Clone(g.Members), func(m replica.MemberStatus) bool { return m.Drive == d })
 		if g.Leader == d {
 			g.Leader = g.Members[0].Drive
@@ -147,10 +147,10 @@ func (w *fakeCluster) removeReplicas(d id.Drive) {
 }
 
 // Status implements Groups.
-func (w *fakeCluster) Status(context.Context) replica.Status {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	all := slices.Clone(w.status)
+func (c *fakeCluster) Status(context.Context) replica.Status {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	all := slices.Clone(c.status)
 	for i := range all {
 		all[i].Members = slices.Clone(all[i].Members)
 	}
@@ -158,32 +158,32 @@ func (w *fakeCluster) Status(context.Context) replica.Status {
 }
 
 // NotifyLayoutChanged implements Layout.
-func (w *fakeCluster) NotifyLayoutChanged() { w.notifications++ }
+func (c *fakeCluster) NotifyLayoutChanged() { c.notifications++ }
 
 // WaitLayout implements Layout.
-func (w *fakeCluster) WaitLayout(_ context.Context, version uint64) error {
-	w.waited = version
+func (c *fakeCluster) WaitLayout(_ context.Context, version uint64) error {
+	c.waited = version
 	return nil
 }
 
 // View implements Layout.
-func (w *fakeCluster) View() *cluster.View {
-	a, err := w.store.Query(context.Background(), meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetLayout{GetLayout: &metapb.GetLayout{}}})
+func (c *fakeCluster) View() *cluster.View {
+	a, err := c.store.Query(context.Background(), meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetLayout{GetLayout: &metapb.GetLayout{}}})
 	if err != nil {
 		return &cluster.View{Settings: &metapb.Settings{}}
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	v := mergeLayout(cluster.View{}, a.Layout)
 	for i := range v.Drives {
 		d := &v.Drives[i]
-		d.Alive, d.Local = !w.dead[d.ID], d.Node == w.local
-		d.Status = node.Status{ID: d.ID, Path: d.Status.Path, TotalBytes: 1000, FreeBytes: 600, Shards: w.shards, FileSystem: w.disk}
+		d.Alive, d.Local = !c.dead[d.ID], d.Node == c.local
+		d.Status = node.Status{ID: d.ID, Path: d.Status.Path, TotalBytes: 1000, FreeBytes: 600, Shards: c.shards, FileSystem: c.disk}
 		d.Since = time.Unix(1_000_000, 0)
 	}
 	for i := range v.Nodes {
 		n := &v.Nodes[i]
-		n.Local, n.PeerAddress, n.Since = n.ID == w.local, w.peers[n.ID], time.Unix(1_000_000, 0)
+		n.Local, n.PeerAddress, n.Since = n.ID == c.local, c.peers[n.ID], time.Unix(1_000_000, 0)
 		for _, d := range v.Drives {
 			n.Alive = n.Alive || d.Node == n.ID && d.Alive
 		}
@@ -192,32 +192,32 @@ func (w *fakeCluster) View() *cluster.View {
 	return v
 }
 
-func (w *fakeCluster) driveState(d id.Drive) (metapb.Drive_State, bool) {
-	w.t.Helper()
-	for _, v := range w.View().Drives {
+func (c *fakeCluster) driveState(d id.Drive) (metapb.Drive_State, bool) {
+	c.t.Helper()
+	for _, v := range c.View().Drives {
 		if v.ID == d {
 			return v.State, v.Removed
 		}
 	}
-	w.t.Fatalf("no drive %s", d)
+	c.t.Fatalf("no drive %s", d)
 	return 0, false
 }
 
-func (w *fakeCluster) nodeState(n id.Node) (metapb.Node_State, bool) {
-	w.t.Helper()
-	for _, v := range w.View().Nodes {
+func (c *fakeCluster) nodeState(n id.Node) (metapb.Node_State, bool) {
+	c.t.Helper()
+	for _, v := range c.View().Nodes {
 		if v.ID == n {
 			return v.State, v.Removed
 		}
 	}
-	w.t.Fatalf("no node %s", n)
+	c.t.Fatalf("no node %s", n)
 	return 0, false
 }
 
 // putObjectOn stores an object whose data record references the given drives.
-func (w *fakeCluster) putObjectOn(drives ...id.Drive) {
-	w.t.Helper()
-	scheme := w.View().Scheme
+func (c *fakeCluster) putObjectOn(drives ...id.Drive) {
+	c.t.Helper()
+	scheme := c.View().Scheme
 	p := &metapb.Placement{Layout: &metapb.Layout{K: uint32(scheme.K), M: uint32(scheme.M), BlockLen: 4096, Length: 100}, Refs: 1}
 	for i := range scheme.Shards() {
 		d := driveID(99, i)
@@ -228,23 +228,23 @@ func (w *fakeCluster) putObjectOn(drives ...id.Drive) {
 	}
 	data := id.Data{0, 0, 0, 2, 7}
 	v := []byte("0123456789abcdef")
-	if _, err := w.store.Apply(w.t.Context(), 2, &metapb.Command{RequestId: v, Bucket: v, Key: "k", Op: &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{
+	if _, err := c.store.Apply(c.t.Context(), 2, &metapb.Command{RequestId: v, Bucket: v, Key: "k", Op: &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{
 		Manifest: &metapb.Manifest{VersionId: v, Size: 100, Parts: []*metapb.Part{{Number: 1, Size: 100, DataId: data[:], StreamId: v, Placement: p}}}}}}); err != nil {
-		w.t.Fatal(err)
+		c.t.Fatal(err)
 	}
 }
 
 // newOperator returns an Operator for the cluster. If edit is not nil, it adjusts the
 // configuration.
-func (w *fakeCluster) newOperator(edit func(*Config)) *Operator {
-	w.t.Helper()
-	cfg := Config{Rebalance: &fakeWorker{}, Node: w.local, Metadata: w, Layout: w, Groups: w, Version: "test", Now: func() time.Time { return time.Unix(1_000_060, 0) }}
+func (c *fakeCluster) newOperator(edit func(*Config)) *Operator {
+	c.t.Helper()
+	cfg := Config{Rebalance: &fakeWorker{}, Node: c.local, Metadata: c, Layout: c, Groups: c, Version: "test", Now: func() time.Time { return time.Unix(1_000_060, 0) }}
 	if edit != nil {
 		edit(&cfg)
 	}
 	o, err := New(cfg)
 	if err != nil {
-		w.t.Fatal(err)
+		c.t.Fatal(err)
 	}
 	return o
 }
@@ -269,41 +269,41 @@ type fakeWorker struct {
 	progress rebalance.Progress
 }
 
-func (k *fakeWorker) Stats() repair.Stats {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.stats
+func (w *fakeWorker) Stats() repair.Stats {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.stats
 }
 
-func (k *fakeWorker) Idle() bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return !k.busy
+func (w *fakeWorker) Idle() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return !w.busy
 }
 
-func (k *fakeWorker) Scrub(deep bool) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.scrubs++
-	k.scrub.Running, k.scrub.Deep = true, deep
+func (w *fakeWorker) Scrub(deep bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.scrubs++
+	w.scrub.Running, w.scrub.Deep = true, deep
 }
 
-func (k *fakeWorker) ScrubProgress() repair.ScrubProgress {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.scrub
+func (w *fakeWorker) ScrubProgress() repair.ScrubProgress {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.scrub
 }
 
-func (k *fakeWorker) Kick() {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.kicks++
+func (w *fakeWorker) Kick() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.kicks++
 }
 
-func (k *fakeWorker) Progress() rebalance.Progress {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.progress
+func (w *fakeWorker) Progress() rebalance.Progress {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.progress
 }
 
 var errUnavailable = kind.New(kind.Unavailable, "no leader")

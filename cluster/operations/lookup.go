@@ -19,27 +19,27 @@ const (
 
 // lookupDrive finds a drive by ID, ID prefix or NODE:PATH. If a drive and its replacement have the
 // same path, it returns the one that is in use.
-func (p *clusterState) lookupDrive(name string) (*cluster.DriveView, error) {
-	return p.findDrive(name, isInUse)
+func (cs *clusterState) lookupDrive(name string) (*cluster.DriveView, error) {
+	return cs.findDrive(name, isInUse)
 }
 
 // lookupDriveForRemoval is like lookupDrive, but treats a path shared by a failed drive and its
 // replacement as ambiguous, because removal is irreversible.
-func (p *clusterState) lookupDriveForRemoval(name string) (*cluster.DriveView, error) {
-	return p.findDrive(name, func(d *cluster.DriveView) bool { return d.State != metapb.Drive_RETIRED || !d.Removed })
+func (cs *clusterState) lookupDriveForRemoval(name string) (*cluster.DriveView, error) {
+	return cs.findDrive(name, func(d *cluster.DriveView) bool { return d.State != metapb.Drive_RETIRED || !d.Removed })
 }
 
 // findDrive returns the only drive that matches name. If several drives have the same path, the
 // prefer function selects among them. It is ignored if it selects none.
-func (p *clusterState) findDrive(name string, prefer func(*cluster.DriveView) bool) (*cluster.DriveView, error) {
+func (cs *clusterState) findDrive(name string, prefer func(*cluster.DriveView) bool) (*cluster.DriveView, error) {
 	name = strings.TrimSpace(name)
 	if name == "" {
 		return nil, reject(CodeInvalid, "a drive is required: specify its ID or NODE:PATH")
 	}
 	node, path, byPath := strings.Cut(name, ":")
-	found := p.filterDrives(func(d *cluster.DriveView) bool {
+	found := cs.filterDrives(func(d *cluster.DriveView) bool {
 		if byPath {
-			return (p.nodeName(d.Node) == node || hasIDPrefix(d.Node.String(), node)) && filepath.Clean(d.Status.Path) == filepath.Clean(path)
+			return (cs.nodeName(d.Node) == node || hasIDPrefix(d.Node.String(), node)) && filepath.Clean(d.Status.Path) == filepath.Clean(path)
 		}
 		return hasIDPrefix(d.ID.String(), name)
 	})
@@ -54,33 +54,33 @@ func (p *clusterState) findDrive(name string, prefer func(*cluster.DriveView) bo
 	}
 	var all []string
 	for _, d := range found {
-		all = append(all, formatCandidate(d.ID, p.driveStateName(d), p.Alive(d.ID)))
+		all = append(all, formatCandidate(d.ID, cs.driveStateName(d), cs.Alive(d.ID)))
 	}
 	return nil, reject(CodeAmbiguous, "%d drives match %q: specify one by ID, either %s", len(found), name, strings.Join(all, " or "))
 }
 
 // lookupNode finds a node by name, ID or ID prefix. If a node that lost all its drives has the same
 // name as its replacement, lookupNode returns the replacement.
-func (p *clusterState) lookupNode(name string) (*cluster.NodeView, error) {
-	return p.findNode(name, p.isNodeInUse)
+func (cs *clusterState) lookupNode(name string) (*cluster.NodeView, error) {
+	return cs.findNode(name, cs.isNodeInUse)
 }
 
 // lookupNodeForRemoval is like lookupNode, but treats a name shared by a dead node and its
 // replacement as ambiguous, because removal is irreversible.
-func (p *clusterState) lookupNodeForRemoval(name string) (*cluster.NodeView, error) {
+func (cs *clusterState) lookupNodeForRemoval(name string) (*cluster.NodeView, error) {
 	// A front node gets a new record each time it starts, so skip its old records.
-	return p.findNode(name, func(n *cluster.NodeView) bool { return n.Storage || n.State != metapb.Node_GONE })
+	return cs.findNode(name, func(n *cluster.NodeView) bool { return n.Storage || n.State != metapb.Node_GONE })
 }
 
-func (p *clusterState) findNode(name string, prefer func(*cluster.NodeView) bool) (*cluster.NodeView, error) {
+func (cs *clusterState) findNode(name string, prefer func(*cluster.NodeView) bool) (*cluster.NodeView, error) {
 	name = strings.TrimSpace(name)
 	if name == "" {
 		return nil, reject(CodeInvalid, "a node is required: specify its name or ID")
 	}
 	var named, byID []*cluster.NodeView
 	var removed []string // the name of a removed node can be reused
-	for i := range p.View.Nodes {
-		n := &p.View.Nodes[i]
+	for i := range cs.View.Nodes {
+		n := &cs.View.Nodes[i]
 		if n.Name == name && !n.Removed {
 			named = append(named, n)
 		} else if n.Name == name && n.Storage {
@@ -113,11 +113,11 @@ func (p *clusterState) findNode(name string, prefer func(*cluster.NodeView) bool
 
 // filterOrAll returns the items for which keep returns true, or all items if there are no such
 // items.
-func filterOrAll[T any](all []*T, keep func(*T) bool) []*T {
-	if some := slices.DeleteFunc(slices.Clone(all), func(one *T) bool { return !keep(one) }); len(some) > 0 {
+func filterOrAll[T any](items []*T, keep func(*T) bool) []*T {
+	if some := slices.DeleteFunc(slices.Clone(items), func(one *T) bool { return !keep(one) }); len(some) > 0 {
 		return some
 	}
-	return all
+	return items
 }
 
 // formatCandidate describes one of the matches of an ambiguous name.
@@ -129,8 +129,8 @@ func formatCandidate(id fmt.Stringer, state string, alive bool) string {
 }
 
 // isNodeInUse reports whether a node is alive or still has drives in use.
-func (p *clusterState) isNodeInUse(n *cluster.NodeView) bool {
-	return n.Alive || len(p.filterDrives(func(d *cluster.DriveView) bool { return d.Node == n.ID && isInUse(d) })) > 0
+func (cs *clusterState) isNodeInUse(n *cluster.NodeView) bool {
+	return n.Alive || len(cs.filterDrives(func(d *cluster.DriveView) bool { return d.Node == n.ID && isInUse(d) })) > 0
 }
 
 func hasIDPrefix(full, prefix string) bool {

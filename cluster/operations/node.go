@@ -57,7 +57,7 @@ func (o *Operator) UndrainNode(ctx context.Context, name string) (Change, error)
 		}
 		c := p.newNodeChange(n, true, StateActive, "stays in use")
 		var out []string
-		for _, d := range p.drivesOf(n.ID) {
+		for _, d := range p.nodeDrives(n.ID) {
 			if d.State == metapb.Drive_RETIRED {
 				out = append(out, d.Status.Path)
 			}
@@ -89,7 +89,7 @@ func (o *Operator) removeNode(ctx context.Context, name string, force bool, chec
 		var holding []*cluster.DriveView
 		var warnings []string
 		left := 0 // drives not yet retired; a lost drive may be needed until its data is rebuilt
-		for _, d := range p.drivesOf(n.ID) {
+		for _, d := range p.nodeDrives(n.ID) {
 			if isInUse(d) {
 				holding = append(holding, d)
 			}
@@ -135,14 +135,14 @@ func (o *Operator) removeNode(ctx context.Context, name string, force bool, chec
 // removalAdvice returns instructions for the operator about a removed node. numUnretired is the
 // number of the node's drives that are not retired. numUnchecked is the number of drives that were
 // marked as lost without a safety check.
-func removalAdvice(n *cluster.NodeView, left, unchecked int) []string {
+func removalAdvice(n *cluster.NodeView, numUnretired, numUnchecked int) []string {
 	const again = "To use the machine again, delete the contents of the data directories and start it; it will join as a new node"
 	switch {
-	case n.Alive && left > 0:
+	case n.Alive && numUnretired > 0:
 		return []string{"the node is still running: keep it running until its drives are retired, because objects and metadata groups may still need them. Then stop it. " + again}
 	case n.Alive:
 		return []string{"the node is still running: stop it. " + again}
-	case unchecked > 0:
+	case numUnchecked > 0:
 		return []string{"keep its disks unchanged until `holdfast admin status` shows full redundancy. If the node can still run, run it until then, unless `holdfast admin revive` has marked its drives as lost"}
 	}
 	return nil

@@ -14,31 +14,31 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// applyNodeConditions copies the reasons why drives are not open from the node reports into p. Only
+// applyNodeConditions copies the reasons why drives are not open from the node reports into cs. Only
 // a drive's own node knows the reason, because status polls do not include unopened drives. It
 // returns messages about unopened directories that are not in the layout, and about the nodes'
 // other problems.
-func (p *clusterState) applyNodeConditions(reports []nodeReport) (rest []string) {
-	v := *p.View // copy, because the View is shared
+func (cs *clusterState) applyNodeConditions(reports []nodeReport) (problems []string) {
+	v := *cs.View // copy, because the View is shared
 	v.Drives = slices.Clone(v.Drives)
-	p.advice = map[id.Drive]string{}
+	cs.advice = map[id.Drive]string{}
 	for i := range reports {
 		r := &reports[i]
-		name := p.nodeName(r.node.ID)
+		name := cs.nodeName(r.node.ID)
 		for _, u := range r.Unopened {
 			d := findOfflineDrive(v.Drives, r.node.ID, u.Path)
 			if d == nil {
-				rest = append(rest, fmt.Sprintf("node %s is not using its data directory %s: %s. %s", name, u.Path, u.Reason, cmp.Or(u.Advice, diskAdvice)))
+				problems = append(problems, fmt.Sprintf("node %s is not using its data directory %s: %s. %s", name, u.Path, u.Reason, cmp.Or(u.Advice, diskAdvice)))
 				continue
 			}
-			d.Status.Out, d.Status.Reason, p.advice[d.ID] = true, u.Reason, u.Advice
+			d.Status.Out, d.Status.Reason, cs.advice[d.ID] = true, u.Reason, u.Advice
 		}
 		for _, text := range r.Problems {
-			rest = append(rest, fmt.Sprintf("node %s: %s", name, text))
+			problems = append(problems, fmt.Sprintf("node %s: %s", name, text))
 		}
 	}
-	p.DriveSet = shardmove.NewDriveSet(&v)
-	return rest
+	cs.DriveSet = shardmove.NewDriveSet(&v)
+	return problems
 }
 
 // findOfflineDrive returns the offline, non-retired drive at path on node n, or nil if there is
@@ -57,7 +57,7 @@ func findOfflineDrive(drives []cluster.DriveView, n id.Node, path string) (found
 }
 
 // versionMismatchProblems returns a message listing each node's version if the versions differ.
-func versionMismatch(p *clusterState, reports []nodeReport) []string {
+func versionMismatchProblems(p *clusterState, reports []nodeReport) []string {
 	names := map[string][]string{}
 	for i := range reports {
 		if r := &reports[i]; r.err == nil && r.Version != "" {

@@ -60,7 +60,7 @@ type Service struct{ operator atomic.Pointer[Operator] }
 func (s *Service) Attach(o *Operator) { s.operator.Store(o) }
 
 // Register adds the service to a server. Any node of the cluster may call it.
-func (s *Service) Register(r *rpc.Server) error {
+func (s *Service) Register(server *rpc.Server) error {
 	desc := &grpc.ServiceDesc{
 		ServiceName: service,
 		HandlerType: (*any)(nil),
@@ -80,7 +80,7 @@ func (s *Service) Register(r *rpc.Server) error {
 			jsonMethod(methodHistory, func(o *Operator, _ context.Context, _ *emptyMessage) ([]telemetry.Sample, error) {
 				return o.localHistory(), nil
 			}),
-			jsonMethod(methodReplicas, func(o *Operator, _ context.Context, _ *emptyMessage) ([]telemetry.Replicas, error) {
+			jsonMethod(methodReplicas, func(o *Operator, _ context.Context, _ *emptyMessage) ([]telemetry.ReplicationStats, error) {
 				return o.localReplicationStats(), nil
 			}),
 			jsonMethod(methodAudit, func(o *Operator, _ context.Context, f *audit.Filter) (audit.SearchResult, error) {
@@ -95,11 +95,11 @@ func (s *Service) Register(r *rpc.Server) error {
 	for _, m := range desc.Methods {
 		roles[m.MethodName] = rpc.Members
 	}
-	return r.Handle(desc, s, roles)
+	return server.Handle(desc, s, roles)
 }
 
 // jsonMethod returns a gRPC method descriptor for a handler with a JSON request and response.
-func jsonMethod[Q, A any](name string, call func(*Operator, context.Context, *Q) (A, error)) grpc.MethodDesc {
+func jsonMethod[Q, A any](name string, handler func(*Operator, context.Context, *Q) (A, error)) grpc.MethodDesc {
 	return rpc.Unary(name, func(s *Service, ctx context.Context, q *wrapperspb.BytesValue) (*wrapperspb.BytesValue, error) {
 		o := s.operator.Load()
 		if o == nil {
@@ -109,7 +109,7 @@ func jsonMethod[Q, A any](name string, call func(*Operator, context.Context, *Q)
 		if err := json.Unmarshal(q.Value, request); err != nil {
 			return nil, kind.Wrap(kind.InvalidArgument, err, "operations: %s", name)
 		}
-		a, err := call(o, ctx, request)
+		a, err := handler(o, ctx, request)
 		if err != nil {
 			return nil, toWireError(err)
 		}
@@ -119,7 +119,7 @@ func jsonMethod[Q, A any](name string, call func(*Operator, context.Context, *Q)
 }
 
 // callNode invokes a method on another node and decodes the JSON response.
-func callNode[A any](ctx context.Context, o *Operator, n *cluster.NodeView, name string, request any) (response A, err error) {
+func callNode[A any](ctx context.Context, o *Operator, n *cluster.NodeView, method string, request any) (response A, err error) {
 	if o.cfg.Dial == nil || n.PeerAddress == "" {
 		return response, kind.New(kind.Unavailable, "operations: node %s has no known address", n.ID)
 	}
@@ -127,7 +127,7 @@ func callNode[A any](ctx context.Context, o *Operator, n *cluster.NodeView, name
 	if err != nil {
 		return response, err
 	}
-	a, err := rpc.Call[wrapperspb.BytesValue](ctx, o.cfg.Dial(n.PeerAddress), "/"+service+"/"+name, wrapperspb.Bytes(text))
+	a, err := rpc.Call[wrapperspb.BytesValue](ctx, o.cfg.Dial(n.PeerAddress), "/"+service+"/"+method, wrapperspb.Bytes(text))
 	if err != nil {
 		return response, err
 	}
@@ -139,18 +139,18 @@ func callNode[A any](ctx context.Context, o *Operator, n *cluster.NodeView, name
 
 // forEachNode calls fn for every node, with limited concurrency and a timeout of nodeTimeout per
 // call.
-func forEachNode(ctx context.Context, nodes []*cluster.NodeView, call func(ctx context.Context, i int, n *cluster.NodeView)) {
-	forEachNodeWithTimeout(ctx, nodes, nodeTimeout, call)
+func forEachNode(ctx context.Context, nodes []*cluster.NodeView, fn func(ctx context.Context, i int, n *cluster.NodeView)) {
+	forEachNodeWithTimeout(ctx, nodes, nodeTimeout, fn)
 }
 
-func forEachNodeWithTimeout(ctx context.Context, nodes []*cluster.NodeView, timeout time.Duration, call func(ctx context.Context, i int, n *cluster.NodeView)) {
+func forEachNodeWithTimeout(ctx context.Context, nodes []*cluster.NodeView, timeout time.Duration, fn func(ctx context.Context, i int, n *cluster.NodeView)) {
 	var g errgroup.Group
 	g.SetLimit(maxConcurrentCalls)
 	for i, n := range nodes {
 		g.Go(func() error {
 			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
-			call(ctx, i, n)
+			fn(ctx, i, n)
 			return nil
 		})
 	}
@@ -197,12 +197,12 @@ func (o *Operator) collectReports(ctx context.Context, p *clusterState) []nodeRe
 
 // activeStorageNodes returns the nodes that have drives in use. Cluster-wide stats are complete
 // only if all of these nodes respond.
-func (p *clusterState) activeStorageNodes() (all []*cluster.NodeView) {
-	for i := range p.View.Nodes {
-		n := &p.View.Nodes[i]
-		if slices.ContainsFunc(p.drivesOf(n.ID), isInUse) {
-			all = append(all, n)
+func (cs *clusterState) activeStorageNodes() (nodes []*cluster.NodeView) {
+	for i := range cs.View.Nodes {
+		n := &cs.View.Nodes[i]
+		if slices.ContainsFunc(cs.nodeDrives(n.ID), isInUse) {
+			nodes = append(nodes, n)
 		}
 	}
-	return all
+	return nodes
 }

@@ -101,19 +101,19 @@ type nodeLayout struct {
 }
 
 // NotifyLayoutChanged implements Layout.
-func (s *nodeLayout) NotifyLayoutChanged() {}
+func (l *nodeLayout) NotifyLayoutChanged() {}
 
 // WaitLayout implements Layout.
-func (s *nodeLayout) WaitLayout(context.Context, uint64) error { return nil }
+func (l *nodeLayout) WaitLayout(context.Context, uint64) error { return nil }
 
 // View implements Layout.
-func (s *nodeLayout) View() *cluster.View {
-	v := s.w.View()
+func (l *nodeLayout) View() *cluster.View {
+	v := l.w.View()
 	for i := range v.Nodes {
-		v.Nodes[i].Local = v.Nodes[i].ID == s.node
+		v.Nodes[i].Local = v.Nodes[i].ID == l.node
 	}
 	for i := range v.Drives {
-		v.Drives[i].Local = v.Drives[i].Node == s.node
+		v.Drives[i].Local = v.Drives[i].Node == l.node
 	}
 	return v
 }
@@ -263,11 +263,11 @@ type staleLayout struct {
 	drive id.Drive
 }
 
-func (b staleLayout) View() *cluster.View {
-	v := *b.Layout.View()
+func (l staleLayout) View() *cluster.View {
+	v := *l.Layout.View()
 	v.Drives = slices.Clone(v.Drives)
 	for i := range v.Drives {
-		v.Drives[i].Alive = v.Drives[i].ID != b.drive
+		v.Drives[i].Alive = v.Drives[i].ID != l.drive
 	}
 	return &v
 }

@@ -107,10 +107,10 @@ func (o *Operator) PlanDrain(ctx context.Context, drive, node string) (DrainPlan
 }
 
 // drainableDrives returns the drives that draining the node would empty.
-func (p *clusterState) drainableDrives(n *cluster.NodeView) map[id.Drive]bool {
+func (cs *clusterState) drainableDrives(n *cluster.NodeView) map[id.Drive]bool {
 	all := map[id.Drive]bool{}
-	for _, d := range p.drivesOf(n.ID) {
-		if p.Disposition(d.ID) == shardmove.Staying {
+	for _, d := range cs.nodeDrives(n.ID) {
+		if cs.Disposition(d.ID) == shardmove.Staying {
 			all[d.ID] = true
 		}
 	}
@@ -119,16 +119,16 @@ func (p *clusterState) drainableDrives(n *cluster.NodeView) map[id.Drive]bool {
 
 // drainSpace returns the number of target drives that could receive data from the leaving drives,
 // the free space on the targets, and the used space on the leaving drives.
-func (p *clusterState) drainSpace(leaving map[id.Drive]bool) (targets int, free, used int64) {
+func (cs *clusterState) drainSpace(leaving map[id.Drive]bool) (targets int, free, used int64) {
 	emptied, filled := fileSystemSet{}, fileSystemSet{}
-	for i := range p.View.Drives {
-		d := &p.View.Drives[i]
+	for i := range cs.View.Drives {
+		d := &cs.View.Drives[i]
 		switch {
 		case leaving[d.ID]:
 			if !emptied.testAndAdd(d) {
 				used += d.Status.TotalBytes - d.Status.FreeBytes
 			}
-		case p.AcceptsShards(d.ID):
+		case cs.AcceptsShards(d.ID):
 			targets++
 			if !filled.testAndAdd(d) {
 				free += availableBytes(d)

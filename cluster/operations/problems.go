@@ -15,16 +15,16 @@ import (
 )
 
 // groupProblems describes the problems of one metadata group.
-func (p *clusterState) groupProblems(g *replica.GroupStatus) (all []string) {
-	addProblem := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
+func (cs *clusterState) groupProblems(g *replica.GroupStatus) (problems []string) {
+	addProblem := func(format string, args ...any) { problems = append(problems, fmt.Sprintf(format, args...)) }
 	if g.Leader.IsZero() {
 		addProblem("no leader")
 	}
 	for i := range g.Members {
 		m := &g.Members[i]
 		where := "drive " + m.Drive.String()[:shortIDLen]
-		if d := p.Drive(m.Drive); d != nil {
-			where = fmt.Sprintf("drive %s (%s:%s)", m.Drive.String()[:shortIDLen], p.nodeName(d.Node), d.Status.Path)
+		if d := cs.Drive(m.Drive); d != nil {
+			where = fmt.Sprintf("drive %s (%s:%s)", m.Drive.String()[:shortIDLen], cs.nodeName(d.Node), d.Status.Path)
 		}
 		switch {
 		case !m.Voter: // a learner that is being added; the group does not depend on it yet
@@ -45,18 +45,18 @@ func (p *clusterState) groupProblems(g *replica.GroupStatus) (all []string) {
 			addProblem("the replica on drive %s has failed: %s", r.Drive.String()[:shortIDLen], r.Failed)
 		}
 	}
-	return all
+	return problems
 }
 
 // groupsWithoutQuorum counts the leaderless groups that have too few voters on online drives to
 // elect a leader.
-func (p *clusterState) groupsWithoutQuorum() (n int) {
+func (cs *clusterState) groupsWithoutQuorum() (n int) {
 	var online []id.Drive
-	for _, d := range p.filterDrives(func(d *cluster.DriveView) bool { return p.Alive(d.ID) }) {
+	for _, d := range cs.filterDrives(func(d *cluster.DriveView) bool { return cs.Alive(d.ID) }) {
 		online = append(online, d.ID)
 	}
-	for i := range p.groups {
-		g := &p.groups[i]
+	for i := range cs.groups {
+		g := &cs.groups[i]
 		hasQuorum := func(r replica.ReplicaStatus) bool {
 			return len(r.Voters) == 0 || g.CanElect(r.Voters, slices.Concat(online, r.VotesFor))
 		}
@@ -73,16 +73,16 @@ const maxGroupLines = 6
 
 // summarizeGroupProblems describes the problems of all groups. Replicas on offline drives are only
 // counted, because those drives are reported separately.
-func (p *clusterState) summarizeGroupProblems() (lines []string) {
+func (cs *clusterState) summarizeGroupProblems() (lines []string) {
 	short, more := 0, 0
-	for i := range p.groups {
-		g := p.groups[i]
-		away := slices.ContainsFunc(g.Members, func(m replica.MemberStatus) bool { return !p.Alive(m.Drive) })
+	for i := range cs.groups {
+		g := cs.groups[i]
+		away := slices.ContainsFunc(g.Members, func(m replica.MemberStatus) bool { return !cs.Alive(m.Drive) })
 		if away {
 			short++
-			g.Members = slices.DeleteFunc(slices.Clone(g.Members), func(m replica.MemberStatus) bool { return !p.Alive(m.Drive) })
+			g.Members = slices.DeleteFunc(slices.Clone(g.Members), func(m replica.MemberStatus) bool { return !cs.Alive(m.Drive) })
 		}
-		for _, t := range p.groupProblems(&g) {
+		for _, t := range cs.groupProblems(&g) {
 			if len(lines) < maxGroupLines {
 				lines = append(lines, fmt.Sprintf("metadata group %d: %s", g.Group, t))
 			} else {
@@ -94,7 +94,7 @@ func (p *clusterState) summarizeGroupProblems() (lines []string) {
 		lines = append(lines, fmt.Sprintf("and %d more metadata group problems, see `holdfast admin status --groups`", more))
 	}
 	if short > 0 {
-		lines = append(lines, fmt.Sprintf("%d of %d metadata groups have replicas on unreachable or lost drives", short, len(p.groups)))
+		lines = append(lines, fmt.Sprintf("%d of %d metadata groups have replicas on unreachable or lost drives", short, len(cs.groups)))
 	}
 	return lines
 }
@@ -124,8 +124,8 @@ const diskAdvice = "Check the disk, then replace it or restart the node"
 
 // listProblems returns human-readable descriptions of the cluster's problems and their remedies,
 // most severe first.
-func (o *Operator) listProblems(p *clusterState, reports []nodeReport, s *Status) (all []string) {
-	addProblem := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
+func (o *Operator) listProblems(p *clusterState, reports []nodeReport, s *Status) (problems []string) {
+	addProblem := func(format string, args ...any) { problems = append(problems, fmt.Sprintf(format, args...)) }
 	if n := p.groupsWithoutQuorum(); n > 0 {
 		addProblem("%d of %d metadata groups have lost their quorum: bring the missing nodes and drives back. Only if they are permanently lost, see `holdfast admin revive`", n, len(p.groups))
 	} else if t := s.Redundancy.MayFail.Drives; t.Reads < 0 && len(p.View.Drives) > 0 {
@@ -187,9 +187,9 @@ func (o *Operator) listProblems(p *clusterState, reports []nodeReport, s *Status
 			addProblem("%s cannot be drained, because data movement is paused; run `holdfast admin rebalance resume`", name)
 		}
 	}
-	all = append(all, p.summarizeGroupProblems()...)
+	problems = append(problems, p.summarizeGroupProblems()...)
 	if n := s.Rebalance.WaitingShards; n > 0 {
 		addProblem("%d shards cannot move, because no drive can accept them: bring drives back, or add more", n)
 	}
-	return all
+	return problems
 }

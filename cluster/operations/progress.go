@@ -114,11 +114,11 @@ func countUnreachableDrives(v *cluster.View) (drives int) {
 
 // localScrubStatus returns the state of this node's scrub. It uses the number of shards on the
 // local drives as an estimate of the number of shards that the node has to scrub.
-func (o *Operator) localScrubStatus(st repair.Stats) NodeScrub {
+func (o *Operator) localScrubStatus(stats repair.Stats) NodeScrub {
 	now := o.cfg.Repair.ScrubProgress()
-	s := NodeScrub{Node: o.cfg.Node.String(), Running: now.Running, Deep: now.Deep, Began: now.Began, Complete: st.Scrubs, Last: st.LastScrub, Resumed: st.Resumed, Incomplete: st.Incomplete,
-		ScrubFindings: ScrubFindings{Verified: st.Verified, Damaged: st.Damaged, Wrong: st.Inconsistent, Undecided: st.Undecided, Unread: st.Unread,
-			ReadObjects: st.Objects.Read, DamagedObjects: st.Objects.Damaged, ClosedObjects: st.Objects.Closed, UnreadObjects: st.Objects.Unread}}
+	s := NodeScrub{Node: o.cfg.Node.String(), Running: now.Running, Deep: now.Deep, Began: now.Began, Complete: stats.Scrubs, Last: stats.LastScrub, Resumed: stats.Resumed, Incomplete: stats.Incomplete,
+		ScrubFindings: ScrubFindings{Verified: stats.Verified, Damaged: stats.Damaged, Wrong: stats.Inconsistent, Undecided: stats.Undecided, Unread: stats.Unread,
+			ReadObjects: stats.Objects.Read, DamagedObjects: stats.Objects.Damaged, ClosedObjects: stats.Objects.Closed, UnreadObjects: stats.Objects.Unread}}
 	v := o.cfg.Layout.View()
 	for i := range v.Drives {
 		if d := &v.Drives[i]; d.Local && d.Alive {

@@ -48,10 +48,10 @@ func (o *Operator) checkNoDataDependsOn(ctx context.Context, p *clusterState, lo
 
 // countUnavailable counts the non-retired drives that are unreachable or in the lost set, and the
 // nodes that those drives belong to.
-func (p *clusterState) countUnavailable(lost map[id.Drive]bool) (drives, nodes int) {
+func (cs *clusterState) countUnavailable(lost map[id.Drive]bool) (drives, nodes int) {
 	on := map[id.Node]bool{}
-	for i := range p.View.Drives {
-		if d := &p.View.Drives[i]; d.State != metapb.Drive_RETIRED && (lost[d.ID] || !p.Alive(d.ID)) {
+	for i := range cs.View.Drives {
+		if d := &cs.View.Drives[i]; d.State != metapb.Drive_RETIRED && (lost[d.ID] || !cs.Alive(d.ID)) {
 			on[d.Node] = true
 			drives++
 		}
@@ -61,15 +61,15 @@ func (p *clusterState) countUnavailable(lost map[id.Drive]bool) (drives, nodes i
 
 // dataLossRisk returns a reason why unchecked data might depend on the unavailable drives, or "" if
 // there is none.
-func (p *clusterState) dataLossRisk(drives, nodes int, reports []nodeReport) string {
-	beyond := drives > p.View.Scheme.M
+func (cs *clusterState) dataLossRisk(drives, nodes int, reports []nodeReport) string {
+	beyond := drives > cs.View.Scheme.M
 	if beyond && nodes > 1 {
 		return "drives are missing on several nodes"
 	}
 	for i := range reports {
 		switch r := &reports[i]; {
 		case r.err != nil && r.node.Alive:
-			return "node " + p.nodeName(r.node.ID) + " did not report its repair status"
+			return "node " + cs.nodeName(r.node.ID) + " did not report its repair status"
 		case r.Repair.Queued > 0:
 			return "some are waiting for repair"
 		case beyond && r.Rebalance.CrowdedData > 0:
@@ -104,13 +104,13 @@ func (o *Operator) scanForDependentData(ctx context.Context, p *clusterState, lo
 // dependsOn reports whether the data of ref would be unreadable without the unreachable drives and
 // the drives in the lost set. It returns false if the data is already unreadable because of drives
 // that were marked as lost earlier.
-func (p *clusterState) dependsOn(ref fanout.Ref, lost map[id.Drive]bool) bool {
+func (cs *clusterState) dependsOn(ref fanout.Ref, lost map[id.Drive]bool) bool {
 	gone, missing := 0, 0
 	for _, d := range ref.Drives {
-		switch fate := p.Disposition(d); {
-		case fate != shardmove.Staying && fate != shardmove.Leaving && !p.Alive(d):
+		switch fate := cs.Disposition(d); {
+		case fate != shardmove.Staying && fate != shardmove.Leaving && !cs.Alive(d):
 			gone++
-		case lost[d] || !p.Alive(d):
+		case lost[d] || !cs.Alive(d):
 			missing++
 		}
 	}

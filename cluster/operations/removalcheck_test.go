@@ -23,15 +23,15 @@ type unscannableMetadata struct {
 	scans int
 }
 
-func (v *unscannableMetadata) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
+func (m *unscannableMetadata) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
 	if q.GetScanData() == nil {
-		return v.fakeCluster.Query(ctx, group, q)
+		return m.fakeCluster.Query(ctx, group, q)
 	}
 	if q.GetScanData().Limit > 1 { // a limit of 1 is the check for an empty drive
-		v.scans++
+		m.scans++
 	}
-	if v.err != nil {
-		return nil, v.err
+	if m.err != nil {
+		return nil, m.err
 	}
 	<-ctx.Done()
 	return nil, ctx.Err()

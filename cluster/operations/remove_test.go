@@ -12,10 +12,10 @@ import (
 )
 
 // markLost kills a drive and marks it as lost, as happens after a long outage.
-func (w *fakeCluster) markLost(d id.Drive) {
-	w.t.Helper()
-	w.kill(d)
-	w.mustApply(&metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{Drive: &metapb.Drive{Id: d[:], State: metapb.Drive_GONE}, StateOnly: true}}})
+func (c *fakeCluster) markLost(d id.Drive) {
+	c.t.Helper()
+	c.kill(d)
+	c.mustApply(&metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{Drive: &metapb.Drive{Id: d[:], State: metapb.Drive_GONE}, StateOnly: true}}})
 }
 
 // TestRemovalByNameDoesNotHitReplacement covers a replacement node with the name of a dead node,

@@ -10,11 +10,11 @@ import (
 
 // ReplicationStats returns the bucket replication counters of all nodes that respond. The counters
 // start at each node's startup.
-func (o *Operator) ReplicationStats(ctx context.Context) []telemetry.Replicas {
+func (o *Operator) ReplicationStats(ctx context.Context) []telemetry.ReplicationStats {
 	all := o.localReplicationStats()
 	var mu sync.Mutex
 	forEachNode(ctx, o.otherLiveNodes(), func(ctx context.Context, _ int, n *cluster.NodeView) {
-		some, err := callNode[[]telemetry.Replicas](ctx, o, n, methodReplicas, emptyMessage{})
+		some, err := callNode[[]telemetry.ReplicationStats](ctx, o, n, methodReplicas, emptyMessage{})
 		if err != nil { // the node is down or runs an older release
 			return
 		}
@@ -25,11 +25,11 @@ func (o *Operator) ReplicationStats(ctx context.Context) []telemetry.Replicas {
 	return all
 }
 
-func (o *Operator) localReplicationStats() []telemetry.Replicas {
-	if o.cfg.Replicas == nil {
+func (o *Operator) localReplicationStats() []telemetry.ReplicationStats {
+	if o.cfg.ReplicationStats == nil {
 		return nil
 	}
-	return o.cfg.Replicas()
+	return o.cfg.ReplicationStats()
 }
 
 // otherLiveNodes returns all live nodes except this one.

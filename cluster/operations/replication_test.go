@@ -9,8 +9,8 @@ import (
 func TestReplicationStatsAggregateAllNodes(t *testing.T) {
 	v := newRPCCluster(t, 3)
 	for n, o := range v.operators {
-		o.cfg.Replicas = func() []telemetry.Replicas {
-			return []telemetry.Replicas{{Target: "dr", Bucket: "photos", Versions: uint64(n + 1)}}
+		o.cfg.ReplicationStats = func() []telemetry.ReplicationStats {
+			return []telemetry.ReplicationStats{{Target: "dr", Bucket: "photos", Versions: uint64(n + 1)}}
 		}
 	}
 	for n, o := range v.operators {

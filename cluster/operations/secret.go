@@ -98,7 +98,7 @@ func (o *Operator) secretStatus(ctx context.Context) (SecretStatus, keyring.Stat
 		}
 	})
 	slices.SortStableFunc(s.Nodes, func(a, b SecretNode) int { return cmp.Compare(a.Name, b.Name) })
-	s.Ready = len(s.nodesWithout(SecretNew)) == 0
+	s.Ready = len(s.nodesWithoutSecret(SecretNew)) == 0
 	s.Message = s.nextStep()
 	return s, own, nil
 }
@@ -112,7 +112,7 @@ func (o *Operator) localSecretState(ctx context.Context) (keyring.State, error) 
 
 // nodesWithoutSecret returns the nodes whose Secret field differs from label, each formatted as
 // "name (secret)".
-func (s *SecretStatus) nodesWithout(label string) (names []string) {
+func (s *SecretStatus) nodesWithoutSecret(label string) (names []string) {
 	for _, n := range s.Nodes {
 		if n.Secret != label {
 			names = append(names, fmt.Sprintf("%s (%s)", n.Name, n.Secret))
@@ -123,7 +123,7 @@ func (s *SecretStatus) nodesWithout(label string) (names []string) {
 
 // nextStep returns a message that tells the operator what to do next.
 func (s *SecretStatus) nextStep() string {
-	missing := s.nodesWithout(SecretNew)
+	missing := s.nodesWithoutSecret(SecretNew)
 	switch list := strings.Join(missing, ", "); {
 	case s.Changing && s.Ready:
 		return "All nodes have the new secret. To reject the old one, run: holdfast admin secret finish"
@@ -174,7 +174,7 @@ func (o *Operator) CancelSecret(ctx context.Context, force bool) (SecretStatus, 
 
 // endRotation checks that all nodes have the secret identified by keepLabel, and then calls the
 // drop function to drop the other secret. If force is set, the check is skipped.
-func (o *Operator) endRotation(ctx context.Context, force bool, keep, command string, drop func(context.Context, uint64) error) (SecretStatus, error) {
+func (o *Operator) endRotation(ctx context.Context, force bool, keepLabel, command string, drop func(context.Context, uint64) error) (SecretStatus, error) {
 	s, own, err := o.secretStatus(ctx)
 	switch {
 	case err != nil:
@@ -182,9 +182,9 @@ func (o *Operator) endRotation(ctx context.Context, force bool, keep, command st
 	case !s.Changing:
 		return s, reject(CodeNotChanging, "the cluster secret is not being changed; to change it, run: holdfast admin secret rotate")
 	}
-	if missing := s.nodesWithout(keep); len(missing) > 0 && !force {
+	if missing := s.nodesWithoutSecret(keepLabel); len(missing) > 0 && !force {
 		return s, reject(CodeSecretInUse, "the cluster would reject these nodes: %s. Restart them with the %s secret, and try again. To proceed and lock them out until then, run: %s --force",
-			strings.Join(missing, ", "), keep, command)
+			strings.Join(missing, ", "), keepLabel, command)
 	}
 	if err := drop(ctx, own.Sequence); err != nil {
 		return s, asRejection(err)

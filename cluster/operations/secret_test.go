@@ -12,7 +12,7 @@ import (
 
 // setUpKeyrings gives every node a keyring that uses the secret former. The returned function
 // restarts a node with the given secret.
-func (v *rpcCluster) setUpKeyrings(t *testing.T) (restart func(n int, s secret.Cluster), former, next secret.Cluster) {
+func (c *rpcCluster) setUpKeyrings(t *testing.T) (restart func(n int, s secret.Cluster), former, next secret.Cluster) {
 	t.Helper()
 	draw := func() secret.Cluster {
 		s, err := secret.Generate(rand.Reader)
@@ -34,13 +34,13 @@ func (v *rpcCluster) setUpKeyrings(t *testing.T) (restart func(n int, s secret.C
 		if err != nil {
 			t.Fatal(err)
 		}
-		k.Attach(v.fakeCluster)
-		v.operators[n].cfg.Secrets = k
+		k.Attach(c.fakeCluster)
+		c.operators[n].cfg.Secrets = k
 		if _, err := k.State(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for n := range v.operators {
+	for n := range c.operators {
 		restart(n, former)
 	}
 	return restart, former, next

@@ -140,18 +140,18 @@ func (o *Operator) startLocalScrub(request scrubRequest) error {
 
 // runOnStorageNodes invokes an RPC method on every node that has drives in use. For this node it
 // calls runLocal instead. It returns an error only if all nodes fail.
-func (o *Operator) runOnStorageNodes(ctx context.Context, name string, request any, local func() error) (StartResult, error) {
+func (o *Operator) runOnStorageNodes(ctx context.Context, method string, request any, runLocal func() error) (StartResult, error) {
 	p := o.cachedState(ctx)
 	nodes := p.activeStorageNodes()
 	errs := make([]error, len(nodes))
 	forEachNode(ctx, nodes, func(ctx context.Context, i int, n *cluster.NodeView) {
 		switch {
 		case n.Local || n.ID == o.cfg.Node:
-			errs[i] = local()
+			errs[i] = runLocal()
 		case !n.Alive:
 			errs[i] = kind.New(kind.Unavailable, "unreachable")
 		default:
-			_, errs[i] = callNode[emptyMessage](ctx, o, n, name, request)
+			_, errs[i] = callNode[emptyMessage](ctx, o, n, method, request)
 		}
 	})
 	var out StartResult

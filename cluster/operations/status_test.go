@@ -67,12 +67,12 @@ func TestReplacedFailedReplicaIsIgnored(t *testing.T) {
 }
 
 // addNode adds an unreachable node with the given number of drives to the layout.
-func (w *fakeCluster) addNode(n, drives int) {
+func (c *fakeCluster) addNode(n, drives int) {
 	name := nodeID(n)
-	w.mustApply(&metapb.Command{Op: &metapb.Command_PutNode{PutNode: &metapb.PutNode{Node: &metapb.Node{Id: name[:], Name: "late", Storage: true}}}})
+	c.mustApply(&metapb.Command{Op: &metapb.Command_PutNode{PutNode: &metapb.PutNode{Node: &metapb.Node{Id: name[:], Name: "late", Storage: true}}}})
 	for d := range drives {
-		w.addDrive(n, d, "")
-		w.dead[driveID(n, d)] = true
+		c.addDrive(n, d, "")
+		c.dead[driveID(n, d)] = true
 	}
 }
 
@@ -148,8 +148,8 @@ func TestDrainProgressAppearsAfterSurvey(t *testing.T) {
 	}
 }
 
-func (w *fakeCluster) expectedReplicasLeft(d id.Drive) int {
-	return max(1, (&clusterState{groups: w.status}).replicaCounts()[d])
+func (c *fakeCluster) expectedReplicasLeft(d id.Drive) int {
+	return max(1, (&clusterState{groups: c.status}).replicaCounts()[d])
 }
 
 func TestOfflineDriveReportsRepairDeadline(t *testing.T) {

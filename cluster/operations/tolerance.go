@@ -31,90 +31,90 @@ func isInUse(d *cluster.DriveView) bool {
 
 // faultTolerance returns how many more drives, nodes and zones may fail. repairsQueued indicates
 // that some data is waiting for repair.
-func (p *clusterState) faultTolerance(queued bool) MayFail {
-	f := MayFail{Drives: p.tolerance(driveDomain, queued)}
+func (cs *clusterState) faultTolerance(repairsQueued bool) MayFail {
+	f := MayFail{Drives: cs.tolerance(driveDomain, repairsQueued)}
 	nodes, zones := map[string]bool{}, map[string]bool{}
-	for _, d := range p.filterDrives(isInUse) {
+	for _, d := range cs.filterDrives(isInUse) {
 		nodes[nodeDomain(d)], zones[zoneDomain(d)] = true, true
 	}
 	if len(nodes) > 1 {
-		t := p.tolerance(nodeDomain, queued)
+		t := cs.tolerance(nodeDomain, repairsQueued)
 		f.Nodes = &t
 	}
 	if len(zones) > 1 {
-		t := p.tolerance(zoneDomain, queued)
+		t := cs.tolerance(zoneDomain, repairsQueued)
 		f.Zones = &t
 	}
 	return f
 }
 
-func (p *clusterState) tolerance(domain failureDomain, queued bool) Tolerance {
-	groups := p.metadataTolerance(domain)
-	return Tolerance{Reads: min(groups, p.readTolerance(domain, queued)), Writes: min(groups, p.writeTolerance(domain))}
+func (cs *clusterState) tolerance(domain failureDomain, repairsQueued bool) Tolerance {
+	groups := cs.metadataTolerance(domain)
+	return Tolerance{Reads: min(groups, cs.readTolerance(domain, repairsQueued)), Writes: min(groups, cs.writeTolerance(domain))}
 }
 
 // readTolerance returns how many failure domains can fail without making any data unreadable.
-func (p *clusterState) readTolerance(domain failureDomain, queued bool) int {
-	spread := p.shardSpread()
-	missing, onNode := p.maxMissingShards(spread, nil)
-	if queued {
+func (cs *clusterState) readTolerance(domain failureDomain, repairsQueued bool) int {
+	spread := cs.shardSpread()
+	missing, onNode := cs.maxMissingShards(spread, nil)
+	if repairsQueued {
 		missing = max(missing, 1)
 	}
 	held, inZone := map[string]int{}, map[string]int{} // shard counts for a worst-case object
-	for _, d := range p.filterDrives(isInUse) {
-		if !p.Alive(d.ID) || onNode[d.Node] >= max(1, spread.MaxOnNode) || inZone[d.Zone] >= max(1, spread.MaxInZone) {
+	for _, d := range cs.filterDrives(isInUse) {
+		if !cs.Alive(d.ID) || onNode[d.Node] >= max(1, spread.MaxOnNode) || inZone[d.Zone] >= max(1, spread.MaxInZone) {
 			continue
 		}
 		onNode[d.Node]++
 		inZone[d.Zone]++
 		held[domain(d)]++
 	}
-	return worstCaseFailures(held, p.View.Scheme.M-missing)
+	return worstCaseFailures(held, cs.View.Scheme.M-missing)
 }
 
 // maxMissingShards returns how many shards of one object could be missing, in total and per node,
 // if the drives in alsoLost failed too.
-func (p *clusterState) maxMissingShards(spread placement.Spread, alsoLost map[id.Drive]bool) (n int, onNode map[id.Node]int) {
-	onNode = map[id.Node]int{}
-	for i := range p.View.Drives {
-		d := &p.View.Drives[i]
-		if d.State == metapb.Drive_RETIRED || isInUse(d) && p.Alive(d.ID) && !alsoLost[d.ID] {
+func (cs *clusterState) maxMissingShards(spread placement.Spread, alsoLost map[id.Drive]bool) (total int, perNode map[id.Node]int) {
+	perNode = map[id.Node]int{}
+	for i := range cs.View.Drives {
+		d := &cs.View.Drives[i]
+		if d.State == metapb.Drive_RETIRED || isInUse(d) && cs.Alive(d.ID) && !alsoLost[d.ID] {
 			continue
 		}
-		if onNode[d.Node] < max(1, spread.MaxOnNode) {
-			onNode[d.Node]++
-			n++
+		if perNode[d.Node] < max(1, spread.MaxOnNode) {
+			perNode[d.Node]++
+			total++
 		}
 	}
-	return n + max(0, p.View.Scheme.Shards()-spread.Placed), onNode
+	return total + max(0, cs.View.Scheme.Shards()-spread.Placed), perNode
 }
 
 // shardSpread returns how placement distributes an object's shards over the active drives, whether
 // or not they are reachable.
-func (p *clusterState) shardSpread() placement.Spread {
-	all := p.Candidates(func(d id.Drive) bool { return p.Disposition(d) == shardmove.Staying })
-	return placement.ComputeSpread(all, p.View.Scheme.Shards(), p.View.Scheme.M)
+func (cs *clusterState) shardSpread() placement.Spread {
+	all := cs.Candidates(func(d id.Drive) bool { return cs.Disposition(d) == shardmove.Staying })
+	return placement.ComputeSpread(all, cs.View.Scheme.Shards(), cs.View.Scheme.M)
 }
 
 // writeTolerance returns how many failure domains can fail without leaving too few drives for
 // writes.
-func (p *clusterState) writeTolerance(domain failureDomain) int {
+func (cs *clusterState) writeTolerance(domain failureDomain) int {
 	usable, total := map[string]int{}, 0
-	for _, d := range p.filterDrives(func(d *cluster.DriveView) bool { return p.AcceptsShards(d.ID) }) {
+	for _, d := range cs.filterDrives(func(d *cluster.DriveView) bool { return cs.AcceptsShards(d.ID) }) {
 		usable[domain(d)]++
 		total++
 	}
-	return worstCaseFailures(usable, total-p.View.Scheme.WriteQuorum())
+	return worstCaseFailures(usable, total-cs.View.Scheme.WriteQuorum())
 }
 
 // metadataTolerance returns how many failure domains can fail without any group losing its quorum.
-func (p *clusterState) metadataTolerance(domain failureDomain) int {
-	if len(p.groups) == 0 {
+func (cs *clusterState) metadataTolerance(domain failureDomain) int {
+	if len(cs.groups) == 0 {
 		return -1
 	}
 	least := -1
-	for i := range p.groups {
-		n := p.groupTolerance(&p.groups[i], domain)
+	for i := range cs.groups {
+		n := cs.groupTolerance(&cs.groups[i], domain)
 		if i == 0 || n < least {
 			least = n
 		}
@@ -122,11 +122,11 @@ func (p *clusterState) metadataTolerance(domain failureDomain) int {
 	return least
 }
 
-func (p *clusterState) groupTolerance(g *replica.GroupStatus, domain failureDomain) int {
+func (cs *clusterState) groupTolerance(g *replica.GroupStatus, domain failureDomain) int {
 	if g.Leader.IsZero() {
 		return -1
 	}
-	well, total, unheard := map[string]int{}, 0, 0
+	readyVoters, total, unheard := map[string]int{}, 0, 0
 	all := voters(g)
 	for i := range all {
 		if m := all[i]; !m.Ready() {
@@ -139,16 +139,16 @@ func (p *clusterState) groupTolerance(g *replica.GroupStatus, domain failureDoma
 		}
 		total++
 		name := all[i].Drive.String()
-		if d := p.Drive(all[i].Drive); d != nil {
+		if d := cs.Drive(all[i].Drive); d != nil {
 			name = domain(d)
 		}
-		well[name]++
+		readyVoters[name]++
 	}
 	quorum := len(all)/2 + 1
 	if total < quorum && total+unheard >= quorum {
 		return 0
 	}
-	return worstCaseFailures(well, total-quorum)
+	return worstCaseFailures(readyVoters, total-quorum)
 }
 
 // worstCaseFailures returns how many failure domains can fail without their combined size exceeding
@@ -176,36 +176,36 @@ func worstCaseFailures(domainSizes map[string]int, spare int) (n int) {
 // missing, would cause data loss or cost a group its quorum. numQueued is the number of objects or
 // parts waiting for repair. reportsMissing is set if a node did not report its repair queue.
 // balanced is set if all data is known to be placed correctly.
-func (p *clusterState) checkLossTolerance(lost map[id.Drive]bool, queued int64, reportsMissing, balanced bool) error {
-	m, alive, instead := p.View.Scheme.M, false, "bring other missing drives back first, or wait for the repair (`holdfast admin repair status`)"
+func (cs *clusterState) checkLossTolerance(lost map[id.Drive]bool, numQueued int64, reportsMissing, balanced bool) error {
+	m, alive, instead := cs.View.Scheme.M, false, "bring other missing drives back first, or wait for the repair (`holdfast admin repair status`)"
 	for d := range lost {
-		if p.Alive(d) {
+		if cs.Alive(d) {
 			alive, instead = true, "drain it instead, which moves the data first"
 		}
 	}
-	spread := p.shardSpread()
+	spread := cs.shardSpread()
 	// Until the data is balanced, a live node may hold more than its share of an object's shards.
 	// This does not matter for a dead node, whose shards are already missing.
 	if alive && !balanced {
-		spread.MaxOnNode = p.View.Scheme.Shards()
+		spread.MaxOnNode = cs.View.Scheme.Shards()
 	}
-	after, _ := p.maxMissingShards(spread, lost)
+	after, _ := cs.maxMissingShards(spread, lost)
 	// Data that is queued for repair is on drives that responded, so removing dead drives does not
 	// affect it.
-	if alive && (queued > 0 || reportsMissing) {
+	if alive && (numQueued > 0 || reportsMissing) {
 		after++
 	}
 	if after > m {
-		if alive && queued > 0 {
-			return reject(CodeWouldLoseData, "data could be lost: %d objects are waiting for repair, and scheme %s tolerates %d missing shards per object. Wait for the repair (`holdfast admin repair status`), or drain instead", queued, p.View.Scheme, m)
+		if alive && numQueued > 0 {
+			return reject(CodeWouldLoseData, "data could be lost: %d objects are waiting for repair, and scheme %s tolerates %d missing shards per object. Wait for the repair (`holdfast admin repair status`), or drain instead", numQueued, cs.View.Scheme, m)
 		}
 		if alive && !balanced {
-			return reject(CodeWouldLoseData, "data could be lost: rebalancing has not finished (`holdfast admin rebalance status`), so up to %d shards per object would be missing, and scheme %s tolerates %d. Drain instead, which moves the data first", after, p.View.Scheme, m)
+			return reject(CodeWouldLoseData, "data could be lost: rebalancing has not finished (`holdfast admin rebalance status`), so up to %d shards per object would be missing, and scheme %s tolerates %d. Drain instead, which moves the data first", after, cs.View.Scheme, m)
 		}
-		return reject(CodeWouldLoseData, "data would be lost: up to %d shards per object would be missing, and scheme %s tolerates %d. To avoid this, %s", after, p.View.Scheme, m, instead)
+		return reject(CodeWouldLoseData, "data would be lost: up to %d shards per object would be missing, and scheme %s tolerates %d. To avoid this, %s", after, cs.View.Scheme, m, instead)
 	}
-	for i := range p.groups {
-		g := &p.groups[i]
+	for i := range cs.groups {
+		g := &cs.groups[i]
 		all, left := voters(g), 0
 		for j := range all {
 			if all[j].Ready() && !lost[all[j].Drive] {

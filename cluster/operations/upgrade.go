@@ -61,7 +61,7 @@ const rollbackWindow = 24 * time.Hour
 func (o *Operator) Upgrade(ctx context.Context) Upgrade {
 	u := o.upgradeState(withStandaloneNode(o.cfg.Layout.View()))
 	s := o.Status(ctx)
-	u.checkMayStop(&s)
+	u.setMayStop(&s)
 	return u
 }
 
@@ -95,7 +95,7 @@ func (o *Operator) upgradeState(v *cluster.View) Upgrade {
 
 // setNextStep sets u.Step and u.Advice, given the target version and the time of the latest version
 // change.
-func (u *Upgrade) setNextStep(newest cluster.Program, latest time.Time) {
+func (u *Upgrade) setNextStep(newest cluster.Program, lastChange time.Time) {
 	target := newest.Version
 	// Compare the levels too, because builds without a commit hash may have the same version
 	// string.
@@ -111,7 +111,7 @@ func (u *Upgrade) setNextStep(newest cluster.Program, latest time.Time) {
 		u.Advice = "stop " + u.Nodes[old].Name + " (" + u.Nodes[old].Version + "), start it with " + target + "; run this command again before the next node"
 	case u.Common > u.Level:
 		u.Step = StepFinish
-		u.FinishesAt = latest.Add(rollbackWindow).UTC()
+		u.FinishesAt = lastChange.Add(rollbackWindow).UTC()
 		u.Advice = "all nodes run " + target + ". To enable its new features, run `holdfast admin upgrade finish`; after that, no node can be rolled back. This happens automatically at " +
 			u.FinishesAt.Format(time.DateTime) + " UTC"
 	default:
@@ -122,9 +122,9 @@ func (u *Upgrade) setNextStep(newest cluster.Program, latest time.Time) {
 
 // newestProgram returns the upgrade target, which is the version with the highest protocol level.
 // Ties go to the most recently installed version.
-func newestProgram(all []cluster.Program, own string) cluster.Program {
-	newest := cluster.Program{Version: own}
-	for _, p := range all {
+func newestProgram(programs []cluster.Program, ownVersion string) cluster.Program {
+	newest := cluster.Program{Version: ownVersion}
+	for _, p := range programs {
 		if cmp.Or(cmp.Compare(p.Levels.Max, newest.Levels.Max), p.Replaced.Compare(newest.Replaced)) > 0 {
 			newest = p
 		}
@@ -134,7 +134,7 @@ func newestProgram(all []cluster.Program, own string) cluster.Program {
 
 // setMayStop sets u.MayStop, u.Wait and u.WritesPause according to whether one more node can be
 // offline now.
-func (u *Upgrade) checkMayStop(s *Status) {
+func (u *Upgrade) setMayStop(s *Status) {
 	nodes := s.Redundancy.MayFail.Nodes
 	switch {
 	case nodes == nil:
@@ -195,11 +195,11 @@ func (o *Operator) FinishUpgrade(ctx context.Context) (FinishResult, error) {
 	return FinishResult{Changed: true, Level: u.Common}, nil
 }
 
-func (o *Operator) raiseLevel(ctx context.Context, from, to uint32) error {
+func (o *Operator) raiseLevel(ctx context.Context, oldLevel, newLevel uint32) error {
 	_, err := o.cfg.Metadata.Apply(ctx, meta.SystemGroup, &metapb.Command{NowMs: o.cfg.Now().UnixMilli(),
-		Op: &metapb.Command_SetLevel{SetLevel: &metapb.SetLevel{IfLevel: from, Level: to}}})
+		Op: &metapb.Command_SetLevel{SetLevel: &metapb.SetLevel{IfLevel: oldLevel, Level: newLevel}}})
 	if err == nil {
-		o.cfg.Logger.Info("the cluster uses a new protocol level; nodes with older versions can no longer join", "level", to)
+		o.cfg.Logger.Info("the cluster uses a new protocol level; nodes with older versions can no longer join", "level", newLevel)
 		o.cfg.Layout.NotifyLayoutChanged() // enable the new level's features immediately
 	}
 	return err

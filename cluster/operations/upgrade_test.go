@@ -12,10 +12,10 @@ import (
 )
 
 // setVersion records the version and protocol levels of node n.
-func (w *fakeCluster) setVersion(n int, version string, low, high uint32, now time.Time) {
-	w.t.Helper()
+func (c *fakeCluster) setVersion(n int, version string, low, high uint32, now time.Time) {
+	c.t.Helper()
 	name := nodeID(n)
-	w.mustApply(&metapb.Command{NowMs: now.UnixMilli(), Op: &metapb.Command_PutNode{PutNode: &metapb.PutNode{Node: &metapb.Node{
+	c.mustApply(&metapb.Command{NowMs: now.UnixMilli(), Op: &metapb.Command_PutNode{PutNode: &metapb.PutNode{Node: &metapb.Node{
 		Id: name[:], Name: "node" + string('0'+rune(n)), Storage: true, Version: version, MinLevel: low, MaxLevel: high}}}})
 }
 
@@ -94,7 +94,7 @@ func TestUpgradeAdviceForUnrepairableShards(t *testing.T) {
 	for version, says := range map[string]bool{"0.2.0": true, "0.3.0": false} {
 		u := Upgrade{Nodes: []ProgramStatus{{Version: "0.3.0"}, {Version: version}}}
 		s := Status{Redundancy: Redundancy{Below: 1, MayFail: MayFail{Nodes: new(newTolerance(1, 1))}}}
-		u.checkMayStop(&s)
+		u.setMayStop(&s)
 		if got := strings.Contains(strings.Join(u.Wait, "\n"), "continue with the upgrade"); u.MayStop || got != says {
 			t.Errorf("beside %s: %+v", version, u)
 		}

@@ -28,7 +28,7 @@ func (g *group) acknowledge(ctx context.Context) {
 			return
 		}
 		if err := g.commitAck(ctx, ack); err != nil {
-			g.r.cfg.Logger.Debug("cannot acknowledge events; will retry", "group", g.number, "error", err)
+			g.runner.cfg.Logger.Debug("cannot acknowledge events; will retry", "group", g.number, "error", err)
 			return
 		}
 		g.markAcked(ack, boxes)
@@ -92,21 +92,21 @@ const maxErrorBytes = 500
 
 // recordDelivery records the result of a delivery attempt. deniedErr must be nil or wrap ErrDenied.
 // g.mu must be held.
-func (g *group) recordDelivery(target string, delivered int, err, denied error) {
+func (g *group) recordDelivery(target string, delivered int, err, deniedErr error) {
 	n := g.targetUpdates[target]
 	if n == nil {
 		n = &targetUpdate{}
 		g.targetUpdates[target] = n
 	}
-	now := g.r.cfg.Now().UnixMilli()
-	if delivered > 0 && denied == nil {
+	now := g.runner.cfg.Now().UnixMilli()
+	if delivered > 0 && deniedErr == nil {
 		n.successMs = now
 	}
-	if reason := cmp.Or(err, denied); reason != nil && g.ctx.Err() == nil {
+	if reason := cmp.Or(err, deniedErr); reason != nil && g.ctx.Err() == nil {
 		text := reason.Error()
 		n.errorMs, n.reason = now, strings.ToValidUTF8(text[:min(len(text), maxErrorBytes)], "")
 	}
 	if g.ctx.Err() == nil {
-		g.r.recordAttempt(target, delivered, err)
+		g.runner.recordAttempt(target, delivered, err)
 	}
 }

@@ -27,7 +27,7 @@ type Receiver interface {
 	// Deliver sends events of one bucket, oldest first, and returns the number that were delivered.
 	// The caller retries the rest later. If the target was removed, Deliver returns ErrNoTarget and
 	// the events are dropped.
-	Deliver(ctx context.Context, target string, events []*metapb.Event) (arrived int, err error)
+	Deliver(ctx context.Context, target string, events []*metapb.Event) (delivered int, err error)
 }
 
 // ErrNoTarget means that a target was removed.

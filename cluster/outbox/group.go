@@ -14,7 +14,7 @@ import (
 // group holds the delivery state of one metadata group for a single term in which this node is the
 // leader.
 type group struct {
-	r      *Runner
+	runner *Runner
 	number uint32
 	term   uint64
 	ctx    context.Context //nolint:containedctx // a term ends as a request does, and lanes begin and end within it
@@ -48,7 +48,7 @@ func (g *group) run(ctx context.Context) {
 		if err == nil {
 			break
 		}
-		g.r.cfg.Logger.Debug("cannot read the outboxes of a group; will retry", "group", g.number, "error", err)
+		g.runner.cfg.Logger.Debug("cannot read the outboxes of a group; will retry", "group", g.number, "error", err)
 		if wait.Sleep(g.ctx, wait.NextTick(leaderPollInterval)) != nil || !g.isLeader() {
 			return
 		}
@@ -61,7 +61,7 @@ func (g *group) run(ctx context.Context) {
 // waitForNextAck blocks until the next acknowledgment is due. It returns false if the group's
 // context is done.
 func (g *group) waitForNextAck() bool {
-	t := time.NewTimer(wait.NextTick(g.r.cfg.AckInterval))
+	t := time.NewTimer(wait.NextTick(g.runner.cfg.AckInterval))
 	defer t.Stop()
 	select {
 	case <-g.ackNow:
@@ -71,14 +71,14 @@ func (g *group) waitForNextAck() bool {
 	return g.ctx.Err() == nil
 }
 
-func (g *group) isLeader() bool { return g.r.cfg.Groups.Term(g.number) == g.term }
+func (g *group) isLeader() bool { return g.runner.cfg.Groups.Term(g.number) == g.term }
 
 // loadOutboxes lists the group's outboxes and schedules the non-empty ones for delivery.
 func (g *group) loadOutboxes(ctx context.Context) error {
 	q := &metapb.ListOutboxes{Limit: listPageSize}
 	var all []*metapb.Outbox
 	for {
-		a, err := g.r.cfg.Metadata.Query(ctx, g.number, &metapb.Query{Op: &metapb.Query_ListOutboxes{ListOutboxes: q}})
+		a, err := g.runner.cfg.Metadata.Query(ctx, g.number, &metapb.Query{Op: &metapb.Query_ListOutboxes{ListOutboxes: q}})
 		if err != nil {
 			return err
 		}
@@ -107,10 +107,10 @@ func (g *group) loadOutboxes(ctx context.Context) error {
 
 // expireDropCounts deletes the empty outboxes whose most recent drop of events is older than
 // dropCountRetention.
-func (g *group) expireDropCounts(ctx context.Context, all []*metapb.Outbox) {
+func (g *group) expireDropCounts(ctx context.Context, outboxes []*metapb.Outbox) {
 	ack := &metapb.AckEvents{}
-	before := g.r.cfg.Now().Add(-dropCountRetention).UnixMilli()
-	for _, o := range all {
+	before := g.runner.cfg.Now().Add(-dropCountRetention).UnixMilli()
+	for _, o := range outboxes {
 		if o.First == o.Next && o.DroppedMs < before && len(ack.Acked) < maxAckedBoxes {
 			ack.Acked = append(ack.Acked, &metapb.Acked{Bucket: o.Bucket, Target: o.Target, Forget: true})
 		}
@@ -127,7 +127,7 @@ func (g *group) addEvents(events []fsm.EventRecord) {
 	for _, p := range events {
 		bucket, target, e, err := p.Event()
 		if err != nil {
-			g.r.cfg.Logger.Error("cannot decode an event", "group", g.number, "error", err)
+			g.runner.cfg.Logger.Error("cannot decode an event", "group", g.number, "error", err)
 			continue
 		}
 		b := g.getOrCreateOutbox(bucket, target)

@@ -20,10 +20,10 @@ func SendInKeyOrder(n, concurrency int, key func(int) string, send func(int) err
 		mu     sync.Mutex
 		failed error
 		first  = n // index of the first failed event
-		all    sync.WaitGroup
+		wg     sync.WaitGroup
 	)
 	for _, row := range lanes {
-		all.Go(func() {
+		wg.Go(func() {
 			for _, i := range row {
 				mu.Lock()
 				pastFailure := first < i
@@ -42,6 +42,6 @@ func SendInKeyOrder(n, concurrency int, key func(int) string, send func(int) err
 			}
 		})
 	}
-	all.Wait()
+	wg.Wait()
 	return first, failed
 }

@@ -112,58 +112,58 @@ func newTestCluster(t *testing.T, nodes int) *testCluster {
 	return w
 }
 
-func (w *testCluster) start(i int) {
-	n := w.nodes[i]
+func (c *testCluster) start(i int) {
+	n := c.nodes[i]
 	var ctx context.Context
-	ctx, n.cancel = context.WithCancel(w.t.Context())
-	r, err := New(Config{Metadata: w, Groups: n, Receiver: n})
+	ctx, n.cancel = context.WithCancel(c.t.Context())
+	r, err := New(Config{Metadata: c, Groups: n, Receiver: n})
 	if err != nil {
-		w.t.Fatal(err)
+		c.t.Fatal(err)
 	}
-	w.mu.Lock()
+	c.mu.Lock()
 	n.runner, n.done = r, make(chan struct{})
-	w.mu.Unlock()
+	c.mu.Unlock()
 	go func() { defer close(n.done); r.Run(ctx) }()
 }
 
 // stop stops node i and waits for it to exit.
-func (w *testCluster) stop(i int) {
-	w.nodes[i].cancel()
-	<-w.nodes[i].done
+func (c *testCluster) stop(i int) {
+	c.nodes[i].cancel()
+	<-c.nodes[i].done
 }
 
 // setLeader makes node i the leader of all groups in a new term.
-func (w *testCluster) setLeader(i int) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.leader, w.term = i, w.term+1
+func (c *testCluster) setLeader(i int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.leader, c.term = i, c.term+1
 }
 
 func bucketID(n int) []byte { return append(make([]byte, 15), byte(n)) }
 
 // put writes a new version of an object. The size carries the event's sequence number.
-func (w *testCluster) put(key int, keep uint32) {
+func (c *testCluster) put(key int, keep uint32) {
 	name := fmt.Sprint("key", key)
-	w.sent[name]++
-	version := fmt.Appendf(nil, "%08d%08d", key, w.sent[name])
+	c.sent[name]++
+	version := fmt.Appendf(nil, "%08d%08d", key, c.sent[name])
 	var to []*metapb.Subscriber
-	for _, target := range w.targets {
+	for _, target := range c.targets {
 		to = append(to, &metapb.Subscriber{Target: target, Name: "put"})
 	}
-	_, err := w.Apply(w.t.Context(), uint32(key%groupCount)+1, &metapb.Command{NowMs: time.Now().UnixMilli(), Bucket: bucketID(key % 2), Key: name,
+	_, err := c.Apply(c.t.Context(), uint32(key%groupCount)+1, &metapb.Command{NowMs: time.Now().UnixMilli(), Bucket: bucketID(key % 2), Key: name,
 		Outgoing: &metapb.Outgoing{Keep: keep, KeepAll: MaxEventsPerGroup, Subscribers: to},
-		Op:       &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{Manifest: &metapb.Manifest{VersionId: version, Size: uint64(w.sent[name])}}}})
+		Op:       &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{Manifest: &metapb.Manifest{VersionId: version, Size: uint64(c.sent[name])}}}})
 	if err != nil {
-		w.t.Fatal(err)
+		c.t.Fatal(err)
 	}
 }
 
 // outboxes returns the stored outboxes and target states of all groups.
-func (w *testCluster) outboxes() (all []*metapb.Outbox, states []*metapb.TargetState) {
+func (c *testCluster) outboxes() (all []*metapb.Outbox, states []*metapb.TargetState) {
 	for g := range uint32(groupCount) {
-		a, err := w.Query(w.t.Context(), g+1, &metapb.Query{Op: &metapb.Query_ListOutboxes{ListOutboxes: &metapb.ListOutboxes{}}})
+		a, err := c.Query(c.t.Context(), g+1, &metapb.Query{Op: &metapb.Query_ListOutboxes{ListOutboxes: &metapb.ListOutboxes{}}})
 		if err != nil {
-			w.t.Fatal(err)
+			c.t.Fatal(err)
 		}
 		all, states = append(all, a.Outboxes...), append(states, a.Targets...)
 	}
@@ -171,31 +171,31 @@ func (w *testCluster) outboxes() (all []*metapb.Outbox, states []*metapb.TargetS
 }
 
 // deliveryCount returns how many times the given event of key0 was delivered.
-func (w *testCluster) deliveryCount(number int) int {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.arrived[fmt.Sprint("key0 ", number)]
+func (c *testCluster) deliveryCount(number int) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.arrived[fmt.Sprint("key0 ", number)]
 }
 
 // checkAllDelivered verifies that every event was delivered, in order for each key.
-func (w *testCluster) checkAllDelivered() {
-	w.t.Helper()
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (c *testCluster) checkAllDelivered() {
+	c.t.Helper()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	total, again := 0, 0
-	for key, n := range w.sent {
+	for key, n := range c.sent {
 		for i := 1; i <= n; i++ {
-			times := w.arrived[fmt.Sprint(key, " ", i)]
+			times := c.arrived[fmt.Sprint(key, " ", i)]
 			if times == 0 {
-				w.t.Errorf("event %d of %s has not arrived", i, key)
+				c.t.Errorf("event %d of %s has not arrived", i, key)
 			}
 			total, again = total+1, again+max(0, times-1)
 		}
 	}
-	if len(w.missed) > 0 {
-		w.t.Errorf("%d events overtook others, for example %s", len(w.missed), w.missed[0])
+	if len(c.missed) > 0 {
+		c.t.Errorf("%d events overtook others, for example %s", len(c.missed), c.missed[0])
 	}
-	w.t.Logf("%d events, %d arrived more than once", total, again)
+	c.t.Logf("%d events, %d arrived more than once", total, again)
 }
 
 // TestDeliverySurvivesRandomFailures checks completeness and ordering while the target fails,

@@ -28,56 +28,56 @@ type outboxState struct {
 
 // addEvent records a newly applied event, and buffers it if canBuffer is set and the event is next
 // in sequence. It returns the change in the number of buffered events.
-func (b *outboxState) addEvent(e *metapb.Event, canBuffer bool) (delta int) {
+func (s *outboxState) addEvent(e *metapb.Event, canBuffer bool) (delta int) {
 	if fsm.IsFirstEvent(e) { // the outbox was empty, so no earlier event is pending
-		delta = -b.clearBuffer()
-		b.next, b.acked = e.Position, e.Position
+		delta = -s.clearBuffer()
+		s.next, s.acked = e.Position, e.Position
 	}
-	if b.next == b.tail || fsm.IsFirstEvent(e) {
-		b.oldestMs = e.TimeMs
+	if s.next == s.tail || fsm.IsFirstEvent(e) {
+		s.oldestMs = e.TimeMs
 	}
-	b.tail = max(b.tail, e.Position+1)
-	if b.next == 0 || e.Position != b.next+uint64(len(b.buffered)) || len(b.buffered) >= maxBufferedPerOutbox || !canBuffer {
+	s.tail = max(s.tail, e.Position+1)
+	if s.next == 0 || e.Position != s.next+uint64(len(s.buffered)) || len(s.buffered) >= maxBufferedPerOutbox || !canBuffer {
 		return delta
 	}
-	b.buffered = append(b.buffered, e)
+	s.buffered = append(s.buffered, e)
 	return delta + 1
 }
 
 // bufferedPage returns up to one page of buffered events.
-func (b *outboxState) bufferedPage() []*metapb.Event {
-	return b.buffered[:min(len(b.buffered), pageEvents)]
+func (s *outboxState) bufferedPage() []*metapb.Event {
+	return s.buffered[:min(len(s.buffered), pageEvents)]
 }
 
 // advanceTo marks all events before the given position as delivered. It returns the number of
 // events released from the buffer.
-func (b *outboxState) advanceTo(next uint64) (freed int) {
-	b.next = max(b.next, next)
-	b.tail = max(b.tail, b.next)
-	for freed < len(b.buffered) && b.buffered[freed].Position < b.next {
+func (s *outboxState) advanceTo(position uint64) (freed int) {
+	s.next = max(s.next, position)
+	s.tail = max(s.tail, s.next)
+	for freed < len(s.buffered) && s.buffered[freed].Position < s.next {
 		freed++
 	}
-	clear(b.buffered[:freed])
-	if b.buffered = b.buffered[freed:]; len(b.buffered) == 0 {
-		b.buffered = nil
+	clear(s.buffered[:freed])
+	if s.buffered = s.buffered[freed:]; len(s.buffered) == 0 {
+		s.buffered = nil
 	} else {
-		b.oldestMs = b.buffered[0].TimeMs
+		s.oldestMs = s.buffered[0].TimeMs
 	}
 	return freed
 }
 
 // clearBuffer discards the buffered events, so that the next page is read from the group's tables.
 // It returns the number of events discarded.
-func (b *outboxState) clearBuffer() (freed int) {
-	freed = len(b.buffered)
-	b.buffered = nil
+func (s *outboxState) clearBuffer() (freed int) {
+	freed = len(s.buffered)
+	s.buffered = nil
 	return freed
 }
 
 // backlog returns the number of events that are known to be undelivered.
-func (b *outboxState) backlog() uint64 {
-	if b.next == 0 {
+func (s *outboxState) backlog() uint64 {
+	if s.next == 0 {
 		return 0
 	}
-	return b.tail - min(b.tail, b.next)
+	return s.tail - min(s.tail, s.next)
 }

@@ -29,9 +29,9 @@ func New(cfg Config) (*Runner, error) {
 
 // Posted schedules the delivery of events that were just applied in a group that this node leads.
 // It does not block.
-func (r *Runner) Posted(number uint32, events []fsm.EventRecord) {
+func (r *Runner) Posted(groupNum uint32, events []fsm.EventRecord) {
 	r.mu.RLock()
-	g := r.groups[number]
+	g := r.groups[groupNum]
 	r.mu.RUnlock()
 	if g != nil { // if delivery has not started yet, loadOutboxes finds the events later
 		g.addEvents(events)
@@ -43,12 +43,12 @@ const leaderPollInterval = time.Second
 
 // Run delivers events until ctx is done.
 func (r *Runner) Run(ctx context.Context) {
-	var all sync.WaitGroup
-	defer all.Wait()
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	for {
 		for n := meta.SystemGroup + 1; n <= r.cfg.Metadata.Groups(); n++ {
 			if g := r.claimGroup(ctx, n); g != nil {
-				all.Go(func() {
+				wg.Go(func() {
 					g.run(ctx)
 					r.mu.Lock()
 					delete(r.groups, n)
@@ -64,15 +64,15 @@ func (r *Runner) Run(ctx context.Context) {
 
 // claimGroup creates the delivery state for a group. It returns nil if this node is not the leader
 // or delivery is already running.
-func (r *Runner) claimGroup(ctx context.Context, number uint32) *group {
-	term := r.cfg.Groups.Term(number)
+func (r *Runner) claimGroup(ctx context.Context, groupNum uint32) *group {
+	term := r.cfg.Groups.Term(groupNum)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if term == 0 || r.groups[number] != nil {
+	if term == 0 || r.groups[groupNum] != nil {
 		return nil
 	}
-	g := &group{r: r, number: number, term: term, boxes: map[outboxKey]*outboxState{}, workers: map[string]*targetWorker{}, targetUpdates: map[string]*targetUpdate{}, ackNow: make(chan struct{}, 1)}
+	g := &group{runner: r, number: groupNum, term: term, boxes: map[outboxKey]*outboxState{}, workers: map[string]*targetWorker{}, targetUpdates: map[string]*targetUpdate{}, ackNow: make(chan struct{}, 1)}
 	g.ctx, g.cancel = context.WithCancel(ctx)
-	r.groups[number] = g
+	r.groups[groupNum] = g
 	return g
 }

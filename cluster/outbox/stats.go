@@ -40,13 +40,13 @@ func (r *Runner) recordAttempt(target string, delivered int, err error) {
 	})
 }
 
-func (c *statsByTarget) update(target string, change func(*TargetStats)) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	t := c.targets[target]
+func (s *statsByTarget) update(target string, change func(*TargetStats)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t := s.targets[target]
 	if t == nil {
 		t = &TargetStats{}
-		c.targets[target] = t
+		s.targets[target] = t
 	}
 	change(t)
 }

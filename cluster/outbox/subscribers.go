@@ -18,13 +18,13 @@ const (
 // MatchSubscribers returns the subscribers that a bucket's notification rules define for a change
 // to key, or nil if no rule matches. markerEventName is used instead of eventName if the command
 // creates a delete marker.
-func MatchSubscribers(rules *notification.Config, key, event, marker string) *metapb.Outgoing {
+func MatchSubscribers(rules *notification.Config, key, eventName, markerEventName string) *metapb.Outgoing {
 	var to []*metapb.Subscriber
-	if r := rules.Match(event, key); r != nil {
-		to = append(to, &metapb.Subscriber{Target: r.Target, Rule: r.ID, Name: event})
+	if r := rules.Match(eventName, key); r != nil {
+		to = append(to, &metapb.Subscriber{Target: r.Target, Rule: r.ID, Name: eventName})
 	}
-	if r := rules.Match(marker, key); r != nil {
-		to = append(to, &metapb.Subscriber{Target: r.Target, Rule: r.ID, Name: marker, Marker: true})
+	if r := rules.Match(markerEventName, key); r != nil {
+		to = append(to, &metapb.Subscriber{Target: r.Target, Rule: r.ID, Name: markerEventName, Marker: true})
 	}
 	if len(to) == 0 {
 		return nil
@@ -34,8 +34,8 @@ func MatchSubscribers(rules *notification.Config, key, event, marker string) *me
 
 // Attach adds the subscribers to cmd, so that applying cmd queues their events. It does nothing if
 // outgoing is nil.
-func Attach(cmd *metapb.Command, o *metapb.Outgoing) {
-	if o != nil {
-		cmd.Outgoing, cmd.Needs = o, max(cmd.Needs, uint32(release.Outbox))
+func Attach(cmd *metapb.Command, outgoing *metapb.Outgoing) {
+	if outgoing != nil {
+		cmd.Outgoing, cmd.Needs = outgoing, max(cmd.Needs, uint32(release.Outbox))
 	}
 }

@@ -20,13 +20,13 @@ const batchDivisor = 16
 // free space than shards. shards is the number of shards per write, and parity is how many of them
 // may be lost. Capacity fills the pools at the average rates at which Choose selects their drives,
 // and recomputes the rates when pools become full.
-func Capacity(pools []Pool, n, m int) int64 {
+func Capacity(pools []Pool, shards, parity int) int64 {
 	free := make([]float64, len(pools))
 	for i := range pools {
 		free[i] = float64(pools[i].Free)
 	}
 	written := 0.0
-	for n > 0 {
+	for shards > 0 {
 		var drives []Candidate
 		var poolOf []int
 		for i := range pools {
@@ -36,11 +36,11 @@ func Capacity(pools []Pool, n, m int) int64 {
 				}
 			}
 		}
-		if len(drives) < n {
-			return int64(math.Round(written / float64(n)))
+		if len(drives) < shards {
+			return int64(math.Round(written / float64(shards)))
 		}
 		rates := make([]float64, len(pools))
-		for i, share := range shardShares(drives, n, m) {
+		for i, share := range shardShares(drives, shards, parity) {
 			rates[poolOf[i]] += share
 		}
 		var untilFull []float64
@@ -50,7 +50,7 @@ func Capacity(pools []Pool, n, m int) int64 {
 			}
 		}
 		slices.Sort(untilFull)
-		step := untilFull[max(0, len(untilFull)-n)/batchDivisor]
+		step := untilFull[max(0, len(untilFull)-shards)/batchDivisor]
 		for i, rate := range rates {
 			used := min(free[i], rate*step)
 			free[i], written = free[i]-used, written+used
@@ -69,7 +69,7 @@ type domain struct {
 
 // shardShares returns the probability with which Choose selects each drive. All drives must be
 // healthy, and there must be at least as many drives as shards.
-func shardShares(drives []Candidate, n, m int) []float64 {
+func shardShares(drives []Candidate, shards, parity int) []float64 {
 	var zoneCounts, nodeCounts []domainCount
 	var nodes []*domain
 	root := &domain{}
@@ -79,7 +79,7 @@ func shardShares(drives []Candidate, n, m int) []float64 {
 		zoneCounts, zoneOf[i] = addToDomain(zoneCounts, drives, i, sameZone)
 		nodeCounts, nodeOf[i] = addToDomain(nodeCounts, drives, i, sameNode)
 	}
-	nodeLimit := float64(maxPerNode(nodeCounts, n, m))
+	nodeLimit := float64(maxPerNode(nodeCounts, shards, parity))
 	for i := range drives {
 		if int(zoneOf[i]) == len(root.children) {
 			root.children = append(root.children, &domain{})
@@ -96,7 +96,7 @@ func shardShares(drives []Candidate, n, m int) []float64 {
 		node.weight += drives[i].Weight
 		zone.weight += drives[i].Weight
 	}
-	root.distribute(float64(n))
+	root.distribute(float64(shards))
 	shares := make([]float64, len(drives))
 	for i := range leaves {
 		shares[i] = leaves[i].share

@@ -139,13 +139,13 @@ func sameNode(a, b *Candidate) bool { return a.Node == b.Node && a.Zone == b.Zon
 
 // addToDomain counts candidate i in the entry for its zone or node, appending a new entry if
 // needed. It returns the updated slice and the index of the entry.
-func addToDomain(seen []domainCount, drives []Candidate, i int, same func(a, b *Candidate) bool) ([]domainCount, int32) {
+func addToDomain(domains []domainCount, drives []Candidate, i int, sameDomain func(a, b *Candidate) bool) ([]domainCount, int32) {
 	// The candidates of a node are usually adjacent, so search backwards.
-	for s := len(seen) - 1; s >= 0; s-- {
-		if same(&drives[seen[s].first], &drives[i]) {
-			seen[s].drives++
-			return seen, int32(s)
+	for s := len(domains) - 1; s >= 0; s-- {
+		if sameDomain(&drives[domains[s].first], &drives[i]) {
+			domains[s].drives++
+			return domains, int32(s)
 		}
 	}
-	return append(seen, domainCount{first: i, drives: 1}), int32(len(seen))
+	return append(domains, domainCount{first: i, drives: 1}), int32(len(domains))
 }

@@ -23,8 +23,8 @@ const groupsPerRound = 17
 // ties, but drives that already have their share of replicas are skipped (see groupsPerRound).
 // Shares are equal regardless of drive size, because all replicas cost about the same. The order of
 // the candidates does not matter.
-func Replicas(drives []Candidate, group uint32, factor int) []id.Drive {
-	plan := ReplicaPlan(drives, group+1, factor)
+func Replicas(drives []Candidate, group uint32, replicationFactor int) []id.Drive {
+	plan := ReplicaPlan(drives, group+1, replicationFactor)
 	return plan[group]
 }
 
@@ -51,9 +51,9 @@ type replicaAssigner struct {
 	scores                 []uint64
 }
 
-func newReplicaAssigner(all []Candidate) *replicaAssigner {
+func newReplicaAssigner(candidates []Candidate) *replicaAssigner {
 	d := &replicaAssigner{}
-	for _, c := range all {
+	for _, c := range candidates {
 		if c.Healthy {
 			d.drives = append(d.drives, c)
 		}
@@ -70,41 +70,41 @@ func newReplicaAssigner(all []Candidate) *replicaAssigner {
 	return d
 }
 
-func (d *replicaAssigner) assign(group uint32, factor int) []id.Drive {
-	n := len(d.drives)
+func (a *replicaAssigner) assign(group uint32, factor int) []id.Drive {
+	n := len(a.drives)
 	factor = max(0, min(factor, n))
 	if factor == 0 {
 		return nil
 	}
-	d.nodeLimit = maxPerNode(d.nodes, factor, faultTolerance(factor))
-	for i := range d.drives {
-		d.scores[i] = groupScore(group, d.drives[i].ID)
+	a.nodeLimit = maxPerNode(a.nodes, factor, faultTolerance(factor))
+	for i := range a.drives {
+		a.scores[i] = groupScore(group, a.drives[i].ID)
 	}
-	for i := range d.zones {
-		d.zones[i].shards = 0
+	for i := range a.zones {
+		a.zones[i].shards = 0
 	}
-	for i := range d.nodes {
-		d.nodes[i].shards = 0
+	for i := range a.nodes {
+		a.nodes[i].shards = 0
 	}
-	d.groupsLeft = groupsPerRound - int(group)%groupsPerRound
-	d.roundTotal = (int(group) + d.groupsLeft) * factor
+	a.groupsLeft = groupsPerRound - int(group)%groupsPerRound
+	a.roundTotal = (int(group) + a.groupsLeft) * factor
 	taken := make([]int, 0, factor)
 	for range factor {
 		best := -1
-		for i := range d.drives {
-			if !slices.Contains(taken, i) && (best < 0 || d.ranksHigher(i, best)) {
+		for i := range a.drives {
+			if !slices.Contains(taken, i) && (best < 0 || a.ranksHigher(i, best)) {
 				best = i
 			}
 		}
 		taken = append(taken, best)
-		d.zones[d.zone[best]].shards++
-		d.nodes[d.node[best]].shards++
-		d.load[best]++
+		a.zones[a.zone[best]].shards++
+		a.nodes[a.node[best]].shards++
+		a.load[best]++
 	}
-	d.chooseLeader(taken)
+	a.chooseLeader(taken)
 	out := make([]id.Drive, factor)
 	for k, i := range taken {
-		out[k] = d.drives[i].ID
+		out[k] = a.drives[i].ID
 	}
 	return out
 }
@@ -113,21 +113,21 @@ func (d *replicaAssigner) assign(group uint32, factor int) []id.Drive {
 func faultTolerance(replicas int) int { return (replicas - 1) / 2 }
 
 // ranksHigher reports whether drive i is preferred over drive j for the next replica.
-func (d *replicaAssigner) ranksHigher(i, j int) bool {
-	if x, y := d.nodes[d.node[i]].shards >= d.nodeLimit, d.nodes[d.node[j]].shards >= d.nodeLimit; x != y {
+func (a *replicaAssigner) ranksHigher(i, j int) bool {
+	if x, y := a.nodes[a.node[i]].shards >= a.nodeLimit, a.nodes[a.node[j]].shards >= a.nodeLimit; x != y {
 		return y
 	}
-	if x, y := d.zones[d.zone[i]].shards, d.zones[d.zone[j]].shards; x != y {
+	if x, y := a.zones[a.zone[i]].shards, a.zones[a.zone[j]].shards; x != y {
 		return x < y
 	}
-	if x, y := d.nodes[d.node[i]].shards, d.nodes[d.node[j]].shards; x != y {
+	if x, y := a.nodes[a.node[i]].shards, a.nodes[a.node[j]].shards; x != y {
 		return x < y
 	}
-	if x, y := d.loadPriority(i), d.loadPriority(j); x != y {
+	if x, y := a.loadPriority(i), a.loadPriority(j); x != y {
 		return x > y
 	}
-	if d.scores[i] != d.scores[j] {
-		return d.scores[i] < d.scores[j]
+	if a.scores[i] != a.scores[j] {
+		return a.scores[i] < a.scores[j]
 	}
 	return i < j
 }
@@ -135,11 +135,11 @@ func (d *replicaAssigner) ranksHigher(i, j int) bool {
 // loadPriority ranks drive i by its progress toward its share of replicas for this round. It
 // returns 1 if the drive needs a replica of every remaining group, -1 if the drive already has its
 // share, and 0 otherwise.
-func (d *replicaAssigner) loadPriority(i int) int {
-	switch n := len(d.drives); {
-	case d.load[i]*n >= d.roundTotal:
+func (a *replicaAssigner) loadPriority(i int) int {
+	switch n := len(a.drives); {
+	case a.load[i]*n >= a.roundTotal:
 		return -1
-	case d.load[i]+d.groupsLeft <= d.roundTotal/n:
+	case a.load[i]+a.groupsLeft <= a.roundTotal/n:
 		return 1
 	}
 	return 0
@@ -147,20 +147,20 @@ func (d *replicaAssigner) loadPriority(i int) int {
 
 // chooseLeader moves the preferred leader to the front of driveIndexes. It prefers the node that
 // leads the fewest groups, and then the drive that leads the fewest.
-func (d *replicaAssigner) chooseLeader(taken []int) {
+func (a *replicaAssigner) chooseLeader(driveIndexes []int) {
 	best := 0
-	for k := range taken {
-		i, j := taken[k], taken[best]
-		x, y := d.nodeLeads[d.node[i]], d.nodeLeads[d.node[j]]
-		if x < y || x == y && d.leads[i] < d.leads[j] {
+	for k := range driveIndexes {
+		i, j := driveIndexes[k], driveIndexes[best]
+		x, y := a.nodeLeads[a.node[i]], a.nodeLeads[a.node[j]]
+		if x < y || x == y && a.leads[i] < a.leads[j] {
 			best = k
 		}
 	}
-	leader := taken[best]
-	copy(taken[1:best+1], taken[:best])
-	taken[0] = leader
-	d.leads[leader]++
-	d.nodeLeads[d.node[leader]]++
+	leader := driveIndexes[best]
+	copy(driveIndexes[1:best+1], driveIndexes[:best])
+	driveIndexes[0] = leader
+	a.leads[leader]++
+	a.nodeLeads[a.node[leader]]++
 }
 
 // groupScore returns a pseudorandom value derived from the group number and the drive ID.

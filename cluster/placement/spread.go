@@ -60,11 +60,11 @@ func ComputeSpread(drives []Candidate, n, tolerance int) Spread {
 // RedundancyWarnings returns a human-readable warning for each reason why the cluster would not
 // survive the loss of one zone or node. It assumes k+m shards per object and replicationFactor
 // replicas per group. nodeName returns the display name of a node.
-func RedundancyWarnings(drives []Candidate, k, m, factor int, name func(id.Node) string) []string {
+func RedundancyWarnings(drives []Candidate, k, m, replicationFactor int, nodeName func(id.Node) string) []string {
 	var out []string
 	warn := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
 	n := k + m
-	shards, replicas := ComputeSpread(drives, n, m), ComputeSpread(drives, factor, faultTolerance(factor))
+	shards, replicas := ComputeSpread(drives, n, m), ComputeSpread(drives, replicationFactor, faultTolerance(replicationFactor))
 	if shards.Placed < n {
 		warn("too few drives: %d can take data, and each object has %d shards, so %d are missing. Add drives", shards.Drives, n, n-shards.Placed)
 	}
@@ -83,12 +83,12 @@ func RedundancyWarnings(drives []Candidate, k, m, factor int, name func(id.Node)
 		largest, has := largestNode(drives)
 		switch left := shards.Drives - has; {
 		case shards.MaxOnNode > m:
-			warn("losing node %[3]s would stop reads: it has %[1]d of %[2]d shards, and only %[4]d can be missing. Add nodes, or more drives to the other nodes", shards.MaxOnNode, n, name(shards.Node), m)
+			warn("losing node %[3]s would stop reads: it has %[1]d of %[2]d shards, and only %[4]d can be missing. Add nodes, or more drives to the other nodes", shards.MaxOnNode, n, nodeName(shards.Node), m)
 		case left < k+1 && m > 0:
-			warn("losing node %s would stop writes, but not reads: the other nodes have %d drives, and a write needs %d. Add nodes, or more drives to the other nodes", name(largest), left, k+1)
+			warn("losing node %s would stop writes, but not reads: the other nodes have %d drives, and a write needs %d. Add nodes, or more drives to the other nodes", nodeName(largest), left, k+1)
 		}
 		if lost := replicas.MaxOnNode; lost > 0 && 2*(replicas.Placed-lost) <= replicas.Placed {
-			warn("losing node %[3]s would stop the cluster: it has %[1]d of %[2]d metadata replicas. Add nodes, or more drives to the other nodes", lost, replicas.Placed, name(replicas.Node))
+			warn("losing node %[3]s would stop the cluster: it has %[1]d of %[2]d metadata replicas. Add nodes, or more drives to the other nodes", lost, replicas.Placed, nodeName(replicas.Node))
 		}
 	}
 	return out
@@ -107,15 +107,15 @@ func largestNode(drives []Candidate) (node id.Node, driveCount int) {
 	return node, driveCount
 }
 
-func countByZoneLabel(drives []Candidate) (unnamed, named int) {
+func countByZoneLabel(drives []Candidate) (withoutZone, withZone int) {
 	for i := range drives {
 		switch {
 		case !drives[i].Healthy:
 		case drives[i].Zone == "":
-			unnamed++
+			withoutZone++
 		default:
-			named++
+			withZone++
 		}
 	}
-	return unnamed, named
+	return withoutZone, withZone
 }

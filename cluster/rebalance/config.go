@@ -14,7 +14,7 @@ import (
 
 // Shards rebuilds the shards that cannot be copied.
 type Shards interface {
-	RebuildVerified(ctx context.Context, ref fanout.Ref, missing []int, to []id.Drive) error
+	RebuildVerified(ctx context.Context, ref fanout.Ref, missing []int, targets []id.Drive) error
 }
 
 // Config holds the dependencies and settings of a Rebalancer.

@@ -46,15 +46,15 @@ type stallingReader struct {
 	wait       time.Duration
 }
 
-func (l *stallingReader) Read(p []byte) (int, error) {
-	if l.left == 0 {
+func (r *stallingReader) Read(p []byte) (int, error) {
+	if r.left == 0 {
 		return 0, io.EOF
 	}
-	if l.left == l.half {
-		time.Sleep(l.wait)
+	if r.left == r.half {
+		time.Sleep(r.wait)
 	}
-	n := min(len(p), l.left, l.half)
-	l.left -= n
+	n := min(len(p), r.left, r.half)
+	r.left -= n
 	return n, nil
 }
 

@@ -133,19 +133,19 @@ func newTestEnv(t *testing.T, scheme erasure.Scheme, nodes, drives int) *testEnv
 }
 
 // addNode adds a node with the given number of drives.
-func (w *testEnv) addNode(drives int) (names []id.Drive) {
-	n := id.Node{byte(len(w.layout.View().Nodes) + 1)}
-	w.layout.update(func(v *cluster.View) {
+func (e *testEnv) addNode(drives int) (names []id.Drive) {
+	n := id.Node{byte(len(e.layout.View().Nodes) + 1)}
+	e.layout.update(func(v *cluster.View) {
 		v.Nodes = append(v.Nodes, cluster.NodeView{ID: n, Storage: true, Alive: true})
 		for range drives {
-			name := id.Drive{byte(w.rng.Uint32()), byte(w.rng.Uint32()), n[0], byte(len(v.Drives))}
+			name := id.Drive{byte(e.rng.Uint32()), byte(e.rng.Uint32()), n[0], byte(len(v.Drives))}
 			d := nodetest.NewDrive(name)
-			w.drives[name] = d
-			w.routes.Add(d)
+			e.drives[name] = d
+			e.routes.Add(d)
 			v.Drives = append(v.Drives, cluster.DriveView{ID: name, Node: n, Alive: true, CapacityBytes: 1 << 40, Status: d.Status()})
-			_, err := w.meta.Apply(w.t.Context(), meta.SystemGroup, &metapb.Command{Op: &metapb.Command_PutDrive{
+			_, err := e.meta.Apply(e.t.Context(), meta.SystemGroup, &metapb.Command{Op: &metapb.Command_PutDrive{
 				PutDrive: &metapb.PutDrive{Drive: &metapb.Drive{Id: name[:], Node: n[:]}}}})
-			must(w.t, err)
+			must(e.t, err)
 			names = append(names, name)
 		}
 	})
@@ -153,25 +153,25 @@ func (w *testEnv) addNode(drives int) (names []id.Drive) {
 }
 
 // putObjects writes n objects of about size bytes each.
-func (w *testEnv) putObjects(n, size int) {
-	w.t.Helper()
+func (e *testEnv) putObjects(n, size int) {
+	e.t.Helper()
 	for range n {
-		body := make([]byte, size/2+w.rng.IntN(size))
+		body := make([]byte, size/2+e.rng.IntN(size))
 		for j := range body {
-			body[j] = byte(w.rng.Uint32())
+			body[j] = byte(e.rng.Uint32())
 		}
-		key := fmt.Sprint("key", len(w.bodies))
-		_, err := w.engine.Put(w.t.Context(), object.PutRequest{Bucket: "b", Key: key, Body: bytes.NewReader(body), Size: int64(len(body))})
-		must(w.t, err)
-		w.bodies[key] = body
+		key := fmt.Sprint("key", len(e.bodies))
+		_, err := e.engine.Put(e.t.Context(), object.PutRequest{Bucket: "b", Key: key, Body: bytes.NewReader(body), Size: int64(len(body))})
+		must(e.t, err)
+		e.bodies[key] = body
 	}
 }
 
-func (w *testEnv) read(ctx context.Context, key string) error { return w.readAfterDelay(ctx, key, 0) }
+func (e *testEnv) read(ctx context.Context, key string) error { return e.readAfterDelay(ctx, key, 0) }
 
 // readAfterDelay looks up an object, waits, and then reads and verifies it.
-func (w *testEnv) readAfterDelay(ctx context.Context, key string, delay time.Duration) error {
-	r, err := w.engine.Get(ctx, object.GetRequest{Bucket: "b", Key: key})
+func (e *testEnv) readAfterDelay(ctx context.Context, key string, delay time.Duration) error {
+	r, err := e.engine.Get(ctx, object.GetRequest{Bucket: "b", Key: key})
 	if err != nil {
 		return err
 	}
@@ -183,37 +183,37 @@ func (w *testEnv) readAfterDelay(ctx context.Context, key string, delay time.Dur
 	if _, err := r.WriteTo(ctx, &out); err != nil {
 		return err
 	}
-	if !bytes.Equal(out.Bytes(), w.bodies[key]) {
+	if !bytes.Equal(out.Bytes(), e.bodies[key]) {
 		return fmt.Errorf("%s differs", key)
 	}
 	return nil
 }
 
-func (w *testEnv) readAll() {
-	w.t.Helper()
-	for key := range w.bodies {
-		must(w.t, w.read(w.t.Context(), key))
+func (e *testEnv) readAll() {
+	e.t.Helper()
+	for key := range e.bodies {
+		must(e.t, e.read(e.t.Context(), key))
 	}
 }
 
 // refs returns the Ref of every data record.
-func (w *testEnv) refs() (refs []fanout.Ref) {
-	w.t.Helper()
+func (e *testEnv) refs() (refs []fanout.Ref) {
+	e.t.Helper()
 	for g := uint32(1); g <= testGroups; g++ {
-		_, err := shardmove.EachRecord(w.t.Context(), w.meta, g, shardmove.ScanData(id.Drive{}), func(d *metapb.DataRecord) error {
+		_, err := shardmove.EachRecord(e.t.Context(), e.meta, g, shardmove.ScanData(id.Drive{}), func(d *metapb.DataRecord) error {
 			ref, err := shardmove.RefFromRecord(d)
 			refs = append(refs, ref)
 			return err
 		})
-		must(w.t, err)
+		must(e.t, err)
 	}
 	return refs
 }
 
 // bytesByDrive returns the total size of the referenced shards on each drive.
-func (w *testEnv) bytesByDrive() map[id.Drive]int64 {
+func (e *testEnv) bytesByDrive() map[id.Drive]int64 {
 	n := map[id.Drive]int64{}
-	for _, ref := range w.refs() {
+	for _, ref := range e.refs() {
 		for _, d := range ref.Drives {
 			n[d] += ref.Layout.ShardLen()
 		}
@@ -232,39 +232,39 @@ func minMovedBytes(before, after map[id.Drive]int64) (n int64) {
 
 // checkShards fails the test unless every referenced shard is intact on its drive, and no drive has
 // two shards of the same data. It returns the number of orphans.
-func (w *testEnv) checkShards() (orphans int) {
-	w.t.Helper()
+func (e *testEnv) checkShards() (orphans int) {
+	e.t.Helper()
 	want := 0
-	for _, ref := range w.refs() {
+	for _, ref := range e.refs() {
 		seen := map[id.Drive]bool{}
 		for i, name := range ref.Drives {
 			if seen[name] {
-				w.t.Fatalf("%s has two shards on drive %s", ref.Data, name)
+				e.t.Fatalf("%s has two shards on drive %s", ref.Data, name)
 			}
 			seen[name] = true
-			d := w.drives[name]
+			d := e.drives[name]
 			if d == nil {
-				w.t.Fatalf("shard %d of %s is on no drive", i, ref.Data)
+				e.t.Fatalf("shard %d of %s is on no drive", i, ref.Data)
 			}
-			must(w.t, d.Verify(context.Background(), node.Shard{Data: ref.Data, Index: uint8(i)}, nil))
+			must(e.t, d.Verify(context.Background(), node.Shard{Data: ref.Data, Index: uint8(i)}, nil))
 			want++
 		}
 	}
 	have := 0
-	for _, d := range w.drives {
+	for _, d := range e.drives {
 		shards, open := d.Contents()
 		if have += len(shards); open != 0 {
-			w.t.Fatalf("%d writers are open", open)
+			e.t.Fatalf("%d writers are open", open)
 		}
 	}
 	return have - want
 }
 
 // countMisplaced returns the number of shards on drives that placement does not select.
-func (w *testEnv) countMisplaced() (n int) {
-	f := shardmove.NewDriveSet(w.layout.View())
+func (e *testEnv) countMisplaced() (n int) {
+	f := shardmove.NewDriveSet(e.layout.View())
 	stay := f.Candidates(func(d id.Drive) bool { return f.Disposition(d) == shardmove.Staying })
-	for _, ref := range w.refs() {
+	for _, ref := range e.refs() {
 		wanted, _ := placement.Choose(stay, ref.Data, len(ref.Drives), ref.Layout.M)
 		for _, d := range ref.Drives {
 			if !slices.Contains(wanted, d) {
@@ -275,8 +275,8 @@ func (w *testEnv) countMisplaced() (n int) {
 	return n
 }
 
-func (w *testEnv) config() Config {
-	return Config{Metadata: versionedMetadata{w.meta, w.layout}, Shards: w.shards, Drives: w.routes, Layout: w.layout,
+func (e *testEnv) config() Config {
+	return Config{Metadata: versionedMetadata{e.meta, e.layout}, Shards: e.shards, Drives: e.routes, Layout: e.layout,
 		Groups: staticGroups{}, Members: staticGroups{}.members}
 }
 
@@ -293,8 +293,8 @@ func (staticGroups) Status(context.Context) (s replica.Status) {
 	return s
 }
 
-func (r staticGroups) members(ctx context.Context) map[uint32][]id.Drive {
-	return shardmove.MembersByGroup(r.Status(ctx).Groups)
+func (g staticGroups) members(ctx context.Context) map[uint32][]id.Drive {
+	return shardmove.MembersByGroup(g.Status(ctx).Groups)
 }
 
 func (staticGroups) MoveReplica(context.Context, uint32, id.Drive, id.Drive) error {
@@ -302,11 +302,11 @@ func (staticGroups) MoveReplica(context.Context, uint32, id.Drive, id.Drive) err
 }
 
 // start runs a Rebalancer until stop is called.
-func (w *testEnv) start(cfg Config) (b *Rebalancer, stop func()) {
-	w.t.Helper()
+func (e *testEnv) start(cfg Config) (b *Rebalancer, stop func()) {
+	e.t.Helper()
 	b, err := New(cfg)
-	must(w.t, err)
-	ctx, cancel := context.WithCancel(w.t.Context())
+	must(e.t, err)
+	ctx, cancel := context.WithCancel(e.t.Context())
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -319,15 +319,15 @@ func (w *testEnv) start(cfg Config) (b *Rebalancer, stop func()) {
 }
 
 // waitFor polls cond until it returns true, for at most an hour of fake time.
-func (w *testEnv) waitFor(what string, cond func() bool) {
-	w.t.Helper()
+func (e *testEnv) waitFor(what string, cond func() bool) {
+	e.t.Helper()
 	for range 3600 {
 		if cond() {
 			return
 		}
 		time.Sleep(time.Second)
 	}
-	w.t.Fatalf("timed out after an hour waiting for: %s", what)
+	e.t.Fatalf("timed out after an hour waiting for: %s", what)
 }
 
 // isBalanced returns a condition that is true when an up-to-date survey of all groups has found

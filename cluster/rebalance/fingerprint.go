@@ -22,13 +22,13 @@ type driveSnapshot struct {
 	drives map[id.Drive]uint64 // hash of each drive's state
 }
 
-func (b *Rebalancer) currentFingerprint() fingerprint { return b.snapshotDrives().key }
+func (r *Rebalancer) currentFingerprint() fingerprint { return r.snapshotDrives().key }
 
-// isSupersetOf reports whether all drives in old are present and unchanged in p. Drives may have
+// isSupersetOf reports whether all drives in old are present and unchanged in s. Drives may have
 // been added.
-func (p *driveSnapshot) isSupersetOf(old map[id.Drive]uint64) bool {
+func (s *driveSnapshot) isSupersetOf(old map[id.Drive]uint64) bool {
 	for d, sum := range old {
-		if now, ok := p.drives[d]; !ok || now != sum {
+		if now, ok := s.drives[d]; !ok || now != sum {
 			return false
 		}
 	}
@@ -44,11 +44,11 @@ type fingerprintInput struct {
 	since int64
 }
 
-func (b *Rebalancer) snapshotDrives() driveSnapshot {
-	f := b.driveSets.Current()
-	p, accepts := driveSnapshot{drives: map[id.Drive]uint64{}}, b.acceptsShardsFunc(f)
+func (r *Rebalancer) snapshotDrives() driveSnapshot {
+	f := r.driveSets.Current()
+	p, accepts := driveSnapshot{drives: map[id.Drive]uint64{}}, r.acceptsShardsFunc(f)
 	for _, c := range f.Candidates(f.Alive) {
-		sum := maphash.Comparable(b.seed, fingerprintInput{c, f.Disposition(c.ID), f.Drive(c.ID).Since.UnixNano()})
+		sum := maphash.Comparable(r.seed, fingerprintInput{c, f.Disposition(c.ID), f.Drive(c.ID).Since.UnixNano()})
 		p.key.topology += sum
 		if accepts(c.ID) {
 			p.key.writable += sum

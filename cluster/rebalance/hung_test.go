@@ -45,9 +45,9 @@ func TestHungDriveDoesNotBlockOtherMoves(t *testing.T) {
 }
 
 // countMisplacedExcept counts the misplaced shards, ignoring moves from or to the hung drive.
-func (w *testEnv) countMisplacedExcept(hung id.Drive) (n int) {
-	p := newPlanner(shardmove.NewDriveSet(w.layout.View()), func(id.Drive) bool { return true })
-	for _, ref := range w.refs() {
+func (e *testEnv) countMisplacedExcept(hung id.Drive) (n int) {
+	p := newPlanner(shardmove.NewDriveSet(e.layout.View()), func(id.Drive) bool { return true })
+	for _, ref := range e.refs() {
 		for _, m := range p.plan(ref).moves {
 			if m.from != hung && m.to != hung {
 				n++

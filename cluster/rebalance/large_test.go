@@ -15,11 +15,11 @@ import (
 // smallPages limits the page size, so that scans of few records take many queries.
 type smallPages struct{ shardmove.Metadata }
 
-func (m smallPages) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
+func (p smallPages) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
 	if s := q.GetScanData(); s != nil {
 		s.Limit = min(s.Limit, 10)
 	}
-	return m.Metadata.Query(ctx, group, q)
+	return p.Metadata.Query(ctx, group, q)
 }
 
 // startLargeDrain starts a drain in which the survey of each group takes about 100 seconds.

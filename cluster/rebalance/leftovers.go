@@ -32,11 +32,11 @@ type leftoverSet struct {
 	deleteAt map[leftover]time.Time
 }
 
-func (l *leftoverSet) add(x leftover, due time.Time) {
+func (l *leftoverSet) add(item leftover, due time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.deleteAt) < maxLeftovers {
-		l.deleteAt[x] = due
+		l.deleteAt[item] = due
 	}
 }
 
@@ -49,84 +49,84 @@ func (l *leftoverSet) pendingOnTarget(ref fanout.Ref, m relocation) bool {
 	return pending
 }
 
-func (l *leftoverSet) listExpired(now time.Time) (list []leftover) {
+func (l *leftoverSet) listExpired(now time.Time) (expired []leftover) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for x, due := range l.deleteAt {
 		if !now.Before(due) {
-			list = append(list, x)
+			expired = append(expired, x)
 		}
 	}
-	return list
+	return expired
 }
 
-func (l *leftoverSet) remove(page []leftover) {
+func (l *leftoverSet) remove(items []leftover) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, x := range page {
+	for _, x := range items {
 		delete(l.deleteAt, x)
 	}
 }
 
-func (b *Rebalancer) leftoverLoop(ctx context.Context) {
-	for wait.Sleep(ctx, b.cfg.pollInterval) == nil {
-		b.deleteLeftovers(ctx)
+func (r *Rebalancer) leftoverLoop(ctx context.Context) {
+	for wait.Sleep(ctx, r.cfg.pollInterval) == nil {
+		r.deleteLeftovers(ctx)
 	}
 }
 
 // deleteLeftovers deletes each expired leftover, provided that its record references a different
 // drive and that drive has the shard. If either cannot be confirmed, the leftover is left to the
 // sweep.
-func (b *Rebalancer) deleteLeftovers(ctx context.Context) {
-	for page := range slices.Chunk(b.leftovers.listExpired(b.cfg.Now()), shardmove.PageSize) {
+func (r *Rebalancer) deleteLeftovers(ctx context.Context) {
+	for page := range slices.Chunk(r.leftovers.listExpired(r.cfg.Now()), shardmove.PageSize) {
 		byGroup := map[uint32][]leftover{}
 		for _, x := range page {
 			byGroup[x.shard.Data.Group()] = append(byGroup[x.shard.Data.Group()], x)
 		}
 		for g, list := range byGroup {
-			if err := b.deleteGroupLeftovers(ctx, g, list); err != nil && ctx.Err() == nil {
-				b.cfg.Logger.Debug("cannot delete old copies of moved shards; leaving them to the sweep", "group", g, "shards", len(list), "error", err)
+			if err := r.deleteGroupLeftovers(ctx, g, list); err != nil && ctx.Err() == nil {
+				r.cfg.Logger.Debug("cannot delete old copies of moved shards; leaving them to the sweep", "group", g, "shards", len(list), "error", err)
 			}
 		}
-		b.leftovers.remove(page)
+		r.leftovers.remove(page)
 	}
 }
 
-func (b *Rebalancer) deleteGroupLeftovers(ctx context.Context, group uint32, list []leftover) error {
-	moved := make([]node.Shard, len(list))
-	for i := range list {
-		moved[i] = list[i].shard
+func (r *Rebalancer) deleteGroupLeftovers(ctx context.Context, group uint32, leftovers []leftover) error {
+	moved := make([]node.Shard, len(leftovers))
+	for i := range leftovers {
+		moved[i] = leftovers[i].shard
 	}
-	queriedAt := b.cfg.Now()
-	records, err := shardmove.LookupRecords(ctx, b.cfg.Metadata, group, moved)
+	queriedAt := r.cfg.Now()
+	records, err := shardmove.LookupRecords(ctx, r.cfg.Metadata, group, moved)
 	if err != nil {
 		return err
 	}
 	shards := map[id.Drive][]node.Shard{}
 	var lost [][]byte
-	for i, x := range list {
-		switch deletable, err := b.canDeleteLeftover(ctx, x, records[i]); {
+	for i, x := range leftovers {
+		switch deletable, err := r.canDeleteLeftover(ctx, x, records[i]); {
 		case errors.Is(err, errNewCopyMissing):
 			lost = append(lost, moved[i].Data[:])
 		case err != nil:
-			b.cfg.Logger.Debug("cannot confirm that a shard was moved; leaving its old copy to the sweep", "shard", x.shard, "error", err)
+			r.cfg.Logger.Debug("cannot confirm that a shard was moved; leaving its old copy to the sweep", "shard", x.shard, "error", err)
 		case deletable:
 			shards[x.drive] = append(shards[x.drive], x.shard)
 		}
 	}
 	if len(lost) > 0 {
-		b.cfg.Logger.Warn("shards are missing after a move; rebuilding them", "group", group, "shards", len(lost))
-		if err := b.coordinator().QueueRepair(ctx, group, lost); err != nil {
+		r.cfg.Logger.Warn("shards are missing after a move; rebuilding them", "group", group, "shards", len(lost))
+		if err := r.coordinator().QueueRepair(ctx, group, lost); err != nil {
 			return err
 		}
 	}
-	return b.coordinator().Delete(ctx, group, queriedAt, shards)
+	return r.coordinator().Delete(ctx, group, queriedAt, shards)
 }
 
 var errNewCopyMissing = errors.New("rebalance: shard is missing from the drive that its record references")
 
 // canDeleteLeftover reports whether the old copy of a moved shard can be deleted.
-func (b *Rebalancer) canDeleteLeftover(ctx context.Context, x leftover, rec *metapb.DataRecord) (bool, error) {
+func (r *Rebalancer) canDeleteLeftover(ctx context.Context, item leftover, rec *metapb.DataRecord) (bool, error) {
 	if rec.GetPlacement().GetLayout() == nil || rec.SinceMs != 0 {
 		return true, nil // The data was deleted. Any remaining readers use the drives in the record.
 	}
@@ -134,11 +134,11 @@ func (b *Rebalancer) canDeleteLeftover(ctx context.Context, x leftover, rec *met
 	if err != nil {
 		return false, err
 	}
-	i := int(x.shard.Index)
-	if i >= len(ref.Drives) || ref.Drives[i].IsZero() || ref.Drives[i] == x.drive {
+	i := int(item.shard.Index)
+	if i >= len(ref.Drives) || ref.Drives[i].IsZero() || ref.Drives[i] == item.drive {
 		return false, nil
 	}
-	have, err := b.coordinator().Stat(ctx, ref.Drives[i], x.shard)
+	have, err := r.coordinator().Stat(ctx, ref.Drives[i], item.shard)
 	if kind.Is(err, kind.NotFound) || err == nil && have != ref.Layout.Spec(ref.Data, i) {
 		return false, errNewCopyMissing
 	}

@@ -17,11 +17,11 @@ type planner struct {
 	usable  []placement.Candidate // candidates that accept shards now
 }
 
-func newPlanner(f *shardmove.DriveSet, accepts func(id.Drive) bool) *planner {
+func newPlanner(drives *shardmove.DriveSet, accepts func(id.Drive) bool) *planner {
 	return &planner{
-		drives: f, accepts: accepts,
-		staying: f.Candidates(func(d id.Drive) bool { return f.Disposition(d) == shardmove.Staying }),
-		usable:  f.Candidates(accepts),
+		drives: drives, accepts: accepts,
+		staying: drives.Candidates(func(d id.Drive) bool { return drives.Disposition(d) == shardmove.Staying }),
+		usable:  drives.Candidates(accepts),
 	}
 }
 

@@ -64,49 +64,49 @@ func newSurveyCounts() *surveyCounts {
 	return &surveyCounts{gain: map[id.Drive]int64{}, remaining: map[id.Drive]Remaining{}}
 }
 
-func (t *surveyCounts) add(o *surveyCounts) {
-	t.scanned, t.shards, t.bytes = t.scanned+o.scanned, t.shards+o.shards, t.bytes+o.bytes
-	t.movable, t.blocked, t.crowded = t.movable+o.movable, t.blocked+o.blocked, t.crowded+o.crowded
-	for d, n := range o.gain {
-		t.gain[d] += n
+func (c *surveyCounts) add(other *surveyCounts) {
+	c.scanned, c.shards, c.bytes = c.scanned+other.scanned, c.shards+other.shards, c.bytes+other.bytes
+	c.movable, c.blocked, c.crowded = c.movable+other.movable, c.blocked+other.blocked, c.crowded+other.crowded
+	for d, n := range other.gain {
+		c.gain[d] += n
 	}
-	for d, l := range o.remaining {
-		t.remaining[d] = Remaining{Shards: t.remaining[d].Shards + l.Shards, Bytes: t.remaining[d].Bytes + l.Bytes}
+	for d, l := range other.remaining {
+		c.remaining[d] = Remaining{Shards: c.remaining[d].Shards + l.Shards, Bytes: c.remaining[d].Bytes + l.Bytes}
 	}
 }
 
 // minBytesToMove returns the minimum number of bytes that must move for every drive to reach its
 // target size.
-func (t *surveyCounts) minBytesToMove() (n int64) {
-	for _, gain := range t.gain {
+func (c *surveyCounts) minBytesToMove() (n int64) {
+	for _, gain := range c.gain {
 		n += max(0, gain)
 	}
 	return n
 }
 
 // Progress returns a snapshot of the rebalancing progress.
-func (b *Rebalancer) Progress() Progress {
-	version, key, led, replicated := b.driveSets.Current().View.Version, b.currentFingerprint(), b.ledGroups(), b.ledGroupsFrom(meta.SystemGroup)
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	p := b.progress
-	p.Layout, p.Surveyed = version, b.shardCoverage.isCurrent(key, led) && b.replicaCoverage.isCurrent(key, replicated)
-	p.Paused = b.paused()
-	p.Limit = b.rateLimit()
-	p.BytesPerSecond = b.meter.rate(b.cfg.Now())
+func (r *Rebalancer) Progress() Progress {
+	version, key, led, replicated := r.driveSets.Current().View.Version, r.currentFingerprint(), r.ledGroups(), r.ledGroupsFrom(meta.SystemGroup)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p := r.progress
+	p.Layout, p.Surveyed = version, r.shardCoverage.isCurrent(key, led) && r.replicaCoverage.isCurrent(key, replicated)
+	p.Paused = r.paused()
+	p.Limit = r.rateLimit()
+	p.BytesPerSecond = r.meter.rate(r.cfg.Now())
 	if p.BytesPerSecond > 0 && p.LeftBytes > 0 && !p.Paused {
 		p.Eta = time.Duration(float64(p.LeftBytes) / float64(p.BytesPerSecond) * float64(time.Second)).Round(time.Second)
 	}
-	p.Drives = make(map[id.Drive]Remaining, len(b.remaining))
-	for d, l := range b.remaining {
+	p.Drives = make(map[id.Drive]Remaining, len(r.remaining))
+	for d, l := range r.remaining {
 		if l != (Remaining{}) {
 			p.Drives[d] = l
 		}
 	}
 	for _, g := range led {
-		p.Crowded += b.crowded[g]
+		p.Crowded += r.crowded[g]
 	}
-	for d, n := range b.replicasLeft {
+	for d, n := range r.replicasLeft {
 		l := p.Drives[d]
 		l.Replicas = n
 		p.Drives[d] = l

@@ -22,27 +22,27 @@ type rateLimiter struct {
 
 // waitN blocks until n bytes may be transferred. It does not use [rate.Limiter.WaitN], which fails
 // if n exceeds the capacity, and fails early if the wait would outlast the deadline of ctx.
-func (p *rateLimiter) waitN(ctx context.Context, n int) error {
-	return wait.Sleep(ctx, p.reserve(n))
+func (l *rateLimiter) waitN(ctx context.Context, n int) error {
+	return wait.Sleep(ctx, l.reserve(n))
 }
 
 // reserve takes n tokens and returns the time until they are available.
-func (p *rateLimiter) reserve(n int) time.Duration {
-	perSecond := max(1, p.rate())
+func (l *rateLimiter) reserve(n int) time.Duration {
+	perSecond := max(1, l.rate())
 	limit, capacity := rate.Limit(perSecond), int(min(perSecond, math.MaxInt))
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.bucket == nil {
-		p.bucket = rate.NewLimiter(limit, capacity)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.bucket == nil {
+		l.bucket = rate.NewLimiter(limit, capacity)
 	}
 	now := time.Now()
-	p.bucket.SetLimitAt(now, limit)
-	p.bucket.SetBurstAt(now, capacity)
+	l.bucket.SetLimitAt(now, limit)
+	l.bucket.SetBurstAt(now, capacity)
 	// A shard can be larger than the capacity, and ReserveN rejects more than the burst size. No
 	// time passes while the burst size is raised, so the bucket gains no tokens.
-	p.bucket.SetBurstAt(now, max(capacity, n))
-	defer p.bucket.SetBurstAt(now, capacity)
-	return p.bucket.ReserveN(now, n).DelayFrom(now)
+	l.bucket.SetBurstAt(now, max(capacity, n))
+	defer l.bucket.SetBurstAt(now, capacity)
+	return l.bucket.ReserveN(now, n).DelayFrom(now)
 }
 
 // meterWindowSeconds is the length of the window over which the transfer rate is averaged.

@@ -50,8 +50,8 @@ type surveyCoverage struct {
 	groups []uint32
 }
 
-func (t *surveyCoverage) isCurrent(key fingerprint, led []uint32) bool {
-	return len(led) == 0 || t.key == key && isSubset(led, t.groups)
+func (c *surveyCoverage) isCurrent(key fingerprint, ledGroups []uint32) bool {
+	return len(ledGroups) == 0 || c.key == key && isSubset(ledGroups, c.groups)
 }
 
 // isSubset reports whether every group in sub is also in super.
@@ -90,86 +90,86 @@ func New(cfg Config) (*Rebalancer, error) {
 
 // Run runs the background loops until ctx is done and all outstanding drive operations have
 // returned.
-func (b *Rebalancer) Run(ctx context.Context) {
+func (r *Rebalancer) Run(ctx context.Context) {
 	var wg sync.WaitGroup
-	for _, loop := range []func(context.Context){b.moveLoop, b.leftoverLoop, b.retireLoop, b.replicaLoop} {
+	for _, loop := range []func(context.Context){r.moveLoop, r.leftoverLoop, r.retireLoop, r.replicaLoop} {
 		wg.Go(func() { loop(ctx) })
 	}
 	wg.Wait()
-	b.hung.Wait()
+	r.hung.Wait()
 }
 
 // Kick triggers an immediate survey of all groups that this node leads.
-func (b *Rebalancer) Kick() {
-	wait.Signal(b.kick)
+func (r *Rebalancer) Kick() {
+	wait.Signal(r.kick)
 }
 
-func (b *Rebalancer) coordinator() shardmove.Coordinator {
-	return shardmove.Coordinator{Metadata: b.cfg.Metadata, Drives: b.cfg.Drives, HungCalls: &b.hung, Now: b.cfg.Now, Logger: b.cfg.Logger}
+func (r *Rebalancer) coordinator() shardmove.Coordinator {
+	return shardmove.Coordinator{Metadata: r.cfg.Metadata, Drives: r.cfg.Drives, HungCalls: &r.hung, Now: r.cfg.Now, Logger: r.cfg.Logger}
 }
 
-func (b *Rebalancer) settings() *metapb.Settings { return b.driveSets.Current().View.Settings }
+func (r *Rebalancer) settings() *metapb.Settings { return r.driveSets.Current().View.Settings }
 
-func (b *Rebalancer) paused() bool { return b.settings().GetRebalancePaused() }
+func (r *Rebalancer) paused() bool { return r.settings().GetRebalancePaused() }
 
 // rateLimit returns the configured transfer rate in bytes per second.
-func (b *Rebalancer) rateLimit() int64 {
-	if n := b.settings().GetRebalanceBytesPerSecond(); n > 0 {
+func (r *Rebalancer) rateLimit() int64 {
+	if n := r.settings().GetRebalanceBytesPerSecond(); n > 0 {
 		return int64(min(n, 1<<50))
 	}
 	return defaultBytesPerSecond
 }
 
-func (b *Rebalancer) leads(group uint32) bool { return b.cfg.Groups.IsLeader(group) }
+func (r *Rebalancer) leads(group uint32) bool { return r.cfg.Groups.IsLeader(group) }
 
 // ledGroups returns the object groups that this node leads.
-func (b *Rebalancer) ledGroups() []uint32 { return b.ledGroupsFrom(meta.SystemGroup + 1) }
+func (r *Rebalancer) ledGroups() []uint32 { return r.ledGroupsFrom(meta.SystemGroup + 1) }
 
-func (b *Rebalancer) ledGroupsFrom(first uint32) []uint32 {
-	return shardmove.LedGroups(b.cfg.Groups, first, b.cfg.Metadata.Groups())
+func (r *Rebalancer) ledGroupsFrom(first uint32) []uint32 {
+	return shardmove.LedGroups(r.cfg.Groups, first, r.cfg.Metadata.Groups())
 }
 
 // acceptsShardsFunc returns a function that reports whether a drive can currently receive a shard.
-func (b *Rebalancer) acceptsShardsFunc(f *shardmove.DriveSet) func(id.Drive) bool {
+func (r *Rebalancer) acceptsShardsFunc(drives *shardmove.DriveSet) func(id.Drive) bool {
 	return func(d id.Drive) bool {
-		drive, ok := b.cfg.Drives.Drive(d)
-		if !ok || !f.AcceptsShards(d) || b.hung.IsHung(d) {
+		drive, ok := r.cfg.Drives.Drive(d)
+		if !ok || !drives.AcceptsShards(d) || r.hung.IsHung(d) {
 			return false
 		}
 		if st := drive.Status(); st.Out || st.ReadOnly {
 			return false
 		}
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		at, full := b.fullAt[d]
-		return !full || b.cfg.Now().Sub(at) >= fullDriveBackoff
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		at, full := r.fullAt[d]
+		return !full || r.cfg.Now().Sub(at) >= fullDriveBackoff
 	}
 }
 
 // moveLoop surveys groups and moves shards whenever a drive joins, leaves, returns or fills up. It
 // retries unfinished work with backoff.
-func (b *Rebalancer) moveLoop(ctx context.Context) {
+func (r *Rebalancer) moveLoop(ctx context.Context) {
 	var retryAt time.Time
 	failures := 0
 	debounce := debouncer{}
 	for ctx.Err() == nil {
-		if key, ok := debounce.poll(b); ok {
+		if key, ok := debounce.poll(r); ok {
 			if debounce.changed {
 				retryAt, failures, debounce.changed = time.Time{}, 0, false
 			}
-			if groups := b.groupsToSurvey(key); len(groups) > 0 && !b.cfg.Now().Before(retryAt) {
-				if b.runRound(ctx, groups, key) {
+			if groups := r.groupsToSurvey(key); len(groups) > 0 && !r.cfg.Now().Before(retryAt) {
+				if r.runRound(ctx, groups, key) {
 					failures++
-					retryAt = b.cfg.Now().Add(wait.Backoff(failures, minRetryInterval, maxRetryInterval))
+					retryAt = r.cfg.Now().Add(wait.Backoff(failures, minRetryInterval, maxRetryInterval))
 				}
 			}
 		}
 		select {
 		case <-ctx.Done():
-		case <-b.kick:
-			clear(b.surveys)
+		case <-r.kick:
+			clear(r.surveys)
 			retryAt, failures, debounce.skipWait = time.Time{}, 0, true
-		case <-time.After(b.cfg.pollInterval):
+		case <-time.After(r.cfg.pollInterval):
 		}
 	}
 }
@@ -191,124 +191,124 @@ type debouncer struct {
 	deadline time.Time // end of the wait regardless of further changes; zero while stable
 }
 
-func (s *debouncer) poll(b *Rebalancer) (fingerprint, bool) {
+func (d *debouncer) poll(b *Rebalancer) (fingerprint, bool) {
 	p, now := b.snapshotDrives(), b.cfg.Now()
 	switch {
-	case s.base == nil || p.key != s.key && !p.isSupersetOf(s.base):
-		s.base, s.until, s.changed = p.drives, now.Add(debounceDelay), true
-	case p.key != s.key:
-		s.changed = true
-		if wait := now.Add(newDriveDebounceDelay); wait.After(s.until) {
-			s.until = wait
+	case d.base == nil || p.key != d.key && !p.isSupersetOf(d.base):
+		d.base, d.until, d.changed = p.drives, now.Add(debounceDelay), true
+	case p.key != d.key:
+		d.changed = true
+		if wait := now.Add(newDriveDebounceDelay); wait.After(d.until) {
+			d.until = wait
 		}
 	}
-	if now.Before(s.until) && s.deadline.IsZero() {
-		s.deadline = now.Add(maxDebounceDelay)
+	if now.Before(d.until) && d.deadline.IsZero() {
+		d.deadline = now.Add(maxDebounceDelay)
 	}
-	stable := !now.Before(s.until) || !now.Before(s.deadline)
+	stable := !now.Before(d.until) || !now.Before(d.deadline)
 	if stable {
-		s.base, s.until, s.deadline = p.drives, now, time.Time{}
+		d.base, d.until, d.deadline = p.drives, now, time.Time{}
 	}
-	ok := stable || s.skipWait
-	s.key, s.skipWait = p.key, false
-	return s.key, ok
+	ok := stable || d.skipWait
+	d.key, d.skipWait = p.key, false
+	return d.key, ok
 }
 
 // groupsToSurvey returns the groups that this node leads and that need a survey. The least recently
 // surveyed group comes first, so that no group starves if rounds are interrupted repeatedly. It
 // also discards the survey results of groups that this node no longer leads.
-func (b *Rebalancer) groupsToSurvey(now fingerprint) (groups []uint32) {
-	led, paused, maxAge := b.ledGroups(), b.paused(), surveyInterval
-	if f := b.driveSets.Current(); slices.ContainsFunc(f.View.Drives, func(d cluster.DriveView) bool { return f.Disposition(d.ID) == shardmove.Leaving }) {
+func (r *Rebalancer) groupsToSurvey(current fingerprint) (groups []uint32) {
+	led, paused, maxAge := r.ledGroups(), r.paused(), surveyInterval
+	if f := r.driveSets.Current(); slices.ContainsFunc(f.View.Drives, func(d cluster.DriveView) bool { return f.Disposition(d.ID) == shardmove.Leaving }) {
 		// A write that started before the drain may have stored a shard on the drive since the last
 		// survey.
 		maxAge = min(maxAge, maxRetryInterval)
 	}
 	for _, g := range led {
-		s, ok := b.surveys[g]
-		if upToDate := ok && s.key == now && b.cfg.Now().Sub(s.at) < maxAge && (s.done || paused); !upToDate {
+		s, ok := r.surveys[g]
+		if upToDate := ok && s.key == current && r.cfg.Now().Sub(s.at) < maxAge && (s.done || paused); !upToDate {
 			groups = append(groups, g)
 		}
 	}
-	maps.DeleteFunc(b.surveys, func(g uint32, _ surveyResult) bool { return !slices.Contains(led, g) })
-	slices.SortStableFunc(groups, func(x, y uint32) int { return b.surveys[x].at.Compare(b.surveys[y].at) })
+	maps.DeleteFunc(r.surveys, func(g uint32, _ surveyResult) bool { return !slices.Contains(led, g) })
+	slices.SortStableFunc(groups, func(x, y uint32) int { return r.surveys[x].at.Compare(r.surveys[y].at) })
 	return groups
 }
 
 // runRound surveys groups in batches and moves their shards, until no survey finds anything left to
 // move. It reports whether work remains that should be retried even if the cluster does not change.
-func (b *Rebalancer) runRound(ctx context.Context, groups []uint32, key fingerprint) (failed bool) {
+func (r *Rebalancer) runRound(ctx context.Context, groups []uint32, key fingerprint) (retry bool) {
 	for len(groups) > 0 && ctx.Err() == nil {
-		n, found, err := b.survey(ctx, groups, key)
+		n, found, err := r.survey(ctx, groups, key)
 		if err != nil {
 			return !errors.Is(err, errLayoutChanged)
 		}
 		batch := groups[:n]
 		groups = groups[n:]
-		b.updateProgress(key, groups)
-		if found.movable == 0 || b.paused() {
-			failed = failed || found.blocked > 0 // a move is waiting for another shard of its data to be repaired
+		r.updateProgress(key, groups)
+		if found.movable == 0 || r.paused() {
+			retry = retry || found.blocked > 0 // a move is waiting for another shard of its data to be repaired
 			continue
 		}
-		switch moved, err := b.moveGroups(ctx, batch, key); {
+		switch moved, err := r.moveGroups(ctx, batch, key); {
 		case err != nil:
 			return !errors.Is(err, errLayoutChanged)
 		case moved == 0:
-			failed = true
+			retry = true
 		default:
 			groups = append(groups, batch...)
 		}
 	}
-	return failed
+	return retry
 }
 
 // updateProgress recomputes the progress counters from the latest surveys. It ignores the outdated
 // surveys of pending groups, which are still to be surveyed in this round.
-func (b *Rebalancer) updateProgress(key fingerprint, pending []uint32) {
+func (r *Rebalancer) updateProgress(key fingerprint, pending []uint32) {
 	t := newSurveyCounts()
 	outdated := func(g uint32) bool {
-		return slices.Contains(pending, g) && (b.surveys[g].key != key || !b.surveys[g].done)
+		return slices.Contains(pending, g) && (r.surveys[g].key != key || !r.surveys[g].done)
 	}
-	groups := slices.DeleteFunc(slices.Sorted(maps.Keys(b.surveys)), outdated)
+	groups := slices.DeleteFunc(slices.Sorted(maps.Keys(r.surveys)), outdated)
 	for _, g := range groups {
-		t.add(b.surveys[g].surveyCounts)
+		t.add(r.surveys[g].surveyCounts)
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	p := &b.progress
-	if !b.busy && t.shards > 0 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p := &r.progress
+	if !r.busy && t.shards > 0 {
 		p.MovedShards, p.MovedBytes, p.MinBytes = 0, 0, 0
-		b.cfg.Logger.Info("moving shards to balance the drives", "shards", t.shards, "bytes", t.bytes, "least_bytes", t.minBytesToMove(), "without_a_drive", t.shards-t.movable)
+		r.cfg.Logger.Info("moving shards to balance the drives", "shards", t.shards, "bytes", t.bytes, "least_bytes", t.minBytesToMove(), "without_a_drive", t.shards-t.movable)
 	}
-	busy := t.shards > 0 || b.busy && slices.ContainsFunc(pending, outdated)
-	if b.busy && !busy {
-		b.cfg.Logger.Info("all shards are in place", "moved_shards", p.MovedShards, "moved_bytes", p.MovedBytes, "least_bytes", p.MinBytes)
+	busy := t.shards > 0 || r.busy && slices.ContainsFunc(pending, outdated)
+	if r.busy && !busy {
+		r.cfg.Logger.Info("all shards are in place", "moved_shards", p.MovedShards, "moved_bytes", p.MovedBytes, "least_bytes", p.MinBytes)
 	}
 	// MinBytes comes from the first survey of a rebalance. A different fingerprint or set of groups
 	// counts as a new rebalance.
-	if t.shards > 0 && (!b.busy || key != b.shardCoverage.key || !slices.Equal(groups, b.shardCoverage.groups)) {
+	if t.shards > 0 && (!r.busy || key != r.shardCoverage.key || !slices.Equal(groups, r.shardCoverage.groups)) {
 		p.MinBytes = p.MovedBytes + t.minBytesToMove()
 	}
-	b.busy = busy
+	r.busy = busy
 	p.Scanned = t.scanned
-	b.shardCoverage = surveyCoverage{key, groups}
+	r.shardCoverage = surveyCoverage{key, groups}
 	p.LeftShards, p.LeftBytes, p.WaitingShards = t.shards, t.bytes, t.shards-t.movable
-	b.remaining, b.crowded = t.remaining, map[uint32]int64{}
-	for g := range b.surveys {
-		b.crowded[g] = b.surveys[g].crowded
+	r.remaining, r.crowded = t.remaining, map[uint32]int64{}
+	for g := range r.surveys {
+		r.crowded[g] = r.surveys[g].crowded
 	}
 }
 
 // recordMove updates the progress counters after a shard has moved.
-func (b *Rebalancer) recordMove(m relocation, bytes int64) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	p := &b.progress
+func (r *Rebalancer) recordMove(m relocation, bytes int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p := &r.progress
 	p.MovedShards++
 	p.MovedBytes += bytes
 	p.LeftShards = max(0, p.LeftShards-1)
 	p.LeftBytes = max(0, p.LeftBytes-bytes)
-	l := b.remaining[m.from]
-	b.remaining[m.from] = Remaining{Shards: max(0, l.Shards-1), Bytes: max(0, l.Bytes-bytes)}
-	b.meter.add(b.cfg.Now(), bytes)
+	l := r.remaining[m.from]
+	r.remaining[m.from] = Remaining{Shards: max(0, l.Shards-1), Bytes: max(0, l.Bytes-bytes)}
+	r.meter.add(r.cfg.Now(), bytes)
 }

@@ -243,24 +243,24 @@ func TestDriveIsNotRetiredAfterLayoutChange(t *testing.T) {
 }
 
 // setDriveState changes the recorded state of a drive and returns the new layout version.
-func (w *testEnv) setDriveState(d id.Drive, s metapb.Drive_State) uint64 {
-	w.t.Helper()
-	res, err := w.meta.Apply(w.t.Context(), meta.SystemGroup, &metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{
+func (e *testEnv) setDriveState(d id.Drive, s metapb.Drive_State) uint64 {
+	e.t.Helper()
+	res, err := e.meta.Apply(e.t.Context(), meta.SystemGroup, &metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{
 		StateOnly: true, Drive: &metapb.Drive{Id: d[:], State: s}}}})
-	must(w.t, err)
+	must(e.t, err)
 	return res.LayoutVersion
 }
 
-func (w *testEnv) driveRecord(d id.Drive) *metapb.Drive {
-	w.t.Helper()
-	a, err := w.meta.Query(w.t.Context(), meta.SystemGroup, &metapb.Query{Op: &metapb.Query_ListDrives{ListDrives: &metapb.ListDrives{}}})
-	must(w.t, err)
+func (e *testEnv) driveRecord(d id.Drive) *metapb.Drive {
+	e.t.Helper()
+	a, err := e.meta.Query(e.t.Context(), meta.SystemGroup, &metapb.Query{Op: &metapb.Query_ListDrives{ListDrives: &metapb.ListDrives{}}})
+	must(e.t, err)
 	for _, rec := range a.Drives {
 		if string(rec.Id) == string(d[:]) {
 			return rec
 		}
 	}
-	w.t.Fatalf("no drive %s", d)
+	e.t.Fatalf("no drive %s", d)
 	return nil
 }
 
@@ -609,32 +609,32 @@ type conflictInjector struct {
 	conflicts, swapped int
 }
 
-func (m *conflictInjector) Groups() uint32 { return m.meta.Groups() }
-func (m *conflictInjector) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
-	return m.meta.Query(ctx, group, q)
+func (i *conflictInjector) Groups() uint32 { return i.meta.Groups() }
+func (i *conflictInjector) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
+	return i.meta.Query(ctx, group, q)
 }
-func (m *conflictInjector) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
+func (i *conflictInjector) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
 	c := cmd.GetSwapDrives()
 	if c == nil {
-		return m.meta.Apply(ctx, group, cmd)
+		return i.meta.Apply(ctx, group, cmd)
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.calls++; m.calls%3 == 1 {
-		if err := m.injectConflict(ctx, group, c); err != nil {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if i.calls++; i.calls%3 == 1 {
+		if err := i.injectConflict(ctx, group, c); err != nil {
 			return nil, err
 		}
 	}
-	res, err := m.meta.Apply(ctx, group, cmd)
+	res, err := i.meta.Apply(ctx, group, cmd)
 	if err == nil {
-		m.swapped++
+		i.swapped++
 	}
 	return res, err
 }
 
 // injectConflict moves a different shard of the data to the target drive of the pending swap.
-func (m *conflictInjector) injectConflict(ctx context.Context, group uint32, c *metapb.SwapDrives) error {
-	a, err := m.meta.Query(ctx, group, &metapb.Query{Op: &metapb.Query_GetData{GetData: &metapb.GetData{DataIds: [][]byte{c.DataId}}}})
+func (i *conflictInjector) injectConflict(ctx context.Context, group uint32, c *metapb.SwapDrives) error {
+	a, err := i.meta.Query(ctx, group, &metapb.Query{Op: &metapb.Query_GetData{GetData: &metapb.GetData{DataIds: [][]byte{c.DataId}}}})
 	if err != nil {
 		return err
 	}
@@ -650,11 +650,11 @@ func (m *conflictInjector) injectConflict(ctx context.Context, group uint32, c *
 			to = id.Drive(s.To)
 		}
 	}
-	if err := m.shards.Rebuild(ctx, ref, []int{stays}, []id.Drive{to}); err != nil {
+	if err := i.shards.Rebuild(ctx, ref, []int{stays}, []id.Drive{to}); err != nil {
 		return err
 	}
-	m.conflicts++
-	return shardmove.Swap(ctx, m.meta, 1, ref, []shardmove.Move{{Index: stays, To: to}})
+	i.conflicts++
+	return shardmove.Swap(ctx, i.meta, 1, ref, []shardmove.Move{{Index: stays, To: to}})
 }
 
 func containsShard(all []node.Shard, s node.Shard) bool {

@@ -18,24 +18,24 @@ import (
 
 // moveGroups scans the groups again and performs all possible moves. It returns the number of
 // shards moved.
-func (b *Rebalancer) moveGroups(ctx context.Context, groups []uint32, key fingerprint) (moved int64, err error) {
+func (r *Rebalancer) moveGroups(ctx context.Context, groups []uint32, key fingerprint) (moved int64, err error) {
 	var done atomic.Int64
 	for _, g := range groups {
 		var tasks errgroup.Group
 		tasks.SetLimit(maxConcurrentMoves)
-		_, err := b.scanGroup(ctx, g, key, func(p *planner, ref fanout.Ref) error {
+		_, err := r.scanGroup(ctx, g, key, func(p *planner, ref fanout.Ref) error {
 			moves := p.plan(ref).moves
 			if !slices.ContainsFunc(moves, func(m relocation) bool { return !m.to.IsZero() }) {
 				return nil
 			}
 			switch {
-			case b.paused():
+			case r.paused():
 				return errLayoutChanged
-			case !b.leads(g):
+			case !r.leads(g):
 				return errNotLeader
 			}
 			tasks.Go(func() error {
-				done.Add(b.moveData(ctx, p, ref, moves))
+				done.Add(r.moveData(ctx, p, ref, moves))
 				return nil
 			})
 			return ctx.Err()
@@ -51,15 +51,15 @@ func (b *Rebalancer) moveGroups(ctx context.Context, groups []uint32, key finger
 // moveData moves the shards of one data ID and returns the number moved. It moves them one at a
 // time, because each swap is conditional on the whole record. This also minimizes the impact on
 // readers that hold an older record.
-func (b *Rebalancer) moveData(ctx context.Context, p *planner, ref fanout.Ref, moves []relocation) (moved int64) {
+func (r *Rebalancer) moveData(ctx context.Context, p *planner, ref fanout.Ref, moves []relocation) (moved int64) {
 	for _, m := range moves {
-		if m.to.IsZero() || b.leftovers.pendingOnTarget(ref, m) || b.hung.IsHung(m.to) || b.hung.IsHung(m.from) && !m.draining {
+		if m.to.IsZero() || r.leftovers.pendingOnTarget(ref, m) || r.hung.IsHung(m.to) || r.hung.IsHung(m.from) && !m.draining {
 			continue
 		}
-		err := b.relocate(ctx, p, ref, m)
+		err := r.relocate(ctx, p, ref, m)
 		switch {
 		case err == nil:
-			b.recordMove(m, ref.Layout.ShardLen())
+			r.recordMove(m, ref.Layout.ShardLen())
 			ref.Drives = append([]id.Drive(nil), ref.Drives...)
 			ref.Drives[m.index] = m.to
 			moved++
@@ -67,13 +67,13 @@ func (b *Rebalancer) moveData(ctx context.Context, p *planner, ref fanout.Ref, m
 		case ctx.Err() != nil, kind.Is(err, kind.Conflict), kind.Is(err, kind.NotFound):
 			return moved
 		case kind.Is(err, kind.Full):
-			b.mu.Lock()
-			b.fullAt[m.to] = b.cfg.Now()
-			b.mu.Unlock()
-			b.cfg.Logger.Warn("a drive is full; its shards stay on other drives", "drive", m.to)
+			r.mu.Lock()
+			r.fullAt[m.to] = r.cfg.Now()
+			r.mu.Unlock()
+			r.cfg.Logger.Warn("a drive is full; its shards stay on other drives", "drive", m.to)
 			return moved
 		default:
-			b.cfg.Logger.Warn("cannot move a shard yet; retrying", "shard", relocatedShard(ref, m), "from", m.from, "to", m.to, "error", err)
+			r.cfg.Logger.Warn("cannot move a shard yet; retrying", "shard", relocatedShard(ref, m), "from", m.from, "to", m.to, "error", err)
 			return moved
 		}
 	}
@@ -85,53 +85,53 @@ func relocatedShard(ref fanout.Ref, m relocation) node.Shard {
 }
 
 // relocate transfers a shard to its new drive and updates its data record.
-func (b *Rebalancer) relocate(ctx context.Context, p *planner, ref fanout.Ref, m relocation) error {
+func (r *Rebalancer) relocate(ctx context.Context, p *planner, ref fanout.Ref, m relocation) error {
 	size := ref.Layout.ShardLen()
-	throttleTime := time.Duration(float64(size) * float64(maxConcurrentMoves) / float64(max(1, b.rateLimit())) * float64(time.Second))
+	throttleTime := time.Duration(float64(size) * float64(maxConcurrentMoves) / float64(max(1, r.rateLimit())) * float64(time.Second))
 	ctx, cancel := context.WithTimeout(ctx, shardmove.TransferTimeout(size)+2*throttleTime) // allow extra time for rate limiting
 	defer cancel()
 	waitingOn := new(atomic.Pointer[id.Drive]) // the drive to mark as hung if the transfer blocks
-	err := b.hung.Do(ctx, func() []id.Drive { return []id.Drive{*waitingOn.Load()} }, func(ctx context.Context) error { return b.transferShard(ctx, p, ref, m, waitingOn) })
+	err := r.hung.Do(ctx, func() []id.Drive { return []id.Drive{*waitingOn.Load()} }, func(ctx context.Context) error { return r.transferShard(ctx, p, ref, m, waitingOn) })
 	if err != nil {
 		return err
 	}
-	swapped, err := b.coordinator().SwapIn(ctx, ref, []shardmove.Move{{Index: m.index, To: m.to}})
+	swapped, err := r.coordinator().SwapIn(ctx, ref, []shardmove.Move{{Index: m.index, To: m.to}})
 	if swapped {
-		b.leftovers.add(leftover{relocatedShard(ref, m), m.from}, b.cfg.Now().Add(b.cfg.ReclaimAfter))
+		r.leftovers.add(leftover{relocatedShard(ref, m), m.from}, r.cfg.Now().Add(r.cfg.ReclaimAfter))
 	}
 	return err
 }
 
 // transferShard copies a shard to its new drive, or rebuilds it there if the source cannot be read.
 // Rebuilds that cannot be verified are left to repair.
-func (b *Rebalancer) transferShard(ctx context.Context, p *planner, ref fanout.Ref, m relocation, waitingOn *atomic.Pointer[id.Drive]) error {
+func (r *Rebalancer) transferShard(ctx context.Context, p *planner, ref fanout.Ref, m relocation, waitingOn *atomic.Pointer[id.Drive]) error {
 	waitingOn.Store(&m.to)
-	sourceOnline := p.drives.Alive(m.from) && !b.hung.IsHung(m.from)
+	sourceOnline := p.drives.Alive(m.from) && !r.hung.IsHung(m.from)
 	if sourceOnline {
-		if readable, err := b.copyShard(ctx, ref, m, waitingOn); readable || ctx.Err() != nil {
+		if readable, err := r.copyShard(ctx, ref, m, waitingOn); readable || ctx.Err() != nil {
 			return err
 		}
 		waitingOn.Store(&m.to)
 	}
-	if err := b.limiter.waitN(ctx, int(min(ref.Layout.ShardLen(), 1<<30))); err != nil {
+	if err := r.limiter.waitN(ctx, int(min(ref.Layout.ShardLen(), 1<<30))); err != nil {
 		return err
 	}
-	err := b.cfg.Shards.RebuildVerified(ctx, b.hung.ExcludeHung(ref), []int{m.index}, []id.Drive{m.to})
+	err := r.cfg.Shards.RebuildVerified(ctx, r.hung.ExcludeHung(ref), []int{m.index}, []id.Drive{m.to})
 	// If the source is offline, its data is queued for repair when the drive is marked as lost.
 	if err != nil && sourceOnline {
-		err = errors.Join(err, b.coordinator().QueueRepair(ctx, ref.Data.Group(), [][]byte{ref.Data[:]}))
+		err = errors.Join(err, r.coordinator().QueueRepair(ctx, ref.Data.Group(), [][]byte{ref.Data[:]}))
 	}
 	return err
 }
 
 // copyShard streams a shard to another drive one block at a time, preserving each block's original
 // checksum. The readable result is false if the source could not be read.
-func (b *Rebalancer) copyShard(ctx context.Context, ref fanout.Ref, m relocation, waitingOn *atomic.Pointer[id.Drive]) (readable bool, err error) {
-	from, ok := b.cfg.Drives.Drive(m.from)
+func (r *Rebalancer) copyShard(ctx context.Context, ref fanout.Ref, m relocation, waitingOn *atomic.Pointer[id.Drive]) (readable bool, err error) {
+	from, ok := r.cfg.Drives.Drive(m.from)
 	if !ok {
 		return false, kind.New(kind.Unavailable, "rebalance: drive %s is unreachable", m.from)
 	}
-	to, ok := b.cfg.Drives.Drive(m.to)
+	to, ok := r.cfg.Drives.Drive(m.to)
 	if !ok {
 		return true, kind.New(kind.Unavailable, "rebalance: drive %s is unreachable", m.to)
 	}
@@ -147,7 +147,7 @@ func (b *Rebalancer) copyShard(ctx context.Context, ref fanout.Ref, m relocation
 		if buf == nil {
 			buf = node.AllocBlock(size) // the first block is the largest
 		}
-		if err := b.limiter.waitN(ctx, size); err != nil {
+		if err := r.limiter.waitN(ctx, size); err != nil {
 			return true, err
 		}
 		waitingOn.Store(&m.from)

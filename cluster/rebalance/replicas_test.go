@@ -84,20 +84,20 @@ type leaderView struct {
 	led func(uint32) bool
 }
 
-func (a leaderView) IsLeader(g uint32) bool { return a.led(g) }
+func (v leaderView) IsLeader(g uint32) bool { return v.led(g) }
 
-func (a leaderView) Status(context.Context) replica.Status {
-	a.mu.Lock()
-	defer a.mu.Unlock()
+func (v leaderView) Status(context.Context) replica.Status {
+	v.mu.Lock()
+	defer v.mu.Unlock()
 	var s replica.Status
-	for g, members := range a.members {
+	for g, members := range v.members {
 		st := replica.GroupStatus{Group: uint32(g)}
-		if a.led(uint32(g)) {
+		if v.led(uint32(g)) {
 			st.Leader = members[0]
 			for i, d := range members {
-				st.Members = append(st.Members, replica.MemberStatus{RaftID: uint64(i + 1), Drive: d, Voter: true, Active: !a.degraded[uint32(g)] || i > 0})
+				st.Members = append(st.Members, replica.MemberStatus{RaftID: uint64(i + 1), Drive: d, Voter: true, Active: !v.degraded[uint32(g)] || i > 0})
 			}
-			if d, ok := a.learner[uint32(g)]; ok {
+			if d, ok := v.learner[uint32(g)]; ok {
 				st.Members = append(st.Members, replica.MemberStatus{RaftID: 100, Drive: d})
 			}
 		}
@@ -106,39 +106,39 @@ func (a leaderView) Status(context.Context) replica.Status {
 	return s
 }
 
-func (a leaderView) MoveReplica(_ context.Context, g uint32, from, to id.Drive) error {
-	a.mu.Lock()
-	i := slices.Index(a.members[g], from)
-	if !a.led(g) || a.moving[g] || a.degraded[g] || i < 0 || slices.Contains(a.members[g], to) {
-		a.t.Errorf("group %d: invalid move from %s to %s, moving %t, degraded %t", g, from, to, a.moving[g], a.degraded[g])
+func (v leaderView) MoveReplica(_ context.Context, g uint32, from, to id.Drive) error {
+	v.mu.Lock()
+	i := slices.Index(v.members[g], from)
+	if !v.led(g) || v.moving[g] || v.degraded[g] || i < 0 || slices.Contains(v.members[g], to) {
+		v.t.Errorf("group %d: invalid move from %s to %s, moving %t, degraded %t", g, from, to, v.moving[g], v.degraded[g])
 	}
-	a.moving[g] = true
-	a.moves++
-	if a.learner[g] != to {
-		a.learner[g] = to
-		a.begun++
+	v.moving[g] = true
+	v.moves++
+	if v.learner[g] != to {
+		v.learner[g] = to
+		v.begun++
 	}
-	a.mu.Unlock()
-	for begin := time.Now(); time.Since(begin) < a.moveDuration && a.led(g); { // simulate the snapshot transfer
+	v.mu.Unlock()
+	for begin := time.Now(); time.Since(begin) < v.moveDuration && v.led(g); { // simulate the snapshot transfer
 		time.Sleep(100 * time.Millisecond)
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.moving[g] = false
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.moving[g] = false
 	switch {
-	case !a.led(g): // leadership changed during the move; the learner remains
+	case !v.led(g): // leadership changed during the move; the learner remains
 		return replica.ErrNotLeader
-	case a.fail != nil:
-		delete(a.learner, g)
-		return a.fail
+	case v.fail != nil:
+		delete(v.learner, g)
+		return v.fail
 	}
-	delete(a.learner, g)
-	a.members[g][i] = to
+	delete(v.learner, g)
+	v.members[g][i] = to
 	return nil
 }
 
-func (w *testEnv) driveIDs() (names []id.Drive) {
-	for _, d := range w.layout.View().Drives {
+func (e *testEnv) driveIDs() (names []id.Drive) {
+	for _, d := range e.layout.View().Drives {
 		names = append(names, d.ID)
 	}
 	return names
@@ -153,13 +153,13 @@ func (m manyGroups) Query(ctx context.Context, _ uint32, q *metapb.Query) (*meta
 }
 
 // startLeaders starts a Rebalancer on each of n nodes. Each node leads every nth group.
-func (w *testEnv) startLeaders(r *fakeReplicas, n int) (all []*Rebalancer, stop func()) {
+func (e *testEnv) startLeaders(r *fakeReplicas, n int) (all []*Rebalancer, stop func()) {
 	var stops []func()
 	for i := range n {
-		cfg := w.config()
-		cfg.Metadata, cfg.pollInterval = manyGroups{versionedMetadata{w.meta, w.layout}}, 10*time.Second
+		cfg := e.config()
+		cfg.Metadata, cfg.pollInterval = manyGroups{versionedMetadata{e.meta, e.layout}}, 10*time.Second
 		cfg.Groups, cfg.Members = leaderView{r, func(g uint32) bool { return int(g)%n == i }}, r.allMembers
-		b, stop := w.start(cfg)
+		b, stop := e.start(cfg)
 		all, stops = append(all, b), append(stops, stop)
 	}
 	return all, func() {
@@ -222,8 +222,8 @@ func TestReplicasRebalanceWhenNodeJoins(t *testing.T) {
 }
 
 // interleavedDriveIDs returns the drive IDs ordered so that adjacent drives are on different nodes.
-func (w *testEnv) interleavedDriveIDs(nodes int) (names []id.Drive) {
-	all := w.driveIDs()
+func (e *testEnv) interleavedDriveIDs(nodes int) (names []id.Drive) {
+	all := e.driveIDs()
 	per := len(all) / nodes
 	for k := range per {
 		for n := range nodes {

@@ -29,18 +29,18 @@ const (
 // for the next check.
 type emptyCheckState struct{ since, until time.Time }
 
-func (b *Rebalancer) retireLoop(ctx context.Context) {
+func (r *Rebalancer) retireLoop(ctx context.Context) {
 	lastGroup := map[id.Drive]uint32{}      // the group last found to reference each drive
 	waits := map[id.Drive]emptyCheckState{} // drives that were not yet empty
 	verified := map[id.Drive]bool{}         // retired drives that passed the check for late writes
 	var next time.Time
-	for wait.Sleep(ctx, b.cfg.pollInterval) == nil {
-		if !b.leads(meta.SystemGroup) {
+	for wait.Sleep(ctx, r.cfg.pollInterval) == nil {
+		if !r.leads(meta.SystemGroup) {
 			continue
 		}
-		b.retireEmptyDrives(ctx, lastGroup, waits)
-		if now := b.cfg.Now(); now.After(next) {
-			b.checkRetiredDrives(ctx, verified)
+		r.retireEmptyDrives(ctx, lastGroup, waits)
+		if now := r.cfg.Now(); now.After(next) {
+			r.checkRetiredDrives(ctx, verified)
 			next = now.Add(drainCheckInterval)
 		}
 	}
@@ -48,9 +48,9 @@ func (b *Rebalancer) retireLoop(ctx context.Context) {
 
 // checkRetiredDrives marks a retired drive as lost if a record still references it. Repair then
 // rebuilds its shards on other drives.
-func (b *Rebalancer) checkRetiredDrives(ctx context.Context, verified map[id.Drive]bool) {
-	for _, d := range b.driveSets.Current().View.Drives {
-		age := b.cfg.Now().Sub(d.Changed)
+func (r *Rebalancer) checkRetiredDrives(ctx context.Context, verified map[id.Drive]bool) {
+	for _, d := range r.driveSets.Current().View.Drives {
+		age := r.cfg.Now().Sub(d.Changed)
 		if d.State != metapb.Drive_RETIRED || age > lateWriteCheckWindow {
 			delete(verified, d.ID)
 			continue
@@ -58,10 +58,10 @@ func (b *Rebalancer) checkRetiredDrives(ctx context.Context, verified map[id.Dri
 		if verified[d.ID] || age < lateWriteCheckDelay {
 			continue
 		}
-		referenced, err := shardmove.AnyGroupReferencesDrive(ctx, b.cfg.Metadata, d.ID, map[id.Drive]uint32{})
+		referenced, err := shardmove.AnyGroupReferencesDrive(ctx, r.cfg.Metadata, d.ID, map[id.Drive]uint32{})
 		if err == nil && referenced {
-			b.cfg.Logger.Warn("a drive received data during its drain; rebuilding that data on other drives", "drive", d.ID)
-			err = shardmove.SetDriveState(ctx, b.cfg.Metadata, b.cfg.Now().UnixMilli(), d.ID, d.Removed, metapb.Drive_GONE, metapb.Drive_RETIRED)
+			r.cfg.Logger.Warn("a drive received data during its drain; rebuilding that data on other drives", "drive", d.ID)
+			err = shardmove.SetDriveState(ctx, r.cfg.Metadata, r.cfg.Now().UnixMilli(), d.ID, d.Removed, metapb.Drive_GONE, metapb.Drive_RETIRED)
 		}
 		verified[d.ID] = err == nil
 	}
@@ -71,8 +71,8 @@ func (b *Rebalancer) checkRetiredDrives(ctx context.Context, verified map[id.Dri
 // the leader of the system group and queries all groups. This can scan every record, so repeated
 // checks back off. The first check is immediate, so that a drive that is already empty does not
 // delay the next removal.
-func (b *Rebalancer) retireEmptyDrives(ctx context.Context, lastGroup map[id.Drive]uint32, waits map[id.Drive]emptyCheckState) {
-	f := b.driveSets.Current()
+func (r *Rebalancer) retireEmptyDrives(ctx context.Context, lastGroup map[id.Drive]uint32, checks map[id.Drive]emptyCheckState) {
+	f := r.driveSets.Current()
 	version := f.View.Version
 	var members map[uint32][]id.Drive
 	for i := range f.View.Drives {
@@ -80,51 +80,51 @@ func (b *Rebalancer) retireEmptyDrives(ctx context.Context, lastGroup map[id.Dri
 		lost := d.State == metapb.Drive_GONE
 		if !lost && f.Disposition(d.ID) != shardmove.Leaving {
 			delete(lastGroup, d.ID)
-			delete(waits, d.ID)
+			delete(checks, d.ID)
 			continue
 		}
-		begin, wait := b.cfg.Now(), waits[d.ID]
+		begin, wait := r.cfg.Now(), checks[d.ID]
 		if begin.Before(wait.until) {
 			continue
 		}
 		if members == nil {
-			members = b.cfg.Members(ctx)
+			members = r.cfg.Members(ctx)
 		}
-		empty, err := b.isDriveEmpty(ctx, d.ID, members, lastGroup)
+		empty, err := r.isDriveEmpty(ctx, d.ID, members, lastGroup)
 		if wait.since.IsZero() {
 			wait.since = begin
 		}
-		end := b.cfg.Now()
+		end := r.cfg.Now()
 		wait.until = end.Add(max(emptyCheckBackoffFactor*end.Sub(begin), min(drainCheckInterval, end.Sub(wait.since))))
-		waits[d.ID] = wait
+		checks[d.ID] = wait
 		switch {
 		case err != nil || !empty:
 		// Read the latest Removed flag, because the drive may register again unless an operator has
 		// removed it.
 		case lost:
-			err = shardmove.SetDriveState(ctx, b.cfg.Metadata, b.cfg.Now().UnixMilli(), d.ID, b.driveSets.Current().Removed(d.ID), metapb.Drive_RETIRED, metapb.Drive_GONE)
+			err = shardmove.SetDriveState(ctx, r.cfg.Metadata, r.cfg.Now().UnixMilli(), d.ID, r.driveSets.Current().Removed(d.ID), metapb.Drive_RETIRED, metapb.Drive_GONE)
 			if err == nil {
-				b.cfg.Logger.Info("all data of a lost drive is rebuilt", "drive", d.ID)
+				r.cfg.Logger.Info("all data of a lost drive is rebuilt", "drive", d.ID)
 				return // the layout has changed, so the remaining checks would be stale
 			}
 		default: // mark the drive as removed, or it would register again
 			var now uint64
-			if now, err = shardmove.CompleteRemoval(ctx, b.cfg.Metadata, b.cfg.Now().UnixMilli(), d.ID, metapb.Drive_RETIRED, version); err == nil {
+			if now, err = shardmove.CompleteRemoval(ctx, r.cfg.Metadata, r.cfg.Now().UnixMilli(), d.ID, metapb.Drive_RETIRED, version); err == nil {
 				version = now
-				b.cfg.Logger.Info("a drive is drained; you can unplug it", "drive", d.ID, "path", d.Status.Path)
+				r.cfg.Logger.Info("a drive is drained; you can unplug it", "drive", d.ID, "path", d.Status.Path)
 			}
 		}
 		if err != nil && ctx.Err() == nil && !kind.Is(err, kind.Conflict) {
-			b.cfg.Logger.Debug("cannot determine whether a drive is empty; retrying", "drive", d.ID, "error", err)
+			r.cfg.Logger.Debug("cannot determine whether a drive is empty; retrying", "drive", d.ID, "error", err)
 		}
 	}
 }
 
 // isDriveEmpty reports whether drive d has no referenced shards and no metadata replicas.
-func (b *Rebalancer) isDriveEmpty(ctx context.Context, d id.Drive, members map[uint32][]id.Drive, lastGroup map[id.Drive]uint32) (bool, error) {
-	if has, err := shardmove.HasReplica(members, b.cfg.Metadata.Groups(), d); has || err != nil {
+func (r *Rebalancer) isDriveEmpty(ctx context.Context, d id.Drive, members map[uint32][]id.Drive, lastGroup map[id.Drive]uint32) (bool, error) {
+	if has, err := shardmove.HasReplica(members, r.cfg.Metadata.Groups(), d); has || err != nil {
 		return false, err
 	}
-	named, err := shardmove.AnyGroupReferencesDrive(ctx, b.cfg.Metadata, d, lastGroup)
+	named, err := shardmove.AnyGroupReferencesDrive(ctx, r.cfg.Metadata, d, lastGroup)
 	return !named && err == nil, err
 }

@@ -15,26 +15,26 @@ import (
 // survey counts the shards to move in the given groups, and returns the number of groups that it
 // surveyed. It stops early once isLongBatch returns true. It returns an error if a group does not
 // respond or the cluster changes during the survey.
-func (b *Rebalancer) survey(ctx context.Context, groups []uint32, key fingerprint) (n int, found *surveyCounts, err error) {
+func (r *Rebalancer) survey(ctx context.Context, groups []uint32, key fingerprint) (n int, found *surveyCounts, err error) {
 	found = newSurveyCounts()
-	for b.batchRecords = 0; n < len(groups) && !b.isLongBatch(); n++ {
+	for r.batchRecords = 0; n < len(groups) && !r.isLongBatch(); n++ {
 		g := groups[n]
 		t := newSurveyCounts()
-		seen, err := b.scanGroup(ctx, g, key, func(p *planner, ref fanout.Ref) error {
+		seen, err := r.scanGroup(ctx, g, key, func(p *planner, ref fanout.Ref) error {
 			t.addData(p, ref)
 			return nil
 		})
 		switch {
 		case errors.Is(err, errNotLeader): // the new leader will survey it
-			delete(b.surveys, g)
+			delete(r.surveys, g)
 		case err != nil:
 			if ctx.Err() == nil && !errors.Is(err, errLayoutChanged) {
-				b.cfg.Logger.Debug("cannot survey a group; retrying", "group", g, "error", err)
+				r.cfg.Logger.Debug("cannot survey a group; retrying", "group", g, "error", err)
 			}
 			return n, nil, err
 		default:
 			found.add(t)
-			b.surveys[g] = surveyResult{surveyCounts: t, key: seen, at: b.cfg.Now(), done: t.movable == 0 && t.blocked == 0}
+			r.surveys[g] = surveyResult{surveyCounts: t, key: seen, at: r.cfg.Now(), done: t.movable == 0 && t.blocked == 0}
 		}
 	}
 	return n, found, nil
@@ -42,7 +42,7 @@ func (b *Rebalancer) survey(ctx context.Context, groups []uint32, key fingerprin
 
 // isLongBatch reports whether the current batch has scanned so many records that restarting it
 // would be too expensive.
-func (b *Rebalancer) isLongBatch() bool { return b.batchRecords >= batchSeconds*b.cfg.recordsPerSecond }
+func (r *Rebalancer) isLongBatch() bool { return r.batchRecords >= batchSeconds*r.cfg.recordsPerSecond }
 
 // scanGroup calls fn for each data record of a group, passing it a planner for the current cluster
 // state. It returns the fingerprint for which the scan is valid: key, or the zero value if the
@@ -50,60 +50,60 @@ func (b *Rebalancer) isLongBatch() bool { return b.batchRecords >= batchSeconds*
 //
 // A topology change aborts the scan unless isLongBatch returns true. A drive that fills up or
 // regains free space never aborts the scan, because that can happen again and again.
-func (b *Rebalancer) scanGroup(ctx context.Context, group uint32, key fingerprint, fn func(*planner, fanout.Ref) error) (seen fingerprint, err error) {
-	seen = key
-	err = shardmove.EachPage(ctx, b.cfg.Metadata, group, shardmove.ScanData(id.Drive{}), func(page []*metapb.DataRecord) error {
-		now := b.currentFingerprint()
+func (r *Rebalancer) scanGroup(ctx context.Context, group uint32, key fingerprint, fn func(*planner, fanout.Ref) error) (validFor fingerprint, err error) {
+	validFor = key
+	err = shardmove.EachPage(ctx, r.cfg.Metadata, group, shardmove.ScanData(id.Drive{}), func(page []*metapb.DataRecord) error {
+		now := r.currentFingerprint()
 		switch {
-		case !b.leads(group):
+		case !r.leads(group):
 			return errNotLeader
-		case now.topology != key.topology && !b.isLongBatch():
+		case now.topology != key.topology && !r.isLongBatch():
 			return errLayoutChanged
 		case now != key:
-			seen = fingerprint{}
+			validFor = fingerprint{}
 		}
-		b.batchRecords += len(page)
-		f := b.driveSets.Current()
-		p := newPlanner(f, b.acceptsShardsFunc(f))
+		r.batchRecords += len(page)
+		f := r.driveSets.Current()
+		p := newPlanner(f, r.acceptsShardsFunc(f))
 		for _, d := range page {
 			ref, err := shardmove.RefFromRecord(d)
 			if err != nil {
-				b.cfg.Logger.Error("a data record is corrupt", "group", group, "error", err)
+				r.cfg.Logger.Error("a data record is corrupt", "group", group, "error", err)
 				continue
 			}
 			if err := fn(p, ref); err != nil {
 				return err
 			}
 		}
-		return wait.Sleep(ctx, time.Duration(len(page))*time.Second/time.Duration(b.cfg.recordsPerSecond))
+		return wait.Sleep(ctx, time.Duration(len(page))*time.Second/time.Duration(r.cfg.recordsPerSecond))
 	})
-	return seen, err
+	return validFor, err
 }
 
-func (t *surveyCounts) addData(p *planner, ref fanout.Ref) {
-	t.scanned++
+func (c *surveyCounts) addData(p *planner, ref fanout.Ref) {
+	c.scanned++
 	plan := p.plan(ref)
 	size := ref.Layout.ShardLen()
-	t.blocked += int64(plan.blocked)
+	c.blocked += int64(plan.blocked)
 	if p.exceedsNodeTolerance(ref) {
-		t.crowded++
+		c.crowded++
 	}
 	for _, m := range plan.moves {
-		t.shards, t.bytes = t.shards+1, t.bytes+size
-		t.remaining[m.from] = Remaining{Shards: t.remaining[m.from].Shards + 1, Bytes: t.remaining[m.from].Bytes + size}
+		c.shards, c.bytes = c.shards+1, c.bytes+size
+		c.remaining[m.from] = Remaining{Shards: c.remaining[m.from].Shards + 1, Bytes: c.remaining[m.from].Bytes + size}
 		if !m.to.IsZero() {
-			t.movable++
+			c.movable++
 		}
 	}
 	if plan.missing > 0 {
 		return // shards that repair will place are not counted
 	}
 	for _, d := range ref.Drives {
-		t.gain[d] -= size
+		c.gain[d] -= size
 	}
 	for _, d := range plan.wanted {
 		if !d.IsZero() {
-			t.gain[d] += size
+			c.gain[d] += size
 		}
 	}
 }

@@ -129,11 +129,11 @@ type paddedGroups struct {
 	manyGroups
 }
 
-func (m paddedGroups) Query(ctx context.Context, g uint32, q *metapb.Query) (*metapb.Answer, error) {
-	if g > m.data.Groups() {
+func (p paddedGroups) Query(ctx context.Context, g uint32, q *metapb.Query) (*metapb.Answer, error) {
+	if g > p.data.Groups() {
 		return &metapb.Answer{}, nil
 	}
-	return m.data.Query(ctx, g, q)
+	return p.data.Query(ctx, g, q)
 }
 
 // Progress must not report completion until the replicas have been surveyed too.

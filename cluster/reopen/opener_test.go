@@ -62,62 +62,62 @@ func newTestNodeWithFS(t *testing.T, fs vfs.FS) *testNode {
 	return s
 }
 
-func (s *testNode) open(ctx context.Context, path string, create bool) (*drive.Drive, error) {
-	return drive.Open(ctx, drive.Config{Path: path, Cluster: id.Cluster{1}, Create: create, ReserveBytes: 1 << 20, FS: s.fs, OnCorruption: s.opener.MarkSuspect})
+func (n *testNode) open(ctx context.Context, path string, create bool) (*drive.Drive, error) {
+	return drive.Open(ctx, drive.Config{Path: path, Cluster: id.Cluster{1}, Create: create, ReserveBytes: 1 << 20, FS: n.fs, OnReopenNeeded: n.opener.MarkSuspect})
 }
 
-func (s *testNode) start() {
-	s.opener.SetScheme(erasure.Scheme{K: 1})
-	s.opener.Start(Config{
-		Drives: s, Groups: s, DriveStatuses: func() []node.Status { return append(slices.Clone(s.others), s.current.Status()) },
-		Serve: func(d *drive.Drive) { s.served <- d }, Logger: slog.New(slog.DiscardHandler),
+func (n *testNode) start() {
+	n.opener.SetScheme(erasure.Scheme{K: 1})
+	n.opener.Start(Config{
+		Drives: n, Groups: n, DriveStatuses: func() []node.Status { return append(slices.Clone(n.others), n.current.Status()) },
+		Serve: func(d *drive.Drive) { n.served <- d }, Logger: slog.New(slog.DiscardHandler),
 	})
 }
 
-func (s *testNode) Find(d id.Drive) *drive.Drive {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.current.ID() != d {
+func (n *testNode) Find(d id.Drive) *drive.Drive {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.current.ID() != d {
 		return nil
 	}
-	return s.current
+	return n.current
 }
 
-func (s *testNode) Release(id.Drive) error { return nil }
+func (n *testNode) Release(id.Drive) error { return nil }
 
-func (s *testNode) Reopen(ctx context.Context, old *drive.Drive) (*drive.Drive, error) {
-	if err := s.reopenErr(); err != nil {
+func (n *testNode) Reopen(ctx context.Context, old *drive.Drive) (*drive.Drive, error) {
+	if err := n.reopenErr(); err != nil {
 		return nil, err
 	}
-	fresh, err := s.open(ctx, old.Status().Path, false)
+	fresh, err := n.open(ctx, old.Status().Path, false)
 	if err == nil {
-		s.mu.Lock()
-		s.current = fresh
-		s.mu.Unlock()
-		if s.onReopen != nil {
-			s.onReopen(fresh)
+		n.mu.Lock()
+		n.current = fresh
+		n.mu.Unlock()
+		if n.onReopen != nil {
+			n.onReopen(fresh)
 		}
 	}
 	return fresh, err
 }
 
-func (s *testNode) CheckRemovable(_ context.Context, group uint32, _ id.Drive) error {
-	if s.onRemovalCheck != nil {
-		s.onRemovalCheck()
+func (n *testNode) CheckRemovable(_ context.Context, group uint32, _ id.Drive) error {
+	if n.onRemovalCheck != nil {
+		n.onRemovalCheck()
 	}
-	if s.removalFunc != nil {
-		return s.removalFunc(group)
+	if n.removalFunc != nil {
+		return n.removalFunc(group)
 	}
-	return s.removalErr
+	return n.removalErr
 }
 
-func (s *testNode) waitServed() *drive.Drive {
-	s.t.Helper()
+func (n *testNode) waitServed() *drive.Drive {
+	n.t.Helper()
 	select {
-	case d := <-s.served:
+	case d := <-n.served:
 		return d
 	case <-time.After(stepTimeout):
-		s.t.Fatal("timed out waiting for the drive to return to service")
+		n.t.Fatal("timed out waiting for the drive to return to service")
 		return nil
 	}
 }
@@ -200,40 +200,40 @@ func TestFreeSpaceCheckUsesDriveConfig(t *testing.T) {
 }
 
 // corruptRaftLog writes a Raft log and corrupts a byte in the middle of it.
-func (s *testNode) corruptRaftLog() {
-	s.t.Helper()
-	l, err := s.current.OpenRaftLog(func(log.Pos, uint8, []byte) error { return nil })
+func (n *testNode) corruptRaftLog() {
+	n.t.Helper()
+	l, err := n.current.OpenRaftLog(func(log.Pos, uint8, []byte) error { return nil })
 	if err != nil {
-		s.t.Fatal(err)
+		n.t.Fatal(err)
 	}
 	for range 10 {
 		written := make(chan error, 1)
 		l.Append(1, [][]byte{make([]byte, 1000)}, func(_ log.Pos, err error) { written <- err })
 		if err := <-written; err != nil {
-			s.t.Fatal(err)
+			n.t.Fatal(err)
 		}
 	}
-	s.flipRaftLogByte()
+	n.flipRaftLogByte()
 }
 
 // flipRaftLogByte inverts one byte of the Raft log. A second call restores it.
-func (s *testNode) flipRaftLogByte() {
-	s.t.Helper()
-	files, err := filepath.Glob(filepath.Join(s.current.Status().Path, "raft", "*"))
+func (n *testNode) flipRaftLogByte() {
+	n.t.Helper()
+	files, err := filepath.Glob(filepath.Join(n.current.Status().Path, "raft", "*"))
 	if err != nil || len(files) == 0 {
-		s.t.Fatal(files, err)
+		n.t.Fatal(files, err)
 	}
 	f, err := os.OpenFile(files[0], os.O_RDWR, 0)
 	if err != nil {
-		s.t.Fatal(err)
+		n.t.Fatal(err)
 	}
 	defer f.Close()
 	b := make([]byte, 1)
 	if _, err := f.ReadAt(b, 3000); err != nil {
-		s.t.Fatal(err)
+		n.t.Fatal(err)
 	}
 	if _, err := f.WriteAt([]byte{^b[0]}, 3000); err != nil {
-		s.t.Fatal(err)
+		n.t.Fatal(err)
 	}
 }
 

@@ -13,12 +13,12 @@ type beforeAckHook struct {
 	do func()
 }
 
-func (m *beforeAckHook) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
-	if do := m.do; do != nil && cmd.GetAckRepair() != nil {
-		m.do = nil
+func (h *beforeAckHook) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
+	if do := h.do; do != nil && cmd.GetAckRepair() != nil {
+		h.do = nil
 		do()
 	}
-	return m.Metadata.Apply(ctx, group, cmd)
+	return h.Metadata.Apply(ctx, group, cmd)
 }
 
 // Another node reports new damage to the same data while its repair is being acknowledged.

@@ -16,42 +16,42 @@ type firstWriteHook struct {
 	onFirstWrite func()
 }
 
-func (r *firstWriteHook) Write(b []byte) (int, error) {
-	n, err := r.Buffer.Write(b)
-	if f := r.onFirstWrite; f != nil {
-		r.onFirstWrite = nil
+func (h *firstWriteHook) Write(b []byte) (int, error) {
+	n, err := h.Buffer.Write(b)
+	if f := h.onFirstWrite; f != nil {
+		h.onFirstWrite = nil
 		f()
 	}
 	return n, err
 }
 
 // putTwoPartObject uploads an object with two parts and returns its contents.
-func (w *testEnv) putTwoPartObject(key string) []byte {
-	w.t.Helper()
-	up, err := w.engine.CreateUpload(w.t.Context(), object.CreateUploadRequest{Bucket: "b", Key: key})
-	must(w.t, err)
+func (e *testEnv) putTwoPartObject(key string) []byte {
+	e.t.Helper()
+	up, err := e.engine.CreateUpload(e.t.Context(), object.CreateUploadRequest{Bucket: "b", Key: key})
+	must(e.t, err)
 	complete := object.CompleteRequest{Bucket: "b", Key: key, UploadID: up.UploadID}
 	var all []byte
 	for i := range 2 {
 		body := bytes.Repeat([]byte{byte(i), 1, 2}, object.MinPartSize/3+1)
-		p, err := w.engine.PutPart(w.t.Context(), object.PartRequest{Bucket: "b", Key: key, UploadID: up.UploadID, Number: i + 1, Body: bytes.NewReader(body), Size: int64(len(body))})
-		must(w.t, err)
+		p, err := e.engine.PutPart(e.t.Context(), object.PartRequest{Bucket: "b", Key: key, UploadID: up.UploadID, Number: i + 1, Body: bytes.NewReader(body), Size: int64(len(body))})
+		must(e.t, err)
 		complete.Parts = append(complete.Parts, object.CompletePart{Number: i + 1, ETag: p.ETag})
 		all = append(all, body...)
 	}
-	_, err = w.engine.CompleteUpload(w.t.Context(), complete)
-	must(w.t, err)
+	_, err = e.engine.CompleteUpload(e.t.Context(), complete)
+	must(e.t, err)
 	return all
 }
 
 // readWithHook reads an object, and calls hook after the first bytes have arrived.
-func (w *testEnv) readWithHook(key string, hook func()) ([]byte, error) {
-	w.t.Helper()
-	reading, err := w.engine.Get(w.t.Context(), object.GetRequest{Bucket: "b", Key: key})
-	must(w.t, err)
+func (e *testEnv) readWithHook(key string, hook func()) ([]byte, error) {
+	e.t.Helper()
+	reading, err := e.engine.Get(e.t.Context(), object.GetRequest{Bucket: "b", Key: key})
+	must(e.t, err)
 	defer reading.Close()
 	to := &firstWriteHook{onFirstWrite: hook}
-	_, err = reading.WriteTo(w.t.Context(), to)
+	_, err = reading.WriteTo(e.t.Context(), to)
 	return to.Bytes(), err
 }
 

@@ -103,39 +103,39 @@ func (l *fakeLayout) add(n cluster.NodeView, d cluster.DriveView) {
 
 // leadAllGroups returns a fakeGroups that leads every group, each with one member on the second
 // drive.
-func (w *testEnv) leadAllGroups() *fakeGroups {
+func (e *testEnv) leadAllGroups() *fakeGroups {
 	g := newGroupsLeading()
-	for n := range w.meta.Groups() + 1 {
+	for n := range e.meta.Groups() + 1 {
 		g.led[n] = true
-		g.status.Groups = append(g.status.Groups, replica.GroupStatus{Group: n, Members: []replica.MemberStatus{{RaftID: 1, Drive: w.drives[1].Status().ID, Voter: true, Active: true}}})
+		g.status.Groups = append(g.status.Groups, replica.GroupStatus{Group: n, Members: []replica.MemberStatus{{RaftID: 1, Drive: e.drives[1].Status().ID, Voter: true, Active: true}}})
 	}
 	return g
 }
 
-func (w *testEnv) putDrive(d id.Drive, state metapb.Drive_State) {
-	w.t.Helper()
-	_, err := w.meta.Apply(w.t.Context(), meta.SystemGroup, &metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{Drive: &metapb.Drive{Id: d[:], State: state}}}})
-	must(w.t, err)
+func (e *testEnv) putDrive(d id.Drive, state metapb.Drive_State) {
+	e.t.Helper()
+	_, err := e.meta.Apply(e.t.Context(), meta.SystemGroup, &metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{Drive: &metapb.Drive{Id: d[:], State: state}}}})
+	must(e.t, err)
 }
 
-func (w *testEnv) driveState(d id.Drive) metapb.Drive_State {
-	w.t.Helper()
-	a, err := w.meta.Query(w.t.Context(), meta.SystemGroup, &metapb.Query{Op: &metapb.Query_ListDrives{ListDrives: &metapb.ListDrives{}}})
-	must(w.t, err)
+func (e *testEnv) driveState(d id.Drive) metapb.Drive_State {
+	e.t.Helper()
+	a, err := e.meta.Query(e.t.Context(), meta.SystemGroup, &metapb.Query{Op: &metapb.Query_ListDrives{ListDrives: &metapb.ListDrives{}}})
+	must(e.t, err)
 	for _, rec := range a.Drives {
 		if string(rec.Id) == string(d[:]) {
 			return rec.State
 		}
 	}
-	w.t.Fatalf("no drive %s", d)
+	e.t.Fatalf("no drive %s", d)
 	return 0
 }
 
 // advanceMonitor advances the clock by d, running the offline check at every poll interval.
-func (w *testEnv) advanceMonitor(r *Repairer, d time.Duration) {
+func (e *testEnv) advanceMonitor(r *Repairer, d time.Duration) {
 	for ; d > 0; d -= pollInterval {
-		w.clock.advance(pollInterval)
-		r.checkOfflineMembers(w.t.Context())
+		e.clock.advance(pollInterval)
+		r.checkOfflineMembers(e.t.Context())
 	}
 }
 

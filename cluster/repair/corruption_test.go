@@ -19,21 +19,21 @@ import (
 
 // corruptSilently overwrites all shards on the given drives with different data and matching
 // checksums.
-func (w *testEnv) corruptSilently(drives ...int) {
-	w.t.Helper()
+func (e *testEnv) corruptSilently(drives ...int) {
+	e.t.Helper()
 	for _, n := range drives {
-		for _, s := range w.shards(w.drives[n]) {
+		for _, s := range e.shards(e.drives[n]) {
 			for block := range 8 {
-				w.drives[n].ForgeBlock(s, block)
+				e.drives[n].ForgeBlock(s, block)
 			}
 		}
 	}
 }
 
-func (w *testEnv) enableDeepScrub() {
-	w.repair.cfg.MarkSuspect = func(data id.Data) { w.engine.MarkSuspect([]id.Data{data}) }
-	w.repair.cfg.ReadObjects = func(ctx context.Context, group uint32, sink io.Writer, report func(float64)) (ObjectCounts, error) {
-		x, err := w.engine.VerifyObjects(ctx, group, sink, report)
+func (e *testEnv) enableDeepScrub() {
+	e.repair.cfg.MarkSuspect = func(data id.Data) { e.engine.MarkSuspect([]id.Data{data}) }
+	e.repair.cfg.ReadObjects = func(ctx context.Context, group uint32, sink io.Writer, report func(float64)) (ObjectCounts, error) {
+		x, err := e.engine.VerifyObjects(ctx, group, sink, report)
 		return ObjectCounts{Read: x.Read, Damaged: x.Damaged, Closed: x.KeyUnavailable, Unread: x.Unreadable}, err
 	}
 }

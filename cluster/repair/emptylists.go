@@ -8,16 +8,16 @@ type emptyListCache map[uint32]uint64
 
 // scanUnlessEmpty calls the scan function and returns the list length that it reports. If the
 // group's list is known to be empty, it returns 0 without scanning.
-func (b emptyListCache) scanUnlessEmpty(groups Groups, group uint32, list func() (int64, error)) (int64, error) {
+func (c emptyListCache) scanUnlessEmpty(groups Groups, group uint32, scan func() (int64, error)) (int64, error) {
 	// Read the index first, so that entries added during the scan trigger another scan.
 	term, applied := groups.LeaderState(group)
-	if cached, known := b[group]; known && term != 0 && cached == applied {
+	if cached, known := c[group]; known && term != 0 && cached == applied {
 		return 0, nil
 	}
-	delete(b, group)
-	n, err := list()
+	delete(c, group)
+	n, err := scan()
 	if term != 0 && n == 0 && err == nil {
-		b[group] = applied
+		c[group] = applied
 	}
 	return n, err
 }

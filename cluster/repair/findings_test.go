@@ -17,26 +17,26 @@ import (
 )
 
 // restart replaces the Repairer to simulate a restart or a leader change.
-func (w *testEnv) restart() {
+func (e *testEnv) restart() {
 	var err error
-	w.repair, err = New(w.repair.cfg)
-	must(w.t, err)
+	e.repair, err = New(e.repair.cfg)
+	must(e.t, err)
 }
 
 // deepScrubAndRepair runs deep scrubs and repairs, and fails the test unless all objects end up
 // intact.
-func (w *testEnv) deepScrubAndRepair() {
-	w.t.Helper()
+func (e *testEnv) deepScrubAndRepair() {
+	e.t.Helper()
 	for range 3 {
-		w.repair.scrub(w.t.Context(), true)
-		w.clock.advance(maxBackoff)
-		w.repair.runIteration(w.t.Context())
+		e.repair.scrub(e.t.Context(), true)
+		e.clock.advance(maxBackoff)
+		e.repair.runIteration(e.t.Context())
 	}
-	if st := w.repair.Stats(); st.Objects.Damaged > 0 || st.Undecided > 0 || st.Incomplete {
-		w.t.Fatalf("stats = %+v, want full recovery because every stripe had enough intact blocks", st)
+	if st := e.repair.Stats(); st.Objects.Damaged > 0 || st.Undecided > 0 || st.Incomplete {
+		e.t.Fatalf("stats = %+v, want full recovery because every stripe had enough intact blocks", st)
 	}
-	w.checkShardsMatchRecords()
-	w.readAll()
+	e.checkShardsMatchRecords()
+	e.readAll()
 }
 
 // Data with one corrupt and one missing shard has long been postponed when a drive briefly goes
@@ -87,8 +87,8 @@ func TestIntactBlocksOfCorruptShardAreCompared(t *testing.T) {
 	}
 }
 
-func (w *testEnv) corruptShards(ref fanout.Ref, wrong int) {
-	for _, d := range w.drives {
+func (e *testEnv) corruptShards(ref fanout.Ref, wrong int) {
+	for _, d := range e.drives {
 		for i, name := range ref.Drives {
 			if name != d.Status().ID {
 				continue

@@ -107,12 +107,12 @@ func TestSweepAndScrubSkipHungDrive(t *testing.T) {
 }
 
 // writeOrphan writes an unreferenced shard to d.
-func (w *testEnv) writeOrphan(d *nodetest.Drive) {
-	w.t.Helper()
+func (e *testEnv) writeOrphan(d *nodetest.Drive) {
+	e.t.Helper()
 	data, err := id.NewData(meta.SystemGroup+1, bytes.NewReader(make([]byte, id.Size)))
-	must(w.t, err)
-	wr, err := d.Create(w.t.Context(), node.Spec{Shard: node.Shard{Data: data, Index: 1}, K: 4, M: 2, BlockLen: 100, Length: 10})
-	must(w.t, err)
-	must(w.t, wr.WriteBlock(w.t.Context(), make([]byte, 10), node.Checksum(make([]byte, 10))))
-	must(w.t, wr.Commit(w.t.Context()))
+	must(e.t, err)
+	wr, err := d.Create(e.t.Context(), node.Spec{Shard: node.Shard{Data: data, Index: 1}, K: 4, M: 2, BlockLen: 100, Length: 10})
+	must(e.t, err)
+	must(e.t, wr.WriteBlock(e.t.Context(), make([]byte, 10), node.Checksum(make([]byte, 10))))
+	must(e.t, wr.Commit(e.t.Context()))
 }

@@ -33,11 +33,11 @@ func TestNotIdleWhileProcessingQueue(t *testing.T) {
 // missingFirstShard reports shard 0 of all data as missing.
 type missingFirstShard struct{ *largeGroup }
 
-func (g missingFirstShard) CheckShard(ctx context.Context, ref fanout.Ref, i int, to *sketch.Sketch) error {
+func (s missingFirstShard) CheckShard(ctx context.Context, ref fanout.Ref, i int, to *sketch.Sketch) error {
 	if i == 0 {
 		return kind.New(kind.NotFound, "no such shard")
 	}
-	return g.largeGroup.CheckShard(ctx, ref, i, to)
+	return s.largeGroup.CheckShard(ctx, ref, i, to)
 }
 
 // Scripts wait for a scrub and then for full redundancy. A node must therefore not be idle from the

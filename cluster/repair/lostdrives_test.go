@@ -16,33 +16,33 @@ import (
 )
 
 // refs returns the Ref of every data record.
-func (w *testEnv) refs() (refs []fanout.Ref) {
-	w.t.Helper()
-	for g := uint32(1); g <= w.meta.Groups(); g++ {
-		_, err := shardmove.EachRecord(w.t.Context(), w.meta, g, shardmove.ScanData(id.Drive{}), func(d *metapb.DataRecord) error {
+func (e *testEnv) refs() (refs []fanout.Ref) {
+	e.t.Helper()
+	for g := uint32(1); g <= e.meta.Groups(); g++ {
+		_, err := shardmove.EachRecord(e.t.Context(), e.meta, g, shardmove.ScanData(id.Drive{}), func(d *metapb.DataRecord) error {
 			ref, err := shardmove.RefFromRecord(d)
 			refs = append(refs, ref)
 			return err
 		})
-		must(w.t, err)
+		must(e.t, err)
 	}
 	return refs
 }
 
 // isReferenced reports whether any record references drive d.
-func (w *testEnv) isReferenced(d id.Drive) bool {
-	w.t.Helper()
-	return slices.ContainsFunc(w.refs(), func(r fanout.Ref) bool { return slices.Contains(r.Drives, d) })
+func (e *testEnv) isReferenced(d id.Drive) bool {
+	e.t.Helper()
+	return slices.ContainsFunc(e.refs(), func(r fanout.Ref) bool { return slices.Contains(r.Drives, d) })
 }
 
 // markLost marks the given drives as lost.
-func (w *testEnv) markLost(l *fakeLayout, drives ...id.Drive) {
-	w.t.Helper()
+func (e *testEnv) markLost(l *fakeLayout, drives ...id.Drive) {
+	e.t.Helper()
 	for _, d := range drives {
-		w.putDrive(d, metapb.Drive_GONE)
+		e.putDrive(d, metapb.Drive_GONE)
 		l.updateDrive(d, setGone)
 	}
-	w.repair.cfg.Groups = newGroupsLeading(0, 1, 2, 3)
+	e.repair.cfg.Groups = newGroupsLeading(0, 1, 2, 3)
 }
 
 // Four of the six drives of a data ID are marked as lost, although 4+2 tolerates only two. Of those

@@ -67,7 +67,7 @@ func (r *Repairer) removeFrontNode(ctx context.Context, n *cluster.NodeView) {
 	r.cfg.Logger.Info("removed a front node that was unreachable for longer than the repair delay", "node", n.ID, "name", n.Name)
 }
 
-func (r *Repairer) updateDowntime(f *shardmove.DriveSet) {
+func (r *Repairer) updateDowntime(drives *shardmove.DriveSet) {
 	now := r.cfg.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -75,9 +75,9 @@ func (r *Repairer) updateDowntime(f *shardmove.DriveSet) {
 	// On the first check, elapsed is meaningless but unused, because no drive is tracked yet.
 	elapsed := max(0, min(now.Sub(a.lastCheck), maxGapIntervals*pollInterval))
 	a.lastCheck = now
-	for i := range f.View.Drives {
-		d := f.View.Drives[i].ID
-		if f.Disposition(d) == shardmove.Lost || f.Alive(d) {
+	for i := range drives.View.Drives {
+		d := drives.View.Drives[i].ID
+		if drives.Disposition(d) == shardmove.Lost || drives.Alive(d) {
 			delete(a.byDrive, d)
 			continue
 		}
@@ -108,19 +108,19 @@ func (r *Repairer) repairAfter() time.Duration {
 // markLost marks an offline drive as lost, so that its shards are rebuilt on other drives. If there
 // are too few other drives for a rebuild, it only logs a warning. Marking the drive as lost would
 // then invalidate its shards without replacing them.
-func (r *Repairer) markLost(ctx context.Context, f *shardmove.DriveSet, d id.Drive) {
-	if !f.CanRebuild(d) {
-		r.warnRateLimited(d, "a drive is offline and its shards cannot be rebuilt; add a drive or bring it back online", "path", f.Drive(d).Status.Path,
-			"for", r.downtime(d).Round(time.Second).String(), "scheme", f.View.Scheme.String())
+func (r *Repairer) markLost(ctx context.Context, drives *shardmove.DriveSet, d id.Drive) {
+	if !drives.CanRebuild(d) {
+		r.warnRateLimited(d, "a drive is offline and its shards cannot be rebuilt; add a drive or bring it back online", "path", drives.Drive(d).Status.Path,
+			"for", r.downtime(d).Round(time.Second).String(), "scheme", drives.View.Scheme.String())
 		return
 	}
 	// A draining drive must stay removed if it comes back. The update is conditional on the state
 	// read here.
-	state := f.Drive(d).State
+	state := drives.Drive(d).State
 	err := shardmove.SetDriveState(ctx, r.cfg.Metadata, r.cfg.Now().UnixMilli(), d, state == metapb.Drive_DRAINING, metapb.Drive_GONE, state)
 	switch {
 	case err == nil:
-		r.cfg.Logger.Warn("a drive was unreachable for too long; rebuilding its data on other drives", "drive", d, "path", f.Drive(d).Status.Path,
+		r.cfg.Logger.Warn("a drive was unreachable for too long; rebuilding its data on other drives", "drive", d, "path", drives.Drive(d).Status.Path,
 			"for", r.downtime(d).Round(time.Second).String())
 		r.Kick()
 	case ctx.Err() == nil && !kind.Is(err, kind.Conflict):
@@ -131,8 +131,8 @@ func (r *Repairer) markLost(ctx context.Context, f *shardmove.DriveSet, d id.Dri
 // warnRemovedDrive logs instructions for a local drive that was removed from the cluster. Such a
 // drive receives no new shards, and the sweep deletes its shards once they are unreferenced. Until
 // then, those shards may be the only source for a rebuild.
-func (r *Repairer) warnRemovedDrive(f *shardmove.DriveSet, d id.Drive) {
-	v := f.Drive(d)
+func (r *Repairer) warnRemovedDrive(drives *shardmove.DriveSet, d id.Drive) {
+	v := drives.Drive(d)
 	// No warning is needed for a drive that was marked as lost only because it was offline, since
 	// it registers again automatically.
 	if !v.Local || !v.Alive || !v.Removed || v.State == metapb.Drive_RETIRED && v.Status.Shards == 0 {

@@ -25,42 +25,42 @@ type uploadRace struct {
 	errs   [2]error // results of the two completions
 }
 
-func (w *testEnv) newUploadRace(key string, r *rand.Rand) *uploadRace {
-	w.t.Helper()
-	c := &uploadRace{w: w, key: key}
-	up, err := w.engine.CreateUpload(w.t.Context(), object.CreateUploadRequest{Bucket: "b", Key: key})
-	must(w.t, err)
+func (e *testEnv) newUploadRace(key string, r *rand.Rand) *uploadRace {
+	e.t.Helper()
+	c := &uploadRace{w: e, key: key}
+	up, err := e.engine.CreateUpload(e.t.Context(), object.CreateUploadRequest{Bucket: "b", Key: key})
+	must(e.t, err)
 	c.upload = up.UploadID
 	for i := range c.bodies {
 		c.bodies[i] = bytes.Repeat([]byte{byte(r.Uint32()), byte(r.Uint32()), byte(i)}, 5000+r.IntN(3000))
 		p, err := c.putPart(i+1, c.bodies[i])
-		must(w.t, err)
+		must(e.t, err)
 		c.parts[i] = object.CompletePart{Number: i + 1, ETag: p.ETag}
 	}
 	return c
 }
 
-func (c *uploadRace) putPart(number int, body []byte) (object.PartInfo, error) {
-	return c.w.engine.PutPart(c.w.t.Context(), object.PartRequest{Bucket: "b", Key: c.key, UploadID: c.upload, Number: number, Body: bytes.NewReader(body), Size: int64(len(body))})
+func (u *uploadRace) putPart(number int, body []byte) (object.PartInfo, error) {
+	return u.w.engine.PutPart(u.w.t.Context(), object.PartRequest{Bucket: "b", Key: u.key, UploadID: u.upload, Number: number, Body: bytes.NewReader(body), Size: int64(len(body))})
 }
 
 // run starts all operations concurrently in random order, and records the acknowledged object in
 // the test environment.
-func (c *uploadRace) run(r *rand.Rand, others ...func()) {
-	t := c.w.t
+func (u *uploadRace) run(r *rand.Rand, others ...func()) {
+	t := u.w.t
 	t.Helper()
 	all := append([]func(){
 		// fails if a completion wins the race
-		func() { _ = c.w.engine.AbortUpload(t.Context(), "b", c.key, c.upload) },
+		func() { _ = u.w.engine.AbortUpload(t.Context(), "b", u.key, u.upload) },
 		func() {
-			if _, err := c.putPart(1, bytes.Repeat([]byte{9}, 12_000)); err != nil && !kind.Is(err, kind.NoSuchUpload) {
+			if _, err := u.putPart(1, bytes.Repeat([]byte{9}, 12_000)); err != nil && !kind.Is(err, kind.NoSuchUpload) {
 				t.Errorf("second upload of a part: %v", err)
 			}
 		},
 	}, others...)
-	for i := range c.parts {
+	for i := range u.parts {
 		all = append(all, func() {
-			_, c.errs[i] = c.w.engine.CompleteUpload(t.Context(), object.CompleteRequest{Bucket: "b", Key: c.key, UploadID: c.upload, Parts: c.parts[i : i+1]})
+			_, u.errs[i] = u.w.engine.CompleteUpload(t.Context(), object.CompleteRequest{Bucket: "b", Key: u.key, UploadID: u.upload, Parts: u.parts[i : i+1]})
 		})
 	}
 	var wg sync.WaitGroup
@@ -71,11 +71,11 @@ func (c *uploadRace) run(r *rand.Rand, others ...func()) {
 		}
 	}
 	wg.Wait()
-	if c.errs[0] == nil && c.errs[1] == nil {
+	if u.errs[0] == nil && u.errs[1] == nil {
 		t.Fatal("two completions with different parts both succeeded")
 	}
-	if i := slices.Index(c.errs[:], nil); i >= 0 {
-		c.w.bodies[c.key] = c.bodies[i]
+	if i := slices.Index(u.errs[:], nil); i >= 0 {
+		u.w.bodies[u.key] = u.bodies[i]
 	}
 }
 
@@ -132,12 +132,12 @@ func TestCleanupDoesNotDeleteLiveParts(t *testing.T) {
 }
 
 // reapAndSweep advances the clock past the grace period, and deletes all garbage and orphans.
-func (w *testEnv) reapAndSweep() {
-	w.t.Helper()
-	w.clock.advance(2 * time.Minute)
-	for g := uint32(1); g <= w.meta.Groups(); g++ {
-		_, err := w.repair.reapGroup(w.t.Context(), g)
-		must(w.t, err)
+func (e *testEnv) reapAndSweep() {
+	e.t.Helper()
+	e.clock.advance(2 * time.Minute)
+	for g := uint32(1); g <= e.meta.Groups(); g++ {
+		_, err := e.repair.reapGroup(e.t.Context(), g)
+		must(e.t, err)
 	}
-	w.repair.sweep(w.t.Context(), w.repair.sweep(w.t.Context(), nil))
+	e.repair.sweep(e.t.Context(), e.repair.sweep(e.t.Context(), nil))
 }

@@ -102,8 +102,8 @@ func (r *Repairer) queueLocked(group uint32) *queueState {
 	return r.queues[group]
 }
 
-func recordGroup(d *metapb.DataRecord) uint32 {
-	data, _ := id.FromBytes[id.Data](d.DataId) // record keys are always valid data IDs
+func groupOfRecord(rec *metapb.DataRecord) uint32 {
+	data, _ := id.FromBytes[id.Data](rec.DataId) // record keys are always valid data IDs
 	return data.Group()
 }
 
@@ -112,30 +112,30 @@ func (r *Repairer) postponedLimitReached(q *queueState) bool {
 }
 
 // isDue reports whether a queued data ID should be processed now.
-func (r *Repairer) isDue(d *metapb.DataRecord) bool {
-	stuck := r.countUnplaceable(d) > 0
+func (r *Repairer) isDue(rec *metapb.DataRecord) bool {
+	stuck := r.countUnplaceable(rec) > 0
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	q := r.queueLocked(recordGroup(d))
-	p, known := q.postponed[string(d.DataId)]
+	q := r.queueLocked(groupOfRecord(rec))
+	p, known := q.postponed[string(rec.DataId)]
 	if !known { // An entry without a mark was queued by a write that could not place all of its shards.
-		return !stuck || d.Mark != 0 || !r.postponedLimitReached(q)
+		return !stuck || rec.Mark != 0 || !r.postponedLimitReached(q)
 	}
 	p.pass = q.passes
-	q.postponed[string(d.DataId)] = p
-	if stuck && p.reason == errNoTargetDrive && p.mark == d.Mark && r.cfg.Now().Sub(p.until) < noTargetRecheckInterval {
+	q.postponed[string(rec.DataId)] = p
+	if stuck && p.reason == errNoTargetDrive && p.mark == rec.Mark && r.cfg.Now().Sub(p.until) < noTargetRecheckInterval {
 		return false
 	}
 	// After a read repair, the shard is reported again with a new mark.
-	return !r.cfg.Now().Before(p.until) || p.reason == erasure.ErrInconsistentShards && p.mark != d.Mark
+	return !r.cfg.Now().Before(p.until) || p.reason == erasure.ErrInconsistentShards && p.mark != rec.Mark
 }
 
 // countUnplaceable returns the number of shards that need a new drive when no drive can receive any
 // of them. A shard needs a new drive if it has none or its drive is lost. The result is 0 if a
 // drive is available or the data is unrecoverable. If the result is nonzero, reading the data
 // repairs nothing unless another shard is also bad.
-func (r *Repairer) countUnplaceable(d *metapb.DataRecord) int {
-	ref, err := shardmove.RefFromRecord(d)
+func (r *Repairer) countUnplaceable(rec *metapb.DataRecord) int {
+	ref, err := shardmove.RefFromRecord(rec)
 	if err != nil {
 		return 0
 	}
@@ -157,11 +157,11 @@ func (q *queueState) countPostponed(reason error) (n int64) {
 }
 
 // postpone delays the next repair attempt for a data ID, with exponential backoff.
-func (r *Repairer) postpone(d *metapb.DataRecord, reason error) {
+func (r *Repairer) postpone(rec *metapb.DataRecord, reason error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	q, now := r.queueLocked(recordGroup(d)), r.cfg.Now()
-	p, known := q.postponed[string(d.DataId)]
+	q, now := r.queueLocked(groupOfRecord(rec)), r.cfg.Now()
+	p, known := q.postponed[string(rec.DataId)]
 	if !known { // the data ID may have been in the overflow
 		p.since = q.prevOverflow.since
 	}
@@ -171,14 +171,14 @@ func (r *Repairer) postpone(d *metapb.DataRecord, reason error) {
 	if known || !r.postponedLimitReached(q) {
 		p.failures++
 		p.until = now.Add(wait.Backoff(p.failures, minBackoff, maxBackoff))
-		p.pass, p.mark, p.reason = q.passes, d.Mark, reason
-		q.postponed[string(d.DataId)] = p
+		p.pass, p.mark, p.reason = q.passes, rec.Mark, reason
+		q.postponed[string(rec.DataId)] = p
 		return
 	}
 	q.overflow.since = cmp.Or(q.overflow.since, p.since)
 	if reason == errDataLost {
 		q.overflow.lost++
-	} else if ref, err := shardmove.RefFromRecord(d); err == nil {
+	} else if ref, err := shardmove.RefFromRecord(rec); err == nil {
 		q.overflow.bytes += ref.Layout.ShardLen() * int64(len(ref.Drives))
 	}
 }
@@ -199,10 +199,10 @@ func (r *Repairer) verificationWait(data id.Data) time.Duration {
 	return r.cfg.Now().Sub(since)
 }
 
-func (r *Repairer) clearPostponed(d *metapb.DataRecord) {
+func (r *Repairer) clearPostponed(rec *metapb.DataRecord) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.queueLocked(recordGroup(d)).postponed, string(d.DataId))
+	delete(r.queueLocked(groupOfRecord(rec)).postponed, string(rec.DataId))
 }
 
 // maxAbandoned is the maximum number of abandoned data IDs kept on a group's queue. The number is
@@ -212,14 +212,14 @@ const maxAbandoned = 4 * pageSize
 
 // retainAbandoned reports whether abandoned data should stay on the queue. Retained data counts as
 // lost, but not as waiting for repair, until its object is deleted or overwritten.
-func (r *Repairer) retainAbandoned(d *metapb.DataRecord) bool {
+func (r *Repairer) retainAbandoned(rec *metapb.DataRecord) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	q := r.queueLocked(recordGroup(d))
+	q := r.queueLocked(groupOfRecord(rec))
 	if q.abandoned >= maxAbandoned {
 		return false
 	}
-	delete(q.postponed, string(d.DataId))
+	delete(q.postponed, string(rec.DataId))
 	q.abandoned++
 	return true
 }

@@ -50,11 +50,11 @@ const maxReadDuration = 24 * time.Hour
 // reapGroup deletes the shards of a group's expired garbage and removes it from the list. It
 // returns the number of data IDs that remain. Unreachable, failing and hung drives are skipped. The
 // sweep deletes their unreferenced shards after they recover.
-func (r *Repairer) reapGroup(ctx context.Context, group uint32) (left int64, err error) {
+func (r *Repairer) reapGroup(ctx context.Context, group uint32) (remaining int64, err error) {
 	limit := r.cfg.Now().Add(-r.cfg.ReclaimAfter).UnixMilli()
 	reaped := 0
 	err = shardmove.EachPage(ctx, r.cfg.Metadata, group, shardmove.ScanGarbage, func(page []*metapb.DataRecord) error {
-		left += int64(len(page))
+		remaining += int64(len(page))
 		ids, err := r.deleteGarbagePage(ctx, page, limit)
 		if err != nil || len(ids) == 0 {
 			return err
@@ -63,14 +63,14 @@ func (r *Repairer) reapGroup(ctx context.Context, group uint32) (left int64, err
 			return err
 		}
 		reaped += len(ids)
-		left -= int64(len(ids))
+		remaining -= int64(len(ids))
 		return nil
 	})
 	if err == nil && reaped == 0 && r.backlogFlushDue(group) {
 		r.lastBacklogFlush[group] = r.cfg.Now()
 		err = r.ackGarbage(ctx, group, nil)
 	}
-	return left, err
+	return remaining, err
 }
 
 // deleteGarbagePage deletes the shards of each record in page that became garbage before cutoffMs

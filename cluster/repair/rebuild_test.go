@@ -26,23 +26,23 @@ type rebuildHooks struct {
 	before, after func(n int, ref fanout.Ref)
 }
 
-func (s *rebuildHooks) Rebuild(ctx context.Context, ref fanout.Ref, missing []int, to []id.Drive) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.n++
-	if s.before != nil {
-		s.before(s.n, ref)
+func (h *rebuildHooks) Rebuild(ctx context.Context, ref fanout.Ref, missing []int, to []id.Drive) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.n++
+	if h.before != nil {
+		h.before(h.n, ref)
 	}
-	err := s.Shards.Rebuild(ctx, ref, missing, to)
-	if s.after != nil {
-		s.after(s.n, ref)
+	err := h.Shards.Rebuild(ctx, ref, missing, to)
+	if h.after != nil {
+		h.after(h.n, ref)
 	}
 	return err
 }
 
 // putBoundarySizes writes objects of 0 to 4 blocks, plus or minus one byte. Padding is a common
 // source of rebuild bugs.
-func (w *testEnv) putBoundarySizes() {
+func (e *testEnv) putBoundarySizes() {
 	block := erasure.LongBlockLen(4)
 	for n := range 5 {
 		for _, size := range []int{n*block - 1, n * block, n*block + 1} {
@@ -53,38 +53,38 @@ func (w *testEnv) putBoundarySizes() {
 			for i := range body {
 				body[i] = byte(i*7 + i>>8*13 + n)
 			}
-			w.put(fmt.Sprintf("edge/%07d", size), body)
+			e.put(fmt.Sprintf("edge/%07d", size), body)
 		}
 	}
 }
 
 // repairUntilIdle runs the worker until it is idle, advancing the clock past any backoff.
-func (w *testEnv) repairUntilIdle() {
-	w.t.Helper()
+func (e *testEnv) repairUntilIdle() {
+	e.t.Helper()
 	for range 20 {
-		w.repair.runIteration(w.t.Context())
-		if w.repair.Stats().Queued == 0 && w.repair.Idle() {
+		e.repair.runIteration(e.t.Context())
+		if e.repair.Stats().Queued == 0 && e.repair.Idle() {
 			return
 		}
-		w.clock.advance(maxBackoff)
+		e.clock.advance(maxBackoff)
 	}
-	w.t.Fatalf("not repaired after 20 iterations: %+v", w.repair.Stats())
+	e.t.Fatalf("not repaired after 20 iterations: %+v", e.repair.Stats())
 }
 
 // readWithout reads all objects with drives a and b offline, so that every remaining shard is
 // needed.
-func (w *testEnv) readWithout(a, b int) {
-	w.t.Helper()
+func (e *testEnv) readWithout(a, b int) {
+	e.t.Helper()
 	for _, i := range []int{a, b} {
-		w.drives[i].SetOffline(true)
-		defer w.drives[i].SetOffline(false)
+		e.drives[i].SetOffline(true)
+		defer e.drives[i].SetOffline(false)
 	}
-	w.readAll()
+	e.readAll()
 }
 
 // countShardWrites returns the number of shard writes started on all drives.
-func (w *testEnv) countShardWrites() (n int) {
-	for _, d := range w.drives {
+func (e *testEnv) countShardWrites() (n int) {
+	for _, d := range e.drives {
 		n += d.Calls(nodetest.Create)
 	}
 	return n

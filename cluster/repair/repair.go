@@ -25,9 +25,9 @@ type Metadata = shardmove.Metadata
 
 // Shards checks and rebuilds erasure-coded data.
 type Shards interface {
-	CheckShard(ctx context.Context, ref fanout.Ref, i int, to *sketch.Sketch) error
+	CheckShard(ctx context.Context, ref fanout.Ref, i int, dst *sketch.Sketch) error
 	Compare(ref fanout.Ref, sketches []*sketch.Sketch) (corrupt []int, err error)
-	Rebuild(ctx context.Context, ref fanout.Ref, missing []int, to []id.Drive) error
+	Rebuild(ctx context.Context, ref fanout.Ref, missing []int, dst []id.Drive) error
 	// InvalidateCaches must be called after corrupt shards have been rebuilt, because readers may
 	// have cached their old contents.
 	InvalidateCaches(data id.Data)
@@ -276,10 +276,10 @@ func (r *Repairer) Idle() bool {
 	return !unseen && r.stats.Queued == 0 && len(r.reported) == 0 && r.idle && !r.cfg.Now().Before(r.idleFrom)
 }
 
-func (r *Repairer) updateStats(f func(s *Stats)) {
+func (r *Repairer) updateStats(update func(s *Stats)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	f(&r.stats)
+	update(&r.stats)
 }
 
 // sleepOrWake blocks until d elapses or wake is signaled. It returns false if ctx is done first.

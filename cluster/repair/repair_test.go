@@ -111,79 +111,79 @@ func must(t *testing.T, err error) {
 }
 
 // addDrive adds a new node with one drive.
-func (w *testEnv) addDrive() {
-	n := byte(len(w.drives) + 1)
+func (e *testEnv) addDrive() {
+	n := byte(len(e.drives) + 1)
 	d := nodetest.NewDrive(id.Drive{n})
-	w.drives = append(w.drives, d)
-	w.routes.Add(d)
-	w.layout.add(cluster.NodeView{ID: id.Node{n}, Storage: true, Alive: true, Local: true},
+	e.drives = append(e.drives, d)
+	e.routes.Add(d)
+	e.layout.add(cluster.NodeView{ID: id.Node{n}, Storage: true, Alive: true, Local: true},
 		cluster.DriveView{ID: id.Drive{n}, Node: id.Node{n}, Alive: true, CapacityBytes: 1 << 40, Status: d.Status()})
-	w.putDrive(id.Drive{n}, metapb.Drive_ACTIVE)
+	e.putDrive(id.Drive{n}, metapb.Drive_ACTIVE)
 }
 
 // loseDrive makes d unreachable and marks it as lost.
-func (w *testEnv) loseDrive(d *nodetest.Drive) {
+func (e *testEnv) loseDrive(d *nodetest.Drive) {
 	name := d.Status().ID
-	w.routes.Remove(name)
-	w.layout.updateDrive(name, setGone)
-	w.putDrive(name, metapb.Drive_GONE)
+	e.routes.Remove(name)
+	e.layout.updateDrive(name, setGone)
+	e.putDrive(name, metapb.Drive_GONE)
 }
 
-func (w *testEnv) put(key string, body []byte) {
-	w.t.Helper()
-	_, err := w.engine.Put(w.t.Context(), object.PutRequest{Bucket: "b", Key: key, Body: bytes.NewReader(body), Size: int64(len(body))})
-	must(w.t, err)
-	w.bodies[key] = body
+func (e *testEnv) put(key string, body []byte) {
+	e.t.Helper()
+	_, err := e.engine.Put(e.t.Context(), object.PutRequest{Bucket: "b", Key: key, Body: bytes.NewReader(body), Size: int64(len(body))})
+	must(e.t, err)
+	e.bodies[key] = body
 }
 
-func (w *testEnv) readAll() {
-	w.t.Helper()
-	for key, body := range w.bodies {
-		r, err := w.engine.Get(w.t.Context(), object.GetRequest{Bucket: "b", Key: key})
-		must(w.t, err)
+func (e *testEnv) readAll() {
+	e.t.Helper()
+	for key, body := range e.bodies {
+		r, err := e.engine.Get(e.t.Context(), object.GetRequest{Bucket: "b", Key: key})
+		must(e.t, err)
 		var out bytes.Buffer
-		_, err = r.WriteTo(w.t.Context(), &out)
+		_, err = r.WriteTo(e.t.Context(), &out)
 		r.Close()
-		must(w.t, err)
+		must(e.t, err)
 		if !bytes.Equal(out.Bytes(), body) {
-			w.t.Fatalf("%s differs", key)
+			e.t.Fatalf("%s differs", key)
 		}
 	}
 }
 
 // checkShardsMatchRecords fails the test unless the drives hold exactly the shards that the data
 // records reference.
-func (w *testEnv) checkShardsMatchRecords() {
-	w.t.Helper()
+func (e *testEnv) checkShardsMatchRecords() {
+	e.t.Helper()
 	want := 0
-	for g := uint32(1); g <= w.meta.Groups(); g++ {
-		a, err := w.meta.Query(w.t.Context(), g, &metapb.Query{Op: &metapb.Query_ScanData{ScanData: &metapb.ScanData{Limit: 1000}}})
-		must(w.t, err)
+	for g := uint32(1); g <= e.meta.Groups(); g++ {
+		a, err := e.meta.Query(e.t.Context(), g, &metapb.Query{Op: &metapb.Query_ScanData{ScanData: &metapb.ScanData{Limit: 1000}}})
+		must(e.t, err)
 		for _, rec := range a.Data {
 			ref, err := shardmove.RefFromRecord(rec)
-			must(w.t, err)
+			must(e.t, err)
 			for i, name := range ref.Drives {
-				d, ok := w.routes.Drive(name)
+				d, ok := e.routes.Drive(name)
 				if !ok {
-					w.t.Fatalf("shard %d of %s is on no reachable drive", i, ref.Data)
+					e.t.Fatalf("shard %d of %s is on no reachable drive", i, ref.Data)
 				}
-				must(w.t, d.Verify(w.t.Context(), node.Shard{Data: ref.Data, Index: uint8(i)}, nil))
+				must(e.t, d.Verify(e.t.Context(), node.Shard{Data: ref.Data, Index: uint8(i)}, nil))
 				want++
 			}
 		}
 	}
 	have := 0
-	for _, d := range w.routes.All() {
-		page, err := d.List(w.t.Context(), node.Shard{}, 1000)
-		must(w.t, err)
+	for _, d := range e.routes.All() {
+		page, err := d.List(e.t.Context(), node.Shard{}, 1000)
+		must(e.t, err)
 		have += len(page)
 	}
 	if have != want {
-		w.t.Fatalf("%d shards on the drives, %d in the records", have, want)
+		e.t.Fatalf("%d shards on the drives, %d in the records", have, want)
 	}
 }
 
-func (w *testEnv) shards(d *nodetest.Drive) []node.Shard {
+func (e *testEnv) shards(d *nodetest.Drive) []node.Shard {
 	shards, _ := d.Contents()
 	return shards
 }
@@ -391,17 +391,17 @@ type delayedCommitMetadata struct {
 	committed bool
 }
 
-func (s *delayedCommitMetadata) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
+func (m *delayedCommitMetadata) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
 	if cmd.NowMs == 0 { // Garbage with a zero timestamp would be deleted immediately, even while it is being read.
 		return nil, errors.New("command has no timestamp")
 	}
-	s.committed = true
-	return s.Metadata.Apply(ctx, group, cmd)
+	m.committed = true
+	return m.Metadata.Apply(ctx, group, cmd)
 }
 
-func (s *delayedCommitMetadata) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
-	a, err := s.Metadata.Query(ctx, group, q)
-	if !s.committed && err == nil {
+func (m *delayedCommitMetadata) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
+	a, err := m.Metadata.Query(ctx, group, q)
+	if !m.committed && err == nil {
 		for n := range a.Data {
 			a.Data[n] = nil
 		}

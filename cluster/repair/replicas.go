@@ -52,15 +52,15 @@ func (r *Repairer) replicaLoop(ctx context.Context) {
 // repairReplicas replaces the missing replicas of the groups that this node leads. It replaces them
 // one at a time, because membership changes are sequential anyway and each new replica requires a
 // snapshot transfer.
-func (r *Repairer) repairReplicas(ctx context.Context, since map[memberKey]time.Time) {
+func (r *Repairer) repairReplicas(ctx context.Context, missingSince map[memberKey]time.Time) {
 	missing := r.missingReplicas(ctx)
-	before, now := maps.Clone(since), r.cfg.Now()
-	clear(since)
+	before, now := maps.Clone(missingSince), r.cfg.Now()
+	clear(missingSince)
 	r.markAbandonedDrives(ctx, missing)
 	for _, m := range missing {
 		key := memberKey{m.group, m.RaftID}
-		since[key] = cmp.Or(before[key], now)
-		if r.shouldWaitForReplica(m.Drive, since[key], m.Lost) {
+		missingSince[key] = cmp.Or(before[key], now)
+		if r.shouldWaitForReplica(m.Drive, missingSince[key], m.Lost) {
 			continue
 		}
 		if err := r.moveReplica(ctx, m); err != nil && ctx.Err() == nil {
@@ -108,8 +108,8 @@ func (r *Repairer) missingReplicas(ctx context.Context) (missing []missingReplic
 
 // shouldWaitForReplica reports whether the missing replica on drive d may still return, so that it
 // should not be replaced yet.
-func (r *Repairer) shouldWaitForReplica(d id.Drive, since time.Time, lost bool) bool {
-	waited := r.cfg.Now().Sub(since)
+func (r *Repairer) shouldWaitForReplica(d id.Drive, missingSince time.Time, lost bool) bool {
+	waited := r.cfg.Now().Sub(missingSince)
 	f := r.driveSet()
 	v := f.Drive(d)
 	switch {
@@ -123,8 +123,8 @@ func (r *Repairer) shouldWaitForReplica(d id.Drive, since time.Time, lost bool) 
 	return r.downtime(d) < r.repairAfter()
 }
 
-func nodeAlive(f *shardmove.DriveSet, n id.Node) bool {
-	return slices.ContainsFunc(f.View.Nodes, func(v cluster.NodeView) bool { return v.ID == n && v.Alive })
+func nodeAlive(drives *shardmove.DriveSet, n id.Node) bool {
+	return slices.ContainsFunc(drives.View.Nodes, func(v cluster.NodeView) bool { return v.ID == n && v.Alive })
 }
 
 // moveReplica rebuilds a missing replica on its current drive if that drive is healthy, and

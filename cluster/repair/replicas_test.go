@@ -57,8 +57,8 @@ type moveRecorder struct {
 	to []id.Drive
 }
 
-func (s *moveRecorder) MoveReplica(_ context.Context, _ uint32, _, to id.Drive) error {
-	s.to = append(s.to, to)
+func (r *moveRecorder) MoveReplica(_ context.Context, _ uint32, _, to id.Drive) error {
+	r.to = append(r.to, to)
 	return nil
 }
 

@@ -64,33 +64,33 @@ func newLargeGroup(t *testing.T, n int) (*testEnv, *largeGroup) {
 	return w, c
 }
 
-func (c *largeGroup) Groups() uint32 { return c.groups }
+func (g *largeGroup) Groups() uint32 { return g.groups }
 
 func searchRecords(all []*metapb.DataRecord, data []byte) (int, bool) {
 	return slices.BinarySearchFunc(all, data, func(d *metapb.DataRecord, data []byte) int { return bytes.Compare(d.DataId, data) })
 }
 
-func (c *largeGroup) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
+func (g *largeGroup) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
 	if group == meta.SystemGroup {
-		return c.Metadata.Query(ctx, group, q)
+		return g.Metadata.Query(ctx, group, q)
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	a := &metapb.Answer{}
 	for _, data := range q.GetGetData().GetDataIds() {
 		d := &metapb.DataRecord{DataId: data}
-		if i, ok := searchRecords(c.records, data); ok {
-			d = c.records[i]
+		if i, ok := searchRecords(g.records, data); ok {
+			d = g.records[i]
 		}
 		a.Data = append(a.Data, d)
 	}
 	if group != 1 || q.GetGetData() != nil {
 		return a, nil
 	}
-	c.queries.Add(1)
-	all, after := c.records, q.GetScanData().GetAfter()
+	g.queries.Add(1)
+	all, after := g.records, q.GetScanData().GetAfter()
 	if q.GetScanRepair() != nil {
-		all, after = c.queue, q.GetScanRepair().After
+		all, after = g.queue, q.GetScanRepair().After
 	}
 	i, there := searchRecords(all, after)
 	if there {
@@ -99,48 +99,48 @@ func (c *largeGroup) Query(ctx context.Context, group uint32, q *metapb.Query) (
 	return &metapb.Answer{Data: slices.Clone(all[i:min(len(all), i+pageSize)]), Truncated: i+pageSize < len(all)}, nil
 }
 
-func (c *largeGroup) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
+func (g *largeGroup) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
 	if group == meta.SystemGroup {
-		return c.Metadata.Apply(ctx, group, cmd)
+		return g.Metadata.Apply(ctx, group, cmd)
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	for _, data := range cmd.GetQueueRepair().GetDataIds() {
-		if i, there := searchRecords(c.queue, data); !there {
-			c.queue = slices.Insert(c.queue, i, &metapb.DataRecord{DataId: data, Placement: c.records[0].Placement, Mark: 1})
+		if i, there := searchRecords(g.queue, data); !there {
+			g.queue = slices.Insert(g.queue, i, &metapb.DataRecord{DataId: data, Placement: g.records[0].Placement, Mark: 1})
 		}
 	}
 	for _, data := range cmd.GetAckRepair().GetDataIds() {
-		if i, there := searchRecords(c.queue, data); there {
-			c.queue = slices.Delete(c.queue, i, i+1)
+		if i, there := searchRecords(g.queue, data); there {
+			g.queue = slices.Delete(g.queue, i, i+1)
 		}
 	}
 	return &metapb.Result{}, nil
 }
 
-func (c *largeGroup) CheckShard(_ context.Context, ref fanout.Ref, i int, to *sketch.Sketch) error {
+func (g *largeGroup) CheckShard(_ context.Context, ref fanout.Ref, i int, to *sketch.Sketch) error {
 	to.Add(nil)
 	if i == 5 {
-		time.Sleep(c.checkDelay)
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.reads[ref.Data]++
+		time.Sleep(g.checkDelay)
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.reads[ref.Data]++
 	}
 	return nil
 }
 
-func (c *largeGroup) Compare(fanout.Ref, []*sketch.Sketch) ([]int, error) { return nil, nil }
+func (g *largeGroup) Compare(fanout.Ref, []*sketch.Sketch) ([]int, error) { return nil, nil }
 
-func (c *largeGroup) totalReads() (n int) {
-	for _, times := range c.reads {
+func (g *largeGroup) totalReads() (n int) {
+	for _, times := range g.reads {
 		n += times
 	}
 	return n
 }
 
 // slowRate returns a scrub rate of four data IDs per ten minutes.
-func (c *largeGroup) slowRate(t *testing.T) int64 {
-	ref, err := shardmove.RefFromRecord(c.records[0])
+func (g *largeGroup) slowRate(t *testing.T) int64 {
+	ref, err := shardmove.RefFromRecord(g.records[0])
 	must(t, err)
 	return ref.Layout.ShardLen() * 4 / 600
 }
@@ -150,23 +150,23 @@ type staticLayout struct{ view *cluster.View }
 
 func (s staticLayout) View() *cluster.View { return s.view }
 
-func (w *testEnv) runIterations(n int) {
-	w.repair.driveSets.Layout = staticLayout{w.layout.View()}
+func (e *testEnv) runIterations(n int) {
+	e.repair.driveSets.Layout = staticLayout{e.layout.View()}
 	for range n {
-		w.repair.runIteration(w.t.Context())
+		e.repair.runIteration(e.t.Context())
 		time.Sleep(pollInterval)
 	}
 }
 
 // runFor creates a new Repairer and runs one of its loops for the duration d.
-func (w *testEnv) runFor(d time.Duration, loop func(*Repairer, context.Context)) {
+func (e *testEnv) runFor(d time.Duration, loop func(*Repairer, context.Context)) {
 	var err error
-	w.repair, err = New(w.repair.cfg)
-	must(w.t, err)
-	ctx, cancel := context.WithTimeout(w.t.Context(), d)
+	e.repair, err = New(e.repair.cfg)
+	must(e.t, err)
+	ctx, cancel := context.WithTimeout(e.t.Context(), d)
 	defer cancel()
-	loop(w.repair, ctx)
-	w.repair.hung.Wait()
+	loop(e.repair, ctx)
+	e.repair.hung.Wait()
 }
 
 // Without a spare drive, the data of a lost drive is counted at a limited rate, and is neither

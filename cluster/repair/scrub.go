@@ -128,10 +128,10 @@ func (r *Repairer) checkpointScrub(ctx context.Context, pos *scrubPosition) {
 }
 
 // scheduleFirstScrub returns the position and the delay of the first scrub after startup.
-func (r *Repairer) scheduleFirstScrub(ctx context.Context, period time.Duration) (pos scrubPosition, next time.Duration) {
+func (r *Repairer) scheduleFirstScrub(ctx context.Context, period time.Duration) (pos scrubPosition, delay time.Duration) {
 	// Run a node's first scrub early, with jitter so that nodes started together do not scrub at
 	// the same time.
-	next = period/2 + rand.N(period/4+1)
+	delay = period/2 + rand.N(period/4+1)
 	pos, err := loadPosition[scrubPosition](ctx, r.cfg.Metadata, r.scrubPositionName())
 	// Retry until the position is loaded. Even a requested scrub has to wait, or it would overwrite
 	// earlier findings.
@@ -140,16 +140,16 @@ func (r *Repairer) scheduleFirstScrub(ctx context.Context, period time.Duration)
 	}
 	r.updateStats(func(*Stats) { r.unresolved = pos.Standing }) // findings persist across restarts
 	if r.cfg.ScrubInterval < 0 {
-		return scrubPosition{}, next
+		return scrubPosition{}, delay
 	}
 	due := time.UnixMilli(pos.DueMs).Sub(r.cfg.Now())
 	// A due time more than one period ahead means that the interval was shortened or the clock was
 	// wrong, so it is replaced.
 	if pos.Group != 0 || pos.DueMs != 0 && due <= period {
-		return pos, max(due, min(scrubStartupDelay, next))
+		return pos, max(due, min(scrubStartupDelay, delay))
 	}
-	r.checkpointScrub(ctx, &scrubPosition{DueMs: r.cfg.Now().Add(next).UnixMilli()})
-	return pos, next
+	r.checkpointScrub(ctx, &scrubPosition{DueMs: r.cfg.Now().Add(delay).UnixMilli()})
+	return pos, delay
 }
 
 func (r *Repairer) scrubLoop(ctx context.Context) {
@@ -288,7 +288,7 @@ func (r *Repairer) scrubMetadata(ctx context.Context) (ok bool) {
 }
 
 // scrubGroup scrubs the data of one group, starting at pos, and queues any damaged data for repair.
-func (r *Repairer) scrubGroup(ctx context.Context, pos *scrubPosition, report func(part float64)) error {
+func (r *Repairer) scrubGroup(ctx context.Context, pos *scrubPosition, reportProgress func(part float64)) error {
 	group, share := pos.Group, 1.0
 	if pos.Deep && r.cfg.ReadObjects != nil {
 		share = 0.5
@@ -313,7 +313,7 @@ func (r *Repairer) scrubGroup(ctx context.Context, pos *scrubPosition, report fu
 			}
 			return nil
 		})
-		report(share * keyspaceFraction(d.DataId))
+		reportProgress(share * keyspaceFraction(d.DataId))
 		if r.cfg.Now().Sub(pos.savedAt) < checkpointInterval {
 			return ctx.Err()
 		}
@@ -328,7 +328,7 @@ func (r *Repairer) scrubGroup(ctx context.Context, pos *scrubPosition, report fu
 		return err
 	}
 	sink := throttledSink(func(bytes float64) { r.throttleScrub(ctx, bytes) })
-	objects, err := r.cfg.ReadObjects(ctx, group, sink, func(part float64) { report(share + (1-share)*part) })
+	objects, err := r.cfg.ReadObjects(ctx, group, sink, func(part float64) { reportProgress(share + (1-share)*part) })
 	isOffline := func(d cluster.DriveView) bool { return !r.isLost(d.ID) && !r.reachable(d.ID) }
 	if slices.ContainsFunc(r.driveSet().View.Drives, isOffline) { // the intact shards may be on the offline drive
 		objects.Unread, objects.Damaged = objects.Unread+objects.Damaged, 0
@@ -358,20 +358,20 @@ const maxUndecided = 10_000
 
 // keyspaceFraction estimates the progress of an ordered scan that has reached the given data ID,
 // from 0 to 1. It relies on the bytes after the group number being random.
-func keyspaceFraction(data []byte) float64 {
-	if len(data) != id.Size {
+func keyspaceFraction(dataID []byte) float64 {
+	if len(dataID) != id.Size {
 		return 0
 	}
-	return float64(binary.BigEndian.Uint64(data[4:12])) / math.MaxUint64
+	return float64(binary.BigEndian.Uint64(dataID[4:12])) / math.MaxUint64
 }
 
 // reloadRecord returns the current version of a data record, or nil if the data has been deleted.
 // Shards can be moved or deleted during a scrub.
-func (r *Repairer) reloadRecord(ctx context.Context, d *metapb.DataRecord) *metapb.DataRecord {
-	a, err := r.cfg.Metadata.Query(ctx, recordGroup(d), &metapb.Query{Op: &metapb.Query_GetData{GetData: &metapb.GetData{DataIds: [][]byte{d.DataId}}}})
+func (r *Repairer) reloadRecord(ctx context.Context, rec *metapb.DataRecord) *metapb.DataRecord {
+	a, err := r.cfg.Metadata.Query(ctx, groupOfRecord(rec), &metapb.Query{Op: &metapb.Query_GetData{GetData: &metapb.GetData{DataIds: [][]byte{rec.DataId}}}})
 	switch {
 	case err != nil: // fall back to the known record
-		return d
+		return rec
 	case len(a.Data) != 1 || a.Data[0].GetPlacement() == nil:
 		return nil
 	}
@@ -381,15 +381,15 @@ func (r *Repairer) reloadRecord(ctx context.Context, d *metapb.DataRecord) *meta
 // scrubData reads and compares the shards of a data ID. The intact result is false if a shard needs
 // to be rebuilt. The conclusive result is false if the shards are inconsistent and the corrupt ones
 // cannot be identified.
-func (r *Repairer) scrubData(ctx context.Context, d *metapb.DataRecord) (intact, conclusive bool) {
+func (r *Repairer) scrubData(ctx context.Context, rec *metapb.DataRecord) (intact, conclusive bool) {
 	var (
 		ref   fanout.Ref
 		found checkResult
 		err   error
 	)
-	for d != nil {
-		if ref, err = shardmove.RefFromRecord(d); err != nil {
-			r.cfg.Logger.Error("invalid data record", "data", fmt.Sprintf("%x", d.DataId), "error", err)
+	for rec != nil {
+		if ref, err = shardmove.RefFromRecord(rec); err != nil {
+			r.cfg.Logger.Error("invalid data record", "data", fmt.Sprintf("%x", rec.DataId), "error", err)
 			return true, true
 		}
 		if found, err = r.checkAllShards(ctx, ref); ctx.Err() != nil {
@@ -398,12 +398,12 @@ func (r *Repairer) scrubData(ctx context.Context, d *metapb.DataRecord) (intact,
 		if err == nil && len(found.bad) == 0 {
 			break
 		}
-		oldPlacement := d.Placement
-		if d = r.reloadRecord(ctx, d); d != nil && proto.Equal(d.Placement, oldPlacement) {
+		oldPlacement := rec.Placement
+		if rec = r.reloadRecord(ctx, rec); rec != nil && proto.Equal(rec.Placement, oldPlacement) {
 			break
 		}
 	}
-	if d == nil { // deleted in the meantime
+	if rec == nil { // deleted in the meantime
 		return true, true
 	}
 	r.updateStats(func(s *Stats) {
@@ -425,7 +425,7 @@ func (r *Repairer) scrubData(ctx context.Context, d *metapb.DataRecord) (intact,
 	r.throttleScrub(ctx, float64(ref.Layout.ShardLen())*float64(len(ref.Drives)*r.cfg.concurrency))
 	// Data that is waiting for a target drive need not be queued, because it is found again when a
 	// drive is added. Data on a retired drive must be queued, because no other scan would find it.
-	return len(found.bad) == 0 || len(found.bad) == r.countUnplaceable(d) && !slices.ContainsFunc(ref.Drives, r.isRetired), err == nil
+	return len(found.bad) == 0 || len(found.bad) == r.countUnplaceable(rec) && !slices.ContainsFunc(ref.Drives, r.isRetired), err == nil
 }
 
 // reportInconsistent marks data with inconsistent shards as suspect for readers, and logs an error.

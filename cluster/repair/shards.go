@@ -28,7 +28,7 @@ type checkResult struct {
 // checkAllShards verifies each shard of a data ID on its drive, and compares the shards. It returns
 // an error if they are inconsistent and the corrupt ones cannot be identified. Each drive is
 // queried separately, so a hung drive does not affect the results from the others.
-func (r *Repairer) checkAllShards(ctx context.Context, ref fanout.Ref) (f checkResult, err error) {
+func (r *Repairer) checkAllShards(ctx context.Context, ref fanout.Ref) (result checkResult, err error) {
 	verdicts := make([]error, len(ref.Drives))
 	sketches := fanout.NewSketches(ref, true)
 	var wg sync.WaitGroup
@@ -47,27 +47,27 @@ func (r *Repairer) checkAllShards(ctx context.Context, ref fanout.Ref) (f checkR
 		}
 		switch {
 		case errors.Is(err, errBadShard):
-			f.bad = append(f.bad, i)
+			result.bad = append(result.bad, i)
 		case err != nil:
-			f.unreachable = append(f.unreachable, i)
+			result.unreachable = append(result.unreachable, i)
 		case sketches[i] != nil && sketches[i].Bytes() != nil:
 			sketched++
 		case sketches[i] != nil && ref.Layout.M > 0 && ref.Layout.Length > 0:
-			f.notCompared++
+			result.notCompared++
 		}
 	}
-	f.tooFewToCompare = ref.Layout.M > 0 && ref.Layout.Length > 0 && sketched <= ref.Layout.K
-	f.inconsistent, err = r.cfg.Shards.Compare(ref, sketches)
-	f.bad = append(f.bad, f.inconsistent...)
-	slices.Sort(f.bad)
-	return f, err
+	result.tooFewToCompare = ref.Layout.M > 0 && ref.Layout.Length > 0 && sketched <= ref.Layout.K
+	result.inconsistent, err = r.cfg.Shards.Compare(ref, sketches)
+	result.bad = append(result.bad, result.inconsistent...)
+	slices.Sort(result.bad)
+	return result, err
 }
 
 // selectShardsToRebuild returns the bad shards to rebuild in this attempt. If too few good shards
 // can be read and compared, it omits shards that can still be read from lost drives, because they
 // are needed as sources. The omitted shards are rebuilt in a later attempt.
-func (r *Repairer) selectShardsToRebuild(ctx context.Context, ref fanout.Ref, bad []int, unreachable int) []int {
-	needed := len(bad) + unreachable - ref.Layout.M
+func (r *Repairer) selectShardsToRebuild(ctx context.Context, ref fanout.Ref, bad []int, numUnreachable int) []int {
+	needed := len(bad) + numUnreachable - ref.Layout.M
 	if needed+1 < len(bad) {
 		needed++ // one extra source for verification
 	}
@@ -84,8 +84,8 @@ func (r *Repairer) selectShardsToRebuild(ctx context.Context, ref fanout.Ref, ba
 // Without those drives, the source shards cannot be checked against each other. A corrupt source
 // would then produce corrupt shards, and together these could outvote the intact shards on the
 // returning drives.
-func (r *Repairer) shouldWaitForVerification(ref fanout.Ref, missing int, unreachable []int) bool {
-	if ref.Layout.M == 0 || ref.Layout.Length == 0 || len(ref.Drives)-missing-len(unreachable) > ref.Layout.K {
+func (r *Repairer) shouldWaitForVerification(ref fanout.Ref, numMissing int, unreachable []int) bool {
+	if ref.Layout.M == 0 || ref.Layout.Length == 0 || len(ref.Drives)-numMissing-len(unreachable) > ref.Layout.K {
 		return false
 	}
 	limit := min(r.repairAfter(), maxVerificationWait)
@@ -101,10 +101,10 @@ const maxVerificationWait = 15 * time.Minute
 
 // checkShard checks shard i on its drive. If dst is not nil, the drive reads the whole shard and
 // its sketch is stored in dst.
-func (r *Repairer) checkShard(ctx context.Context, ref fanout.Ref, i int, to *sketch.Sketch) error {
+func (r *Repairer) checkShard(ctx context.Context, ref fanout.Ref, i int, dst *sketch.Sketch) error {
 	name := ref.Drives[i]
 	err := r.hung.Call(ctx, name, shardmove.TransferTimeout(ref.Layout.ShardLen()), func(ctx context.Context) error {
-		return r.cfg.Shards.CheckShard(ctx, ref, i, to)
+		return r.cfg.Shards.CheckShard(ctx, ref, i, dst)
 	})
 	if k := kind.Of(err); k == kind.Corrupt || k == kind.NotFound {
 		return errBadShard
@@ -115,15 +115,15 @@ func (r *Repairer) checkShard(ctx context.Context, ref fanout.Ref, i int, to *sk
 // rebuild writes all missing shards in one operation. A timeout does not identify the hung target,
 // so rebuild then retries each target separately. This lets the next attempt skip only the hung
 // drive.
-func (r *Repairer) rebuild(ctx context.Context, ref fanout.Ref, missing []int, to []id.Drive) error {
+func (r *Repairer) rebuild(ctx context.Context, ref fanout.Ref, missing []int, targets []id.Drive) error {
 	if len(missing) == 1 {
-		return r.rebuildWithTimeout(ctx, ref, missing, to, to...)
+		return r.rebuildWithTimeout(ctx, ref, missing, targets, targets...)
 	}
-	err := r.rebuildWithTimeout(ctx, ref, missing, to)
+	err := r.rebuildWithTimeout(ctx, ref, missing, targets)
 	if kind.Is(err, kind.Timeout) {
 		for n := range missing {
-			if ctx.Err() == nil && !r.hung.IsHung(to[n]) {
-				err = errors.Join(err, r.rebuildWithTimeout(ctx, ref, missing[n:n+1], to[n:n+1], to[n]))
+			if ctx.Err() == nil && !r.hung.IsHung(targets[n]) {
+				err = errors.Join(err, r.rebuildWithTimeout(ctx, ref, missing[n:n+1], targets[n:n+1], targets[n]))
 			}
 		}
 	}
@@ -132,10 +132,10 @@ func (r *Repairer) rebuild(ctx context.Context, ref fanout.Ref, missing []int, t
 
 // rebuildWithTimeout rebuilds shards from the drives that are not hung. If the operation blocks,
 // the drives in suspects are marked as hung.
-func (r *Repairer) rebuildWithTimeout(ctx context.Context, ref fanout.Ref, missing []int, to []id.Drive, suspects ...id.Drive) error {
+func (r *Repairer) rebuildWithTimeout(ctx context.Context, ref fanout.Ref, missing []int, targets []id.Drive, suspects ...id.Drive) error {
 	ctx, cancel := context.WithTimeout(ctx, shardmove.TransferTimeout(ref.Layout.ShardLen()))
 	defer cancel()
 	return r.hung.Do(ctx, shardmove.FixedDrives(suspects...), func(ctx context.Context) error {
-		return r.cfg.Shards.Rebuild(ctx, r.hung.ExcludeHung(ref), missing, to)
+		return r.cfg.Shards.Rebuild(ctx, r.hung.ExcludeHung(ref), missing, targets)
 	})
 }

@@ -53,9 +53,9 @@ func (r *Repairer) sweepLoop(ctx context.Context) {
 // A shard that is unreferenced in both checks is an orphan, left by a write that failed before its
 // commit or by a drive that was offline. The time between the checks is far longer than any write
 // takes from its last shard to its commit.
-func (r *Repairer) sweep(ctx context.Context, previous map[suspectedOrphan]struct{}) map[suspectedOrphan]struct{} {
+func (r *Repairer) sweep(ctx context.Context, prevSuspects map[suspectedOrphan]struct{}) map[suspectedOrphan]struct{} {
 	found, again := map[suspectedOrphan]struct{}{}, map[driveGroup][]node.Shard{}
-	for s := range previous {
+	for s := range prevSuspects {
 		key := driveGroup{s.drive, s.shard.Data.Group()}
 		again[key] = append(again[key], s.shard)
 	}
@@ -87,8 +87,8 @@ func (r *Repairer) sweep(ctx context.Context, previous map[suspectedOrphan]struc
 }
 
 // throttleSweep enforces sweepShardsPerSecond after a query for the given number of shards.
-func throttleSweep(ctx context.Context, shards int) error {
-	if shards == pageSize {
+func throttleSweep(ctx context.Context, numShards int) error {
+	if numShards == pageSize {
 		sleepOrWake(ctx, pageSize*time.Second/sweepShardsPerSecond, nil)
 	}
 	return ctx.Err()
@@ -96,7 +96,7 @@ func throttleSweep(ctx context.Context, shards int) error {
 
 // sweepDrive continues to scan the shards of a drive in ascending order, and adds unreferenced
 // shards to the suspects set. It stops when the set is full or the time budget is used up.
-func (r *Repairer) sweepDrive(ctx context.Context, d id.Drive, budget time.Duration, found map[suspectedOrphan]struct{}) error {
+func (r *Repairer) sweepDrive(ctx context.Context, d id.Drive, budget time.Duration, suspects map[suspectedOrphan]struct{}) error {
 	drive, ok := r.cfg.Drives.Drive(d)
 	if !ok || drive.Status().Out {
 		return nil
@@ -115,7 +115,7 @@ func (r *Repairer) sweepDrive(ctx context.Context, d id.Drive, budget time.Durat
 	if r.isLost(d) {
 		capacity = maxSuspectsOnLostDrive
 	}
-	for end := r.cfg.Now().Add(budget); len(found) < capacity && r.cfg.Now().Before(end); {
+	for end := r.cfg.Now().Add(budget); len(suspects) < capacity && r.cfg.Now().Before(end); {
 		var page []node.Spec
 		after := node.Shard{Data: pos.Data, Index: pos.Index}
 		err := r.hung.Call(ctx, d, shardmove.TransferTimeout(0), func(ctx context.Context) (err error) {
@@ -125,7 +125,7 @@ func (r *Repairer) sweepDrive(ctx context.Context, d id.Drive, budget time.Durat
 		if err != nil {
 			return err // do not read page: the abandoned call may still write to it
 		}
-		if err := errors.Join(r.collectSuspects(ctx, d, page, found), throttleSweep(ctx, len(page))); err != nil {
+		if err := errors.Join(r.collectSuspects(ctx, d, page, suspects), throttleSweep(ctx, len(page))); err != nil {
 			return err
 		}
 		if len(page) < pageSize {
@@ -139,7 +139,7 @@ func (r *Repairer) sweepDrive(ctx context.Context, d id.Drive, budget time.Durat
 
 // collectSuspects performs the first of the two orphan checks on a page of shards from drive d. It
 // adds the unreferenced shards to the suspects set.
-func (r *Repairer) collectSuspects(ctx context.Context, d id.Drive, page []node.Spec, found map[suspectedOrphan]struct{}) error {
+func (r *Repairer) collectSuspects(ctx context.Context, d id.Drive, page []node.Spec, suspects map[suspectedOrphan]struct{}) error {
 	byGroup := map[uint32][]node.Shard{}
 	for _, s := range page {
 		if g := s.Data.Group(); g != 0 && g <= r.cfg.Metadata.Groups() { // never touch shards of unknown groups
@@ -152,7 +152,7 @@ func (r *Repairer) collectSuspects(ctx context.Context, d id.Drive, page []node.
 			return err
 		}
 		for _, s := range unreferenced {
-			found[suspectedOrphan{d, s}] = struct{}{}
+			suspects[suspectedOrphan{d, s}] = struct{}{}
 		}
 	}
 	return nil
@@ -188,29 +188,29 @@ func (r *Repairer) deleteOrphans(ctx context.Context, d id.Drive, group uint32, 
 
 // unreferencedShards returns the given shards of drive d that are not referenced by any record in
 // the group.
-func (r *Repairer) unreferencedShards(ctx context.Context, d id.Drive, group uint32, shards []node.Shard) (all []node.Shard, err error) {
+func (r *Repairer) unreferencedShards(ctx context.Context, d id.Drive, group uint32, shards []node.Shard) (unreferenced []node.Shard, err error) {
 	records, err := shardmove.LookupRecords(ctx, r.cfg.Metadata, group, shards)
 	if err != nil {
 		return nil, err
 	}
 	for i, s := range shards {
 		if !shardmove.References(records[i], s, d) {
-			all = append(all, s)
+			unreferenced = append(unreferenced, s)
 		}
 	}
-	return all, nil
+	return unreferenced, nil
 }
 
 // existingShards returns those of the given shards that still exist on drive d. Many suspected
 // orphans no longer exist, because moves and failed writes try to delete their own leftovers.
-func (r *Repairer) existingShards(ctx context.Context, d id.Drive, shards []node.Shard) (all []node.Shard, err error) {
+func (r *Repairer) existingShards(ctx context.Context, d id.Drive, shards []node.Shard) (existing []node.Shard, err error) {
 	for _, s := range shards {
 		_, err := r.coordinator().Stat(ctx, d, s)
 		if err == nil || kind.Is(err, kind.Corrupt) {
-			all = append(all, s)
+			existing = append(existing, s)
 		} else if !kind.Is(err, kind.NotFound) {
 			return nil, err
 		}
 	}
-	return all, nil
+	return existing, nil
 }

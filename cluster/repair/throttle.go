@@ -22,7 +22,7 @@ func (r *Repairer) throttleScrub(ctx context.Context, bytes float64) {
 type throttledSink func(bytes float64)
 
 // Write implements io.Writer.
-func (p throttledSink) Write(b []byte) (int, error) {
-	p(float64(len(b)))
+func (s throttledSink) Write(b []byte) (int, error) {
+	s(float64(len(b)))
 	return len(b), nil
 }

@@ -143,21 +143,21 @@ const maxQueueEstimate = 1e9
 
 // runBatch repairs a batch of queued data IDs, starting with the first one after startAfter. It
 // returns the last data ID visited, the number visited and the number dequeued.
-func (r *Repairer) runBatch(ctx context.Context, group uint32, after []byte) (last []byte, visited, acked int64, err error) {
+func (r *Repairer) runBatch(ctx context.Context, group uint32, startAfter []byte) (last []byte, visited, acked int64, err error) {
 	var mu sync.Mutex
 	var done []*metapb.DataRecord // size is limited by batchDuration
 	var tasks errgroup.Group
 	tasks.SetLimit(r.cfg.concurrency)
 	var skipped atomic.Int64
-	last, end := after, r.cfg.Now().Add(batchDuration)
+	last, end := startAfter, r.cfg.Now().Add(batchDuration)
 	var retained int64
-	visited, err = shardmove.EachRecord(ctx, r.cfg.Metadata, group, scanStartingAfter(after, shardmove.ScanRepair), func(d *metapb.DataRecord) error {
+	visited, err = shardmove.EachRecord(ctx, r.cfg.Metadata, group, scanStartingAfter(startAfter, shardmove.ScanRepair), func(d *metapb.DataRecord) error {
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case !r.leads(group):
 			return errNotLeader
-		case skipped.Load() >= maxSkippedPerBatch, !bytes.Equal(last, after) && r.cfg.Now().After(end):
+		case skipped.Load() >= maxSkippedPerBatch, !bytes.Equal(last, startAfter) && r.cfg.Now().After(end):
 			return errBatchDone
 		}
 		last = d.DataId
@@ -211,9 +211,9 @@ func scanStartingAfter(start []byte, scan shardmove.Scan) shardmove.Scan {
 
 // ackRepair removes repaired data from a group's queue. It includes the marks that were read from
 // the queue, so that data reported again in the meantime stays queued.
-func (r *Repairer) ackRepair(ctx context.Context, group uint32, done []*metapb.DataRecord) error {
+func (r *Repairer) ackRepair(ctx context.Context, group uint32, repaired []*metapb.DataRecord) error {
 	ack := &metapb.AckRepair{}
-	for _, d := range done {
+	for _, d := range repaired {
 		ack.DataIds, ack.Marks = append(ack.DataIds, d.DataId), append(ack.Marks, d.Mark)
 	}
 	_, err := r.cfg.Metadata.Apply(ctx, group, &metapb.Command{NowMs: r.cfg.Now().UnixMilli(), Op: &metapb.Command_AckRepair{AckRepair: ack}})
@@ -222,29 +222,29 @@ func (r *Repairer) ackRepair(ctx context.Context, group uint32, done []*metapb.D
 
 // repairOrPostpone repairs a data ID, and postpones it if the repair cannot be completed. It
 // reports whether the data is now intact.
-func (r *Repairer) repairOrPostpone(ctx context.Context, d *metapb.DataRecord) bool {
-	intact, err := r.repairData(ctx, d)
+func (r *Repairer) repairOrPostpone(ctx context.Context, rec *metapb.DataRecord) bool {
+	intact, err := r.repairData(ctx, rec)
 	switch {
 	case ctx.Err() != nil:
 		return false
 	case err == errDataLost, err == errNoTargetDrive, err == errAwaitingVerification:
-		r.postpone(d, err)
+		r.postpone(rec, err)
 		return false
 	case errors.Is(err, erasure.ErrInconsistentShards):
 		r.updateStats(func(s *Stats) { s.Failed++ })
-		r.reportInconsistent(id.Data(d.DataId), err)
-		r.postpone(d, erasure.ErrInconsistentShards)
+		r.reportInconsistent(id.Data(rec.DataId), err)
+		r.postpone(rec, erasure.ErrInconsistentShards)
 		return false
 	// Conflict and NotFound mean that the data was changed or deleted concurrently.
 	case err != nil && !kind.Is(err, kind.Conflict) && !kind.Is(err, kind.NotFound):
 		r.updateStats(func(s *Stats) { s.Failed++ })
-		r.cfg.Logger.Warn("a repair failed; retrying later", "data", fmt.Sprintf("%x", d.DataId), "error", err)
+		r.cfg.Logger.Warn("a repair failed; retrying later", "data", fmt.Sprintf("%x", rec.DataId), "error", err)
 	}
 	if !intact || err != nil {
-		r.postpone(d, nil)
+		r.postpone(rec, nil)
 		return false
 	}
-	r.clearPostponed(d)
+	r.clearPostponed(rec)
 	return true
 }
 
@@ -304,11 +304,11 @@ func (r *Repairer) unlinkLostDrives(ctx context.Context, ref fanout.Ref) error {
 
 // repairData checks all shards of a data ID and rebuilds the bad ones. The intact result is false
 // if a shard has no target drive yet, or is on an unresponsive drive that may return.
-func (r *Repairer) repairData(ctx context.Context, d *metapb.DataRecord) (intact bool, err error) {
-	if d.Placement == nil || d.Placement.Layout == nil {
+func (r *Repairer) repairData(ctx context.Context, rec *metapb.DataRecord) (intact bool, err error) {
+	if rec.Placement == nil || rec.Placement.Layout == nil {
 		return true, nil // deleted since it was queued
 	}
-	ref, err := shardmove.RefFromRecord(d)
+	ref, err := shardmove.RefFromRecord(rec)
 	if err != nil {
 		return false, err
 	}
@@ -330,7 +330,7 @@ func (r *Repairer) repairData(ctx context.Context, d *metapb.DataRecord) (intact
 	}
 	missing, to := r.chooseTargets(ref, r.selectShardsToRebuild(ctx, ref, found.bad, len(found.unreachable)))
 	if len(missing) == 0 {
-		if len(found.bad) > 0 && len(found.unreachable) == 0 && len(found.bad) == r.countUnplaceable(d) {
+		if len(found.bad) > 0 && len(found.unreachable) == 0 && len(found.bad) == r.countUnplaceable(rec) {
 			return false, errNoTargetDrive
 		}
 		return len(found.bad) == 0 && len(found.unreachable) == 0, nil
@@ -347,7 +347,7 @@ func (r *Repairer) repairData(ctx context.Context, d *metapb.DataRecord) (intact
 	if found.tooFewToCompare && len(found.unreachable) > 0 {
 		r.recordUnverifiedRebuild(ref.Data, found.unreachable)
 	}
-	if err := r.swapInRebuilt(ctx, ref, missing, to); err != nil {
+	if err := r.swapInRebuiltShards(ctx, ref, missing, to); err != nil {
 		return false, err
 	}
 	if len(found.inconsistent) > 0 {
@@ -360,7 +360,7 @@ func (r *Repairer) repairData(ctx context.Context, d *metapb.DataRecord) (intact
 // chooseTargets selects a drive for each bad shard. It prefers the shard's current drive if that
 // accepts shards, and then a drive that holds no shard of the data. As a last resort it uses the
 // current drive even if it is draining.
-func (r *Repairer) chooseTargets(ref fanout.Ref, bad []int) (missing []int, to []id.Drive) {
+func (r *Repairer) chooseTargets(ref fanout.Ref, bad []int) (missing []int, targets []id.Drive) {
 	if len(bad) == 0 {
 		return nil, nil
 	}
@@ -369,29 +369,29 @@ func (r *Repairer) chooseTargets(ref fanout.Ref, bad []int) (missing []int, to [
 	for _, i := range bad {
 		own := ref.Drives[i]
 		if !own.IsZero() && r.acceptsShards(own) {
-			missing, to = append(missing, i), append(to, own)
+			missing, targets = append(missing, i), append(targets, own)
 			continue
 		}
-		for len(free) > 0 && (free[0].IsZero() || slices.Contains(ref.Drives, free[0]) || slices.Contains(to, free[0]) || !r.acceptsShards(free[0])) {
+		for len(free) > 0 && (free[0].IsZero() || slices.Contains(ref.Drives, free[0]) || slices.Contains(targets, free[0]) || !r.acceptsShards(free[0])) {
 			free = free[1:]
 		}
 		switch {
 		case len(free) > 0:
-			missing, to = append(missing, i), append(to, free[0])
+			missing, targets = append(missing, i), append(targets, free[0])
 		case !own.IsZero() && r.reachable(own) && !r.isLost(own):
-			missing, to = append(missing, i), append(to, own)
+			missing, targets = append(missing, i), append(targets, own)
 		}
 	}
-	return missing, to
+	return missing, targets
 }
 
 // swapInRebuiltShards updates the data record for the shards that were rebuilt on a different
 // drive.
-func (r *Repairer) swapInRebuilt(ctx context.Context, ref fanout.Ref, missing []int, to []id.Drive) error {
+func (r *Repairer) swapInRebuiltShards(ctx context.Context, ref fanout.Ref, missing []int, targets []id.Drive) error {
 	var moves []shardmove.Move
 	for n, i := range missing {
-		if to[n] != ref.Drives[i] {
-			moves = append(moves, shardmove.Move{Index: i, To: to[n]})
+		if targets[n] != ref.Drives[i] {
+			moves = append(moves, shardmove.Move{Index: i, To: targets[n]})
 		}
 	}
 	if len(moves) == 0 {

@@ -217,12 +217,12 @@ func detectQuorumLoss(g *replica.GroupStatus) (LostGroup, bool) {
 
 // confirmationCode derives a code from the cluster ID and each lost group's recovery plan. The
 // operator thus confirms exactly the losses that were shown, and none that occurred later.
-func confirmationCode(l *LossReport) string {
+func confirmationCode(report *LossReport) string {
 	h := sha256.New()
-	for _, g := range l.Lost {
+	for _, g := range report.Lost {
 		fmt.Fprint(h, g.planKey())
 	}
-	return l.Cluster.String() + "-" + hex.EncodeToString(h.Sum(nil)[:codeBytes])
+	return report.Cluster.String() + "-" + hex.EncodeToString(h.Sum(nil)[:codeBytes])
 }
 
 // planKey returns a canonical string for the group's recovery plan.
@@ -322,7 +322,7 @@ func verifyPlanUnchanged(shown, current []LostGroup) ([]LostGroup, error) {
 //
 // A call from an earlier recovery attempt is repeated only once its replica is the leader, because
 // the call then only flushes the decision to disk. Until then, the group counts as pending.
-func (r *Reviver) forceQuorums(ctx context.Context, confirmed []LostGroup, current *LossReport, stored map[uint32]bool) (pending bool, failed error) {
+func (r *Reviver) forceQuorums(ctx context.Context, confirmed []LostGroup, current *LossReport, stored map[uint32]bool) (pending bool, lastErr error) {
 	pending = slices.ContainsFunc(current.forcedCandidates, func(g LostGroup) bool { return !stored[g.Number] })
 	earlier := slices.DeleteFunc(slices.Clone(current.forcedLeaders), func(g LostGroup) bool {
 		return slices.ContainsFunc(confirmed, func(c LostGroup) bool { return c.Number == g.Number })
@@ -336,9 +336,9 @@ func (r *Reviver) forceQuorums(ctx context.Context, confirmed []LostGroup, curre
 		pending = true
 		err := r.cfg.Groups.ForceQuorum(ctx, g.Number, g.From, g.Gone)
 		if stored[g.Number] = err == nil || kind.Is(err, kind.Conflict); !stored[g.Number] {
-			failed = fmt.Errorf("group %d: %w", g.Number, err)
+			lastErr = fmt.Errorf("group %d: %w", g.Number, err)
 			r.cfg.Logger.Warn("cannot force a quorum in a metadata group; retrying", "group", g.Number, "drive", g.From, "error", err)
 		}
 	}
-	return pending, failed
+	return pending, lastErr
 }

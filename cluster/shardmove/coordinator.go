@@ -44,10 +44,10 @@ const (
 
 // QueueRepair adds data IDs to the repair queue of a group, so that their shards are checked and
 // rebuilt if missing.
-func (k Coordinator) QueueRepair(ctx context.Context, group uint32, ids [][]byte) error {
+func (c Coordinator) QueueRepair(ctx context.Context, group uint32, ids [][]byte) error {
 	for page := range slices.Chunk(ids, PageSize) {
-		cmd := &metapb.Command{NowMs: k.Now().UnixMilli(), Op: &metapb.Command_QueueRepair{QueueRepair: &metapb.QueueRepair{DataIds: page, Numbered: true}}}
-		if _, err := k.Metadata.Apply(ctx, group, cmd); err != nil {
+		cmd := &metapb.Command{NowMs: c.Now().UnixMilli(), Op: &metapb.Command_QueueRepair{QueueRepair: &metapb.QueueRepair{DataIds: page, Numbered: true}}}
+		if _, err := c.Metadata.Apply(ctx, group, cmd); err != nil {
 			return err
 		}
 	}
@@ -55,13 +55,13 @@ func (k Coordinator) QueueRepair(ctx context.Context, group uint32, ids [][]byte
 }
 
 // Stat returns the spec of a shard on drive d. It does not block on a hung drive.
-func (k Coordinator) Stat(ctx context.Context, d id.Drive, s node.Shard) (node.Spec, error) {
-	drive, ok := k.Drives.Drive(d)
+func (c Coordinator) Stat(ctx context.Context, d id.Drive, s node.Shard) (node.Spec, error) {
+	drive, ok := c.Drives.Drive(d)
 	if !ok {
 		return node.Spec{}, kind.New(kind.Unavailable, "shardmove: drive %s is unreachable", d)
 	}
 	var have node.Spec
-	err := k.HungCalls.Call(ctx, d, TransferTimeout(0), func(ctx context.Context) (err error) {
+	err := c.HungCalls.Call(ctx, d, TransferTimeout(0), func(ctx context.Context) (err error) {
 		have, err = drive.Stat(ctx, s)
 		return err
 	})
@@ -73,23 +73,23 @@ func (k Coordinator) Stat(ctx context.Context, d id.Drive, s node.Shard) (node.S
 
 // Delete deletes shards that were unreferenced on their drives when the group was queried at
 // queriedAt.
-func (k Coordinator) Delete(ctx context.Context, group uint32, queriedAt time.Time, shards map[id.Drive][]node.Shard) error {
-	if k.Now().Sub(queriedAt) > maxResponseAge {
+func (c Coordinator) Delete(ctx context.Context, group uint32, queriedAt time.Time, shards map[id.Drive][]node.Shard) error {
+	if c.Now().Sub(queriedAt) > maxResponseAge {
 		return kind.New(kind.Timeout, "shardmove: response from group %d is too old to delete shards safely", group)
 	}
-	err := k.HungCalls.DeleteShards(ctx, k.Drives, shards)
+	err := c.HungCalls.DeleteShards(ctx, c.Drives, shards)
 	for on, deleted := range shards {
-		err = errors.Join(err, k.recheckDeleted(ctx, group, on, deleted))
+		err = errors.Join(err, c.recheckDeleted(ctx, group, on, deleted))
 	}
 	return err
 }
 
 // recheckDeleted queues a repair for each deleted shard that its record now places on the drive
 // from which it was deleted.
-func (k Coordinator) recheckDeleted(ctx context.Context, group uint32, drive id.Drive, deleted []node.Shard) error {
+func (c Coordinator) recheckDeleted(ctx context.Context, group uint32, drive id.Drive, deleted []node.Shard) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recheckTimeout) // must run even during shutdown
 	defer cancel()
-	records, err := LookupRecords(ctx, k.Metadata, group, deleted)
+	records, err := LookupRecords(ctx, c.Metadata, group, deleted)
 	if err != nil {
 		return err
 	}
@@ -100,14 +100,14 @@ func (k Coordinator) recheckDeleted(ctx context.Context, group uint32, drive id.
 		}
 	}
 	if len(missing) > 0 {
-		k.Logger.Warn("shards were moved back to a drive during their deletion; rebuilding them", "group", group, "drive", drive, "shards", len(missing))
+		c.Logger.Warn("shards were moved back to a drive during their deletion; rebuilding them", "group", group, "drive", drive, "shards", len(missing))
 	}
-	return k.QueueRepair(ctx, group, missing)
+	return c.QueueRepair(ctx, group, missing)
 }
 
 // References reports whether the data record rec places shard s on the given drive.
-func References(d *metapb.DataRecord, s node.Shard, drive id.Drive) bool {
-	p := d.GetPlacement()
+func References(rec *metapb.DataRecord, s node.Shard, drive id.Drive) bool {
+	p := rec.GetPlacement()
 	return p.GetLayout() != nil && int(s.Index) < len(p.Drives) && string(p.Drives[s.Index]) == string(drive[:])
 }
 
@@ -117,33 +117,33 @@ func References(d *metapb.DataRecord, s node.Shard, drive id.Drive) bool {
 // them.
 //
 // If swapped is true, the record was definitely updated, even if err is not nil.
-func (k Coordinator) SwapIn(ctx context.Context, ref fanout.Ref, moves []Move) (swapped bool, err error) {
+func (c Coordinator) SwapIn(ctx context.Context, ref fanout.Ref, moves []Move) (swapped bool, err error) {
 	created := map[id.Drive][]node.Shard{}
 	for _, mv := range moves {
 		created[mv.To] = []node.Shard{{Data: ref.Data, Index: uint8(mv.Index)}}
 	}
-	switch err = Swap(ctx, k.Metadata, k.Now().UnixMilli(), ref, moves); {
+	switch err = Swap(ctx, c.Metadata, c.Now().UnixMilli(), ref, moves); {
 	case err == nil:
-		return true, k.recheckSwapped(ctx, ref.Data, created)
+		return true, c.recheckSwapped(ctx, ref.Data, created)
 	case kind.Is(err, kind.NotFound):
-		return false, errors.Join(err, k.HungCalls.DeleteShards(ctx, k.Drives, created))
+		return false, errors.Join(err, c.HungCalls.DeleteShards(ctx, c.Drives, created))
 	case !kind.Is(err, kind.Conflict): // the swap may have been applied
-		err = errors.Join(err, k.recheckSwapped(ctx, ref.Data, created))
+		err = errors.Join(err, c.recheckSwapped(ctx, ref.Data, created))
 	}
 	return false, fmt.Errorf("shardmove: swap shards of %s: %w", ref.Data, err)
 }
 
 // recheckSwapped checks that the shards just swapped in, one per drive, exist on the reachable
 // drives. It queues the data for repair if a check fails.
-func (k Coordinator) recheckSwapped(ctx context.Context, data id.Data, created map[id.Drive][]node.Shard) error {
+func (c Coordinator) recheckSwapped(ctx context.Context, data id.Data, created map[id.Drive][]node.Shard) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recheckTimeout)
 	defer cancel()
 	for on, shards := range created {
-		if _, ok := k.Drives.Drive(on); !ok {
+		if _, ok := c.Drives.Drive(on); !ok {
 			continue
 		}
-		if _, err := k.Stat(ctx, on, shards[0]); err != nil {
-			return k.QueueRepair(ctx, data.Group(), [][]byte{data[:]})
+		if _, err := c.Stat(ctx, on, shards[0]); err != nil {
+			return c.QueueRepair(ctx, data.Group(), [][]byte{data[:]})
 		}
 	}
 	return nil

@@ -66,38 +66,38 @@ func NewDriveSet(v *cluster.View) *DriveSet {
 }
 
 // Disposition returns the disposition of drive d.
-func (f *DriveSet) Disposition(d id.Drive) Disposition { return f.drives[d].disposition }
+func (s *DriveSet) Disposition(d id.Drive) Disposition { return s.drives[d].disposition }
 
 // Drive returns the View's entry for d, or nil if there is none.
-func (f *DriveSet) Drive(d id.Drive) *cluster.DriveView { return f.drives[d].drive }
+func (s *DriveSet) Drive(d id.Drive) *cluster.DriveView { return s.drives[d].drive }
 
 // Alive reports whether d is reachable and in service.
-func (f *DriveSet) Alive(d id.Drive) bool {
-	v := f.drives[d].drive
+func (s *DriveSet) Alive(d id.Drive) bool {
+	v := s.drives[d].drive
 	return v != nil && v.Alive && !v.Status.Out
 }
 
 // AcceptsShards reports whether d can receive new shards and replicas. The drive must be staying,
 // healthy and not full.
-func (f *DriveSet) AcceptsShards(d id.Drive) bool {
-	return f.drives[d].state == cluster.DriveActive
+func (s *DriveSet) AcceptsShards(d id.Drive) bool {
+	return s.drives[d].state == cluster.DriveActive
 }
 
 // CanRebuild reports whether enough other drives accept shards to rebuild the contents of d.
-func (f *DriveSet) CanRebuild(d id.Drive) bool {
+func (s *DriveSet) CanRebuild(d id.Drive) bool {
 	others := 0
-	for other := range f.drives {
-		if other != d && f.AcceptsShards(other) {
+	for other := range s.drives {
+		if other != d && s.AcceptsShards(other) {
 			others++
 		}
 	}
-	return others >= f.View.Scheme.Shards()
+	return others >= s.View.Scheme.Shards()
 }
 
 // Candidates returns all placement candidates. A candidate is marked healthy if eligible returns
 // true for it.
-func (f *DriveSet) Candidates(eligible func(id.Drive) bool) []placement.Candidate {
-	all := f.View.Candidates()
+func (s *DriveSet) Candidates(eligible func(id.Drive) bool) []placement.Candidate {
+	all := s.View.Candidates()
 	for i := range all {
 		all[i].Healthy = eligible(all[i].ID)
 	}
@@ -111,27 +111,27 @@ type DriveSetCache struct {
 }
 
 // Current returns the DriveSet of the latest View.
-func (e *DriveSetCache) Current() *DriveSet {
-	v := e.Layout.View()
-	if f := e.latest.Load(); f != nil && f.View == v {
+func (c *DriveSetCache) Current() *DriveSet {
+	v := c.Layout.View()
+	if f := c.latest.Load(); f != nil && f.View == v {
 		return f
 	}
 	f := NewDriveSet(v)
-	e.latest.Store(f)
+	c.latest.Store(f)
 	return f
 }
 
 // SetDriveState changes the state of drive d. It returns kind.Conflict unless the current state is
 // one of oldStates. If removed is true, an operator requested the removal, and the drive does not
 // rejoin automatically.
-func SetDriveState(ctx context.Context, m Metadata, nowMs int64, d id.Drive, removed bool, to metapb.Drive_State, from ...metapb.Drive_State) error {
-	for _, old := range from {
-		if err := cluster.CheckDriveTransition(old, to); err != nil {
+func SetDriveState(ctx context.Context, m Metadata, nowMs int64, d id.Drive, removed bool, newState metapb.Drive_State, oldStates ...metapb.Drive_State) error {
+	for _, old := range oldStates {
+		if err := cluster.CheckDriveTransition(old, newState); err != nil {
 			return err
 		}
 	}
 	cmd := &metapb.Command{NowMs: nowMs, Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{
-		Drive: &metapb.Drive{Id: d[:], State: to, Removed: removed}, StateOnly: true, IfState: from}}}
+		Drive: &metapb.Drive{Id: d[:], State: newState, Removed: removed}, StateOnly: true, IfState: oldStates}}}
 	_, err := m.Apply(ctx, meta.SystemGroup, cmd)
 	return err
 }
@@ -142,14 +142,14 @@ func SetDriveState(ctx context.Context, m Metadata, nowMs int64, d id.Drive, rem
 //
 // It returns kind.Conflict if the layout has changed since layoutVersion, because the operator may
 // have canceled the removal or another drive may have been lost.
-func CompleteRemoval(ctx context.Context, m Metadata, nowMs int64, d id.Drive, to metapb.Drive_State, version uint64) (uint64, error) {
+func CompleteRemoval(ctx context.Context, m Metadata, nowMs int64, d id.Drive, newState metapb.Drive_State, layoutVersion uint64) (uint64, error) {
 	done, err := m.Apply(ctx, meta.SystemGroup, &metapb.Command{NowMs: nowMs, Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{
-		Drive: &metapb.Drive{Id: d[:], State: to, Removed: true}, StateOnly: true, IfVersion: version}}})
+		Drive: &metapb.Drive{Id: d[:], State: newState, Removed: true}, StateOnly: true, IfVersion: layoutVersion}}})
 	return done.GetLayoutVersion(), err
 }
 
 // Removed reports whether an operator has requested the removal of d.
-func (f *DriveSet) Removed(d id.Drive) bool {
-	v := f.drives[d].drive
+func (s *DriveSet) Removed(d id.Drive) bool {
+	v := s.drives[d].drive
 	return v != nil && v.Removed
 }

@@ -51,12 +51,12 @@ func (h *HungCalls) IsHung(d id.Drive) bool {
 // Do calls fn and waits until it returns, or until shortly after ctx is done. In the latter case fn
 // keeps running in the background, and the caller must not access any memory that fn writes. The
 // drives returned by blockedOn count as hung until fn returns.
-func (h *HungCalls) Do(ctx context.Context, blockedOn func() []id.Drive, work func(context.Context) error) error {
+func (h *HungCalls) Do(ctx context.Context, blockedOn func() []id.Drive, fn func(context.Context) error) error {
 	var err error // owned by the goroutine until done is closed
 	done := make(chan struct{})
 	h.tasks.Go(func() {
 		defer close(done)
-		err = work(ctx)
+		err = fn(ctx)
 	})
 	select {
 	case <-done:
@@ -77,14 +77,14 @@ func (h *HungCalls) Do(ctx context.Context, blockedOn func() []id.Drive, work fu
 	return kind.Wrap(kind.Timeout, ctx.Err(), "shardmove: operation is blocked on drives %s", drives)
 }
 
-func (h *HungCalls) addHung(drives []id.Drive, n int) {
+func (h *HungCalls) addHung(drives []id.Drive, delta int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.byDrive == nil {
 		h.byDrive = map[id.Drive]int{}
 	}
 	for _, d := range drives {
-		if h.byDrive[d] += n; h.byDrive[d] == 0 {
+		if h.byDrive[d] += delta; h.byDrive[d] == 0 {
 			delete(h.byDrive, d)
 		}
 	}
@@ -92,13 +92,13 @@ func (h *HungCalls) addHung(drives []id.Drive, n int) {
 
 // Call is like Do for an operation on a single drive, with a timeout. It fails immediately if the
 // drive is hung.
-func (h *HungCalls) Call(ctx context.Context, d id.Drive, timeout time.Duration, work func(context.Context) error) error {
+func (h *HungCalls) Call(ctx context.Context, d id.Drive, timeout time.Duration, fn func(context.Context) error) error {
 	if h.IsHung(d) {
 		return kind.New(kind.Unavailable, "shardmove: drive %s is still blocked on an earlier operation", d)
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return h.Do(ctx, FixedDrives(d), work)
+	return h.Do(ctx, FixedDrives(d), fn)
 }
 
 // Wait blocks until all operations have returned, including abandoned ones.

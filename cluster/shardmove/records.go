@@ -120,12 +120,12 @@ func LookupRecords(ctx context.Context, m Metadata, group uint32, shards []node.
 }
 
 // RefFromRecord returns the fanout.Ref described by a data record.
-func RefFromRecord(d *metapb.DataRecord) (fanout.Ref, error) {
-	data, err := id.FromBytes[id.Data](d.DataId)
+func RefFromRecord(rec *metapb.DataRecord) (fanout.Ref, error) {
+	data, err := id.FromBytes[id.Data](rec.DataId)
 	if err != nil {
 		return fanout.Ref{}, kind.Wrap(kind.Corrupt, err, "invalid data record")
 	}
-	return fanout.NewRef(data, d.Placement)
+	return fanout.NewRef(data, rec.Placement)
 }
 
 // GroupReferencesDrive reports whether any record in the group references drive d.

@@ -21,16 +21,16 @@ type queryCounter struct {
 	n         int
 }
 
-func (m *queryCounter) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
-	m.n++
+func (c *queryCounter) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
+	c.n++
 	if s := q.GetScanData(); s.GetLook() == 0 || s.Look > maxRecordsExamined {
 		return nil, fmt.Errorf("invalid limit on examined records: %d", s.GetLook())
 	}
-	if m.oldLeader {
+	if c.oldLeader {
 		q = proto.CloneOf(q)
 		q.GetScanData().Look = 0
 	}
-	return m.Metadata.Query(ctx, group, q)
+	return c.Metadata.Query(ctx, group, q)
 }
 
 // A drive must count as empty only after all records have been examined, even if that takes several

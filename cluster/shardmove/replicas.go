@@ -45,7 +45,7 @@ func LedGroups(groups Groups, first, last uint32) (led []uint32) {
 
 // MoveReplica moves a replica, and cancels the move if its target stays unhealthy for
 // unhealthyTargetTimeout.
-func MoveReplica(ctx context.Context, groups Mover, group uint32, from, to id.Drive, targetHealthy func() bool) error {
+func MoveReplica(ctx context.Context, mover Mover, group uint32, from, to id.Drive, targetHealthy func() bool) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
@@ -56,7 +56,7 @@ func MoveReplica(ctx context.Context, groups Mover, group uint32, from, to id.Dr
 		}
 		cancel()
 	}()
-	return groups.MoveReplica(ctx, group, from, to)
+	return mover.MoveReplica(ctx, group, from, to)
 }
 
 // MembersByGroup returns the drives of each group's members, as reported by the group's leader.
@@ -72,8 +72,8 @@ func MembersByGroup(groups []replica.GroupStatus) map[uint32][]id.Drive {
 
 // HasReplica reports whether any group has a member on drive d. It returns an error if it
 // encounters a group whose members are unknown, because that group might have one.
-func HasReplica(members map[uint32][]id.Drive, groups uint32, d id.Drive) (bool, error) {
-	for g := range groups + 1 {
+func HasReplica(members map[uint32][]id.Drive, numGroups uint32, d id.Drive) (bool, error) {
+	for g := range numGroups + 1 {
 		if len(members[g]) == 0 {
 			return false, kind.New(kind.Unavailable, "members of group %d are unknown", g)
 		}
@@ -108,17 +108,17 @@ func Learner(g *replica.GroupStatus) (d id.Drive, ok bool) {
 // drives that placement selects for the group, it picks the one that shares the fewest zones and
 // nodes with the other members. If all selected drives are already members, it tries again with a
 // higher replication factor.
-func ReplicaTarget(candidates []placement.Candidate, group uint32, members []id.Drive, from id.Drive) (best id.Drive, ok bool) {
+func ReplicaTarget(candidates []placement.Candidate, group uint32, members []id.Drive, oldDrive id.Drive) (best id.Drive, ok bool) {
 	var others []id.Drive
 	for _, c := range candidates {
-		if c.ID != from && slices.Contains(members, c.ID) {
+		if c.ID != oldDrive && slices.Contains(members, c.ID) {
 			others = append(others, c.ID)
 		}
 	}
 	crowding := CrowdingScorer(candidates)
 	for factor := max(1, len(members)); factor <= len(candidates) && !ok; factor++ {
 		for _, d := range placement.Replicas(candidates, group, factor) {
-			if d == from || slices.Contains(members, d) {
+			if d == oldDrive || slices.Contains(members, d) {
 				continue
 			}
 			if !ok || crowding(append(others, d)) < crowding(append(others, best)) {

@@ -144,9 +144,9 @@ func parseAuditEntry(line json.RawMessage) *audit.Entry {
 
 // printAuditEntries prints the search results as a table. For multi-object requests, it shows only
 // the objects whose keys start with keyPrefix.
-func (s *session) printAuditEntries(found *operations.AuditPage, key string) error {
+func (s *session) printAuditEntries(page *operations.AuditPage, keyPrefix string) error {
 	t := newTable("TIME", "ACCOUNT", "USER", "OPERATION", "OBJECT", "VERSION", ">STATUS", "FROM", "NODE")
-	for _, line := range found.Lines {
+	for _, line := range page.Lines {
 		e := parseAuditEntry(line)
 		status := strconv.Itoa(e.API.StatusCode)
 		if e.API.StatusCode == 0 {
@@ -157,7 +157,7 @@ func (s *session) printAuditEntries(found *operations.AuditPage, key string) err
 			objects = []audit.Object{{Name: e.API.Object, VersionID: e.API.VersionID, DeleteMarker: e.API.DeleteMarker, Removed: e.API.Removed, Error: e.Error}}
 		}
 		for _, o := range objects {
-			if len(e.API.Objects) > 0 && !strings.HasPrefix(o.Name, key) {
+			if len(e.API.Objects) > 0 && !strings.HasPrefix(o.Name, keyPrefix) {
 				continue
 			}
 			name, version := e.API.Bucket, o.VersionID
@@ -178,26 +178,26 @@ func (s *session) printAuditEntries(found *operations.AuditPage, key string) err
 			t.addRow(e.Time.Local().Format(time.DateTime), cmp.Or(e.Account, "-"), e.Caller(), e.API.Name, printable(name), version, strings.TrimSpace(status+" "+o.Error), e.RemoteHost, e.Node)
 		}
 	}
-	if len(found.Lines) > 0 {
+	if len(page.Lines) > 0 {
 		if err := t.write(s.out); err != nil {
 			return err
 		}
 	}
 	var notes []string
 	switch {
-	case found.More:
+	case page.More:
 		notes = append(notes, "There are older entries. Use --limit or --until to see them.")
-	case len(found.Lines) == 0:
+	case len(page.Lines) == 0:
 		notes = append(notes, "No matching entries found.")
 	}
-	if !found.Complete.IsZero() {
-		notes = append(notes, "The logs go back to "+found.Complete.Local().Format(time.DateTime)+".")
+	if !page.Complete.IsZero() {
+		notes = append(notes, "The logs go back to "+page.Complete.Local().Format(time.DateTime)+".")
 	}
-	if since := found.ChangesComplete; !since.IsZero() && since.Before(found.Complete) {
+	if since := page.ChangesComplete; !since.IsZero() && since.Before(page.Complete) {
 		notes = append(notes, "Entries for changes go back to "+since.Local().Format(time.DateTime)+".")
 	}
-	if len(found.Missing) > 0 {
-		notes = append(notes, "Nodes not searched because they are unreachable or have no audit log (--audit-log): "+strings.Join(found.Missing, ", "))
+	if len(page.Missing) > 0 {
+		notes = append(notes, "Nodes not searched because they are unreachable or have no audit log (--audit-log): "+strings.Join(page.Missing, ", "))
 	}
 	_, err := fmt.Fprintln(s.out, strings.Join(notes, "\n"))
 	return err

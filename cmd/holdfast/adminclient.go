@@ -114,8 +114,8 @@ func parseEndpoint(text string) (*url.URL, error) {
 }
 
 // status fetches the cluster status.
-func (c *adminClient) status(ctx context.Context) (s operations.Status, err error) {
-	return s, c.get(ctx, "status", nil, &s)
+func (c *adminClient) status(ctx context.Context) (status operations.Status, err error) {
+	return status, c.get(ctx, "status", nil, &status)
 }
 
 // get sends a GET request to the admin API and decodes the JSON response into result.
@@ -142,11 +142,11 @@ func (c *adminClient) call(ctx context.Context, timeout time.Duration, method, p
 
 // tryEndpoints calls fn with each endpoint in turn, starting with the one that responded last,
 // until a call succeeds or fails with a permanent API error.
-func (c *adminClient) tryEndpoints(ctx context.Context, try func(endpoint *url.URL) error) error {
+func (c *adminClient) tryEndpoints(ctx context.Context, fn func(endpoint *url.URL) error) error {
 	var bestErr error
 	for n := range c.endpoints {
 		index := (c.current + n) % len(c.endpoints)
-		err := try(c.endpoints[index])
+		err := fn(c.endpoints[index])
 		var apiErr *apiError
 		if err == nil || errors.As(err, &apiErr) && apiErr.isPermanent() {
 			c.current = index

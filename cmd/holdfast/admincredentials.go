@@ -74,9 +74,9 @@ func (f *adminFlags) loadCredentials() (sigv4.Credentials, error) {
 }
 
 // fileContains reports whether the file at path is readable and contains substr.
-func fileContains(path, word string) bool {
+func fileContains(path, substr string) bool {
 	b, err := os.ReadFile(path)
-	return err == nil && strings.Contains(string(b), word)
+	return err == nil && strings.Contains(string(b), substr)
 }
 
 func fileExists(path string) bool {

@@ -223,8 +223,8 @@ func (s *session) changeLayout(ctx context.Context, path string, args url.Values
 }
 
 // waitForDrain shows the progress of a drive or node drain until it finishes.
-func (s *session) waitForDrain(ctx context.Context, c *operations.Change) error {
-	d := &drainTracker{kind: c.What, id: c.ID}
+func (s *session) waitForDrain(ctx context.Context, change *operations.Change) error {
+	d := &drainTracker{kind: change.What, id: change.ID}
 	line := &progressLine{s: s}
 	defer line.finish()
 	return s.waitUntil(ctx, func(st *operations.Status) (bool, error) {
@@ -269,7 +269,7 @@ type drainProgress struct {
 
 // update records the drain's progress from st. It returns a progress message and reports whether
 // the drain has ended.
-func (d *drainTracker) update(st *operations.Status) (text string, done bool, err error) {
+func (d *drainTracker) update(st *operations.Status) (message string, done bool, err error) {
 	current := drainProgress{What: d.kind, ID: d.id, Counted: true}
 	defer func() { d.latest = current }()
 	left, staying, gone := 0, 0, 0

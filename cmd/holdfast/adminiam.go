@@ -24,7 +24,7 @@ type iamFields map[string]string
 
 // callIAM calls an IAM action and follows pagination markers. It returns the list members from all
 // pages and the remaining fields of the last response.
-func (c *adminClient) callIAM(ctx context.Context, action string, args url.Values) (members []iamFields, rest iamFields, err error) {
+func (c *adminClient) callIAM(ctx context.Context, action string, args url.Values) (members []iamFields, fields iamFields, err error) {
 	ctx, cancel := context.WithTimeout(ctx, postTimeout)
 	defer cancel()
 	form := url.Values{"Action": {action}, "Version": {"2010-05-08"}}
@@ -32,20 +32,20 @@ func (c *adminClient) callIAM(ctx context.Context, action string, args url.Value
 	for {
 		var page []iamFields
 		if err := c.tryEndpoints(ctx, func(endpoint *url.URL) (err error) {
-			page, rest, err = c.callIAMEndpoint(ctx, endpoint, form.Encode())
+			page, fields, err = c.callIAMEndpoint(ctx, endpoint, form.Encode())
 			return err
 		}); err != nil {
 			return nil, nil, err
 		}
 		members = append(members, page...)
-		if rest["IsTruncated"] != "true" || rest["Marker"] == "" {
-			return members, rest, nil
+		if fields["IsTruncated"] != "true" || fields["Marker"] == "" {
+			return members, fields, nil
 		}
-		form.Set("Marker", rest["Marker"])
+		form.Set("Marker", fields["Marker"])
 	}
 }
 
-func (c *adminClient) callIAMEndpoint(ctx context.Context, endpoint *url.URL, body string) (members []iamFields, rest iamFields, err error) {
+func (c *adminClient) callIAMEndpoint(ctx context.Context, endpoint *url.URL, body string) (members []iamFields, fields iamFields, err error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint.String()+"/", strings.NewReader(body))
 	if err != nil {
 		return nil, nil, err
@@ -57,26 +57,26 @@ func (c *adminClient) callIAMEndpoint(ctx context.Context, endpoint *url.URL, bo
 	if err != nil {
 		return nil, nil, err
 	}
-	if members, rest, err = parseIAMResponse(text); err != nil {
+	if members, fields, err = parseIAMResponse(text); err != nil {
 		return nil, nil, fmt.Errorf("%s sent an invalid response; check that it is the S3 address of a Holdfast node: %w", endpoint, err)
 	}
 	if status >= 300 {
-		return nil, nil, &apiError{Status: status, Code: rest["Code"], Message: rest["Message"]}
+		return nil, nil, &apiError{Status: status, Code: fields["Code"], Message: fields["Message"]}
 	}
-	return members, rest, nil
+	return members, fields, nil
 }
 
 // parseIAMResponse flattens an IAM XML response. It returns the fields of each outermost <member>
 // element, and the fields outside any member.
-func parseIAMResponse(body []byte) (members []iamFields, rest iamFields, err error) {
+func parseIAMResponse(body []byte) (members []iamFields, fields iamFields, err error) {
 	d := xml.NewDecoder(bytes.NewReader(body))
-	rest = iamFields{}
-	into, depth, member := rest, 0, 0
+	fields = iamFields{}
+	into, depth, member := fields, 0, 0
 	var value strings.Builder
 	for {
 		token, err := d.Token()
 		if errors.Is(err, io.EOF) && depth == 0 {
-			return members, rest, nil
+			return members, fields, nil
 		}
 		if err != nil {
 			return nil, nil, err
@@ -97,7 +97,7 @@ func parseIAMResponse(body []byte) (members []iamFields, rest iamFields, err err
 			}
 			value.Reset()
 			if depth == member {
-				member, into = 0, rest
+				member, into = 0, fields
 			}
 			depth--
 		}

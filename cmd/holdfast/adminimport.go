@@ -98,14 +98,14 @@ cluster, use the environment variables HOLDFAST_CREDENTIALS_FILE, HOLDFAST_CA an
 	return cmd
 }
 
-func loadSourceKeys(credentials, ca string) (k admin.SourceKeys, err error) {
-	if k.AccessKey, k.SecretKey, err = secret.LoadKeys(credentials); err != nil || ca == "" {
-		return k, err
+func loadSourceKeys(credentialsFile, caFile string) (keys admin.SourceKeys, err error) {
+	if keys.AccessKey, keys.SecretKey, err = secret.LoadKeys(credentialsFile); err != nil || caFile == "" {
+		return keys, err
 	}
-	if k.CA, err = pki.ReadCertificates(ca); err != nil {
-		return k, fmt.Errorf("--ca: %w", err)
+	if keys.CA, err = pki.ReadCertificates(caFile); err != nil {
+		return keys, fmt.Errorf("--ca: %w", err)
 	}
-	return k, nil
+	return keys, nil
 }
 
 func (f *adminFlags) newImportSourceListCmd() *cobra.Command {
@@ -226,17 +226,17 @@ administrative permissions.`,
 
 // formatImportedCounts summarizes the number of imported IAM entities. Accounts, roles and identity
 // providers are omitted if there are none, because only Holdfast sources have them.
-func formatImportedCounts(u *importer.ImportedUsers) string {
+func formatImportedCounts(imported *importer.ImportedUsers) string {
 	var more []string
 	for _, m := range []struct {
 		n    int
 		what string
-	}{{u.Accounts, "account"}, {u.Roles, "role"}, {u.Providers, "identity provider"}} {
+	}{{imported.Accounts, "account"}, {imported.Roles, "role"}, {imported.Providers, "identity provider"}} {
 		if m.n > 0 {
 			more = append(more, pluralize(m.n, m.what)+", ")
 		}
 	}
-	return strings.Join(more, "") + fmt.Sprintf("%s, %s, %s and %s", pluralize(u.Users, "user"), pluralize(u.Groups, "group"), formatPolicyCount(u.Policies), pluralize(u.AccessKeys, "access key"))
+	return strings.Join(more, "") + fmt.Sprintf("%s, %s, %s and %s", pluralize(imported.Users, "user"), pluralize(imported.Groups, "group"), formatPolicyCount(imported.Policies), pluralize(imported.AccessKeys, "access key"))
 }
 
 func formatPolicyCount(n int) string {

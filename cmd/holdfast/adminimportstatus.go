@@ -55,17 +55,17 @@ the client has that key, so each version is copied when a client reads it.`,
 	return cmd
 }
 
-func (s *session) fetchImports(ctx context.Context, source string) (all []importer.Status, err error) {
+func (s *session) fetchImports(ctx context.Context, source string) (imports []importer.Status, err error) {
 	q := url.Values{}
 	if source != "" {
 		q.Set("source", source)
 	}
-	return all, s.client.get(ctx, "imports", q, &all)
+	return imports, s.client.get(ctx, "imports", q, &imports)
 }
 
 // watchImport prints the status of the imports periodically, until isDone returns true for all of
 // them or ctx is canceled.
-func (s *session) watchImport(ctx context.Context, source string, done func(*importer.Status) bool) error {
+func (s *session) watchImport(ctx context.Context, source string, isDone func(*importer.Status) bool) error {
 	estimators := map[string]*rateEstimator{}
 	for {
 		all, err := s.fetchImports(ctx, source)
@@ -89,7 +89,7 @@ func (s *session) watchImport(ctx context.Context, source string, done func(*imp
 			if !s.json && err == nil {
 				err = printImport(s.out, st, estimators[st.Source])
 			}
-			ended = ended && done(st)
+			ended = ended && isDone(st)
 		}
 		if err != nil || ended {
 			return err
@@ -102,7 +102,7 @@ func (s *session) watchImport(ctx context.Context, source string, done func(*imp
 
 // printImport prints the status of one import. The estimator tracks the transfer rate across calls.
 // It is nil if the status is printed only once.
-func printImport(w io.Writer, st *importer.Status, p *rateEstimator) error {
+func printImport(w io.Writer, st *importer.Status, estimator *rateEstimator) error {
 	state := st.State
 	switch st.State {
 	case importer.Switched:
@@ -113,12 +113,12 @@ func printImport(w io.Writer, st *importer.Status, p *rateEstimator) error {
 	var bytes, left int64
 	known := true
 	t := newTable("BUCKET", ">PASS", ">VERSIONS", ">SIZE", ">DONE", ">FAILED", ">AT SOURCE", ">SSE-C", "WAITING FOR")
-	for i := range st.Moved {
-		m := &st.Moved[i]
+	for i := range st.BucketStates {
+		m := &st.BucketStates[i]
 		done := "-"
 		if m.Total != nil && m.Total.Complete && m.Total.Versions > 0 {
-			seen := m.Now.Seen
-			if m.Last != nil && m.Now.Ended.IsZero() && m.Now.Number > 1 {
+			seen := m.Current.Seen
+			if m.Last != nil && m.Current.Ended.IsZero() && m.Current.Number > 1 {
 				seen = m.Total.Versions // the first pass copied almost everything
 			}
 			done = fmt.Sprintf("%d %%", min(99, 100*seen/m.Total.Versions))
@@ -128,20 +128,20 @@ func printImport(w io.Writer, st *importer.Status, p *rateEstimator) error {
 		} else if m.Last == nil {
 			known = false
 		}
-		if m.Last != nil && m.Last.Failed == 0 && m.Waiting == "" { // a complete pass found nothing missing
+		if m.Last != nil && m.Last.Failed == 0 && m.WaitReason == "" { // a complete pass found nothing missing
 			done = "100 %"
 		}
 		bytes += m.Bytes
-		customer, atSource := m.Now.Customer, "-"
-		if m.Left != nil {
-			customer, atSource = m.Left.Customer, formatCount(m.Left.Versions)
-			left += m.Left.Bytes
+		customer, atSource := m.Current.Customer, "-"
+		if m.Remaining != nil {
+			customer, atSource = m.Remaining.Customer, formatCount(m.Remaining.Versions)
+			left += m.Remaining.Bytes
 		}
-		t.addRow(m.Bucket, fmt.Sprint(m.Now.Number), formatCount(m.Versions), formatBytes(m.Bytes), done, formatCount(m.Now.Failed), atSource, formatCount(customer), orDash(m.Waiting))
+		t.addRow(m.Bucket, fmt.Sprint(m.Current.Number), formatCount(m.Versions), formatBytes(m.Bytes), done, formatCount(m.Current.Failed), atSource, formatCount(customer), orDash(m.WaitReason))
 	}
 	fmt.Fprintf(w, "%s: %s, %s copied", st.Source, state, formatBytes(bytes))
-	if p != nil {
-		if rate, ok := p.observe(time.Now(), -bytes); ok {
+	if estimator != nil {
+		if rate, ok := estimator.observe(time.Now(), -bytes); ok {
 			fmt.Fprintf(w, ", %s", formatRate(int64(rate)))
 			if known && left > 0 {
 				fmt.Fprintf(w, ", %s left", formatDuration(estimateTimeLeft(left, rate)))
@@ -152,15 +152,15 @@ func printImport(w io.Writer, st *importer.Status, p *rateEstimator) error {
 	if err := t.write(w); err != nil {
 		return err
 	}
-	for i := range st.Moved {
-		m := &st.Moved[i]
+	for i := range st.BucketStates {
+		m := &st.BucketStates[i]
 		printSettingNotes(w, m.Bucket, m.Settings, m.Notes)
-		for _, text := range m.Differs {
+		for _, text := range m.DifferingSettings {
 			fmt.Fprintf(w, "\n%s: setting differs from the source: %s\n", m.Bucket, printable(text))
 		}
-		failures := m.Now.Failures
-		if m.Left != nil {
-			failures = m.Left.Failures
+		failures := m.Current.Failures
+		if m.Remaining != nil {
+			failures = m.Remaining.Failures
 		}
 		for _, x := range failures {
 			fmt.Fprintf(w, "\n%s/%s: %s\n", m.Bucket, printable(x.Key), printable(x.Reason))

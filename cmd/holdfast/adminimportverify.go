@@ -34,8 +34,10 @@ created after the import started.`,
 			var last *importer.Status
 			err := s.watchImport(ctx, args[0], func(st *importer.Status) bool {
 				last = st
-				compared := func(m importer.BucketState) bool { return m.Verified != nil && !m.Verified.Began.Before(j.Verify) }
-				return len(st.Moved) == len(st.Buckets) && !slices.ContainsFunc(st.Moved, func(m importer.BucketState) bool { return !compared(m) })
+				compared := func(m importer.BucketState) bool {
+					return m.Verified != nil && !m.Verified.Began.Before(j.VerifyRequestedAt)
+				}
+				return len(st.BucketStates) == len(st.Buckets) && !slices.ContainsFunc(st.BucketStates, func(m importer.BucketState) bool { return !compared(m) })
 			})
 			if err != nil || last == nil || s.json || ctx.Err() != nil {
 				return err
@@ -50,30 +52,30 @@ created after the import started.`,
 // that the operator has to take.
 type settingDiffCounts struct{ lost, targets, quotas, extra int }
 
-func (o *settingDiffCounts) add(differences []string) {
+func (c *settingDiffCounts) add(differences []string) {
 	for _, d := range differences {
 		switch {
 		case importer.IsLocalOnly(d):
-			o.extra++
+			c.extra++
 		case importer.IsTargetDifference(d):
-			o.targets++
+			c.targets++
 		case importer.IsQuotaDifference(d):
-			o.quotas++
+			c.quotas++
 		default:
-			o.lost++
+			c.lost++
 		}
 	}
 }
 
-func (o *settingDiffCounts) summary() (text string) {
+func (c *settingDiffCounts) summary() (text string) {
 	for _, x := range []struct {
 		n    int
 		what string
 	}{
-		{o.lost, "Bucket settings that differ from the source: %d (listed above).\n"},
-		{o.targets, "Notification and replication rules that differ from the source: %d (listed above). If you need them, add their targets and apply the rules again.\n"},
-		{o.quotas, "Quotas that differ from the source or cannot be read there: %d (listed above). Set them with \"holdfast admin bucket quota\".\n"},
-		{o.extra, "Bucket settings that exist only in this cluster: %d (listed above). Delete them if you do not need them.\n"},
+		{c.lost, "Bucket settings that differ from the source: %d (listed above).\n"},
+		{c.targets, "Notification and replication rules that differ from the source: %d (listed above). If you need them, add their targets and apply the rules again.\n"},
+		{c.quotas, "Quotas that differ from the source or cannot be read there: %d (listed above). Set them with \"holdfast admin bucket quota\".\n"},
+		{c.extra, "Bucket settings that exist only in this cluster: %d (listed above). Delete them if you do not need them.\n"},
 	} {
 		if x.n > 0 {
 			text += fmt.Sprintf(x.what, x.n)
@@ -87,20 +89,20 @@ func formatVerifyResult(st *importer.Status) string {
 	var all importer.Pass
 	var settings settingDiffCounts
 	atSource := int64(0)
-	for i := range st.Moved {
-		m, p := &st.Moved[i], st.Moved[i].Verified
-		settings.add(m.Differs)
-		all.Seen, all.Settled, all.Missing, all.Failed = all.Seen+p.Seen, all.Settled+p.Settled, all.Missing+p.Missing, all.Failed+p.Failed
-		if m.Left != nil {
-			atSource, all.Customer = atSource+m.Left.Versions, all.Customer+m.Left.Customer
+	for i := range st.BucketStates {
+		m, p := &st.BucketStates[i], st.BucketStates[i].Verified
+		settings.add(m.DifferingSettings)
+		all.Seen, all.Updated, all.Missing, all.Failed = all.Seen+p.Seen, all.Updated+p.Updated, all.Missing+p.Missing, all.Failed+p.Failed
+		if m.Remaining != nil {
+			atSource, all.Customer = atSource+m.Remaining.Versions, all.Customer+m.Remaining.Customer
 		} else {
 			all.Customer += p.Customer
 		}
 	}
 	text := fmt.Sprintf("Compared %s versions in %s: %s had their tags or locks updated, %s are missing, %s keys differ.\n",
-		formatCount(all.Seen), pluralize(len(st.Moved), "bucket"), formatCount(all.Settled), formatCount(all.Missing), formatCount(all.Failed)) + settings.summary()
-	if len(st.Missed) > 0 {
-		text += fmt.Sprintf("Source buckets that were not imported: %s.\n", printable(strings.Join(st.Missed, ", ")))
+		formatCount(all.Seen), pluralize(len(st.BucketStates), "bucket"), formatCount(all.Updated), formatCount(all.Missing), formatCount(all.Failed)) + settings.summary()
+	if len(st.Unselected) > 0 {
+		text += fmt.Sprintf("Source buckets that were not imported: %s.\n", printable(strings.Join(st.Unselected, ", ")))
 	}
 	if atSource > 0 {
 		text += fmt.Sprintf("The data of %s versions is still being copied. Clients can read it.\n", formatCount(atSource))
@@ -109,9 +111,9 @@ func formatVerifyResult(st *importer.Status) string {
 		text += fmt.Sprintf("The data of %s SSE-C versions is still at the source, because only clients have the keys. Each version is copied when a client reads it.\n", formatCount(all.Customer))
 	}
 	switch {
-	case all.Missing+all.Failed+all.Customer+atSource > 0 || settings.lost > 0 || st.All && len(st.Missed) > 0:
+	case all.Missing+all.Failed+all.Customer+atSource > 0 || settings.lost > 0 || st.All && len(st.Unselected) > 0:
 		return text + "The import is incomplete.\n"
-	case settings.targets+settings.quotas+len(st.Missed) > 0:
+	case settings.targets+settings.quotas+len(st.Unselected) > 0:
 		return text + "Everything else has been imported.\n"
 	case st.State != importer.Switched:
 		return text + "Everything that was at the source when the comparison started has been imported. Lifecycle rules, quotas, and notification and replication rules are applied at the switch.\n"

@@ -25,7 +25,7 @@ func TestFormatVerifyResult(t *testing.T) {
 		"bucket created after the start": {missed: []string{"late"}, want: not},
 		"bucket not selected":            {missed: []string{"late"}, named: true, want: rest},
 	} {
-		st := &importer.Status{Job: importer.Job{State: importer.Switched, All: !row.named, Missed: row.missed}, Moved: []importer.BucketState{{Bucket: "b", Differs: row.differs, Verified: &importer.Pass{}, Left: &importer.Remaining{}}}}
+		st := &importer.Status{Job: importer.Job{State: importer.Switched, All: !row.named, Unselected: row.missed}, BucketStates: []importer.BucketState{{Bucket: "b", DifferingSettings: row.differs, Verified: &importer.Pass{}, Remaining: &importer.Remaining{}}}}
 		got := formatVerifyResult(st)
 		if !strings.HasSuffix(got, "\n"+row.want+"\n") || len(row.missed) > 0 && !strings.Contains(got, "late") {
 			t.Errorf("%s: %s", name, got)

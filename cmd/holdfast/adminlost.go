@@ -80,17 +80,17 @@ func (s *session) summarizeLostVersions(versions []object.LostVersion, markLost 
 
 // fetchLostVersions collects all pages of the scan for unreadable versions. If clusterID is not
 // empty, it also marks the versions whose drives were removed as permanently lost.
-func (s *session) fetchLostVersions(ctx context.Context, bucket, cluster string) (*admin.LostPage, error) {
+func (s *session) fetchLostVersions(ctx context.Context, bucket, clusterID string) (*admin.LostPage, error) {
 	all := &admin.LostPage{Versions: []object.LostVersion{}}
 	line := &progressLine{s: s}
 	defer line.finish()
 	for args := (url.Values{"bucket": {bucket}}); ; args.Set("after", all.After) {
 		var page admin.LostPage
 		var err error
-		if cluster == "" {
+		if clusterID == "" {
 			err = s.client.get(ctx, "lost", args, &page)
 		} else {
-			args.Set("cluster", cluster)
+			args.Set("cluster", clusterID)
 			err = s.client.post(ctx, "lost/give-up", args, &page)
 		}
 		if err != nil {
@@ -106,13 +106,13 @@ func (s *session) fetchLostVersions(ctx context.Context, bucket, cluster string)
 	}
 }
 
-func (s *session) printLostVersions(all *admin.LostPage) error {
-	if len(all.Versions) == 0 {
-		_, err := fmt.Fprintf(s.out, "Scanned %s. All have enough shards on reachable drives.\n", pluralize(int64(all.Scanned), "version"))
+func (s *session) printLostVersions(page *admin.LostPage) error {
+	if len(page.Versions) == 0 {
+		_, err := fmt.Fprintf(s.out, "Scanned %s. All have enough shards on reachable drives.\n", pluralize(int64(page.Scanned), "version"))
 		return err
 	}
 	t := newTable("BUCKET", "KEY", "VERSION", ">SIZE", "MODIFIED", ">SHARDS", "STATE")
-	for _, v := range all.Versions {
+	for _, v := range page.Versions {
 		state := "lost"
 		if v.Away {
 			state = "away"

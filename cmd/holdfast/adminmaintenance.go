@@ -39,7 +39,7 @@ limit the rate. The limit does not apply to repairs.`,
 
 // newTaskStatusCmd returns the "status" subcommand for a background task (rebalance, repair or
 // scrub). The subcommand prints its output with printFn and supports --watch.
-func (f *adminFlags) newTaskStatusCmd(task, short string, print func(io.Writer, *operations.Status) error) *cobra.Command {
+func (f *adminFlags) newTaskStatusCmd(task, short string, printFn func(io.Writer, *operations.Status) error) *cobra.Command {
 	var watch bool
 	cmd := &cobra.Command{
 		Use:     "status",
@@ -48,7 +48,7 @@ func (f *adminFlags) newTaskStatusCmd(task, short string, print func(io.Writer, 
 		Example: "  holdfast admin " + task + " status\n  holdfast admin " + task + " status --watch\n  holdfast admin " + task + " status --json | jq ." + task,
 		Args:    cobra.NoArgs,
 		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
-			return s.showStatus(ctx, watch, print)
+			return s.showStatus(ctx, watch, printFn)
 		}),
 	}
 	boolVar(cmd.Flags(), &watch, "watch", false, "refresh the output until you press Ctrl-C")
@@ -123,21 +123,21 @@ func (s *session) updateSetting(ctx context.Context, path string, args url.Value
 	return nil
 }
 
-func formatRebalanceSummary(r *operations.RebalanceStatus) string {
+func formatRebalanceSummary(status *operations.RebalanceStatus) string {
 	switch {
-	case r.Paused:
-		return "PAUSED; " + pluralize(r.LeftShards, "shard") + " to move"
-	case r.LeftShards == 0 && r.LeftReplicas == 0 && !r.Surveyed:
+	case status.Paused:
+		return "PAUSED; " + pluralize(status.LeftShards, "shard") + " to move"
+	case status.LeftShards == 0 && status.LeftReplicas == 0 && !status.Surveyed:
 		return "calculating"
-	case r.LeftShards == 0 && r.LeftReplicas == 0:
+	case status.LeftShards == 0 && status.LeftReplicas == 0:
 		return "nothing to move"
 	}
-	text := fmt.Sprintf("%s (%s) to move", pluralize(r.LeftShards, "shard"), formatBytes(r.LeftBytes))
-	if r.LeftReplicas > 0 {
-		text += ", " + pluralize(r.LeftReplicas, "metadata replica")
+	text := fmt.Sprintf("%s (%s) to move", pluralize(status.LeftShards, "shard"), formatBytes(status.LeftBytes))
+	if status.LeftReplicas > 0 {
+		text += ", " + pluralize(status.LeftReplicas, "metadata replica")
 	}
-	if r.BytesPerSecond > 0 && r.LeftBytes > 0 {
-		text += fmt.Sprintf(", %s, about %s left", formatRate(r.BytesPerSecond), formatDuration(time.Duration(r.EtaSeconds)*time.Second))
+	if status.BytesPerSecond > 0 && status.LeftBytes > 0 {
+		text += fmt.Sprintf(", %s, about %s left", formatRate(status.BytesPerSecond), formatDuration(time.Duration(status.EtaSeconds)*time.Second))
 	}
 	return text
 }
@@ -370,60 +370,60 @@ func checkScrubComplete(st *operations.Status, started *operations.StartResult) 
 
 // checkScrubCorruption returns an error if a scrub found corruption that the cluster cannot repair
 // automatically.
-func checkScrubCorruption(r *operations.ScrubFindings, deep bool) error {
+func checkScrubCorruption(findings *operations.ScrubFindings, deep bool) error {
 	var damaged, undecided error
-	if r.DamagedObjects > 0 {
+	if findings.DamagedObjects > 0 {
 		damaged = fmt.Errorf("the last deep scrub found %s (listed in the node logs): restore them from a backup, upload them again, or delete them, then run the deep scrub again",
-			pluralize(r.DamagedObjects, "corrupt object"))
+			pluralize(findings.DamagedObjects, "corrupt object"))
 	}
-	if r.Undecided > 0 {
+	if findings.Undecided > 0 {
 		advice := `run "holdfast admin scrub --deep --wait" to identify the corrupt shards using object checksums`
 		if deep {
 			advice = "read the SSE-C objects with their keys (they are listed in the node logs), enable disabled KMS keys, " +
 				"and complete or abort unfinished uploads, then run the scrub again"
 		}
-		undecided = fmt.Errorf("the shards of %s are still inconsistent; %s", pluralize(r.Undecided, "object"), advice)
+		undecided = fmt.Errorf("the shards of %s are still inconsistent; %s", pluralize(findings.Undecided, "object"), advice)
 	}
 	return errors.Join(damaged, undecided)
 }
 
-func formatScrubSummary(r *operations.ScrubStatus) string {
+func formatScrubSummary(status *operations.ScrubStatus) string {
 	findings := ""
-	if r.Damaged > 0 {
-		findings = "; " + pluralize(r.Damaged, "shard") + " found corrupt or missing since the nodes started"
+	if status.Damaged > 0 {
+		findings = "; " + pluralize(status.Damaged, "shard") + " found corrupt or missing since the nodes started"
 	}
-	if r.Wrong > 0 {
-		findings += fmt.Sprintf(" (%s with silent corruption)", formatCount(r.Wrong))
+	if status.Wrong > 0 {
+		findings += fmt.Sprintf(" (%s with silent corruption)", formatCount(status.Wrong))
 	}
-	if r.Undecided > 0 {
-		findings += "; " + pluralize(r.Undecided, "object") + " with inconsistent shards"
+	if status.Undecided > 0 {
+		findings += "; " + pluralize(status.Undecided, "object") + " with inconsistent shards"
 	}
-	if r.ReadObjects > 0 {
-		findings += "; " + pluralize(r.ReadObjects, "object") + " read"
+	if status.ReadObjects > 0 {
+		findings += "; " + pluralize(status.ReadObjects, "object") + " read"
 	}
-	if r.DamagedObjects > 0 {
-		findings += "; " + pluralize(r.DamagedObjects, "object") + " corrupt (see the node logs)"
+	if status.DamagedObjects > 0 {
+		findings += "; " + pluralize(status.DamagedObjects, "object") + " corrupt (see the node logs)"
 	}
-	if r.ClosedObjects > 0 {
-		findings += "; " + pluralize(r.ClosedObjects, "object") + " skipped (SSE-C, or the KMS denied access to the key)"
+	if status.ClosedObjects > 0 {
+		findings += "; " + pluralize(status.ClosedObjects, "object") + " skipped (SSE-C, or the KMS denied access to the key)"
 	}
-	if r.UnreadObjects > 0 {
-		findings += "; " + pluralize(r.UnreadObjects, "object") + " could not be read"
+	if status.UnreadObjects > 0 {
+		findings += "; " + pluralize(status.UnreadObjects, "object") + " could not be read"
 	}
-	if r.Unread > 0 {
-		findings += "; " + pluralize(r.Unread, "shard") + " could not be read"
+	if status.Unread > 0 {
+		findings += "; " + pluralize(status.Unread, "shard") + " could not be read"
 	}
 	switch {
-	case r.Running && r.Total > 0:
-		return fmt.Sprintf("running: %s of about %s shards, %.0f%%", formatCount(r.Done), formatCount(r.Total), min(99, 100*float64(r.Done)/float64(r.Total))) + findings
-	case r.Running:
+	case status.Running && status.Total > 0:
+		return fmt.Sprintf("running: %s of about %s shards, %.0f%%", formatCount(status.Done), formatCount(status.Total), min(99, 100*float64(status.Done)/float64(status.Total))) + findings
+	case status.Running:
 		return "running" + findings
-	case r.Incomplete:
+	case status.Incomplete:
 		return "finished, but some data could not be read: run it again when all drives are reachable" + findings
-	case r.Oldest.IsZero():
+	case status.Oldest.IsZero():
 		return "not yet completed on all nodes since they started" + findings
 	}
-	return "completed on all nodes, last at " + formatTimestamp(r.Oldest) + findings
+	return "completed on all nodes, last at " + formatTimestamp(status.Oldest) + findings
 }
 
 func printScrub(w io.Writer, s *operations.Status) error {

@@ -94,11 +94,11 @@ func readToken(path string, stdin io.Reader) (string, error) {
 	return token, nil
 }
 
-func (s *session) printTokenTest(t *admin.TokenTest) error {
-	usable := len(t.Policies) > 0
+func (s *session) printTokenTest(result *admin.TokenTest) error {
+	usable := len(result.Policies) > 0
 	var allowed, denied strings.Builder
-	for i := range t.Roles {
-		r := &t.Roles[i]
+	for i := range result.Roles {
+		r := &result.Roles[i]
 		if r.Allowed {
 			usable = true
 			fmt.Fprintf(&allowed, "  %s\n", r.Role)
@@ -113,20 +113,20 @@ func (s *session) printTokenTest(t *admin.TokenTest) error {
 		}
 	}
 	if s.json {
-		if err := s.printJSON(t); err != nil {
+		if err := s.printJSON(result); err != nil {
 			return err
 		}
 	} else {
-		fmt.Fprintf(s.out, "issuer    %s\nuser      %s\naudience  %s\nexpires   %s\n", t.Issuer, strconv.Quote(t.Subject), formatQuotedList(t.Audience), formatTimestamp(t.Expires))
-		if len(t.Policies) > 0 {
-			fmt.Fprintf(s.out, "policies  %s, listed by the token\n", printable(strings.Join(t.Policies, ", ")))
+		fmt.Fprintf(s.out, "issuer    %s\nuser      %s\naudience  %s\nexpires   %s\n", result.Issuer, strconv.Quote(result.Subject), formatQuotedList(result.Audience), formatTimestamp(result.Expires))
+		if len(result.Policies) > 0 {
+			fmt.Fprintf(s.out, "policies  %s, listed by the token\n", printable(strings.Join(result.Policies, ", ")))
 		}
 		for _, part := range [][2]string{{"May assume", allowed.String()}, {"May not assume", denied.String()}} {
 			if part[1] != "" {
 				fmt.Fprintf(s.out, "\n%s:\n%s", part[0], part[1])
 			}
 		}
-		if len(t.Roles) == 0 && !usable {
+		if len(result.Roles) == 0 && !usable {
 			fmt.Fprintln(s.out, "\nNo role trusts this provider.")
 		}
 	}

@@ -164,7 +164,7 @@ const maxPolicyVersions = 5
 
 // prunePolicyVersions deletes the oldest non-default versions of a policy until at most maxVersions
 // of them remain. The newer ones stay available for rollback.
-func (s *session) prunePolicyVersions(ctx context.Context, arn string, keep int) error {
+func (s *session) prunePolicyVersions(ctx context.Context, arn string, maxVersions int) error {
 	all, _, err := s.client.callIAM(ctx, "ListPolicyVersions", url.Values{"PolicyArn": {arn}})
 	if err != nil {
 		return err
@@ -175,7 +175,7 @@ func (s *session) prunePolicyVersions(ctx context.Context, arn string, keep int)
 		return n
 	}
 	slices.SortFunc(old, func(a, b iamFields) int { return number(a) - number(b) })
-	for _, v := range old[:max(0, len(old)-keep)] {
+	for _, v := range old[:max(0, len(old)-maxVersions)] {
 		if _, _, err := s.client.callIAM(ctx, "DeletePolicyVersion", url.Values{"PolicyArn": {arn}, "VersionId": {v["VersionId"]}}); err != nil {
 			return err
 		}

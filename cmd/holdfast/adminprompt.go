@@ -24,8 +24,8 @@ type prompter struct {
 
 // isInteractive reports whether both input and output are terminals. It tests this by querying the
 // window size, which fails for non-terminals such as /dev/null.
-func (a prompter) isInteractive() bool {
-	for _, end := range []any{a.in, a.out} {
+func (p prompter) isInteractive() bool {
+	for _, end := range []any{p.in, p.out} {
 		f, ok := end.(*os.File)
 		if !ok {
 			return false
@@ -44,11 +44,11 @@ const promptTimeout = time.Minute
 // confirm asks a yes/no question and reports whether the user entered "y" or "yes". If there is no
 // response within promptTimeout, it returns true, so that the command proceeds as it would in a
 // script.
-func (a prompter) confirm(ctx context.Context, question string) (bool, error) {
-	fmt.Fprint(a.out, question, " [y/N] ")
+func (p prompter) confirm(ctx context.Context, question string) (bool, error) {
+	fmt.Fprint(p.out, question, " [y/N] ")
 	answer := make(chan string, 1)
 	go func() {
-		text, _ := bufio.NewReader(a.in).ReadString('\n')
+		text, _ := bufio.NewReader(p.in).ReadString('\n')
 		answer <- strings.ToLower(strings.TrimSpace(text))
 	}()
 	select {
@@ -57,7 +57,7 @@ func (a prompter) confirm(ctx context.Context, question string) (bool, error) {
 	case <-ctx.Done():
 		return false, ctx.Err()
 	case <-time.After(promptTimeout):
-		fmt.Fprintln(a.out, "\nholdfast: warning: the prompt timed out; continuing")
+		fmt.Fprintln(p.out, "\nholdfast: warning: the prompt timed out; continuing")
 		return true, nil
 	}
 }

@@ -80,7 +80,7 @@ func (s *session) countReplicatedVersions(ctx context.Context, bucket string) (*
 			return nil, err
 		}
 		sum.Total, sum.Versions, sum.Arrived, sum.Waiting = t.Total, sum.Versions+t.Versions, sum.Arrived+t.Arrived, sum.Waiting+t.Waiting
-		sum.Failed, sum.Customer, sum.Uncovered = sum.Failed+t.Failed, sum.Customer+t.Customer, sum.Uncovered+t.Uncovered
+		sum.Failed, sum.SSEC, sum.Uncovered = sum.Failed+t.Failed, sum.SSEC+t.SSEC, sum.Uncovered+t.Uncovered
 		if sum.Examples = append(sum.Examples, t.Examples...); len(sum.Examples) > maxShownFailures {
 			sum.Examples = sum.Examples[:maxShownFailures]
 		}
@@ -98,16 +98,16 @@ const maxShownFailures = 20
 
 // printVersionCounts prints the version counts of each bucket, followed by examples of failed
 // versions.
-func printVersionCounts(s *session, all []*replicator.Tally) error {
+func printVersionCounts(s *session, tallies []*replicator.Tally) error {
 	t := newTable("BUCKET", ">VERSIONS", ">ARRIVED", ">WAITING", ">FAILED", ">SSE-C", ">NO RULE")
-	for _, b := range all {
-		t.addRow(b.Bucket, formatCount(b.Versions), formatCount(b.Arrived), formatCount(b.Waiting), formatCount(b.Failed), formatCount(b.Customer), formatCount(b.Uncovered))
+	for _, b := range tallies {
+		t.addRow(b.Bucket, formatCount(b.Versions), formatCount(b.Arrived), formatCount(b.Waiting), formatCount(b.Failed), formatCount(b.SSEC), formatCount(b.Uncovered))
 	}
 	fmt.Fprintln(s.out)
 	if err := t.write(s.out); err != nil {
 		return err
 	}
-	for _, b := range all {
+	for _, b := range tallies {
 		for _, x := range b.Examples {
 			fmt.Fprintf(s.out, "\n%s/%s, version %s: %s\n", b.Bucket, printable(x.Key), x.VersionID, printable(x.Reason))
 		}
@@ -141,7 +141,7 @@ func (r *replicationStatus) print(s *session) error {
 	for _, b := range r.Existing {
 		if b.Ended.IsZero() {
 			left++
-			t.addRow(b.Bucket, formatCount(b.Total), formatCount(b.Seen))
+			t.addRow(b.Bucket, formatCount(b.Total), formatCount(b.Enqueued))
 		}
 	}
 	if left > 0 {

@@ -70,24 +70,24 @@ restored.`,
 	return cmd
 }
 
-func (s *session) restoreBucket(ctx context.Context, bucket string, q *restoreFlags, now time.Time) error {
-	if q.to == "" {
+func (s *session) restoreBucket(ctx context.Context, bucket string, flags *restoreFlags, now time.Time) error {
+	if flags.to == "" {
 		return errors.New("--to is required: specify the time to restore to, such as --to 2026-12-20")
 	}
-	to, err := parseTimeArg(q.to, now)
+	to, err := parseTimeArg(flags.to, now)
 	switch {
 	case err != nil:
 		return fmt.Errorf("--to: %w", err)
 	case to.After(now):
 		return fmt.Errorf("--to %s is in the future", to.Format(time.DateTime))
-	case q.parallel < 1:
+	case flags.parallel < 1:
 		return errors.New("--parallel must be at least 1")
 	}
 	if err := s.checkBucketExistedAt(ctx, bucket, to); err != nil {
 		return err
 	}
-	cfg := restore.Config{Bucket: bucket, Prefix: q.prefix, To: to, KeepNew: q.keepNew, DryRun: q.dryRun, Parallel: q.parallel, Now: time.Now}
-	for _, path := range q.keys {
+	cfg := restore.Config{Bucket: bucket, Prefix: flags.prefix, RestoreTime: to, KeepNew: flags.keepNew, DryRun: flags.dryRun, Concurrency: flags.parallel, Now: time.Now}
+	for _, path := range flags.keys {
 		key, err := loadCustomerKey(path)
 		if err != nil {
 			return fmt.Errorf("--sse-c-key: %w", err)
@@ -100,7 +100,7 @@ func (s *session) restoreBucket(ctx context.Context, bucket string, q *restoreFl
 		return err
 	}
 	for _, u := range s.client.endpoints {
-		c, err := client.NewWithRoots(u.String(), roots, s.region, s.client.credentials, q.parallel)
+		c, err := client.NewWithRoots(u.String(), roots, s.region, s.client.credentials, flags.parallel)
 		if err != nil {
 			return err
 		}
@@ -118,7 +118,7 @@ func (s *session) restoreBucket(ctx context.Context, bucket string, q *restoreFl
 	if err != nil {
 		return err
 	}
-	if err := s.printRestoreReport(&report, bucket+"/"+q.prefix, to, q.dryRun); err != nil {
+	if err := s.printRestoreReport(&report, bucket+"/"+flags.prefix, to, flags.dryRun); err != nil {
 		return err
 	}
 	if report.Failed > 0 {
@@ -129,14 +129,14 @@ func (s *session) restoreBucket(ctx context.Context, bucket string, q *restoreFl
 
 // checkBucketExistedAt returns an error if the bucket was created after restoreTime. Restoring to
 // such a time would treat every object as new and delete it.
-func (s *session) checkBucketExistedAt(ctx context.Context, bucket string, to time.Time) error {
+func (s *session) checkBucketExistedAt(ctx context.Context, bucket string, restoreTime time.Time) error {
 	var page admin.BucketPage
 	if err := s.client.get(ctx, "buckets", url.Values{"prefix": {bucket}}, &page); err != nil {
 		return err
 	}
 	for _, b := range page.Buckets { // An exact match sorts first, so one page is enough.
-		if b.Name == bucket && to.Before(b.Created.Truncate(time.Second)) {
-			return fmt.Errorf("--to %s: the bucket was created later, at %s", to.Local().Format(time.DateTime), b.Created.Local().Format(time.DateTime))
+		if b.Name == bucket && restoreTime.Before(b.Created.Truncate(time.Second)) {
+			return fmt.Errorf("--to %s: the bucket was created later, at %s", restoreTime.Local().Format(time.DateTime), b.Created.Local().Format(time.DateTime))
 		}
 	}
 	return nil
@@ -150,7 +150,7 @@ type restoreProgress struct {
 	total       int64
 }
 
-func (p *restoreProgress) show(text func() string) {
+func (p *restoreProgress) show(format func() string) {
 	every := rescueProgressInterval
 	if p.screen.terminal {
 		every = 200 * time.Millisecond
@@ -160,9 +160,9 @@ func (p *restoreProgress) show(text func() string) {
 	}
 	p.last = time.Now()
 	if p.screen.terminal {
-		p.screen.replaceLine(text())
+		p.screen.replaceLine(format())
 	} else {
-		fmt.Fprintln(p.screen, text())
+		fmt.Fprintln(p.screen, format())
 	}
 }
 
@@ -183,43 +183,43 @@ func (p *restoreProgress) finish() {
 	}
 }
 
-func (s *session) printRestoreReport(r *restore.Report, location string, to time.Time, dryRun bool) error {
+func (s *session) printRestoreReport(report *restore.Report, location string, restoreTime time.Time, dryRun bool) error {
 	if s.json {
-		return s.printJSON(r)
+		return s.printJSON(report)
 	}
 	location = printable(strings.TrimSuffix(location, "/"))
 	head := "Restored %s to its state at %s, except for versions that no longer exist.\n"
 	switch {
 	case dryRun:
 		head = "Dry run: %s would be restored to its state at %s:\n"
-	case r.Kept > 0 && r.Failed == 0:
+	case report.Kept > 0 && report.Failed == 0:
 		head = "Restored %s to its state at %s, except for versions that no longer exist. New objects were kept.\n"
-	case r.Failed > 0:
+	case report.Failed > 0:
 		head = "Could not fully restore %s to its state at %s.\n"
 	}
-	if _, err := fmt.Fprintf(s.out, head, location, to.Local().Format(time.DateTime)); err != nil {
+	if _, err := fmt.Fprintf(s.out, head, location, restoreTime.Local().Format(time.DateTime)); err != nil {
 		return err
 	}
 	t := newTable("", ">OBJECTS", "")
-	t.addRow("restored", formatCount(r.Restored), "reverted to their earlier content, "+formatBytes(r.Bytes))
-	t.addRow("deleted", formatCount(r.Deleted), "no version from that time exists; other versions are kept behind a delete marker")
-	if r.Kept > 0 {
-		t.addRow("kept", formatCount(r.Kept), "no version from that time exists")
+	t.addRow("restored", formatCount(report.Restored), "reverted to their earlier content, "+formatBytes(report.Bytes))
+	t.addRow("deleted", formatCount(report.Deleted), "no version from that time exists; other versions are kept behind a delete marker")
+	if report.Kept > 0 {
+		t.addRow("kept", formatCount(report.Kept), "no version from that time exists")
 	}
-	t.addRow("unchanged", formatCount(r.Unchanged), "")
-	if r.Failed > 0 {
-		t.addRow("failed", formatCount(r.Failed), "")
+	t.addRow("unchanged", formatCount(report.Unchanged), "")
+	if report.Failed > 0 {
+		t.addRow("failed", formatCount(report.Failed), "")
 	}
 	if err := t.write(s.out); err != nil {
 		return err
 	}
-	if r.Restored > 0 && !dryRun {
+	if report.Restored > 0 && !dryRun {
 		if _, err := fmt.Fprintln(s.out, "Retention, legal holds and ACLs were not copied to the restored versions. Tag changes that did not create a new version were not undone."); err != nil {
 			return err
 		}
 	}
-	printList(io.Writer(s.out), "Not restored:", formatObjectProblems(r.Problems, r.Failed))
-	printList(io.Writer(s.out), "Notes:", formatObjectProblems(r.Notes, r.Noted))
+	printList(io.Writer(s.out), "Not restored:", formatObjectProblems(report.Problems, report.Failed))
+	printList(io.Writer(s.out), "Notes:", formatObjectProblems(report.Notes, report.Noted))
 	return nil
 }
 

@@ -69,33 +69,33 @@ Exit status: 0 if all groups are available; 1 otherwise.`,
 	return cmd
 }
 
-func printReviveStatus(out io.Writer, l *revive.LossReport, revived bool) error {
+func printReviveStatus(out io.Writer, report *revive.LossReport, revived bool) error {
 	var w bytes.Buffer
 	switch {
-	case len(l.Lost) == 0 && l.Leaderless > 0:
-		fmt.Fprintf(&w, "%d of %d metadata groups currently have no leader, but have enough replicas to elect one. Wait a minute and check again.\n", l.Leaderless, l.Groups)
-	case len(l.Lost) == 0 && revived:
+	case len(report.Lost) == 0 && report.Leaderless > 0:
+		fmt.Fprintf(&w, "%d of %d metadata groups currently have no leader, but have enough replicas to elect one. Wait a minute and check again.\n", report.Leaderless, report.Groups)
+	case len(report.Lost) == 0 && revived:
 		fmt.Fprintln(&w, "All metadata groups have a leader, and the rebuild has started. Check \"holdfast admin status\", add drives if too few remain, and remove the lost nodes and drives.")
-	case len(l.Lost) == 0:
-		fmt.Fprintf(&w, "All %d metadata groups have a leader. There is nothing to do.\n", l.Groups)
+	case len(report.Lost) == 0:
+		fmt.Fprintf(&w, "All %d metadata groups have a leader. There is nothing to do.\n", report.Groups)
 	default:
-		printLostGroups(&w, l)
+		printLostGroups(&w, report)
 	}
 	_, err := out.Write(w.Bytes())
 	return err
 }
 
-func printLostGroups(w *bytes.Buffer, l *revive.LossReport) {
-	fmt.Fprintf(w, "%d of %d metadata groups have lost quorum and are unavailable. %s responded.\n\n", len(l.Lost), l.Groups, pluralize(int64(l.Drives), "drive"))
+func printLostGroups(w *bytes.Buffer, report *revive.LossReport) {
+	fmt.Fprintf(w, "%d of %d metadata groups have lost quorum and are unavailable. %s responded.\n\n", len(report.Lost), report.Groups, pluralize(int64(report.Drives), "drive"))
 	t := newTable("MISSING DRIVE", "NODE", "PATH")
-	for _, d := range l.Missing {
+	for _, d := range report.Missing {
 		t.addRow(d.ID.String(), cmp.Or(d.Node, "-"), cmp.Or(d.Path, "-"))
 	}
 	_ = t.write(w) // writing to a bytes.Buffer cannot fail
 	w.WriteString("\n")
 	t = newTable("GROUP", ">REPLICAS LEFT", "CAN GO ON")
 	recoverable := 0
-	for _, g := range l.Lost {
+	for _, g := range report.Lost {
 		can := "no: all its metadata is lost"
 		if !g.From.IsZero() {
 			can = "yes"
@@ -114,6 +114,6 @@ surviving nodes are running, because the drives of stopped nodes are also listed
 run:
 
   holdfast admin revive --confirm %s
-`, shell.Word(l.Code, "CODE"))
+`, shell.Word(report.Code, "CODE"))
 	}
 }

@@ -343,13 +343,13 @@ func groupTable(s *operations.Status) *table {
 }
 
 // showStatus prints the cluster status once or, if watch is set, repeatedly until ctx is canceled.
-func (s *session) showStatus(ctx context.Context, watch bool, print func(io.Writer, *operations.Status) error) error {
+func (s *session) showStatus(ctx context.Context, watch bool, printFn func(io.Writer, *operations.Status) error) error {
 	return s.pollStatus(ctx, watch, func(st *operations.Status) (bool, error) {
 		if s.json {
 			return false, s.printJSON(st)
 		}
 		var b bytes.Buffer
-		if err := print(&b, st); err != nil {
+		if err := printFn(&b, st); err != nil {
 			return false, err
 		}
 		if watch {

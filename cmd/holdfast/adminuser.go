@@ -19,12 +19,12 @@ func newCommandGroup(use, short, long, example string, subcommands ...*cobra.Com
 // newIAMActionCmd returns a command that calls one IAM action. The command's positional arguments
 // become the values of the IAM parameters in paramNames. On success, it prints successFormat,
 // formatted with the same arguments.
-func (f *adminFlags) newIAMActionCmd(use, short, long, example, action, successFormat string, parameters ...string) *cobra.Command {
+func (f *adminFlags) newIAMActionCmd(use, short, long, example, action, successFormat string, paramNames ...string) *cobra.Command {
 	return &cobra.Command{
-		Use: use, Short: short, Long: long, Example: "  holdfast admin " + example, Args: cobra.ExactArgs(len(parameters)),
+		Use: use, Short: short, Long: long, Example: "  holdfast admin " + example, Args: cobra.ExactArgs(len(paramNames)),
 		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
 			form, values := url.Values{}, make([]any, len(args))
-			for i, p := range parameters {
+			for i, p := range paramNames {
 				form.Set(p, args[i])
 				values[i] = args[i]
 			}
@@ -47,12 +47,12 @@ func (s *session) printResult(result any, format string, args ...any) error {
 
 // newIAMListCmd returns a command that calls an IAM list action and prints one table row per
 // member. Each column has the form "HEADER=XMLElement".
-func (f *adminFlags) newIAMListCmd(use, short, long, example, action string, parameters, columns []string) *cobra.Command {
+func (f *adminFlags) newIAMListCmd(use, short, long, example, action string, paramNames, columns []string) *cobra.Command {
 	return &cobra.Command{
-		Use: use, Short: short, Long: long, Example: "  holdfast admin " + example, Args: cobra.ExactArgs(len(parameters)),
+		Use: use, Short: short, Long: long, Example: "  holdfast admin " + example, Args: cobra.ExactArgs(len(paramNames)),
 		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
 			form := url.Values{}
-			for i, p := range parameters {
+			for i, p := range paramNames {
 				form.Set(p, args[i])
 			}
 			members, _, err := s.client.callIAM(ctx, action, form)
@@ -115,7 +115,7 @@ func (f *adminFlags) newIAMDeleteCmd(noun, example, kind, long, forceHelp string
 // iamDependency describes a kind of resource that blocks the deletion of a user or role. The IAM
 // action listAction returns each resource's identifier in the XML element idElement. The IAM action
 // removeAction takes that identifier in the parameter idParam.
-type iamDependency struct{ list, element, action, parameter string }
+type iamDependency struct{ listAction, idElement, removeAction, idParam string }
 
 var (
 	userDependencies = []iamDependency{
@@ -134,12 +134,12 @@ var (
 // the IAM parameter that holds the name: "UserName" or "RoleName".
 func (s *session) removeDependencies(ctx context.Context, nameParam, name string, deps []iamDependency) error {
 	for _, dep := range deps {
-		members, _, err := s.client.callIAM(ctx, dep.list, url.Values{nameParam: {name}})
+		members, _, err := s.client.callIAM(ctx, dep.listAction, url.Values{nameParam: {name}})
 		if err != nil {
 			return err
 		}
 		for _, m := range members {
-			if _, _, err := s.client.callIAM(ctx, dep.action, url.Values{nameParam: {name}, dep.parameter: {m[dep.element]}}); err != nil {
+			if _, _, err := s.client.callIAM(ctx, dep.removeAction, url.Values{nameParam: {name}, dep.idParam: {m[dep.idElement]}}); err != nil {
 				return err
 			}
 		}

@@ -95,21 +95,21 @@ type rateSample struct {
 
 // observe records the amount of remaining work and returns the rate per second at which it is
 // decreasing. ok is false if the rate is not known yet.
-func (p *rateEstimator) observe(at time.Time, left int64) (rate float64, ok bool) {
-	p.samples = append(p.samples, rateSample{at, left})
-	for len(p.samples) > 2 && at.Sub(p.samples[0].at) > rateWindow {
-		p.samples = p.samples[1:]
+func (e *rateEstimator) observe(now time.Time, remaining int64) (rate float64, ok bool) {
+	e.samples = append(e.samples, rateSample{now, remaining})
+	for len(e.samples) > 2 && now.Sub(e.samples[0].at) > rateWindow {
+		e.samples = e.samples[1:]
 	}
-	first := p.samples[0]
-	seconds := at.Sub(first.at).Seconds()
-	if seconds <= 0 || left >= first.left {
+	first := e.samples[0]
+	seconds := now.Sub(first.at).Seconds()
+	if seconds <= 0 || remaining >= first.left {
 		return 0, false
 	}
-	return float64(first.left-left) / seconds, true
+	return float64(first.left-remaining) / seconds, true
 }
 
 // estimateTimeLeft returns the time needed to finish the remaining work at the given rate per
 // second.
-func estimateTimeLeft(left int64, rate float64) time.Duration {
-	return time.Duration(min(float64(left)/rate, 1e9) * float64(time.Second))
+func estimateTimeLeft(remaining int64, rate float64) time.Duration {
+	return time.Duration(min(float64(remaining)/rate, 1e9) * float64(time.Second))
 }

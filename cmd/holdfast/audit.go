@@ -108,7 +108,7 @@ func printAuditReports(w io.Writer, reports []*audit.Report) error {
 			name += ", archive of " + r.ArchiveName()
 		}
 		fmt.Fprintf(w, "%s: %s, sequence numbers %d to %d, from %s to %s\n", name, pluralize(int64(r.Lines), "line"), r.First, r.Last, r.From.Local().Format(time.DateTime), r.To.Local().Format(time.DateTime))
-		printMissingStart(w, r)
+		printMissingStartNote(w, r)
 		for _, f := range r.Faults {
 			fmt.Fprintf(w, "  %s, line %d: %s\n", printable(f.File), f.Line, printable(f.What))
 		}
@@ -133,7 +133,7 @@ func printAuditReports(w io.Writer, reports []*audit.Report) error {
 
 // printMissingStartNote prints a note if the log does not start at line 1. The note states whether
 // the node recorded that it deleted the earlier lines.
-func printMissingStart(w io.Writer, r *audit.Report) {
+func printMissingStartNote(w io.Writer, r *audit.Report) {
 	if r.First <= 1 {
 		return
 	}

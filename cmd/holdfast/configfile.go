@@ -17,7 +17,7 @@ const maxConfigFile = 1 << 20
 // applyConfigFile sets flags from a YAML file whose keys are flag names. It skips flags that were
 // already set on the command line or in the environment. Repeatable flags accept a list. A null
 // value (null, ~ or empty) leaves the flag unchanged.
-func applyConfigFile(f *pflag.FlagSet, path string) error {
+func applyConfigFile(flags *pflag.FlagSet, path string) error {
 	if path == "" {
 		return nil
 	}
@@ -35,9 +35,9 @@ func applyConfigFile(f *pflag.FlagSet, path string) error {
 	}
 	for _, value := range values {
 		name := value.Name
-		flag := f.Lookup(name)
+		flag := flags.Lookup(name)
 		if flag == nil || name == configFlag {
-			return fmt.Errorf("--config %s, line %d: unknown setting %q%s; settings have the same names as the flags in \"holdfast server --help\"", path, value.Line, name, suggestSetting(f, name))
+			return fmt.Errorf("--config %s, line %d: unknown setting %q%s; settings have the same names as the flags in \"holdfast server --help\"", path, value.Line, name, suggestSetting(flags, name))
 		}
 		if flag.Changed {
 			continue
@@ -47,7 +47,7 @@ func applyConfigFile(f *pflag.FlagSet, path string) error {
 			err = errors.New("this setting takes one value, not a list")
 		}
 		for _, text := range texts {
-			err = errors.Join(err, f.Set(name, text))
+			err = errors.Join(err, flags.Set(name, text))
 		}
 		if err != nil {
 			return fmt.Errorf("--config %s, line %d: %s: %w", path, value.Line, name, err)
@@ -58,9 +58,9 @@ func applyConfigFile(f *pflag.FlagSet, path string) error {
 
 // suggestSetting returns a "did you mean" hint for a misspelled setting, or "" if no flag has a
 // similar name.
-func suggestSetting(f *pflag.FlagSet, name string) string {
+func suggestSetting(flags *pflag.FlagSet, name string) string {
 	var names []string
-	f.VisitAll(func(flag *pflag.Flag) { names = append(names, flag.Name) })
+	flags.VisitAll(func(flag *pflag.Flag) { names = append(names, flag.Name) })
 	if near := closestName(strings.ToLower(strings.ReplaceAll(name, "_", "-")), names); near != "" && near != configFlag {
 		return fmt.Sprintf(" (did you mean %q?)", near)
 	}

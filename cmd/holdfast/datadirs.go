@@ -44,7 +44,7 @@ func resolveDataDirs(paths []string) ([]string, error) {
 // expandDataDirs expands ranges such as {1...4} in paths. A path that already exists is not
 // expanded, because release 0.1.0 did not support ranges and may have created a directory with that
 // literal name.
-func expandDataDirs(paths []string) (all []string, err error) {
+func expandDataDirs(paths []string) (expanded []string, err error) {
 	for _, d := range paths {
 		names := []string{d}
 		if home, err := expandHome(d); err != nil || !fileExists(home) {
@@ -52,9 +52,9 @@ func expandDataDirs(paths []string) (all []string, err error) {
 				return nil, fmt.Errorf("--data: %w", err)
 			}
 		}
-		all = append(all, names...)
+		expanded = append(expanded, names...)
 	}
-	return all, nil
+	return expanded, nil
 }
 
 // warnAboutJoinedPaths logs a warning for each path that looks like a list of directories. Release

@@ -44,29 +44,29 @@ func expandRanges(path string) ([]string, error) {
 }
 
 // rangeValues returns the numbers or letters in the inclusive range [first, last].
-func rangeValues(from, to string) (names []string, err error) {
-	low, err := strconv.ParseUint(from, 10, 31)
-	high, err2 := strconv.ParseUint(to, 10, 31)
+func rangeValues(first, last string) (values []string, err error) {
+	low, err := strconv.ParseUint(first, 10, 31)
+	high, err2 := strconv.ParseUint(last, 10, 31)
 	if err == nil && err2 == nil {
 		if low > high || high-low >= maxExpandedPaths {
 			return nil, fmt.Errorf("a range must be ascending and contain at most %d numbers, such as 1...4", maxExpandedPaths)
 		}
 		width := 0
-		if from[0] == '0' {
-			width = len(from)
+		if first[0] == '0' {
+			width = len(first)
 		}
 		for n := low; n <= high; n++ {
-			names = append(names, fmt.Sprintf("%0*d", width, n))
+			values = append(values, fmt.Sprintf("%0*d", width, n))
 		}
-		return names, nil
+		return values, nil
 	}
-	if len(from) != 1 || len(to) != 1 || from > to || !areSameCaseLetters(from[0], to[0]) {
+	if len(first) != 1 || len(last) != 1 || first > last || !areSameCaseLetters(first[0], last[0]) {
 		return nil, fmt.Errorf("invalid range: use numbers such as 1...4, or letters such as a...f")
 	}
-	for c := from[0]; c <= to[0]; c++ {
-		names = append(names, string(rune(c)))
+	for c := first[0]; c <= last[0]; c++ {
+		values = append(values, string(rune(c)))
 	}
-	return names, nil
+	return values, nil
 }
 
 func areSameCaseLetters(a, b byte) bool {

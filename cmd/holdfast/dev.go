@@ -163,11 +163,11 @@ func localDialAddress(address string) string {
 	return address
 }
 
-func (f *devFlags) printBanner(w io.Writer, cfg server.Config, s server.Ready, fromEnvironment bool) error {
+func (f *devFlags) printBanner(w io.Writer, cfg server.Config, ready server.Ready, fromEnvironment bool) error {
 	key, _ := newCustomerKey()
 	g := devBanner{
-		Version: versionString(), Endpoint: "https://" + localDialAddress(s.Address), Region: cfg.Region, Drives: s.Drives, Scheme: s.Scheme.String(), Parity: s.Scheme.M,
-		Console: cfg.Console, Dir: f.dir, CA: s.CA, Access: cfg.Root.User, FromEnvironment: fromEnvironment, CredentialsFile: f.credentialsPath(), Key: key,
+		Version: versionString(), Endpoint: "https://" + localDialAddress(ready.Address), Region: cfg.Region, Drives: ready.Drives, Scheme: ready.Scheme.String(), Parity: ready.Scheme.M,
+		Console: cfg.Console, Dir: f.dir, CA: ready.CA, Access: cfg.Root.User, FromEnvironment: fromEnvironment, CredentialsFile: f.credentialsPath(), Key: key,
 	}
 	switch {
 	case fromEnvironment:

@@ -31,7 +31,7 @@ type devBanner struct {
 }
 
 // RawKey returns Key without base64 padding, as mc requires.
-func (g devBanner) RawKey() string { return strings.TrimRight(g.Key, "=") }
+func (b devBanner) RawKey() string { return strings.TrimRight(b.Key, "=") }
 
 const devBannerTemplate = `
 Holdfast {{.Version}} is ready. {{.Drives}} drive{{if ne .Drives 1}}s{{end}} in {{.Dir}}, scheme {{.Scheme}} ({{if .Parity}}any {{.Parity}}{{else}}no drive{{end}} can fail). Press Ctrl-C to stop the server; the data is kept for the next start.
@@ -89,10 +89,10 @@ The example SSE-C key above changes on every start, and Holdfast does not store 
 
 `
 
-func (g devBanner) print(w io.Writer) error {
+func (b devBanner) print(w io.Writer) error {
 	t, err := template.New("guide").Parse(strings.TrimPrefix(devBannerTemplate, "\n"))
 	if err != nil {
 		return err
 	}
-	return t.Execute(w, g)
+	return t.Execute(w, b)
 }

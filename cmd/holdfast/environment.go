@@ -22,9 +22,9 @@ func envName(flag string) string {
 
 // applyEnv sets flags from their environment variables. It skips flags that were set on the command
 // line.
-func applyEnv(f *pflag.FlagSet) error {
+func applyEnv(flags *pflag.FlagSet) error {
 	var setErr error
-	f.VisitAll(func(flag *pflag.Flag) {
+	flags.VisitAll(func(flag *pflag.Flag) {
 		value, ok := os.LookupEnv(envName(flag.Name))
 		if !ok || flag.Changed || setErr != nil {
 			return
@@ -41,7 +41,7 @@ func applyEnv(f *pflag.FlagSet) error {
 			return
 		}
 		for _, v := range values {
-			if err := f.Set(flag.Name, v); err != nil {
+			if err := flags.Set(flag.Name, v); err != nil {
 				setErr = fmt.Errorf("%s: %w", envName(flag.Name), err)
 			}
 		}

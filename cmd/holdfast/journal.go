@@ -27,13 +27,13 @@ const envJournal = "JOURNAL_STREAM"
 
 // isJournalStream reports whether f is the systemd journal stream. streamID is the value of
 // JOURNAL_STREAM.
-func isJournalStream(f *os.File, stream string) bool {
+func isJournalStream(f *os.File, streamID string) bool {
 	info, err := f.Stat()
-	if err != nil || stream == "" {
+	if err != nil || streamID == "" {
 		return false
 	}
 	stat, ok := info.Sys().(*syscall.Stat_t)
-	return ok && stream == fmt.Sprintf("%d:%d", stat.Dev, stat.Ino)
+	return ok && streamID == fmt.Sprintf("%d:%d", stat.Dev, stat.Ino)
 }
 
 // newLogger returns a logger that writes to w. If journal is set, each line is prefixed with its

@@ -85,33 +85,33 @@ func (n *networkFlags) networkConfig() (server.Network, error) {
 
 // withDefaultPort validates an address of the form HOST or HOST:PORT, and appends defaultPort if
 // the address has no port.
-func withDefaultPort(text, port string) (string, error) {
-	if strings.Contains(text, "/") || isPort(text) {
+func withDefaultPort(address, defaultPort string) (string, error) {
+	if strings.Contains(address, "/") || isPort(address) {
 		return "", errors.New("specify the peer address as HOST or HOST:PORT, without https://")
 	}
-	host, given, err := net.SplitHostPort(text)
+	host, given, err := net.SplitHostPort(address)
 	if err != nil {
-		return net.JoinHostPort(strings.Trim(text, "[]"), port), nil
+		return net.JoinHostPort(strings.Trim(address, "[]"), defaultPort), nil
 	}
 	if n, err := strconv.Atoi(given); err != nil || n < 1 || n > 65535 || host == "" {
 		return "", errors.New("not a valid HOST or HOST:PORT")
 	}
-	return text, nil
+	return address, nil
 }
 
 // resolveAdvertiseHost returns the host that other nodes use to reach this one. It uses --advertise
 // if that is set, then the host of the listen address, and finally a local IP address chosen by
 // pickLocalAddress.
-func resolveAdvertiseHost(advertise, listen string, peers []string) (string, error) {
+func resolveAdvertiseHost(advertise, listenAddr string, peers []string) (string, error) {
 	if _, _, err := net.SplitHostPort(advertise); err == nil || strings.Contains(advertise, "/") {
 		return "", fmt.Errorf("--advertise %s: use a host without a port; --peer-address and --gossip-address set the ports", advertise)
 	}
 	if advertise != "" {
 		return strings.Trim(advertise, "[]"), nil
 	}
-	host, _, err := net.SplitHostPort(listen)
+	host, _, err := net.SplitHostPort(listenAddr)
 	if err != nil {
-		return "", fmt.Errorf("--peer-address %s: %w", listen, err)
+		return "", fmt.Errorf("--peer-address %s: %w", listenAddr, err)
 	}
 	if ip := net.ParseIP(host); host != "" && (ip == nil || !ip.IsUnspecified()) {
 		return host, nil
@@ -131,16 +131,16 @@ func resolveAdvertiseHost(advertise, listen string, peers []string) (string, err
 
 // pickLocalAddress returns the machine's address if it has exactly one. Otherwise it calls sourceIP
 // for each peer in turn, and returns the first non-loopback source address.
-func pickLocalAddress(local, peers []string, sourceIP func(other string) net.IP) (string, error) {
-	if len(local) == 1 {
-		return local[0], nil
+func pickLocalAddress(localAddrs, peers []string, sourceIP func(other string) net.IP) (string, error) {
+	if len(localAddrs) == 1 {
+		return localAddrs[0], nil
 	}
 	for _, other := range peers {
 		if ip := sourceIP(other); ip != nil && !ip.IsLoopback() { // this machine's own name may resolve to loopback
 			return ip.String(), nil
 		}
 	}
-	return "", fmt.Errorf("this machine has %d addresses (%s): set --advertise to the one that other nodes can reach", len(local), strings.Join(local, ", "))
+	return "", fmt.Errorf("this machine has %d addresses (%s): set --advertise to the one that other nodes can reach", len(localAddrs), strings.Join(localAddrs, ", "))
 }
 
 // peerLookupTimeout is the timeout for resolving a peer's host name.

@@ -53,21 +53,21 @@ func loadCustomerKey(path string) (*seal.CustomerKey, error) {
 // rescueProgressInterval is the time between progress lines when the output is not a terminal.
 const rescueProgressInterval = 30 * time.Second
 
-func showRescueProgress(s *screen, p rescue.Progress, lastShown *time.Time) {
-	if !s.terminal && time.Since(*lastShown) < rescueProgressInterval {
+func showRescueProgress(out *screen, progress rescue.Progress, lastShown *time.Time) {
+	if !out.terminal && time.Since(*lastShown) < rescueProgressInterval {
 		return
 	}
 	*lastShown = time.Now()
 	left := "…"
-	if p.Remaining > 0 {
-		left = formatDuration(p.Remaining)
+	if progress.Remaining > 0 {
+		left = formatDuration(progress.Remaining)
 	}
-	text := fmt.Sprintf("%s of %s versions, %s of %s, %s left", formatCount(p.Done.Versions), formatCount(p.Total.Versions),
-		formatBytes(p.Done.Bytes), formatBytes(p.Total.Bytes), left)
-	if s.terminal {
-		s.replaceLine(text)
+	text := fmt.Sprintf("%s of %s versions, %s of %s, %s left", formatCount(progress.Done.Versions), formatCount(progress.Total.Versions),
+		formatBytes(progress.Done.Bytes), formatBytes(progress.Total.Bytes), left)
+	if out.terminal {
+		out.replaceLine(text)
 	} else {
-		fmt.Fprintln(s, text)
+		fmt.Fprintln(out, text)
 	}
 }
 
@@ -90,7 +90,7 @@ const maxProblemsShown = 30
 
 // printReport prints the result of a rescue. The completed argument is false if the rescue ended
 // with an error.
-func (r *rescueFlags) printReport(w io.Writer, report *rescue.Report, done bool) error {
+func (r *rescueFlags) printReport(w io.Writer, report *rescue.Report, completed bool) error {
 	if r.json {
 		return json.NewEncoder(w).Encode(report)
 	}
@@ -139,7 +139,7 @@ func (r *rescueFlags) printReport(w io.Writer, report *rescue.Report, done bool)
 	if report.WithoutLock > 0 {
 		fmt.Fprintf(w, "\nRetention and legal hold were not applied to %s, because the target bucket does not have Object Lock enabled.\n", pluralize(report.WithoutLock, "version"))
 	}
-	if done && r.to == "" {
+	if completed && r.to == "" {
 		fmt.Fprintln(w, "\nNothing was written. To save the objects, use --to.")
 	}
 	return nil

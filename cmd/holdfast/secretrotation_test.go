@@ -64,28 +64,28 @@ func newTestNodes(t *testing.T, storage int) (all []*testNode) {
 }
 
 // boot starts the node without waiting for it to become ready.
-func (m *testNode) boot(t *testing.T) {
+func (n *testNode) boot(t *testing.T) {
 	t.Helper()
-	m.process = m.StartAsync(t)
+	n.process = n.StartAsync(t)
 }
 
 // waitReady waits until the node is serving clients.
-func (m *testNode) waitReady(t *testing.T) *servertest.Server {
+func (n *testNode) waitReady(t *testing.T) *servertest.Server {
 	t.Helper()
-	return m.process.WaitReady(t)
+	return n.process.WaitReady(t)
 }
 
-func (m *testNode) stop() error { return m.process.Stop() }
+func (n *testNode) stop() error { return n.process.Stop() }
 
 // restartWithSecret restarts the node with the cluster secret s.
-func (m *testNode) restartWithSecret(t *testing.T, s secret.Cluster) *servertest.Server {
+func (n *testNode) restartWithSecret(t *testing.T, s secret.Cluster) *servertest.Server {
 	t.Helper()
-	if err := m.stop(); err != nil {
+	if err := n.stop(); err != nil {
 		t.Fatal(err)
 	}
-	m.Config.Secret = s
-	m.boot(t)
-	return m.waitReady(t)
+	n.Config.Secret = s
+	n.boot(t)
+	return n.waitReady(t)
 }
 
 // startWorkload writes and reads objects through r, with retries, until stop is called. stop

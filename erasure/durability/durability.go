@@ -89,11 +89,11 @@ func (c *Cluster) unavailability(rate float64) float64 {
 
 // objectLossRate returns the annual rate at which an object loses more than m shards.
 // shardsPerNode[i] is the number of the object's shards on node i.
-func (c *Cluster) objectLossRate(shards []int, m int) (sum float64) {
+func (c *Cluster) objectLossRate(shardsPerNode []int, m int) (rate float64) {
 	u, v := c.unavailability(c.AFR), c.unavailability(c.NodeAFR)
-	for i, s := range shards {
+	for i, s := range shardsPerNode {
 		others := []float64{1} // probabilities that 0, 1, … shards on the other nodes are unavailable
-		for j, o := range shards {
+		for j, o := range shardsPerNode {
 			if j != i {
 				others = convolve(others, nodeLossDistribution(o, u, v))
 			}
@@ -105,26 +105,26 @@ func (c *Cluster) objectLossRate(shards []int, m int) (sum float64) {
 					break // the data is already lost in this state
 				}
 				if localDown+remoteDown == m {
-					sum += state * p * float64(s-localDown) * c.AFR
+					rate += state * p * float64(s-localDown) * c.AFR
 				}
 				if remoteDown+s > m {
-					sum += state * p * c.NodeAFR
+					rate += state * p * c.NodeAFR
 				}
 			}
 		}
 	}
-	return sum
+	return rate
 }
 
 // nodeLossDistribution returns a slice whose element i is the probability that exactly i of a
 // node's shards are unavailable. driveDown and nodeDown are the probabilities that a drive and a
 // node are down.
-func nodeLossDistribution(s int, u, v float64) []float64 {
-	out := make([]float64, s+1)
+func nodeLossDistribution(shards int, driveDown, nodeDown float64) []float64 {
+	out := make([]float64, shards+1)
 	for i := range out {
-		out[i] = (1 - v) * binomial(s, i, u)
+		out[i] = (1 - nodeDown) * binomial(shards, i, driveDown)
 	}
-	out[s] += v
+	out[shards] += nodeDown
 	return out
 }
 
@@ -140,7 +140,7 @@ func convolve(a, b []float64) []float64 {
 
 // anyObjectLossRate returns the annual rate at which drive failures alone make more than m shards
 // of any object unavailable.
-func (c *Cluster) anyObjectLossRate(n, m int) (sum float64) {
+func (c *Cluster) anyObjectLossRate(n, m int) (rate float64) {
 	u := c.unavailability(c.AFR)
 	// Compute the probability that a set of m+1 drives holds m+1 shards of a given object. Then
 	// compute the probability that this is true for at least one object.
@@ -149,19 +149,19 @@ func (c *Cluster) anyObjectLossRate(n, m int) (sum float64) {
 	for j := m; j < c.Drives; j++ {
 		sets := math.Exp(logChoose(j, m)) // number of sets of m+1 failed drives that the next failure creates
 		lost := -math.Expm1(sets * math.Log1p(-min(some, 1-1e-16)))
-		sum += binomial(c.Drives, j, u) * float64(c.Drives-j) * c.AFR * lost
+		rate += binomial(c.Drives, j, u) * float64(c.Drives-j) * c.AFR * lost
 	}
-	return sum
+	return rate
 }
 
 // nodeFailureLossRate returns the part of an object's loss rate that is due to node failures.
-func (c *Cluster) nodeFailureLossRate(rate float64, n, m int) float64 {
+func (c *Cluster) nodeFailureLossRate(totalRate float64, n, m int) float64 {
 	if c.NodeAFR == 0 {
 		return 0
 	}
 	alone := *c
 	alone.NodeAFR = 0
-	return max(0, rate-alone.objectLossRate(spreadEvenly(n, c.Nodes), m))
+	return max(0, totalRate-alone.objectLossRate(spreadEvenly(n, c.Nodes), m))
 }
 
 // binomial returns the probability of i successes in n trials with success probability p.

@@ -22,7 +22,7 @@ func NewSketches(ref Ref, compare bool) []*sketch.Sketch {
 
 // CheckShard checks that shard i exists on its drive with the expected geometry. If dst is not nil,
 // the drive also reads and verifies the whole shard, and stores the shard's sketch in dst.
-func (f *Fanout) CheckShard(ctx context.Context, ref Ref, i int, to *sketch.Sketch) error {
+func (f *Fanout) CheckShard(ctx context.Context, ref Ref, i int, dst *sketch.Sketch) error {
 	name := ref.Drives[i]
 	if name.IsZero() {
 		return kind.New(kind.NotFound, "shard was never written")
@@ -39,10 +39,10 @@ func (f *Fanout) CheckShard(ctx context.Context, ref Ref, i int, to *sketch.Sket
 	if have != want {
 		return kind.New(kind.Corrupt, "shard geometry mismatch: got %+v, want %+v", have, want)
 	}
-	if to == nil {
+	if dst == nil {
 		return nil
 	}
-	return drive.Verify(ctx, want.Shard, to)
+	return drive.Verify(ctx, want.Shard, dst)
 }
 
 // Compare returns the shards that have valid checksums but are inconsistent with the other shards.

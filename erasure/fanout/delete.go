@@ -35,13 +35,13 @@ func (f *Fanout) deleteOrLog(ctx context.Context, data id.Data, drives []id.Driv
 
 // runCleanup calls the cleanup function in a new goroutine with a timeout of cleanupTimeout. It
 // returns when the function has finished or after maxCleanupWait, whichever comes first.
-func (f *Fanout) runCleanup(ctx context.Context, work func(context.Context)) {
+func (f *Fanout) runCleanup(ctx context.Context, cleanup func(context.Context)) {
 	done := make(chan struct{})
 	f.background.Go(func() {
 		defer close(done)
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 		defer cancel()
-		work(ctx)
+		cleanup(ctx)
 	})
 	timeout := time.NewTimer(maxCleanupWait)
 	defer timeout.Stop()

@@ -69,8 +69,8 @@ func allShardFaults() []shardFault {
 	}
 }
 
-func (r *testEnv) smallBlockSpec(s erasure.Scheme, length int) PutSpec {
-	spec := r.spec(s, int64(length))
+func (e *testEnv) smallBlockSpec(s erasure.Scheme, length int) PutSpec {
+	spec := e.spec(s, int64(length))
 	spec.BlockLen = tinyBlock
 	return spec
 }
@@ -161,37 +161,37 @@ func checkFaultTolerance(t *testing.T, scheme erasure.Scheme, data []byte, shard
 
 // rebuildAndVerify rebuilds the shards that Check reports, and verifies them by reading with as few
 // other shards as possible.
-func (r *testEnv) rebuildAndVerify(desc string, ref Ref, persistent map[int]bool, data []byte) {
-	r.t.Helper()
-	bad, _ := r.f.Check(context.Background(), ref, true)
+func (e *testEnv) rebuildAndVerify(desc string, ref Ref, persistent map[int]bool, data []byte) {
+	e.t.Helper()
+	bad, _ := e.f.Check(context.Background(), ref, true)
 	var to []id.Drive
 	for _, i := range bad {
 		if !persistent[i] {
-			r.t.Fatalf("%s: Check wrongly reported shard %d", desc, i)
+			e.t.Fatalf("%s: Check wrongly reported shard %d", desc, i)
 		}
 		delete(persistent, i)
 		to = append(to, ref.Drives[i])
 	}
 	for i, bad := range persistent {
 		if bad {
-			r.t.Fatalf("%s: Check did not find shard %d", desc, i)
+			e.t.Fatalf("%s: Check did not find shard %d", desc, i)
 		}
 	}
-	if err := r.f.Rebuild(context.Background(), ref, bad, to); err != nil {
-		r.t.Fatalf("%s: rebuild: %v", desc, err)
+	if err := e.f.Rebuild(context.Background(), ref, bad, to); err != nil {
+		e.t.Fatalf("%s: rebuild: %v", desc, err)
 	}
 	for i := range ref.Drives {
-		d := r.drive(ref.Drives[i])
+		d := e.drive(ref.Drives[i])
 		d.SetOffline(false)
 		d.Fail(nodetest.Read, nil, 0)
 		d.SetDelay(nodetest.Read, 0)
-		r.router.Add(d)
+		e.router.Add(d)
 	}
-	if bad, err := r.f.Check(context.Background(), ref, true); len(bad) > 0 || err != nil {
-		r.t.Fatalf("%s: after the rebuild %v are bad, %v", desc, bad, err)
+	if bad, err := e.f.Check(context.Background(), ref, true); len(bad) > 0 || err != nil {
+		e.t.Fatalf("%s: after the rebuild %v are bad, %v", desc, bad, err)
 	}
-	if n := r.countShards(); n != len(ref.Drives) {
-		r.t.Fatalf("%s: %d shards after the rebuild", desc, n)
+	if n := e.countShards(); n != len(ref.Drives) {
+		e.t.Fatalf("%s: %d shards after the rebuild", desc, n)
 	}
 	blind := ref
 	blind.Drives = append([]id.Drive(nil), ref.Drives...)
@@ -200,7 +200,7 @@ func (r *testEnv) rebuildAndVerify(desc string, ref Ref, persistent map[int]bool
 			blind.Drives[j], hidden = id.Drive{}, hidden+1
 		}
 	}
-	r.mustGet(blind, data)
+	e.mustGet(blind, data)
 }
 
 func contains(list []int, i int) bool {

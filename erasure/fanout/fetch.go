@@ -12,13 +12,13 @@ import (
 // span is a byte range [from, to) within a block.
 type span struct{ from, to int }
 
-func (s span) empty() bool        { return s.from >= s.to }
-func (s span) covers(o span) bool { return s.from <= o.from && o.to <= s.to }
-func (s span) hull(o span) span {
+func (s span) empty() bool            { return s.from >= s.to }
+func (s span) covers(other span) bool { return s.from <= other.from && other.to <= s.to }
+func (s span) hull(other span) span {
 	if s.empty() {
-		return o
+		return other
 	}
-	return span{min(s.from, o.from), max(s.to, o.to)}
+	return span{min(s.from, other.from), max(s.to, other.to)}
 }
 
 // stripeFetch is the state of reading one stripe. It fetches either specific spans of the data
@@ -91,21 +91,21 @@ type lease struct {
 	charged *budget.Budget
 }
 
-func (b *lease) bytes() int64 { return int64(cap(*b.block)) }
+func (l *lease) bytes() int64 { return int64(cap(*l.block)) }
 
-func (b *lease) charge(to *budget.Budget) {
-	if b.charged == nil {
-		b.charged = to
-		to.ForceAcquire(b.bytes())
+func (l *lease) charge(account *budget.Budget) {
+	if l.charged == nil {
+		l.charged = account
+		account.ForceAcquire(l.bytes())
 	}
 }
 
-func (b *lease) free(g *getOp) {
-	if b.charged != nil {
-		b.charged.Release(b.bytes())
+func (l *lease) free(g *getOp) {
+	if l.charged != nil {
+		l.charged.Release(l.bytes())
 	}
-	g.f.blocks.put(b.block)
-	*b = lease{}
+	g.f.blocks.put(l.block)
+	*l = lease{}
 }
 
 func (r *blockRead) run() {
@@ -197,7 +197,7 @@ func (st *stripeFetch) ready() bool {
 	if st.err != nil {
 		return true
 	}
-	if st.quota == 0 && st.allWantedArrived() {
+	if st.quota == 0 && st.allWantedSpansArrived() {
 		return true
 	}
 	return st.countShards(readArrived) >= max(st.quota, st.g.layout.K)
@@ -205,7 +205,7 @@ func (st *stripeFetch) ready() bool {
 
 // allWantedSpansArrived reports whether every wanted span has been read directly, so that no
 // decoding is needed.
-func (st *stripeFetch) allWantedArrived() bool {
+func (st *stripeFetch) allWantedSpansArrived() bool {
 	for i := range st.want {
 		if !st.want[i].empty() && st.findRead(i, st.want[i], readArrived) == nil {
 			return false
@@ -239,7 +239,7 @@ func (st *stripeFetch) countShards(state readState) int {
 
 // allWantedSpansInFlight reports whether every wanted span has arrived or has a pending read that
 // is not slow. If so, no further reads are needed.
-func (st *stripeFetch) allWantedInFlight() bool {
+func (st *stripeFetch) allWantedSpansInFlight() bool {
 	if st.quota > 0 {
 		return false
 	}
@@ -257,7 +257,7 @@ func (st *stripeFetch) allWantedInFlight() bool {
 // issueReads starts more reads if the reads in flight cannot complete the stripe. It fails the
 // fetch if no shards are left to try.
 func (st *stripeFetch) issueReads() {
-	if st.err != nil || st.ready() || st.allWantedInFlight() {
+	if st.err != nil || st.ready() || st.allWantedSpansInFlight() {
 		return
 	}
 	goal := max(st.quota, st.g.layout.K)

@@ -113,11 +113,11 @@ func (f *Fanout) newGetOp(ctx context.Context, ref Ref) (*getOp, func(), error) 
 //
 // Only the first stripe waits for memory. The next stripe is prefetched only if memory is
 // available, so a read that has started never waits for another read.
-func (g *getOp) forEachStripe(ctx context.Context, first, last int, plan func(*stripeFetch), use func(*stripeFetch) error) error {
-	cur := g.newFetch(first, plan)
+func (g *getOp) forEachStripe(ctx context.Context, first, last int, configure func(*stripeFetch), fn func(*stripeFetch) error) error {
+	cur := g.newFetch(first, configure)
 	stripeBytes := cur.bufferBytes()
 	if last > first {
-		g.reusable = g.newFetch(first+1, plan)
+		g.reusable = g.newFetch(first+1, configure)
 		stripeBytes = max(stripeBytes, g.reusable.bufferBytes())
 	}
 	if err := g.reserve(ctx, stripeBytes); err != nil {
@@ -132,7 +132,7 @@ func (g *getOp) forEachStripe(ctx context.Context, first, last int, plan func(*s
 		}
 		var next *stripeFetch
 		if n < last && (ahead || g.f.getBudget.TryAcquire(stripeBytes)) {
-			next = g.newFetch(n+1, plan)
+			next = g.newFetch(n+1, configure)
 			g.mu.Lock()
 			if !ahead {
 				ahead = true
@@ -146,7 +146,7 @@ func (g *getOp) forEachStripe(ctx context.Context, first, last int, plan func(*s
 			g.mu.Lock()
 			g.cur, g.next = cur, next
 			g.mu.Unlock()
-			err = use(cur)
+			err = fn(cur)
 		}
 		cur.release()
 		g.reusable = cur // safe, because pending reads have been detached
@@ -157,7 +157,7 @@ func (g *getOp) forEachStripe(ctx context.Context, first, last int, plan func(*s
 			return err
 		}
 		if next == nil {
-			next = g.newFetch(n+1, plan)
+			next = g.newFetch(n+1, configure)
 			g.startFetch(next)
 		}
 		cur = next
@@ -189,14 +189,14 @@ func (g *getOp) releaseMemory() {
 	g.granted = 0
 }
 
-func (g *getOp) newFetch(n int, plan func(*stripeFetch)) *stripeFetch {
+func (g *getOp) newFetch(n int, configure func(*stripeFetch)) *stripeFetch {
 	st := g.reusable
 	if g.reusable = nil; st == nil {
 		st = new(stripeFetch)
 	}
 	*st = stripeFetch{g: g, n: n, size: g.layout.BlockSize(n)}
 	st.reads = st.readsBuf[:0]
-	plan(st)
+	configure(st)
 	return st
 }
 

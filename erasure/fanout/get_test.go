@@ -20,9 +20,9 @@ import (
 // defaultHedge restores the production hedge delays. Use it only with a fake clock.
 func defaultHedge(c *Config) { c.hedgeMin, c.hedgeMax, c.hedgeInitial = 0, 0, 0 }
 
-func (r *testEnv) readCounts() []int {
-	n := make([]int, len(r.drives))
-	for i, d := range r.drives {
+func (e *testEnv) readCounts() []int {
+	n := make([]int, len(e.drives))
+	for i, d := range e.drives {
 		n[i] = d.Calls(nodetest.Read)
 	}
 	return n
@@ -169,7 +169,7 @@ func TestSlowDriveIsHedged(t *testing.T) {
 	})
 }
 
-func (r *testEnv) measure(f func()) time.Duration {
+func (e *testEnv) measure(f func()) time.Duration {
 	start := time.Now()
 	f()
 	return time.Since(start)

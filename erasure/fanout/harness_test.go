@@ -49,21 +49,21 @@ func newTestEnv(t testing.TB, drives int, configure func(*Config)) *testEnv {
 }
 
 // drive returns the fake drive with the given ID.
-func (r *testEnv) drive(name id.Drive) *nodetest.Drive {
-	for i := range r.driveIDs {
-		if r.driveIDs[i] == name {
-			return r.drives[i]
+func (e *testEnv) drive(name id.Drive) *nodetest.Drive {
+	for i := range e.driveIDs {
+		if e.driveIDs[i] == name {
+			return e.drives[i]
 		}
 	}
-	r.t.Fatalf("no drive %s", name)
+	e.t.Fatalf("no drive %s", name)
 	return nil
 }
 
-func (r *testEnv) spec(s erasure.Scheme, length int64) PutSpec {
-	r.next++
+func (e *testEnv) spec(s erasure.Scheme, length int64) PutSpec {
+	e.next++
 	return PutSpec{
-		Data: id.Data{0, 0, 0, 1, r.next}, Scheme: s, Length: length,
-		Drives: r.driveIDs[:s.Shards()], Spares: r.driveIDs[s.Shards():], Margin: min(1, s.M),
+		Data: id.Data{0, 0, 0, 1, e.next}, Scheme: s, Length: length,
+		Drives: e.driveIDs[:s.Shards()], Spares: e.driveIDs[s.Shards():], Margin: min(1, s.M),
 	}
 }
 
@@ -75,18 +75,18 @@ func (spec PutSpec) ref(drives []id.Drive) Ref {
 	return Ref{Data: spec.Data, Layout: l, Drives: drives}
 }
 
-func (r *testEnv) put(spec PutSpec, data []byte) Ref {
-	r.t.Helper()
-	drives, err := r.f.Put(context.Background(), spec, bytes.NewReader(data))
+func (e *testEnv) put(spec PutSpec, data []byte) Ref {
+	e.t.Helper()
+	drives, err := e.f.Put(context.Background(), spec, bytes.NewReader(data))
 	if err != nil {
-		r.t.Fatalf("put %d bytes %s: %v", len(data), spec.Scheme, err)
+		e.t.Fatalf("put %d bytes %s: %v", len(data), spec.Scheme, err)
 	}
 	return spec.ref(drives)
 }
 
-func (r *testEnv) get(ref Ref, off, n int64) ([]byte, error) {
+func (e *testEnv) get(ref Ref, off, n int64) ([]byte, error) {
 	var out bytes.Buffer
-	err := r.f.Get(context.Background(), ref, off, n, func(b []byte) error {
+	err := e.f.Get(context.Background(), ref, off, n, func(b []byte) error {
 		out.Write(b)
 		for i := range b {
 			b[i] = 0x55 // the sink is allowed to modify the buffer
@@ -96,27 +96,27 @@ func (r *testEnv) get(ref Ref, off, n int64) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-func (r *testEnv) mustGet(ref Ref, want []byte) {
-	r.t.Helper()
-	got, err := r.get(ref, 0, ref.Layout.Length)
+func (e *testEnv) mustGet(ref Ref, want []byte) {
+	e.t.Helper()
+	got, err := e.get(ref, 0, ref.Layout.Length)
 	if err != nil {
-		r.t.Fatalf("get %d bytes %s: %v", len(want), ref.Layout.Scheme, err)
+		e.t.Fatalf("get %d bytes %s: %v", len(want), ref.Layout.Scheme, err)
 	}
 	if !bytes.Equal(got, want) {
-		r.t.Fatalf("get %d bytes %s: wrong bytes", len(want), ref.Layout.Scheme)
+		e.t.Fatalf("get %d bytes %s: wrong bytes", len(want), ref.Layout.Scheme)
 	}
 }
 
 // countShards returns the number of shards on all drives. It fails the test if a writer was left
 // open.
-func (r *testEnv) countShards() int {
-	r.t.Helper()
+func (e *testEnv) countShards() int {
+	e.t.Helper()
 	n := 0
-	for i, d := range r.drives {
+	for i, d := range e.drives {
 		shards, open := d.Contents()
 		n += len(shards)
 		if open != 0 {
-			r.t.Errorf("drive %d: %d writers left open", i, open)
+			e.t.Errorf("drive %d: %d writers left open", i, open)
 		}
 	}
 	return n

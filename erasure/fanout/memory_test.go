@@ -121,9 +121,9 @@ type hookedReader struct {
 	onRead func()
 }
 
-func (w *hookedReader) Read(p []byte) (int, error) {
-	w.onRead()
-	return w.Reader.Read(p)
+func (r *hookedReader) Read(p []byte) (int, error) {
+	r.onRead()
+	return r.Reader.Read(p)
 }
 
 // A copy feeds a Get into a Put. All copies must finish even if each budget holds only one stripe,

@@ -62,8 +62,8 @@ func (l *lagTimer) stop() {
 
 // remainingGrace returns how much longer the write may wait for slow drives. currentWait is the
 // duration so far of the wait in progress.
-func (p *putOp) remainingGrace(lag time.Duration) time.Duration {
-	waited := p.lagged + lag
+func (p *putOp) remainingGrace(currentWait time.Duration) time.Duration {
+	waited := p.lagged + currentWait
 	worked := time.Since(p.began) - waited
 	return slowDriveGrace + time.Duration(slowDriveGraceFraction*float64(worked)) - waited
 }

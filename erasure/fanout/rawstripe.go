@@ -131,13 +131,13 @@ func (s *RawStripe) ReleaseBlocks() {
 	})
 }
 
-func (s *RawStripe) readableMask() (set uint32) {
+func (s *RawStripe) readableMask() (mask uint32) {
 	for i, b := range s.blocks {
 		if b != nil {
-			set |= 1 << i
+			mask |= 1 << i
 		}
 	}
-	return set
+	return mask
 }
 
 // decodeByMajority returns the data on which more than K blocks agree. If there is no such data, ok
@@ -156,7 +156,7 @@ func (s *RawStripe) decodeByMajority() (data []byte, v Verdict, ok bool) {
 	for _, i := range wrong {
 		readable &^= 1 << i
 	}
-	data, v, err = s.decodeFrom(erasure.Members(readable)[:s.layout.K])
+	data, v, err = s.decodeFrom(erasure.BitIndexes(readable)[:s.layout.K])
 	return data, v, err == nil
 }
 
@@ -165,7 +165,7 @@ func (s *RawStripe) decodeByMajority() (data []byte, v Verdict, ok bool) {
 // on which more than K blocks agree.
 func (s *RawStripe) decodeUnambiguous(allowMajority bool) (data []byte, v Verdict, ok bool) {
 	if readable := s.readableMask(); bits.OnesCount32(readable) == s.layout.K {
-		data, v, err := s.decodeFrom(erasure.Members(readable))
+		data, v, err := s.decodeFrom(erasure.BitIndexes(readable))
 		return data, v, err == nil
 	}
 	data, v, ok = s.decodeByMajority()

@@ -29,9 +29,9 @@ const (
 //
 // StartReadRepair does nothing if too many repairs are in progress, or if this data is already
 // being repaired. The next reader will detect the corruption again.
-func (f *Fanout) StartReadRepair(ref Ref, stripes map[int]Verdict) {
+func (f *Fanout) StartReadRepair(ref Ref, verdicts map[int]Verdict) {
 	var corrupt []int
-	for _, v := range stripes {
+	for _, v := range verdicts {
 		corrupt = append(corrupt, v.Corrupt...)
 	}
 	if len(corrupt) == 0 {
@@ -54,7 +54,7 @@ func (f *Fanout) StartReadRepair(ref Ref, stripes map[int]Verdict) {
 		defer f.repairDone.Delete(ref.Data)
 		slices.Sort(corrupt)
 		for _, i := range slices.Compact(corrupt) {
-			if err := f.repairShard(ref, i, stripes); err != nil {
+			if err := f.repairShard(ref, i, verdicts); err != nil {
 				f.cfg.Logger.Warn("cannot repair a silently corrupted shard; the next read will retry", "data", ref.Data, "shard", i, "error", err)
 			}
 		}
@@ -63,12 +63,12 @@ func (f *Fanout) StartReadRepair(ref Ref, stripes map[int]Verdict) {
 
 // repairShard repairs shard i. It times out even if the drive hangs and ignores the context. A hung
 // drive receives no further repairs until its blocked operation returns.
-func (f *Fanout) repairShard(ref Ref, i int, stripes map[int]Verdict) error {
+func (f *Fanout) repairShard(ref Ref, i int, verdicts map[int]Verdict) error {
 	ctx, cancel := context.WithTimeout(context.Background(), readRepairBaseTimeout+time.Duration(ref.Layout.ShardLen()/readRepairMinRate)*time.Second)
 	done := make(chan error, 1)
 	f.background.Go(func() {
 		defer cancel()
-		err := f.rewriteShard(ctx, ref, i, stripes)
+		err := f.rewriteShard(ctx, ref, i, verdicts)
 		// invalidate even on error, because the commit may have succeeded and its response been
 		// lost
 		f.InvalidateCaches(ref.Data)
@@ -109,7 +109,7 @@ var ErrReadRepaired = errors.New("shard was silently corrupted and has just been
 
 // rewriteShard rewrites shard i, replacing the blocks that fail their checksum or that a verdict
 // lists as corrupt.
-func (f *Fanout) rewriteShard(ctx context.Context, ref Ref, i int, stripes map[int]Verdict) error {
+func (f *Fanout) rewriteShard(ctx context.Context, ref Ref, i int, verdicts map[int]Verdict) error {
 	drive, ok := f.cfg.Drives.Drive(ref.Drives[i])
 	if !ok || f.health.forDrive(ref.Drives[i]).abandonedWrites.Load() > 0 {
 		return kind.New(kind.Unavailable, "fanout: drive %s is unreachable", ref.Drives[i])
@@ -124,8 +124,8 @@ func (f *Fanout) rewriteShard(ctx context.Context, ref Ref, i int, stripes map[i
 	for n := range ref.Layout.Stripes() {
 		block := buf[:ref.Layout.BlockSize(n)]
 		sum, err := drive.ReadBlock(ctx, spec, n, 0, block)
-		if kind.Is(err, kind.Corrupt) || err == nil && slices.Contains(stripes[n].Corrupt, i) {
-			block, err = f.reconstructBlock(ctx, ref, n, i, stripes[n].Intact)
+		if kind.Is(err, kind.Corrupt) || err == nil && slices.Contains(verdicts[n].Corrupt, i) {
+			block, err = f.reconstructBlock(ctx, ref, n, i, verdicts[n].Intact)
 			sum = node.Checksum(block)
 		}
 		if err == nil {

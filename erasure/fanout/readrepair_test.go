@@ -49,11 +49,11 @@ func TestReadRepairUsesOnlyVerifiedShards(t *testing.T) {
 }
 
 // firstStripeVerdict returns the verdict for the decoding of the first stripe that matches data.
-func (r *testEnv) firstStripeVerdict(ref Ref, data []byte) Verdict {
-	r.t.Helper()
-	s, err := r.f.ReadStripe(r.t.Context(), ref, 0)
+func (e *testEnv) firstStripeVerdict(ref Ref, data []byte) Verdict {
+	e.t.Helper()
+	s, err := e.f.ReadStripe(e.t.Context(), ref, 0)
 	if err != nil {
-		r.t.Fatal(err)
+		e.t.Fatal(err)
 	}
 	defer s.Close()
 	for version, v := range s.Candidates() {
@@ -61,6 +61,6 @@ func (r *testEnv) firstStripeVerdict(ref Ref, data []byte) Verdict {
 			return v
 		}
 	}
-	r.t.Fatal("no combination of shards decodes to the original data")
+	e.t.Fatal("no combination of shards decodes to the original data")
 	return Verdict{}
 }

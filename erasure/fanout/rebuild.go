@@ -22,23 +22,23 @@ import (
 // mismatch all blocks are read, and blocks that disagree with the majority are excluded and
 // reported. If only K blocks are readable, the result is compared with any surviving blocks of the
 // missing shards, and a mismatch returns erasure.ErrInconsistentShards.
-func (f *Fanout) Rebuild(ctx context.Context, ref Ref, missing []int, to []id.Drive) error {
-	return f.rebuild(ctx, ref, missing, to, false)
+func (f *Fanout) Rebuild(ctx context.Context, ref Ref, missing []int, targets []id.Drive) error {
+	return f.rebuild(ctx, ref, missing, targets, false)
 }
 
 // RebuildVerified is like Rebuild, but fails with kind.Unavailable if only K blocks of a stripe are
 // readable. Use it to replace shards that still exist, so that a good shard is never replaced by
 // one decoded from corrupt blocks.
-func (f *Fanout) RebuildVerified(ctx context.Context, ref Ref, missing []int, to []id.Drive) error {
-	return f.rebuild(ctx, ref, missing, to, true)
+func (f *Fanout) RebuildVerified(ctx context.Context, ref Ref, missing []int, targets []id.Drive) error {
+	return f.rebuild(ctx, ref, missing, targets, true)
 }
 
-func (f *Fanout) rebuild(ctx context.Context, ref Ref, missing []int, to []id.Drive, mustVerify bool) error {
+func (f *Fanout) rebuild(ctx context.Context, ref Ref, missing []int, targets []id.Drive, mustVerify bool) error {
 	if err := ref.validate(); err != nil {
 		return err
 	}
-	if len(missing) != len(to) || len(missing) > ref.Layout.M {
-		return kind.New(kind.InvalidArgument, "fanout: rebuild %s: invalid request for %d shards of scheme %s with %d target drives", ref.Data, len(missing), ref.Layout.Scheme, len(to))
+	if len(missing) != len(targets) || len(missing) > ref.Layout.M {
+		return kind.New(kind.InvalidArgument, "fanout: rebuild %s: invalid request for %d shards of scheme %s with %d target drives", ref.Data, len(missing), ref.Layout.Scheme, len(targets))
 	}
 	if len(missing) == 0 {
 		return nil
@@ -60,7 +60,7 @@ func (f *Fanout) rebuild(ctx context.Context, ref Ref, missing []int, to []id.Dr
 		g.shards[i].unusable, g.shards[i].unreachable = true, false
 	}
 	defer b.abort()
-	if err := b.createWriters(ctx, to); err != nil {
+	if err := b.createWriters(ctx, targets); err != nil {
 		return err
 	}
 	if n := ref.Layout.Stripes(); n > 0 {
@@ -84,39 +84,39 @@ type rebuildOp struct {
 
 // createWriters opens a writer on each target drive. It rejects a drive with an outstanding
 // abandoned write, because that drive is hung.
-func (b *rebuildOp) createWriters(ctx context.Context, to []id.Drive) error {
-	f := b.g.f
-	for j, i := range b.missing {
-		drive, ok := f.cfg.Drives.Drive(to[j])
-		if !ok || f.health.forDrive(to[j]).abandonedWrites.Load() > 0 {
-			return kind.New(kind.Unavailable, "fanout: rebuild %s: drive %s is unreachable", b.g.ref.Data, to[j])
+func (o *rebuildOp) createWriters(ctx context.Context, targets []id.Drive) error {
+	f := o.g.f
+	for j, i := range o.missing {
+		drive, ok := f.cfg.Drives.Drive(targets[j])
+		if !ok || f.health.forDrive(targets[j]).abandonedWrites.Load() > 0 {
+			return kind.New(kind.Unavailable, "fanout: rebuild %s: drive %s is unreachable", o.g.ref.Data, targets[j])
 		}
-		w, err := drive.Create(ctx, b.g.shards[i].spec)
+		w, err := drive.Create(ctx, o.g.shards[i].spec)
 		if err != nil {
-			return fmt.Errorf("fanout: rebuild %s: drive %s: %w", b.g.shards[i].spec.Shard, to[j], err)
+			return fmt.Errorf("fanout: rebuild %s: drive %s: %w", o.g.shards[i].spec.Shard, targets[j], err)
 		}
-		b.writers = append(b.writers, w)
+		o.writers = append(o.writers, w)
 	}
 	return nil
 }
 
-func (b *rebuildOp) abort() {
-	for _, w := range b.writers {
+func (o *rebuildOp) abort() {
+	for _, w := range o.writers {
 		w.Abort()
 	}
 }
 
 // planStripe requests K whole blocks, plus one for verification if available.
-func (b *rebuildOp) planStripe(st *stripeFetch) {
-	st.quota = min(b.g.layout.K+1, b.g.layout.Shards()-len(b.missing))
+func (o *rebuildOp) planStripe(st *stripeFetch) {
+	st.quota = min(o.g.layout.K+1, o.g.layout.Shards()-len(o.missing))
 	st.hull = span{0, st.size}
 }
 
 // rebuildStripe decodes and writes the missing blocks of one stripe.
-func (b *rebuildOp) rebuildStripe(ctx context.Context, st *stripeFetch) error {
-	g := b.g
+func (o *rebuildOp) rebuildStripe(ctx context.Context, st *stripeFetch) error {
+	g := o.g
 	blocks := make([][]byte, len(g.shards))
-	want := slices.Clone(b.want)
+	want := slices.Clone(o.want)
 	check, checkBlock, have := -1, []byte(nil), 0
 	g.mu.Lock()
 	for i := range g.shards {
@@ -142,36 +142,36 @@ func (b *rebuildOp) rebuildStripe(ctx context.Context, st *stripeFetch) error {
 	}
 	var err error
 	switch {
-	case check < 0 && b.mustVerify:
+	case check < 0 && o.mustVerify:
 		err = kind.New(kind.Unavailable, "too few shards are readable to verify the rebuild")
 	case check < 0:
-		err = b.compareWithOldBlocks(ctx, st, blocks)
+		err = o.compareWithOldBlocks(ctx, st, blocks)
 	case !bytes.Equal(blocks[check], checkBlock):
-		err = b.decodeInconsistentStripe(ctx, st.n, blocks)
+		err = o.decodeInconsistentStripe(ctx, st.n, blocks)
 	}
 	if err != nil {
 		return fmt.Errorf("fanout: rebuild stripe %d of %s: %w", st.n, g.ref.Data, err)
 	}
-	return b.forEachMissing(func(j int) error {
-		block := blocks[b.missing[j]]
-		return b.writers[j].WriteBlock(ctx, block, node.Checksum(block))
+	return o.forEachMissingShard(func(j int) error {
+		block := blocks[o.missing[j]]
+		return o.writers[j].WriteBlock(ctx, block, node.Checksum(block))
 	})
 }
 
 // compareWithOldBlocks compares blocks that were decoded from exactly K shards with the old blocks
 // that they replace. A shard with one corrupt block still has intact blocks, which may be the only
 // evidence that one of the K shards is corrupt.
-func (b *rebuildOp) compareWithOldBlocks(ctx context.Context, st *stripeFetch, rebuilt [][]byte) error {
-	for _, i := range slices.Clone(b.partlyReadable) {
-		if b.oldBlock == nil {
-			b.oldBlock = node.AllocBlock(st.size) // the first block is the largest
+func (o *rebuildOp) compareWithOldBlocks(ctx context.Context, st *stripeFetch, rebuilt [][]byte) error {
+	for _, i := range slices.Clone(o.partlyReadable) {
+		if o.oldBlock == nil {
+			o.oldBlock = node.AllocBlock(st.size) // the first block is the largest
 		}
-		s, old := &b.g.shards[i], b.oldBlock[:st.size]
+		s, old := &o.g.shards[i], o.oldBlock[:st.size]
 		switch _, err := s.drive.ReadBlock(ctx, s.spec, st.n, 0, old); {
 		case err == nil && !bytes.Equal(old, rebuilt[i]):
 			return kind.Wrap(kind.Corrupt, erasure.ErrInconsistentShards, "existing block of shard %d differs from the decoded block", i)
 		case err != nil && !kind.Is(err, kind.Corrupt):
-			b.partlyReadable = slices.DeleteFunc(b.partlyReadable, func(j int) bool { return j == i })
+			o.partlyReadable = slices.DeleteFunc(o.partlyReadable, func(j int) bool { return j == i })
 		}
 	}
 	return nil
@@ -179,10 +179,10 @@ func (b *rebuildOp) compareWithOldBlocks(ctx context.Context, st *stripeFetch, r
 
 // decodeInconsistentStripe reads all blocks of an inconsistent stripe, excludes the corrupt ones,
 // and decodes the missing blocks into the rebuilt slice.
-func (b *rebuildOp) decodeInconsistentStripe(ctx context.Context, n int, rebuilt [][]byte) error {
-	g := b.g
+func (o *rebuildOp) decodeInconsistentStripe(ctx context.Context, n int, rebuilt [][]byte) error {
+	g := o.g
 	st := g.newFetch(n, func(st *stripeFetch) {
-		st.quota = len(g.shards) - len(b.missing)
+		st.quota = len(g.shards) - len(o.missing)
 		st.hull = span{0, st.size}
 	})
 	g.startFetch(st)
@@ -213,10 +213,10 @@ func (b *rebuildOp) decodeInconsistentStripe(ctx context.Context, n int, rebuilt
 		blocks[i] = nil
 		g.reportDamage(i, errInconsistentShard)
 	}
-	for _, i := range b.missing {
+	for _, i := range o.missing {
 		blocks[i] = rebuilt[i][:0] // decoded in place
 	}
-	if err := g.codec.Reconstruct(blocks, b.want); err != nil {
+	if err := g.codec.Reconstruct(blocks, o.want); err != nil {
 		return kind.Wrap(kind.Corrupt, err, "decode")
 	}
 	return nil
@@ -226,22 +226,22 @@ func (b *rebuildOp) decodeInconsistentStripe(ctx context.Context, n int, rebuilt
 // majority of the shards.
 var errInconsistentShard = errors.New("silent corruption: shard is inconsistent with the other shards")
 
-func (b *rebuildOp) commit(ctx context.Context) error {
-	return b.forEachMissing(func(j int) error { return b.writers[j].Commit(ctx) })
+func (o *rebuildOp) commit(ctx context.Context) error {
+	return o.forEachMissingShard(func(j int) error { return o.writers[j].Commit(ctx) })
 }
 
 // forEachMissingShard calls fn concurrently for each missing shard, and returns the first error.
-func (b *rebuildOp) forEachMissing(step func(j int) error) error {
-	errs := make([]error, len(b.missing))
+func (o *rebuildOp) forEachMissingShard(fn func(j int) error) error {
+	errs := make([]error, len(o.missing))
 	var wg sync.WaitGroup
-	for j := 1; j < len(b.missing); j++ {
-		wg.Go(func() { errs[j] = step(j) })
+	for j := 1; j < len(o.missing); j++ {
+		wg.Go(func() { errs[j] = fn(j) })
 	}
-	errs[0] = step(0)
+	errs[0] = fn(0)
 	wg.Wait()
 	for j, err := range errs {
 		if err != nil {
-			return fmt.Errorf("fanout: rebuild %s: %w", b.g.shards[b.missing[j]].spec.Shard, err)
+			return fmt.Errorf("fanout: rebuild %s: %w", o.g.shards[o.missing[j]].spec.Shard, err)
 		}
 	}
 	return nil

@@ -29,7 +29,7 @@ func shardSubsets(s erasure.Scheme) iter.Seq[[]int] {
 	return func(yield func([]int) bool) {
 		left := maxShardSubsets
 		for set := range erasure.Subsets(1<<s.Shards()-1, s.K) {
-			if left--; left < 0 || !yield(erasure.Members(set)) {
+			if left--; left < 0 || !yield(erasure.BitIndexes(set)) {
 				return
 			}
 		}

@@ -147,7 +147,7 @@ func (p *putOp) borrowBlock(i, n int) (block []byte, sum uint64) {
 
 // returnBlock ends the use of a block obtained from borrowBlock. It returns false if the shard was
 // abandoned or the write finished in the meantime.
-func (p *putOp) returnBlock(i int, ok bool) bool {
+func (p *putOp) returnBlock(i int, written bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := &p.shards[i]
@@ -160,7 +160,7 @@ func (p *putOp) returnBlock(i int, ok bool) bool {
 	if p.finished || s.state != shardWriting {
 		return false
 	}
-	if !ok {
+	if !written {
 		return true
 	}
 	s.pos++

@@ -180,15 +180,15 @@ func (g *getOp) preferLocalParity() {
 }
 
 // tooFewBlocksError returns the error for a stripe with fewer than K readable blocks.
-func (g *getOp) tooFewBlocksError(stripe, have int) error {
-	potential := have
+func (g *getOp) tooFewBlocksError(stripe, readable int) error {
+	potential := readable
 	for i := range g.shards {
 		if g.shards[i].unreachable {
 			potential++
 		}
 	}
 	if potential >= g.layout.K {
-		return kind.New(kind.Unavailable, "fanout: stripe %d of %s: only %d of %d required blocks are reachable", stripe, g.ref.Data, have, g.layout.K)
+		return kind.New(kind.Unavailable, "fanout: stripe %d of %s: only %d of %d required blocks are reachable", stripe, g.ref.Data, readable, g.layout.K)
 	}
-	return kind.New(kind.Corrupt, "fanout: stripe %d of %s: only %d of %d required blocks are intact", stripe, g.ref.Data, have, g.layout.K)
+	return kind.New(kind.Corrupt, "fanout: stripe %d of %s: only %d of %d required blocks are intact", stripe, g.ref.Data, readable, g.layout.K)
 }

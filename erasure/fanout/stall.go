@@ -115,8 +115,8 @@ func (g *getOp) streamChunks(ctx context.Context, pos, end int64, sink func([]by
 }
 
 // readChunk reads a range within a single block and passes it to sink.
-func (g *getOp) readChunk(ctx context.Context, pos, to int64, sink func([]byte) error) error {
-	st := g.newFetch(g.layout.Stripe(pos), g.planRange(pos, to))
+func (g *getOp) readChunk(ctx context.Context, pos, end int64, sink func([]byte) error) error {
+	st := g.newFetch(g.layout.Stripe(pos), g.planRange(pos, end))
 	g.startFetch(st)
 	defer func() {
 		st.release()

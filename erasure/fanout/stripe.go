@@ -66,7 +66,7 @@ func (s *stripe) data(i int) []byte {
 
 // fill reads from src into the k data blocks and zeroes the padding. After each block, it calls the
 // progress callback with the number of bytes read.
-func (s *stripe) fill(src io.Reader, k int, filled func(bytes int)) error {
+func (s *stripe) fill(src io.Reader, k int, progress func(bytes int)) error {
 	first := *s.bufs[0]
 	if k > 1 && s.dataLen <= cap(first)-node.BlockTrailer {
 		// Read a short stripe in one call and then split it into blocks, because a reader that
@@ -80,7 +80,7 @@ func (s *stripe) fill(src io.Reader, k int, filled func(bytes int)) error {
 			n := copy(s.slices[i], whole[from:])
 			clear(s.slices[i][n:])
 		}
-		filled(s.dataLen)
+		progress(s.dataLen)
 		return nil
 	}
 	for i := range k {
@@ -90,7 +90,7 @@ func (s *stripe) fill(src io.Reader, k int, filled func(bytes int)) error {
 		}
 		clear(s.slices[i][len(data):])
 		if len(data) > 0 {
-			filled(len(data))
+			progress(len(data))
 		}
 	}
 	return nil

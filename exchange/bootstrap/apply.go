@@ -31,7 +31,7 @@ const retryInterval = 10 * time.Second
 type Users interface {
 	FirstAccount() access.Account
 	HasSecret(ctx context.Context, accessKey, secretKey string) (bool, error)
-	ChangeKey(ctx context.Context, account, user, accessKey string, want access.KeyChange) error
+	ChangeKey(ctx context.Context, account, user, accessKey string, change access.KeyChange) error
 	Get(ctx context.Context, account string, k access.Kind, name string) (*access.Entity, error)
 	Create(ctx context.Context, e access.Entity) (*access.Entity, error)
 	CreatePolicy(ctx context.Context, m access.ManagedPolicy, doc string) (*access.ManagedPolicy, error)
@@ -39,8 +39,8 @@ type Users interface {
 	ReplacePolicy(ctx context.Context, account, arn, doc string) error
 	Attach(ctx context.Context, account string, k access.Kind, name, arn string) error
 	AddUserToGroup(ctx context.Context, account, group, user string) error
-	GroupsOf(ctx context.Context, u *access.Entity) ([]*access.Entity, error)
-	PutKey(ctx context.Context, account, user string, given access.KeySpec) error
+	UserGroups(ctx context.Context, u *access.Entity) ([]*access.Entity, error)
+	PutKey(ctx context.Context, account, user string, spec access.KeySpec) error
 	Key(ctx context.Context, accessKey string) (*access.Key, error)
 	FindByID(ctx context.Context, id string) (*access.Entity, bool, error)
 	DeleteKey(ctx context.Context, account, user, accessKey string) error

@@ -64,21 +64,21 @@ func Load(path string) (*File, error) {
 
 // parseSection parses the entries of a section independently, so that an invalid entry does not
 // affect the others.
-func parseSection[T any](f *File, entryType string, v yamlfile.Value, into map[string]T, parse func(yamlfile.Value) (T, error)) error {
+func parseSection[T any](f *File, entryType string, v yamlfile.Value, dst map[string]T, parse func(yamlfile.Value) (T, error)) error {
 	entries, err := v.Entries()
 	for _, e := range entries {
 		if value, err := parse(e.Value); err != nil {
 			f.addProblem(entryType+" "+e.Name, err)
 		} else {
-			into[e.Name] = value
+			dst[e.Name] = value
 		}
 	}
 	return err
 }
 
 // parseTopLevel parses the fields of v and records each error as a problem.
-func (f *File) parseTopLevel(entry string, v yamlfile.Value, known map[string]func(yamlfile.Value) error) {
-	if err := parseFields(v, known); err != nil {
+func (f *File) parseTopLevel(entry string, v yamlfile.Value, parsers map[string]func(yamlfile.Value) error) {
+	if err := parseFields(v, parsers); err != nil {
 		for _, err := range unjoin(err) {
 			f.addProblem(entry, err)
 		}
@@ -87,14 +87,14 @@ func (f *File) parseTopLevel(entry string, v yamlfile.Value, known map[string]fu
 
 // parseFields parses each field of v with the parser registered under the field's name. Null fields
 // are skipped.
-func parseFields(v yamlfile.Value, known map[string]func(yamlfile.Value) error) error {
+func parseFields(v yamlfile.Value, parsers map[string]func(yamlfile.Value) error) error {
 	entries, err := v.Entries()
 	errs := []error{err}
 	for _, e := range entries {
-		parse := known[e.Name]
+		parse := parsers[e.Name]
 		switch {
 		case parse == nil:
-			errs = append(errs, fmt.Errorf("line %d: unknown setting %q; valid settings are %s", e.Line, e.Name, strings.Join(slices.Sorted(maps.Keys(known)), ", ")))
+			errs = append(errs, fmt.Errorf("line %d: unknown setting %q; valid settings are %s", e.Line, e.Name, strings.Join(slices.Sorted(maps.Keys(parsers)), ", ")))
 		case !e.IsNull():
 			if err := parse(e.Value); err != nil {
 				errs = append(errs, fmt.Errorf("%s: %w", e.Name, err))

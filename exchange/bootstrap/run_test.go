@@ -28,14 +28,14 @@ type fakeS3 struct {
 	unavailable atomic.Bool
 }
 
-func (b *fakeS3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (s *fakeS3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	name := r.URL.Path[1:]
 	switch {
-	case b.unavailable.Load():
+	case s.unavailable.Load():
 		w.WriteHeader(http.StatusServiceUnavailable)
 	case r.Method == http.MethodPut:
-		b.names = append(b.names, name)
-	case !slices.Contains(b.names, name):
+		s.names = append(s.names, name)
+	case !slices.Contains(s.names, name):
 		w.WriteHeader(http.StatusNotFound)
 	}
 }

@@ -37,8 +37,8 @@ func parsePolicy(v yamlfile.Value) (string, error) {
 	return string(b), err
 }
 
-func stringListParser(to *[]string) func(yamlfile.Value) error {
-	return func(v yamlfile.Value) (err error) { *to, err = v.Texts(); return err }
+func stringListParser(dst *[]string) func(yamlfile.Value) error {
+	return func(v yamlfile.Value) (err error) { *dst, err = v.Texts(); return err }
 }
 
 func parseGroup(v yamlfile.Value) (g Group, err error) {
@@ -94,7 +94,7 @@ func (k *AccessKey) readSecret() (err error) {
 	if k.AccessKey == "" || k.SecretKeyFile == "" {
 		return errors.New("an access key needs access_key and secret_key_file")
 	}
-	if k.secret, err = keyfile.ReadGroupLine(k.SecretKeyFile); err != nil {
+	if k.secret, err = keyfile.ReadLineAllowGroup(k.SecretKeyFile); err != nil {
 		return fmt.Errorf("access key %s: secret_key_file: %w", k.AccessKey, err)
 	}
 	return nil

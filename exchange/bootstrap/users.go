@@ -76,7 +76,7 @@ func (a *Applier) ensureMembership(ctx context.Context, account, group, user str
 	if err != nil {
 		return false, err
 	}
-	groups, err := a.Users.GroupsOf(ctx, u)
+	groups, err := a.Users.UserGroups(ctx, u)
 	if err != nil || slices.ContainsFunc(groups, func(g *access.Entity) bool { return g.Name == group }) {
 		return false, err
 	}

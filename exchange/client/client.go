@@ -80,19 +80,19 @@ type Client struct {
 // New returns a Client for the store at the given address. caPEM holds PEM-encoded root
 // certificates; if it is empty, the system roots are used. The client keeps at most maxIdleConns
 // idle connections.
-func New(address, ca, region string, credentials sigv4.Credentials, connections int) (*Client, error) {
+func New(address, caPEM, region string, credentials sigv4.Credentials, maxIdleConns int) (*Client, error) {
 	var roots *x509.CertPool
-	if ca != "" {
+	if caPEM != "" {
 		roots = x509.NewCertPool()
-		if !roots.AppendCertsFromPEM([]byte(ca)) {
+		if !roots.AppendCertsFromPEM([]byte(caPEM)) {
 			return nil, errors.New("the CA file contains no PEM certificate")
 		}
 	}
-	return NewWithRoots(address, roots, region, credentials, connections)
+	return NewWithRoots(address, roots, region, credentials, maxIdleConns)
 }
 
 // NewWithRoots is like New but takes a certificate pool. A nil pool selects the system roots.
-func NewWithRoots(address string, roots *x509.CertPool, region string, credentials sigv4.Credentials, connections int) (*Client, error) {
+func NewWithRoots(address string, roots *x509.CertPool, region string, credentials sigv4.Credentials, maxIdleConns int) (*Client, error) {
 	base, err := parseEndpoint(address)
 	if err != nil {
 		return nil, err
@@ -101,7 +101,7 @@ func NewWithRoots(address string, roots *x509.CertPool, region string, credentia
 		DialContext:           (&deadpeer.Dialer{Dialer: net.Dialer{Timeout: dialTimeout}, Idle: keepAliveIdle, Limit: deadPeerTimeout}).DialContext,
 		TLSHandshakeTimeout:   dialTimeout,
 		ResponseHeaderTimeout: responseTimeout,
-		MaxIdleConnsPerHost:   connections,
+		MaxIdleConnsPerHost:   maxIdleConns,
 		IdleConnTimeout:       time.Minute,
 		DisableCompression:    true, // return compressed objects exactly as stored
 		TLSClientConfig:       &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots},
@@ -202,10 +202,10 @@ func responseError(res *http.Response) error {
 
 // completeUpload sends a CompleteMultipartUpload request with an extended timeout, because large
 // uploads can take minutes to complete.
-func (c *Client) completeUpload(ctx context.Context, bucket, key string, upload url.Values, parts []byte) ([]byte, error) {
+func (c *Client) completeUpload(ctx context.Context, bucket, key string, query url.Values, body []byte) ([]byte, error) {
 	slow := *c
 	slow.transport = c.slowTransport
-	return slow.doDocumentWithTimeout(ctx, completeUploadTimeout, http.MethodPost, bucket, key, upload, parts)
+	return slow.doDocumentWithTimeout(ctx, completeUploadTimeout, http.MethodPost, bucket, key, query, body)
 }
 
 // DoDocument sends a request and returns the response body, which must not exceed MaxDocumentSize.

@@ -79,8 +79,8 @@ func embeddedError(body []byte, prefix string) error {
 
 // Copy copies a version to a new object in the same store and returns the new version ID. The
 // header carries any additional copy options.
-func (c *Client) Copy(ctx context.Context, bucket, key string, from *Version, header http.Header) (string, error) {
-	header.Set("X-Amz-Copy-Source", sigv4.EscapePath("/"+bucket+"/"+from.Key)+"?versionId="+url.QueryEscape(from.ID))
+func (c *Client) Copy(ctx context.Context, bucket, key string, src *Version, header http.Header) (string, error) {
+	header.Set("X-Amz-Copy-Source", sigv4.EscapePath("/"+bucket+"/"+src.Key)+"?versionId="+url.QueryEscape(src.ID))
 	res, err := c.Do(ctx, http.MethodPut, bucket, key, nil, header, nil)
 	if err != nil {
 		return "", err

@@ -57,14 +57,14 @@ type listVersionsResult struct {
 
 // WalkVersions calls fn once for each key that sorts after startAfter, in key order. Each call
 // receives all versions of the key, newest first.
-func (c *Client) WalkVersions(ctx context.Context, bucket, prefix, after string, fn func([]Version) error) error {
+func (c *Client) WalkVersions(ctx context.Context, bucket, prefix, startAfter string, fn func([]Version) error) error {
 	q := VersionsQuery(prefix)
-	if after != "" {
-		q.Set("key-marker", after)
+	if startAfter != "" {
+		q.Set("key-marker", startAfter)
 	}
 	var all []Version
 	flush := func() error {
-		if len(all) == 0 || all[0].Key == after {
+		if len(all) == 0 || all[0].Key == startAfter {
 			return nil
 		}
 		return fn(all)

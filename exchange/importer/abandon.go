@@ -79,7 +79,7 @@ func isImportedNullVersion(e *object.VersionEntry) bool {
 }
 
 // listKeyVersions returns the versions of one key, newest first.
-func (r *remote) listKeyVersions(ctx context.Context, bucket, key string) (all []version, err error) {
+func (r *remote) listKeyVersions(ctx context.Context, bucket, key string) (versions []version, err error) {
 	q := client.VersionsQuery(key)
 	for {
 		page, err := r.ListVersions(ctx, bucket, q)
@@ -88,12 +88,12 @@ func (r *remote) listKeyVersions(ctx context.Context, bucket, key string) (all [
 		}
 		for i := range page.Versions {
 			if page.Versions[i].Key != key { // longer keys with this prefix sort after the key itself
-				return all, nil
+				return versions, nil
 			}
-			all = append(all, newVersion(&page.Versions[i]))
+			versions = append(versions, newVersion(&page.Versions[i]))
 		}
 		if !page.AdvanceQuery(q) {
-			return all, nil
+			return versions, nil
 		}
 	}
 }
@@ -129,7 +129,7 @@ func (i *Importer) isImporting(ctx context.Context, source, bucket string) (bool
 
 // allowWrites opens a bucket for client writes. If marker is not nil, it is stored with the bucket
 // to record that the import was abandoned.
-func (i *Importer) allowWrites(ctx context.Context, bucket string, mark []byte) error {
-	_, err := i.cfg.Engine.UpdateBucket(ctx, bucket, object.BucketChange{Documents: map[string][]byte{Setting: nil, abandonedSetting: mark}})
+func (i *Importer) allowWrites(ctx context.Context, bucket string, marker []byte) error {
+	_, err := i.cfg.Engine.UpdateBucket(ctx, bucket, object.BucketChange{Documents: map[string][]byte{Setting: nil, abandonedSetting: marker}})
 	return err
 }

@@ -20,32 +20,32 @@ const countPauseFactor = 20
 
 // backfillBucket does the work that remains for a bucket after the switch: it runs any requested
 // verification and copies data that is still at the source.
-func (r *jobRunner) backfillBucket(ctx context.Context, job *Job, m *BucketState) error {
-	c, err := r.newCopier(ctx, job, m)
+func (r *jobRunner) backfillBucket(ctx context.Context, job *Job, state *BucketState) error {
+	c, err := r.newCopier(ctx, job, state)
 	if kind.Is(err, kind.NoSuchBucket) {
-		m.Notes, m.Left, m.Waiting = []string{"a client deleted the local bucket after the switch"}, &Remaining{Counted: time.Now().UTC()}, ""
-		m.abortVerification(job)
-		r.saveProgress(ctx, m)
+		state.Notes, state.Remaining, state.WaitReason = []string{"a client deleted the local bucket after the switch"}, &Remaining{Counted: time.Now().UTC()}, ""
+		state.abortVerification(job)
+		r.saveProgress(ctx, state)
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	if m.needsVerification(job) {
-		err := r.syncBucket(ctx, job, m)
+	if state.needsVerification(job) {
+		err := r.syncBucket(ctx, job, state)
 		if client.IsCode(err, "NoSuchBucket") {
-			m.abortVerification(job, Failure{Reason: "the bucket no longer exists at the source"})
-			r.saveProgress(ctx, m)
+			state.abortVerification(job, Failure{Reason: "the bucket no longer exists at the source"})
+			r.saveProgress(ctx, state)
 			err = nil
 		}
 		if err != nil {
 			return err
 		}
 	}
-	if m.Left.IsEmpty() {
+	if state.Remaining.IsEmpty() {
 		return nil
 	}
-	m.Waiting = ""
+	state.WaitReason = ""
 	began := time.Now()
 	left, err := countStubs(ctx, c.to, c.bucket)
 	r.countDuration += time.Since(began)
@@ -53,8 +53,8 @@ func (r *jobRunner) backfillBucket(ctx context.Context, job *Job, m *BucketState
 		return err
 	}
 	report := func(l Remaining) {
-		m.Left = &l
-		r.saveProgress(ctx, m)
+		state.Remaining = &l
+		r.saveProgress(ctx, state)
 	}
 	report(left)
 	if left.Versions == 0 {
@@ -65,18 +65,18 @@ func (r *jobRunner) backfillBucket(ctx context.Context, job *Job, m *BucketState
 
 // abortVerification marks a pending verification as finished. It is called when the bucket has been
 // deleted, either locally or at the source.
-func (m *BucketState) abortVerification(job *Job, failures ...Failure) {
-	if !m.needsVerification(job) {
+func (s *BucketState) abortVerification(job *Job, failures ...Failure) {
+	if !s.needsVerification(job) {
 		return
 	}
-	m.Now = m.nextPass(job)
-	m.Now.Ended, m.Now.Failed, m.Now.Failures = m.Now.Began, int64(len(failures)), failures
-	last := m.Now
-	m.Last, m.Verified, m.Differs = &last, &last, nil
+	s.Current = s.nextPass(job)
+	s.Current.Ended, s.Current.Failed, s.Current.Failures = s.Current.Began, int64(len(failures)), failures
+	last := s.Current
+	s.Last, s.Verified, s.DifferingSettings = &last, &last, nil
 }
 
 // IsEmpty reports whether a count has confirmed that no data remains at the source.
-func (l *Remaining) IsEmpty() bool { return l != nil && l.Versions+l.Customer == 0 }
+func (r *Remaining) IsEmpty() bool { return r != nil && r.Versions+r.Customer == 0 }
 
 // waitForNextBackfill reports whether all data has been copied. If not, it waits until the next
 // backfill round is due before returning.
@@ -90,7 +90,7 @@ func (r *jobRunner) waitForNextBackfill(ctx context.Context, source string) (don
 	}
 	done = true
 	for _, m := range moved {
-		done = done && m.Left.IsEmpty()
+		done = done && m.Remaining.IsEmpty()
 	}
 	if !done {
 		r.sleep(ctx, pause)
@@ -100,10 +100,10 @@ func (r *jobRunner) waitForNextBackfill(ctx context.Context, source string) (don
 
 // backfill copies the data of all stubs, except for SSE-C objects, which cannot be read without the
 // client's key.
-func (c *copier) backfill(ctx context.Context, parallel int, left Remaining, report func(Remaining)) error {
+func (c *copier) backfill(ctx context.Context, parallel int, remaining Remaining, report func(Remaining)) error {
 	running, groupCtx := errgroup.WithContext(ctx)
 	running.SetLimit(parallel)
-	b := &backfiller{copier: c, report: report, running: running, left: left}
+	b := &backfiller{copier: c, report: report, running: running, left: remaining}
 	err := forEachStub(groupCtx, c.to, c.bucket, func(e *object.VersionEntry) {
 		if !e.Customer {
 			b.start(groupCtx, e)
@@ -117,17 +117,17 @@ func (c *copier) backfill(ctx context.Context, parallel int, left Remaining, rep
 }
 
 // countStubs counts the versions of a bucket whose data is still at the source.
-func countStubs(ctx context.Context, engine Engine, bucket string) (left Remaining, err error) {
+func countStubs(ctx context.Context, engine Engine, bucket string) (remaining Remaining, err error) {
 	err = forEachStub(ctx, engine, bucket, func(e *object.VersionEntry) {
 		if e.Customer {
-			left.Customer++
+			remaining.Customer++
 			return
 		}
-		left.Versions++
-		left.Bytes += e.Size
+		remaining.Versions++
+		remaining.Bytes += e.Size
 	})
-	left.Counted = time.Now().UTC()
-	return left, err
+	remaining.Counted = time.Now().UTC()
+	return remaining, err
 }
 
 // forEachStub calls fn for each version whose data is still at the source.

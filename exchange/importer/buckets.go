@@ -18,61 +18,61 @@ import (
 
 // claimBucket blocks client writes to the local bucket. If the bucket does not exist, it is first
 // created with the same object lock mode as at the source.
-func (r *jobRunner) claimBucket(ctx context.Context, m *BucketState) error {
-	ours, err := r.i.checkDestination(ctx, r.from, m.Bucket)
+func (r *jobRunner) claimBucket(ctx context.Context, state *BucketState) error {
+	ours, err := r.i.checkDestination(ctx, r.from, state.Bucket)
 	if ours || err != nil && !kind.Is(err, kind.NoSuchBucket) {
 		return err
 	}
 	if err != nil {
 		header := http.Header{}
 		lock := objectLockSetting()
-		if f, err := r.from.fetchSetting(ctx, m.Bucket, &lock); err != nil {
+		if f, err := r.from.fetchSetting(ctx, state.Bucket, &lock); err != nil {
 			return fmt.Errorf("read %s setting from the source: %w", lock.name, err)
 		} else if f.text != nil {
 			header.Set("X-Amz-Bucket-Object-Lock-Enabled", "true")
 		}
-		res, err := r.local.Do(ctx, http.MethodPut, m.Bucket, "", nil, header, nil)
+		res, err := r.local.Do(ctx, http.MethodPut, state.Bucket, "", nil, header, nil)
 		if err != nil {
 			return fmt.Errorf("create bucket: %w", err)
 		}
 		res.Body.Close()
 	}
-	*m = BucketState{Source: m.Source, Bucket: m.Bucket} // discard the progress of any earlier import
-	return r.blockWrites(ctx, m.Bucket)
+	*state = BucketState{Source: state.Source, Bucket: state.Bucket} // discard the progress of any earlier import
+	return r.blockWrites(ctx, state.Bucket)
 }
 
 // checkDestination reports whether the local bucket is already being imported from this source. It
 // returns an error if the bucket belongs to another import or account, or contains objects written
 // by clients.
-func (i *Importer) checkDestination(ctx context.Context, from *remote, name string) (claimed bool, err error) {
-	b, err := i.cfg.Engine.HeadBucket(ctx, name)
-	if err != nil || string(b.Documents[Setting]) == from.name {
+func (i *Importer) checkDestination(ctx context.Context, src *remote, bucket string) (claimed bool, err error) {
+	b, err := i.cfg.Engine.HeadBucket(ctx, bucket)
+	if err != nil || string(b.Documents[Setting]) == src.name {
 		return err == nil, err
 	}
 	if other, importing := b.Documents[Setting]; importing {
 		return false, fmt.Errorf("the bucket is being imported from %s", other)
 	}
-	if from.owner != "" && b.Owner != from.owner {
+	if src.owner != "" && b.Owner != src.owner {
 		return false, errors.New("a bucket with this name already exists and belongs to another account, which would gain access to the imported data")
 	}
-	page, err := i.cfg.Engine.ListVersions(ctx, object.ListVersionsRequest{Bucket: name, Limit: 1})
+	page, err := i.cfg.Engine.ListVersions(ctx, object.ListVersionsRequest{Bucket: bucket, Limit: 1})
 	if err == nil && len(page.Entries) > 0 {
-		err = from.checkResumable(ctx, i.cfg.Engine, &b)
+		err = src.checkResumable(ctx, i.cfg.Engine, &b)
 	}
 	return false, err
 }
 
 // blockWrites makes a bucket read-only for clients. If an operator has concurrently skipped the
 // bucket or stopped the import, blockWrites makes the bucket writable again and returns an error.
-func (r *jobRunner) blockWrites(ctx context.Context, name string) error {
-	if _, err := r.i.cfg.Engine.UpdateBucket(ctx, name, object.BucketChange{Documents: map[string][]byte{Setting: []byte(r.source.Name)}}); err != nil {
+func (r *jobRunner) blockWrites(ctx context.Context, bucket string) error {
+	if _, err := r.i.cfg.Engine.UpdateBucket(ctx, bucket, object.BucketChange{Documents: map[string][]byte{Setting: []byte(r.source.Name)}}); err != nil {
 		return err
 	}
 	j, err := r.i.loadJob(ctx, r.source.Name)
-	if err == nil && j.State != Stopped && slices.Contains(j.Buckets, name) {
+	if err == nil && j.State != Stopped && slices.Contains(j.Buckets, bucket) {
 		return nil
 	}
-	return errors.Join(errors.New("the bucket is no longer part of an active import"), err, r.i.abandonBuckets(ctx, r.source.Name, []string{name}))
+	return errors.Join(errors.New("the bucket is no longer part of an active import"), err, r.i.abandonBuckets(ctx, r.source.Name, []string{bucket}))
 }
 
 // checkImportable returns an error if any bucket of the job cannot be copied, so that the operator
@@ -157,7 +157,7 @@ func (i *Importer) Skip(ctx context.Context, source string, buckets []string) (*
 	for _, name := range buckets {
 		// Keep the state if a pass has run, because the bucket may have stubs to backfill after the
 		// switch.
-		if m := moved[name]; m == nil || m.Now.Number > 0 {
+		if m := moved[name]; m == nil || m.Current.Number > 0 {
 			continue
 		}
 		if _, err := documents.ApplyChanges(ctx, i.cfg.Metadata, &metapb.DocumentChange{Collection: bucketStateCollection, Name: source + "/" + name}); err != nil {

@@ -38,7 +38,7 @@ func waitForBuckets(t *testing.T, i *importer.Importer, buckets ...string) {
 	t.Helper()
 	waitForStatus(t, i, strings.Join(buckets, " and "), func(s *importer.Status) bool {
 		n := 0
-		for _, m := range s.Moved {
+		for _, m := range s.BucketStates {
 			if slices.Contains(buckets, m.Bucket) && m.Last != nil {
 				n++
 			}
@@ -110,7 +110,7 @@ func TestUnreachableBucketDoesNotBlockOthers(t *testing.T) {
 	_, err := i.Skip(t.Context(), "old", []string{"aaa", "bbb"})
 	must(t, err)
 	to.put(t, "bbb", "new", []byte("x"), minio.PutObjectOptions{})
-	waitForStatus(t, i, "another pass", func(s *importer.Status) bool { return len(s.Moved) == 1 && s.Moved[0].Last.Number > 2 })
+	waitForStatus(t, i, "another pass", func(s *importer.Status) bool { return len(s.BucketStates) == 1 && s.BucketStates[0].Last.Number > 2 })
 	if _, err := to.StatObject(t.Context(), "bbb", "new", minio.StatObjectOptions{}); err != nil {
 		t.Error(err)
 	}
@@ -139,8 +139,8 @@ func TestMissingPermissionBlocksBucket(t *testing.T) {
 				})
 			})
 			waitForBuckets(t, i, "aaa", "bbb", "ccc")
-			s := waitForStatus(t, i, "the reason", func(s *importer.Status) bool { return len(s.Moved) == 4 && s.Moved[3].Waiting != "" })
-			if m := s.Moved[3]; !strings.Contains(m.Waiting, right) || m.Versions != 0 {
+			s := waitForStatus(t, i, "the reason", func(s *importer.Status) bool { return len(s.BucketStates) == 4 && s.BucketStates[3].WaitReason != "" })
+			if m := s.BucketStates[3]; !strings.Contains(m.WaitReason, right) || m.Versions != 0 {
 				t.Errorf("%+v", m)
 			}
 			plan, err := i.Plan(t.Context(), "old", []string{"locked"})

@@ -56,7 +56,7 @@ func TestFinalPassRestartsDespiteClockSkew(t *testing.T) {
 	must(t, err)
 	<-held
 	from.put(t, "photos", "a", []byte("after"), minio.PutObjectOptions{})
-	editDocument(t, to, "imports", "old", func(j *importer.Job) { j.State, j.Asked = importer.Switching, time.Now().Add(-time.Hour) })
+	editDocument(t, to, "imports", "old", func(j *importer.Job) { j.State, j.SwitchRequestedAt = importer.Switching, time.Now().Add(-time.Hour) })
 	waitForStatus(t, i, "the switch", func(s *importer.Status) bool { return s.State == importer.Switched })
 	to.assertObject(t, "photos", "a", []byte("after"))
 }
@@ -72,8 +72,8 @@ func TestVerificationFollowsRequestDespiteClockSkew(t *testing.T) {
 	waitForStatus(t, i, "a comparison", allVerified)
 	for _, name := range []string{"aaa", "bbb", "ccc"} {
 		editDocument(t, to, "import-buckets", "old/"+name, func(m *importer.BucketState) {
-			m.Now.Began = m.Now.Began.Add(time.Hour)
-			m.Verified.Began = m.Now.Began
+			m.Current.Began = m.Current.Began.Add(time.Hour)
+			m.Verified.Began = m.Current.Began
 		})
 	}
 	set, err := tags.NewTags(map[string]string{"new": "1"}, true)
@@ -81,10 +81,10 @@ func TestVerificationFollowsRequestDespiteClockSkew(t *testing.T) {
 	must(t, from.PutObjectTagging(ctx, "aaa", "k", set, minio.PutObjectTaggingOptions{}))
 	_, err = i.Verify(ctx, "old")
 	must(t, err)
-	if s := waitForStatus(t, i, "the next comparison", allVerified); s.Moved[0].Verified.Settled != 1 {
-		t.Errorf("got the result of an earlier verification: %+v", s.Moved[0].Verified)
+	if s := waitForStatus(t, i, "the next comparison", allVerified); s.BucketStates[0].Verified.Updated != 1 {
+		t.Errorf("got the result of an earlier verification: %+v", s.BucketStates[0].Verified)
 	}
-	editDocument(t, to, "imports", "old", func(j *importer.Job) { j.Verify = j.Verify.Add(time.Hour) })
+	editDocument(t, to, "imports", "old", func(j *importer.Job) { j.VerifyRequestedAt = j.VerifyRequestedAt.Add(time.Hour) })
 	waitForStatus(t, i, "a verification requested by a node with a fast clock", allVerified)
 }
 
@@ -105,7 +105,7 @@ func TestClockSkewDoesNotLoseClientWrites(t *testing.T) {
 	_, err = i.Start(ctx, "old", nil, 0, 0)
 	must(t, err)
 	waitForStatus(t, i, "the reason", func(s *importer.Status) bool {
-		return len(s.Moved) == 3 && strings.Contains(s.Moved[0].Waiting, `"mine"`)
+		return len(s.BucketStates) == 3 && strings.Contains(s.BucketStates[0].WaitReason, `"mine"`)
 	})
 	to.assertObject(t, "aaa", "mine", []byte("x"))
 }

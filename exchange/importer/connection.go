@@ -35,8 +35,8 @@ func (i *Importer) connect(ctx context.Context, name string) (*remote, error) {
 	return i.connectTo(ctx, s, key)
 }
 
-func (i *Importer) connectTo(ctx context.Context, s *Source, key string) (*remote, error) {
-	r, err := newRemote(s, key)
+func (i *Importer) connectTo(ctx context.Context, s *Source, secretKey string) (*remote, error) {
+	r, err := newRemote(s, secretKey)
 	if err != nil {
 		return nil, err
 	}
@@ -46,14 +46,14 @@ func (i *Importer) connectTo(ctx context.Context, s *Source, key string) (*remot
 	}
 	r.localAccount = i.cfg.Users.FirstAccount()
 	r.owner = r.localAccount.Canonical
-	return r, i.selectOwner(ctx, r, s, key)
+	return r, i.selectOwner(ctx, r, s, secretKey)
 }
 
 // selectOwner chooses the owner of the imported buckets. This is the local account whose root
 // credentials match the source's credentials, or the first account if there is no match.
-func (i *Importer) selectOwner(ctx context.Context, r *remote, s *Source, key string) error {
+func (i *Importer) selectOwner(ctx context.Context, r *remote, s *Source, secretKey string) error {
 	c, ok, err := i.cfg.Users.Lookup(ctx, s.AccessKey)
-	if err != nil || !ok || subtle.ConstantTimeCompare([]byte(c.SecretKey), []byte(key)) != 1 {
+	if err != nil || !ok || subtle.ConstantTimeCompare([]byte(c.SecretKey), []byte(secretKey)) != 1 {
 		return err
 	}
 	identity, known := c.Who.(*access.Identity)
@@ -61,6 +61,6 @@ func (i *Importer) selectOwner(ctx context.Context, r *remote, s *Source, key st
 		return nil
 	}
 	r.owner = identity.Account.Canonical
-	r.ownerClient = client.NewLocal(i.cfg.S3, sigv4.Credentials{AccessKey: s.AccessKey, SecretKey: key}, i.cfg.Region)
+	r.ownerClient = client.NewLocal(i.cfg.S3, sigv4.Credentials{AccessKey: s.AccessKey, SecretKey: secretKey}, i.cfg.Region)
 	return nil
 }

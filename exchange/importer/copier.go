@@ -58,48 +58,48 @@ type copier struct {
 
 // syncKey makes the local versions of a key match the source. The local argument lists the existing
 // local versions, oldest first.
-func (c *copier) syncKey(ctx context.Context, h keyHistory, local []object.VersionEntry) (out keyResult) {
+func (c *copier) syncKey(ctx context.Context, history keyHistory, local []object.VersionEntry) (result keyResult) {
 	if c.verify {
-		out.err = c.verifyKey(ctx, h, local, &out)
+		result.err = c.verifyKey(ctx, history, local, &result)
 	}
-	if out.err != nil || c.verifyOnly {
-		return out
+	if result.err != nil || c.verifyOnly {
+		return result
 	}
-	if local, out.err = c.pruneVersions(ctx, h, local, &out); out.err != nil {
-		return out
+	if local, result.err = c.pruneVersions(ctx, history, local, &result); result.err != nil {
+		return result
 	}
 	var after id.Version
 	if len(local) > 0 {
 		after = local[len(local)-1].Identity
 	}
-	next := 1 + slices.IndexFunc(h.versions, func(v version) bool { return v.ID == after })
-	for i := range h.versions[:next] {
-		if out.err = c.syncExistingVersion(ctx, &h.versions[i], local, &out); out.err != nil {
-			return out
+	next := 1 + slices.IndexFunc(history.versions, func(v version) bool { return v.ID == after })
+	for i := range history.versions[:next] {
+		if result.err = c.syncExistingVersion(ctx, &history.versions[i], local, &result); result.err != nil {
+			return result
 		}
 	}
-	for i := range h.versions[next:] {
-		v := &h.versions[next+i]
-		if out.err = c.copyVersion(ctx, v, after, &out); out.err != nil {
-			return out
+	for i := range history.versions[next:] {
+		v := &history.versions[next+i]
+		if result.err = c.copyVersion(ctx, v, after, &result); result.err != nil {
+			return result
 		}
 		after = v.ID
-		out.versions++
+		result.versions++
 	}
-	return out
+	return result
 }
 
 // syncExistingVersion handles a source version that is not newer than the newest local version. If
 // the local version is a stub, it may copy the data.
-func (c *copier) syncExistingVersion(ctx context.Context, v *version, local []object.VersionEntry, out *keyResult) error {
+func (c *copier) syncExistingVersion(ctx context.Context, v *version, local []object.VersionEntry, result *keyResult) error {
 	at := slices.IndexFunc(local, func(e object.VersionEntry) bool { return e.Identity == v.ID })
 	switch {
 	case at < 0:
 		return fmt.Errorf("version %s is missing locally, but newer versions exist", v.Name)
 	case local[at].Customer:
-		out.customer++
+		result.customer++
 	case local[at].Away && !c.deferLargeObjects:
-		return c.fillStub(ctx, v, out)
+		return c.fillStub(ctx, v, result)
 	}
 	return nil
 }
@@ -108,18 +108,18 @@ func (c *copier) syncExistingVersion(ctx context.Context, v *version, local []ob
 // remaining versions. Because versions can only be added in order, it also deletes local versions
 // that are newer than a version that has not been copied yet. A null version that is about to be
 // replaced is kept, so that clients can read it in the meantime.
-func (c *copier) pruneVersions(ctx context.Context, h keyHistory, local []object.VersionEntry, out *keyResult) ([]object.VersionEntry, error) {
+func (c *copier) pruneVersions(ctx context.Context, history keyHistory, local []object.VersionEntry, result *keyResult) ([]object.VersionEntry, error) {
 	var kept []object.VersionEntry
-	null := slices.ContainsFunc(h.versions, func(v version) bool { return v.Null && !v.Marker })
-	firstMissing := slices.IndexFunc(h.versions, func(v version) bool {
+	null := slices.ContainsFunc(history.versions, func(v version) bool { return v.Null && !v.Marker })
+	firstMissing := slices.IndexFunc(history.versions, func(v version) bool {
 		return !slices.ContainsFunc(local, func(e object.VersionEntry) bool { return e.Identity == v.ID })
 	})
 	if firstMissing < 0 {
-		firstMissing = len(h.versions)
+		firstMissing = len(history.versions)
 	}
 	for _, e := range local {
 		same := func(v version) bool { return v.ID == e.Identity }
-		if slices.ContainsFunc(h.versions[:firstMissing], same) || null && e.VersionID == client.NullVersion && len(local) == 1 {
+		if slices.ContainsFunc(history.versions[:firstMissing], same) || null && e.VersionID == client.NullVersion && len(local) == 1 {
 			kept = append(kept, e)
 			continue
 		}
@@ -130,7 +130,7 @@ func (c *copier) pruneVersions(ctx context.Context, h keyHistory, local []object
 		if _, err := c.to.Delete(ctx, r); err != nil && !kind.Is(err, kind.NoSuchVersion) {
 			return nil, err
 		}
-		out.removed++
+		result.removed++
 	}
 	return kept, nil
 }
@@ -148,41 +148,41 @@ func (c *copier) checkStillImporting(ctx context.Context) error {
 
 // copyVersion copies v from the source and stores it as the successor of prev, the newest local
 // version.
-func (c *copier) copyVersion(ctx context.Context, v *version, after id.Version, out *keyResult) error {
+func (c *copier) copyVersion(ctx context.Context, v *version, prev id.Version, result *keyResult) error {
 	if c.deferLargeObjects && v.Size > maxSwitchCopySize && !v.Marker {
-		return c.createStub(ctx, v, after, out)
+		return c.createStub(ctx, v, prev, result)
 	}
 	a, done, err := c.from.openVersion(ctx, c.bucket, v)
 	if errors.Is(err, errCustomerKeyRequired) {
-		return c.createStub(ctx, v, after, out)
+		return c.createStub(ctx, v, prev, result)
 	}
 	if err != nil {
 		return err
 	}
 	defer done()
-	a.Bucket, a.After = c.bucket, after
+	a.Bucket, a.After = c.bucket, prev
 	if err := c.throttle(ctx, v.Size); err != nil {
 		return err
 	}
-	out.bytes += v.Size
+	result.bytes += v.Size
 	return c.to.Adopt(ctx, a)
 }
 
 // createStub imports a version without its data.
-func (c *copier) createStub(ctx context.Context, v *version, after id.Version, out *keyResult) error {
+func (c *copier) createStub(ctx context.Context, v *version, prev id.Version, result *keyResult) error {
 	a, err := c.from.buildStub(ctx, c.bucket, v, c.objectLock)
 	if err != nil {
 		return err
 	}
 	if a.Origin.Customer {
-		out.customer++
+		result.customer++
 	}
-	a.Bucket, a.After = c.bucket, after
+	a.Bucket, a.After = c.bucket, prev
 	return c.to.Adopt(ctx, a)
 }
 
 // fillStub copies the data of a version that was imported as a stub.
-func (c *copier) fillStub(ctx context.Context, v *version, out *keyResult) error {
+func (c *copier) fillStub(ctx context.Context, v *version, result *keyResult) error {
 	a, done, err := c.from.openVersion(ctx, c.bucket, v)
 	if err != nil {
 		return err
@@ -197,6 +197,6 @@ func (c *copier) fillStub(ctx context.Context, v *version, out *keyResult) error
 	if kind.Is(err, kind.Conflict) || kind.Is(err, kind.NoSuchVersion) {
 		return nil
 	}
-	out.bytes += v.Size
+	result.bytes += v.Size
 	return err
 }

@@ -72,11 +72,11 @@ func TestImportWaitsForSource(t *testing.T) {
 	_, err := i.Start(t.Context(), "old", []string{"plain"}, 0, 0)
 	must(t, err)
 	waitForStatus(t, i, "the waiting status", func(s *importer.Status) bool {
-		return len(s.Moved) == 1 && strings.Contains(s.Moved[0].Waiting, "not reachable")
+		return len(s.BucketStates) == 1 && strings.Contains(s.BucketStates[0].WaitReason, "not reachable")
 	})
 	from.intercept(nil)
 	s := waitForStatus(t, i, "a pass", hasCompletedPasses(1))
-	if m := s.Moved[0]; m.Last.Failed != 0 || m.Waiting != "" {
+	if m := s.BucketStates[0]; m.Last.Failed != 0 || m.WaitReason != "" {
 		t.Errorf("%+v", m)
 	}
 }
@@ -102,7 +102,7 @@ func TestCorruptObjectDoesNotBlockOthers(t *testing.T) {
 	addSource(t, i, from)
 	_, err := i.Start(t.Context(), "old", nil, 0, 0)
 	must(t, err)
-	m := waitForStatus(t, i, "a pass", hasCompletedPasses(1)).Moved[0]
+	m := waitForStatus(t, i, "a pass", hasCompletedPasses(1)).BucketStates[0]
 	if m.Versions != 2 || m.Last.Failed != 1 || len(m.Last.Failures) != 1 || m.Last.Failures[0].Key != "damaged" {
 		t.Errorf("%+v", m.Last)
 	}
@@ -144,7 +144,7 @@ func TestImportRejectsMismatchedData(t *testing.T) {
 	_, err := i.Start(t.Context(), "old", nil, 0, 0)
 	must(t, err)
 	s := waitForStatus(t, i, "a pass", hasCompletedPasses(1))
-	if m := s.Moved[0]; m.Last.Failed != 2 || len(m.Last.Failures) != 2 || m.Versions != 1 {
+	if m := s.BucketStates[0]; m.Last.Failed != 2 || len(m.Last.Failures) != 2 || m.Versions != 1 {
 		t.Errorf("%+v", m.Last)
 	}
 	if lines := to.snapshot(t); len(lines) != 2 || !strings.Contains(lines[1], "honest") {
@@ -152,7 +152,7 @@ func TestImportRejectsMismatchedData(t *testing.T) {
 	}
 	_, err = i.Switch(t.Context(), "old", false, false)
 	must(t, err)
-	waitForStatus(t, i, "another pass", func(s *importer.Status) bool { return s.Moved[0].Last.Began.After(s.Asked) })
+	waitForStatus(t, i, "another pass", func(s *importer.Status) bool { return s.BucketStates[0].Last.Began.After(s.SwitchRequestedAt) })
 	if all, err := i.Status(t.Context(), "old"); err != nil || all[0].State != importer.Switching {
 		t.Errorf("switched although two keys failed: %+v, %v", all, err)
 	}
@@ -191,8 +191,8 @@ func TestStalePassPreservesClientWrites(t *testing.T) {
 	to.put(t, "photos", "new", []byte("of a client"), minio.PutObjectOptions{})
 	close(free)
 	waitForStatus(t, i, "the failure", func(s *importer.Status) bool {
-		m := s.Moved[0]
-		return m.Last.Failed > 0 || strings.Contains(m.Waiting, "has objects")
+		m := s.BucketStates[0]
+		return m.Last.Failed > 0 || strings.Contains(m.WaitReason, "has objects")
 	})
 	if _, err := to.StatObject(t.Context(), "photos", "new", minio.StatObjectOptions{}); err != nil {
 		t.Errorf("the client's object: %v", err)
@@ -211,6 +211,6 @@ func TestMissingVersionIsRestoredInOrder(t *testing.T) {
 	_, err = to.Engine.Delete(t.Context(), object.DeleteRequest{Bucket: "kept", Key: "again", VersionID: page.Entries[2].VersionID})
 	must(t, err)
 	s := waitForStatus(t, i, "the next pass", hasCompletedPasses(2))
-	waitForStatus(t, i, "one more", hasCompletedPasses(s.Moved[0].Last.Number+2))
+	waitForStatus(t, i, "one more", hasCompletedPasses(s.BucketStates[0].Last.Number+2))
 	assertStoresEqual(t, from, to, func(line string) bool { return !strings.HasPrefix(line, "kept") })
 }

@@ -57,18 +57,18 @@ func (r *remote) detectCluster(ctx context.Context) (*clusterInfo, error) {
 
 // rewriteAccountID replaces references to the source's first account in a document with references
 // to the first account of this cluster.
-func (r *remote) rewriteAccountID(ctx context.Context, text []byte) ([]byte, error) {
+func (r *remote) rewriteAccountID(ctx context.Context, doc []byte) ([]byte, error) {
 	c, err := r.detectCluster(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return []byte(access.ReplaceAccount(string(text), c.firstAccount, r.localAccount)), nil
+	return []byte(access.ReplaceAccount(string(doc), c.firstAccount, r.localAccount)), nil
 }
 
 // convertACL adapts a bucket ACL from the source to this cluster.
-func convertACL(ctx context.Context, from *remote, text []byte) (convertedSetting, error) {
-	text, err := from.rewriteAccountID(ctx, text)
-	return convertedSetting{text: text}, err
+func convertACL(ctx context.Context, src *remote, doc []byte) (convertedSetting, error) {
+	doc, err := src.rewriteAccountID(ctx, doc)
+	return convertedSetting{text: doc}, err
 }
 
 // exportUsers fetches the IAM data of a Holdfast source. It returns a newly generated key and the
@@ -92,7 +92,7 @@ func (r *remote) exportUsers(ctx context.Context) (*access.Importer, []byte, err
 }
 
 // importHoldfastUsers imports accounts, users and access keys from a Holdfast cluster.
-func (i *Importer) importHoldfastUsers(ctx context.Context, r *remote, root string) (*ImportedUsers, error) {
+func (i *Importer) importHoldfastUsers(ctx context.Context, r *remote, rootKeyUser string) (*ImportedUsers, error) {
 	if r.cluster.firstAccount.ID == r.localAccount.ID {
 		return nil, invalidArgument("Cannot import users from a cluster into itself.")
 	}
@@ -105,8 +105,8 @@ func (i *Importer) importHoldfastUsers(ctx context.Context, r *remote, root stri
 	if j, err := i.loadJob(ctx, r.name); err == nil && j.isPastFinalPass() { // after the switch, users are managed in this cluster
 		o.Update = false
 	}
-	if root != "" {
-		if o.RootUser, err = i.ensureRootKeyUser(ctx, root, out); err != nil {
+	if rootKeyUser != "" {
+		if o.RootUser, err = i.ensureRootKeyUser(ctx, rootKeyUser, out); err != nil {
 			return nil, err
 		}
 	}
@@ -123,7 +123,7 @@ func (i *Importer) importHoldfastUsers(ctx context.Context, r *remote, root stri
 // ensureRootKeyUser returns the unique ID of the local user that receives the access keys of the
 // source's root user. If the local user does not exist, it is created with access to all buckets
 // and no administrative permissions.
-func (i *Importer) ensureRootKeyUser(ctx context.Context, name string, out *ImportedUsers) (string, error) {
+func (i *Importer) ensureRootKeyUser(ctx context.Context, name string, result *ImportedUsers) (string, error) {
 	account := i.cfg.Users.FirstAccount().ID
 	canned, _ := policy.FindCanned(rootPolicy)
 	e, err := i.cfg.Users.Get(ctx, account, access.User, name)
@@ -132,8 +132,8 @@ func (i *Importer) ensureRootKeyUser(ctx context.Context, name string, out *Impo
 			err = i.cfg.Users.Attach(ctx, account, access.User, name, canned.ARN)
 		}
 		if err == nil {
-			out.Users++
-			out.Notes = append(out.Notes, fmt.Sprintf("the access keys of the source's root user now belong to user %s, which has the policy %s", name, rootPolicy))
+			result.Users++
+			result.Notes = append(result.Notes, fmt.Sprintf("the access keys of the source's root user now belong to user %s, which has the policy %s", name, rootPolicy))
 			e, err = i.cfg.Users.Get(ctx, account, access.User, name)
 		}
 	}

@@ -77,8 +77,8 @@ func TestImportFromHoldfastCopiesUsersAndSettings(t *testing.T) {
 	_, err = i.Verify(ctx, "old")
 	must(t, err)
 	s := waitForStatus(t, i, "the comparison", allVerified)
-	for _, m := range s.Moved {
-		if v := m.Verified; len(m.Differs) > 0 || v.Failed+v.Settled > 0 || len(m.Settings) > 0 {
+	for _, m := range s.BucketStates {
+		if v := m.Verified; len(m.DifferingSettings) > 0 || v.Failed+v.Updated > 0 || len(m.Settings) > 0 {
 			t.Errorf("%+v %+v", m, v)
 		}
 	}
@@ -99,12 +99,12 @@ func (s *store) getOrPutSetting(t *testing.T, bucket, setting, text string) stri
 
 // allVerified reports whether all buckets have been verified since the last request.
 func allVerified(s *importer.Status) bool {
-	for _, m := range s.Moved {
-		if m.Verified == nil || m.Verified.Began.Before(s.Verify) {
+	for _, m := range s.BucketStates {
+		if m.Verified == nil || m.Verified.Began.Before(s.VerifyRequestedAt) {
 			return false
 		}
 	}
-	return len(s.Moved) > 0
+	return len(s.BucketStates) > 0
 }
 
 // TestVerifyReportsChangedSettings checks that verification reports a setting that was changed
@@ -116,8 +116,8 @@ func TestVerifyReportsChangedSettings(t *testing.T) {
 	must(t, to.RemoveBucketTagging(t.Context(), "mixed"))
 	_, err := i.Verify(t.Context(), "old")
 	must(t, err)
-	for _, m := range waitForStatus(t, i, "the comparison", allVerified).Moved {
-		if got := strings.Join(m.Differs, ","); got != map[string]string{"mixed": "tagging"}[m.Bucket] {
+	for _, m := range waitForStatus(t, i, "the comparison", allVerified).BucketStates {
+		if got := strings.Join(m.DifferingSettings, ","); got != map[string]string{"mixed": "tagging"}[m.Bucket] {
 			t.Errorf("%s differs in %q", m.Bucket, got)
 		}
 	}
@@ -145,7 +145,7 @@ func TestPolicyWithConflictingPrincipalIsRejected(t *testing.T) {
 	_, err = i.Start(ctx, "old", nil, 0, 0)
 	must(t, err)
 	s := waitForStatus(t, i, "two passes", hasCompletedPasses(2))
-	if text := strings.Join(s.Moved[0].Settings, ""); !strings.HasPrefix(text, "policy: arn:aws:iam::"+to.Access.FirstAccount().ID+":user/ann is a different identity in this cluster") {
+	if text := strings.Join(s.BucketStates[0].Settings, ""); !strings.HasPrefix(text, "policy: arn:aws:iam::"+to.Access.FirstAccount().ID+":user/ann is a different identity in this cluster") {
 		t.Errorf("the reason is %q", text)
 	}
 	if _, err := to.clientAs(t, "ann-here", "secret-of-ann").StatObject(ctx, "kept", "k", minio.StatObjectOptions{}); err == nil {
@@ -197,9 +197,9 @@ func TestSettingsRemovedAtSourceAreRemoved(t *testing.T) {
 	}
 	_, err = i.Verify(ctx, "old")
 	must(t, err)
-	for _, m := range waitForStatus(t, i, "the comparison", allVerified).Moved {
+	for _, m := range waitForStatus(t, i, "the comparison", allVerified).BucketStates {
 		want := map[string]string{"plain": "tagging: the source has none"}[m.Bucket]
-		if got := strings.Join(m.Differs, ","); got != want || want != "" && !importer.IsLocalOnly(got) {
+		if got := strings.Join(m.DifferingSettings, ","); got != want || want != "" && !importer.IsLocalOnly(got) {
 			t.Errorf("%s differs in %q", m.Bucket, got)
 		}
 	}

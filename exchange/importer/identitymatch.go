@@ -74,8 +74,8 @@ func isSamePolicy(local *access.ManagedPolicy, doc string) bool {
 
 // coversCannedPolicy reports whether doc allows everything that the named built-in policy allows.
 // Matching names are not enough, because the policy may have been modified at the source.
-func coversCannedPolicy(doc, name string) bool {
-	canned, ok := policy.FindCanned(name)
+func coversCannedPolicy(doc, cannedName string) bool {
+	canned, ok := policy.FindCanned(cannedName)
 	there, plain := unconditionalActions(doc)
 	here, _ := unconditionalActions(canned.Document)
 	return ok && plain && !slices.ContainsFunc(here, func(action string) bool {
@@ -88,7 +88,7 @@ func coversCannedPolicy(doc, name string) bool {
 
 // unconditionalActions returns the actions that a policy allows on all resources. It returns false
 // if the policy has a Deny statement or a condition, or is limited to specific resources.
-func unconditionalActions(doc string) (actions []string, plain bool) {
+func unconditionalActions(doc string) (actions []string, unrestricted bool) {
 	var p struct{ Statement []map[string]any }
 	if json.Unmarshal([]byte(doc), &p) != nil {
 		return nil, false

@@ -161,7 +161,7 @@ func (i *Importer) hasWorkAfterSwitch(ctx context.Context, j *Job) bool {
 		return false
 	}
 	for _, m := range moved {
-		if !m.Left.IsEmpty() || m.needsVerification(j) {
+		if !m.Remaining.IsEmpty() || m.needsVerification(j) {
 			return true
 		}
 	}

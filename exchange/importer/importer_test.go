@@ -126,7 +126,7 @@ func waitForStatus(t *testing.T, i *importer.Importer, description string, cond 
 // hasCompletedPasses returns a condition that holds once every bucket has completed n passes.
 func hasCompletedPasses(n int) func(*importer.Status) bool {
 	return func(s *importer.Status) bool {
-		return len(s.Moved) == len(s.Buckets) && !slices.ContainsFunc(s.Moved, func(m importer.BucketState) bool { return m.Last == nil || m.Last.Number < n })
+		return len(s.BucketStates) == len(s.Buckets) && !slices.ContainsFunc(s.BucketStates, func(m importer.BucketState) bool { return m.Last == nil || m.Last.Number < n })
 	}
 }
 
@@ -262,7 +262,7 @@ func TestImportPreservesVersionsAndSettings(t *testing.T) {
 	t.Parallel()
 	from, to, i := startFullImport(t)
 	s := waitForStatus(t, i, "two passes", hasCompletedPasses(2))
-	for _, m := range s.Moved {
+	for _, m := range s.BucketStates {
 		customer := int64(0)
 		if m.Bucket == "plain" {
 			customer = 1

@@ -12,9 +12,9 @@ import (
 // convertLifecycle drops the lifecycle rules that this cluster does not support, such as those with
 // MinIO-specific elements. It drops whole rules, because removing only the unsupported element
 // could make a rule delete the wrong objects.
-func convertLifecycle(_ context.Context, _ *remote, text []byte) (convertedSetting, error) {
-	if _, err := lifecycle.Parse(string(text)); err == nil {
-		return convertedSetting{text: text}, nil
+func convertLifecycle(_ context.Context, _ *remote, doc []byte) (convertedSetting, error) {
+	if _, err := lifecycle.Parse(string(doc)); err == nil {
+		return convertedSetting{text: doc}, nil
 	}
 	var c struct {
 		Rules []struct {
@@ -23,7 +23,7 @@ func convertLifecycle(_ context.Context, _ *remote, text []byte) (convertedSetti
 			Inner  string `xml:",innerxml"`
 		} `xml:"Rule"`
 	}
-	if err := xml.Unmarshal(text, &c); err != nil {
+	if err := xml.Unmarshal(doc, &c); err != nil {
 		return convertedSetting{}, fmt.Errorf("parse lifecycle rules: %w", err)
 	}
 	const begin, end = "<LifecycleConfiguration>", "</LifecycleConfiguration>"

@@ -51,8 +51,8 @@ type keyHistory struct {
 }
 
 // walkKeys calls fn in key order for each key that sorts after startAfter.
-func (r *remote) walkKeys(ctx context.Context, bucket, after string, fn func(keyHistory) error) error {
-	return r.WalkVersions(ctx, bucket, "", after, func(all []client.Version) error {
+func (r *remote) walkKeys(ctx context.Context, bucket, startAfter string, fn func(keyHistory) error) error {
+	return r.WalkVersions(ctx, bucket, "", startAfter, func(all []client.Version) error {
 		h := keyHistory{all[0].Key, make([]version, len(all))}
 		for i := range all {
 			h.versions[len(all)-1-i] = newVersion(&all[i])

@@ -74,15 +74,15 @@ type bucketList struct {
 	Names   []string `xml:"Buckets>Bucket>Name"`
 }
 
-func (r *remote) listBuckets(ctx context.Context) (l bucketList, err error) {
+func (r *remote) listBuckets(ctx context.Context) (list bucketList, err error) {
 	text, err := r.DoDocument(ctx, http.MethodGet, "", "", url.Values{}, nil)
 	if err != nil {
-		return l, err
+		return list, err
 	}
-	if err := xml.Unmarshal(text, &l); err != nil {
-		return l, fmt.Errorf("the response is not from an S3 store: %w", err)
+	if err := xml.Unmarshal(text, &list); err != nil {
+		return list, fmt.Errorf("the response is not from an S3 store: %w", err)
 	}
-	return l, nil
+	return list, nil
 }
 
 // bucketNames returns the names of the source's buckets.
@@ -118,13 +118,13 @@ type PlannedBucket struct {
 
 // Plan counts the contents of the given source buckets and reports the settings that cannot be
 // imported. If no buckets are given, it covers all buckets.
-func (i *Importer) Plan(ctx context.Context, source string, only []string) ([]PlannedBucket, error) {
+func (i *Importer) Plan(ctx context.Context, source string, buckets []string) ([]PlannedBucket, error) {
 	r, err := i.connect(ctx, source)
 	if err != nil {
 		return nil, err
 	}
 	defer r.Close()
-	names, err := r.selectBuckets(ctx, only)
+	names, err := r.selectBuckets(ctx, buckets)
 	if err != nil {
 		return nil, err
 	}
@@ -175,17 +175,17 @@ func (r *remote) countBucket(ctx context.Context, bucket string) PlannedBucket {
 
 // selectBuckets returns the requested buckets after checking that they exist at the source. If none
 // are requested, it returns all buckets.
-func (r *remote) selectBuckets(ctx context.Context, only []string) ([]string, error) {
+func (r *remote) selectBuckets(ctx context.Context, requested []string) ([]string, error) {
 	all, err := r.bucketNames(ctx)
-	if err != nil || len(only) == 0 {
+	if err != nil || len(requested) == 0 {
 		return all, err
 	}
-	for _, name := range only {
+	for _, name := range requested {
 		if !slices.Contains(all, name) {
 			return nil, kind.New(kind.NoSuchBucket, "The source has no bucket %q.", name)
 		}
 	}
-	return only, nil
+	return requested, nil
 }
 
 // featureWaitTimeout is how long to wait for the nodes of a new cluster to agree on the features
@@ -205,8 +205,8 @@ func (i *Importer) waitForStubSupport(ctx context.Context) bool {
 
 // Start starts an import or resumes a stopped one. Calling it again with other buckets adds them to
 // the job.
-func (i *Importer) Start(ctx context.Context, source string, only []string, parallel int, rate int64) (*Job, error) {
-	if parallel < 0 || parallel > maxParallel || rate < 0 {
+func (i *Importer) Start(ctx context.Context, source string, buckets []string, parallel int, bytesPerSecond int64) (*Job, error) {
+	if parallel < 0 || parallel > maxParallel || bytesPerSecond < 0 {
 		return nil, invalidArgument("Parallelism must be between 1 and %d, and the rate must be 0 (unlimited) or a positive number of bytes per second.", maxParallel)
 	}
 	if !i.waitForStubSupport(ctx) {
@@ -217,7 +217,7 @@ func (i *Importer) Start(ctx context.Context, source string, only []string, para
 		return nil, err
 	}
 	defer r.Close()
-	names, err := r.selectBuckets(ctx, only)
+	names, err := r.selectBuckets(ctx, buckets)
 	if err != nil {
 		return nil, err
 	}
@@ -235,13 +235,13 @@ func (i *Importer) Start(ctx context.Context, source string, only []string, para
 			j.State = Copying
 		}
 		left := func(name string) bool { return slices.Contains(j.Skipped, name) }
-		if len(only) == 0 {
+		if len(buckets) == 0 {
 			names = slices.DeleteFunc(names, left)
 		}
-		j.All = j.All || len(only) == 0
+		j.All = j.All || len(buckets) == 0
 		j.Buckets = union(j.Buckets, names)
 		j.Skipped = slices.DeleteFunc(j.Skipped, func(name string) bool { return slices.Contains(names, name) })
-		j.Parallel, j.Rate = cmp.Or(parallel, j.Parallel, DefaultParallel), rate
+		j.Parallel, j.Rate = cmp.Or(parallel, j.Parallel, DefaultParallel), bytesPerSecond
 		return nil
 	})
 }
@@ -260,10 +260,10 @@ func (i *Importer) Stop(ctx context.Context, source string) (*Job, error) {
 // Switch requests the final pass, after which the buckets are opened for writes. If force is set,
 // keys that cannot be copied do not block the switch. If verify is set, the pass also runs a full
 // verification.
-func (i *Importer) Switch(ctx context.Context, source string, force, compare bool) (*Job, error) {
+func (i *Importer) Switch(ctx context.Context, source string, force, verify bool) (*Job, error) {
 	return i.modifyJob(ctx, source, func(j *Job) error {
 		// Start the final pass, or restart it if it is running without the requested verification.
-		if !j.isPastFinalPass() && (j.State != Switching || compare && !j.Verify.Equal(j.Asked)) {
+		if !j.isPastFinalPass() && (j.State != Switching || verify && !j.VerifyRequestedAt.Equal(j.SwitchRequestedAt)) {
 			if err := i.checkImportable(ctx, j); err != nil {
 				return err
 			}
@@ -274,9 +274,9 @@ func (i *Importer) Switch(ctx context.Context, source string, force, compare boo
 			if err != nil {
 				return err
 			}
-			j.State, j.Asked, j.Switched = Switching, now, time.Time{}
-			if compare {
-				j.Verify = j.Asked
+			j.State, j.SwitchRequestedAt, j.Switched = Switching, now, time.Time{}
+			if verify {
+				j.VerifyRequestedAt = j.SwitchRequestedAt
 			}
 		}
 		j.Force = force
@@ -297,10 +297,10 @@ func (i *Importer) Verify(ctx context.Context, source string) (*Job, error) {
 			}
 		}
 		var err error
-		if j.Missed, err = i.unselectedBuckets(ctx, j); err != nil {
+		if j.Unselected, err = i.unselectedBuckets(ctx, j); err != nil {
 			return err
 		}
-		j.Verify, err = i.requestTime(ctx, source)
+		j.VerifyRequestedAt, err = i.requestTime(ctx, source)
 		return err
 	})
 }
@@ -312,7 +312,7 @@ func (i *Importer) requestTime(ctx context.Context, source string) (time.Time, e
 	now := time.Now().UTC()
 	moved, err := i.loadBucketStates(ctx, source)
 	for _, m := range moved {
-		for _, p := range []*Pass{&m.Now, m.Verified} {
+		for _, p := range []*Pass{&m.Current, m.Verified} {
 			if p != nil && !p.Began.Before(now) {
 				now = p.Began.Add(1)
 			}
@@ -361,7 +361,7 @@ func (i *Importer) checkBackfillComplete(ctx context.Context, source string) err
 	var left Remaining
 	var buckets []string
 	for _, m := range moved {
-		if m.Left.IsEmpty() {
+		if m.Remaining.IsEmpty() {
 			continue
 		}
 		l, err := countStubs(ctx, i.cfg.Engine, m.Bucket) // recount, because client reads may have copied the rest
@@ -415,7 +415,7 @@ func (i *Importer) loadBucketStates(ctx context.Context, source string) (map[str
 // Status holds an import job and the progress of its buckets.
 type Status struct {
 	Job
-	Moved []BucketState `json:"moved"`
+	BucketStates []BucketState `json:"moved"`
 }
 
 // Status returns the status of the import from the named source, or of all imports if the name is
@@ -434,10 +434,10 @@ func (i *Importer) Status(ctx context.Context, source string) ([]Status, error) 
 		if err != nil {
 			return nil, err
 		}
-		s := Status{Job: j, Moved: []BucketState{}}
+		s := Status{Job: j, BucketStates: []BucketState{}}
 		for _, name := range j.Buckets {
 			if m := moved[name]; m != nil {
-				s.Moved = append(s.Moved, *m)
+				s.BucketStates = append(s.BucketStates, *m)
 			}
 		}
 		out = append(out, s)

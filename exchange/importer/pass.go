@@ -77,41 +77,41 @@ type pendingKey struct {
 }
 
 // start waits for a free slot and then copies a key in the background.
-func (w *passRunner) start(ctx context.Context, h keyHistory, local []object.VersionEntry) {
+func (r *passRunner) start(ctx context.Context, history keyHistory, local []object.VersionEntry) {
 	if ctx.Err() != nil {
 		return
 	}
-	u := &pendingKey{key: h.key}
-	w.mu.Lock()
-	w.order = append(w.order, u)
-	w.mu.Unlock()
-	w.running.Go(func() error {
+	u := &pendingKey{key: history.key}
+	r.mu.Lock()
+	r.order = append(r.order, u)
+	r.mu.Unlock()
+	r.running.Go(func() error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		out := w.syncKey(ctx, h, local)
+		out := r.syncKey(ctx, history, local)
 		// If the source is unavailable or ctx is done, abort the pass. The job later resumes at
 		// this key.
-		if errors.Is(out.err, client.ErrUnavailable) && !w.from.isObjectUnreadable(ctx, out.err) || ctx.Err() != nil {
+		if errors.Is(out.err, client.ErrUnavailable) && !r.from.isObjectUnreadable(ctx, out.err) || ctx.Err() != nil {
 			return out.err
 		}
-		w.recordResult(u, &h, &out)
+		r.recordResult(u, &history, &out)
 		return nil
 	})
 }
 
-func (w *passRunner) recordResult(u *pendingKey, h *keyHistory, out *keyResult) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	u.done = true
-	for len(w.order) > 0 && w.order[0].done {
-		w.pass.After = w.order[0].key
-		w.order = w.order[1:]
+func (r *passRunner) recordResult(pending *pendingKey, history *keyHistory, result *keyResult) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	pending.done = true
+	for len(r.order) > 0 && r.order[0].done {
+		r.pass.After = r.order[0].key
+		r.order = r.order[1:]
 	}
-	w.pass.addResult(h, out)
-	if now := time.Now(); now.Sub(w.lastReport) >= saveInterval {
-		w.lastReport = now
-		w.report(*w.pass)
+	r.pass.addResult(history, result)
+	if now := time.Now(); now.Sub(r.lastReport) >= saveInterval {
+		r.lastReport = now
+		r.report(*r.pass)
 	}
 }
 
@@ -129,42 +129,42 @@ type localLister struct {
 // advanceTo consumes the listing up to and including the given key. It returns the versions of the
 // preceding keys, grouped by key, and the versions of the given key. Versions are ordered oldest
 // first. If the key is empty, advanceTo consumes the rest of the listing.
-func (s *localLister) advanceTo(ctx context.Context, key string) (before [][]object.VersionEntry, same []object.VersionEntry, err error) {
+func (l *localLister) advanceTo(ctx context.Context, key string) (skipped [][]object.VersionEntry, versions []object.VersionEntry, err error) {
 	for {
-		h, err := s.peekKey(ctx)
+		h, err := l.peekKey(ctx)
 		switch {
 		case err != nil:
 			return nil, nil, err
 		case len(h) == 0 || key != "" && h[0].Key > key:
-			return before, nil, nil
+			return skipped, nil, nil
 		}
-		s.buffered = s.buffered[len(h):]
+		l.buffered = l.buffered[len(h):]
 		slices.Reverse(h)
 		if h[0].Key == key {
-			return before, h, nil
+			return skipped, h, nil
 		}
-		before = append(before, h)
+		skipped = append(skipped, h)
 	}
 }
 
 // peekKey returns the versions of the next key, newest first, without consuming them.
-func (s *localLister) peekKey(ctx context.Context) ([]object.VersionEntry, error) {
+func (l *localLister) peekKey(ctx context.Context) ([]object.VersionEntry, error) {
 	for {
-		n := slices.IndexFunc(s.buffered, func(e object.VersionEntry) bool { return e.Key != s.buffered[0].Key })
+		n := slices.IndexFunc(l.buffered, func(e object.VersionEntry) bool { return e.Key != l.buffered[0].Key })
 		if n > 0 {
-			return s.buffered[:n:n], nil
+			return l.buffered[:n:n], nil
 		}
-		if s.exhausted {
-			return s.buffered, nil
+		if l.exhausted {
+			return l.buffered, nil
 		}
-		page, err := s.engine.ListVersions(ctx, object.ListVersionsRequest{Bucket: s.bucket, KeyAfter: s.after, VersionAfter: s.version, Limit: object.MaxListKeys})
+		page, err := l.engine.ListVersions(ctx, object.ListVersionsRequest{Bucket: l.bucket, KeyAfter: l.after, VersionAfter: l.version, Limit: object.MaxListKeys})
 		if err != nil {
 			return nil, err
 		}
-		s.exhausted = !page.More
+		l.exhausted = !page.More
 		if n := len(page.Entries); n > 0 {
-			s.after, s.version = page.Entries[n-1].Key, page.NextVersion
+			l.after, l.version = page.Entries[n-1].Key, page.NextVersion
 		}
-		s.buffered = append(slices.Clone(s.buffered), page.Entries...)
+		l.buffered = append(slices.Clone(l.buffered), page.Entries...)
 	}
 }

@@ -11,11 +11,11 @@ import (
 
 // translatedPolicy is a MinIO policy rewritten to have the same meaning in Holdfast.
 type translatedPolicy struct {
-	text       string // empty if no statements remain
-	unexpanded string // the policy without the added entries, which is how earlier releases imported it
-	withAdmin  bool   // MinIO admin statements were removed because they have no effect here
-	added      []string
-	skipped    []string // resources for which no safe bucket pattern exists
+	text         string // empty if no statements remain
+	unexpanded   string // the policy without the added entries, which is how earlier releases imported it
+	adminRemoved bool   // MinIO admin statements were removed because they have no effect here
+	added        []string
+	skipped      []string // resources for which no safe bucket pattern exists
 }
 
 // translateMinIOPolicy rewrites a policy to account for these differences in MinIO:
@@ -49,7 +49,7 @@ func translateMinIOPolicy(doc []byte, isBucketPolicy bool) translatedPolicy {
 	left := slices.DeleteFunc(slices.Clone(statements), func(s map[string]json.RawMessage) bool {
 		return !isBucketPolicy && isAdminOnly(parseStringList(s["Action"]))
 	})
-	if t.withAdmin = len(left) < len(statements); len(left) == 0 && t.withAdmin {
+	if t.adminRemoved = len(left) < len(statements); len(left) == 0 && t.adminRemoved {
 		t.text = ""
 		return t
 	}
@@ -58,7 +58,7 @@ func translateMinIOPolicy(doc []byte, isBucketPolicy bool) translatedPolicy {
 		b, _ := json.Marshal(p)
 		return string(b)
 	}
-	if changed || t.withAdmin {
+	if changed || t.adminRemoved {
 		t.unexpanded = print()
 		t.text = t.unexpanded
 	}
@@ -88,27 +88,27 @@ var impliedActions = []struct {
 }
 
 // expandStatement adds the actions and resources that the statement implies in MinIO.
-func (t *translatedPolicy) expandStatement(s map[string]json.RawMessage, isBucketPolicy bool) {
+func (t *translatedPolicy) expandStatement(statement map[string]json.RawMessage, isBucketPolicy bool) {
 	var effect string
-	_ = json.Unmarshal(s["Effect"], &effect) // validation reports the error later
+	_ = json.Unmarshal(statement["Effect"], &effect) // validation reports the error later
 	for _, field := range []string{"Action", "NotAction"} {
 		gives := (effect == "Allow") == (field == "Action") // whether extending the list grants more access
-		list := parseStringList(s[field])
+		list := parseStringList(statement[field])
 		oldLen := len(list)
 		for _, v := range impliedActions {
 			if matchesAction(list, v.right) && !matchesAction(list, v.here) && (v.given || !gives) {
 				list = append(list, v.here)
 			}
 		}
-		t.updateList(s, field, list, oldLen)
+		t.updateList(statement, field, list, oldLen)
 	}
-	actions := parseStringList(s["Action"])
+	actions := parseStringList(statement["Action"])
 	if isBucketPolicy || len(actions) > 0 && !slices.ContainsFunc(actions, policy.MatchesBucketAction) {
 		return
 	}
 	for _, field := range []string{"Resource", "NotResource"} {
 		gives := (effect == "Allow") == (field == "Resource")
-		list := parseStringList(s[field])
+		list := parseStringList(statement[field])
 		oldLen := len(list)
 		for _, text := range list[:oldLen:oldLen] {
 			bucket, exact := bucketResource(text)
@@ -121,15 +121,15 @@ func (t *translatedPolicy) expandStatement(s map[string]json.RawMessage, isBucke
 			}
 			list = append(list, bucket)
 		}
-		t.updateList(s, field, list, oldLen)
+		t.updateList(statement, field, list, oldLen)
 	}
 }
 
 // updateList stores the list in the given field of the statement if it has more than oldLen
 // entries, and records the new entries in t.added.
-func (t *translatedPolicy) updateList(s map[string]json.RawMessage, field string, list []string, oldLen int) {
+func (t *translatedPolicy) updateList(statement map[string]json.RawMessage, field string, list []string, oldLen int) {
 	if len(list) > oldLen {
-		s[field], _ = json.Marshal(list)
+		statement[field], _ = json.Marshal(list)
 		t.added = append(t.added, list[oldLen:]...)
 	}
 }
@@ -152,8 +152,8 @@ func bucketResource(resource string) (bucket string, exact bool) {
 
 // matchesAction reports whether the action matches any of the patterns, which may contain
 // wildcards.
-func matchesAction(list []string, action string) bool {
-	return slices.ContainsFunc(list, func(pattern string) bool {
+func matchesAction(patterns []string, action string) bool {
+	return slices.ContainsFunc(patterns, func(pattern string) bool {
 		ok, err := path.Match(strings.ToLower(pattern), strings.ToLower(action))
 		return ok && err == nil
 	})
@@ -175,15 +175,15 @@ func isAdminOnly(actions []string) bool {
 }
 
 // notes describes the changes that the translation made.
-func (t *translatedPolicy) notes() (all []string) {
-	if t.withAdmin {
-		all = append(all, "MinIO admin permissions (admin:…) were removed because they have no effect in Holdfast")
+func (t *translatedPolicy) notes() (notes []string) {
+	if t.adminRemoved {
+		notes = append(notes, "MinIO admin permissions (admin:…) were removed because they have no effect in Holdfast")
 	}
 	if len(t.added) > 0 {
-		all = append(all, "added entries that MinIO implies: "+strings.Join(t.added, ", "))
+		notes = append(notes, "added entries that MinIO implies: "+strings.Join(t.added, ", "))
 	}
 	if len(t.skipped) > 0 {
-		all = append(all, "in MinIO, "+strings.Join(t.skipped, ", ")+" also covers the buckets themselves; list the buckets explicitly to allow bucket-level requests")
+		notes = append(notes, "in MinIO, "+strings.Join(t.skipped, ", ")+" also covers the buckets themselves; list the buckets explicitly to allow bucket-level requests")
 	}
-	return all
+	return notes
 }

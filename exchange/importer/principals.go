@@ -27,12 +27,12 @@ type userExport struct {
 // whose name belongs to a different identity in this cluster. Importing the policy would grant its
 // permissions to that unrelated identity, because the policy is rewritten to refer to this
 // cluster's first account.
-func (r *jobRunner) checkPrincipals(ctx context.Context, bucket string, text []byte, finalPass bool) error {
+func (r *jobRunner) checkPrincipals(ctx context.Context, bucket string, doc []byte, finalPass bool) error {
 	c, err := r.from.detectCluster(ctx)
 	if err != nil || c.firstAccount.ID == "" || r.i.cfg.Users == nil {
 		return err
 	}
-	p, err := policy.Compile(text, policy.Rules{Kind: policy.Bucket, Bucket: bucket})
+	p, err := policy.Compile(doc, policy.Rules{Kind: policy.Bucket, Bucket: bucket})
 	if err != nil {
 		return err
 	}

@@ -74,7 +74,7 @@ func (i *Importer) RunFetchWorkers(ctx context.Context) {
 }
 
 // Fetch implements object.Origins.
-func (i *Importer) Fetch(ctx context.Context, v *object.RemoteVersion, customer *seal.CustomerKey, all bool) (*object.RemoteObject, error) {
+func (i *Importer) Fetch(ctx context.Context, v *object.RemoteVersion, customerKey *seal.CustomerKey, wholeObject bool) (*object.RemoteObject, error) {
 	from, err := i.cachedRemote(ctx, v.Origin.Source)
 	if kind.Is(err, kind.NotFound) {
 		return nil, kind.New(kind.NoSuchKey, "The data of this object was not copied from %q before the import was finished.", v.Origin.Source)
@@ -82,18 +82,18 @@ func (i *Importer) Fetch(ctx context.Context, v *object.RemoteVersion, customer 
 	if err != nil {
 		return nil, err
 	}
-	if all || v.Size <= maxSyncFetchSize {
-		return nil, i.toClientError(i.fetchData(ctx, from, v, customer), from, customer)
+	if wholeObject || v.Size <= maxSyncFetchSize {
+		return nil, i.toClientError(i.fetchData(ctx, from, v, customerKey), from, customerKey)
 	}
 	at := sourceVersion(v)
-	at.customer = customer
+	at.customer = customerKey
 	h, err := from.headObject(ctx, v.Bucket, at)
 	if err != nil {
-		return nil, i.toClientError(err, from, customer)
+		return nil, i.toClientError(err, from, customerKey)
 	}
 	f := fetchRequest{from: from, v: v}
-	if customer != nil {
-		if f.key, err = customer.Clone(); err != nil {
+	if customerKey != nil {
+		if f.key, err = customerKey.Clone(); err != nil {
 			return nil, err
 		}
 	}
@@ -105,13 +105,13 @@ func (i *Importer) Fetch(ctx context.Context, v *object.RemoteVersion, customer 
 	a := parseAttributes(h)
 	return &object.RemoteObject{Headers: a.Headers, Metadata: a.Metadata, StorageClass: a.StorageClass, Checksum: parseChecksum(h),
 		Read: func(ctx context.Context, off, n int64, w io.Writer) error {
-			return i.toClientError(from.readRange(ctx, v.Bucket, at, off, n, w), from, customer)
+			return i.toClientError(from.readRange(ctx, v.Bucket, at, off, n, w), from, customerKey)
 		}}, nil
 }
 
 // fetchData copies the data of a stub from the source. If another goroutine is already copying it,
 // fetchData waits for that copy first.
-func (i *Importer) fetchData(ctx context.Context, from *remote, v *object.RemoteVersion, customer *seal.CustomerKey) error {
+func (i *Importer) fetchData(ctx context.Context, src *remote, v *object.RemoteVersion, customerKey *seal.CustomerKey) error {
 	for {
 		i.mu.Lock()
 		other := i.running[v.ID]
@@ -138,8 +138,8 @@ func (i *Importer) fetchData(ctx context.Context, from *remote, v *object.Remote
 		i.mu.Unlock()
 	}()
 	at := sourceVersion(v)
-	at.customer = customer
-	a, done, err := from.openVersion(ctx, v.Bucket, at)
+	at.customer = customerKey
+	a, done, err := src.openVersion(ctx, v.Bucket, at)
 	if err != nil {
 		return err
 	}
@@ -152,17 +152,17 @@ func (i *Importer) fetchData(ctx context.Context, from *remote, v *object.Remote
 }
 
 // toClientError converts an error from a source to the error that is returned to the S3 client.
-func (i *Importer) toClientError(err error, from *remote, customer *seal.CustomerKey) error {
+func (i *Importer) toClientError(err error, src *remote, customerKey *seal.CustomerKey) error {
 	var s3Err *client.Error
 	switch {
 	case errors.Is(err, client.ErrUnavailable):
-		return kind.Wrap(kind.Unavailable, err, "the data of this object has not been imported yet, and source %q is unavailable", from.name)
+		return kind.Wrap(kind.Unavailable, err, "the data of this object has not been imported yet, and source %q is unavailable", src.name)
 	case errors.Is(err, errSourceChanged):
-		return kind.Wrap(kind.NoSuchKey, err, "the data of this object no longer exists at source %q", from.name)
-	case errors.As(err, &s3Err) && customer != nil:
+		return kind.Wrap(kind.NoSuchKey, err, "the data of this object no longer exists at source %q", src.name)
+	case errors.As(err, &s3Err) && customerKey != nil:
 		return seal.ErrWrongKey()
 	case errors.As(err, &s3Err):
-		return kind.Wrap(kind.Unavailable, err, "source %q rejected the request for the data of this object, which is still being imported", from.name)
+		return kind.Wrap(kind.Unavailable, err, "source %q rejected the request for the data of this object, which is still being imported", src.name)
 	}
 	return err
 }

@@ -47,10 +47,10 @@ type jobRunner struct {
 func (r *jobRunner) updateJob(j Job) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if (j.State == Switching && !j.Asked.Equal(r.job.Asked) || len(j.Buckets) < len(r.job.Buckets)) && r.cancel != nil {
+	if (j.State == Switching && !j.SwitchRequestedAt.Equal(r.job.SwitchRequestedAt) || len(j.Buckets) < len(r.job.Buckets)) && r.cancel != nil {
 		r.cancel() // start the final pass immediately, or stop writing to a skipped bucket
 	}
-	if !j.Verify.Equal(r.job.Verify) || len(j.Buckets) > len(r.job.Buckets) {
+	if !j.VerifyRequestedAt.Equal(r.job.VerifyRequestedAt) || len(j.Buckets) > len(r.job.Buckets) {
 		wait.Signal(r.wake)
 	}
 	r.job = j
@@ -133,8 +133,8 @@ func (r *jobRunner) loop(ctx context.Context) {
 }
 
 // connect reloads the source definition and replaces the connection.
-func (r *jobRunner) connect(ctx context.Context, name string) error {
-	s, key, err := r.i.loadSource(ctx, name)
+func (r *jobRunner) connect(ctx context.Context, source string) error {
+	s, key, err := r.i.loadSource(ctx, source)
 	if err != nil {
 		return err
 	}
@@ -169,8 +169,8 @@ func (r *jobRunner) runRound(ctx context.Context, job *Job) (failed int64, err e
 		if m == nil {
 			m = &BucketState{Source: job.Source, Bucket: name}
 		}
-		if job.State == Switching && m.Now.Ended.IsZero() && !m.Now.Asked.Equal(job.Asked) {
-			m.Now = Pass{Number: m.Now.Number} // restart, because keys already compared may have changed
+		if job.State == Switching && m.Current.Ended.IsZero() && !m.Current.SwitchRequestedAt.Equal(job.SwitchRequestedAt) {
+			m.Current = Pass{Number: m.Current.Number} // restart, because keys already compared may have changed
 		}
 		step := r.syncBucket
 		if job.State == Switched {
@@ -194,12 +194,12 @@ func (r *jobRunner) runRound(ctx context.Context, job *Job) (failed int64, err e
 
 // retryWhileUnavailable calls fn and retries while the source is unreachable, up to maxAttempts
 // calls in total. It records each error in the bucket's state.
-func (r *jobRunner) retryWhileUnavailable(ctx context.Context, m *BucketState, try func() error) error {
+func (r *jobRunner) retryWhileUnavailable(ctx context.Context, state *BucketState, fn func() error) error {
 	for n := 1; ; n++ {
-		err := try()
+		err := fn()
 		if err != nil && ctx.Err() == nil {
-			m.Waiting = err.Error()
-			r.saveProgress(ctx, m)
+			state.WaitReason = err.Error()
+			r.saveProgress(ctx, state)
 		}
 		if !errors.Is(err, client.ErrUnavailable) || n == maxAttempts {
 			return err
@@ -212,67 +212,67 @@ func (r *jobRunner) retryWhileUnavailable(ctx context.Context, m *BucketState, t
 }
 
 // syncBucket starts or resumes a pass over a bucket.
-func (r *jobRunner) syncBucket(ctx context.Context, job *Job, m *BucketState) error {
+func (r *jobRunner) syncBucket(ctx context.Context, job *Job, state *BucketState) error {
 	if job.State != Switched {
-		if err := r.claimBucket(ctx, m); err != nil {
+		if err := r.claimBucket(ctx, state); err != nil {
 			return err
 		}
 	}
-	if m.Now.Began.IsZero() || !m.Now.Ended.IsZero() {
-		next := m.nextPass(job)
-		if err := r.preparePass(ctx, job, m); err != nil {
+	if state.Current.Began.IsZero() || !state.Current.Ended.IsZero() {
+		next := state.nextPass(job)
+		if err := r.preparePass(ctx, job, state); err != nil {
 			return err
 		}
-		m.Now = next
+		state.Current = next
 	}
-	if m.Total == nil {
+	if state.Total == nil {
 		counting, cancel := context.WithTimeout(ctx, planTimeout)
-		total := r.from.countBucket(counting, m.Bucket)
+		total := r.from.countBucket(counting, state.Bucket)
 		cancel()
-		m.Total = &total
+		state.Total = &total
 	}
-	m.Waiting = ""
-	r.saveProgress(ctx, m)
-	c, err := r.newCopier(ctx, job, m)
+	state.WaitReason = ""
+	r.saveProgress(ctx, state)
+	c, err := r.newCopier(ctx, job, state)
 	if err != nil {
 		return err
 	}
-	before := m.Now
-	err = c.runPass(ctx, &m.Now, job.Parallel, func(p Pass) {
-		m.Now = p
-		m.Versions, m.Bytes = m.Versions+p.Versions-before.Versions, m.Bytes+p.Bytes-before.Bytes
+	before := state.Current
+	err = c.runPass(ctx, &state.Current, job.Parallel, func(p Pass) {
+		state.Current = p
+		state.Versions, state.Bytes = state.Versions+p.Versions-before.Versions, state.Bytes+p.Bytes-before.Bytes
 		before = p
-		r.saveProgress(ctx, m)
+		r.saveProgress(ctx, state)
 	})
 	if err != nil {
 		return err
 	}
-	m.Now.Ended = time.Now().UTC()
-	last := m.Now
-	m.Last = &last
-	if last.Whole {
-		if m.Differs, err = r.diffSettings(ctx, m.Bucket, job.State == Switched); err != nil {
+	state.Current.Ended = time.Now().UTC()
+	last := state.Current
+	state.Last = &last
+	if last.FullVerify {
+		if state.DifferingSettings, err = r.diffSettings(ctx, state.Bucket, job.State == Switched); err != nil {
 			return err
 		}
-		m.Verified = &last
+		state.Verified = &last
 	}
-	r.saveProgress(ctx, m)
+	r.saveProgress(ctx, state)
 	return nil
 }
 
-func (r *jobRunner) newCopier(ctx context.Context, job *Job, m *BucketState) (*copier, error) {
-	b, err := r.i.cfg.Engine.HeadBucket(ctx, m.Bucket)
-	return &copier{from: r.from, to: r.i.cfg.Engine, bucket: m.Bucket, source: job.Source, throttle: r.limit.wait, verify: m.Now.Whole,
+func (r *jobRunner) newCopier(ctx context.Context, job *Job, state *BucketState) (*copier, error) {
+	b, err := r.i.cfg.Engine.HeadBucket(ctx, state.Bucket)
+	return &copier{from: r.from, to: r.i.cfg.Engine, bucket: state.Bucket, source: job.Source, throttle: r.limit.wait, verify: state.Current.FullVerify,
 		verifyOnly: job.State == Switched, deferLargeObjects: job.State == Switching, objectLock: b.ObjectLock}, err
 }
 
 // nextPass returns the initial state of the next pass. Callers wait for a verification that started
 // after their request, so the start time is never earlier than job.VerifyRequestedAt, even if that
 // time came from a node whose clock is ahead.
-func (m *BucketState) nextPass(job *Job) Pass {
-	p := Pass{Number: m.Now.Number + 1, Began: time.Now().UTC(), Whole: m.needsVerification(job), Asked: job.Asked}
-	if p.Began.Before(job.Verify) {
-		p.Began = job.Verify
+func (s *BucketState) nextPass(job *Job) Pass {
+	p := Pass{Number: s.Current.Number + 1, Began: time.Now().UTC(), FullVerify: s.needsVerification(job), SwitchRequestedAt: job.SwitchRequestedAt}
+	if p.Began.Before(job.VerifyRequestedAt) {
+		p.Began = job.VerifyRequestedAt
 	}
 	return p
 }
@@ -280,27 +280,27 @@ func (m *BucketState) nextPass(job *Job) Pass {
 // needsVerification reports whether a requested full verification is still outstanding. A
 // verification during the switch is repeated if it had failures, because a regular pass would not
 // detect those failures.
-func (m *BucketState) needsVerification(job *Job) bool {
-	if job.Verify.IsZero() || !slices.Contains(job.Buckets, m.Bucket) {
+func (s *BucketState) needsVerification(job *Job) bool {
+	if job.VerifyRequestedAt.IsZero() || !slices.Contains(job.Buckets, s.Bucket) {
 		return false
 	}
-	return m.Verified == nil || m.Verified.Began.Before(job.Verify) || job.State == Switching && m.Verified.Asked.Equal(job.Asked) && m.Verified.Failed > 0
+	return s.Verified == nil || s.Verified.Began.Before(job.VerifyRequestedAt) || job.State == Switching && s.Verified.SwitchRequestedAt.Equal(job.SwitchRequestedAt) && s.Verified.Failed > 0
 }
 
 // preparePass aborts stale uploads, imports the bucket settings and checks permissions before a
 // pass. It does nothing after the switch.
-func (r *jobRunner) preparePass(ctx context.Context, job *Job, m *BucketState) error {
+func (r *jobRunner) preparePass(ctx context.Context, job *Job, state *BucketState) error {
 	if job.State == Switched {
 		return nil
 	}
-	if err := r.abortStaleUploads(ctx, m.Bucket); err != nil {
+	if err := r.abortStaleUploads(ctx, state.Bucket); err != nil {
 		return err
 	}
-	if err := r.importInitialSettings(ctx, m, job.State == Switching); err != nil {
+	if err := r.importInitialSettings(ctx, state, job.State == Switching); err != nil {
 		return err
 	}
-	lost, err := r.from.checkTagAndLockAccess(ctx, m.Bucket)
-	m.Settings = append(m.Settings, lost...)
+	lost, err := r.from.checkTagAndLockAccess(ctx, state.Bucket)
+	state.Settings = append(state.Settings, lost...)
 	return err
 }
 
@@ -324,11 +324,11 @@ func (r *jobRunner) abortStaleUploads(ctx context.Context, bucket string) error 
 
 // saveProgress persists the state of a bucket, even if ctx is canceled. Errors are only logged,
 // because lost progress merely causes work to be repeated.
-func (r *jobRunner) saveProgress(ctx context.Context, m *BucketState) {
+func (r *jobRunner) saveProgress(ctx context.Context, state *BucketState) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), saveTimeout)
 	defer cancel()
-	if err := r.i.saveBucketState(ctx, m); err != nil {
-		r.i.cfg.Logger.Debug("cannot save import progress", "bucket", m.Bucket, "error", err)
+	if err := r.i.saveBucketState(ctx, state); err != nil {
+		r.i.cfg.Logger.Debug("cannot save import progress", "bucket", state.Bucket, "error", err)
 	}
 }
 

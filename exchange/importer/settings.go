@@ -108,19 +108,19 @@ func bucketSettings() []setting {
 	}
 }
 
-func convertPolicy(ctx context.Context, from *remote, text []byte) (convertedSetting, error) {
-	if is, err := from.isMinIO(ctx); err != nil || !is {
+func convertPolicy(ctx context.Context, src *remote, doc []byte) (convertedSetting, error) {
+	if is, err := src.isMinIO(ctx); err != nil || !is {
 		if err == nil {
-			text, err = from.rewriteAccountID(ctx, text)
+			doc, err = src.rewriteAccountID(ctx, doc)
 		}
-		return convertedSetting{text: text}, err
+		return convertedSetting{text: doc}, err
 	}
-	t := translateMinIOPolicy(text, true)
+	t := translateMinIOPolicy(doc, true)
 	return convertedSetting{text: []byte(t.text), notes: t.notes()}, nil
 }
 
-func checkPolicy(bucket, text string) error {
-	_, err := policy.Compile([]byte(text), policy.Rules{Kind: policy.Bucket, Bucket: bucket, Strict: true})
+func checkPolicy(bucket, doc string) error {
+	_, err := policy.Compile([]byte(doc), policy.Rules{Kind: policy.Bucket, Bucket: bucket, Strict: true})
 	return err
 }
 
@@ -135,12 +135,12 @@ func permissionError(err error, permission string) error {
 }
 
 // isAbsent reports whether a response means that the setting is not configured on the bucket.
-func (s *setting) isAbsent(text []byte, err error) bool {
+func (s *setting) isAbsent(body []byte, err error) bool {
 	// every bucket has an ACL, and the default ACL has a single grant for the owner
 	if s.name == "acl" && err == nil {
-		return bytes.Count(text, []byte("<Grant>")) < 2
+		return bytes.Count(body, []byte("<Grant>")) < 2
 	}
-	return err == nil && !bytes.Contains(text, []byte(s.presenceMarker)) || client.IsCode(err, s.absentCodes...)
+	return err == nil && !bytes.Contains(body, []byte(s.presenceMarker)) || client.IsCode(err, s.absentCodes...)
 }
 
 // fetchSetting reads a bucket setting from the source and adapts it to this cluster.
@@ -166,12 +166,12 @@ func (r *remote) fetchSetting(ctx context.Context, bucket string, s *setting) (c
 }
 
 // addSettingNotes records the parts of a setting that were dropped or rewritten.
-func (m *BucketState) addSettingNotes(name string, f *convertedSetting) {
-	for _, text := range f.lost {
-		m.Settings = append(m.Settings, name+": "+text)
+func (s *BucketState) addSettingNotes(name string, converted *convertedSetting) {
+	for _, text := range converted.lost {
+		s.Settings = append(s.Settings, name+": "+text)
 	}
-	for _, text := range f.notes {
-		m.Notes = append(m.Notes, name+": "+text)
+	for _, text := range converted.notes {
+		s.Notes = append(s.Notes, name+": "+text)
 	}
 }
 

@@ -35,7 +35,7 @@ var plainETag = regexp.MustCompile(`^[0-9a-f]{32}$`)
 
 // openVersion returns an object.Adoption whose data is streamed from the source while it is being
 // stored. The caller must call closeBody when finished.
-func (r *remote) openVersion(ctx context.Context, bucket string, v *version) (a *object.Adoption, done func(), err error) {
+func (r *remote) openVersion(ctx context.Context, bucket string, v *version) (a *object.Adoption, closeBody func(), err error) {
 	a = &object.Adoption{Key: v.Key, ID: v.ID, Null: v.Null, DeleteMarker: v.Marker, Modified: v.Modified, ETag: v.ETag, Size: v.Size}
 	if v.Marker {
 		return a, func() {}, nil
@@ -52,9 +52,9 @@ func (r *remote) openVersion(ctx context.Context, bucket string, v *version) (a 
 	if err != nil {
 		return nil, nil, err
 	}
-	done = func() { res.Body.Close() }
+	closeBody = func() { res.Body.Close() }
 	if err := r.loadAttributes(ctx, bucket, v, res.Header, a); err != nil {
-		done()
+		closeBody()
 		return nil, nil, err
 	}
 	parts, _ := strconv.Atoi(res.Header.Get("X-Amz-Mp-Parts-Count"))
@@ -63,7 +63,7 @@ func (r *remote) openVersion(ctx context.Context, bucket string, v *version) (a 
 	a.VerifyETag = v.customer == nil && (a.Multipart || first == 0 && plainETag.MatchString(v.ETag) && isETagMD5(res.Header))
 	if !a.Multipart {
 		if res.ContentLength != v.Size {
-			done()
+			closeBody()
 			return nil, nil, fmt.Errorf("%w: size is %d bytes, but the listing reported %d", errSourceChanged, res.ContentLength, v.Size)
 		}
 		a.Checksum = parseChecksum(res.Header)
@@ -72,11 +72,11 @@ func (r *remote) openVersion(ctx context.Context, bucket string, v *version) (a 
 			a.Checksum = nil
 		}
 		a.Parts = []object.AdoptedPart{{Number: 1, Open: bodyOpener(res)}}
-		return a, done, nil
+		return a, closeBody, nil
 	}
 	if parseChecksum(res.Header) != nil { // this checksum covers only the first part
 		if a.Checksum, err = r.fetchChecksum(ctx, bucket, v); err != nil {
-			done()
+			closeBody()
 			return nil, nil, err
 		}
 	}
@@ -91,7 +91,7 @@ func (r *remote) openVersion(ctx context.Context, bucket string, v *version) (a 
 			return res.Body, res.ContentLength, nil
 		}}
 	}
-	return a, done, nil
+	return a, closeBody, nil
 }
 
 // isObjectUnreadable reports whether err affects only one object, even though it looks like an
@@ -183,17 +183,17 @@ func isETagMD5(h http.Header) bool {
 
 // loadAttributes sets the attributes of dst from the response headers h. If the version has tags,
 // it also fetches them.
-func (r *remote) loadAttributes(ctx context.Context, bucket string, v *version, h http.Header, a *object.Adoption) error {
-	a.Attributes = parseAttributes(h)
+func (r *remote) loadAttributes(ctx context.Context, bucket string, v *version, h http.Header, dst *object.Adoption) error {
+	dst.Attributes = parseAttributes(h)
 	if h.Get("X-Amz-Server-Side-Encryption") != "" {
-		a.SSE = seal.SSE{Method: seal.SSES3}
+		dst.SSE = seal.SSE{Method: seal.SSES3}
 	}
 	if n := h.Get("X-Amz-Tagging-Count"); n != "" && n != "0" {
 		tags, err := r.fetchTags(ctx, bucket, v)
 		if err != nil {
 			return err
 		}
-		a.Tags = tags
+		dst.Tags = tags
 	}
 	return nil
 }

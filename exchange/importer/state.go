@@ -33,13 +33,13 @@ type Job struct {
 	Skipped []string `json:"skipped,omitempty"` // buckets excluded by an operator
 	All     bool     `json:"all,omitempty"`     // import all buckets of the source
 	// source buckets that were neither imported nor skipped when verification was requested
-	Missed   []string  `json:"missed,omitempty"`
-	Parallel int       `json:"parallel"`        // number of keys copied concurrently
-	Rate     int64     `json:"rate,omitempty"`  // limit in bytes per second; 0 means unlimited
-	Force    bool      `json:"force,omitempty"` // switch even if some keys cannot be copied
-	Started  time.Time `json:"started"`         // when the job was first started
-	Asked    time.Time `json:"asked,omitzero"`  // when the switch was requested
-	Verify   time.Time `json:"verify,omitzero"` // when a full verification was requested
+	Unselected        []string  `json:"missed,omitempty"`
+	Parallel          int       `json:"parallel"`        // number of keys copied concurrently
+	Rate              int64     `json:"rate,omitempty"`  // limit in bytes per second; 0 means unlimited
+	Force             bool      `json:"force,omitempty"` // switch even if some keys cannot be copied
+	Started           time.Time `json:"started"`         // when the job was first started
+	SwitchRequestedAt time.Time `json:"asked,omitzero"`  // when the switch was requested
+	VerifyRequestedAt time.Time `json:"verify,omitzero"` // when a full verification was requested
 	// Switched is the time at which the switch completed. While State is Switching, it is the time
 	// at which the final pass ended, or zero if that pass is still running.
 	Switched time.Time `json:"switched,omitzero"`
@@ -55,20 +55,20 @@ func (j *Job) isPastFinalPass() bool { return j.State == Switched || j.isOpening
 
 // BucketState holds the import progress of one bucket. It is written by the node that runs the job.
 type BucketState struct {
-	Source   string   `json:"source"`
-	Bucket   string   `json:"bucket"`
-	Waiting  string   `json:"waiting,omitempty"`  // why copying is currently blocked
-	Settings []string `json:"settings,omitempty"` // settings that could not be imported, with reasons
-	Notes    []string `json:"notes,omitempty"`    // settings that were rewritten
+	Source     string   `json:"source"`
+	Bucket     string   `json:"bucket"`
+	WaitReason string   `json:"waiting,omitempty"`  // why copying is currently blocked
+	Settings   []string `json:"settings,omitempty"` // settings that could not be imported, with reasons
+	Notes      []string `json:"notes,omitempty"`    // settings that were rewritten
 	// names of imported settings; each is removed locally if it is removed at the source
-	Taken    []string   `json:"taken,omitempty"`
-	Now      Pass       `json:"now"`
-	Last     *Pass      `json:"last,omitempty"` // last completed pass
-	Versions int64      `json:"versions"`       // total copied by all passes
-	Bytes    int64      `json:"bytes"`
-	Verified *Pass      `json:"verified,omitempty"` // last completed full verification
-	Differs  []string   `json:"differs,omitempty"`  // settings that differed in that verification
-	Left     *Remaining `json:"left,omitempty"`     // data still to be copied after the switch
+	ImportedSettings  []string   `json:"taken,omitempty"`
+	Current           Pass       `json:"now"`
+	Last              *Pass      `json:"last,omitempty"` // last completed pass
+	Versions          int64      `json:"versions"`       // total copied by all passes
+	Bytes             int64      `json:"bytes"`
+	Verified          *Pass      `json:"verified,omitempty"` // last completed full verification
+	DifferingSettings []string   `json:"differs,omitempty"`  // settings that differed in that verification
+	Remaining         *Remaining `json:"left,omitempty"`     // data still to be copied after the switch
 	// Total is the size of the source bucket when the import started. The count is incomplete if it
 	// timed out.
 	Total *PlannedBucket `json:"total,omitempty"`
@@ -76,25 +76,25 @@ type BucketState struct {
 
 // Pass holds the progress of one scan of a bucket.
 type Pass struct {
-	Number int       `json:"number"`
-	Whole  bool      `json:"whole,omitempty"` // also compares metadata, tags and locks
-	Began  time.Time `json:"began,omitzero"`
+	Number     int       `json:"number"`
+	FullVerify bool      `json:"whole,omitempty"` // also compares metadata, tags and locks
+	Began      time.Time `json:"began,omitzero"`
 	// SwitchRequestedAt is copied from the job when the pass starts. It identifies the switch
 	// request that a final pass belongs to, without comparing the clocks of different nodes.
-	Asked    time.Time `json:"asked,omitzero"`
-	Ended    time.Time `json:"ended,omitzero"`
-	After    string    `json:"after,omitempty"` // all keys up to and including this one are done
-	Keys     int64     `json:"keys"`            // keys compared
-	Seen     int64     `json:"seen"`            // number of source versions of the compared keys
-	Versions int64     `json:"versions"`        // versions copied
-	Bytes    int64     `json:"bytes"`
-	Removed  int64     `json:"removed"`  // versions deleted because the source no longer has them
-	Customer int64     `json:"customer"` // SSE-C versions, copied only when a client reads them
-	Renamed  int64     `json:"renamed"`  // versions whose local ID differs from the source's
-	Settled  int64     `json:"settled"`  // versions whose tags or locks were updated from the source
-	Missing  int64     `json:"missing"`  // versions found missing locally after the switch
-	Failed   int64     `json:"failed"`   // keys that could not be copied or verified
-	Failures []Failure `json:"failures,omitempty"`
+	SwitchRequestedAt time.Time `json:"asked,omitzero"`
+	Ended             time.Time `json:"ended,omitzero"`
+	After             string    `json:"after,omitempty"` // all keys up to and including this one are done
+	Keys              int64     `json:"keys"`            // keys compared
+	Seen              int64     `json:"seen"`            // number of source versions of the compared keys
+	Versions          int64     `json:"versions"`        // versions copied
+	Bytes             int64     `json:"bytes"`
+	Removed           int64     `json:"removed"`  // versions deleted because the source no longer has them
+	Customer          int64     `json:"customer"` // SSE-C versions, copied only when a client reads them
+	Renamed           int64     `json:"renamed"`  // versions whose local ID differs from the source's
+	Updated           int64     `json:"settled"`  // versions whose tags or locks were updated from the source
+	Missing           int64     `json:"missing"`  // versions found missing locally after the switch
+	Failed            int64     `json:"failed"`   // keys that could not be copied or verified
+	Failures          []Failure `json:"failures,omitempty"`
 }
 
 // Remaining counts the stubs of a bucket: versions that are visible locally while their data is
@@ -114,26 +114,26 @@ type Failure struct {
 }
 
 // addResult adds the result for one key to the totals of the pass.
-func (p *Pass) addResult(h *keyHistory, out *keyResult) {
+func (p *Pass) addResult(history *keyHistory, result *keyResult) {
 	p.Keys++
-	p.Seen += int64(len(h.versions))
-	for i := range h.versions {
-		if !h.versions[i].keepsID() {
+	p.Seen += int64(len(history.versions))
+	for i := range history.versions {
+		if !history.versions[i].keepsID() {
 			p.Renamed++
 		}
 	}
-	p.Versions += out.versions
-	p.Bytes += out.bytes
-	p.Removed += out.removed
-	p.Customer += out.customer
-	p.Settled += out.updated
-	p.Missing += out.missing
-	if out.err == nil {
+	p.Versions += result.versions
+	p.Bytes += result.bytes
+	p.Removed += result.removed
+	p.Customer += result.customer
+	p.Updated += result.updated
+	p.Missing += result.missing
+	if result.err == nil {
 		return
 	}
 	p.Failed++
 	if len(p.Failures) < maxFailures {
-		p.Failures = append(p.Failures[:len(p.Failures):len(p.Failures)], Failure{Key: h.key, Reason: out.err.Error()})
+		p.Failures = append(p.Failures[:len(p.Failures):len(p.Failures)], Failure{Key: history.key, Reason: result.err.Error()})
 	}
 }
 

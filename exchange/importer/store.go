@@ -44,6 +44,6 @@ func (i *Importer) modifyJob(ctx context.Context, source string, modify func(*Jo
 }
 
 // saveBucketState persists the import progress of a bucket.
-func (i *Importer) saveBucketState(ctx context.Context, m *BucketState) error {
-	return documents.Put(ctx, i.cfg.Metadata, bucketStateCollection, m.Source+"/"+m.Bucket, m)
+func (i *Importer) saveBucketState(ctx context.Context, state *BucketState) error {
+	return documents.Put(ctx, i.cfg.Metadata, bucketStateCollection, state.Source+"/"+state.Bucket, state)
 }

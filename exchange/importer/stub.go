@@ -91,7 +91,7 @@ func (r *remote) fetchLockHeaders(ctx context.Context, bucket string, v *version
 // checkTagAndLockAccess uses a sample object to check that the credentials can read tags and locks.
 // The check is needed because stores silently omit tags and locks when the permission is missing.
 // Unreadable tags produce a warning. Unreadable locks produce an error, which blocks the import.
-func (r *remote) checkTagAndLockAccess(ctx context.Context, bucket string) (lost []string, err error) {
+func (r *remote) checkTagAndLockAccess(ctx context.Context, bucket string) (warnings []string, err error) {
 	page, err := r.ListVersions(ctx, bucket, client.VersionsQuery(""))
 	if err != nil {
 		return nil, err
@@ -103,18 +103,18 @@ func (r *remote) checkTagAndLockAccess(ctx context.Context, bucket string) (lost
 	example := newVersion(&page.Versions[n])
 	v := &example
 	if _, err := r.fetchTags(ctx, bucket, v); permissionError(err, "") != nil {
-		lost = append(lost, fmt.Sprintf("object tags: %v", permissionError(err, policy.GetObjectTagging+" or "+policy.GetObjectVersionTagging)))
+		warnings = append(warnings, fmt.Sprintf("object tags: %v", permissionError(err, policy.GetObjectTagging+" or "+policy.GetObjectVersionTagging)))
 	}
 	lock := objectLockSetting()
 	if f, err := r.fetchSetting(ctx, bucket, &lock); err != nil || f.text == nil {
-		return lost, err
+		return warnings, err
 	}
 	err = r.fetchLockHeaders(ctx, bucket, v, http.Header{})
 	if refused := permissionError(err, policy.GetObjectRetention+" or "+policy.GetObjectLegalHold); refused != nil {
-		return lost, fmt.Errorf("read object lock: %w", refused)
+		return warnings, fmt.Errorf("read object lock: %w", refused)
 	}
 	if errors.Is(err, client.ErrUnavailable) {
-		return lost, err
+		return warnings, err
 	}
-	return lost, nil
+	return warnings, nil
 }

@@ -13,9 +13,9 @@ import (
 // completeSwitch opens the buckets for writes after the final pass. It first records durably that
 // the final pass has ended. If it is then interrupted, the next leader opens the remaining buckets
 // instead of running another pass, which would overwrite client writes.
-func (r *jobRunner) completeSwitch(ctx context.Context, passed *Job) error {
-	job, err := r.i.modifyJob(ctx, passed.Source, func(j *Job) error {
-		if j.State != Switching || !j.Asked.Equal(passed.Asked) || !slices.Equal(j.Buckets, passed.Buckets) {
+func (r *jobRunner) completeSwitch(ctx context.Context, finalPassJob *Job) error {
+	job, err := r.i.modifyJob(ctx, finalPassJob.Source, func(j *Job) error {
+		if j.State != Switching || !j.SwitchRequestedAt.Equal(finalPassJob.SwitchRequestedAt) || !slices.Equal(j.Buckets, finalPassJob.Buckets) {
 			return errors.New("an operator changed the import during the final pass")
 		}
 		if j.Switched.IsZero() {
@@ -66,23 +66,23 @@ func (r *jobRunner) openBuckets(ctx context.Context, job *Job) error {
 	return err
 }
 
-func (r *jobRunner) openBucket(ctx context.Context, m *BucketState) error {
-	closed, err := r.i.isImporting(ctx, m.Source, m.Bucket)
+func (r *jobRunner) openBucket(ctx context.Context, state *BucketState) error {
+	closed, err := r.i.isImporting(ctx, state.Source, state.Bucket)
 	if err != nil || !closed {
 		return err
 	}
-	err = r.retryWhileUnavailable(ctx, m, func() error { return r.importFinalSettings(ctx, m) })
+	err = r.retryWhileUnavailable(ctx, state, func() error { return r.importFinalSettings(ctx, state) })
 	if err != nil && r.isForced() && ctx.Err() == nil {
-		m.Settings, err = union(m.Settings, []string{fmt.Sprintf("lifecycle, notification, logging, replication or quota: %v", err)}), nil
+		state.Settings, err = union(state.Settings, []string{fmt.Sprintf("lifecycle, notification, logging, replication or quota: %v", err)}), nil
 	}
 	if err != nil {
 		return err
 	}
-	m.Waiting = ""
-	if err := r.i.saveBucketState(ctx, m); err != nil { // save first, so that the bucket's stubs are backfilled later
+	state.WaitReason = ""
+	if err := r.i.saveBucketState(ctx, state); err != nil { // save first, so that the bucket's stubs are backfilled later
 		return err
 	}
-	return r.i.allowWrites(ctx, m.Bucket, nil)
+	return r.i.allowWrites(ctx, state.Bucket, nil)
 }
 
 // isForced reports whether the operator has asked to switch even if some keys or settings cannot be

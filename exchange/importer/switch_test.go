@@ -72,13 +72,13 @@ func TestImportWithConcurrentWrites(t *testing.T) {
 	})
 	_, err := i.Start(ctx, "old", nil, 0, 0)
 	must(t, err)
-	waitForStatus(t, i, "a pass", func(s *importer.Status) bool { return len(s.Moved) == 4 && hasCompletedPasses(1)(s) })
+	waitForStatus(t, i, "a pass", func(s *importer.Status) bool { return len(s.BucketStates) == 4 && hasCompletedPasses(1)(s) })
 	writing.Lock()
 	at = to // writes are rejected until the switch
 	writing.Unlock()
 	switchOver(t, i)
 	waitForStatus(t, i, "no data left", func(s *importer.Status) bool {
-		return !slices.ContainsFunc(s.Moved, func(m importer.BucketState) bool { return m.Left == nil || m.Left.Versions > 0 })
+		return !slices.ContainsFunc(s.BucketStates, func(m importer.BucketState) bool { return m.Remaining == nil || m.Remaining.Versions > 0 })
 	})
 	close(stop)
 	client.Wait()
@@ -152,7 +152,7 @@ func TestReadsWhileDataIsAtSource(t *testing.T) {
 		}
 	}
 	waitForStatus(t, i, "no data left", func(s *importer.Status) bool {
-		return !slices.ContainsFunc(s.Moved, func(m importer.BucketState) bool { return !m.Left.IsEmpty() })
+		return !slices.ContainsFunc(s.BucketStates, func(m importer.BucketState) bool { return !m.Remaining.IsEmpty() })
 	})
 	if _, err := to.StatObject(context.WithoutCancel(ctx), "plain", "deleted", minio.StatObjectOptions{}); minio.ToErrorResponse(err).StatusCode != http.StatusNotFound {
 		t.Errorf("a deleted object was restored: %v", err)

@@ -29,11 +29,11 @@ type failingOpenEngine struct {
 	bucket atomic.Value
 }
 
-func (s *failingOpenEngine) UpdateBucket(ctx context.Context, name string, c object.BucketChange) (object.BucketInfo, error) {
-	if source, changes := c.Documents[importer.Setting]; changes && source == nil && name == s.bucket.Load() {
+func (e *failingOpenEngine) UpdateBucket(ctx context.Context, name string, c object.BucketChange) (object.BucketInfo, error) {
+	if source, changes := c.Documents[importer.Setting]; changes && source == nil && name == e.bucket.Load() {
 		return object.BucketInfo{}, errors.New("the system group has no leader")
 	}
-	return s.Engine.UpdateBucket(ctx, name, c)
+	return e.Engine.UpdateBucket(ctx, name, c)
 }
 
 // oncePerHour sets the pass interval so long that only one pass runs before the switch.
@@ -137,7 +137,7 @@ func TestSkippedBucketIsBackfilled(t *testing.T) {
 	from.makeUnreadable("damaged")
 	_, err := i.Switch(t.Context(), "old", false, false)
 	must(t, err)
-	waitForStatus(t, i, "the failure", func(s *importer.Status) bool { return s.Moved[0].Last.Failed == 1 })
+	waitForStatus(t, i, "the failure", func(s *importer.Status) bool { return s.BucketStates[0].Last.Failed == 1 })
 	_, err = i.Skip(t.Context(), "old", []string{"aaa"})
 	must(t, err)
 	waitForStatus(t, i, "the switch", func(s *importer.Status) bool { return s.State == importer.Switched })
@@ -220,7 +220,7 @@ func TestReplicationRulesApplyAfterFinalPass(t *testing.T) {
 	waitForStatus(t, i, "a pass", hasCompletedPasses(1))
 	_, err = i.Switch(t.Context(), "old", false, false)
 	must(t, err)
-	waitForStatus(t, i, "the failure", func(s *importer.Status) bool { return s.Moved[0].Last.Began.After(s.Asked) })
+	waitForStatus(t, i, "the failure", func(s *importer.Status) bool { return s.BucketStates[0].Last.Began.After(s.SwitchRequestedAt) })
 	mended.Store(true)
 	waitForStatus(t, i, "the switch", func(s *importer.Status) bool { return s.State == importer.Switched })
 	seen.mu.Lock()
@@ -241,7 +241,7 @@ func TestSettingIsRecordedBeforeItIsApplied(t *testing.T) {
 		c.S3 = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.Method == http.MethodPut && r.URL.Query().Has("policy") {
 				all, err := documents.Read[importer.BucketState](r.Context(), group, "import-buckets")
-				known.Store(err == nil && slices.ContainsFunc(all, func(m importer.BucketState) bool { return slices.Contains(m.Taken, "policy") }))
+				known.Store(err == nil && slices.ContainsFunc(all, func(m importer.BucketState) bool { return slices.Contains(m.ImportedSettings, "policy") }))
 			}
 			api.ServeHTTP(w, r)
 		})
@@ -270,7 +270,7 @@ func TestForcedSwitchSkipsUnreadableSettings(t *testing.T) {
 	must(t, err)
 	waitForStatus(t, i, "the other buckets", func(s *importer.Status) bool {
 		b, err := to.Engine.HeadBucket(t.Context(), "ccc")
-		return err == nil && b.Documents[importer.Setting] == nil && s.Moved[0].Waiting != ""
+		return err == nil && b.Documents[importer.Setting] == nil && s.BucketStates[0].WaitReason != ""
 	})
 	if b, err := to.Engine.HeadBucket(t.Context(), "aaa"); err != nil || b.Documents[importer.Setting] == nil {
 		t.Errorf("clients can write without the rules: %v", err)
@@ -278,7 +278,7 @@ func TestForcedSwitchSkipsUnreadableSettings(t *testing.T) {
 	_, err = i.Switch(t.Context(), "old", true, false)
 	must(t, err)
 	s := waitForStatus(t, i, "the switch", func(s *importer.Status) bool { return s.State == importer.Switched })
-	if m := s.Moved[0]; len(m.Settings) != 1 || m.Waiting != "" {
+	if m := s.BucketStates[0]; len(m.Settings) != 1 || m.WaitReason != "" {
 		t.Errorf("%+v", m)
 	}
 	to.put(t, "aaa", "new", []byte("x"), minio.PutObjectOptions{})

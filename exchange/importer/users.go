@@ -25,13 +25,13 @@ type Users interface {
 	PolicyByName(ctx context.Context, account, name string) (*access.ManagedPolicy, error)
 	Attach(ctx context.Context, account string, k access.Kind, name, arn string) error
 	AddUserToGroup(ctx context.Context, account, group, user string) error
-	CreateKey(ctx context.Context, account, user string, given *access.KeySpec, expires time.Time) (*access.Key, sigv4.Credentials, error)
+	CreateKey(ctx context.Context, account, user string, spec *access.KeySpec, expires time.Time) (*access.Key, sigv4.Credentials, error)
 	Get(ctx context.Context, account string, k access.Kind, name string) (*access.Entity, error)
 	Keys(ctx context.Context, account, user string) ([]*access.Key, error)
 	Members(ctx context.Context, g *access.Entity) ([]*access.Entity, error)
 	Lookup(ctx context.Context, accessKey string) (sigv4.Credentials, bool, error)
 	Import(ctx context.Context, key *access.Importer, sealed []byte, o access.ImportOptions) (*access.ImportResult, error)
-	ConflictingPrincipals(ctx context.Context, key *access.Importer, sealed []byte, named []policy.PrincipalRef) ([]string, error)
+	ConflictingPrincipals(ctx context.Context, key *access.Importer, sealed []byte, principals []policy.PrincipalRef) ([]string, error)
 }
 
 // ImportedUsers summarizes the result of ImportUsers.
@@ -52,7 +52,7 @@ type ImportedUsers struct {
 //
 // If rootKeyUser is not empty, it names the local user that receives the access keys of the
 // source's root user. For MinIO, it must be the same as the name of the source's root user.
-func (i *Importer) ImportUsers(ctx context.Context, source, root string) (*ImportedUsers, error) {
+func (i *Importer) ImportUsers(ctx context.Context, source, rootKeyUser string) (*ImportedUsers, error) {
 	if i.cfg.Users == nil {
 		return nil, errors.New("importer: no user store is configured")
 	}
@@ -64,7 +64,7 @@ func (i *Importer) ImportUsers(ctx context.Context, source, root string) (*Impor
 	if c, err := r.detectCluster(ctx); err != nil {
 		return nil, invalidArgument("Cannot determine the type of the source: %v", err)
 	} else if c.firstAccount.ID != "" {
-		return i.importHoldfastUsers(ctx, r, root)
+		return i.importHoldfastUsers(ctx, r, rootKeyUser)
 	}
 	text, err := r.DoDocument(ctx, http.MethodGet, "minio", "admin/v3/export-iam", url.Values{}, nil)
 	if err != nil {
@@ -74,21 +74,21 @@ func (i *Importer) ImportUsers(ctx context.Context, source, root string) (*Impor
 	if err != nil {
 		return nil, err
 	}
-	if err := e.validateRootName(root); err != nil {
+	if err := e.validateRootName(rootKeyUser); err != nil {
 		return nil, err
 	}
-	u := &userImport{to: i.cfg.Users, account: i.cfg.Users.FirstAccount().ID, root: root, from: e, users: map[string]bool{}, policies: map[string]string{}, out: &ImportedUsers{Notes: []string{}}}
+	u := &userImport{to: i.cfg.Users, account: i.cfg.Users.FirstAccount().ID, root: rootKeyUser, from: e, users: map[string]bool{}, policies: map[string]string{}, out: &ImportedUsers{Notes: []string{}}}
 	return u.out, errors.Join(u.addPolicies(ctx), u.addUsers(ctx), u.addGroups(ctx), u.addServiceAccounts(ctx))
 }
 
 // validateRootName checks the name given for the source's root user. It returns an error if the
 // name belongs to a regular user or service account at the source.
-func (e *minioExport) validateRootName(root string) error {
-	_, user := e.users[root]
-	_, mapped := e.userPolicies[root]
-	_, service := e.serviceAccounts[root]
-	if root != "" && (user || mapped || service) {
-		return invalidArgument("%q is a user or service account at the source, not its root. The root user's name is the value of MINIO_ROOT_USER on that MinIO server.", root)
+func (e *minioExport) validateRootName(name string) error {
+	_, user := e.users[name]
+	_, mapped := e.userPolicies[name]
+	_, service := e.serviceAccounts[name]
+	if name != "" && (user || mapped || service) {
+		return invalidArgument("%q is a user or service account at the source, not its root. The root user's name is the value of MINIO_ROOT_USER on that MinIO server.", name)
 	}
 	return nil
 }
@@ -316,23 +316,23 @@ func (u *userImport) addServiceAccounts(ctx context.Context) error {
 	return nil
 }
 
-func (u *userImport) addServiceAccount(ctx context.Context, name string, x *exportedServiceAccount) error {
-	given := &access.KeySpec{AccessKey: name, SecretKey: x.SecretKey, Disabled: x.Status == "off" || x.Status == "disabled"}
+func (u *userImport) addServiceAccount(ctx context.Context, name string, account *exportedServiceAccount) error {
+	given := &access.KeySpec{AccessKey: name, SecretKey: account.SecretKey, Disabled: account.Status == "off" || account.Status == "disabled"}
 	// MinIO also denies access to the service accounts of a disabled user
-	if u.from.users[x.Parent].Status == "disabled" {
+	if u.from.users[account.Parent].Status == "disabled" {
 		given.Disabled = true
-		u.addNote("access key %s is inactive because its user %s is disabled at the source", name, x.Parent)
+		u.addNote("access key %s is inactive because its user %s is disabled at the source", name, account.Parent)
 	}
-	if len(x.SessionPolicy) > 0 && string(x.SessionPolicy) != "null" {
+	if len(account.SessionPolicy) > 0 && string(account.SessionPolicy) != "null" {
 		// Never drop the session policy, because the key would then get all of its user's
 		// permissions.
-		given.Policy = cmp.Or(translateMinIOPolicy(x.SessionPolicy, false).text, string(x.SessionPolicy))
+		given.Policy = cmp.Or(translateMinIOPolicy(account.SessionPolicy, false).text, string(account.SessionPolicy))
 	}
 	var expires time.Time
-	if x.Expiration != nil && x.Expiration.Unix() > 0 {
-		expires = *x.Expiration
+	if account.Expiration != nil && account.Expiration.Unix() > 0 {
+		expires = *account.Expiration
 	}
-	_, _, err := u.to.CreateKey(ctx, u.account, x.Parent, given, expires)
+	_, _, err := u.to.CreateKey(ctx, u.account, account.Parent, given, expires)
 	return u.recordResult(&u.out.AccessKeys, "access key "+name, err)
 }
 

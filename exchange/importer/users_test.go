@@ -146,8 +146,8 @@ func TestRulesWithoutTargetsAreListed(t *testing.T) {
 	})
 	waitForStatus(t, i, "a pass", hasCompletedPasses(1))
 	switchOver(t, i)
-	s := waitForStatus(t, i, "the bucket", func(s *importer.Status) bool { return len(s.Moved) == 1 })
-	if lost := s.Moved[0].Settings; len(lost) != 1 || !strings.HasPrefix(lost[0], "notification: ") {
+	s := waitForStatus(t, i, "the bucket", func(s *importer.Status) bool { return len(s.BucketStates) == 1 })
+	if lost := s.BucketStates[0].Settings; len(lost) != 1 || !strings.HasPrefix(lost[0], "notification: ") {
 		t.Errorf("lost settings: %q", lost)
 	}
 }
@@ -196,7 +196,7 @@ func TestMinIOPoliciesKeepTheirPermissions(t *testing.T) {
 	})
 	_, err = i.Start(ctx, "old", nil, 0, 0)
 	must(t, err)
-	m := waitForStatus(t, i, "a pass", hasCompletedPasses(1)).Moved[0]
+	m := waitForStatus(t, i, "a pass", hasCompletedPasses(1)).BucketStates[0]
 	if len(m.Settings) > 0 || len(m.Notes) != 1 || !strings.Contains(m.Notes[0], "s3:GetObjectVersion") {
 		t.Errorf("%q, %q", m.Settings, m.Notes)
 	}

@@ -19,14 +19,14 @@ const timeTolerance = time.Second
 // verifyKey compares the versions of a key that exist both locally and at the source. Before the
 // switch it also updates local tags and locks, because these can change at the source without a new
 // version being created.
-func (c *copier) verifyKey(ctx context.Context, h keyHistory, local []object.VersionEntry, out *keyResult) error {
+func (c *copier) verifyKey(ctx context.Context, history keyHistory, local []object.VersionEntry, result *keyResult) error {
 	last := -1
-	for i := range h.versions {
-		v := &h.versions[i]
+	for i := range history.versions {
+		v := &history.versions[i]
 		at := slices.IndexFunc(local, func(e object.VersionEntry) bool { return e.Identity == v.ID })
 		switch {
 		case at < 0 && c.verifyOnly:
-			out.missing++
+			result.missing++
 			continue
 		case at < 0:
 			continue
@@ -38,19 +38,19 @@ func (c *copier) verifyKey(ctx context.Context, h keyHistory, local []object.Ver
 		if last = at; v.Marker {
 			continue
 		}
-		if err := c.verifyVersion(ctx, v, &local[at], out); err != nil {
+		if err := c.verifyVersion(ctx, v, &local[at], result); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (c *copier) verifyVersion(ctx context.Context, v *version, e *object.VersionEntry, out *keyResult) error {
+func (c *copier) verifyVersion(ctx context.Context, v *version, local *object.VersionEntry, result *keyResult) error {
 	a, err := c.from.buildStub(ctx, c.bucket, v, c.objectLock)
 	if err != nil {
 		return err
 	}
-	here, err := c.to.Stat(ctx, c.bucket, v.Key, e.VersionID)
+	here, err := c.to.Stat(ctx, c.bucket, v.Key, local.VersionID)
 	if err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func (c *copier) verifyVersion(ctx context.Context, v *version, e *object.Versio
 	if !same || here.Size != v.Size || here.ETag != v.ETag {
 		return fmt.Errorf("version %s has different metadata locally: %w", v.Name, errMismatch)
 	}
-	u := object.UpdateRequest{Bucket: c.bucket, Key: v.Key, VersionID: e.VersionID, BypassGovernance: true}
+	u := object.UpdateRequest{Bucket: c.bucket, Key: v.Key, VersionID: local.VersionID, BypassGovernance: true}
 	if a.Tags != here.Tags {
 		u.Tags = &a.Tags
 	}
@@ -79,7 +79,7 @@ func (c *copier) verifyVersion(ctx context.Context, v *version, e *object.Versio
 	case c.verifyOnly:
 		return fmt.Errorf("version %s has different tags or locks locally: %w", v.Name, errMismatch)
 	}
-	out.updated++
+	result.updated++
 	_, err = c.to.Update(ctx, u)
 	return err
 }

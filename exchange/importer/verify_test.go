@@ -34,18 +34,18 @@ func TestVerifyFindsChangedTags(t *testing.T) {
 		j, err := i.Verify(t.Context(), "old")
 		must(t, err)
 		s := waitForStatus(t, i, "a comparison", func(s *importer.Status) bool {
-			return s.Moved[0].Verified != nil && !s.Moved[0].Verified.Began.Before(j.Verify)
+			return s.BucketStates[0].Verified != nil && !s.BucketStates[0].Verified.Began.Before(j.VerifyRequestedAt)
 		})
-		return s.Moved[0].Verified
+		return s.BucketStates[0].Verified
 	}
-	if p := verify(); p.Settled != 2 || p.Failed != 0 {
+	if p := verify(); p.Updated != 2 || p.Failed != 0 {
 		t.Errorf("before the switch: %+v", p)
 	}
 	switchOver(t, i)
 	assertStoresEqual(t, from, to, func(line string) bool { return !strings.HasPrefix(line, "kept") })
 	retag("2")
 	must(t, to.RemoveObject(t.Context(), "kept", "empty", minio.RemoveObjectOptions{GovernanceBypass: true, VersionID: currentVersionID(t, to, "kept", "empty")}))
-	if p := verify(); p.Settled != 0 || p.Failed != 1 || p.Missing != 1 {
+	if p := verify(); p.Updated != 0 || p.Failed != 1 || p.Missing != 1 {
 		t.Errorf("after the switch: %+v", p)
 	}
 }
@@ -87,13 +87,13 @@ func TestMismatchBlocksSwitch(t *testing.T) {
 	must(t, err)
 	first := 0
 	s := waitForStatus(t, i, "two more passes", func(s *importer.Status) bool {
-		m := &s.Moved[0]
-		if first == 0 && m.Verified != nil && !m.Verified.Began.Before(s.Asked) {
+		m := &s.BucketStates[0]
+		if first == 0 && m.Verified != nil && !m.Verified.Began.Before(s.SwitchRequestedAt) {
 			first = m.Verified.Number
 		}
 		return s.State == importer.Switched || first > 0 && m.Last.Number > first+1
 	})
-	if m := s.Moved[0]; s.State != importer.Switching || m.Last.Failed != 1 {
+	if m := s.BucketStates[0]; s.State != importer.Switching || m.Last.Failed != 1 {
 		t.Errorf("state is %s after %+v", s.State, m.Last)
 	}
 	_, err = i.Switch(t.Context(), "old", true, true)
@@ -112,7 +112,7 @@ func TestBlockedSwitchCanAddVerification(t *testing.T) {
 	_, err := i.Switch(ctx, "old", false, false)
 	must(t, err)
 	waitForStatus(t, i, "the failure", func(s *importer.Status) bool {
-		return s.Moved[1].Last.Failed == 1 && s.Moved[1].Last.Began.After(s.Asked)
+		return s.BucketStates[1].Last.Failed == 1 && s.BucketStates[1].Last.Began.After(s.SwitchRequestedAt)
 	})
 	set, err := tags.NewTags(map[string]string{"late": "1"}, true)
 	must(t, err)
@@ -165,7 +165,7 @@ func TestVerifyFinishesForDeletedBucket(t *testing.T) {
 	_, err := i.Verify(t.Context(), "old")
 	must(t, err)
 	s := waitForStatus(t, i, "the comparison", allVerified)
-	if here, there := s.Moved[0], s.Moved[1]; len(here.Notes) != 1 || here.Verified.Failed != 0 || there.Verified.Failed != 1 {
+	if here, there := s.BucketStates[0], s.BucketStates[1]; len(here.Notes) != 1 || here.Verified.Failed != 0 || there.Verified.Failed != 1 {
 		t.Errorf("%+v\n%+v", here, there)
 	}
 }
@@ -180,7 +180,7 @@ func TestNewSourceBucketsBlockSwitch(t *testing.T) {
 	}
 	j, err := i.Verify(t.Context(), "old")
 	must(t, err)
-	if !j.All || !slices.Equal(j.Missed, []string{"late", "later"}) {
+	if !j.All || !slices.Equal(j.Unselected, []string{"late", "later"}) {
 		t.Errorf("%+v", j)
 	}
 	if _, err := i.Switch(t.Context(), "old", false, false); err == nil || !strings.Contains(err.Error(), "late, later") {

@@ -53,8 +53,8 @@ func (s *site) assertTag(t *testing.T, key, want string) {
 // inflatedSizeEngine reports sizes large enough to require a multipart upload.
 type inflatedSizeEngine struct{ replicator.Engine }
 
-func (l inflatedSizeEngine) Stat(ctx context.Context, bucket, key, version string) (object.Info, error) {
-	i, err := l.Engine.Stat(ctx, bucket, key, version)
+func (e inflatedSizeEngine) Stat(ctx context.Context, bucket, key, version string) (object.Info, error) {
+	i, err := e.Engine.Stat(ctx, bucket, key, version)
 	i.Size += 1 << 30
 	return i, err
 }
@@ -205,7 +205,7 @@ func TestScanPausesForRemovedTarget(t *testing.T) {
 	for end := time.Now().Add(waitTimeout); ; time.Sleep(10 * time.Millisecond) {
 		all, err := a.scanner.Scans(t.Context())
 		must(t, err)
-		if all[0].Arrived.IsZero() {
+		if all[0].Delivered.IsZero() {
 			break
 		}
 		if time.Now().After(end) {

@@ -75,10 +75,10 @@ func (p *Peer) SendAll(ctx context.Context, events []*metapb.Event) (int, error)
 
 // replicateEvent replicates the version referenced by an event and stores the result in out. It
 // returns a status update if the caller needs to persist one.
-func (p *Peer) replicateEvent(ctx context.Context, e *metapb.Event, out *outcome) (*object.UpdateRequest, error) {
-	bucket, version := e.GetSource().GetBucket(), "null"
-	if len(e.VersionId) > 0 {
-		version = hex.EncodeToString(e.VersionId)
+func (p *Peer) replicateEvent(ctx context.Context, event *metapb.Event, out *outcome) (*object.UpdateRequest, error) {
+	bucket, version := event.GetSource().GetBucket(), "null"
+	if len(event.VersionId) > 0 {
+		version = hex.EncodeToString(event.VersionId)
 	}
 	rules, err := p.loadRules(ctx, bucket)
 	if err != nil {
@@ -87,30 +87,30 @@ func (p *Peer) replicateEvent(ctx context.Context, e *metapb.Event, out *outcome
 	if rules.config == nil { // the rules were removed, so the version is no longer pending
 		rules.config = new(replication.Config)
 	}
-	i, err := p.engine.Stat(ctx, bucket, e.Key, version)
+	info, err := p.engine.Stat(ctx, bucket, event.Key, version)
 	switch {
-	case i.DeleteMarker:
+	case info.DeleteMarker:
 	case kind.Is(err, kind.NoSuchVersion), kind.Is(err, kind.NoSuchKey), kind.Is(err, kind.NoSuchBucket):
 		return nil, nil // the version was deleted, and version deletions are not replicated
 	case err != nil:
 		return nil, err
 	}
-	i.Bucket, i.Key = bucket, e.Key
-	for _, r := range p.applicableRules(rules, &i, e.Name) {
+	info.Bucket, info.Key = bucket, event.Key
+	for _, r := range p.applicableRules(rules, &info, event.Name) {
 		isHoldfast, err := p.supportsReplicaProtocol(ctx, r.Destination.BucketName())
 		if err != nil {
 			return nil, err // this error is not specific to the version
 		}
-		err = p.authorize(ctx, &rules, &i, r.Destination.BucketName())
+		err = p.authorize(ctx, &rules, &info, r.Destination.BucketName())
 		switch {
 		case err != nil:
-		case isMetadataOnly(r, &i, e.Name):
-			err = p.replicateMetadata(ctx, r.Destination.BucketName(), isHoldfast, &i, e.Name)
+		case isMetadataOnly(r, &info, event.Name):
+			err = p.replicateMetadata(ctx, r.Destination.BucketName(), isHoldfast, &info, event.Name)
 		default:
-			err = p.replicateVersion(ctx, r.Destination.BucketName(), isHoldfast, &i, version, e.Name)
-			p.recordReplicated(&i, e.Name, err)
+			err = p.replicateVersion(ctx, r.Destination.BucketName(), isHoldfast, &info, version, event.Name)
+			p.recordReplicated(&info, event.Name, err)
 		}
-		err = failIfFarFuture(err, &i)
+		err = failIfFarFuture(err, &info)
 		code := failureCode(err)
 		denial := new(replication.Denial)
 		denied := errors.As(err, &denial)
@@ -119,7 +119,7 @@ func (p *Peer) replicateEvent(ctx context.Context, e *metapb.Event, out *outcome
 		}
 		switch {
 		case errors.Is(err, errNotNewest):
-		case denied && alreadyReplicated(&i, e.Name):
+		case denied && alreadyReplicated(&info, event.Name):
 		case denied:
 			*out = outcome{replication.Failed, r, code, err.Error(), err}
 			p.mu.Lock()
@@ -134,32 +134,32 @@ func (p *Peer) replicateEvent(ctx context.Context, e *metapb.Event, out *outcome
 			return nil, err
 		}
 	}
-	return p.recordOutcome(ctx, &rules, &i, e, version, out)
+	return p.recordOutcome(ctx, &rules, &info, event, version, out)
 }
 
 // alreadyReplicated reports whether the version has already been replicated and the event carries
 // no new change.
-func alreadyReplicated(i *object.Info, event string) bool {
-	return i.Replication == replication.Completed && (event == eventExisting || event == eventPut || i.DeleteMarker)
+func alreadyReplicated(info *object.Info, event string) bool {
+	return info.Replication == replication.Completed && (event == eventExisting || event == eventPut || info.DeleteMarker)
 }
 
 // authorize returns an error unless the bucket owner and the author of the rules have permission to
 // replicate the version to destBucket.
-func (p *Peer) authorize(ctx context.Context, rules *bucketRules, i *object.Info, destBucket string) error {
+func (p *Peer) authorize(ctx context.Context, rules *bucketRules, info *object.Info, destBucket string) error {
 	if p.permissions.CheckDestination != nil {
-		if err := p.permissions.CheckDestination(rules.source.BucketOwner, destBucket); err != nil {
+		if err := p.permissions.CheckDestination(rules.eventSource.BucketOwner, destBucket); err != nil {
 			return err
 		}
 	}
 	if p.permissions.CheckAuthor != nil {
-		if err := p.permissions.CheckAuthor(ctx, rules.bucket, i, destBucket); err != nil {
+		if err := p.permissions.CheckAuthor(ctx, rules.bucket, info, destBucket); err != nil {
 			return err
 		}
 	}
-	if i.SSE.Method != seal.SSEKMS || rules.kmsPrincipal == "" {
+	if info.SSE.Method != seal.SSEKMS || rules.kmsPrincipal == "" {
 		return nil
 	}
-	allowed, err := p.permissions.CanDecrypt(ctx, rules.kmsPrincipal, i.SSE.KeyID)
+	allowed, err := p.permissions.CanDecrypt(ctx, rules.kmsPrincipal, info.SSE.KeyID)
 	if err == nil && !allowed {
 		err = &replication.Denial{Code: replication.ReadDenied, Reason: "the user that set the replication rules may not decrypt it (kms:Decrypt)"}
 	}
@@ -169,29 +169,29 @@ func (p *Peer) authorize(ctx context.Context, rules *bucketRules, i *object.Info
 // recordOutcome determines the new replication status of a version. If the change triggers event
 // notifications, it is stored immediately. Otherwise the update is returned so that the caller can
 // batch it.
-func (p *Peer) recordOutcome(ctx context.Context, rules *bucketRules, i *object.Info, e *metapb.Event, version string, out *outcome) (*object.UpdateRequest, error) {
-	all := targetsFor(*rules, i, e.Name)
-	gets := slices.Contains(all, p.name)
-	waits := i.Replication == replication.Pending || i.Replication == replication.Failed && gets
+func (p *Peer) recordOutcome(ctx context.Context, rules *bucketRules, info *object.Info, event *metapb.Event, version string, out *outcome) (*object.UpdateRequest, error) {
+	targets := versionTargets(*rules, info, event.Name)
+	isTarget := slices.Contains(targets, p.name)
+	pending := info.Replication == replication.Pending || info.Replication == replication.Failed && isTarget
 	reason := ""
 	if out.code != "" {
 		reason = sanitizeHeaderValue(out.code + ": " + out.reason)
 	}
 	switch {
-	case i.Replication == replication.Replica, i.DeleteMarker && i.Replication == "":
+	case info.Replication == replication.Replica, info.DeleteMarker && info.Replication == "":
 		return nil, nil
-	case !gets && len(all) > 0: // the version is pending for other targets, which have their own events
+	case !isTarget && len(targets) > 0: // the version is pending for other targets, which have their own events
 		return nil, nil
-	case out.status == "" && waits && gets && len(all) > 1: // only other targets need this version
+	case out.status == "" && pending && isTarget && len(targets) > 1: // only other targets need this version
 		out.status = replication.Completed
-	case out.status == "" && waits: // no target needs the version, so clear its status
-	case out.status == "", i.Replication == out.status && (out.status == replication.Completed || len(all) == 1 && i.ReplicationError == reason):
+	case out.status == "" && pending: // no target needs the version, so clear its status
+	case out.status == "", info.Replication == out.status && (out.status == replication.Completed || len(targets) == 1 && info.ReplicationError == reason):
 		return nil, nil
 	}
-	u := object.UpdateRequest{Bucket: i.Bucket, Key: i.Key, VersionID: version, Replication: out.status, Store: p.name, Stores: all}
+	u := object.UpdateRequest{Bucket: info.Bucket, Key: info.Key, VersionID: version, Replication: out.status, Store: p.name, Stores: targets}
 	u.ReplicationError = reason
-	if out.rule != nil && !i.DeleteMarker {
-		u.Events = rules.statusNotification(e, out)
+	if out.rule != nil && !info.DeleteMarker {
+		u.Events = rules.statusNotification(event, out)
 	}
 	if u.Events == nil {
 		return &u, nil
@@ -233,7 +233,7 @@ func (r *bucketRules) statusNotification(e *metapb.Event, out *outcome) *metapb.
 	if e.Name != eventPut && e.Name != eventExisting {
 		operation = "OBJECT_UPDATE"
 	}
-	o.Source = proto.CloneOf(r.source)
+	o.Source = proto.CloneOf(r.eventSource)
 	o.Source.Replicated = &metapb.Replicated{Rule: out.rule.ID, Destination: "arn:aws:s3:::" + out.rule.Destination.BucketName(), Operation: operation, Reason: out.code}
 	return o
 }
@@ -241,7 +241,7 @@ func (r *bucketRules) statusNotification(e *metapb.Event, out *outcome) *metapb.
 // permanentError reports that a version can never be replicated.
 type permanentError struct{ code, reason string }
 
-func (n *permanentError) Error() string { return n.reason }
+func (e *permanentError) Error() string { return e.reason }
 
 // failureCode returns the failure code for a permanent error that is specific to one version, or ""
 // if the error may be transient. See
@@ -297,12 +297,12 @@ func (p *Peer) recordFailure(bucket string, err error) {
 // logDenial logs a denial at most once per logInterval for each bucket and reason. Denials are
 // rate-limited separately so that other failures cannot suppress them. The log volume stays low
 // because there are only a few distinct reasons.
-func (p *Peer) logDenial(bucket string, d *replication.Denial) {
+func (p *Peer) logDenial(bucket string, denial *replication.Denial) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if logged := p.statsFor(bucket).denialLogged; time.Since(logged[d.Reason]) >= logInterval {
-		logged[d.Reason] = time.Now()
-		p.log.Warn("replication is denied", "bucket", bucket, "target", p.name, "error", d)
+	if logged := p.statsFor(bucket).denialLogged; time.Since(logged[denial.Reason]) >= logInterval {
+		logged[denial.Reason] = time.Now()
+		p.log.Warn("replication is denied", "bucket", bucket, "target", p.name, "error", denial)
 	}
 }
 

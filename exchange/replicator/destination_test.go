@@ -39,10 +39,10 @@ func newReceiver(t *testing.T) *receiver {
 }
 
 // signedRequest returns a request signed with c.
-func (s *receiver) signedRequest(c sigv4.Credentials, method, target, body string, header ...string) *http.Request {
-	s.t.Helper()
-	r, err := http.NewRequestWithContext(s.t.Context(), method, s.HTTP.URL+target, strings.NewReader(body))
-	must(s.t, err)
+func (re *receiver) signedRequest(c sigv4.Credentials, method, target, body string, header ...string) *http.Request {
+	re.t.Helper()
+	r, err := http.NewRequestWithContext(re.t.Context(), method, re.HTTP.URL+target, strings.NewReader(body))
+	must(re.t, err)
 	for i := 0; i < len(header); i += 2 {
 		r.Header.Set(header[i], header[i+1])
 	}
@@ -51,13 +51,13 @@ func (s *receiver) signedRequest(c sigv4.Credentials, method, target, body strin
 }
 
 // send sends a request and returns the response status and body.
-func (s *receiver) send(r *http.Request) (int, string) {
-	s.t.Helper()
-	res, err := s.HTTP.Client().Do(r)
-	must(s.t, err)
+func (re *receiver) send(r *http.Request) (int, string) {
+	re.t.Helper()
+	res, err := re.HTTP.Client().Do(r)
+	must(re.t, err)
 	defer res.Body.Close()
 	text, err := io.ReadAll(res.Body)
-	must(s.t, err)
+	must(re.t, err)
 	return res.StatusCode, string(text)
 }
 
@@ -68,17 +68,17 @@ func replicaDescriptor(n int, fields string) string {
 }
 
 // putReplica writes a replica with the source's credentials.
-func (s *receiver) putReplica(key string, n int, fields string) {
-	s.t.Helper()
-	if status, text := s.send(s.signedRequest(s.source, http.MethodPut, "/bucket/"+key, "x", headerReplica, replicaDescriptor(n, fields))); status != http.StatusOK {
-		s.t.Fatalf("replica rejected: %d %s", status, text)
+func (re *receiver) putReplica(key string, n int, fields string) {
+	re.t.Helper()
+	if status, text := re.send(re.signedRequest(re.source, http.MethodPut, "/bucket/"+key, "x", headerReplica, replicaDescriptor(n, fields))); status != http.StatusOK {
+		re.t.Fatalf("replica rejected: %d %s", status, text)
 	}
 }
 
-func (s *receiver) stat(key, version string) object.Info {
-	s.t.Helper()
-	i, err := s.Engine.Stat(s.t.Context(), "bucket", key, version)
-	must(s.t, err)
+func (re *receiver) stat(key, version string) object.Info {
+	re.t.Helper()
+	i, err := re.Engine.Stat(re.t.Context(), "bucket", key, version)
+	must(re.t, err)
 	return i
 }
 

@@ -15,10 +15,10 @@ const maxFutureWait = time.Hour
 // failIfFarFuture returns a permanent error if the destination rejected a version because of its
 // future timestamp, and that timestamp is more than maxFutureWait away. Otherwise it returns err
 // unchanged.
-func failIfFarFuture(err error, i *object.Info) error {
-	date := i.ExactModified
-	if i.Changed.After(date) {
-		date = i.Changed
+func failIfFarFuture(err error, info *object.Info) error {
+	date := info.ExactModified
+	if info.Changed.After(date) {
+		date = info.Changed
 	}
 	if !client.IsCode(err, "InvalidBucketState") || time.Until(date) <= maxFutureWait {
 		return err

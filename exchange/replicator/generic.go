@@ -28,34 +28,34 @@ var errNotNewest = errors.New("a newer version exists")
 
 // replicateCurrentVersion replicates a version to a store that assigns its own version IDs. Such
 // stores receive only the newest version of each key.
-func (p *Peer) replicateCurrent(ctx context.Context, destBucket string, i *object.Info, version, event string) error {
-	if err := p.checkNewest(ctx, i); err != nil {
+func (p *Peer) replicateCurrentVersion(ctx context.Context, destBucket string, info *object.Info, version, event string) error {
+	if err := p.checkNewest(ctx, info); err != nil {
 		return err
 	}
 	// Check whether the destination already has the version. For example, an earlier multipart
 	// upload may have completed even though its response was lost.
-	if event == eventExisting || !i.DeleteMarker && (event != eventPut || i.Size > minPartSize) {
-		if exists, err := p.syncTagsIfPresent(ctx, destBucket, i); exists || err != nil {
+	if event == eventExisting || !info.DeleteMarker && (event != eventPut || info.Size > minPartSize) {
+		if exists, err := p.syncTagsIfPresent(ctx, destBucket, info); exists || err != nil {
 			return err
 		}
 	}
-	if err := p.protectImportSource(ctx, destBucket, i); err != nil {
+	if err := p.protectImportSource(ctx, destBucket, info); err != nil {
 		return err
 	}
-	if i.DeleteMarker {
-		return closeResponse(p.store.Do(ctx, http.MethodDelete, destBucket, i.Key, nil, nil, nil))
+	if info.DeleteMarker {
+		return closeResponse(p.store.Do(ctx, http.MethodDelete, destBucket, info.Key, nil, nil, nil))
 	}
-	get := object.GetRequest{Bucket: i.Bucket, Key: i.Key, VersionID: version}
-	h := objectHeaders(i)
+	get := object.GetRequest{Bucket: info.Bucket, Key: info.Key, VersionID: version}
+	h := objectHeaders(info)
 	send := func() error {
-		if i.Size > minPartSize {
-			return p.uploadMultipart(ctx, destBucket, i, version, h)
+		if info.Size > minPartSize {
+			return p.uploadMultipart(ctx, destBucket, info, version, h)
 		}
-		_, err := p.uploadWithMD5(ctx, destBucket, i.Key, nil, h, get)
+		_, err := p.uploadWithMD5(ctx, destBucket, info.Key, nil, h, get)
 		return err
 	}
 	err := send()
-	if i.Tags != "" && client.IsCode(err, "NotImplemented") {
+	if info.Tags != "" && client.IsCode(err, "NotImplemented") {
 		h.Del("X-Amz-Tagging")
 		if err = send(); err == nil {
 			return &permanentError{"NotImplemented", "the destination does not support tags; the object was replicated without them"}
@@ -66,12 +66,12 @@ func (p *Peer) replicateCurrent(ctx context.Context, destBucket string, i *objec
 
 // checkNewest returns errNotNewest if the key has a newer version, which is replicated by a
 // separate event.
-func (p *Peer) checkNewest(ctx context.Context, i *object.Info) error {
-	newest, err := p.engine.Stat(ctx, i.Bucket, i.Key, "")
+func (p *Peer) checkNewest(ctx context.Context, info *object.Info) error {
+	newest, err := p.engine.Stat(ctx, info.Bucket, info.Key, "")
 	switch {
 	case err != nil && !newest.DeleteMarker && !kind.Is(err, kind.NoSuchKey):
 		return err
-	case newest.Identity != i.Identity:
+	case newest.Identity != info.Identity:
 		return errNotNewest
 	}
 	return nil
@@ -79,36 +79,36 @@ func (p *Peer) checkNewest(ctx context.Context, i *object.Info) error {
 
 // syncTagsIfPresent updates the tags on the destination's copy of a version and reports whether
 // that copy exists. The destination may hold a different version of the key.
-func (p *Peer) syncTagsIfPresent(ctx context.Context, destBucket string, i *object.Info) (exists bool, err error) {
-	exists, err = p.destinationHasVersion(ctx, destBucket, i)
-	if err != nil || !exists || i.DeleteMarker || i.Tags == "" && i.Changed.IsZero() {
+func (p *Peer) syncTagsIfPresent(ctx context.Context, destBucket string, info *object.Info) (exists bool, err error) {
+	exists, err = p.destinationHasVersion(ctx, destBucket, info)
+	if err != nil || !exists || info.DeleteMarker || info.Tags == "" && info.Changed.IsZero() {
 		return exists, err
 	}
-	err = p.putTags(ctx, destBucket, i)
+	err = p.putTags(ctx, destBucket, info)
 	switch {
 	case client.IsCode(err, "NoSuchKey", "NotFound"):
 		return false, nil
-	case i.Tags == "" && client.IsCode(err, "NotImplemented"): // a store without tag support has no tags to remove
+	case info.Tags == "" && client.IsCode(err, "NotImplemented"): // a store without tag support has no tags to remove
 		return true, nil
 	}
 	return true, err
 }
 
 // objectHeaders returns the headers that carry an object's attributes to a non-Holdfast store.
-func objectHeaders(i *object.Info) http.Header {
-	h, size := http.Header{}, len(headerVersion)+2*len(i.Identity)
-	for name, v := range i.Headers {
+func objectHeaders(info *object.Info) http.Header {
+	h, size := http.Header{}, len(headerVersion)+2*len(info.Identity)
+	for name, v := range info.Headers {
 		h.Set(name, v)
 	}
-	for name, v := range i.Metadata {
+	for name, v := range info.Metadata {
 		h.Set("X-Amz-Meta-"+name, v)
 		size += len(name) + len(v)
 	}
 	if size <= object.MaxMetadata {
-		h.Set(headerVersion, i.Identity.String())
+		h.Set(headerVersion, info.Identity.String())
 	}
-	if i.Tags != "" {
-		h.Set("X-Amz-Tagging", i.Tags)
+	if info.Tags != "" {
+		h.Set("X-Amz-Tagging", info.Tags)
 	}
 	return h
 }
@@ -119,12 +119,12 @@ func objectHeaders(i *object.Info) http.Header {
 // Two kinds of destination objects lack headerVersion: the originals of imported objects, and
 // copies sent by release 0.2.0. They are compared by size and ETag instead. Such an object is not a
 // match if it is older than the version, because its metadata may differ.
-func (p *Peer) destinationHasVersion(ctx context.Context, destBucket string, i *object.Info) (bool, error) {
-	res, err := p.store.Do(ctx, http.MethodHead, destBucket, i.Key, nil, nil, nil)
+func (p *Peer) destinationHasVersion(ctx context.Context, destBucket string, info *object.Info) (bool, error) {
+	res, err := p.store.Do(ctx, http.MethodHead, destBucket, info.Key, nil, nil, nil)
 	s3Err := new(client.Error)
 	switch {
 	case client.IsCode(err, "NotFound", "NoSuchKey"):
-		return i.DeleteMarker, nil
+		return info.DeleteMarker, nil
 	case errors.As(err, &s3Err) && (s3Err.Status == http.StatusForbidden || s3Err.Status == http.StatusBadRequest):
 		// Either the access key lacks read permission (403), or the object uses SSE-C and so cannot
 		// be a replica (400).
@@ -133,11 +133,11 @@ func (p *Peer) destinationHasVersion(ctx context.Context, destBucket string, i *
 		return false, err
 	}
 	res.Body.Close()
-	if id := res.Header.Get(headerVersion); id != "" || i.DeleteMarker {
-		return id == i.Identity.String() && !i.DeleteMarker, nil
+	if id := res.Header.Get(headerVersion); id != "" || info.DeleteMarker {
+		return id == info.Identity.String() && !info.DeleteMarker, nil
 	}
 	at, err := http.ParseTime(res.Header.Get("Last-Modified"))
-	return err == nil && i.ExactModified.Sub(at) < maxClockSkew && res.ContentLength == i.Size && res.Header.Get("Etag") == `"`+i.ETag+`"`, nil
+	return err == nil && info.ExactModified.Sub(at) < maxClockSkew && res.ContentLength == info.Size && res.Header.Get("Etag") == `"`+info.ETag+`"`, nil
 }
 
 // maxClockSkew is the largest possible clock difference between two stores. S3 rejects requests
@@ -150,8 +150,8 @@ const maxBufferedSize = 1 << 20
 
 // uploadWithMD5 uploads data with a Content-MD5 header, which many stores require for buckets with
 // Object Lock. It returns the response headers.
-func (p *Peer) uploadWithMD5(ctx context.Context, destBucket, key string, query url.Values, h http.Header, get object.GetRequest) (http.Header, error) {
-	rd, err := p.engine.Get(ctx, get)
+func (p *Peer) uploadWithMD5(ctx context.Context, destBucket, key string, query url.Values, header http.Header, source object.GetRequest) (http.Header, error) {
+	rd, err := p.engine.Get(ctx, source)
 	if err != nil {
 		return nil, err
 	}
@@ -168,23 +168,23 @@ func (p *Peer) uploadWithMD5(ctx context.Context, destBucket, key string, query 
 	if err != nil {
 		return nil, err
 	}
-	h = h.Clone()
-	if h == nil {
-		h = http.Header{}
+	header = header.Clone()
+	if header == nil {
+		header = http.Header{}
 	}
-	h.Set("Content-Md5", base64.StdEncoding.EncodeToString(sum.Sum(nil)))
+	header.Set("Content-Md5", base64.StdEncoding.EncodeToString(sum.Sum(nil)))
 	if rd.Length <= maxBufferedSize {
-		res, err := p.store.PutStream(ctx, destBucket, key, query, h, kept, rd.Length)
+		res, err := p.store.PutStream(ctx, destBucket, key, query, header, kept, rd.Length)
 		if err != nil {
 			return nil, err
 		}
 		return res.Header, res.Body.Close()
 	}
-	if rd, err = p.engine.Get(ctx, get); err != nil {
+	if rd, err = p.engine.Get(ctx, source); err != nil {
 		return nil, err
 	}
 	defer rd.Close()
-	return p.streamUpload(ctx, destBucket, key, query, h, rd)
+	return p.streamUpload(ctx, destBucket, key, query, header, rd)
 }
 
 // closeResponse returns err if it is not nil. Otherwise it closes the response body without reading
@@ -196,11 +196,11 @@ func closeResponse(res *http.Response, err error) error {
 	return res.Body.Close()
 }
 
-func (p *Peer) putTags(ctx context.Context, destBucket string, i *object.Info) error {
-	set, err := tagging.ParseHeader(i.Tags)
+func (p *Peer) putTags(ctx context.Context, destBucket string, info *object.Info) error {
+	set, err := tagging.ParseHeader(info.Tags)
 	if err != nil {
 		return err
 	}
-	_, err = p.store.DoDocument(ctx, http.MethodPut, destBucket, i.Key, url.Values{"tagging": {""}}, []byte(xmlio.Marshal(set)))
+	_, err = p.store.DoDocument(ctx, http.MethodPut, destBucket, info.Key, url.Values{"tagging": {""}}, []byte(xmlio.Marshal(set)))
 	return err
 }

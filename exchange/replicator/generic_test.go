@@ -58,7 +58,7 @@ func (s *site) waitForScan(t *testing.T) {
 	for end := time.Now().Add(waitTimeout); ; time.Sleep(10 * time.Millisecond) {
 		all, err := s.scanner.Scans(t.Context())
 		must(t, err)
-		if len(all) == 1 && !all[0].Arrived.IsZero() {
+		if len(all) == 1 && !all[0].Delivered.IsZero() {
 			return
 		}
 		if time.Now().After(end) {
@@ -266,8 +266,8 @@ func TestNewestVersionLookupFailureIsRetried(t *testing.T) {
 // futureEngine reports versions as one hour newer than they are.
 type futureEngine struct{ replicator.Engine }
 
-func (l futureEngine) Stat(ctx context.Context, bucket, key, version string) (object.Info, error) {
-	i, err := l.Engine.Stat(ctx, bucket, key, version)
+func (e futureEngine) Stat(ctx context.Context, bucket, key, version string) (object.Info, error) {
+	i, err := e.Engine.Stat(ctx, bucket, key, version)
 	i.ExactModified = i.ExactModified.Add(time.Hour)
 	return i, err
 }

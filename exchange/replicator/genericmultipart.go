@@ -25,12 +25,12 @@ const (
 )
 
 // uploadMultipart uploads a large object in equal-sized parts and aborts the upload on failure.
-func (p *Peer) uploadMultipart(ctx context.Context, destBucket string, i *object.Info, version string, h http.Header) error {
-	upload, err := p.store.CreateMultipartUpload(ctx, destBucket, i.Key, h)
+func (p *Peer) uploadMultipart(ctx context.Context, destBucket string, info *object.Info, version string, header http.Header) error {
+	upload, err := p.store.CreateMultipartUpload(ctx, destBucket, info.Key, header)
 	if err != nil {
 		return err
 	}
-	err = p.sendPartsAndComplete(ctx, destBucket, i, version, upload)
+	err = p.sendPartsAndComplete(ctx, destBucket, info, version, upload)
 	if err != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
 		defer cancel()
@@ -42,14 +42,16 @@ func (p *Peer) uploadMultipart(ctx context.Context, destBucket string, i *object
 }
 
 // partSize returns a part size that splits an object into at most object.MaxParts parts.
-func partSize(size int64) int64 { return max(minPartSize, (size+object.MaxParts-1)/object.MaxParts) }
+func partSize(objectSize int64) int64 {
+	return max(minPartSize, (objectSize+object.MaxParts-1)/object.MaxParts)
+}
 
-func (p *Peer) sendPartsAndComplete(ctx context.Context, destBucket string, i *object.Info, version string, upload *client.Upload) error {
-	each := partSize(i.Size)
-	for first := int64(0); first < i.Size; first += each {
-		get := object.GetRequest{Bucket: i.Bucket, Key: i.Key, VersionID: version, Range: &object.Range{First: first, Last: min(first+each, i.Size) - 1}}
+func (p *Peer) sendPartsAndComplete(ctx context.Context, destBucket string, info *object.Info, version string, upload *client.Upload) error {
+	each := partSize(info.Size)
+	for first := int64(0); first < info.Size; first += each {
+		get := object.GetRequest{Bucket: info.Bucket, Key: info.Key, VersionID: version, Range: &object.Range{First: first, Last: min(first+each, info.Size) - 1}}
 		if err := retryWhileUnavailable(ctx, func() error {
-			h, err := p.uploadWithMD5(ctx, destBucket, i.Key, upload.NextPartQuery(), nil, get)
+			h, err := p.uploadWithMD5(ctx, destBucket, info.Key, upload.NextPartQuery(), nil, get)
 			if err == nil {
 				upload.AddPart(h.Get("Etag"))
 			}
@@ -67,7 +69,7 @@ func (p *Peer) sendPartsAndComplete(ctx context.Context, destBucket string, i *o
 		return err
 	})
 	if client.IsCode(err, "NoSuchUpload") { // the upload may have completed even though the response was lost
-		if exists, checkErr := p.destinationHasVersion(ctx, destBucket, i); exists || checkErr != nil {
+		if exists, checkErr := p.destinationHasVersion(ctx, destBucket, info); exists || checkErr != nil {
 			return checkErr
 		}
 	}

@@ -19,15 +19,15 @@ import (
 // protectImportSource returns an error if a write would destroy data that this cluster still needs.
 // This happens when a version of the key was imported from the destination and its data has not
 // been copied yet. Only null versions in buckets without versioning are at risk.
-func (p *Peer) protectImportSource(ctx context.Context, destBucket string, i *object.Info) error {
-	null, err := p.engine.Stat(ctx, i.Bucket, i.Key, client.NullVersion)
+func (p *Peer) protectImportSource(ctx context.Context, destBucket string, info *object.Info) error {
+	null, err := p.engine.Stat(ctx, info.Bucket, info.Key, client.NullVersion)
 	if null.DeleteMarker || kind.Is(err, kind.NoSuchVersion) || kind.Is(err, kind.NoSuchKey) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	stub, err := p.engine.LookupRemoteVersion(ctx, i.Bucket, i.Key, null.Identity)
+	stub, err := p.engine.LookupRemoteVersion(ctx, info.Bucket, info.Key, null.Identity)
 	if stub == nil || err != nil {
 		return err
 	}
@@ -36,7 +36,7 @@ func (p *Peer) protectImportSource(ctx context.Context, destBucket string, i *ob
 	if err == nil && xml.Unmarshal(text, &state) == nil && state.Status == versioning.Enabled {
 		return nil
 	}
-	res, err := p.store.Do(ctx, http.MethodHead, destBucket, i.Key, url.Values{"versionId": {client.NullVersion}}, nil, nil)
+	res, err := p.store.Do(ctx, http.MethodHead, destBucket, info.Key, url.Values{"versionId": {client.NullVersion}}, nil, nil)
 	s3Err := new(client.Error)
 	switch {
 	case err == nil:

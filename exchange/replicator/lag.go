@@ -13,13 +13,13 @@ import (
 
 // updateFromOutboxes updates a scan from the state of its bucket's outboxes. It returns the number
 // of queued versions and whether the scan changed.
-func (s *Scan) updateFromOutboxes(all []*metapb.Outbox, now time.Time) (waiting uint64, changed bool) {
+func (s *Scan) updateFromOutboxes(outboxes []*metapb.Outbox, now time.Time) (queued uint64, changed bool) {
 	oldest, dropped := now, false
-	for _, box := range all {
-		if box.BucketName != s.Bucket || !slices.Contains(s.Stores, box.Target) {
+	for _, box := range outboxes {
+		if box.BucketName != s.Bucket || !slices.Contains(s.Targets, box.Target) {
 			continue
 		}
-		waiting += box.Next - box.First
+		queued += box.Next - box.First
 		if t := time.UnixMilli(box.OldestMs).UTC(); box.OldestMs > 0 && t.Before(oldest) {
 			oldest = t
 		}
@@ -28,26 +28,26 @@ func (s *Scan) updateFromOutboxes(all []*metapb.Outbox, now time.Time) (waiting 
 	switch {
 	case dropped: // rescan the bucket to recover the dropped events
 		since := s.Since
-		if !s.Arrived.IsZero() || since.IsZero() {
+		if !s.Delivered.IsZero() || since.IsZero() {
 			// Dropped events are detected quickly, so the time of the oldest remaining event is
 			// close to the time of the first dropped event.
 			since = oldest
 		}
-		*s = Scan{Bucket: s.Bucket, Began: now, Since: since, Stores: s.Stores, revision: s.revision}
-		return waiting, true
-	case !s.Ended.IsZero() && s.Arrived.IsZero() && oldest.After(s.Ended):
-		s.Arrived = now
-		return waiting, true
+		*s = Scan{Bucket: s.Bucket, Began: now, Since: since, Targets: s.Targets, revision: s.revision}
+		return queued, true
+	case !s.Ended.IsZero() && s.Delivered.IsZero() && oldest.After(s.Ended):
+		s.Delivered = now
+		return queued, true
 	}
-	return waiting, false
+	return queued, false
 }
 
 // Scans returns the scans of all buckets that have ever had replication rules.
 func (s *Scanner) Scans(ctx context.Context) ([]Scan, error) { return LoadScans(ctx, s.cfg.Metadata) }
 
 // LoadScans reads the scans of all buckets that have ever had replication rules.
-func LoadScans(ctx context.Context, m documents.Querier) ([]Scan, error) {
-	stored, _, err := documents.List(ctx, m, collection, 0)
+func LoadScans(ctx context.Context, metadata documents.Querier) ([]Scan, error) {
+	stored, _, err := documents.List(ctx, metadata, collection, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -67,8 +67,8 @@ func LoadScans(ctx context.Context, m documents.Querier) ([]Scan, error) {
 func LagStartTimes(scans []Scan) map[string]time.Time {
 	all := map[string]time.Time{}
 	for i := range scans {
-		for _, store := range scans[i].Stores {
-			if t, known := all[store]; scans[i].Arrived.IsZero() && (!known || scans[i].Since.Before(t)) {
+		for _, store := range scans[i].Targets {
+			if t, known := all[store]; scans[i].Delivered.IsZero() && (!known || scans[i].Since.Before(t)) {
 				all[store] = scans[i].Since
 			}
 		}

@@ -12,7 +12,7 @@ import (
 func TestLagIncludesDroppedEvents(t *testing.T) {
 	at := func(second int64) time.Time { return time.Unix(1_800_000_000+second, 0).UTC() }
 	box := &metapb.Outbox{BucketName: "b", Target: "dr"}
-	s := Scan{Bucket: "b", Stores: []string{"dr"}, Began: at(0), Ended: at(1), Arrived: at(2), Since: at(0)}
+	s := Scan{Bucket: "b", Targets: []string{"dr"}, Began: at(0), Ended: at(1), Delivered: at(2), Since: at(0)}
 	for _, step := range []struct {
 		now, oldest, dropped int64 // in seconds; 0 means none
 		ended                int64 // when the scan ends

@@ -22,10 +22,10 @@ type breakingReader struct {
 	left int64
 }
 
-func (c *breakingReader) Read(b []byte) (int, error) {
-	n, err := c.ReadCloser.Read(b[:min(int64(len(b)), c.left)])
-	c.sent.Add(int64(n))
-	if c.left -= int64(n); c.left == 0 {
+func (r *breakingReader) Read(b []byte) (int, error) {
+	n, err := r.ReadCloser.Read(b[:min(int64(len(b)), r.left)])
+	r.sent.Add(int64(n))
+	if r.left -= int64(n); r.left == 0 {
 		return n, errors.New("the connection broke")
 	}
 	return n, err

@@ -56,7 +56,7 @@ type Permissions struct {
 // An AuthorCheck returns a *replication.Denial unless the author of the bucket's rules may
 // replicate the given version to the destination bucket. If it returns any other error, the version
 // is retried.
-type AuthorCheck func(ctx context.Context, b *object.BucketInfo, i *object.Info, destination string) error
+type AuthorCheck func(ctx context.Context, bucket *object.BucketInfo, info *object.Info, destination string) error
 
 // Peer replicates versions to one destination store. It is safe for concurrent use.
 type Peer struct {
@@ -84,7 +84,7 @@ type bucketRules struct {
 	// release 0.2.0
 	kmsPrincipal string
 	events       *notification.Config // nil if the bucket has no event notifications
-	source       *metapb.EventSource
+	eventSource  *metapb.EventSource
 }
 
 // NewPeer returns a Peer for the named target. It does not connect to the store.
@@ -134,7 +134,7 @@ func (p *Peer) loadRules(ctx context.Context, bucket string) (bucketRules, error
 		return bucketRules{}, err
 	}
 	known := bucketRules{bucket: &b, config: config, defaultTarget: string(b.Documents[object.DocumentReplicaStore]), kmsPrincipal: string(b.Documents[object.DocumentReplicaBy]),
-		source: &metapb.EventSource{Bucket: bucket, BucketOwner: b.Owner, Region: b.Region, Principal: "s3.amazonaws.com"}}
+		eventSource: &metapb.EventSource{Bucket: bucket, BucketOwner: b.Owner, Region: b.Region, Principal: "s3.amazonaws.com"}}
 	if doc := b.Documents[object.DocumentEvents]; len(doc) > 0 {
 		known.events, _ = notification.Parse(string(doc)) // api/s3 reports an invalid configuration
 	}

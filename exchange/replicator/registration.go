@@ -24,25 +24,25 @@ func invalidArgument(format string, args ...any) error {
 
 // Probe checks that a destination bucket can receive replicas. If it cannot, the error explains how
 // to fix the problem.
-func Probe(ctx context.Context, to *client.Client, bucket string) error {
-	text, err := to.DoDocument(ctx, http.MethodGet, bucket, "", url.Values{"versioning": {""}}, nil)
+func Probe(ctx context.Context, dest *client.Client, bucket string) error {
+	text, err := dest.DoDocument(ctx, http.MethodGet, bucket, "", url.Values{"versioning": {""}}, nil)
 	if client.IsCode(err, "AccessDenied") { // the access key may lack permission to read bucket settings
-		_, err = to.DoDocument(ctx, http.MethodHead, bucket, "", nil, nil)
+		_, err = dest.DoDocument(ctx, http.MethodHead, bucket, "", nil, nil)
 	}
 	var s3Err *client.Error
 	switch authority := (x509.UnknownAuthorityError{}); {
 	case errors.As(err, &authority):
-		return invalidArgument("The certificate of %s is signed by an unknown authority. Add the target with its CA certificate, then retry: holdfast admin replication target add NAME --url %s --target-credentials FILE --target-ca ca.pem", to.Address(), shell.Word(to.Address(), "URL"))
+		return invalidArgument("The certificate of %s is signed by an unknown authority. Add the target with its CA certificate, then retry: holdfast admin replication target add NAME --url %s --target-credentials FILE --target-ca ca.pem", dest.Address(), shell.Word(dest.Address(), "URL"))
 	case client.IsCode(err, "NoSuchBucket", "NotFound"):
-		return invalidArgument("The bucket %q does not exist at %s. Create it with versioning enabled: mc mb --with-versioning ALIAS/%s", bucket, to.Address(), shell.Word(bucket, "BUCKET"))
+		return invalidArgument("The bucket %q does not exist at %s. Create it with versioning enabled: mc mb --with-versioning ALIAS/%s", bucket, dest.Address(), shell.Word(bucket, "BUCKET"))
 	case errors.As(err, &s3Err) && !errors.Is(err, client.ErrUnavailable):
-		return invalidArgument("%s denied access to the bucket %q. Check the access key, secret key, policies and region. The response was: %v", to.Address(), bucket, s3Err)
+		return invalidArgument("%s denied access to the bucket %q. Check the access key, secret key, policies and region. The response was: %v", dest.Address(), bucket, s3Err)
 	case err != nil:
-		return invalidArgument("Cannot reach %s from this server: %v", to.Address(), err)
+		return invalidArgument("Cannot reach %s from this server: %v", dest.Address(), err)
 	}
 	var state struct{ Status versioning.State } // ignore the extra elements that other stores return
 	if len(text) > 0 && xml.Unmarshal(text, &state) == nil && state.Status != versioning.Enabled {
-		return invalidArgument("The bucket %q at %s does not have versioning enabled. Enable it with: mc version enable ALIAS/%s", bucket, to.Address(), shell.Word(bucket, "BUCKET"))
+		return invalidArgument("The bucket %q at %s does not have versioning enabled. Enable it with: mc version enable ALIAS/%s", bucket, dest.Address(), shell.Word(bucket, "BUCKET"))
 	}
 	return nil
 }
@@ -60,8 +60,8 @@ type sourceCredentials struct {
 //
 // The lookupSecret function returns the secret key of a source that is already configured in this
 // cluster, or "" if the access key is unknown.
-func RegisterSource(ctx context.Context, to *client.Client, cluster, bucket string, lookupSecret func(accessKey string) (secretKey string)) (*sigv4.Credentials, error) {
-	res, err := to.Do(ctx, http.MethodGet, "", "", nil, http.Header{"X-Holdfast-Replica": {"?"}}, nil)
+func RegisterSource(ctx context.Context, dest *client.Client, clusterID, bucket string, lookupSecret func(accessKey string) (secretKey string)) (*sigv4.Credentials, error) {
+	res, err := dest.Do(ctx, http.MethodGet, "", "", nil, http.Header{"X-Holdfast-Replica": {"?"}}, nil)
 	if err != nil {
 		return nil, nil //nolint:nilerr // the key need not have the right to list buckets
 	}
@@ -69,18 +69,18 @@ func RegisterSource(ctx context.Context, to *client.Client, cluster, bucket stri
 	if res.Header.Get("X-Holdfast-Replica") != "refused" {
 		return nil, nil
 	}
-	q := url.Values{"source": {"cluster-" + cluster}, "buckets": {bucket}}
-	creds, err := callSourcesAPI(ctx, to, "add", q)
+	q := url.Values{"source": {"cluster-" + clusterID}, "buckets": {bucket}}
+	creds, err := callSourcesAPI(ctx, dest, "add", q)
 	if err == nil && creds.SecretKey == "" { // already registered for another bucket
 		if creds.SecretKey = lookupSecret(creds.AccessKey); creds.SecretKey == "" {
-			if _, err = callSourcesAPI(ctx, to, "remove", url.Values{"source": q["source"]}); err == nil {
-				creds, err = callSourcesAPI(ctx, to, "add", q)
+			if _, err = callSourcesAPI(ctx, dest, "remove", url.Values{"source": q["source"]}); err == nil {
+				creds, err = callSourcesAPI(ctx, dest, "add", q)
 			}
 		}
 	}
 	if refused := new(client.Error); errors.As(err, &refused) && !errors.Is(err, client.ErrUnavailable) {
 		return nil, invalidArgument("%s accepts replicas only from registered replication sources. Its operator can create credentials over HTTPS with: holdfast admin replication source add NAME --buckets %s. "+
-			"Use them for the remote bucket: https://KEY:SECRET@HOST/%s", to.Address(), shell.Word(bucket, "BUCKET"), bucket)
+			"Use them for the remote bucket: https://KEY:SECRET@HOST/%s", dest.Address(), shell.Word(bucket, "BUCKET"), bucket)
 	}
 	if err != nil {
 		return nil, err
@@ -88,8 +88,8 @@ func RegisterSource(ctx context.Context, to *client.Client, cluster, bucket stri
 	return &sigv4.Credentials{AccessKey: creds.AccessKey, SecretKey: creds.SecretKey}, nil
 }
 
-func callSourcesAPI(ctx context.Context, to *client.Client, action string, q url.Values) (creds sourceCredentials, err error) {
-	res, err := to.Do(ctx, http.MethodPost, "-", "admin/v1/replication/sources/"+action, q, nil, nil)
+func callSourcesAPI(ctx context.Context, dest *client.Client, action string, query url.Values) (creds sourceCredentials, err error) {
+	res, err := dest.Do(ctx, http.MethodPost, "-", "admin/v1/replication/sources/"+action, query, nil, nil)
 	if err != nil {
 		return creds, err
 	}

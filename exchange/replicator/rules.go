@@ -31,66 +31,68 @@ func offerThreshold(event string) int64 {
 
 // highestPriorityRules returns, for each destination bucket, the highest-priority enabled rule that
 // matches a version.
-func winningRules(c bucketRules, i *object.Info) (all []*replication.Rule) {
-	for n := range c.config.Rules {
-		r := &c.config.Rules[n]
-		if !r.Enabled || !ruleMatches(r, i) {
+func highestPriorityRules(rules bucketRules, info *object.Info) (winners []*replication.Rule) {
+	for n := range rules.config.Rules {
+		r := &rules.config.Rules[n]
+		if !r.Enabled || !ruleMatches(r, info) {
 			continue
 		}
-		at := slices.IndexFunc(all, func(other *replication.Rule) bool {
-			return other.Destination.BucketName() == r.Destination.BucketName() && c.targetOf(other) == c.targetOf(r)
+		at := slices.IndexFunc(winners, func(other *replication.Rule) bool {
+			return other.Destination.BucketName() == r.Destination.BucketName() && rules.targetName(other) == rules.targetName(r)
 		})
 		switch {
 		case at < 0:
-			all = append(all, r)
-		case r.Priority > all[at].Priority:
-			all[at] = r
+			winners = append(winners, r)
+		case r.Priority > winners[at].Priority:
+			winners[at] = r
 		}
 	}
-	return all
+	return winners
 }
 
 // targetName returns the name of a rule's target, or the default target if the rule specifies none.
-func (c *bucketRules) targetOf(r *replication.Rule) string {
+func (c *bucketRules) targetName(r *replication.Rule) string {
 	return cmp.Or(r.Destination.TargetName(), c.defaultTarget)
 }
 
 // applicableRules returns the rules that replicate a version to this peer, one per destination
 // bucket.
-func (p *Peer) applicableRules(c bucketRules, i *object.Info, event string) []*replication.Rule {
-	return slices.DeleteFunc(winningRules(c, i), func(r *replication.Rule) bool { return c.targetOf(r) != p.name || !shouldReplicate(r, i, event) })
+func (p *Peer) applicableRules(rules bucketRules, info *object.Info, event string) []*replication.Rule {
+	return slices.DeleteFunc(highestPriorityRules(rules, info), func(r *replication.Rule) bool {
+		return rules.targetName(r) != p.name || !shouldReplicate(r, info, event)
+	})
 }
 
 // versionTargets returns the names of all targets that should receive a version.
-func targetsFor(c bucketRules, i *object.Info, event string) (all []string) {
-	for _, r := range winningRules(c, i) {
-		if name := c.targetOf(r); shouldReplicate(r, i, event) && !slices.Contains(all, name) {
-			all = append(all, name)
+func versionTargets(rules bucketRules, info *object.Info, event string) (names []string) {
+	for _, r := range highestPriorityRules(rules, info) {
+		if name := rules.targetName(r); shouldReplicate(r, info, event) && !slices.Contains(names, name) {
+			names = append(names, name)
 		}
 	}
-	return all
+	return names
 }
 
 // ruleMatches reports whether the filter of a rule matches a version.
-func ruleMatches(r *replication.Rule, i *object.Info) bool {
-	tags, err := tagging.ParseHeader(i.Tags)
-	return err == nil && r.Matches(i.Key, i.Size, tags, i.DeleteMarker)
+func ruleMatches(rule *replication.Rule, info *object.Info) bool {
+	tags, err := tagging.ParseHeader(info.Tags)
+	return err == nil && rule.Matches(info.Key, info.Size, tags, info.DeleteMarker)
 }
 
 // shouldReplicate reports whether a matching rule replicates a version. Failed versions are retried
 // on every scan of the bucket. See
 // https://docs.aws.amazon.com/AmazonS3/latest/userguide/replication-what-is-isnt-replicated.html
-func shouldReplicate(r *replication.Rule, i *object.Info, event string) bool {
-	waits := i.Replication == replication.Pending || i.Replication == replication.Failed
+func shouldReplicate(rule *replication.Rule, info *object.Info, event string) bool {
+	pending := info.Replication == replication.Pending || info.Replication == replication.Failed
 	switch {
-	case i.DeleteMarker && (r.DeleteMarkers != replication.On && !r.Legacy || i.Replication == replication.Expired):
+	case info.DeleteMarker && (rule.DeleteMarkers != replication.On && !rule.Legacy || info.Replication == replication.Expired):
 		return false
-	case i.SSE.Method == seal.SSEKMS && r.KMSEncrypted != replication.On:
+	case info.SSE.Method == seal.SSEKMS && rule.KMSEncrypted != replication.On:
 		return false
-	case i.Replication == replication.Replica:
-		return r.ReplicaModifications == replication.On && !i.Changed.IsZero()
-	case event == eventExisting && !waits:
-		return r.ExistingObjects == replication.On || isMetadataOnly(r, i, event)
+	case info.Replication == replication.Replica:
+		return rule.ReplicaModifications == replication.On && !info.Changed.IsZero()
+	case event == eventExisting && !pending:
+		return rule.ExistingObjects == replication.On || isMetadataOnly(rule, info, event)
 	}
 	return true
 }
@@ -102,7 +104,7 @@ func shouldReplicate(r *replication.Rule, i *object.Info, event string) bool {
 //     not be recreated.
 //   - A scan found a version that changed after it was replicated. The event for the change may
 //     have been dropped.
-func isMetadataOnly(r *replication.Rule, i *object.Info, event string) bool {
-	arrived := event == eventExisting && i.Replication == replication.Completed && r.ExistingObjects != replication.On
-	return !i.Changed.IsZero() && (i.Replication == replication.Replica || arrived)
+func isMetadataOnly(rule *replication.Rule, info *object.Info, event string) bool {
+	arrived := event == eventExisting && info.Replication == replication.Completed && rule.ExistingObjects != replication.On
+	return !info.Changed.IsZero() && (info.Replication == replication.Replica || arrived)
 }

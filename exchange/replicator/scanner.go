@@ -42,16 +42,16 @@ type Scan struct {
 	After  string    `json:"after,omitempty"` // all keys up to and including this one have been enqueued
 	// Version is the ID of the last version enqueued for the key that follows After. It is set only
 	// if that key has too many versions for one batch.
-	Version string `json:"version,omitempty"`
-	Seen    int64  `json:"seen"`            // versions enqueued
-	Total   int64  `json:"total"`           // versions in the bucket when the scan started
-	Bytes   int64  `json:"bytes,omitempty"` // total size of the enqueued versions
+	Version  string `json:"version,omitempty"`
+	Enqueued int64  `json:"seen"`            // versions enqueued
+	Total    int64  `json:"total"`           // versions in the bucket when the scan started
+	Bytes    int64  `json:"bytes,omitempty"` // total size of the enqueued versions
 	// Since is the time at which replication started to lag. The scan's targets may be missing
 	// versions written after this time.
-	Since  time.Time `json:"since,omitzero"`
-	Stores []string  `json:"targets,omitempty"`
+	Since   time.Time `json:"since,omitzero"`
+	Targets []string  `json:"targets,omitempty"`
 	// Delivered is the time at which delivery of all enqueued versions finished.
-	Arrived time.Time `json:"arrived,omitzero"`
+	Delivered time.Time `json:"arrived,omitzero"`
 	// Idle is true if the bucket's rules specify no target, so nothing is replicated.
 	Idle bool `json:"idle,omitempty"`
 
@@ -114,16 +114,16 @@ func NewScanner(cfg ScannerConfig) (*Scanner, error) {
 // Begin schedules a scan of a bucket whose replication rules have changed. If includeExisting is
 // false, the scan sends only the versions that are pending or failed under earlier rules, and a
 // bucket that never had rules is not scanned at all.
-func (s *Scanner) Begin(ctx context.Context, bucket string, existing bool) error {
+func (s *Scanner) Begin(ctx context.Context, bucket string, includeExisting bool) error {
 	now := s.cfg.Now().UTC()
 	scan := &Scan{Bucket: bucket, Began: now, Since: now}
-	if !existing {
+	if !includeExisting {
 		all, err := s.Scans(ctx)
 		if err != nil {
 			return err
 		}
 		if !slices.ContainsFunc(all, func(one Scan) bool { return one.Bucket == bucket }) {
-			scan.Ended, scan.Arrived = now, now
+			scan.Ended, scan.Delivered = now, now
 		}
 	}
 	return s.save(ctx, scan)
@@ -183,7 +183,7 @@ func (s *Scanner) runRound(ctx context.Context) error {
 }
 
 // processScan updates the state of a scan and advances it if the outboxes have capacity.
-func (s *Scanner) processScan(ctx context.Context, scan *Scan, boxes []*metapb.Outbox) error {
+func (s *Scanner) processScan(ctx context.Context, scan *Scan, outboxes []*metapb.Outbox) error {
 	b, err := s.cfg.Store.HeadBucket(ctx, scan.Bucket)
 	switch {
 	// the bucket may have just been created
@@ -199,13 +199,13 @@ func (s *Scanner) processScan(ctx context.Context, scan *Scan, boxes []*metapb.O
 	if err != nil {
 		return err
 	}
-	changed := !slices.Equal(scan.Stores, stores)
+	changed := !slices.Equal(scan.Targets, stores)
 	// the scan started before its rules were stored, so restart it
-	if changed && len(scan.Stores) > 0 && scan.After+scan.Version != "" {
-		scan.After, scan.Version, scan.Seen, scan.Bytes, scan.Ended, scan.Arrived = "", "", 0, 0, time.Time{}, time.Time{}
+	if changed && len(scan.Targets) > 0 && scan.After+scan.Version != "" {
+		scan.After, scan.Version, scan.Enqueued, scan.Bytes, scan.Ended, scan.Delivered = "", "", 0, 0, time.Time{}, time.Time{}
 	}
-	scan.Stores = stores
-	waiting, updated := scan.updateFromOutboxes(boxes, s.cfg.Now().UTC())
+	scan.Targets = stores
+	waiting, updated := scan.updateFromOutboxes(outboxes, s.cfg.Now().UTC())
 	if changed || updated {
 		if err := s.save(ctx, scan); err != nil {
 			return err
@@ -222,16 +222,16 @@ func (s *Scanner) advance(ctx context.Context, scan *Scan) error {
 	switch age := s.cfg.Now().Sub(scan.Began); {
 	// End the scan but keep its record, so that pending versions are scanned if rules are added
 	// later. See Begin.
-	case len(scan.Stores) == 0 && age > ruleGracePeriod:
+	case len(scan.Targets) == 0 && age > ruleGracePeriod:
 		scan.Ended = s.cfg.Now().UTC()
-		scan.Arrived = scan.Ended
+		scan.Delivered = scan.Ended
 		return s.save(ctx, scan)
-	case len(scan.Stores) == 0 || age < s.cfg.StartDelay:
+	case len(scan.Targets) == 0 || age < s.cfg.StartDelay:
 		return nil
 	}
 	// Pause the scan if a target has been removed. Its events would be dropped, which would trigger
 	// endless rescans.
-	for _, store := range scan.Stores {
+	for _, store := range scan.Targets {
 		if s.cfg.Targets == nil {
 			break
 		}
@@ -246,7 +246,7 @@ func (s *Scanner) advance(ctx context.Context, scan *Scan) error {
 		}
 		scan.Total = u.Versions + u.DeleteMarkers
 	}
-	for before := scan.Seen; scan.Seen < before+maxQueuedEvents && scan.Ended.IsZero(); {
+	for before := scan.Enqueued; scan.Enqueued < before+maxQueuedEvents && scan.Ended.IsZero(); {
 		if err := s.enqueuePage(ctx, scan); err != nil {
 			return err
 		}
@@ -267,12 +267,12 @@ func (s *Scanner) enqueuePage(ctx context.Context, scan *Scan) error {
 	if page = scan.limitBatch(page); scan.Version != "" {
 		scan.After, more = after, true
 	}
-	for _, store := range scan.Stores {
+	for _, store := range scan.Targets {
 		if err := s.cfg.Store.QueueForReplication(ctx, scan.Bucket, store, page); err != nil {
 			return err
 		}
 	}
-	scan.Seen += int64(len(page))
+	scan.Enqueued += int64(len(page))
 	for i := range page {
 		scan.Bytes += page[i].Size
 	}
@@ -284,7 +284,7 @@ func (s *Scanner) enqueuePage(ctx context.Context, scan *Scan) error {
 
 // nextPage returns all versions of the next keys after scan.After, and advances scan.After. The
 // versions of each key are ordered oldest first.
-func (s *Scanner) nextPage(ctx context.Context, scan *Scan) (all []object.VersionEntry, more bool, err error) {
+func (s *Scanner) nextPage(ctx context.Context, scan *Scan) (entries []object.VersionEntry, more bool, err error) {
 	r := object.ListVersionsRequest{Bucket: scan.Bucket, KeyAfter: scan.After, Limit: scanPageSize}
 	for {
 		page, err := s.cfg.Store.ListVersions(ctx, r)
@@ -292,25 +292,25 @@ func (s *Scanner) nextPage(ctx context.Context, scan *Scan) (all []object.Versio
 			return nil, false, err
 		}
 		if end := slices.IndexFunc(page.Entries, func(e object.VersionEntry) bool { return e.Key != r.KeyAfter }); r.VersionAfter != "" && end >= 0 {
-			all, more = append(all, page.Entries[:end]...), true // leave the remaining keys for the next call
+			entries, more = append(entries, page.Entries[:end]...), true // leave the remaining keys for the next call
 			break
 		}
-		all = append(all, page.Entries...)
+		entries = append(entries, page.Entries...)
 		if more = page.More; !more {
 			break
 		}
 		last := page.Entries[len(page.Entries)-1]
-		if end := slices.IndexFunc(all, func(e object.VersionEntry) bool { return e.Key == last.Key }); end > 0 {
-			all = all[:end] // the last key may continue on the next page
+		if end := slices.IndexFunc(entries, func(e object.VersionEntry) bool { return e.Key == last.Key }); end > 0 {
+			entries = entries[:end] // the last key may continue on the next page
 			break
 		}
 		r.KeyAfter, r.VersionAfter = last.Key, page.NextVersion // a single key spans several pages
 	}
-	if len(all) > 0 {
-		scan.After = all[len(all)-1].Key
+	if len(entries) > 0 {
+		scan.After = entries[len(entries)-1].Key
 	}
-	slices.Reverse(all)
-	return all, more, nil
+	slices.Reverse(entries)
+	return entries, more, nil
 }
 
 // limitBatch returns the part of a page that can be enqueued in one batch. If the page consists of
@@ -331,8 +331,8 @@ func (s *Scan) limitBatch(page []object.VersionEntry) []object.VersionEntry {
 }
 
 // enabledTargets returns the targets of a bucket's enabled rules and whether any rule is enabled.
-func enabledTargets(b *object.BucketInfo) (all []string, enabled bool, err error) {
-	doc := b.Documents[object.DocumentReplication]
+func enabledTargets(bucket *object.BucketInfo) (names []string, anyEnabled bool, err error) {
+	doc := bucket.Documents[object.DocumentReplication]
 	if len(doc) == 0 {
 		return nil, false, nil
 	}
@@ -344,11 +344,11 @@ func enabledTargets(b *object.BucketInfo) (all []string, enabled bool, err error
 		if !config.Rules[i].Enabled {
 			continue
 		}
-		enabled = true
-		store := cmp.Or(config.Rules[i].Destination.TargetName(), string(b.Documents[object.DocumentReplicaStore]))
-		if store != "" && !slices.Contains(all, store) {
-			all = append(all, store)
+		anyEnabled = true
+		store := cmp.Or(config.Rules[i].Destination.TargetName(), string(bucket.Documents[object.DocumentReplicaStore]))
+		if store != "" && !slices.Contains(names, store) {
+			names = append(names, store)
 		}
 	}
-	return all, enabled, nil
+	return names, anyEnabled, nil
 }

@@ -31,15 +31,15 @@ func (p *Peer) minutesSinceStart() int64 { return int64(time.Since(p.created) / 
 
 // recordReplicated counts a replicated version if err is nil. Updates to tags and locks are not
 // counted.
-func (p *Peer) recordReplicated(i *object.Info, event string, err error) {
-	if err != nil || event != eventPut && event != eventExisting && !i.DeleteMarker {
+func (p *Peer) recordReplicated(info *object.Info, event string, err error) {
+	if err != nil || event != eventPut && event != eventExisting && !info.DeleteMarker {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	c := p.statsFor(i.Bucket)
+	c := p.statsFor(info.Bucket)
 	c.versions++
-	c.bytes += uint64(max(0, i.Size))
+	c.bytes += uint64(max(0, info.Size))
 }
 
 // incrementFailures counts a version that failed permanently. p.mu must be held.
@@ -54,12 +54,12 @@ func (p *Peer) incrementFailures(bucket string) {
 }
 
 // Counts returns the per-bucket replication counters since the Peer was created.
-func (p *Peer) Counts() (all []telemetry.Replicas) {
+func (p *Peer) Counts() (counters []telemetry.ReplicationStats) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := p.minutesSinceStart()
 	for bucket, c := range p.stats {
-		one := telemetry.Replicas{Target: p.name, Bucket: bucket, Versions: c.versions, Bytes: c.bytes, Failed: c.failed}
+		one := telemetry.ReplicationStats{Target: p.name, Bucket: bucket, Versions: c.versions, Bytes: c.bytes, Failed: c.failed}
 		for _, r := range c.recent {
 			if age := now - r.minute; age < int64(len(c.recent)) {
 				one.FailedHour += r.n
@@ -68,7 +68,7 @@ func (p *Peer) Counts() (all []telemetry.Replicas) {
 				}
 			}
 		}
-		all = append(all, one)
+		counters = append(counters, one)
 	}
-	return all
+	return counters
 }

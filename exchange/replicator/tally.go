@@ -32,7 +32,7 @@ type Tally struct {
 	Failed   int64  `json:"failed"`   // failed permanently
 	// SSEC is the number of SSE-C versions. They are never replicated, because only clients have
 	// their encryption keys.
-	Customer  int64       `json:"sse_c"`
+	SSEC      int64       `json:"sse_c"`
 	Uncovered int64       `json:"uncovered"` // objects that match no rule or predate the rules
 	Examples  []TallyItem `json:"examples"`  // a sample of the failed versions
 	After     string      `json:"after,omitempty"`
@@ -99,12 +99,12 @@ func (s *Scanner) tallyPage(ctx context.Context, t *Tally, page []object.Version
 	return nil
 }
 
-func (t *Tally) add(e *object.VersionEntry, i *object.Info) {
+func (t *Tally) add(entry *object.VersionEntry, info *object.Info) {
 	t.Versions++
-	if i.Sealed {
-		t.Customer++
+	if info.Sealed {
+		t.SSEC++
 	}
-	switch i.Replication {
+	switch info.Replication {
 	case replication.Completed, replication.Replica:
 		t.Arrived++
 	case replication.Pending:
@@ -112,10 +112,10 @@ func (t *Tally) add(e *object.VersionEntry, i *object.Info) {
 	case replication.Failed:
 		t.Failed++
 		if len(t.Examples) < maxTallyExamples {
-			t.Examples = append(t.Examples, TallyItem{e.Key, e.VersionID, i.ReplicationError})
+			t.Examples = append(t.Examples, TallyItem{entry.Key, entry.VersionID, info.ReplicationError})
 		}
 	default:
-		if !e.DeleteMarker { // delete markers received from another site have no status
+		if !entry.DeleteMarker { // delete markers received from another site have no status
 			t.Uncovered++
 		}
 	}

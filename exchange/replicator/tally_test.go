@@ -26,7 +26,7 @@ func TestTallyCountsByStatus(t *testing.T) {
 		if got.Waiting > 0 { // the delivery has not been recorded yet
 			continue
 		}
-		if got.Total != 4 || got.Versions != 4 || got.Arrived != 3 || got.Failed != 1 || got.Customer != 1 || got.Uncovered != 0 || got.After != "" ||
+		if got.Total != 4 || got.Versions != 4 || got.Arrived != 3 || got.Failed != 1 || got.SSEC != 1 || got.Uncovered != 0 || got.After != "" ||
 			len(got.Examples) != 1 || got.Examples[0].Key != "sealed" || !strings.Contains(got.Examples[0].Reason, "SSE-C") {
 			t.Errorf("%+v", got)
 		}

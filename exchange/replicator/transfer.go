@@ -23,25 +23,25 @@ const (
 )
 
 // replicateVersion copies a version to a bucket of the destination store.
-func (p *Peer) replicateVersion(ctx context.Context, destBucket string, isHoldfast bool, i *object.Info, version, event string) error {
-	if i.Sealed {
+func (p *Peer) replicateVersion(ctx context.Context, destBucket string, isHoldfast bool, info *object.Info, version, event string) error {
+	if info.Sealed {
 		return &permanentError{"SrcObjectNotEligible", "the object is encrypted with SSE-C, and only the client has its key"}
 	}
 	if !isHoldfast {
-		return p.replicateCurrent(ctx, destBucket, i, version, event)
+		return p.replicateCurrentVersion(ctx, destBucket, info, version, event)
 	}
-	if i.DeleteMarker {
-		_, err := p.offerVersion(ctx, destBucket, i, 0)
+	if info.DeleteMarker {
+		_, err := p.offerVersion(ctx, destBucket, info, 0)
 		return err
 	}
-	rd, err := p.engine.Get(ctx, object.GetRequest{Bucket: i.Bucket, Key: i.Key, VersionID: version, WithParts: true})
+	rd, err := p.engine.Get(ctx, object.GetRequest{Bucket: info.Bucket, Key: info.Key, VersionID: version, WithParts: true})
 	if err != nil {
 		return err
 	}
 	defer rd.Close()
-	rd.Bucket, rd.Key = i.Bucket, i.Key
+	rd.Bucket, rd.Key = info.Bucket, info.Key
 	missing := 1
-	if i.Size == 0 || i.Size >= offerThreshold(event) {
+	if info.Size == 0 || info.Size >= offerThreshold(event) {
 		if missing, err = p.offerVersion(ctx, destBucket, &rd.Info, len(rd.PartList)); missing == 0 || err != nil {
 			return err
 		}
@@ -53,7 +53,7 @@ func (p *Peer) replicateVersion(ctx context.Context, destBucket string, isHoldfa
 	if err != nil {
 		return err
 	}
-	answer, err := p.streamUpload(ctx, destBucket, i.Key, nil, http.Header{headerReplica: {text}}, rd)
+	answer, err := p.streamUpload(ctx, destBucket, info.Key, nil, http.Header{headerReplica: {text}}, rd)
 	if err != nil {
 		return err
 	}
@@ -65,38 +65,38 @@ func (p *Peer) replicateVersion(ctx context.Context, destBucket string, isHoldfa
 
 // replicateMetadata sends the tags and locks of a version without its data. It has no effect if the
 // destination does not have the version.
-func (p *Peer) replicateMetadata(ctx context.Context, destBucket string, isHoldfast bool, i *object.Info, event string) error {
+func (p *Peer) replicateMetadata(ctx context.Context, destBucket string, isHoldfast bool, info *object.Info, event string) error {
 	if !isHoldfast {
-		if err := p.checkNewest(ctx, i); err != nil {
+		if err := p.checkNewest(ctx, info); err != nil {
 			return err
 		}
-		_, err := p.syncTagsIfPresent(ctx, destBucket, i)
+		_, err := p.syncTagsIfPresent(ctx, destBucket, info)
 		return err
 	}
 	// The offer must not create the version at the destination. In every release, an offer without
 	// data creates the version only if its size is zero, so always report a nonzero size. Use the
 	// internal version ID, because the destination rejects null version IDs.
-	known := *i
-	known.VersionID, known.Size = i.Identity.String(), max(1, i.Size)
+	offer := *info
+	offer.VersionID, offer.Size = info.Identity.String(), max(1, info.Size)
 	// The change may have originated at the destination. If the timestamps are equal, the stricter
 	// lock wins, so backdate the change to avoid overriding the destination's lock with the local
 	// one.
 	if event == eventExisting {
-		known.Changed = known.Changed.Add(-time.Millisecond)
+		offer.Changed = offer.Changed.Add(-time.Millisecond)
 	}
-	_, err := p.offerVersion(ctx, destBucket, &known, 0)
+	_, err := p.offerVersion(ctx, destBucket, &offer, 0)
 	return err
 }
 
 // replicateParts sends the parts of an object in batches, starting with part number firstMissing.
 // After a failure, parts that the destination already has are not resent.
-func (p *Peer) replicateParts(ctx context.Context, destBucket string, obj *object.Reader, version string, missing int) error {
-	for missing > 0 {
-		if missing > len(obj.PartList) {
-			return fmt.Errorf("the target requested part %d of %d", missing, len(obj.PartList))
+func (p *Peer) replicateParts(ctx context.Context, destBucket string, obj *object.Reader, version string, firstMissing int) error {
+	for firstMissing > 0 {
+		if firstMissing > len(obj.PartList) {
+			return fmt.Errorf("the target requested part %d of %d", firstMissing, len(obj.PartList))
 		}
-		first, length, parts := int64(0), int64(0), obj.PartList[missing-1:]
-		for _, part := range obj.PartList[:missing-1] {
+		first, length, parts := int64(0), int64(0), obj.PartList[firstMissing-1:]
+		for _, part := range obj.PartList[:firstMissing-1] {
 			first += part.Size
 		}
 		for n, part := range parts {
@@ -110,25 +110,25 @@ func (p *Peer) replicateParts(ctx context.Context, destBucket string, obj *objec
 		if err != nil {
 			return err
 		}
-		if next > 0 && next <= missing {
-			return fmt.Errorf("the target did not store part %d", missing)
+		if next > 0 && next <= firstMissing {
+			return fmt.Errorf("the target did not store part %d", firstMissing)
 		}
-		missing = next
+		firstMissing = next
 	}
 	return nil
 }
 
 // sendPartRange sends the parts that make up byteRange. It returns the number of the first part
 // that the destination is still missing, or 0 if the version is complete.
-func (p *Peer) sendPartRange(ctx context.Context, destBucket string, obj *object.Reader, version string, parts []object.PartInfo, r *object.Range) (missing int, err error) {
+func (p *Peer) sendPartRange(ctx context.Context, destBucket string, obj *object.Reader, version string, parts []object.PartInfo, byteRange *object.Range) (missing int, err error) {
 	text, err := object.EncodeReplica(&obj.Info, len(obj.PartList), parts)
 	if err != nil {
 		return 0, err
 	}
-	if r.Last < r.First { // all parts are empty
+	if byteRange.Last < byteRange.First { // all parts are empty
 		return p.sendDescriptor(ctx, destBucket, obj.Key, text)
 	}
-	rd, err := p.engine.Get(ctx, object.GetRequest{Bucket: obj.Bucket, Key: obj.Key, VersionID: version, Range: r})
+	rd, err := p.engine.Get(ctx, object.GetRequest{Bucket: obj.Bucket, Key: obj.Key, VersionID: version, Range: byteRange})
 	if err != nil {
 		return 0, err
 	}
@@ -142,16 +142,16 @@ func (p *Peer) sendPartRange(ctx context.Context, destBucket string, obj *object
 
 // offerVersion sends the descriptor of a version to a Holdfast destination. It returns the number
 // of the first part that the destination needs, or 0 if the destination needs no data.
-func (p *Peer) offerVersion(ctx context.Context, destBucket string, i *object.Info, parts int) (missing int, err error) {
-	text, err := object.EncodeReplica(i, parts, nil)
+func (p *Peer) offerVersion(ctx context.Context, destBucket string, info *object.Info, partCount int) (missing int, err error) {
+	text, err := object.EncodeReplica(info, partCount, nil)
 	if err != nil {
 		return 0, err
 	}
-	return p.sendDescriptor(ctx, destBucket, i.Key, text)
+	return p.sendDescriptor(ctx, destBucket, info.Key, text)
 }
 
 // streamUpload streams the data of rd to the destination and returns the response headers.
-func (p *Peer) streamUpload(ctx context.Context, bucket, key string, query url.Values, h http.Header, rd *object.Reader) (http.Header, error) {
+func (p *Peer) streamUpload(ctx context.Context, bucket, key string, query url.Values, header http.Header, rd *object.Reader) (http.Header, error) {
 	r, w := io.Pipe()
 	read := make(chan error, 1)
 	go func() {
@@ -159,7 +159,7 @@ func (p *Peer) streamUpload(ctx context.Context, bucket, key string, query url.V
 		w.CloseWithError(err)
 		read <- err
 	}()
-	res, err := p.store.PutStream(ctx, bucket, key, query, h, r, rd.Length)
+	res, err := p.store.PutStream(ctx, bucket, key, query, header, r, rd.Length)
 	r.Close()
 	if readErr := <-read; kind.Is(readErr, kind.Corrupt) { // wait for the reader, because the caller closes rd next
 		err = &permanentError{"SrcObjectDamaged", readErr.Error()}

@@ -37,30 +37,30 @@ const (
 
 // chooseAction compares the newest version of an object with the version that was current at the
 // restore time. It returns the index of the latter (or -1 if there is none) and the action to take.
-func (r *restorer) chooseAction(versions []client.Version) (at int, act action) {
+func (r *restorer) chooseAction(versions []client.Version) (index int, act action) {
 	now := &versions[0]
-	at = slices.IndexFunc(versions, func(v client.Version) bool { return !v.Modified.Truncate(time.Second).After(r.cfg.To) })
+	index = slices.IndexFunc(versions, func(v client.Version) bool { return !v.Modified.Truncate(time.Second).After(r.cfg.RestoreTime) })
 	later := versions
-	if at >= 0 {
-		later = versions[:at]
+	if index >= 0 {
+		later = versions[:index]
 	}
 	oldest := versions[len(versions)-1].Modified
 	switch {
-	case at == 0:
-		return at, actionNone
+	case index == 0:
+		return index, actionNone
 	// A later null version may have overwritten the version to restore.
 	case slices.ContainsFunc(later, func(v client.Version) bool { return v.ID == client.NullVersion }):
-		return at, actionSkipUnversioned
-	case at < 0 && r.minExpiry > 0 && oldest.Add(r.minExpiry).Before(r.cfg.Now()):
-		return at, actionSkipExpired
-	case now.Marker && (at < 0 || versions[at].Marker):
-		return at, actionNone
-	case at < 0 || versions[at].Marker:
-		return at, actionDelete
-	case !now.Marker && now.ETag == versions[at].ETag && now.Size == versions[at].Size:
-		return at, actionCompare
+		return index, actionSkipUnversioned
+	case index < 0 && r.minExpiry > 0 && oldest.Add(r.minExpiry).Before(r.cfg.Now()):
+		return index, actionSkipExpired
+	case now.Marker && (index < 0 || versions[index].Marker):
+		return index, actionNone
+	case index < 0 || versions[index].Marker:
+		return index, actionDelete
+	case !now.Marker && now.ETag == versions[index].ETag && now.Size == versions[index].Size:
+		return index, actionCompare
 	}
-	return at, actionCopy
+	return index, actionCopy
 }
 
 const olderVersionNote = "a lifecycle rule may have deleted the version from that time, so an earlier version was used"
@@ -68,8 +68,8 @@ const olderVersionNote = "a lifecycle rule may have deleted the version from tha
 // mayHaveExpiredVersion reports whether a lifecycle rule with a tag or size filter may have deleted
 // a version between versions[index] and its successor. A rule without such a filter would have
 // deleted versions[index] as well.
-func (r *restorer) mayHaveExpiredGap(versions []client.Version, at int) bool {
-	return at > 0 && r.minFilteredExpiry > 0 && versions[at-1].Modified.Add(r.minFilteredExpiry).Before(r.cfg.Now())
+func (r *restorer) mayHaveExpiredVersion(versions []client.Version, index int) bool {
+	return index > 0 && r.minFilteredExpiry > 0 && versions[index-1].Modified.Add(r.minFilteredExpiry).Before(r.cfg.Now())
 }
 
 func (r *restorer) restoreObject(ctx context.Context, versions []client.Version) {
@@ -104,7 +104,7 @@ func (r *restorer) restoreObject(ctx context.Context, versions []client.Version)
 			if act == actionUndelete {
 				n.addNote(now.Key, "the object cannot be copied, so its delete marker is removed permanently; a later restore will not delete it again")
 			}
-			if r.mayHaveExpiredGap(versions, at) {
+			if r.mayHaveExpiredVersion(versions, at) {
 				n.addNote(now.Key, olderVersionNote)
 			}
 		})
@@ -112,7 +112,7 @@ func (r *restorer) restoreObject(ctx context.Context, versions []client.Version)
 		r.recordObject(func(n *Report) { n.Kept++ })
 	case act == actionDelete:
 		r.recordObject(func(n *Report) {
-			if n.Deleted++; r.mayHaveExpiredGap(versions, at) {
+			if n.Deleted++; r.mayHaveExpiredVersion(versions, at) {
 				n.addNote(now.Key, olderVersionNote)
 			}
 		})
@@ -155,7 +155,7 @@ type versionInfo struct {
 	header      http.Header // attributes that distinguish versions with the same data
 	copyHeaders http.Header // attributes that a copy must request explicitly
 	version     string
-	customer    *seal.CustomerKey
+	customerKey *seal.CustomerKey
 }
 
 const (
@@ -175,7 +175,7 @@ var uncopiedHeaders = []string{"X-Amz-Storage-Class", headerSSE, headerSSE + "-A
 
 // describeVersion reads the attributes of a version, optionally including its tags. It tries
 // without an SSE-C key first and then with each configured key.
-func (r *restorer) describeVersion(ctx context.Context, key, version string, tags bool) (*versionInfo, error) {
+func (r *restorer) describeVersion(ctx context.Context, key, version string, withTags bool) (*versionInfo, error) {
 	d, err := r.headVersion(ctx, key, version, nil)
 	var refused *client.Error
 	if errors.As(err, &refused) && refused.Status == http.StatusBadRequest {
@@ -187,7 +187,7 @@ func (r *restorer) describeVersion(ctx context.Context, key, version string, tag
 			err = errCustomerKeyRequired
 		}
 	}
-	if err != nil || !tags {
+	if err != nil || !withTags {
 		return d, err
 	}
 	return d, r.withFailover(ctx, func(c *client.Client) error {
@@ -197,15 +197,15 @@ func (r *restorer) describeVersion(ctx context.Context, key, version string, tag
 	})
 }
 
-func (r *restorer) headVersion(ctx context.Context, key, version string, k *seal.CustomerKey) (*versionInfo, error) {
-	d := &versionInfo{header: http.Header{}, copyHeaders: http.Header{}, customer: k}
+func (r *restorer) headVersion(ctx context.Context, key, version string, customerKey *seal.CustomerKey) (*versionInfo, error) {
+	d := &versionInfo{header: http.Header{}, copyHeaders: http.Header{}, customerKey: customerKey}
 	query := url.Values{}
 	if version != "" {
 		query.Set("versionId", version)
 	}
 	return d, r.withFailover(ctx, func(c *client.Client) error {
 		h := http.Header{}
-		if err := setCustomerKeyHeaders(c, k, h, headerSSE); err != nil {
+		if err := setCustomerKeyHeaders(c, customerKey, h, headerSSE); err != nil {
 			return err
 		}
 		res, err := c.Do(ctx, http.MethodHead, r.cfg.Bucket, key, query, h, nil)
@@ -253,7 +253,7 @@ func (r *restorer) copyVersion(ctx context.Context, latest, wanted *client.Versi
 	err := r.withFailover(ctx, func(c *client.Client) (err error) {
 		h := source.copyHeaders.Clone()
 		for _, prefix := range []string{headerSSE, "X-Amz-Copy-Source-Server-Side-Encryption"} {
-			if err := setCustomerKeyHeaders(c, source.customer, h, prefix); err != nil {
+			if err := setCustomerKeyHeaders(c, source.customerKey, h, prefix); err != nil {
 				return err
 			}
 		}
@@ -273,7 +273,7 @@ func (r *restorer) copyVersion(ctx context.Context, latest, wanted *client.Versi
 	//   - Another client changed the object.
 	//   - An earlier attempt succeeded, but its response was lost.
 	//   - The copy was slow, so the server sent the response headers before it knew the version ID.
-	current, headErr := r.headVersion(ctx, latest.Key, "", source.customer)
+	current, headErr := r.headVersion(ctx, latest.Key, "", source.customerKey)
 	if err == nil && headErr == nil {
 		return r.checkNewVersion(current.version, nil)
 	}

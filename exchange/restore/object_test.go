@@ -36,7 +36,7 @@ func TestChooseAction(t *testing.T) {
 		"deleted, and then for good":   {[]client.Version{v("b", "", 1)}, "", actionSkipExpired, 24 * time.Hour},
 		"its version cannot be gone":   {[]client.Version{v("a", "1", 1)}, "", actionDelete, 72 * time.Hour},
 	} {
-		r := &restorer{cfg: Config{To: to, Now: func() time.Time { return to.Add(48 * time.Hour) }}, minExpiry: c.expires}
+		r := &restorer{cfg: Config{RestoreTime: to, Now: func() time.Time { return to.Add(48 * time.Hour) }}, minExpiry: c.expires}
 		at, what := r.chooseAction(c.versions)
 		id := ""
 		if at >= 0 {
@@ -62,10 +62,10 @@ func TestFilteredLifecycleRuleIsDetected(t *testing.T) {
 			if err := r.parseLifecycleRules([]byte("<LifecycleConfiguration>" + rule + "</LifecycleConfiguration>")); err != nil || r.minExpiry == 0 {
 				t.Fatalf("%s: %v", filter, err)
 			}
-			if got := r.mayHaveExpiredGap(versions, 1); got != (older && gone) {
+			if got := r.mayHaveExpiredVersion(versions, 1); got != (older && gone) {
 				t.Errorf("%s after %s days: %v", filter, days, got)
 			}
-			if r.mayHaveExpiredGap(versions, 0) {
+			if r.mayHaveExpiredVersion(versions, 0) {
 				t.Errorf("%s: reported a gap after the newest version", filter)
 			}
 		}

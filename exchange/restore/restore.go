@@ -44,7 +44,7 @@ type Config struct {
 	Bucket, Prefix string
 	// RestoreTime is the time to restore to. Stores report times in whole seconds, so versions
 	// written during that second are included.
-	To time.Time
+	RestoreTime time.Time
 	// KeepNew keeps objects that did not exist at the restore time.
 	KeepNew bool
 	// DryRun reports what would change without modifying anything.
@@ -52,7 +52,7 @@ type Config struct {
 	// CustomerKeys holds the keys to try for SSE-C objects.
 	CustomerKeys []*seal.CustomerKey
 	// Concurrency is the number of objects processed concurrently. Required.
-	Parallel int
+	Concurrency int
 	// Now returns the current time. Required.
 	Now func() time.Time
 	// Progress, if not nil, is called after each object, from multiple goroutines.
@@ -74,10 +74,10 @@ type Report struct {
 }
 
 // addNote records a caveat about an object that was restored or deleted.
-func (n *Report) addNote(key, reason string) {
-	n.Noted++
-	if len(n.Notes) < maxProblems {
-		n.Notes = append(n.Notes, Problem{key, reason})
+func (r *Report) addNote(key, reason string) {
+	r.Noted++
+	if len(r.Notes) < maxProblems {
+		r.Notes = append(r.Notes, Problem{key, reason})
 	}
 }
 
@@ -102,7 +102,7 @@ type restorer struct {
 // Run restores a bucket. If it fails, the changes made so far remain in effect, and calling Run
 // again completes the restore.
 func Run(ctx context.Context, cfg Config) (Report, error) {
-	cfg.To = cfg.To.Truncate(time.Second)
+	cfg.RestoreTime = cfg.RestoreTime.Truncate(time.Second)
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	r := &restorer{cfg: cfg, stop: stop, report: Report{Problems: []Problem{}, Notes: []Problem{}}}
@@ -110,7 +110,7 @@ func Run(ctx context.Context, cfg Config) (Report, error) {
 		return r.report, err
 	}
 	var all errgroup.Group
-	all.SetLimit(cfg.Parallel)
+	all.SetLimit(cfg.Concurrency)
 	err := r.walkObjects(ctx, func(versions []client.Version) error {
 		all.Go(func() error {
 			if ctx.Err() == nil {

@@ -72,7 +72,7 @@ func (t *Targets) requireTLS(target Target) error {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, e := range t.all {
+	for _, e := range t.entries {
 		if e.Kind == S3 && normalizeAddress(e.URL) == normalizeAddress(target.URL) {
 			return nil
 		}

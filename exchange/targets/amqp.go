@@ -31,12 +31,12 @@ type amqpSender struct {
 	blocked     chan error       // receives the reason when the broker blocks publishers
 }
 
-func newAMQP(t *Target, c *Credentials) (sender, error) {
-	config, err := t.tlsConfig(c)
+func newAMQPSender(target *Target, creds *Credentials) (sender, error) {
+	config, err := target.tlsConfig(creds)
 	if err != nil {
 		return nil, err
 	}
-	a := &amqpSender{url: t.addr.url.String(), exchange: t.Exchange, key: t.Topic, config: amqp.Config{TLSClientConfig: config, Heartbeat: sendTimeout}}
+	a := &amqpSender{url: target.addr.url.String(), exchange: target.Exchange, key: target.Topic, config: amqp.Config{TLSClientConfig: config, Heartbeat: sendTimeout}}
 	a.config.Dial = func(network, address string) (net.Conn, error) {
 		conn, err := amqp.DefaultDial(dialTimeout)(network, address)
 		if err == nil {
@@ -47,12 +47,12 @@ func newAMQP(t *Target, c *Credentials) (sender, error) {
 	if config == nil {
 		a.config.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
-	user, password := c.User, c.Password
+	user, password := creds.User, creds.Password
 	if user == "" {
 		user, password = "guest", "guest" // RabbitMQ's default for local connections
 	}
 	a.config.SASL = []amqp.Authentication{&amqp.PlainAuth{Username: user, Password: password}}
-	if u := t.addr.url; strings.Trim(u.Path, "/") != "" {
+	if u := target.addr.url; strings.Trim(u.Path, "/") != "" {
 		a.config.Vhost = strings.TrimPrefix(u.Path, "/")
 	}
 	return a, nil
@@ -146,7 +146,7 @@ func (a *amqpSender) send(ctx context.Context, m *message) error {
 	return err
 }
 
-func (a *amqpSender) sendAll(ctx context.Context, all []message) (int, error) {
+func (a *amqpSender) sendAll(ctx context.Context, messages []message) (int, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	defer a.startWatchdog()()
@@ -155,12 +155,12 @@ func (a *amqpSender) sendAll(ctx context.Context, all []message) (int, error) {
 	if err := a.connect(); err != nil {
 		return 0, err
 	}
-	pending := make([]*amqp.DeferredConfirmation, len(all))
-	for i := range all {
+	pending := make([]*amqp.DeferredConfirmation, len(messages))
+	for i := range messages {
 		var err error
 		// Set the mandatory flag, so that an unroutable message is returned instead of being lost.
 		pending[i], err = a.channel.PublishWithDeferredConfirmWithContext(ctx, a.exchange, a.key, true, false,
-			amqp.Publishing{ContentType: "application/json", DeliveryMode: amqp.Persistent, Body: all[i].body})
+			amqp.Publishing{ContentType: "application/json", DeliveryMode: amqp.Persistent, Body: messages[i].body})
 		if err != nil {
 			err = a.failureCause(err)
 			a.disconnect()
@@ -180,7 +180,7 @@ func (a *amqpSender) sendAll(ctx context.Context, all []message) (int, error) {
 		a.disconnect()
 		return 0, fmt.Errorf("the messages were not routed to any queue: %s", strings.ToLower(r.ReplyText))
 	default:
-		return len(all), nil
+		return len(messages), nil
 	}
 }
 

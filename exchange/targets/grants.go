@@ -40,8 +40,8 @@ func (g *Grant) allows(account, bucket string) bool {
 	return g.Account == account && (len(g.Buckets) == 0 || bucket == "" || slices.Contains(g.Buckets, bucket))
 }
 
-func isGranted(all []Grant, account, bucket string) bool {
-	return slices.ContainsFunc(all, func(g Grant) bool { return g.allows(account, bucket) })
+func isGranted(grants []Grant, account, bucket string) bool {
+	return slices.ContainsFunc(grants, func(g Grant) bool { return g.allows(account, bucket) })
 }
 
 // Permit returns an error unless the account may use the target and the destination bucket. This
@@ -52,7 +52,7 @@ func (t *Targets) Permit(ctx context.Context, name, account, bucket string) erro
 		return err
 	}
 	t.mu.Lock()
-	e := t.all[name]
+	e := t.entries[name]
 	t.mu.Unlock()
 	if e == nil {
 		return notFound(name)
@@ -167,7 +167,7 @@ func (t *Targets) Deny(ctx context.Context, name, account string) (*Status, erro
 
 // updateGrant replaces an account's grant for a target. The update function receives the currently
 // granted buckets and returns the new grant, or nil to revoke access.
-func (t *Targets) updateGrant(ctx context.Context, name, account string, change func(old []string) *Grant) (*Status, error) {
+func (t *Targets) updateGrant(ctx context.Context, name, account string, update func(old []string) *Grant) (*Status, error) {
 	if err := t.refresh(ctx, 0); err != nil {
 		return nil, err
 	}
@@ -176,7 +176,7 @@ func (t *Targets) updateGrant(ctx context.Context, name, account string, change 
 		return nil, err
 	}
 	t.mu.Lock()
-	e := t.all[name]
+	e := t.entries[name]
 	t.mu.Unlock()
 	if e == nil {
 		return nil, notFound(name)
@@ -195,7 +195,7 @@ func (t *Targets) updateGrant(ctx context.Context, name, account string, change 
 		}
 		target.Allow = append(target.Allow, g)
 	}
-	if g := change(old); g != nil {
+	if g := update(old); g != nil {
 		g.Account = a.ID
 		target.Allow = append(target.Allow, *g)
 	}

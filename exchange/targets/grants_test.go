@@ -49,60 +49,60 @@ func newTenants(t *testing.T) *tenants {
 }
 
 // createAccount creates an account and a versioned bucket with the same name.
-func (s *tenants) createAccount(name string) sigv4.Credentials {
-	s.t.Helper()
-	_, key, err := s.Access.CreateAccount(s.t.Context(), access.AccountSpec{Name: name})
+func (te *tenants) createAccount(name string) sigv4.Credentials {
+	te.t.Helper()
+	_, key, err := te.Access.CreateAccount(te.t.Context(), access.AccountSpec{Name: name})
 	if err != nil {
-		s.t.Fatal(err)
+		te.t.Fatal(err)
 	}
-	s.putSetting(key, "", "", http.StatusOK)
-	s.putSetting(key, "?versioning", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>", http.StatusOK)
+	te.putSetting(key, "", "", http.StatusOK)
+	te.putSetting(key, "?versioning", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>", http.StatusOK)
 	return key
 }
 
 // createUser creates a user in the account "research".
-func (s *tenants) createUser(name, statement string) sigv4.Credentials {
-	s.t.Helper()
-	a, err := s.Access.FindAccount(s.t.Context(), "research")
+func (te *tenants) createUser(name, statement string) sigv4.Credentials {
+	te.t.Helper()
+	a, err := te.Access.FindAccount(te.t.Context(), "research")
 	if err == nil {
-		_, err = s.Access.Create(s.t.Context(), access.Entity{Kind: access.User, Account: a.ID, Name: name, Inline: map[string]string{"p": `{"Version":"2012-10-17","Statement":[` + statement + `]}`}})
+		_, err = te.Access.Create(te.t.Context(), access.Entity{Kind: access.User, Account: a.ID, Name: name, Inline: map[string]string{"p": `{"Version":"2012-10-17","Statement":[` + statement + `]}`}})
 	}
 	if err != nil {
-		s.t.Fatal(err)
+		te.t.Fatal(err)
 	}
-	_, key, err := s.Access.CreateKey(s.t.Context(), a.ID, name, nil, time.Time{})
+	_, key, err := te.Access.CreateKey(te.t.Context(), a.ID, name, nil, time.Time{})
 	if err != nil {
-		s.t.Fatal(err)
+		te.t.Fatal(err)
 	}
 	return key
 }
 
 // putSetting sends a PUT to the bucket named after c's account and checks the response status.
-func (s *tenants) putSetting(c sigv4.Credentials, query, body string, want int) string {
-	s.t.Helper()
-	return s.doRequest(http.MethodPut, c, query, body, want)
+func (te *tenants) putSetting(c sigv4.Credentials, query, body string, want int) string {
+	te.t.Helper()
+	return te.doRequest(http.MethodPut, c, query, body, want)
 }
 
-func (s *tenants) doRequest(method string, c sigv4.Credentials, query, body string, want int) string {
-	s.t.Helper()
-	found, _, err := s.Access.Lookup(s.t.Context(), c.AccessKey)
+func (te *tenants) doRequest(method string, c sigv4.Credentials, query, body string, want int) string {
+	te.t.Helper()
+	found, _, err := te.Access.Lookup(te.t.Context(), c.AccessKey)
 	if err != nil {
-		s.t.Fatal(err)
+		te.t.Fatal(err)
 	}
 	who := found.Who.(*access.Identity)
-	r, err := http.NewRequestWithContext(s.t.Context(), method, s.HTTP.URL+"/"+who.Account.Name+query, strings.NewReader(body))
+	r, err := http.NewRequestWithContext(te.t.Context(), method, te.HTTP.URL+"/"+who.Account.Name+query, strings.NewReader(body))
 	if err != nil {
-		s.t.Fatal(err)
+		te.t.Fatal(err)
 	}
 	sigv4.Sign(r, c, "us-east-1", "s3", time.Now(), sigv4.UnsignedPayload)
-	res, err := s.HTTP.Client().Do(r)
+	res, err := te.HTTP.Client().Do(r)
 	if err != nil {
-		s.t.Fatal(err)
+		te.t.Fatal(err)
 	}
 	defer res.Body.Close()
 	text, _ := io.ReadAll(res.Body)
 	if res.StatusCode != want {
-		s.t.Errorf("%s%s: %d, want %d: %s", who.Account.Name, query, res.StatusCode, want, text)
+		te.t.Errorf("%s%s: %d, want %d: %s", who.Account.Name, query, res.StatusCode, want, text)
 	}
 	return string(text)
 }
@@ -192,7 +192,7 @@ func TestLegacyTargetKeepsExistingAccounts(t *testing.T) {
 	// a disabled rule neither requires nor confers a grant
 	s.putSetting(other, "?replication", replicationConfig("copies", "Disabled"), http.StatusOK)
 	s.all.mu.Lock()
-	old := s.all.all["dr"].Target
+	old := s.all.entries["dr"].Target
 	s.all.mu.Unlock()
 	old.Allow = nil
 	value, err := json.Marshal(old)

@@ -128,7 +128,7 @@ func checkHungDelivery(t *testing.T, target *Target, hang func()) {
 	if err := target.validate(); err != nil {
 		t.Fatal(err)
 	}
-	s, err := openReceiver(target, &Credentials{})
+	s, err := newMessageSender(target, &Credentials{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -167,7 +167,7 @@ func TestNATSReportsPermissionViolation(t *testing.T) {
 		if err := target.validate(); err != nil {
 			t.Fatal(err)
 		}
-		s, err := openReceiver(&target, &Credentials{User: "me", Password: "hidden"})
+		s, err := newMessageSender(&target, &Credentials{User: "me", Password: "hidden"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -190,7 +190,7 @@ func TestRecreatedKafkaTopicReceivesEvents(t *testing.T) {
 	if err := target.validate(); err != nil {
 		t.Fatal(err)
 	}
-	s, err := openReceiver(&target, &Credentials{})
+	s, err := newMessageSender(&target, &Credentials{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -242,7 +242,7 @@ func TestRabbitMQReportsRejectionReason(t *testing.T) {
 		if err := target.validate(); err != nil {
 			t.Fatal(err)
 		}
-		s, err := openReceiver(&target, &Credentials{})
+		s, err := newMessageSender(&target, &Credentials{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -43,7 +43,7 @@ func TestS3TargetRequiresTLS(t *testing.T) {
 		if err := add("plain", address, false); !kind.Is(err, kind.InvalidArgument) || !strings.Contains(err.Error(), "--allow-http") {
 			t.Errorf("%s: %v", address, err)
 		}
-		if _, err := all.Connect(t.Context(), "", Remote{From: "a", URL: address, Bucket: "b", Credentials: keys}); !kind.Is(err, kind.InvalidArgument) || !strings.Contains(err.Error(), "--allow-http") {
+		if _, err := all.Connect(t.Context(), "", Remote{SourceBucket: "a", URL: address, Bucket: "b", Credentials: keys}); !kind.Is(err, kind.InvalidArgument) || !strings.Contains(err.Error(), "--allow-http") {
 			t.Errorf("mc replicate add %s: %v", address, err)
 		}
 	}

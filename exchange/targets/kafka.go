@@ -27,13 +27,13 @@ type kafkaClient struct {
 	users sync.WaitGroup
 }
 
-func newKafka(t *Target, c *Credentials) (sender, error) {
-	config, err := t.tlsConfig(c)
+func newKafkaSender(target *Target, creds *Credentials) (sender, error) {
+	config, err := target.tlsConfig(creds)
 	if err != nil {
 		return nil, err
 	}
 	options := []kgo.Opt{
-		kgo.SeedBrokers(t.addr.brokers...),
+		kgo.SeedBrokers(target.addr.brokers...),
 		kgo.ClientID("holdfast"),
 		kgo.RequiredAcks(kgo.AllISRAcks()),
 		kgo.RecordDeliveryTimeout(sendTimeout),
@@ -45,13 +45,13 @@ func newKafka(t *Target, c *Credentials) (sender, error) {
 	if config != nil {
 		options = append(options, kgo.DialTLSConfig(config))
 	}
-	if c.User != "" {
-		options = append(options, kgo.SASL(plain.Auth{User: c.User, Pass: c.Password}.AsMechanism()))
+	if creds.User != "" {
+		options = append(options, kgo.SASL(plain.Auth{User: creds.User, Pass: creds.Password}.AsMechanism()))
 	}
 	if err := kgo.ValidateOpts(options...); err != nil {
 		return nil, err
 	}
-	return &kafkaSender{options: options, topic: t.Topic}, nil
+	return &kafkaSender{options: options, topic: target.Topic}, nil
 }
 
 // acquireClient returns the shared client. The caller must call users.Done on the client after use.
@@ -101,15 +101,15 @@ func (k *kafkaSender) newRecord(m *message) *kgo.Record {
 	return &kgo.Record{Topic: k.topic, Key: []byte(m.key), Value: m.body}
 }
 
-func (k *kafkaSender) sendAll(ctx context.Context, all []message) (int, error) {
+func (k *kafkaSender) sendAll(ctx context.Context, messages []message) (int, error) {
 	client, err := k.acquireClient()
 	if err != nil {
 		return 0, err
 	}
 	defer client.users.Done()
-	records := make([]*kgo.Record, len(all))
-	for i := range all {
-		records[i] = k.newRecord(&all[i])
+	records := make([]*kgo.Record, len(messages))
+	for i := range messages {
+		records[i] = k.newRecord(&messages[i])
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*sendTimeout)
 	defer cancel()
@@ -124,7 +124,7 @@ func (k *kafkaSender) sendAll(ctx context.Context, all []message) (int, error) {
 			return i, err
 		}
 	}
-	return len(all), nil
+	return len(messages), nil
 }
 
 func (k *kafkaSender) close() {

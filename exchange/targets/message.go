@@ -121,19 +121,19 @@ type minioRedisEntry struct {
 
 // encodeEvents encodes events in the target's format. MinIO's format allows only one event per
 // message.
-func encodeEvents(t *Target, events []*metapb.Event) ([]byte, error) {
+func encodeEvents(target *Target, events []*metapb.Event) ([]byte, error) {
 	records := make([]eventRecord, len(events))
 	for i, e := range events {
 		records[i] = newEventRecord(e)
 	}
-	if t.Format != FormatMinIO {
+	if target.Format != FormatMinIO {
 		return json.Marshal(struct{ Records []eventRecord }{records})
 	}
 	e, r := events[0], &records[0]
 	r.EventVersion, r.EventSource, r.EventName = "2.0", "minio:s3", "s3:"+e.Name
 	r.S3.Object.ContentType, r.S3.Object.Key = e.ContentType, url.QueryEscape(e.Key) // MinIO also escapes slashes
 	r.Request.PrincipalID, r.Request.Region = e.GetSource().GetPrincipal(), e.GetSource().GetRegion()
-	if t.Kind == Redis {
+	if target.Kind == Redis {
 		return json.Marshal([]minioRedisEntry{{records, r.EventTime}})
 	}
 	return json.Marshal(minioEnvelope{EventName: r.EventName, Key: e.GetSource().GetBucket() + "/" + e.Key, Records: records})

@@ -18,7 +18,7 @@ type natsSender struct {
 	options      []nats.Option
 
 	mu   sync.Mutex
-	link *natsConn
+	conn *natsConn
 }
 
 // natsConn is a connection to a NATS server.
@@ -33,28 +33,28 @@ type natsConn struct {
 
 // handleAsyncError handles asynchronous server errors. Without a handler, the library would write
 // them to standard error.
-func (l *natsConn) handleAsyncError(_ *nats.Conn, _ *nats.Subscription, err error) {
+func (c *natsConn) handleAsyncError(_ *nats.Conn, _ *nats.Subscription, err error) {
 	if errors.Is(err, nats.ErrPermissionViolation) {
-		l.once.Do(func() { close(l.denied) })
+		c.once.Do(func() { close(c.denied) })
 	}
 }
 
-func newNATS(t *Target, c *Credentials) (sender, error) {
-	config, err := t.tlsConfig(c)
+func newNATSSender(target *Target, creds *Credentials) (sender, error) {
+	config, err := target.tlsConfig(creds)
 	if err != nil {
 		return nil, err
 	}
-	n := &natsSender{url: t.addr.url.String(), subject: t.Topic, core: t.Core,
+	n := &natsSender{url: target.addr.url.String(), subject: target.Topic, core: target.Core,
 		options: []nats.Option{nats.Name("Holdfast"), nats.Timeout(dialTimeout), nats.NoReconnect(), nats.NoEcho(), nats.FlusherTimeout(sendTimeout),
 			nats.PingInterval(sendTimeout), nats.MaxPingsOutstanding(2)}} // no reconnects, because the outbox retries
 	if config != nil {
 		n.options = append(n.options, nats.Secure(config))
 	}
 	switch {
-	case c.User != "":
-		n.options = append(n.options, nats.UserInfo(c.User, c.Password))
-	case c.Token != "":
-		n.options = append(n.options, nats.Token(c.Token))
+	case creds.User != "":
+		n.options = append(n.options, nats.UserInfo(creds.User, creds.Password))
+	case creds.Token != "":
+		n.options = append(n.options, nats.Token(creds.Token))
 	}
 	return n, nil
 }
@@ -64,12 +64,12 @@ func newNATS(t *Target, c *Credentials) (sender, error) {
 func (n *natsSender) connect() (*natsConn, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.link != nil && n.link.IsConnected() {
-		return n.link, nil
+	if n.conn != nil && n.conn.IsConnected() {
+		return n.conn, nil
 	}
-	if n.link != nil {
-		n.link.Close()
-		n.link = nil
+	if n.conn != nil {
+		n.conn.Close()
+		n.conn = nil
 	}
 	l := &natsConn{denied: make(chan struct{})}
 	conn, err := nats.Connect(n.url, append(slices.Clone(n.options), nats.ErrorHandler(l.handleAsyncError))...)
@@ -81,7 +81,7 @@ func (n *natsSender) connect() (*natsConn, error) {
 		conn.Close()
 		return nil, err
 	}
-	n.link = l
+	n.conn = l
 	return l, nil
 }
 
@@ -92,7 +92,7 @@ func (n *natsSender) send(ctx context.Context, m *message) error {
 
 // sendAll publishes messages. On failure it closes the connection, because the connection may be
 // dead and would keep reporting its last error.
-func (n *natsSender) sendAll(ctx context.Context, all []message) (done int, err error) {
+func (n *natsSender) sendAll(ctx context.Context, messages []message) (sent int, err error) {
 	l, err := n.connect()
 	if err != nil {
 		return 0, err
@@ -107,27 +107,27 @@ func (n *natsSender) sendAll(ctx context.Context, all []message) (done int, err 
 		}
 	}()
 	if n.core {
-		done, err = n.publishCore(ctx, l.Conn, all)
+		sent, err = n.publishCore(ctx, l.Conn, messages)
 	} else {
-		done, err = n.publishJetStream(ctx, l.stream, all)
+		sent, err = n.publishJetStream(ctx, l.stream, messages)
 	}
 	switch last := l.LastError(); {
 	case err == nil:
-		return done, nil
+		return sent, nil
 	case errors.Is(err, jetstream.ErrNoStreamResponse):
-		return done, errors.New("no JetStream stream matches the subject; create one, or add the target with --core")
+		return sent, errors.New("no JetStream stream matches the subject; create one, or add the target with --core")
 	case errors.Is(last, nats.ErrPermissionViolation):
 		err = last
 	}
 	l.Close()
-	return done, err
+	return sent, err
 }
 
 // publishCore publishes messages without acknowledgments. The server reports any rejection before
 // it responds to the flush.
-func (n *natsSender) publishCore(ctx context.Context, conn *nats.Conn, all []message) (done int, err error) {
-	for i := range all {
-		if err := conn.Publish(n.subject, all[i].body); err != nil {
+func (n *natsSender) publishCore(ctx context.Context, conn *nats.Conn, messages []message) (sent int, err error) {
+	for i := range messages {
+		if err := conn.Publish(n.subject, messages[i].body); err != nil {
 			return 0, err
 		}
 	}
@@ -137,25 +137,25 @@ func (n *natsSender) publishCore(ctx context.Context, conn *nats.Conn, all []mes
 	if err := conn.LastError(); err != nil {
 		return 0, err
 	}
-	return len(all), nil
+	return len(messages), nil
 }
 
 // publishJetStream publishes messages one at a time, because a stream does not preserve the order
 // of retried messages.
-func (n *natsSender) publishJetStream(ctx context.Context, stream jetstream.JetStream, all []message) (done int, err error) {
-	for i := range all {
-		if _, err := stream.Publish(ctx, n.subject, all[i].body); err != nil {
+func (n *natsSender) publishJetStream(ctx context.Context, stream jetstream.JetStream, messages []message) (sent int, err error) {
+	for i := range messages {
+		if _, err := stream.Publish(ctx, n.subject, messages[i].body); err != nil {
 			return i, err
 		}
 	}
-	return len(all), nil
+	return len(messages), nil
 }
 
 func (n *natsSender) close() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.link != nil {
-		n.link.Close()
-		n.link = nil
+	if n.conn != nil {
+		n.conn.Close()
+		n.conn = nil
 	}
 }

@@ -40,9 +40,9 @@ func (t *Targets) putDocument(ctx context.Context, name string, value []byte) er
 	return t.changeDocument(ctx, &metapb.DocumentChange{Name: name, Value: value})
 }
 
-func (t *Targets) changeDocument(ctx context.Context, d *metapb.DocumentChange) error {
-	d.Collection = collection
-	_, err := documents.ApplyChanges(ctx, t.cfg.Metadata, d)
+func (t *Targets) changeDocument(ctx context.Context, change *metapb.DocumentChange) error {
+	change.Collection = collection
+	_, err := documents.ApplyChanges(ctx, t.cfg.Metadata, change)
 	if err == nil {
 		err = t.refresh(ctx, 0)
 	}
@@ -50,7 +50,7 @@ func (t *Targets) changeDocument(ctx context.Context, d *metapb.DocumentChange) 
 }
 
 // Add stores a target. If it replaces a target with the same name, the backlog and grants are kept.
-func (t *Targets) Add(ctx context.Context, target Target, c Credentials) (*Status, error) {
+func (t *Targets) Add(ctx context.Context, target Target, creds Credentials) (*Status, error) {
 	if err := target.validate(); err != nil {
 		return nil, err
 	}
@@ -61,8 +61,8 @@ func (t *Targets) Add(ctx context.Context, target Target, c Credentials) (*Statu
 		return nil, err
 	}
 	t.mu.Lock()
-	old, exists := t.all[target.Name]
-	full := !exists && len(t.all) >= MaxTargets
+	old, exists := t.entries[target.Name]
+	full := !exists && len(t.entries) >= MaxTargets
 	t.mu.Unlock()
 	if target.Allow = []Grant{{Account: t.firstAccountID}}; exists {
 		target.Allow = old.Allow
@@ -70,14 +70,14 @@ func (t *Targets) Add(ctx context.Context, target Target, c Credentials) (*Statu
 	if full {
 		return nil, invalidArgument("A cluster can have at most %d targets. Remove one first.", MaxTargets)
 	}
-	s, err := t.newSender(&target, &c)
+	s, err := t.newSender(&target, &creds)
 	if err != nil {
 		return nil, invalidArgument("%v", err)
 	}
 	s.close()
 	target.Sealed = nil
-	if c != (Credentials{}) {
-		text, err := json.Marshal(c)
+	if creds != (Credentials{}) {
+		text, err := json.Marshal(creds)
 		if err != nil {
 			return nil, err
 		}
@@ -149,7 +149,7 @@ func (t *Targets) Status(ctx context.Context) ([]Status, error) {
 	}
 	t.mu.Lock()
 	all := []Status{}
-	for _, e := range t.all {
+	for _, e := range t.entries {
 		all = append(all, *t.newStatus(e.Target))
 	}
 	t.mu.Unlock()
@@ -176,7 +176,7 @@ func (s *Status) Denied() bool { return strings.HasPrefix(s.LastError, outbox.Er
 
 // aggregate fills in s from the target states and outboxes of all groups. A nonzero lagStart is the
 // time at which the target started to lag because of an unfinished scan.
-func (s *Status) aggregate(states []*metapb.TargetState, boxes []*metapb.Outbox, since, now time.Time) {
+func (s *Status) aggregate(states []*metapb.TargetState, outboxes []*metapb.Outbox, lagStart, now time.Time) {
 	var success, failed int64
 	for _, one := range states {
 		if one.Target != s.Name {
@@ -191,7 +191,7 @@ func (s *Status) aggregate(states []*metapb.TargetState, boxes []*metapb.Outbox,
 		s.LastSuccess = time.UnixMilli(success).UTC()
 	}
 	oldest := int64(0)
-	for _, b := range boxes {
+	for _, b := range outboxes {
 		if b.Target != s.Name {
 			continue
 		}
@@ -214,7 +214,7 @@ func (s *Status) aggregate(states []*metapb.TargetState, boxes []*metapb.Outbox,
 	} else {
 		s.LastError = ""
 	}
-	if at := since.UnixMilli(); !since.IsZero() && (oldest == 0 || at < oldest) {
+	if at := lagStart.UnixMilli(); !lagStart.IsZero() && (oldest == 0 || at < oldest) {
 		oldest = at
 	}
 	if oldest > 0 {

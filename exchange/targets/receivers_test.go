@@ -252,7 +252,7 @@ func TestReceiversGetAllEventsInOrder(t *testing.T) {
 			if err := r.target.validate(); err != nil {
 				t.Fatal(err)
 			}
-			s, err := openReceiver(&r.target, &Credentials{})
+			s, err := newMessageSender(&r.target, &Credentials{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -296,7 +296,7 @@ func TestUnreachableReceiversFail(t *testing.T) {
 		if err := target.validate(); err != nil {
 			t.Fatal(err)
 		}
-		s, err := openReceiver(&target, &Credentials{User: "me", Password: "hidden"})
+		s, err := newMessageSender(&target, &Credentials{User: "me", Password: "hidden"})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -26,16 +26,16 @@ type redisSender struct {
 	pool           *redis.Pool
 }
 
-func newRedis(t *Target, c *Credentials) (sender, error) {
-	config, err := t.tlsConfig(c)
+func newRedisSender(target *Target, creds *Credentials) (sender, error) {
+	config, err := target.tlsConfig(creds)
 	if err != nil {
 		return nil, err
 	}
-	o, err := parseRedisURL(t.addr)
+	o, err := parseRedisURL(target.addr)
 	if err != nil {
 		return nil, err
 	}
-	r := &redisSender{options: o, user: c.User, password: c.Password, tls: config, list: t.Topic}
+	r := &redisSender{options: o, user: creds.User, password: creds.Password, tls: config, list: target.Topic}
 	// The pool needs no limit on active connections, because the callers limit their concurrency.
 	// Do not set Wait: a canceled waiter panics if the pool is closed at the same time.
 	r.pool = &redis.Pool{
@@ -97,10 +97,10 @@ func (r *redisSender) send(ctx context.Context, m *message) error {
 }
 
 // sendAll appends the messages to the list atomically.
-func (r *redisSender) sendAll(ctx context.Context, all []message) (int, error) {
-	args := append(make([]any, 0, 1+len(all)), r.list)
-	for i := range all {
-		args = append(args, all[i].body)
+func (r *redisSender) sendAll(ctx context.Context, messages []message) (int, error) {
+	args := append(make([]any, 0, 1+len(messages)), r.list)
+	for i := range messages {
+		args = append(args, messages[i].body)
 	}
 	err := rpush(ctx, r.pool.GetContext, args)
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) {
@@ -111,7 +111,7 @@ func (r *redisSender) sendAll(ctx context.Context, all []message) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	return len(all), nil
+	return len(messages), nil
 }
 
 func rpush(ctx context.Context, connect func(context.Context) (redis.Conn, error), args []any) error {

@@ -45,7 +45,7 @@ func openRedis(t *testing.T, target Target, c Credentials) sender {
 	if err := target.validate(); err != nil {
 		t.Fatal(err)
 	}
-	s, err := openReceiver(&target, &c)
+	s, err := newMessageSender(&target, &c)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,7 +73,7 @@ func TestRedisSelectsDatabaseFromURL(t *testing.T) {
 		if err := target.validate(); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := openReceiver(&target, &Credentials{}); err == nil || strings.Contains(err.Error(), "hidden") {
+		if _, err := newMessageSender(&target, &Credentials{}); err == nil || strings.Contains(err.Error(), "hidden") {
 			t.Errorf("%q: got %v, want an error without the value", suffix, err)
 		}
 	}

@@ -35,8 +35,8 @@ type redisOptions struct {
 
 // parseRedisURL parses redis://HOST:PORT/DATABASE?OPTIONS. Its errors quote no part of the query,
 // which may contain a secret.
-func parseRedisURL(at *address) (*redisOptions, error) {
-	u, query := at.url, at.url.Query()
+func parseRedisURL(addr *address) (*redisOptions, error) {
+	u, query := addr.url, addr.url.Query()
 	// take removes an option and its aliases from the query, and returns the option's value.
 	// Earlier names take precedence. If a name is repeated, its last value is used.
 	take := func(names ...string) (value string) {
@@ -60,7 +60,7 @@ func parseRedisURL(at *address) (*redisOptions, error) {
 	o.authEmptyPassword, errAuth = strconv.ParseBool(cmp.Or(take("auth_empty_password"), "false"))
 	o.maxIdleTime, errIdle = parseRedisDuration(take("conn_max_idle_time", "idle_timeout"), defaultRedisIdleTime)
 	o.maxLifetime, errLifetime = parseRedisDuration(take("conn_max_lifetime", "max_conn_age"), 0)
-	if at.secure {
+	if addr.secure {
 		take("skip_verify") // ignored: the certificate is always verified
 	}
 	maps.DeleteFunc(query, func(name string, _ []string) bool { return slices.Contains(ignoredRedisOptions, name) })
@@ -72,9 +72,9 @@ func parseRedisURL(at *address) (*redisOptions, error) {
 }
 
 // parseRedisDuration parses a number of seconds or a Go duration. It returns 0 for negative values.
-func parseRedisDuration(s string, ifEmpty time.Duration) (time.Duration, error) {
+func parseRedisDuration(s string, defaultValue time.Duration) (time.Duration, error) {
 	if s == "" {
-		return ifEmpty, nil
+		return defaultValue, nil
 	}
 	if seconds, err := strconv.ParseInt(s, 10, 64); err == nil {
 		s = strconv.FormatInt(max(seconds, 0), 10) + "s"

@@ -21,91 +21,91 @@ import (
 
 // Remote describes a destination bucket in another store and the credentials for it.
 type Remote struct {
-	From   string // local source bucket
-	URL    string
-	Region string // empty selects the cluster's region
-	Bucket string // destination bucket
+	SourceBucket string // local source bucket
+	URL          string
+	Region       string // empty selects the cluster's region
+	Bucket       string // destination bucket
 	Credentials
 }
 
 // Connect returns the name of the target for a remote bucket. If name is empty, it looks for a
 // target with the same address and access key. If there is none, it creates an implicit target,
 // which Release can remove later. If name is not empty, Connect updates the target with that name.
-func (t *Targets) Connect(ctx context.Context, name string, r Remote) (string, error) {
+func (t *Targets) Connect(ctx context.Context, name string, remote Remote) (string, error) {
 	if err := t.refresh(ctx, 0); err != nil {
 		return "", err
 	}
-	r.URL = normalizeAddress(r.URL)
-	target, unchanged, err := t.matchTarget(name, &r)
+	remote.URL = normalizeAddress(remote.URL)
+	target, unchanged, err := t.matchTarget(name, &remote)
 	if err != nil {
 		return "", err
 	}
-	if name != "" && normalizeAddress(target.URL) != r.URL {
+	if name != "" && normalizeAddress(target.URL) != remote.URL {
 		others, err := t.UsedBy(ctx, name)
 		if err != nil {
 			return "", err
 		}
-		if others = slices.DeleteFunc(others, func(b string) bool { return b == r.From }); len(others) > 0 {
+		if others = slices.DeleteFunc(others, func(b string) bool { return b == remote.SourceBucket }); len(others) > 0 {
 			return "", invalidArgument("The address of the target %q cannot be changed because the bucket %s also uses it. Add a rule for the new address with \"mc replicate add\", and remove the old rule.", name, others[0])
 		}
 	}
-	target.Kind, target.URL, target.Region = S3, r.URL, cmp.Or(r.Region, target.Region)
-	given := r.User
-	if err := t.probeAndRegister(ctx, &target, &r); err != nil {
+	target.Kind, target.URL, target.Region = S3, remote.URL, cmp.Or(remote.Region, target.Region)
+	given := remote.User
+	if err := t.probeAndRegister(ctx, &target, &remote); err != nil {
 		return "", err
 	}
-	if name == "" && r.User != given {
-		if target, unchanged, err = t.matchTarget("", &r); err != nil {
+	if name == "" && remote.User != given {
+		if target, unchanged, err = t.matchTarget("", &remote); err != nil {
 			return "", err
 		}
-		target.Kind, target.URL, target.Region = S3, r.URL, cmp.Or(r.Region, target.Region)
+		target.Kind, target.URL, target.Region = S3, remote.URL, cmp.Or(remote.Region, target.Region)
 	}
 	if !unchanged {
-		if _, err = t.Add(ctx, target, r.Credentials); err != nil {
+		if _, err = t.Add(ctx, target, remote.Credentials); err != nil {
 			return "", err
 		}
 	}
-	return target.Name, t.grantBucketOwner(ctx, target.Name, &r)
+	return target.Name, t.grantBucketOwner(ctx, target.Name, &remote)
 }
 
 // grantBucketOwner allows the owner of the source bucket to replicate to the remote bucket. This is
 // safe because the request comes from an operator.
-func (t *Targets) grantBucketOwner(ctx context.Context, name string, r *Remote) error {
-	b, err := t.cfg.Buckets.HeadBucket(ctx, r.From)
+func (t *Targets) grantBucketOwner(ctx context.Context, name string, remote *Remote) error {
+	b, err := t.cfg.Buckets.HeadBucket(ctx, remote.SourceBucket)
 	if err != nil {
 		return err
 	}
 	a, _ := t.cfg.Accounts.Account(b.Owner)
-	if err := t.Permit(ctx, name, a.ID, r.Bucket); !kind.Is(err, kind.AccessDenied) {
+	if err := t.Permit(ctx, name, a.ID, remote.Bucket); !kind.Is(err, kind.AccessDenied) {
 		return err
 	}
-	_, err = t.Allow(ctx, name, a.ID, []string{r.Bucket})
+	_, err = t.Allow(ctx, name, a.ID, []string{remote.Bucket})
 	return err
 }
 
 // matchTarget returns the existing target for a remote bucket, or prepares a new one. It also
 // reports whether the stored target is already up to date.
-func (t *Targets) matchTarget(name string, r *Remote) (target Target, unchanged bool, err error) {
+func (t *Targets) matchTarget(name string, remote *Remote) (target Target, upToDate bool, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if name != "" {
-		if e := t.all[name]; e != nil && e.Kind == S3 {
+		if e := t.entries[name]; e != nil && e.Kind == S3 {
 			return e.Target, false, nil
 		}
 		return target, false, notFound(name)
 	}
 	target.Implicit = true
-	for _, e := range t.all {
-		if e.Kind != S3 || normalizeAddress(e.URL) != r.URL {
+	for _, e := range t.entries {
+		if e.Kind != S3 || normalizeAddress(e.URL) != remote.URL {
 			continue
 		}
 		target.CA = e.CA // the store's CA also applies to other access keys
 		c, err := t.decryptCredentials(e)
-		if err == nil && c.User == r.User {
-			return e.Target, c.Password == r.Password && (r.Region == "" || r.Region == e.Region), nil
+		if err == nil && c.User == remote.User {
+			return e.Target, c.Password == remote.Password && (remote.Region == "" || remote.Region == e.Region), nil
 		}
 	}
-	target.Name = t.uniqueName(r.URL)
+	target.Name = t.uniqueName(remote.URL)
 	return target, false, nil
 }
 
@@ -120,7 +120,7 @@ func (t *Targets) uniqueName(address string) string {
 	}, host), "-")
 	host = host[:min(len(host), 70)]
 	name := host
-	for n := 2; t.all[name] != nil; n++ {
+	for n := 2; t.entries[name] != nil; n++ {
 		name = fmt.Sprintf("%s-%d", host, n)
 	}
 	return name
@@ -141,26 +141,26 @@ func normalizeAddress(address string) string {
 // probeAndRegister checks that the remote bucket can receive replicas. If the store is a Holdfast
 // cluster, probeAndRegister also registers this cluster as a replication source and stores the
 // resulting credentials in remote.
-func (t *Targets) probeAndRegister(ctx context.Context, target *Target, r *Remote) error {
-	if r.User == "" || r.Password == "" {
+func (t *Targets) probeAndRegister(ctx context.Context, target *Target, remote *Remote) error {
+	if remote.User == "" || remote.Password == "" {
 		return invalidArgument("The remote bucket requires an access key and a secret key.")
 	}
 	if err := t.requireTLS(*target); err != nil {
 		return err
 	}
-	to, err := client.New(target.URL, target.CA, cmp.Or(target.Region, t.cfg.Region), sigv4.Credentials{AccessKey: r.User, SecretKey: r.Password}, 1)
+	to, err := client.New(target.URL, target.CA, cmp.Or(target.Region, t.cfg.Region), sigv4.Credentials{AccessKey: remote.User, SecretKey: remote.Password}, 1)
 	if err != nil {
 		return invalidArgument("%v", err)
 	}
 	defer to.Close()
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
-	if err := replicator.Probe(ctx, to, r.Bucket); err != nil {
+	if err := replicator.Probe(ctx, to, remote.Bucket); err != nil {
 		return err
 	}
-	source, err := replicator.RegisterSource(ctx, to, t.firstAccountID, r.Bucket, t.lookupSecretKey)
+	source, err := replicator.RegisterSource(ctx, to, t.firstAccountID, remote.Bucket, t.lookupSecretKey)
 	if source != nil {
-		r.User, r.Password = source.AccessKey, source.SecretKey
+		remote.User, remote.Password = source.AccessKey, source.SecretKey
 	}
 	return err
 }
@@ -170,7 +170,7 @@ func (t *Targets) probeAndRegister(ctx context.Context, target *Target, r *Remot
 func (t *Targets) lookupSecretKey(accessKey string) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, e := range t.all {
+	for _, e := range t.entries {
 		if e.Kind != S3 {
 			continue
 		}
@@ -196,13 +196,13 @@ func (t *Targets) Ping(ctx context.Context, name string) (time.Duration, error) 
 }
 
 // UsedBy returns the buckets whose replication rules refer to the named target.
-func (t *Targets) UsedBy(ctx context.Context, name string) (used []string, err error) {
+func (t *Targets) UsedBy(ctx context.Context, name string) (buckets []string, err error) {
 	err = t.forEachBucket(ctx, func(b *object.BucketInfo) {
 		if referencesTarget(b, name) {
-			used = append(used, b.Name)
+			buckets = append(buckets, b.Name)
 		}
 	})
-	return used, err
+	return buckets, err
 }
 
 // forEachBucket calls fn with the full configuration of every bucket.
@@ -233,8 +233,8 @@ func (t *Targets) forEachBucket(ctx context.Context, fn func(*object.BucketInfo)
 const bucketPageSize = 1000
 
 // referencesTarget reports whether a bucket has a replication rule for the target, enabled or not.
-func referencesTarget(b *object.BucketInfo, store string) bool {
-	doc := b.Documents[object.DocumentReplication]
+func referencesTarget(bucket *object.BucketInfo, targetName string) bool {
+	doc := bucket.Documents[object.DocumentReplication]
 	if len(doc) == 0 {
 		return false
 	}
@@ -243,7 +243,7 @@ func referencesTarget(b *object.BucketInfo, store string) bool {
 		return true // assume that unparsable rules refer to the target
 	}
 	return slices.ContainsFunc(config.Rules, func(r replication.Rule) bool {
-		return cmp.Or(r.Destination.TargetName(), string(b.Documents[object.DocumentReplicaStore])) == store
+		return cmp.Or(r.Destination.TargetName(), string(bucket.Documents[object.DocumentReplicaStore])) == targetName
 	})
 }
 
@@ -253,7 +253,7 @@ func (t *Targets) Release(ctx context.Context, name string) error {
 		return err
 	}
 	t.mu.Lock()
-	e := t.all[name]
+	e := t.entries[name]
 	t.mu.Unlock()
 	if e == nil || !e.Implicit {
 		return nil

@@ -30,7 +30,7 @@ func TestConnectReusesTarget(t *testing.T) {
 		t.Fatal(err)
 	}
 	root := Credentials{User: storetest.User, Password: storetest.Key}
-	r := Remote{From: "photos", URL: there.HTTP.URL, Bucket: "copies", Credentials: root}
+	r := Remote{SourceBucket: "photos", URL: there.HTTP.URL, Bucket: "copies", Credentials: root}
 	if _, err := all.Connect(t.Context(), "", r); !kind.Is(err, kind.InvalidArgument) || !strings.Contains(err.Error(), "--target-ca") {
 		t.Fatalf("an unknown authority: %v", err)
 	}
@@ -100,7 +100,7 @@ func TestStoreWithTwoAddressesSharesSource(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if _, err := all.Connect(t.Context(), "", Remote{From: bucket, URL: address, Bucket: bucket, Credentials: Credentials{User: storetest.User, Password: storetest.Key}}); err != nil {
+		if _, err := all.Connect(t.Context(), "", Remote{SourceBucket: bucket, URL: address, Bucket: bucket, Credentials: Credentials{User: storetest.User, Password: storetest.Key}}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -20,14 +20,14 @@ const maxS3Connections = 64
 // s3Sender replicates versions to an S3 target. It does not deliver messages.
 type s3Sender struct{ *replicator.Peer }
 
-func (t *Targets) newS3Sender(target *Target, c *Credentials) (sender, error) {
+func (t *Targets) newS3Sender(target *Target, creds *Credentials) (sender, error) {
 	if t.cfg.Versions == nil {
 		return nil, errors.New("replication is not available on this node")
 	}
-	if c.User == "" || c.Password == "" {
+	if creds.User == "" || creds.Password == "" {
 		return nil, errors.New("a target of kind s3 requires an access key and a secret key: provide them in a file with --target-credentials")
 	}
-	to, err := client.New(target.URL, target.CA, cmp.Or(target.Region, t.cfg.Region), sigv4.Credentials{AccessKey: c.User, SecretKey: c.Password}, maxS3Connections)
+	to, err := client.New(target.URL, target.CA, cmp.Or(target.Region, t.cfg.Region), sigv4.Credentials{AccessKey: creds.User, SecretKey: creds.Password}, maxS3Connections)
 	if err != nil {
 		return nil, err
 	}
@@ -48,15 +48,15 @@ func (s s3Sender) close() { s.Close() }
 
 // ReplicationStats returns this node's replication counters for each S3 target. The counters start
 // when the node connects to the target.
-func (t *Targets) ReplicationStats() (all []telemetry.Replicas) {
+func (t *Targets) ReplicationStats() (counters []telemetry.ReplicationStats) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, e := range t.all {
+	for _, e := range t.entries {
 		if s, ok := e.sender.(s3Sender); ok {
-			all = append(all, s.Counts()...)
+			counters = append(counters, s.Counts()...)
 		}
 	}
-	return all
+	return counters
 }
 
 // Find returns name if an S3 target with that name exists, and "" otherwise. If name is empty and
@@ -68,7 +68,7 @@ func (t *Targets) Find(ctx context.Context, name string) (string, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var all []string
-	for _, e := range t.all {
+	for _, e := range t.entries {
 		if e.Kind == S3 && (name == "" || e.Name == name) {
 			all = append(all, e.Name)
 		}

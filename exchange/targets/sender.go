@@ -20,7 +20,7 @@ type sender interface {
 type bulkSender interface {
 	// sendAll sends messages in order and returns the number that the target accepted before the
 	// first failure.
-	sendAll(ctx context.Context, all []message) (int, error)
+	sendAll(ctx context.Context, messages []message) (int, error)
 }
 
 // eventSender is a sender that consumes events directly instead of encoded messages.
@@ -29,30 +29,30 @@ type eventSender interface {
 }
 
 // newSender returns a sender for a target. It does not connect to the target.
-func (t *Targets) newSender(target *Target, c *Credentials) (sender, error) {
+func (t *Targets) newSender(target *Target, creds *Credentials) (sender, error) {
 	if target.Kind == S3 {
-		return t.newS3Sender(target, c)
+		return t.newS3Sender(target, creds)
 	}
-	return openReceiver(target, c)
+	return newMessageSender(target, creds)
 }
 
-func openReceiver(t *Target, c *Credentials) (sender, error) {
-	if t.addr == nil {
-		return nil, errors.New("the address of the target " + t.Name + " is invalid: add the target again")
+func newMessageSender(target *Target, creds *Credentials) (sender, error) {
+	if target.addr == nil {
+		return nil, errors.New("the address of the target " + target.Name + " is invalid: add the target again")
 	}
-	switch t.Kind {
+	switch target.Kind {
 	case Webhook:
-		return newWebhook(t, c)
+		return newWebhook(target, creds)
 	case Kafka:
-		return newKafka(t, c)
+		return newKafkaSender(target, creds)
 	case NATS:
-		return newNATS(t, c)
+		return newNATSSender(target, creds)
 	case AMQP:
-		return newAMQP(t, c)
+		return newAMQPSender(target, creds)
 	case Redis:
-		return newRedis(t, c)
+		return newRedisSender(target, creds)
 	}
-	return nil, errors.New("this version does not support targets of kind " + t.Kind)
+	return nil, errors.New("this version does not support targets of kind " + target.Kind)
 }
 
 // stripURL removes the URL from a net/http error, because the URL may contain a token.
@@ -66,14 +66,14 @@ func stripURL(err error) error {
 
 // deliver sends events to a target and returns the number that were delivered before the first
 // failure.
-func deliver(ctx context.Context, s sender, t *Target, events []*metapb.Event) (int, error) {
+func deliver(ctx context.Context, s sender, target *Target, events []*metapb.Event) (int, error) {
 	if all, ok := s.(eventSender); ok {
 		return all.sendEvents(ctx, events)
 	}
 	if bulk, ok := s.(bulkSender); ok {
 		all := make([]message, len(events))
 		for i, e := range events {
-			body, err := encodeEvents(t, events[i:i+1])
+			body, err := encodeEvents(target, events[i:i+1])
 			if err != nil {
 				return 0, err
 			}
@@ -81,20 +81,20 @@ func deliver(ctx context.Context, s sender, t *Target, events []*metapb.Event) (
 		}
 		return bulk.sendAll(ctx, all)
 	}
-	if t.Batch > 1 && t.Format != FormatMinIO {
-		return deliverBatches(ctx, s, t, events)
+	if target.Batch > 1 && target.Format != FormatMinIO {
+		return deliverBatches(ctx, s, target, events)
 	}
-	return deliverByKey(ctx, s, t, events)
+	return deliverByKey(ctx, s, target, events)
 }
 
 // orderingKey returns the ordering key of an event. Events with the same ordering key must be
 // delivered in order.
 func orderingKey(e *metapb.Event) string { return e.GetSource().GetBucket() + "/" + e.Key }
 
-func deliverBatches(ctx context.Context, s sender, t *Target, events []*metapb.Event) (int, error) {
+func deliverBatches(ctx context.Context, s sender, target *Target, events []*metapb.Event) (int, error) {
 	for done := 0; done < len(events); {
-		n := min(t.Batch, len(events)-done)
-		body, err := encodeEvents(t, events[done:done+n])
+		n := min(target.Batch, len(events)-done)
+		body, err := encodeEvents(target, events[done:done+n])
 		if err == nil {
 			err = s.send(ctx, &message{body: body})
 		}
@@ -108,12 +108,12 @@ func deliverBatches(ctx context.Context, s sender, t *Target, events []*metapb.E
 
 // deliverByKey sends each event as a separate message. Events for the same key are sent in order;
 // events for different keys are sent concurrently.
-func deliverByKey(ctx context.Context, s sender, t *Target, events []*metapb.Event) (int, error) {
+func deliverByKey(ctx context.Context, s sender, target *Target, events []*metapb.Event) (int, error) {
 	if len(events) == 1 {
-		return deliverBatches(ctx, s, &Target{Batch: 1, Format: t.Format}, events)
+		return deliverBatches(ctx, s, &Target{Batch: 1, Format: target.Format}, events)
 	}
 	return outbox.SendInKeyOrder(len(events), webhookConnections, func(i int) string { return orderingKey(events[i]) }, func(i int) error {
-		body, err := encodeEvents(t, events[i:i+1])
+		body, err := encodeEvents(target, events[i:i+1])
 		if err != nil {
 			return err
 		}

@@ -112,7 +112,7 @@ func (t *Target) validate() error {
 }
 
 // tlsConfig returns the TLS configuration for the target, or nil if it does not use TLS.
-func (t *Target) tlsConfig(c *Credentials) (*tls.Config, error) {
+func (t *Target) tlsConfig(creds *Credentials) (*tls.Config, error) {
 	if !t.addr.secure {
 		return nil, nil
 	}
@@ -123,8 +123,8 @@ func (t *Target) tlsConfig(c *Credentials) (*tls.Config, error) {
 			return nil, errors.New("the CA file contains no PEM certificate")
 		}
 	}
-	if c.Certificate != "" || c.Key != "" {
-		pair, err := tls.X509KeyPair([]byte(c.Certificate), []byte(c.Key))
+	if creds.Certificate != "" || creds.Key != "" {
+		pair, err := tls.X509KeyPair([]byte(creds.Certificate), []byte(creds.Key))
 		if err != nil {
 			return nil, errors.New("the client certificate and key do not match or are not in PEM format")
 		}

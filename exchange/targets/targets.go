@@ -94,7 +94,7 @@ type Targets struct {
 	firstAccountID string
 
 	mu        sync.Mutex
-	all       map[string]*entry
+	entries   map[string]*entry
 	revision  uint64    // revision of the cached collection
 	refreshed time.Time // time of the last refresh
 
@@ -121,7 +121,7 @@ func New(cfg Config) (*Targets, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Targets{cfg: cfg, box: box, firstAccountID: first.ID, all: map[string]*entry{}}, nil
+	return &Targets{cfg: cfg, box: box, firstAccountID: first.ID, entries: map[string]*entry{}}, nil
 }
 
 // closeTimeout is how long Close waits for unresponsive receivers.
@@ -130,10 +130,10 @@ const closeTimeout = 5 * time.Second
 // Close closes all connections.
 func (t *Targets) Close() {
 	t.mu.Lock()
-	for _, e := range t.all {
+	for _, e := range t.entries {
 		t.closeSenderAsync(e)
 	}
-	clear(t.all)
+	clear(t.entries)
 	t.revision = 0
 	t.mu.Unlock()
 	done := make(chan struct{})
@@ -184,7 +184,7 @@ func (t *Targets) refresh(ctx context.Context, maxAge time.Duration) error {
 func (t *Targets) replaceEntries(documents []*metapb.Document) error {
 	all := map[string]*entry{}
 	for _, d := range documents {
-		if old := t.all[d.Name]; old != nil && old.revision == d.Revision {
+		if old := t.entries[d.Name]; old != nil && old.revision == d.Revision {
 			all[d.Name] = old
 			continue
 		}
@@ -200,12 +200,12 @@ func (t *Targets) replaceEntries(documents []*metapb.Document) error {
 		}
 		all[d.Name] = e
 	}
-	for name, old := range t.all {
+	for name, old := range t.entries {
 		if all[name] != old {
 			t.closeSenderAsync(old)
 		}
 	}
-	t.all = all
+	t.entries = all
 	return nil
 }
 
@@ -231,7 +231,7 @@ func (t *Targets) lookup(ctx context.Context, name string) (*Target, sender, err
 func (t *Targets) lookupCached(name string) (*Target, sender, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	e := t.all[name]
+	e := t.entries[name]
 	if e == nil {
 		return nil, nil, nil
 	}
@@ -251,7 +251,7 @@ func (t *Targets) lookupCached(name string) (*Target, sender, error) {
 func (t *Targets) Names() []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return slices.Collect(maps.Keys(t.all))
+	return slices.Collect(maps.Keys(t.entries))
 }
 
 // FailureCount returns the number of versions that permanently failed to replicate to a target
@@ -259,7 +259,7 @@ func (t *Targets) Names() []string {
 func (t *Targets) FailureCount(name string) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if e := t.all[name]; e != nil {
+	if e := t.entries[name]; e != nil {
 		if s, ok := e.sender.(s3Sender); ok {
 			return s.FailureCount()
 		}

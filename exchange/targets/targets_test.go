@@ -70,9 +70,9 @@ func (o *fakeOutboxes) DeleteTargetState(context.Context, string) error {
 // singleAccount simulates a cluster in which the first account owns everything.
 type singleAccount struct{ first access.Account }
 
-func (f singleAccount) Account(string) (access.Account, bool) { return f.first, true }
-func (f singleAccount) FindAccount(context.Context, string) (access.Account, error) {
-	return f.first, nil
+func (a singleAccount) Account(string) (access.Account, bool) { return a.first, true }
+func (a singleAccount) FindAccount(context.Context, string) (access.Account, error) {
+	return a.first, nil
 }
 func (singleAccount) HeadBucket(context.Context, string) (object.BucketInfo, error) {
 	return object.BucketInfo{}, nil
@@ -154,7 +154,7 @@ func TestWebhookFailuresPreserveOrder(t *testing.T) {
 	if err := target.validate(); err != nil {
 		t.Fatal(err)
 	}
-	s, err := openReceiver(&target, &Credentials{})
+	s, err := newMessageSender(&target, &Credentials{})
 	if err != nil {
 		t.Fatal(err)
 	}

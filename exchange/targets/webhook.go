@@ -35,19 +35,19 @@ type webhook struct {
 	transport *http.Transport
 }
 
-func newWebhook(t *Target, c *Credentials) (sender, error) {
-	config, err := t.tlsConfig(c)
+func newWebhook(target *Target, creds *Credentials) (sender, error) {
+	config, err := target.tlsConfig(creds)
 	if err != nil {
 		return nil, err
 	}
-	w := &webhook{url: t.addr.url, header: http.Header{"Content-Type": {"application/json"}, "User-Agent": {"Holdfast"}}}
-	switch token := strings.TrimSpace(c.Token); {
+	w := &webhook{url: target.addr.url, header: http.Header{"Content-Type": {"application/json"}, "User-Agent": {"Holdfast"}}}
+	switch token := strings.TrimSpace(creds.Token); {
 	case strings.Contains(token, " "):
 		w.header.Set("Authorization", token)
 	case token != "":
 		w.header.Set("Authorization", "Bearer "+token)
-	case c.User != "":
-		w.header.Set("Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(c.User+":"+c.Password)))
+	case creds.User != "":
+		w.header.Set("Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(creds.User+":"+creds.Password)))
 	}
 	w.transport = &http.Transport{
 		DialContext: (&net.Dialer{Timeout: dialTimeout}).DialContext, TLSHandshakeTimeout: dialTimeout, TLSClientConfig: config,

@@ -70,13 +70,13 @@ type AccountSpec struct {
 
 // CreateAccount creates an account and an access key for its root user. The secret key cannot be
 // retrieved later.
-func (s *Store) CreateAccount(ctx context.Context, a AccountSpec) (Account, sigv4.Credentials, error) {
+func (s *Store) CreateAccount(ctx context.Context, spec AccountSpec) (Account, sigv4.Credentials, error) {
 	var none sigv4.Credentials
-	if err := validateName("name", a.Name, 64); err != nil {
+	if err := validateName("name", spec.Name, 64); err != nil {
 		return Account{}, none, err
 	}
-	if a.Email != "" {
-		if err := validateEmail(a.Email); err != nil {
+	if spec.Email != "" {
+		if err := validateEmail(spec.Email); err != nil {
 			return Account{}, none, err
 		}
 	}
@@ -84,30 +84,30 @@ func (s *Store) CreateAccount(ctx context.Context, a AccountSpec) (Account, sigv
 	if _, err := io.ReadFull(s.cfg.Rand, random); err != nil {
 		return Account{}, none, fmt.Errorf("access: read random bytes: %w", err)
 	}
-	if a.ID == "" {
-		a.ID = formatAccountID(random[:8])
-	} else if len(a.ID) != 12 || strings.Trim(a.ID, "0123456789") != "" {
+	if spec.ID == "" {
+		spec.ID = formatAccountID(random[:8])
+	} else if len(spec.ID) != 12 || strings.Trim(spec.ID, "0123456789") != "" {
 		return Account{}, none, newError(CodeValidation, "An account ID must have 12 digits.")
 	}
-	g, key, err := s.newKey(a.Key, time.Time{})
+	g, key, err := s.newKey(spec.Key, time.Time{})
 	if err != nil {
 		return Account{}, none, err
 	}
-	d := accountDoc{ID: a.ID, Canonical: hex.EncodeToString(random[8:]), Name: a.Name, Email: a.Email, Created: s.cfg.Now().UTC()}
+	d := accountDoc{ID: spec.ID, Canonical: hex.EncodeToString(random[8:]), Name: spec.Name, Email: spec.Email, Created: s.cfg.Now().UTC()}
 	key.Account = d.ID
 	err = s.transact(ctx, func(c *changeSet) error {
-		low := strings.ToLower(a.Name)
-		_, exists := c.n.tables[tableAccounts].docs[low]
-		_, taken := c.n.accounts[d.ID]
+		low := strings.ToLower(spec.Name)
+		_, exists := c.snap.tables[tableAccounts].docs[low]
+		_, taken := c.snap.accounts[d.ID]
 		switch {
-		case exists || s.isFirstAccount(a.Name):
-			return errAlreadyExists("account", a.Name)
+		case exists || s.isFirstAccount(spec.Name):
+			return errAlreadyExists("account", spec.Name)
 		case taken:
-			return errAlreadyExists("account", a.ID)
-		case len(c.n.tables[tableAccounts].docs) >= maxAccounts:
+			return errAlreadyExists("account", spec.ID)
+		case len(c.snap.tables[tableAccounts].docs) >= maxAccounts:
 			return errQuotaExceeded("Accounts", maxAccounts)
 		}
-		if err := c.reserveEmail(a.Email, d.ID); err != nil {
+		if err := c.reserveEmail(spec.Email, d.ID); err != nil {
 			return err
 		}
 		c.put(tableAccounts, low, &d)
@@ -126,7 +126,7 @@ func (c *changeSet) reserveEmail(email, account string) error {
 		return nil
 	}
 	low := strings.ToLower(email)
-	if _, taken := c.n.tables[tableEmails].docs[low]; taken {
+	if _, taken := c.snap.tables[tableEmails].docs[low]; taken {
 		return newError(CodeAlreadyExists, "The email address is already used by another account.")
 	}
 	c.put(tableEmails, low, &emailDoc{account})
@@ -142,7 +142,7 @@ func (s *Store) UpdateAccount(ctx context.Context, name string, email *string, d
 		}
 	}
 	return s.transact(ctx, func(c *changeSet) error {
-		low, old, err := s.findAccountDoc(c.n, name)
+		low, old, err := s.findAccountDoc(c.snap, name)
 		if err != nil {
 			return err
 		}
@@ -168,8 +168,8 @@ func (s *Store) UpdateAccount(ctx context.Context, name string, email *string, d
 
 // findAccountDoc finds an account by name or ID, and returns the name of its document and the
 // document itself. It returns an error for the first account, which has no document.
-func (s *Store) findAccountDoc(n *snapshot, name string) (string, *accountDoc, error) {
-	for low, r := range n.tables[tableAccounts].docs {
+func (s *Store) findAccountDoc(snap *snapshot, name string) (string, *accountDoc, error) {
+	for low, r := range snap.tables[tableAccounts].docs {
 		if d, ok := r.value.(*accountDoc); ok && (strings.EqualFold(d.Name, name) || d.ID == name || d.Canonical == name) {
 			return low, d, nil
 		}
@@ -184,15 +184,15 @@ func (s *Store) findAccountDoc(n *snapshot, name string) (string, *accountDoc, e
 // users, groups, roles or policies. The caller must check that the account owns no buckets.
 func (s *Store) DeleteAccount(ctx context.Context, name string) error {
 	return s.transact(ctx, func(c *changeSet) error {
-		low, d, err := s.findAccountDoc(c.n, name)
+		low, d, err := s.findAccountDoc(c.snap, name)
 		if err != nil {
 			return err
 		}
-		if len(listInAccount(c.n, tableUsers, d.ID, matchAll[*Entity]))+len(listInAccount(c.n, tableGroups, d.ID, matchAll[*Entity]))+
-			len(listInAccount(c.n, tableRoles, d.ID, matchAll[*Entity]))+len(listInAccount(c.n, tablePolicies, d.ID, matchAll[*ManagedPolicy])) > 0 {
+		if len(listInAccount(c.snap, tableUsers, d.ID, matchAll[*Entity]))+len(listInAccount(c.snap, tableGroups, d.ID, matchAll[*Entity]))+
+			len(listInAccount(c.snap, tableRoles, d.ID, matchAll[*Entity]))+len(listInAccount(c.snap, tablePolicies, d.ID, matchAll[*ManagedPolicy])) > 0 {
 			return newError(CodeDeleteConflict, "The account still has users, groups, roles or policies.")
 		}
-		for _, k := range c.n.keysOf(d.ID, "") {
+		for _, k := range c.snap.accessKeys(d.ID, "") {
 			c.deleteKey(k.AccessKey)
 		}
 		if d.Email != "" {

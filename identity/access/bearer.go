@@ -17,9 +17,9 @@ type Bearer struct {
 
 // VerifyBearer verifies a token against the account's identity providers. If the token is rejected,
 // the error is an *Error or an *oidc.Error.
-func (s *Store) VerifyBearer(ctx context.Context, account, raw string) (*Bearer, error) {
-	raw = strings.TrimSpace(raw)
-	issuer, err := oidc.UnverifiedIssuer(raw)
+func (s *Store) VerifyBearer(ctx context.Context, account, rawToken string) (*Bearer, error) {
+	rawToken = strings.TrimSpace(rawToken)
+	issuer, err := oidc.UnverifiedIssuer(rawToken)
 	if err != nil {
 		return nil, err
 	}
@@ -30,7 +30,7 @@ func (s *Store) VerifyBearer(ctx context.Context, account, raw string) (*Bearer,
 	_, open := n.enabledAccount(account)
 	for _, p := range listInAccount(n, tableProviders, account, matchAll[*Provider]) {
 		if open && oidc.SameIssuer(p.Issuer, issuer) {
-			t, err := s.cfg.Tokens.Verify(ctx, &p.Provider, raw)
+			t, err := s.cfg.Tokens.Verify(ctx, &p.Provider, rawToken)
 			return &Bearer{t, p}, err
 		}
 	}
@@ -63,16 +63,16 @@ func claimConditionKeys(provider string, claims map[string][]string) map[string]
 // NewBearerRequest returns a policy request in which the bearer performs an action on a role. The
 // request has the bearer's condition keys plus extraKeys. On a conflict, the bearer's keys take
 // precedence.
-func (s *Store) NewBearerRequest(b *Bearer, role *Entity, action string, keys map[string][]string) *policy.Request {
-	all := b.ConditionKeys()
-	for k, v := range keys {
+func (s *Store) NewBearerRequest(bearer *Bearer, role *Entity, action string, extraKeys map[string][]string) *policy.Request {
+	all := bearer.ConditionKeys()
+	for k, v := range extraKeys {
 		if _, there := all[k]; !there {
 			all[k] = v
 		}
 	}
 	return &policy.Request{
 		Action: action, Resource: policy.Resource{ARN: role.ARN(), BucketOwner: role.Account},
-		Principal: policy.Principal{Type: policy.Federated, ARN: b.Provider.ARN()}, Keys: all, Time: s.cfg.Now(),
+		Principal: policy.Principal{Type: policy.Federated, ARN: bearer.Provider.ARN()}, Keys: all, Time: s.cfg.Now(),
 	}
 }
 

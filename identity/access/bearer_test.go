@@ -12,9 +12,9 @@ import (
 )
 
 // newStoreWithPolicyClaim returns a Store whose policy claim is "Groups".
-func (b *fixture) newStoreWithPolicyClaim(t *testing.T, idp *oidctest.Provider) *Store {
+func (f *fixture) newStoreWithPolicyClaim(t *testing.T, idp *oidctest.Provider) *Store {
 	t.Helper()
-	s := b.newStore(t)
+	s := f.newStore(t)
 	s.cfg.SignIn = oidc.SignIn{Issuer: idp.Issuer, ClientID: "app", PolicyClaim: "Groups"}
 	return s
 }

@@ -12,8 +12,8 @@ import (
 type Box struct{ sealed box }
 
 // NewBox returns a Box whose key is derived from the cluster's root key for the given purpose.
-func NewBox(root secret.Cluster, purpose string, rand io.Reader) (Box, error) {
-	key, err := root.Derive(purpose, 32)
+func NewBox(rootKey secret.Cluster, purpose string, rand io.Reader) (Box, error) {
+	key, err := rootKey.Derive(purpose, 32)
 	if err != nil {
 		return Box{}, fmt.Errorf("access: %w", err)
 	}
@@ -21,7 +21,9 @@ func NewBox(root secret.Cluster, purpose string, rand io.Reader) (Box, error) {
 }
 
 // Seal encrypts a secret. The result can only be opened with the same name.
-func (b Box) Seal(plain []byte, name string) ([]byte, error) { return b.sealed.seal(plain, name) }
+func (b Box) Seal(plaintext []byte, name string) ([]byte, error) {
+	return b.sealed.seal(plaintext, name)
+}
 
 // Open decrypts a secret that was sealed with the given name.
 func (b Box) Open(sealed []byte, name string) ([]byte, error) { return b.sealed.open(sealed, name) }

@@ -27,19 +27,19 @@ func (c *countingGroup) Query(ctx context.Context, group uint32, q *metapb.Query
 
 // checkSnapshotCurrent compares the snapshot of s with the snapshot of a new Store that has read
 // all documents.
-func (b *fixture) checkSnapshotCurrent(t *testing.T, s *Store) {
+func (f *fixture) checkSnapshotCurrent(t *testing.T, s *Store) {
 	t.Helper()
-	other := b.newStore(t)
+	other := f.newStore(t)
 	want, err := other.freshSnapshot(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	got := s.state.Load()
 	for i := range got.tables {
-		a, b := got.tables[i], want.tables[i]
+		a, f := got.tables[i], want.tables[i]
 		equal := func(x, y record) bool { return x.revision == y.revision && (x.value == nil) == (y.value == nil) }
-		if a.revision != b.revision || !slices.Equal(a.names, b.names) || !maps.EqualFunc(a.docs, b.docs, equal) {
-			t.Errorf("%s: revision %d with %v, want %d with %v", collections[i], a.revision, a.names, b.revision, b.names)
+		if a.revision != f.revision || !slices.Equal(a.names, f.names) || !maps.EqualFunc(a.docs, f.docs, equal) {
+			t.Errorf("%s: revision %d with %v, want %d with %v", collections[i], a.revision, a.names, f.revision, f.names)
 		}
 	}
 	if got.changeRevision != want.changeRevision || !slices.Equal(slices.Sorted(maps.Keys(got.byID)), slices.Sorted(maps.Keys(want.byID))) {

@@ -37,18 +37,18 @@ func (s *Store) Create(ctx context.Context, e Entity) (*Entity, error) {
 	}
 	e.ID, e.Created = id, s.cfg.Now().UTC()
 	return &e, s.transact(ctx, func(c *changeSet) error {
-		if _, ok := c.n.enabledAccount(e.Account); !ok {
+		if _, ok := c.snap.enabledAccount(e.Account); !ok {
 			return errNotFound("account", e.Account)
 		}
 		if e.Kind == Role {
-			if err := e.resolveTrustPrincipals(c.n); err != nil {
+			if err := e.resolveTrustPrincipals(c.snap); err != nil {
 				return err
 			}
 		}
-		if _, exists := c.n.tables[t.table].docs[documentName(e.Account, e.Name)]; exists {
+		if _, exists := c.snap.tables[t.table].docs[documentName(e.Account, e.Name)]; exists {
 			return errAlreadyExists(e.Kind.String(), e.Name)
 		}
-		if len(listInAccount(c.n, t.table, e.Account, matchAll[*Entity])) >= t.maxCount {
+		if len(listInAccount(c.snap, t.table, e.Account, matchAll[*Entity])) >= t.maxCount {
 			return errQuotaExceeded(t.quotaName, t.maxCount)
 		}
 		c.put(t.table, documentName(e.Account, e.Name), &e)
@@ -117,41 +117,41 @@ func (s *Store) List(ctx context.Context, account string, k Kind, pathPrefix str
 }
 
 // Members returns the users in a group.
-func (s *Store) Members(ctx context.Context, g *Entity) ([]*Entity, error) {
+func (s *Store) Members(ctx context.Context, group *Entity) ([]*Entity, error) {
 	n, err := s.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return n.members(g), nil
+	return n.members(group), nil
 }
 
-func (n *snapshot) members(g *Entity) []*Entity {
-	return listInAccount(n, tableUsers, g.Account, func(u *Entity) bool { return slices.Contains(u.Groups, g.ID) })
+func (s *snapshot) members(group *Entity) []*Entity {
+	return listInAccount(s, tableUsers, group.Account, func(u *Entity) bool { return slices.Contains(u.Groups, group.ID) })
 }
 
 // UserGroups returns the groups that a user belongs to, sorted by name.
-func (s *Store) GroupsOf(ctx context.Context, u *Entity) ([]*Entity, error) {
+func (s *Store) UserGroups(ctx context.Context, user *Entity) ([]*Entity, error) {
 	n, err := s.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return listInAccount(n, tableGroups, u.Account, func(g *Entity) bool { return slices.Contains(u.Groups, g.ID) }), nil
+	return listInAccount(n, tableGroups, user.Account, func(g *Entity) bool { return slices.Contains(user.Groups, g.ID) }), nil
 }
 
 // updateEntity calls the update function on a copy of an entity and stores the result.
-func (s *Store) updateEntity(ctx context.Context, account string, k Kind, name string, f func(n *snapshot, e *Entity) error) error {
+func (s *Store) updateEntity(ctx context.Context, account string, k Kind, name string, update func(n *snapshot, e *Entity) error) error {
 	return s.transact(ctx, func(c *changeSet) error {
-		old, err := c.n.entity(account, k, name)
+		old, err := c.snap.entity(account, k, name)
 		if err != nil {
 			return err
 		}
 		e := old.clone()
-		if err := f(c.n, e); err != nil {
+		if err := update(c.snap, e); err != nil {
 			return err
 		}
 		from, to := documentName(account, old.Name), documentName(account, e.Name)
 		if from != to {
-			if _, exists := c.n.tables[traits[k].table].docs[to]; exists {
+			if _, exists := c.snap.tables[traits[k].table].docs[to]; exists {
 				return errAlreadyExists(k.String(), e.Name)
 			}
 			c.delete(traits[k].table, from)
@@ -280,19 +280,19 @@ func (s *Store) RemoveUserFromGroup(ctx context.Context, account, group, user st
 }
 
 // UpdateTags replaces the tags of an entity with the result of the update function.
-func (s *Store) UpdateTags(ctx context.Context, account string, k Kind, name string, f func([]Tag) []Tag) error {
+func (s *Store) UpdateTags(ctx context.Context, account string, k Kind, name string, update func([]Tag) []Tag) error {
 	return s.updateEntity(ctx, account, k, name, func(_ *snapshot, e *Entity) error {
-		e.Tags = f(e.Tags)
+		e.Tags = update(e.Tags)
 		return validateTags(e.Tags)
 	})
 }
 
 // UpdateRole calls the update function on a copy of a role. Only changes to the trust policy, the
 // description and the duration limits are stored.
-func (s *Store) UpdateRole(ctx context.Context, account, name string, f func(e *Entity)) error {
+func (s *Store) UpdateRole(ctx context.Context, account, name string, update func(e *Entity)) error {
 	return s.updateEntity(ctx, account, Role, name, func(n *snapshot, e *Entity) error {
 		c := *e
-		f(&c)
+		update(&c)
 		changed := e.Trust != c.Trust
 		e.Trust, e.Description, e.MaxSession, e.MaxSignin = c.Trust, c.Description, c.MaxSession, c.MaxSignin
 		if changed {
@@ -308,13 +308,13 @@ func (s *Store) UpdateRole(ctx context.Context, account, name string, f func(e *
 // memberships or access keys, as on AWS.
 func (s *Store) Delete(ctx context.Context, account string, k Kind, name string, force bool) error {
 	return s.transact(ctx, func(c *changeSet) error {
-		e, err := c.n.entity(account, k, name)
+		e, err := c.snap.entity(account, k, name)
 		if err != nil {
 			return err
 		}
-		keys := c.n.keysOf(account, e.ID)
+		keys := c.snap.accessKeys(account, e.ID)
 		if !force {
-			if err := c.n.checkDeletable(e, len(keys)); err != nil {
+			if err := c.snap.checkDeletable(e, len(keys)); err != nil {
 				return err
 			}
 		}
@@ -328,15 +328,15 @@ func (s *Store) Delete(ctx context.Context, account string, k Kind, name string,
 	})
 }
 
-func (n *snapshot) checkDeletable(e *Entity, keys int) error {
+func (s *snapshot) checkDeletable(e *Entity, keyCount int) error {
 	switch {
-	case len(e.Attached) > 0 && len(n.attachedPolicies(e.Account, e.Attached)) > 0:
+	case len(e.Attached) > 0 && len(s.attachedPolicies(e.Account, e.Attached)) > 0:
 		return newError(CodeDeleteConflict, "Cannot delete entity, must detach all policies first.")
 	case len(e.Inline) > 0:
 		return newError(CodeDeleteConflict, "Cannot delete entity, must delete policies first.")
-	case e.Kind == Group && len(n.members(e)) > 0, e.Kind == User && slices.ContainsFunc(e.Groups, func(id string) bool { return n.byID[id] != nil }):
+	case e.Kind == Group && len(s.members(e)) > 0, e.Kind == User && slices.ContainsFunc(e.Groups, func(id string) bool { return s.byID[id] != nil }):
 		return newError(CodeDeleteConflict, "Cannot delete entity, must remove users from group first.")
-	case e.Kind == User && keys > 0:
+	case e.Kind == User && keyCount > 0:
 		return newError(CodeDeleteConflict, "Cannot delete entity, must delete access keys first.")
 	}
 	return nil
@@ -350,7 +350,7 @@ func (s *Store) AccountSummary(ctx context.Context, account string) (map[string]
 		return nil, err
 	}
 	rootKeys := 0
-	if len(n.keysOf(account, "")) > 0 || account == s.root.Account.ID {
+	if len(n.accessKeys(account, "")) > 0 || account == s.root.Account.ID {
 		rootKeys = 1
 	}
 	counts := map[string]int{

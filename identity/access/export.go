@@ -93,13 +93,13 @@ func (s *Store) Export(ctx context.Context, publicKey []byte) ([]byte, error) {
 	return hpke.Seal(public, hpke.HKDFSHA256(), hpke.AES256GCM(), []byte(exportInfo), text.Bytes())
 }
 
-func (n *snapshot) export(first *Account) *Export {
-	e := &Export{First: first.ID, Canonical: first.Canonical,
-		Accounts: listAll[*accountDoc](n, tableAccounts), Policies: listAll[*ManagedPolicy](n, tablePolicies), Providers: listAll[*Provider](n, tableProviders), Unread: n.unreadableRecords()}
+func (s *snapshot) export(firstAccount *Account) *Export {
+	e := &Export{First: firstAccount.ID, Canonical: firstAccount.Canonical,
+		Accounts: listAll[*accountDoc](s, tableAccounts), Policies: listAll[*ManagedPolicy](s, tablePolicies), Providers: listAll[*Provider](s, tableProviders), Unread: s.unreadableRecords()}
 	for k := range traits {
-		e.Entities[k] = listAll[*Entity](n, traits[k].table)
+		e.Entities[k] = listAll[*Entity](s, traits[k].table)
 	}
-	for _, k := range listAll[*Key](n, tableKeys) {
+	for _, k := range listAll[*Key](s, tableKeys) {
 		e.Keys = append(e.Keys, &exportedKey{AccessKey: k.AccessKey, SecretKey: k.secret, Account: k.Account, User: k.User, Off: !k.Active, Created: k.Created, Expires: k.Expires, Policy: k.Policy})
 	}
 	return e
@@ -107,21 +107,21 @@ func (n *snapshot) export(first *Account) *Export {
 
 // unreadableRecords returns the names of the records that cannot be decoded, as TABLE/NAME. Exports
 // omit these records.
-func (n *snapshot) unreadableRecords() (all []string) {
-	for t := range n.tables {
-		for name, r := range n.tables[t].docs {
+func (s *snapshot) unreadableRecords() (names []string) {
+	for t := range s.tables {
+		for name, r := range s.tables[t].docs {
 			if r.value == nil {
-				all = append(all, collections[t]+"/"+name)
+				names = append(names, collections[t]+"/"+name)
 			}
 		}
 	}
-	slices.Sort(all)
-	return all
+	slices.Sort(names)
+	return names
 }
 
 // decryptExport decrypts an export and replaces all references to the source cluster's first
 // account with localAccount.
-func (i *Importer) decryptExport(sealed []byte, first *Account) (*Export, error) {
+func (i *Importer) decryptExport(sealed []byte, localAccount *Account) (*Export, error) {
 	packed, err := hpke.Open(i.key, hpke.HKDFSHA256(), hpke.AES256GCM(), []byte(exportInfo), sealed)
 	if err != nil {
 		return nil, errors.New("access: cannot decrypt the source cluster's export")
@@ -144,7 +144,7 @@ func (i *Importer) decryptExport(sealed []byte, first *Account) (*Export, error)
 		return nil, errors.New("access: the source cluster's export has an unknown format")
 	}
 	from := Account{ID: e.First, Canonical: e.Canonical}
-	if json.Unmarshal([]byte(ReplaceAccount(string(text), from, *first)), &e) != nil {
+	if json.Unmarshal([]byte(ReplaceAccount(string(text), from, *localAccount)), &e) != nil {
 		return nil, errors.New("access: the source cluster's export has an unknown format")
 	}
 	return &e, nil

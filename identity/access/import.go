@@ -44,7 +44,7 @@ type ImportOptions struct {
 // importJob holds the state of an import in progress.
 type importJob struct {
 	ImportOptions
-	s                *Store
+	store            *Store
 	source           *Export
 	ids              map[string]string // source ID to local ID; "" if the record was not imported
 	rejectedAccounts map[string]bool   // accounts that are invalid or conflict with a local account
@@ -67,21 +67,21 @@ type importStep func(c *changeSet) (importOutcome, error)
 //
 // A user is skipped if any of its policies or groups cannot be imported, because a missing Deny
 // statement could give the user more permissions than it has at the source.
-func (s *Store) Import(ctx context.Context, key *Importer, sealed []byte, o ImportOptions) (*ImportResult, error) {
-	from, err := key.decryptExport(sealed, &s.root.Account)
+func (s *Store) Import(ctx context.Context, importer *Importer, sealed []byte, opts ImportOptions) (*ImportResult, error) {
+	from, err := importer.decryptExport(sealed, &s.root.Account)
 	if err != nil {
 		return nil, err
 	}
 	if len(from.Unread) > 0 { // an unreadable record may contain a Deny statement
 		return nil, newError(CodeUnmodifiable, "The source cluster cannot read these records: %s. Delete these users, groups, policies or keys at the source, and try again.", strings.Join(from.Unread, ", "))
 	}
-	a := &importJob{ImportOptions: o, s: s, source: from, ids: map[string]string{}, rejectedAccounts: map[string]bool{}, result: &ImportResult{Notes: []string{}}}
+	a := &importJob{ImportOptions: opts, store: s, source: from, ids: map[string]string{}, rejectedAccounts: map[string]bool{}, result: &ImportResult{Notes: []string{}}}
 	for _, steps := range [][]importStep{a.accountSteps(), a.policySteps(), a.entitySteps(Group), a.entitySteps(User), a.entitySteps(Role), a.providerSteps(), a.keySteps()} {
 		if err := a.runSteps(ctx, steps); err != nil {
 			return a.result, err
 		}
 	}
-	if o.Update {
+	if opts.Update {
 		return a.result, a.reportExtraKeys(ctx)
 	}
 	return a.result, nil
@@ -89,10 +89,10 @@ func (s *Store) Import(ctx context.Context, key *Importer, sealed []byte, o Impo
 
 // runSteps runs the import steps, batching their writes into as few metadata commands as the batch
 // limits allow.
-func (a *importJob) runSteps(ctx context.Context, steps []importStep) error {
+func (j *importJob) runSteps(ctx context.Context, steps []importStep) error {
 	for len(steps) > 0 {
 		var done []importOutcome
-		err := a.s.transact(ctx, func(c *changeSet) error { // this function may run more than once
+		err := j.store.transact(ctx, func(c *changeSet) error { // this function may run more than once
 			done = done[:0]
 			for _, do := range steps {
 				if len(c.changes) >= maxImportBatch || totalValueSize(c.changes) >= maxImportBatchBytes {
@@ -113,7 +113,7 @@ func (a *importJob) runSteps(ctx context.Context, steps []importStep) error {
 		}
 		for _, o := range done {
 			if o.note != "" {
-				a.result.Notes = append(a.result.Notes, o.note)
+				j.result.Notes = append(j.result.Notes, o.note)
 			} else {
 				*o.count++
 			}
@@ -133,15 +133,15 @@ func totalValueSize(changes []*metapb.DocumentChange) (n int) {
 // putRecord writes an imported record unless a local record already exists. If the local record
 // differs, it is overwritten only if Update is set. The local parameter is nil if there is no local
 // record.
-func (a *importJob) putRecord(c *changeSet, table int, docName, label string, have, want any, count *int) importOutcome {
+func (j *importJob) putRecord(c *changeSet, table int, docName, label string, local, imported any, counter *int) importOutcome {
 	switch {
-	case have != nil && sameRecord(have, want):
-		return importOutcome{count: &a.result.Same}
-	case have != nil && !a.Update:
+	case local != nil && sameRecord(local, imported):
+		return importOutcome{count: &j.result.Same}
+	case local != nil && !j.Update:
 		return importOutcome{note: label + " has changed here or at the source since it was imported, and was left unchanged"}
 	}
-	c.put(table, docName, want)
-	return importOutcome{count: count}
+	c.put(table, docName, imported)
+	return importOutcome{count: counter}
 }
 
 // sameRecord reports whether a and b have the same JSON encoding.
@@ -151,18 +151,18 @@ func sameRecord(a, b any) bool {
 	return errX == nil && errY == nil && bytes.Equal(x, y)
 }
 
-func (a *importJob) accountSteps() (steps []importStep) {
-	for _, d := range a.source.Accounts {
+func (j *importJob) accountSteps() (steps []importStep) {
+	for _, d := range j.source.Accounts {
 		steps = append(steps, func(c *changeSet) (importOutcome, error) {
 			what, at := "account "+d.Name, strings.ToLower(d.Name)
 			if err := validateName("name", d.Name, 64); err != nil {
-				a.rejectedAccounts[d.ID] = true
+				j.rejectedAccounts[d.ID] = true
 				return importOutcome{note: what}, err
 			}
-			old, exists := c.n.tables[tableAccounts].docs[at]
+			old, exists := c.snap.tables[tableAccounts].docs[at]
 			have, _ := old.value.(*accountDoc)
-			if other, taken := c.n.accounts[d.ID]; exists && (have == nil || have.ID != d.ID || have.Canonical != d.Canonical) || taken && have == nil && other.ID == d.ID || a.s.isFirstAccount(d.Name) {
-				a.rejectedAccounts[d.ID] = true
+			if other, taken := c.snap.accounts[d.ID]; exists && (have == nil || have.ID != d.ID || have.Canonical != d.Canonical) || taken && have == nil && other.ID == d.ID || j.store.isFirstAccount(d.Name) {
+				j.rejectedAccounts[d.ID] = true
 				return importOutcome{note: what + " conflicts with an existing account, so none of its records were imported: rename one of them and try again"}, nil
 			}
 			if have != nil {
@@ -170,9 +170,9 @@ func (a *importJob) accountSteps() (steps []importStep) {
 				// keep the local email address, because the one from the source may belong to
 				// another account
 				d.Email = have.Email
-				return a.putRecord(c, tableAccounts, at, what, have, &d, &a.result.Accounts), nil
+				return j.putRecord(c, tableAccounts, at, what, have, &d, &j.result.Accounts), nil
 			}
-			if _, taken := c.n.tables[tableEmails].docs[strings.ToLower(d.Email)]; taken {
+			if _, taken := c.snap.tables[tableEmails].docs[strings.ToLower(d.Email)]; taken {
 				without := *d
 				without.Email = ""
 				d = &without
@@ -180,44 +180,44 @@ func (a *importJob) accountSteps() (steps []importStep) {
 			if err := c.reserveEmail(d.Email, d.ID); err != nil {
 				return importOutcome{note: what}, err
 			}
-			return a.putRecord(c, tableAccounts, at, what, nil, d, &a.result.Accounts), nil
+			return j.putRecord(c, tableAccounts, at, what, nil, d, &j.result.Accounts), nil
 		})
 	}
 	return steps
 }
 
 // isAccountMissing reports whether the account was rejected or does not exist in this cluster.
-func (a *importJob) isAccountMissing(c *changeSet, account string) bool {
-	_, exists := c.n.accounts[account]
-	return a.rejectedAccounts[account] || !exists
+func (j *importJob) isAccountMissing(c *changeSet, account string) bool {
+	_, exists := c.snap.accounts[account]
+	return j.rejectedAccounts[account] || !exists
 }
 
-func (a *importJob) policySteps() (steps []importStep) {
-	for _, m := range a.source.Policies {
+func (j *importJob) policySteps() (steps []importStep) {
+	for _, m := range j.source.Policies {
 		steps = append(steps, func(c *changeSet) (importOutcome, error) {
 			what, at := "policy "+m.Name, documentName(m.Account, m.Name)
-			if a.isAccountMissing(c, m.Account) {
+			if j.isAccountMissing(c, m.Account) {
 				return importOutcome{note: what + " was not imported because its account was not imported"}, nil
 			}
 			v, _ := m.Version(m.Default)
 			if err := errors.Join(validateName("policyName", m.Name, 128), validatePath(&m.Path), validateTags(m.Tags), validateStoredPolicy(v.Document, policy.Rules{Name: m.Name})); err != nil {
-				a.ids[m.ID] = ""
+				j.ids[m.ID] = ""
 				return importOutcome{note: what}, err
 			}
-			old, exists := c.n.tables[tablePolicies].docs[at]
+			old, exists := c.snap.tables[tablePolicies].docs[at]
 			have, _ := old.value.(*ManagedPolicy)
 			switch {
 			case !exists:
-				return a.putRecord(c, tablePolicies, at, what, nil, m, &a.result.Policies), nil
+				return j.putRecord(c, tablePolicies, at, what, nil, m, &j.result.Policies), nil
 			case have != nil && have.ID == m.ID:
-				return a.putRecord(c, tablePolicies, at, what, have, m, &a.result.Policies), nil
+				return j.putRecord(c, tablePolicies, at, what, have, m, &j.result.Policies), nil
 			case have != nil && have.ARN() == m.ARN():
 				if h, ok := have.Version(have.Default); ok && bytes.Equal(policy.Compact([]byte(h.Document)), policy.Compact([]byte(v.Document))) {
-					a.ids[m.ID] = have.ID
-					return importOutcome{count: &a.result.Same}, nil
+					j.ids[m.ID] = have.ID
+					return importOutcome{count: &j.result.Same}, nil
 				}
 			}
-			a.ids[m.ID] = ""
+			j.ids[m.ID] = ""
 			return nameConflict(what), nil
 		})
 	}
@@ -230,49 +230,49 @@ func nameConflict(label string) importOutcome {
 }
 
 // validateStoredPolicy compiles doc with the size limit for stored policies and returns any error.
-func validateStoredPolicy(doc string, r policy.Rules) error {
-	r.MaxSize = maxDocumentLen
-	_, err := policy.Compile([]byte(doc), r)
+func validateStoredPolicy(doc string, rules policy.Rules) error {
+	rules.MaxSize = maxDocumentLen
+	_, err := policy.Compile([]byte(doc), rules)
 	return err
 }
 
-func (a *importJob) entitySteps(k Kind) (steps []importStep) {
-	t, count := traits[k], [...]*int{User: &a.result.Users, Group: &a.result.Groups, Role: &a.result.Roles}[k]
-	for _, e := range a.source.Entities[k] {
+func (j *importJob) entitySteps(k Kind) (steps []importStep) {
+	t, count := traits[k], [...]*int{User: &j.result.Users, Group: &j.result.Groups, Role: &j.result.Roles}[k]
+	for _, e := range j.source.Entities[k] {
 		e.Kind = k
 		steps = append(steps, func(c *changeSet) (importOutcome, error) {
 			what, at := t.name+" "+e.Name, documentName(e.Account, e.Name)
-			if a.isAccountMissing(c, e.Account) {
+			if j.isAccountMissing(c, e.Account) {
 				return importOutcome{note: what + " was not imported because its account was not imported"}, nil
 			}
 			if err := errors.Join(validateName(t.field, e.Name, t.maxNameLen), validatePath(&e.Path), e.validateAttributes(), e.validatePolicies()); err != nil {
-				a.ids[e.ID] = ""
+				j.ids[e.ID] = ""
 				return importOutcome{note: what}, err
 			}
-			e, complete := a.withLocalIDs(e)
+			e, complete := j.withLocalIDs(e)
 			if !complete {
-				a.ids[e.ID] = ""
+				j.ids[e.ID] = ""
 				return importOutcome{note: what + " was not imported because one of its policies or groups was not imported"}, nil
 			}
-			old, exists := c.n.tables[t.table].docs[at]
+			old, exists := c.snap.tables[t.table].docs[at]
 			have, _ := old.value.(*Entity)
 			switch {
 			case have != nil && have.ID == e.ID:
-				return a.putRecord(c, t.table, at, what, have, e, count), nil
-			case have != nil && have.isEquivalent(e) && (k != User || a.source.sharesKey(c.n, have.ID, e.ID)):
-				a.ids[e.ID] = have.ID
-				return importOutcome{count: &a.result.Same}, nil
+				return j.putRecord(c, t.table, at, what, have, e, count), nil
+			case have != nil && have.isEquivalent(e) && (k != User || j.source.sharesKey(c.snap, have.ID, e.ID)):
+				j.ids[e.ID] = have.ID
+				return importOutcome{count: &j.result.Same}, nil
 			case exists:
-				a.ids[e.ID] = ""
+				j.ids[e.ID] = ""
 				return nameConflict(what), nil
 			}
-			if existing := c.n.byID[e.ID]; existing != nil { // the entity was renamed at the source
-				if !a.Update || existing.Kind != k {
+			if existing := c.snap.byID[e.ID]; existing != nil { // the entity was renamed at the source
+				if !j.Update || existing.Kind != k {
 					return importOutcome{note: what + " is named " + existing.Name + " in this cluster and was not renamed"}, nil
 				}
 				c.delete(t.table, documentName(existing.Account, existing.Name))
 			}
-			return a.putRecord(c, t.table, at, what, nil, e, count), nil
+			return j.putRecord(c, t.table, at, what, nil, e, count), nil
 		})
 	}
 	return steps
@@ -304,92 +304,92 @@ func (e *Entity) isEquivalent(other *Entity) bool {
 
 // withLocalIDs returns a copy of a source entity that references groups, policies and users by
 // their local IDs. It also reports whether all of the entity's policies and groups were imported.
-func (a *importJob) withLocalIDs(from *Entity) (e *Entity, complete bool) {
-	e = from.clone()
+func (j *importJob) withLocalIDs(source *Entity) (e *Entity, complete bool) {
+	e = source.clone()
 	complete = true
 	for i, id := range e.Groups {
-		e.Groups[i] = a.localID(id)
+		e.Groups[i] = j.localID(id)
 		complete = complete && e.Groups[i] != ""
 	}
 	for i := range e.Attached {
-		e.Attached[i].ID = a.localID(e.Attached[i].ID)
+		e.Attached[i].ID = j.localID(e.Attached[i].ID)
 		complete = complete && e.Attached[i].ID != ""
 	}
-	if len(from.TrustIDs) > 0 {
+	if len(source.TrustIDs) > 0 {
 		e.TrustIDs = map[string]string{}
-		for arn, id := range from.TrustIDs {
+		for arn, id := range source.TrustIDs {
 			// A skipped principal keeps its source ID, so that it cannot match a local principal
 			// with the same name.
-			e.TrustIDs[arn] = cmp.Or(a.localID(id), id)
+			e.TrustIDs[arn] = cmp.Or(j.localID(id), id)
 		}
 	}
 	return e, complete
 }
 
 // localID maps a unique ID at the source to the local ID. It returns "" if the record was rejected.
-func (a *importJob) localID(sourceID string) string {
-	if local, known := a.ids[sourceID]; known {
+func (j *importJob) localID(sourceID string) string {
+	if local, known := j.ids[sourceID]; known {
 		return local
 	}
 	return sourceID
 }
 
-func (a *importJob) providerSteps() (steps []importStep) {
-	for _, p := range a.source.Providers {
+func (j *importJob) providerSteps() (steps []importStep) {
+	for _, p := range j.source.Providers {
 		steps = append(steps, func(c *changeSet) (importOutcome, error) {
 			what, at := "identity provider "+p.Name(), documentName(p.Account, p.Name())
-			if a.isAccountMissing(c, p.Account) {
+			if j.isAccountMissing(c, p.Account) {
 				return importOutcome{note: what + " was not imported because its account was not imported"}, nil
 			}
 			if err := p.validate(); err != nil {
 				return importOutcome{note: what}, err
 			}
-			old, exists := c.n.tables[tableProviders].docs[at]
+			old, exists := c.snap.tables[tableProviders].docs[at]
 			have, _ := old.value.(*Provider)
 			if exists && (have == nil || !have.Created.Equal(p.Created)) {
 				return nameConflict(what), nil
 			}
 			if have == nil {
-				return a.putRecord(c, tableProviders, at, what, nil, p, &a.result.Providers), nil
+				return j.putRecord(c, tableProviders, at, what, nil, p, &j.result.Providers), nil
 			}
-			return a.putRecord(c, tableProviders, at, what, have, p, &a.result.Providers), nil
+			return j.putRecord(c, tableProviders, at, what, have, p, &j.result.Providers), nil
 		})
 	}
 	return steps
 }
 
-func (a *importJob) keySteps() (steps []importStep) {
-	for _, x := range a.source.Keys {
+func (j *importJob) keySteps() (steps []importStep) {
+	for _, x := range j.source.Keys {
 		steps = append(steps, func(c *changeSet) (importOutcome, error) {
-			what, user := "access key "+x.AccessKey, a.localID(x.User)
-			if x.User == "" && x.Account == a.s.root.Account.ID {
-				if user = a.RootUser; user == "" {
+			what, user := "access key "+x.AccessKey, j.localID(x.User)
+			if x.User == "" && x.Account == j.store.root.Account.ID {
+				if user = j.RootUser; user == "" {
 					return importOutcome{note: what + " belongs to the root of the source cluster: to import it, specify a user to receive it"}, nil
 				}
-			} else if x.User != "" && c.n.byID[user] == nil || a.isAccountMissing(c, x.Account) {
+			} else if x.User != "" && c.snap.byID[user] == nil || j.isAccountMissing(c, x.Account) {
 				return importOutcome{note: what + " was not imported because its owner was not imported"}, nil
 			}
-			d := keyDoc{Account: x.Account, User: user, Off: x.Off, Created: x.Created, Expires: x.Expires, Policy: x.Policy}
-			old, exists := c.n.tables[tableKeys].docs[x.AccessKey]
+			d := keyDoc{Account: x.Account, User: user, Disabled: x.Off, Created: x.Created, Expires: x.Expires, Policy: x.Policy}
+			old, exists := c.snap.tables[tableKeys].docs[x.AccessKey]
 			have, _ := old.value.(*Key)
-			if x.AccessKey == a.s.cfg.Root.User || exists && (have == nil || have.Account != x.Account || have.User != user) {
+			if x.AccessKey == j.store.cfg.Root.User || exists && (have == nil || have.Account != x.Account || have.User != user) {
 				return nameConflict(what), nil
 			}
-			if err := errors.Join(a.s.validateKeySpec(KeySpec{AccessKey: x.AccessKey, SecretKey: x.SecretKey}), a.s.validateKeyLimits(&d, false)); err != nil {
+			if err := errors.Join(j.store.validateKeySpec(KeySpec{AccessKey: x.AccessKey, SecretKey: x.SecretKey}), j.store.validateKeyLimits(&d, false)); err != nil {
 				return importOutcome{note: what}, err
 			}
 			if have != nil && have.HasSecret(x.SecretKey) && have.Active != x.Off && have.Expires.Equal(x.Expires) && have.Policy == x.Policy {
-				return importOutcome{count: &a.result.Same}, nil
+				return importOutcome{count: &j.result.Same}, nil
 			}
-			if have != nil && !a.Update {
+			if have != nil && !j.Update {
 				return importOutcome{note: what + " has changed here or at the source since it was imported, and was left unchanged"}, nil
 			}
 			var err error
-			if d.Secret, err = a.s.secrets.seal([]byte(x.SecretKey), d.additionalData(x.AccessKey)); err != nil {
+			if d.Secret, err = j.store.secrets.seal([]byte(x.SecretKey), d.additionalData(x.AccessKey)); err != nil {
 				return importOutcome{}, err
 			}
 			c.put(tableKeys, x.AccessKey, &d)
-			return importOutcome{count: &a.result.Keys}, nil
+			return importOutcome{count: &j.result.Keys}, nil
 		})
 	}
 	return steps

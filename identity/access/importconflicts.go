@@ -11,8 +11,8 @@ import (
 
 // sharesKey reports whether a local user and a source user have an access key and secret in common.
 // A shared key proves that they are the same user, whereas names and policies can match by chance.
-func (e *Export) sharesKey(n *snapshot, localID, sourceID string) bool {
-	own := collectRecords(n, tableKeys, n.tables[tableKeys].names, func(k *Key) bool { return k.User == localID })
+func (e *Export) sharesKey(snap *snapshot, localID, sourceID string) bool {
+	own := collectRecords(snap, tableKeys, snap.tables[tableKeys].names, func(k *Key) bool { return k.User == localID })
 	return sourceID != "" && localID != "" && slices.ContainsFunc(e.Keys, func(x *exportedKey) bool {
 		return x.User == sourceID && slices.ContainsFunc(own, func(k *Key) bool { return k.AccessKey == x.AccessKey && k.HasSecret(x.SecretKey) })
 	})
@@ -21,8 +21,8 @@ func (e *Export) sharesKey(n *snapshot, localID, sourceID string) bool {
 // ConflictingPrincipals checks the principals of a policy from the source cluster, and returns the
 // names that refer to a different user or role in this cluster. The caller must already have
 // replaced the source's account IDs with local IDs.
-func (s *Store) ConflictingPrincipals(ctx context.Context, key *Importer, sealed []byte, named []policy.PrincipalRef) ([]string, error) {
-	from, err := key.decryptExport(sealed, &s.root.Account)
+func (s *Store) ConflictingPrincipals(ctx context.Context, importer *Importer, sealed []byte, principals []policy.PrincipalRef) ([]string, error) {
+	from, err := importer.decryptExport(sealed, &s.root.Account)
 	if err != nil {
 		return nil, err
 	}
@@ -38,7 +38,7 @@ func (s *Store) ConflictingPrincipals(ctx context.Context, key *Importer, sealed
 		}
 	}
 	var conflicts []string
-	for _, principal := range named {
+	for _, principal := range principals {
 		id, _ := n.principalID(principal)
 		id, _, _ = strings.Cut(id, ":")
 		e := n.byID[id]
@@ -55,22 +55,22 @@ func (s *Store) ConflictingPrincipals(ctx context.Context, key *Importer, sealed
 // reportExtraKeys adds a note for each local access key that belongs to an imported user but does
 // not exist at the source. Such keys are not deleted, because only an operator knows whether they
 // were deleted at the source or created locally.
-func (a *importJob) reportExtraKeys(ctx context.Context) error {
-	n, err := a.s.freshSnapshot(ctx)
+func (j *importJob) reportExtraKeys(ctx context.Context) error {
+	n, err := j.store.freshSnapshot(ctx)
 	if err != nil {
 		return err
 	}
 	atSource, owners := map[string]bool{}, map[string]bool{}
-	for _, x := range a.source.Keys {
+	for _, x := range j.source.Keys {
 		atSource[x.AccessKey] = true
 	}
-	for _, e := range a.source.Entities[User] {
-		owners[a.localID(e.ID)] = true
+	for _, e := range j.source.Entities[User] {
+		owners[j.localID(e.ID)] = true
 	}
-	owners[a.RootUser] = true
+	owners[j.RootUser] = true
 	delete(owners, "")
-	for _, d := range a.source.Accounts {
-		if !a.rejectedAccounts[d.ID] {
+	for _, d := range j.source.Accounts {
+		if !j.rejectedAccounts[d.ID] {
 			owners[d.ID] = true // owner of the root user's keys
 		}
 	}
@@ -78,7 +78,7 @@ func (a *importJob) reportExtraKeys(ctx context.Context) error {
 		owner := k.User
 		owner = cmp.Or(owner, k.Account)
 		if owners[owner] && !atSource[k.AccessKey] {
-			a.result.Notes = append(a.result.Notes, "access key "+k.AccessKey+" exists here but not at the source: delete it here if it was deleted there")
+			j.result.Notes = append(j.result.Notes, "access key "+k.AccessKey+" exists here but not at the source: delete it here if it was deleted there")
 		}
 	}
 	return nil

@@ -17,10 +17,10 @@ import (
 
 // accessKeys returns the sorted access keys of the user with the given unique ID, or of the
 // account's root user if userID is empty.
-func (n *snapshot) keysOf(account, user string) []*Key {
+func (s *snapshot) accessKeys(account, userID string) []*Key {
 	var out []*Key
-	for _, r := range n.tables[tableKeys].docs {
-		if k, ok := r.value.(*Key); ok && k.Account == account && k.User == user {
+	for _, r := range s.tables[tableKeys].docs {
+		if k, ok := r.value.(*Key); ok && k.Account == account && k.User == userID {
 			out = append(out, k)
 		}
 	}
@@ -30,11 +30,11 @@ func (n *snapshot) keysOf(account, user string) []*Key {
 
 // userID returns the unique ID of the named user. An empty name denotes the root user, whose ID is
 // empty.
-func (n *snapshot) userID(account, user string) (string, error) {
+func (s *snapshot) userID(account, user string) (string, error) {
 	if user == "" {
 		return "", nil
 	}
-	e, err := n.entity(account, User, user)
+	e, err := s.entity(account, User, user)
 	if err != nil {
 		return "", err
 	}
@@ -52,7 +52,7 @@ func (s *Store) Keys(ctx context.Context, account, user string) ([]*Key, error) 
 	if err != nil {
 		return nil, err
 	}
-	return n.keysOf(account, id), nil
+	return n.accessKeys(account, id), nil
 }
 
 // Key returns the access key with the given ID.
@@ -80,10 +80,10 @@ type KeySpec struct {
 }
 
 // Format implements fmt.Formatter. It redacts the secret key.
-func (g KeySpec) Format(f fmt.State, _ rune) { _, _ = f.Write([]byte("REDACTED")) }
+func (s KeySpec) Format(f fmt.State, _ rune) { _, _ = f.Write([]byte("REDACTED")) }
 
-func (s *Store) validateKeySpec(g KeySpec) error {
-	k, secret := g.AccessKey, g.SecretKey
+func (s *Store) validateKeySpec(spec KeySpec) error {
+	k, secret := spec.AccessKey, spec.SecretKey
 	switch {
 	case len(k) < minAccessKey || !isValidName(k, "._@+-", maxAccessKey):
 		return newError(CodeInvalidInput, "An access key must consist of %d to %d letters, digits or the characters . _ @ + -", minAccessKey, maxAccessKey)
@@ -115,7 +115,7 @@ func (s *Store) newKey(spec *KeySpec, expires time.Time) (KeySpec, keyDoc, error
 	if err != nil {
 		return g, keyDoc{}, err
 	}
-	d := keyDoc{Created: s.cfg.Now().UTC(), Expires: expires, Policy: g.Policy, Off: g.Disabled}
+	d := keyDoc{Created: s.cfg.Now().UTC(), Expires: expires, Policy: g.Policy, Disabled: g.Disabled}
 	if err := s.validateKeyLimits(&d, true); err != nil {
 		return g, d, err
 	}
@@ -125,23 +125,23 @@ func (s *Store) newKey(spec *KeySpec, expires time.Time) (KeySpec, keyDoc, error
 
 // validateKeyLimits validates a key's policy. If checkExpiry is set, it also rejects an expiry in
 // the past.
-func (s *Store) validateKeyLimits(d *keyDoc, checkExpiry bool) error {
-	if checkExpiry && !d.Expires.IsZero() && !d.Expires.After(s.cfg.Now()) {
+func (s *Store) validateKeyLimits(doc *keyDoc, checkExpiry bool) error {
+	if checkExpiry && !doc.Expires.IsZero() && !doc.Expires.After(s.cfg.Now()) {
 		return newError(CodeInvalidInput, "The expiration time of the key must be in the future.")
 	}
-	if d.Policy == "" {
+	if doc.Policy == "" {
 		return nil
 	}
-	_, err := policy.Compile([]byte(d.Policy), keyPolicyRules())
+	_, err := policy.Compile([]byte(doc.Policy), keyPolicyRules())
 	return err
 }
 
 // addKey adds a new access key to the change set. It fails if the key already exists.
-func (c *changeSet) addKey(g KeySpec, d keyDoc) error {
-	if _, exists := c.n.tables[tableKeys].docs[g.AccessKey]; exists {
+func (c *changeSet) addKey(spec KeySpec, doc keyDoc) error {
+	if _, exists := c.snap.tables[tableKeys].docs[spec.AccessKey]; exists {
 		return newError(CodeAlreadyExists, "The access key is already in use.")
 	}
-	c.put(tableKeys, g.AccessKey, &d)
+	c.put(tableKeys, spec.AccessKey, &doc)
 	return nil
 }
 
@@ -170,15 +170,15 @@ func (s *Store) writeKey(ctx context.Context, account, user string, spec *KeySpe
 		return nil, sigv4.Credentials{}, err
 	}
 	err = s.transact(ctx, func(c *changeSet) error {
-		if _, ok := c.n.enabledAccount(account); !ok {
+		if _, ok := c.snap.enabledAccount(account); !ok {
 			return errNotFound("account", account)
 		}
-		id, err := c.n.userID(account, user)
+		id, err := c.snap.userID(account, user)
 		if err != nil {
 			return err
 		}
 		d.Account, d.User = account, id
-		if _, err := c.n.findOwnedKey(account, user, g.AccessKey); replace && err == nil {
+		if _, err := c.snap.findOwnedKey(account, user, g.AccessKey); replace && err == nil {
 			c.put(tableKeys, g.AccessKey, &d)
 			return nil
 		}
@@ -186,7 +186,7 @@ func (s *Store) writeKey(ctx context.Context, account, user string, spec *KeySpe
 		if spec != nil {
 			limit = maxKeysWithImported
 		}
-		if all := c.n.keysOf(account, id); len(all) >= limit {
+		if all := c.snap.accessKeys(account, id); len(all) >= limit {
 			// Make space by evicting the key that has been expired the longest, if there is one.
 			// Only generated keys are evicted, because a bootstrap file might recreate the others.
 			old := slices.MinFunc(all, func(a, b *Key) int { return cmp.Compare(a.evictableAt(), b.evictableAt()) })
@@ -200,7 +200,7 @@ func (s *Store) writeKey(ctx context.Context, account, user string, spec *KeySpe
 	if err != nil {
 		return nil, sigv4.Credentials{}, err
 	}
-	k := &Key{AccessKey: g.AccessKey, Account: account, User: d.User, Active: !d.Off, Created: d.Created, Expires: expires, Policy: d.Policy}
+	k := &Key{AccessKey: g.AccessKey, Account: account, User: d.User, Active: !d.Disabled, Created: d.Created, Expires: expires, Policy: d.Policy}
 	return k, sigv4.Credentials{AccessKey: g.AccessKey, SecretKey: g.SecretKey}, nil
 }
 
@@ -222,12 +222,12 @@ func (s *Store) HasSecret(ctx context.Context, accessKey, secretKey string) (boo
 
 // findOwnedKey returns the access key if it belongs to the named user. An empty name denotes the
 // root user.
-func (n *snapshot) findOwnedKey(account, user, accessKey string) (*Key, error) {
-	id, err := n.userID(account, user)
+func (s *snapshot) findOwnedKey(account, user, accessKey string) (*Key, error) {
+	id, err := s.userID(account, user)
 	if err != nil {
 		return nil, err
 	}
-	k, ok := n.tables[tableKeys].docs[accessKey].value.(*Key)
+	k, ok := s.tables[tableKeys].docs[accessKey].value.(*Key)
 	if !ok || k.Account != account || k.User != id {
 		return nil, errKeyNotFound(accessKey)
 	}
@@ -254,14 +254,14 @@ func (s *Store) SetKeyActive(ctx context.Context, account, user, accessKey strin
 // empty.
 func (s *Store) ChangeKey(ctx context.Context, account, user, accessKey string, change KeyChange) error {
 	return s.transact(ctx, func(c *changeSet) error {
-		k, err := c.n.findOwnedKey(account, user, accessKey)
+		k, err := c.snap.findOwnedKey(account, user, accessKey)
 		if err != nil {
 			return err
 		}
 		d := newKeyDoc(k)
 		given := KeySpec{AccessKey: accessKey, SecretKey: cmp.Or(change.SecretKey, k.secret)}
 		if change.Active != nil {
-			d.Off, d.Paused = !*change.Active, false
+			d.Disabled, d.Paused = !*change.Active, false
 		}
 		if change.Expires != nil {
 			d.Expires = *change.Expires
@@ -286,7 +286,7 @@ func (s *Store) ChangeKey(ctx context.Context, account, user, accessKey string, 
 }
 
 func newKeyDoc(k *Key) *keyDoc {
-	return &keyDoc{Account: k.Account, User: k.User, Off: !k.Active, Paused: k.Paused, Created: k.Created, Expires: k.Expires, Policy: k.Policy}
+	return &keyDoc{Account: k.Account, User: k.User, Disabled: !k.Active, Paused: k.Paused, Created: k.Created, Expires: k.Expires, Policy: k.Policy}
 }
 
 // SetUserActive emulates MinIO's user status by enabling or disabling all of a user's keys. Keys
@@ -295,16 +295,16 @@ func newKeyDoc(k *Key) *keyDoc {
 // together with the user.
 func (s *Store) SetUserActive(ctx context.Context, account, user string, active bool) error {
 	return s.transact(ctx, func(c *changeSet) error {
-		id, err := c.n.userID(account, user)
+		id, err := c.snap.userID(account, user)
 		if err != nil {
 			return err
 		}
-		for _, k := range c.n.keysOf(account, id) {
+		for _, k := range c.snap.accessKeys(account, id) {
 			if k.Active == active || active && !k.Paused && k.AccessKey != user {
 				continue
 			}
 			d := newKeyDoc(k)
-			d.Off, d.Paused = !active, !active
+			d.Disabled, d.Paused = !active, !active
 			if d.Secret, err = s.secrets.seal([]byte(k.secret), d.additionalData(k.AccessKey)); err != nil {
 				return err
 			}
@@ -318,7 +318,7 @@ func (s *Store) SetUserActive(ctx context.Context, account, user string, active 
 // empty.
 func (s *Store) DeleteKey(ctx context.Context, account, user, accessKey string) error {
 	return s.transact(ctx, func(c *changeSet) error {
-		if _, err := c.n.findOwnedKey(account, user, accessKey); err != nil {
+		if _, err := c.snap.findOwnedKey(account, user, accessKey); err != nil {
 			return err
 		}
 		c.deleteKey(accessKey)

@@ -96,18 +96,18 @@ func validateTags(tags []Tag) error {
 }
 
 // MergeTags returns the union of tags and updates. If both contain a key, the tag in updates wins.
-func MergeTags(list, more []Tag) []Tag {
-	out := RemoveTags(list, more)
-	return append(out, more...)
+func MergeTags(tags, updates []Tag) []Tag {
+	out := RemoveTags(tags, updates)
+	return append(out, updates...)
 }
 
 // RemoveTags returns a copy of tags without the keys that appear in toRemove. Keys are
 // case-insensitive.
-func RemoveTags(list, drop []Tag) []Tag {
+func RemoveTags(tags, toRemove []Tag) []Tag {
 	var out []Tag
-	for _, t := range list {
+	for _, t := range tags {
 		gone := false
-		for _, d := range drop {
+		for _, d := range toRemove {
 			gone = gone || strings.EqualFold(t.Key, d.Key)
 		}
 		if !gone {

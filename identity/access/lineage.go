@@ -42,8 +42,8 @@ func (b *Bearer) Lineage() Lineage {
 // lineage returns the session's lineage. For a session of a user or the root user, the lineage
 // consists only of the access key that created the session.
 func (c *claims) lineage() Lineage {
-	if len(c.Lineage.Keys) == 0 && c.Of != "" {
-		return c.Lineage.Extend(c.Of)
+	if len(c.Lineage.Keys) == 0 && c.ParentKey != "" {
+		return c.Lineage.Extend(c.ParentKey)
 	}
 	return c.Lineage
 }

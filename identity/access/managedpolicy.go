@@ -12,20 +12,20 @@ import (
 
 // CreatePolicy creates a managed policy with doc as its first version. The account, name, path,
 // description and tags are taken from spec.
-func (s *Store) CreatePolicy(ctx context.Context, m ManagedPolicy, doc string) (*ManagedPolicy, error) {
-	if err := validateName("policyName", m.Name, 128); err != nil {
+func (s *Store) CreatePolicy(ctx context.Context, spec ManagedPolicy, doc string) (*ManagedPolicy, error) {
+	if err := validateName("policyName", spec.Name, 128); err != nil {
 		return nil, err
 	}
-	if err := validatePath(&m.Path); err != nil {
+	if err := validatePath(&spec.Path); err != nil {
 		return nil, err
 	}
-	if err := validateTags(m.Tags); err != nil {
+	if err := validateTags(spec.Tags); err != nil {
 		return nil, err
 	}
-	if len(m.Description) > maxDescription {
+	if len(spec.Description) > maxDescription {
 		return nil, newError(CodeValidation, "Value at 'description' failed to satisfy constraint: Member must have length less than or equal to %d", maxDescription)
 	}
-	if _, err := policy.Compile([]byte(doc), policy.Rules{Name: m.Name}); err != nil {
+	if _, err := policy.Compile([]byte(doc), policy.Rules{Name: spec.Name}); err != nil {
 		return nil, err
 	}
 	id, err := randomString(s.cfg.Rand, prefixPolicy, idAlphabet, idLen)
@@ -33,19 +33,19 @@ func (s *Store) CreatePolicy(ctx context.Context, m ManagedPolicy, doc string) (
 		return nil, err
 	}
 	now := s.cfg.Now().UTC()
-	m.ID, m.Created, m.Updated, m.Default, m.Last = id, now, now, "v1", 1
-	m.Versions = []Version{{"v1", now, doc}}
-	return &m, s.transact(ctx, func(c *changeSet) error {
-		if _, ok := c.n.enabledAccount(m.Account); !ok {
-			return errNotFound("account", m.Account)
+	spec.ID, spec.Created, spec.Updated, spec.Default, spec.Last = id, now, now, "v1", 1
+	spec.Versions = []Version{{"v1", now, doc}}
+	return &spec, s.transact(ctx, func(c *changeSet) error {
+		if _, ok := c.snap.enabledAccount(spec.Account); !ok {
+			return errNotFound("account", spec.Account)
 		}
-		if _, exists := c.n.tables[tablePolicies].docs[documentName(m.Account, m.Name)]; exists {
-			return newError(CodeAlreadyExists, "A policy called %s already exists. Duplicate names are not allowed.", m.Name)
+		if _, exists := c.snap.tables[tablePolicies].docs[documentName(spec.Account, spec.Name)]; exists {
+			return newError(CodeAlreadyExists, "A policy called %s already exists. Duplicate names are not allowed.", spec.Name)
 		}
-		if len(listInAccount(c.n, tablePolicies, m.Account, matchAll[*ManagedPolicy])) >= maxPolicies {
+		if len(listInAccount(c.snap, tablePolicies, spec.Account, matchAll[*ManagedPolicy])) >= maxPolicies {
 			return errQuotaExceeded("PoliciesPerAccount", maxPolicies)
 		}
-		c.put(tablePolicies, documentName(m.Account, m.Name), &m)
+		c.put(tablePolicies, documentName(spec.Account, spec.Name), &spec)
 		return nil
 	})
 }
@@ -73,12 +73,12 @@ func (s *Store) PolicyByName(ctx context.Context, account, name string) (*Manage
 	return n.policyByName(account, name)
 }
 
-func (n *snapshot) policyByName(account, name string) (*ManagedPolicy, error) {
-	if m, ok := n.tables[tablePolicies].docs[documentName(account, name)].value.(*ManagedPolicy); ok {
+func (s *snapshot) policyByName(account, name string) (*ManagedPolicy, error) {
+	if m, ok := s.tables[tablePolicies].docs[documentName(account, name)].value.(*ManagedPolicy); ok {
 		return m, nil
 	}
 	if c, ok := policy.FindCanned(name); ok {
-		return n.canned[c.ARN], nil
+		return s.canned[c.ARN], nil
 	}
 	return nil, errNotFound("policy", name)
 }
@@ -86,16 +86,16 @@ func (n *snapshot) policyByName(account, name string) (*ManagedPolicy, error) {
 // Policies returns the managed policies whose path starts with pathPrefix, sorted by
 // case-insensitive name. The result includes the account's policies if includeOwn is set, and the
 // built-in policies if includeBuiltIn is set.
-func (s *Store) Policies(ctx context.Context, account, pathPrefix string, own, canned bool) ([]*ManagedPolicy, error) {
+func (s *Store) Policies(ctx context.Context, account, pathPrefix string, includeOwn, includeBuiltIn bool) ([]*ManagedPolicy, error) {
 	n, err := s.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var out []*ManagedPolicy
-	if own {
+	if includeOwn {
 		out = listInAccount(n, tablePolicies, account, func(m *ManagedPolicy) bool { return strings.HasPrefix(m.Path, pathPrefix) })
 	}
-	if canned {
+	if includeBuiltIn {
 		for _, m := range n.canned {
 			if strings.HasPrefix(m.Path, pathPrefix) {
 				i, _ := slices.BinarySearchFunc(out, m, comparePolicyNames)
@@ -121,13 +121,13 @@ func (s *Store) EntitiesWithPolicy(ctx context.Context, account string, m *Manag
 	return n.entitiesWithPolicy(account, m), nil
 }
 
-func (n *snapshot) entitiesWithPolicy(account string, m *ManagedPolicy) (out []*Entity) {
+func (s *snapshot) entitiesWithPolicy(account string, m *ManagedPolicy) (entities []*Entity) {
 	for k := range traits {
-		out = append(out, listInAccount(n, traits[k].table, account, func(e *Entity) bool {
+		entities = append(entities, listInAccount(s, traits[k].table, account, func(e *Entity) bool {
 			return slices.Contains(e.Attached, Attachment{m.ARN(), m.ID})
 		})...)
 	}
-	return out
+	return entities
 }
 
 // AttachmentCounts returns, for each policy, the number of the account's entities to which it is
@@ -219,23 +219,23 @@ func errVersionNotFound(arn, version string) error {
 }
 
 // UpdatePolicyTags replaces the tags of a managed policy with the result of the update function.
-func (s *Store) UpdatePolicyTags(ctx context.Context, account, arn string, f func([]Tag) []Tag) error {
+func (s *Store) UpdatePolicyTags(ctx context.Context, account, arn string, update func([]Tag) []Tag) error {
 	return s.updatePolicy(ctx, account, arn, func(m *ManagedPolicy) error {
-		m.Tags = f(m.Tags)
+		m.Tags = update(m.Tags)
 		return validateTags(m.Tags)
 	})
 }
 
 // updatePolicy calls the update function on a copy of one of the account's policies and stores the
 // result.
-func (s *Store) updatePolicy(ctx context.Context, account, arn string, f func(m *ManagedPolicy) error) error {
+func (s *Store) updatePolicy(ctx context.Context, account, arn string, update func(m *ManagedPolicy) error) error {
 	return s.transact(ctx, func(c *changeSet) error {
-		old, err := c.n.modifiablePolicy(account, arn)
+		old, err := c.snap.modifiablePolicy(account, arn)
 		if err != nil {
 			return err
 		}
 		m := old.clone()
-		if err := f(m); err != nil {
+		if err := update(m); err != nil {
 			return err
 		}
 		c.put(tablePolicies, documentName(account, m.Name), m)
@@ -244,8 +244,8 @@ func (s *Store) updatePolicy(ctx context.Context, account, arn string, f func(m 
 }
 
 // modifiablePolicy returns the account's policy with the given ARN. It fails for a built-in policy.
-func (n *snapshot) modifiablePolicy(account, arn string) (*ManagedPolicy, error) {
-	m, err := n.managedPolicy(account, arn)
+func (s *snapshot) modifiablePolicy(account, arn string) (*ManagedPolicy, error) {
+	m, err := s.managedPolicy(account, arn)
 	if err == nil && m.Account != account {
 		return nil, newError(CodeUnmodifiable, "Policy %s is built in and cannot be modified.", arn)
 	}
@@ -256,14 +256,14 @@ func (n *snapshot) modifiablePolicy(account, arn string) (*ManagedPolicy, error)
 // have only one version.
 func (s *Store) DeletePolicy(ctx context.Context, account, arn string, force bool) error {
 	return s.transact(ctx, func(c *changeSet) error {
-		m, err := c.n.modifiablePolicy(account, arn)
+		m, err := c.snap.modifiablePolicy(account, arn)
 		if e, refused := AsError(err); refused && e.Code == CodeNoSuchEntity {
 			return newError(CodeNoSuchEntity, "Policy %s was not found.", arn)
 		}
 		switch {
 		case err != nil:
 			return err
-		case !force && len(c.n.entitiesWithPolicy(account, m)) > 0:
+		case !force && len(c.snap.entitiesWithPolicy(account, m)) > 0:
 			return newError(CodeDeleteConflict, "Cannot delete a policy attached to entities.")
 		case !force && len(m.Versions) > 1:
 			return newError(CodeDeleteConflict, "This policy has more than one version. Before you delete a policy, you must delete the policy's versions. The default version is deleted with the policy.")

@@ -31,27 +31,27 @@ func (s *Store) HasPolicyClaim() bool { return s.cfg.SignIn.PolicyClaim != "" }
 
 // NewClaimSession creates a session with the policies listed in the token's policy claim. It skips
 // names that match no policy, because the claim may be a list of groups.
-func (s *Store) NewClaimSession(ctx context.Context, raw string, t SessionOptions) (*Bearer, Session, error) {
-	b, policies, err := s.resolvePolicyClaim(ctx, raw)
+func (s *Store) NewClaimSession(ctx context.Context, rawToken string, opts SessionOptions) (*Bearer, Session, error) {
+	b, policies, err := s.resolvePolicyClaim(ctx, rawToken)
 	if err != nil {
 		return nil, Session{}, err
 	}
-	if t.web, err = b.newWebIdentity(federatedSessionClaims); err != nil {
+	if opts.web, err = b.newWebIdentity(federatedSessionClaims); err != nil {
 		return nil, Session{}, err
 	}
 	for _, m := range policies {
-		t.web.Policies = append(t.web.Policies, Attachment{m.ARN(), m.ID})
+		opts.web.Policies = append(opts.web.Policies, Attachment{m.ARN(), m.ID})
 	}
-	t.Name, t.Lineage = federatedName(b.Subject), b.Lineage()
-	session, err := s.newSession(ctx, claims{Account: s.FirstAccount().ID}, t)
-	who := federatedPrincipal(&s.root.Account, t.Name)
+	opts.Name, opts.Lineage = federatedName(b.Subject), b.Lineage()
+	session, err := s.newSession(ctx, claims{Account: s.FirstAccount().ID}, opts)
+	who := federatedPrincipal(&s.root.Account, opts.Name)
 	session.ARN, session.ID = who.ARN, who.ID
 	return b, session, err
 }
 
 // resolvePolicyClaim verifies a token from the configured provider and returns the policies listed
 // in its policy claim.
-func (s *Store) resolvePolicyClaim(ctx context.Context, raw string) (*Bearer, []*ManagedPolicy, error) {
+func (s *Store) resolvePolicyClaim(ctx context.Context, rawToken string) (*Bearer, []*ManagedPolicy, error) {
 	account, signIn := s.FirstAccount().ID, s.cfg.SignIn
 	p := &Provider{Account: account, Provider: oidc.Provider{Issuer: signIn.Issuer, ClientIDs: []string{signIn.ClientID}}}
 	n, err := s.currentSnapshot(ctx)
@@ -61,7 +61,7 @@ func (s *Store) resolvePolicyClaim(ctx context.Context, raw string) (*Bearer, []
 	if known, err := n.provider(account, p.ARN()); err == nil {
 		p.Thumbprints = known.Thumbprints
 	}
-	token, err := s.cfg.Tokens.Verify(ctx, &p.Provider, strings.TrimSpace(raw))
+	token, err := s.cfg.Tokens.Verify(ctx, &p.Provider, strings.TrimSpace(rawToken))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -100,11 +100,11 @@ func federatedName(subject string) string {
 
 // federatedIdentity returns the identity of a session that has no role. It returns nil if the
 // policy claim is no longer configured.
-func (s *Store) federatedIdentity(n *snapshot, a *Account, c *claims) *Identity {
+func (s *Store) federatedIdentity(snap *snapshot, account *Account, c *claims) *Identity {
 	if !s.HasPolicyClaim() {
 		return nil
 	}
-	return &Identity{Principal: federatedPrincipal(a, c.Name), Account: *a, Policies: n.attachedPolicies(a.ID, c.Web.Policies)}
+	return &Identity{Principal: federatedPrincipal(account, c.Name), Account: *account, Policies: snap.attachedPolicies(account.ID, c.Web.Policies)}
 }
 
 func federatedPrincipal(a *Account, name string) policy.Principal {

@@ -9,15 +9,15 @@ import (
 )
 
 // principalID resolves a principal in a policy. See Directory.PrincipalID.
-func (n *snapshot) principalID(principal policy.PrincipalRef) (id string, known bool) {
-	if a := n.accounts[principal.Name]; a != nil {
+func (s *snapshot) principalID(principal policy.PrincipalRef) (id string, known bool) {
+	if a := s.accounts[principal.Name]; a != nil {
 		return "", (principal.Provider == "CanonicalUser") == (principal.Name == a.Canonical)
 	}
 	part := strings.SplitN(principal.Name, ":", 6)
 	if len(part) != 6 {
 		return "", false
 	}
-	if a := n.accounts[part[4]]; a == nil || a.ID != part[4] {
+	if a := s.accounts[part[4]]; a == nil || a.ID != part[4] {
 		return "", false
 	}
 	kind, name, _ := strings.Cut(part[5], "/")
@@ -29,14 +29,14 @@ func (n *snapshot) principalID(principal policy.PrincipalRef) (id string, known 
 		if kind == Role.String() {
 			k = Role
 		}
-		e, err := n.entity(part[4], k, name[strings.LastIndexByte(name, '/')+1:])
+		e, err := s.entity(part[4], k, name[strings.LastIndexByte(name, '/')+1:])
 		if err != nil || e.ARN() != principal.Name {
 			return "", false
 		}
 		return e.ID, true
 	case "sts assumed-role":
 		role, session, _ := strings.Cut(name, "/")
-		e, err := n.entity(part[4], Role, role)
+		e, err := s.entity(part[4], Role, role)
 		if err != nil || e.Name != role {
 			return "", false
 		}
@@ -46,9 +46,9 @@ func (n *snapshot) principalID(principal policy.PrincipalRef) (id string, known 
 }
 
 // principalName returns the ARN for an ID returned by principalID.
-func (n *snapshot) principalName(id string) (string, bool) {
+func (s *snapshot) principalName(id string) (string, bool) {
 	entity, session, isSession := strings.Cut(id, ":")
-	e := n.byID[entity]
+	e := s.byID[entity]
 	switch {
 	case e == nil:
 		return "", false
@@ -87,7 +87,7 @@ func (s *Store) Principal(ctx context.Context, id string) (*Identity, error) {
 // IsSessionIndependent reports whether the identity's permissions can be reconstructed by
 // Store.Principal after its session has expired. They cannot if they depend on session policies or
 // on the session's condition keys.
-func (i *Identity) OutlivesSession() bool {
+func (i *Identity) IsSessionIndependent() bool {
 	return len(i.Session) == 0 && i.Type != policy.Federated && !slices.ContainsFunc(i.Policies, func(p *policy.Policy) bool {
 		return slices.ContainsFunc(p.ConditionKeys(), func(key string) bool { return i.sessionTags[key] != nil })
 	})
@@ -121,14 +121,14 @@ func (s *Store) PrincipalName(ctx context.Context, id string) (string, bool, err
 
 // resolveTrustPrincipals stores the unique IDs of the trust policy's principals in TrustIDs. It
 // fails if a principal does not exist.
-func (e *Entity) resolveTrustPrincipals(n *snapshot) error {
+func (e *Entity) resolveTrustPrincipals(snap *snapshot) error {
 	p, err := policy.Compile([]byte(e.Trust), policy.Rules{Kind: policy.Trust, Account: e.Account, Strict: true})
 	if err != nil {
 		return err
 	}
 	e.TrustIDs = nil
 	for _, principal := range p.Principals() {
-		id, known := n.principalID(principal)
+		id, known := snap.principalID(principal)
 		if !known {
 			return policy.UnknownPrincipalError(policy.Trust, principal)
 		}

@@ -140,7 +140,7 @@ func TestOutlivesSession(t *testing.T) {
 		if later == nil || later.ARN != i.ARN || len(later.Policies) != len(i.Policies) {
 			t.Errorf("Principal(%s) = %+v", i.ID, later)
 		}
-		return i.OutlivesSession()
+		return i.IsSessionIndependent()
 	}
 	tags := SessionOptions{Tags: []Tag{{"team", "red"}}}
 	if !lasts(SessionOptions{}) || !lasts(tags) || lasts(SessionOptions{Policy: allowAll}) {

@@ -61,12 +61,12 @@ func (p *Provider) validate() error {
 	return validateTags(p.Tags)
 }
 
-func (n *snapshot) provider(account, arn string) (*Provider, error) {
+func (s *snapshot) provider(account, arn string) (*Provider, error) {
 	_, name, ok := strings.Cut(arn, ":"+providerKind)
 	if !ok || !strings.HasPrefix(arn, "arn:aws:iam::") {
 		return nil, newError(CodeValidation, "Invalid ARN: use the ARN of an OpenID Connect provider, such as arn:aws:iam::%s:%sid.example.com", account, providerKind)
 	}
-	if p, ok := n.tables[tableProviders].docs[documentName(account, name)].value.(*Provider); ok && p.ARN() == arn {
+	if p, ok := s.tables[tableProviders].docs[documentName(account, name)].value.(*Provider); ok && p.ARN() == arn {
 		return p, nil
 	}
 	return nil, newError(CodeNoSuchEntity, "OpenIDConnect Provider not found for arn %s", arn)
@@ -80,7 +80,7 @@ func (s *Store) CreateProvider(ctx context.Context, p Provider) (*Provider, erro
 	}
 	p.Created = s.cfg.Now().UTC()
 	return &p, s.transact(ctx, func(c *changeSet) error {
-		if _, ok := c.n.enabledAccount(p.Account); !ok {
+		if _, ok := c.snap.enabledAccount(p.Account); !ok {
 			return errNotFound("account", p.Account)
 		}
 		// Condition keys ignore case and a trailing slash, so treat issuers that differ only in
@@ -88,10 +88,10 @@ func (s *Store) CreateProvider(ctx context.Context, p Provider) (*Provider, erro
 		same := func(have *Provider) bool {
 			return strings.EqualFold(strings.TrimSuffix(have.Name(), "/"), strings.TrimSuffix(p.Name(), "/"))
 		}
-		if len(listInAccount(c.n, tableProviders, p.Account, same)) > 0 {
+		if len(listInAccount(c.snap, tableProviders, p.Account, same)) > 0 {
 			return newError(CodeAlreadyExists, "Provider with url %s already exists.", p.Issuer)
 		}
-		if len(listInAccount(c.n, tableProviders, p.Account, matchAll[*Provider])) >= maxProviders {
+		if len(listInAccount(c.snap, tableProviders, p.Account, matchAll[*Provider])) >= maxProviders {
 			return errQuotaExceeded("OpenIdConnectProvidersPerAccount", maxProviders)
 		}
 		c.put(tableProviders, documentName(p.Account, p.Name()), &p)
@@ -118,15 +118,15 @@ func (s *Store) Providers(ctx context.Context, account string) ([]*Provider, err
 }
 
 // UpdateProvider calls the update function on a copy of a provider and stores the result.
-func (s *Store) UpdateProvider(ctx context.Context, account, arn string, f func(p *Provider)) error {
+func (s *Store) UpdateProvider(ctx context.Context, account, arn string, update func(p *Provider)) error {
 	return s.transact(ctx, func(c *changeSet) error {
-		old, err := c.n.provider(account, arn)
+		old, err := c.snap.provider(account, arn)
 		if err != nil {
 			return err
 		}
 		p := *old
 		p.ClientIDs, p.Thumbprints, p.Tags = slices.Clone(old.ClientIDs), slices.Clone(old.Thumbprints), slices.Clone(old.Tags)
-		f(&p)
+		update(&p)
 		if err := p.validate(); err != nil {
 			return err
 		}
@@ -139,7 +139,7 @@ func (s *Store) UpdateProvider(ctx context.Context, account, arn string, f func(
 // it are not changed.
 func (s *Store) DeleteProvider(ctx context.Context, account, arn string) error {
 	return s.transact(ctx, func(c *changeSet) error {
-		p, err := c.n.provider(account, arn)
+		p, err := c.snap.provider(account, arn)
 		if err == nil {
 			c.delete(tableProviders, documentName(account, p.Name()))
 		}

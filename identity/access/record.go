@@ -61,14 +61,14 @@ type emailDoc struct {
 }
 
 type keyDoc struct {
-	Account string    `json:"account"`
-	User    string    `json:"user,omitempty"` // unique ID of the owner; empty for the root user
-	Secret  []byte    `json:"secret"`         // encrypted, with the access key as additional data
-	Off     bool      `json:"off,omitempty"`
-	Paused  bool      `json:"paused,omitempty"` // disabled together with its user; see SetUserActive
-	Created time.Time `json:"created"`
-	Expires time.Time `json:"expires,omitzero"`
-	Policy  string    `json:"policy,omitempty"` // restricts the key to a subset of its user's permissions
+	Account  string    `json:"account"`
+	User     string    `json:"user,omitempty"` // unique ID of the owner; empty for the root user
+	Secret   []byte    `json:"secret"`         // encrypted, with the access key as additional data
+	Disabled bool      `json:"off,omitempty"`
+	Paused   bool      `json:"paused,omitempty"` // disabled together with its user; see SetUserActive
+	Created  time.Time `json:"created"`
+	Expires  time.Time `json:"expires,omitzero"`
+	Policy   string    `json:"policy,omitempty"` // restricts the key to a subset of its user's permissions
 }
 
 // additionalData returns the AEAD additional data for the key's secret. It includes the key's
@@ -188,11 +188,11 @@ func (e *Entity) trustRules() policy.Rules {
 	return policy.Rules{Kind: policy.Trust, Name: e.Name, Account: e.Account, IDs: e.TrustIDs, MaxSize: maxDocumentLen}
 }
 
-func compileOrDenyAll(log *slog.Logger, doc string, r policy.Rules) *policy.Policy {
-	p, err := policy.Compile([]byte(doc), r)
+func compileOrDenyAll(log *slog.Logger, doc string, rules policy.Rules) *policy.Policy {
+	p, err := policy.Compile([]byte(doc), rules)
 	if err != nil {
-		log.Error("stored policy cannot be read; it denies all requests until it is replaced", "policy", r.Name, "error", err)
-		return policy.DenyAll(r.Kind, r.Name)
+		log.Error("stored policy cannot be read; it denies all requests until it is replaced", "policy", rules.Name, "error", err)
+		return policy.DenyAll(rules.Kind, rules.Name)
 	}
 	return p
 }
@@ -256,7 +256,7 @@ type Key struct {
 	Expires   time.Time // zero means never
 	Policy    string    // optional; restricts the key to a subset of its user's permissions
 
-	limits    []*policy.Policy // compiled from Policy
+	policies  []*policy.Policy // compiled from Policy
 	secret    string
 	secretMAC []byte // see Identity.secretMAC
 	usage     *keyUsage
@@ -280,9 +280,9 @@ func (k *Key) isUsable(now time.Time) bool {
 
 // decodeDocument decodes a document of the given table. It logs an error and returns nil if the
 // document is unreadable.
-func (s *Store) decodeDocument(t int, name string, value []byte) any {
+func (s *Store) decodeDocument(tableIndex int, name string, value []byte) any {
 	var v any
-	switch t {
+	switch tableIndex {
 	case tableAccounts:
 		v = &accountDoc{}
 	case tableEmails:
@@ -299,12 +299,12 @@ func (s *Store) decodeDocument(t int, name string, value []byte) any {
 		v = &Entity{}
 	}
 	if err := json.Unmarshal(value, v); err != nil {
-		s.cfg.Logger.Error("IAM record cannot be read; skipping it", "collection", collections[t], "name", name)
+		s.cfg.Logger.Error("IAM record cannot be read; skipping it", "collection", collections[tableIndex], "name", name)
 		return nil
 	}
 	switch v := v.(type) {
 	case *Entity:
-		v.Kind = Kind(t - tableUsers)
+		v.Kind = Kind(tableIndex - tableUsers)
 		v.compile(s.cfg.Logger)
 	case *ManagedPolicy:
 		v.compile(s.cfg.Logger)
@@ -321,10 +321,10 @@ func (s *Store) decodeDocument(t int, name string, value []byte) any {
 			s.cfg.Logger.Error("cannot decrypt the secret of an access key; the cluster secret may have changed", "key", name)
 			return nil
 		}
-		k := &Key{AccessKey: name, Account: v.Account, User: v.User, Active: !v.Off, Paused: v.Paused, Created: v.Created, Expires: v.Expires, Policy: v.Policy,
+		k := &Key{AccessKey: name, Account: v.Account, User: v.User, Active: !v.Disabled, Paused: v.Paused, Created: v.Created, Expires: v.Expires, Policy: v.Policy,
 			secret: string(secret), secretMAC: s.macs.secretMAC(secret), usage: s.usageForKey(name)}
 		if k.Policy != "" {
-			k.limits = []*policy.Policy{compileOrDenyAll(s.cfg.Logger, k.Policy, keyPolicyRules())}
+			k.policies = []*policy.Policy{compileOrDenyAll(s.cfg.Logger, k.Policy, keyPolicyRules())}
 		}
 		return k
 	}

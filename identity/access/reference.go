@@ -27,12 +27,12 @@ type Reference struct {
 func (i *Identity) Reference() Reference {
 	ref := Reference{Account: i.Account.ID}
 	if i.key != nil {
-		ref.Key, ref.KeyHasPolicy = i.key.AccessKey, len(i.key.limits) > 0
+		ref.Key, ref.KeyHasPolicy = i.key.AccessKey, len(i.key.policies) > 0
 	}
 	switch {
 	case i.claims != nil:
 		c := *i.claims
-		c.Key, c.Secret, c.Mark, c.Padding = "", "", nil, ""
+		c.Key, c.Secret, c.ParentMAC, c.Padding = "", "", nil, ""
 		ref.Session = &c
 	case !i.IsRoot():
 		ref.User = i.ID
@@ -61,12 +61,12 @@ func (s *Store) CheckAs(ctx context.Context, ref *Reference, check func(*Identit
 }
 
 // resolveReference returns the identity for ref in the given snapshot, or nil if there is none.
-func (s *Store) resolveReference(n *snapshot, ref *Reference) *Identity {
+func (s *Store) resolveReference(snap *snapshot, ref *Reference) *Identity {
 	user := ref.User
 	if ref.Session != nil {
 		user = ref.Session.Entity
 	}
-	k, exists := n.tables[tableKeys].docs[ref.Key].value.(*Key)
+	k, exists := snap.tables[tableKeys].docs[ref.Key].value.(*Key)
 	exists = exists && k.Account == ref.Account && k.User == user
 	switch {
 	case ref.KeyHasPolicy && !exists:
@@ -74,9 +74,9 @@ func (s *Store) resolveReference(n *snapshot, ref *Reference) *Identity {
 	case ref.Session != nil:
 		c := *ref.Session
 		c.outlivesKey = true
-		return s.sessionIdentity(n, &c)
+		return s.sessionIdentity(snap, &c)
 	case exists:
-		return n.keyIdentity(k)
+		return snap.keyIdentity(k)
 	}
-	return n.newIdentity(ref.Account, ref.User, nil)
+	return snap.newIdentity(ref.Account, ref.User, nil)
 }

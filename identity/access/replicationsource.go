@@ -102,9 +102,9 @@ func (s *Store) decryptSource(d *sourceDoc) (*Source, error) {
 }
 
 // sources returns the readable replication sources, sorted by name.
-func (n *snapshot) sources() []*Source {
+func (s *snapshot) sources() []*Source {
 	all := []*Source{}
-	for _, r := range n.tables[tableSources].docs {
+	for _, r := range s.tables[tableSources].docs {
 		if one, ok := r.value.(*Source); ok {
 			all = append(all, one)
 		}
@@ -156,7 +156,7 @@ func (s *Store) AddSource(ctx context.Context, name string, owners map[string]st
 	at := strings.ToLower(name)
 	err := s.transact(ctx, func(c *changeSet) (err error) {
 		creds = sigv4.Credentials{}
-		old, exists := c.n.tables[tableSources].docs[at]
+		old, exists := c.snap.tables[tableSources].docs[at]
 		switch one, ok := old.value.(*Source); {
 		case ok:
 			creds.AccessKey = one.AccessKey
@@ -165,7 +165,7 @@ func (s *Store) AddSource(ctx context.Context, name string, owners map[string]st
 			d.Secret, err = s.secrets.seal([]byte(one.secret), d.additionalData())
 		case exists:
 			return newError(CodeUnmodifiable, "The record of source %s cannot be read. Remove the source and add it again.", name)
-		case len(c.n.tables[tableSources].docs) >= maxSources:
+		case len(c.snap.tables[tableSources].docs) >= maxSources:
 			return errQuotaExceeded("ReplicationSources", maxSources)
 		default:
 			d = sourceDoc{Name: name, Buckets: map[string]string{}, Created: s.cfg.Now().UTC()}
@@ -190,23 +190,23 @@ func (s *Store) AddSource(ctx context.Context, name string, owners map[string]st
 }
 
 // generateSourceKey generates credentials for a new source and stores them in d.
-func (s *Store) generateSourceKey(d *sourceDoc) (c sigv4.Credentials, err error) {
-	if c.AccessKey, err = randomString(s.cfg.Rand, prefixSource, idAlphabet, idLen); err != nil {
-		return c, err
+func (s *Store) generateSourceKey(d *sourceDoc) (creds sigv4.Credentials, err error) {
+	if creds.AccessKey, err = randomString(s.cfg.Rand, prefixSource, idAlphabet, idLen); err != nil {
+		return creds, err
 	}
-	if c.SecretKey, err = randomString(s.cfg.Rand, "", secretAlphabet, secretKeyLen); err != nil {
-		return c, err
+	if creds.SecretKey, err = randomString(s.cfg.Rand, "", secretAlphabet, secretKeyLen); err != nil {
+		return creds, err
 	}
-	d.AccessKey = c.AccessKey
-	d.Secret, err = s.secrets.seal([]byte(c.SecretKey), d.additionalData())
-	return c, err
+	d.AccessKey = creds.AccessKey
+	d.Secret, err = s.secrets.seal([]byte(creds.SecretKey), d.additionalData())
+	return creds, err
 }
 
 // RemoveSource deletes a replication source, which revokes its credentials.
 func (s *Store) RemoveSource(ctx context.Context, name string) error {
 	return s.transact(ctx, func(c *changeSet) error {
 		at := strings.ToLower(name)
-		if _, exists := c.n.tables[tableSources].docs[at]; !exists {
+		if _, exists := c.snap.tables[tableSources].docs[at]; !exists {
 			return errNotFound("replication source", name)
 		}
 		c.delete(tableSources, at)

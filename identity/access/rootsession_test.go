@@ -9,7 +9,7 @@ import (
 func TestWeekLongRootTokenExpiresAfter36Hours(t *testing.T) {
 	s := newFixture(t).newStore(t)
 	latest := s.cfg.Now().Add(36*time.Hour + time.Minute)
-	session, err := s.issueSession(claims{Account: s.FirstAccount().ID, Of: s.cfg.Root.User, Mark: s.root.secretMAC}, 7*24*time.Hour, 0)
+	session, err := s.issueSession(claims{Account: s.FirstAccount().ID, ParentKey: s.cfg.Root.User, ParentMAC: s.root.secretMAC}, 7*24*time.Hour, 0)
 	if err != nil {
 		t.Fatal(err)
 	}

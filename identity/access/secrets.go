@@ -47,8 +47,8 @@ func (b box) deriveCipher(salt []byte) (cipher.AEAD, []byte, error) {
 	return g, out[32:], err
 }
 
-func (b box) seal(plain []byte, additionalData string) ([]byte, error) {
-	out := make([]byte, 1+boxSalt, boxOverhead+len(plain))
+func (b box) seal(plaintext []byte, additionalData string) ([]byte, error) {
+	out := make([]byte, 1+boxSalt, boxOverhead+len(plaintext))
 	out[0] = boxVersion
 	if _, err := io.ReadFull(b.rand, out[1:]); err != nil {
 		return nil, fmt.Errorf("access: read random bytes: %w", err)
@@ -57,7 +57,7 @@ func (b box) seal(plain []byte, additionalData string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return g.Seal(out, nonce, plain, []byte(additionalData)), nil
+	return g.Seal(out, nonce, plaintext, []byte(additionalData)), nil
 }
 
 func (b box) open(sealed []byte, additionalData string) ([]byte, error) {

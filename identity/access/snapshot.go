@@ -64,38 +64,38 @@ type snapshot struct {
 }
 
 // buildIndexes builds the snapshot's lookup maps from its tables.
-func (s *Store) buildIndexes(n *snapshot) {
-	n.accounts, n.emails, n.byID, n.canned = map[string]*Account{}, map[string]*Account{}, map[string]*Entity{}, s.canned
+func (s *Store) buildIndexes(snap *snapshot) {
+	snap.accounts, snap.emails, snap.byID, snap.canned = map[string]*Account{}, map[string]*Account{}, map[string]*Entity{}, s.canned
 	add := func(a *Account) {
-		n.accounts[a.ID], n.accounts[a.Canonical] = a, a
+		snap.accounts[a.ID], snap.accounts[a.Canonical] = a, a
 		if a.Email != "" {
-			n.emails[strings.ToLower(a.Email)] = a
+			snap.emails[strings.ToLower(a.Email)] = a
 		}
 	}
-	for _, r := range n.tables[tableAccounts].docs {
+	for _, r := range snap.tables[tableAccounts].docs {
 		if d, ok := r.value.(*accountDoc); ok {
 			add(&Account{ID: d.ID, Canonical: d.Canonical, Name: d.Name, Email: d.Email, Created: d.Created, Disabled: d.Disabled})
 		}
 	}
 	root := s.root.Account
 	add(&root)
-	n.hasUnreadableGroup = map[string]bool{}
-	for name, r := range n.tables[tableGroups].docs {
+	snap.hasUnreadableGroup = map[string]bool{}
+	for name, r := range snap.tables[tableGroups].docs {
 		if account, _, ok := strings.Cut(name, "/"); ok && r.value == nil {
-			n.hasUnreadableGroup[account] = true
+			snap.hasUnreadableGroup[account] = true
 		}
 	}
 	for _, k := range traits {
-		for _, r := range n.tables[k.table].docs {
+		for _, r := range snap.tables[k.table].docs {
 			if e, ok := r.value.(*Entity); ok {
-				n.byID[e.ID] = e
+				snap.byID[e.ID] = e
 			}
 		}
 	}
 }
 
-func (n *snapshot) entity(account string, kind Kind, name string) (*Entity, error) {
-	if e, ok := n.tables[traits[kind].table].docs[documentName(account, name)].value.(*Entity); ok {
+func (s *snapshot) entity(account string, kind Kind, name string) (*Entity, error) {
+	if e, ok := s.tables[traits[kind].table].docs[documentName(account, name)].value.(*Entity); ok {
 		return e, nil
 	}
 	return nil, errNotFound(kind.String(), name)
@@ -103,15 +103,15 @@ func (n *snapshot) entity(account string, kind Kind, name string) (*Entity, erro
 
 // managedPolicy returns the policy with the given ARN, which must be built in or belong to the
 // account.
-func (n *snapshot) managedPolicy(account, arn string) (*ManagedPolicy, error) {
-	if m, ok := n.canned[arn]; ok {
+func (s *snapshot) managedPolicy(account, arn string) (*ManagedPolicy, error) {
+	if m, ok := s.canned[arn]; ok {
 		return m, nil
 	}
 	owner, kind, name, ok := ParseARN(arn)
 	if !ok || kind != "policy" {
 		return nil, newError(CodeValidation, "Invalid ARN:  Could not be parsed!")
 	}
-	if m, ok := n.tables[tablePolicies].docs[documentName(owner, name)].value.(*ManagedPolicy); ok && owner == account && m.ARN() == arn {
+	if m, ok := s.tables[tablePolicies].docs[documentName(owner, name)].value.(*ManagedPolicy); ok && owner == account && m.ARN() == arn {
 		return m, nil
 	}
 	return nil, newError(CodeNoSuchEntity, "Policy %s does not exist or is not attachable.", arn)
@@ -119,13 +119,13 @@ func (n *snapshot) managedPolicy(account, arn string) (*ManagedPolicy, error) {
 
 // attachedPolicies returns the compiled policies for a list of attachments. Deleted policies are
 // skipped.
-func (n *snapshot) attachedPolicies(account string, list []Attachment) []*policy.Policy {
+func (s *snapshot) attachedPolicies(account string, attachments []Attachment) []*policy.Policy {
 	var all []*policy.Policy
-	for _, a := range list {
+	for _, a := range attachments {
 		_, _, name, _ := ParseARN(a.ARN)
-		if m, err := n.managedPolicy(account, a.ARN); err == nil && m.ID == a.ID {
+		if m, err := s.managedPolicy(account, a.ARN); err == nil && m.ID == a.ID {
 			all = append(all, m.compiled)
-		} else if r, exists := n.tables[tablePolicies].docs[documentName(account, name)]; exists && r.value == nil {
+		} else if r, exists := s.tables[tablePolicies].docs[documentName(account, name)]; exists && r.value == nil {
 			all = append(all, policy.DenyAll(policy.Identity, name)) // an unreadable policy might deny anything
 		}
 	}
@@ -134,12 +134,12 @@ func (n *snapshot) attachedPolicies(account string, list []Attachment) []*policy
 
 // effectivePolicies returns all policies that apply to an entity, including the policies of a
 // user's groups.
-func (n *snapshot) effectivePolicies(e *Entity) []*policy.Policy {
-	all := append(slices.Clone(e.inlinePolicies), n.attachedPolicies(e.Account, e.Attached)...)
+func (s *snapshot) effectivePolicies(e *Entity) []*policy.Policy {
+	all := append(slices.Clone(e.inlinePolicies), s.attachedPolicies(e.Account, e.Attached)...)
 	for _, id := range e.Groups {
-		if g := n.byID[id]; g != nil && g.Kind == Group && g.Account == e.Account {
-			all = append(append(all, g.inlinePolicies...), n.attachedPolicies(g.Account, g.Attached)...)
-		} else if g == nil && n.hasUnreadableGroup[e.Account] {
+		if g := s.byID[id]; g != nil && g.Kind == Group && g.Account == e.Account {
+			all = append(append(all, g.inlinePolicies...), s.attachedPolicies(g.Account, g.Attached)...)
+		} else if g == nil && s.hasUnreadableGroup[e.Account] {
 			all = append(all, policy.DenyAll(policy.Identity, "group"))
 		}
 	}
@@ -148,72 +148,72 @@ func (n *snapshot) effectivePolicies(e *Entity) []*policy.Policy {
 
 // enabledAccount returns the account with the given ID, and reports whether it exists and is
 // enabled.
-func (n *snapshot) enabledAccount(id string) (*Account, bool) {
-	a, ok := n.accounts[id]
+func (s *snapshot) enabledAccount(id string) (*Account, bool) {
+	a, ok := s.accounts[id]
 	return a, ok && !a.Disabled
 }
 
 // rootIdentity returns the identity of an account's root user.
-func rootIdentity(a *Account, u *keyUsage) *Identity {
+func rootIdentity(account *Account, usage *keyUsage) *Identity {
 	return &Identity{
-		Principal: policy.Principal{Type: policy.Root, Account: a.ID, CanonicalID: a.Canonical, ARN: RootARN(a.ID), ID: a.ID},
-		Account:   *a, usage: u,
+		Principal: policy.Principal{Type: policy.Root, Account: account.ID, CanonicalID: account.Canonical, ARN: RootARN(account.ID), ID: account.ID},
+		Account:   *account, usage: usage,
 	}
 }
 
 // userIdentity returns the identity of a user.
-func (n *snapshot) userIdentity(a *Account, e *Entity, u *keyUsage) *Identity {
+func (s *snapshot) userIdentity(account *Account, user *Entity, usage *keyUsage) *Identity {
 	return &Identity{
-		Principal: policy.Principal{Type: policy.User, Account: a.ID, CanonicalID: a.Canonical, ARN: e.ARN(), Name: e.Name, ID: e.ID},
-		Account:   *a, Policies: n.effectivePolicies(e), Tags: tagConditionKeys(principalTag, e.Tags), usage: u,
+		Principal: policy.Principal{Type: policy.User, Account: account.ID, CanonicalID: account.Canonical, ARN: user.ARN(), Name: user.Name, ID: user.ID},
+		Account:   *account, Policies: s.effectivePolicies(user), Tags: tagConditionKeys(principalTag, user.Tags), usage: usage,
 	}
 }
 
 // keyIdentity returns the identity of the key's owner, or nil if the owner is deleted or its
 // account is disabled.
-func (n *snapshot) keyIdentity(k *Key) *Identity {
-	if i, ok := n.byKey.Load(k.AccessKey); ok {
+func (s *snapshot) keyIdentity(k *Key) *Identity {
+	if i, ok := s.byKey.Load(k.AccessKey); ok {
 		return i.(*Identity)
 	}
-	i := n.newIdentity(k.Account, k.User, k.usage)
+	i := s.newIdentity(k.Account, k.User, k.usage)
 	if i != nil {
-		i.secretMAC, i.Session, i.Ends = k.secretMAC, k.limits, k.Expires
+		i.secretMAC, i.Session, i.Ends = k.secretMAC, k.policies, k.Expires
 		i.key = k
 	}
-	n.byKey.Store(k.AccessKey, i)
+	s.byKey.Store(k.AccessKey, i)
 	return i
 }
 
-func (n *snapshot) newIdentity(account, user string, u *keyUsage) *Identity {
-	a, ok := n.enabledAccount(account)
+func (s *snapshot) newIdentity(account, user string, usage *keyUsage) *Identity {
+	a, ok := s.enabledAccount(account)
 	if !ok {
 		return nil
 	}
 	if user == "" {
-		return rootIdentity(a, u)
+		return rootIdentity(a, usage)
 	}
-	e := n.byID[user]
+	e := s.byID[user]
 	if e == nil || e.Kind != User || e.Account != account {
 		return nil
 	}
-	return n.userIdentity(a, e, u)
+	return s.userIdentity(a, e, usage)
 }
 
 // listInAccount returns the account's records in a table for which the match function returns true,
 // sorted by case-insensitive name.
-func listInAccount[T any](n *snapshot, table int, account string, match func(T) bool) []T {
-	return collectRecords(n, table, n.tables[table].namesInAccount(account), match)
+func listInAccount[T any](snap *snapshot, table int, account string, match func(T) bool) []T {
+	return collectRecords(snap, table, snap.tables[table].namesInAccount(account), match)
 }
 
 // listAll returns a table's records for all accounts, sorted by document name.
-func listAll[T any](n *snapshot, table int) []T {
-	return collectRecords(n, table, n.tables[table].names, matchAll[T])
+func listAll[T any](snap *snapshot, table int) []T {
+	return collectRecords(snap, table, snap.tables[table].names, matchAll[T])
 }
 
-func collectRecords[T any](n *snapshot, table int, names []string, match func(T) bool) []T {
+func collectRecords[T any](snap *snapshot, table int, names []string, match func(T) bool) []T {
 	out := make([]T, 0, len(names))
 	for _, name := range names {
-		if v, ok := n.tables[table].docs[name].value.(T); ok && match(v) {
+		if v, ok := snap.tables[table].docs[name].value.(T); ok && match(v) {
 			out = append(out, v)
 		}
 	}

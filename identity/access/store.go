@@ -201,8 +201,8 @@ const pageSize = 1000
 
 // readTable reads a table from the system group. It returns the cached table if the collection has
 // not changed.
-func (s *Store) readTable(ctx context.Context, t int, cached table) (table, error) {
-	all, revision, err := documents.List(ctx, s.cfg.Metadata, collections[t], cached.revision)
+func (s *Store) readTable(ctx context.Context, tableIndex int, cached table) (table, error) {
+	all, revision, err := documents.List(ctx, s.cfg.Metadata, collections[tableIndex], cached.revision)
 	if err != nil {
 		return table{}, fmt.Errorf("access: %w", err)
 	}
@@ -216,7 +216,7 @@ func (s *Store) readTable(ctx context.Context, t int, cached table) (table, erro
 			out.docs[d.Name] = r
 			continue
 		}
-		out.docs[d.Name] = record{d.Revision, s.decodeDocument(t, d.Name, d.Value)}
+		out.docs[d.Name] = record{d.Revision, s.decodeDocument(tableIndex, d.Name, d.Value)}
 	}
 	return out, nil
 }
@@ -224,7 +224,7 @@ func (s *Store) readTable(ctx context.Context, t int, cached table) (table, erro
 // applyToSnapshot applies changes to a copy of base and makes the result the current snapshot. This
 // avoids rereading the tables after a write. The caller must ensure that no other write was
 // committed since base was read.
-func (s *Store) applyToSnapshot(ctx context.Context, n *snapshot, changes []*metapb.DocumentChange, revision uint64, at time.Time) error {
+func (s *Store) applyToSnapshot(ctx context.Context, base *snapshot, changes []*metapb.DocumentChange, revision uint64, validAt time.Time) error {
 	done, err := acquireLock(ctx, s.refreshLock)
 	if err != nil {
 		return err
@@ -233,7 +233,7 @@ func (s *Store) applyToSnapshot(ctx context.Context, n *snapshot, changes []*met
 	if s.state.Load().changeRevision >= revision { // a concurrent refresh already saw this write
 		return nil
 	}
-	next := &snapshot{changeRevision: revision, tables: n.tables}
+	next := &snapshot{changeRevision: revision, tables: base.tables}
 	for t := range next.tables {
 		var own []*metapb.DocumentChange
 		for _, c := range changes {
@@ -242,36 +242,36 @@ func (s *Store) applyToSnapshot(ctx context.Context, n *snapshot, changes []*met
 			}
 		}
 		if len(own) > 0 {
-			next.tables[t] = n.tables[t].withChanges(own, revision, func(name string, value []byte) any { return s.decodeDocument(t, name, value) })
+			next.tables[t] = base.tables[t].withChanges(own, revision, func(name string, value []byte) any { return s.decodeDocument(t, name, value) })
 		}
 	}
 	s.buildIndexes(next)
-	s.state.Store(&timedSnapshot{next, at})
+	s.state.Store(&timedSnapshot{next, validAt})
 	return nil
 }
 
 // changeSet collects document changes that are committed atomically.
 type changeSet struct {
-	n       *snapshot
+	snap    *snapshot
 	changes []*metapb.DocumentChange
 	err     error
 }
 
 // put adds a write to the change set. The commit fails if the document has changed since the
 // snapshot.
-func (e *changeSet) put(t int, name string, value any) {
+func (e *changeSet) put(tableIndex int, name string, value any) {
 	b, err := json.Marshal(value)
 	if err != nil && e.err == nil {
-		e.err = fmt.Errorf("access: encode %s: %w", collections[t], err)
+		e.err = fmt.Errorf("access: encode %s: %w", collections[tableIndex], err)
 	}
-	old, exists := e.n.tables[t].docs[name]
-	e.changes = append(e.changes, &metapb.DocumentChange{Collection: collections[t], Name: name, Value: b, IfRevision: old.revision, IfAbsent: !exists})
+	old, exists := e.snap.tables[tableIndex].docs[name]
+	e.changes = append(e.changes, &metapb.DocumentChange{Collection: collections[tableIndex], Name: name, Value: b, IfRevision: old.revision, IfAbsent: !exists})
 }
 
 // delete adds a deletion to the change set. The commit fails if the document has changed since the
 // snapshot.
-func (e *changeSet) delete(t int, name string) {
-	e.changes = append(e.changes, &metapb.DocumentChange{Collection: collections[t], Name: name, IfRevision: e.n.tables[t].docs[name].revision})
+func (e *changeSet) delete(tableIndex int, name string) {
+	e.changes = append(e.changes, &metapb.DocumentChange{Collection: collections[tableIndex], Name: name, IfRevision: e.snap.tables[tableIndex].docs[name].revision})
 }
 
 // transact calls the build function with a change set based on a fresh snapshot, and commits the
@@ -290,7 +290,7 @@ func (s *Store) transact(ctx context.Context, build func(e *changeSet) error) er
 		if err != nil {
 			return err
 		}
-		e := &changeSet{n: n}
+		e := &changeSet{snap: n}
 		if err := build(e); err != nil {
 			return err
 		}

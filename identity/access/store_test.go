@@ -48,31 +48,31 @@ func newFixture(t testing.TB) *fixture {
 	return &fixture{groups: metatest.New(1), secret: c, now: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)}
 }
 
-func (b *fixture) clock() time.Time {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.now = b.now.Add(time.Nanosecond)
-	return b.now
+func (f *fixture) clock() time.Time {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.now = f.now.Add(time.Nanosecond)
+	return f.now
 }
 
-func (b *fixture) advanceClock(d time.Duration) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.now = b.now.Add(d)
+func (f *fixture) advanceClock(d time.Duration) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.now = f.now.Add(d)
 }
 
-func (b *fixture) newStore(t testing.TB) *Store {
+func (f *fixture) newStore(t testing.TB) *Store {
 	t.Helper()
-	return b.newStoreWithPassword(t, "the-password-of-root")
+	return f.newStoreWithPassword(t, "the-password-of-root")
 }
 
-func (b *fixture) newStoreWithPassword(t testing.TB, password string) *Store {
+func (f *fixture) newStoreWithPassword(t testing.TB, password string) *Store {
 	t.Helper()
 	root, err := secret.NewRoot("rooter", password)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := New(Config{Metadata: b.groups, Secret: b.secret, Root: root, Now: b.clock, Rand: b.rand, Logger: slog.New(slog.NewTextHandler(&b.log, nil))})
+	s, err := New(Config{Metadata: f.groups, Secret: f.secret, Root: root, Now: f.clock, Rand: f.rand, Logger: slog.New(slog.NewTextHandler(&f.log, nil))})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,7 +97,7 @@ func wantCode(t testing.TB, err error, code string) {
 }
 
 // createUser creates a user with an access key.
-func (b *fixture) createUser(t testing.TB, s *Store, account, name string) sigv4.Credentials {
+func (f *fixture) createUser(t testing.TB, s *Store, account, name string) sigv4.Credentials {
 	t.Helper()
 	must[*Entity](t)(s.Create(t.Context(), Entity{Kind: User, Account: account, Name: name}))
 	_, c, err := s.CreateKey(t.Context(), account, name, nil, time.Time{})

@@ -30,23 +30,23 @@ const (
 
 // claims is the content of a session token.
 type claims struct {
-	Key     string `json:"key"`
-	Secret  string `json:"secret"`
-	Account string `json:"account"`
-	Entity  string `json:"entity,omitempty"` // unique ID of the user or role; empty for the root user
-	Of      string `json:"of,omitempty"`     // access key that created the session; empty for role sessions
+	Key       string `json:"key"`
+	Secret    string `json:"secret"`
+	Account   string `json:"account"`
+	Entity    string `json:"entity,omitempty"` // unique ID of the user or role; empty for the root user
+	ParentKey string `json:"of,omitempty"`     // access key that created the session; empty for role sessions
 	// MAC of the parent key's secret; must match for the session to be valid
-	Mark    []byte       `json:"mark,omitempty"`
-	Name    string       `json:"name,omitempty"` // role session name
-	Policy  string       `json:"policy,omitempty"`
-	Managed []Attachment `json:"managed,omitempty"`
-	Tags    []Tag        `json:"tags,omitempty"`
-	Issued  int64        `json:"issued"` // Unix seconds
-	Expires int64        `json:"expires"`
-	Ends    int64        `json:"ends,omitempty"` // Identity.Ends for a role session
-	Padding string       `json:"padding,omitempty"`
-	Web     *webIdentity `json:"web,omitempty"`    // set if the session was created with an identity provider's token
-	Lineage Lineage      `json:"lineage,omitzero"` // ignored by releases up to 0.3.0
+	ParentMAC  []byte       `json:"mark,omitempty"`
+	Name       string       `json:"name,omitempty"` // role session name
+	Policy     string       `json:"policy,omitempty"`
+	Managed    []Attachment `json:"managed,omitempty"`
+	Tags       []Tag        `json:"tags,omitempty"`
+	Issued     int64        `json:"issued"` // Unix seconds
+	Expires    int64        `json:"expires"`
+	KeyExpires int64        `json:"ends,omitempty"` // Identity.Ends for a role session
+	Padding    string       `json:"padding,omitempty"`
+	Web        *webIdentity `json:"web,omitempty"`    // set if the session was created with an identity provider's token
+	Lineage    Lineage      `json:"lineage,omitzero"` // ignored by releases up to 0.3.0
 
 	outlivesKey bool // set for a Reference, which stays valid after the parent key is rotated
 }
@@ -114,75 +114,75 @@ const maxSessionPolicies = 10
 // NewUserSession creates a session for the user or root user who signed with accessKey. Of the
 // options, only Duration, MinTokenLen, Policy and PolicyARNs are used. The policies restrict the
 // session to a subset of the caller's permissions.
-func (s *Store) NewUserSession(ctx context.Context, identity *Identity, accessKey string, t SessionOptions) (Session, error) {
+func (s *Store) NewUserSession(ctx context.Context, identity *Identity, accessKey string, opts SessionOptions) (Session, error) {
 	// The key's own policy acts as a session policy, and session policies are additive. Adding
 	// another one could grant more than the key's policy allows.
-	if len(identity.Session) > 0 && (t.Policy != "" || len(t.PolicyARNs) > 0) {
+	if len(identity.Session) > 0 && (opts.Policy != "" || len(opts.PolicyARNs) > 0) {
 		return Session{}, newError(CodeValidation, "The access key has its own policy, so its sessions cannot have a session policy. Use a key without a policy.")
 	}
-	c := claims{Account: identity.Account.ID, Of: accessKey, Mark: identity.secretMAC}
+	c := claims{Account: identity.Account.ID, ParentKey: accessKey, ParentMAC: identity.secretMAC}
 	if identity.Type == policy.User {
 		c.Entity = identity.ID
 	}
-	return s.newSession(ctx, c, SessionOptions{Policy: t.Policy, PolicyARNs: t.PolicyARNs, Duration: t.Duration, KeyExpires: identity.Ends, MinTokenLen: t.MinTokenLen})
+	return s.newSession(ctx, c, SessionOptions{Policy: opts.Policy, PolicyARNs: opts.PolicyARNs, Duration: opts.Duration, KeyExpires: identity.Ends, MinTokenLen: opts.MinTokenLen})
 }
 
 // NewRoleSession creates a session for a role. The caller must already have authorized the request
 // to assume the role.
-func (s *Store) NewRoleSession(ctx context.Context, role *Entity, t SessionOptions) (Session, error) {
-	if t.Bearer != nil {
-		t.Lineage = t.Bearer.Lineage()
+func (s *Store) NewRoleSession(ctx context.Context, role *Entity, opts SessionOptions) (Session, error) {
+	if opts.Bearer != nil {
+		opts.Lineage = opts.Bearer.Lineage()
 		var err error
-		if t.web, err = t.Bearer.newWebIdentity(roleSessionClaims); err != nil {
+		if opts.web, err = opts.Bearer.newWebIdentity(roleSessionClaims); err != nil {
 			return Session{}, err
 		}
 	}
-	return s.newSession(ctx, claims{Account: role.Account, Entity: role.ID}, t)
+	return s.newSession(ctx, claims{Account: role.Account, Entity: role.ID}, opts)
 }
 
 // newSession validates opts and creates a session for the account and entity in c.
-func (s *Store) newSession(ctx context.Context, c claims, t SessionOptions) (Session, error) {
-	c.Name, c.Tags, c.Web, c.Lineage = t.Name, t.Tags, t.web, t.Lineage
-	if err := validateTags(t.Tags); err != nil {
+func (s *Store) newSession(ctx context.Context, c claims, opts SessionOptions) (Session, error) {
+	c.Name, c.Tags, c.Web, c.Lineage = opts.Name, opts.Tags, opts.web, opts.Lineage
+	if err := validateTags(opts.Tags); err != nil {
 		return Session{}, err
 	}
-	if t.Policy != "" {
-		if _, err := policy.Compile([]byte(t.Policy), policy.Rules{Kind: policy.Session}); err != nil {
+	if opts.Policy != "" {
+		if _, err := policy.Compile([]byte(opts.Policy), policy.Rules{Kind: policy.Session}); err != nil {
 			return Session{}, err
 		}
-		c.Policy = string(policy.Compact([]byte(t.Policy))) // strip white space to keep the token small
+		c.Policy = string(policy.Compact([]byte(opts.Policy))) // strip white space to keep the token small
 	}
-	if len(t.PolicyARNs) > maxSessionPolicies {
+	if len(opts.PolicyARNs) > maxSessionPolicies {
 		return Session{}, newError(CodePackedPolicyTooLarge, "A session can have at most %d managed policies.", maxSessionPolicies)
 	}
 	n, err := s.currentSnapshot(ctx)
 	if err != nil {
 		return Session{}, err
 	}
-	for _, arn := range t.PolicyARNs {
+	for _, arn := range opts.PolicyARNs {
 		m, err := n.managedPolicy(c.Account, arn)
 		if err != nil {
 			return Session{}, err
 		}
 		c.Managed = append(c.Managed, Attachment{arn, m.ID})
 	}
-	if !t.KeyExpires.IsZero() {
-		c.Ends = t.KeyExpires.Unix()
+	if !opts.KeyExpires.IsZero() {
+		c.KeyExpires = opts.KeyExpires.Unix()
 	}
-	return s.issueSession(c, t.Duration, t.MinTokenLen, t.KeyExpires, t.NotAfter)
+	return s.issueSession(c, opts.Duration, opts.MinTokenLen, opts.KeyExpires, opts.NotAfter)
 }
 
 // issueSession generates credentials and a token for c. The session expires after the given
 // duration or at the earliest nonzero deadline, whichever comes first.
-func (s *Store) issueSession(c claims, d time.Duration, minTokenLen int, deadlines ...time.Time) (out Session, err error) {
+func (s *Store) issueSession(c claims, duration time.Duration, minTokenLen int, deadlines ...time.Time) (session Session, err error) {
 	if c.Key, err = randomString(s.cfg.Rand, prefixSession, idAlphabet, idLen); err != nil {
-		return out, err
+		return session, err
 	}
 	if c.Secret, err = randomString(s.cfg.Rand, "", secretAlphabet, secretKeyLen); err != nil {
-		return out, err
+		return session, err
 	}
 	now := s.cfg.Now()
-	c.Issued, c.Expires = now.Unix(), now.Add(d).Unix()
+	c.Issued, c.Expires = now.Unix(), now.Add(duration).Unix()
 	for _, deadline := range deadlines {
 		if !deadline.IsZero() {
 			c.Expires = min(c.Expires, deadline.Unix())
@@ -195,23 +195,23 @@ func (s *Store) issueSession(c claims, d time.Duration, minTokenLen int, deadlin
 		plain, err = json.Marshal(c)
 	}
 	if err != nil {
-		return out, fmt.Errorf("access: encode session: %w", err)
+		return session, fmt.Errorf("access: encode session: %w", err)
 	}
 	boxes, err := s.tokenBoxes()
 	if err != nil {
-		return out, err
+		return session, err
 	}
 	sealed, err := boxes[0].seal(plain, c.additionalData())
 	if err != nil {
-		return out, err
+		return session, err
 	}
 	token := base64.RawURLEncoding.EncodeToString(sealed)
 	if len(token) > maxTokenLen {
-		return out, newError(CodePackedPolicyTooLarge, "The session policies and tags are too large for the session token.")
+		return session, newError(CodePackedPolicyTooLarge, "The session policies and tags are too large for the session token.")
 	}
-	out.Credentials = sigv4.Credentials{AccessKey: c.Key, SecretKey: c.Secret, SessionToken: token}
-	out.Expires, out.Packed = time.Unix(c.Expires, 0).UTC(), 100*len(token)/maxTokenLen
-	return out, nil
+	session.Credentials = sigv4.Credentials{AccessKey: c.Key, SecretKey: c.Secret, SessionToken: token}
+	session.Expires, session.Packed = time.Unix(c.Expires, 0).UTC(), 100*len(token)/maxTokenLen
+	return session, nil
 }
 
 // decodeToken decrypts a session token and reports whether it is authentic for accessKey.
@@ -281,29 +281,29 @@ func (s *Store) lookupSession(ctx context.Context, accessKey, token string) (sig
 
 // isParentKeyValid reports whether the access key that created a session is still usable and has
 // the same secret.
-func (s *Store) isParentKeyValid(n *snapshot, c *claims) bool {
-	if c.Of == s.cfg.Root.User {
-		return c.Account == s.root.Account.ID && c.Entity == "" && bytes.Equal(c.Mark, s.root.secretMAC)
+func (s *Store) isParentKeyValid(snap *snapshot, c *claims) bool {
+	if c.ParentKey == s.cfg.Root.User {
+		return c.Account == s.root.Account.ID && c.Entity == "" && bytes.Equal(c.ParentMAC, s.root.secretMAC)
 	}
-	k, ok := n.tables[tableKeys].docs[c.Of].value.(*Key)
-	return ok && k.Account == c.Account && k.User == c.Entity && bytes.Equal(c.Mark, k.secretMAC) && k.isUsable(s.cfg.Now())
+	k, ok := snap.tables[tableKeys].docs[c.ParentKey].value.(*Key)
+	return ok && k.Account == c.Account && k.User == c.Entity && bytes.Equal(c.ParentMAC, k.secretMAC) && k.isUsable(s.cfg.Now())
 }
 
 // sessionIdentity returns the identity of a session. It returns nil if the account, user, role or
 // parent key is no longer valid.
-func (s *Store) sessionIdentity(n *snapshot, c *claims) *Identity {
-	a, ok := n.enabledAccount(c.Account)
+func (s *Store) sessionIdentity(snap *snapshot, c *claims) *Identity {
+	a, ok := snap.enabledAccount(c.Account)
 	if !ok {
 		return nil
 	}
-	e := n.byID[c.Entity]
-	if c.Web == nil && (e == nil || e.Kind != Role) && !c.outlivesKey && !s.isParentKeyValid(n, c) {
+	e := snap.byID[c.Entity]
+	if c.Web == nil && (e == nil || e.Kind != Role) && !c.outlivesKey && !s.isParentKeyValid(snap, c) {
 		return nil
 	}
 	var identity *Identity
 	switch {
 	case c.Entity == "" && c.Web != nil:
-		if identity = s.federatedIdentity(n, a, c); identity == nil {
+		if identity = s.federatedIdentity(snap, a, c); identity == nil {
 			return nil
 		}
 	case c.Entity == "":
@@ -311,25 +311,25 @@ func (s *Store) sessionIdentity(n *snapshot, c *claims) *Identity {
 	case e == nil || e.Account != c.Account || c.Web != nil && e.Kind != Role:
 		return nil
 	case e.Kind == User:
-		identity = n.userIdentity(a, e, nil)
+		identity = snap.userIdentity(a, e, nil)
 	case e.Kind == Role:
 		identity = &Identity{Principal: policy.Principal{
 			Type: policy.AssumedRole, Account: a.ID, CanonicalID: a.Canonical, ARN: e.ARN(), ID: e.ID + ":" + c.Name,
 			SessionARN: sessionARN(e, c.Name),
-		}, Account: *a, Policies: n.effectivePolicies(e), Tags: tagConditionKeys(principalTag, e.Tags)}
+		}, Account: *a, Policies: snap.effectivePolicies(e), Tags: tagConditionKeys(principalTag, e.Tags)}
 	default:
 		return nil
 	}
-	if c.Ends > 0 {
-		identity.Ends = time.Unix(c.Ends, 0).UTC()
+	if c.KeyExpires > 0 {
+		identity.Ends = time.Unix(c.KeyExpires, 0).UTC()
 	}
-	if k, ok := n.tables[tableKeys].docs[c.Of].value.(*Key); ok && c.Of != "" && identity.Type != policy.AssumedRole {
+	if k, ok := snap.tables[tableKeys].docs[c.ParentKey].value.(*Key); ok && c.ParentKey != "" && identity.Type != policy.AssumedRole {
 		// The key was given a policy after this session was created. NewUserSession explains why a
 		// key policy cannot be combined with session policies.
-		if len(k.limits) > 0 && (c.Policy != "" || len(c.Managed) > 0) {
+		if len(k.policies) > 0 && (c.Policy != "" || len(c.Managed) > 0) {
 			return nil
 		}
-		identity.Session, identity.Ends = append(identity.Session, k.limits...), k.Expires
+		identity.Session, identity.Ends = append(identity.Session, k.policies...), k.Expires
 		identity.key = k
 	}
 	identity.claims = c
@@ -353,7 +353,7 @@ func (s *Store) sessionIdentity(n *snapshot, c *claims) *Identity {
 	}
 	for _, m := range c.Managed {
 		bound := policy.DenyAll(policy.Session, m.ARN) // deny everything if the policy was deleted
-		if p, err := n.managedPolicy(c.Account, m.ARN); err == nil && p.ID == m.ID {
+		if p, err := snap.managedPolicy(c.Account, m.ARN); err == nil && p.ID == m.ID {
 			bound = p.compiled
 		}
 		identity.Session = append(identity.Session, bound)

@@ -15,7 +15,7 @@ import (
 const trustAll = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"*"},"Action":["sts:AssumeRole","sts:TagSession"]}]}`
 
 // createRoleSession creates a role with all permissions and a session for it.
-func (b *fixture) createRoleSession(t testing.TB, s *Store, terms SessionOptions) (*Entity, Session) {
+func (f *fixture) createRoleSession(t testing.TB, s *Store, terms SessionOptions) (*Entity, Session) {
 	t.Helper()
 	a := s.FirstAccount().ID
 	must[*Entity](t)(s.Create(t.Context(), Entity{Kind: Role, Account: a, Name: "role", Path: "/x/", Trust: trustAll, Tags: []Tag{{"Team", "blue"}, {"site", "a"}}}))

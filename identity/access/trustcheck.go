@@ -20,8 +20,8 @@ type TrustCheck struct {
 // CheckToken verifies a token and evaluates it against every role in the account whose trust policy
 // references the token's provider. Only the token's claims are available, so conditions on the
 // client's address fail.
-func (s *Store) CheckToken(ctx context.Context, account, raw string) (*Bearer, []TrustCheck, error) {
-	b, err := s.VerifyBearer(ctx, account, raw)
+func (s *Store) CheckToken(ctx context.Context, account, rawToken string) (*Bearer, []TrustCheck, error) {
+	b, err := s.VerifyBearer(ctx, account, rawToken)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -38,33 +38,33 @@ func (s *Store) CheckToken(ctx context.Context, account, raw string) (*Bearer, [
 	return b, trials, nil
 }
 
-func (s *Store) checkRoleTrust(b *Bearer, role *Entity) (t TrustCheck, named bool) {
-	r := s.NewBearerRequest(b, role, policy.AssumeRoleWithWebIdentity, map[string][]string{"aws:securetransport": {"true"}})
-	t.Role = role.ARN()
-	t.Failed, named = role.TrustPolicy().FailedConditions(r)
+func (s *Store) checkRoleTrust(bearer *Bearer, role *Entity) (check TrustCheck, referencesProvider bool) {
+	r := s.NewBearerRequest(bearer, role, policy.AssumeRoleWithWebIdentity, map[string][]string{"aws:securetransport": {"true"}})
+	check.Role = role.ARN()
+	check.Failed, referencesProvider = role.TrustPolicy().FailedConditions(r)
 	d := policy.EvaluateWebIdentity(r, role.TrustPolicy())
-	if d.Allowed() && len(b.Tags) > 0 {
+	if d.Allowed() && len(bearer.Tags) > 0 {
 		r.Action = policy.TagSession
 		if d = policy.EvaluateWebIdentity(r, role.TrustPolicy()); !d.Allowed() {
-			t.Reason = "The token has session tags, and the trust policy does not allow " + policy.TagSession + "."
+			check.Reason = "The token has session tags, and the trust policy does not allow " + policy.TagSession + "."
 		}
 	}
-	switch t.Allowed = d.Allowed(); {
-	case t.Allowed: // ignore the failed conditions of other statements
-		t.Failed = nil
-	case t.Reason != "":
+	switch check.Allowed = d.Allowed(); {
+	case check.Allowed: // ignore the failed conditions of other statements
+		check.Failed = nil
+	case check.Reason != "":
 	case d.Effect == policy.ExplicitDeny:
-		t.Reason = fmt.Sprintf("Statement %d of the trust policy denies it.", d.Statement+1)
-	case len(t.Failed) == 0:
-		t.Reason = "The trust policy would allow every user of the provider. Add a condition on a claim such as sub."
+		check.Reason = fmt.Sprintf("Statement %d of the trust policy denies it.", d.Statement+1)
+	case len(check.Failed) == 0:
+		check.Reason = "The trust policy would allow every user of the provider. Add a condition on a claim such as sub."
 	}
-	return t, named
+	return check, referencesProvider
 }
 
 // ClaimedPolicies verifies a token and returns the names of the existing policies listed in its
 // policy claim. See NewClaimSession.
-func (s *Store) ClaimedPolicies(ctx context.Context, raw string) (*Bearer, []string, error) {
-	b, policies, err := s.resolvePolicyClaim(ctx, raw)
+func (s *Store) ClaimedPolicies(ctx context.Context, rawToken string) (*Bearer, []string, error) {
+	b, policies, err := s.resolvePolicyClaim(ctx, rawToken)
 	names := make([]string, len(policies))
 	for i, m := range policies {
 		names[i] = m.Name

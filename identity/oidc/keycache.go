@@ -38,7 +38,7 @@ const (
 
 // keyCache caches the signing keys of one provider.
 type keyCache struct {
-	v         *Verifier
+	verifier  *Verifier
 	provider  Provider
 	fetchLock chan struct{} // held during a fetch
 
@@ -58,7 +58,7 @@ func (v *Verifier) keyCacheFor(p *Provider) *keyCache {
 		if len(v.caches) >= maxKeyCaches {
 			clear(v.caches)
 		}
-		s = &keyCache{v: v, provider: *p, fetchLock: make(chan struct{}, 1)}
+		s = &keyCache{verifier: v, provider: *p, fetchLock: make(chan struct{}, 1)}
 		v.caches[name] = s
 	}
 	return s
@@ -66,52 +66,52 @@ func (v *Verifier) keyCacheFor(p *Provider) *keyCache {
 
 // cachedKeys returns the keys that are still valid, whether a refresh is due, and the error from
 // the last fetch.
-func (s *keyCache) cachedKeys() (keys []crypto.PublicKey, refreshDue bool, lastErr error) {
-	now := s.v.cfg.Now()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	age, retryInterval := now.Sub(s.fetchedAt), minFetchInterval
-	if len(s.keys) > 0 && age < maxKeyAge {
-		keys, retryInterval = s.keys, staleRetryInterval
+func (c *keyCache) cachedKeys() (keys []crypto.PublicKey, refreshDue bool, lastErr error) {
+	now := c.verifier.cfg.Now()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	age, retryInterval := now.Sub(c.fetchedAt), minFetchInterval
+	if len(c.keys) > 0 && age < maxKeyAge {
+		keys, retryInterval = c.keys, staleRetryInterval
 	}
-	return keys, age >= keyRefreshInterval && now.Sub(s.lastAttempt) >= retryInterval, s.lastErr
+	return keys, age >= keyRefreshInterval && now.Sub(c.lastAttempt) >= retryInterval, c.lastErr
 }
 
 // fetch refreshes the keys, unless another fetch has finished after the given time. If a fetch is
 // already in progress, the wait parameter selects whether to wait for it or to return immediately.
-func (s *keyCache) fetch(ctx context.Context, since time.Time, wait bool) {
+func (c *keyCache) fetch(ctx context.Context, since time.Time, wait bool) {
 	if wait {
 		select {
-		case s.fetchLock <- struct{}{}:
+		case c.fetchLock <- struct{}{}:
 		case <-ctx.Done():
 			return
 		}
 	} else {
 		select {
-		case s.fetchLock <- struct{}{}:
+		case c.fetchLock <- struct{}{}:
 		default:
 			return
 		}
 	}
-	defer func() { <-s.fetchLock }()
-	s.mu.Lock()
-	attempted := s.lastAttempt.After(since)
-	s.mu.Unlock()
+	defer func() { <-c.fetchLock }()
+	c.mu.Lock()
+	attempted := c.lastAttempt.After(since)
+	c.mu.Unlock()
 	if attempted {
 		return
 	}
 	// Other requests need the result too, so do not cancel the fetch with this request.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), fetchTimeout)
 	defer cancel()
-	keys, err := s.v.fetchKeys(ctx, &s.provider)
-	now := s.v.cfg.Now()
+	keys, err := c.verifier.fetchKeys(ctx, &c.provider)
+	now := c.verifier.cfg.Now()
 	if err != nil {
-		s.v.cfg.Logger.Warn("cannot fetch the keys of an identity provider", "issuer", s.provider.Issuer, "error", err)
+		c.verifier.cfg.Logger.Warn("cannot fetch the keys of an identity provider", "issuer", c.provider.Issuer, "error", err)
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.lastAttempt, s.lastErr = now, err; err == nil {
-		s.keys, s.fetchedAt = keys, now
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.lastAttempt, c.lastErr = now, err; err == nil {
+		c.keys, c.fetchedAt = keys, now
 	}
 }
 
@@ -126,7 +126,7 @@ type keySet struct {
 // VerifySignature implements oidclib.KeySet.
 func (k *keySet) VerifySignature(ctx context.Context, jwt string) ([]byte, error) {
 	s := k.cache
-	now := s.v.cfg.Now()
+	now := s.verifier.cfg.Now()
 	keys, due, _ := s.cachedKeys()
 	if due {
 		s.fetch(ctx, now, len(keys) == 0)
@@ -149,10 +149,10 @@ func (k *keySet) VerifySignature(ctx context.Context, jwt string) ([]byte, error
 	return payload, err
 }
 
-func (s *keyCache) canRefetch() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.v.cfg.Now().Sub(s.lastAttempt) >= minFetchInterval
+func (c *keyCache) canRefetch() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.verifier.cfg.Now().Sub(c.lastAttempt) >= minFetchInterval
 }
 
 // parseKeySet parses a JSON Web Key Set. It skips encryption keys, secret keys and keys of unknown

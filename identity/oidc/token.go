@@ -46,8 +46,8 @@ var signingAlgorithms = []string{oidclib.RS256, oidclib.RS384, oidclib.RS512, oi
 
 // UnverifiedIssuer returns a token's iss claim without verifying the token. Use it only to select
 // the provider.
-func UnverifiedIssuer(raw string) (string, error) {
-	part := strings.Split(raw, ".")
+func UnverifiedIssuer(rawToken string) (string, error) {
+	part := strings.Split(rawToken, ".")
 	var header struct {
 		Algorithm string `json:"alg"`
 	}
@@ -55,7 +55,7 @@ func UnverifiedIssuer(raw string) (string, error) {
 		Issuer string `json:"iss"`
 	}
 	switch {
-	case len(raw) > maxTokenLen:
+	case len(rawToken) > maxTokenLen:
 		return "", newError(CodeInvalidToken, "The token is longer than %d characters.", maxTokenLen)
 	case len(part) == 5:
 		return "", newError(CodeInvalidToken, "The token is encrypted. Configure the provider to sign tokens without encrypting them.")
@@ -69,9 +69,9 @@ func UnverifiedIssuer(raw string) (string, error) {
 	return payload.Issuer, nil
 }
 
-func decodePart(part string, into any) bool {
+func decodePart(part string, dst any) bool {
 	text, err := base64.RawURLEncoding.DecodeString(part)
-	return err == nil && json.Unmarshal(text, into) == nil
+	return err == nil && json.Unmarshal(text, dst) == nil
 }
 
 // SameIssuer reports whether two issuers are equal, ignoring a leading https:// and a trailing

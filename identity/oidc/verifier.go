@@ -73,8 +73,8 @@ func New(cfg Config) (*Verifier, error) {
 }
 
 // Verify verifies and parses a token issued by p. If the token is rejected, the error is an *Error.
-func (v *Verifier) Verify(ctx context.Context, p *Provider, raw string) (*Token, error) {
-	claimed, err := UnverifiedIssuer(raw)
+func (v *Verifier) Verify(ctx context.Context, p *Provider, rawToken string) (*Token, error) {
+	claimed, err := UnverifiedIssuer(rawToken)
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +82,7 @@ func (v *Verifier) Verify(ctx context.Context, p *Provider, raw string) (*Token,
 		return nil, newError(CodeInvalidToken, "The token was issued by %.300q, not by %s.", claimed, p.Issuer)
 	}
 	keys := &keySet{cache: v.keyCacheFor(p)}
-	payload, expires, err := v.verifySignatureAndTimes(ctx, claimed, keys, raw)
+	payload, expires, err := v.verifySignatureAndTimes(ctx, claimed, keys, rawToken)
 	if err != nil {
 		return nil, err
 	}
@@ -99,11 +99,11 @@ func (v *Verifier) Verify(ctx context.Context, p *Provider, raw string) (*Token,
 
 // verifySignatureAndTimes verifies a token's signature and validity period, and returns its claims
 // as JSON. It discards the library's error messages, because they may quote the token.
-func (v *Verifier) verifySignatureAndTimes(ctx context.Context, issuer string, keys *keySet, raw string) (payload json.RawMessage, expires time.Time, err error) {
+func (v *Verifier) verifySignatureAndTimes(ctx context.Context, issuer string, keys *keySet, rawToken string) (payload json.RawMessage, expires time.Time, err error) {
 	now := v.cfg.Now()
 	token, err := oidclib.NewVerifier(issuer, keys, &oidclib.Config{
 		SkipClientIDCheck: true, SupportedSigningAlgs: signingAlgorithms, Now: func() time.Time { return now },
-	}).Verify(ctx, raw)
+	}).Verify(ctx, rawToken)
 	var expired *oidclib.TokenExpiredError
 	switch {
 	case keys.err != nil:

@@ -37,17 +37,17 @@ func newFixture(t *testing.T, ca string) *fixture {
 	return b
 }
 
-func (b *fixture) clock() time.Time {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.now = b.now.Add(time.Nanosecond)
-	return b.now
+func (f *fixture) clock() time.Time {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.now = f.now.Add(time.Nanosecond)
+	return f.now
 }
 
-func (b *fixture) advanceClock(d time.Duration) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.now = b.now.Add(d)
+func (f *fixture) advanceClock(d time.Duration) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.now = f.now.Add(d)
 }
 
 // wantRejected checks that err has the given code, contains part, and does not leak the token.

@@ -47,50 +47,50 @@ func (c *condition) evaluate(e *env) bool {
 }
 
 // matchesAny reports whether a value from the request matches any of the condition's values.
-func (c *condition) matchesAny(e *env, have string) bool {
+func (c *condition) matchesAny(e *env, requestValue string) bool {
 	for i := range c.values {
-		if c.matchesOne(e, &c.values[i], have) {
+		if c.matchesOne(e, &c.values[i], requestValue) {
 			return true
 		}
 	}
 	return false
 }
 
-func (c *condition) matchesOne(e *env, v *conditionValue, have string) bool {
+func (c *condition) matchesOne(e *env, v *conditionValue, requestValue string) bool {
 	switch c.class {
 	case classString, classLike:
-		match, _ := v.pattern.matches(e, have)
+		match, _ := v.pattern.matches(e, requestValue)
 		return match
 	case classFold:
-		return v.pattern.equalFold(e, have)
+		return v.pattern.equalFold(e, requestValue)
 	case classNumeric:
-		n, ok := parseNumber(have)
+		n, ok := parseNumber(requestValue)
 		return ok && c.order.accepts(n.compare(v.number))
 	case classDate:
-		t, ok := parseDate(have)
+		t, ok := parseDate(requestValue)
 		return ok && c.order.accepts(t.Compare(v.time))
 	case classBool:
-		return v.boolean && strings.EqualFold(have, "true") || !v.boolean && strings.EqualFold(have, "false")
+		return v.boolean && strings.EqualFold(requestValue, "true") || !v.boolean && strings.EqualFold(requestValue, "false")
 	case classBinary:
-		b, err := base64.StdEncoding.DecodeString(have)
+		b, err := base64.StdEncoding.DecodeString(requestValue)
 		return err == nil && bytes.Equal(b, v.binary)
 	case classAddress:
-		a, err := netip.ParseAddr(have)
+		a, err := netip.ParseAddr(requestValue)
 		return err == nil && v.network.Contains(a.WithZone("").Unmap())
 	case classARN:
-		return v.matchesARN(e, have)
+		return v.matchesARN(e, requestValue)
 	}
 	return false
 }
 
-func (v *conditionValue) matchesARN(e *env, have string) bool {
-	if !strings.HasPrefix(have, "arn:") || strings.Count(have, ":") < 5 {
+func (v *conditionValue) matchesARN(e *env, requestValue string) bool {
+	if !strings.HasPrefix(requestValue, "arn:") || strings.Count(requestValue, ":") < 5 {
 		return false
 	}
 	for i := range v.arn {
-		part := have
+		part := requestValue
 		if i < 5 {
-			part, have, _ = strings.Cut(have, ":")
+			part, requestValue, _ = strings.Cut(requestValue, ":")
 		}
 		if match, _ := v.arn[i].matches(e, part); !match {
 			return false

@@ -124,7 +124,7 @@ type conditionValue struct {
 }
 
 // parseConditions compiles a Condition element.
-func (r Rules) parseConditions(n node, variables bool) ([]condition, error) {
+func (r Rules) parseConditions(n node, allowVariables bool) ([]condition, error) {
 	if n.typ != jsonObject {
 		return nil, r.newError(faultSyntax, "Condition", "Condition must be an object whose keys are operators")
 	}
@@ -148,7 +148,7 @@ func (r Rules) parseConditions(n node, variables bool) ([]condition, error) {
 			if !r.isValidConditionKey(c.key) {
 				return nil, r.newError(faultKey, k.name, "Condition, "+m.name+": "+r.conditionKeyHint(k.name))
 			}
-			if err := r.parseValues(&c, k.value, variables); err != nil {
+			if err := r.parseValues(&c, k.value, allowVariables); err != nil {
 				return nil, err
 			}
 			all = append(all, c)
@@ -169,14 +169,14 @@ func parseOperator(name string) (c condition, ok bool) {
 	return c, ok && (c.class != classNull || c.set == setNone && !c.ifExists)
 }
 
-func (r Rules) parseValues(c *condition, n node, variables bool) error {
+func (r Rules) parseValues(c *condition, n node, allowVariables bool) error {
 	texts, ok := n.scalarValues()
 	if !ok {
 		return r.newError(faultSyntax, c.keyText, "Condition, "+c.operatorText+", "+truncate(c.keyText)+": the value must be a string, a number, a Boolean, or a list of these")
 	}
 	c.values = make([]conditionValue, 0, len(texts))
 	for _, text := range texts {
-		v, ok := c.parseValue(text, variables)
+		v, ok := c.parseValue(text, allowVariables)
 		if !ok && c.class == classAddress {
 			return r.newError(faultAddress, text, "Condition, "+c.operatorText+", "+truncate(c.keyText)+": "+quoted(text)+" is not a valid "+c.class.describe())
 		}
@@ -191,14 +191,14 @@ func (r Rules) parseValues(c *condition, n node, variables bool) error {
 	return nil
 }
 
-func (c *condition) parseValue(text string, variables bool) (v conditionValue, ok bool) {
+func (c *condition) parseValue(text string, allowVariables bool) (v conditionValue, ok bool) {
 	v.text = text
 	var err error
 	switch c.class {
 	case classString, classFold:
-		v.pattern, err = parsePattern(text, false, variables)
+		v.pattern, err = parsePattern(text, false, allowVariables)
 	case classLike:
-		v.pattern, err = parsePattern(text, true, variables)
+		v.pattern, err = parsePattern(text, true, allowVariables)
 	case classNumeric:
 		v.number, ok = parseNumber(text)
 		return v, ok
@@ -214,25 +214,25 @@ func (c *condition) parseValue(text string, variables bool) (v conditionValue, o
 		v.network, ok = parseNetwork(text)
 		return v, ok
 	case classARN:
-		v.arn, ok = parseARNPattern(text, variables)
+		v.arn, ok = parseARNPattern(text, allowVariables)
 		return v, ok
 	}
 	return v, err == nil
 }
 
 // parseARNPattern compiles the six parts of an ARN. It returns nil for "*", which matches any ARN.
-func parseARNPattern(text string, variables bool) ([]pattern, bool) {
+func parseARNPattern(text string, allowVariables bool) ([]pattern, bool) {
 	if text == "*" {
 		return nil, true
 	}
-	parts, ok := splitARN(text, variables)
+	parts, ok := splitARN(text, allowVariables)
 	if !ok {
 		return nil, false
 	}
 	all := make([]pattern, 6)
 	for i, part := range parts {
 		var err error
-		if all[i], err = parsePattern(part, true, variables); err != nil {
+		if all[i], err = parsePattern(part, true, allowVariables); err != nil {
 			return nil, false
 		}
 	}
@@ -241,11 +241,11 @@ func parseARNPattern(text string, variables bool) ([]pattern, bool) {
 
 // splitARN splits text into the six parts of an ARN. Colons inside policy variables are not treated
 // as separators.
-func splitARN(text string, variables bool) (parts [6]string, ok bool) {
+func splitARN(text string, allowVariables bool) (parts [6]string, ok bool) {
 	n, from, inside := 0, 0, false
 	for i := 0; i < len(text) && n < 5; i++ {
 		switch {
-		case variables && strings.HasPrefix(text[i:], "${"):
+		case allowVariables && strings.HasPrefix(text[i:], "${"):
 			inside = true
 		case inside && text[i] == '}':
 			inside = false

@@ -10,8 +10,8 @@ import (
 
 // DecodeText converts a document to plain UTF-8 for Compile. It accepts a byte order mark and
 // UTF-16, as written by some editors and PowerShell.
-func DecodeText(saved []byte, k Kind) ([]byte, error) {
-	text, err := plaintext.ToUTF8(saved)
+func DecodeText(data []byte, k Kind) ([]byte, error) {
+	text, err := plaintext.ToUTF8(data)
 	if err != nil {
 		return nil, Rules{Kind: k}.newError(faultJSON, "", err.Error())
 	}

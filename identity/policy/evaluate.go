@@ -81,8 +81,8 @@ type statementMatch struct {
 	grade  matchGrade
 }
 
-func (h statementMatch) decision(effect Effect) Decision {
-	return Decision{Effect: effect, By: h.policy.kind.String(), Policy: h.policy.name, Sid: h.policy.statements[h.index].sid, Statement: h.index}
+func (m statementMatch) decision(effect Effect) Decision {
+	return Decision{Effect: effect, By: m.policy.kind.String(), Policy: m.policy.name, Sid: m.policy.statements[m.index].sid, Statement: m.index}
 }
 
 func implicitDecision(effect Effect, by string) Decision {
@@ -115,21 +115,21 @@ type matchSet struct {
 	bucketDeny, deny, bucket, identity, session statementMatch
 }
 
-func collectMatches(e *env, p *Policies) (v matchSet) {
+func collectMatches(e *env, p *Policies) (matches matchSet) {
 	if p.Bucket != nil {
-		p.Bucket.findMatches(e, &v.bucketDeny, &v.bucket)
+		p.Bucket.findMatches(e, &matches.bucketDeny, &matches.bucket)
 	}
 	for _, q := range p.Identity {
-		if v.deny.policy == nil {
-			q.findMatches(e, &v.deny, &v.identity)
+		if matches.deny.policy == nil {
+			q.findMatches(e, &matches.deny, &matches.identity)
 		}
 	}
 	for _, q := range p.Session {
-		if v.deny.policy == nil {
-			q.findMatches(e, &v.deny, &v.session)
+		if matches.deny.policy == nil {
+			q.findMatches(e, &matches.deny, &matches.session)
 		}
 	}
-	return v
+	return matches
 }
 
 // Evaluate decides whether the policies allow or deny a request.
@@ -180,10 +180,10 @@ func canBucketPolicyAllow(r *Request, p *Policies) bool {
 
 // decideWithoutAccount decides a request by an anonymous or service principal. Such principals have
 // no identity policies.
-func (v *matchSet) decideWithoutAccount(p *Policies) Decision {
+func (s *matchSet) decideWithoutAccount(p *Policies) Decision {
 	switch {
-	case v.bucket.policy != nil:
-		return v.bucket.decision(Allow)
+	case s.bucket.policy != nil:
+		return s.bucket.decision(Allow)
 	case p.ACL:
 		return implicitDecision(Allow, ByACL)
 	}
@@ -191,16 +191,16 @@ func (v *matchSet) decideWithoutAccount(p *Policies) Decision {
 }
 
 // decideSameAccount decides a request by a principal in the account that owns the resource.
-func (v *matchSet) decideSameAccount(r *Request, p *Policies) Decision {
+func (s *matchSet) decideSameAccount(r *Request, p *Policies) Decision {
 	switch {
-	case v.bucket.grade == gradeSession:
-		return v.bucket.decision(Allow)
-	case len(p.Session) > 0 && v.session.policy == nil:
+	case s.bucket.grade == gradeSession:
+		return s.bucket.decision(Allow)
+	case len(p.Session) > 0 && s.session.policy == nil:
 		return implicitDecision(ImplicitDeny, Session.String())
-	case v.identity.policy != nil:
-		return v.identity.decision(Allow)
-	case v.bucket.grade >= gradeEntity:
-		return v.bucket.decision(Allow)
+	case s.identity.policy != nil:
+		return s.identity.decision(Allow)
+	case s.bucket.grade >= gradeEntity:
+		return s.bucket.decision(Allow)
 	case r.Principal.Type == Root:
 		return implicitDecision(Allow, byRoot)
 	}
@@ -209,14 +209,14 @@ func (v *matchSet) decideSameAccount(r *Request, p *Policies) Decision {
 
 // decideCrossAccount decides a request by a principal outside the account that owns the resource.
 // Both accounts must allow the request.
-func (v *matchSet) decideCrossAccount(r *Request, p *Policies) Decision {
+func (s *matchSet) decideCrossAccount(r *Request, p *Policies) Decision {
 	switch {
-	case v.identity.policy == nil && r.Principal.Type != Root:
+	case s.identity.policy == nil && r.Principal.Type != Root:
 		return implicitDecision(ImplicitDeny, Identity.String())
-	case len(p.Session) > 0 && v.session.policy == nil:
+	case len(p.Session) > 0 && s.session.policy == nil:
 		return implicitDecision(ImplicitDeny, Session.String())
-	case v.bucket.policy != nil:
-		return v.bucket.decision(Allow)
+	case s.bucket.policy != nil:
+		return s.bucket.decision(Allow)
 	case p.ACL:
 		return implicitDecision(Allow, ByACL)
 	}

@@ -56,14 +56,14 @@ type FailedCondition struct {
 
 // FailedConditions returns the unmet conditions of the Allow statements that match the request's
 // action and name its provider. It also reports whether the policy has any such statement.
-func (p *Policy) FailedConditions(r *Request) (all []FailedCondition, named bool) {
+func (p *Policy) FailedConditions(r *Request) (failed []FailedCondition, found bool) {
 	e := newEnv(r)
 	for i := range p.statements {
 		s := &p.statements[i]
 		if !s.allow || s.matchesAction(e.action) == s.notAction || !s.principals.hasEntity(&r.Principal) {
 			continue
 		}
-		named = true
+		found = true
 		for j := range s.conditions {
 			c := &s.conditions[j]
 			if c.evaluate(&e) {
@@ -73,10 +73,10 @@ func (p *Policy) FailedConditions(r *Request) (all []FailedCondition, named bool
 			for _, v := range c.values {
 				m.Want = append(m.Want, v.text)
 			}
-			all = append(all, m)
+			failed = append(failed, m)
 		}
 	}
-	return all, named
+	return failed, found
 }
 
 // validateFederated rejects a statement that allows every user of an identity provider.
@@ -98,8 +98,8 @@ var sharedClaims = []string{"aud", "iss", "exp", "iat", "nbf", "auth_time", "jti
 
 // restrictsUsers reports whether the statement has a condition on a claim that excludes some of the
 // provider's users.
-func (s *statement) restrictsUsers(arn string) bool {
-	_, provider, _ := strings.Cut(arn, providerARNMarker)
+func (s *statement) restrictsUsers(providerARN string) bool {
+	_, provider, _ := strings.Cut(providerARN, providerARNMarker)
 	provider = strings.ToLower(strings.TrimSuffix(provider, "/"))
 	return slices.ContainsFunc(s.conditions, func(c condition) bool {
 		claim, ok := strings.CutPrefix(c.key, provider)

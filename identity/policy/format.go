@@ -54,20 +54,20 @@ func (s *statement) appendJSON(b []byte) []byte {
 }
 
 // appendJSON appends the Principal or NotPrincipal element, grouping entries by principal type.
-func (s *principals) appendJSON(b []byte) []byte {
-	b = appendName(b, "Principal", s.not)
-	if s.entries[0].provider == "" {
+func (pr *principals) appendJSON(b []byte) []byte {
+	b = appendName(b, "Principal", pr.negated)
+	if pr.entries[0].provider == "" {
 		return append(b, `"*"`...)
 	}
 	b = append(b, '{')
-	for i := 0; i < len(s.entries); {
-		provider := s.entries[i].provider
+	for i := 0; i < len(pr.entries); {
+		provider := pr.entries[i].provider
 		if i > 0 {
 			b = append(b, ',')
 		}
 		var names []string
-		for ; i < len(s.entries) && s.entries[i].provider == provider; i++ {
-			names = append(names, s.entries[i].name)
+		for ; i < len(pr.entries) && pr.entries[i].provider == provider; i++ {
+			names = append(names, pr.entries[i].name)
 		}
 		b = appendList(append(appendString(b, provider), ':'), names)
 	}
@@ -99,9 +99,9 @@ func (s *statement) appendConditions(b []byte) []byte {
 	return append(b, '}')
 }
 
-func appendName(b []byte, name string, not bool) []byte {
+func appendName(b []byte, name string, negated bool) []byte {
 	b = append(b, `,"`...)
-	if not {
+	if negated {
 		b = append(b, "Not"...)
 	}
 	return append(append(b, name...), `":`...)

@@ -9,36 +9,36 @@ import (
 
 // Compile parses and validates a policy document. If the document is invalid, it returns an *Error
 // with AWS's code and message.
-func Compile(doc []byte, r Rules) (*Policy, error) {
+func Compile(doc []byte, rules Rules) (*Policy, error) {
 	if len(doc) > MaxRaw {
-		return nil, r.errTooLong(int64(len(doc)))
+		return nil, rules.errTooLong(int64(len(doc)))
 	}
 	trimmed := bytes.TrimLeft(doc, " \t\r\n")
 	if len(trimmed) == 0 || trimmed[0] != '{' {
-		return nil, r.newError(faultNotJSON, "", describeStart(trimmed))
+		return nil, rules.newError(faultNotJSON, "", describeStart(trimmed))
 	}
 	n, offset, err := parseJSON(trimmed)
 	if err != nil {
-		return nil, r.newError(faultJSON, "", describeSyntaxError(doc, len(doc)-len(trimmed)+offset, err))
+		return nil, rules.newError(faultJSON, "", describeSyntaxError(doc, len(doc)-len(trimmed)+offset, err))
 	}
 	var compact bytes.Buffer
 	if err := json.Compact(&compact, trimmed); err != nil {
-		return nil, r.newError(faultJSON, "", err.Error())
+		return nil, rules.newError(faultJSON, "", err.Error())
 	}
-	if compact.Len() > r.sizeLimit() {
-		return nil, r.errTooLarge(r.sizeLimit(), fmt.Sprintf("the document has %d bytes, excluding white space", compact.Len()))
+	if compact.Len() > rules.sizeLimit() {
+		return nil, rules.errTooLarge(rules.sizeLimit(), fmt.Sprintf("the document has %d bytes, excluding white space", compact.Len()))
 	}
-	p := &Policy{kind: r.Kind, name: r.Name, size: compact.Len()}
-	statements, err := r.parseDocument(p, n)
+	p := &Policy{kind: rules.Kind, name: rules.Name, size: compact.Len()}
+	statements, err := rules.parseDocument(p, n)
 	if err != nil {
 		return nil, err
 	}
-	if err := r.parseStatements(p, statements); err != nil {
+	if err := rules.parseStatements(p, statements); err != nil {
 		return nil, err
 	}
 	p.public = p.isPublic()
 	if n := p.countQuestionMarks(); n > maxQuestionMarks {
-		return nil, r.newError(faultTooMany, "", fmt.Sprintf("the document has %d ? wildcards, but the maximum is %d", n, maxQuestionMarks))
+		return nil, rules.newError(faultTooMany, "", fmt.Sprintf("the document has %d ? wildcards, but the maximum is %d", n, maxQuestionMarks))
 	}
 	p.keys = p.collectConditionKeys()
 	return p, nil
@@ -157,7 +157,7 @@ func (r Rules) parseElements(n node) (e elements, err error) {
 	return e, nil
 }
 
-func (r Rules) parseStatement(n node, variables bool) (s statement, err error) {
+func (r Rules) parseStatement(n node, allowVariables bool) (s statement, err error) {
 	e, err := r.parseElements(n)
 	if err != nil {
 		return s, err
@@ -176,12 +176,12 @@ func (r Rules) parseStatement(n node, variables bool) (s statement, err error) {
 	if err := r.parseActions(&s, e.action, e.notAction); err != nil {
 		return s, err
 	}
-	if err := r.parseResources(&s, e.resource, e.notResource, variables); err != nil {
+	if err := r.parseResources(&s, e.resource, e.notResource, allowVariables); err != nil {
 		return s, err
 	}
 	if e.condition != nil {
 		s.hasCondition = true
-		if s.conditions, err = r.parseConditions(*e.condition, variables); err != nil {
+		if s.conditions, err = r.parseConditions(*e.condition, allowVariables); err != nil {
 			return s, err
 		}
 	}
@@ -229,15 +229,15 @@ func (r Rules) parsePrincipalElement(s *statement, principal, notPrincipal *node
 	return err
 }
 
-func (r Rules) parseActions(s *statement, n, not *node) error {
+func (r Rules) parseActions(s *statement, actionNode, notActionNode *node) error {
 	name := "Action"
-	if not != nil {
-		n, name, s.notAction = not, "NotAction", true
+	if notActionNode != nil {
+		actionNode, name, s.notAction = notActionNode, "NotAction", true
 	}
-	if n == nil {
+	if actionNode == nil {
 		return r.newError(faultMissing, "Action", "Action is missing")
 	}
-	texts, ok := n.stringValues()
+	texts, ok := actionNode.stringValues()
 	switch {
 	case !ok:
 		return r.newError(faultSyntax, name, name+" must be a string or a list of strings")
@@ -255,22 +255,22 @@ func (r Rules) parseActions(s *statement, n, not *node) error {
 	return nil
 }
 
-func (r Rules) parseResources(s *statement, n, not *node, variables bool) error {
+func (r Rules) parseResources(s *statement, resourceNode, notResourceNode *node, allowVariables bool) error {
 	if r.Kind == Trust {
-		if n != nil || not != nil {
+		if resourceNode != nil || notResourceNode != nil {
 			return &Error{CodeMalformedPolicyDocument, "Has prohibited field Resource", "a trust policy always applies to its own role"}
 		}
 		s.anyResource = true
 		return nil
 	}
 	name := "Resource"
-	if not != nil {
-		n, name, s.notResource = not, "NotResource", true
+	if notResourceNode != nil {
+		resourceNode, name, s.notResource = notResourceNode, "NotResource", true
 	}
-	if n == nil {
+	if resourceNode == nil {
 		return r.newError(faultMissing, "Resource", "Resource is missing")
 	}
-	texts, ok := n.stringValues()
+	texts, ok := resourceNode.stringValues()
 	switch {
 	case !ok:
 		return r.newError(faultSyntax, name, name+" must be a string or a list of strings")
@@ -278,7 +278,7 @@ func (r Rules) parseResources(s *statement, n, not *node, variables bool) error 
 		return r.newError(faultEmpty, "Resource", name+" is empty")
 	}
 	for _, text := range texts {
-		one, err := r.parseResource(text, variables)
+		one, err := r.parseResource(text, allowVariables)
 		if err != nil {
 			return err
 		}

@@ -34,10 +34,10 @@ type pattern struct {
 
 // parsePattern compiles text into a pattern. If allowWildcards is false, "*" and "?" are literal
 // characters. If allowVariables is false, as in policy version 2008-10-17, "${" is literal text.
-func parsePattern(text string, wildcards, variables bool) (pattern, error) {
+func parsePattern(text string, allowWildcards, allowVariables bool) (pattern, error) {
 	var p pattern
 	for text != "" {
-		if variables && strings.HasPrefix(text, "${") {
+		if allowVariables && strings.HasPrefix(text, "${") {
 			t, rest, err := parseVariable(text)
 			if err != nil {
 				return pattern{}, err
@@ -46,7 +46,7 @@ func parsePattern(text string, wildcards, variables bool) (pattern, error) {
 			text = rest
 			continue
 		}
-		if wildcards && (text[0] == '*' || text[0] == '?') {
+		if allowWildcards && (text[0] == '*' || text[0] == '?') {
 			kind := anyOne
 			if text[0] == '*' {
 				kind = anyRun
@@ -56,7 +56,7 @@ func parsePattern(text string, wildcards, variables bool) (pattern, error) {
 			continue
 		}
 		n := 1
-		for n < len(text) && !(wildcards && (text[n] == '*' || text[n] == '?')) && !(variables && strings.HasPrefix(text[n:], "${")) {
+		for n < len(text) && !(allowWildcards && (text[n] == '*' || text[n] == '?')) && !(allowVariables && strings.HasPrefix(text[n:], "${")) {
 			n++
 		}
 		p.appendToken(token{kind: literal, text: text[:n]})

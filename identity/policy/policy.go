@@ -155,10 +155,10 @@ func UnknownPrincipalError(k Kind, ref PrincipalRef) error {
 // WithCurrentNames returns a stored document with up-to-date principal names. The principals'
 // unique IDs are taken from rules.IDs, and lookupARN returns the current ARN for an ID. A deleted
 // principal is shown as its ID. If no name has changed, text is returned unmodified.
-func WithCurrentNames(text string, r Rules, name func(id string) (string, bool)) string {
+func WithCurrentNames(text string, rules Rules, lookupARN func(id string) (string, bool)) string {
 	renames := map[string]string{}
-	for old, id := range r.IDs {
-		if current, known := name(id); !known {
+	for old, id := range rules.IDs {
+		if current, known := lookupARN(id); !known {
 			renames[old] = id
 		} else if current != old {
 			renames[old] = current
@@ -167,7 +167,7 @@ func WithCurrentNames(text string, r Rules, name func(id string) (string, bool))
 	if len(renames) == 0 {
 		return text
 	}
-	p, err := Compile([]byte(text), r)
+	p, err := Compile([]byte(text), rules)
 	if err != nil { // return an invalid document unchanged, so that its owner can inspect it
 		return text
 	}
@@ -176,7 +176,7 @@ func WithCurrentNames(text string, r Rules, name func(id string) (string, bool))
 
 // formatWithNames formats the document with each principal name replaced by the result of the
 // rename function.
-func (p *Policy) formatWithNames(name func(string) string) string {
+func (p *Policy) formatWithNames(rename func(string) string) string {
 	c := *p
 	c.statements = slices.Clone(p.statements)
 	for i := range c.statements {
@@ -184,7 +184,7 @@ func (p *Policy) formatWithNames(name func(string) string) string {
 			other := *s
 			other.entries = slices.Clone(s.entries)
 			for j := range other.entries {
-				other.entries[j].name = name(other.entries[j].name)
+				other.entries[j].name = rename(other.entries[j].name)
 			}
 			c.statements[i].principals = &other
 		}
@@ -236,9 +236,9 @@ func (s *statement) isConditionMet(c *condition, e *env) bool {
 	return e.Cache.evaluate(c, e)
 }
 
-func (s *statement) matchesAction(lower string) bool {
+func (s *statement) matchesAction(lowerAction string) bool {
 	for i := range s.actions {
-		if matchTokens(s.actions[i].pattern.tokens, lower) {
+		if matchTokens(s.actions[i].pattern.tokens, lowerAction) {
 			return true
 		}
 	}

@@ -7,7 +7,7 @@ import (
 
 // principals is a statement's Principal or NotPrincipal.
 type principals struct {
-	not       bool
+	negated   bool
 	everyone  bool // "*", which includes anonymous callers
 	accounts  []string
 	canonical []string
@@ -33,26 +33,26 @@ const (
 	gradeSession            // the statement names the role session
 )
 
-func (s *principals) match(p *Principal) matchGrade {
+func (pr *principals) match(p *Principal) matchGrade {
 	switch {
-	case s.not:
-		if s.isExcluded(p) {
+	case pr.negated:
+		if pr.isExcluded(p) {
 			return gradeNone
 		}
 		return gradeEntity
-	case s.everyone:
+	case pr.everyone:
 		return gradeEntity
 	case p.Type == Anonymous:
 		return gradeNone
-	case p.Type == Service && slices.Contains(s.services, p.Name):
+	case p.Type == Service && slices.Contains(pr.services, p.Name):
 		return gradeEntity
-	case s.hasSession(p):
+	case pr.hasSession(p):
 		return gradeSession
-	case s.hasEntity(p):
+	case pr.hasEntity(p):
 		return gradeEntity
-	case s.hasAccount(p) && p.Type == Root:
+	case pr.hasAccount(p) && p.Type == Root:
 		return gradeEntity
-	case s.hasAccount(p):
+	case pr.hasAccount(p):
 		return gradeAccount
 	}
 	return gradeNone
@@ -61,39 +61,39 @@ func (s *principals) match(p *Principal) matchGrade {
 // isExcluded reports whether a NotPrincipal element exempts p from the statement. As on AWS,
 // listing an account exempts only its root user, so other users and roles must be listed
 // separately.
-func (s *principals) isExcluded(p *Principal) bool {
+func (pr *principals) isExcluded(p *Principal) bool {
 	switch {
-	case s.everyone:
+	case pr.everyone:
 		return true
 	case p.Type == Anonymous:
 		return false
 	case p.Type == Root:
-		return s.hasAccount(p)
+		return pr.hasAccount(p)
 	case p.Type == Service:
-		return slices.Contains(s.services, p.Name)
+		return slices.Contains(pr.services, p.Name)
 	}
-	return s.hasEntity(p) || s.hasSession(p)
+	return pr.hasEntity(p) || pr.hasSession(p)
 }
 
-func (s *principals) hasEntity(p *Principal) bool {
-	if p.ARN != "" && slices.Contains(s.arns, p.ARN) {
+func (pr *principals) hasEntity(p *Principal) bool {
+	if p.ARN != "" && slices.Contains(pr.arns, p.ARN) {
 		return true
 	}
 	entity, _, _ := strings.Cut(p.ID, ":")
-	return len(s.ids) > 0 && entity != "" && slices.Contains(s.ids, entity)
+	return len(pr.ids) > 0 && entity != "" && slices.Contains(pr.ids, entity)
 }
 
-func (s *principals) hasSession(p *Principal) bool {
-	return p.SessionARN != "" && (slices.Contains(s.arns, p.SessionARN) || slices.Contains(s.ids, p.ID))
+func (pr *principals) hasSession(p *Principal) bool {
+	return p.SessionARN != "" && (slices.Contains(pr.arns, p.SessionARN) || slices.Contains(pr.ids, p.ID))
 }
 
-func (s *principals) hasAccount(p *Principal) bool {
-	return p.Account != "" && slices.Contains(s.accounts, p.Account) || p.CanonicalID != "" && slices.Contains(s.canonical, p.CanonicalID)
+func (pr *principals) hasAccount(p *Principal) bool {
+	return p.Account != "" && slices.Contains(pr.accounts, p.Account) || p.CanonicalID != "" && slices.Contains(pr.canonical, p.CanonicalID)
 }
 
 // parsePrincipals compiles a Principal or NotPrincipal element.
-func (r Rules) parsePrincipals(n node, not bool) (*principals, error) {
-	s := &principals{not: not}
+func (r Rules) parsePrincipals(n node, negated bool) (*principals, error) {
+	s := &principals{negated: negated}
 	if n.typ == jsonString && n.text == "*" {
 		s.everyone = true
 		s.entries = append(s.entries, principal{name: "*"})
@@ -157,22 +157,22 @@ func (r Rules) withDefaultAccount(name string) string {
 }
 
 // add adds a principal and reports whether it is well formed.
-func (s *principals) add(provider, name string, ids map[string]string) bool {
+func (pr *principals) add(provider, name string, ids map[string]string) bool {
 	if name == "" || len(name) > maxPrincipalLen {
 		return false
 	}
-	s.entries = append(s.entries, principal{provider, name})
+	pr.entries = append(pr.entries, principal{provider, name})
 	switch provider {
 	case "AWS":
-		return s.addAWS(name, ids[name])
+		return pr.addAWS(name, ids[name])
 	case "CanonicalUser":
-		s.canonical = append(s.canonical, name)
+		pr.canonical = append(pr.canonical, name)
 		return isAlphanumeric(name)
 	case "Federated":
-		s.arns = append(s.arns, name)
+		pr.arns = append(pr.arns, name)
 		return !strings.ContainsAny(name, "*? ")
 	case "Service":
-		s.services = append(s.services, name)
+		pr.services = append(pr.services, name)
 		return !strings.ContainsAny(name, "*? ")
 	}
 	return false
@@ -182,13 +182,13 @@ func (s *principals) add(provider, name string, ids map[string]string) bool {
 // about 600 bytes.
 const maxPrincipalLen = 2048
 
-func (s *principals) addAWS(name, id string) bool {
+func (pr *principals) addAWS(name, id string) bool {
 	if name == "*" {
-		s.everyone = true
+		pr.everyone = true
 		return true
 	}
 	if isAccountID(name) {
-		s.accounts = append(s.accounts, name)
+		pr.accounts = append(pr.accounts, name)
 		return true
 	}
 	service, account, entity, ok := splitPrincipalARN(name)
@@ -196,7 +196,7 @@ func (s *principals) addAWS(name, id string) bool {
 		return false
 	}
 	if service == "iam" && entity == "root" {
-		s.accounts = append(s.accounts, account)
+		pr.accounts = append(pr.accounts, account)
 		return true
 	}
 	kind, rest, _ := strings.Cut(entity, "/")
@@ -210,9 +210,9 @@ func (s *principals) addAWS(name, id string) bool {
 		return false
 	}
 	if id != "" {
-		s.ids = append(s.ids, id)
+		pr.ids = append(pr.ids, id)
 	} else {
-		s.arns = append(s.arns, name)
+		pr.arns = append(pr.arns, name)
 	}
 	return true
 }

@@ -16,36 +16,36 @@ type resource struct {
 // matches reports whether the entry matches the request's resource. A wildcard in the last part of
 // an ARN matches any characters, including colons and slashes. A wildcard in another part matches
 // only within that part.
-func (s *resource) matches(e *env) (match, resolved bool) {
+func (r *resource) matches(e *env) (match, resolved bool) {
 	switch {
-	case s.all:
+	case r.all:
 		return true, true
-	case s.s3:
+	case r.s3:
 		if len(e.resource) == 0 {
 			return false, true
 		}
-		return s.rest.matches(e, e.resource)
+		return r.rest.matches(e, e.resource)
 	}
 	text := e.arn
-	for i := range s.head {
+	for i := range r.head {
 		part, after, ok := strings.Cut(text, ":")
-		if !ok || !matchTokens(s.head[i].tokens, part) {
+		if !ok || !matchTokens(r.head[i].tokens, part) {
 			return false, true
 		}
 		text = after
 	}
-	return s.rest.matches(e, text)
+	return r.rest.matches(e, text)
 }
 
 // parseResource compiles one resource. The allowVariables parameter specifies whether the policy's
 // version supports variables.
-func (r Rules) parseResource(text string, variables bool) (resource, error) {
+func (r Rules) parseResource(text string, allowVariables bool) (resource, error) {
 	s := resource{text: text}
 	if text == "*" && r.Kind != Bucket {
 		s.all = true
 		return s, nil
 	}
-	part, ok := splitARN(text, variables)
+	part, ok := splitARN(text, allowVariables)
 	if !ok || part[0] != "arn" || part[2] == "" || part[5] == "" {
 		return s, r.newError(faultResource, text, r.resourceHint(text))
 	}
@@ -53,7 +53,7 @@ func (r Rules) parseResource(text string, variables bool) (resource, error) {
 		return s, r.resourceError(`Partition "`+part[1]+`" is not valid for resource "`+text+`".`, text)
 	}
 	var err error
-	if s.rest, err = parsePattern(part[5], true, variables); err != nil {
+	if s.rest, err = parsePattern(part[5], true, allowVariables); err != nil {
 		return s, r.newError(faultResource, text, "Resource "+quoted(text)+": "+err.Error())
 	}
 	s.reads = variableKeys(s.rest)
@@ -72,7 +72,7 @@ func (r Rules) parseResource(text string, variables bool) (resource, error) {
 	}
 	for i := range s.head {
 		// Variables are only allowed in the last part.
-		if s.head[i], err = parsePattern(part[i], true, variables); err != nil || s.head[i].dynamic {
+		if s.head[i], err = parsePattern(part[i], true, allowVariables); err != nil || s.head[i].dynamic {
 			return s, r.newError(faultResource, text, "Resource "+quoted(text)+": variables are only allowed in the last part of an ARN")
 		}
 	}
@@ -98,6 +98,6 @@ func (r Rules) resourceError(message, text string) error {
 }
 
 // canMatchBucket reports whether an S3 resource can match the bucket or an object in it.
-func (s *resource) canMatchBucket(bucket string) bool {
-	return s.rest.canMatch(bucket) || s.rest.canMatchPrefix(bucket+"/")
+func (r *resource) canMatchBucket(bucket string) bool {
+	return r.rest.canMatch(bucket) || r.rest.canMatchPrefix(bucket+"/")
 }

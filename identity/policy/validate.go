@@ -83,8 +83,8 @@ func (r Rules) validateApplicability(s *statement) error {
 }
 
 // resourceLevelHint returns a message that names the resource an action requires.
-func (r Rules) resourceLevelHint(action string, needs resourceLevel) string {
-	switch needs {
+func (r Rules) resourceLevelHint(action string, required resourceLevel) string {
+	switch required {
 	case onBucket:
 		return action + " applies to the bucket: Resource must include " + quoted(s3Prefix+r.Bucket)
 	case onObject:

@@ -93,39 +93,39 @@ type queryAuthParams struct{ algorithm, credential, date, expires, headers, sign
 
 // findAuthParams extracts the authentication parameters from a query. It rejects duplicates and
 // names in the wrong case.
-func findAuthParams(query []param) (a queryAuthParams, found bool, _ *Error) {
+func findAuthParams(query []param) (params queryAuthParams, found bool, _ *Error) {
 	for i := range query {
 		p := &query[i]
 		var at **string
 		switch {
 		case p.name == argV2AccessKey || p.name == argV2Signature:
-			return a, true, invalidRequest(msgSignatureV2)
+			return params, true, invalidRequest(msgSignatureV2)
 		case len(p.name) < len(argDate) || !strings.EqualFold(p.name[:6], "X-Amz-"):
 			continue
 		case strings.EqualFold(p.name, argAlgorithm):
-			at = &a.algorithm
+			at = &params.algorithm
 		case strings.EqualFold(p.name, argCredential):
-			at = &a.credential
+			at = &params.credential
 		case strings.EqualFold(p.name, argDate):
-			at = &a.date
+			at = &params.date
 		case strings.EqualFold(p.name, argExpires):
-			at = &a.expires
+			at = &params.expires
 		case strings.EqualFold(p.name, argHeaders):
-			at = &a.headers
+			at = &params.headers
 		case strings.EqualFold(p.name, argSignature):
-			at = &a.signature
+			at = &params.signature
 		case strings.EqualFold(p.name, argToken):
-			at = &a.token
+			at = &params.token
 		default:
 			continue
 		}
 		found = true
 		if *at != nil || !isExactAuthParam(p.name) {
-			return a, true, queryMalformed("An authentication parameter in the query is duplicated or has the wrong case.", p.name)
+			return params, true, queryMalformed("An authentication parameter in the query is duplicated or has the wrong case.", p.name)
 		}
 		*at = &p.value
 	}
-	return a, found, nil
+	return params, found, nil
 }
 
 func isExactAuthParam(name string) bool {

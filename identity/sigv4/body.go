@@ -23,29 +23,29 @@ import (
 // After the last byte has been read, the map contains every declared trailer.
 //
 // Reads of 64 KiB or more go directly into the caller's buffer.
-func (v *Verifier) Body(r *http.Request, id Identity, p Payload) (body io.Reader, trailers func() map[string]string, err error) {
+func (v *Verifier) Body(r *http.Request, id Identity, payload Payload) (body io.Reader, trailers func() map[string]string, err error) {
 	src := io.Reader(r.Body)
 	if r.Body == nil {
 		src = http.NoBody
 	}
-	if p.DecodedLength < 0 {
+	if payload.DecodedLength < 0 {
 		return nil, nil, missingLength()
 	}
-	if p.Kind.Chunked() {
-		c, err := newChunkReader(src, id.chain, p)
+	if payload.Kind.Chunked() {
+		c, err := newChunkReader(src, id.chain, payload)
 		if err != nil {
 			return nil, nil, err
 		}
 		return c, func() map[string]string { return c.trailers }, nil
 	}
-	f := &plainReader{src: src, remaining: p.DecodedLength}
-	if p.Kind == SignedSHA256 {
-		if _, err := hex.Decode(f.want[:], []byte(p.SHA256)); err != nil {
+	f := &plainReader{src: src, remaining: payload.DecodedLength}
+	if payload.Kind == SignedSHA256 {
+		if _, err := hex.Decode(f.want[:], []byte(payload.SHA256)); err != nil {
 			return nil, nil, invalidArgument(msgBadSHA256, "x-amz-content-sha256")
 		}
 		f.hash = sha256.New()
 	}
-	if p.DecodedLength == 0 {
+	if payload.DecodedLength == 0 {
 		if err := f.verifyHash(); err != nil {
 			return nil, nil, err
 		}
@@ -63,43 +63,43 @@ type plainReader struct {
 	err       error
 }
 
-func (f *plainReader) Read(p []byte) (int, error) {
-	if f.err != nil {
-		return 0, f.err
+func (r *plainReader) Read(p []byte) (int, error) {
+	if r.err != nil {
+		return 0, r.err
 	}
-	if f.remaining == 0 {
+	if r.remaining == 0 {
 		return 0, io.EOF
 	}
-	if int64(len(p)) > f.remaining {
-		p = p[:f.remaining]
+	if int64(len(p)) > r.remaining {
+		p = p[:r.remaining]
 	}
-	n, err := f.src.Read(p)
-	f.remaining -= int64(n)
-	if f.hash != nil {
+	n, err := r.src.Read(p)
+	r.remaining -= int64(n)
+	if r.hash != nil {
 		racecheck.Reads(p[:n])
-		f.hash.Write(p[:n])
+		r.hash.Write(p[:n])
 	}
-	if f.remaining == 0 {
-		if e := f.verifyHash(); e != nil {
-			f.err = e
+	if r.remaining == 0 {
+		if e := r.verifyHash(); e != nil {
+			r.err = e
 			return 0, e
 		}
 		return n, nil
 	}
 	if err != nil {
-		f.err = translateReadError(err)
+		r.err = translateReadError(err)
 	}
-	return n, f.err
+	return n, r.err
 }
 
 // verifyHash compares the hash of the data read with the signed hash.
-func (f *plainReader) verifyHash() error {
-	if f.hash == nil {
+func (r *plainReader) verifyHash() error {
+	if r.hash == nil {
 		return nil
 	}
 	var sum [sha256.Size]byte
-	f.hash.Sum(sum[:0])
-	if subtle.ConstantTimeCompare(sum[:], f.want[:]) != 1 {
+	r.hash.Sum(sum[:0])
+	if subtle.ConstantTimeCompare(sum[:], r.want[:]) != 1 {
 		return &Error{Code: "XAmzContentSHA256Mismatch", Kind: kind.ContentSHA256, Message: msgSHA256}
 	}
 	return nil

@@ -438,11 +438,11 @@ type directReadCounter struct {
 	direct int64
 }
 
-func (w *directReadCounter) Read(p []byte) (int, error) {
-	n, err := w.Reader.Read(p)
-	for i := range w.buf {
-		if len(p) > 0 && &w.buf[i] == &p[0] {
-			w.direct += int64(n)
+func (c *directReadCounter) Read(p []byte) (int, error) {
+	n, err := c.Reader.Read(p)
+	for i := range c.buf {
+		if len(p) > 0 && &c.buf[i] == &p[0] {
+			c.direct += int64(n)
 		}
 	}
 	return n, err

@@ -107,10 +107,10 @@ func EscapePath(path string) string { return string(appendEscaped(nil, path, tru
 
 // appendEscaped appends s to b, percent-encoding all bytes except unreserved characters. If
 // keepSlashes is true, '/' is not encoded either.
-func appendEscaped(b []byte, s string, path bool) []byte {
+func appendEscaped(b []byte, s string, keepSlashes bool) []byte {
 	const digits = "0123456789ABCDEF"
 	for i := 0; i < len(s); i++ {
-		if c := s[i]; isUnreserved(c) || c == '/' && path {
+		if c := s[i]; isUnreserved(c) || c == '/' && keepSlashes {
 			b = append(b, c)
 		} else {
 			b = append(b, '%', digits[c>>4], digits[c&15])

@@ -39,8 +39,8 @@ func (c *chainSigner) signTrailer(sum *[sha256.Size]byte) {
 	c.signNext("AWS4-HMAC-SHA256-TRAILER", "", sum)
 }
 
-func (c *chainSigner) signNext(name, empty string, sum *[sha256.Size]byte) {
-	b := append(c.stringToSign[:0], name...)
+func (c *chainSigner) signNext(algorithmName, emptyHash string, sum *[sha256.Size]byte) {
+	b := append(c.stringToSign[:0], algorithmName...)
 	b = append(b, '\n')
 	b = append(b, c.date...)
 	b = append(b, '\n')
@@ -48,8 +48,8 @@ func (c *chainSigner) signNext(name, empty string, sum *[sha256.Size]byte) {
 	b = append(b, '\n')
 	b = append(b, c.prev[:]...)
 	b = append(b, '\n')
-	if empty != "" {
-		b = append(b, empty...)
+	if emptyHash != "" {
+		b = append(b, emptyHash...)
 		b = append(b, '\n')
 	}
 	b = hex.AppendEncode(b, sum[:])

@@ -32,18 +32,18 @@ type chunkReader struct {
 	err error
 }
 
-func newChunkReader(src io.Reader, chain *Chain, p Payload) (*chunkReader, error) {
-	c := &chunkReader{src: bufio.NewReaderSize(src, maxLineLen), remaining: p.DecodedLength, declaredTrailers: p.Trailers}
-	if p.Kind != StreamingUnsignedTrailer {
+func newChunkReader(src io.Reader, chain *Chain, payload Payload) (*chunkReader, error) {
+	c := &chunkReader{src: bufio.NewReaderSize(src, maxLineLen), remaining: payload.DecodedLength, declaredTrailers: payload.Trailers}
+	if payload.Kind != StreamingUnsignedTrailer {
 		if chain == nil {
 			return nil, signatureMismatch()
 		}
 		c.chain, c.hash = newChainSigner(chain), sha256.New()
 	}
-	if p.Kind.HasTrailers() {
-		c.trailers = make(map[string]string, len(p.Trailers))
+	if payload.Kind.HasTrailers() {
+		c.trailers = make(map[string]string, len(payload.Trailers))
 	}
-	c.trailersSigned = p.Kind == StreamingSignedTrailer
+	c.trailersSigned = payload.Kind == StreamingSignedTrailer
 	if c.remaining == 0 {
 		if err := c.finish(); err != nil {
 			return nil, err

@@ -63,15 +63,15 @@ func ClaimedKey(r *http.Request) string {
 	return query.Get(argV2AccessKey)
 }
 
-func parseClaimedCredential(r *http.Request) (a auth) {
+func parseClaimedCredential(r *http.Request) (claimed auth) {
 	header := r.Header["Authorization"]
 	if len(header) != 1 {
 		return auth{}
 	}
 	_, rest, _ := strings.Cut(header[0], "Credential=")
 	credential, _, _ := strings.Cut(rest, ",")
-	if !a.parseCredential(strings.TrimSpace(credential)) {
+	if !claimed.parseCredential(strings.TrimSpace(credential)) {
 		return auth{}
 	}
-	return a
+	return claimed
 }

@@ -44,27 +44,27 @@ type keyCache struct {
 	young, old map[keyCacheKey]*signingKey
 }
 
-func (c *keyCache) get(n keyCacheKey) *signingKey {
+func (c *keyCache) get(id keyCacheKey) *signingKey {
 	c.mu.RLock()
-	k, young := c.young[n]
+	k, young := c.young[id]
 	if !young {
-		k = c.old[n]
+		k = c.old[id]
 	}
 	c.mu.RUnlock()
 	if k != nil && !young {
-		c.put(n, k)
+		c.put(id, k)
 	}
 	return k
 }
 
-func (c *keyCache) put(n keyCacheKey, k *signingKey) {
+func (c *keyCache) put(id keyCacheKey, key *signingKey) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.young) >= keyCacheSize || c.young == nil {
 		c.old = c.young
 		c.young = make(map[keyCacheKey]*signingKey)
 	}
-	c.young[n] = k
+	c.young[id] = key
 }
 
 // authenticate verifies the signature of the canonical request.

@@ -15,8 +15,8 @@ import (
 // recordingObserver records calls to Authenticated.
 type recordingObserver struct{ seen []string }
 
-func (w *recordingObserver) Authenticated(service, region string, _ time.Time) {
-	w.seen = append(w.seen, service+" "+region)
+func (o *recordingObserver) Authenticated(service, region string, _ time.Time) {
+	o.seen = append(o.seen, service+" "+region)
 }
 
 // sessionVerifier returns a Verifier that accepts one session, which it resolves from the token.

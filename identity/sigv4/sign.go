@@ -22,25 +22,25 @@ var neverSigned = [...]string{
 //
 // r.URL.Path must be the unescaped path. net/http may escape it differently on the wire, but the
 // server decodes it before verifying.
-func Sign(r *http.Request, c Credentials, region, service string, now time.Time, payloadHash string) {
+func Sign(r *http.Request, creds Credentials, region, service string, now time.Time, payloadHash string) {
 	date := now.UTC().Format(isoBasic)
 	r.Header["X-Amz-Date"] = []string{date}
 	r.Header["X-Amz-Content-Sha256"] = []string{payloadHash}
-	if c.SessionToken != "" {
-		r.Header["X-Amz-Security-Token"] = []string{c.SessionToken}
+	if creds.SessionToken != "" {
+		r.Header["X-Amz-Security-Token"] = []string{creds.SessionToken}
 	}
-	a := newAuth(authHeader, c, region, service, date)
+	a := newAuth(authHeader, creds, region, service, date)
 	a.signedHeaders = headersToSign(r.Header)
-	chain := computeSignature(r, &a, c.SecretKey, payloadHash)
+	chain := computeSignature(r, &a, creds.SecretKey, payloadHash)
 	r.Header["Authorization"] = []string{algorithm + " Credential=" + a.accessKey + "/" + a.scope +
 		", SignedHeaders=" + strings.Join(a.signedHeaders, ";") + ", Signature=" + string(chain.prev[:])}
 }
 
 // Presign returns a presigned URL for r that is valid for the given duration, at most seven days.
 // The headers of r must be sent unchanged with the URL. Presign does not modify r.
-func Presign(r *http.Request, c Credentials, region, service string, now time.Time, expires time.Duration) *url.URL {
+func Presign(r *http.Request, creds Credentials, region, service string, now time.Time, expires time.Duration) *url.URL {
 	date := now.UTC().Format(isoBasic)
-	a := newAuth(authQuery, c, region, service, date)
+	a := newAuth(authQuery, creds, region, service, date)
 	a.signedHeaders = headersToSign(r.Header)
 	u := *r.URL
 	q := u.Query()
@@ -49,25 +49,25 @@ func Presign(r *http.Request, c Credentials, region, service string, now time.Ti
 	q.Set(argDate, date)
 	q.Set(argExpires, strconv.FormatInt(int64(expires/time.Second), 10))
 	q.Set(argHeaders, strings.Join(a.signedHeaders, ";"))
-	if c.SessionToken != "" {
-		q.Set(argToken, c.SessionToken)
+	if creds.SessionToken != "" {
+		q.Set(argToken, creds.SessionToken)
 	}
 	u.RawQuery = strings.ReplaceAll(q.Encode(), "+", "%20")
 	signed := *r
 	signed.URL = &u
 	hash := r.Header.Get("X-Amz-Content-Sha256")
 	hash = cmp.Or(hash, UnsignedPayload)
-	chain := computeSignature(&signed, &a, c.SecretKey, hash)
+	chain := computeSignature(&signed, &a, creds.SecretKey, hash)
 	u.RawQuery += "&" + argSignature + "=" + string(chain.prev[:])
 	return &u
 }
 
-func newAuth(f authMethod, c Credentials, region, service, date string) auth {
+func newAuth(method authMethod, creds Credentials, region, service, date string) auth {
 	region = cmp.Or(region, "us-east-1")
 	service = cmp.Or(service, "s3")
 	day := date[:8]
 	return auth{
-		method: f, accessKey: c.AccessKey, day: day, region: region, service: service, dateText: date,
+		method: method, accessKey: creds.AccessKey, day: day, region: region, service: service, dateText: date,
 		scope: day + "/" + region + "/" + service + "/" + terminator,
 	}
 }

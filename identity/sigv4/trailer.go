@@ -52,7 +52,7 @@ func (c *chunkReader) readTrailers() error {
 	switch {
 	case !c.trailersSigned:
 		if _, err := c.src.Peek(1); err != io.EOF { //nolint:errorlint // as in expectEOF
-			if err := c.expectBlankLine(asError(malformedTrailer)); err != nil {
+			if err := c.expectBlankLine(toErrorFunc(malformedTrailer)); err != nil {
 				return err
 			}
 		}
@@ -67,7 +67,7 @@ func (c *chunkReader) readTrailers() error {
 		signature = value
 		fallthrough
 	default:
-		if err := c.expectBlankLine(asError(malformedTrailer)); err != nil {
+		if err := c.expectBlankLine(toErrorFunc(malformedTrailer)); err != nil {
 			return err
 		}
 	}
@@ -129,13 +129,13 @@ func (c *chunkReader) verifyTrailers(signature string) error {
 }
 
 // expectBlankLine reads a line. If the line is not a lone CRLF, it returns the result of newError.
-func (c *chunkReader) expectBlankLine(fail func() error) error {
+func (c *chunkReader) expectBlankLine(newError func() error) error {
 	line, err := c.readLine()
 	if err != nil {
 		return err
 	}
 	if line != "\r\n" {
-		return fail()
+		return newError()
 	}
 	return nil
 }
@@ -152,4 +152,4 @@ func (c *chunkReader) expectEOF() error {
 	}
 }
 
-func asError(f func() *Error) func() error { return func() error { return f() } }
+func toErrorFunc(f func() *Error) func() error { return func() error { return f() } }

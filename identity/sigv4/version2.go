@@ -83,7 +83,7 @@ func (v *Verifier) verifyV2(r *http.Request, s *scratch) (Identity, Payload, err
 }
 
 // parseAuthParamsV2 extracts the access key, signature and expiry from the query.
-func parseAuthParamsV2(r *http.Request, query []param) (key, signature, expires string, _ *Error) {
+func parseAuthParamsV2(r *http.Request, query []param) (accessKey, signature, expires string, _ *Error) {
 	if err := checkSingletonHeaders(r.Header); err != nil {
 		return "", "", "", err
 	}
@@ -94,7 +94,7 @@ func parseAuthParamsV2(r *http.Request, query []param) (key, signature, expires 
 	for _, p := range query {
 		switch p.name {
 		case argV2AccessKey:
-			key = p.value
+			accessKey = p.value
 		case argV2Signature:
 			signature = strings.ReplaceAll(p.value, " ", "+") // restore any + that the client did not escape
 		case argV2Expires:
@@ -109,7 +109,7 @@ func parseAuthParamsV2(r *http.Request, query []param) (key, signature, expires 
 	if found != 3 {
 		return "", "", "", accessDenied(msgMissingV2)
 	}
-	return key, signature, expires, nil
+	return accessKey, signature, expires, nil
 }
 
 func (v *Verifier) checkExpires(expires string) *Error {
@@ -183,13 +183,13 @@ func (q *QueryV2) signedParams(query []param) ([]param, *Error) {
 	return all, nil
 }
 
-func (q *QueryV2) isSignedParam(argument string) bool {
-	switch argument {
+func (q *QueryV2) isSignedParam(name string) bool {
+	switch name {
 	case "response-cache-control", "response-content-disposition", "response-content-encoding", "response-content-language",
 		"response-content-type", "response-expires":
 		return true
 	}
-	return q.SubResource(argument)
+	return q.SubResource(name)
 }
 
 // resourceCandidates returns the forms of the path that a client may have signed: the path as sent,
@@ -261,7 +261,7 @@ func (t *stringToSignV2) appendTo(b []byte, resource string) []byte {
 
 // verifySignatureV2 looks up an access key and checks that signature is the HMAC-SHA1 of one of the
 // candidate strings to sign.
-func (v *Verifier) verifySignatureV2(ctx context.Context, accessKey, signature, token string, texts ...[]byte) (Identity, error) {
+func (v *Verifier) verifySignatureV2(ctx context.Context, accessKey, signature, token string, candidates ...[]byte) (Identity, error) {
 	if len(accessKey) > maxAccessKeyLen || len(token) > maxTokenLen {
 		return Identity{}, unknownKey()
 	}
@@ -274,7 +274,7 @@ func (v *Verifier) verifySignatureV2(ctx context.Context, accessKey, signature, 
 	}
 	known = known && creds.SecretKey != "" // anyone could sign with an empty secret
 	matched := false
-	for _, text := range texts {
+	for _, text := range candidates {
 		h := hmac.New(sha1.New, []byte(creds.SecretKey))
 		h.Write(text)
 		sum := base64.StdEncoding.EncodeToString(h.Sum(nil))

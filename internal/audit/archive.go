@@ -19,7 +19,7 @@ const (
 	// log.
 	originalKey = `,"original":{`
 	// archiveBatchBytes is the number of bytes that are appended to the archive in one write.
-	archiveBatch = 256 << 10
+	archiveBatchBytes = 256 << 10
 )
 
 // archiveKind describes which lines an archive keeps, and where.
@@ -54,7 +54,7 @@ type archive struct {
 // Archived lines get a new hash chain, which must not hide earlier tampering. The file is therefore
 // verified while it is copied. If verification fails, an EventDamage line is added to the archive,
 // and Verify reports it.
-func archiveFile(cfg Config, kind archiveKind, logID, path, next string) (*Entry, error) {
+func archiveFile(cfg Config, kind archiveKind, logID, path, nextPath string) (*Entry, error) {
 	first := firstLine(path)
 	a := &archive{kind: kind, cfg: cfg, coveredSince: first.Time}
 	if a.coveredSince.IsZero() {
@@ -68,7 +68,7 @@ func archiveFile(cfg Config, kind archiveKind, logID, path, next string) (*Entry
 	if _, err := a.w.openNewestFile(trailer{}); err != nil {
 		return nil, errors.Join(err, a.close())
 	}
-	trim, err := a.copyLines(path, first, firstLine(next))
+	trim, err := a.copyLines(path, first, firstLine(nextPath))
 	return trim, errors.Join(err, a.close())
 }
 
@@ -99,7 +99,7 @@ func (a *archive) copyLines(path string, first, following storedLine) (*Entry, e
 			return true
 		}
 		if trim.Trimmed.Kept++; number > skip {
-			writeErr = a.add(toArchived(line), w.Time)
+			writeErr = a.add(toArchivedLine(line), w.Time)
 		}
 		return writeErr == nil
 	})
@@ -150,7 +150,7 @@ func readLastTrailer(path string) (trailer, error) {
 
 // add queues a line that was logged at the given time.
 func (a *archive) add(line []byte, at time.Time) error {
-	if size := a.w.size + int64(len(a.pending)); len(a.pending) >= archiveBatch || size >= a.cfg.fileBytes {
+	if size := a.w.size + int64(len(a.pending)); len(a.pending) >= archiveBatchBytes || size >= a.cfg.fileBytes {
 		if err := a.flush(); err != nil {
 			return err
 		}
@@ -215,13 +215,13 @@ func parseTrailer(line []byte) (t trailer, ok bool) {
 
 // toArchivedLine converts a valid log line for the archive, by moving its trailer into the
 // "original" field.
-func toArchived(line []byte) []byte {
+func toArchivedLine(line []byte) []byte {
 	cut := trailerOffset(line)
 	return fmt.Appendf(nil, "%s%s%s}\n", line[:cut], originalKey, line[cut+1:])
 }
 
 // restoreOriginalLine converts an archived line back to the exact form that it had in the main log.
-func fromArchived(line []byte) []byte {
+func restoreOriginalLine(line []byte) []byte {
 	cut, end := bytes.LastIndex(line, []byte(originalKey)), trailerOffset(line)
 	if cut < 0 || end < cut+len(originalKey) {
 		return slices.Clone(line)

@@ -19,11 +19,11 @@ import (
 //
 // The console implements the same rules in audittext.js.
 func (e *Entry) Caller() string {
-	resource := e.resource()
+	resource := e.userResource()
 	switch kind, path, _ := strings.Cut(resource, "/"); {
 	case kind == "assumed-role":
 		return "role/" + path
-	case kind == "user" && isReserved(lastElement(path)):
+	case kind == "user" && isReservedName(lastElement(path)):
 		return "user/" + lastElement(path)
 	case kind == "user":
 		return lastElement(path)
@@ -41,7 +41,7 @@ func (e *Entry) Caller() string {
 
 // userResource returns the resource part of e.User if e.User is an ARN. Otherwise it returns e.User
 // unchanged.
-func (e *Entry) resource() string {
+func (e *Entry) userResource() string {
 	if parts := strings.SplitN(e.User, ":", 6); len(parts) == 6 && parts[0] == "arn" {
 		return parts[5]
 	}
@@ -49,7 +49,7 @@ func (e *Entry) resource() string {
 }
 
 // isReservedName reports whether Caller uses name for something other than an IAM user.
-func isReserved(name string) bool {
+func isReservedName(name string) bool {
 	return slices.Contains([]string{"root", "lifecycle", "anonymous"}, strings.ToLower(name))
 }
 
@@ -60,11 +60,11 @@ func (e *Entry) matchesUser(name string) bool {
 	if name == e.AccessKey || name == e.ClaimedAccessKey || name == e.NewAccessKey || slices.Contains(e.ParentKeys, name) {
 		return true
 	}
-	resource := e.resource()
+	resource := e.userResource()
 	if name == e.User || name == resource || e.User != "" && name == e.Caller() {
 		return true
 	}
-	if isReserved(name) {
+	if isReservedName(name) {
 		return false
 	}
 	if e.Subject != "" && (name == e.Subject || name == "oidc/"+e.Subject) {

@@ -134,14 +134,14 @@ type Object struct {
 type Duration time.Duration
 
 // MarshalText implements encoding.TextMarshaler.
-func (t Duration) MarshalText() ([]byte, error) {
-	return append(strconv.AppendInt(nil, int64(t), 10), "ns"...), nil
+func (du Duration) MarshalText() ([]byte, error) {
+	return append(strconv.AppendInt(nil, int64(du), 10), "ns"...), nil
 }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
-func (t *Duration) UnmarshalText(b []byte) error {
+func (du *Duration) UnmarshalText(b []byte) error {
 	d, err := time.ParseDuration(string(b))
-	*t = Duration(d)
+	*du = Duration(d)
 	return err
 }
 
@@ -163,8 +163,8 @@ func (e *Entry) SetOperator(accessKey string) { e.AccessKey, e.User = accessKey,
 
 // encode appends the entry as a single newline-terminated line, without the sequence number and
 // chain hash.
-func (e *Entry) encode(to *bytes.Buffer) error {
-	enc := json.NewEncoder(to)
+func (e *Entry) encode(buf *bytes.Buffer) error {
+	enc := json.NewEncoder(buf)
 	enc.SetEscapeHTML(false)
 	return enc.Encode(e)
 }

@@ -22,7 +22,7 @@ type Log struct {
 	writer writer // used only by the run goroutine
 	// trimDone is closed when the most recent trim has finished. It is accessed only by the run
 	// goroutine.
-	trimmed chan struct{}
+	trimDone chan struct{}
 
 	mu      sync.Mutex
 	next    *batch
@@ -276,19 +276,19 @@ func (l *Log) reportFailure(err error) {
 // persistQueuedCount records how many lines would be lost if the process were killed now. The count
 // is batchLines, the size of the batch that could not be written, plus all lines queued or dropped
 // after that batch. If batchLines is zero, the count is cleared.
-func (l *Log) persistQueuedCount(lines uint64) {
-	if lines > 0 {
+func (l *Log) persistQueuedCount(batchLines uint64) {
+	if batchLines > 0 {
 		l.mu.Lock()
-		lines += l.next.count + l.lost.all
+		batchLines += l.next.count + l.lost.all
 		l.mu.Unlock()
 	}
-	if err := l.writer.unwritten.store(lines); err != nil {
+	if err := l.writer.unwritten.store(batchLines); err != nil {
 		l.cfg.Logger.Error("cannot record the number of queued audit lines; if the process is killed now, their loss will go undetected", "error", err)
 	}
 }
 
 // writeBatch writes b, and retries until it succeeds or the log is closed.
-func (l *Log) writeBatch(b *batch, last bool) {
+func (l *Log) writeBatch(b *batch, closing bool) {
 	for {
 		err := l.writer.write(b.lines)
 		if err == nil && b.sync {
@@ -306,10 +306,10 @@ func (l *Log) writeBatch(b *batch, last bool) {
 		}
 		l.reportFailure(err)
 		l.persistQueuedCount(b.count)
-		if !last {
+		if !closing {
 			select {
 			case <-l.quit:
-				last = true
+				closing = true
 			case <-time.After(retryDelay):
 			}
 			continue

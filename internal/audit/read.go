@@ -52,17 +52,17 @@ type storedLine struct {
 	Original *trailer `json:"original"` // for archived lines, the trailer from the main log
 }
 
-func parseLine(line []byte) (w storedLine, err error) {
-	err = json.Unmarshal(line, &w)
-	return w, err
+func parseLine(line []byte) (parsed storedLine, err error) {
+	err = json.Unmarshal(line, &parsed)
+	return parsed, err
 }
 
 // firstLine returns the first line of a file. It returns the zero value if the file is missing or
 // empty, or if the line is corrupt.
-func firstLine(path string) (w storedLine) {
+func firstLine(path string) (first storedLine) {
 	_ = scanLines(path, func(line []byte) bool {
-		w, _ = parseLine(line)
+		first, _ = parseLine(line)
 		return false
 	})
-	return w
+	return first
 }

@@ -15,7 +15,7 @@ import (
 func (l *Log) startTrim() {
 	l.waitForTrim()
 	done, logID := make(chan struct{}), l.writer.id
-	l.trimmed = done
+	l.trimDone = done
 	go func() {
 		defer close(done)
 		if err := l.trim(logID); err != nil {
@@ -25,8 +25,8 @@ func (l *Log) startTrim() {
 }
 
 func (l *Log) waitForTrim() {
-	if l.trimmed != nil {
-		<-l.trimmed
+	if l.trimDone != nil {
+		<-l.trimDone
 	}
 }
 
@@ -55,7 +55,7 @@ func (l *Log) trim(logID string) error {
 		switch total := recentBytes + archivedBytes + sessionBytes; {
 		case total <= l.cfg.TotalBytes-2*l.cfg.fileBytes:
 			return nil
-		case sessionBytes > l.cfg.TotalBytes/sessionShare && len(sessions) > 1:
+		case sessionBytes > l.cfg.TotalBytes/sessionArchiveDivisor && len(sessions) > 1:
 			err = os.Remove(sessions[0])
 		case archivedBytes > l.cfg.TotalBytes/2 && len(archived) > 1:
 			err = os.Remove(archived[0])
@@ -72,19 +72,19 @@ func (l *Log) trim(logID string) error {
 
 // trimFile archives the protected lines of a file and then deletes the file. If archiving fails,
 // the file is deleted only if force is set, which keeps the log from filling the disk.
-func (l *Log) trimFile(logID, path, next string, force bool) error {
-	e, err := archiveFile(l.cfg, changeArchive, logID, path, next)
+func (l *Log) trimFile(logID, path, nextPath string, force bool) error {
+	e, err := archiveFile(l.cfg, changeArchive, logID, path, nextPath)
 	if err != nil {
 		if !force {
 			return err
 		}
 		l.cfg.Logger.Error("deleting an audit log file whose changes cannot be archived; repair the archive directory",
 			"file", path, "directory", filepath.Join(l.cfg.Dir, ArchiveDir), "error", err)
-		first, end := firstLine(path).Seq, firstLine(next).Seq
+		first, end := firstLine(path).Seq, firstLine(nextPath).Seq
 		n := end - min(first, end)
 		e = &Entry{Event: EventTrim, Trigger: Self, Error: "ArchiveFailed", Trimmed: &Trimmed{First: first, Last: first + n - 1, Dropped: n}}
 	}
-	sessions := min(l.archiveSessions(logID, path, next), e.Trimmed.Dropped)
+	sessions := min(l.archiveSessions(logID, path, nextPath), e.Trimmed.Dropped)
 	e.Trimmed.Kept, e.Trimmed.Dropped = e.Trimmed.Kept+sessions, e.Trimmed.Dropped-sessions
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -97,16 +97,16 @@ func (l *Log) trimFile(logID, path, next string, force bool) error {
 }
 
 // dirUsage returns the log files in dir, oldest first, and their total size.
-func dirUsage(dir string) (all []string, size int64, err error) {
-	if all, err = listLogFiles(dir); errors.Is(err, fs.ErrNotExist) {
+func dirUsage(dir string) (paths []string, size int64, err error) {
+	if paths, err = listLogFiles(dir); errors.Is(err, fs.ErrNotExist) {
 		return nil, 0, nil
 	}
-	for _, path := range all {
+	for _, path := range paths {
 		if info, err := os.Stat(path); err == nil {
 			size += info.Size()
 		}
 	}
-	return all, size, err
+	return paths, size, err
 }
 
 func syncDir(dir string) error { return vfs.OS{}.SyncDir(dir) }

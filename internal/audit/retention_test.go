@@ -147,8 +147,8 @@ func TestArchiveRecordsTampering(t *testing.T) {
 
 func TestArchiveKeepsLinesWithoutLogID(t *testing.T) {
 	line := []byte(`{"request":{"a":",\"original\":{"},"seq":7,"chain":"ab"}`)
-	archived := bytes.Replace(toArchived(line), []byte("}\n"), []byte(`,"logid":"X-changes","seq":2,"chain":"cd"}`), 1)
-	if got := fromArchived(archived); !bytes.Equal(got, line) {
+	archived := bytes.Replace(toArchivedLine(line), []byte("}\n"), []byte(`,"logid":"X-changes","seq":2,"chain":"cd"}`), 1)
+	if got := restoreOriginalLine(archived); !bytes.Equal(got, line) {
 		t.Errorf("got %s, want %s", got, line)
 	}
 }

@@ -182,7 +182,7 @@ func (s *searcher) searchFile(file string) (first storedLine, matches []json.Raw
 		// Add an archived line only if it predates the files of the main log that were searched.
 		// Otherwise it has already been found there.
 		case s.oldest.Seq == 0 || w.Original.Seq < s.oldest.Seq || w.Time.Before(s.oldest.Time):
-			matches = append(matches, fromArchived(line))
+			matches = append(matches, restoreOriginalLine(line))
 		}
 		if len(matches) > 2*limit+1 {
 			matches = slices.Delete(matches, 0, len(matches)-limit-1)
@@ -194,7 +194,7 @@ func (s *searcher) searchFile(file string) (first storedLine, matches []json.Raw
 
 // requiredSubstrings returns strings that every matching line contains. Lines that lack one can be
 // skipped without parsing.
-func (f *Filter) requiredSubstrings() (all [][]byte) {
+func (f *Filter) requiredSubstrings() (substrings [][]byte) {
 	for _, text := range []string{f.Bucket, f.Key, path.Base(f.User)} {
 		if text == "" || text == "." || text == "/" {
 			continue
@@ -203,10 +203,10 @@ func (f *Filter) requiredSubstrings() (all [][]byte) {
 		enc := json.NewEncoder(&b)
 		enc.SetEscapeHTML(false)
 		if enc.Encode(text) == nil {
-			all = append(all, bytes.Trim(bytes.TrimSpace(b.Bytes()), `"`))
+			substrings = append(substrings, bytes.Trim(bytes.TrimSpace(b.Bytes()), `"`))
 		}
 	}
-	return all
+	return substrings
 }
 
 func (f *Filter) match(e *Entry) bool {

@@ -10,7 +10,7 @@ const (
 	// new sessions after their log files are deleted.
 	SessionDir = "sessions"
 	// sessionArchiveDivisor limits the session archive to Config.TotalBytes/sessionArchiveDivisor.
-	sessionShare = 8
+	sessionArchiveDivisor = 8
 )
 
 // sessionArchive keeps the lines that record the creation of a session. Creating a session requires
@@ -31,7 +31,7 @@ func parseSessionCreation(line []byte) (storedLine, bool) {
 // archiveSessions copies the lines that record new sessions from a log file to the session archive,
 // and returns how many there are. Errors are logged but not returned, so that they do not prevent
 // changes from being archived.
-func (l *Log) archiveSessions(logID, path, next string) uint64 {
+func (l *Log) archiveSessions(logID, path, nextPath string) uint64 {
 	found := false
 	err := scanLines(path, func(line []byte) bool {
 		_, found = parseSessionCreation(line)
@@ -42,7 +42,7 @@ func (l *Log) archiveSessions(logID, path, next string) uint64 {
 	}
 	var e *Entry
 	if err == nil {
-		e, err = archiveFile(l.cfg, sessionArchive, logID, path, next)
+		e, err = archiveFile(l.cfg, sessionArchive, logID, path, nextPath)
 	}
 	if err != nil {
 		l.cfg.Logger.Error("cannot archive the session creations of an audit log file; repair the directory",

@@ -27,18 +27,18 @@ type shipPosition struct {
 // queue, so a slow target never delays a request, and shipping resumes after a restart. The send
 // callback returns the number of lines, counted from the start of the batch, that it delivered.
 // After a failure, the target may receive duplicates.
-func (l *Log) Ship(ctx context.Context, name string, send func(ctx context.Context, lines [][]byte) (int, error)) {
-	stateFile := "sent-" + name + ".json"
+func (l *Log) Ship(ctx context.Context, target string, send func(ctx context.Context, lines [][]byte) (int, error)) {
+	stateFile := "sent-" + target + ".json"
 	var at shipPosition
 	if err := l.cfg.loadState(stateFile, &at); err != nil {
-		l.cfg.Logger.Error("cannot read audit target position; resending all lines", "target", name, "file", stateFile, "error", err)
+		l.cfg.Logger.Error("cannot read audit target position; resending all lines", "target", target, "file", stateFile, "error", err)
 	}
-	pause, failures, known := shipPollInterval, 0, l.markShipping(name)
+	pause, failures, known := shipPollInterval, 0, l.markShipping(target)
 	for {
 		if found := l.writer.initialSeq.Load(); found > 0 && !known {
 			known = true
 			if at.Seq >= found { // Files were deleted or truncated, so sequence numbers have been reused.
-				l.cfg.Logger.Warn("audit target is ahead of the log; resending from the end of the log", "target", name, "has", at.Seq, "log", found-1)
+				l.cfg.Logger.Warn("audit target is ahead of the log; resending from the end of the log", "target", target, "has", at.Seq, "log", found-1)
 				at.Seq = found - 1
 			}
 		} else if !known {
@@ -51,7 +51,7 @@ func (l *Log) Ship(ctx context.Context, name string, send func(ctx context.Conte
 		if missing > 0 {
 			at.Seq += missing
 			l.counts.unsent.Add(missing)
-			l.cfg.Logger.Error("audit lines were deleted before they were sent; increase --audit-log-size or repair the target", "target", name, "lines", missing)
+			l.cfg.Logger.Error("audit lines were deleted before they were sent; increase --audit-log-size or repair the target", "target", target, "lines", missing)
 		}
 		done := 0
 		if err == nil && len(lines) > 0 {
@@ -60,7 +60,7 @@ func (l *Log) Ship(ctx context.Context, name string, send func(ctx context.Conte
 		if done > 0 {
 			at.Seq += uint64(done) //nolint:gosec // at most maxShipLines
 			if err := l.cfg.saveState(stateFile, at); err != nil {
-				l.cfg.Logger.Error("cannot save audit target position; lines will be resent after a restart", "target", name, "error", err)
+				l.cfg.Logger.Error("cannot save audit target position; lines will be resent after a restart", "target", target, "error", err)
 			}
 		}
 		switch {
@@ -68,13 +68,13 @@ func (l *Log) Ship(ctx context.Context, name string, send func(ctx context.Conte
 			return
 		case err != nil:
 			if failures == 0 {
-				l.cfg.Logger.Warn("cannot send audit log to target; will retry", "target", name, "error", err)
+				l.cfg.Logger.Warn("cannot send audit log to target; will retry", "target", target, "error", err)
 			}
 			failures++
 			pause = wait.Backoff(failures, 2*shipPollInterval, maxShipBackoff)
 		default:
 			if failures > 0 {
-				l.cfg.Logger.Info("audit target is accepting lines again", "target", name)
+				l.cfg.Logger.Info("audit target is accepting lines again", "target", target)
 			}
 			if failures, pause = 0, shipPollInterval; len(lines) > 0 {
 				continue
@@ -88,20 +88,20 @@ func (l *Log) Ship(ctx context.Context, name string, send func(ctx context.Conte
 
 // markShipping records that Ship was called for a target, and reports whether this process had
 // called it before.
-func (l *Log) markShipping(name string) bool {
+func (l *Log) markShipping(target string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	before := l.shipped[name]
+	before := l.shipped[target]
 	if l.shipped == nil {
 		l.shipped = map[string]bool{}
 	}
-	l.shipped[name] = true
+	l.shipped[target] = true
 	return before
 }
 
 // readLinesAfter returns the next batch of lines after sequence number seq. It also returns the
 // number of lines that are missing between seq and the start of the batch.
-func (l *Log) readLinesAfter(seq uint64) (next [][]byte, missing uint64, err error) {
+func (l *Log) readLinesAfter(seq uint64) (lines [][]byte, missing uint64, err error) {
 	all, err := listLogFiles(l.cfg.Dir)
 	if err != nil || len(all) == 0 {
 		return nil, 0, err
@@ -121,15 +121,15 @@ func (l *Log) readLinesAfter(seq uint64) (next [][]byte, missing uint64, err err
 			if !ok || t.Seq <= seq { // incomplete or already sent
 				return trailerOffset(line) >= 0
 			}
-			if len(next) == 0 {
+			if len(lines) == 0 {
 				missing = t.Seq - seq - 1
 			}
-			next, size = append(next, slices.Clone(line)), size+len(line)
-			return len(next) < maxShipLines && size < maxShipBytes
+			lines, size = append(lines, slices.Clone(line)), size+len(line)
+			return len(lines) < maxShipLines && size < maxShipBytes
 		})
-		if err != nil || len(next) >= maxShipLines || size >= maxShipBytes {
-			return next, missing, err
+		if err != nil || len(lines) >= maxShipLines || size >= maxShipBytes {
+			return lines, missing, err
 		}
 	}
-	return next, missing, nil
+	return lines, missing, nil
 }

@@ -60,7 +60,7 @@ func Verify(paths []string) ([]*Report, error) {
 			number++
 			w, err := parseLine(line)
 			if v == nil || err == nil && w.Seq > 0 && !p.singleChain {
-				v = c.verifierFor(line, &w)
+				v = c.verifierForLine(line, &w)
 			}
 			v.file, v.line = p.path, number
 			v.verifyLine(line, &w, err)
@@ -99,20 +99,20 @@ type chainSet struct {
 // Lines are normally matched by log ID, but release 0.3.0 did not write one. If the line or the log
 // has no ID, the line is assigned to the log whose hash chain it continues or, failing that, to the
 // log with the same node name.
-func (c *chainSet) verifierFor(line []byte, w *storedLine) *verifier {
+func (c *chainSet) verifierForLine(line []byte, parsed *storedLine) *verifier {
 	var named *verifier
 	cut := bytes.LastIndex(line, []byte(chainKey))
 	for _, v := range c.verifiers {
-		if w.LogID != "" && v.LogID == w.LogID {
+		if parsed.LogID != "" && v.LogID == parsed.LogID {
 			return v
 		}
 	}
 	for _, v := range c.verifiers {
 		switch {
-		case w.LogID != "" && v.LogID != "", v.Archive != isArchived(w):
-		case cut >= 0 && w.Seq == v.Last+1 && chainHash(v.chain, line[:cut]) == w.ChainSum:
+		case parsed.LogID != "" && v.LogID != "", v.Archive != isArchived(parsed):
+		case cut >= 0 && parsed.Seq == v.Last+1 && chainHash(v.chain, line[:cut]) == parsed.ChainSum:
 			return v
-		case named == nil && (v.Node == w.Node || v.names[w.Node]):
+		case named == nil && (v.Node == parsed.Node || v.names[parsed.Node]):
 			named = v
 		}
 	}
@@ -120,14 +120,14 @@ func (c *chainSet) verifierFor(line []byte, w *storedLine) *verifier {
 		return named
 	}
 	v := &verifier{
-		Report: &Report{Node: w.Node, Archive: isArchived(w), Faults: []Fault{}, Crashes: []time.Time{}},
+		Report: &Report{Node: parsed.Node, Archive: isArchived(parsed), Faults: []Fault{}, Crashes: []time.Time{}},
 		names:  map[string]bool{}, recent: map[uint64]uint64{}, seed: maphash.MakeSeed(),
 	}
 	c.verifiers, c.reports = append(c.verifiers, v), append(c.reports, v.Report)
 	return v
 }
 
-func isArchived(w *storedLine) bool { return archiveName(w.LogID) != "" }
+func isArchived(line *storedLine) bool { return archiveName(line.LogID) != "" }
 
 // archiveName returns the directory name of the archive with the given log ID, or "" if the ID
 // belongs to a main log.
@@ -179,20 +179,20 @@ func sortFiles(paths []string) ([]fileHead, error) {
 
 // sortGroups groups files by key and sorts each group by sequence number. Files are exchanged only
 // within their group, and files with an empty key do not move.
-func sortGroups(parts []fileHead, key func(fileHead) string) {
+func sortGroups(files []fileHead, key func(fileHead) string) {
 	places := map[string][]int{}
-	for i, p := range parts {
+	for i, p := range files {
 		places[key(p)] = append(places[key(p)], i)
 	}
 	delete(places, "")
 	for _, at := range places {
 		var own []fileHead
 		for _, i := range at {
-			own = append(own, parts[i])
+			own = append(own, files[i])
 		}
 		slices.SortStableFunc(own, func(a, b fileHead) int { return cmp.Compare(a.first, b.first) })
 		for n, i := range at {
-			parts[i] = own[n]
+			files[i] = own[n]
 		}
 	}
 }
@@ -218,52 +218,52 @@ func (v *verifier) addFault(format string, args ...any) {
 	}
 }
 
-func (v *verifier) verifyLine(line []byte, w *storedLine, err error) {
+func (v *verifier) verifyLine(line []byte, parsed *storedLine, parseErr error) {
 	cut := bytes.LastIndex(line, []byte(chainKey))
-	if err != nil || cut < 0 || w.Seq == 0 {
+	if parseErr != nil || cut < 0 || parsed.Seq == 0 {
 		v.addFault("not a complete audit log line")
 		return
 	}
 	text := maphash.Bytes(v.seed, line)
-	if was, known := v.recent[w.Seq]; known && was == text {
+	if was, known := v.recent[parsed.Seq]; known && was == text {
 		return // duplicate
 	}
 	v.Lines++
 	before := v.chain
 	switch {
 	case v.Last == 0:
-		v.First, v.From = w.Seq, w.Time
-		before = w.Chain // the chain hash that precedes this file; "" at the start of the log
-	case w.Seq <= v.Last:
-		v.addFault("line number %d comes after number %d", w.Seq, v.Last)
+		v.First, v.From = parsed.Seq, parsed.Time
+		before = parsed.Chain // the chain hash that precedes this file; "" at the start of the log
+	case parsed.Seq <= v.Last:
+		v.addFault("line number %d comes after number %d", parsed.Seq, v.Last)
 		return
-	case w.Seq > v.Last+1:
-		v.addFault("%d lines are missing before this line (numbers %d to %d)", w.Seq-v.Last-1, v.Last+1, w.Seq-1)
-		before = w.Chain
+	case parsed.Seq > v.Last+1:
+		v.addFault("%d lines are missing before this line (numbers %d to %d)", parsed.Seq-v.Last-1, v.Last+1, parsed.Seq-1)
+		before = parsed.Chain
 	}
-	known := before != "" || w.Seq == 1
+	known := before != "" || parsed.Seq == 1
 	// The input starts in the middle of a file, so the previous hash is unknown.
-	if v.Last == 0 && w.Event != EventFile {
+	if v.Last == 0 && parsed.Event != EventFile {
 		known = false
 	}
-	if known && chainHash(before, line[:cut]) != w.ChainSum {
-		v.addFault("number %d was altered, or does not follow number %d", w.Seq, w.Seq-1)
+	if known && chainHash(before, line[:cut]) != parsed.ChainSum {
+		v.addFault("number %d was altered, or does not follow number %d", parsed.Seq, parsed.Seq-1)
 	}
-	v.Last, v.To, v.chain = w.Seq, w.Time, w.ChainSum
-	v.Node, v.LogID, v.names[w.Node] = w.Node, cmp.Or(w.LogID, v.LogID), true
-	v.recent[w.Seq] = text
-	delete(v.recent, w.Seq-duplicateWindow)
+	v.Last, v.To, v.chain = parsed.Seq, parsed.Time, parsed.ChainSum
+	v.Node, v.LogID, v.names[parsed.Node] = parsed.Node, cmp.Or(parsed.LogID, v.LogID), true
+	v.recent[parsed.Seq] = text
+	delete(v.recent, parsed.Seq-duplicateWindow)
 	switch {
-	case w.Event == EventDamage && w.Trimmed != nil:
-		v.addFault("lines %d to %d of the log were altered or incomplete when their changes were archived", w.Trimmed.First, w.Trimmed.Last)
-	case w.Event == EventTrim && w.Trimmed != nil:
-		v.TrimmedThrough = w.Trimmed.Last
-		if w.Error != "" {
-			v.addFault("the node deleted lines %d to %d, but could not archive their changes", w.Trimmed.First, w.Trimmed.Last)
+	case parsed.Event == EventDamage && parsed.Trimmed != nil:
+		v.addFault("lines %d to %d of the log were altered or incomplete when their changes were archived", parsed.Trimmed.First, parsed.Trimmed.Last)
+	case parsed.Event == EventTrim && parsed.Trimmed != nil:
+		v.TrimmedThrough = parsed.Trimmed.Last
+		if parsed.Error != "" {
+			v.addFault("the node deleted lines %d to %d, but could not archive their changes", parsed.Trimmed.First, parsed.Trimmed.Last)
 		}
-	case w.Event == EventGap:
-		v.Lost += w.Lost
-	case w.Event == EventStart && w.Clean != nil && !*w.Clean:
-		v.Crashes = append(v.Crashes, w.Time)
+	case parsed.Event == EventGap:
+		v.Lost += parsed.Lost
+	case parsed.Event == EventStart && parsed.Clean != nil && !*parsed.Clean:
+		v.Crashes = append(v.Crashes, parsed.Time)
 	}
 }

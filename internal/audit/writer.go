@@ -48,7 +48,7 @@ type writer struct {
 	complete bool
 	// beforeAppend holds the values that size, seq and chain had before the last append, so that it
 	// can be undone.
-	before struct {
+	beforeAppend struct {
 		size  int64
 		seq   uint64
 		chain string
@@ -58,7 +58,7 @@ type writer struct {
 	initialSeq atomic.Uint64
 }
 
-func fileName(first uint64) string { return fmt.Sprintf("%s%012d%s", prefix, first, suffix) }
+func fileName(firstSeq uint64) string { return fmt.Sprintf("%s%012d%s", prefix, firstSeq, suffix) }
 
 // parseFileName returns the sequence number in the name of a log file, and reports whether the name
 // is valid.
@@ -139,14 +139,14 @@ func (w *writer) writeEvent(e *Entry) error {
 // openNewestFile opens the newest file and resumes the chain from the file's last line or from the
 // checkpoint, whichever is later. The clean result is true if the previous shutdown was clean or
 // the log is new.
-func (w *writer) openNewestFile(saved trailer) (clean bool, err error) {
+func (w *writer) openNewestFile(checkpoint trailer) (clean bool, err error) {
 	all, err := listLogFiles(w.cfg.Dir)
 	if err != nil {
 		return false, fmt.Errorf("audit: read directory: %w", err)
 	}
 	if len(all) == 0 {
-		w.resume(saved)
-		return saved.Seq == 0 || saved.Event == EventStop, w.startFile()
+		w.resume(checkpoint)
+		return checkpoint.Seq == 0 || checkpoint.Event == EventStop, w.startFile()
 	}
 	newest := all[len(all)-1]
 	f, err := os.OpenFile(newest, os.O_RDWR|os.O_APPEND, 0)
@@ -161,30 +161,30 @@ func (w *writer) openNewestFile(saved trailer) (clean bool, err error) {
 	last, end, err := lastLine(f)
 	intact := err == nil && last.Seq > 0 && len(last.ChainSum) == 2*sha256.Size
 	switch {
-	case intact && last.Seq >= saved.Seq:
+	case intact && last.Seq >= checkpoint.Seq:
 		if err := f.Truncate(end); err != nil { // Remove a partially written line.
 			return false, errors.Join(fmt.Errorf("audit: %w", err), f.Close())
 		}
-		last.LogID = cmp.Or(last.LogID, saved.LogID)
+		last.LogID = cmp.Or(last.LogID, checkpoint.LogID)
 		w.file, w.size = f, end
 		w.resume(last)
 		return last.Event == EventStop, nil
-	case info.Size() == 0 && saved.Seq >= first: // truncated while the node was stopped
+	case info.Size() == 0 && checkpoint.Seq >= first: // truncated while the node was stopped
 		w.file, w.size = f, 0
-		w.resume(saved)
-		return saved.Event == EventStop, w.writeHeader()
+		w.resume(checkpoint)
+		return checkpoint.Event == EventStop, w.writeHeader()
 	case intact:
 		w.cfg.Logger.Warn("the last lines of the audit log were removed or moved while the node was stopped",
-			"file", newest, "ends_at", last.Seq, "expected", saved.Seq)
-		w.resume(saved)
+			"file", newest, "ends_at", last.Seq, "expected", checkpoint.Seq)
+		w.resume(checkpoint)
 	default: // The end of the chain is unknown. Skip every sequence number that the file could have used.
 		w.cfg.Logger.Error("newest audit log file is corrupt; starting a new file", "file", newest)
-		w.resume(trailer{LogID: saved.LogID, Seq: max(saved.Seq, first+uint64(info.Size()))}) //nolint:gosec // a size
+		w.resume(trailer{LogID: checkpoint.LogID, Seq: max(checkpoint.Seq, first+uint64(info.Size()))}) //nolint:gosec // a size
 	}
 	if err := f.Close(); err != nil {
 		return false, fmt.Errorf("audit: %w", err)
 	}
-	return intact && saved.Event == EventStop, w.startFile()
+	return intact && checkpoint.Event == EventStop, w.startFile()
 }
 
 // resume continues the sequence numbers and the hash chain from the given trailer. It generates a
@@ -308,7 +308,7 @@ func (w *writer) append(lines []byte) error {
 	if _, err := w.file.Write(out); err != nil {
 		return errors.Join(err, w.truncateToLastLine())
 	}
-	w.before.size, w.before.seq, w.before.chain = w.size, w.seq, w.chain
+	w.beforeAppend.size, w.beforeAppend.seq, w.beforeAppend.chain = w.size, w.seq, w.chain
 	w.size += int64(len(out))
 	w.seq, w.chain = seq, chain
 	return nil
@@ -316,7 +316,7 @@ func (w *writer) append(lines []byte) error {
 
 // undoAppend reverts the last append.
 func (w *writer) undoAppend() error {
-	w.size, w.seq, w.chain = w.before.size, w.before.seq, w.before.chain
+	w.size, w.seq, w.chain = w.beforeAppend.size, w.beforeAppend.seq, w.beforeAppend.chain
 	return w.truncateToLastLine()
 }
 

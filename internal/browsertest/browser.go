@@ -89,15 +89,15 @@ type sharedBrowser struct {
 }
 
 // release drops a reference to the browser, and closes the browser if no references remain.
-func (r *sharedBrowser) release() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.users--; r.users > 0 {
+func (b *sharedBrowser) release() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.users--; b.users > 0 {
 		return
 	}
-	_ = r.browser.call("", "Browser.close", nil, nil)
-	_ = r.browser.process.Wait() // the exit status is irrelevant to the test
-	_ = os.RemoveAll(r.dir)
+	_ = b.browser.call("", "Browser.close", nil, nil)
+	_ = b.browser.process.Wait() // the exit status is irrelevant to the test
+	_ = os.RemoveAll(b.dir)
 }
 
 func (b *Browser) mustCall(t *testing.T, session, method string, params values, result any) {

@@ -36,15 +36,15 @@ type connection struct {
 
 // connect returns a connection that sends commands by calling send. It reads responses and events
 // by calling receive until that function returns an error.
-func connect(send func(text []byte) error, next func() (message, error)) *connection {
+func connect(send func(text []byte) error, receive func() (message, error)) *connection {
 	c := &connection{send: send, pending: map[int]chan message{}}
-	go c.readLoop(next)
+	go c.readLoop(receive)
 	return c
 }
 
-func (c *connection) readLoop(next func() (message, error)) {
+func (c *connection) readLoop(receive func() (message, error)) {
 	for {
-		m, err := next()
+		m, err := receive()
 		c.mu.Lock()
 		if err != nil { // the browser has exited
 			for _, answer := range c.pending {

@@ -52,23 +52,23 @@ func (p *Page) Fill(name, text string) {
 }
 
 // SelectOption selects the first option whose text starts with prefix in the named field.
-func (p *Page) SelectOption(name, option string) {
+func (p *Page) SelectOption(name, prefix string) {
 	p.t.Helper()
 	at := "findByName(" + quote(name) + ", " + quote(inputSelector) + ")"
-	p.WaitUntil("[..." + at + ".options].some((o) => o.text.startsWith(" + quote(option) + "))")
-	p.Eval("(() => { const e = "+at+"; e.value = [...e.options].find((o) => o.text.startsWith("+quote(option)+")).value; e.dispatchEvent(new Event('change', {bubbles: true})); })()", nil)
+	p.WaitUntil("[..." + at + ".options].some((o) => o.text.startsWith(" + quote(prefix) + "))")
+	p.Eval("(() => { const e = "+at+"; e.value = [...e.options].find((o) => o.text.startsWith("+quote(prefix)+")).value; e.dispatchEvent(new Event('change', {bubbles: true})); })()", nil)
 }
 
 // Press presses and releases a key, given its name (such as "Tab", "Enter" or "9") and its key
 // code.
-func (p *Page) Press(key string, code int) {
+func (p *Page) Press(key string, keyCode int) {
 	p.t.Helper()
 	text := map[string]string{"Enter": "\r"}[key]
 	if len(key) == 1 {
 		text = key
 	}
-	p.call("Input.dispatchKeyEvent", values{"type": "keyDown", "key": key, "code": key, "windowsVirtualKeyCode": code, "text": text}, nil)
-	p.call("Input.dispatchKeyEvent", values{"type": "keyUp", "key": key, "code": key, "windowsVirtualKeyCode": code}, nil)
+	p.call("Input.dispatchKeyEvent", values{"type": "keyDown", "key": key, "code": key, "windowsVirtualKeyCode": keyCode, "text": text}, nil)
+	p.call("Input.dispatchKeyEvent", values{"type": "keyUp", "key": key, "code": key, "windowsVirtualKeyCode": keyCode}, nil)
 }
 
 // SetFiles sets the files of the file input that matches selector.

@@ -27,7 +27,7 @@ func (b *Browser) Open(t *testing.T, address string) *Page {
 	var context struct{ BrowserContextID string }
 	b.mustCall(t, "", "Target.createBrowserContext", nil, &context)
 	b.mustCall(t, "", "Browser.setDownloadBehavior", values{"behavior": "allow", "downloadPath": b.downloads, "browserContextId": context.BrowserContextID, "eventsEnabled": true}, nil)
-	return b.openIn(t, context.BrowserContextID, address)
+	return b.openInContext(t, context.BrowserContextID, address)
 }
 
 // OpenSiblingTab opens a URL in a new tab that shares cookies and storage with p.
@@ -37,13 +37,13 @@ func (p *Page) OpenSiblingTab(address string) *Page {
 		TargetInfo struct{ BrowserContextID string }
 	}
 	p.call("Target.getTargetInfo", nil, &target)
-	return p.browser.openIn(p.t, target.TargetInfo.BrowserContextID, address)
+	return p.browser.openInContext(p.t, target.TargetInfo.BrowserContextID, address)
 }
 
-func (b *Browser) openIn(t *testing.T, context, address string) *Page {
+func (b *Browser) openInContext(t *testing.T, contextID, address string) *Page {
 	t.Helper()
 	var target struct{ TargetID string }
-	b.mustCall(t, "", "Target.createTarget", values{"url": "about:blank", "browserContextId": context}, &target)
+	b.mustCall(t, "", "Target.createTarget", values{"url": "about:blank", "browserContextId": contextID}, &target)
 	var attached struct{ SessionID string }
 	b.mustCall(t, "", "Target.attachToTarget", values{"targetId": target.TargetID, "flatten": true}, &attached)
 	p := &Page{t: t, browser: b, session: attached.SessionID}
@@ -144,7 +144,7 @@ func (p *Page) WaitForText(text string) {
 
 // Errors returns the page's script errors and Content-Security-Policy violations. It ignores HTTP
 // error responses.
-func (p *Page) Errors() (all []string) {
+func (p *Page) Errors() (messages []string) {
 	p.browser.mu.Lock()
 	defer p.browser.mu.Unlock()
 	for _, e := range p.browser.events {
@@ -153,9 +153,9 @@ func (p *Page) Errors() (all []string) {
 			strings.Contains(text, `"source":"network"`) {
 			continue
 		}
-		all = append(all, text)
+		messages = append(messages, text)
 	}
-	return all
+	return messages
 }
 
 func quote(text string) string {

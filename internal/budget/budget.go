@@ -21,7 +21,7 @@ const (
 	// request, because the queue may be full of slow clients that would each stall once they get
 	// memory. Past the upper limit, the oldest requests are close to timing out and regain
 	// priority.
-	congestionStart, congestionEnd = 10, 2
+	congestionStartDivisor, congestionEndDivisor = 10, 2
 )
 
 // Config configures a Budget.
@@ -183,5 +183,5 @@ func (b *Budget) grantWaiters() {
 
 func (b *Budget) isCongested() bool {
 	waited := time.Since(b.queue.Front().Value.(*waiter).since)
-	return waited > b.cfg.MaxWait/congestionStart && waited < b.cfg.MaxWait/congestionEnd
+	return waited > b.cfg.MaxWait/congestionStartDivisor && waited < b.cfg.MaxWait/congestionEndDivisor
 }

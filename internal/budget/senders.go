@@ -51,20 +51,20 @@ type Senders struct {
 }
 
 // Add starts tracking a sender.
-func (s *Senders) Add(b Sender) {
+func (s *Senders) Add(sender Sender) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.all == nil {
 		s.all = map[Sender]Pace{}
 	}
-	s.all[b] = Pace{}
+	s.all[sender] = Pace{}
 }
 
 // Remove stops tracking a sender. It is idempotent.
-func (s *Senders) Remove(b Sender) {
+func (s *Senders) Remove(sender Sender) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.all, b)
+	delete(s.all, sender)
 }
 
 // Len returns the number of tracked senders.
@@ -83,7 +83,7 @@ func (s *Senders) AbortSlowest(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	limit := s.abortLimit(now)
-	slow := s.findSlow(now)
+	slow := s.findSlowUploads(now)
 	slices.SortFunc(slow, func(a, b slowBody) int { return cmp.Compare(a.rate, b.rate) })
 	for _, b := range slow[:min(len(slow), limit)] {
 		delete(s.all, b.Sender)
@@ -107,29 +107,29 @@ type slowBody struct {
 }
 
 // findSlowUploads returns the uploads that are too slow, and records the progress of the others.
-func (s *Senders) findSlow(now time.Time) (list []slowBody) {
+func (s *Senders) findSlowUploads(now time.Time) (slow []slowBody) {
 	long := now.Sub(s.contendedSince) >= s.baseGracePeriod()
 	for b, before := range s.all {
 		pace := b.Pace(now)
 		waited, bytes := pace.Waited-before.Waited, pace.Bytes-before.Bytes
-		if waited < s.gracePeriodFor(long, bytes) {
+		if waited < s.effectiveGracePeriod(long, bytes) {
 			continue
 		}
 		if rate := float64(bytes) / waited.Seconds(); rate >= minRate {
 			s.all[b] = pace
 		} else {
-			list = append(list, slowBody{b, rate})
+			slow = append(slow, slowBody{b, rate})
 		}
 	}
-	return list
+	return slow
 }
 
 // effectiveGracePeriod returns the grace period for a client that has sent the given number of
 // bytes. The period is shorter under sustained contention, because freed memory may go to yet more
 // slow uploads. Waiting a full grace period for each such wave would take too long.
-func (s *Senders) gracePeriodFor(sustained bool, bytes int64) time.Duration {
+func (s *Senders) effectiveGracePeriod(sustainedContention bool, bytes int64) time.Duration {
 	switch {
-	case !sustained:
+	case !sustainedContention:
 		return s.baseGracePeriod()
 	case bytes < packetSize: // Nothing has arrived since the packet with the headers.
 		return s.baseGracePeriod() / 5

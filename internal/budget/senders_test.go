@@ -12,8 +12,8 @@ type fakeSender struct {
 	late atomic.Bool
 }
 
-func (b *fakeSender) Pace(time.Time) Pace { return b.pace }
-func (b *fakeSender) Abort()              { b.late.Store(true) }
+func (s *fakeSender) Pace(time.Time) Pace { return s.pace }
+func (s *fakeSender) Abort()              { s.late.Store(true) }
 
 // A request that needs the memory of many small uploads must not wait one second for each. The
 // limit resets to one when contention ends.

@@ -123,15 +123,15 @@ type freedBuffer struct {
 }
 
 // checkUnmodified terminates the process if the buffer was modified after Put.
-func (r *freedBuffer) checkUnmodified() {
-	at := firstModifiedByte(r.full)
+func (b *freedBuffer) checkUnmodified() {
+	at := firstModifiedByte(b.full)
 	if at < 0 {
-		markWritten(r.full)
+		markWritten(b.full)
 		return
 	}
-	found := fmt.Sprintf("%x", r.full[at:min(at+32, len(r.full))])
-	markWritten(r.full) // lets the race detector identify the writer
-	Fatalf("buffer of %d bytes was written to after Put, at offset %d: %s. It was returned by\n%s", len(r.full), at, found, r.formatStack())
+	found := fmt.Sprintf("%x", b.full[at:min(at+32, len(b.full))])
+	markWritten(b.full) // lets the race detector identify the writer
+	Fatalf("buffer of %d bytes was written to after Put, at offset %d: %s. It was returned by\n%s", len(b.full), at, found, b.formatStack())
 }
 
 // firstModifiedByte returns the index of the first byte that differs from the poison pattern, or
@@ -139,15 +139,15 @@ func (r *freedBuffer) checkUnmodified() {
 // would instrument array comparisons.
 //
 //go:norace
-func firstModifiedByte(full []byte) int {
+func firstModifiedByte(buf []byte) int {
 	page := poisonPage
 	want := unsafe.String(&page[0], Align)
-	for at := 0; at < len(full); at += Align {
-		if unsafe.String(&full[at], Align) == want {
+	for at := 0; at < len(buf); at += Align {
+		if unsafe.String(&buf[at], Align) == want {
 			continue
 		}
 		for i := range poisonPage {
-			if full[at+i] != poisonPage[i] {
+			if buf[at+i] != poisonPage[i] {
 				return at + i
 			}
 		}
@@ -156,9 +156,9 @@ func firstModifiedByte(full []byte) int {
 }
 
 // formatStack returns the stack trace of the Put call.
-func (r *freedBuffer) formatStack() string {
+func (b *freedBuffer) formatStack() string {
 	var s strings.Builder
-	frames := runtime.CallersFrames(r.stack[:])
+	frames := runtime.CallersFrames(b.stack[:])
 	for {
 		f, more := frames.Next()
 		if f.PC != 0 {
@@ -187,38 +187,38 @@ func quarantineLen(size int) int { return max(minReturns, min(maxReturns, maxQua
 // duplicate.
 //
 //go:norace
-func (s *quarantine) push(r freedBuffer) (first, old freedBuffer) {
+func (q *quarantine) push(freed freedBuffer) (duplicate, evicted freedBuffer) {
 	raceDisable()
 	defer raceEnable()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for i := range s.ring {
-		was := &s.ring[i]
-		if was.slice == r.slice || was.isFree && unsafe.SliceData(was.full) == unsafe.SliceData(r.full) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for i := range q.ring {
+		was := &q.ring[i]
+		if was.slice == freed.slice || was.isFree && unsafe.SliceData(was.full) == unsafe.SliceData(freed.full) {
 			return *was, freedBuffer{}
 		}
 	}
-	fillPoison(r.full)
-	markWritten(r.full)
+	fillPoison(freed.full)
+	markWritten(freed.full)
 	raceEnable()
-	raceRelease(r.full)
+	raceRelease(freed.full)
 	raceDisable()
-	s.last = (s.last + 1) % quarantineLen(len(r.full))
-	old = s.ring[s.last]
-	s.ring[s.last] = r
-	return freedBuffer{}, old
+	q.last = (q.last + 1) % quarantineLen(len(freed.full))
+	evicted = q.ring[q.last]
+	q.ring[q.last] = freed
+	return freedBuffer{}, evicted
 }
 
 // pop removes and returns the most recently returned buffer.
 //
 //go:norace
-func (s *quarantine) pop() freedBuffer {
+func (q *quarantine) pop() freedBuffer {
 	raceDisable()
 	defer raceEnable()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for i := range s.ring {
-		r := &s.ring[(s.last-i+maxReturns)%maxReturns]
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for i := range q.ring {
+		r := &q.ring[(q.last-i+maxReturns)%maxReturns]
 		if r.isFree {
 			taken := *r
 			r.full, r.isFree = nil, false

@@ -10,8 +10,8 @@ import (
 // Watch configures c to detect a dead peer. Keepalive probes start once the connection has been
 // idle for idleTime. The kernel closes the connection if a probe or data stays unacknowledged or
 // unsent for longer than timeout.
-func Watch(c *net.TCPConn, idle, limit time.Duration) error {
-	if err := c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: idle, Interval: limit, Count: 1}); err != nil {
+func Watch(c *net.TCPConn, idleTime, timeout time.Duration) error {
+	if err := c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: idleTime, Interval: timeout, Count: 1}); err != nil {
 		return fmt.Errorf("enable TCP keepalive: %w", err)
 	}
 	raw, err := c.SyscallConn()
@@ -19,7 +19,7 @@ func Watch(c *net.TCPConn, idle, limit time.Duration) error {
 		return err
 	}
 	var set error
-	err = raw.Control(func(fd uintptr) { set = setUserTimeout(fd, limit) })
+	err = raw.Control(func(fd uintptr) { set = setUserTimeout(fd, timeout) })
 	if err == nil {
 		err = set
 	}

@@ -41,32 +41,32 @@ func Locate(dir string) Location {
 
 // locateMount returns the location of the mount that a line of mountinfo describes. sysfsDir is the
 // mount point of sysfs.
-func locateMount(line, sys string) (l Location) {
+func locateMount(line, sysfsDir string) (loc Location) {
 	before, after, _ := strings.Cut(line, " - ")
 	mount, system := strings.Fields(before), strings.Fields(after)
 	if len(mount) < 3 || len(system) < 2 {
-		return l
+		return loc
 	}
 	var pool string
 	switch system[0] {
 	case "btrfs":
 		pool = "btrfs " + mount[2]
 		if device, err := filepath.EvalSymlinks(system[1]); err == nil {
-			l.Disks = wholeDisks(filepath.Join(sys, "class/block", filepath.Base(device)))
+			loc.Disks = wholeDisks(filepath.Join(sysfsDir, "class/block", filepath.Base(device)))
 		}
 	case "zfs":
 		name, _, _ := strings.Cut(system[1], "/")
 		pool = "zfs " + name
 	default:
-		return Location{Disks: wholeDisks(filepath.Join(sys, "dev/block", mount[2]))}
+		return Location{Disks: wholeDisks(filepath.Join(sysfsDir, "dev/block", mount[2]))}
 	}
-	if len(l.Disks) == 0 {
-		l.Disks = []string{pool}
+	if len(loc.Disks) == 0 {
+		loc.Disks = []string{pool}
 	}
 	h := fnv.New64a()
 	h.Write([]byte(pool))
-	l.Pool = h.Sum64()
-	return l
+	loc.Pool = h.Sum64()
+	return loc
 }
 
 // wholeDisks returns the names of the physical disks behind a block device, given its sysfs path.

@@ -103,40 +103,40 @@ func Parse[T ~[Size]byte](s string) (T, error) {
 	return T(b), nil
 }
 
-func (i Cluster) String() string { return hex.EncodeToString(i[:]) }
-func (i Node) String() string    { return hex.EncodeToString(i[:]) }
-func (i Drive) String() string   { return hex.EncodeToString(i[:]) }
-func (i Bucket) String() string  { return hex.EncodeToString(i[:]) }
+func (c Cluster) String() string { return hex.EncodeToString(c[:]) }
+func (n Node) String() string    { return hex.EncodeToString(n[:]) }
+func (d Drive) String() string   { return hex.EncodeToString(d[:]) }
+func (b Bucket) String() string  { return hex.EncodeToString(b[:]) }
 func (d Data) String() string    { return hex.EncodeToString(d[:]) }
-func (i Version) String() string { return hex.EncodeToString(i[:]) }
-func (i Upload) String() string  { return hex.EncodeToString(i[:]) }
+func (v Version) String() string { return hex.EncodeToString(v[:]) }
+func (u Upload) String() string  { return hex.EncodeToString(u[:]) }
 
 // LogValue implements slog.LogValuer, so that the ID is logged in hexadecimal.
-func (i Cluster) LogValue() slog.Value { return slog.StringValue(i.String()) }
+func (c Cluster) LogValue() slog.Value { return slog.StringValue(c.String()) }
 
 // LogValue implements slog.LogValuer.
-func (i Node) LogValue() slog.Value { return slog.StringValue(i.String()) }
+func (n Node) LogValue() slog.Value { return slog.StringValue(n.String()) }
 
 // LogValue implements slog.LogValuer.
-func (i Drive) LogValue() slog.Value { return slog.StringValue(i.String()) }
+func (d Drive) LogValue() slog.Value { return slog.StringValue(d.String()) }
 
 // LogValue implements slog.LogValuer.
-func (i Bucket) LogValue() slog.Value { return slog.StringValue(i.String()) }
+func (b Bucket) LogValue() slog.Value { return slog.StringValue(b.String()) }
 
 // LogValue implements slog.LogValuer.
 func (d Data) LogValue() slog.Value { return slog.StringValue(d.String()) }
 
 // IsZero reports whether the identifier is unset.
-func (i Cluster) IsZero() bool { return i == Cluster{} }
+func (c Cluster) IsZero() bool { return c == Cluster{} }
 
 // IsZero reports whether the identifier is unset.
-func (i Drive) IsZero() bool { return i == Drive{} }
+func (d Drive) IsZero() bool { return d == Drive{} }
 
 // IsZero reports whether the identifier is unset.
-func (i Bucket) IsZero() bool { return i == Bucket{} }
+func (b Bucket) IsZero() bool { return b == Bucket{} }
 
 // IsZero reports whether the identifier is unset.
 func (d Data) IsZero() bool { return d == Data{} }
 
 // IsZero reports whether the identifier is unset.
-func (i Version) IsZero() bool { return i == Version{} }
+func (v Version) IsZero() bool { return v == Version{} }

@@ -78,11 +78,11 @@ const (
 // forbiddenPermissions returns the permission bits that a secret file must not have. It returns
 // defaultMask unless the file is owned by another user. Such a file may be group-readable, because
 // Kubernetes mounts secrets that way.
-func forbiddenPermissions(info fs.FileInfo, forbidden fs.FileMode) fs.FileMode {
+func forbiddenPermissions(info fs.FileInfo, defaultMask fs.FileMode) fs.FileMode {
 	if stat, ok := info.Sys().(*syscall.Stat_t); ok && int64(stat.Uid) != int64(os.Geteuid()) {
 		return forbiddenForGroup
 	}
-	return forbidden
+	return defaultMask
 }
 
 // Read returns the text of a secret file as UTF-8 without a byte order mark, converting from UTF-16
@@ -142,7 +142,7 @@ func ReadLine(path string) (string, error) { return readLine(path, forbiddenForP
 
 // ReadLineAllowGroup is like ReadLine, but also accepts group-readable files. Vault Agent, for
 // example, creates token files with mode 0640.
-func ReadGroupLine(path string) (string, error) { return readLine(path, forbiddenForGroup) }
+func ReadLineAllowGroup(path string) (string, error) { return readLine(path, forbiddenForGroup) }
 
 func readLine(path string, forbidden fs.FileMode) (string, error) {
 	b, err := read(path, forbidden)

@@ -114,7 +114,7 @@ func TestReadGroupLineAcceptsGroupReadable(t *testing.T) {
 		if err := os.Chmod(path, mode); err != nil {
 			t.Fatal(err)
 		}
-		line, err := keyfile.ReadGroupLine(path)
+		line, err := keyfile.ReadLineAllowGroup(path)
 		if taken && (err != nil || line != "token") || !taken && (!errors.Is(err, keyfile.ErrInsecureMode) || !strings.Contains(err.Error(), "chmod 640 "+path)) {
 			t.Errorf("mode %o: %q, %v", mode, line, err)
 		}

@@ -8,7 +8,7 @@ type detailedError struct {
 	pairs []string
 }
 
-func (a *detailedError) Unwrap() error { return a.error }
+func (e *detailedError) Unwrap() error { return e.error }
 
 // WithDetails attaches name-value pairs to err without changing its kind or message. The pairs
 // become elements of the S3 error response. Clients see them, so they must not contain secrets.

@@ -14,23 +14,23 @@ type peekedConn struct {
 	release func() // frees the connection's MaxConns slot
 }
 
-func (w *peekedConn) Read(p []byte) (int, error) {
-	if w.ahead && len(p) > 0 {
-		p[0], w.ahead = w.first, false
+func (pc *peekedConn) Read(p []byte) (int, error) {
+	if pc.ahead && len(p) > 0 {
+		p[0], pc.ahead = pc.first, false
 		return 1, nil
 	}
-	return w.Conn.Read(p)
+	return pc.Conn.Read(p)
 }
 
-func (w *peekedConn) Close() error {
-	w.closed.Do(w.release)
-	return w.Conn.Close()
+func (pc *peekedConn) Close() error {
+	pc.closed.Do(pc.release)
+	return pc.Conn.Close()
 }
 
 // CloseWrite lets http.Server half-close the connection when it has not read the request body.
 // Otherwise a TCP reset could make the client lose the response.
-func (w *peekedConn) CloseWrite() error {
-	if c, ok := w.Conn.(interface{ CloseWrite() error }); ok {
+func (pc *peekedConn) CloseWrite() error {
+	if c, ok := pc.Conn.(interface{ CloseWrite() error }); ok {
 		return c.CloseWrite()
 	}
 	return nil

@@ -62,15 +62,15 @@ func openAuthority(path string, secret []byte, now time.Time, rand io.Reader) (*
 	b, err := readPEM(path)
 	switch {
 	case err == nil:
-		return a, a.read(path, b, now)
+		return a, a.loadCert(path, b, now)
 	case !errors.Is(err, os.ErrNotExist):
 		return nil, fmt.Errorf("pki: read authority: %w", err)
 	}
-	return a, a.create(path, now, rand)
+	return a, a.createCert(path, now, rand)
 }
 
-func (a *authority) read(path string, b []byte, now time.Time) (err error) {
-	if a.cert, err = parseCert(b); err != nil {
+func (a *authority) loadCert(path string, pemData []byte, now time.Time) (err error) {
+	if a.cert, err = parseCert(pemData); err != nil {
 		return fmt.Errorf("pki: %s: %w", path, err)
 	}
 	if !a.key.PublicKey.Equal(a.cert.PublicKey) {
@@ -82,7 +82,7 @@ func (a *authority) read(path string, b []byte, now time.Time) (err error) {
 	return nil
 }
 
-func (a *authority) create(path string, now time.Time, rand io.Reader) error {
+func (a *authority) createCert(path string, now time.Time, rand io.Reader) error {
 	if err := a.selfSign("Holdfast cluster CA", now, rand); err != nil {
 		return err
 	}
@@ -93,14 +93,14 @@ func (a *authority) create(path string, now time.Time, rand io.Reader) error {
 }
 
 // selfSign creates the authority's self-signed certificate.
-func (a *authority) selfSign(name string, now time.Time, rand io.Reader) error {
+func (a *authority) selfSign(commonName string, now time.Time, rand io.Reader) error {
 	serial, err := newSerial(rand)
 	if err != nil {
 		return err
 	}
 	template := &x509.Certificate{
 		SerialNumber:          serial,
-		Subject:               pkix.Name{Organization: []string{organization}, CommonName: name},
+		Subject:               pkix.Name{Organization: []string{organization}, CommonName: commonName},
 		NotBefore:             now.Add(-clockSkewAllowance),
 		NotAfter:              now.Add(caLifetime),
 		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign,

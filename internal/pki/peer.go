@@ -23,9 +23,9 @@ import (
 const (
 	PeerLifetime = 24 * time.Hour
 
-	peerScheme   = "holdfast"
-	peerRenew    = PeerLifetime / 2
-	peerAuthName = "Holdfast peers"
+	peerScheme      = "holdfast"
+	peerRenewBefore = PeerLifetime / 2
+	peerAuthName    = "Holdfast peers"
 )
 
 // Errors returned when a peer's certificate is rejected.
@@ -67,7 +67,7 @@ type Peer struct {
 	trusted []trustedAuthority // includes the authorities in issuers
 	// acceptIntroductions is true until SetTrust is first called. While it is true, the node also
 	// trusts any authority that has an introduction voucher from its own authority. See PeerTrust.
-	introductions bool
+	acceptIntroductions bool
 }
 
 // issuer is an authority that this node can issue certificates under.
@@ -99,7 +99,7 @@ func NewPeer(cfg PeerConfig) (*Peer, error) {
 	if err := p.SetTrust(PeerTrust{Own: []OwnAuthority{{Secret: cfg.Secret}}}); err != nil {
 		return nil, err
 	}
-	p.introductions = true
+	p.acceptIntroductions = true
 	if _, err := p.Certificate(); err != nil {
 		return nil, err
 	}
@@ -130,12 +130,12 @@ func (p *Peer) Certificate() (*tls.Certificate, error) {
 
 // selectCertificate returns a certificate from the first issuer for which peerTrusts returns true.
 // If there is no such issuer, it uses the default issuer.
-func (p *Peer) selectCertificate(accepted func(*issuer) bool) (*tls.Certificate, error) {
+func (p *Peer) selectCertificate(peerTrusts func(*issuer) bool) (*tls.Certificate, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	i := p.issuers[max(0, slices.IndexFunc(p.issuers, accepted))]
+	i := p.issuers[max(0, slices.IndexFunc(p.issuers, peerTrusts))]
 	now := p.cfg.Now()
-	if i.own != nil && i.own.Leaf.NotAfter.Sub(now) > peerRenew && !now.Before(i.own.Leaf.NotBefore) {
+	if i.own != nil && i.own.Leaf.NotAfter.Sub(now) > peerRenewBefore && !now.Before(i.own.Leaf.NotBefore) {
 		return i.own, nil
 	}
 	fresh, err := p.issue(i.PeerAuthority, now)

@@ -150,10 +150,10 @@ func (s *Server) refresh(current *activeCert) (*activeCert, error) {
 
 // install starts serving cert. It logs a warning if cert was issued externally and is invalid or
 // expires soon.
-func (s *Server) install(h *activeCert) {
+func (s *Server) install(cert *activeCert) {
 	now := s.cfg.Now()
-	if !h.selfIssued {
-		c := h.tls.Leaf
+	if !cert.selfIssued {
+		c := cert.tls.Leaf
 		if fault := ValidityProblem(c, now); fault != "" {
 			s.cfg.Logger.LogAttrs(context.Background(), slog.LevelWarn, "clients will reject the certificate: "+fault+"; replace the file, and it will be reloaded within an hour", slog.String("path", s.certPath()))
 		} else if c.NotAfter.Sub(now) < RenewBefore {
@@ -161,7 +161,7 @@ func (s *Server) install(h *activeCert) {
 				slog.String("path", s.certPath()), slog.Time("expires", c.NotAfter))
 		}
 	}
-	s.current.Store(&activeCert{tls: h.tls, selfIssued: h.selfIssued, checkAt: now.Add(checkInterval)})
+	s.current.Store(&activeCert{tls: cert.tls, selfIssued: cert.selfIssued, checkAt: now.Add(checkInterval)})
 }
 
 func (s *Server) needsRenewal(c *x509.Certificate) bool {

@@ -89,8 +89,8 @@ func (a *PeerAuthority) Certificate() []byte { return a.cert.Raw }
 
 // IssueIntroduction returns a voucher, signed by this authority, that introduces the previous
 // authority to nodes that have only the new secret.
-func (a *PeerAuthority) IssueIntroduction(former *PeerAuthority, now time.Time, rand io.Reader) ([]byte, error) {
-	return a.issueVoucher(former, vouchIntroduction, now, IntroductionLifetime, rand)
+func (a *PeerAuthority) IssueIntroduction(previous *PeerAuthority, now time.Time, rand io.Reader) ([]byte, error) {
+	return a.issueVoucher(previous, vouchIntroduction, now, IntroductionLifetime, rand)
 }
 
 // IssueSuccession returns a voucher, signed by this authority, that identifies the given successor
@@ -99,7 +99,7 @@ func (a *PeerAuthority) IssueSuccession(successor *PeerAuthority, now time.Time,
 	return a.issueVoucher(successor, vouchSuccessor, now, caLifetime, rand)
 }
 
-func (a *PeerAuthority) issueVoucher(other *PeerAuthority, voucherPath string, now time.Time, lifetime time.Duration, rand io.Reader) ([]byte, error) {
+func (a *PeerAuthority) issueVoucher(subject *PeerAuthority, voucherPath string, now time.Time, lifetime time.Duration, rand io.Reader) ([]byte, error) {
 	serial, err := newSerial(rand)
 	if err != nil {
 		return nil, err
@@ -117,7 +117,7 @@ func (a *PeerAuthority) issueVoucher(other *PeerAuthority, voucherPath string, n
 		AuthorityKeyId: a.cert.SubjectKeyId,
 		URIs:           []*url.URL{{Scheme: peerScheme, Host: voucherHost, Path: voucherPath}},
 	}
-	der, err := x509.CreateCertificate(rand, template, a.cert, &other.key.PublicKey, a.key)
+	der, err := x509.CreateCertificate(rand, template, a.cert, &subject.key.PublicKey, a.key)
 	if err != nil {
 		return nil, fmt.Errorf("pki: issue voucher: %w", err)
 	}
@@ -144,20 +144,20 @@ type OwnAuthority struct {
 }
 
 // SetTrust replaces the authorities that the node uses and accepts.
-func (p *Peer) SetTrust(t PeerTrust) error {
-	if len(t.Own) == 0 {
+func (p *Peer) SetTrust(trust PeerTrust) error {
+	if len(trust.Own) == 0 {
 		return errors.New("pki: PeerTrust.Own must not be empty")
 	}
 	var issuers []*issuer
 	var accepted []trustedAuthority
-	for _, o := range t.Own {
+	for _, o := range trust.Own {
 		a, err := NewPeerAuthority(o.Secret, p.cfg.Now(), p.cfg.Rand)
 		if err != nil {
 			return err
 		}
 		issuers, accepted = append(issuers, &issuer{PeerAuthority: a, chain: o.Vouchers}), append(accepted, trustedAuthority{a.cert, a.fingerprint})
 	}
-	for _, der := range t.Accepted {
+	for _, der := range trust.Accepted {
 		c, err := x509.ParseCertificate(der)
 		if err != nil {
 			return fmt.Errorf("pki: parse authority certificate: %w", err)
@@ -166,7 +166,7 @@ func (p *Peer) SetTrust(t PeerTrust) error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.issuers, p.trusted, p.introductions = issuers, accepted, false
+	p.issuers, p.trusted, p.acceptIntroductions = issuers, accepted, false
 	return nil
 }
 
@@ -176,7 +176,7 @@ func (p *Peer) SetTrust(t PeerTrust) error {
 func (p *Peer) Trusts(authority string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.introductions || slices.ContainsFunc(p.trusted, func(c trustedAuthority) bool { return c.fingerprint == authority })
+	return p.acceptIntroductions || slices.ContainsFunc(p.trusted, func(c trustedAuthority) bool { return c.fingerprint == authority })
 }
 
 // ServerName returns the TLS server name that this node sends as a client. The name encodes the
@@ -228,7 +228,7 @@ func (p *Peer) ClientCertificate(req *tls.CertificateRequestInfo) (*tls.Certific
 // findAuthority returns the trusted authority that issued a peer's certificate.
 func (p *Peer) findAuthority(chain []*x509.Certificate, now time.Time) (trustedAuthority, error) {
 	p.mu.Lock()
-	known, issuers, introductions := p.trusted, p.issuers, p.introductions
+	known, issuers, introductions := p.trusted, p.issuers, p.acceptIntroductions
 	p.mu.Unlock()
 	leaf := chain[0]
 	signer := func(c *x509.Certificate) int {

@@ -36,12 +36,12 @@ func Reserve(host string) (address string, release func(), err error) {
 	return "", nil, fmt.Errorf("ports: none of %d ports is free on %s: %w", numPairs, host, err)
 }
 
-func reservePair(host string, lock int) (string, func(), error) {
-	held, err := net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(lock)))
+func reservePair(host string, lockPort int) (string, func(), error) {
+	held, err := net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(lockPort)))
 	if err != nil {
 		return "", nil, err
 	}
-	address := net.JoinHostPort(host, strconv.Itoa(lock+1))
+	address := net.JoinHostPort(host, strconv.Itoa(lockPort+1))
 	if err := checkUnused(address); err != nil {
 		return "", nil, errors.Join(err, held.Close())
 	}

@@ -29,8 +29,8 @@ func cutQuantity(text string) (n *big.Rat, unit, rest string, ok bool) {
 }
 
 // leadingRun returns the longest prefix of text in which match is true for every rune.
-func leadingRun(text string, in func(rune) bool) string {
-	return text[:len(text)-len(strings.TrimLeftFunc(text, in))]
+func leadingRun(text string, match func(rune) bool) string {
+	return text[:len(text)-len(strings.TrimLeftFunc(text, match))]
 }
 
 // MaxBytes is the largest size that ParseBytes accepts. It leaves headroom in an int64 for adding

@@ -14,29 +14,29 @@ const preLevelVersion = "0.1.0"
 
 // CheckCompatible returns nil if two nodes can work together. Otherwise the error explains why not
 // and how to fix it.
-func CheckCompatible(own, peer Peer) error {
+func CheckCompatible(local, peer Peer) error {
 	if peer.Levels.IsZero() {
 		return fmt.Errorf("the peer runs %s and this node runs %s, which are incompatible; stop all nodes, then start all of them with %s",
-			preLevelVersion, own.Version, own.Version)
+			preLevelVersion, local.Version, local.Version)
 	}
-	if !own.Levels.Overlaps(peer.Levels) {
-		older, newer := own, peer
-		if own.Levels.Min > peer.Levels.Max {
-			older, newer = peer, own
+	if !local.Levels.Overlaps(peer.Levels) {
+		older, newer := local, peer
+		if local.Levels.Min > peer.Levels.Max {
+			older, newer = peer, local
 		}
 		return fmt.Errorf("the peer runs %s (protocol levels %s) and this node runs %s (levels %s), which have no level in common; first upgrade the nodes with %s to a release that supports level %d",
-			peer.Version, peer.Levels, own.Version, own.Levels, older.Version, newer.Levels.Min)
+			peer.Version, peer.Levels, local.Version, local.Levels, older.Version, newer.Levels.Min)
 	}
-	if peer.Active != 0 && !own.Levels.Contains(peer.Active) {
-		return unsupportedLevelError(own, peer, peer.Active, "this node")
+	if peer.Active != 0 && !local.Levels.Contains(peer.Active) {
+		return unsupportedLevelError(local, peer, peer.Active, "this node")
 	}
-	if own.Active != 0 && !peer.Levels.Contains(own.Active) {
-		return unsupportedLevelError(own, peer, own.Active, "the peer")
+	if local.Active != 0 && !peer.Levels.Contains(local.Active) {
+		return unsupportedLevelError(local, peer, local.Active, "the peer")
 	}
 	return nil
 }
 
-func unsupportedLevelError(own, peer Peer, active Level, side string) error {
+func unsupportedLevelError(local, peer Peer, active Level, outdatedNode string) error {
 	return fmt.Errorf("the cluster uses protocol level %d, which %s does not support: the peer runs %s (levels %s), this node runs %s (levels %s); start %s with the newer version",
-		active, side, peer.Version, peer.Levels, own.Version, own.Levels, side)
+		active, outdatedNode, peer.Version, peer.Levels, local.Version, local.Levels, outdatedNode)
 }

@@ -126,7 +126,7 @@ func (c *creds) logHandshakeFailure(raw net.Conn, err error) {
 
 // handshake authenticates the peer and negotiates the protocol over TLS. It then replaces TLS with
 // the encryption layer in package record.
-func (c *creds) handshake(ctx context.Context, raw net.Conn, side func(net.Conn, *tls.Config) *tls.Conn, protocols ...string) (info authInfo, negotiated string, err error) {
+func (c *creds) handshake(ctx context.Context, raw net.Conn, newTLSConn func(net.Conn, *tls.Config) *tls.Conn, protocols ...string) (info authInfo, negotiated string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.identity.cfg.PeerTimeout)
 	defer cancel()
 	var (
@@ -139,7 +139,7 @@ func (c *creds) handshake(ctx context.Context, raw net.Conn, side func(net.Conn,
 		old = slices.Equal(hello.SupportedProtos, []string{oldProtocol}) || slices.Equal(hello.SupportedProtos, []string{oldTransfers})
 		return nil, nil // Let crypto/tls reject the client, with an alert that the old release understands.
 	}
-	conn := side(&handshakeConn{Conn: raw}, cfg)
+	conn := newTLSConn(&handshakeConn{Conn: raw}, cfg)
 	err = conn.HandshakeContext(ctx)
 	if err == nil || old {
 		// Check the versions after the handshake, so that each side has the other's certificate and

@@ -43,38 +43,38 @@ func (p *Pool) Exchange(address, method string) *Exchange {
 
 // Do sends req and, unless resp is nil, receives a response into resp. It returns early when ctx is
 // done, or after CallTimeout if ctx has no deadline. After an error, only Close may be called.
-func (x *Exchange) Do(ctx context.Context, req, resp any) error {
-	if x.failed {
-		return kind.New(kind.Unavailable, "rpc: %s at %s: the exchange has already failed", x.key.method, x.key.address)
+func (e *Exchange) Do(ctx context.Context, req, resp any) error {
+	if e.failed {
+		return kind.New(kind.Unavailable, "rpc: %s at %s: the exchange has already failed", e.key.method, e.key.address)
 	}
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, CallTimeout)
 		defer cancel()
 	}
-	err := x.do(ctx, req, resp)
-	x.failed = err != nil
+	err := e.do(ctx, req, resp)
+	e.failed = err != nil
 	return err
 }
 
-func (x *Exchange) do(ctx context.Context, req, resp any) error {
-	for x.stream == nil {
-		if x.stream = x.pool.takeIdleStream(x.key); x.stream == nil {
-			if err := x.open(ctx); err != nil {
+func (e *Exchange) do(ctx context.Context, req, resp any) error {
+	for e.stream == nil {
+		if e.stream = e.pool.takeIdleStream(e.key); e.stream == nil {
+			if err := e.open(ctx); err != nil {
 				return err
 			}
 			break
 		}
-		err := x.roundTrip(ctx, req, resp)
+		err := e.roundTrip(ctx, req, resp)
 		if err != io.EOF {
 			return err
 		}
-		x.stream.Close() // The stream had already ended, so the peer has not seen this request.
-		x.stream = nil
+		e.stream.Close() // The stream had already ended, so the peer has not seen this request.
+		e.stream = nil
 	}
-	err := x.roundTrip(ctx, req, resp)
+	err := e.roundTrip(ctx, req, resp)
 	for err == io.EOF {
-		if err = x.stream.Recv(&Bulk{}); err == nil { // Recv returns the reason why the peer ended the stream.
+		if err = e.stream.Recv(&Bulk{}); err == nil { // Recv returns the reason why the peer ended the stream.
 			err = io.EOF
 		}
 	}
@@ -82,49 +82,49 @@ func (x *Exchange) do(ctx context.Context, req, resp any) error {
 }
 
 // open creates a stream that outlives ctx.
-func (x *Exchange) open(ctx context.Context) error {
+func (e *Exchange) open(ctx context.Context) error {
 	streamCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, cancel)
-	s, err := x.pool.Stream(streamCtx, x.key.address, x.key.method)
+	s, err := e.pool.Stream(streamCtx, e.key.address, e.key.method)
 	if !stop() {
-		return x.contextError(ctx, fmt.Errorf("%w, %w", ErrNotSent, ctx.Err()))
+		return e.contextError(ctx, fmt.Errorf("%w, %w", ErrNotSent, ctx.Err()))
 	}
-	x.stream = s
+	e.stream = s
 	return err
 }
 
 // roundTrip sends req and receives resp on the current stream. It returns io.EOF if the stream
 // ended before req was sent.
-func (x *Exchange) roundTrip(ctx context.Context, req, resp any) error {
-	stop := context.AfterFunc(ctx, x.stream.Close)
-	err := x.stream.Send(req)
+func (e *Exchange) roundTrip(ctx context.Context, req, resp any) error {
+	stop := context.AfterFunc(ctx, e.stream.Close)
+	err := e.stream.Send(req)
 	if err == nil && resp != nil {
-		if err = x.stream.Recv(resp); err == io.EOF {
-			err = kind.Wrap(kind.Unavailable, io.ErrUnexpectedEOF, "rpc: %s at %s: no response", x.key.method, x.key.address)
+		if err = e.stream.Recv(resp); err == io.EOF {
+			err = kind.Wrap(kind.Unavailable, io.ErrUnexpectedEOF, "rpc: %s at %s: no response", e.key.method, e.key.address)
 		}
 	}
 	if !stop() {
-		return x.contextError(ctx, ctx.Err())
+		return e.contextError(ctx, ctx.Err())
 	}
 	return err
 }
 
 // contextError returns the error for an exchange whose context is done.
-func (x *Exchange) contextError(ctx context.Context, cause error) error {
+func (e *Exchange) contextError(ctx context.Context, cause error) error {
 	k := kind.Canceled
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		k = kind.Timeout
 	}
-	return kind.Wrap(k, cause, "rpc: %s at %s", x.key.method, x.key.address)
+	return kind.Wrap(k, cause, "rpc: %s at %s", e.key.method, e.key.address)
 }
 
 // Close ends the exchange. If it completed normally, the stream is returned to the pool. Otherwise
 // the stream is canceled.
-func (x *Exchange) Close(completed bool) {
-	if x.stream != nil && (!completed || x.failed || !x.pool.putIdleStream(x.key, x.stream)) {
-		x.stream.Close()
+func (e *Exchange) Close(completed bool) {
+	if e.stream != nil && (!completed || e.failed || !e.pool.putIdleStream(e.key, e.stream)) {
+		e.stream.Close()
 	}
-	x.stream = nil
+	e.stream = nil
 }
 
 // takeIdleStream removes an idle stream from the pool and returns it, or returns nil if there is

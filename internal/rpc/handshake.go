@@ -18,15 +18,15 @@ type handshakeConn struct {
 const tlsRecordHeaderLen = 5
 
 // Read implements net.Conn.
-func (l *handshakeConn) Read(p []byte) (int, error) {
-	if l.remaining > 0 {
-		n, err := l.Conn.Read(p[:min(len(p), l.remaining)])
-		l.remaining -= n
+func (c *handshakeConn) Read(p []byte) (int, error) {
+	if c.remaining > 0 {
+		n, err := c.Conn.Read(p[:min(len(p), c.remaining)])
+		c.remaining -= n
 		return n, err
 	}
-	n, err := l.Conn.Read(p[:min(len(p), tlsRecordHeaderLen-len(l.header))])
-	if l.header = append(l.header, p[:n]...); len(l.header) == tlsRecordHeaderLen {
-		l.remaining, l.header = int(binary.BigEndian.Uint16(l.header[3:])), l.header[:0]
+	n, err := c.Conn.Read(p[:min(len(p), tlsRecordHeaderLen-len(c.header))])
+	if c.header = append(c.header, p[:n]...); len(c.header) == tlsRecordHeaderLen {
+		c.remaining, c.header = int(binary.BigEndian.Uint16(c.header[3:])), c.header[:0]
 	}
 	return n, err
 }

@@ -76,8 +76,8 @@ func (i *Identity) Program() release.Peer {
 
 // SetActiveLevel sets the cluster's active protocol level. Nodes that do not support it are
 // rejected from then on.
-func (i *Identity) SetActiveLevel(l release.Level) {
-	if i.active.Swap(uint32(l)) != uint32(l) {
+func (i *Identity) SetActiveLevel(level release.Level) {
+	if i.active.Swap(uint32(level)) != uint32(level) {
 		i.peer.Renew()
 		i.generation.Add(1)
 	}
@@ -86,7 +86,7 @@ func (i *Identity) SetActiveLevel(l release.Level) {
 // tlsConfig returns a mutual TLS 1.3 configuration that offers the given protocols. Peers are
 // authenticated by pki.Peer.Verify, not by host name. Session resumption is disabled, so that a
 // peer's role is never stale.
-func (i *Identity) tlsConfig(verified func(pki.PeerName), protocols []string) *tls.Config {
+func (i *Identity) tlsConfig(onVerified func(pki.PeerName), protocols []string) *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		NextProtos:             protocols,
@@ -111,7 +111,7 @@ func (i *Identity) tlsConfig(verified func(pki.PeerName), protocols []string) *t
 				i.cfg.OnSecretReplaced(ErrSecretReplaced)
 			}
 			if err == nil {
-				verified(name)
+				onVerified(name)
 			}
 			return err
 		},

@@ -11,7 +11,7 @@ import (
 // (*Service).stat) describes
 //
 //	func (s *Service) stat(ctx context.Context, req *pb.StatRequest) (*pb.StatAnswer, error)
-func Unary[S, Q, A any](name string, call func(S, context.Context, *Q) (*A, error)) grpc.MethodDesc {
+func Unary[S, Q, A any](name string, method func(S, context.Context, *Q) (*A, error)) grpc.MethodDesc {
 	return grpc.MethodDesc{
 		MethodName: name,
 		Handler: func(impl any, ctx context.Context, decode func(any) error, guard grpc.UnaryServerInterceptor) (any, error) {
@@ -21,7 +21,7 @@ func Unary[S, Q, A any](name string, call func(S, context.Context, *Q) (*A, erro
 				if err := decode(q); err != nil {
 					return nil, err
 				}
-				a, err := call(impl.(S), ctx, q)
+				a, err := method(impl.(S), ctx, q)
 				if err != nil {
 					return nil, err
 				}
@@ -33,9 +33,9 @@ func Unary[S, Q, A any](name string, call func(S, context.Context, *Q) (*A, erro
 }
 
 // Call makes a unary call and returns the response.
-func Call[A any](ctx context.Context, conn grpc.ClientConnInterface, method string, q any) (*A, error) {
+func Call[A any](ctx context.Context, conn grpc.ClientConnInterface, method string, req any) (*A, error) {
 	a := new(A)
-	if err := conn.Invoke(ctx, method, q, a); err != nil {
+	if err := conn.Invoke(ctx, method, req, a); err != nil {
 		return nil, err
 	}
 	return a, nil

@@ -190,8 +190,8 @@ type boundedListener struct {
 	slots chan struct{}
 }
 
-func newBoundedListener(l net.Listener, n int) *boundedListener {
-	return &boundedListener{Listener: l, slots: make(chan struct{}, n)}
+func newBoundedListener(l net.Listener, maxConns int) *boundedListener {
+	return &boundedListener{Listener: l, slots: make(chan struct{}, maxConns)}
 }
 
 // Accept implements net.Listener.

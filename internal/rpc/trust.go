@@ -43,9 +43,9 @@ func NewAuthority(s secret.Cluster, now time.Time, rand io.Reader) (*pki.PeerAut
 
 // SetTrust replaces the set of trusted secrets, which is initially just Config.Secret. Connections
 // to peers that are no longer trusted are closed, even in the middle of a call.
-func (i *Identity) SetTrust(t Trust) error {
-	peers := pki.PeerTrust{Accepted: t.Accepted}
-	for _, o := range t.Own {
+func (i *Identity) SetTrust(trust Trust) error {
+	peers := pki.PeerTrust{Accepted: trust.Accepted}
+	for _, o := range trust.Own {
 		key, err := o.Secret.Derive(purposePeers, 32)
 		if err != nil {
 			return fmt.Errorf("rpc: %w", err)
@@ -75,8 +75,8 @@ type trustWatcher struct {
 
 // add registers a function to be called when the authority is no longer trusted. The returned stop
 // function unregisters it.
-func (w *trustWatchers) add(authority string, end func()) (stop func()) {
-	entry := &trustWatcher{authority, end}
+func (w *trustWatchers) add(authority string, onDistrust func()) (stop func()) {
+	entry := &trustWatcher{authority, onDistrust}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.all == nil {
@@ -90,11 +90,11 @@ func (w *trustWatchers) add(authority string, end func()) (stop func()) {
 	}
 }
 
-func (w *trustWatchers) closeUntrusted(dropped func(authority string) bool) {
+func (w *trustWatchers) closeUntrusted(isUntrusted func(authority string) bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for entry := range w.all {
-		if dropped(entry.authority) {
+		if isUntrusted(entry.authority) {
 			entry.end()
 		}
 	}

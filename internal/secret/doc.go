@@ -27,11 +27,11 @@ func newRedactedBytes(b []byte) redactedBytes {
 	return redactedBytes{&p}
 }
 
-func (h redactedBytes) bytes() []byte {
-	if h.p == nil {
+func (b redactedBytes) bytes() []byte {
+	if b.p == nil {
 		return nil
 	}
-	return **h.p
+	return **b.p
 }
 
 func (redactedBytes) String() string   { return Redacted }

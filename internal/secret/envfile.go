@@ -32,10 +32,10 @@ func parseAssignment(line string) (name, value string, err error) {
 
 // parseShellValue removes the quotes around a value and any trailing comment. leadingSpace
 // indicates that white space preceded the value, in which case an initial '#' starts a comment.
-func parseShellValue(text string, spaced bool) (string, error) {
+func parseShellValue(text string, leadingSpace bool) (string, error) {
 	if text == "" || text[0] != '"' && text[0] != '\'' {
 		for i := range len(text) {
-			if text[i] == '#' && (i == 0 && spaced || i > 0 && (text[i-1] == ' ' || text[i-1] == '\t')) {
+			if text[i] == '#' && (i == 0 && leadingSpace || i > 0 && (text[i-1] == ' ' || text[i-1] == '\t')) {
 				return strings.TrimSpace(text[:i]), nil
 			}
 		}

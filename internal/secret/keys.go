@@ -19,7 +19,7 @@ func keyNames() [2][]string {
 
 // LoadKeys reads an S3 access key and secret key from a file of NAME=VALUE lines, such as a MinIO
 // environment file or an AWS credentials file with one profile. Errors never include a value.
-func LoadKeys(path string) (access, secretKey string, err error) {
+func LoadKeys(path string) (accessKey, secretKey string, err error) {
 	b, err := keyfile.Read(path)
 	if err != nil {
 		return "", "", fmt.Errorf("secret: read credentials: %w", err)

@@ -187,9 +187,9 @@ func TestGeneratedPasswordsAreUniform(t *testing.T) {
 
 type constantReader byte
 
-func (s constantReader) Read(p []byte) (int, error) {
+func (r constantReader) Read(p []byte) (int, error) {
 	for n := range p {
-		p[n] = byte(s)
+		p[n] = byte(r)
 	}
 	return len(p), nil
 }

@@ -80,85 +80,85 @@ type segment struct {
 	data    []byte
 }
 
-func newPipe(n *Network, w link) *pipe {
-	return &pipe{net: n, link: w, changed: make(chan struct{})}
+func newPipe(n *Network, route link) *pipe {
+	return &pipe{net: n, link: route, changed: make(chan struct{})}
 }
 
-func (f *pipe) signal() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.signalLocked()
+func (pi *pipe) signal() {
+	pi.mu.Lock()
+	defer pi.mu.Unlock()
+	pi.signalLocked()
 }
 
-func (f *pipe) signalLocked() {
-	close(f.changed)
-	f.changed = make(chan struct{})
+func (pi *pipe) signalLocked() {
+	close(pi.changed)
+	pi.changed = make(chan struct{})
 }
 
-func (f *pipe) write(p []byte) (int, error) {
-	f.net.mu.Lock()
-	delay := f.net.transitTime(f.link)
-	f.net.writes[f.link]++
-	f.net.mu.Unlock()
-	f.mu.Lock()
-	defer f.mu.Unlock()
+func (pi *pipe) write(p []byte) (int, error) {
+	pi.net.mu.Lock()
+	delay := pi.net.transitTime(pi.link)
+	pi.net.writes[pi.link]++
+	pi.net.mu.Unlock()
+	pi.mu.Lock()
+	defer pi.mu.Unlock()
 	now := time.Now()
 	switch {
-	case f.endErr != nil:
+	case pi.endErr != nil:
 		return 0, net.ErrClosed
-	case !f.writeDeadline.IsZero() && !now.Before(f.writeDeadline):
+	case !pi.writeDeadline.IsZero() && !now.Before(pi.writeDeadline):
 		return 0, os.ErrDeadlineExceeded
-	case f.closed: // Discard the data, and let only reads fail. gRPC busy-loops if writes fail while reads succeed.
+	case pi.closed: // Discard the data, and let only reads fail. gRPC busy-loops if writes fail while reads succeed.
 		return len(p), nil
 	}
-	if at := now.Add(delay); at.After(f.lastArrival) {
-		f.lastArrival = at
+	if at := now.Add(delay); at.After(pi.lastArrival) {
+		pi.lastArrival = at
 	}
-	f.segments = append(f.segments, segment{f.lastArrival, append([]byte(nil), p...)})
-	f.signalLocked()
+	pi.segments = append(pi.segments, segment{pi.lastArrival, append([]byte(nil), p...)})
+	pi.signalLocked()
 	return len(p), nil
 }
 
 // closeWithError closes one end of the pipe. If err is net.ErrClosed, it closes the reading end and
 // discards unread data. For any other error, it closes the writing end.
-func (f *pipe) closeWithError(err error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+func (pi *pipe) closeWithError(err error) {
+	pi.mu.Lock()
+	defer pi.mu.Unlock()
 	if err == net.ErrClosed {
-		f.closed, f.segments = true, nil
-	} else if f.endErr == nil {
-		f.endErr = err
+		pi.closed, pi.segments = true, nil
+	} else if pi.endErr == nil {
+		pi.endErr = err
 	}
-	f.signalLocked()
+	pi.signalLocked()
 }
 
-func (f *pipe) read(p []byte) (int, error) {
+func (pi *pipe) read(p []byte) (int, error) {
 	for {
-		cut := f.net.isCut(f.link)
-		f.mu.Lock()
+		cut := pi.net.isCut(pi.link)
+		pi.mu.Lock()
 		now, wait := time.Now(), time.Duration(-1)
 		switch {
-		case f.closed:
-			f.mu.Unlock()
+		case pi.closed:
+			pi.mu.Unlock()
 			return 0, net.ErrClosed
-		case !f.readDeadline.IsZero() && !now.Before(f.readDeadline):
-			f.mu.Unlock()
+		case !pi.readDeadline.IsZero() && !now.Before(pi.readDeadline):
+			pi.mu.Unlock()
 			return 0, os.ErrDeadlineExceeded
 		case cut:
-		case len(f.segments) == 0 && f.endErr != nil:
-			defer f.mu.Unlock()
-			return 0, f.endErr
-		case len(f.segments) > 0 && !now.Before(f.segments[0].arrival):
-			defer f.mu.Unlock()
-			return f.readArrived(p, now), nil
-		case len(f.segments) > 0:
-			wait = f.segments[0].arrival.Sub(now)
+		case len(pi.segments) == 0 && pi.endErr != nil:
+			defer pi.mu.Unlock()
+			return 0, pi.endErr
+		case len(pi.segments) > 0 && !now.Before(pi.segments[0].arrival):
+			defer pi.mu.Unlock()
+			return pi.readArrived(p, now), nil
+		case len(pi.segments) > 0:
+			wait = pi.segments[0].arrival.Sub(now)
 		}
-		if !f.readDeadline.IsZero() && (wait < 0 || f.readDeadline.Sub(now) < wait) {
-			wait = f.readDeadline.Sub(now)
+		if !pi.readDeadline.IsZero() && (wait < 0 || pi.readDeadline.Sub(now) < wait) {
+			wait = pi.readDeadline.Sub(now)
 		}
-		changed := f.changed
-		f.mu.Unlock()
+		changed := pi.changed
+		pi.mu.Unlock()
 		if wait < 0 {
 			<-changed
 			continue
@@ -174,12 +174,12 @@ func (f *pipe) read(p []byte) (int, error) {
 
 // readArrived copies the data that has arrived by the given time into p. The caller must hold the
 // pipe's lock.
-func (f *pipe) readArrived(p []byte, now time.Time) (n int) {
-	for n < len(p) && len(f.segments) > 0 && !now.Before(f.segments[0].arrival) {
-		m := copy(p[n:], f.segments[0].data)
+func (pi *pipe) readArrived(p []byte, now time.Time) (n int) {
+	for n < len(p) && len(pi.segments) > 0 && !now.Before(pi.segments[0].arrival) {
+		m := copy(p[n:], pi.segments[0].data)
 		n += m
-		if f.segments[0].data = f.segments[0].data[m:]; len(f.segments[0].data) == 0 {
-			f.segments = f.segments[1:]
+		if pi.segments[0].data = pi.segments[0].data[m:]; len(pi.segments[0].data) == 0 {
+			pi.segments = pi.segments[1:]
 		}
 	}
 	return n

@@ -58,12 +58,12 @@ func (t *Transport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 }
 
 // WriteTo implements memberlist.Transport.
-func (t *Transport) WriteTo(b []byte, to string) (time.Time, error) {
+func (t *Transport) WriteTo(b []byte, address string) (time.Time, error) {
 	now, n := time.Now(), t.host.net
 	if t.host.isCrashed() {
 		return now, nil
 	}
-	host, _, err := net.SplitHostPort(to)
+	host, _, err := net.SplitHostPort(address)
 	if err != nil {
 		return now, err
 	}
@@ -79,15 +79,15 @@ func (t *Transport) WriteTo(b []byte, to string) (time.Time, error) {
 	}
 	for range times {
 		p := &memberlist.Packet{Buf: append([]byte(nil), b...), From: addr(t.address)}
-		time.AfterFunc(n.transitTime(w), func() { n.deliver(p, to) })
+		time.AfterFunc(n.transitTime(w), func() { n.deliver(p, address) })
 	}
 	return now, nil
 }
 
-func (n *Network) deliver(p *memberlist.Packet, to string) {
+func (n *Network) deliver(p *memberlist.Packet, address string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if t := n.packets[to]; t != nil {
+	if t := n.packets[address]; t != nil {
 		p.Timestamp = time.Now()
 		select {
 		case t.packets <- p:
@@ -103,10 +103,10 @@ func (t *Transport) PacketCh() <-chan *memberlist.Packet { return t.packets }
 func (t *Transport) StreamCh() <-chan net.Conn { return t.streams }
 
 // DialTimeout implements memberlist.Transport.
-func (t *Transport) DialTimeout(to string, timeout time.Duration) (net.Conn, error) {
+func (t *Transport) DialTimeout(address string, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	return t.host.Dial(ctx, to)
+	return t.host.Dial(ctx, address)
 }
 
 // Shutdown implements memberlist.Transport.

@@ -182,17 +182,17 @@ func (h *Host) Dial(ctx context.Context, address string) (net.Conn, error) {
 }
 
 // transitTime returns a random transit time for a message on the link. n.mu must be held.
-func (n *Network) transitTime(w link) time.Duration {
-	if w.from == w.to {
+func (n *Network) transitTime(route link) time.Duration {
+	if route.from == route.to {
 		return latency
 	}
-	return latency + n.delay[w] + time.Duration(n.rand.Int64N(int64(jitter)))
+	return latency + n.delay[route] + time.Duration(n.rand.Int64N(int64(jitter)))
 }
 
-func (n *Network) isCut(w link) bool {
+func (n *Network) isCut(route link) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.cut[w]
+	return n.cut[route]
 }
 
 type addr string

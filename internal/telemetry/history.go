@@ -32,11 +32,11 @@ type Sample struct {
 }
 
 // Add adds the counts in other to s.
-func (s *Sample) Add(o *Sample) {
-	s.Requests, s.Rejected, s.Failed = s.Requests+o.Requests, s.Rejected+o.Rejected, s.Failed+o.Failed
-	s.Received, s.Sent = s.Received+o.Received, s.Sent+o.Sent
-	for i := range min(len(s.Latency), len(o.Latency)) {
-		s.Latency[i] += o.Latency[i]
+func (s *Sample) Add(other *Sample) {
+	s.Requests, s.Rejected, s.Failed = s.Requests+other.Requests, s.Rejected+other.Rejected, s.Failed+other.Failed
+	s.Received, s.Sent = s.Received+other.Received, s.Sent+other.Sent
+	for i := range min(len(s.Latency), len(other.Latency)) {
+		s.Latency[i] += other.Latency[i]
 	}
 }
 
@@ -90,17 +90,17 @@ func (m *Metrics) RecordHistory(ctx context.Context) {
 
 // takeSample records the change in the totals since the previous call. If timestamp is zero, it
 // only sets the baseline.
-func (m *Metrics) takeSample(at time.Time) {
+func (m *Metrics) takeSample(timestamp time.Time) {
 	now := m.requests.totals()
 	m.history.mu.Lock()
 	defer m.history.mu.Unlock()
 	former := m.history.prevTotals
 	m.history.prevTotals = now
-	if at.IsZero() {
+	if timestamp.IsZero() {
 		return
 	}
 	s := Sample{
-		At: at.UTC(), Requests: now.Requests - former.Requests, Rejected: now.Rejected - former.Rejected, Failed: now.Failed - former.Failed,
+		At: timestamp.UTC(), Requests: now.Requests - former.Requests, Rejected: now.Rejected - former.Rejected, Failed: now.Failed - former.Failed,
 		Received: now.Received - former.Received, Sent: now.Sent - former.Sent, Latency: make([]int64, len(now.Latency)),
 	}
 	for i := range s.Latency {

@@ -96,8 +96,8 @@ func New(cfg Config) (*Metrics, error) {
 // Observe records a finished S3 request: its operation (a name from the router's table), HTTP
 // status, duration and body sizes. It is safe for concurrent use, and allocates only for a new pair
 // of operation and code.
-func (m *Metrics) Observe(op string, code int, seconds float64, in, out int64) {
-	m.requests.observe(op, code, seconds, in, out)
+func (m *Metrics) Observe(op string, code int, seconds float64, bytesIn, bytesOut int64) {
+	m.requests.observe(op, code, seconds, bytesIn, bytesOut)
 }
 
 // RegisterCounter adds a counter. The read callback is called at each scrape to obtain its value.

@@ -2,7 +2,7 @@ package telemetry
 
 // ReplicationStats holds a node's bucket replication counters for one bucket and target since the
 // node started.
-type Replicas struct {
+type ReplicationStats struct {
 	Target   string `json:"target"`
 	Bucket   string `json:"bucket"`
 	Versions uint64 `json:"versions"`

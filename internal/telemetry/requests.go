@@ -61,48 +61,48 @@ func newRequestCollector() *requestCollector {
 	return r
 }
 
-func (r *requestCollector) observe(op string, code int, seconds float64, in, out int64) {
+func (r *requestCollector) observe(op string, code int, seconds float64, bytesIn, bytesOut int64) {
 	c := (*r.known.Load())[seriesKey{op, code}]
 	if c == nil {
 		c = r.addSeries(seriesKey{op, code})
 	}
 	c.count.Inc()
 	c.latency.Observe(seconds)
-	if in > 0 {
-		c.received.Add(float64(in))
+	if bytesIn > 0 {
+		c.received.Add(float64(bytesIn))
 	}
-	if out > 0 {
-		c.sent.Add(float64(out))
+	if bytesOut > 0 {
+		c.sent.Add(float64(bytesOut))
 	}
 }
 
 // addSeries creates and caches the metrics of a new series.
-func (r *requestCollector) addSeries(s seriesKey) *seriesMetrics {
+func (r *requestCollector) addSeries(key seriesKey) *seriesMetrics {
 	r.writeMu.Lock()
 	defer r.writeMu.Unlock()
 	old := *r.known.Load()
-	if c := old[s]; c != nil {
+	if c := old[key]; c != nil {
 		return c
 	}
 	if len(old) >= MaxSeries {
-		s = seriesKey{op: "other"}
-		if c := old[s]; c != nil {
+		key = seriesKey{op: "other"}
+		if c := old[key]; c != nil {
 			return c
 		}
 	}
 	code := "other"
-	if s.code != 0 {
-		code = strconv.Itoa(s.code)
+	if key.code != 0 {
+		code = strconv.Itoa(key.code)
 	}
 	c := &seriesMetrics{
-		count:    r.count.WithLabelValues(s.op, code),
-		latency:  r.latency.WithLabelValues(s.op),
-		received: r.received.WithLabelValues(s.op),
-		sent:     r.sent.WithLabelValues(s.op),
+		count:    r.count.WithLabelValues(key.op, code),
+		latency:  r.latency.WithLabelValues(key.op),
+		received: r.received.WithLabelValues(key.op),
+		sent:     r.sent.WithLabelValues(key.op),
 	}
 	next := make(map[seriesKey]*seriesMetrics, len(old)+1)
 	maps.Copy(next, old)
-	next[s] = c
+	next[key] = c
 	r.known.Store(&next)
 	return c
 }

@@ -44,7 +44,7 @@ type Fault struct {
 	// Short is the number of bytes that are written before a write fails with Err.
 	Short int
 	// FakeSuccess makes the call succeed without doing anything, like a drive that ignores fsync.
-	Lie bool
+	FakeSuccess bool
 	// Space overrides the result of OpSpace.
 	Space *Space
 	// Hang blocks the call until the channel is closed. The other fields then apply as usual.
@@ -105,7 +105,7 @@ func (f *Faulty) callOrFail(op Op, path string, call func() error) error {
 	switch fault := f.nextFault(op, path, 0, 0); {
 	case fault.Err != nil:
 		return fault.Err
-	case fault.Lie:
+	case fault.FakeSuccess:
 		return nil
 	}
 	return call()
@@ -218,7 +218,7 @@ func (f *faultyFile) WriteVec(bufs [][]byte, off int64) (int64, error) {
 	switch {
 	case fault.Err != nil:
 		return f.shortWrite(bufs, off, fault), fault.Err
-	case fault.Lie:
+	case fault.FakeSuccess:
 		return int64(size), nil
 	}
 	return f.File.WriteVec(bufs, off)

@@ -24,7 +24,7 @@ type Mem struct {
 	dirs   map[string]*memDir
 	locked map[string]bool
 	// Capacity is the value that the Space method returns.
-	Room Space
+	Capacity Space
 }
 
 // memDir is a directory, with its current entries and those made durable by SyncDir.
@@ -46,9 +46,9 @@ var _ FS = (*Mem)(nil)
 // NewMem returns an empty file system.
 func NewMem() *Mem {
 	return &Mem{
-		dirs:   map[string]*memDir{"/": newMemDir(), ".": newMemDir()},
-		locked: map[string]bool{},
-		Room:   Space{Total: 1 << 40, Free: 1 << 40},
+		dirs:     map[string]*memDir{"/": newMemDir(), ".": newMemDir()},
+		locked:   map[string]bool{},
+		Capacity: Space{Total: 1 << 40, Free: 1 << 40},
 	}
 }
 
@@ -63,7 +63,7 @@ func (m *Mem) Crash(r *rand.Rand) *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	after := NewMem()
-	after.Room = m.Room
+	after.Capacity = m.Capacity
 	crashed := map[*memInode]*memInode{}
 	for _, path := range sortedKeys(m.dirs) {
 		old, d := m.dirs[path], newMemDir()
@@ -298,7 +298,7 @@ func (l memLock) Close() error {
 func (m *Mem) Space(string) (Space, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.Room, nil
+	return m.Capacity, nil
 }
 
 func (i *memInode) size() int64 {

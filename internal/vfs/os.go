@@ -89,8 +89,8 @@ func (OS) Lock(path string) (io.Closer, error) {
 type fileLock struct{ *os.File }
 
 // Close implements io.Closer.
-func (h fileLock) Close() error {
-	return errors.Join(unix.Flock(int(h.Fd()), unix.LOCK_UN), h.File.Close())
+func (l fileLock) Close() error {
+	return errors.Join(unix.Flock(int(l.Fd()), unix.LOCK_UN), l.File.Close())
 }
 
 // Space implements FS.

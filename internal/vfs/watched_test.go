@@ -12,8 +12,8 @@ type blockingFS struct {
 	unblock chan struct{}
 }
 
-func (s blockingFS) SyncDir(string) error {
-	<-s.unblock
+func (f blockingFS) SyncDir(string) error {
+	<-f.unblock
 	return nil
 }
 

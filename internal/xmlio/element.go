@@ -21,11 +21,11 @@ func Invalid(format string, args ...any) error {
 
 // Decode parses a document of at most maxBytes bytes and returns its root element. The name of that
 // element must be rootName.
-func Decode(s, root string, limit int) (Element, error) {
-	if len(s) > limit {
-		return Element{}, Invalid("the document has %d bytes, but the limit for %s is %d", len(s), root, limit)
+func Decode(text, rootName string, maxBytes int) (Element, error) {
+	if len(text) > maxBytes {
+		return Element{}, Invalid("the document has %d bytes, but the limit for %s is %d", len(text), rootName, maxBytes)
 	}
-	doc, err := Parse(s, root)
+	doc, err := Parse(text, rootName)
 	return Element{doc: doc}, err
 }
 
@@ -44,7 +44,7 @@ func (e Element) TrimmedText() string { return strings.TrimSpace(e.Text()) }
 
 // Attr returns the value of the attribute with the given local name in any namespace, or "" if
 // there is none. Entity references are not resolved, because S3's attributes need none.
-func (e Element) Attr(local string) string {
+func (e Element) Attr(localName string) string {
 	p := parser{s: e.doc[e.at].attrs}
 	for p.skipSpace(); p.pos < len(p.s); p.skipSpace() {
 		name := p.parseName()
@@ -54,7 +54,7 @@ func (e Element) Attr(local string) string {
 		from := p.pos + 1
 		n := strings.IndexByte(p.s[from:], p.s[p.pos]) // Parse has verified both quotes.
 		p.pos = from + n + 1
-		if prefix, rest, ok := strings.Cut(name, ":"); (ok && prefix != "xmlns" && rest == local) || name == local {
+		if prefix, rest, ok := strings.Cut(name, ":"); (ok && prefix != "xmlns" && rest == localName) || name == localName {
 			return p.s[from : from+n]
 		}
 	}
@@ -68,17 +68,17 @@ type Fields map[string][]Element
 // permitted names, which may occur in any order. A plain name requires exactly one text-only
 // element. The suffix "?" makes the element optional, "+" makes it repeatable, and "*" does both. A
 // slash before the suffix allows child elements, as in "Rule/+".
-func (e Element) Fields(list ...string) (Fields, error) {
+func (e Element) Fields(schema ...string) (Fields, error) {
 	self := e.doc[e.at].Name
 	if text := strings.TrimSpace(e.Text()); text != "" {
-		return nil, Invalid("%s is the text %.64q, want elements: %s", self, text, formatSchemaNames(list))
+		return nil, Invalid("%s is the text %.64q, want elements: %s", self, text, formatSchemaNames(schema))
 	}
-	f := make(Fields, len(list))
+	f := make(Fields, len(schema))
 	for i, n := range e.doc.Children(e.at) {
 		f[n.Name] = append(f[n.Name], Element{e.doc, i})
 	}
 	known := 0
-	for _, item := range list {
+	for _, item := range schema {
 		name := strings.TrimRight(item, "/?+*")
 		marks := item[len(name):]
 		found := f[name]
@@ -87,7 +87,7 @@ func (e Element) Fields(list ...string) (Fields, error) {
 		}
 		switch {
 		case len(found) == 0 && !strings.ContainsAny(marks, "?*"):
-			return nil, f.missingError(self, name, list)
+			return nil, f.missingError(self, name, schema)
 		case len(found) > 1 && !strings.ContainsAny(marks, "+*"):
 			return nil, Invalid("%s has %s %d times, want one", self, name, len(found))
 		}
@@ -98,37 +98,37 @@ func (e Element) Fields(list ...string) (Fields, error) {
 		}
 	}
 	if known != len(f) {
-		return nil, f.unknownError(self, list)
+		return nil, f.unknownError(self, schema)
 	}
 	return f, nil
 }
 
 // missingError returns the error for a missing element. If an element has the same name in a
 // different case, it reports that element as unknown instead.
-func (f Fields) missingError(parent, name string, list []string) error {
+func (f Fields) missingError(parent, name string, schema []string) error {
 	for there := range f {
 		if strings.EqualFold(there, name) {
-			return f.unknownError(parent, list)
+			return f.unknownError(parent, schema)
 		}
 	}
 	return Invalid("%s has no %s", parent, name)
 }
 
 // unknownError returns the error for an element that is not in the schema.
-func (f Fields) unknownError(parent string, list []string) error {
+func (f Fields) unknownError(parent string, schema []string) error {
 	var unexpected []string
 	for name := range f {
-		if !slices.ContainsFunc(list, func(item string) bool { return strings.TrimRight(item, "/?+*") == name }) {
+		if !slices.ContainsFunc(schema, func(item string) bool { return strings.TrimRight(item, "/?+*") == name }) {
 			unexpected = append(unexpected, name)
 		}
 	}
-	return Invalid("%s has the element %.64s, want %s", parent, slices.Min(unexpected), formatSchemaNames(list))
+	return Invalid("%s has the element %.64s, want %s", parent, slices.Min(unexpected), formatSchemaNames(schema))
 }
 
 // formatSchemaNames lists the element names of a schema for an error message.
-func formatSchemaNames(list []string) string {
+func formatSchemaNames(schema []string) string {
 	var all []string
-	for _, item := range list {
+	for _, item := range schema {
 		all = append(all, strings.TrimRight(item, "/?+*"))
 	}
 	return joinAlternatives(all)
@@ -158,11 +158,11 @@ func (f Fields) TrimmedText(name string) string { return strings.TrimSpace(f.Tex
 
 // OneOf returns the trimmed text of the named element, which must be one of the allowed values. It
 // returns "" if the element is absent.
-func (f Fields) OneOf(name string, words ...string) (string, error) {
+func (f Fields) OneOf(name string, allowed ...string) (string, error) {
 	word := f.TrimmedText(name)
-	if f.Has(name) && !slices.Contains(words, word) {
-		words = slices.DeleteFunc(slices.Clone(words), func(w string) bool { return w == "" })
-		return "", Invalid("%s is %.64q, want %s", name, word, joinAlternatives(words))
+	if f.Has(name) && !slices.Contains(allowed, word) {
+		allowed = slices.DeleteFunc(slices.Clone(allowed), func(w string) bool { return w == "" })
+		return "", Invalid("%s is %.64q, want %s", name, word, joinAlternatives(allowed))
 	}
 	return word, nil
 }
@@ -204,12 +204,12 @@ func (f Fields) Bool(name string) (bool, error) {
 }
 
 // Writable is a value that can write itself as an XML document.
-type Writable interface{ WriteXML(x *Writer) }
+type Writable interface{ WriteXML(w *Writer) }
 
 // Marshal returns the canonical XML of v, as it is stored and sent.
-func Marshal(w Writable) string {
+func Marshal(v Writable) string {
 	x := New(0)
 	defer x.Free()
-	w.WriteXML(x)
+	v.WriteXML(x)
 	return string(x.B)
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // maxDeclarationLen is the number of bytes searched for the encoding in an XML declaration.
-const maxDeclaration = 256
+const maxDeclarationLen = 256
 
 // toUTF8 converts a document to UTF-8. It supports UTF-16, which PowerShell writes, and
 // windows-1252, which older editors write. Other encodings are rejected, because a wrong guess
@@ -75,7 +75,7 @@ func isASCII(s string) bool {
 // keywords are matched case-insensitively.
 func declaredEncoding(s string) string {
 	s = strings.TrimLeft(s, " \t\r\n")
-	s = s[:min(len(s), maxDeclaration)]
+	s = s[:min(len(s), maxDeclarationLen)]
 	end := strings.Index(s, "?>")
 	if end < 0 || len(s) < len("<?xml") || !strings.EqualFold(s[:len("<?xml")], "<?xml") {
 		return ""

@@ -34,18 +34,18 @@ func (d Doc) Children(i int) iter.Seq2[int, *Node] {
 // Parse parses a document whose root element must have the name rootName. It supports elements,
 // attributes (see Element.Attr), comments, processing instructions, CDATA, predefined entities and
 // character references. It rejects DTDs, to prevent entity expansion attacks.
-func Parse(s, root string) (Doc, error) {
+func Parse(s, rootName string) (Doc, error) {
 	s, err := toUTF8(s)
 	if err != nil {
 		return nil, err
 	}
-	most := elementLimit(root)
-	p := parser{s: s, root: root, maxElements: most, doc: make(Doc, 0, min(estimateElements(s), most))}
+	most := elementLimit(rootName)
+	p := parser{s: s, root: rootName, maxElements: most, doc: make(Doc, 0, min(estimateElements(s), most))}
 	switch {
 	case !p.parseDocument():
 		return nil, p.syntaxError()
-	case p.doc[0].Name != root:
-		return nil, Invalid("the root element is <%.64s>, want <%s>", p.doc[0].Name, root)
+	case p.doc[0].Name != rootName:
+		return nil, Invalid("the root element is <%.64s>, want <%s>", p.doc[0].Name, rootName)
 	}
 	return p.doc, nil
 }
@@ -145,14 +145,14 @@ func (p *parser) parseCDATA() bool {
 
 // parseText parses character data up to the next tag. Only white space is allowed outside the root
 // element.
-func (p *parser) parseText(inside bool) bool {
+func (p *parser) parseText(insideRoot bool) bool {
 	n := strings.IndexByte(p.s[p.pos:], '<')
 	if n < 0 {
 		n = len(p.s) - p.pos
 	}
 	raw := p.s[p.pos : p.pos+n]
 	p.pos += n
-	if !inside {
+	if !insideRoot {
 		return strings.Trim(raw, " \t\r\n") == "" || p.fail("text outside of the root element")
 	}
 	raw = normalizeNewlines(raw)

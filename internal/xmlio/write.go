@@ -38,67 +38,67 @@ func New(size int) *Writer {
 }
 
 // Free returns the buffer to the pool, unless it has grown too large.
-func (x *Writer) Free() {
-	if cap(x.B) <= maxPooledSize {
-		pool.Put(x)
+func (w *Writer) Free() {
+	if cap(w.B) <= maxPooledSize {
+		pool.Put(w)
 	}
 }
 
 // Root writes the start tag of the root element, with the S3 namespace.
-func (x *Writer) Root(name string) {
-	x.B = append(x.B, '<')
-	x.B = append(x.B, name...)
-	x.B = append(x.B, namespace...)
-	x.B = append(x.B, '>')
+func (w *Writer) Root(name string) {
+	w.B = append(w.B, '<')
+	w.B = append(w.B, name...)
+	w.B = append(w.B, namespace...)
+	w.B = append(w.B, '>')
 }
 
 // Open writes a start tag.
-func (x *Writer) Open(name string) {
-	x.B = append(x.B, '<')
-	x.B = append(x.B, name...)
-	x.B = append(x.B, '>')
+func (w *Writer) Open(name string) {
+	w.B = append(w.B, '<')
+	w.B = append(w.B, name...)
+	w.B = append(w.B, '>')
 }
 
 // Close writes an end tag.
-func (x *Writer) Close(name string) {
-	x.B = append(x.B, '<', '/')
-	x.B = append(x.B, name...)
-	x.B = append(x.B, '>')
+func (w *Writer) Close(name string) {
+	w.B = append(w.B, '<', '/')
+	w.B = append(w.B, name...)
+	w.B = append(w.B, '>')
 }
 
 // Elem writes an element that contains text.
-func (x *Writer) Elem(name, text string) {
-	x.Open(name)
-	x.Text(text)
-	x.Close(name)
+func (w *Writer) Elem(name, text string) {
+	w.Open(name)
+	w.Text(text)
+	w.Close(name)
 }
 
 // ElemIfNotEmpty writes an element unless text is empty.
-func (x *Writer) ElemIfNotEmpty(name, text string) {
+func (w *Writer) ElemIfNotEmpty(name, text string) {
 	if text != "" {
-		x.Elem(name, text)
+		w.Elem(name, text)
 	}
 }
 
 // Number writes an element with a decimal number.
-func (x *Writer) Number(name string, n int64) {
-	x.Open(name)
-	x.B = strconv.AppendInt(x.B, n, 10)
-	x.Close(name)
+func (w *Writer) Number(name string, n int64) {
+	w.Open(name)
+	w.B = strconv.AppendInt(w.B, n, 10)
+	w.Close(name)
 }
 
 // Boolean writes an element with true or false.
-func (x *Writer) Boolean(name string, v bool) {
-	x.Open(name)
-	x.B = strconv.AppendBool(x.B, v)
-	x.Close(name)
+func (w *Writer) Boolean(name string, v bool) {
+	w.Open(name)
+	w.B = strconv.AppendBool(w.B, v)
+	w.Close(name)
 }
 
 // Time writes an element with t in UTC, formatted with TimeLayout.
-func (x *Writer) Time(name string, t time.Time) {
-	x.Open(name)
-	x.B = appendTime(x.B, t.UTC())
-	x.Close(name)
+func (w *Writer) Time(name string, t time.Time) {
+	w.Open(name)
+	w.B = appendTime(w.B, t.UTC())
+	w.Close(name)
 }
 
 // appendTime is equivalent to t.AppendFormat(b, TimeLayout), but three times as fast. This matters
@@ -126,15 +126,15 @@ func appendDigits(b []byte, n, width int) []byte {
 }
 
 // ETag writes an ETag element, adding the quotes.
-func (x *Writer) ETag(tag string) {
-	x.B = append(x.B, "<ETag>&quot;"...)
-	x.Text(tag)
-	x.B = append(x.B, "&quot;</ETag>"...)
+func (w *Writer) ETag(tag string) {
+	w.B = append(w.B, "<ETag>&quot;"...)
+	w.Text(tag)
+	w.B = append(w.B, "&quot;</ETag>"...)
 }
 
 // Text appends escaped character data. Keys may contain characters that XML 1.0 forbids. Like AWS,
 // Text writes them as numeric references. Clients that list such keys use encoding-type=url.
-func (x *Writer) Text(s string) {
+func (w *Writer) Text(s string) {
 	from := 0
 	for i := 0; i < len(s); {
 		ref, n := "", 1
@@ -160,25 +160,25 @@ func (x *Writer) Text(s string) {
 			}
 		}
 		if ref != "" {
-			x.B = append(x.B, s[from:i]...)
-			x.B = append(x.B, ref...)
+			w.B = append(w.B, s[from:i]...)
+			w.B = append(w.B, ref...)
 			from = i + n
 		}
 		i += n
 	}
-	x.B = append(x.B, s[from:]...)
+	w.B = append(w.B, s[from:]...)
 }
 
 // Key writes an element that contains an object key or prefix. The text is percent-encoded if
 // urlEncode is true.
-func (x *Writer) Key(name, text string, encode bool) {
-	x.Open(name)
-	if encode {
-		x.B = AppendURL(x.B, text)
+func (w *Writer) Key(name, text string, urlEncode bool) {
+	w.Open(name)
+	if urlEncode {
+		w.B = AppendURL(w.B, text)
 	} else {
-		x.Text(text)
+		w.Text(text)
 	}
-	x.Close(name)
+	w.Close(name)
 }
 
 // AppendURL appends s, percent-encoding everything except unreserved characters, '/' and '*'. A

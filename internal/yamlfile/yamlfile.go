@@ -70,8 +70,8 @@ func trimErrorPrefix(err error) error { return errors.New(strings.TrimPrefix(err
 
 // validateNode rejects recursive aliases, duplicate keys, and documents with too many values. It
 // decrements *remaining for each value that it visits.
-func validateNode(n *yaml.Node, ancestors []*yaml.Node, budget *int) error {
-	if *budget--; *budget < 0 {
+func validateNode(n *yaml.Node, ancestors []*yaml.Node, remaining *int) error {
+	if *remaining--; *remaining < 0 {
 		return fmt.Errorf("the file has more than %d values after expanding aliases", maxValues)
 	}
 	if slices.Contains(ancestors, n) {
@@ -79,7 +79,7 @@ func validateNode(n *yaml.Node, ancestors []*yaml.Node, budget *int) error {
 	}
 	ancestors = append(ancestors, n)
 	if n.Kind == yaml.AliasNode {
-		return validateNode(n.Alias, ancestors, budget)
+		return validateNode(n.Alias, ancestors, remaining)
 	}
 	lines := map[string]int{}
 	for i, c := range n.Content {
@@ -89,7 +89,7 @@ func validateNode(n *yaml.Node, ancestors []*yaml.Node, budget *int) error {
 			}
 			lines[c.Value] = c.Line
 		}
-		if err := validateNode(c, ancestors, budget); err != nil {
+		if err := validateNode(c, ancestors, remaining); err != nil {
 			return err
 		}
 	}
@@ -187,7 +187,7 @@ func (v Value) Text() (string, error) {
 }
 
 // Texts returns the scalar elements of a list, skipping nulls.
-func (v Value) Texts() (all []string, err error) {
+func (v Value) Texts() (texts []string, err error) {
 	for _, e := range v.List() {
 		if e.IsNull() {
 			continue
@@ -196,9 +196,9 @@ func (v Value) Texts() (all []string, err error) {
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, text)
+		texts = append(texts, text)
 	}
-	return all, nil
+	return texts, nil
 }
 
 // Bool parses true, false, yes, no, on or off.

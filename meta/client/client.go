@@ -28,7 +28,7 @@ type Host interface {
 	Propose(ctx context.Context, group uint32, command []byte) (*metapb.Result, error)
 	Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error)
 	// ResolveOutcome determines the outcome of a proposal that failed with an UnknownError.
-	ResolveOutcome(ctx context.Context, u *replica.UnknownError) (result *metapb.Result, known bool, err error)
+	ResolveOutcome(ctx context.Context, unknown *replica.UnknownError) (result *metapb.Result, known bool, err error)
 	// IsFull reports whether the group's drives lack space for commands that add data.
 	IsFull(group uint32) bool
 	// LeaderChanged returns a channel that is closed the next time any leader changes.
@@ -243,9 +243,9 @@ func wrapContextError(ctx context.Context, err error) error {
 	return err
 }
 
-func resultError(k uint32, message string) error {
-	if k == 0 {
+func resultError(code uint32, message string) error {
+	if code == 0 {
 		return nil
 	}
-	return kind.New(kind.Kind(k), "%s", message)
+	return kind.New(kind.Kind(code), "%s", message)
 }

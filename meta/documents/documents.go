@@ -39,19 +39,19 @@ const pageSize = 1000
 // List returns the documents of a collection, sorted by name. It returns no documents if
 // knownRevision is nonzero and still current. The returned revision comes from the first page, so
 // the next call detects any change made during the listing.
-func List(ctx context.Context, m Querier, collection string, knownRevision uint64) (all []*metapb.Document, revision uint64, err error) {
+func List(ctx context.Context, querier Querier, collection string, knownRevision uint64) (docs []*metapb.Document, revision uint64, err error) {
 	q := &metapb.ListDocuments{Collection: collection, Limit: pageSize, KnownRevision: knownRevision}
 	for first := true; ; first = false {
-		a, err := m.Query(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_ListDocuments{ListDocuments: q}})
+		a, err := querier.Query(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_ListDocuments{ListDocuments: q}})
 		if err != nil {
 			return nil, 0, fmt.Errorf("list %s: %w", collection, err)
 		}
 		if first {
 			revision = a.Revision
 		}
-		all = append(all, a.Documents...)
+		docs = append(docs, a.Documents...)
 		if !a.Truncated || len(a.Documents) == 0 {
-			return all, revision, nil
+			return docs, revision, nil
 		}
 		q = &metapb.ListDocuments{Collection: collection, Limit: pageSize, After: a.Documents[len(a.Documents)-1].Name}
 	}
@@ -59,14 +59,14 @@ func List(ctx context.Context, m Querier, collection string, knownRevision uint6
 
 // ApplyChanges applies changes atomically and returns the new revision. A change without a value
 // deletes its document.
-func ApplyChanges(ctx context.Context, m Applier, changes ...*metapb.DocumentChange) (revision uint64, err error) {
-	res, err := m.Apply(ctx, meta.SystemGroup, &metapb.Command{Op: &metapb.Command_PutDocuments{PutDocuments: &metapb.PutDocuments{Changes: changes}}})
+func ApplyChanges(ctx context.Context, applier Applier, changes ...*metapb.DocumentChange) (revision uint64, err error) {
+	res, err := applier.Apply(ctx, meta.SystemGroup, &metapb.Command{Op: &metapb.Command_PutDocuments{PutDocuments: &metapb.PutDocuments{Changes: changes}}})
 	return res.GetRevision(), err
 }
 
 // Read returns the decoded JSON documents of a collection, sorted by name.
-func Read[T any](ctx context.Context, m Querier, collection string) ([]T, error) {
-	stored, _, err := List(ctx, m, collection, 0)
+func Read[T any](ctx context.Context, querier Querier, collection string) ([]T, error) {
+	stored, _, err := List(ctx, querier, collection, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -87,15 +87,15 @@ func decode(collection string, d *metapb.Document, dst any) error {
 }
 
 // Put stores value as a JSON document, replacing any existing document of that name.
-func Put(ctx context.Context, m Applier, collection, name string, value any) error {
-	return encodeAndApply(ctx, m, value, &metapb.DocumentChange{Collection: collection, Name: name})
+func Put(ctx context.Context, applier Applier, collection, name string, value any) error {
+	return encodeAndApply(ctx, applier, value, &metapb.DocumentChange{Collection: collection, Name: name})
 }
 
-func encodeAndApply(ctx context.Context, m Applier, value any, change *metapb.DocumentChange) (err error) {
+func encodeAndApply(ctx context.Context, applier Applier, value any, change *metapb.DocumentChange) (err error) {
 	if change.Value, err = json.Marshal(value); err != nil {
 		return fmt.Errorf("encode %s: %w", change.Collection, err)
 	}
-	_, err = ApplyChanges(ctx, m, change)
+	_, err = ApplyChanges(ctx, applier, change)
 	return err
 }
 
@@ -113,9 +113,9 @@ func WaitToRetry(ctx context.Context, attempt int) bool {
 // Update modifies a JSON document by calling the edit function, and retries if the document was
 // changed concurrently. The function may therefore be called several times. It receives the zero
 // value if the document does not exist.
-func Update[T any](ctx context.Context, m Group, collection, name string, edit func(value *T, exists bool) error) (*T, error) {
+func Update[T any](ctx context.Context, group Group, collection, name string, edit func(value *T, exists bool) error) (*T, error) {
 	for attempt := 1; ; attempt++ {
-		stored, _, err := List(ctx, m, collection, 0)
+		stored, _, err := List(ctx, group, collection, 0)
 		if err != nil {
 			return nil, err
 		}
@@ -129,7 +129,7 @@ func Update[T any](ctx context.Context, m Group, collection, name string, edit f
 		if err := edit(value, !change.IfAbsent); err != nil {
 			return nil, err
 		}
-		err = encodeAndApply(ctx, m, value, change)
+		err = encodeAndApply(ctx, group, value, change)
 		if err == nil || !kind.Is(err, kind.Conflict) && !kind.Is(err, kind.Exists) || !WaitToRetry(ctx, attempt) {
 			return value, err
 		}

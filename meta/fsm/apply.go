@@ -95,7 +95,7 @@ func (a *applier) dispatch() (*metapb.Result, error) {
 	case *metapb.Command_PostEvents:
 		return a.postEvents(op.PostEvents)
 	case *metapb.Command_NoteReplicated:
-		return a.noteReplicated(op.NoteReplicated)
+		return a.recordReplicationStatus(op.NoteReplicated)
 	}
 	if err := checkKey(a.cmd.Key); err != nil {
 		return nil, err

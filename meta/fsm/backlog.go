@@ -37,8 +37,8 @@ func (a *applier) releaseData(dataIDs [][]byte) error {
 }
 
 // addToBacklog appends a Release record to the backlog.
-func (a *applier) addToBacklog(r *metapb.Release) error {
-	if err := saveRecord(a.s, releaseKey(a.index, a.releases), r); err != nil {
+func (a *applier) addToBacklog(release *metapb.Release) error {
+	if err := saveRecord(a.s, releaseKey(a.index, a.releases), release); err != nil {
 		return err
 	}
 	a.releases++
@@ -122,16 +122,16 @@ func (a *applier) oldestRelease() ([]byte, *metapb.Release, error) {
 // dropParts deletes up to releaseBatch part records of a completed or aborted upload. It releases
 // the data of each part whose bit is not set in keptParts. It reports whether all parts have been
 // deleted.
-func (a *applier) dropParts(upload, kept []byte) (done bool, err error) {
-	parts, more, err := readParts(a.s, upload, 0, a.batch)
+func (a *applier) dropParts(uploadID, keptParts []byte) (done bool, err error) {
+	parts, more, err := readParts(a.s, uploadID, 0, a.batch)
 	if err != nil {
 		return false, err
 	}
 	for _, p := range parts {
-		if err := a.s.Delete(partKey(upload, p.Number)); err != nil {
+		if err := a.s.Delete(partKey(uploadID, p.Number)); err != nil {
 			return false, err
 		}
-		if len(p.DataId) == 0 || isBitSet(kept, p.Number) {
+		if len(p.DataId) == 0 || isBitSet(keptParts, p.Number) {
 			continue
 		}
 		if err := a.dropRef(p.DataId); err != nil {

@@ -144,14 +144,14 @@ func (a *applier) createBucket(c *metapb.CreateBucket) (*metapb.Result, error) {
 
 // bucketExistsResult returns the result of a request to create a bucket whose name is already
 // taken.
-func bucketExistsResult(old, b *metapb.Bucket) *metapb.Result {
-	res := &metapb.Result{Bucket: old}
+func bucketExistsResult(existing, requested *metapb.Bucket) *metapb.Result {
+	res := &metapb.Result{Bucket: existing}
 	switch {
-	case string(old.Id) == string(b.Id): // retried command
+	case string(existing.Id) == string(requested.Id): // retried command
 		return res
-	case old.State == metapb.Bucket_DELETING:
+	case existing.State == metapb.Bucket_DELETING:
 		res.Kind, res.Message = uint32(kind.Conflict), "A conflicting conditional operation is currently in progress against this resource. Please try again."
-	case old.Owner == b.Owner:
+	case existing.Owner == requested.Owner:
 		res.Kind, res.Message = uint32(kind.BucketOwnedByYou), "Your previous request to create the named bucket succeeded and you already own it."
 	default:
 		res.Kind, res.Message = uint32(kind.BucketExists), "The requested bucket name is not available. The bucket namespace is shared by all users of the system. Please select a different name and try again."

@@ -19,18 +19,18 @@ type BucketCountingStore interface {
 }
 
 // BeforeWrite updates the count for a key that is about to be set or deleted.
-func (t *BucketCounter) BeforeWrite(r Reader, key []byte, deletes bool) error {
-	if !t.valid || len(key) == 0 || key[0] != tableBucket {
+func (c *BucketCounter) BeforeWrite(r Reader, key []byte, isDelete bool) error {
+	if !c.valid || len(key) == 0 || key[0] != tableBucket {
 		return nil
 	}
 	exists, err := hasRecord(r, key, "bucket")
 	switch {
 	case err != nil:
-		t.valid = false
-	case deletes && exists:
-		t.n--
-	case !deletes && !exists:
-		t.n++
+		c.valid = false
+	case isDelete && exists:
+		c.n--
+	case !isDelete && !exists:
+		c.n++
 	}
 	return err
 }

@@ -93,7 +93,7 @@ func checkPartList(c *metapb.CompleteUpload) error {
 }
 
 // selectParts returns the stored parts that the command lists, and a bitmap of their part numbers.
-func selectParts(c *metapb.CompleteUpload, stored []*metapb.Part) (used []*metapb.Part, kept []byte, err error) {
+func selectParts(c *metapb.CompleteUpload, stored []*metapb.Part) (used []*metapb.Part, keptParts []byte, err error) {
 	used = make([]*metapb.Part, 0, len(c.Parts))
 	rest := stored
 	for i, want := range c.Parts {
@@ -111,9 +111,9 @@ func selectParts(c *metapb.CompleteUpload, stored []*metapb.Part) (used []*metap
 			return nil, nil, reject(kind.EntityTooSmall, "Your proposed upload is smaller than the minimum allowed size: part %d has %d bytes, the minimum is %d", p.Number, p.Size, c.MinPartSize)
 		}
 		used = append(used, p)
-		kept = setBit(kept, p.Number)
+		keptParts = setBit(keptParts, p.Number)
 	}
-	return used, kept, nil
+	return used, keptParts, nil
 }
 
 // checksumsMatch reports whether the client's checksum matches the stored one. It returns true if
@@ -125,11 +125,11 @@ func checksumsMatch(stored, requested *metapb.Checksum) bool {
 	return stored.Algorithm == requested.Algorithm && bytes.Equal(stored.Value, requested.Value)
 }
 
-func manifestFromUpload(u *metapb.Upload, c *metapb.CompleteUpload, parts []*metapb.Part, nowMs int64) *metapb.Manifest {
+func manifestFromUpload(upload *metapb.Upload, c *metapb.CompleteUpload, parts []*metapb.Part, nowMs int64) *metapb.Manifest {
 	m := &metapb.Manifest{
-		VersionId: u.VersionId, Etag: c.Etag, ModifiedMs: cmp.Or(c.ModifiedMs, nowMs), Parts: parts, Envelope: u.Envelope, Headers: u.Headers,
-		Metadata: u.Metadata, Checksum: c.Checksum, StorageClass: u.StorageClass, Tags: u.Tags, Multipart: true,
-		Retention: u.Retention, LegalHold: u.LegalHold, HoldReleased: u.HoldReleased, Owner: u.Owner, Acl: u.Acl, Replication: c.Replication, Writer: u.Writer,
+		VersionId: upload.VersionId, Etag: c.Etag, ModifiedMs: cmp.Or(c.ModifiedMs, nowMs), Parts: parts, Envelope: upload.Envelope, Headers: upload.Headers,
+		Metadata: upload.Metadata, Checksum: c.Checksum, StorageClass: upload.StorageClass, Tags: upload.Tags, Multipart: true,
+		Retention: upload.Retention, LegalHold: upload.LegalHold, HoldReleased: upload.HoldReleased, Owner: upload.Owner, Acl: upload.Acl, Replication: c.Replication, Writer: upload.Writer,
 	}
 	for _, p := range parts {
 		m.Size += p.Size
@@ -139,18 +139,18 @@ func manifestFromUpload(u *metapb.Upload, c *metapb.CompleteUpload, parts []*met
 
 // consumeUpload deletes a completed upload and releases its parts. Parts whose bits are set in
 // keptParts are not released, because they now belong to a version.
-func (a *applier) consumeUpload(upload []byte, stored []*metapb.Part, kept []byte) error {
-	if err := a.s.Delete(uploadKey(a.object, upload)); err != nil {
+func (a *applier) consumeUpload(uploadID []byte, stored []*metapb.Part, keptParts []byte) error {
+	if err := a.s.Delete(uploadKey(a.object, uploadID)); err != nil {
 		return err
 	}
 	if len(stored) > a.batch {
-		return a.addToBacklog(&metapb.Release{UploadId: upload, Kept: kept})
+		return a.addToBacklog(&metapb.Release{UploadId: uploadID, Kept: keptParts})
 	}
 	for _, p := range stored {
-		if err := a.s.Delete(partKey(upload, p.Number)); err != nil {
+		if err := a.s.Delete(partKey(uploadID, p.Number)); err != nil {
 			return err
 		}
-		if len(p.DataId) > 0 && !isBitSet(kept, p.Number) {
+		if len(p.DataId) > 0 && !isBitSet(keptParts, p.Number) {
 			if err := a.dropRef(p.DataId); err != nil {
 				return err
 			}

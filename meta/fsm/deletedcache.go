@@ -33,15 +33,15 @@ const deletedCacheSize = 16 << 10
 type DeletedVersions interface {
 	// DeletedVersion returns the sequence number of a deleted version, or 0 if it is not cached.
 	// versionID is nil for a null version.
-	DeletedVersion(bucket []byte, key string, version []byte) uint64
+	DeletedVersion(bucket []byte, key string, versionID []byte) uint64
 }
 
-func (d *DeletedCache) hashVersion(bucket []byte, key string, version []byte) uint64 {
+func (d *DeletedCache) hashVersion(bucket []byte, key string, versionID []byte) uint64 {
 	d.hash.Reset()
 	_, _ = d.hash.Write(bucket)
 	_, _ = d.hash.WriteString(key)
-	_ = d.hash.WriteByte(byte(len(version)))
-	_, _ = d.hash.Write(version)
+	_ = d.hash.WriteByte(byte(len(versionID)))
+	_, _ = d.hash.Write(versionID)
 	return d.hash.Sum64()
 }
 
@@ -67,10 +67,10 @@ func (d *DeletedCache) Observe(cmd *metapb.Command, res *metapb.Result) {
 }
 
 // DeletedVersion implements DeletedVersions.
-func (d *DeletedCache) DeletedVersion(bucket []byte, key string, version []byte) (sequence uint64) {
+func (d *DeletedCache) DeletedVersion(bucket []byte, key string, versionID []byte) (sequence uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	name := d.hashVersion(bucket, key, version)
+	name := d.hashVersion(bucket, key, versionID)
 	for _, v := range d.ring {
 		if v.hash == name { // a key can have several deleted null versions; use the newest
 			sequence = max(sequence, v.sequence)

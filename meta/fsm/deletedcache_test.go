@@ -15,21 +15,21 @@ import (
 // checkListAfterVersion checks that listing after an existing or deleted version returns exactly
 // the older versions. If the marker never existed or was replaced, its position is unknown and all
 // versions of the key are expected.
-func (x *machine) checkListAfterVersion(t *rapid.T, key string, marker *modelVersion) {
-	place, known := x.m.deleted[marker.clientID(key)]
-	if v := x.m.find(key, func(v *modelVersion) bool { return v.clientID(key) == marker.clientID(key) }); v != nil {
+func (ma *machine) checkListAfterVersion(t *rapid.T, key string, marker *modelVersion) {
+	place, known := ma.m.deleted[marker.clientID(key)]
+	if v := ma.m.find(key, func(v *modelVersion) bool { return v.clientID(key) == marker.clientID(key) }); v != nil {
 		place, known = v.sequence, true
 	}
 	if !known {
 		place = math.MaxUint64
 	}
 	var want []string
-	for i, v := range x.m.keys[key] {
+	for i, v := range ma.m.keys[key] {
 		if v.sequence < place {
 			want = append(want, fmt.Sprintf("%x %v", v.id, i == 0))
 		}
 	}
-	got := x.listVersionsAfter(t, key, marker)
+	got := ma.listVersionsAfter(t, key, marker)
 	if !slices.Equal(got, want) {
 		t.Fatalf("after version %q of %q:\n%q, expected\n%q", marker.clientID(key), key, got, want)
 	}
@@ -37,17 +37,17 @@ func (x *machine) checkListAfterVersion(t *rapid.T, key string, marker *modelVer
 
 // listVersionsAfter looks up the marker's sequence and then lists from it, as the object engine
 // does.
-func (x *machine) listVersionsAfter(t *rapid.T, key string, marker *modelVersion) (got []string) {
+func (ma *machine) listVersionsAfter(t *rapid.T, key string, marker *modelVersion) (got []string) {
 	g := &metapb.GetVersion{NullVersion: marker.null, WithoutParts: true}
 	if !marker.null {
 		g.VersionId = []byte(marker.id)
 	}
-	a := x.query(t, &metapb.Query{Bucket: testBucket, Key: key, Op: &metapb.Query_GetVersion{GetVersion: g}})
+	a := ma.query(t, &metapb.Query{Bucket: testBucket, Key: key, Op: &metapb.Query_GetVersion{GetVersion: g}})
 	place := a.GetManifest().GetSequence()
 	if place == 0 {
 		place = math.MaxUint64
 	}
-	a = x.query(t, &metapb.Query{Bucket: testBucket, Op: &metapb.Query_ListVersions{ListVersions: &metapb.ListVersions{
+	a = ma.query(t, &metapb.Query{Bucket: testBucket, Op: &metapb.Query_ListVersions{ListVersions: &metapb.ListVersions{
 		Prefix: key, KeyAfter: key, SequenceAfter: place, Limit: maxPage}}})
 	for _, e := range a.Entries {
 		if e.Key == key {

@@ -228,9 +228,9 @@ func describeAnswer(a *metapb.Answer) string {
 }
 
 // dump formats the records of the tables whose letters are given, or of all tables if none are.
-func (r *script) dump(tables string) string {
+func (sc *script) dump(tables string) string {
 	var out strings.Builder
-	it := r.s.MapStore.Iterate(nil)
+	it := sc.s.MapStore.Iterate(nil)
 	for it.Seek(nil); it.Valid(); it.Next() {
 		k := it.Key()
 		v, _ := it.Value()

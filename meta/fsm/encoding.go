@@ -37,8 +37,8 @@ func encodeManifest(m *metapb.Manifest) ([]byte, error) {
 // encodeVersion returns the values to store for a manifest. The first is the main record, which
 // holds about maxBytes bytes of parts. The rest are overflow records for the remaining parts. It
 // sets m.PartRecords.
-func encodeVersion(m *metapb.Manifest, limit int) (values [][]byte, err error) {
-	groups := splitParts(m.Parts, limit)
+func encodeVersion(m *metapb.Manifest, maxBytes int) (values [][]byte, err error) {
+	groups := splitParts(m.Parts, maxBytes)
 	all := m.Parts
 	m.Parts, m.PartRecords = groups[0], uint32(len(groups)-1)
 	first, err := encodeManifest(m)
@@ -62,12 +62,12 @@ func encodeVersion(m *metapb.Manifest, limit int) (values [][]byte, err error) {
 
 // splitParts splits parts into groups of at most maxBytes bytes. A larger part forms its own group.
 // The result has at least one group.
-func splitParts(parts []*metapb.Part, limit int) (groups [][]*metapb.Part) {
+func splitParts(parts []*metapb.Part, maxBytes int) (groups [][]*metapb.Part) {
 	begin, size := 0, 0
 	if len(parts) > 1 {
 		for i, p := range parts {
 			n := 1 + protowire.SizeBytes(proto.Size(p))
-			if size+n > limit && i > begin {
+			if size+n > maxBytes && i > begin {
 				groups = append(groups, parts[begin:i])
 				begin, size = i, 0
 			}
@@ -83,11 +83,11 @@ func mapEntrySize(k, v string) int {
 	return 2 + protowire.SizeBytes(len(k)) + protowire.SizeBytes(len(v))
 }
 
-func mapSize(m map[string]string) (n int) {
+func mapSize(m map[string]string) (size int) {
 	for k, v := range m {
-		n += 1 + protowire.SizeBytes(mapEntrySize(k, v))
+		size += 1 + protowire.SizeBytes(mapEntrySize(k, v))
 	}
-	return n
+	return size
 }
 
 func appendMap(b []byte, field protowire.Number, m map[string]string) []byte {
@@ -142,7 +142,7 @@ func decodeManifest(b []byte, m *metapb.Manifest) error {
 
 // mapsOffset returns the offset of the first map field in b. ok is false if b is malformed or
 // another field follows the maps.
-func mapsOffset(b []byte) (head int, ok bool) {
+func mapsOffset(b []byte) (offset int, ok bool) {
 	inMaps := false
 	for at := 0; at < len(b); {
 		field, wire, n := protowire.ConsumeTag(b[at:])
@@ -160,10 +160,10 @@ func mapsOffset(b []byte) (head int, ok bool) {
 		inMaps = isMap
 		at += n + l
 		if !inMaps {
-			head = at
+			offset = at
 		}
 	}
-	return head, true
+	return offset, true
 }
 
 // parseMapEntry parses a key and value as written by appendMap.

@@ -142,22 +142,22 @@ func tableKey(table byte, parts ...[]byte) []byte {
 
 // versionKey returns the key of a manifest. The sequence is inverted so that the newest version
 // sorts first.
-func versionKey(object []byte, sequence uint64) []byte {
-	b := make([]byte, 0, 1+len(object)+sequenceLen)
-	b = append(append(b, tableVersion), object...)
+func versionKey(objectKey []byte, sequence uint64) []byte {
+	b := make([]byte, 0, 1+len(objectKey)+sequenceLen)
+	b = append(append(b, tableVersion), objectKey...)
 	return binary.BigEndian.AppendUint64(b, ^sequence)
 }
 
 // partsKey returns the key of the nth overflow record of a version's parts.
-func partsKey(object []byte, sequence uint64, n uint32) []byte {
-	b := make([]byte, 0, 1+len(object)+sequenceLen+4)
-	b = append(append(b, tableParts), object...)
+func partsKey(objectKey []byte, sequence uint64, n uint32) []byte {
+	b := make([]byte, 0, 1+len(objectKey)+sequenceLen+4)
+	b = append(append(b, tableParts), objectKey...)
 	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(b, ^sequence), n)
 }
 
-func partKey(upload []byte, number uint32) []byte {
-	b := make([]byte, 0, 1+len(upload)+4)
-	b = append(append(b, tablePart), upload...)
+func partKey(uploadID []byte, number uint32) []byte {
+	b := make([]byte, 0, 1+len(uploadID)+4)
+	b = append(append(b, tablePart), uploadID...)
 	return binary.BigEndian.AppendUint32(b, number)
 }
 

@@ -220,7 +220,7 @@ func (a *applier) checkLayoutCapacity(table byte, limit int, m proto.Message) er
 const recordOverhead = 8
 
 // tableSize returns the size in bytes of a table's records when embedded in a message.
-func tableSize(r Reader, table byte) (n int, err error) {
+func tableSize(r Reader, table byte) (size int, err error) {
 	prefix := []byte{table}
 	it := r.Iterate(prefix)
 	defer it.Close()
@@ -229,9 +229,9 @@ func tableSize(r Reader, table byte) (n int, err error) {
 		if err != nil {
 			return 0, err
 		}
-		n += len(b) + recordOverhead
+		size += len(b) + recordOverhead
 	}
-	return n, nil
+	return size, nil
 }
 
 func (a *applier) putSettings(c *metapb.PutSettings) (*metapb.Result, error) {
@@ -252,12 +252,12 @@ func (a *applier) putSettings(c *metapb.PutSettings) (*metapb.Result, error) {
 
 // checkLayoutVersion returns a Conflict rejection if the layout version differs from wantVersion.
 // It skips the check if wantVersion is 0.
-func (a *applier) checkLayoutVersion(want uint64) error {
-	if want == 0 {
+func (a *applier) checkLayoutVersion(wantVersion uint64) error {
+	if wantVersion == 0 {
 		return nil
 	}
 	version, err := layoutVersion(a.s)
-	if err == nil && version != want {
+	if err == nil && version != wantVersion {
 		err = reject(kind.Conflict, "the layout has changed")
 	}
 	return err
@@ -304,11 +304,11 @@ func listNodes(r Reader) ([]*metapb.Node, error) {
 }
 
 // listAll returns up to limit records of a table in key order.
-func listAll[M proto.Message](r Reader, table byte, recordName string, limit int, newMessage func() M) (all []M, err error) {
+func listAll[M proto.Message](r Reader, table byte, recordName string, limit int, newMessage func() M) (records []M, err error) {
 	prefix := []byte{table}
 	it := r.Iterate(prefix)
 	defer it.Close()
-	for it.Seek(prefix); it.Valid() && len(all) < limit; it.Next() {
+	for it.Seek(prefix); it.Valid() && len(records) < limit; it.Next() {
 		b, err := it.Value()
 		if err != nil {
 			return nil, err
@@ -317,9 +317,9 @@ func listAll[M proto.Message](r Reader, table byte, recordName string, limit int
 		if err := proto.Unmarshal(b, m); err != nil {
 			return nil, corruptionError(recordName, err)
 		}
-		all = append(all, m)
+		records = append(records, m)
 	}
-	return all, nil
+	return records, nil
 }
 
 // getLayout returns the complete layout, or an empty response if the caller already has the current

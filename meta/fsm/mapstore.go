@@ -30,13 +30,13 @@ func (s *MapStore) Len() int { return len(s.values) }
 func (s *MapStore) Get(key []byte) ([]byte, error) { return s.values[string(key)], nil }
 
 // search returns the chunk and index at which key is stored or would be inserted.
-func (s *MapStore) search(key string) (chunk, at int, found bool) {
+func (s *MapStore) search(key string) (chunk, index int, found bool) {
 	chunk = sort.Search(len(s.chunks), func(i int) bool { c := s.chunks[i]; return c[len(c)-1] >= key })
 	if chunk == len(s.chunks) {
 		return chunk, 0, false
 	}
-	at, found = slices.BinarySearch(s.chunks[chunk], key)
-	return chunk, at, found
+	index, found = slices.BinarySearch(s.chunks[chunk], key)
+	return chunk, index, found
 }
 
 // Set implements Store.

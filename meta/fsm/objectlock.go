@@ -24,11 +24,11 @@ func isRetentionActive(r *metapb.Retention, nowMs int64) bool {
 
 // checkUnlocked returns errLocked if the version is protected from deletion. If bypassGovernance is
 // true, retention in governance mode is ignored.
-func checkUnlocked(m *metapb.Manifest, nowMs int64, bypass bool) error {
+func checkUnlocked(m *metapb.Manifest, nowMs int64, bypassGovernance bool) error {
 	switch {
 	case m.LegalHold:
 		return errLocked
-	case isRetentionActive(m.Retention, nowMs) && (m.Retention.Mode != metapb.Retention_GOVERNANCE || !bypass):
+	case isRetentionActive(m.Retention, nowMs) && (m.Retention.Mode != metapb.Retention_GOVERNANCE || !bypassGovernance):
 		return errLocked
 	}
 	return nil
@@ -36,13 +36,13 @@ func checkUnlocked(m *metapb.Manifest, nowMs int64, bypass bool) error {
 
 // checkRetentionChange returns errLocked if the update would shorten an active retention or change
 // its mode. If bypassGovernance is true, a retention in governance mode may be changed freely.
-func checkRetentionChange(old, next *metapb.Retention, nowMs int64, bypass bool) error {
+func checkRetentionChange(old, updated *metapb.Retention, nowMs int64, bypassGovernance bool) error {
 	switch {
 	case !isRetentionActive(old, nowMs):
 		return nil
-	case old.Mode == metapb.Retention_GOVERNANCE && bypass:
+	case old.Mode == metapb.Retention_GOVERNANCE && bypassGovernance:
 		return nil
-	case next.GetMode() != old.Mode || next.GetUntilMs() < old.UntilMs:
+	case updated.GetMode() != old.Mode || updated.GetUntilMs() < old.UntilMs:
 		return errLocked
 	}
 	return nil
@@ -50,7 +50,7 @@ func checkRetentionChange(old, next *metapb.Retention, nowMs int64, bypass bool)
 
 // checkRemovable returns errLocked if the version is protected from deletion. It reads the manifest
 // only if c.Locked is set.
-func (a *applier) checkRemovable(c *metapb.Current, bypass bool) error {
+func (a *applier) checkRemovable(c *metapb.Current, bypassGovernance bool) error {
 	if !c.Locked {
 		return nil
 	}
@@ -58,7 +58,7 @@ func (a *applier) checkRemovable(c *metapb.Current, bypass bool) error {
 	if err != nil {
 		return err
 	}
-	return checkUnlocked(m, a.cmd.NowMs, bypass)
+	return checkUnlocked(m, a.cmd.NowMs, bypassGovernance)
 }
 
 // checkNullReplaceable returns errLocked if the key has a protected null version, which a new null

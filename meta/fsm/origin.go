@@ -63,8 +63,8 @@ func (a *applier) findFilledVersion(cur *metapb.Current, m *metapb.Manifest) (*m
 // fillManifest replaces an imported version's manifest with write.m, which references the imported
 // data, and returns the new manifest. It preserves the attributes that clients can change
 // independently of the data, such as tags and locks.
-func (a *applier) fillManifest(cur *metapb.Current, w *versionWrite) (*metapb.Manifest, error) {
-	m := w.m
+func (a *applier) fillManifest(cur *metapb.Current, write *versionWrite) (*metapb.Manifest, error) {
+	m := write.m
 	sequence, ok, err := findVersion(a.s, a.object, cur, m.VersionId)
 	if err != nil {
 		return nil, err
@@ -96,7 +96,7 @@ func (a *applier) fillManifest(cur *metapb.Current, w *versionWrite) (*metapb.Ma
 	if err != nil {
 		return nil, err
 	}
-	if err := a.addReferences(w); err != nil {
+	if err := a.addReferences(write); err != nil {
 		return nil, err
 	}
 	if err := a.writeVersionRecords(sequence, values); err != nil {

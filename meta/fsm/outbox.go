@@ -117,7 +117,7 @@ func (a *applier) postEvents(c *metapb.PostEvents) (*metapb.Result, error) {
 
 // appendEvents appends events to an outbox. If the outbox is full, its oldest events are dropped
 // and counted.
-func (a *applier) appendEvents(target string, keep, keepAll uint32, events ...*metapb.Event) error {
+func (a *applier) appendEvents(target string, outboxLimit, groupLimit uint32, events ...*metapb.Event) error {
 	if len(events) == 0 {
 		return nil
 	}
@@ -145,8 +145,8 @@ func (a *applier) appendEvents(target string, keep, keepAll uint32, events ...*m
 		}
 		box.Next++
 	}
-	limit := uint64(min(max(keep, 1), maxOutboxEvents))
-	capacity := min(limit, max(uint64(keepAll)/max(used, 1), limit/minShareDivisor, 1))
+	limit := uint64(min(max(outboxLimit, 1), maxOutboxEvents))
+	capacity := min(limit, max(uint64(groupLimit)/max(used, 1), limit/minShareDivisor, 1))
 	// If the limit was lowered, shrink the outbox gradually to limit the writes per command.
 	for n := 0; n <= len(events) && box.Next-box.First > capacity; n++ {
 		if err := a.s.Delete(eventKey(a.cmd.Bucket, target, box.First)); err != nil {

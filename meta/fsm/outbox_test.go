@@ -60,7 +60,7 @@ func (m *model) ack(c *metapb.AckEvents) {
 }
 
 // drawOutgoing returns random subscribers for about half of the commands.
-func (x *machine) drawOutgoing(t *rapid.T) *metapb.Outgoing {
+func (ma *machine) drawOutgoing(t *rapid.T) *metapb.Outgoing {
 	o := &metapb.Outgoing{Keep: testKeep, KeepAll: testKeepAll, Source: &metapb.EventSource{Bucket: "b"}}
 	for _, target := range []string{"hook", "queue"} {
 		wants := rapid.IntRange(0, 7).Draw(t, "wants")
@@ -78,39 +78,39 @@ func (x *machine) drawOutgoing(t *rapid.T) *metapb.Outgoing {
 }
 
 // readOutbox returns all events for a target.
-func (x *machine) readOutbox(t *rapid.T, target string) *metapb.Answer {
-	return x.query(t, &metapb.Query{Op: &metapb.Query_ReadOutbox{ReadOutbox: &metapb.ReadOutbox{Bucket: testBucket, Target: target, Limit: 100}}})
+func (ma *machine) readOutbox(t *rapid.T, target string) *metapb.Answer {
+	return ma.query(t, &metapb.Query{Op: &metapb.Query_ReadOutbox{ReadOutbox: &metapb.ReadOutbox{Bucket: testBucket, Target: target, Limit: 100}}})
 }
 
 // ack acknowledges some events twice, to check that a late acknowledgment does not remove newer
 // events.
-func (x *machine) ack(t *rapid.T) {
+func (ma *machine) ack(t *rapid.T) {
 	target := rapid.SampledFrom([]string{"hook", "queue"}).Draw(t, "target")
 	n := uint64(rapid.IntRange(0, testKeep).Draw(t, "acked"))
-	box := x.readOutbox(t, target).Outboxes[0]
+	box := ma.readOutbox(t, target).Outboxes[0]
 	d := &metapb.Acked{Bucket: testBucket, Target: target, Next: box.First + n, Dropped: rapid.Bool().Draw(t, "given up")}
 	for range 2 {
-		x.index++
-		for _, s := range []*guardStore{x.a, x.b} {
-			if res := s.apply(x.batch, x.index, &metapb.Command{NowMs: 1000, Op: &metapb.Command_AckEvents{AckEvents: &metapb.AckEvents{Acked: []*metapb.Acked{d}}}}); res.Kind != 0 {
+		ma.index++
+		for _, s := range []*guardStore{ma.a, ma.b} {
+			if res := s.apply(ma.batch, ma.index, &metapb.Command{NowMs: 1000, Op: &metapb.Command_AckEvents{AckEvents: &metapb.AckEvents{Acked: []*metapb.Acked{d}}}}); res.Kind != 0 {
 				t.Fatal(res.Message)
 			}
 		}
 	}
-	x.m.ack(&metapb.AckEvents{Acked: []*metapb.Acked{{Target: target, Next: n, Dropped: d.Dropped}}})
+	ma.m.ack(&metapb.AckEvents{Acked: []*metapb.Acked{{Target: target, Next: n, Dropped: d.Dropped}}})
 }
 
 // compareEvents compares the outboxes with the model.
-func (x *machine) compareEvents(t *rapid.T) {
+func (ma *machine) compareEvents(t *rapid.T) {
 	for _, target := range []string{"hook", "queue"} {
-		a := x.readOutbox(t, target)
+		a := ma.readOutbox(t, target)
 		var got []string
 		for _, e := range a.Events {
 			got = append(got, fmt.Sprintf("%s %q %x %d", e.Name, e.Key, e.VersionId, e.Sequence))
 		}
-		want := x.m.events[target]
-		if !slices.EqualFunc(got, want, sameEvent) || a.Outboxes[0].Dropped != x.m.dropped[target] {
-			t.Fatalf("outbox %s has %q and dropped %d\nexpected %q and %d", target, got, a.Outboxes[0].Dropped, want, x.m.dropped[target])
+		want := ma.m.events[target]
+		if !slices.EqualFunc(got, want, sameEvent) || a.Outboxes[0].Dropped != ma.m.dropped[target] {
+			t.Fatalf("outbox %s has %q and dropped %d\nexpected %q and %d", target, got, a.Outboxes[0].Dropped, want, ma.m.dropped[target])
 		}
 	}
 }
@@ -161,19 +161,19 @@ func describeEvent(e *metapb.Event) string {
 }
 
 // outgoing parses the options tell=target,target and keep=n.
-func (w scriptArgs) outgoing(op string) *metapb.Outgoing {
-	if w.opts["tell"] == "" {
+func (a scriptArgs) outgoing(op string) *metapb.Outgoing {
+	if a.opts["tell"] == "" {
 		return nil
 	}
-	o := &metapb.Outgoing{Keep: uint32(cmp.Or(w.num("keep"), 100)), KeepAll: uint32(cmp.Or(w.num("keep-all"), 100)), Source: &metapb.EventSource{Bucket: "photos"}}
-	for target := range strings.SplitSeq(w.opts["tell"], ",") {
+	o := &metapb.Outgoing{Keep: uint32(cmp.Or(a.num("keep"), 100)), KeepAll: uint32(cmp.Or(a.num("keep-all"), 100)), Source: &metapb.EventSource{Bucket: "photos"}}
+	for target := range strings.SplitSeq(a.opts["tell"], ",") {
 		o.Subscribers = append(o.Subscribers, &metapb.Subscriber{Target: target, Rule: "r", Name: op}, &metapb.Subscriber{Target: target, Rule: "r", Name: op + "-marker", Marker: true})
 	}
 	return o
 }
 
 // eventCommand parses an outbox command. It returns nil for other names.
-func (r *script) eventCommand(name string, w scriptArgs) *metapb.Command {
+func (sc *script) eventCommand(name string, w scriptArgs) *metapb.Command {
 	switch name {
 	case "post":
 		p := &metapb.PostEvents{Target: w.arg(0), Keep: 100, KeepAll: 100}

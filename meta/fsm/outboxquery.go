@@ -59,16 +59,16 @@ func listOutboxes(r Reader, q *metapb.ListOutboxes) (*metapb.Answer, error) {
 	return a, nil
 }
 
-func listTargets(r Reader) (all []*metapb.TargetState, err error) {
+func listTargets(r Reader) (targets []*metapb.TargetState, err error) {
 	_, err = scanTable(r, tableTarget, nil, nil, maxPage, func(_, value []byte, _ bool) (bool, error) {
 		t := &metapb.TargetState{}
 		if err := proto.Unmarshal(value, t); err != nil {
 			return false, corruptionError("target", err)
 		}
-		all = append(all, t)
+		targets = append(targets, t)
 		return true, nil
 	})
-	return all, err
+	return targets, err
 }
 
 // EventRecord is the raw key and value of an event that a command has written.
@@ -85,17 +85,17 @@ func IsOutboxCounterKey(key []byte) bool {
 
 // Event decodes the record. It returns the bucket and target that identify the outbox, and the
 // event.
-func (p EventRecord) Event() (bucket id.Bucket, target string, e *metapb.Event, err error) {
-	end := len(p.Key) - sequenceLen - 1
-	if !IsEventKey(p.Key) || end <= bucketTableLen {
+func (r EventRecord) Event() (bucket id.Bucket, target string, e *metapb.Event, err error) {
+	end := len(r.Key) - sequenceLen - 1
+	if !IsEventKey(r.Key) || end <= bucketTableLen {
 		return bucket, "", nil, corruptionError("invalid event key", nil)
 	}
-	copy(bucket[:], p.Key[1:])
+	copy(bucket[:], r.Key[1:])
 	e = &metapb.Event{}
-	if err := proto.Unmarshal(p.Value, e); err != nil {
+	if err := proto.Unmarshal(r.Value, e); err != nil {
 		return bucket, "", nil, corruptionError("event", err)
 	}
-	return bucket, string(p.Key[bucketTableLen:end]), e, nil
+	return bucket, string(r.Key[bucketTableLen:end]), e, nil
 }
 
 // IsFirstEvent reports whether e was appended to an empty outbox.

@@ -12,9 +12,9 @@ import (
 type Skipper interface {
 	// SkippableUntil returns the end of the cached empty range [key, end), or nil if there is no
 	// such range. listable reports whether end is itself the key of a listable record.
-	SkippableUntil(key []byte) (to []byte, listable bool)
+	SkippableUntil(key []byte) (end []byte, listable bool)
 	// MarkSkippable records that the range [from, end) contains nothing to list.
-	MarkSkippable(from, to []byte, listable bool)
+	MarkSkippable(from, end []byte, listable bool)
 }
 
 // pager iterates over a bucket's S3 keys in one table and groups them into common prefixes by the
@@ -55,18 +55,18 @@ func newPager(r Reader, table byte, bucket []byte, prefix, delimiter string, lim
 // afterKey. It returns nil if no key can follow. If afterPrefix is true, the page starts after all
 // keys that have afterKey as a prefix. Otherwise it starts after the record of afterKey that ends
 // in afterSuffix, or after all its records if afterSuffix is nil.
-func pageStartKey(table byte, bucket []byte, prefix, after string, afterPrefix bool, tail []byte) []byte {
+func pageStartKey(table byte, bucket []byte, prefix, afterKey string, afterPrefix bool, afterSuffix []byte) []byte {
 	first := appendEscaped(tableKey(table, bucket), prefix)
 	b := tableKey(table, bucket)
 	switch {
-	case after == "":
+	case afterKey == "":
 		return first
 	case afterPrefix:
-		b = prefixSuccessor(appendEscaped(b, after))
-	case tail != nil:
-		b = append(append(append(appendEscaped(b, after), 0, endByte), tail...), 0)
+		b = prefixSuccessor(appendEscaped(b, afterKey))
+	case afterSuffix != nil:
+		b = append(append(append(appendEscaped(b, afterKey), 0, endByte), afterSuffix...), 0)
 	default:
-		b = append(appendEscaped(b, after), 0, endByte+1)
+		b = append(appendEscaped(b, afterKey), 0, endByte+1)
 	}
 	if b != nil && bytes.Compare(b, first) < 0 {
 		return first
@@ -76,13 +76,13 @@ func pageStartKey(table byte, bucket []byte, prefix, after string, afterPrefix b
 
 // seek moves to the first key at or after start that may need to be listed individually. Cached
 // common prefixes that lie before that key are added to the page.
-func (p *pager) seek(from []byte) {
-	for p.emptyFrom, p.hidden = from, 0; from != nil; p.emptyFrom = from {
-		to, listable := p.cachedSkip(from)
+func (p *pager) seek(start []byte) {
+	for p.emptyFrom, p.hidden = start, 0; start != nil; p.emptyFrom = start {
+		to, listable := p.cachedSkip(start)
 		switch {
 		case to == nil:
 			p.didSeek = true
-			p.it.Seek(from)
+			p.it.Seek(start)
 			return
 		case !bytes.HasPrefix(to, p.storePrefix):
 			p.done = true
@@ -102,7 +102,7 @@ func (p *pager) seek(from []byte) {
 		if p.checkFull() {
 			return
 		}
-		from = p.addCommonPrefix(common)
+		start = p.addCommonPrefix(common)
 	}
 	p.done = true
 }
@@ -121,7 +121,7 @@ func (p *pager) hasMore() bool {
 	return false
 }
 
-func (p *pager) cachedSkip(key []byte) (to []byte, listable bool) {
+func (p *pager) cachedSkip(key []byte) (end []byte, listable bool) {
 	if p.skipper == nil {
 		return nil, false
 	}
@@ -130,9 +130,9 @@ func (p *pager) cachedSkip(key []byte) (to []byte, listable bool) {
 
 // recordEmptyRange caches the current empty range, up to the given end key. It does so only if that
 // would save a seek per common prefix or a scan over many keys.
-func (p *pager) recordEmptyRange(to []byte, listable bool) {
+func (p *pager) recordEmptyRange(end []byte, listable bool) {
 	if p.skipper != nil && (p.didSeek && len(p.delimiter) > 0 || p.hidden >= minHiddenRun) {
-		p.skipper.MarkSkippable(p.emptyFrom, to, listable)
+		p.skipper.MarkSkippable(p.emptyFrom, end, listable)
 	}
 	p.didSeek, p.hidden = false, 0
 }
@@ -177,9 +177,9 @@ func (p *pager) commonPrefix(key []byte) string {
 }
 
 // addCommonPrefix adds a common prefix to the page and returns the first store key after it.
-func (p *pager) addCommonPrefix(common string) []byte {
-	p.entries = append(p.entries, &metapb.Entry{Key: common, CommonPrefix: true})
-	return prefixSuccessor(appendEscaped(bytes.Clone(p.storePrefix[:p.base]), common))
+func (p *pager) addCommonPrefix(prefix string) []byte {
+	p.entries = append(p.entries, &metapb.Entry{Key: prefix, CommonPrefix: true})
+	return prefixSuccessor(appendEscaped(bytes.Clone(p.storePrefix[:p.base]), prefix))
 }
 
 // foldIntoPrefix adds the common prefix of key to the page and seeks past all keys with that

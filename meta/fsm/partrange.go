@@ -25,8 +25,8 @@ func isNarrowRange(q *metapb.GetVersion) bool {
 
 // loadManifestRange is like loadManifest, but parts outside the plaintext range [from, to) have
 // only their number and size.
-func loadManifestRange(r Reader, object []byte, sequence, from, to uint64) (*metapb.Manifest, error) {
-	b, err := readManifestBytes(r, object, sequence)
+func loadManifestRange(r Reader, objectKey []byte, sequence, from, to uint64) (*metapb.Manifest, error) {
+	b, err := readManifestBytes(r, objectKey, sequence)
 	if err != nil {
 		return nil, err
 	}
@@ -38,7 +38,7 @@ func loadManifestRange(r Reader, object []byte, sequence, from, to uint64) (*met
 		return nil, corruptionError("manifest", err)
 	}
 	for n := range m.PartRecords {
-		b, err := r.Get(partsKey(object, sequence, n))
+		b, err := r.Get(partsKey(objectKey, sequence, n))
 		if err != nil {
 			return nil, fmt.Errorf("fsm: read manifest parts: %w", err)
 		}

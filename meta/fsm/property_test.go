@@ -35,19 +35,19 @@ var (
 	testWriters = []string{"", "AIDA1", "AIDA2"}
 )
 
-func (x *machine) newID() []byte {
-	x.nextLow++
-	if x.nextLow == 0 {
-		x.next++
+func (ma *machine) newID() []byte {
+	ma.nextLow++
+	if ma.nextLow == 0 {
+		ma.next++
 	}
 	b := make([]byte, 16)
-	b[15], b[14] = x.nextLow, x.next
+	b[15], b[14] = ma.nextLow, ma.next
 	b[0] = 0xee // not a valid data ID in any group
 	return b
 }
 
-func (x *machine) newData() []byte {
-	b := x.newID()
+func (ma *machine) newData() []byte {
+	b := ma.newID()
 	binary.BigEndian.PutUint32(b, 1)
 	return b
 }
@@ -59,14 +59,14 @@ func testDriveID(n int) []byte {
 	return bytes.Repeat([]byte{byte(n)}, 16)
 }
 
-func (x *machine) drawPart(t *rapid.T, number uint32) *metapb.Part {
+func (ma *machine) drawPart(t *rapid.T, number uint32) *metapb.Part {
 	p := &metapb.Part{Number: number, Size: uint64(rapid.IntRange(1, 9).Draw(t, "size")), Etag: rapid.SampledFrom(testETags).Draw(t, "etag"),
-		StreamId: x.newID(), ModifiedMs: 1000, WrappedKey: []byte("wrapped")}
+		StreamId: ma.newID(), ModifiedMs: 1000, WrappedKey: []byte("wrapped")}
 	if rapid.IntRange(0, 3).Draw(t, "inline") == 0 {
 		p.Inline = []byte("inline")
 		return p
 	}
-	p.DataId = x.newData()
+	p.DataId = ma.newData()
 	if rapid.Bool().Draw(t, "stream is data ID") {
 		p.StreamId = p.DataId // as for encrypted data stored in shards
 	}
@@ -82,22 +82,22 @@ func (x *machine) drawPart(t *rapid.T, number uint32) *metapb.Part {
 	return p
 }
 
-func (x *machine) drawManifest(t *rapid.T) *metapb.Manifest {
-	m := &metapb.Manifest{VersionId: x.newID(), Writer: rapid.SampledFrom(testWriters).Draw(t, "writer"), Etag: rapid.SampledFrom(testETags).Draw(t, "etag"), ModifiedMs: 1000 * int64(rapid.IntRange(1, 3).Draw(t, "modified")),
+func (ma *machine) drawManifest(t *rapid.T) *metapb.Manifest {
+	m := &metapb.Manifest{VersionId: ma.newID(), Writer: rapid.SampledFrom(testWriters).Draw(t, "writer"), Etag: rapid.SampledFrom(testETags).Draw(t, "etag"), ModifiedMs: 1000 * int64(rapid.IntRange(1, 3).Draw(t, "modified")),
 		Headers: map[string]string{"Content-Type": "x", "Cache-Control": "y", "Expires": "z"}, Metadata: map[string]string{"a": "1", "b": "2", "c": "3"}}
 	if rapid.Bool().Draw(t, "sealed") {
-		m.Envelope = &metapb.Envelope{Version: 1, Salt: x.newID()}
+		m.Envelope = &metapb.Envelope{Version: 1, Salt: ma.newID()}
 	}
 	for i := range rapid.SampledFrom([]int{0, 1, 1, 1, 2, 5}).Draw(t, "parts") {
-		p := x.drawPart(t, uint32(i+1))
+		p := ma.drawPart(t, uint32(i+1))
 		m.Parts = append(m.Parts, p)
 		m.Size += p.Size
 	}
-	x.ids = append(x.ids, m.VersionId)
+	ma.ids = append(ma.ids, m.VersionId)
 	return m
 }
 
-func (x *machine) drawCondition(t *rapid.T) *metapb.Condition {
+func (ma *machine) drawCondition(t *rapid.T) *metapb.Condition {
 	if rapid.IntRange(0, 2).Draw(t, "conditional") > 0 {
 		return nil
 	}
@@ -110,7 +110,7 @@ func (x *machine) drawCondition(t *rapid.T) *metapb.Condition {
 	case 2:
 		c.IfMatch = rapid.SampledFrom(testETags).Draw(t, "if-match")
 	case 3:
-		c.IfVersion = x.drawVersionID(t)
+		c.IfVersion = ma.drawVersionID(t)
 	case 4:
 		c.IfModifiedMs = 1000*int64(rapid.IntRange(1, 3).Draw(t, "if-modified")) + 7
 	case 5:
@@ -120,30 +120,30 @@ func (x *machine) drawCondition(t *rapid.T) *metapb.Condition {
 }
 
 // drawVersionID returns one of the most recently used version IDs.
-func (x *machine) drawVersionID(t *rapid.T) []byte {
-	if len(x.ids) == 0 {
-		return x.newID()
+func (ma *machine) drawVersionID(t *rapid.T) []byte {
+	if len(ma.ids) == 0 {
+		return ma.newID()
 	}
-	back := min(rapid.IntRange(0, 12).Draw(t, "back"), len(x.ids)-1)
-	return x.ids[len(x.ids)-1-back]
+	back := min(rapid.IntRange(0, 12).Draw(t, "back"), len(ma.ids)-1)
+	return ma.ids[len(ma.ids)-1-back]
 }
 
-func (x *machine) drawVersioning(t *rapid.T) metapb.Versioning {
+func (ma *machine) drawVersioning(t *rapid.T) metapb.Versioning {
 	switch rapid.IntRange(0, 40).Draw(t, "mode") {
 	case 0:
-		x.mode = metapb.Versioning_ENABLED
+		ma.mode = metapb.Versioning_ENABLED
 	case 1:
-		if x.mode == metapb.Versioning_ENABLED {
-			x.mode = metapb.Versioning_SUSPENDED
+		if ma.mode == metapb.Versioning_ENABLED {
+			ma.mode = metapb.Versioning_SUSPENDED
 		}
 	case 2:
 		return metapb.Versioning_UNVERSIONED // a node with stale bucket settings
 	}
-	return x.mode
+	return ma.mode
 }
 
-func (x *machine) run(t *rapid.T, key string, op any) kind.Kind {
-	cmd := &metapb.Command{RequestId: x.newID(), NowMs: 1000, Bucket: testBucket, Key: key}
+func (ma *machine) run(t *rapid.T, key string, op any) kind.Kind {
+	cmd := &metapb.Command{RequestId: ma.newID(), NowMs: 1000, Bucket: testBucket, Key: key}
 	switch op := op.(type) {
 	case *metapb.PutVersion:
 		cmd.Op = &metapb.Command_PutVersion{PutVersion: op}
@@ -174,21 +174,21 @@ func (x *machine) run(t *rapid.T, key string, op any) kind.Kind {
 	default:
 		t.Fatalf("no such command: %T", op)
 	}
-	cmd.Outgoing = x.drawOutgoing(t)
-	x.history = append(x.history, cmd)
-	return x.propose(t, cmd)
+	cmd.Outgoing = ma.drawOutgoing(t)
+	ma.history = append(ma.history, cmd)
+	return ma.propose(t, cmd)
 }
 
 // propose applies a command to the model and both replicas. The second replica gets a copy that was
 // marshaled and unmarshaled.
-func (x *machine) propose(t *rapid.T, cmd *metapb.Command) kind.Kind {
-	x.index++
+func (ma *machine) propose(t *rapid.T, cmd *metapb.Command) kind.Kind {
+	ma.index++
 	before := proto.Clone(cmd)
 	wire, err := proto.Marshal(cmd)
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := x.a.apply(x.batch, x.index, cmd)
+	got := ma.a.apply(ma.batch, ma.index, cmd)
 	if !proto.Equal(before, cmd) {
 		t.Fatalf("Apply changed its command\nfrom %v\nto   %v", before, cmd)
 	}
@@ -196,118 +196,118 @@ func (x *machine) propose(t *rapid.T, cmd *metapb.Command) kind.Kind {
 	if err := proto.Unmarshal(wire, copied); err != nil {
 		t.Fatal(err)
 	}
-	if other := x.b.apply(x.batch, x.index, copied); !proto.Equal(got, other) {
+	if other := ma.b.apply(ma.batch, ma.index, copied); !proto.Equal(got, other) {
 		t.Fatalf("two replicas answer %v with\n%v\n%v", cmd, got, other)
 	}
-	x.m.index = x.index
-	if want := x.m.apply(cmd); got.Kind != uint32(want) {
+	ma.m.index = ma.index
+	if want := ma.m.apply(cmd); got.Kind != uint32(want) {
 		t.Fatalf("%v\nreturned %d (%s), the model returned %d", cmd, got.Kind, got.Message, want)
 	}
 	return kind.Kind(got.Kind)
 }
 
-func (x *machine) actions() map[string]func(*rapid.T) {
+func (ma *machine) actions() map[string]func(*rapid.T) {
 	key := func(t *rapid.T) string { return rapid.SampledFrom(testKeys).Draw(t, "key") }
 	put := func(t *rapid.T) {
-		x.run(t, key(t), &metapb.PutVersion{Manifest: x.drawManifest(t), Condition: x.drawCondition(t), Versioning: x.drawVersioning(t)})
+		ma.run(t, key(t), &metapb.PutVersion{Manifest: ma.drawManifest(t), Condition: ma.drawCondition(t), Versioning: ma.drawVersioning(t)})
 	}
 	turn := func(t *rapid.T) uint64 { return uint64(rapid.IntRange(0, 3).Draw(t, "turn")) }
 	return map[string]func(*rapid.T){
 		"put": put, "put2": put,
 		"share": func(t *rapid.T) {
-			lender, m := x.drawVersionID(t), &metapb.Manifest{VersionId: x.newID(), Etag: "shared", ModifiedMs: 2000}
-			x.ids = append(x.ids, m.VersionId)
+			lender, m := ma.drawVersionID(t), &metapb.Manifest{VersionId: ma.newID(), Etag: "shared", ModifiedMs: 2000}
+			ma.ids = append(ma.ids, m.VersionId)
 			k := key(t)
-			if v := x.m.byID(k, lender); v != nil && !v.marker && rapid.Bool().Draw(t, "with parts") {
+			if v := ma.m.byID(k, lender); v != nil && !v.marker && rapid.Bool().Draw(t, "with parts") {
 				m.Parts, m.Size = v.m.Parts, v.m.Size
 			}
-			x.run(t, k, &metapb.PutVersion{Manifest: m, ShareFrom: lender, Condition: x.drawCondition(t), Versioning: x.drawVersioning(t)})
+			ma.run(t, k, &metapb.PutVersion{Manifest: m, ShareFrom: lender, Condition: ma.drawCondition(t), Versioning: ma.drawVersioning(t)})
 		},
-		"put imported": func(t *rapid.T) { x.putImported(t, key(t)) },
-		"fill":         x.fill,
+		"put imported": func(t *rapid.T) { ma.putImported(t, key(t)) },
+		"fill":         ma.fill,
 		"delete": func(t *rapid.T) {
-			marker := x.newID()
-			x.ids = append(x.ids, marker)
-			x.run(t, key(t), &metapb.DeleteVersion{MarkerId: marker, Condition: x.drawCondition(t), Versioning: x.drawVersioning(t)})
+			marker := ma.newID()
+			ma.ids = append(ma.ids, marker)
+			ma.run(t, key(t), &metapb.DeleteVersion{MarkerId: marker, Condition: ma.drawCondition(t), Versioning: ma.drawVersioning(t)})
 		},
 		"delete version": func(t *rapid.T) {
-			d := &metapb.DeleteVersion{Condition: x.drawCondition(t), Versioning: x.drawVersioning(t)}
+			d := &metapb.DeleteVersion{Condition: ma.drawCondition(t), Versioning: ma.drawVersioning(t)}
 			if d.NullVersion = rapid.IntRange(0, 2).Draw(t, "null") == 0; !d.NullVersion {
-				d.VersionId = x.drawVersionID(t)
+				d.VersionId = ma.drawVersionID(t)
 			}
-			x.run(t, key(t), d)
+			ma.run(t, key(t), d)
 		},
 		"create upload": func(t *rapid.T) {
-			u := &metapb.Upload{UploadId: x.newID(), VersionId: x.newID(), InitiatedMs: 1000, Headers: map[string]string{"a": "b", "c": "d"}}
-			x.ids = append(x.ids, u.VersionId)
-			x.run(t, key(t), &metapb.CreateUpload{Upload: u})
+			u := &metapb.Upload{UploadId: ma.newID(), VersionId: ma.newID(), InitiatedMs: 1000, Headers: map[string]string{"a": "b", "c": "d"}}
+			ma.ids = append(ma.ids, u.VersionId)
+			ma.run(t, key(t), &metapb.CreateUpload{Upload: u})
 		},
-		"put part":  x.putPart,
-		"put part2": x.putPart,
-		"complete":  x.complete,
+		"put part":  ma.putPart,
+		"put part2": ma.putPart,
+		"complete":  ma.complete,
 		"abort": func(t *rapid.T) {
-			if id, u := x.drawUpload(t); u != nil && rapid.Bool().Draw(t, "really") {
-				x.run(t, u.key, &metapb.AbortUpload{UploadId: id})
+			if id, u := ma.drawUpload(t); u != nil && rapid.Bool().Draw(t, "really") {
+				ma.run(t, u.key, &metapb.AbortUpload{UploadId: id})
 			}
 		},
 		"close": func(t *rapid.T) {
-			x.run(t, "", &metapb.CloseBucket{KeepUploads: rapid.Bool().Draw(t, "keep"), Turn: turn(t)})
-			if x.m.closed {
+			ma.run(t, "", &metapb.CloseBucket{KeepUploads: rapid.Bool().Draw(t, "keep"), Turn: turn(t)})
+			if ma.m.closed {
 				put(t)
-				x.putPart(t)
-				x.complete(t)
+				ma.putPart(t)
+				ma.complete(t)
 			}
 			if rapid.IntRange(0, 3).Draw(t, "open") > 0 {
-				x.run(t, "", &metapb.OpenBucket{Turn: turn(t)})
+				ma.run(t, "", &metapb.OpenBucket{Turn: turn(t)})
 			}
 		},
-		"open":   func(t *rapid.T) { x.run(t, "", &metapb.OpenBucket{Turn: turn(t)}) },
-		"repair": x.repair,
-		"ack":    x.ack,
+		"open":   func(t *rapid.T) { ma.run(t, "", &metapb.OpenBucket{Turn: turn(t)}) },
+		"repair": ma.repair,
+		"ack":    ma.ack,
 		"reap": func(t *rapid.T) {
 			var ids [][]byte
-			for d := range decodeStore(t, x.a.MapStore).garbage {
+			for d := range decodeStore(t, ma.a.MapStore).garbage {
 				ids = append(ids, []byte(d))
 			}
 			slices.SortFunc(ids, bytes.Compare)
 			if len(ids) > 0 {
-				x.run(t, "", &metapb.AckGarbage{DataIds: ids[:rapid.IntRange(1, len(ids)).Draw(t, "n")]})
+				ma.run(t, "", &metapb.AckGarbage{DataIds: ids[:rapid.IntRange(1, len(ids)).Draw(t, "n")]})
 			}
 		},
 		"retry last command": func(t *rapid.T) {
-			if n := len(x.history); n > 0 {
-				x.propose(t, x.history[n-1])
+			if n := len(ma.history); n > 0 {
+				ma.propose(t, ma.history[n-1])
 			}
 		},
 		"retry older command": func(t *rapid.T) {
-			if len(x.history) == 0 {
+			if len(ma.history) == 0 {
 				return
 			}
-			cmd := x.history[rapid.IntRange(max(0, len(x.history)-20), len(x.history)-1).Draw(t, "which")]
+			cmd := ma.history[rapid.IntRange(max(0, len(ma.history)-20), len(ma.history)-1).Draw(t, "which")]
 			if cmd.GetSwapDrives() != nil || cmd.GetAckGarbage() != nil || cmd.GetCreateUpload() != nil {
 				return // not safe to retry; see doc.go
 			}
-			x.propose(t, cmd)
+			ma.propose(t, cmd)
 		},
-		"": x.check,
+		"": ma.check,
 	}
 }
 
 // putImported stores a version whose data is still in the source store.
-func (x *machine) putImported(t *rapid.T, key string) {
-	m := x.drawManifest(t)
+func (ma *machine) putImported(t *rapid.T, key string) {
+	m := ma.drawManifest(t)
 	m.Parts, m.Envelope, m.Origin = nil, nil, &metapb.Origin{Source: "old", Version: "v", Customer: rapid.Bool().Draw(t, "customer")}
-	x.run(t, key, &metapb.PutVersion{Manifest: m, Condition: x.drawCondition(t), Versioning: x.drawVersioning(t)})
+	ma.run(t, key, &metapb.PutVersion{Manifest: m, Condition: ma.drawCondition(t), Versioning: ma.drawVersioning(t)})
 	if rapid.Bool().Draw(t, "upload") {
-		x.run(t, key, &metapb.CreateUpload{Upload: &metapb.Upload{UploadId: x.newID(), VersionId: m.VersionId, InitiatedMs: 1000}})
+		ma.run(t, key, &metapb.CreateUpload{Upload: &metapb.Upload{UploadId: ma.newID(), VersionId: m.VersionId, InitiatedMs: 1000}})
 	}
 }
 
 // fill sends data for a version, usually an imported one that has none yet.
-func (x *machine) fill(t *rapid.T) {
-	m := x.drawManifest(t)
+func (ma *machine) fill(t *rapid.T) {
+	m := ma.drawManifest(t)
 	k := rapid.SampledFrom(testKeys).Draw(t, "key")
-	if away := x.m.find(k, func(v *modelVersion) bool { return !v.marker && v.m.Origin != nil }); away != nil && rapid.IntRange(0, 5).Draw(t, "other") > 0 {
+	if away := ma.m.find(k, func(v *modelVersion) bool { return !v.marker && v.m.Origin != nil }); away != nil && rapid.IntRange(0, 5).Draw(t, "other") > 0 {
 		m.VersionId = []byte(away.id)
 		if len(m.Parts) > 0 && away.m.Size > 0 { // put the whole size in the last part
 			for _, p := range m.Parts {
@@ -316,12 +316,12 @@ func (x *machine) fill(t *rapid.T) {
 			m.Parts[len(m.Parts)-1].Size, m.Size = away.m.Size, away.m.Size
 		}
 	}
-	x.run(t, k, &metapb.PutVersion{Manifest: m, Fill: true})
+	ma.run(t, k, &metapb.PutVersion{Manifest: m, Fill: true})
 }
 
-func (x *machine) drawUpload(t *rapid.T) ([]byte, *modelUpload) {
+func (ma *machine) drawUpload(t *rapid.T) ([]byte, *modelUpload) {
 	var ids []string
-	for id := range x.m.uploads {
+	for id := range ma.m.uploads {
 		ids = append(ids, id)
 	}
 	if len(ids) == 0 {
@@ -329,25 +329,25 @@ func (x *machine) drawUpload(t *rapid.T) ([]byte, *modelUpload) {
 	}
 	slices.Sort(ids)
 	id := rapid.SampledFrom(ids).Draw(t, "upload")
-	return []byte(id), x.m.uploads[id]
+	return []byte(id), ma.m.uploads[id]
 }
 
-func (x *machine) putPart(t *rapid.T) {
-	id, u := x.drawUpload(t)
+func (ma *machine) putPart(t *rapid.T) {
+	id, u := ma.drawUpload(t)
 	if u == nil {
 		return
 	}
-	x.run(t, u.key, &metapb.PutPart{UploadId: id, Part: x.drawPart(t, uint32(rapid.IntRange(1, 6).Draw(t, "number")))})
+	ma.run(t, u.key, &metapb.PutPart{UploadId: id, Part: ma.drawPart(t, uint32(rapid.IntRange(1, 6).Draw(t, "number")))})
 }
 
-func (x *machine) complete(t *rapid.T) {
-	id, u := x.drawUpload(t)
+func (ma *machine) complete(t *rapid.T) {
+	id, u := ma.drawUpload(t)
 	if u == nil {
 		return
 	}
-	c := &metapb.CompleteUpload{UploadId: id, VersionId: u.u.VersionId, Etag: "whole", Condition: x.drawCondition(t), Versioning: x.drawVersioning(t),
+	c := &metapb.CompleteUpload{UploadId: id, VersionId: u.u.VersionId, Etag: "whole", Condition: ma.drawCondition(t), Versioning: ma.drawVersioning(t),
 		MinPartSize: uint64(rapid.SampledFrom([]int{0, 0, 2}).Draw(t, "min"))}
-	if v := x.m.byID(u.key, u.u.VersionId); v != nil { // the upload fills an imported version
+	if v := ma.m.byID(u.key, u.u.VersionId); v != nil { // the upload fills an imported version
 		c.Fill, c.Condition = true, nil
 	}
 	for n := uint32(1); n <= 6; n++ {
@@ -360,24 +360,24 @@ func (x *machine) complete(t *rapid.T) {
 		case 0:
 			cp.Etag = "wrong"
 		case 1:
-			cp.StreamId = x.newID()
+			cp.StreamId = ma.newID()
 		case 2:
 			cp.StreamId = nil
 		}
 		c.Parts = append(c.Parts, cp)
 	}
 	if len(c.Parts) > 0 {
-		x.run(t, u.key, c)
+		ma.run(t, u.key, c)
 	}
 }
 
-func (x *machine) repair(t *rapid.T) {
-	x.drainBacklog(t)
+func (ma *machine) repair(t *rapid.T) {
+	ma.drainBacklog(t)
 	var ids []string
-	for d := range x.m.data {
+	for d := range ma.m.data {
 		ids = append(ids, d)
 	}
-	for d := range x.m.garbage {
+	for d := range ma.m.garbage {
 		ids = append(ids, d)
 	}
 	if len(ids) == 0 {
@@ -387,71 +387,71 @@ func (x *machine) repair(t *rapid.T) {
 	d := []byte(rapid.SampledFrom(ids).Draw(t, "data"))
 	switch rapid.IntRange(0, 2).Draw(t, "step") {
 	case 0:
-		x.run(t, "", &metapb.QueueRepair{DataIds: [][]byte{d}, Numbered: rapid.Bool().Draw(t, "numbered")})
+		ma.run(t, "", &metapb.QueueRepair{DataIds: [][]byte{d}, Numbered: rapid.Bool().Draw(t, "numbered")})
 	case 1:
 		ack := &metapb.AckRepair{DataIds: [][]byte{d}}
 		if rapid.Bool().Draw(t, "marked") {
-			ack.Marks = []uint64{x.m.queue[string(d)] + uint64(rapid.IntRange(0, 1).Draw(t, "another"))}
+			ack.Marks = []uint64{ma.m.queue[string(d)] + uint64(rapid.IntRange(0, 1).Draw(t, "another"))}
 		}
-		x.run(t, "", ack)
+		ma.run(t, "", ack)
 	default:
 		s := &metapb.SwapDrives{DataId: d}
 		for range rapid.IntRange(1, 2).Draw(t, "swaps") {
 			s.Swaps = append(s.Swaps, &metapb.Swap{Index: uint32(rapid.IntRange(0, 2).Draw(t, "index")),
 				From: testDriveID(rapid.IntRange(0, 4).Draw(t, "from")), To: testDriveID(rapid.IntRange(0, 4).Draw(t, "to"))})
 		}
-		x.run(t, "", s)
+		ma.run(t, "", s)
 	}
 }
 
 // drainBacklog proposes commands until the backlog is empty.
-func (x *machine) drainBacklog(t *rapid.T) {
+func (ma *machine) drainBacklog(t *rapid.T) {
 	for {
-		n, err := loadBacklogLen(x.a)
+		n, err := loadBacklogLen(ma.a)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if n == 0 {
 			return
 		}
-		x.propose(t, &metapb.Command{NowMs: 1000, Op: &metapb.Command_AckGarbage{AckGarbage: &metapb.AckGarbage{}}})
+		ma.propose(t, &metapb.Command{NowMs: 1000, Op: &metapb.Command_AckGarbage{AckGarbage: &metapb.AckGarbage{}}})
 	}
 }
 
-func (x *machine) check(t *rapid.T) {
-	decodeStore(t, x.a.MapStore).check(t)
+func (ma *machine) check(t *rapid.T) {
+	decodeStore(t, ma.a.MapStore).check(t)
 	if rapid.IntRange(0, 3).Draw(t, "look") > 0 {
 		return
 	}
-	if !bytes.Equal(dumpStore(x.a.MapStore), dumpStore(x.b.MapStore)) {
+	if !bytes.Equal(dumpStore(ma.a.MapStore), dumpStore(ma.b.MapStore)) {
 		t.Fatal("the replicas differ")
 	}
-	x.a.checkRetainedUnchanged()
+	ma.a.checkRetainedUnchanged()
 	for _, key := range testKeys {
-		x.compareKey(t, key)
+		ma.compareKey(t, key)
 	}
-	x.drainBacklog(t)
-	c := decodeStore(t, x.a.MapStore)
+	ma.drainBacklog(t)
+	c := decodeStore(t, ma.a.MapStore)
 	c.check(t)
-	x.compareData(t, c)
-	x.compareEvents(t)
+	ma.compareData(t, c)
+	ma.compareEvents(t)
 }
 
-func (x *machine) query(t *rapid.T, q *metapb.Query) *metapb.Answer {
-	a, err := Answer(x.a, 1, q)
+func (ma *machine) query(t *rapid.T, q *metapb.Query) *metapb.Answer {
+	a, err := Answer(ma.a, 1, q)
 	if err != nil {
 		t.Fatalf("%v: %v", q, err)
 	}
-	if x.a.open {
+	if ma.a.open {
 		t.Fatalf("%v left an iterator open", q)
 	}
 	return a
 }
 
 // compareKey queries every version of a key in every supported way and compares it with the model.
-func (x *machine) compareKey(t *rapid.T, key string) {
+func (ma *machine) compareKey(t *rapid.T, key string) {
 	get := func(v *modelVersion, missing kind.Kind, g *metapb.GetVersion) {
-		a := x.query(t, &metapb.Query{Bucket: testBucket, Key: key, Op: &metapb.Query_GetVersion{GetVersion: g}})
+		a := ma.query(t, &metapb.Query{Bucket: testBucket, Key: key, Op: &metapb.Query_GetVersion{GetVersion: g}})
 		switch {
 		case v == nil:
 			if a.Kind != uint32(missing) {
@@ -460,29 +460,29 @@ func (x *machine) compareKey(t *rapid.T, key string) {
 		case a.Kind != 0 || string(a.Manifest.VersionId) != v.id || a.Manifest.NullVersion != v.null || a.Manifest.DeleteMarker != v.marker:
 			t.Fatalf("get %q %v: %v, expected version %x", key, g, a, v.id)
 		case !v.marker:
-			x.compareManifest(t, a.Manifest, v.m)
+			ma.compareManifest(t, a.Manifest, v.m)
 		}
 	}
-	get(x.m.currentVersion(key), kind.NoSuchKey, &metapb.GetVersion{})
-	get(x.m.find(key, isNull), kind.NoSuchVersion, &metapb.GetVersion{NullVersion: true})
-	for i, id := range x.ids {
-		get(x.m.byID(key, id), kind.NoSuchVersion, &metapb.GetVersion{VersionId: id})
+	get(ma.m.currentVersion(key), kind.NoSuchKey, &metapb.GetVersion{})
+	get(ma.m.find(key, isNull), kind.NoSuchVersion, &metapb.GetVersion{NullVersion: true})
+	for i, id := range ma.ids {
+		get(ma.m.byID(key, id), kind.NoSuchVersion, &metapb.GetVersion{VersionId: id})
 		// clients never see the ID of a null version
-		if v := x.m.byID(key, id); i >= len(x.ids)-12 && (v == nil || !v.null) {
-			x.checkListAfterVersion(t, key, &modelVersion{id: string(id)})
+		if v := ma.m.byID(key, id); i >= len(ma.ids)-12 && (v == nil || !v.null) {
+			ma.checkListAfterVersion(t, key, &modelVersion{id: string(id)})
 		}
 	}
-	x.checkListAfterVersion(t, key, &modelVersion{null: true})
+	ma.checkListAfterVersion(t, key, &modelVersion{null: true})
 }
 
-func (x *machine) compareManifest(t *rapid.T, got, want *metapb.Manifest) {
+func (ma *machine) compareManifest(t *rapid.T, got, want *metapb.Manifest) {
 	if got.Size != want.Size || got.Etag != want.Etag || len(got.Parts) != len(want.Parts) || !proto.Equal(got.Envelope, want.Envelope) || len(got.Headers) != len(want.Headers) && !want.Multipart {
 		t.Fatalf("stored %v\nexpected %v", got, want)
 	}
 	for i, p := range got.Parts {
 		if len(p.DataId) > 0 {
 			for n, d := range p.Placement.Drives {
-				if string(d) != x.m.data[string(p.DataId)][n] {
+				if string(d) != ma.m.data[string(p.DataId)][n] {
 					t.Fatalf("shard %d of %x is on %x", n, p.DataId, d)
 				}
 			}
@@ -495,28 +495,28 @@ func (x *machine) compareManifest(t *rapid.T, got, want *metapb.Manifest) {
 }
 
 // compareData compares the stored data, garbage, repair queue and uploads with the model.
-func (x *machine) compareData(t *rapid.T, c *storeContents) {
-	if len(c.data) != len(x.m.data) || len(c.garbage) != len(x.m.garbage) || len(c.repair) != len(x.m.queue) || len(c.uploads) != len(x.m.uploads) || (len(c.closed) > 0) != x.m.closed {
+func (ma *machine) compareData(t *rapid.T, c *storeContents) {
+	if len(c.data) != len(ma.m.data) || len(c.garbage) != len(ma.m.garbage) || len(c.repair) != len(ma.m.queue) || len(c.uploads) != len(ma.m.uploads) || (len(c.closed) > 0) != ma.m.closed {
 		t.Fatalf("stored data %d garbage %d queue %d uploads %d, expected %d %d %d %d", len(c.data), len(c.garbage), len(c.repair), len(c.uploads),
-			len(x.m.data), len(x.m.garbage), len(x.m.queue), len(x.m.uploads))
+			len(ma.m.data), len(ma.m.garbage), len(ma.m.queue), len(ma.m.uploads))
 	}
 	for d, p := range c.data {
-		if x.m.data[d] == nil || int(p.Refs) != x.m.countRefs(d) {
-			t.Fatalf("data %x: %v, expected %d references", d, p, x.m.countRefs(d))
+		if ma.m.data[d] == nil || int(p.Refs) != ma.m.countRefs(d) {
+			t.Fatalf("data %x: %v, expected %d references", d, p, ma.m.countRefs(d))
 		}
 	}
 	for d := range c.garbage {
-		if !x.m.garbage[d] {
+		if !ma.m.garbage[d] {
 			t.Fatalf("%x should not be garbage", d)
 		}
 	}
 	for d, mark := range c.repair {
-		if want, ok := x.m.queue[d]; !ok || mark != want {
+		if want, ok := ma.m.queue[d]; !ok || mark != want {
 			t.Fatalf("%x should not be queued, or not by command %d", d, mark)
 		}
 	}
-	for id, u := range x.m.uploads {
-		a := x.query(t, &metapb.Query{Bucket: testBucket, Key: u.key, Op: &metapb.Query_GetUpload{GetUpload: &metapb.GetUpload{UploadId: []byte(id), WithParts: true}}})
+	for id, u := range ma.m.uploads {
+		a := ma.query(t, &metapb.Query{Bucket: testBucket, Key: u.key, Op: &metapb.Query_GetUpload{GetUpload: &metapb.GetUpload{UploadId: []byte(id), WithParts: true}}})
 		if a.Kind != 0 || len(a.Parts) != len(u.parts) {
 			t.Fatalf("upload %x: %v, expected %d parts", id, a, len(u.parts))
 		}

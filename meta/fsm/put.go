@@ -79,13 +79,13 @@ type versionWrite struct {
 
 // findRetriedVersion detects a retried command. It returns a result if the version already exists,
 // and nil otherwise.
-func (a *applier) findRetriedVersion(cur *metapb.Current, version []byte, v metapb.Versioning) (*metapb.Result, error) {
-	if cur != nil && cur.NullVersion && v != metapb.Versioning_ENABLED && !bytes.Equal(cur.VersionId, version) {
+func (a *applier) findRetriedVersion(cur *metapb.Current, versionID []byte, versioning metapb.Versioning) (*metapb.Result, error) {
+	if cur != nil && cur.NullVersion && versioning != metapb.Versioning_ENABLED && !bytes.Equal(cur.VersionId, versionID) {
 		// an earlier attempt would have created the current null version, so there is no need to
 		// search older versions
 		return nil, nil
 	}
-	sequence, ok, err := findVersion(a.s, a.object, cur, version)
+	sequence, ok, err := findVersion(a.s, a.object, cur, versionID)
 	if err != nil || !ok {
 		return nil, err
 	}
@@ -169,8 +169,8 @@ func checkPart(p *metapb.Part) error {
 
 // collectNewData validates the data of new parts, adds the parts to write.newParts, and strips
 // their placements from the manifest. It does not modify the command's parts.
-func (a *applier) collectNewData(w *versionWrite) error {
-	ids := manifestDataIDs(w.m)
+func (a *applier) collectNewData(write *versionWrite) error {
+	ids := manifestDataIDs(write.m)
 	if len(ids) == 0 {
 		return nil
 	}
@@ -183,16 +183,16 @@ func (a *applier) collectNewData(w *versionWrite) error {
 			return reject(kind.InvalidArgument, "two parts reference the same data ID")
 		}
 	}
-	for _, p := range w.m.Parts {
+	for _, p := range write.m.Parts {
 		if len(p.DataId) == 0 {
 			continue
 		}
 		if err := a.checkNewData(p); err != nil {
 			return err
 		}
-		w.newParts = append(w.newParts, p)
+		write.newParts = append(write.newParts, p)
 	}
-	w.m.Parts = storedParts(w.m.Parts)
+	write.m.Parts = storedParts(write.m.Parts)
 	return nil
 }
 
@@ -233,7 +233,7 @@ func restoreStreamIDs(parts ...*metapb.Part) {
 // shareData makes the new manifest reference the data of an existing version of the same key. The
 // command must either omit the parts or list all of them. If the new version replaces the source,
 // it inherits the source's references, and maxSharedParts does not apply.
-func (a *applier) shareData(cur *metapb.Current, w *versionWrite, c *metapb.PutVersion) error {
+func (a *applier) shareData(cur *metapb.Current, write *versionWrite, c *metapb.PutVersion) error {
 	sequence, ok, err := findVersion(a.s, a.object, cur, c.ShareFrom)
 	if err != nil {
 		return err
@@ -252,14 +252,14 @@ func (a *applier) shareData(cur *metapb.Current, w *versionWrite, c *metapb.PutV
 		return reject(kind.Conflict, "the source version's data has not been imported from %s yet", source.Origin.Source)
 	}
 	ids := manifestDataIDs(source)
-	if len(w.m.Parts) > 0 && !slices.EqualFunc(manifestDataIDs(w.m), ids, bytes.Equal) {
+	if len(write.m.Parts) > 0 && !slices.EqualFunc(manifestDataIDs(write.m), ids, bytes.Equal) {
 		return reject(kind.Conflict, "the parts do not match the source version")
 	}
 	// Use the source's parts. The command's list could have extra parts that overflow the
 	// transaction.
-	w.m.Parts, w.m.Size = storedParts(source.Parts), source.Size
+	write.m.Parts, write.m.Size = storedParts(source.Parts), source.Size
 	if source.NullVersion && c.Versioning != metapb.Versioning_ENABLED {
-		w.keepData = true
+		write.keepData = true
 		return nil
 	}
 	if len(ids) > maxSharedParts {
@@ -274,6 +274,6 @@ func (a *applier) shareData(cur *metapb.Current, w *versionWrite, c *metapb.PutV
 			return reject(kind.Conflict, "the source version's data no longer exists")
 		}
 	}
-	w.sharedIDs = ids
+	write.sharedIDs = ids
 	return nil
 }

@@ -120,9 +120,9 @@ func answerSystemQuery(r Reader, q *metapb.Query) (*metapb.Answer, error) {
 }
 
 // getVersion returns a version's manifest with the placements of its data attached.
-func getVersion(r Reader, current []byte, q *metapb.GetVersion) (*metapb.Answer, error) {
-	object := current[1:]
-	cur, err := loadCurrent(r, current)
+func getVersion(r Reader, storeKey []byte, q *metapb.GetVersion) (*metapb.Answer, error) {
+	object := storeKey[1:]
+	cur, err := loadCurrent(r, storeKey)
 	if err != nil {
 		return nil, err
 	}
@@ -150,12 +150,12 @@ func getVersion(r Reader, current []byte, q *metapb.GetVersion) (*metapb.Answer,
 
 // attachPlacements loads the placements of the parts that overlap the plaintext range [start,
 // limit). If limit is 0, it loads the placements of all parts.
-func attachPlacements(r Reader, parts []*metapb.Part, from, to uint64) error {
+func attachPlacements(r Reader, parts []*metapb.Part, start, limit uint64) error {
 	first := uint64(0)
 	for _, p := range parts {
 		begin, end := first, first+p.Size
 		first = end
-		if len(p.DataId) == 0 || to != 0 && (end <= from || begin >= to) {
+		if len(p.DataId) == 0 || limit != 0 && (end <= start || begin >= limit) {
 			continue
 		}
 		var err error
@@ -169,12 +169,12 @@ func attachPlacements(r Reader, parts []*metapb.Part, from, to uint64) error {
 	return nil
 }
 
-func loadUpload(r Reader, object, upload []byte) (*metapb.Upload, error) {
+func loadUpload(r Reader, objectKey, uploadID []byte) (*metapb.Upload, error) {
 	u := &metapb.Upload{}
-	if len(upload) != id.Size {
+	if len(uploadID) != id.Size {
 		return nil, errNoSuchUpload
 	}
-	ok, err := loadRecord(r, uploadKey(object, upload), "upload", u)
+	ok, err := loadRecord(r, uploadKey(objectKey, uploadID), "upload", u)
 	if err == nil && !ok {
 		err = errNoSuchUpload
 	}
@@ -183,8 +183,8 @@ func loadUpload(r Reader, object, upload []byte) (*metapb.Upload, error) {
 
 // getUpload returns an upload and the requested parts that exist. It omits placements because the
 // parts of an incomplete upload are never read.
-func getUpload(r Reader, object []byte, q *metapb.GetUpload) (*metapb.Answer, error) {
-	u, err := loadUpload(r, object, q.UploadId)
+func getUpload(r Reader, objectKey []byte, q *metapb.GetUpload) (*metapb.Answer, error) {
+	u, err := loadUpload(r, objectKey, q.UploadId)
 	if err != nil {
 		return nil, err
 	}
@@ -209,8 +209,8 @@ func getUpload(r Reader, object []byte, q *metapb.GetUpload) (*metapb.Answer, er
 	return a, nil
 }
 
-func listParts(r Reader, object []byte, q *metapb.ListParts) (*metapb.Answer, error) {
-	u, err := loadUpload(r, object, q.UploadId)
+func listParts(r Reader, objectKey []byte, q *metapb.ListParts) (*metapb.Answer, error) {
+	u, err := loadUpload(r, objectKey, q.UploadId)
 	if err != nil {
 		return nil, err
 	}

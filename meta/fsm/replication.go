@@ -23,7 +23,7 @@ const maxStatusUpdates = 1000
 
 // recordReplicationStatus stores the replication status of a batch of versions. It works in batches
 // because one command per version would cost more than the replication itself.
-func (a *applier) noteReplicated(c *metapb.NoteReplicated) (*metapb.Result, error) {
+func (a *applier) recordReplicationStatus(c *metapb.NoteReplicated) (*metapb.Result, error) {
 	if len(c.Noted) > maxStatusUpdates || proto.Size(c) > maxPostedBytes {
 		return nil, reject(kind.InvalidArgument, "replication: more than %d versions or %d bytes in one command", maxStatusUpdates, maxPostedBytes)
 	}

@@ -17,14 +17,14 @@ import (
 // than afterKey. Keys are passed without the table byte. The callback reports whether it accepts
 // the record. Once it has accepted limit records, scanTable calls it with fits set to false, only
 // to find out whether more records would be accepted.
-func scanTable(r Reader, table byte, prefix, after []byte, limit uint32, visit func(key, value []byte, fits bool) (took bool, err error)) (more bool, err error) {
+func scanTable(r Reader, table byte, prefix, afterKey []byte, limit uint32, visit func(key, value []byte, fits bool) (took bool, err error)) (more bool, err error) {
 	if limit == 0 {
 		limit = defaultScanLimit
 	}
 	limit = min(limit, maxPage)
 	from := tableKey(table, prefix)
-	if len(after) > 0 {
-		if past := append(tableKey(table, after), 0); bytes.Compare(past, from) > 0 {
+	if len(afterKey) > 0 {
+		if past := append(tableKey(table, afterKey), 0); bytes.Compare(past, from) > 0 {
 			from = past
 		}
 	}

@@ -65,7 +65,7 @@ type script struct {
 	index uint64
 }
 
-func (r *script) runFile(text string) string {
+func (sc *script) runFile(text string) string {
 	var out strings.Builder
 	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
 	for i := 0; i < len(lines); i++ {
@@ -88,7 +88,7 @@ func (r *script) runFile(text string) string {
 		}
 		out.WriteString("----\n")
 		for _, l := range block {
-			out.WriteString(r.runLine(l))
+			out.WriteString(sc.runLine(l))
 		}
 	}
 	return out.String()
@@ -113,21 +113,21 @@ func parseScriptLine(line string) (string, scriptArgs) {
 	return f[0], w
 }
 
-func (w scriptArgs) arg(i int) string {
-	if i < len(w.args) {
-		return strings.NewReplacer("~", "\x00", "_", " ").Replace(w.args[i])
+func (a scriptArgs) arg(i int) string {
+	if i < len(a.args) {
+		return strings.NewReplacer("~", "\x00", "_", " ").Replace(a.args[i])
 	}
 	return ""
 }
 
-func (w scriptArgs) opt(name string) string {
-	return strings.NewReplacer("~", "\x00", "_", " ").Replace(w.opts[name])
+func (a scriptArgs) opt(name string) string {
+	return strings.NewReplacer("~", "\x00", "_", " ").Replace(a.opts[name])
 }
 
-func (w scriptArgs) has(flag string) bool { return slices.Contains(w.args, flag) }
+func (a scriptArgs) has(flag string) bool { return slices.Contains(a.args, flag) }
 
-func (w scriptArgs) num(name string) int64 {
-	n, _ := strconv.ParseInt(w.opts[name], 10, 64)
+func (a scriptArgs) num(name string) int64 {
+	n, _ := strconv.ParseInt(a.opts[name], 10, 64)
 	return n
 }
 
@@ -156,8 +156,8 @@ func nameFromID(b []byte) string {
 	return cmp.Or(string(bytes.TrimRight(b, "\x00")), "-")
 }
 
-func (w scriptArgs) mode() metapb.Versioning {
-	switch w.opts["mode"] {
+func (a scriptArgs) mode() metapb.Versioning {
+	switch a.opts["mode"] {
 	case "enabled":
 		return metapb.Versioning_ENABLED
 	case "suspended":
@@ -167,8 +167,8 @@ func (w scriptArgs) mode() metapb.Versioning {
 }
 
 // retention parses the option lock=mode:seconds. It returns nil if the option is absent.
-func (w scriptArgs) retention() *metapb.Retention {
-	mode, until, ok := strings.Cut(w.opts["lock"], ":")
+func (a scriptArgs) retention() *metapb.Retention {
+	mode, until, ok := strings.Cut(a.opts["lock"], ":")
 	if !ok {
 		return nil
 	}
@@ -180,21 +180,21 @@ func (w scriptArgs) retention() *metapb.Retention {
 	return r
 }
 
-func (w scriptArgs) condition() *metapb.Condition {
-	return &metapb.Condition{IfMatch: w.opt("if-match"), IfNoneMatch: w.opt("if-none-match"), IfVersion: idFromName(w.opt("if-version")),
-		IfModifiedMs: w.num("if-modified"), IfSize: w.num("if-size")}
+func (a scriptArgs) condition() *metapb.Condition {
+	return &metapb.Condition{IfMatch: a.opt("if-match"), IfNoneMatch: a.opt("if-none-match"), IfVersion: idFromName(a.opt("if-version")),
+		IfModifiedMs: a.num("if-modified"), IfSize: a.num("if-size")}
 }
 
 // parsePart parses the option data=name:size[:drives] or inline=text. Each drive is a letter, or -
 // for a missing shard.
-func (r *script) parsePart(number uint32, w scriptArgs) *metapb.Part {
-	p := &metapb.Part{Number: number, Etag: w.opt("etag"), StreamId: idFromName(w.opt("stream")), ModifiedMs: int64(r.index+1) * 1000}
+func (sc *script) parsePart(number uint32, w scriptArgs) *metapb.Part {
+	p := &metapb.Part{Number: number, Etag: w.opt("etag"), StreamId: idFromName(w.opt("stream")), ModifiedMs: int64(sc.index+1) * 1000}
 	if text, ok := w.opts["inline"]; ok {
 		p.Inline, p.Size = []byte(text), uint64(len(text))
 		return p
 	}
 	f := strings.Split(w.opts["data"], ":")
-	p.DataId = dataIDFromName(r.group, f[0])
+	p.DataId = dataIDFromName(sc.group, f[0])
 	if w.has("foreign") {
 		p.DataId[3]++
 	}
@@ -217,56 +217,56 @@ func (r *script) parsePart(number uint32, w scriptArgs) *metapb.Part {
 	return p
 }
 
-func (r *script) runLine(line string) string {
+func (sc *script) runLine(line string) string {
 	name, w := parseScriptLine(line)
-	if cmd := r.parseCommand(name, w); cmd != nil {
-		r.index++
-		cmd.NowMs = int64(r.index) * 1000
-		if cmd.Bucket == nil && r.group > 0 {
+	if cmd := sc.parseCommand(name, w); cmd != nil {
+		sc.index++
+		cmd.NowMs = int64(sc.index) * 1000
+		if cmd.Bucket == nil && sc.group > 0 {
 			cmd.Bucket = idFromName(cmp.Or(w.opt("bucket"), "bucket"))
 		}
 		batch := releaseBatch
 		if w.num("batch") > 0 {
 			batch = int(w.num("batch"))
 		}
-		a := applier{s: r.s, group: r.group, index: r.index, cmd: cmd, batch: batch, maxRecordBytes: maxPartBytes}
+		a := applier{s: sc.s, group: sc.group, index: sc.index, cmd: cmd, batch: batch, maxRecordBytes: maxPartBytes}
 		if n := w.num("record"); n > 0 {
 			a.maxRecordBytes = int(n)
 		}
-		r.s.writes = 0
+		sc.s.writes = 0
 		res, err := a.apply()
 		if err != nil {
-			return fmt.Sprintf("%d: ERROR %v\n", r.index, err)
+			return fmt.Sprintf("%d: ERROR %v\n", sc.index, err)
 		}
-		if res.Kind != 0 && r.s.writes > 0 && cmd.GetCloseBucket() == nil {
+		if res.Kind != 0 && sc.s.writes > 0 && cmd.GetCloseBucket() == nil {
 			return "REFUSED AFTER WRITING\n"
 		}
-		return fmt.Sprintf("%d: %s\n", r.index, describeResult(res))
+		return fmt.Sprintf("%d: %s\n", sc.index, describeResult(res))
 	}
 	if name == "dump" {
-		return r.dump(w.arg(0))
+		return sc.dump(w.arg(0))
 	}
-	q := r.parseQuery(name, w)
+	q := sc.parseQuery(name, w)
 	if q == nil {
 		return "no such command: " + name + "\n"
 	}
-	if r.group > 0 {
+	if sc.group > 0 {
 		q.Bucket = idFromName(cmp.Or(w.opt("bucket"), "bucket"))
 	}
-	a, err := Answer(r.s, r.group, q)
+	a, err := Answer(sc.s, sc.group, q)
 	if err != nil {
 		return fmt.Sprintf("ERROR %v\n", err)
 	}
 	return describeAnswer(a)
 }
 
-func (r *script) parseCommand(name string, w scriptArgs) *metapb.Command {
+func (sc *script) parseCommand(name string, w scriptArgs) *metapb.Command {
 	cmd := &metapb.Command{Key: w.arg(0)}
 	switch name {
 	case "put":
 		m := &metapb.Manifest{VersionId: idFromName(w.arg(1)), Etag: cmp.Or(w.opt("etag"), "e-"+w.arg(1)), ModifiedMs: w.num("modified")}
 		if w.opts["inline"] != "" || w.opts["data"] != "" {
-			m.Parts = []*metapb.Part{r.parsePart(1, w)}
+			m.Parts = []*metapb.Part{sc.parsePart(1, w)}
 			m.Size = m.Parts[0].Size
 		}
 		if w.has("sealed") {
@@ -297,7 +297,7 @@ func (r *script) parseCommand(name string, w scriptArgs) *metapb.Command {
 		cmd.Op = &metapb.Command_CreateUpload{CreateUpload: &metapb.CreateUpload{Upload: &metapb.Upload{UploadId: idFromName(w.arg(1)), VersionId: idFromName(w.opt("version")), InitiatedMs: 7}}}
 	case "part":
 		n, _ := strconv.Atoi(w.arg(2))
-		cmd.Op = &metapb.Command_PutPart{PutPart: &metapb.PutPart{UploadId: idFromName(w.arg(1)), Part: r.parsePart(uint32(n), w)}}
+		cmd.Op = &metapb.Command_PutPart{PutPart: &metapb.PutPart{UploadId: idFromName(w.arg(1)), Part: sc.parsePart(uint32(n), w)}}
 	case "complete":
 		c := &metapb.CompleteUpload{UploadId: idFromName(w.arg(1)), VersionId: idFromName(w.opt("version")), Etag: "whole", Condition: w.condition(), Versioning: w.mode(),
 			MinPartSize: uint64(w.num("min")), ExpectSize: w.num("expect")}
@@ -322,7 +322,7 @@ func (r *script) parseCommand(name string, w scriptArgs) *metapb.Command {
 		cmd.Op = &metapb.Command_GrantQuota{GrantQuota: &metapb.GrantQuota{QuotaRevision: uint64(w.num("revision")), Unlimited: w.has("unlimited"), Start: w.has("start"),
 			AddBytes: uint64(w.num("add")), TakeBytes: uint64(w.num("take"))}}
 	case "swap":
-		s := &metapb.SwapDrives{DataId: dataIDFromName(r.group, w.arg(0))}
+		s := &metapb.SwapDrives{DataId: dataIDFromName(sc.group, w.arg(0))}
 		for _, a := range w.args[1:] { // index:from:to
 			f := strings.Split(a, ":")
 			n, _ := strconv.Atoi(f[0])
@@ -330,16 +330,16 @@ func (r *script) parseCommand(name string, w scriptArgs) *metapb.Command {
 		}
 		cmd.Op = &metapb.Command_SwapDrives{SwapDrives: s}
 	case "ack":
-		cmd.Op = &metapb.Command_AckGarbage{AckGarbage: &metapb.AckGarbage{DataIds: dataIDsFromNames(r.group, w.args)}}
+		cmd.Op = &metapb.Command_AckGarbage{AckGarbage: &metapb.AckGarbage{DataIds: dataIDsFromNames(sc.group, w.args)}}
 	case "ack-repair":
-		c := &metapb.AckRepair{DataIds: dataIDsFromNames(r.group, w.args)}
-		for mark := range strings.FieldsFuncSeq(w.opt("marks"), func(r rune) bool { return r == ',' }) {
+		c := &metapb.AckRepair{DataIds: dataIDsFromNames(sc.group, w.args)}
+		for mark := range strings.FieldsFuncSeq(w.opt("marks"), func(sc rune) bool { return sc == ',' }) {
 			n, _ := strconv.ParseUint(mark, 10, 64)
 			c.Marks = append(c.Marks, n)
 		}
 		cmd.Op = &metapb.Command_AckRepair{AckRepair: c}
 	case "queue":
-		cmd.Op = &metapb.Command_QueueRepair{QueueRepair: &metapb.QueueRepair{DataIds: dataIDsFromNames(r.group, w.args), Numbered: w.opt("as") == "numbered"}}
+		cmd.Op = &metapb.Command_QueueRepair{QueueRepair: &metapb.QueueRepair{DataIds: dataIDsFromNames(sc.group, w.args), Numbered: w.opt("as") == "numbered"}}
 	case "make-bucket":
 		cmd.Op = &metapb.Command_CreateBucket{CreateBucket: &metapb.CreateBucket{MaxBuckets: uint32(w.num("max")),
 			Bucket: &metapb.Bucket{Name: w.arg(0), Id: idFromName(w.opt("id")), Owner: w.opt("owner"), ObjectLock: w.has("lock")}}}
@@ -374,14 +374,14 @@ func (r *script) parseCommand(name string, w scriptArgs) *metapb.Command {
 	case "drive":
 		p := &metapb.PutDrive{StateOnly: w.has("state-only"), IfAbsent: w.has("if-absent"), Drive: &metapb.Drive{Id: idFromName(w.arg(0)), Path: w.opt("path"), Node: idFromName(w.opt("node")),
 			Zone: w.opt("zone"), CapacityBytes: uint64(w.num("capacity")), Removed: w.has("removed"), State: metapb.Drive_State(metapb.Drive_State_value[w.opt("state")])}}
-		for _, s := range strings.FieldsFunc(w.opt("if"), func(r rune) bool { return r == ',' }) {
+		for _, s := range strings.FieldsFunc(w.opt("if"), func(sc rune) bool { return sc == ',' }) {
 			p.IfState = append(p.IfState, metapb.Drive_State(metapb.Drive_State_value[s]))
 		}
 		cmd.Op = &metapb.Command_PutDrive{PutDrive: p}
 	case "node":
 		p := &metapb.PutNode{StateOnly: w.has("state-only"), IfAbsent: w.has("if-absent"), Forget: w.has("forget"), Node: &metapb.Node{Id: idFromName(w.arg(0)), Name: w.opt("name"), Zone: w.opt("zone"),
 			PeerAddress: w.opt("peer"), S3Address: w.opt("s3"), Storage: w.has("storage"), Removed: w.has("removed"), State: metapb.Node_State(metapb.Node_State_value[w.opt("state")])}}
-		for _, s := range strings.FieldsFunc(w.opt("if"), func(r rune) bool { return r == ',' }) {
+		for _, s := range strings.FieldsFunc(w.opt("if"), func(sc rune) bool { return sc == ',' }) {
 			p.IfState = append(p.IfState, metapb.Node_State(metapb.Node_State_value[s]))
 		}
 		cmd.Op = &metapb.Command_PutNode{PutNode: p}
@@ -391,13 +391,13 @@ func (r *script) parseCommand(name string, w scriptArgs) *metapb.Command {
 	case "cluster":
 		cmd.Op = &metapb.Command_InitCluster{InitCluster: &metapb.InitCluster{Cluster: &metapb.Cluster{Id: idFromName(w.arg(0)), Groups: uint32(w.num("groups"))}}}
 	default:
-		return r.eventCommand(name, w)
+		return sc.eventCommand(name, w)
 	}
 	cmd.Outgoing = w.outgoing(name)
 	return cmd
 }
 
-func (r *script) parseQuery(name string, w scriptArgs) *metapb.Query {
+func (sc *script) parseQuery(name string, w scriptArgs) *metapb.Query {
 	q := &metapb.Query{Key: w.arg(0)}
 	limit := uint32(w.num("limit"))
 	switch name {
@@ -427,11 +427,11 @@ func (r *script) parseQuery(name string, w scriptArgs) *metapb.Query {
 	case "parts":
 		q.Op = &metapb.Query_ListParts{ListParts: &metapb.ListParts{UploadId: idFromName(w.arg(1)), After: uint32(w.num("after")), Limit: limit}}
 	case "data":
-		q.Op = &metapb.Query_GetData{GetData: &metapb.GetData{DataIds: dataIDsFromNames(r.group, w.args)}}
+		q.Op = &metapb.Query_GetData{GetData: &metapb.GetData{DataIds: dataIDsFromNames(sc.group, w.args)}}
 	case "scan":
 		s := &metapb.ScanData{Limit: limit, OnDrive: idFromName(w.opt("drive")), AnyMissing: w.has("missing")}
 		if w.opts["after"] != "" {
-			s.After = dataIDFromName(r.group, w.opts["after"])
+			s.After = dataIDFromName(sc.group, w.opts["after"])
 		}
 		q.Op = &metapb.Query_ScanData{ScanData: s}
 	case "garbage":

@@ -55,8 +55,8 @@ type rejection struct {
 
 func (r *rejection) Error() string { return r.message }
 
-func reject(k kind.Kind, format string, args ...any) error {
-	return &rejection{k, fmt.Sprintf(format, args...)}
+func reject(errKind kind.Kind, format string, args ...any) error {
+	return &rejection{errKind, fmt.Sprintf(format, args...)}
 }
 
 func corruptionError(detail string, err error) error {

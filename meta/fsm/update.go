@@ -123,13 +123,13 @@ func applyUpdate(m *metapb.Manifest, c *metapb.UpdateVersion) {
 // selectVersion returns the sequence number of the requested version. That is the null version if
 // nullVersion is true, the version with versionID if an ID is given, and otherwise the current
 // version.
-func selectVersion(r Reader, object []byte, cur *metapb.Current, version []byte, null bool) (uint64, error) {
+func selectVersion(r Reader, objectKey []byte, cur *metapb.Current, versionID []byte, nullVersion bool) (uint64, error) {
 	sequence, found, err := uint64(0), false, error(nil)
 	switch {
-	case null:
-		sequence, found, err = findNullVersion(r, object, cur)
-	case len(version) > 0:
-		sequence, found, err = findVersion(r, object, cur, version)
+	case nullVersion:
+		sequence, found, err = findNullVersion(r, objectKey, cur)
+	case len(versionID) > 0:
+		sequence, found, err = findVersion(r, objectKey, cur, versionID)
 	case cur == nil:
 		return 0, errNoSuchKey
 	default:

@@ -13,7 +13,7 @@ import (
 
 var errNoSuchUpload error = &rejection{kind.NoSuchUpload, "The specified upload does not exist. The upload ID may be invalid, or the upload may have been aborted or completed."}
 
-func uploadKey(object, upload []byte) []byte { return tableKey(tableUpload, object, upload) }
+func uploadKey(objectKey, uploadID []byte) []byte { return tableKey(tableUpload, objectKey, uploadID) }
 
 func (a *applier) createUpload(c *metapb.CreateUpload) (*metapb.Result, error) {
 	u := c.Upload
@@ -39,11 +39,11 @@ func (a *applier) createUpload(c *metapb.CreateUpload) (*metapb.Result, error) {
 }
 
 // checkUploadExists returns errNoSuchUpload if the upload does not exist.
-func (a *applier) checkUploadExists(upload []byte) error {
-	if len(upload) != id.Size {
+func (a *applier) checkUploadExists(uploadID []byte) error {
+	if len(uploadID) != id.Size {
 		return errNoSuchUpload
 	}
-	ok, err := hasRecord(a.s, uploadKey(a.object, upload), "upload")
+	ok, err := hasRecord(a.s, uploadKey(a.object, uploadID), "upload")
 	if err == nil && !ok {
 		err = errNoSuchUpload
 	}
@@ -113,11 +113,11 @@ func (a *applier) abortUpload(c *metapb.AbortUpload) (*metapb.Result, error) {
 	return &metapb.Result{}, err
 }
 
-func (a *applier) discardUpload(key, upload []byte) error {
+func (a *applier) discardUpload(key, uploadID []byte) error {
 	if err := a.s.Delete(key); err != nil {
 		return err
 	}
-	return a.addToBacklog(&metapb.Release{UploadId: upload})
+	return a.addToBacklog(&metapb.Release{UploadId: uploadID})
 }
 
 func loadPart(r Reader, key []byte, p *metapb.Part) (bool, error) {
@@ -128,10 +128,10 @@ func loadPart(r Reader, key []byte, p *metapb.Part) (bool, error) {
 
 // readParts returns up to limit parts of an upload whose numbers are greater than afterNumber, in
 // ascending order. It also reports whether there are more.
-func readParts(r Reader, upload []byte, after uint32, limit int) (parts []*metapb.Part, more bool, err error) {
-	it := r.Iterate(tableKey(tablePart, upload))
+func readParts(r Reader, uploadID []byte, afterNumber uint32, limit int) (parts []*metapb.Part, more bool, err error) {
+	it := r.Iterate(tableKey(tablePart, uploadID))
 	defer it.Close()
-	for it.Seek(partKey(upload, after+1)); it.Valid(); it.Next() {
+	for it.Seek(partKey(uploadID, afterNumber+1)); it.Valid(); it.Next() {
 		if len(parts) >= limit {
 			return parts, true, nil
 		}

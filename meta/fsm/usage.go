@@ -18,10 +18,10 @@ func (d *usageDelta) addTo(u *metapb.Usage) {
 
 // updateUsage calls update on the pending change to the bucket's usage. If the version has a
 // writer, it also calls update on the pending change to that writer's usage.
-func (a *applier) updateUsage(c *metapb.Current, change func(*usageDelta)) {
-	change(&a.usageChange)
+func (a *applier) updateUsage(c *metapb.Current, update func(*usageDelta)) {
+	update(&a.usageChange)
 	if c.Writer != "" {
-		change(a.deltaForWriter(c.Writer))
+		update(a.deltaForWriter(c.Writer))
 	}
 }
 
@@ -80,11 +80,11 @@ func (a *applier) saveUsage() error {
 
 // addClamped returns n+delta, or 0 if the sum would be negative, so that an inaccurate counter
 // cannot wrap around or stop the group.
-func addClamped(n uint64, by int64) uint64 {
-	if by < 0 && uint64(-by) > n {
+func addClamped(n uint64, delta int64) uint64 {
+	if delta < 0 && uint64(-delta) > n {
 		return 0
 	}
-	return n + uint64(by)
+	return n + uint64(delta)
 }
 
 // putUsage writes the usage record, or deletes it if the bucket is empty and has no quota.
@@ -94,15 +94,15 @@ func (a *applier) putUsage(u *metapb.Usage) error {
 
 // checkQuota returns errQuota if adding size bytes would exceed this group's share of the bucket's
 // quota. As on other S3 servers, an overwrite needs space for both the old and the new version.
-func (a *applier) checkQuota(bytes uint64) error {
-	if bytes == 0 {
+func (a *applier) checkQuota(size uint64) error {
+	if size == 0 {
 		return nil
 	}
 	u, err := a.initialUsage()
 	if err != nil {
 		return err
 	}
-	if u.Limited && (u.Bytes > u.GrantedBytes || bytes > u.GrantedBytes-u.Bytes) {
+	if u.Limited && (u.Bytes > u.GrantedBytes || size > u.GrantedBytes-u.Bytes) {
 		return errQuota
 	}
 	return nil

@@ -28,14 +28,14 @@ func loadCurrent(r Reader, key []byte) (*metapb.Current, error) {
 }
 
 // loadManifest reads a version with all its parts. The version must exist.
-func loadManifest(r Reader, object []byte, sequence uint64) (*metapb.Manifest, error) {
-	m, err := loadManifestRecord(r, object, sequence)
+func loadManifest(r Reader, objectKey []byte, sequence uint64) (*metapb.Manifest, error) {
+	m, err := loadManifestRecord(r, objectKey, sequence)
 	if err != nil {
 		return nil, err
 	}
 	for n := range m.PartRecords {
 		more := &metapb.Manifest{}
-		ok, err := loadRecord(r, partsKey(object, sequence, n), "manifest parts", more)
+		ok, err := loadRecord(r, partsKey(objectKey, sequence, n), "manifest parts", more)
 		if err != nil {
 			return nil, err
 		}
@@ -49,8 +49,8 @@ func loadManifest(r Reader, object []byte, sequence uint64) (*metapb.Manifest, e
 }
 
 // loadManifestRecord is like loadManifest, but does not read the parts in overflow records.
-func loadManifestRecord(r Reader, object []byte, sequence uint64) (*metapb.Manifest, error) {
-	b, err := readManifestBytes(r, object, sequence)
+func loadManifestRecord(r Reader, objectKey []byte, sequence uint64) (*metapb.Manifest, error) {
+	b, err := readManifestBytes(r, objectKey, sequence)
 	if err != nil {
 		return nil, err
 	}
@@ -61,8 +61,8 @@ func loadManifestRecord(r Reader, object []byte, sequence uint64) (*metapb.Manif
 	return m, nil
 }
 
-func readManifestBytes(r Reader, object []byte, sequence uint64) ([]byte, error) {
-	b, err := r.Get(versionKey(object, sequence))
+func readManifestBytes(r Reader, objectKey []byte, sequence uint64) ([]byte, error) {
+	b, err := r.Get(versionKey(objectKey, sequence))
 	if err != nil {
 		return nil, fmt.Errorf("fsm: read manifest: %w", err)
 	}
@@ -88,20 +88,20 @@ func loadSequence(r Reader, key []byte, recordName string) (uint64, bool, error)
 
 // findVersion returns the sequence of a version ID and reports whether it exists. cur is the key's
 // current version.
-func findVersion(r Reader, object []byte, cur *metapb.Current, version []byte) (uint64, bool, error) {
+func findVersion(r Reader, objectKey []byte, cur *metapb.Current, versionID []byte) (uint64, bool, error) {
 	switch {
 	case cur == nil:
 		return 0, false, nil
-	case bytes.Equal(cur.VersionId, version):
+	case bytes.Equal(cur.VersionId, versionID):
 		return cur.Sequence, true, nil
 	case !cur.Older:
 		return 0, false, nil
 	}
-	return loadSequence(r, tableKey(tableIndex, object, version), "version index")
+	return loadSequence(r, tableKey(tableIndex, objectKey, versionID), "version index")
 }
 
 // findNullVersion returns the sequence of the key's null version and reports whether it exists.
-func findNullVersion(r Reader, object []byte, cur *metapb.Current) (uint64, bool, error) {
+func findNullVersion(r Reader, objectKey []byte, cur *metapb.Current) (uint64, bool, error) {
 	switch {
 	case cur == nil:
 		return 0, false, nil
@@ -110,11 +110,11 @@ func findNullVersion(r Reader, object []byte, cur *metapb.Current) (uint64, bool
 	case !cur.Older:
 		return 0, false, nil
 	}
-	return loadSequence(r, tableKey(tableNull, object), "null version")
+	return loadSequence(r, tableKey(tableNull, objectKey), "null version")
 }
 
 // currentFromManifest returns the Current record that summarizes m.
-func currentFromManifest(m *metapb.Manifest, older bool) *metapb.Current {
+func currentFromManifest(m *metapb.Manifest, hasOlder bool) *metapb.Current {
 	inlined := m.PartRecords == 0
 	for _, p := range m.Parts {
 		if len(p.DataId) > 0 {
@@ -126,7 +126,7 @@ func currentFromManifest(m *metapb.Manifest, older bool) *metapb.Current {
 		VersionId: m.VersionId, Sequence: m.Sequence, Size: m.Size, Etag: m.Etag, ModifiedMs: m.ModifiedMs,
 		DeleteMarker: m.DeleteMarker, Sealed: m.Envelope != nil || m.GetOrigin().GetCustomer(), Managed: m.Envelope.GetMethod() != 0, StorageClass: m.StorageClass,
 		ChecksumAlgorithm: m.GetChecksum().GetAlgorithm(), ChecksumType: m.GetChecksum().GetType(),
-		NullVersion: m.NullVersion, Inlined: inlined, Older: older, Locked: hasLock(m), Owner: m.Owner, Writer: m.Writer, Away: m.Origin != nil,
+		NullVersion: m.NullVersion, Inlined: inlined, Older: hasOlder, Locked: hasLock(m), Owner: m.Owner, Writer: m.Writer, Away: m.Origin != nil,
 	}
 }
 
@@ -152,10 +152,10 @@ func manifestDataIDs(m *metapb.Manifest) [][]byte {
 // putCurrent stores write.m as the key's current version in place of cur. If versioning is off or
 // suspended, it replaces the null version and releases that version's data. New references are
 // added before old ones are dropped, and any rejection occurs before anything is written.
-func (a *applier) putCurrent(cur *metapb.Current, w *versionWrite, v metapb.Versioning) error {
-	m := w.m
+func (a *applier) putCurrent(cur *metapb.Current, write *versionWrite, versioning metapb.Versioning) error {
+	m := write.m
 	m.Sequence = a.index
-	m.NullVersion = v != metapb.Versioning_ENABLED
+	m.NullVersion = versioning != metapb.Versioning_ENABLED
 	if m.NullVersion {
 		if err := a.checkNullReplaceable(cur); err != nil {
 			return err
@@ -168,10 +168,10 @@ func (a *applier) putCurrent(cur *metapb.Current, w *versionWrite, v metapb.Vers
 	if err != nil {
 		return err
 	}
-	if err := a.addReferences(w); err != nil {
+	if err := a.addReferences(write); err != nil {
 		return err
 	}
-	older, err := a.displaceCurrent(cur, m.NullVersion, w.keepData)
+	older, err := a.displaceCurrent(cur, m.NullVersion, write.keepData)
 	if err != nil {
 		return err
 	}
@@ -181,18 +181,18 @@ func (a *applier) putCurrent(cur *metapb.Current, w *versionWrite, v metapb.Vers
 	if err := a.writeVersionRecords(a.index, values); err != nil {
 		return err
 	}
-	w.inlined = c.Inlined
+	write.inlined = c.Inlined
 	return saveRecord(a.s, a.current, c)
 }
 
 // addReferences records the data references of a new version.
-func (a *applier) addReferences(w *versionWrite) error {
-	for _, p := range w.newParts {
+func (a *applier) addReferences(write *versionWrite) error {
+	for _, p := range write.newParts {
 		if err := a.addData(p.DataId, p.Placement); err != nil {
 			return err
 		}
 	}
-	for _, dataID := range w.sharedIDs {
+	for _, dataID := range write.sharedIDs {
 		if err := a.addRef(dataID); err != nil {
 			return err
 		}
@@ -216,14 +216,14 @@ func (a *applier) writeVersionRecords(sequence uint64, values [][]byte) error {
 // displaceCurrent prepares for a new current version by removing cur or making it noncurrent. If
 // replaceNull is true, it removes the existing null version. It reports whether older versions
 // remain.
-func (a *applier) displaceCurrent(cur *metapb.Current, null, keepData bool) (older bool, err error) {
+func (a *applier) displaceCurrent(cur *metapb.Current, replaceNull, keepData bool) (hasOlder bool, err error) {
 	if cur == nil {
 		return false, nil
 	}
-	if null && cur.NullVersion {
+	if replaceNull && cur.NullVersion {
 		return cur.Older, a.dropVersion(cur, keepData)
 	}
-	if null {
+	if replaceNull {
 		if err := a.dropNoncurrentNull(cur, keepData); err != nil {
 			return false, err
 		}
@@ -296,7 +296,7 @@ func (a *applier) dropNoncurrentNull(cur *metapb.Current, keepData bool) error {
 // nextOlderVersion returns the newest version that precedes the given sequence number, or nil if
 // there is none. It also reports whether even older versions exist. If skipSequence is not zero,
 // the version with that number is ignored.
-func (a *applier) nextOlderVersion(sequence, skip uint64) (next *metapb.Manifest, more bool, err error) {
+func (a *applier) nextOlderVersion(sequence, skipSequence uint64) (next *metapb.Manifest, more bool, err error) {
 	it := a.s.Iterate(tableKey(tableVersion, a.object))
 	defer it.Close()
 	// Start just after the given sequence. Sequences start at 1, so this cannot underflow.
@@ -305,7 +305,7 @@ func (a *applier) nextOlderVersion(sequence, skip uint64) (next *metapb.Manifest
 		if len(key) != 1+len(a.object)+sequenceLen {
 			return nil, false, corruptionError("invalid manifest key", nil)
 		}
-		if ^binary.BigEndian.Uint64(key[len(key)-sequenceLen:]) == skip {
+		if ^binary.BigEndian.Uint64(key[len(key)-sequenceLen:]) == skipSequence {
 			continue
 		}
 		if next != nil {

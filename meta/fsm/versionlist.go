@@ -75,7 +75,7 @@ func listVersions(r Reader, bucket []byte, q *metapb.ListVersions) (*metapb.Answ
 	return p.answer(), nil
 }
 
-func decodeVersionEntry(it Iterator, details bool) (*metapb.Entry, error) {
+func decodeVersionEntry(it Iterator, withDetails bool) (*metapb.Entry, error) {
 	b, err := it.Value()
 	if err != nil {
 		return nil, fmt.Errorf("fsm: read manifest: %w", err)
@@ -85,7 +85,7 @@ func decodeVersionEntry(it Iterator, details bool) (*metapb.Entry, error) {
 		return nil, corruptionError("manifest", err)
 	}
 	e := &metapb.Entry{Current: currentFromManifest(m, false)}
-	if details {
+	if withDetails {
 		e.Details = &metapb.Manifest{Tags: m.Tags, Retention: m.Retention, LegalHold: m.LegalHold, Replication: m.Replication}
 	}
 	return e, nil

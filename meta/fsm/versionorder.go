@@ -22,25 +22,25 @@ const (
 
 // addVersion stores write.m in the key's history, at the position that the given order specifies.
 // cur is the key's current version.
-func (a *applier) addVersion(cur *metapb.Current, w *versionWrite, v metapb.Versioning, o metapb.Order) error {
-	m := w.m
+func (a *applier) addVersion(cur *metapb.Current, write *versionWrite, versioning metapb.Versioning, order metapb.Order) error {
+	m := write.m
 	switch {
-	case o == metapb.Order_AFTER && cur != nil:
+	case order == metapb.Order_AFTER && cur != nil:
 		m.ModifiedMs = max(m.ModifiedMs, cur.ModifiedMs+1)
-	case o == metapb.Order_TIME && cur != nil && isNewerThan(cur.ModifiedMs, cur.VersionId, m):
-		return a.insertNoncurrent(cur, w)
+	case order == metapb.Order_TIME && cur != nil && isNewerThan(cur.ModifiedMs, cur.VersionId, m):
+		return a.insertNoncurrent(cur, write)
 	}
-	return a.putCurrent(cur, w, v)
+	return a.putCurrent(cur, write, versioning)
 }
 
 // isNewerThan reports whether the given version is newer than m, comparing time and then ID.
-func isNewerThan(modifiedMs int64, version []byte, m *metapb.Manifest) bool {
-	return cmp.Or(cmp.Compare(modifiedMs, m.ModifiedMs), bytes.Compare(version, m.VersionId)) > 0
+func isNewerThan(modifiedMs int64, versionID []byte, m *metapb.Manifest) bool {
+	return cmp.Or(cmp.Compare(modifiedMs, m.ModifiedMs), bytes.Compare(versionID, m.VersionId)) > 0
 }
 
 // insertNoncurrent inserts write.m among the older versions of the key, ordered by time.
-func (a *applier) insertNoncurrent(cur *metapb.Current, w *versionWrite) error {
-	m := w.m
+func (a *applier) insertNoncurrent(cur *metapb.Current, write *versionWrite) error {
+	m := write.m
 	newer, err := a.newerSequences(m)
 	if err != nil {
 		return err
@@ -63,14 +63,14 @@ func (a *applier) insertNoncurrent(cur *metapb.Current, w *versionWrite) error {
 	if err != nil {
 		return err
 	}
-	if err := a.addReferences(w); err != nil {
+	if err := a.addReferences(write); err != nil {
 		return err
 	}
 	if err := a.writeVersionRecords(m.Sequence, values); err != nil {
 		return err
 	}
 	c := currentFromManifest(m, false)
-	w.inlined = c.Inlined
+	write.inlined = c.Inlined
 	a.countVersion(c, 1)
 	if err := a.indexNoncurrent(c); err != nil {
 		return err
@@ -116,25 +116,25 @@ func (a *applier) newerSequences(m *metapb.Manifest) ([]uint64, error) {
 //
 // If the shift is too large for one command, it returns Unavailable, and a retry continues where
 // this command stopped.
-func (a *applier) allocateSequence(cur *metapb.Current, newer []uint64, size int) (uint64, error) {
-	last := len(newer) - 2
-	if newer[last]-newer[last+1] > 1 {
-		return newer[last] - 1, nil
+func (a *applier) allocateSequence(cur *metapb.Current, newerSeqs []uint64, size int) (uint64, error) {
+	last := len(newerSeqs) - 2
+	if newerSeqs[last]-newerSeqs[last+1] > 1 {
+		return newerSeqs[last] - 1, nil
 	}
 	top := last
-	for top > 0 && newer[top-1]-newer[top] == 1 {
+	for top > 0 && newerSeqs[top-1]-newerSeqs[top] == 1 {
 		top--
 	}
 	moved, full := 0, false
 	for i := top; i <= last && !full; i++ {
-		n, err := a.incrementSequence(cur, newer[i], moved)
+		n, err := a.incrementSequence(cur, newerSeqs[i], moved)
 		if err != nil {
 			return 0, err
 		}
 		moved, full = moved+n, n == 0
 	}
 	if !full && moved+size <= maxRewriteBytes {
-		return newer[last], nil
+		return newerSeqs[last], nil
 	}
 	if err := saveRecord(a.s, a.current, cur); err != nil {
 		return 0, err
@@ -149,7 +149,7 @@ type movedRecord struct{ from, to, value []byte }
 // the number of bytes written. movedBytes is the amount that the command has already moved. If that
 // is not zero and the total would exceed maxRewriteBytes, incrementSequence does nothing and
 // returns 0.
-func (a *applier) incrementSequence(cur *metapb.Current, sequence uint64, moved int) (size int, err error) {
+func (a *applier) incrementSequence(cur *metapb.Current, sequence uint64, movedBytes int) (size int, err error) {
 	m, err := loadManifestRecord(a.s, a.object, sequence)
 	if err != nil {
 		return 0, err
@@ -174,7 +174,7 @@ func (a *applier) incrementSequence(cur *metapb.Current, sequence uint64, moved 
 	for _, r := range records {
 		size += 4*len(r.from) + len(r.value) // includes the index records
 	}
-	if moved > 0 && moved+size > maxRewriteBytes {
+	if movedBytes > 0 && movedBytes+size > maxRewriteBytes {
 		return 0, nil
 	}
 	for _, r := range records {

@@ -20,19 +20,19 @@ type site struct {
 	unsent []*metapb.Command // changes that the other site has not received yet
 }
 
-func (c *site) apply(t *rapid.T, cmd *metapb.Command) {
+func (s *site) apply(t *rapid.T, cmd *metapb.Command) {
 	t.Helper()
-	c.index++
-	res, err := Apply(c.s, 1, c.index, cmd)
+	s.index++
+	res, err := Apply(s.s, 1, s.index, cmd)
 	if err != nil || res.Kind != 0 {
 		t.Fatalf("%v: %v, %v", cmd, res, err)
 	}
 }
 
 // history lists the versions of the key, newest first.
-func (c *site) history(t *rapid.T) (all []string) {
+func (s *site) history(t *rapid.T) (all []string) {
 	t.Helper()
-	a, err := Answer(c.s, 1, &metapb.Query{Bucket: testBucket, Op: &metapb.Query_ListVersions{ListVersions: &metapb.ListVersions{Limit: 1000}}})
+	a, err := Answer(s.s, 1, &metapb.Query{Bucket: testBucket, Op: &metapb.Query_ListVersions{ListVersions: &metapb.ListVersions{Limit: 1000}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +42,7 @@ func (c *site) history(t *rapid.T) (all []string) {
 		}
 		all = append(all, string(e.Current.VersionId)+e.Current.Etag)
 		// A page can start after any version.
-		rest, err := Answer(c.s, 1, &metapb.Query{Bucket: testBucket, Op: &metapb.Query_ListVersions{ListVersions: &metapb.ListVersions{KeyAfter: "k", SequenceAfter: e.Current.Sequence, Limit: 1000}}})
+		rest, err := Answer(s.s, 1, &metapb.Query{Bucket: testBucket, Op: &metapb.Query_ListVersions{ListVersions: &metapb.ListVersions{KeyAfter: "k", SequenceAfter: e.Current.Sequence, Limit: 1000}}})
 		if err != nil || len(rest.Entries) != len(a.Entries)-i-1 || slices.ContainsFunc(rest.Entries, func(e *metapb.Entry) bool { return e.Latest }) {
 			t.Fatalf("after version %d of %d: %v, %v", i, len(a.Entries), rest, err)
 		}
@@ -95,7 +95,7 @@ func TestSitesAgreeOnOrder(t *testing.T) {
 }
 
 // receive applies the next n changes from the other site, with the timestamps assigned there.
-func (c *site) receive(t *rapid.T, from *site, n int) {
+func (s *site) receive(t *rapid.T, from *site, n int) {
 	t.Helper()
 	for ; n > 0 && len(from.unsent) > 0; n-- {
 		cmd := from.unsent[0]
@@ -114,7 +114,7 @@ func (c *site) receive(t *rapid.T, from *site, n int) {
 		} else {
 			replica.Op = &metapb.Command_DeleteVersion{DeleteVersion: &metapb.DeleteVersion{Versioning: metapb.Versioning_ENABLED, Order: metapb.Order_TIME, MarkerId: version}}
 		}
-		c.apply(t, replica)
+		s.apply(t, replica)
 	}
 }
 

@@ -35,11 +35,11 @@ type eventRecorder struct {
 }
 
 // Set implements fsm.Store.
-func (s *eventRecorder) Set(key, value []byte) error {
+func (r *eventRecorder) Set(key, value []byte) error {
 	if fsm.IsEventKey(key) {
-		s.posted = append(s.posted, fsm.EventRecord{Key: key, Value: value})
+		r.posted = append(r.posted, fsm.EventRecord{Key: key, Value: value})
 	}
-	return s.MapStore.Set(key, value)
+	return r.MapStore.Set(key, value)
 }
 
 // New returns a service with the system group and n object groups.

@@ -43,20 +43,20 @@ type response struct {
 // onStorageAppend handles a request from Raft to persist entries, hard state or a snapshot. If only
 // the commit index has changed, it writes nothing, to save an fdatasync. The index is written with
 // the next record, and can be recovered after a restart.
-func (l *loop) onStorageAppend(r *replica, m *pb.Message) {
+func (l *loop) onStorageAppend(r *replica, msg *pb.Message) {
 	if r.installing {
-		r.queuedAppends = append(r.queuedAppends, m)
+		r.queuedAppends = append(r.queuedAppends, msg)
 		return
 	}
-	if !raft.IsEmptySnap(m.GetSnapshot()) {
-		l.startInstall(r, m)
+	if !raft.IsEmptySnap(msg.GetSnapshot()) {
+		l.startInstall(r, msg)
 		return
 	}
-	if len(m.GetEntries()) == 0 && r.hard.term == r.persisted.term && r.hard.vote == r.persisted.vote {
-		l.respondWhenDurable(r, m.GetResponses())
+	if len(msg.GetEntries()) == 0 && r.hard.term == r.persisted.term && r.hard.vote == r.persisted.vote {
+		l.respondWhenDurable(r, msg.GetResponses())
 		return
 	}
-	l.writeStorageMessage(r, m, nil)
+	l.writeStorageMessage(r, msg, nil)
 }
 
 // writeStorageMessage adds a storage message to the current batch, or to several batches if it has
@@ -161,7 +161,7 @@ func (l *loop) deliverResponse(r *replica, m *pb.Message) {
 		l.bufferMessage(r, m)
 		return
 	}
-	if r.gapBlocks(m) {
+	if r.dropBecauseOfGap(m) {
 		return
 	}
 	l.replayAsLostMembers(r, m)

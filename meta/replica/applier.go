@@ -116,8 +116,8 @@ func abandonJobs(jobs ...applyJob) {
 	}
 }
 
-func (a *applier) reportResult(d applyResult) {
-	a.l.in.addWork(func(w *workSet) bool { w.applied = append(w.applied, d); return true })
+func (a *applier) reportResult(result applyResult) {
+	a.l.in.addWork(func(w *workSet) bool { w.applied = append(w.applied, result); return true })
 }
 
 // runJobs runs jobs in order, and combines consecutive jobs into one transaction where possible.
@@ -128,7 +128,7 @@ func (a *applier) runJobs(jobs []applyJob) (err error) {
 		case j.drop:
 			err = a.deleteState(j.r)
 		case j.forced != nil:
-			err = a.storeForced(j)
+			err = a.storeLostMembers(j)
 		case j.install != nil:
 			err = a.installRange(j)
 		default:
@@ -175,7 +175,7 @@ func (a *applier) applyJobs(jobs []applyJob) error {
 // them together with the applied index of each group. It returns the number of entries applied. If
 // the error is ErrTxnTooBig, nothing was committed and the count is the number of entries that
 // would have fit.
-func (a *applier) applyInTxn(jobs []applyJob, limit int) (int, error) {
+func (a *applier) applyInTxn(jobs []applyJob, maxEntries int) (int, error) {
 	txn := a.kv.Begin(true)
 	committed := false
 	defer func() {
@@ -190,12 +190,12 @@ func (a *applier) applyInTxn(jobs []applyJob, limit int) (int, error) {
 	written, n, started := 0, 0, 0 // counts of bytes, entries and jobs
 	for i := range jobs {
 		j := &jobs[i]
-		if n >= limit || written > maxTxnBytes || j.r.broken {
+		if n >= maxEntries || written > maxTxnBytes || j.r.broken {
 			break
 		}
 		s := &rangeStore{txn: txn, prefix: rangePrefix(j.r.rangeID.Load()), cache: &j.r.values}
 		k := j.next
-		for k < len(j.entries) && n < limit && (k == j.next || written+s.written <= maxTxnBytes) {
+		for k < len(j.entries) && n < maxEntries && (k == j.next || written+s.written <= maxTxnBytes) {
 			res, err := a.applyEntry(s, j, j.entries[k])
 			if err != nil {
 				// commit the preceding entries first, then retry this one separately

@@ -12,12 +12,12 @@ import (
 // ReplicationFactor returns the number of replicas that a group needs to survive as many drive
 // failures as object data with the given number of parity shards. The result is at most the number
 // of drives. It is odd, because an even count tolerates no additional failure.
-func ReplicationFactor(drives, m int) int {
+func ReplicationFactor(drives, parity int) int {
 	odd := drives
 	if odd%2 == 0 {
 		odd--
 	}
-	return min(odd, max(3, 2*m+1))
+	return min(odd, max(3, 2*parity+1))
 }
 
 // Bootstrap describes the initial configuration of all groups in a new cluster.

@@ -45,26 +45,26 @@ type commandEffects struct {
 // kvWrite records one call to Set, or to Delete if value is nil. Stored values are never empty.
 type kvWrite struct{ key, value []byte }
 
-func (d *commandCache) get(group uint32, e *pb.Entry) (*cachedCommand, error) {
+func (cc *commandCache) get(group uint32, e *pb.Entry) (*cachedCommand, error) {
 	at := entryID{e.GetIndex(), e.GetTerm()}
-	if c := d.slot(group, at).Load(); c != nil && c.group == group && c.at == at {
+	if c := cc.slot(group, at).Load(); c != nil && c.group == group && c.at == at {
 		return c, nil
 	}
 	cmd := &metapb.Command{}
 	if err := proto.Unmarshal(e.GetData(), cmd); err != nil {
 		return nil, fmt.Errorf("decode command: %w: %w", fsm.ErrCorrupt, err)
 	}
-	return d.put(group, at, cmd), nil
+	return cc.put(group, at, cmd), nil
 }
 
-func (d *commandCache) put(group uint32, at entryID, cmd *metapb.Command) *cachedCommand {
-	c := &cachedCommand{group: group, at: at, cmd: cmd}
-	d.slot(group, at).Store(c)
+func (cc *commandCache) put(group uint32, entry entryID, cmd *metapb.Command) *cachedCommand {
+	c := &cachedCommand{group: group, at: entry, cmd: cmd}
+	cc.slot(group, entry).Store(c)
 	return c
 }
 
-func (d *commandCache) slot(group uint32, at entryID) *atomic.Pointer[cachedCommand] {
-	return &d.slots[(at.index*31+uint64(group))%commandCacheSlots]
+func (cc *commandCache) slot(group uint32, entry entryID) *atomic.Pointer[cachedCommand] {
+	return &cc.slots[(entry.index*31+uint64(group))%commandCacheSlots]
 }
 
 type applyFunc = func(s fsm.Store, group uint32, index uint64, cmd *metapb.Command) (*metapb.Result, error)

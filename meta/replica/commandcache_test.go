@@ -18,10 +18,10 @@ type fakeTxn struct {
 	err   error
 }
 
-func (m *fakeTxn) Set(key, value []byte) error    { m.pairs[string(key)] = string(value); return nil }
-func (m *fakeTxn) Delete(key []byte) error        { delete(m.pairs, string(key)); return nil }
-func (m *fakeTxn) Get(key []byte) ([]byte, error) { return []byte(m.pairs[string(key)]), nil }
-func (m *fakeTxn) Err() error                     { return m.err }
+func (f *fakeTxn) Set(key, value []byte) error    { f.pairs[string(key)] = string(value); return nil }
+func (f *fakeTxn) Delete(key []byte) error        { delete(f.pairs, string(key)); return nil }
+func (f *fakeTxn) Get(key []byte) ([]byte, error) { return []byte(f.pairs[string(key)]), nil }
+func (f *fakeTxn) Err() error                     { return f.err }
 
 // applyToStores applies one command to each store in turn, as the replicas in a process do. It
 // returns how often the state machine ran.

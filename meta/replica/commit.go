@@ -98,31 +98,31 @@ func (l *loop) applyConfChange(r *replica, e *pb.Entry) *groupConfig {
 	if r.trackPlaceholders(old, added) {
 		// Store the list of lost members first, so that it includes every placeholder in the stored
 		// configuration.
-		l.saveForced(r, nil)
+		l.saveLostMembers(r, nil)
 	}
 	r.onMembershipChange(old)
 	return r.config
 }
 
 // onApplied handles the result of an apply job.
-func (l *loop) onApplied(d *applyResult) error {
-	if d.driveErr != nil {
-		return d.driveErr
+func (l *loop) onApplied(result *applyResult) error {
+	if result.driveErr != nil {
+		return result.driveErr
 	}
-	r := d.r
+	r := result.r
 	if r.stopped {
 		return nil
 	}
-	if d.err != nil {
-		l.cfg.Logger.Error("metadata replica failed", "drive", l.drive.ID, "group", r.group, "error", d.err)
-		l.haltReplica(r, d.err)
+	if result.err != nil {
+		l.cfg.Logger.Error("metadata replica failed", "drive", l.drive.ID, "group", r.group, "error", result.err)
+		l.haltReplica(r, result.err)
 		return nil
 	}
-	if d.install != nil {
-		l.finishInstall(r, d.install)
+	if result.install != nil {
+		l.finishInstall(r, result.install)
 		return nil
 	}
-	for _, m := range d.responses {
+	for _, m := range result.responses {
 		l.deliverResponse(r, m)
 		if e := m.GetEntries(); len(e) > 0 {
 			r.raftApplied = max(r.raftApplied, e[len(e)-1].GetIndex())

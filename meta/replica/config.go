@@ -68,7 +68,7 @@ type Config struct {
 	Transport Transport
 	// OnFailure, if set, is called on a new goroutine when a replica finds corrupt data, or when
 	// any error stops all replicas on a drive.
-	OnCorruption func(drive id.Drive, err error)
+	OnFailure func(drive id.Drive, err error)
 	// OnEvents, if set, is called after each transaction that adds events to the outboxes of a
 	// group whose leader is local. Calls are made in commit order. It must not block.
 	OnEvents func(group uint32, events []fsm.EventRecord)

@@ -131,8 +131,8 @@ func (l *loop) releaseDrive() error {
 }
 
 // notifyFailure calls Config.OnFailure, if set, on a new goroutine.
-func (h *Host) notifyCorruption(drive id.Drive, err error) {
-	if h.cfg.OnCorruption != nil {
-		go h.cfg.OnCorruption(drive, err)
+func (h *Host) notifyFailure(drive id.Drive, err error) {
+	if h.cfg.OnFailure != nil {
+		go h.cfg.OnFailure(drive, err)
 	}
 }

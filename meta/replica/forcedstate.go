@@ -19,7 +19,7 @@ func forcedKey(group uint32) []byte { return binary.BigEndian.AppendUint32([]byt
 
 // saveLostMembers queues a write of r.lostMembers, in order with the entries that r applies. If the
 // flushed channel is not nil, it receives the result once the record is durable.
-func (l *loop) saveForced(r *replica, flushed chan<- error) {
+func (l *loop) saveLostMembers(r *replica, flushed chan<- error) {
 	record := binary.LittleEndian.AppendUint64(nil, r.id)
 	for _, raftID := range slices.Sorted(maps.Keys(r.lostMembers)) {
 		var lost byte
@@ -31,7 +31,7 @@ func (l *loop) saveForced(r *replica, flushed chan<- error) {
 	l.applyNow(applyJob{r: r, forced: record, flushed: flushed})
 }
 
-func (a *applier) storeForced(j *applyJob) error {
+func (a *applier) storeLostMembers(j *applyJob) error {
 	txn := a.kv.Begin(true)
 	defer txn.Discard()
 	if err := txn.Set(forcedKey(j.r.group), j.forced); err != nil {
@@ -47,7 +47,7 @@ func (a *applier) storeForced(j *applyJob) error {
 }
 
 // loadLostMembers returns the members on whose behalf a replica votes, or nil if there are none.
-func loadForced(kv fsm.Reader, group uint32, st *kvState) (map[uint64]bool, error) {
+func loadLostMembers(kv fsm.Reader, group uint32, st *kvState) (map[uint64]bool, error) {
 	record, err := kv.Get(forcedKey(group))
 	if err != nil || record == nil {
 		return nil, err

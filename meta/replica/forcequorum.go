@@ -73,7 +73,7 @@ func (l *loop) forceQuorum(group uint32, lost []id.Drive, flushed chan<- error) 
 	case r == nil || r.stateless || !r.config.isVoter(r.id) || slices.Contains(lost, l.drive.ID):
 		return kind.New(kind.Conflict, "replica: drive %s has no intact replica of group %d", l.drive.ID, group)
 	case r.isLeader() && len(r.lostMembers) > 0: // the flush of an earlier call may have failed
-		l.saveForced(r, flushed)
+		l.saveLostMembers(r, flushed)
 		return nil
 	case r.lead != raft.None:
 		return kind.New(kind.Conflict, "replica: group %d already has a leader", group)
@@ -82,11 +82,11 @@ func (l *loop) forceQuorum(group uint32, lost []id.Drive, flushed chan<- error) 
 		r.lostMembers = map[uint64]bool{}
 	}
 	for raftID, d := range r.config.members {
-		if slices.Contains(lost, d) && !r.votesFor(raftID) {
+		if slices.Contains(lost, d) && !r.votesOnBehalfOf(raftID) {
 			r.lostMembers[raftID] = true
 		}
 	}
-	l.saveForced(r, flushed)
+	l.saveLostMembers(r, flushed)
 	l.cfg.Logger.Warn("operator forced a quorum; the group continues from this drive without its lost replicas", "group", group, "drive", l.drive.ID, "lost", len(r.lostMembers), "last", r.st.last())
 	// Raft adopts the higher term
 	_ = r.node.Step(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(r.id), To: new(r.id), Term: new(r.hard.term + forcedTermJump)})
@@ -97,7 +97,7 @@ func (l *loop) forceQuorum(group uint32, lost []id.Drive, flushed chan<- error) 
 
 // votesOnBehalfOf reports whether r votes on behalf of raftID, that is, whether raftID is a lost
 // member or the placeholder for one.
-func (r *replica) votesFor(raftID uint64) bool { _, yes := r.lostMembers[raftID]; return yes }
+func (r *replica) votesOnBehalfOf(raftID uint64) bool { _, yes := r.lostMembers[raftID]; return yes }
 
 // replayAsLostMembers passes Raft a copy of the replica's own vote or acknowledgment for each lost
 // member, as if that member had sent it.
@@ -115,7 +115,7 @@ func (l *loop) replayAsLostMembers(r *replica, m *pb.Message) {
 // respondForLostMember intercepts a message to a lost member and reports whether it did. It
 // responds only to heartbeats, because replayAsLostMembers generates the votes and acknowledgments.
 func (l *loop) respondForLostMember(r *replica, m *pb.Message) bool {
-	if !r.votesFor(m.GetTo()) {
+	if !r.votesOnBehalfOf(m.GetTo()) {
 		return false
 	}
 	if m.GetType() == pb.MsgHeartbeat {
@@ -142,7 +142,7 @@ func (l *loop) proposePlaceholder(r *replica) {
 // a member on whose behalf r already votes.
 func (r *replica) trackPlaceholders(old *groupConfig, added map[uint64]id.Drive) (addedPlaceholder bool) {
 	for raftID, drive := range added {
-		if r.config.isVoter(raftID) && r.votesFor(old.voterOnDrive(drive)) {
+		if r.config.isVoter(raftID) && r.votesOnBehalfOf(old.voterOnDrive(drive)) {
 			r.lostMembers[raftID], addedPlaceholder = false, true
 		}
 	}

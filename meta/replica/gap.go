@@ -49,18 +49,18 @@ func (s *storage) lastID() entryID {
 
 // recordSkippedEntries records that replay dropped the entries after a gap, up to and including the
 // given entry.
-func (g *recoveredReplica) skipAfterGap(last entryID) {
-	if g.gap == nil {
-		g.gap = &logGap{reported: map[uint64]entryID{}}
+func (r *recoveredReplica) recordSkippedEntries(last entryID) {
+	if r.gap == nil {
+		r.gap = &logGap{reported: map[uint64]entryID{}}
 	}
-	if g.gap.floor.olderThan(last) {
-		g.gap.floor = last
+	if r.gap.floor.olderThan(last) {
+		r.gap.floor = last
 	}
 }
 
 // dropBecauseOfGap reports whether m must be dropped because it could elect a leader that lacks
 // entries from the gap. If m requests a vote, it also records the candidate's last entry.
-func (r *replica) gapBlocks(m *pb.Message) bool {
+func (r *replica) dropBecauseOfGap(m *pb.Message) bool {
 	if r.gap == nil {
 		return false
 	}
@@ -123,12 +123,12 @@ func (r *replica) newestReported() (newest entryID, ok bool) {
 // If the log is over its size limit and a leader fails to fill a gap in time, checkLogGaps stops
 // the replica and marks it as lost. A replica without a leader may be the last usable one, so it is
 // kept and the log continues to grow.
-func (l *loop) gapPreventsTruncation() (pins bool) {
+func (l *loop) checkLogGaps() (keepLog bool) {
 	for _, r := range l.replicas {
 		if r.updateGap(); r.gap == nil {
 			continue
 		}
-		pins = true
+		keepLog = true
 		switch {
 		case r.lead == raft.None:
 			r.gap.ledSince = 0
@@ -144,5 +144,5 @@ func (l *loop) gapPreventsTruncation() (pins bool) {
 			l.markReplicaLost(r.group, r.id, errGapUnfilled)
 		}
 	}
-	return pins
+	return keepLog
 }

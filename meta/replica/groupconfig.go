@@ -74,11 +74,11 @@ func isQuorum[T any](voters []T, pred func(T) bool) bool {
 }
 
 // memberDrives returns the drives of the given members.
-func (c *groupConfig) memberDrives(raftIDs []uint64) (all []id.Drive) {
+func (c *groupConfig) memberDrives(raftIDs []uint64) (drives []id.Drive) {
 	for _, raftID := range raftIDs {
-		all = append(all, c.members[raftID])
+		drives = append(drives, c.members[raftID])
 	}
-	return all
+	return drives
 }
 
 // withConfState returns a new configuration for the given Raft state. The added map holds the drive

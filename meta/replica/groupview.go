@@ -25,11 +25,11 @@ type groupView struct {
 const maxPromotionLag = 256
 
 // member returns the status of raftID, or the zero value if it is not a member.
-func (v *groupView) member(raftID uint64) (m MemberStatus) {
-	if i := slices.IndexFunc(v.Members, func(m MemberStatus) bool { return m.RaftID == raftID }); i >= 0 {
-		m = v.Members[i]
+func (v *groupView) member(raftID uint64) (status MemberStatus) {
+	if i := slices.IndexFunc(v.Members, func(status MemberStatus) bool { return status.RaftID == raftID }); i >= 0 {
+		status = v.Members[i]
 	}
-	return m
+	return status
 }
 
 func (v *groupView) isCaughtUp(raftID uint64) bool {
@@ -97,7 +97,7 @@ func (l *loop) memberStatus(r *replica, raftID uint64, p *tracker.Progress) Memb
 	}
 	// creating the learner will drop this voter, even if it is healthy now
 	m.Lost = m.Lost || m.Voter && r.config.learnerOnDrive(drive) != 0
-	m.Abandoned = r.votesFor(raftID)
+	m.Abandoned = r.votesOnBehalfOf(raftID)
 	m.Lost = m.Lost || m.Abandoned
 	m.Reconfiguring = m.Uninformed && p.Match >= max(r.firstIndex, r.contacts[raftID].catchUpIndex) && l.tick >= r.removalApproved[drive]
 	return m

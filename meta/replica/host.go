@@ -172,19 +172,19 @@ func (h *Host) LeaderChanged() <-chan struct{} {
 }
 
 func (h *Host) setLeader(l *loop, r *replica) {
-	g, now := &h.groups[r.group], &leadership{l: l, r: r, term: r.hard.term, config: r.config}
+	g, current := &h.groups[r.group], &leadership{l: l, r: r, term: r.hard.term, config: r.config}
 	for {
 		old := g.leader.Load()
-		if old != nil && old.term > now.term {
+		if old != nil && old.term > current.term {
 			return
 		}
-		if g.leader.CompareAndSwap(old, now) {
+		if g.leader.CompareAndSwap(old, current) {
 			break
 		}
 	}
 	// Elections are rare, so log each one. The combined logs of all nodes can then confirm that no
 	// term had two leaders.
-	h.cfg.Logger.Log(context.Background(), loglevel.Detail, "a replica leads its group", "group", r.group, "term", now.term, "raft_id", r.id, "drive", l.drive.ID.String())
+	h.cfg.Logger.Log(context.Background(), loglevel.Detail, "a replica leads its group", "group", r.group, "term", current.term, "raft_id", r.id, "drive", l.drive.ID.String())
 	h.notifyLeaderChange()
 }
 
@@ -199,11 +199,11 @@ func (h *Host) clearLeader(l *loop, r *replica) {
 
 // updateLeadership calls update on a copy of the leadership of r's group and publishes the result.
 // It does nothing if r is no longer the leader.
-func (h *Host) updateLeadership(r *replica, change func(now *leadership)) {
+func (h *Host) updateLeadership(r *replica, update func(now *leadership)) {
 	g := &h.groups[r.group]
 	if old := g.leader.Load(); old != nil && old.r == r {
 		now := *old
-		change(&now)
+		update(&now)
 		g.leader.CompareAndSwap(old, &now)
 	}
 }
@@ -217,7 +217,7 @@ func (h *Host) onLoopExit(exited *loop, err error) {
 	h.driveErrors.Store(exited.drive.ID, err)
 	h.forgetLeadersOn(exited)
 	h.notifyLeaderChange()
-	h.notifyCorruption(exited.drive.ID, err)
+	h.notifyFailure(exited.drive.ID, err)
 }
 
 // Groups returns the number of object groups.

@@ -96,7 +96,7 @@ func (in *inbox) addMessages(msgs []Message) {
 
 // enqueueRequest queues a proposal or a read. It returns ErrOverloaded if the queue is full, and
 // ErrNotLeader if the inbox is closed.
-func enqueueRequest[T any](in *inbox, queue func(*workSet) *[]T, x T) error {
+func enqueueRequest[T any](in *inbox, queue func(*workSet) *[]T, request T) error {
 	err := ErrNotLeader
 	in.addWork(func(w *workSet) bool {
 		q := queue(w)
@@ -104,7 +104,7 @@ func enqueueRequest[T any](in *inbox, queue func(*workSet) *[]T, x T) error {
 			err = ErrOverloaded
 			return false
 		}
-		*q, err = append(*q, x), nil
+		*q, err = append(*q, request), nil
 		return true
 	})
 	return err

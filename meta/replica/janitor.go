@@ -96,13 +96,13 @@ func (l *loop) deleteKeys(keys [][]byte) error {
 	return txn.Commit()
 }
 
-func (l *loop) nextSweepKeys(rangeID uint64, from []byte) [][]byte {
+func (l *loop) nextSweepKeys(rangeID uint64, startKey []byte) [][]byte {
 	txn := l.drive.KV.Begin(false)
 	defer txn.Discard()
 	it := txn.Iterate(rangePrefix(rangeID))
 	defer it.Close()
 	var keys [][]byte
-	for it.Seek(from); it.Valid() && len(keys) < sweepBatchKeys; it.Next() {
+	for it.Seek(startKey); it.Valid() && len(keys) < sweepBatchKeys; it.Next() {
 		keys = append(keys, append([]byte(nil), it.Key()...))
 	}
 	return keys

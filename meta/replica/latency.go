@@ -34,15 +34,15 @@ const (
 )
 
 // withSample returns a copy of the window with one more sample.
-func (g latencyWindow) withSample(latency time.Duration, tick uint64) latencyWindow {
-	g.last[g.n%latencySamples] = max(latency, 1)
-	g.n++
-	g.tick = tick
-	return g
+func (w latencyWindow) withSample(latency time.Duration, tick uint64) latencyWindow {
+	w.last[w.n%latencySamples] = max(latency, 1)
+	w.n++
+	w.tick = tick
+	return w
 }
 
 // minimum returns the lowest sample, or 0 if the window is not yet full.
-func (g latencyWindow) minimum() time.Duration { return slices.Min(g.last[:]) }
+func (w latencyWindow) minimum() time.Duration { return slices.Min(w.last[:]) }
 
 // probeHistory holds the send times of some of a leader's recent ReadIndex heartbeats. Raft
 // includes a sequence number in each such heartbeat and in its responses.
@@ -60,31 +60,31 @@ type latencyProbe struct {
 // second.
 const probeInterval = time.Second / 16
 
-func (q *probeHistory) recordProbe(number uint64) {
-	last := &q.ring[(q.n+len(q.ring)-1)%len(q.ring)]
-	if number == last.number { // the same heartbeat is sent to every member
+func (h *probeHistory) recordProbe(readSeq uint64) {
+	last := &h.ring[(h.n+len(h.ring)-1)%len(h.ring)]
+	if readSeq == last.number { // the same heartbeat is sent to every member
 		return
 	}
 	if now := time.Now(); now.Sub(last.sent) >= probeInterval {
-		q.ring[q.n%len(q.ring)] = latencyProbe{number, now}
-		q.n++
+		h.ring[h.n%len(h.ring)] = latencyProbe{readSeq, now}
+		h.n++
 	}
 }
 
 // recordLatency records the round-trip time of a heartbeat response, even if the read has already
 // completed.
-func (l *loop) recordLatency(r *replica, from id.Drive, number uint64) {
-	if number == 0 || r.probes == nil {
+func (l *loop) recordLatency(r *replica, from id.Drive, readSeq uint64) {
+	if readSeq == 0 || r.probes == nil {
 		return
 	}
-	if i := slices.IndexFunc(r.probes.ring[:], func(q latencyProbe) bool { return q.number == number }); i >= 0 {
+	if i := slices.IndexFunc(r.probes.ring[:], func(q latencyProbe) bool { return q.number == readSeq }); i >= 0 {
 		l.latencies[from] = l.latencies[from].withSample(time.Since(r.probes.ring[i].sent), l.tick)
 	}
 }
 
 // refreshDriveHealth discards expired leadership declines and latency samples. It then recomputes
 // the set of drives that respond much more slowly than the others.
-func (l *loop) findSlowDrives() {
+func (l *loop) refreshDriveHealth() {
 	clear(l.slow)
 	maps.DeleteFunc(l.declined, func(_ id.Drive, until uint64) bool { return until <= l.tick })
 	maps.DeleteFunc(l.latencies, func(_ id.Drive, g latencyWindow) bool { return l.tick-g.tick > latencyTTLTicks })

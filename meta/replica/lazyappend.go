@@ -33,8 +33,8 @@ type followerPlan struct {
 	probing []uint64 // followers whose log position is unknown
 }
 
-func (d *followerPlan) isLazy(follower uint64) bool {
-	return !d.urgent && slices.Contains(d.lazy, follower)
+func (p *followerPlan) isLazy(follower uint64) bool {
+	return !p.urgent && slices.Contains(p.lazy, follower)
 }
 
 // updateFollowerPlan recomputes the plan of r. If the set of lazy followers changes, it first sends
@@ -47,19 +47,19 @@ func (l *loop) updateFollowerPlan(r *replica) {
 	r.plan = next
 }
 
-func (l *loop) planFollowers(r *replica) (d followerPlan) {
+func (l *loop) planFollowers(r *replica) (plan followerPlan) {
 	if !r.isLeader() || r.config.isJoint() {
-		return d
+		return plan
 	}
 	voters := r.config.voters()
 	self := slices.Index(voters, r.id)
 	if self < 0 {
-		return d
+		return plan
 	}
 	behind := make(map[uint64]bool, len(voters))
 	r.node.WithProgress(func(raftID uint64, _ raft.ProgressType, p tracker.Progress) {
 		if p.State != tracker.StateReplicate {
-			d.probing = append(d.probing, raftID)
+			plan.probing = append(plan.probing, raftID)
 		}
 		behind[raftID] = p.State != tracker.StateReplicate || !l.isActive(r, raftID) || p.Match < r.plan.last ||
 			l.tick < r.awaitingState[raftID] // a stateless follower cannot lead, so another follower needs the entries too
@@ -68,21 +68,21 @@ func (l *loop) planFollowers(r *replica) (d followerPlan) {
 		follower := voters[(self+k)%len(voters)]
 		switch {
 		case k <= len(voters)/2:
-			d.urgent = d.urgent || behind[follower]
-		case follower != r.preferred && !slices.Contains(d.probing, follower):
-			d.lazy = append(d.lazy, follower)
+			plan.urgent = plan.urgent || behind[follower]
+		case follower != r.preferred && !slices.Contains(plan.probing, follower):
+			plan.lazy = append(plan.lazy, follower)
 		}
 	}
-	d.last = r.st.last()
-	return d
+	plan.last = r.st.last()
+	return plan
 }
 
 // transferLeadership starts a leadership transfer. The group accepts no proposals until the target
 // has caught up, so delayed entries are sent immediately.
-func (l *loop) transferLeadership(r *replica, to uint64) {
+func (l *loop) transferLeadership(r *replica, target uint64) {
 	l.sendDelayedAppends(func(other *replica) bool { return other == r })
 	r.plan.urgent = true
-	r.node.TransferLeader(to)
+	r.node.TransferLeader(target)
 	l.markDirty(r)
 }
 
@@ -113,10 +113,10 @@ func (l *loop) delayAppend(r *replica, m *pb.Message) {
 	l.startDelayTimer(eagerQuorumTimeout)
 }
 
-func (l *loop) startDelayTimer(after time.Duration) {
+func (l *loop) startDelayTimer(delay time.Duration) {
 	if !l.delayed.timerSet {
 		l.delayed.timerSet = true
-		time.AfterFunc(after, func() { l.in.addCall((*loop).sendOverdueAppends) })
+		time.AfterFunc(delay, func() { l.in.addCall((*loop).sendOverdueAppends) })
 	}
 }
 
@@ -165,17 +165,17 @@ func everyReplica(*replica) bool { return true }
 // write. A message to a follower that is being probed is held only until the next tick. Heartbeat
 // responses share the same queue and are sent with the next outgoing heartbeats.
 func (r *replica) holdCommitUpdate(m *pb.Message) {
-	r.discardHeld(m.GetTo())
+	r.discardHeldMessages(m.GetTo())
 	r.held = append(r.held, m)
 }
 
-func (r *replica) discardHeld(to uint64) {
-	r.held = slices.DeleteFunc(r.held, func(m *pb.Message) bool { return m.GetTo() == to })
+func (r *replica) discardHeldMessages(recipient uint64) {
+	r.held = slices.DeleteFunc(r.held, func(m *pb.Message) bool { return m.GetTo() == recipient })
 }
 
-func (l *loop) sendHeld(r *replica, all bool) {
+func (l *loop) sendHeldMessages(r *replica, sendAll bool) {
 	r.held = slices.DeleteFunc(r.held, func(m *pb.Message) bool {
-		if !all && !slices.Contains(r.plan.probing, m.GetTo()) {
+		if !sendAll && !slices.Contains(r.plan.probing, m.GetTo()) {
 			return false
 		}
 		l.bufferMessage(r, m)

@@ -59,7 +59,7 @@ func (l *loop) maybeTransferLeadership(r *replica, forceReason string) {
 // required is true, any eligible member may take over. Otherwise only a member whose leaderPenalty
 // is zero may.
 func (l *loop) stepDownReason(r *replica) (reason string, required bool) {
-	switch stuck := l.isApplyStalled(r); {
+	switch stuck := l.probeApplyStall(r); {
 	case stuck:
 		return "drive is stalled", true
 	case l.resigning.Load():
@@ -188,15 +188,15 @@ func (h *Host) resignLoops(ctx context.Context, loops ...*loop) {
 
 // resignGroups starts a transfer for each leader on the drive that has an eligible target, and
 // returns the number of such leaders.
-func (l *loop) resignGroups() (n int) {
+func (l *loop) resignGroups() (pending int) {
 	for _, r := range l.replicas {
 		if r.isLeader() && l.bestTransferTarget(r, true) != raft.None {
-			n++
+			pending++
 			l.maybeTransferLeadership(r, "")
 		}
 	}
 	l.processDirty()
-	return n
+	return pending
 }
 
 // applyProgress holds an applied index and the tick at which a replica reached it.
@@ -211,7 +211,7 @@ type applyProgress struct{ applied, since uint64 }
 // without it. In both cases the commit index does not run ahead of the applied index. If the log is
 // already known to be stalled, the per-group timeout is skipped. Otherwise a client that uses many
 // groups would wait for each timeout in turn.
-func (l *loop) isApplyStalled(r *replica) bool {
+func (l *loop) probeApplyStall(r *replica) bool {
 	applied := r.applied.Load()
 	if applied >= r.hard.commit || applied != r.applyProgress.applied {
 		r.applyProgress = applyProgress{applied, l.tick}

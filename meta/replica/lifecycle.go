@@ -21,9 +21,9 @@ func (l *loop) writeTombstone(group uint32, raftID uint64, lost bool) {
 	l.tombstones[group].write(&l.currentBatch().record, group)
 }
 
-func (d tombstone) write(w *recordWriter, group uint32) {
-	s := section{flags: isDead, group: group, raftID: d.raftID}
-	if d.lost {
+func (t tombstone) write(w *recordWriter, group uint32) {
+	s := section{flags: isDead, group: group, raftID: t.raftID}
+	if t.lost {
 		s.flags |= isLost
 	}
 	w.beginSection(&s, 0)
@@ -82,7 +82,7 @@ func (l *loop) haltReplica(r *replica, err error) {
 	l.stopReplica(r)
 	l.halted[r.group] = haltedReplica{r.id, err}
 	if !errors.Is(err, fsm.ErrUnsupportedLevel) { // with fsm.ErrUnsupportedLevel the data is intact, and a newer release can use it
-		l.host.notifyCorruption(l.drive.ID, err)
+		l.host.notifyFailure(l.drive.ID, err)
 	}
 }
 

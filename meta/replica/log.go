@@ -9,11 +9,11 @@ type Log interface {
 	Append(kind uint8, payload [][]byte, done func(log.Pos, error))
 	// Read returns the record at pos after verifying its checksum. The payload may reuse the memory
 	// of dst.
-	Read(p log.Pos, dst []byte) (kind uint8, payload []byte, err error)
+	Read(pos log.Pos, dst []byte) (kind uint8, payload []byte, err error)
 	Segments() []log.SegmentInfo
 	RemoveBefore(segment uint64) error
 	Close() error
 }
 
 // Replay is called with each record, in order, when a log is opened.
-type Replay func(p log.Pos, kind uint8, payload []byte) error
+type Replay func(pos log.Pos, kind uint8, payload []byte) error

@@ -155,15 +155,15 @@ func (h *Host) moveStep(ctx context.Context, v *groupView, from, to id.Drive) (d
 	return false, h.commitConfChange(ctx, group, changes, nil)
 }
 
-func singleChange(t pb.ConfChangeType, raftID uint64) []*pb.ConfChangeSingle {
-	return []*pb.ConfChangeSingle{{Type: t.Enum(), NodeId: new(raftID)}}
+func singleChange(changeType pb.ConfChangeType, raftID uint64) []*pb.ConfChangeSingle {
+	return []*pb.ConfChangeSingle{{Type: changeType.Enum(), NodeId: new(raftID)}}
 }
 
 // newConfProposal returns a proposal for a membership change. addedMember is the result of
 // encodeAddedMember, or nil.
-func newConfProposal(group uint32, changes []*pb.ConfChangeSingle, added []byte) *proposal {
+func newConfProposal(group uint32, changes []*pb.ConfChangeSingle, addedMember []byte) *proposal {
 	p := newProposal(group, nil)
-	p.conf = &pb.ConfChangeV2{Transition: pb.ConfChangeTransitionAuto.Enum(), Changes: changes, Context: added}
+	p.conf = &pb.ConfChangeV2{Transition: pb.ConfChangeTransitionAuto.Enum(), Changes: changes, Context: addedMember}
 	return p
 }
 
@@ -181,12 +181,12 @@ func (c *groupConfig) findOnDrive(d id.Drive, raftIDs []uint64) uint64 {
 }
 
 // commitConfChange proposes a configuration change and waits until the leader has applied it.
-func (h *Host) commitConfChange(ctx context.Context, group uint32, changes []*pb.ConfChangeSingle, added []byte) error {
+func (h *Host) commitConfChange(ctx context.Context, group uint32, changes []*pb.ConfChangeSingle, addedMember []byte) error {
 	lead := h.localLeader(group)
 	if lead == nil {
 		return ErrNotLeader
 	}
-	p := newConfProposal(group, changes, added)
+	p := newConfProposal(group, changes, addedMember)
 	// A leader replaces itself only if it is the sole voter. It transfers leadership within the
 	// joint configuration, so Raft must not leave that configuration automatically; see
 	// finishMembershipChanges.

@@ -155,7 +155,7 @@ func loadAllStates(kv KV, groups uint32) (map[uint32]*kvState, []uint64, error) 
 		if st == nil {
 			continue
 		}
-		if st.forced, err = loadForced(txn, group, st); err != nil {
+		if st.forced, err = loadLostMembers(txn, group, st); err != nil {
 			return nil, nil, err
 		}
 		states[group] = st
@@ -164,35 +164,35 @@ func loadAllStates(kv KV, groups uint32) (map[uint32]*kvState, []uint64, error) 
 }
 
 // restoreReplica creates and registers one replica from its recovered log and state.
-func (l *loop) restoreReplica(group uint32, g *recoveredReplica, st *kvState) error {
-	r := &replica{group: group, id: g.raftID, st: &g.st, hard: g.hard, persisted: g.hard, config: st.config, baseConfig: g.config}
+func (l *loop) restoreReplica(group uint32, recovered *recoveredReplica, state *kvState) error {
+	r := &replica{group: group, id: recovered.raftID, st: &recovered.st, hard: recovered.hard, persisted: recovered.hard, config: state.config, baseConfig: recovered.config}
 	r.st.log, r.st.snapshot = l.log, r.makeSnapshot
-	if r.gap = g.gap; r.gap != nil {
+	if r.gap = recovered.gap; r.gap != nil {
 		l.cfg.Logger.Warn("the raft log has a gap from a rejected write; dropped the entries after it",
 			"drive", l.drive.ID, "group", group, "last_kept", r.st.last(), "last_dropped", r.gap.floor.index)
 	}
-	if g.stateless {
-		return l.restoreStateless(r, st)
+	if recovered.stateless {
+		return l.restoreStateless(r, state)
 	}
-	r.lostMembers = st.forced
-	r.applied.Store(st.applied.index)
-	r.raftApplied, r.installed = st.applied.index, st.installed
-	r.rangeID.Store(st.rangeID)
-	if err := r.initRaftNode(l.cfg, st.applied.index); err != nil {
+	r.lostMembers = state.forced
+	r.applied.Store(state.applied.index)
+	r.raftApplied, r.installed = state.applied.index, state.installed
+	r.rangeID.Store(state.rangeID)
+	if err := r.initRaftNode(l.cfg, state.applied.index); err != nil {
 		return err
 	}
 	l.registerReplica(r)
-	if g.logBehindSnapshot {
-		l.writeStorageMessage(r, &pb.Message{}, &st.applied)
+	if recovered.logBehindSnapshot {
+		l.writeStorageMessage(r, &pb.Message{}, &state.applied)
 	}
 	l.markDirty(r)
 	return nil
 }
 
-func (l *loop) storeState(group uint32, st kvState) error {
+func (l *loop) storeState(group uint32, state kvState) error {
 	txn := l.drive.KV.Begin(true)
 	defer txn.Discard()
-	if err := saveState(txn, group, st); err != nil {
+	if err := saveState(txn, group, state); err != nil {
 		return err
 	}
 	return txn.Commit()

@@ -14,26 +14,26 @@ type peerContact struct{ tick, catchUpIndex uint64 }
 
 // recordContact records that r has received a message from the given member and drive. It returns
 // false if the sender has been removed from the group or declared lost.
-func (l *loop) recordContact(r *replica, from uint64, drive id.Drive) bool {
-	if from == r.lead {
+func (l *loop) recordContact(r *replica, senderID uint64, drive id.Drive) bool {
+	if senderID == r.lead {
 		r.leaderContactTick, r.suspects = l.tick, nil
 	}
 	if r.isLeader() {
-		now := peerContact{l.tick, r.contacts[from].catchUpIndex}
-		if !l.isActive(r, from) {
+		now := peerContact{l.tick, r.contacts[senderID].catchUpIndex}
+		if !l.isActive(r, senderID) {
 			now.catchUpIndex = r.st.last()
 		}
-		r.contacts[from] = now
+		r.contacts[senderID] = now
 	}
-	if r.config.wasRemoved(from) || r.votesFor(from) {
-		r.queueRemovalNotice(from, drive)
+	if r.config.wasRemoved(senderID) || r.votesOnBehalfOf(senderID) {
+		r.queueRemovalNotice(senderID, drive)
 		return false
 	}
-	if !r.config.isMember(from) {
+	if !r.config.isMember(senderID) {
 		if r.peers == nil {
 			r.peers = make(map[uint64]id.Drive)
 		}
-		r.peers[from] = drive
+		r.peers[senderID] = drive
 	}
 	return true
 }

@@ -100,16 +100,16 @@ func (h *Host) runPrescanner() {
 
 // runsFor returns the runs for the group and bucket of d. Only the prescanner goroutine may call
 // it.
-func (s *prescanner) runsFor(d deletion) *deletionRuns {
+func (p *prescanner) runsFor(d deletion) *deletionRuns {
 	d.key = ""
-	if t := s.buckets[d]; t != nil {
+	if t := p.buckets[d]; t != nil {
 		return t
 	}
-	if s.buckets == nil || len(s.buckets) >= maxTrackedBuckets {
-		s.buckets = map[deletion]*deletionRuns{}
+	if p.buckets == nil || len(p.buckets) >= maxTrackedBuckets {
+		p.buckets = map[deletion]*deletionRuns{}
 	}
 	t := &deletionRuns{}
-	s.buckets[d] = t
+	p.buckets[d] = t
 	return t
 }
 
@@ -147,15 +147,15 @@ func (h *Host) rescanAllRuns() {
 
 // scanRun scans from the start of the run at runIndex to the next existing object, and merges the
 // runs in between. ok is false if the read failed.
-func (h *Host) scanRun(d deletion, t *deletionRuns, n int) (next string, ok bool) {
-	if next, ok = h.nextObjectAfter(d, t.starts[n]); !ok {
+func (h *Host) scanRun(d deletion, runs *deletionRuns, runIndex int) (next string, ok bool) {
+	if next, ok = h.nextObjectAfter(d, runs.starts[runIndex]); !ok {
 		return "", false
 	}
-	to := len(t.starts)
+	to := len(runs.starts)
 	if next != "" {
-		to, _ = slices.BinarySearch(t.starts, next)
+		to, _ = slices.BinarySearch(runs.starts, next)
 	}
-	t.starts = slices.Delete(t.starts, n+1, max(n+1, to))
+	runs.starts = slices.Delete(runs.starts, runIndex+1, max(runIndex+1, to))
 	return next, true
 }
 

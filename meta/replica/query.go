@@ -122,7 +122,7 @@ func (h *Host) handleReadFailure(lead *leadership, err error) error {
 		return ErrReadLost
 	}
 	h.cfg.Logger.Error("metadata replica cannot read its data", "drive", lead.l.drive.ID, "group", r.group, "error", err)
-	h.notifyCorruption(lead.l.drive.ID, err)
+	h.notifyFailure(lead.l.drive.ID, err)
 	h.requestStepDown(r.group)
 	return ErrReadLost
 }
@@ -164,27 +164,27 @@ func (l *loop) viewRange(r *replica, f func(fsm.Reader) error) error {
 // ResolveOutcome determines the outcome of a proposal that failed with an UnknownError. If the
 // command was applied, it returns the result. If the command can never take effect, known is true
 // and the result is nil. If the proposal is too old to trace, known is false.
-func (h *Host) ResolveOutcome(ctx context.Context, u *UnknownError) (result *metapb.Result, known bool, err error) {
-	if !u.isTraceable() {
+func (h *Host) ResolveOutcome(ctx context.Context, unknown *UnknownError) (result *metapb.Result, known bool, err error) {
+	if !unknown.isTraceable() {
 		return nil, false, nil
 	}
-	if u.Index == 0 {
-		return h.resolveByRequestID(ctx, u)
+	if unknown.Index == 0 {
+		return h.resolveByRequestID(ctx, unknown)
 	}
-	lead, err := h.confirmLeadership(ctx, u.Group)
+	lead, err := h.confirmLeadership(ctx, unknown.Group)
 	if err != nil {
 		return nil, false, err
 	}
-	if lead.term <= u.Term {
+	if lead.term <= unknown.Term {
 		return nil, false, ErrNotLeader // the old leader has not been replaced yet
 	}
-	kept, found := lead.r.results.lookup(u.Index)
+	kept, found := lead.r.results.lookup(unknown.Index)
 	switch {
-	case found && kept.at.term == u.Term:
+	case found && kept.at.term == unknown.Term:
 		return kept.result, true, nil
 	case found:
 		return nil, true, nil // a different entry was committed at this index
-	case lead.r.applied.Load() < u.Index:
+	case lead.r.applied.Load() < unknown.Index:
 		// The leader has committed an entry from a later term at a lower index. An entry from an
 		// earlier term cannot follow it, so the proposal can never be committed.
 		return nil, true, nil

@@ -15,14 +15,14 @@ type queryReader struct {
 }
 
 // SkippableUntil implements fsm.Skipper.
-func (r queryReader) SkippableUntil(key []byte) (to []byte, exists bool) {
+func (r queryReader) SkippableUntil(key []byte) (end []byte, exists bool) {
 	if skipper, ok := r.txn.(fsm.Skipper); ok {
-		to, exists = skipper.SkippableUntil(r.scratchKey(key))
+		end, exists = skipper.SkippableUntil(r.scratchKey(key))
 	}
-	if !bytes.HasPrefix(to, r.prefix) {
+	if !bytes.HasPrefix(end, r.prefix) {
 		return nil, false
 	}
-	return to[len(r.prefix):], exists
+	return end[len(r.prefix):], exists
 }
 
 // MarkSkippable implements fsm.Skipper.

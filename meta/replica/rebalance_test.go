@@ -43,31 +43,31 @@ func (noShards) Query(context.Context, uint32, *metapb.Query) (*metapb.Answer, e
 }
 func (noShards) RebuildVerified(context.Context, fanout.Ref, []int, []id.Drive) error { return nil }
 
-func (e *rebalanceSim) View() *cluster.View {
-	e.view.Lock()
-	defer e.view.Unlock()
-	return e.now
+func (s *rebalanceSim) View() *cluster.View {
+	s.view.Lock()
+	defer s.view.Unlock()
+	return s.now
 }
 
 // joinHost adds a host's drive to the layout.
-func (e *rebalanceSim) joinHost(host int) {
-	d := nodetest.NewDrive(e.drives[host].ID)
-	e.routes.Add(d)
-	e.view.Lock()
-	defer e.view.Unlock()
-	v := *e.now
+func (s *rebalanceSim) joinHost(host int) {
+	d := nodetest.NewDrive(s.drives[host].ID)
+	s.routes.Add(d)
+	s.view.Lock()
+	defer s.view.Unlock()
+	v := *s.now
 	n := id.Node{byte(host + 1)}
 	v.Version++
 	v.Nodes = append(slices.Clone(v.Nodes), cluster.NodeView{ID: n, Storage: true, Alive: true})
-	v.Drives = append(slices.Clone(v.Drives), cluster.DriveView{ID: e.drives[host].ID, Node: n, Alive: true, CapacityBytes: 1 << 40, Status: d.Status()})
-	e.now = &v
+	v.Drives = append(slices.Clone(v.Drives), cluster.DriveView{ID: s.drives[host].ID, Node: n, Alive: true, CapacityBytes: 1 << 40, Status: d.Status()})
+	s.now = &v
 }
 
 // groupStatuses returns the status of each group, as reported by its most recent leader.
-func (e *rebalanceSim) groupStatuses(ctx context.Context) []replica.GroupStatus {
-	all := make([]replica.GroupStatus, e.cfg.Groups+1)
-	for i := range e.hosts {
-		for g, st := range e.host(i).Status(ctx).Groups {
+func (s *rebalanceSim) groupStatuses(ctx context.Context) []replica.GroupStatus {
+	all := make([]replica.GroupStatus, s.cfg.Groups+1)
+	for i := range s.hosts {
+		for g, st := range s.host(i).Status(ctx).Groups {
 			if !st.Leader.IsZero() && st.Term >= all[g].Term {
 				all[g] = st
 			}
@@ -100,9 +100,9 @@ func newRebalanceSim(t *testing.T, seed uint64, hosts, initialHosts, factor int,
 }
 
 // isBalanced reports whether no host has a replica move pending or in progress.
-func (e *rebalanceSim) isBalanced() bool {
-	for i, b := range e.rebalancers {
-		if p := b.Progress(); !p.Surveyed || p.LeftReplicas > 0 || len(e.host(i).UnstableGroups(e.t.Context())) > 0 {
+func (s *rebalanceSim) isBalanced() bool {
+	for i, b := range s.rebalancers {
+		if p := b.Progress(); !p.Surveyed || p.LeftReplicas > 0 || len(s.host(i).UnstableGroups(s.t.Context())) > 0 {
 			return false
 		}
 	}
@@ -111,8 +111,8 @@ func (e *rebalanceSim) isBalanced() bool {
 
 // interruptMoves transfers the leadership of each group during its first move, and records the
 // group in interrupted.
-func (e *rebalanceSim) interruptMoves(interrupted map[uint32]bool) {
-	for g, st := range e.groupStatuses(e.t.Context()) {
+func (s *rebalanceSim) interruptMoves(interrupted map[uint32]bool) {
+	for g, st := range s.groupStatuses(s.t.Context()) {
 		learner, begun := shardmove.Learner(&st)
 		if !begun || interrupted[uint32(g)] || st.Joint {
 			continue
@@ -120,7 +120,7 @@ func (e *rebalanceSim) interruptMoves(interrupted map[uint32]bool) {
 		interrupted[uint32(g)] = true
 		for _, d := range shardmove.Voters(&st) {
 			if d != st.Leader && d != learner {
-				e.host(e.hostIndex(st.Leader)).TransferTo(uint32(g), d)
+				s.host(s.hostIndex(st.Leader)).TransferTo(uint32(g), d)
 				break
 			}
 		}

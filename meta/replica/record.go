@@ -95,9 +95,9 @@ func (w *recordWriter) flushHeaders() {
 
 // beginSection writes a section, except for its entries. The caller must then call writeEntry
 // numEntries times.
-func (w *recordWriter) beginSection(s *section, n int) {
+func (w *recordWriter) beginSection(s *section, numEntries int) {
 	flags := s.flags &^ hasEntries
-	if n > 0 {
+	if numEntries > 0 {
 		flags |= hasEntries
 	}
 	before := len(w.headers)
@@ -117,8 +117,8 @@ func (w *recordWriter) beginSection(s *section, n int) {
 		h = binary.LittleEndian.AppendUint64(h, s.hard.vote)
 		h = binary.LittleEndian.AppendUint64(h, s.hard.commit)
 	}
-	if n > 0 {
-		h = binary.LittleEndian.AppendUint32(h, uint32(n))
+	if numEntries > 0 {
+		h = binary.LittleEndian.AppendUint32(h, uint32(numEntries))
 	}
 	w.headers = h
 	w.size += len(h) - before

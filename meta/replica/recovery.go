@@ -33,8 +33,8 @@ type recoveredReplica struct {
 }
 
 // hasStarted reports whether the replica has progressed past its bootstrap record.
-func (g *recoveredReplica) hasStarted() bool {
-	return g.baseTruncated || len(g.st.refs) > 0 || g.hard.term > initialTerm || g.st.base.index > 1
+func (r *recoveredReplica) hasStarted() bool {
+	return r.baseTruncated || len(r.st.refs) > 0 || r.hard.term > initialTerm || r.st.base.index > 1
 }
 
 // recovery accumulates the state of a drive's replicas during log replay.
@@ -47,8 +47,8 @@ type recovery struct {
 	cacheLimit int
 }
 
-func newRecovery(kv map[uint32]*kvState, cache int) *recovery {
-	return &recovery{groups: map[uint32]*recoveredReplica{}, tombstones: map[uint32]tombstone{}, kvStates: kv, cacheLimit: cache}
+func newRecovery(states map[uint32]*kvState, cacheLimit int) *recovery {
+	return &recovery{groups: map[uint32]*recoveredReplica{}, tombstones: map[uint32]tombstone{}, kvStates: states, cacheLimit: cacheLimit}
 }
 
 func (r *recovery) replayRecord(pos log.Pos, kind uint8, payload []byte) error {
@@ -89,10 +89,10 @@ func (r *recovery) replaySection(pos log.Pos, s *section) error {
 	return r.replayEntries(g, pos, s)
 }
 
-func (r *recovery) replayEntries(g *recoveredReplica, pos log.Pos, s *section) error {
+func (r *recovery) replayEntries(recovered *recoveredReplica, pos log.Pos, s *section) error {
 	// skip rewritten entries and keep their old positions, which must be ascending (see
 	// storage.oldestPos)
-	for len(s.entries) > 0 && g.st.hasEntry(s.entries[0].id) {
+	for len(s.entries) > 0 && recovered.st.hasEntry(s.entries[0].id) {
 		s.entries = s.entries[1:]
 	}
 	if len(s.entries) == 0 {
@@ -110,25 +110,25 @@ func (r *recovery) replayEntries(g *recoveredReplica, pos log.Pos, s *section) e
 		}
 		entries[i] = newEntry(e.typ, e.id, data)
 	}
-	if first := s.entries[0].id.index; g.baseTruncated && (len(g.st.refs) == 0 || first <= g.st.base.index) {
-		g.st.reset(entryID{index: first - 1}) // the term is unknown until reconcile fixes the base
+	if first := s.entries[0].id.index; recovered.baseTruncated && (len(recovered.st.refs) == 0 || first <= recovered.st.base.index) {
+		recovered.st.reset(entryID{index: first - 1}) // the term is unknown until reconcile fixes the base
 	}
-	if s.entries[0].id.index > g.st.last()+1 {
-		g.skipAfterGap(s.entries[len(s.entries)-1].id)
+	if s.entries[0].id.index > recovered.st.last()+1 {
+		recovered.recordSkippedEntries(s.entries[len(s.entries)-1].id)
 		return nil
 	}
-	if err := g.st.append(entries); err != nil {
+	if err := recovered.st.append(entries); err != nil {
 		return fmt.Errorf("%w: group %d at %s: %w", errMalformedRecord, s.group, pos, err)
 	}
 	for _, e := range s.entries {
-		g.st.ref(e.id.index).size = uint32(len(e.data))
-		g.st.setPosition(e.id, pos, e.offset)
+		recovered.st.ref(e.id.index).size = uint32(len(e.data))
+		recovered.st.setPosition(e.id, pos, e.offset)
 	}
-	if g.appendCommit = g.hard.commit; g.gap != nil && !g.st.lastID().olderThan(g.gap.floor) {
-		g.gap = nil
+	if recovered.appendCommit = recovered.hard.commit; recovered.gap != nil && !recovered.st.lastID().olderThan(recovered.gap.floor) {
+		recovered.gap = nil
 	}
-	g.st.evictThrough(applied) // the data of applied entries was not loaded
-	g.st.trimCache()
+	recovered.st.evictThrough(applied) // the data of applied entries was not loaded
+	recovered.st.trimCache()
 	return nil
 }
 
@@ -142,71 +142,71 @@ var errReplicaLost = errors.New("replica: log or state lost")
 // reconcile combines the recovered log with the state in the KV, and returns the state from which
 // the replica resumes. If the replica's state was never flushed to the KV, it resumes from the base
 // of its log.
-func (g *recoveredReplica) reconcile(kv *kvState) (*kvState, error) {
+func (r *recoveredReplica) reconcile(kv *kvState) (*kvState, error) {
 	st := kv
-	if st == nil || st.raftID != g.raftID {
+	if st == nil || st.raftID != r.raftID {
 		switch {
-		case g.baseTruncated && len(g.st.refs) == 0: // the end of the log is unknown too
+		case r.baseTruncated && len(r.st.refs) == 0: // the end of the log is unknown too
 			return nil, fmt.Errorf("%w: the log was truncated and the KV has no state", errReplicaLost)
-		case g.baseTruncated, g.st.base.index > 1:
-			return g.reconcileStateless(kv)
+		case r.baseTruncated, r.st.base.index > 1:
+			return r.reconcileStateless(kv)
 		}
-		config, err := decodeConfig(g.config)
+		config, err := decodeConfig(r.config)
 		if err != nil {
 			return nil, err
 		}
-		st = &kvState{raftID: g.raftID, applied: g.st.base, config: config}
+		st = &kvState{raftID: r.raftID, applied: r.st.base, config: config}
 	}
-	if g.baseTruncated && len(g.st.refs) == 0 {
-		g.st.reset(st.applied)
+	if r.baseTruncated && len(r.st.refs) == 0 {
+		r.st.reset(st.applied)
 	}
-	if st.applied.index < g.st.base.index { // the KV has lost flushed transactions
-		return g.reconcileStateless(kv)
+	if st.applied.index < r.st.base.index { // the KV has lost flushed transactions
+		return r.reconcileStateless(kv)
 	}
-	if g.baseTruncated && st.applied.index == g.st.base.index {
-		g.st.base.term = st.applied.term
+	if r.baseTruncated && st.applied.index == r.st.base.index {
+		r.st.base.term = st.applied.term
 	}
-	switch term, err := g.st.Term(st.applied.index); {
+	switch term, err := r.st.Term(st.applied.index); {
 	case err == nil && term == st.applied.term:
 	case st.applied.index == st.installed: // the log has no record of the latest snapshot
-		g.st.reset(st.applied)
-		g.logBehindSnapshot = true
+		r.st.reset(st.applied)
+		r.logBehindSnapshot = true
 		// the log lacks the snapshot's term too, so the replica has not voted in that term
-		if g.hard.term < st.applied.term {
-			g.hard.term, g.hard.vote = st.applied.term, 0
+		if r.hard.term < st.applied.term {
+			r.hard.term, r.hard.vote = st.applied.term, 0
 		}
 	default:
-		return nil, fmt.Errorf("%w: applied index %d (term %d) does not match the log, which ends at index %d", errReplicaLost, st.applied.index, st.applied.term, g.st.last())
+		return nil, fmt.Errorf("%w: applied index %d (term %d) does not match the log, which ends at index %d", errReplicaLost, st.applied.index, st.applied.term, r.st.last())
 	}
-	if g.baseTruncated && g.st.base.index < st.applied.index {
-		g.st.compact(st.applied.index) // moves the base to an entry with a known term
+	if r.baseTruncated && r.st.base.index < st.applied.index {
+		r.st.compact(st.applied.index) // moves the base to an entry with a known term
 	}
-	return st, g.reconcileHardState(st.applied.index)
+	return st, r.reconcileHardState(st.applied.index)
 }
 
 // reconcileStateless is the variant of reconcile for a replica that has a log but no usable state.
 // Its argument is the group's stale state in the KV, or nil.
-func (g *recoveredReplica) reconcileStateless(old *kvState) (*kvState, error) {
-	st := &kvState{raftID: g.raftID, config: emptyConfig()}
+func (r *recoveredReplica) reconcileStateless(old *kvState) (*kvState, error) {
+	st := &kvState{raftID: r.raftID, config: emptyConfig()}
 	if old != nil {
-		if old.raftID > g.raftID {
+		if old.raftID > r.raftID {
 			return nil, fmt.Errorf("%w: the KV holds the state of newer replica %d", errReplicaLost, old.raftID)
 		}
 		st.rangeID = old.rangeID
 	}
-	g.stateless = true
-	return st, g.reconcileHardState(g.st.base.index)
+	r.stateless = true
+	return st, r.reconcileHardState(r.st.base.index)
 }
 
 // reconcileHardState validates the hard state against the entries. It raises the commit index to at
 // least the applied index, because the stored commit index can lag.
-func (g *recoveredReplica) reconcileHardState(applied uint64) error {
-	if last, _ := g.st.Term(g.st.last()); g.hard.term < last {
-		return fmt.Errorf("%w: hard state term %d is lower than the last entry's term %d", errReplicaLost, g.hard.term, last)
+func (r *recoveredReplica) reconcileHardState(applied uint64) error {
+	if last, _ := r.st.Term(r.st.last()); r.hard.term < last {
+		return fmt.Errorf("%w: hard state term %d is lower than the last entry's term %d", errReplicaLost, r.hard.term, last)
 	}
-	if g.gap != nil {
-		g.hard.commit = g.appendCommit
+	if r.gap != nil {
+		r.hard.commit = r.appendCommit
 	}
-	g.hard.commit = min(max(g.hard.commit, applied), g.st.last())
+	r.hard.commit = min(max(r.hard.commit, applied), r.st.last())
 	return nil
 }

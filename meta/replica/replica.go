@@ -166,18 +166,18 @@ type cachedResult struct {
 	result  *metapb.Result
 }
 
-func (k *resultCache) put(entries []*pb.Entry, results []*metapb.Result) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+func (c *resultCache) put(entries []*pb.Entry, results []*metapb.Result) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	for i, e := range entries {
-		k.ring[e.GetIndex()%resultCacheSize] = cachedResult{entryID{e.GetIndex(), e.GetTerm()}, parseRequestID(e.GetData()), results[i]}
+		c.ring[e.GetIndex()%resultCacheSize] = cachedResult{entryID{e.GetIndex(), e.GetTerm()}, parseRequestID(e.GetData()), results[i]}
 	}
 }
 
 // lookup returns the result of the entry at index, if it is still cached.
-func (k *resultCache) lookup(index uint64) (cachedResult, bool) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	e := k.ring[index%resultCacheSize]
+func (c *resultCache) lookup(index uint64) (cachedResult, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e := c.ring[index%resultCacheSize]
 	return e, e.at.index == index && index != 0
 }

@@ -33,7 +33,7 @@ func newProposal(group uint32, data []byte) *proposal {
 }
 
 // finish completes the proposal. Only the first result is delivered.
-func (p *proposal) finish(o proposalResult) { trySend(p.done, o) }
+func (p *proposal) finish(result proposalResult) { trySend(p.done, result) }
 
 func (p *proposal) fail(err error) { p.finish(proposalResult{err: err}) }
 
@@ -59,9 +59,9 @@ type readResult struct {
 }
 
 // finishReads completes reads. Only the first result for each read is delivered.
-func finishReads(o readResult, reads ...*readRequest) {
+func finishReads(result readResult, reads ...*readRequest) {
 	for _, q := range reads {
-		trySend(q.done, o)
+		trySend(q.done, result)
 	}
 }
 
@@ -72,9 +72,9 @@ type confirmedReads struct {
 }
 
 // onProposals passes proposals to Raft, batched by group.
-func (l *loop) onProposals(all []*proposal) {
+func (l *loop) onProposals(proposals []*proposal) {
 	var touched []*replica
-	for _, p := range all {
+	for _, p := range proposals {
 		r := l.replicas[p.group]
 		if r == nil || !r.isLeader() || p.term != 0 && p.term != r.hard.term || r.fenced.containsCommand(p.data) {
 			p.fail(ErrNotLeader)
@@ -96,26 +96,26 @@ func (l *loop) onProposals(all []*proposal) {
 
 // proposeBatch passes Raft as many proposals as fit in one message, and returns the number
 // consumed.
-func (l *loop) proposeBatch(r *replica, ps []*proposal) int {
+func (l *loop) proposeBatch(r *replica, proposals []*proposal) int {
 	n, size := 0, 0
-	for n < len(ps) && (n == 0 || size+len(ps[n].data) <= maxProposalBytes) {
-		size += len(ps[n].data)
+	for n < len(proposals) && (n == 0 || size+len(proposals[n].data) <= maxProposalBytes) {
+		size += len(proposals[n].data)
 		n++
 	}
 	entries := make([]*pb.Entry, n)
-	for i, p := range ps[:n] {
+	for i, p := range proposals[:n] {
 		entries[i] = &pb.Entry{Data: p.data}
 	}
 	err := r.node.Step(&pb.Message{Type: pb.MsgProp.Enum(), From: new(r.id), Entries: entries})
 	// nothing was appended, because too many entries are uncommitted or a leadership transfer is in
 	// progress
 	if err != nil {
-		for _, p := range ps[:n] {
+		for _, p := range proposals[:n] {
 			p.fail(ErrOverloaded)
 		}
 		return n
 	}
-	r.unindexed = append(r.unindexed, ps[:n]...)
+	r.unindexed = append(r.unindexed, proposals[:n]...)
 	return n
 }
 
@@ -180,8 +180,8 @@ func (r *replica) failPendingRequests() {
 
 // onReads queues reads. Each group has at most one ReadIndex request in flight, and reads that
 // arrive in the meantime share the next one.
-func (l *loop) onReads(all []*readRequest) {
-	for _, q := range all {
+func (l *loop) onReads(reads []*readRequest) {
+	for _, q := range reads {
 		r := l.replicas[q.group]
 		if r == nil || !r.isLeader() {
 			finishReads(readResult{err: ErrNotLeader}, q)
@@ -189,7 +189,7 @@ func (l *loop) onReads(all []*readRequest) {
 		}
 		r.reads = append(r.reads, q)
 	}
-	for _, q := range all {
+	for _, q := range reads {
 		if r := l.replicas[q.group]; r != nil && r.isLeader() {
 			l.sendReadIndex(r)
 		}

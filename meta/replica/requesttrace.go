@@ -23,15 +23,15 @@ type requestID [id.Size]byte
 const requestField = 1
 
 // parseRequestID returns the request ID of an encoded command, or zero if it has none.
-func parseRequestID(command []byte) (out requestID) {
+func parseRequestID(command []byte) (request requestID) {
 	number, kind, n := protowire.ConsumeTag(command)
 	if n < 0 || number != requestField || kind != protowire.BytesType {
-		return out
+		return request
 	}
-	if raw, n := protowire.ConsumeBytes(command[n:]); n >= 0 && len(raw) == len(out) {
-		copy(out[:], raw)
+	if raw, n := protowire.ConsumeBytes(command[n:]); n >= 0 && len(raw) == len(request) {
+		copy(request[:], raw)
 	}
-	return out
+	return request
 }
 
 // fencedRequests lists the request IDs that a leader must reject.
@@ -41,8 +41,8 @@ type fencedRequests []requestID
 // changes.
 const maxFencedRequests = 1024
 
-func (b fencedRequests) containsCommand(command []byte) bool {
-	return len(b) > 0 && slices.Contains(b, parseRequestID(command))
+func (r fencedRequests) containsCommand(command []byte) bool {
+	return len(r) > 0 && slices.Contains(r, parseRequestID(command))
 }
 
 // resolveByRequestID implements ResolveOutcome for a command whose log index is unknown.
@@ -82,11 +82,11 @@ func (r *replica) fenceRequest(term uint64, request requestID) bool {
 
 // findRequest searches the entries in (after, applied] for a request that was proposed in term. If
 // known is true and result is nil, the command will never take effect.
-func (k *resultCache) findRequest(request requestID, term, after, applied uint64) (result *metapb.Result, known bool) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+func (c *resultCache) findRequest(request requestID, term, after, applied uint64) (result *metapb.Result, known bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	for index := after + 1; index <= applied; index++ {
-		e := k.ring[index%resultCacheSize]
+		e := c.ring[index%resultCacheSize]
 		if e.at.index != index {
 			return nil, false // already evicted from the cache
 		}

@@ -9,25 +9,25 @@ import (
 // sendBuffer collects the outgoing messages of one iteration by destination drive.
 type sendBuffer map[id.Drive][]Message
 
-func (p *sendBuffer) add(m Message) {
-	if *p == nil {
-		*p = sendBuffer{}
+func (b *sendBuffer) add(m Message) {
+	if *b == nil {
+		*b = sendBuffer{}
 	}
-	(*p)[m.To] = append((*p)[m.To], m)
+	(*b)[m.To] = append((*b)[m.To], m)
 }
 
 // maxBufferedDrives is the maximum number of drives whose buffers are kept for reuse.
 const maxBufferedDrives = 64
 
-func (p *sendBuffer) flush(t Transport) {
-	for to, msgs := range *p {
+func (b *sendBuffer) flush(t Transport) {
+	for to, msgs := range *b {
 		if len(msgs) > 0 {
 			t.Send(msgs)
-			(*p)[to] = clearForReuse(msgs)
+			(*b)[to] = clearForReuse(msgs)
 		}
 	}
-	if len(*p) > maxBufferedDrives {
-		*p = nil
+	if len(*b) > maxBufferedDrives {
+		*b = nil
 	}
 }
 
@@ -52,7 +52,7 @@ func (l *loop) sendRaftMessage(r *replica, m *pb.Message) {
 			r.holdCommitUpdate(m)
 			return
 		}
-		r.discardHeld(to)
+		r.discardHeldMessages(to)
 		if r.plan.isLazy(to) {
 			l.delayAppend(r, m)
 			return

@@ -194,43 +194,43 @@ type simTransport struct {
 	from int
 }
 
-func (l simTransport) index(drive id.Drive) int { return l.s.hostIndex(drive) }
+func (st simTransport) index(drive id.Drive) int { return st.s.hostIndex(drive) }
 
-func (l simTransport) Send(msgs []replica.Message) {
-	s := l.s
+func (st simTransport) Send(msgs []replica.Message) {
+	s := st.s
 	s.sends.Add(1)
 	if slices.ContainsFunc(msgs, func(m replica.Message) bool { return len(m.Raft.GetEntries()) > 0 }) {
 		s.mu.Lock()
-		s.entryBatches[l.index(msgs[0].To)]++
+		s.entryBatches[st.index(msgs[0].To)]++
 		s.mu.Unlock()
 	}
 	for _, m := range msgs {
-		to := l.index(m.To)
+		to := st.index(m.To)
 		s.mu.Lock()
-		lost := s.cut[[2]int{l.from, to}] || s.rng.Float64() < s.loss || m.Learner && s.dropLearnerMessages.Load()
+		lost := s.cut[[2]int{st.from, to}] || s.rng.Float64() < s.loss || m.Learner && s.dropLearnerMessages.Load()
 		twice := s.loss > 0 && s.rng.Float64() < s.loss
 		var delay [2]time.Duration
 		if s.delay > 0 {
 			delay = [2]time.Duration{time.Duration(s.rng.Int64N(int64(s.delay))), time.Duration(s.rng.Int64N(int64(s.delay)))}
 		}
 		if s.extraLatency != nil {
-			delay[0] += s.extraLatency(l.from, to)
-			delay[1] += s.extraLatency(l.from, to)
+			delay[0] += s.extraLatency(st.from, to)
+			delay[1] += s.extraLatency(st.from, to)
 		}
 		s.mu.Unlock()
 		if lost {
 			continue
 		}
-		l.deliver(m, to, delay[0])
+		st.deliver(m, to, delay[0])
 		if twice {
-			l.deliver(m, to, delay[1])
+			st.deliver(m, to, delay[1])
 		}
 	}
 }
 
-func (l simTransport) deliver(m replica.Message, to int, delay time.Duration) {
+func (st simTransport) deliver(m replica.Message, to int, delay time.Duration) {
 	arrive := func() {
-		if h := l.s.host(to); h != nil {
+		if h := st.s.host(to); h != nil {
 			h.Deliver([]replica.Message{m})
 		}
 	}
@@ -244,18 +244,18 @@ func (l simTransport) deliver(m replica.Message, to int, delay time.Duration) {
 	}()
 }
 
-func (l simTransport) Stream(ctx context.Context, head replica.SnapshotHeader, next func() ([]byte, error)) error {
-	to := l.index(head.To)
-	h := l.s.host(to)
+func (st simTransport) Stream(ctx context.Context, head replica.SnapshotHeader, next func() ([]byte, error)) error {
+	to := st.index(head.To)
+	h := st.s.host(to)
 	if h == nil {
 		return errors.New("down")
 	}
-	time.Sleep(l.s.chunkDelay)
+	time.Sleep(st.s.chunkDelay)
 	return h.ReceiveSnapshot(ctx, head, func() ([]byte, error) {
-		time.Sleep(l.s.chunkDelay + l.s.randDuration(3*time.Millisecond))
-		l.s.mu.Lock()
-		cut := l.s.cut[[2]int{l.from, to}]
-		l.s.mu.Unlock()
+		time.Sleep(st.s.chunkDelay + st.s.randDuration(3*time.Millisecond))
+		st.s.mu.Lock()
+		cut := st.s.cut[[2]int{st.from, to}]
+		st.s.mu.Unlock()
 		if cut {
 			return nil, errors.New("cut")
 		}
@@ -266,15 +266,15 @@ func (l simTransport) Stream(ctx context.Context, head replica.SnapshotHeader, n
 // simRouter is a client.Host that forwards each request to the host that leads the group.
 type simRouter struct{ s *sim }
 
-func (e simRouter) Groups() uint32 { return e.s.cfg.Groups }
+func (r simRouter) Groups() uint32 { return r.s.cfg.Groups }
 
 // tryHosts calls f on each host, starting at a random one, until f returns something other than a
 // NotLeader error.
-func (e simRouter) tryHosts(f func(h *replica.Host) error) error {
+func (r simRouter) tryHosts(f func(h *replica.Host) error) error {
 	err := error(replica.ErrNotLeader)
-	first := e.s.intN(len(e.s.hosts))
-	for i := range e.s.hosts {
-		if h := e.s.host((first + i) % len(e.s.hosts)); h != nil {
+	first := r.s.intN(len(r.s.hosts))
+	for i := range r.s.hosts {
+		if h := r.s.host((first + i) % len(r.s.hosts)); h != nil {
 			if err = f(h); !kind.Is(err, kind.NotLeader) {
 				return err
 			}
@@ -283,33 +283,33 @@ func (e simRouter) tryHosts(f func(h *replica.Host) error) error {
 	return err
 }
 
-func (e simRouter) Propose(ctx context.Context, group uint32, command []byte) (res *metapb.Result, err error) {
-	err = e.tryHosts(func(h *replica.Host) (err error) {
+func (r simRouter) Propose(ctx context.Context, group uint32, command []byte) (res *metapb.Result, err error) {
+	err = r.tryHosts(func(h *replica.Host) (err error) {
 		res, err = h.Propose(ctx, group, command)
 		return err
 	})
 	return res, err
 }
 
-func (e simRouter) Query(ctx context.Context, group uint32, q *metapb.Query) (a *metapb.Answer, err error) {
-	err = e.tryHosts(func(h *replica.Host) (err error) {
+func (r simRouter) Query(ctx context.Context, group uint32, q *metapb.Query) (a *metapb.Answer, err error) {
+	err = r.tryHosts(func(h *replica.Host) (err error) {
 		a, err = h.Query(ctx, group, q)
 		return err
 	})
 	return a, err
 }
 
-func (e simRouter) ResolveOutcome(ctx context.Context, u *replica.UnknownError) (res *metapb.Result, known bool, err error) {
-	err = e.tryHosts(func(h *replica.Host) (err error) {
+func (r simRouter) ResolveOutcome(ctx context.Context, u *replica.UnknownError) (res *metapb.Result, known bool, err error) {
+	err = r.tryHosts(func(h *replica.Host) (err error) {
 		res, known, err = h.ResolveOutcome(ctx, u)
 		return err
 	})
 	return res, known, err
 }
 
-func (e simRouter) IsFull(uint32) bool                  { return false }
-func (e simRouter) LeaderChanged() <-chan struct{}      { return nil }
-func (e simRouter) WaitReady(ctx context.Context) error { return ctx.Err() }
+func (r simRouter) IsFull(uint32) bool                  { return false }
+func (r simRouter) LeaderChanged() <-chan struct{}      { return nil }
+func (r simRouter) WaitReady(ctx context.Context) error { return ctx.Err() }
 
 // leaderWatch is a log handler that fails the test if a term has two leaders or a replica is lost.
 type leaderWatch struct {

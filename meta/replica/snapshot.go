@@ -53,10 +53,10 @@ func (r *replica) makeSnapshot() (*pb.Snapshot, error) {
 	return newSnapshot(entryID{index, term}, r.config), nil
 }
 
-func newSnapshot(at entryID, c *groupConfig) *pb.Snapshot {
+func newSnapshot(last entryID, c *groupConfig) *pb.Snapshot {
 	return &pb.Snapshot{
 		Data:     c.encode(),
-		Metadata: &pb.SnapshotMetadata{ConfState: c.conf, Index: new(at.index), Term: new(at.term)},
+		Metadata: &pb.SnapshotMetadata{ConfState: c.conf, Index: new(last.index), Term: new(last.term)},
 	}
 }
 
@@ -103,7 +103,7 @@ func (l *loop) sendSnapshot(r *replica, m *pb.Message) {
 
 // streamRange streams the replica's range. It reads the range and its applied index in one
 // transaction.
-func (l *loop) streamRange(ctx context.Context, r *replica, head SnapshotHeader, t *transfer) error {
+func (l *loop) streamRange(ctx context.Context, r *replica, header SnapshotHeader, t *transfer) error {
 	if !l.enter() {
 		return ErrClosed
 	}
@@ -119,8 +119,8 @@ func (l *loop) streamRange(ctx context.Context, r *replica, head SnapshotHeader,
 	if st == nil || st.raftID != r.id {
 		return fmt.Errorf("replica: group %d has no state on this drive", r.group)
 	}
-	original := head.Message
-	head.Message = &pb.Message{
+	original := header.Message
+	header.Message = &pb.Message{
 		Type: pb.MsgSnap.Enum(), To: original.To, From: original.From, Term: original.Term,
 		Snapshot: newSnapshot(st.applied, st.config),
 	}
@@ -129,7 +129,7 @@ func (l *loop) streamRange(ctx context.Context, r *replica, head SnapshotHeader,
 	defer it.Close()
 	it.Seek(prefix)
 	var w chunkWriter
-	return l.host.transport.Stream(ctx, head, func() ([]byte, error) {
+	return l.host.transport.Stream(ctx, header, func() ([]byte, error) {
 		if w.ended {
 			return nil, io.EOF
 		}
@@ -153,15 +153,15 @@ type rowChecksum struct {
 	ended bool
 }
 
-func (s *rowChecksum) addRow(row []byte) {
-	_, _ = s.sum.Write(row)
-	s.rows++
+func (c *rowChecksum) addRow(row []byte) {
+	_, _ = c.sum.Write(row)
+	c.rows++
 }
 
 // trailer returns the value of the final, keyless row: the row count and the XXH3 of all preceding
 // rows.
-func (s *rowChecksum) trailer() []byte {
-	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, s.rows), s.sum.Sum64())
+func (c *rowChecksum) trailer() []byte {
+	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, c.rows), c.sum.Sum64())
 }
 
 // chunkWriter builds snapshot chunks. Each row consists of key length u32, value length u32, key
@@ -221,18 +221,18 @@ func (c *rowChecksum) readChunk(chunk []byte, visit func(key, value []byte) erro
 
 // ReceiveSnapshot receives a snapshot for a local drive. It writes the data to a new range and then
 // passes the message to the replica, which installs or discards that range.
-func (h *Host) ReceiveSnapshot(ctx context.Context, head SnapshotHeader, next func() ([]byte, error)) error {
-	l := h.driveLoop(head.To)
+func (h *Host) ReceiveSnapshot(ctx context.Context, header SnapshotHeader, nextChunk func() ([]byte, error)) error {
+	l := h.driveLoop(header.To)
 	if l == nil {
-		return fmt.Errorf("replica: drive %s not found on this host", head.To)
+		return fmt.Errorf("replica: drive %s not found on this host", header.To)
 	}
-	meta := head.Message.GetSnapshot().GetMetadata()
+	meta := header.Message.GetSnapshot().GetMetadata()
 	staged := &stagedRange{rangeID: l.newRangeID(), at: entryID{meta.GetIndex(), meta.GetTerm()}}
-	if err := l.stageSnapshot(ctx, head.Group, staged, next); err != nil {
+	if err := l.stageSnapshot(ctx, header.Group, staged, nextChunk); err != nil {
 		l.scheduleSweep(staged.rangeID)
 		return err
 	}
-	m := Message{Group: head.Group, From: head.From, To: head.To, Learner: head.Learner, Raft: head.Message, staged: staged}
+	m := Message{Group: header.Group, From: header.From, To: header.To, Learner: header.Learner, Raft: header.Message, staged: staged}
 	taken := l.in.addWork(func(w *workSet) bool { w.messages = append(w.messages, m); return true })
 	if !taken {
 		return ErrClosed
@@ -242,10 +242,10 @@ func (h *Host) ReceiveSnapshot(ctx context.Context, head SnapshotHeader, next fu
 
 // stageSnapshot writes all chunks to the staged range. It holds the loop's gate for only one chunk
 // at a time, so that the local drive can stop while nextChunk is blocked on the sender's disk.
-func (l *loop) stageSnapshot(ctx context.Context, group uint32, staged *stagedRange, next func() ([]byte, error)) error {
+func (l *loop) stageSnapshot(ctx context.Context, group uint32, staged *stagedRange, nextChunk func() ([]byte, error)) error {
 	var c rowChecksum
 	for size := int64(0); ctx.Err() == nil; {
-		chunk, err := next()
+		chunk, err := nextChunk()
 		switch {
 		case err == io.EOF && c.ended:
 			return nil
@@ -269,13 +269,13 @@ func (l *loop) stageSnapshot(ctx context.Context, group uint32, staged *stagedRa
 // indefinitely, because the caller holds either the gate of the sending drive or one of the node's
 // few snapshot slots. The drive rejects further chunks until an abandoned write returns, so that
 // retries do not accumulate blocked goroutines.
-func (l *loop) writeChunkOrAbandon(ctx context.Context, staged *stagedRange, c *rowChecksum, chunk []byte) error {
+func (l *loop) writeChunkOrAbandon(ctx context.Context, staged *stagedRange, checksum *rowChecksum, chunk []byte) error {
 	if l.abandonedWrites.Load() > 0 {
 		return fmt.Errorf("replica: drive %s is still writing a chunk of an earlier snapshot", l.drive.ID)
 	}
 	// the caller reuses the buffer, even if the write is abandoned
 	done, own := make(chan error, 1), bytes.Clone(chunk)
-	go func() { done <- l.writeChunk(rangePrefix(staged.rangeID), c, own) }()
+	go func() { done <- l.writeChunk(rangePrefix(staged.rangeID), checksum, own) }()
 	select {
 	case err := <-done:
 		return err
@@ -292,14 +292,14 @@ func (l *loop) writeChunkOrAbandon(ctx context.Context, staged *stagedRange, c *
 	return context.Cause(ctx)
 }
 
-func (l *loop) writeChunk(prefix []byte, c *rowChecksum, chunk []byte) error {
+func (l *loop) writeChunk(prefix []byte, checksum *rowChecksum, chunk []byte) error {
 	if l.ctx.Err() != nil || !l.enter() {
 		return ErrClosed
 	}
 	defer l.leave()
 	txn := l.drive.KV.Begin(true)
 	defer func() { txn.Discard() }()
-	err := c.readChunk(chunk, func(key, value []byte) (err error) {
+	err := checksum.readChunk(chunk, func(key, value []byte) (err error) {
 		k := slices.Concat(prefix, key)
 		if err = txn.Set(k, value); !errors.Is(err, ErrTxnTooBig) {
 			return err

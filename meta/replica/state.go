@@ -168,7 +168,7 @@ func (s *rangeStore) Get(key []byte) ([]byte, error) {
 
 // Set implements fsm.Store.
 func (s *rangeStore) Set(key, value []byte) error {
-	if err := s.updateTally(key, false); err != nil {
+	if err := s.updateBucketCounter(key, false); err != nil {
 		return err
 	}
 	s.written += len(key) + len(value) + writeOverhead
@@ -181,7 +181,7 @@ func (s *rangeStore) Set(key, value []byte) error {
 
 // Delete implements fsm.Store.
 func (s *rangeStore) Delete(key []byte) error {
-	if err := s.updateTally(key, true); err != nil {
+	if err := s.updateBucketCounter(key, true); err != nil {
 		return err
 	}
 	s.written += len(key) + writeOverhead
@@ -197,7 +197,7 @@ func (s *rangeStore) BucketCounter() *fsm.BucketCounter {
 	return &s.cache.buckets
 }
 
-func (s *rangeStore) updateTally(key []byte, isDelete bool) error {
+func (s *rangeStore) updateBucketCounter(key []byte, isDelete bool) error {
 	if s.cache == nil {
 		return nil
 	}

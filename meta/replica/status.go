@@ -163,27 +163,27 @@ func (h *Host) Status(ctx context.Context) Status {
 }
 
 // driveStatus returns the status of a drive and of the groups with a replica on it.
-func (h *Host) driveStatus(ctx context.Context, drive id.Drive) (ds DriveStatus, groups []GroupStatus) {
-	ds.Drive = drive
+func (h *Host) driveStatus(ctx context.Context, drive id.Drive) (status DriveStatus, groups []GroupStatus) {
+	status.Drive = drive
 	l := h.driveLoop(drive)
 	if err := h.driveError(drive); err != nil {
-		ds.Out = err.Error()
-		return ds, nil
+		status.Out = err.Error()
+		return status, nil
 	}
 	if l == nil || !l.enter() {
-		ds.Out = "the drive is being added or removed"
-		return ds, nil
+		status.Out = "the drive is being added or removed"
+		return status, nil
 	}
 	defer l.leave()
 	groups, ok := runOnLoop(ctx, l, (*loop).groupStatuses)
 	if !ok {
-		ds.Out = "the drive's metadata replicas are not responding"
-		return ds, nil
+		status.Out = "the drive's metadata replicas are not responding"
+		return status, nil
 	}
 	for _, seg := range l.log.Segments() {
-		ds.LogBytes += seg.Bytes
+		status.LogBytes += seg.Bytes
 	}
-	return ds, groups
+	return status, groups
 }
 
 // merge adds the status that one drive reported for the group.
@@ -224,7 +224,7 @@ func runOnLoop[T any](ctx context.Context, l *loop, f func(*loop) T) (T, bool) {
 	return none, false
 }
 
-func (l *loop) groupStatuses() (all []GroupStatus) {
+func (l *loop) groupStatuses() (statuses []GroupStatus) {
 	for group, r := range l.replicas {
 		g := GroupStatus{Group: group}
 		if v := l.leaderView(r); v != nil {
@@ -235,16 +235,16 @@ func (l *loop) groupStatuses() (all []GroupStatus) {
 		g.Replicas = []ReplicaStatus{{
 			Drive: l.drive.ID, RaftID: r.id, Leader: r.lead, Term: r.hard.term,
 			Applied: r.applied.Load(), First: r.st.base.index + 1, Last: r.st.last(), LastTerm: lastTerm, Stateless: r.stateless, Voters: r.config.memberDrives(r.config.voters()),
-			VotesFor: r.config.memberDrives(slices.DeleteFunc(r.config.voters(), func(v uint64) bool { return !r.votesFor(v) })),
+			VotesFor: r.config.memberDrives(slices.DeleteFunc(r.config.voters(), func(v uint64) bool { return !r.votesOnBehalfOf(v) })),
 			Gap:      r.gap != nil,
 		}}
-		all = append(all, g)
+		statuses = append(statuses, g)
 	}
 	for group, halted := range l.halted {
 		failed := ReplicaStatus{Drive: l.drive.ID, RaftID: halted.raftID, Failed: halted.err.Error()}
-		all = append(all, GroupStatus{Group: group, Replicas: []ReplicaStatus{failed}})
+		statuses = append(statuses, GroupStatus{Group: group, Replicas: []ReplicaStatus{failed}})
 	}
-	return all
+	return statuses
 }
 
 // UnstableGroups returns the groups that need attention from this host. These are the locally led

@@ -220,8 +220,8 @@ func (s *storage) readEntries(lo, hi uint64) ([]*pb.Entry, error) {
 }
 
 // newEntry returns a Raft entry. Nil data stays nil, as in the entries that Raft creates.
-func newEntry(typ pb.EntryType, at entryID, data []byte) *pb.Entry {
-	e := &pb.Entry{Term: new(at.term), Index: new(at.index), Data: data}
+func newEntry(typ pb.EntryType, entry entryID, data []byte) *pb.Entry {
+	e := &pb.Entry{Term: new(entry.term), Index: new(entry.index), Data: data}
 	if typ != pb.EntryNormal {
 		e.Type = typ.Enum()
 	}
@@ -229,11 +229,11 @@ func newEntry(typ pb.EntryType, at entryID, data []byte) *pb.Entry {
 }
 
 // dataBytes returns the total data size of entries.
-func dataBytes(entries []*pb.Entry) (n int) {
+func dataBytes(entries []*pb.Entry) (size int) {
 	for _, e := range entries {
-		n += len(e.GetData())
+		size += len(e.GetData())
 	}
-	return n
+	return size
 }
 
 // entrySize returns the approximate encoded size of e, which Raft's size limits refer to.

@@ -85,8 +85,8 @@ func appendUvarints(b []byte, values ...uint64) []byte {
 }
 
 // loadSummary restores the recovery state from a summary, as an alternative to replaying the log.
-func (r *recovery) loadSummary(s []byte) error {
-	d := fields.Reader{Buf: s}
+func (r *recovery) loadSummary(summary []byte) error {
+	d := fields.Reader{Buf: summary}
 	if version := d.Uvarint(); version != summaryVersion {
 		return fmt.Errorf("%w: unsupported version %d", errMalformedSummary, version)
 	}

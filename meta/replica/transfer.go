@@ -79,11 +79,11 @@ func (l *loop) pruneTransfers(r *replica) {
 }
 
 // learnerProgress returns a counter that increases while a transfer to a learner makes progress.
-func (r *replica) learnerProgress() (n uint64) {
+func (r *replica) learnerProgress() (progress uint64) {
 	for _, learner := range r.config.conf.Learners {
 		if t := r.sending[learner]; t != nil {
-			n += uint64(t.rows.Load()) + t.match
+			progress += uint64(t.rows.Load()) + t.match
 		}
 	}
-	return n
+	return progress
 }

@@ -35,7 +35,7 @@ type Transport interface {
 	// Stream sends a snapshot, which consists of the header and the chunks that nextChunk returns
 	// before io.EOF. It returns when the receiver has stored all chunks and passed header.Message
 	// to its replica.
-	Stream(ctx context.Context, head SnapshotHeader, next func() ([]byte, error)) error
+	Stream(ctx context.Context, header SnapshotHeader, nextChunk func() ([]byte, error)) error
 }
 
 // messageOverhead is the estimated size of a message in bytes, excluding its entries.
@@ -47,17 +47,17 @@ func (m *Message) size() int { return messageOverhead + dataBytes(m.Raft.GetEntr
 // Config.Transport.
 type router struct{ h *Host }
 
-func (t router) Send(msgs []Message) {
-	if l := t.h.driveLoop(msgs[0].To); l != nil {
+func (r router) Send(msgs []Message) {
+	if l := r.h.driveLoop(msgs[0].To); l != nil {
 		l.in.addMessages(msgs)
-	} else if t.h.cfg.Transport != nil {
-		t.h.cfg.Transport.Send(msgs)
+	} else if r.h.cfg.Transport != nil {
+		r.h.cfg.Transport.Send(msgs)
 	}
 }
 
-func (t router) Stream(ctx context.Context, head SnapshotHeader, next func() ([]byte, error)) error {
-	if t.h.driveLoop(head.To) == nil && t.h.cfg.Transport != nil {
-		return t.h.cfg.Transport.Stream(ctx, head, next)
+func (r router) Stream(ctx context.Context, header SnapshotHeader, nextChunk func() ([]byte, error)) error {
+	if r.h.driveLoop(header.To) == nil && r.h.cfg.Transport != nil {
+		return r.h.cfg.Transport.Stream(ctx, header, nextChunk)
 	}
-	return t.h.ReceiveSnapshot(ctx, head, next)
+	return r.h.ReceiveSnapshot(ctx, header, nextChunk)
 }

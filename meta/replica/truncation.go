@@ -46,7 +46,7 @@ func (l *loop) runMaintenance() {
 	wait.Signal(l.checks) // does not block if the janitor is still busy with the previous check
 	l.sweepOrphans()
 	l.updateFullGroups()
-	l.findSlowDrives()
+	l.refreshDriveHealth()
 	l.declineIfDiskSlow()
 	for _, r := range l.replicas {
 		l.finishMembershipChanges(r)
@@ -155,7 +155,7 @@ func (l *loop) retentionIndex(r *replica) uint64 {
 // truncateLog removes old segments. If they still hold the hard state or a few entries of an idle
 // replica, it first rewrites that data at the end of the log.
 func (l *loop) truncateLog(segments []log.SegmentInfo) {
-	if l.gapPreventsTruncation() || l.trim.rewriteSeq > l.durable {
+	if l.checkLogGaps() || l.trim.rewriteSeq > l.durable {
 		return
 	}
 	var total int64
@@ -215,17 +215,17 @@ func (r *replica) uncommittedBytes() int64 { return r.st.bytesAfter(r.hard.commi
 
 // pinningReplicas discards flushed entries, and then returns the replicas that still need a segment
 // before firstKeptSegment. It also returns the total size of their committed entries.
-func (l *loop) pinningReplicas(cut uint64) ([]*replica, int64) {
+func (l *loop) pinningReplicas(firstKeptSegment uint64) ([]*replica, int64) {
 	var out []*replica
 	var size int64
 	for _, r := range l.replicas {
-		if r.st.oldestPos().Segment >= cut {
+		if r.st.oldestPos().Segment >= firstKeptSegment {
 			continue
 		}
 		if r.st.last() > 0 { // keep the last entry, which marks the end of the log if the KV tables are lost
 			r.st.compact(min(r.flushed, r.raftApplied, l.retentionIndex(r), r.st.last()-1))
 		}
-		if r.st.oldestPos().Segment < cut {
+		if r.st.oldestPos().Segment < firstKeptSegment {
 			out = append(out, r)
 			size += r.st.bytesAfter(0) - r.uncommittedBytes()
 		}

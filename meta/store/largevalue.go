@@ -16,16 +16,16 @@ const (
 	// pieceBytes is the maximum size of one piece of a split value. Values up to this size are not
 	// split.
 	pieceBytes = 768 << 10
-	// metaPieces is the Badger user metadata byte that marks an entry as the stub of a split value.
+	// stubUserMeta is the Badger user metadata byte that marks an entry as the stub of a split value.
 	// The stub holds the total length of the pieces in bytes (u32).
-	metaPieces byte = 1
+	stubUserMeta byte = 1
 )
 
 var errCorruptPieces = errors.New("store: split value is corrupt")
 
-func pieceKey(key []byte, n int) []byte {
+func pieceKey(key []byte, index int) []byte {
 	k := append(make([]byte, 0, len(keyPiece)+len(key)+2+8), keyPiece...)
-	return binary.BigEndian.AppendUint16(append(k, key...), uint16(n))
+	return binary.BigEndian.AppendUint16(append(k, key...), uint16(index))
 }
 
 func pieceCount(length int) int { return (length + pieceBytes - 1) / pieceBytes }
@@ -39,7 +39,7 @@ func (t *transaction) setPieces(key, value []byte) error {
 		}
 	}
 	stub := binary.LittleEndian.AppendUint32(nil, uint32(len(value)))
-	return translateError(t.txn.SetEntry(badger.NewEntry(key, stub).WithMeta(metaPieces)))
+	return translateError(t.txn.SetEntry(badger.NewEntry(key, stub).WithMeta(stubUserMeta)))
 }
 
 // stubLength returns the total length of a split value, given its stub.
@@ -85,7 +85,7 @@ func (t *transaction) deletePieces(key []byte) error {
 		return nil
 	}
 	item, err := t.txn.Get(key)
-	if err != nil || item == nil || item.UserMeta() != metaPieces {
+	if err != nil || item == nil || item.UserMeta() != stubUserMeta {
 		return err
 	}
 	length, err := stubLength(item)

@@ -43,10 +43,10 @@ type store struct {
 	hasSplitValues atomic.Bool // whether any value has been split into pieces
 }
 
-func (b *store) Flushed() uint64 { return b.flushed() }
+func (s *store) Flushed() uint64 { return s.flushed() }
 
-func (b *store) Begin(write bool) replica.Txn {
-	return &transaction{kv: b, txn: b.db.Begin(write)}
+func (s *store) Begin(write bool) replica.Txn {
+	return &transaction{kv: s, txn: s.db.Begin(write)}
 }
 
 const (
@@ -65,15 +65,15 @@ const (
 //
 // Flushes are rare. They are needed after a snapshot is installed, or when log truncation is long
 // overdue.
-func (b *store) Flush(ctx context.Context, version uint64) error {
-	pushes := int(2*b.db.Badger().Opts().MemTableSize/fillerBytes) + 1
-	filler := make([]byte, min(fillerBytes, b.db.Badger().Opts().ValueThreshold/2))
+func (s *store) Flush(ctx context.Context, version uint64) error {
+	pushes := int(2*s.db.Badger().Opts().MemTableSize/fillerBytes) + 1
+	filler := make([]byte, min(fillerBytes, s.db.Badger().Opts().ValueThreshold/2))
 	tick := time.NewTicker(flushPollInterval)
 	defer tick.Stop()
-	for b.flushed() < version {
+	for s.flushed() < version {
 		if pushes > 0 {
 			pushes--
-			if err := b.writeFiller(filler); err != nil {
+			if err := s.writeFiller(filler); err != nil {
 				return fmt.Errorf("store: flush memtable: %w", err)
 			}
 			continue
@@ -87,8 +87,8 @@ func (b *store) Flush(ctx context.Context, version uint64) error {
 	return nil
 }
 
-func (b *store) writeFiller(filler []byte) error {
-	txn := b.db.Begin(true)
+func (s *store) writeFiller(filler []byte) error {
+	txn := s.db.Begin(true)
 	defer txn.Discard()
 	if err := txn.Set([]byte(keyFiller), filler); err != nil {
 		return err
@@ -107,13 +107,13 @@ func (t *transaction) Commit() error   { return t.txn.Commit() }
 func (t *transaction) Err() error      { return t.txn.Err() }
 
 // SkippableUntil implements fsm.Skipper.
-func (t *transaction) SkippableUntil(key []byte) (to []byte, exists bool) {
+func (t *transaction) SkippableUntil(key []byte) (end []byte, exists bool) {
 	return t.txn.SkippableUntil(key)
 }
 
 // MarkSkippable implements fsm.Skipper.
-func (t *transaction) MarkSkippable(from, to []byte, exists bool) {
-	t.txn.MarkSkippable(from, to, exists)
+func (t *transaction) MarkSkippable(start, end []byte, exists bool) {
+	t.txn.MarkSkippable(start, end, exists)
 }
 
 // Discard closes any open iterators and discards the transaction. A panic in the caller can leave
@@ -143,7 +143,7 @@ type item interface {
 // itemValue returns the value of item, reassembling it if it was split. It makes no extra copy,
 // because Badger has already copied the value from its table into the item.
 func (t *transaction) itemValue(key []byte, item item) (value []byte, err error) {
-	if item.UserMeta() == metaPieces {
+	if item.UserMeta() == stubUserMeta {
 		return t.getPieces(key, item)
 	}
 	err = item.Value(func(v []byte) error { value = v; return nil })

@@ -92,7 +92,7 @@ const (
 	statusOverloaded status = 2 // The request had no effect.
 	statusUnknown    status = 3 // The request may have taken effect. See encodeUnknownError for the payload.
 	statusError      status = 4 // The payload is the error kind (u16) and the error message.
-	statusAlive      status = 5 // A keepalive that acknowledges all requests up to the given request number.
+	statusKeepalive  status = 5 // A keepalive that acknowledges all requests up to the given request number.
 )
 
 const (
@@ -118,22 +118,22 @@ type response struct {
 
 const responseOverhead = 8 + 1 + 1 + 8 + 8 + 4 + 4
 
-func (a *response) append(buf []byte) []byte {
-	buf = binary.LittleEndian.AppendUint64(buf, a.number)
+func (r *response) append(buf []byte) []byte {
+	buf = binary.LittleEndian.AppendUint64(buf, r.number)
 	var flags byte
-	if a.full {
+	if r.full {
 		flags |= flagFull
 	}
-	if a.leaderState.term != 0 {
+	if r.leaderState.term != 0 {
 		flags |= flagLeader
 	}
-	buf = append(buf, byte(a.status), flags)
-	if a.leaderState.term != 0 {
-		buf = appendLeaderState(buf, a.leaderState)
+	buf = append(buf, byte(r.status), flags)
+	if r.leaderState.term != 0 {
+		buf = appendLeaderState(buf, r.leaderState)
 	}
-	buf = binary.LittleEndian.AppendUint32(buf, a.group)
-	buf = binary.LittleEndian.AppendUint32(buf, uint32(len(a.payload)))
-	return append(buf, a.payload...)
+	buf = binary.LittleEndian.AppendUint32(buf, r.group)
+	buf = binary.LittleEndian.AppendUint32(buf, uint32(len(r.payload)))
+	return append(buf, r.payload...)
 }
 
 // decodeResponses calls visit for each response in frame. Payloads alias the frame.
@@ -160,8 +160,8 @@ func decodeResponses(frame []byte, visit func(response)) error {
 }
 
 // err converts the response's status to an error, or nil on success.
-func (a *response) err() error {
-	switch a.status {
+func (r *response) err() error {
+	switch r.status {
 	case statusOK:
 		return nil
 	case statusNotLeader:
@@ -169,17 +169,17 @@ func (a *response) err() error {
 	case statusOverloaded:
 		return replica.ErrOverloaded
 	case statusUnknown:
-		d := newDecoder(a.payload)
-		return &replica.UnknownError{Group: a.group, Index: d.Uint64(), Term: d.Uint64(), After: d.Uint64()}
+		d := newDecoder(r.payload)
+		return &replica.UnknownError{Group: r.group, Index: d.Uint64(), Term: d.Uint64(), After: d.Uint64()}
 	case statusError:
-		d := newDecoder(a.payload)
+		d := newDecoder(r.payload)
 		k := kind.Kind(d.Uint16())
 		if k == kind.NotLeader { // only statusNotLeader may claim that the request had no effect
 			k = kind.Unknown
 		}
 		return kind.New(k, "%s", d.Rest())
 	}
-	return fmt.Errorf("wire: unknown response status %d", a.status)
+	return fmt.Errorf("wire: unknown response status %d", r.status)
 }
 
 // maxErrorLen is the maximum length of an error message on the wire, in bytes.
@@ -190,16 +190,16 @@ func encodeError(err error) []byte {
 	return append(binary.LittleEndian.AppendUint16(nil, uint16(kind.Of(err))), text...)
 }
 
-// encodeUnknown encodes the fields needed to look up a command with an unknown outcome.
-func encodeUnknown(u *replica.UnknownError) []byte {
-	buf := make([]byte, 0, 3*8+len(u.Request))
-	for _, v := range [...]uint64{u.Index, u.Term, u.After} {
+// encodeUnknownError encodes the fields needed to look up a command with an unknown outcome.
+func encodeUnknownError(unknown *replica.UnknownError) []byte {
+	buf := make([]byte, 0, 3*8+len(unknown.Request))
+	for _, v := range [...]uint64{unknown.Index, unknown.Term, unknown.After} {
 		buf = binary.LittleEndian.AppendUint64(buf, v)
 	}
-	return append(buf, u.Request...)
+	return append(buf, unknown.Request...)
 }
 
-func decodeUnknown(group uint32, payload []byte) *replica.UnknownError {
+func decodeUnknownError(group uint32, payload []byte) *replica.UnknownError {
 	d := newDecoder(payload)
 	u := &replica.UnknownError{Group: group, Index: d.Uint64(), Term: d.Uint64(), After: d.Uint64()}
 	if !d.Bad {
@@ -208,8 +208,8 @@ func decodeUnknown(group uint32, payload []byte) *replica.UnknownError {
 	return u
 }
 
-func appendLeaderState(buf []byte, p leaderState) []byte {
-	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(buf, p.term), p.committed)
+func appendLeaderState(buf []byte, state leaderState) []byte {
+	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(buf, state.term), state.committed)
 }
 
 func (d *decoder) readLeaderState() leaderState { return leaderState{d.Uint64(), d.Uint64()} }

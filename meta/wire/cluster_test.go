@@ -220,7 +220,7 @@ func (p peers) address(to *node) (string, bool) {
 	return way.address, true
 }
 
-func (p peers) NodeOf(drive id.Drive) (string, bool) {
+func (p peers) NodeAddress(drive id.Drive) (string, bool) {
 	p.n.c.mu.Lock()
 	defer p.n.c.mu.Unlock()
 	for _, n := range p.n.c.nodes {

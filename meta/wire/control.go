@@ -22,7 +22,7 @@ import (
 const (
 	// reasonSeparator separates the drive ID from the reason in the Context field of a
 	// RemovalCheckReply.
-	spareSeparator = '='
+	reasonSeparator = '='
 	// stateRequestMarker distinguishes a StateRequest from a LeadershipDecline.
 	stateRequestMarker = '='
 )
@@ -42,7 +42,7 @@ func controlToRaft(c *replica.Control) (*pb.Message, error) {
 	case replica.RemovalCheckRequest:
 		m.Type, m.Context = pb.MsgUnreachable.Enum(), c.Drive[:]
 	case replica.RemovalCheckReply:
-		m.Type, m.Context = pb.MsgUnreachable.Enum(), append(append(c.Drive[:], spareSeparator), c.Reason...)
+		m.Type, m.Context = pb.MsgUnreachable.Enum(), append(append(c.Drive[:], reasonSeparator), c.Reason...)
 	default:
 		return nil, fmt.Errorf("wire: unknown control message kind %d", c.Kind)
 	}

@@ -20,6 +20,6 @@ func (nopDialer) Stream(context.Context, string, string) (*rpc.Stream, error) {
 
 type nopPeers struct{}
 
-func (nopPeers) NodeOf(id.Drive) (string, bool) { return "", false }
-func (nopPeers) Nodes() []Node                  { return nil }
-func (nopPeers) Changed() <-chan struct{}       { return nil }
+func (nopPeers) NodeAddress(id.Drive) (string, bool) { return "", false }
+func (nopPeers) Nodes() []Node                       { return nil }
+func (nopPeers) Changed() <-chan struct{}            { return nil }

@@ -10,13 +10,13 @@ import (
 
 // ForceQuorum makes the group's replica on the surviving drive vote on behalf of the lost replicas.
 // If that drive is on another node, the request is forwarded there. See replica.Host.ForceQuorum.
-func (r *Router) ForceQuorum(ctx context.Context, group uint32, drive id.Drive, lost []id.Drive) error {
-	address, remote := r.cfg.Peers.NodeOf(drive)
+func (r *Router) ForceQuorum(ctx context.Context, group uint32, survivor id.Drive, lost []id.Drive) error {
+	address, remote := r.cfg.Peers.NodeAddress(survivor)
 	if !remote {
-		return r.host.ForceQuorum(ctx, group, drive, lost)
+		return r.host.ForceQuorum(ctx, group, survivor, lost)
 	}
 	var payload []byte
-	for _, d := range slices.Concat([]id.Drive{drive}, lost) {
+	for _, d := range slices.Concat([]id.Drive{survivor}, lost) {
 		payload = append(payload, d[:]...)
 	}
 	a, err := r.clientFor(address).do(ctx, request{op: opForceQuorum, group: group, payload: payload})

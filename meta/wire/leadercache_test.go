@@ -15,13 +15,13 @@ type fakePeers struct {
 	asked   atomic.Bool
 }
 
-func (s *fakePeers) Nodes() []Node { return s.nodes }
+func (p *fakePeers) Nodes() []Node { return p.nodes }
 
-func (s *fakePeers) Changed() <-chan struct{} {
-	if s.asked.Swap(true) {
+func (p *fakePeers) Changed() <-chan struct{} {
+	if p.asked.Swap(true) {
 		return nil
 	}
-	return s.changed
+	return p.changed
 }
 
 // emptyHost is a Host with no replicas.
@@ -136,4 +136,4 @@ type driveAddressPeers struct {
 
 func (d driveAddressPeers) Nodes() []Node { return d.nodes }
 
-func (driveAddressPeers) NodeOf(drive id.Drive) (string, bool) { return string(drive[:1]), true }
+func (driveAddressPeers) NodeAddress(drive id.Drive) (string, bool) { return string(drive[:1]), true }

@@ -35,31 +35,31 @@ const (
 
 // findLeader returns a client for the group's likely leader, excluding the addresses in tried. It
 // returns nil if none is known.
-func (r *Router) findLeader(ctx context.Context, group uint32, o op, tried []string) *peerClient {
-	if c := r.cachedLeader(group, o, tried); c != nil {
+func (r *Router) findLeader(ctx context.Context, group uint32, requestOp op, tried []string) *peerClient {
+	if c := r.cachedLeader(group, requestOp, tried); c != nil {
 		return c
 	}
 	if drive, ok := r.host.LeaderHint(group); ok {
 		r.suggestLeader(group, drive)
-		if c := r.cachedLeader(group, o, tried); c != nil {
+		if c := r.cachedLeader(group, requestOp, tried); c != nil {
 			return c
 		}
 	}
 	if !r.searchLeaders(ctx, minSearchInterval) {
 		return nil
 	}
-	return r.cachedLeader(group, o, tried)
+	return r.cachedLeader(group, requestOp, tried)
 }
 
 // cachedLeader returns a client for the group's cached leader. It returns nil if no leader is
 // cached, if the leader's address is in tried, or if the leader is hung.
-func (r *Router) cachedLeader(group uint32, o op, tried []string) *peerClient {
+func (r *Router) cachedLeader(group uint32, requestOp op, tried []string) *peerClient {
 	l := r.routes[group].leader.Load()
 	if l == nil || slices.Contains(tried, l.address) {
 		return nil
 	}
 	c := r.clientFor(l.address)
-	if c.isHung(o) {
+	if c.isHung(requestOp) {
 		return nil
 	}
 	return c
@@ -68,7 +68,7 @@ func (r *Router) cachedLeader(group uint32, o op, tried []string) *peerClient {
 // suggestLeader caches a leader reported by a follower, unless a responsive leader is already
 // cached.
 func (r *Router) suggestLeader(group uint32, drive id.Drive) {
-	address, ok := r.cfg.Peers.NodeOf(drive)
+	address, ok := r.cfg.Peers.NodeAddress(drive)
 	if !ok || r.clientFor(address).isHung(opPropose) {
 		return
 	}
@@ -81,16 +81,16 @@ func (r *Router) suggestLeader(group uint32, drive id.Drive) {
 
 // do sends a request to a peer and waits for the response. A query is canceled as soon as a
 // different leader becomes known, because a slow former leader can take a long time to reject it.
-func (r *Router) do(ctx context.Context, c *peerClient, q request) (response, error) {
-	if q.op != opQuery {
-		return c.do(ctx, q)
+func (r *Router) do(ctx context.Context, peer *peerClient, req request) (response, error) {
+	if req.op != opQuery {
+		return peer.do(ctx, req)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	slowTimer := time.AfterFunc(slowQueryThreshold, func() {
 		for ctx.Err() == nil {
 			changed := r.LeaderChanged()
-			if l := r.routes[q.group].leader.Load(); l != nil && l.address != c.address {
+			if l := r.routes[req.group].leader.Load(); l != nil && l.address != peer.address {
 				cancel()
 				return
 			}
@@ -99,7 +99,7 @@ func (r *Router) do(ctx context.Context, c *peerClient, q request) (response, er
 		}
 	})
 	defer slowTimer.Stop()
-	return c.do(ctx, q)
+	return peer.do(ctx, req)
 }
 
 // searchLeaders joins the running search or starts a new one, and reports whether it completed. It
@@ -162,11 +162,11 @@ func (r *Router) fetchAllHints() {
 	}
 }
 
-func (r *Router) fetchHints(c *peerClient) {
+func (r *Router) fetchHints(peer *peerClient) {
 	ctx, cancel := context.WithTimeout(r.ctx, hintTimeout)
 	defer cancel()
-	if a, err := c.do(ctx, request{op: opHints}); err == nil && a.status == statusOK {
-		r.applyHints(c.address, decodeHints(a.payload))
+	if a, err := peer.do(ctx, request{op: opHints}); err == nil && a.status == statusOK {
+		r.applyHints(peer.address, decodeHints(a.payload))
 	}
 }
 
@@ -204,8 +204,8 @@ func (r *Router) applyHints(address string, hints []hint) {
 
 // waitForChange blocks until the changed channel is closed, the timeout elapses, or ctx is done. It
 // returns an error only in the last case.
-func waitForChange(ctx context.Context, changed <-chan struct{}, d time.Duration) error {
-	timer := time.NewTimer(d)
+func waitForChange(ctx context.Context, changed <-chan struct{}, timeout time.Duration) error {
+	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
 	case <-changed:

@@ -21,10 +21,10 @@ const (
 	frameVersion = 1
 	// targetFrameSize is the size in bytes at which a frame is considered full. Further items go
 	// into the next frame.
-	frameTarget = 1 << 20
+	targetFrameSize = 1 << 20
 	// maxFrame is the maximum frame size in bytes. It allows for a full frame plus one item that
 	// holds the largest possible command.
-	maxFrame = frameTarget + replica.MaxCommand + 1<<20
+	maxFrame = targetFrameSize + replica.MaxCommand + 1<<20
 	// maxRun is the maximum number of messages in a run. A run is a sequence of messages that share
 	// a header with their source and destination drives.
 	maxRun = math.MaxUint16
@@ -100,26 +100,26 @@ func (e *messageEncoder) add(m *replica.Message) error {
 
 // decodeMessages appends the messages in frame to dst and returns the extended slice. The messages
 // do not alias the frame.
-func decodeMessages(out []replica.Message, frame []byte) ([]replica.Message, error) {
+func decodeMessages(dst []replica.Message, frame []byte) ([]replica.Message, error) {
 	d, err := openFrame(frame)
 	if err != nil {
-		return out, err
+		return dst, err
 	}
 	for d.Off < len(d.Buf) {
 		to, from := d.readDrive(), d.readDrive()
 		count := int(d.Uint16())
 		if d.Bad || count == 0 {
-			return out, errMalformedFrame
+			return dst, errMalformedFrame
 		}
 		for range count {
 			m := replica.Message{From: from, To: to}
 			if err := d.readMessage(&m); err != nil {
-				return out, err
+				return dst, err
 			}
-			out = append(out, m)
+			dst = append(dst, m)
 		}
 	}
-	return out, nil
+	return dst, nil
 }
 
 func (d *decoder) readMessage(m *replica.Message) error {

@@ -96,10 +96,10 @@ func newPeerClient(closeCtx context.Context, cfg *Config, counts *routerCounts, 
 // isHung reports whether the node has been unresponsive for so long that a request of the given
 // type should be sent to another node. For requests that are not idempotent, the limit is half of
 // SilenceTimeout. A healthy node sends keepalives more often than that.
-func (c *peerClient) isHung(o op) bool {
+func (c *peerClient) isHung(requestOp op) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.silent || !o.isIdempotent() && len(c.pending) > 0 && c.silenceDuration() >= c.cfg.SilenceTimeout/2
+	return c.silent || !requestOp.isIdempotent() && len(c.pending) > 0 && c.silenceDuration() >= c.cfg.SilenceTimeout/2
 }
 
 // silenceDuration returns how long the node has sent nothing or has failed to acknowledge requests,
@@ -125,15 +125,15 @@ func (c *peerClient) recordAck(number uint64) {
 
 // do sends a request and waits for the response. If none arrives, the error wraps errNotSent or
 // errLost.
-func (c *peerClient) do(ctx context.Context, r request) (response, error) {
-	r.timeout = maxTimeout
+func (c *peerClient) do(ctx context.Context, req request) (response, error) {
+	req.timeout = maxTimeout
 	if deadline, ok := ctx.Deadline(); ok {
-		r.timeout = min(time.Until(deadline), maxTimeout)
+		req.timeout = min(time.Until(deadline), maxTimeout)
 	}
-	if r.timeout <= 0 {
+	if req.timeout <= 0 {
 		return response{}, fmt.Errorf("%w: %w", errNotSent, context.DeadlineExceeded)
 	}
-	k := &call{request: r, done: make(chan reply, 1)}
+	k := &call{request: req, done: make(chan reply, 1)}
 	if err := c.enqueue(k); err != nil {
 		return response{}, err
 	}
@@ -145,7 +145,7 @@ func (c *peerClient) do(ctx context.Context, r request) (response, error) {
 	}
 }
 
-func (c *peerClient) enqueue(k *call) error {
+func (c *peerClient) enqueue(pending *call) error {
 	c.mu.Lock()
 	if len(c.pending) >= c.cfg.maxCalls {
 		c.mu.Unlock()
@@ -155,9 +155,9 @@ func (c *peerClient) enqueue(k *call) error {
 		c.waitingSince = time.Now()
 	}
 	c.lastNumber++
-	k.number = c.lastNumber
-	c.pending[k.number] = k
-	c.queue = append(c.queue, k)
+	pending.number = c.lastNumber
+	c.pending[pending.number] = pending
+	c.queue = append(c.queue, pending)
 	c.armWatchdog()
 	if c.stream == nil {
 		if !c.opening {
@@ -180,11 +180,11 @@ func (c *peerClient) enqueue(k *call) error {
 
 // abandon removes a canceled request. It returns errLost if the request was sent, and errNotSent
 // otherwise.
-func (c *peerClient) abandon(k *call) error {
+func (c *peerClient) abandon(pending *call) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.pending, k.number)
-	if k.sent {
+	delete(c.pending, pending.number)
+	if pending.sent {
 		return errLost
 	}
 	return errNotSent
@@ -251,7 +251,7 @@ func (c *peerClient) nextBatch(s *activeStream) []*call {
 	}
 	var calls []*call
 	size, n := 0, 0
-	for ; n < len(c.queue) && (size == 0 || size+len(c.queue[n].payload) <= frameTarget); n++ {
+	for ; n < len(c.queue) && (size == 0 || size+len(c.queue[n].payload) <= targetFrameSize); n++ {
 		k := c.queue[n]
 		if c.pending[k.number] != k { // the caller abandoned this request and got errNotSent, so it must not be sent
 			continue
@@ -307,7 +307,7 @@ func (c *peerClient) deliver(frame []byte) error {
 	c.waitingSince = time.Now()
 	c.silent = c.silent && c.silenceDuration() >= c.cfg.SilenceTimeout
 	for _, a := range answers {
-		if a.status == statusAlive {
+		if a.status == statusKeepalive {
 			continue
 		}
 		k := c.pending[a.number]
@@ -339,13 +339,13 @@ func (c *peerClient) failStream(s *activeStream, err error) {
 }
 
 // fail completes a request with an error. c.mu must be held.
-func (c *peerClient) fail(k *call, err error) {
-	delete(c.pending, k.number)
+func (c *peerClient) fail(pending *call, err error) {
+	delete(c.pending, pending.number)
 	ended := errNotSent
-	if k.sent {
+	if pending.sent {
 		ended = errLost
 	}
-	k.done <- reply{err: fmt.Errorf("%w: %s: %w", ended, c.address, err)}
+	pending.done <- reply{err: fmt.Errorf("%w: %s: %w", ended, c.address, err)}
 }
 
 // armWatchdog starts the watchdog timer unless it is already pending. c.mu must be held.
@@ -397,9 +397,9 @@ func (c *peerClient) runWatchdog() {
 
 // failPending fails the requests that are unsent or recoverable. If includeUnrecoverable is set, it
 // fails all pending requests. c.mu must be held.
-func (c *peerClient) failPending(all bool) {
+func (c *peerClient) failPending(includeUnrecoverable bool) {
 	for _, k := range c.pending {
-		if all || !k.sent || k.op.isRecoverable() {
+		if includeUnrecoverable || !k.sent || k.op.isRecoverable() {
 			c.fail(k, errUnresponsive)
 		}
 	}

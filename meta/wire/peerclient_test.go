@@ -178,7 +178,7 @@ func TestKeepalivesPreventTimeout(t *testing.T) {
 
 // keepaliveFrame returns a keepalive that acknowledges all requests up to number.
 func keepaliveFrame(number uint64) []byte {
-	a := response{status: statusAlive, number: number}
+	a := response{status: statusKeepalive, number: number}
 	return a.append([]byte{frameVersion})
 }
 

@@ -68,70 +68,70 @@ func messageSize(m *replica.Message) int {
 
 // enqueue adds messages to the queue. If the queue is full, the oldest messages are dropped,
 // because newer ones are more useful to Raft.
-func (l *peerQueue) enqueue(msgs []replica.Message) {
-	l.mu.Lock()
-	if l.closed {
-		l.mu.Unlock()
+func (q *peerQueue) enqueue(msgs []replica.Message) {
+	q.mu.Lock()
+	if q.closed {
+		q.mu.Unlock()
 		return
 	}
 	for i := range msgs {
 		size := messageSize(&msgs[i])
-		l.queue, l.sizes, l.bytes = append(l.queue, msgs[i]), append(l.sizes, size), l.bytes+size
+		q.queue, q.sizes, q.bytes = append(q.queue, msgs[i]), append(q.sizes, size), q.bytes+size
 	}
-	if len(l.queue) > l.limits.messages || l.bytes > l.limits.bytes {
-		l.dropOldest()
+	if len(q.queue) > q.limits.messages || q.bytes > q.limits.bytes {
+		q.dropOldest()
 	}
-	l.mu.Unlock()
-	wait.Signal(l.wake)
+	q.mu.Unlock()
+	wait.Signal(q.wake)
 }
 
 // dropOldest shrinks the queue to three quarters of its limits, so that a full queue is not shifted
 // for every new message.
-func (l *peerQueue) dropOldest() {
+func (q *peerQueue) dropOldest() {
 	n := 0
-	for n < len(l.queue) && (len(l.queue)-n > l.limits.messages*3/4 || l.bytes > l.limits.bytes/4*3) {
-		l.bytes -= l.sizes[n]
+	for n < len(q.queue) && (len(q.queue)-n > q.limits.messages*3/4 || q.bytes > q.limits.bytes/4*3) {
+		q.bytes -= q.sizes[n]
 		n++
 	}
-	kept := copy(l.queue, l.queue[n:])
-	clear(l.queue[kept:])
-	l.queue = l.queue[:kept]
-	l.sizes = append(l.sizes[:0], l.sizes[n:]...)
-	l.counts.dropped.Add(uint64(n))
+	kept := copy(q.queue, q.queue[n:])
+	clear(q.queue[kept:])
+	q.queue = q.queue[:kept]
+	q.sizes = append(q.sizes[:0], q.sizes[n:]...)
+	q.counts.dropped.Add(uint64(n))
 }
 
 // dequeueAll removes and returns all queued messages. The result is valid until the next call.
-func (l *peerQueue) dequeueAll() []replica.Message {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	clear(l.spare)
-	l.queue, l.spare = l.spare[:0], l.queue
-	l.sizes, l.spareSizes = l.spareSizes[:0], l.sizes
-	l.bytes = 0
-	return l.spare
+func (q *peerQueue) dequeueAll() []replica.Message {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	clear(q.spare)
+	q.queue, q.spare = q.spare[:0], q.queue
+	q.sizes, q.spareSizes = q.spareSizes[:0], q.sizes
+	q.bytes = 0
+	return q.spare
 }
 
 // closeIfEmpty closes the queue if it is empty, and reports whether it did.
-func (l *peerQueue) closeIfEmpty() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if len(l.queue) > 0 {
+func (q *peerQueue) closeIfEmpty() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.queue) > 0 {
 		return false
 	}
-	l.closed = true
+	q.closed = true
 	return true
 }
 
 // run sends queued messages until ctx is done. It also returns if the queue has been idle for
 // idleTimeout and tryClose returns true.
-func (l *peerQueue) run(ctx context.Context, idleTimeout time.Duration, tryClose func() bool) {
-	s := sender{queue: l}
+func (q *peerQueue) run(ctx context.Context, idleTimeout time.Duration, tryClose func() bool) {
+	s := sender{queue: q}
 	defer s.closeStream()
 	timer := time.NewTimer(idleTimeout)
 	defer timer.Stop()
 	for {
 		select {
-		case <-l.wake:
+		case <-q.wake:
 		case <-timer.C:
 			if tryClose() {
 				return
@@ -139,7 +139,7 @@ func (l *peerQueue) run(ctx context.Context, idleTimeout time.Duration, tryClose
 		case <-ctx.Done():
 			return
 		}
-		if msgs := l.dequeueAll(); len(msgs) > 0 {
+		if msgs := q.dequeueAll(); len(msgs) > 0 {
 			s.send(ctx, msgs)
 		}
 		timer.Reset(idleTimeout)
@@ -181,7 +181,7 @@ func (s *sender) send(ctx context.Context, msgs []replica.Message) {
 			s.queue.counts.dropped.Add(1)
 			s.queue.logFailure(s.queue.address, err)
 		}
-		if s.enc.empty() || len(s.enc.buf) < frameTarget && i < len(msgs)-1 {
+		if s.enc.empty() || len(s.enc.buf) < targetFrameSize && i < len(msgs)-1 {
 			continue
 		}
 		if !s.flush(ctx) {
@@ -190,7 +190,7 @@ func (s *sender) send(ctx context.Context, msgs []replica.Message) {
 		}
 	}
 	s.queue.counts.messages.Add(uint64(len(msgs)))
-	if cap(s.enc.buf) > 2*frameTarget {
+	if cap(s.enc.buf) > 2*targetFrameSize {
 		s.enc.buf = nil
 	}
 }

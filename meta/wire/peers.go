@@ -19,8 +19,8 @@ type Node struct {
 // Peers maps drives to nodes. The cluster directory implements it. Its methods are called for every
 // batch of messages and must be cheap.
 type Peers interface {
-	// NodeOf returns the address of the node that holds a drive.
-	NodeOf(drive id.Drive) (address string, ok bool)
+	// NodeAddress returns the address of the node that holds a drive.
+	NodeAddress(drive id.Drive) (address string, ok bool)
 	// Nodes returns the other storage nodes in no particular order. The slice must not be modified.
 	Nodes() []Node
 	// Changed returns a channel that is closed when the results of the other methods change.

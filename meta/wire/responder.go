@@ -32,13 +32,13 @@ func (s *Service) handleCalls(ctx context.Context, c *rpc.Channel) error {
 
 // startRequest serves a request in a new goroutine, or rejects it if too many requests are in
 // flight.
-func (s *Service) startRequest(ctx context.Context, w *responder, r request) {
+func (s *Service) startRequest(ctx context.Context, w *responder, req request) {
 	if !w.admit() {
-		w.reject(response{number: r.number, group: r.group, status: statusOverloaded})
+		w.reject(response{number: req.number, group: req.group, status: statusOverloaded})
 		return
 	}
-	r.payload = bytes.Clone(r.payload)
-	w.workers.Go(func() { w.finish(ctx, s.serve(ctx, &r)) })
+	req.payload = bytes.Clone(req.payload)
+	w.workers.Go(func() { w.finish(ctx, s.serve(ctx, &req)) })
 }
 
 // responder writes responses to one peer. The first goroutine to find the stream idle writes all
@@ -69,74 +69,74 @@ type queuedResponse struct {
 const keepaliveInterval = 250 * time.Millisecond
 
 // admit counts a new request as in flight. It returns false if the limit has been reached.
-func (w *responder) admit() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.inFlight >= w.maxInFlight {
+func (r *responder) admit() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.inFlight >= r.maxInFlight {
 		return false
 	}
-	w.inFlight++
-	if w.keepaliveTimer == nil && !w.closed {
-		w.workers.Add(1)
-		w.keepaliveTimer = time.AfterFunc(keepaliveInterval, w.sendKeepalive)
+	r.inFlight++
+	if r.keepaliveTimer == nil && !r.closed {
+		r.workers.Add(1)
+		r.keepaliveTimer = time.AfterFunc(keepaliveInterval, r.sendKeepalive)
 	}
 	return true
 }
 
 // sendKeepalive sends a keepalive that acknowledges the last request received, unless a frame was
 // written recently.
-func (w *responder) sendKeepalive() {
-	defer w.workers.Done()
-	w.mu.Lock()
-	if w.inFlight == 0 || w.closed {
-		w.keepaliveTimer = nil
-		w.mu.Unlock()
+func (r *responder) sendKeepalive() {
+	defer r.workers.Done()
+	r.mu.Lock()
+	if r.inFlight == 0 || r.closed {
+		r.keepaliveTimer = nil
+		r.mu.Unlock()
 		return
 	}
-	w.workers.Add(1)
-	w.keepaliveTimer = time.AfterFunc(keepaliveInterval, w.sendKeepalive)
-	shouldWrite := !w.writing && time.Since(w.lastWrite) >= keepaliveInterval/2
-	w.writing = w.writing || shouldWrite
-	w.mu.Unlock()
+	r.workers.Add(1)
+	r.keepaliveTimer = time.AfterFunc(keepaliveInterval, r.sendKeepalive)
+	shouldWrite := !r.writing && time.Since(r.lastWrite) >= keepaliveInterval/2
+	r.writing = r.writing || shouldWrite
+	r.mu.Unlock()
 	if shouldWrite {
-		w.write(true)
+		r.write(true)
 	}
 }
 
 // finish sends the response to an admitted request. If the channel is closing, no response is sent,
 // because the peer would mistake the cancellation error for the outcome of its command.
-func (w *responder) finish(ctx context.Context, a response) {
+func (r *responder) finish(ctx context.Context, resp response) {
 	if ctx.Err() != nil {
-		w.shutdown()
+		r.shutdown()
 		return
 	}
-	w.enqueue(queuedResponse{a, true})
+	r.enqueue(queuedResponse{resp, true})
 }
 
 // reject sends the response to a request that was not admitted.
-func (w *responder) reject(a response) { w.enqueue(queuedResponse{a, false}) }
+func (r *responder) reject(resp response) { r.enqueue(queuedResponse{resp, false}) }
 
-func (w *responder) enqueue(a queuedResponse) {
-	w.mu.Lock()
-	w.queue = append(w.queue, a)
-	shouldWrite := !w.writing && !w.closed
-	w.writing = w.writing || shouldWrite
-	flooded := len(w.queue) > 4*w.maxInFlight
-	w.mu.Unlock()
+func (r *responder) enqueue(resp queuedResponse) {
+	r.mu.Lock()
+	r.queue = append(r.queue, resp)
+	shouldWrite := !r.writing && !r.closed
+	r.writing = r.writing || shouldWrite
+	flooded := len(r.queue) > 4*r.maxInFlight
+	r.mu.Unlock()
 	if flooded { // the peer sends requests but does not read responses
-		w.shutdown()
+		r.shutdown()
 	} else if shouldWrite {
 		runtime.Gosched() // let concurrent responses join this frame
-		w.write(false)
+		r.write(false)
 	}
 }
 
 // write sends the queued responses. If there are none and keepalive is set, it sends a keepalive.
-// The caller must have set w.writing.
-func (w *responder) write(keepalive bool) {
+// The caller must have set r.writing.
+func (r *responder) write(keepalive bool) {
 	var frame []byte
 	for {
-		answers, more := w.nextBatch(keepalive)
+		answers, more := r.nextBatch(keepalive)
 		if !more {
 			return
 		}
@@ -145,49 +145,49 @@ func (w *responder) write(keepalive bool) {
 			frame = answers[i].append(frame)
 		}
 		if len(answers) == 0 {
-			alive := response{status: statusAlive, number: w.lastReceived.Load()}
+			alive := response{status: statusKeepalive, number: r.lastReceived.Load()}
 			frame = alive.append(frame)
 		}
-		if err := w.out.Send(frame); err != nil {
-			w.shutdown()
+		if err := r.out.Send(frame); err != nil {
+			r.shutdown()
 			return
 		}
 	}
 }
 
-// nextBatch dequeues up to one frame of responses. If there is nothing to send, it clears w.writing
+// nextBatch dequeues up to one frame of responses. If there is nothing to send, it clears r.writing
 // and returns false.
-func (w *responder) nextBatch(keepalive bool) (responses []queuedResponse, more bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.closed || len(w.queue) == 0 && !keepalive {
-		w.writing = false
+func (r *responder) nextBatch(keepalive bool) (responses []queuedResponse, more bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.closed || len(r.queue) == 0 && !keepalive {
+		r.writing = false
 		return nil, false
 	}
-	w.lastWrite = time.Now()
+	r.lastWrite = time.Now()
 	n, size := 0, 0
-	for n < len(w.queue) && (n == 0 || size+len(w.queue[n].payload) <= frameTarget) {
-		size += len(w.queue[n].payload) + responseOverhead
-		if w.queue[n].counted {
-			w.inFlight--
+	for n < len(r.queue) && (n == 0 || size+len(r.queue[n].payload) <= targetFrameSize) {
+		size += len(r.queue[n].payload) + responseOverhead
+		if r.queue[n].counted {
+			r.inFlight--
 		}
 		n++
 	}
-	responses = w.queue[:n:n]
-	if w.queue = w.queue[n:]; len(w.queue) == 0 {
-		w.queue = nil
+	responses = r.queue[:n:n]
+	if r.queue = r.queue[n:]; len(r.queue) == 0 {
+		r.queue = nil
 	}
 	return responses, true
 }
 
 // shutdown stops sending responses and cancels all requests in flight.
-func (w *responder) shutdown() {
-	w.mu.Lock()
-	w.closed = true
-	if w.keepaliveTimer != nil && w.keepaliveTimer.Stop() {
-		w.workers.Done()
-		w.keepaliveTimer = nil
+func (r *responder) shutdown() {
+	r.mu.Lock()
+	r.closed = true
+	if r.keepaliveTimer != nil && r.keepaliveTimer.Stop() {
+		r.workers.Done()
+		r.keepaliveTimer = nil
 	}
-	w.mu.Unlock()
-	w.cancel()
+	r.mu.Unlock()
+	r.cancel()
 }

@@ -220,12 +220,12 @@ func decodeAnswer(payload []byte) (*metapb.Answer, error) {
 }
 
 // ResolveOutcome asks the current leader for the outcome of a proposal.
-func (r *Router) ResolveOutcome(ctx context.Context, u *replica.UnknownError) (result *metapb.Result, known bool, err error) {
-	result, known, err = r.host.ResolveOutcome(ctx, u)
+func (r *Router) ResolveOutcome(ctx context.Context, unknown *replica.UnknownError) (result *metapb.Result, known bool, err error) {
+	result, known, err = r.host.ResolveOutcome(ctx, unknown)
 	if !kind.Is(err, kind.NotLeader) {
 		return result, known, err
 	}
-	a, err := r.callLeader(ctx, request{op: opOutcome, group: u.Group, payload: encodeUnknown(u)})
+	a, err := r.callLeader(ctx, request{op: opOutcome, group: unknown.Group, payload: encodeUnknownError(unknown)})
 	if err != nil {
 		return nil, false, err
 	}
@@ -248,20 +248,20 @@ func (r *Router) MoveReplica(ctx context.Context, group uint32, from, to id.Driv
 
 // callLeader sends a request to the group's leader. It tries the cached leader, follows redirects,
 // and falls back to a leader search.
-func (r *Router) callLeader(ctx context.Context, q request) (response, error) {
-	if int(q.group) >= len(r.routes) {
-		return response{}, fmt.Errorf("wire: group %d does not exist", q.group)
+func (r *Router) callLeader(ctx context.Context, req request) (response, error) {
+	if int(req.group) >= len(r.routes) {
+		return response{}, fmt.Errorf("wire: group %d does not exist", req.group)
 	}
 	var tried []string
 	for range maxHops {
-		c := r.findLeader(ctx, q.group, q.op, tried)
+		c := r.findLeader(ctx, req.group, req.op, tried)
 		if c == nil {
 			break
 		}
-		one, lost := r.bindToTerm(c, q)
+		one, lost := r.bindToTerm(c, req)
 		a, err := r.do(ctx, c, one)
 		if err == nil {
-			r.updateRoute(q.group, c.address, &a)
+			r.updateRoute(req.group, c.address, &a)
 			if a.status != statusNotLeader || r.claimsLeadership(c.address, &a) {
 				return a, a.err()
 			}
@@ -279,28 +279,28 @@ func (r *Router) callLeader(ctx context.Context, q request) (response, error) {
 // bindToTerm returns req restricted to the leader's current term, if req is a command and the term
 // is known. This lets another node determine the outcome if the response is lost. The second result
 // is the error to report for a lost response.
-func (r *Router) bindToTerm(c *peerClient, q request) (request, *replica.UnknownError) {
-	s := &r.routes[q.group]
-	lost := &replica.UnknownError{Group: q.group}
-	if l := s.leader.Load(); q.op == opPropose && l != nil && l.address == c.address && l.term != 0 {
+func (r *Router) bindToTerm(peer *peerClient, req request) (request, *replica.UnknownError) {
+	s := &r.routes[req.group]
+	lost := &replica.UnknownError{Group: req.group}
+	if l := s.leader.Load(); req.op == opPropose && l != nil && l.address == peer.address && l.term != 0 {
 		lost.Term = l.term
 		if p := s.committed.Load(); p != nil {
 			lost.After = p.committed
 		}
-		payload := binary.LittleEndian.AppendUint64(make([]byte, 0, 8+len(q.payload)), l.term)
-		q.op, q.payload = opProposeIn, append(payload, q.payload...)
+		payload := binary.LittleEndian.AppendUint64(make([]byte, 0, 8+len(req.payload)), l.term)
+		req.op, req.payload = opProposeIn, append(payload, req.payload...)
 	}
-	return q, lost
+	return req, lost
 }
 
 // handleNoResponse returns the error for a request that got no response, or nil if it can be
 // retried on another node.
-func (r *Router) handleNoResponse(ctx context.Context, c *peerClient, q *request, unknownErr *replica.UnknownError, err error) error {
+func (r *Router) handleNoResponse(ctx context.Context, peer *peerClient, req *request, unknownErr *replica.UnknownError, err error) error {
 	switch {
 	case errors.Is(err, replica.ErrOverloaded):
 		return replica.ErrOverloaded
-	case errors.Is(err, errLost) && !q.op.isIdempotent():
-		r.invalidateLeader(q.group, c.address)
+	case errors.Is(err, errLost) && !req.op.isIdempotent():
+		r.invalidateLeader(req.group, peer.address)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -310,31 +310,31 @@ func (r *Router) handleNoResponse(ctx context.Context, c *peerClient, q *request
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	r.invalidateLeader(q.group, c.address)
+	r.invalidateLeader(req.group, peer.address)
 	return nil
 }
 
 // updateRoute records what a response reveals about a group: who leads it, and whether its drives
 // are full.
-func (r *Router) updateRoute(group uint32, address string, a *response) {
+func (r *Router) updateRoute(group uint32, address string, resp *response) {
 	s := &r.routes[group]
-	if a.leaderState.term != 0 {
-		s.recordLeader(address, a.leaderState)
+	if resp.leaderState.term != 0 {
+		s.recordLeader(address, resp.leaderState)
 	}
-	if a.status == statusNotLeader {
-		if r.claimsLeadership(address, a) {
+	if resp.status == statusNotLeader {
+		if r.claimsLeadership(address, resp) {
 			return
 		}
 		r.invalidateLeader(group, address)
-		if hinted, ok := r.hintedAddress(a); ok {
+		if hinted, ok := r.hintedAddress(resp); ok {
 			s.leader.CompareAndSwap(nil, &leader{address: hinted})
 		}
 		return
 	}
-	if l := s.leader.Load(); a.leaderState.term == 0 && (l == nil || l.address != address || !l.confirmed) {
+	if l := s.leader.Load(); resp.leaderState.term == 0 && (l == nil || l.address != address || !l.confirmed) {
 		s.leader.CompareAndSwap(l, &leader{address: address, confirmed: true})
 	}
-	if a.full {
+	if resp.full {
 		until := time.Now().Add(fullStatusTTL)
 		s.fullUntil.Store(&until)
 	} else if s.fullUntil.Load() != nil {
@@ -344,35 +344,35 @@ func (r *Router) updateRoute(group uint32, address string, a *response) {
 
 // recordLeader caches a node's claim to be the leader, unless a leader with a higher term is known.
 // It reports whether the leader's address changed.
-func (s *groupRoute) recordLeader(address string, p leaderState) (changed bool) {
-	for old := s.committed.Load(); old == nil || old.term < p.term || old.term == p.term && old.committed < p.committed; old = s.committed.Load() {
-		now := p // copy, so that p does not escape to the heap on every call
-		if s.committed.CompareAndSwap(old, &now) {
+func (r *groupRoute) recordLeader(address string, state leaderState) (changed bool) {
+	for old := r.committed.Load(); old == nil || old.term < state.term || old.term == state.term && old.committed < state.committed; old = r.committed.Load() {
+		now := state // copy, so that p does not escape to the heap on every call
+		if r.committed.CompareAndSwap(old, &now) {
 			break
 		}
 	}
-	l := s.leader.Load()
-	if l != nil && (l.term > p.term || *l == leader{address, true, p.term}) {
+	l := r.leader.Load()
+	if l != nil && (l.term > state.term || *l == leader{address, true, state.term}) {
 		return false
 	}
-	return s.leader.CompareAndSwap(l, &leader{address, true, p.term}) && (l == nil || l.address != address)
+	return r.leader.CompareAndSwap(l, &leader{address, true, state.term}) && (l == nil || l.address != address)
 }
 
 // hintedAddress returns the address of the leader named in a not-leader response.
-func (r *Router) hintedAddress(a *response) (address string, ok bool) {
-	drive, err := id.FromBytes[id.Drive](a.payload)
+func (r *Router) hintedAddress(resp *response) (address string, ok bool) {
+	drive, err := id.FromBytes[id.Drive](resp.payload)
 	if err != nil {
 		return "", false
 	}
-	return r.cfg.Peers.NodeOf(drive)
+	return r.cfg.Peers.NodeAddress(drive)
 }
 
 // claimsLeadership reports whether a node that rejected a request still claims to be the leader.
 // Such a node was either just elected or cannot confirm its leadership, so no other node is a
 // better choice.
-func (r *Router) claimsLeadership(address string, a *response) bool {
-	hinted, ok := r.hintedAddress(a)
-	return a.leaderState.term != 0 || ok && hinted == address
+func (r *Router) claimsLeadership(address string, resp *response) bool {
+	hinted, ok := r.hintedAddress(resp)
+	return resp.leaderState.term != 0 || ok && hinted == address
 }
 
 // invalidateLeader clears the group's cached leader if it is at address.

@@ -25,13 +25,13 @@ type Host interface {
 	ProposeInTerm(ctx context.Context, group uint32, term uint64, command []byte) (*metapb.Result, error)
 	LeaderState(group uint32) (term, committed uint64)
 	Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error)
-	ResolveOutcome(ctx context.Context, u *replica.UnknownError) (result *metapb.Result, known bool, err error)
+	ResolveOutcome(ctx context.Context, unknown *replica.UnknownError) (result *metapb.Result, known bool, err error)
 	IsFull(group uint32) bool
 	LeaderChanged() <-chan struct{}
 	IsLeader(group uint32) bool
 	LeaderHint(group uint32) (drive id.Drive, ok bool)
 	Deliver(msgs []replica.Message)
-	ReceiveSnapshot(ctx context.Context, head replica.SnapshotHeader, next func() ([]byte, error)) error
+	ReceiveSnapshot(ctx context.Context, header replica.SnapshotHeader, nextChunk func() ([]byte, error)) error
 	MoveReplica(ctx context.Context, group uint32, from, to id.Drive) error
 	ForceQuorum(ctx context.Context, group uint32, drive id.Drive, lost []id.Drive) error
 	Status(ctx context.Context) replica.Status
@@ -126,11 +126,11 @@ func (s *Service) serve(ctx context.Context, r *request) response {
 
 // buildResponse calls the execute function with the request's timeout, and converts the result to a
 // response.
-func (s *Service) buildResponse(ctx context.Context, r *request, perform func(context.Context) ([]byte, error)) response {
+func (s *Service) buildResponse(ctx context.Context, r *request, execute func(context.Context) ([]byte, error)) response {
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
 	a := response{number: r.number, group: r.group}
-	payload, err := perform(ctx)
+	payload, err := execute(ctx)
 	switch {
 	case err != nil:
 		s.setError(&a, err)
@@ -172,7 +172,7 @@ func (s *Service) dispatch(ctx context.Context, r *request) ([]byte, error) {
 		}
 		return s.runQuery(ctx, r.group, q)
 	case opOutcome:
-		res, known, err := h.ResolveOutcome(ctx, decodeUnknown(r.group, r.payload))
+		res, known, err := h.ResolveOutcome(ctx, decodeUnknownError(r.group, r.payload))
 		if err != nil {
 			return nil, err
 		}
@@ -215,22 +215,22 @@ func (s *Service) runQuery(ctx context.Context, group uint32, q *metapb.Query) (
 }
 
 // setError sets the status and payload of a response from err.
-func (s *Service) setError(a *response, err error) {
+func (s *Service) setError(resp *response, err error) {
 	var u *replica.UnknownError
 	switch {
 	case errors.As(err, &u):
-		a.status, a.payload = statusUnknown, encodeUnknown(u)
+		resp.status, resp.payload = statusUnknown, encodeUnknownError(u)
 	case kind.Is(err, kind.NotLeader):
-		a.status = statusNotLeader
-		if drive, ok := s.cfg.Host.LeaderHint(a.group); ok {
-			a.payload = drive[:]
+		resp.status = statusNotLeader
+		if drive, ok := s.cfg.Host.LeaderHint(resp.group); ok {
+			resp.payload = drive[:]
 		}
 	case errors.Is(err, replica.ErrOverloaded):
-		a.status = statusOverloaded
+		resp.status = statusOverloaded
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		a.status, a.payload = statusError, encodeError(kind.Wrap(kind.Timeout, err, "wire: request timed out"))
+		resp.status, resp.payload = statusError, encodeError(kind.Wrap(kind.Timeout, err, "wire: request timed out"))
 	default:
-		a.status, a.payload = statusError, encodeError(err)
+		resp.status, resp.payload = statusError, encodeError(err)
 	}
 }
 

@@ -38,10 +38,10 @@ type responseRecorder struct {
 	answers []response
 }
 
-func (s *responseRecorder) Send(frame []byte) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return decodeResponses(bytes.Clone(frame), func(a response) { s.answers = append(s.answers, a) })
+func (r *responseRecorder) Send(frame []byte) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return decodeResponses(bytes.Clone(frame), func(a response) { r.answers = append(r.answers, a) })
 }
 
 func TestServiceCopiesRequestPayloads(t *testing.T) {

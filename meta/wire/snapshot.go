@@ -20,12 +20,12 @@ import (
 // Stream implements replica.Transport. It sends a snapshot on a dedicated stream, and returns once
 // the receiver has the complete snapshot. There is no overall timeout, but Stream fails if the
 // transfer stalls.
-func (t *Transport) Stream(ctx context.Context, head replica.SnapshotHeader, next func() ([]byte, error)) error {
-	address, err := t.driveAddress(head.To)
+func (t *Transport) Stream(ctx context.Context, header replica.SnapshotHeader, nextChunk func() ([]byte, error)) error {
+	address, err := t.driveAddress(header.To)
 	if err != nil {
 		return err
 	}
-	first, err := encodeSnapshotHeader(&head)
+	first, err := encodeSnapshotHeader(&header)
 	if err != nil {
 		return err
 	}
@@ -38,36 +38,36 @@ func (t *Transport) Stream(ctx context.Context, head replica.SnapshotHeader, nex
 	out, err := t.cfg.Dialer.Stream(ctx, address, "/"+snapshotService+"/"+methodSnapshot)
 	if err == nil {
 		defer out.Close()
-		err = sendSnapshot(out, first, next, progress)
+		err = sendSnapshot(out, first, nextChunk, progress)
 	}
 	if err != nil {
-		return fmt.Errorf("wire: send snapshot of group %d to %s: %w", head.Group, address, errors.Join(err, context.Cause(ctx)))
+		return fmt.Errorf("wire: send snapshot of group %d to %s: %w", header.Group, address, errors.Join(err, context.Cause(ctx)))
 	}
 	return nil
 }
 
 var errStalled = kind.New(kind.Timeout, "snapshot transfer stalled")
 
-func sendSnapshot(out *rpc.Stream, head []byte, next func() ([]byte, error), progress func()) (err error) {
-	for chunk := head; err == nil; chunk, err = next() {
-		if err := out.Send(&rpc.Bulk{Data: chunk}); err == io.EOF {
-			return ignoreEOF(out.Recv(&nodepb.Empty{})) // read the receiver's error
+func sendSnapshot(stream *rpc.Stream, header []byte, nextChunk func() ([]byte, error), onProgress func()) (err error) {
+	for chunk := header; err == nil; chunk, err = nextChunk() {
+		if err := stream.Send(&rpc.Bulk{Data: chunk}); err == io.EOF {
+			return ignoreEOF(stream.Recv(&nodepb.Empty{})) // read the receiver's error
 		} else if err != nil {
 			return err
 		}
-		progress()
+		onProgress()
 	}
 	if err != io.EOF {
 		return err
 	}
-	if err := out.CloseSend(); err != nil {
+	if err := stream.CloseSend(); err != nil {
 		return err
 	}
-	return ignoreEOF(out.Recv(&nodepb.Empty{})) // a clean close confirms that the whole snapshot was received
+	return ignoreEOF(stream.Recv(&nodepb.Empty{})) // a clean close confirms that the whole snapshot was received
 }
 
 // receiveSnapshot receives a snapshot from a peer.
-func (s *Service) receiveSnapshot(ctx context.Context, in *rpc.Stream) error {
+func (s *Service) receiveSnapshot(ctx context.Context, stream *rpc.Stream) error {
 	select {
 	case s.snapshots <- struct{}{}:
 		defer func() { <-s.snapshots }()
@@ -78,7 +78,7 @@ func (s *Service) receiveSnapshot(ctx context.Context, in *rpc.Stream) error {
 		chunk := rpc.Bulk{Room: allocChunk}
 		got := make(chan error, 1)
 		// if the transfer stalls, this goroutine exits when the stream is closed
-		go func() { got <- in.Recv(&chunk) }()
+		go func() { got <- stream.Recv(&chunk) }()
 		stall := time.NewTimer(snapshotStallTimeout)
 		defer stall.Stop()
 		select {

@@ -83,16 +83,16 @@ func mergeGroupStatus(a, b replica.GroupStatus) replica.GroupStatus {
 // callAllNodes sends a request to every node that is not hung, and calls visit for each successful
 // response. Hung nodes are probed with a hint request instead, because without any traffic they
 // would be considered hung forever.
-func (r *Router) callAllNodes(ctx context.Context, o op, visit func(payload []byte)) {
+func (r *Router) callAllNodes(ctx context.Context, requestOp op, visit func(payload []byte)) {
 	var wg sync.WaitGroup
 	for _, n := range r.cfg.Peers.Nodes() {
 		c := r.clientFor(n.Address)
-		if c.isHung(o) {
+		if c.isHung(requestOp) {
 			go r.fetchHints(c)
 			continue
 		}
 		wg.Go(func() {
-			if a, err := c.do(ctx, request{op: o}); err == nil && a.status == statusOK {
+			if a, err := c.do(ctx, request{op: requestOp}); err == nil && a.status == statusOK {
 				visit(a.payload)
 			}
 		})

@@ -38,7 +38,7 @@ func (o *sendOnlyChannel) Send(frame []byte) error {
 	return err
 }
 
-func (t *Transport) openMessages(ctx context.Context, address string) (frameStream, error) {
+func (t *Transport) openMessageStream(ctx context.Context, address string) (frameStream, error) {
 	c, err := t.cfg.Dialer.Channel(ctx, address, methodMessages)
 	if err != nil {
 		return nil, err

@@ -42,7 +42,7 @@ func (t *Transport) Close() {
 
 // Send implements replica.Transport.
 func (t *Transport) Send(msgs []replica.Message) {
-	address, ok := t.cfg.Peers.NodeOf(msgs[0].To)
+	address, ok := t.cfg.Peers.NodeAddress(msgs[0].To)
 	if !ok {
 		t.counts.unroutable.Add(uint64(len(msgs)))
 		return
@@ -67,7 +67,7 @@ func (t *Transport) startQueue(address string) *peerQueue {
 		messages: maxQueuedMessages, bytes: maxQueuedBytes,
 		stallTimeout: t.cfg.stallTimeout, minBackoff: minBackoff, maxBackoff: maxBackoff,
 	}, &t.counts)
-	l.open, l.logFailure = t.openMessages, t.logSendFailure
+	l.open, l.logFailure = t.openMessageStream, t.logSendFailure
 	t.queues.Store(address, l)
 	t.active.Go(func() {
 		l.run(t.ctx, queueIdleTimeout, func() bool {
@@ -90,7 +90,7 @@ func (t *Transport) logSendFailure(address string, err error) {
 
 // driveAddress returns the address of the node that holds a drive.
 func (t *Transport) driveAddress(drive id.Drive) (string, error) {
-	address, ok := t.cfg.Peers.NodeOf(drive)
+	address, ok := t.cfg.Peers.NodeAddress(drive)
 	if !ok {
 		return "", fmt.Errorf("wire: no known node holds drive %s", drive)
 	}
@@ -104,15 +104,15 @@ type logLimiter struct {
 	last     map[string]time.Time
 }
 
-func (m *logLimiter) allow(key string, now time.Time) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if last, ok := m.last[key]; ok && now.Sub(last) < m.interval {
+func (l *logLimiter) allow(key string, now time.Time) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if last, ok := l.last[key]; ok && now.Sub(last) < l.interval {
 		return false
 	}
-	if m.last == nil || len(m.last) >= maxLogLimiterKeys {
-		m.last = map[string]time.Time{}
+	if l.last == nil || len(l.last) >= maxLogLimiterKeys {
+		l.last = map[string]time.Time{}
 	}
-	m.last[key] = now
+	l.last[key] = now
 	return true
 }

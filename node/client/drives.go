@@ -26,20 +26,20 @@ func NewDrives(drives ...node.Drive) *Drives {
 }
 
 // Drive returns the drive with the given ID, or false if there is currently no route to it.
-func (d *Drives) Drive(want id.Drive) (node.Drive, bool) {
-	drive, ok := (*d.routes.Load())[want]
+func (d *Drives) Drive(driveID id.Drive) (node.Drive, bool) {
+	drive, ok := (*d.routes.Load())[driveID]
 	return drive, ok
 }
 
 // Add registers a drive, replacing any previous drive with the same ID.
 func (d *Drives) Add(drive node.Drive) {
-	name := drive.Status().ID
-	d.updateRoutes(func(m map[id.Drive]node.Drive) { m[name] = drive })
+	driveID := drive.Status().ID
+	d.updateRoutes(func(m map[id.Drive]node.Drive) { m[driveID] = drive })
 }
 
 // Remove unregisters a drive. Calls in flight are not interrupted.
-func (d *Drives) Remove(name id.Drive) {
-	d.updateRoutes(func(m map[id.Drive]node.Drive) { delete(m, name) })
+func (d *Drives) Remove(driveID id.Drive) {
+	d.updateRoutes(func(m map[id.Drive]node.Drive) { delete(m, driveID) })
 }
 
 // All returns all registered drives in no particular order.

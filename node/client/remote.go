@@ -62,13 +62,13 @@ func (r *Remote) checkOnline() error {
 }
 
 // callUnary calls a unary method of the shard service with a timeout.
-func callUnary[A any](ctx context.Context, r *Remote, timeout time.Duration, name string, q any) (*A, error) {
+func callUnary[A any](ctx context.Context, r *Remote, timeout time.Duration, method string, req any) (*A, error) {
 	if err := r.checkOnline(); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return rpc.Call[A](ctx, r.conn, messages.FullMethodName(name), q)
+	return rpc.Call[A](ctx, r.conn, messages.FullMethodName(method), req)
 }
 
 // Stat implements node.Drive.
@@ -86,8 +86,8 @@ func (r *Remote) shardRequest(s node.Shard) *nodepb.ShardRequest {
 
 // decodeSpec converts a spec received from the peer. An invalid spec is the peer's fault, so it is
 // reported as kind.Unavailable.
-func (r *Remote) decodeSpec(m *nodepb.Spec) (node.Spec, error) {
-	s, err := messages.ToSpec(m)
+func (r *Remote) decodeSpec(msg *nodepb.Spec) (node.Spec, error) {
+	s, err := messages.ToSpec(msg)
 	if err != nil {
 		return node.Spec{}, kind.Wrap(kind.Unavailable, err, "client: invalid response from the node at %s", r.cfg.Address)
 	}
@@ -95,16 +95,16 @@ func (r *Remote) decodeSpec(m *nodepb.Spec) (node.Spec, error) {
 }
 
 // Verify implements node.Drive.
-func (r *Remote) Verify(ctx context.Context, s node.Shard, to *sketch.Sketch) error {
+func (r *Remote) Verify(ctx context.Context, s node.Shard, digest *sketch.Sketch) error {
 	q := r.shardRequest(s)
-	if to != nil {
-		q.Seed = to.Seed
+	if digest != nil {
+		q.Seed = digest.Seed
 	}
 	a, err := callUnary[nodepb.Verified](ctx, r, r.cfg.VerifyTimeout, messages.Verify, q)
-	if err != nil || to == nil {
+	if err != nil || digest == nil {
 		return err
 	}
-	return to.SetBytes(a.GetSketch())
+	return digest.SetBytes(a.GetSketch())
 }
 
 // Delete implements node.Drive. Long lists are split into several calls.

@@ -30,7 +30,7 @@ const (
 	// from the drive ID and is less than memTableSteps. The drives of a group fill their memtables
 	// at the same rate. With equal sizes they would all flush together, which would double memory
 	// use and stall every replica.
-	memTableSteps, memTableStep = 8, 32
+	memTableSteps, memTableStepDivisor = 8, 32
 	// tableBytes is the size of a table in Badger's base level, and levelBytes is the size of that
 	// level.
 	//
@@ -50,7 +50,7 @@ const (
 	blockBytes = 10 << 10
 	// maxPendingMemTables is the number of memtables that may wait to be flushed, in addition to
 	// the active one.
-	memTables = 2
+	maxPendingMemTables = 2
 	// valueThreshold is the size below which values are stored in the tables instead of the value
 	// log. It is set to the maximum that Badger allows. A value of this size must fit in a
 	// transaction.
@@ -58,18 +58,18 @@ const (
 )
 
 // badgerOptions returns the Badger options required by the rules in the package comment.
-func badgerOptions(dir string, drive id.Drive, memTable int64) badger.Options {
-	memTable += int64(drive[id.Size-1]%memTableSteps) * (memTable / memTableStep)
+func badgerOptions(dir string, drive id.Drive, memTableBytes int64) badger.Options {
+	memTableBytes += int64(drive[id.Size-1]%memTableSteps) * (memTableBytes / memTableStepDivisor)
 	o := badger.DefaultOptions(dir)
 	o.TableSizeMultiplier = tableGrowth // Badger has no With method for this option
 	return o.
 		WithSyncWrites(false). // Badger's write-ahead log is never used for recovery
-		WithMemTableSize(memTable).
-		WithNumMemtables(memTables).
-		WithBaseTableSize(min(tableBytes, memTable)).
+		WithMemTableSize(memTableBytes).
+		WithNumMemtables(maxPendingMemTables).
+		WithBaseTableSize(min(tableBytes, memTableBytes)).
 		WithBlockSize(blockBytes).
 		WithBaseLevelSize(levelBytes).
-		WithValueThreshold(min(valueThreshold, memTable/8)).
+		WithValueThreshold(min(valueThreshold, memTableBytes/8)).
 		WithValueLogFileSize(1 << 20). // the minimum, since the value log is unused
 		WithChecksumVerificationMode(options.OnBlockRead).
 		WithCompression(options.None). // ciphertext does not compress
@@ -147,7 +147,7 @@ func (d *Drive) openKV(ctx context.Context, dir string) (*kv.DB, error) {
 		tables.Close()
 		return nil, err
 	}
-	d.compactions = kv.NewCompactions(badgerLogger{d.log.With("part", "badger"), d.failInBadger, &logLimiter{}}, d.checkSpaceForCompaction, d.ballast)
+	d.compactions = kv.NewCompactions(badgerLogger{d.log.With("part", "badger"), d.handleBadgerFailure, &logLimiter{}}, d.checkSpaceForCompaction, d.ballast)
 	db, err := badger.Open(options.WithLogger(d.compactions))
 	if err != nil {
 		tables.Close()
@@ -156,7 +156,7 @@ func (d *Drive) openKV(ctx context.Context, dir string) (*kv.DB, error) {
 	}
 	opened, err := kv.New(kv.Config{
 		Badger: db, Dir: dir, Tables: tables, OnCorruption: d.onCorruption, Logger: d.log,
-		CheckSpace: d.checkSpaceForTables, OnNoSpace: d.Fail, Spare: d.spareSpace, Compactions: d.compactions,
+		CheckSpace: d.failIfLowOnSpace, OnNoSpace: d.Fail, SpareSpace: d.spareSpace, Compactions: d.compactions,
 	})
 	if err != nil {
 		defer d.ballast.Close()
@@ -167,8 +167,8 @@ func (d *Drive) openKV(ctx context.Context, dir string) (*kv.DB, error) {
 
 func (d *Drive) onCorruption(err error) {
 	d.log.Error("metadata on the drive is corrupt; rebuilding it", "error", err)
-	if d.cfg.OnCorruption != nil {
-		d.cfg.OnCorruption(d.identity.Drive, err)
+	if d.cfg.OnReopenNeeded != nil {
+		d.cfg.OnReopenNeeded(d.identity.Drive, err)
 	}
 }
 
@@ -253,29 +253,29 @@ type logLimiter struct {
 	last map[string]time.Time
 }
 
-func (c *logLimiter) allow(format string) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (l *logLimiter) allow(format string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	now := time.Now()
-	if last, known := c.last[format]; known && now.Sub(last) < logRepeatInterval {
+	if last, known := l.last[format]; known && now.Sub(last) < logRepeatInterval {
 		return false
 	}
-	if c.last == nil {
-		c.last = map[string]time.Time{}
+	if l.last == nil {
+		l.last = map[string]time.Time{}
 	}
-	c.last[format] = now
+	l.last[format] = now
 	return true
 }
 
-func (l badgerLogger) Errorf(f string, a ...any) { l.logf(slog.LevelError, f, a) }
+func (l badgerLogger) Errorf(format string, args ...any) { l.logf(slog.LevelError, format, args) }
 
-func (l badgerLogger) Warningf(f string, a ...any) { l.logf(slog.LevelWarn, f, a) }
+func (l badgerLogger) Warningf(format string, args ...any) { l.logf(slog.LevelWarn, format, args) }
 
-func (l badgerLogger) logf(level slog.Level, f string, a []any) {
-	if l.limiter.allow(f) {
-		l.log.Log(context.Background(), level, strings.TrimSpace(fmt.Sprintf(f, a...)))
+func (l badgerLogger) logf(level slog.Level, format string, args []any) {
+	if l.limiter.allow(format) {
+		l.log.Log(context.Background(), level, strings.TrimSpace(fmt.Sprintf(format, args...)))
 	}
-	l.failOnDeviceError(a)
+	l.failOnDeviceError(args)
 }
 
 // failOnDeviceError takes the drive offline if a log argument is a device error or a failed
@@ -286,7 +286,7 @@ func (l badgerLogger) failOnDeviceError(args []any) {
 		if !ok {
 			continue
 		}
-		if mentionsDeviceError(err.Error()) || isManifestFull(err) {
+		if mentionsDeviceError(err.Error()) || isManifestOutOfSpace(err) {
 			l.fail(fmt.Errorf("drive: database: %w", err))
 		}
 	}

@@ -72,24 +72,24 @@ func createDiscardFile(dir string) error {
 
 // isManifestOutOfSpace reports whether err indicates that Badger failed to update or rewrite its
 // manifest for lack of space.
-func isManifestFull(err error) bool {
+func isManifestOutOfSpace(err error) bool {
 	text := err.Error()
 	return strings.Contains(text, filepath.Join(badgerName, badger.ManifestFilename)) &&
 		mentionsErrno(text, func(e syscall.Errno) bool { return vfs.IsFull(e) })
 }
 
 // handleBadgerFailure takes the drive offline because of an error that Badger has logged.
-func (d *Drive) failInBadger(err error) {
-	if isManifestFull(err) {
+func (d *Drive) handleBadgerFailure(err error) {
+	if isManifestOutOfSpace(err) {
 		d.manifestFailed.Store(true)
-		_ = d.markManifest() // on failure, Close tries again and reports the error
+		_ = d.markManifestIfFailed() // on failure, Close tries again and reports the error
 	}
 	d.Fail(err)
 }
 
 // markManifestIfFailed writes a marker file if an update of Badger's manifest has failed. The
 // marker makes the next Open repair the manifest.
-func (d *Drive) markManifest() error {
+func (d *Drive) markManifestIfFailed() error {
 	if !d.manifestFailed.Load() {
 		return nil
 	}

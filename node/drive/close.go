@@ -80,10 +80,10 @@ func (d *Drive) close() error {
 	d.space.invalidate()
 	// Closing Badger flushes its memtables, which needs free space. If there is not enough, leave
 	// Badger open. Should the process exit in that state, the next Open replays the logs.
-	if err := d.checkSpaceForClose(); isOutOfSpace(err) || err != nil && d.IsOutOfSpace() {
-		return errors.Join(ErrStillOpen, err, d.persistCorruptionMarker(), d.markManifest())
+	if err := d.failIfNoSpaceToClose(); isOutOfSpace(err) || err != nil && d.IsOutOfSpace() {
+		return errors.Join(ErrStillOpen, err, d.persistCorruptionMarker(), d.markManifestIfFailed())
 	}
-	errs := append(d.closeComponents(), d.persistCorruptionMarker(), d.markManifest())
+	errs := append(d.closeComponents(), d.persistCorruptionMarker(), d.markManifestIfFailed())
 	if errors.Join(errs...) == nil && d.Failed() == nil {
 		if err := d.writeFile(cleanName, d.buildShutdownMarker().encode()); err != nil {
 			errs = append(errs, err)

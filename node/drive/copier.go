@@ -27,11 +27,11 @@ type segmentCopier struct {
 }
 
 // copyIfLive copies one record of the segment if it is still needed.
-func (m *segmentCopier) copyIfLive(p log.Pos, recordKind uint8, payload []byte) error {
-	if err := m.ctx.Err(); err != nil {
+func (c *segmentCopier) copyIfLive(pos log.Pos, recordKind uint8, payload []byte) error {
+	if err := c.ctx.Err(); err != nil {
 		return err
 	}
-	op, err := decodeRecord(p, recordKind, payload)
+	op, err := decodeRecord(pos, recordKind, payload)
 	if errors.Is(err, shard.ErrCorrupt) {
 		return nil
 	}
@@ -39,10 +39,10 @@ func (m *segmentCopier) copyIfLive(p log.Pos, recordKind uint8, payload []byte) 
 		return err
 	}
 	if op.Kind == index.Delete {
-		return m.copyDeletions(op.Deleted)
+		return c.copyDeletions(op.Deleted)
 	}
-	e, ok, err := m.d.index.Get(op.Shard.Shard)
-	if err != nil || !ok || e.Location != p {
+	e, ok, err := c.d.index.Get(op.Shard.Shard)
+	if err != nil || !ok || e.Location != pos {
 		return err
 	}
 	b := buffer.Get(len(payload))
@@ -50,67 +50,67 @@ func (m *segmentCopier) copyIfLive(p log.Pos, recordKind uint8, payload []byte) 
 	h := op.Shard
 	h.Origin = e.Origin
 	h.Encode(*b)
-	return m.append(kindShard, *b, func(o *index.Op) { o.Kind, o.Shard = index.Copy, h }, func() { buffer.Put(b) })
+	return c.append(kindShard, *b, func(o *index.Op) { o.Kind, o.Shard = index.Copy, h }, func() { buffer.Put(b) })
 }
 
-func (m *segmentCopier) copyDeletions(list []index.Deletion) error {
-	if !m.keepDeletions {
+func (c *segmentCopier) copyDeletions(deletions []index.Deletion) error {
+	if !c.keepDeletions {
 		return nil
 	}
-	return m.append(kindDelete, encodeDeletions(list), func(o *index.Op) { o.Kind, o.Deleted = index.Delete, list }, func() {})
+	return c.append(kindDelete, encodeDeletions(deletions), func(o *index.Op) { o.Kind, o.Deleted = index.Delete, deletions }, func() {})
 }
 
 // append submits a record to the shard log, first waiting if too many bytes are in flight. The
 // fillOp callback completes the index operation, and releasePayload is called once the payload is
 // no longer needed.
-func (m *segmentCopier) append(recordKind uint8, payload []byte, fill func(*index.Op), free func()) error {
+func (c *segmentCopier) append(recordKind uint8, payload []byte, fillOp func(*index.Op), releasePayload func()) error {
 	size := log.RecordSize(len(payload))
-	m.mu.Lock()
-	for m.bytes > 0 && m.bytes+size > maxInflightCopyBytes {
-		m.hasCapacity.Wait()
+	c.mu.Lock()
+	for c.bytes > 0 && c.bytes+size > maxInflightCopyBytes {
+		c.hasCapacity.Wait()
 	}
-	m.bytes += size
-	err := m.err
-	m.mu.Unlock()
+	c.bytes += size
+	err := c.err
+	c.mu.Unlock()
 	if err != nil {
-		free()
-		m.finishCopy(size, nil)
+		releasePayload()
+		c.finishCopy(size, nil)
 		return err
 	}
-	if err := m.d.index.WaitForCapacity(m.ctx); err != nil {
-		free()
-		m.finishCopy(size, nil)
+	if err := c.d.index.WaitForCapacity(c.ctx); err != nil {
+		releasePayload()
+		c.finishCopy(size, nil)
 		return err
 	}
-	m.d.shard.Append(recordKind, [][]byte{payload}, func(p log.Pos, err error) {
+	c.d.shard.Append(recordKind, [][]byte{payload}, func(p log.Pos, err error) {
 		if err == nil {
 			op := index.Op{Pos: p, Bytes: size}
-			fill(&op)
-			m.d.index.Submit(op)
+			fillOp(&op)
+			c.d.index.Submit(op)
 		}
-		free()
-		m.finishCopy(size, err)
+		releasePayload()
+		c.finishCopy(size, err)
 	})
 	return nil
 }
 
 // finishCopy subtracts size from the bytes in flight, and records err if it is the first error.
-func (m *segmentCopier) finishCopy(size int64, err error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.bytes -= size
-	if m.err == nil {
-		m.err = err
+func (c *segmentCopier) finishCopy(size int64, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.bytes -= size
+	if c.err == nil {
+		c.err = err
 	}
-	m.hasCapacity.Broadcast()
+	c.hasCapacity.Broadcast()
 }
 
 // wait blocks until all copies have been written, and returns the first error.
-func (m *segmentCopier) wait() error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for m.bytes > 0 {
-		m.hasCapacity.Wait()
+func (c *segmentCopier) wait() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for c.bytes > 0 {
+		c.hasCapacity.Wait()
 	}
-	return m.err
+	return c.err
 }

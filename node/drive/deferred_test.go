@@ -56,7 +56,7 @@ func TestOpenDefersTableVerification(t *testing.T) {
 	cfg := testConfig(vfstest.MemoryDir(t))
 	flipFileByte(t, createLargeTable(t, cfg), 500_000)
 	reported := make(chan error, 1)
-	cfg.OnCorruption = func(_ id.Drive, err error) { reported <- err }
+	cfg.OnReopenNeeded = func(_ id.Drive, err error) { reported <- err }
 	d := open(t, cfg)
 	if d.Fresh() {
 		t.Error("Open has read all of the table")

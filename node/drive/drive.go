@@ -83,11 +83,11 @@ type Config struct {
 	MemTableBytes int64
 	// FS is the file system used for everything except Badger. The default is vfs.OS.
 	FS vfs.FS
-	// OnCorruption, if set, is called on a background goroutine when the drive needs to be
+	// OnReopenNeeded, if set, is called on a background goroutine when the drive needs to be
 	// reopened: the database or the Raft log is corrupt, or the drive went offline for a
 	// recoverable reason (see IsRecoverable). It may be called more than once. A corrupt database
 	// rejects reads and writes until the drive is reopened.
-	OnCorruption func(id.Drive, error)
+	OnReopenNeeded func(id.Drive, error)
 	// Logger receives messages for operators. By default, nothing is logged.
 	Logger *slog.Logger
 
@@ -147,7 +147,7 @@ type Drive struct {
 	disk     *vfs.Watched // same as cfg.FS
 	identity Identity
 	lock     io.Closer
-	presence presence
+	presence dirIdentity
 	clean    bool // whether the previous shutdown was clean
 	fresh    bool // whether Open created a new database
 
@@ -320,7 +320,7 @@ const (
 )
 
 // OpenRaftLog opens the Raft log of the drive's group replicas and replays all of it.
-func (d *Drive) OpenRaftLog(replay func(p log.Pos, kind uint8, payload []byte) error) (*log.Log, error) {
+func (d *Drive) OpenRaftLog(replay func(pos log.Pos, kind uint8, payload []byte) error) (*log.Log, error) {
 	d.raftMu.Lock()
 	defer d.raftMu.Unlock()
 	if d.raft != nil {

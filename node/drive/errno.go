@@ -40,7 +40,7 @@ func isTransientError(err error) bool {
 }
 
 // collectErrnos returns every errno in err's tree. errors.As would find only the first.
-func collectErrnos(err error) (all []syscall.Errno) {
+func collectErrnos(err error) (errnos []syscall.Errno) {
 	switch e := err.(type) { //nolint:errorlint // it walks the tree itself
 	case syscall.Errno:
 		return []syscall.Errno{e}
@@ -48,10 +48,10 @@ func collectErrnos(err error) (all []syscall.Errno) {
 		return collectErrnos(e.Unwrap())
 	case interface{ Unwrap() []error }:
 		for _, inner := range e.Unwrap() {
-			all = append(all, collectErrnos(inner)...)
+			errnos = append(errnos, collectErrnos(inner)...)
 		}
 	}
-	return all
+	return errnos
 }
 
 // maxErrno is an upper bound on the errno values that system calls return.

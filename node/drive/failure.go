@@ -27,8 +27,8 @@ func (d *Drive) Fail(err error) {
 	}
 	close(d.offline)
 	d.log.Error("a drive failed and is offline", "error", err)
-	if d.IsRecoverable() && d.cfg.OnCorruption != nil {
-		go d.cfg.OnCorruption(d.ID(), err)
+	if d.IsRecoverable() && d.cfg.OnReopenNeeded != nil {
+		go d.cfg.OnReopenNeeded(d.ID(), err)
 	}
 }
 

@@ -11,10 +11,10 @@ import (
 const (
 	// bytesPerInode is the number of bytes of the drive's reserve for which one inode is reserved.
 	// It equals the size of the smallest shard that has its own file.
-	inodeBytes = defaultBlobBytes
+	bytesPerInode = defaultBlobBytes
 	// inodeReserveDivisor limits the reserved inodes to a quarter of all inodes. The limit matters
 	// on file systems with few inodes.
-	inodeShare = 4
+	inodeReserveDivisor = 4
 )
 
 // limitByInodes returns the number of free bytes, reduced if inodes are nearly exhausted. It also
@@ -23,19 +23,19 @@ const (
 // Free inodes are scaled so that the inode reserve corresponds to the byte reserve. As inodes run
 // out, the drive therefore first rejects shards while still accepting deletions. It then goes
 // offline before Badger fails to create a file, which would kill the process.
-func (s *spaceTracker) limitByInodes(free int64) (limited int64, inodes uint64) {
+func (s *spaceTracker) limitByInodes(freeBytes int64) (limitedBytes int64, freeInodes uint64) {
 	var st unix.Statfs_t
 	// Files is 0 if the file system allocates inodes on demand
 	if err := unix.Statfs(s.path, &st); err != nil || st.Files == 0 {
-		return free, 0
+		return freeBytes, 0
 	}
-	inodes = uint64(st.Ffree) //nolint:unconvert // its type differs by system
-	reserved := max(1, min(float64(s.reserve/inodeBytes), float64(st.Files/inodeShare)))
-	worth := float64(inodes) / reserved * float64(s.reserve)
-	if worth >= float64(min(free, s.resumeThreshold())) {
-		return free, 0
+	freeInodes = uint64(st.Ffree) //nolint:unconvert // its type differs by system
+	reserved := max(1, min(float64(s.reserve/bytesPerInode), float64(st.Files/inodeReserveDivisor)))
+	worth := float64(freeInodes) / reserved * float64(s.reserve)
+	if worth >= float64(min(freeBytes, s.resumeThreshold())) {
+		return freeBytes, 0
 	}
-	return int64(worth), max(inodes, 1)
+	return int64(worth), max(freeInodes, 1)
 }
 
 // formatFree returns a human-readable description of the free space.

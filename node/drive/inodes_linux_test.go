@@ -57,7 +57,7 @@ func TestInodeExhaustionIsTreatedAsFull(t *testing.T) {
 	check(t, d.Delete(context.Background(), []node.Shard{s.Shard}))
 	check(t, d.index.Flush())
 	leave(300)
-	_ = d.checkSpaceForTables()
+	_ = d.failIfLowOnSpace()
 	if !d.IsOutOfSpace() {
 		t.Errorf("the drive is not out of space with 300 free inodes: %v", d.Failed())
 	}

@@ -35,7 +35,7 @@ func (d *Drive) readBlockFromLog(e index.Entry, n, off int, dst []byte) (sum uin
 
 // verifyRecord verifies the log record of a shard. If the record contains the shard's blocks, they
 // are also verified and added to digest.
-func (d *Drive) verifyRecord(e index.Entry, to *sketch.Sketch) error {
+func (d *Drive) verifyRecord(e index.Entry, digest *sketch.Sketch) error {
 	b := buffer.Get(int(e.Bytes))
 	defer buffer.Put(b)
 	recordKind, payload, err := d.shard.Read(e.Location, *b)
@@ -58,7 +58,7 @@ func (d *Drive) verifyRecord(e index.Entry, to *sketch.Sketch) error {
 		if _, err := shard.VerifyBlock(block[size:], e.Spec, n, block[:size]); err != nil {
 			return err
 		}
-		to.Add(block[:size])
+		digest.Add(block[:size])
 	}
 	return nil
 }

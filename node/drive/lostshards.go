@@ -36,19 +36,19 @@ func (d *Drive) ClearLostShards() {
 
 // loadLossMarker reads the lost-shards file. It sets d.lost if a scrub is still needed, and
 // otherwise returns the log position up to which losses have been scrubbed.
-func (d *Drive) loadLossMarker() (searched log.Pos, err error) {
+func (d *Drive) loadLossMarker() (scrubbedUpTo log.Pos, err error) {
 	text, err := vfs.ReadFile(d.cfg.FS, d.path(lostName), 64)
 	if errors.Is(err, fs.ErrNotExist) {
-		return searched, nil
+		return scrubbedUpTo, nil
 	}
 	if err != nil {
-		return searched, fmt.Errorf("drive: read %s: %w", d.path(lostName), err)
+		return scrubbedUpTo, fmt.Errorf("drive: read %s: %w", d.path(lostName), err)
 	}
-	if _, err := fmt.Sscanf(string(text), "%d:%d", &searched.Segment, &searched.Offset); err != nil {
+	if _, err := fmt.Sscanf(string(text), "%d:%d", &scrubbedUpTo.Segment, &scrubbedUpTo.Offset); err != nil {
 		d.lost.Store(true)
 		return log.Pos{}, nil //nolint:nilerr // it is empty
 	}
-	return searched, nil
+	return scrubbedUpTo, nil
 }
 
 // recordShardLoss persists the fact that Open detected lost shards. If that fails, the drive is

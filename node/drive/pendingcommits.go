@@ -16,31 +16,31 @@ type pendingCommits struct {
 	committed chan struct{} // closed when the next commit finishes; nil if there are no waiters
 }
 
-func (l *pendingCommits) begin(s node.Shard) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.shards == nil {
-		l.shards = make(map[node.Shard]int)
+func (c *pendingCommits) begin(s node.Shard) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.shards == nil {
+		c.shards = make(map[node.Shard]int)
 	}
-	l.shards[s]++
+	c.shards[s]++
 }
 
-func (l *pendingCommits) end(s node.Shard) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.shards[s]--; l.shards[s] == 0 {
-		delete(l.shards, s)
+func (c *pendingCommits) end(s node.Shard) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.shards[s]--; c.shards[s] == 0 {
+		delete(c.shards, s)
 	}
-	if l.committed != nil {
-		close(l.committed)
-		l.committed = nil
+	if c.committed != nil {
+		close(c.committed)
+		c.committed = nil
 	}
 }
 
 // wait blocks until none of the shards has a pending commit, or ctx is done.
-func (l *pendingCommits) wait(ctx context.Context, shards []node.Shard) error {
+func (c *pendingCommits) wait(ctx context.Context, shards []node.Shard) error {
 	for {
-		committed := l.waitChannel(shards)
+		committed := c.waitChannel(shards)
 		if committed == nil {
 			return nil
 		}
@@ -54,17 +54,17 @@ func (l *pendingCommits) wait(ctx context.Context, shards []node.Shard) error {
 
 // waitChannel returns a channel that is closed when the next commit finishes, or nil if none of the
 // shards has a pending commit.
-func (l *pendingCommits) waitChannel(shards []node.Shard) <-chan struct{} {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (c *pendingCommits) waitChannel(shards []node.Shard) <-chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	for _, s := range shards {
-		if l.shards[s] == 0 {
+		if c.shards[s] == 0 {
 			continue
 		}
-		if l.committed == nil {
-			l.committed = make(chan struct{})
+		if c.committed == nil {
+			c.committed = make(chan struct{})
 		}
-		return l.committed
+		return c.committed
 	}
 	return nil
 }

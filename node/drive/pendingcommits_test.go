@@ -28,12 +28,12 @@ type gatedFile struct {
 	fs *gatedFS
 }
 
-func (h *gatedFS) OpenFile(path string, flag int, perm fs.FileMode) (vfs.File, error) {
-	f, err := h.FS.OpenFile(path, flag, perm)
-	if err != nil || !strings.Contains(path, "/"+h.dir+"/") {
+func (g *gatedFS) OpenFile(path string, flag int, perm fs.FileMode) (vfs.File, error) {
+	f, err := g.FS.OpenFile(path, flag, perm)
+	if err != nil || !strings.Contains(path, "/"+g.dir+"/") {
 		return f, err
 	}
-	return &gatedFile{f, h}, nil
+	return &gatedFile{f, g}, nil
 }
 
 func (f *gatedFile) Sync() error {

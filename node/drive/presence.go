@@ -19,7 +19,7 @@ const presenceCheckInterval = 2 * time.Second
 // dirIdentity identifies the directory of an open drive, so that a replacement at the same path can
 // be detected. Open files remain writable after their directory is deleted, replaced or unmounted.
 // Without this check, the drive would accept shards that are gone after a restart.
-type presence struct {
+type dirIdentity struct {
 	device uint64      // device ID of the directory; 0 if unavailable
 	lock   fs.FileInfo // the lock file, which is held open so that its inode number cannot be reused
 }

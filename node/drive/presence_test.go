@@ -25,9 +25,9 @@ type remountedFS struct {
 	remounted atomic.Bool
 }
 
-func (m *remountedFS) Stat(path string) (fs.FileInfo, error) {
-	info, err := m.FS.Stat(path)
-	if err == nil && path == m.path && m.remounted.Load() {
+func (f *remountedFS) Stat(path string) (fs.FileInfo, error) {
+	info, err := f.FS.Stat(path)
+	if err == nil && path == f.path && f.remounted.Load() {
 		return otherDeviceInfo{info}, nil
 	}
 	return info, err
@@ -35,8 +35,8 @@ func (m *remountedFS) Stat(path string) (fs.FileInfo, error) {
 
 type otherDeviceInfo struct{ fs.FileInfo }
 
-func (e otherDeviceInfo) Sys() any {
-	stat := *e.FileInfo.Sys().(*syscall.Stat_t)
+func (i otherDeviceInfo) Sys() any {
+	stat := *i.FileInfo.Sys().(*syscall.Stat_t)
 	stat.Dev++
 	return &stat
 }
@@ -133,7 +133,7 @@ func TestDeletedRaftLogIsReportedAsCorrupt(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(filepath.Join(vfstest.MemoryDir(t), "drive"))
 	reported := make(chan error, 2)
-	cfg.OnCorruption = func(_ id.Drive, err error) { reported <- err }
+	cfg.OnReopenNeeded = func(_ id.Drive, err error) { reported <- err }
 	d := open(t, cfg)
 	defer func() { _ = d.Close() }()
 	l, err := d.OpenRaftLog(func(log.Pos, uint8, []byte) error { return nil })
@@ -198,7 +198,7 @@ func TestMissingFileErrorReportsDeletedDrive(t *testing.T) {
 	defer wantPromptClose(t, d)
 	check(t, os.RemoveAll(cfg.Path))
 	d.space.invalidate()
-	_ = d.checkSpaceForTables()
+	_ = d.failIfLowOnSpace()
 	if why := d.Status().Reason; !strings.Contains(why, "files of the drive are gone") {
 		t.Errorf("reason: %s", why)
 	}

@@ -22,9 +22,9 @@ const deletionLen = 40
 
 // encodeDeletions returns the payload of a deletion record. A zero At field means that this record
 // is the original deletion and not a copy.
-func encodeDeletions(list []index.Deletion) []byte {
-	b := make([]byte, len(list)*deletionLen)
-	for i, d := range list {
+func encodeDeletions(deletions []index.Deletion) []byte {
+	b := make([]byte, len(deletions)*deletionLen)
+	for i, d := range deletions {
 		e := b[i*deletionLen:]
 		copy(e, d.Shard.Data[:])
 		e[16] = d.Shard.Index
@@ -35,8 +35,8 @@ func encodeDeletions(list []index.Deletion) []byte {
 }
 
 // decodeRecord converts the log record at pos to an index operation.
-func decodeRecord(p log.Pos, recordKind uint8, payload []byte) (index.Op, error) {
-	op := index.Op{Pos: p, Bytes: log.RecordSize(len(payload))}
+func decodeRecord(pos log.Pos, recordKind uint8, payload []byte) (index.Op, error) {
+	op := index.Op{Pos: pos, Bytes: log.RecordSize(len(payload))}
 	switch recordKind {
 	case kindShard:
 		h, err := shard.DecodeHeader(payload)
@@ -56,24 +56,24 @@ func decodeRecord(p log.Pos, recordKind uint8, payload []byte) (index.Op, error)
 			return op, fmt.Errorf("%w: invalid deletion record size %d", shard.ErrCorrupt, len(payload))
 		}
 		op.Kind = index.Delete
-		op.Deleted = decodeDeletions(p, payload)
+		op.Deleted = decodeDeletions(pos, payload)
 		return op, nil
 	}
-	return op, fmt.Errorf("drive: record of unknown kind %d at %s: %w", recordKind, p, ErrFormat)
+	return op, fmt.Errorf("drive: record of unknown kind %d at %s: %w", recordKind, pos, ErrFormat)
 }
 
-func decodeDeletions(p log.Pos, b []byte) []index.Deletion {
-	list := make([]index.Deletion, 0, len(b)/deletionLen)
-	for ; len(b) > 0; b = b[deletionLen:] {
+func decodeDeletions(pos log.Pos, payload []byte) []index.Deletion {
+	list := make([]index.Deletion, 0, len(payload)/deletionLen)
+	for ; len(payload) > 0; payload = payload[deletionLen:] {
 		d := index.Deletion{
-			Shard: node.Shard{Data: id.Data(b[:16]), Index: b[16]},
+			Shard: node.Shard{Data: id.Data(payload[:16]), Index: payload[16]},
 			At: log.Pos{
-				Segment: binary.LittleEndian.Uint64(b[24:]),
-				Offset:  int64(binary.LittleEndian.Uint64(b[32:])),
+				Segment: binary.LittleEndian.Uint64(payload[24:]),
+				Offset:  int64(binary.LittleEndian.Uint64(payload[32:])),
 			},
 		}
 		if d.At.IsZero() {
-			d.At = p
+			d.At = pos
 		}
 		list = append(list, d)
 	}

@@ -17,17 +17,17 @@ import (
 
 const (
 	// tablesReserveDivisor sets aside half of the reserve for Badger's tables.
-	tablesShare = 2
+	tablesReserveDivisor = 2
 	// compactionReserveDivisor makes compactions leave a quarter of the reserve free.
-	compactionShare = 4
+	compactionReserveDivisor = 4
 	// compactingTablesReserveDivisor replaces tablesReserveDivisor during a compaction, so that
 	// only an eighth of the reserve must be free. The drive must not go offline for lack of space
 	// that the compaction is about to free.
-	compactingTablesShare = 8
+	compactingTablesReserveDivisor = 8
 	// blocksReserveDivisor lets shard writes in progress use a quarter of the reserve. They need it
 	// if the space set aside for them was taken by growing logs or by other drives on the same file
 	// system.
-	blocksShare = 4
+	blocksReserveDivisor = 4
 	// spaceCheckMaxAge is how long the space checks may reuse a measurement of the free space.
 	spaceCheckMaxAge = 20 * time.Millisecond
 	// spacePollInterval is how often WaitForSpace checks the free space.
@@ -37,9 +37,9 @@ const (
 // checkSpace returns an error if there is not enough free space for Badger's tables.
 func (d *Drive) checkSpace() error {
 	if d.compactions != nil && d.compactions.Active() {
-		return d.requireFreeBytes(d.space.reserve / compactingTablesShare)
+		return d.requireFreeBytes(d.space.reserve / compactingTablesReserveDivisor)
 	}
-	return d.requireFreeBytes(d.space.reserve / tablesShare)
+	return d.requireFreeBytes(d.space.reserve / tablesReserveDivisor)
 }
 
 // checkSpaceForOpen is like checkSpace, but deletes unused tables if space is short. The output of
@@ -57,7 +57,7 @@ func (d *Drive) checkSpaceForOpen() error {
 // checkSpaceForCompaction returns an error if a compaction must wait before it writes a table of n
 // bytes.
 func (d *Drive) checkSpaceForCompaction(n int64) error {
-	return d.requireFreeBytes(d.space.reserve/compactionShare + n)
+	return d.requireFreeBytes(d.space.reserve/compactionReserveDivisor + n)
 }
 
 // ballastFits implements kv.BallastConfig.Fits. New ballast may be allocated only if the drive
@@ -66,7 +66,7 @@ func (d *Drive) checkSpaceForCompaction(n int64) error {
 func (d *Drive) ballastFits(n int64, refill bool) bool {
 	free, _ := d.space.freeBytes(0) // on error, free is the last known value
 	if refill {
-		return free-n >= d.space.reserve-d.space.reserve/blocksShare
+		return free-n >= d.space.reserve-d.space.reserve/blocksReserveDivisor
 	}
 	return free-n >= d.space.resumeThreshold()
 }
@@ -79,19 +79,19 @@ func (d *Drive) syncBallast() {
 }
 
 // spareSpace implements kv.Config.SpareSpace.
-func (d *Drive) spareSpace() (bytes int64, short bool) {
+func (d *Drive) spareSpace() (bytes int64, lowOnSpace bool) {
 	if d.Failed() != nil || d.space.usage().Free >= lowSpaceFactor*d.space.reserve {
 		return 0, false
 	}
 	free, _ := d.space.freeBytes(0) // on error, free is the last known value
-	return free - d.space.reserve/compactionShare, true
+	return free - d.space.reserve/compactionReserveDivisor, true
 }
 
 // checkSpaceForBlock returns an error if a shard write in progress must stop for lack of space.
 // Shard writes alone must never take the drive offline, because an offline drive cannot process the
 // deletions that would free space.
 func (d *Drive) checkSpaceForBlock() error {
-	return d.requireFreeBytes(d.space.reserve - d.space.reserve/blocksShare)
+	return d.requireFreeBytes(d.space.reserve - d.space.reserve/blocksReserveDivisor)
 }
 
 // requireFreeBytes returns a kind.Full error if fewer than minFree bytes are free.
@@ -108,7 +108,7 @@ func (d *Drive) requireFreeBytes(minFree int64) error {
 
 // failIfLowOnSpace takes the drive offline and returns an error if there is not enough free space
 // for Badger's tables. It is called before writes to Badger.
-func (d *Drive) checkSpaceForTables() error {
+func (d *Drive) failIfLowOnSpace() error {
 	err := d.checkSpace()
 	if err != nil {
 		d.Fail(err)
@@ -118,12 +118,12 @@ func (d *Drive) checkSpaceForTables() error {
 
 // failIfNoSpaceToClose is like failIfLowOnSpace, but does not lower the threshold for a running
 // compaction. Once the database is closing, compactions no longer wait for space.
-func (d *Drive) checkSpaceForClose() error {
-	if err := d.requireFreeBytes(d.space.reserve / tablesShare); err != nil {
+func (d *Drive) failIfNoSpaceToClose() error {
+	if err := d.requireFreeBytes(d.space.reserve / tablesReserveDivisor); err != nil {
 		d.Fail(err)
 		return err
 	}
-	return d.checkSpaceForTables()
+	return d.failIfLowOnSpace()
 }
 
 // IsOutOfSpace reports whether the drive is offline because its file system was full. Such a drive

@@ -57,7 +57,7 @@ func TestSlowUploadsDoNotUseReserve(t *testing.T) {
 			return vfs.Fault{Space: &vfs.Space{Total: 1 << 40, Free: c.free.Load()}}
 		case call.Op == vfs.OpWrite && strings.Contains(call.Path, blobsName):
 			c.free.Add(-int64(call.Len))
-			return vfs.Fault{Lie: true}
+			return vfs.Fault{FakeSuccess: true}
 		}
 		return vfs.Fault{}
 	})
@@ -125,7 +125,7 @@ func TestDriveGoesOfflineBeforeBadgerRunsOutOfSpace(t *testing.T) {
 	t.Parallel()
 	cfg, reported := testConfig(vfstest.MemoryDir(t)), make(chan error, 1)
 	c := useFakeSpaceFS(t, &cfg)
-	cfg.OnCorruption = func(_ id.Drive, err error) { reported <- err }
+	cfg.OnReopenNeeded = func(_ id.Drive, err error) { reported <- err }
 	d := open(t, cfg)
 	kept := testSpec(1, 65536, 5000)
 	put(t, d, kept, content(kept, 1))

@@ -77,8 +77,8 @@ func (d *Drive) openShards(ctx context.Context) error {
 
 // deleteStaleCopy asynchronously deletes a copy of a shard that garbage collection wrote after the
 // shard had been deleted. Otherwise the copy could outlive the original deletion record.
-func (d *Drive) deleteStaleCopy(gone index.Deletion) {
-	list := []index.Deletion{gone}
+func (d *Drive) deleteStaleCopy(deletion index.Deletion) {
+	list := []index.Deletion{deletion}
 	payload := encodeDeletions(list)
 	d.shard.Append(kindDelete, [][]byte{payload}, func(p log.Pos, err error) {
 		if err == nil {
@@ -101,11 +101,11 @@ func (d *Drive) dropMissingSegments() {
 }
 
 // replay applies one shard log record to the index.
-func (d *Drive) replay(p log.Pos, recordKind uint8, payload []byte) error {
-	op, err := decodeRecord(p, recordKind, payload)
+func (d *Drive) replay(pos log.Pos, recordKind uint8, payload []byte) error {
+	op, err := decodeRecord(pos, recordKind, payload)
 	if errors.Is(err, shard.ErrCorrupt) { // the log checksums matched, so the record was already corrupt when written
 		d.recordShardLoss()
-		d.log.Error("skipping invalid record in the shard log", "at", p.String(), "error", err)
+		d.log.Error("skipping invalid record in the shard log", "at", pos.String(), "error", err)
 		return nil
 	}
 	if err != nil {
@@ -188,17 +188,17 @@ func (d *Drive) Stat(_ context.Context, s node.Shard) (node.Spec, error) {
 }
 
 // Verify implements node.Drive.
-func (d *Drive) Verify(ctx context.Context, s node.Shard, to *sketch.Sketch) error {
+func (d *Drive) Verify(ctx context.Context, s node.Shard, digest *sketch.Sketch) error {
 	if err := d.beginOp(); err != nil {
 		return err
 	}
 	defer d.endOp()
 	return d.withEntry(ctx, s, func(e index.Entry) error {
-		to.Reset()
-		if err := d.verifyRecord(e, to); err != nil || e.Blob == 0 {
+		digest.Reset()
+		if err := d.verifyRecord(e, digest); err != nil || e.Blob == 0 {
 			return err
 		}
-		return d.blobs.Verify(e.Blob, e.Spec, to)
+		return d.blobs.Verify(e.Blob, e.Spec, digest)
 	})
 }
 
@@ -255,7 +255,7 @@ func (d *Drive) delete(ctx context.Context, shards []node.Shard) error {
 // append writes a record to the shard log, submits it to the index, and waits until it is durable.
 // The fillOp callback runs on the log's goroutine to complete the index operation. If
 // releasePayload is not nil, it is called once the payload is no longer needed.
-func (d *Drive) append(ctx context.Context, recordKind uint8, payload [][]byte, fill func(*index.Op), free func()) error {
+func (d *Drive) append(ctx context.Context, recordKind uint8, payload [][]byte, fillOp func(*index.Op), releasePayload func()) error {
 	size := 0
 	for _, p := range payload {
 		size += len(p)
@@ -264,11 +264,11 @@ func (d *Drive) append(ctx context.Context, recordKind uint8, payload [][]byte, 
 	d.shard.Append(recordKind, payload, func(p log.Pos, err error) {
 		if err == nil {
 			op := index.Op{Pos: p, Bytes: log.RecordSize(size)}
-			fill(&op)
+			fillOp(&op)
 			d.index.Submit(op)
 		}
-		if free != nil {
-			free()
+		if releasePayload != nil {
+			releasePayload()
 		}
 		done <- err
 	})

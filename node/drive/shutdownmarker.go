@@ -30,20 +30,20 @@ const (
 	maxSummaryBytes  = 64 << 20 // for a larger summary, replaying the log is not much slower
 )
 
-func (r shutdownMarker) encode() []byte {
-	if !r.sweepPending && r.raftSummary == nil {
+func (m shutdownMarker) encode() []byte {
+	if !m.sweepPending && m.raftSummary == nil {
 		return nil
 	}
-	b := append(make([]byte, 0, markerHeaderLen+len(r.raftSummary)+8), markerMagic...)
-	if r.sweepPending {
+	b := append(make([]byte, 0, markerHeaderLen+len(m.raftSummary)+8), markerMagic...)
+	if m.sweepPending {
 		b = append(b, flagSweepPending)
 	} else {
 		b = append(b, 0)
 	}
-	b = binary.LittleEndian.AppendUint64(b, r.raftEnd.At.Segment)
-	b = binary.LittleEndian.AppendUint64(b, uint64(r.raftEnd.At.Offset))
-	b = binary.LittleEndian.AppendUint64(b, r.raftEnd.Sum)
-	b = append(b, r.raftSummary...)
+	b = binary.LittleEndian.AppendUint64(b, m.raftEnd.At.Segment)
+	b = binary.LittleEndian.AppendUint64(b, uint64(m.raftEnd.At.Offset))
+	b = binary.LittleEndian.AppendUint64(b, m.raftEnd.Sum)
+	b = append(b, m.raftSummary...)
 	return binary.LittleEndian.AppendUint64(b, xxh3.Hash(b))
 }
 
@@ -95,7 +95,7 @@ func (d *Drive) SetRaftSummary(summary []byte) {
 // ResumeRaftLog opens the Raft log without replaying it. This requires that the last shutdown was
 // clean and that the acceptSummary callback returns nil for the saved summary. Otherwise
 // ResumeRaftLog returns nil, and the caller must use OpenRaftLog.
-func (d *Drive) ResumeRaftLog(accept func(summary []byte) error) *log.Log {
+func (d *Drive) ResumeRaftLog(acceptSummary func(summary []byte) error) *log.Log {
 	d.raftMu.Lock()
 	defer d.raftMu.Unlock()
 	before := d.lastShutdown
@@ -103,7 +103,7 @@ func (d *Drive) ResumeRaftLog(accept func(summary []byte) error) *log.Log {
 	if before.raftSummary == nil || d.raft != nil {
 		return nil
 	}
-	err := accept(before.raftSummary)
+	err := acceptSummary(before.raftSummary)
 	if err == nil {
 		d.raft, err = log.Resume(d.raftConfig(), before.raftEnd)
 	}
@@ -121,8 +121,8 @@ func (d *Drive) ResumeRaftLog(accept func(summary []byte) error) *log.Log {
 func (d *Drive) reportRaftLogCorruption(err error) {
 	if kind.Is(err, kind.Corrupt) {
 		d.log.Error("the raft log is corrupt; rebuilding it", "error", err)
-		if d.cfg.OnCorruption != nil {
-			d.cfg.OnCorruption(d.ID(), err)
+		if d.cfg.OnReopenNeeded != nil {
+			d.cfg.OnReopenNeeded(d.ID(), err)
 		}
 	}
 }

@@ -87,7 +87,7 @@ func TestUnreadRaftLogIsVerifiedLater(t *testing.T) {
 	cfg := testConfig(vfstest.MemoryDir(t))
 	flipFileByte(t, writeRaftLogAndClose(t, cfg).path(raftName+"/000001.log"), 64+40+500)
 	reported := make(chan error, 1)
-	cfg.OnCorruption = func(_ id.Drive, err error) { reported <- err }
+	cfg.OnReopenNeeded = func(_ id.Drive, err error) { reported <- err }
 	cfg.deferredWorkDelay = 1 << 30 // about one second
 	d := open(t, cfg)
 	if resumedSummary(d) == "" {

@@ -22,7 +22,7 @@ const (
 	statfsTimeout = 100 * time.Millisecond
 	// hysteresisReserveDivisor sets how much space must be free, in addition to the reserve, before
 	// a full drive accepts shards again: a quarter of the reserve.
-	hysteresisShare = 4
+	hysteresisReserveDivisor = 4
 )
 
 // spaceTracker tracks the free space of a drive's file system.
@@ -32,8 +32,8 @@ type spaceTracker struct {
 	reserve int64
 	pool    uint64 // identifies the storage pool; see disks.Location
 
-	qgroup    string                    // Btrfs quota group directory; empty on other file systems
-	committed atomic.Pointer[time.Time] // when commitIfLowSpace last started a commit
+	qgroup       string                    // Btrfs quota group directory; empty on other file systems
+	lastCommitAt atomic.Pointer[time.Time] // when commitIfLowSpace last started a commit
 
 	mu             sync.Mutex
 	last           vfs.Space
@@ -84,21 +84,21 @@ func (s *spaceTracker) commitIfLowSpace(free int64) {
 	if s.qgroup == "" || free >= lowSpaceFactor*s.reserve {
 		return
 	}
-	last, now := s.committed.Load(), time.Now()
-	if (last == nil || now.Sub(*last) >= statfsTTL) && s.committed.CompareAndSwap(last, &now) {
+	last, now := s.lastCommitAt.Load(), time.Now()
+	if (last == nil || now.Sub(*last) >= statfsTTL) && s.lastCommitAt.CompareAndSwap(last, &now) {
 		go startBtrfsCommit(s.path)
 	}
 }
 
 // queryUsage queries the file system for its size and free space. It also returns the number of
 // free inodes if they limit the free space, and 0 otherwise.
-func (s *spaceTracker) queryUsage() (now vfs.Space, inodes uint64, err error) {
-	if now, err = s.statfs(); err != nil {
-		return now, 0, err
+func (s *spaceTracker) queryUsage() (space vfs.Space, inodes uint64, err error) {
+	if space, err = s.statfs(); err != nil {
+		return space, 0, err
 	}
-	s.commitIfLowSpace(now.Free)
-	now.Free, inodes = s.limitByInodes(now.Free)
-	return now, inodes, nil
+	s.commitIfLowSpace(space.Free)
+	space.Free, inodes = s.limitByInodes(space.Free)
+	return space, inodes, nil
 }
 
 // usage returns the size and estimated free space of the file system.
@@ -163,7 +163,7 @@ func (s *spaceTracker) invalidate() {
 }
 
 // resumeThreshold returns the free space at which a full drive accepts shards again.
-func (s *spaceTracker) resumeThreshold() int64 { return s.reserve + s.reserve/hysteresisShare }
+func (s *spaceTracker) resumeThreshold() int64 { return s.reserve + s.reserve/hysteresisReserveDivisor }
 
 // readOnly reports whether free space has fallen below the reserve and has not yet recovered to
 // resumeThreshold. The gap between the two thresholds keeps the state from flapping with each write

@@ -26,14 +26,14 @@ const sweepPageSize = 4096
 // An intact file is added to the index unless its shard already exists. Either the file's log
 // record was lost, or the file was about to be committed, in which case the cluster later removes
 // it as an orphan. All other files are incomplete or obsolete, and are removed.
-func (d *Drive) reconcileBlobs(ctx context.Context, below uint64, pageDelay time.Duration) error {
+func (d *Drive) reconcileBlobs(ctx context.Context, limit uint64, pageDelay time.Duration) error {
 	known, err := d.indexedBlobs(ctx, pageDelay)
 	if err != nil {
 		return err
 	}
 	var unknown []uint64
 	err = d.blobs.ForEachFile(func(n uint64) error {
-		if _, ok := slices.BinarySearch(known, n); !ok && n < below {
+		if _, ok := slices.BinarySearch(known, n); !ok && n < limit {
 			unknown = append(unknown, n)
 		}
 		return ctx.Err()
@@ -57,12 +57,12 @@ func (d *Drive) reconcileBlobs(ctx context.Context, below uint64, pageDelay time
 // sweepCounts holds the number of files that a sweep has recovered and removed.
 type sweepCounts struct{ recovered, removed int }
 
-func (d *Drive) logSweep(swept sweepCounts) {
-	if swept.recovered > 0 {
-		d.log.Info("recovered data files that were missing from the shard log", "files", swept.recovered)
+func (d *Drive) logSweep(counts sweepCounts) {
+	if counts.recovered > 0 {
+		d.log.Info("recovered data files that were missing from the shard log", "files", counts.recovered)
 	}
-	if swept.removed > 0 {
-		d.log.Info("removed the data files of unfinished uploads", "files", swept.removed)
+	if counts.removed > 0 {
+		d.log.Info("removed the data files of unfinished uploads", "files", counts.removed)
 	}
 }
 
@@ -91,13 +91,13 @@ func (d *Drive) indexedBlobs(ctx context.Context, pageDelay time.Duration) ([]ui
 	}
 }
 
-func (d *Drive) adoptOrRemoveBlob(ctx context.Context, n uint64, swept *sweepCounts) error {
-	spec, err := d.blobs.ReadHeader(n)
+func (d *Drive) adoptOrRemoveBlob(ctx context.Context, number uint64, counts *sweepCounts) error {
+	spec, err := d.blobs.ReadHeader(number)
 	if err == nil {
-		err = d.blobs.Verify(n, spec, nil)
+		err = d.blobs.Verify(number, spec, nil)
 	}
 	if err != nil && !errors.Is(err, shard.ErrCorrupt) && !errors.Is(err, blob.ErrNotFound) {
-		return fmt.Errorf("drive: inspect blob %d: %w", n, err)
+		return fmt.Errorf("drive: inspect blob %d: %w", number, err)
 	}
 	if err == nil {
 		_, exists, gerr := d.index.Get(spec.Shard)
@@ -105,30 +105,30 @@ func (d *Drive) adoptOrRemoveBlob(ctx context.Context, n uint64, swept *sweepCou
 			return gerr
 		}
 		if !exists {
-			if err := d.adoptBlob(ctx, n, spec); err != nil {
+			if err := d.adoptBlob(ctx, number, spec); err != nil {
 				return err
 			}
-			swept.recovered++
+			counts.recovered++
 			return nil
 		}
 	}
-	if err := d.blobs.Remove(n); err != nil {
+	if err := d.blobs.Remove(number); err != nil {
 		return err
 	}
-	swept.removed++
+	counts.removed++
 	return nil
 }
 
 // adoptBlob writes a shard record for an intact blob file.
-func (d *Drive) adoptBlob(ctx context.Context, n uint64, spec node.Spec) error {
-	h := shard.Header{Spec: spec, Blob: n}
+func (d *Drive) adoptBlob(ctx context.Context, number uint64, spec node.Spec) error {
+	h := shard.Header{Spec: spec, Blob: number}
 	payload := make([]byte, shard.HeaderLen)
 	h.Encode(payload)
 	err := d.append(ctx, kindShard, [][]byte{payload}, func(op *index.Op) {
 		op.Kind, op.Shard = index.Put, h
 	}, nil)
 	if err != nil && kind.Of(err) == kind.Unknown {
-		return fmt.Errorf("drive: recover blob %d: %w", n, err)
+		return fmt.Errorf("drive: recover blob %d: %w", number, err)
 	}
 	return err
 }

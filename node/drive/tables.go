@@ -74,7 +74,7 @@ func openTables(ctx context.Context, dir string) (*kv.Tables, error) {
 //
 // Other table files are not part of the database. They are being written or deleted, or were left
 // by a power failure, and Badger removes them.
-func verifyTables(ctx context.Context, dir string, rate int64) error {
+func verifyTables(ctx context.Context, dir string, bytesPerSecond int64) error {
 	tables, err := manifestTables(dir)
 	for number := range tables {
 		if ctx.Err() != nil {
@@ -83,7 +83,7 @@ func verifyTables(ctx context.Context, dir string, rate int64) error {
 		path := table.NewFilename(number, dir)
 		info, verifyErr := os.Stat(path)
 		if verifyErr == nil {
-			if err := sleep(ctx, time.Duration(info.Size()*int64(time.Second)/rate)); err != nil {
+			if err := sleep(ctx, time.Duration(info.Size()*int64(time.Second)/bytesPerSecond)); err != nil {
 				return err
 			}
 			verifyErr = kv.VerifyTable(path)

@@ -91,11 +91,11 @@ func (w *writer) checkComplete() error {
 
 // commit writes the log record that makes the shard visible. The onWritten callback is called once
 // the log write has finished.
-func (w *writer) commit(ctx context.Context, h shard.Header, payload []byte, free func()) error {
+func (w *writer) commit(ctx context.Context, h shard.Header, payload []byte, onWritten func()) error {
 	h.Encode(payload)
 	err := w.d.append(ctx, kindShard, [][]byte{payload}, func(op *index.Op) {
 		op.Kind, op.Shard = index.Put, h
-	}, free)
+	}, onWritten)
 	return w.d.classifyError(err)
 }
 

@@ -16,7 +16,7 @@ import (
 
 // RunConformanceTests checks that a drive satisfies the contract of node.Drive. The newDrive
 // function is called once per subtest. It must return an empty drive and register any cleanup.
-func RunConformanceTests(t *testing.T, open func() node.Drive) {
+func RunConformanceTests(t *testing.T, newDrive func() node.Drive) {
 	for _, c := range []struct {
 		name string
 		test func(*testing.T, node.Drive)
@@ -39,7 +39,7 @@ func RunConformanceTests(t *testing.T, open func() node.Drive) {
 		{"CanceledContext", testCanceled},
 		{"Status", testStatus},
 	} {
-		t.Run(c.name, func(t *testing.T) { c.test(t, open()) })
+		t.Run(c.name, func(t *testing.T) { c.test(t, newDrive()) })
 	}
 }
 
@@ -122,10 +122,10 @@ func tryCheckShard(d node.Drive, spec node.Spec, salt uint64) error {
 	return nil
 }
 
-func wantKind(t *testing.T, err error, k kind.Kind, what string) {
+func wantKind(t *testing.T, err error, want kind.Kind, operation string) {
 	t.Helper()
-	if !kind.Is(err, k) {
-		t.Errorf("%s: got %v, want an error of kind %d", what, err, k)
+	if !kind.Is(err, want) {
+		t.Errorf("%s: got %v, want an error of kind %d", operation, err, want)
 	}
 }
 

@@ -37,8 +37,8 @@ type storedShard struct {
 }
 
 // NewDrive creates an empty in-memory drive.
-func NewDrive(name id.Drive) *Drive {
-	return &Drive{name: name, shards: make(map[node.Shard]*storedShard)}
+func NewDrive(driveID id.Drive) *Drive {
+	return &Drive{name: driveID, shards: make(map[node.Shard]*storedShard)}
 }
 
 func blockChecksum(s node.Shard, n int, payload []byte) uint64 {
@@ -167,7 +167,7 @@ func (d *Drive) Stat(ctx context.Context, s node.Shard) (node.Spec, error) {
 }
 
 // Verify implements node.Drive.
-func (d *Drive) Verify(ctx context.Context, s node.Shard, to *sketch.Sketch) error {
+func (d *Drive) Verify(ctx context.Context, s node.Shard, digest *sketch.Sketch) error {
 	if err := d.injectFaults(ctx, Verify); err != nil {
 		return err
 	}
@@ -178,12 +178,12 @@ func (d *Drive) Verify(ctx context.Context, s node.Shard, to *sketch.Sketch) err
 	if st.spec.Shard != s {
 		return kind.New(kind.Corrupt, "nodetest: shard %s holds the record of a different shard", s)
 	}
-	to.Reset()
+	digest.Reset()
 	for n := range st.spec.Blocks() {
 		if err := st.verifyBlock(s, n); err != nil {
 			return err
 		}
-		to.Add(st.blocks[n])
+		digest.Add(st.blocks[n])
 	}
 	return nil
 }

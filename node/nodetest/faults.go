@@ -64,10 +64,10 @@ func (d *Drive) injectFaults(ctx context.Context, op Op) error {
 
 // Fail makes calls of op return err, after allowing the given number of calls to succeed. A nil err
 // clears the fault.
-func (d *Drive) Fail(op Op, err error, after int) {
+func (d *Drive) Fail(op Op, err error, successes int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.faults[op].err, d.faults[op].after = err, after
+	d.faults[op].err, d.faults[op].after = err, successes
 }
 
 // SetDelay delays each call of op by the given duration, or until its context is done.
@@ -109,7 +109,7 @@ func (d *Drive) Calls(op Op) int {
 
 // Contents returns the stored shards, and the number of writers that have been neither committed
 // nor aborted.
-func (d *Drive) Contents() (shards []node.Shard, open int) {
+func (d *Drive) Contents() (shards []node.Shard, openWriters int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for s := range d.shards {
@@ -188,14 +188,14 @@ func (d *Drive) ModifySpec(s node.Shard, change func(*node.Spec)) bool {
 
 // Misdirect simulates a misdirected write. It copies srcShard from the drive src and stores it on
 // d, unchanged, under the ID dstShard. It reports whether srcShard exists.
-func (d *Drive) Misdirect(from *Drive, s, to node.Shard) bool {
-	st, err := from.getShard(s)
+func (d *Drive) Misdirect(src *Drive, srcShard, dstShard node.Shard) bool {
+	st, err := src.getShard(srcShard)
 	if err != nil {
 		return false
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.shards[to] = st
+	d.shards[dstShard] = st
 	return true
 }
 

@@ -14,14 +14,14 @@ import (
 )
 
 // handleWrite serves a Write stream, which carries a sequence of shards.
-func (s *Server) handleWrite(ctx context.Context, in *rpc.Stream) error {
+func (s *Server) handleWrite(ctx context.Context, stream *rpc.Stream) error {
 	for {
-		m, err := s.receiveMessage(in.Next, node.MaxBlockLen)
+		m, err := s.receiveMessage(stream.Next, node.MaxBlockLen)
 		if err == io.EOF {
 			return nil
 		}
 		if err == nil {
-			err = s.writeShard(ctx, in, m)
+			err = s.writeShard(ctx, stream, m)
 		}
 		if err != nil {
 			return err
@@ -54,7 +54,7 @@ func (s *Server) receiveMessage(receive func(any) error, maxBlockLen int) (*writ
 var errNoCommit = errors.New("server: the stream ended without a commit")
 
 // writeShard receives and stores one shard, whose first message is m.
-func (s *Server) writeShard(ctx context.Context, in *rpc.Stream, m *writeMessage) error {
+func (s *Server) writeShard(ctx context.Context, stream *rpc.Stream, m *writeMessage) error {
 	if m.Open == nil {
 		return kind.New(kind.InvalidArgument, "server: the first message of a shard must include its geometry")
 	}
@@ -83,14 +83,14 @@ func (s *Server) writeShard(ctx context.Context, in *rpc.Stream, m *writeMessage
 			if err := g.do(ctx, func(node.Drive) error { return w.Commit(ctx) }); err != nil {
 				return err
 			}
-			return in.Send(&nodepb.Empty{})
+			return stream.Send(&nodepb.Empty{})
 		}
 		if n == 0 { // Acknowledge the first block, so that the client knows that this drive has accepted the shard.
-			if err := in.Send(&nodepb.Empty{}); err != nil {
+			if err := stream.Send(&nodepb.Empty{}); err != nil {
 				return err
 			}
 		}
-		if m, err = s.receiveMessage(in.Recv, int(spec.BlockLen)); err == io.EOF {
+		if m, err = s.receiveMessage(stream.Recv, int(spec.BlockLen)); err == io.EOF {
 			return kind.Wrap(kind.Canceled, errNoCommit, "server")
 		} else if err != nil {
 			return err
@@ -119,10 +119,10 @@ func (s *Server) writeBlock(ctx context.Context, g *driveGate, w node.Writer, m 
 }
 
 // handleRead serves a Read stream, responding to each request with a range of a block.
-func (s *Server) handleRead(ctx context.Context, in *rpc.Stream) error {
+func (s *Server) handleRead(ctx context.Context, stream *rpc.Stream) error {
 	for {
 		var q nodepb.ReadRequest
-		if err := in.Next(&q); err == io.EOF {
+		if err := stream.Next(&q); err == io.EOF {
 			return nil
 		} else if err != nil {
 			return err
@@ -131,28 +131,28 @@ func (s *Server) handleRead(ctx context.Context, in *rpc.Stream) error {
 		if err != nil {
 			return err
 		}
-		if err := in.Send(&rpc.Bulk{Message: &nodepb.ReadAnswer{Sum: &sum}, Given: b}); err != nil {
+		if err := stream.Send(&rpc.Bulk{Message: &nodepb.ReadAnswer{Sum: &sum}, Given: b}); err != nil {
 			return err
 		}
 	}
 }
 
-func (s *Server) readBlock(ctx context.Context, q *nodepb.ReadRequest) (b *[]byte, sum uint64, err error) {
-	g, err := s.lookupGate(q.GetDrive())
+func (s *Server) readBlock(ctx context.Context, req *nodepb.ReadRequest) (data *[]byte, sum uint64, err error) {
+	g, err := s.lookupGate(req.GetDrive())
 	if err != nil {
 		return nil, 0, err
 	}
-	want, err := messages.ToSpec(q.GetWant())
+	want, err := messages.ToSpec(req.GetWant())
 	if err != nil {
 		return nil, 0, err
 	}
-	if q.GetLen() > node.MaxBlockLen || q.GetOff() > node.MaxBlockLen || uint64(q.GetBlock()) >= uint64(want.Blocks()) {
-		return nil, 0, kind.New(kind.InvalidArgument, "server: read of %d bytes from block %d of shard %s is out of range", q.GetLen(), q.GetBlock(), want.Shard)
+	if req.GetLen() > node.MaxBlockLen || req.GetOff() > node.MaxBlockLen || uint64(req.GetBlock()) >= uint64(want.Blocks()) {
+		return nil, 0, kind.New(kind.InvalidArgument, "server: read of %d bytes from block %d of shard %s is out of range", req.GetLen(), req.GetBlock(), want.Shard)
 	}
-	b = buffer.Get(int(q.GetLen()))
+	data = buffer.Get(int(req.GetLen()))
 	err = g.do(ctx, func(d node.Drive) (err error) {
-		sum, err = d.ReadBlock(ctx, want, int(q.GetBlock()), int(q.GetOff()), *b)
+		sum, err = d.ReadBlock(ctx, want, int(req.GetBlock()), int(req.GetOff()), *data)
 		return err
 	})
-	return b, sum, err
+	return data, sum, err
 }

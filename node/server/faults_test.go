@@ -387,11 +387,11 @@ type routerWithHungDrive struct {
 	hold chan struct{}
 }
 
-func (o routerWithHungDrive) Routes() map[id.Drive]node.Drive {
+func (r routerWithHungDrive) Routes() map[id.Drive]node.Drive {
 	m := map[id.Drive]node.Drive{}
-	for name, d := range o.Drives.Routes() {
-		if m[name] = d; name == o.name {
-			m[name] = hungStatusDrive{d, o.hold}
+	for name, d := range r.Drives.Routes() {
+		if m[name] = d; name == r.name {
+			m[name] = hungStatusDrive{d, r.hold}
 		}
 	}
 	return m

@@ -138,8 +138,8 @@ type driveGate struct {
 }
 
 // lookupGate returns the gate of the local drive with the given encoded ID.
-func (s *Server) lookupGate(name []byte) (*driveGate, error) {
-	want, err := messages.ToDriveID(name)
+func (s *Server) lookupGate(encodedID []byte) (*driveGate, error) {
+	want, err := messages.ToDriveID(encodedID)
 	if err != nil {
 		return nil, err
 	}
@@ -155,11 +155,11 @@ func (s *Server) lookupGate(name []byte) (*driveGate, error) {
 
 // gateForLocked returns the gate of a drive, creating a new one if the drive is new or was
 // replaced. s.mu must be held.
-func (s *Server) gateForLocked(name id.Drive, drive node.Drive) *driveGate {
-	l := s.gates[name]
+func (s *Server) gateForLocked(driveID id.Drive, drive node.Drive) *driveGate {
+	l := s.gates[driveID]
 	if l == nil || l.drive != drive {
-		l = &driveGate{name: name, drive: drive, slots: make(chan struct{}, s.cfg.MaxCalls)}
-		s.gates[name] = l
+		l = &driveGate{name: driveID, drive: drive, slots: make(chan struct{}, s.cfg.MaxCalls)}
+		s.gates[driveID] = l
 	}
 	return l
 }
@@ -176,18 +176,18 @@ func (s *Server) allGates() []*driveGate {
 }
 
 // do waits for a free slot and then calls fn with the drive.
-func (l *driveGate) do(ctx context.Context, call func(node.Drive) error) error {
+func (g *driveGate) do(ctx context.Context, fn func(node.Drive) error) error {
 	select {
-	case l.slots <- struct{}{}:
+	case g.slots <- struct{}{}:
 	case <-ctx.Done():
-		return kind.Wrap(kind.Timeout, ctx.Err(), "server: waiting for one of %d calls in progress on drive %s", cap(l.slots), l.name)
+		return kind.Wrap(kind.Timeout, ctx.Err(), "server: waiting for one of %d calls in progress on drive %s", cap(g.slots), g.name)
 	}
-	defer func() { <-l.slots }()
-	return call(l.drive)
+	defer func() { <-g.slots }()
+	return fn(g.drive)
 }
 
-func (s *Server) stat(ctx context.Context, q *nodepb.ShardRequest) (*nodepb.Spec, error) {
-	l, shard, err := s.resolveShard(q)
+func (s *Server) stat(ctx context.Context, req *nodepb.ShardRequest) (*nodepb.Spec, error) {
+	l, shard, err := s.resolveShard(req)
 	if err != nil {
 		return nil, err
 	}
@@ -202,40 +202,40 @@ func (s *Server) stat(ctx context.Context, q *nodepb.ShardRequest) (*nodepb.Spec
 	return messages.FromSpec(spec), nil
 }
 
-func (s *Server) verify(ctx context.Context, q *nodepb.ShardRequest) (*nodepb.Verified, error) {
-	l, shard, err := s.resolveShard(q)
+func (s *Server) verify(ctx context.Context, req *nodepb.ShardRequest) (*nodepb.Verified, error) {
+	l, shard, err := s.resolveShard(req)
 	if err != nil {
 		return nil, err
 	}
-	var to *sketch.Sketch
-	if q.GetSeed() != 0 {
-		to = sketch.New(q.GetSeed())
+	var digest *sketch.Sketch
+	if req.GetSeed() != 0 {
+		digest = sketch.New(req.GetSeed())
 	}
-	if err := l.do(ctx, func(d node.Drive) error { return d.Verify(ctx, shard, to) }); err != nil || to == nil {
+	if err := l.do(ctx, func(d node.Drive) error { return d.Verify(ctx, shard, digest) }); err != nil || digest == nil {
 		return &nodepb.Verified{}, err
 	}
-	return &nodepb.Verified{Sketch: to.Bytes()}, nil
+	return &nodepb.Verified{Sketch: digest.Bytes()}, nil
 }
 
-func (s *Server) resolveShard(q *nodepb.ShardRequest) (*driveGate, node.Shard, error) {
-	l, err := s.lookupGate(q.GetDrive())
+func (s *Server) resolveShard(req *nodepb.ShardRequest) (*driveGate, node.Shard, error) {
+	l, err := s.lookupGate(req.GetDrive())
 	if err != nil {
 		return nil, node.Shard{}, err
 	}
-	shard, err := messages.ToShard(q.GetShard())
+	shard, err := messages.ToShard(req.GetShard())
 	return l, shard, err
 }
 
-func (s *Server) delete(ctx context.Context, q *nodepb.DeleteRequest) (*nodepb.Empty, error) {
-	l, err := s.lookupGate(q.GetDrive())
+func (s *Server) delete(ctx context.Context, req *nodepb.DeleteRequest) (*nodepb.Empty, error) {
+	l, err := s.lookupGate(req.GetDrive())
 	if err != nil {
 		return nil, err
 	}
-	if len(q.GetShards()) > messages.MaxPageSize {
-		return nil, kind.New(kind.InvalidArgument, "server: cannot delete %d shards in one request; the limit is %d", len(q.GetShards()), messages.MaxPageSize)
+	if len(req.GetShards()) > messages.MaxPageSize {
+		return nil, kind.New(kind.InvalidArgument, "server: cannot delete %d shards in one request; the limit is %d", len(req.GetShards()), messages.MaxPageSize)
 	}
-	shards := make([]node.Shard, len(q.GetShards()))
-	for i, m := range q.GetShards() {
+	shards := make([]node.Shard, len(req.GetShards()))
+	for i, m := range req.GetShards() {
 		if shards[i], err = messages.ToShard(m); err != nil {
 			return nil, err
 		}
@@ -243,18 +243,18 @@ func (s *Server) delete(ctx context.Context, q *nodepb.DeleteRequest) (*nodepb.E
 	return &nodepb.Empty{}, l.do(ctx, func(d node.Drive) error { return d.Delete(ctx, shards) })
 }
 
-func (s *Server) list(ctx context.Context, q *nodepb.ListRequest) (*nodepb.Specs, error) {
-	l, err := s.lookupGate(q.GetDrive())
+func (s *Server) list(ctx context.Context, req *nodepb.ListRequest) (*nodepb.Specs, error) {
+	l, err := s.lookupGate(req.GetDrive())
 	if err != nil {
 		return nil, err
 	}
-	after, err := messages.ToShard(q.GetAfter())
+	after, err := messages.ToShard(req.GetAfter())
 	if err != nil {
 		return nil, err
 	}
 	var specs []node.Spec
 	err = l.do(ctx, func(d node.Drive) (err error) {
-		specs, err = d.List(ctx, after, int(min(q.GetLimit(), messages.MaxPageSize)))
+		specs, err = d.List(ctx, after, int(min(req.GetLimit(), messages.MaxPageSize)))
 		return err
 	})
 	if err != nil {

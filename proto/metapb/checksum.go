@@ -10,8 +10,8 @@ import (
 )
 
 // NewHash returns a hash for the S3 checksum algorithm, or nil if the algorithm is unknown.
-func (x Checksum_Algorithm) NewHash() hash.Hash {
-	switch x {
+func (a Checksum_Algorithm) NewHash() hash.Hash {
+	switch a {
 	case Checksum_CRC32:
 		return crc32.NewIEEE()
 	case Checksum_CRC32C:

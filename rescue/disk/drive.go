@@ -45,7 +45,7 @@ type Drive struct {
 
 // Open opens the drive at path for reading. It creates temporary files in a new subdirectory of
 // scratchDir. Close removes that subdirectory.
-func Open(path, scratch string) (d *Drive, err error) {
+func Open(path, scratchDir string) (d *Drive, err error) {
 	d = &Drive{Path: path, unindexed: map[id.Data][]shardLocation{}}
 	defer func() {
 		if err != nil {
@@ -59,7 +59,7 @@ func Open(path, scratch string) (d *Drive, err error) {
 	if err := d.lockShared(); err != nil {
 		return d, err
 	}
-	if d.scratch, err = os.MkdirTemp(scratch, "drive-"); err != nil {
+	if d.scratch, err = os.MkdirTemp(scratchDir, "drive-"); err != nil {
 		return d, err
 	}
 	d.shards = newLogReader(d.ID.String(), path, "shards")

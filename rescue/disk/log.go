@@ -43,8 +43,8 @@ type logReader struct {
 
 // newLogReader returns a reader for the named log of the drive at path. The drive ID, in string
 // form, and the log name together seed the record checksums.
-func newLogReader(drive, path, name string) *logReader {
-	return &logReader{dir: filepath.Join(path, name), seed: xxh3.HashString(drive + "/" + name)}
+func newLogReader(driveID, path, name string) *logReader {
+	return &logReader{dir: filepath.Join(path, name), seed: xxh3.HashString(driveID + "/" + name)}
 }
 
 func (l *logReader) segmentPath(segment uint64) string {
@@ -70,13 +70,13 @@ func (l *logReader) listSegments() ([]uint64, error) {
 
 // walk calls the visit callback for each record, starting at firstSegment. It skips corrupt
 // regions.
-func (l *logReader) walk(from uint64, visit func(p logPosition, kind uint8, payload []byte)) error {
+func (l *logReader) walk(firstSegment uint64, visit func(p logPosition, kind uint8, payload []byte)) error {
 	all, err := l.listSegments()
 	if err != nil {
 		return err
 	}
 	for _, s := range all {
-		if s < from {
+		if s < firstSegment {
 			continue
 		}
 		b, err := os.ReadFile(l.segmentPath(s))

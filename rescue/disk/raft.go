@@ -60,10 +60,10 @@ func (d *Drive) readRaftLog() (map[uint32]*raftLog, error) {
 
 // applySection decodes one section of a log record and updates the groups' logs. If the section
 // marks a replica as removed, its Raft ID is recorded in removedIDs.
-func (r *decoder) applySection(pos logPosition, groups map[uint32]*raftLog, dead map[uint32]uint64) {
-	flags, group, raftID := r.u8(), r.u32(), r.u64()
+func (d *decoder) applySection(pos logPosition, groups map[uint32]*raftLog, removedIDs map[uint32]uint64) {
+	flags, group, raftID := d.u8(), d.u32(), d.u64()
 	if flags&isDead != 0 {
-		dead[group] = max(dead[group], raftID)
+		removedIDs[group] = max(removedIDs[group], raftID)
 		if g := groups[group]; g != nil && g.raftID <= raftID {
 			delete(groups, group)
 		}
@@ -73,113 +73,113 @@ func (r *decoder) applySection(pos logPosition, groups map[uint32]*raftLog, dead
 		g = &raftLog{raftID: raftID}
 	}
 	if flags&hasBase != 0 {
-		g.setBase(r.u64(), r.u64())
+		g.setBase(d.u64(), d.u64())
 	}
 	if flags&hasConfig != 0 {
-		g.voters = parseVoterCount(r.next(int(r.u32())))
+		g.voters = parseVoterCount(d.next(int(d.u32())))
 	}
 	if flags&hasHard != 0 {
-		r.next(24)
+		d.next(24)
 	}
 	if flags&hasEntries != 0 {
-		for range r.u32() {
-			e := entry{command: r.u8() == entryTypeNormal, term: r.u64(), index: r.u64(), pos: pos, length: r.u32()}
-			e.offset = uint32(r.offset)
-			if r.next(int(e.length)); r.truncated {
+		for range d.u32() {
+			e := entry{command: d.u8() == entryTypeNormal, term: d.u64(), index: d.u64(), pos: pos, length: d.u32()}
+			e.offset = uint32(d.offset)
+			if d.next(int(e.length)); d.truncated {
 				return
 			}
 			g.add(e)
 		}
 	}
-	if !r.truncated && raftID > dead[group] {
+	if !d.truncated && raftID > removedIDs[group] {
 		groups[group] = g
 	}
 }
 
 // search returns the slice position of the first entry at or after the given log index.
-func (g *entryRun) search(index uint64) int {
-	return sort.Search(len(g.entries), func(i int) bool { return g.entries[i].index >= index })
+func (r *entryRun) search(index uint64) int {
+	return sort.Search(len(r.entries), func(i int) bool { return r.entries[i].index >= index })
 }
 
 // setBase discards all entries up to and including the entry with the given index and term. If the
 // log does not contain that entry, all entries are discarded.
-func (g *raftLog) setBase(index, term uint64) {
-	i := g.search(index)
-	if i < len(g.entries) && g.entries[i].index == index && g.entries[i].term == term {
-		g.entries = g.entries[i+1:]
+func (l *raftLog) setBase(index, term uint64) {
+	i := l.search(index)
+	if i < len(l.entries) && l.entries[i].index == index && l.entries[i].term == term {
+		l.entries = l.entries[i+1:]
 	} else {
-		g.entries = nil
+		l.entries = nil
 	}
-	g.hasStart, g.base, g.term, g.earlierRuns = true, index, term, nil
+	l.hasStart, l.base, l.term, l.earlierRuns = true, index, term, nil
 }
 
 // add appends e, replacing any entries at or after its index. It ignores e if it is only a
 // rewritten copy of an existing entry.
-func (g *raftLog) add(e entry) {
-	if g.isRedundant(e) {
+func (l *raftLog) add(e entry) {
+	if l.isRedundant(e) {
 		return
 	}
-	if i := g.search(e.index); g.isPrecededBy(i, e.index-1) {
-		g.entries = append(g.entries[:i], e)
+	if i := l.search(e.index); l.isPrecededBy(i, e.index-1) {
+		l.entries = append(l.entries[:i], e)
 		return
 	}
-	g.earlierRuns = append(g.earlierRuns, g.entryRun) // there is a gap before e, so start a new run
-	g.entryRun = entryRun{}
-	for n := len(g.earlierRuns) - 1; n >= 0; n-- {
-		last := &g.earlierRuns[n]
+	l.earlierRuns = append(l.earlierRuns, l.entryRun) // there is a gap before e, so start a new run
+	l.entryRun = entryRun{}
+	for n := len(l.earlierRuns) - 1; n >= 0; n-- {
+		last := &l.earlierRuns[n]
 		i := last.search(e.index)
 		if last.entries = last.entries[:i]; last.isPrecededBy(i, e.index-1) {
-			g.entryRun, g.earlierRuns = *last, g.earlierRuns[:n]
+			l.entryRun, l.earlierRuns = *last, l.earlierRuns[:n]
 			break
 		}
 		if i > 0 || last.hasStart {
 			break
 		}
-		g.earlierRuns = g.earlierRuns[:n]
+		l.earlierRuns = l.earlierRuns[:n]
 	}
-	g.entries = append(g.entries, e)
+	l.entries = append(l.entries, e)
 }
 
 // isRedundant reports whether e is already in the log, or is at or before the log's base entry.
-func (g *raftLog) isRedundant(e entry) bool {
+func (l *raftLog) isRedundant(e entry) bool {
 	same := func(r *entryRun) bool {
 		i := r.search(e.index)
 		return r.hasStart && e.index <= r.base || i < len(r.entries) && r.entries[i].index == e.index && r.entries[i].term == e.term
 	}
-	return same(&g.entryRun) || slices.ContainsFunc(g.earlierRuns, func(r entryRun) bool { return same(&r) })
+	return same(&l.entryRun) || slices.ContainsFunc(l.earlierRuns, func(r entryRun) bool { return same(&r) })
 }
 
 // isPrecededBy reports whether the entry before position i has the given index.
-func (g *entryRun) isPrecededBy(i int, index uint64) bool {
+func (r *entryRun) isPrecededBy(i int, index uint64) bool {
 	if i == 0 {
-		return g.hasStart && g.base == index
+		return r.hasStart && r.base == index
 	}
-	return g.entries[i-1].index == index
+	return r.entries[i-1].index == index
 }
 
 // continuesFrom reports whether the run extends the log from the given entry without a gap or a
 // term conflict.
-func (g *entryRun) continuesFrom(index, term uint64) bool {
-	if g.hasStart && g.base == index {
-		return g.term == term
+func (r *entryRun) continuesFrom(index, term uint64) bool {
+	if r.hasStart && r.base == index {
+		return r.term == term
 	}
-	i := g.search(index)
-	if i < len(g.entries) && g.entries[i].index == index {
-		return g.entries[i].term == term
+	i := r.search(index)
+	if i < len(r.entries) && r.entries[i].index == index {
+		return r.entries[i].term == term
 	}
-	return i == 0 && len(g.entries) > 0 && g.entries[0].index == index+1 && g.entries[0].term >= term
+	return i == 0 && len(r.entries) > 0 && r.entries[0].index == index+1 && r.entries[0].term >= term
 }
 
 // Commands calls the visit callback for each command in the replica's log whose index is greater
 // than afterIndex.
-func (r *Replica) Commands(after uint64, visit func(index uint64, command []byte) error) error {
+func (r *Replica) Commands(afterIndex uint64, visit func(index uint64, command []byte) error) error {
 	if r.log == nil {
 		return nil
 	}
 	var file *os.File
 	defer func() { file.Close() }()
 	segment := uint64(0)
-	for _, e := range r.log.entries[r.log.search(after+1):] {
+	for _, e := range r.log.entries[r.log.search(afterIndex+1):] {
 		if !e.command || e.length == 0 {
 			continue
 		}
@@ -210,15 +210,15 @@ type decoder struct {
 	truncated bool
 }
 
-func (r *decoder) next(n int) []byte {
-	if r.truncated || n < 0 || n > len(r.b)-r.offset {
-		r.truncated = true
+func (d *decoder) next(n int) []byte {
+	if d.truncated || n < 0 || n > len(d.b)-d.offset {
+		d.truncated = true
 		return make([]byte, 8)
 	}
-	r.offset += n
-	return r.b[r.offset-n : r.offset]
+	d.offset += n
+	return d.b[d.offset-n : d.offset]
 }
 
-func (r *decoder) u8() uint8   { return r.next(1)[0] }
-func (r *decoder) u32() uint32 { return binary.LittleEndian.Uint32(r.next(4)) }
-func (r *decoder) u64() uint64 { return binary.LittleEndian.Uint64(r.next(8)) }
+func (d *decoder) u8() uint8   { return d.next(1)[0] }
+func (d *decoder) u32() uint32 { return binary.LittleEndian.Uint32(d.next(4)) }
+func (d *decoder) u64() uint64 { return binary.LittleEndian.Uint64(d.next(8)) }

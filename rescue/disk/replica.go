@@ -58,7 +58,7 @@ func (d *Drive) Replicas() map[uint32]*Replica {
 }
 
 // loadStoredReplicas adds the replicas that have records in the database to the given map.
-func (d *Drive) loadStoredReplicas(all map[uint32]*Replica) {
+func (d *Drive) loadStoredReplicas(replicas map[uint32]*Replica) {
 	if d.txn == nil {
 		return
 	}
@@ -68,7 +68,7 @@ func (d *Drive) loadStoredReplicas(all map[uint32]*Replica) {
 		key := it.Item().KeyCopy(nil)
 		config, err := it.Item().ValueCopy(nil)
 		if err == nil && len(key) == len(configPrefix)+4 && len(config) >= 16 {
-			d.loadStoredReplica(all, key[len(configPrefix):], config)
+			d.loadStoredReplica(replicas, key[len(configPrefix):], config)
 		}
 	}
 }
@@ -120,19 +120,19 @@ func (r *Replica) LastSeen() (term, index uint64) { return r.lastSeen.term, r.la
 const firstIndex = 1
 
 // loadStoredReplica adds one group's replica from the database to the given map.
-func (d *Drive) loadStoredReplica(all map[uint32]*Replica, number, config []byte) {
-	applied, err := d.get(append([]byte(appliedPrefix), number...))
+func (d *Drive) loadStoredReplica(replicas map[uint32]*Replica, encodedGroup, config []byte) {
+	applied, err := d.get(append([]byte(appliedPrefix), encodedGroup...))
 	if err != nil || len(applied) != 24 {
 		return // the replica was still being created
 	}
-	group := binary.BigEndian.Uint32(number)
-	r := all[group]
+	group := binary.BigEndian.Uint32(encodedGroup)
+	r := replicas[group]
 	if raftID := binary.LittleEndian.Uint64(config[8:]); r == nil || r.log.raftID != raftID {
 		if r != nil && r.HasBaseState && r.log.raftID > raftID {
 			return // superseded by a newer replica
 		}
 		r = &Replica{Drive: d, Group: group}
-		all[group] = r
+		replicas[group] = r
 	}
 	r.HasBaseState, r.Applied, r.term = true, binary.LittleEndian.Uint64(applied[8:]), binary.LittleEndian.Uint64(applied[16:])
 	r.Voters = parseVoterCount(config[min(len(config), 24):])
@@ -153,11 +153,11 @@ func (r *Replica) Last() (term, index uint64) {
 
 // ContinuesFrom reports whether the log of r can be replayed on top of the records of the base
 // replica.
-func (r *Replica) ContinuesFrom(records *Replica) bool {
-	if r.Applied == records.Applied && r.term == records.term {
+func (r *Replica) ContinuesFrom(base *Replica) bool {
+	if r.Applied == base.Applied && r.term == base.term {
 		return true
 	}
-	return r.log != nil && r.log.continuesFrom(records.Applied, records.term)
+	return r.log != nil && r.log.continuesFrom(base.Applied, base.term)
 }
 
 func (d *Drive) get(key []byte) ([]byte, error) {

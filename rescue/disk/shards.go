@@ -115,17 +115,17 @@ func (d *Drive) readShardLog() error {
 // addUnindexed records a shard that was found outside the index. If there are several copies, it
 // keeps the one with the latest origin. Among copies with the same origin, it keeps the one added
 // last.
-func (d *Drive) addUnindexed(p shardLocation) {
-	list := d.unindexed[p.Data]
+func (d *Drive) addUnindexed(loc shardLocation) {
+	list := d.unindexed[loc.Data]
 	for i := range list {
-		if list[i].Index == p.Index {
-			if !p.origin.less(list[i].origin) {
-				list[i] = p
+		if list[i].Index == loc.Index {
+			if !loc.origin.less(list[i].origin) {
+				list[i] = loc
 			}
 			return
 		}
 	}
-	d.unindexed[p.Data] = append(list, p)
+	d.unindexed[loc.Data] = append(list, loc)
 }
 
 // scanBlobFiles reads the header of every blob file to find shards whose log records are lost.
@@ -218,12 +218,12 @@ func (d *Drive) scanIndex(prefix []byte, visit func(shardLocation)) {
 // ReadBlock reads block n and verifies its checksum.
 func (s *Shard) ReadBlock(n int) ([]byte, error) { return s.Drive.readBlock(s.location, n) }
 
-func (d *Drive) readBlock(p shardLocation, n int) ([]byte, error) {
-	size := p.BlockSize(n)
-	path, at := d.shards.segmentPath(p.pos.segment), int64(p.pos.offset)+logHeaderSize+shardHeader+int64(n)*int64(p.BlockLen+blockTrailer)
-	if p.blob != 0 {
-		slot := (int64(p.BlockLen) + blockTrailer + blobPage - 1) / blobPage * blobPage
-		path = filepath.Join(d.Path, "blobs", fmt.Sprintf("%02x", p.blob/blobsPerDir), fmt.Sprintf("%016x", p.blob))
+func (d *Drive) readBlock(loc shardLocation, n int) ([]byte, error) {
+	size := loc.BlockSize(n)
+	path, at := d.shards.segmentPath(loc.pos.segment), int64(loc.pos.offset)+logHeaderSize+shardHeader+int64(n)*int64(loc.BlockLen+blockTrailer)
+	if loc.blob != 0 {
+		slot := (int64(loc.BlockLen) + blockTrailer + blobPage - 1) / blobPage * blobPage
+		path = filepath.Join(d.Path, "blobs", fmt.Sprintf("%02x", loc.blob/blobsPerDir), fmt.Sprintf("%016x", loc.blob))
 		at = blobPage + int64(n)*slot
 	}
 	f, err := os.Open(path)
@@ -233,13 +233,13 @@ func (d *Drive) readBlock(p shardLocation, n int) ([]byte, error) {
 	defer f.Close()
 	b := make([]byte, size+blockTrailer)
 	if _, err := f.ReadAt(b, at); err != nil {
-		return nil, fmt.Errorf("block %d of shard %d of %s: %w", n, p.Index, p.Data, err)
+		return nil, fmt.Errorf("block %d of shard %d of %s: %w", n, loc.Index, loc.Data, err)
 	}
 	block, trailer := b[:size], b[size:]
 	if binary.LittleEndian.Uint32(trailer) != blockMagic || binary.LittleEndian.Uint64(trailer[56:]) != xxh3.Hash(trailer[:56]) ||
-		parseSpec(trailer) != p.Spec || int(binary.LittleEndian.Uint32(trailer[28:])) != n ||
+		parseSpec(trailer) != loc.Spec || int(binary.LittleEndian.Uint32(trailer[28:])) != n ||
 		int(binary.LittleEndian.Uint32(trailer[40:])) != size || binary.LittleEndian.Uint64(trailer[48:]) != xxh3.Hash(block) {
-		return nil, fmt.Errorf("block %d of shard %d of %s is corrupt", n, p.Index, p.Data)
+		return nil, fmt.Errorf("block %d of shard %d of %s is corrupt", n, loc.Index, loc.Data)
 	}
 	return block, nil
 }

@@ -21,7 +21,7 @@ const (
 // openTables opens a drive's database without modifying it. It builds a copy in scratchDir, using
 // symbolic links for the large table files. The *.mem files are omitted because they never hold
 // data.
-func openTables(path, scratch string) (db *badger.DB, err error) {
+func openTables(path, scratchDir string) (db *badger.DB, err error) {
 	from := filepath.Join(path, databaseDirName)
 	names, err := os.ReadDir(from)
 	if err != nil {
@@ -31,7 +31,7 @@ func openTables(path, scratch string) (db *badger.DB, err error) {
 		return nil, err
 	}
 	for _, n := range names {
-		source, to := filepath.Join(from, n.Name()), filepath.Join(scratch, n.Name())
+		source, to := filepath.Join(from, n.Name()), filepath.Join(scratchDir, n.Name())
 		switch {
 		case strings.HasSuffix(n.Name(), ".sst"):
 			err = os.Symlink(source, to)
@@ -47,18 +47,18 @@ func openTables(path, scratch string) (db *badger.DB, err error) {
 			db, err = nil, fmt.Errorf("cannot open the database: %v", v)
 		}
 	}()
-	return badger.Open(badger.DefaultOptions(scratch).
+	return badger.Open(badger.DefaultOptions(scratchDir).
 		WithReadOnly(true).WithBypassLockGuard(true).WithLogger(nil).WithMetricsEnabled(false).WithDetectConflicts(false).
 		WithBlockCacheSize(0).WithIndexCacheSize(0).
 		WithCompression(options.None).WithChecksumVerificationMode(options.OnBlockRead))
 }
 
-func copyFile(from, to string) error {
-	b, err := os.ReadFile(from)
+func copyFile(src, dst string) error {
+	b, err := os.ReadFile(src)
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(to, b, 0o600)
+	return os.WriteFile(dst, b, 0o600)
 }
 
 // checkCorruptionMarker returns an error if a server has marked the database as corrupt.

@@ -99,8 +99,8 @@ func (c *command) indexOfNullVersion() int {
 
 // alreadyApplied reports whether the command is a duplicate, that is, whether the version it
 // creates already exists.
-func (c *command) alreadyApplied(version []byte, v metapb.Versioning) bool {
-	if cur := c.current(); cur != nil && cur.NullVersion && v != metapb.Versioning_ENABLED && !bytes.Equal(cur.VersionId, version) {
+func (c *command) alreadyApplied(version []byte, versioning metapb.Versioning) bool {
+	if cur := c.current(); cur != nil && cur.NullVersion && versioning != metapb.Versioning_ENABLED && !bytes.Equal(cur.VersionId, version) {
 		return false
 	}
 	return c.indexOfVersion(version) >= 0
@@ -171,19 +171,19 @@ func (g *Group) hasRecord(key []byte) bool {
 }
 
 // canShareData reports whether the new version m can share the data of source.
-func canShareData(source, m *metapb.Manifest, v metapb.Versioning) bool {
-	data, stays := dataIDs(source), !source.NullVersion || v == metapb.Versioning_ENABLED
+func canShareData(source, m *metapb.Manifest, versioning metapb.Versioning) bool {
+	data, stays := dataIDs(source), !source.NullVersion || versioning == metapb.Versioning_ENABLED
 	return !source.DeleteMarker && source.Origin == nil && (len(data) <= maxSharedParts || !stays) && (len(m.Parts) == 0 || slices.Equal(dataIDs(m), data))
 }
 
 // dataIDs returns the data IDs of a version's parts.
-func dataIDs(m *metapb.Manifest) (all []string) {
+func dataIDs(m *metapb.Manifest) (ids []string) {
 	for _, p := range m.Parts {
 		if len(p.DataId) > 0 {
-			all = append(all, string(p.DataId))
+			ids = append(ids, string(p.DataId))
 		}
 	}
-	return all
+	return ids
 }
 
 func detailsSize(m *metapb.Manifest) int {
@@ -220,17 +220,17 @@ func (c *command) fillImported(m *metapb.Manifest) bool {
 
 // insertVersion inserts m at the position determined by the ordering rule, and reports whether it
 // succeeded.
-func (c *command) insertVersion(m *metapb.Manifest, v metapb.Versioning, o metapb.Order) bool {
+func (c *command) insertVersion(m *metapb.Manifest, versioning metapb.Versioning, order metapb.Order) bool {
 	at, cur := 0, c.current()
-	if o == metapb.Order_AFTER && cur != nil {
+	if order == metapb.Order_AFTER && cur != nil {
 		m.ModifiedMs = max(m.ModifiedMs, cur.ModifiedMs+1)
 	}
-	if o == metapb.Order_TIME {
+	if order == metapb.Order_TIME {
 		for at < len(c.versions) && isNewerVersion(c.versions[at], m) {
 			at++
 		}
 	}
-	m.NullVersion = at == 0 && v != metapb.Versioning_ENABLED
+	m.NullVersion = at == 0 && versioning != metapb.Versioning_ENABLED
 	old := c.indexOfNullVersion()
 	if m.NullVersion && old >= 0 && isLocked(c.versions[old], c.NowMs, false) || at > maxNewerVersions || !c.g.fitsQuota(c.Bucket, m.Size) {
 		return false
@@ -269,14 +269,14 @@ func conditionHolds(c *metapb.Condition, m *metapb.Manifest) bool {
 }
 
 // isRetentionActive reports whether the retention is in effect at the given time.
-func isRetentionActive(r *metapb.Retention, now int64) bool {
-	return r.GetMode() != metapb.Retention_NONE && now < r.UntilMs
+func isRetentionActive(r *metapb.Retention, nowMs int64) bool {
+	return r.GetMode() != metapb.Retention_NONE && nowMs < r.UntilMs
 }
 
 // isLocked reports whether Object Lock prevents the removal of m. Setting bypassGovernance
 // overrides only governance-mode retention.
-func isLocked(m *metapb.Manifest, now int64, bypass bool) bool {
-	return m.LegalHold || isRetentionActive(m.Retention, now) && (m.Retention.Mode != metapb.Retention_GOVERNANCE || !bypass)
+func isLocked(m *metapb.Manifest, nowMs int64, bypassGovernance bool) bool {
+	return m.LegalHold || isRetentionActive(m.Retention, nowMs) && (m.Retention.Mode != metapb.Retention_GOVERNANCE || !bypassGovernance)
 }
 
 func (c *command) deleteVersion(d *metapb.DeleteVersion) {

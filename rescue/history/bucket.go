@@ -96,21 +96,21 @@ func (g *Group) fitsQuota(bucket []byte, size uint64) bool {
 }
 
 // grantQuota changes the group's share of the bucket's quota.
-func (g *Group) grantQuota(bucket []byte, c *metapb.GrantQuota) {
+func (g *Group) grantQuota(bucket []byte, grant *metapb.GrantQuota) {
 	u := g.bucketUsage(bucket)
 	switch {
-	case c.QuotaRevision < u.QuotaRevision || c.AddBytes > maxQuota || c.TakeBytes > maxQuota:
+	case grant.QuotaRevision < u.QuotaRevision || grant.AddBytes > maxQuota || grant.TakeBytes > maxQuota:
 		return
-	case c.Unlimited:
-		u.Limited, u.GrantedBytes, u.QuotaRevision = false, 0, c.QuotaRevision
-	case c.Start && (c.QuotaRevision > u.QuotaRevision || !u.Limited):
-		u.Limited, u.GrantedBytes, u.QuotaRevision = true, u.Bytes+c.AddBytes, c.QuotaRevision
-	case !u.Limited || c.QuotaRevision > u.QuotaRevision:
+	case grant.Unlimited:
+		u.Limited, u.GrantedBytes, u.QuotaRevision = false, 0, grant.QuotaRevision
+	case grant.Start && (grant.QuotaRevision > u.QuotaRevision || !u.Limited):
+		u.Limited, u.GrantedBytes, u.QuotaRevision = true, u.Bytes+grant.AddBytes, grant.QuotaRevision
+	case !u.Limited || grant.QuotaRevision > u.QuotaRevision:
 		return
-	case !c.Start:
-		u.GrantedBytes = min(u.GrantedBytes+c.AddBytes, maxQuota)
+	case !grant.Start:
+		u.GrantedBytes = min(u.GrantedBytes+grant.AddBytes, maxQuota)
 	}
 	if u.Limited && u.GrantedBytes > u.Bytes {
-		u.GrantedBytes -= min(c.TakeBytes, u.GrantedBytes-u.Bytes)
+		u.GrantedBytes -= min(grant.TakeBytes, u.GrantedBytes-u.Bytes)
 	}
 }

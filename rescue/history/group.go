@@ -45,12 +45,12 @@ type closeState struct {
 
 // NewGroup returns a Group whose initial state is the given records. If records is nil, the group
 // starts empty.
-func NewGroup(number uint32, r Records) *Group {
-	if r == nil {
-		r = emptyRecords{}
+func NewGroup(number uint32, records Records) *Group {
+	if records == nil {
+		records = emptyRecords{}
 	}
 	return &Group{
-		number: number, records: r, objects: map[string][]*metapb.Manifest{}, uploads: map[string]*upload{}, usage: map[string]*metapb.Usage{},
+		number: number, records: records, objects: map[string][]*metapb.Manifest{}, uploads: map[string]*upload{}, usage: map[string]*metapb.Usage{},
 		closed: map[string]*closeState{}, data: map[string]bool{}, CorruptKeys: map[string]bool{},
 	}
 }

@@ -21,14 +21,14 @@ import (
 // memRecords is an in-memory Records that stands in for a replica's flushed state.
 type memRecords map[string][]byte
 
-func (s memRecords) Get(key []byte) ([]byte, error) { return s[string(key)], nil }
+func (r memRecords) Get(key []byte) ([]byte, error) { return r[string(key)], nil }
 
-func (s memRecords) Walk(prefix []byte, visit func(key, value []byte) error) error {
-	for _, k := range slices.Sorted(maps.Keys(s)) {
+func (r memRecords) Walk(prefix []byte, visit func(key, value []byte) error) error {
+	for _, k := range slices.Sorted(maps.Keys(r)) {
 		if !strings.HasPrefix(k, string(prefix)) {
 			continue
 		}
-		if err := visit([]byte(k), s[k]); err != nil {
+		if err := visit([]byte(k), r[k]); err != nil {
 			return err
 		}
 	}

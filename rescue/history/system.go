@@ -65,13 +65,13 @@ func (s *System) addDocument(m proto.Message) {
 }
 
 // MasterKeys returns the stored master keys of the built-in KMS.
-func (s *System) MasterKeys() (all [][]byte) {
+func (s *System) MasterKeys() (keys [][]byte) {
 	for _, name := range slices.Sorted(maps.Keys(s.documents)) {
 		if strings.HasPrefix(name, masterKeys) {
-			all = append(all, s.documents[name].Value)
+			keys = append(keys, s.documents[name].Value)
 		}
 	}
-	return all
+	return keys
 }
 
 // Keyring returns the encrypted root key in the format of keyring.json, or nil if there is none.
@@ -116,36 +116,36 @@ func (s *System) Apply(index uint64, cmd *metapb.Command) {
 }
 
 // markBucket applies a MarkBucket command, which starts or concludes an attempt to delete a bucket.
-func (s *System) markBucket(index uint64, c *metapb.MarkBucket) {
-	b := s.Buckets[c.Name]
-	if b == nil || len(c.Id) > 0 && string(c.Id) != string(b.Id) {
+func (s *System) markBucket(index uint64, op *metapb.MarkBucket) {
+	b := s.Buckets[op.Name]
+	if b == nil || len(op.Id) > 0 && string(op.Id) != string(b.Id) {
 		return
 	}
 	switch {
-	case len(c.Id) == 0: // written by a release that did not number deletion attempts
-		b.State, b.Turn = c.State, 0
+	case len(op.Id) == 0: // written by a release that did not number deletion attempts
+		b.State, b.Turn = op.State, 0
 	case b.State == metapb.Bucket_DELETING && b.Turn != 0:
-	case c.State == metapb.Bucket_ACTIVE:
+	case op.State == metapb.Bucket_ACTIVE:
 		b.State, b.Turn = metapb.Bucket_ACTIVE, index
-	case c.Turn != 0 && c.Turn == b.Turn:
+	case op.Turn != 0 && op.Turn == b.Turn:
 		b.State = metapb.Bucket_DELETING
 	}
 }
 
-func (s *System) updateBucket(index uint64, c *metapb.UpdateBucket) {
-	b := s.Buckets[c.Name]
-	if b == nil || b.State != metapb.Bucket_ACTIVE || len(c.Id) > 0 && string(c.Id) != string(b.Id) || c.IfRevision != 0 && c.IfRevision != b.Revision {
+func (s *System) updateBucket(index uint64, op *metapb.UpdateBucket) {
+	b := s.Buckets[op.Name]
+	if b == nil || b.State != metapb.Bucket_ACTIVE || len(op.Id) > 0 && string(op.Id) != string(b.Id) || op.IfRevision != 0 && op.IfRevision != b.Revision {
 		return
 	}
-	lock, versioning := b.ObjectLock || c.GetObjectLock(), b.Versioning
-	if c.Versioning != nil {
-		versioning = *c.Versioning
+	lock, versioning := b.ObjectLock || op.GetObjectLock(), b.Versioning
+	if op.Versioning != nil {
+		versioning = *op.Versioning
 	}
 	if versioning == metapb.Versioning_UNVERSIONED && b.Versioning != versioning || lock && versioning != metapb.Versioning_ENABLED {
 		return
 	}
 	b.ObjectLock, b.Versioning, b.Revision = lock, versioning, index
-	for name, value := range c.Documents {
+	for name, value := range op.Documents {
 		if b.Documents == nil {
 			b.Documents = map[string][]byte{}
 		}

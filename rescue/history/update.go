@@ -62,11 +62,11 @@ func applyUpdate(m *metapb.Manifest, u *metapb.UpdateVersion) {
 
 // weakensRetention reports whether replacing the old retention with the new one would weaken a
 // retention that is in effect.
-func weakensRetention(old, next *metapb.Retention, now int64, bypass bool) bool {
-	if !isRetentionActive(old, now) || old.Mode == metapb.Retention_GOVERNANCE && bypass {
+func weakensRetention(old, updated *metapb.Retention, nowMs int64, bypassGovernance bool) bool {
+	if !isRetentionActive(old, nowMs) || old.Mode == metapb.Retention_GOVERNANCE && bypassGovernance {
 		return false
 	}
-	return next.GetMode() != old.Mode || next.GetUntilMs() < old.UntilMs
+	return updated.GetMode() != old.Mode || updated.GetUntilMs() < old.UntilMs
 }
 
 // isNewerUpdate reports whether the replicated update u is newer than the local state m.
@@ -83,13 +83,13 @@ func isNewerUpdate(u *metapb.UpdateVersion, m *metapb.Manifest) bool {
 
 // mergeReplicaLocks adjusts a replicated update so that it weakens the locks of m only as far as
 // u.Locks allows.
-func mergeReplicaLocks(m *metapb.Manifest, u *metapb.UpdateVersion, now int64) *metapb.UpdateVersion {
+func mergeReplicaLocks(m *metapb.Manifest, u *metapb.UpdateVersion, nowMs int64) *metapb.UpdateVersion {
 	if !u.Replica || u.Locks == metapb.Locks_REPLACE {
 		return u
 	}
 	u = proto.CloneOf(u)
 	lifts := u.Locks == metapb.Locks_LIFT
-	if u.Retention != nil && isRetentionActive(m.Retention, now) && (m.Retention.Mode != metapb.Retention_GOVERNANCE || !lifts) {
+	if u.Retention != nil && isRetentionActive(m.Retention, nowMs) && (m.Retention.Mode != metapb.Retention_GOVERNANCE || !lifts) {
 		u.Retention = &metapb.Retention{Mode: max(m.Retention.Mode, u.Retention.Mode), UntilMs: max(m.Retention.UntilMs, retainUntil(u.Retention))}
 	}
 	if u.LegalHold != nil && m.LegalHold && !lifts {

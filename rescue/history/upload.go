@@ -36,12 +36,12 @@ func (g *Group) loadUpload(object string, uploadID []byte) *upload {
 	return u
 }
 
-func (c *command) createUpload(b *metapb.CreateUpload) {
-	if b.Upload == nil || c.g.bucketState(c.Bucket).closed || proto.Size(b.Upload) > maxDetailsSize {
+func (c *command) createUpload(op *metapb.CreateUpload) {
+	if op.Upload == nil || c.g.bucketState(c.Bucket).closed || proto.Size(op.Upload) > maxDetailsSize {
 		return
 	}
-	if u := c.g.loadUpload(c.object, b.Upload.UploadId); u.Upload == nil || !b.Keep {
-		u.Upload = b.Upload
+	if u := c.g.loadUpload(c.object, op.Upload.UploadId); u.Upload == nil || !op.Keep {
+		u.Upload = op.Upload
 	}
 }
 
@@ -59,31 +59,31 @@ func (c *command) putPart(p *metapb.PutPart) {
 }
 
 // completeUpload creates a version from the parts of a multipart upload.
-func (c *command) completeUpload(p *metapb.CompleteUpload) {
-	u := c.g.loadUpload(c.object, p.UploadId)
-	if u.Upload == nil || c.g.bucketState(c.Bucket).closed || len(p.Parts) == 0 {
+func (c *command) completeUpload(op *metapb.CompleteUpload) {
+	u := c.g.loadUpload(c.object, op.UploadId)
+	if u.Upload == nil || c.g.bucketState(c.Bucket).closed || len(op.Parts) == 0 {
 		return
 	}
 	m := &metapb.Manifest{
-		VersionId: u.VersionId, Etag: p.Etag, ModifiedMs: cmp.Or(p.ModifiedMs, c.NowMs), Envelope: u.Envelope, Headers: u.Headers,
-		Metadata: u.Metadata, Checksum: p.Checksum, StorageClass: u.StorageClass, Tags: u.Tags, Multipart: true, Retention: u.Retention,
-		LegalHold: u.LegalHold, HoldReleased: u.HoldReleased, Owner: u.Owner, Acl: u.Acl, Replication: p.Replication,
+		VersionId: u.VersionId, Etag: op.Etag, ModifiedMs: cmp.Or(op.ModifiedMs, c.NowMs), Envelope: u.Envelope, Headers: u.Headers,
+		Metadata: u.Metadata, Checksum: op.Checksum, StorageClass: u.StorageClass, Tags: u.Tags, Multipart: true, Retention: u.Retention,
+		LegalHold: u.LegalHold, HoldReleased: u.HoldReleased, Owner: u.Owner, Acl: u.Acl, Replication: op.Replication,
 	}
-	for i, want := range p.Parts {
+	for i, want := range op.Parts {
 		part := u.parts[want.Number]
-		if part == nil || !partMatches(part, want) || i < len(p.Parts)-1 && part.Size < p.MinPartSize {
+		if part == nil || !partMatches(part, want) || i < len(op.Parts)-1 && part.Size < op.MinPartSize {
 			return
 		}
 		m.Parts, m.Size = append(m.Parts, part), m.Size+part.Size
 	}
-	if m.Size > maxObjectSize || p.ExpectSize != 0 && m.Size != uint64(p.ExpectSize-1) || !conditionHolds(p.Condition, c.current()) {
+	if m.Size > maxObjectSize || op.ExpectSize != 0 && m.Size != uint64(op.ExpectSize-1) || !conditionHolds(op.Condition, c.current()) {
 		return
 	}
 	done := false
-	if p.Fill {
+	if op.Fill {
 		done = c.fillImported(m)
 	} else {
-		done = c.insertVersion(m, p.Versioning, p.Order)
+		done = c.insertVersion(m, op.Versioning, op.Order)
 	}
 	if done {
 		u.Upload = nil

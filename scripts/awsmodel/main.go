@@ -128,10 +128,10 @@ func (m *model) memberLines() []string {
 }
 
 // appendBodyMembers appends the path of each leaf element of an XML body to lines.
-func (m *model) appendBodyMembers(all []string, op, path string, mem member, ancestors []string) []string {
+func (m *model) appendBodyMembers(lines []string, op, path string, mem member, ancestors []string) []string {
 	s := m.Shapes[mem.Shape]
 	if slices.Contains(ancestors, mem.Shape) {
-		return all
+		return lines
 	}
 	ancestors = append(ancestors, mem.Shape)
 	switch s.Type {
@@ -143,35 +143,35 @@ func (m *model) appendBodyMembers(all []string, op, path string, mem member, anc
 			}
 			path += "/" + item
 		}
-		return m.appendBodyMembers(all, op, path, s.Member, ancestors)
+		return m.appendBodyMembers(lines, op, path, s.Member, ancestors)
 	case "structure":
 		for name, child := range s.Members {
 			if child.LocationName != "" {
 				name = child.LocationName
 			}
-			all = m.appendBodyMembers(all, op, path+"/"+name, child, ancestors)
+			lines = m.appendBodyMembers(lines, op, path+"/"+name, child, ancestors)
 		}
-		return all
+		return lines
 	}
-	return append(all, op+" body "+path)
+	return append(lines, op+" body "+path)
 }
 
 // appendFormMembers appends the name of each form field to lines. List indexes are omitted, so the
 // names of list elements end in ".member".
-func (m *model) appendFormMembers(all []string, op, path string, mem member, ancestors []string) []string {
+func (m *model) appendFormMembers(lines []string, op, path string, mem member, ancestors []string) []string {
 	s := m.Shapes[mem.Shape]
 	if slices.Contains(ancestors, mem.Shape) {
-		return all
+		return lines
 	}
 	ancestors = append(ancestors, mem.Shape)
 	switch s.Type {
 	case "list":
-		return m.appendFormMembers(all, op, path+".member", s.Member, ancestors)
+		return m.appendFormMembers(lines, op, path+".member", s.Member, ancestors)
 	case "structure":
 		for name, child := range s.Members {
-			all = m.appendFormMembers(all, op, path+"."+name, child, ancestors)
+			lines = m.appendFormMembers(lines, op, path+"."+name, child, ancestors)
 		}
-		return all
+		return lines
 	}
-	return append(all, op+" form "+path)
+	return append(lines, op+" form "+path)
 }

@@ -28,8 +28,8 @@ type baselineServer struct {
 }
 
 // serveBaseline runs the baseline server until the process is killed.
-func serveBaseline(address, certs string) error {
-	certificate, err := tls.LoadX509KeyPair(filepath.Join(certs, "cert.pem"), filepath.Join(certs, "key.pem"))
+func serveBaseline(address, certDir string) error {
+	certificate, err := tls.LoadX509KeyPair(filepath.Join(certDir, "cert.pem"), filepath.Join(certDir, "key.pem"))
 	if err != nil {
 		return err
 	}
@@ -46,7 +46,7 @@ func baselineCommandLine() (string, error) {
 	return "exec '" + self + "' " + baselineCommand + " {address} {certs}", err
 }
 
-func (f *baselineServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (s *baselineServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.RawQuery
 	switch {
 	case r.Method == http.MethodPut:
@@ -55,26 +55,26 @@ func (f *baselineServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
-		f.update(func() { f.objects[r.URL.Path] = body })
+		s.update(func() { s.objects[r.URL.Path] = body })
 	case r.Method == http.MethodPost: // DeleteObjects
 		var list struct{ Object []struct{ Key string } }
 		if err := xml.NewDecoder(r.Body).Decode(&list); err != nil {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
-		f.update(func() {
+		s.update(func() {
 			for _, o := range list.Object {
-				delete(f.objects, strings.TrimSuffix(r.URL.Path, "/")+"/"+o.Key)
+				delete(s.objects, strings.TrimSuffix(r.URL.Path, "/")+"/"+o.Key)
 			}
 		})
 	case r.Method == http.MethodDelete:
 		w.WriteHeader(http.StatusNoContent)
 	case strings.HasPrefix(query, "list-type") || strings.HasPrefix(query, "continuation-token"):
-		_, _ = w.Write(f.listPage(r)) // The client may have disconnected.
+		_, _ = w.Write(s.listPage(r)) // The client may have disconnected.
 	default:
-		f.mu.RLock()
-		body := f.objects[r.URL.Path]
-		f.mu.RUnlock()
+		s.mu.RLock()
+		body := s.objects[r.URL.Path]
+		s.mu.RUnlock()
 		w.Header()["Content-Length"] = []string{strconv.Itoa(len(body))}
 		if r.Method == http.MethodGet {
 			_, _ = w.Write(body)
@@ -82,24 +82,24 @@ func (f *baselineServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (f *baselineServer) update(do func()) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	do()
-	clear(f.pages)
+func (s *baselineServer) update(fn func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	fn()
+	clear(s.pages)
 }
 
 // listPage returns the listing page for r, from the cache if possible.
-func (f *baselineServer) listPage(r *http.Request) []byte {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if page := f.pages[r.URL.RawQuery]; page != nil {
+func (s *baselineServer) listPage(r *http.Request) []byte {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if page := s.pages[r.URL.RawQuery]; page != nil {
 		return page
 	}
 	q := r.URL.Query()
 	bucket := strings.TrimSuffix(r.URL.Path, "/") + "/"
 	var keys []string
-	for path := range f.objects {
+	for path := range s.objects {
 		if key, ok := strings.CutPrefix(path, bucket); ok && strings.HasPrefix(key, q.Get("prefix")) && key > q.Get("continuation-token") {
 			keys = append(keys, key)
 		}
@@ -116,6 +116,6 @@ func (f *baselineServer) listPage(r *http.Request) []byte {
 		fmt.Fprintf(&page, "<Contents><Key>%s</Key><LastModified>2026-01-01T00:00:00.000Z</LastModified><ETag>&quot;d41d8cd98f00b204e9800998ecf8427e&quot;</ETag><Size>4096</Size><StorageClass>STANDARD</StorageClass></Contents>", key)
 	}
 	page.WriteString("</ListBucketResult>")
-	f.pages[r.URL.RawQuery] = []byte(page.String())
-	return f.pages[r.URL.RawQuery]
+	s.pages[r.URL.RawQuery] = []byte(page.String())
+	return s.pages[r.URL.RawQuery]
 }

@@ -82,8 +82,8 @@ func formatSize(n int64) string {
 }
 
 // keyPrefix returns the prefix of the objects that the case reads.
-func (k benchCase) keyPrefix() string {
-	return formatSize(k.size) + map[bool]string{false: "-plain/", true: "-sse-c/"}[k.sealed]
+func (c benchCase) keyPrefix() string {
+	return formatSize(c.size) + map[bool]string{false: "-plain/", true: "-sse-c/"}[c.sealed]
 }
 
 // worker repeats the operation of a case on one connection.

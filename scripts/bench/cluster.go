@@ -184,13 +184,13 @@ func (o *options) startOtherNodes(_ context.Context, dir string, hosts []*netns.
 }
 
 // expandNodeCommand replaces the placeholders in command with the values for node i.
-func expandNodeCommand(command string, hosts []string, i int, dir, certs string) string {
+func expandNodeCommand(command string, hosts []string, i int, dir, certDir string) string {
 	var addresses, pairs []string
 	for n, h := range hosts {
 		addresses = append(addresses, h+":"+s3Port)
 		pairs = append(pairs, fmt.Sprintf("{host%d}", n+1), h)
 	}
-	pairs = append(pairs, "{address}", addresses[i], "{addresses}", strings.Join(addresses, " "), "{dir}", dir, "{certs}", certs)
+	pairs = append(pairs, "{address}", addresses[i], "{addresses}", strings.Join(addresses, " "), "{dir}", dir, "{certs}", certDir)
 	return strings.NewReplacer(pairs...).Replace(command)
 }
 

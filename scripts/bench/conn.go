@@ -39,22 +39,22 @@ type bufferedConn struct {
 	buffering bool
 }
 
-func (w *bufferedConn) Read(p []byte) (int, error) { return w.in.Read(p) }
+func (c *bufferedConn) Read(p []byte) (int, error) { return c.in.Read(p) }
 
-func (w *bufferedConn) Write(p []byte) (int, error) {
-	if !w.buffering {
-		return w.Conn.Write(p)
+func (c *bufferedConn) Write(p []byte) (int, error) {
+	if !c.buffering {
+		return c.Conn.Write(p)
 	}
-	w.out = append(w.out, p...)
-	if len(w.out) < wireBuffer {
+	c.out = append(c.out, p...)
+	if len(c.out) < wireBuffer {
 		return len(p), nil
 	}
-	return len(p), w.flush()
+	return len(p), c.flush()
 }
 
-func (w *bufferedConn) flush() error {
-	_, err := w.Conn.Write(w.out)
-	w.out = w.out[:0]
+func (c *bufferedConn) flush() error {
+	_, err := c.Conn.Write(c.out)
+	c.out = c.out[:0]
 	return err
 }
 
@@ -86,8 +86,8 @@ type statusError struct {
 	body   string
 }
 
-func (r *statusError) Error() string {
-	return fmt.Sprintf("unexpected status %d: %s", r.status, r.body)
+func (e *statusError) Error() string {
+	return fmt.Sprintf("unexpected status %d: %s", e.status, e.body)
 }
 
 // dial opens a connection to the next endpoint in round-robin order.
@@ -96,7 +96,7 @@ func (t *target) dial() (*conn, error) {
 	return t.dialTo(t.dialers[turn%uint64(len(t.dialers))])
 }
 
-func (t *target) dialTo(to *dialer) (*conn, error) {
+func (t *target) dialTo(endpoint *dialer) (*conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()
 	var d net.Dialer
@@ -104,18 +104,18 @@ func (t *target) dialTo(to *dialer) (*conn, error) {
 	if t.dialContext != nil {
 		connect = t.dialContext
 	}
-	raw, err := connect(ctx, "tcp", to.address)
+	raw, err := connect(ctx, "tcp", endpoint.address)
 	if err != nil {
 		return nil, err
 	}
 	w := &bufferedConn{Conn: raw, in: bufio.NewReaderSize(raw, wireBuffer)}
-	c := &conn{t: t, wire: w, tls: tls.Client(w, to.config), buf: make([]byte, bodyBuffer)}
+	c := &conn{t: t, wire: w, tls: tls.Client(w, endpoint.config), buf: make([]byte, bodyBuffer)}
 	if err := c.tls.HandshakeContext(ctx); err != nil {
 		raw.Close()
 		return nil, err
 	}
 	c.in = bufio.NewReaderSize(c.tls, 4<<10)
-	c.req = http.Request{URL: &c.url, Host: to.host, Header: make(http.Header, 16)}
+	c.req = http.Request{URL: &c.url, Host: endpoint.host, Header: make(http.Header, 16)}
 	return c, nil
 }
 
@@ -123,35 +123,35 @@ func (c *conn) close() { c.tls.Close() }
 
 // call sends a request and streams the response body to sink, which may be nil. It returns the
 // Content-Length, or -1 for a chunked body.
-func (c *conn) call(q *call, sink func([]byte) error) (int64, error) {
+func (c *conn) call(req *call, sink func([]byte) error) (int64, error) {
 	if err := c.wire.SetDeadline(time.Now().Add(callTimeout)); err != nil {
 		return 0, err
 	}
-	if err := c.send(q); err != nil {
-		if _, answer := c.receive(q, nil); errors.As(answer, new(*statusError)) {
+	if err := c.send(req); err != nil {
+		if _, answer := c.receive(req, nil); errors.As(answer, new(*statusError)) {
 			return 0, answer // The server sent an error response before it closed the connection.
 		}
 		return 0, err
 	}
-	return c.receive(q, sink)
+	return c.receive(req, sink)
 }
 
-func (c *conn) send(q *call) error {
-	c.req.Method, c.url.Path, c.url.RawQuery = q.method, q.path, q.query
+func (c *conn) send(req *call) error {
+	c.req.Method, c.url.Path, c.url.RawQuery = req.method, req.path, req.query
 	clear(c.req.Header)
-	for name, values := range q.headers {
+	for name, values := range req.headers {
 		c.req.Header[name] = values
 	}
-	hash := q.hash
+	hash := req.hash
 	if hash == "" {
 		hash = sigv4.UnsignedPayload
 	}
 	sigv4.Sign(&c.req, c.t.creds, c.t.region, "s3", time.Now(), hash)
-	b := append(c.head[:0], q.method...)
+	b := append(c.head[:0], req.method...)
 	b = append(b, ' ')
-	b = append(b, q.path...)
-	if q.query != "" {
-		b = append(append(b, '?'), q.query...)
+	b = append(b, req.path...)
+	if req.query != "" {
+		b = append(append(b, '?'), req.query...)
 	}
 	b = append(b, " HTTP/1.1\r\nHost: "...)
 	b = append(b, c.req.Host...)
@@ -161,7 +161,7 @@ func (c *conn) send(q *call) error {
 		}
 	}
 	length := 0
-	for _, piece := range q.body {
+	for _, piece := range req.body {
 		length += len(piece)
 	}
 	b = append(b, "\r\nContent-Length: "...)
@@ -169,7 +169,7 @@ func (c *conn) send(q *call) error {
 	b = append(b, "\r\n\r\n"...)
 	c.head = b
 	if length <= 8<<10 { // Send small requests in one TLS record and one system call.
-		for _, piece := range q.body {
+		for _, piece := range req.body {
 			b = append(b, piece...)
 		}
 		c.head = b
@@ -181,7 +181,7 @@ func (c *conn) send(q *call) error {
 	if _, err := c.tls.Write(b); err != nil {
 		return err
 	}
-	for _, piece := range q.body {
+	for _, piece := range req.body {
 		if _, err := c.tls.Write(piece); err != nil {
 			return err
 		}
@@ -190,16 +190,16 @@ func (c *conn) send(q *call) error {
 }
 
 // receive reads the response to a request and checks its status.
-func (c *conn) receive(q *call, sink func([]byte) error) (int64, error) {
+func (c *conn) receive(req *call, sink func([]byte) error) (int64, error) {
 	status, length, err := c.readHead()
 	if err != nil {
 		return 0, err
 	}
-	want := q.wantStatus
+	want := req.wantStatus
 	if want == 0 {
 		want = http.StatusOK
 	}
-	if q.method == http.MethodHead || status == http.StatusNoContent {
+	if req.method == http.MethodHead || status == http.StatusNoContent {
 		if status != want {
 			return 0, &statusError{status, "no body"}
 		}

@@ -146,8 +146,8 @@ func watchMemory(pids []int) *memoryWatcher {
 	return p
 }
 
-func (p *memoryWatcher) stop() (resident, anonymous float64) {
-	close(p.quit)
-	p.wait.Wait()
-	return p.resident, p.anonymous
+func (w *memoryWatcher) stop() (resident, anonymous float64) {
+	close(w.quit)
+	w.wait.Wait()
+	return w.resident, w.anonymous
 }

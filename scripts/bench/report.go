@@ -103,10 +103,10 @@ func describeMachine() string {
 }
 
 // addSample records a measurement and updates the medians of its case.
-func (r *result) addSample(k benchCase, target int, s *sample) {
-	if n := len(r.Rows); n == 0 || r.Rows[n-1].Case != k.name {
-		unit, cpu := k.units()
-		r.Rows = append(r.Rows, &row{Case: k.name, Unit: unit, CPUUnit: cpu, k: k,
+func (r *result) addSample(bc benchCase, target int, s *sample) {
+	if n := len(r.Rows); n == 0 || r.Rows[n-1].Case != bc.name {
+		unit, cpu := bc.units()
+		r.Rows = append(r.Rows, &row{Case: bc.name, Unit: unit, CPUUnit: cpu, k: bc,
 			Rounds: make([][]*sample, len(r.Targets)), Medians: make([]metrics, len(r.Targets))})
 	}
 	w := r.Rows[len(r.Rows)-1]
@@ -114,7 +114,7 @@ func (r *result) addSample(k benchCase, target int, s *sample) {
 	medianOf := func(f func(metrics) float64) float64 {
 		var all []float64
 		for _, s := range w.Rounds[target] {
-			all = append(all, f(s.metrics(k)))
+			all = append(all, f(s.metrics(bc)))
 		}
 		return median(all)
 	}
@@ -135,38 +135,38 @@ func (r *result) addSample(k benchCase, target int, s *sample) {
 	}
 }
 
-func median(all []float64) float64 {
-	slices.Sort(all)
-	n := len(all)
+func median(values []float64) float64 {
+	slices.Sort(values)
+	n := len(values)
 	if n%2 == 1 {
-		return all[n/2]
+		return values[n/2]
 	}
-	return (all[n/2-1] + all[n/2]) / 2
+	return (values[n/2-1] + values[n/2]) / 2
 }
 
 // units returns the units in which the case's rate and CPU cost are reported. They are based on
 // bytes for large transfers, on keys for listings, and on operations otherwise.
-func (k benchCase) units() (rate, cpu string) {
+func (c benchCase) units() (rate, cpu string) {
 	switch {
-	case k.op == opList:
+	case c.op == opList:
 		return "keys/s", "us/key"
-	case k.measuresThroughput():
+	case c.measuresThroughput():
 		return "MiB/s", "s/GB"
 	}
 	return "op/s", "us/op"
 }
 
 // measuresThroughput reports whether the case is measured in bytes rather than operations.
-func (k benchCase) measuresThroughput() bool {
-	return k.size >= 1<<20 && (k.op == opPut || k.op == opGet)
+func (c benchCase) measuresThroughput() bool {
+	return c.size >= 1<<20 && (c.op == opPut || c.op == opGet)
 }
 
-func (s *sample) metrics(k benchCase) metrics {
+func (s *sample) metrics(bc benchCase) metrics {
 	work, cpuWork := float64(s.Operations), float64(s.Operations)/1e6
 	switch {
-	case k.op == opList:
+	case bc.op == opList:
 		work, cpuWork = float64(s.Entries), float64(s.Entries)/1e6
-	case k.measuresThroughput():
+	case bc.measuresThroughput():
 		work, cpuWork = float64(s.Bytes)/(1<<20), float64(s.Bytes)/1e9
 	}
 	return metrics{Rate: work / s.Seconds, ServerCPU: s.ServerCPU / cpuWork, ClientCPU: s.ClientCPU / cpuWork,
@@ -174,9 +174,9 @@ func (s *sample) metrics(k benchCase) metrics {
 }
 
 // formatProgress formats the sample as a line of progress output.
-func (s *sample) formatProgress(k benchCase) string {
-	rate, cpu := k.units()
-	f := s.metrics(k)
+func (s *sample) formatProgress(bc benchCase) string {
+	rate, cpu := bc.units()
+	f := s.metrics(bc)
 	return fmt.Sprintf("%s %s  server %s %s  p50 %.2f ms  p99 %.2f ms  RSS %.0f MiB", formatNumber(f.Rate), rate, formatNumber(f.ServerCPU), cpu, f.P50ms, f.P99ms, f.ResidentMiB)
 }
 

@@ -140,15 +140,15 @@ func (b *bench) populateBucket(ctx context.Context, t *target) error {
 }
 
 // objectCount returns the number of objects that a benchmark case reads from.
-func (b *bench) objectCount(k benchCase) int {
-	if k.size == b.large {
+func (b *bench) objectCount(bc benchCase) int {
+	if bc.size == b.large {
 		return b.largeN
 	}
 	return b.smallN
 }
 
-func (b *bench) newWorker(k benchCase, c *conn, putPrefix string) *worker {
-	return &worker{b: b, k: k, c: c, data: b.contents[k.size], count: b.objectCount(k), putPrefix: putPrefix,
+func (b *bench) newWorker(bc benchCase, c *conn, putPrefix string) *worker {
+	return &worker{b: b, k: bc, c: c, data: b.contents[bc.size], count: b.objectCount(bc), putPrefix: putPrefix,
 		random: mathrand.New(mathrand.NewPCG(mathrand.Uint64(), 0))}
 }
 
@@ -185,15 +185,15 @@ const (
 
 // measure runs one case against one target. It deletes the objects written by a Put case before
 // returning.
-func (b *bench) measure(ctx context.Context, t *target, k benchCase, putPrefix string) (*sample, error) {
-	workers := make([]*worker, k.clients)
+func (b *bench) measure(ctx context.Context, t *target, bc benchCase, putPrefix string) (*sample, error) {
+	workers := make([]*worker, bc.clients)
 	for i := range workers {
 		c, err := t.dial()
 		if err != nil {
 			return nil, err
 		}
 		defer c.close()
-		workers[i] = b.newWorker(k, c, fmt.Sprintf("%s%02d/", putPrefix, i))
+		workers[i] = b.newWorker(bc, c, fmt.Sprintf("%s%02d/", putPrefix, i))
 	}
 	var phase atomic.Int32
 	failed := make(chan error, len(workers))
@@ -298,9 +298,9 @@ func newCountdown(n int64) *countdown {
 	return t
 }
 
-func (t *countdown) decrement() {
-	if t.left.Add(-1) == 0 {
-		close(t.reached)
+func (c *countdown) decrement() {
+	if c.left.Add(-1) == 0 {
+		close(c.reached)
 	}
 }
 

@@ -32,8 +32,8 @@ type process struct {
 }
 
 // startProcess starts cmd in a new process group and appends its output to the file at logPath.
-func startProcess(t *target, cmd *exec.Cmd, log string) (*process, error) {
-	f, err := os.OpenFile(log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+func startProcess(t *target, cmd *exec.Cmd, logPath string) (*process, error) {
+	f, err := os.OpenFile(logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, err
 	}
@@ -43,7 +43,7 @@ func startProcess(t *target, cmd *exec.Cmd, log string) (*process, error) {
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
-	p := &process{target: t, cmd: cmd, log: log, done: make(chan struct{})}
+	p := &process{target: t, cmd: cmd, log: logPath, done: make(chan struct{})}
 	go func() {
 		_ = cmd.Wait() // the exit status is in ProcessState
 		close(p.done)
@@ -115,7 +115,7 @@ func (t *target) rootEnv() []string {
 
 // startHoldfast starts `holdfast dev`. The data directory is pathPrefix+"-data", and the log file
 // is pathPrefix+".log".
-func startHoldfast(t *target, binary, args, prefix string) (*process, error) {
+func startHoldfast(t *target, binary, args, pathPrefix string) (*process, error) {
 	address, _, err := ports.Reserve("127.0.0.1")
 	if err != nil {
 		return nil, err
@@ -124,11 +124,11 @@ func startHoldfast(t *target, binary, args, prefix string) (*process, error) {
 	if binary, err = filepath.Abs(binary); err != nil {
 		return nil, err
 	}
-	data := prefix + "-data"
+	data := pathPrefix + "-data"
 	cmd := exec.Command(binary, append([]string{"dev", "--dir", data, "--address", address}, strings.Fields(args)...)...)
 	cmd.Env = t.rootEnv()
 	t.endpoint, t.ca = "https://"+address, filepath.Join(data, "certs", "ca.pem")
-	return startProcess(t, cmd, prefix+".log")
+	return startProcess(t, cmd, pathPrefix+".log")
 }
 
 func startOther(t *target, command, dir string) (*process, error) {

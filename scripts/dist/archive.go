@@ -35,19 +35,19 @@ func writeArchive(path, dir string, modTime time.Time) error {
 	return errors.Join(err, t.Close(), packed.Close(), f.Close())
 }
 
-func addFile(t *tar.Writer, file, name string, modTime time.Time) error {
-	content, err := os.ReadFile(file)
+func addFile(tw *tar.Writer, srcPath, entryName string, modTime time.Time) error {
+	content, err := os.ReadFile(srcPath)
 	if err != nil {
 		return err
 	}
 	mode := int64(0o644)
-	if filepath.Base(file) == "holdfast" {
+	if filepath.Base(srcPath) == "holdfast" {
 		mode = 0o755
 	}
-	if err := t.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: name, Size: int64(len(content)), Mode: mode, ModTime: modTime, Format: tar.FormatUSTAR}); err != nil {
+	if err := tw.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: entryName, Size: int64(len(content)), Mode: mode, ModTime: modTime, Format: tar.FormatUSTAR}); err != nil {
 		return err
 	}
-	_, err = t.Write(content)
+	_, err = tw.Write(content)
 	return err
 }
 

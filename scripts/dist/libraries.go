@@ -57,7 +57,7 @@ type hash struct {
 }
 
 // sbom returns the software bill of materials as CycloneDX 1.5 JSON.
-func (l *libraries) sbom(b buildVersion, system, arch string) ([]byte, error) {
+func (l *libraries) sbom(version buildVersion, goos, arch string) ([]byte, error) {
 	type metadata struct {
 		Timestamp string    `json:"timestamp"`
 		Component component `json:"component"`
@@ -69,8 +69,8 @@ func (l *libraries) sbom(b buildVersion, system, arch string) ([]byte, error) {
 		Metadata   metadata    `json:"metadata"`
 		Components []component `json:"components"`
 	}{Format: "CycloneDX", Spec: "1.5", Version: 1}
-	doc.Metadata = metadata{b.time.Format(time.RFC3339), component{
-		Type: "application", Name: "holdfast", Version: b.file + " " + system + "/" + arch,
+	doc.Metadata = metadata{version.time.Format(time.RFC3339), component{
+		Type: "application", Name: "holdfast", Version: version.file + " " + goos + "/" + arch,
 		Hashes: []hash{{"SHA-256", fmt.Sprintf("%x", l.checksum)}},
 	}}
 	doc.Components = []component{{Type: "library", Name: "std", Version: l.goVersion, PURL: "pkg:golang/std@" + l.goVersion}}

@@ -96,8 +96,8 @@ func (b *builder) cleanOutputDir() error {
 
 // compile builds holdfast for a platform, unless it is already built, and returns the binary's
 // path.
-func (b *builder) compile(ctx context.Context, system, arch string) (program string, err error) {
-	program = filepath.Join(b.work, system, arch, "holdfast")
+func (b *builder) compile(ctx context.Context, goos, arch string) (program string, err error) {
+	program = filepath.Join(b.work, goos, arch, "holdfast")
 	if _, err := os.Stat(program); err == nil {
 		return program, nil
 	}
@@ -106,7 +106,7 @@ func (b *builder) compile(ctx context.Context, system, arch string) (program str
 	flags := "-s -w -X main.version=" + b.build.program
 	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-buildvcs=false", "-ldflags", flags, "-o", program, "./cmd/holdfast")
 	// Override local Go settings that would change the binary.
-	cmd.Env = append(os.Environ(), "GOOS="+system, "GOARCH="+arch, "CGO_ENABLED=0", "GOFLAGS=", "GOAMD64=v1", "GOARM64=v8.0", "GOEXPERIMENT=")
+	cmd.Env = append(os.Environ(), "GOOS="+goos, "GOARCH="+arch, "CGO_ENABLED=0", "GOFLAGS=", "GOAMD64=v1", "GOARM64=v8.0", "GOEXPERIMENT=")
 	cmd.Stderr = os.Stderr
 	if err := cmd.Run(); err != nil {
 		return "", fmt.Errorf("go build: %w", err)
@@ -145,14 +145,14 @@ func (b *builder) generateDocs(ctx context.Context) (dir string, err error) {
 }
 
 // buildPlatform builds all artifacts for one platform.
-func (b *builder) buildPlatform(ctx context.Context, system, arch, manual string) error {
-	name := strings.Join([]string{"holdfast", b.build.file, system, arch}, "_")
+func (b *builder) buildPlatform(ctx context.Context, goos, arch, docsDir string) error {
+	name := strings.Join([]string{"holdfast", b.build.file, goos, arch}, "_")
 	stage := filepath.Join(b.work, name)
-	program, err := b.compile(ctx, system, arch)
+	program, err := b.compile(ctx, goos, arch)
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(os.CopyFS(stage, os.DirFS(manual)), copyFile(program, stage)); err != nil {
+	if err := errors.Join(os.CopyFS(stage, os.DirFS(docsDir)), copyFile(program, stage)); err != nil {
 		return err
 	}
 	libraries, err := readLibraries(program)
@@ -163,9 +163,9 @@ func (b *builder) buildPlatform(ctx context.Context, system, arch, manual string
 	if err == nil {
 		err = os.WriteFile(filepath.Join(stage, "LICENSES-OF-LIBRARIES"), licenses, 0o644)
 	}
-	bill, errBill := libraries.sbom(b.build, system, arch)
+	bill, errBill := libraries.sbom(b.build, goos, arch)
 	err = errors.Join(err, errBill, copyFile("LICENSE", stage), os.WriteFile(filepath.Join(b.out, name+".cdx.json"), bill, 0o644))
-	if system == "linux" {
+	if goos == "linux" {
 		for _, f := range []string{"package/holdfast.service", "package/holdfast.yaml", "prometheus/alerts.yaml", "helm/files/dashboard.json"} {
 			err = errors.Join(err, copyFile(filepath.Join("deploy", f), stage))
 		}
@@ -176,24 +176,24 @@ func (b *builder) buildPlatform(ctx context.Context, system, arch, manual string
 	if err := writeArchive(filepath.Join(b.out, name+".tar.gz"), stage, b.build.time); err != nil {
 		return err
 	}
-	if system != "linux" || b.nfpm == "" {
+	if goos != "linux" || b.nfpm == "" {
 		return nil
 	}
 	return b.buildPackages(ctx, stage, arch, filepath.Join(b.out, name))
 }
 
 // buildPackages builds a package in each requested format from the staging directory.
-func (b *builder) buildPackages(ctx context.Context, stage, arch, name string) error {
+func (b *builder) buildPackages(ctx context.Context, stagingDir, arch, basePath string) error {
 	scripts, err := filepath.Glob("deploy/package/*.sh")
 	if err != nil || len(scripts) == 0 {
 		return errors.Join(errors.New("no scripts found in deploy/package; run this command from the repository root"), err)
 	}
 	for _, f := range append(scripts, "deploy/package/nfpm.yaml") {
-		if err := copyFile(f, stage); err != nil {
+		if err := copyFile(f, stagingDir); err != nil {
 			return err
 		}
 	}
-	if err := setTimes(stage, b.build.time); err != nil {
+	if err := setTimes(stagingDir, b.build.time); err != nil {
 		return err
 	}
 	program, err := filepath.Abs(b.nfpm)
@@ -201,12 +201,12 @@ func (b *builder) buildPackages(ctx context.Context, stage, arch, name string) e
 		return err
 	}
 	for format := range strings.SplitSeq(b.packageFormats, ",") {
-		target, err := filepath.Abs(name + "." + format)
+		target, err := filepath.Abs(basePath + "." + format)
 		if err != nil {
 			return err
 		}
 		cmd := exec.CommandContext(ctx, program, "package", "--config", "nfpm.yaml", "--packager", format, "--target", target)
-		cmd.Dir = stage
+		cmd.Dir = stagingDir
 		cmd.Env = append(os.Environ(), "DIST_ARCH="+arch, "DIST_VERSION="+b.build.packages, fmt.Sprintf("SOURCE_DATE_EPOCH=%d", b.build.time.Unix()))
 		if out, err := cmd.CombinedOutput(); err != nil {
 			return fmt.Errorf("%s: %w: %s", format, err, out)

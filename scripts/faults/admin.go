@@ -39,11 +39,11 @@ func callAdminAPI(ctx context.Context, c *http.Client, creds sigv4.Credentials, 
 }
 
 // runAdminCommand runs "holdfast admin" with the given arguments and returns its standard output.
-func runAdminCommand(ctx context.Context, binary, endpoints, ca string, args ...string) ([]byte, error) {
-	args = append([]string{"admin", "--endpoint", endpoints, "--ca", ca}, args...)
+func runAdminCommand(ctx context.Context, binary, endpoints, caFile string, args ...string) ([]byte, error) {
+	args = append([]string{"admin", "--endpoint", endpoints, "--ca", caFile}, args...)
 	cmd := exec.CommandContext(ctx, binary, args...)
 	// Also pass the CA in the environment, because some subcommands define their own --ca flag.
-	cmd.Env = append(os.Environ(), "HOLDFAST_ROOT_USER="+accessKey, "HOLDFAST_ROOT_PASSWORD="+secretKey, "HOLDFAST_CA="+ca)
+	cmd.Env = append(os.Environ(), "HOLDFAST_ROOT_USER="+accessKey, "HOLDFAST_ROOT_PASSWORD="+secretKey, "HOLDFAST_CA="+caFile)
 	out, err := cmd.Output()
 	var exit *exec.ExitError
 	if errors.As(err, &exit) {

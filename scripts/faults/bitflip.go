@@ -14,76 +14,76 @@ import (
 // a random file, restarts the server, verifies all data, and waits for a scrub and its repairs. The
 // round then flips another bit while the server is running. Finally, the test deletes two drives,
 // so that any incomplete repair shows up as data loss.
-func testBitFlips(ctx context.Context, r *serverTest) error {
-	r.load.Write(ctx, 60)
-	for round := range r.rounds {
+func testBitFlips(ctx context.Context, st *serverTest) error {
+	st.load.Write(ctx, 60)
+	for round := range st.rounds {
 		if round%3 == 2 {
-			r.srv.kill() // a crash leaves different files behind than a clean shutdown
-		} else if err := r.srv.stop(); err != nil {
+			st.srv.kill() // a crash leaves different files behind than a clean shutdown
+		} else if err := st.srv.stop(); err != nil {
 			return err
 		}
-		drive := 1 + r.rand.IntN(driveCount)
-		what, undo, err := r.flipRandomBit(r.srv.drivePath(drive))
+		drive := 1 + st.rand.IntN(driveCount)
+		what, undo, err := st.flipRandomBit(st.srv.drivePath(drive))
 		if err != nil {
 			return err
 		}
-		r.page.RecordFault("bit flipped at rest")
-		err = r.srv.start(ctx)
-		if err != nil && strings.Contains(what, identityFile) && r.srv.rejectedDrive(r.srv.drivePath(drive)) {
-			r.page.Logf("with a bit flipped in %s, the server refuses to start and identifies the drive; it starts once the bit is restored", what)
+		st.page.RecordFault("bit flipped at rest")
+		err = st.srv.start(ctx)
+		if err != nil && strings.Contains(what, identityFile) && st.srv.rejectedDrive(st.srv.drivePath(drive)) {
+			st.page.Logf("with a bit flipped in %s, the server refuses to start and identifies the drive; it starts once the bit is restored", what)
 			if err = undo(); err == nil {
-				err = r.srv.start(ctx)
+				err = st.srv.start(ctx)
 			}
 		}
 		if err != nil {
 			return fmt.Errorf("after corrupting %s: %w", what, err)
 		}
-		if err := r.load.Verify(ctx, "at rest"); err != nil {
+		if err := st.load.Verify(ctx, "at rest"); err != nil {
 			return fmt.Errorf("after corrupting %s: %w", what, err)
 		}
-		if err := r.scrub(ctx); err != nil {
+		if err := st.scrub(ctx); err != nil {
 			return fmt.Errorf("after corrupting %s: %w", what, err)
 		}
-		r.load.Write(ctx, 3)
+		st.load.Write(ctx, 3)
 		fmt.Printf("round %d: corrupted %s; all data verified, scrubbed and repaired\n", round, what)
-		if err := r.flipBitOnline(ctx, round); err != nil {
+		if err := st.flipBitOnline(ctx, round); err != nil {
 			return err
 		}
 	}
-	if err := r.srv.stop(); err != nil {
+	if err := st.srv.stop(); err != nil {
 		return err
 	}
-	for _, d := range []int{1 + r.rand.IntN(3), 4 + r.rand.IntN(3)} {
-		if err := os.RemoveAll(r.srv.drivePath(d)); err != nil {
+	for _, d := range []int{1 + st.rand.IntN(3), 4 + st.rand.IntN(3)} {
+		if err := os.RemoveAll(st.srv.drivePath(d)); err != nil {
 			return err
 		}
-		r.page.RecordFault("drive deleted")
+		st.page.RecordFault("drive deleted")
 	}
-	if err := r.srv.start(ctx); err != nil {
+	if err := st.srv.start(ctx); err != nil {
 		return err
 	}
-	if err := r.load.Verify(ctx, "at rest"); err != nil {
+	if err := st.load.Verify(ctx, "at rest"); err != nil {
 		return fmt.Errorf("after repair, with two drives deleted: %w", err)
 	}
-	return r.srv.stop()
+	return st.srv.stop()
 }
 
 // scrub starts a scrub and waits until it and the resulting repairs have finished.
-func (r *serverTest) scrub(ctx context.Context) error {
-	before := r.srv.metric("holdfast_scrubs_total")
-	if _, err := callAdminAPI(ctx, r.srv.http, rootCredentials(), http.MethodPost, r.srv.address, "scrub"); err != nil {
+func (t *serverTest) scrub(ctx context.Context) error {
+	before := t.srv.metric("holdfast_scrubs_total")
+	if _, err := callAdminAPI(ctx, t.srv.http, rootCredentials(), http.MethodPost, t.srv.address, "scrub"); err != nil {
 		return err
 	}
-	if err := r.srv.waitUntil(ctx, "scrubbed", readyTimeout, func() bool { return r.srv.metric("holdfast_scrubs_total") > before }); err != nil {
+	if err := t.srv.waitUntil(ctx, "scrubbed", readyTimeout, func() bool { return t.srv.metric("holdfast_scrubs_total") > before }); err != nil {
 		return err
 	}
-	return r.srv.waitFullRedundancy(ctx)
+	return t.srv.waitFullRedundancy(ctx)
 }
 
 // flipRandomBit flips one bit in a random file under dir. Two times out of three, it chooses the
 // file with a probability proportional to its size. Otherwise all files are equally likely, so that
 // small files are covered too.
-func (r *serverTest) flipRandomBit(dir string) (location string, undo func() error, err error) {
+func (t *serverTest) flipRandomBit(dir string) (location string, undo func() error, err error) {
 	var files []string
 	var total int64
 	sizes := map[string]int64{}
@@ -107,16 +107,16 @@ func (r *serverTest) flipRandomBit(dir string) (location string, undo func() err
 	if err != nil || len(files) == 0 {
 		return "", nil, fmt.Errorf("no file to corrupt in %s: %w", dir, err)
 	}
-	path := files[r.rand.IntN(len(files))]
-	if r.rand.IntN(3) > 0 {
-		at := r.rand.Int64N(total)
+	path := files[t.rand.IntN(len(files))]
+	if t.rand.IntN(3) > 0 {
+		at := t.rand.Int64N(total)
 		for _, path = range files {
 			if at -= sizes[path]; at < 0 {
 				break
 			}
 		}
 	}
-	off, bit := r.rand.Int64N(sizes[path]), r.rand.IntN(8)
+	off, bit := t.rand.Int64N(sizes[path]), t.rand.IntN(8)
 	undo = func() error { return flipBit(path, off, bit) }
 	if err := undo(); err != nil {
 		return "", nil, err

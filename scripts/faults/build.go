@@ -17,8 +17,8 @@ import (
 const poisonFlag = "-ldflags=-X=holdfast/internal/buffer.mode=hostile"
 
 // buildServer compiles the server under test and writes the executable to outputPath.
-func build(ctx context.Context, binary string, flags ...string) error {
-	return buildPackage(ctx, "./cmd/holdfast", binary, flags...)
+func buildServer(ctx context.Context, outputPath string, flags ...string) error {
+	return buildPackage(ctx, "./cmd/holdfast", outputPath, flags...)
 }
 
 // buildPackage compiles the program pkg with buffer poisoning enabled and writes the executable to
@@ -27,9 +27,9 @@ func build(ctx context.Context, binary string, flags ...string) error {
 // It uses "go run -exec=cp", which copies the executable instead of running it. Unlike "go build",
 // which links again for every new output path, "go run" caches the executable, so all scenarios
 // share one link step.
-func buildPackage(ctx context.Context, pkg, binary string, flags ...string) error {
+func buildPackage(ctx context.Context, pkg, outputPath string, flags ...string) error {
 	args := append([]string{"run", "-exec=cp", poisonFlag}, flags...)
-	if out, err := exec.CommandContext(ctx, "go", append(args, pkg, binary)...).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(ctx, "go", append(args, pkg, outputPath)...).CombinedOutput(); err != nil {
 		return fmt.Errorf("build %s: %w\n%s", pkg, err, out)
 	}
 	return nil
@@ -46,7 +46,7 @@ const (
 // buildWithExtraLevel is like buildServer, but adds one protocol level. Upgrading to the resulting
 // binary therefore raises the cluster's level, even if the current version defines no new one.
 // Temporary files are written to tempDir.
-func buildWithExtraLevel(ctx context.Context, dir, binary string) error {
+func buildWithExtraLevel(ctx context.Context, tempDir, outputPath string) error {
 	source, err := os.ReadFile(levelFile)
 	if err != nil {
 		return err
@@ -58,7 +58,7 @@ func buildWithExtraLevel(ctx context.Context, dir, binary string) error {
 	if err != nil {
 		return err
 	}
-	changed, overlay := filepath.Join(dir, "release.go"), filepath.Join(dir, "overlay.json")
+	changed, overlay := filepath.Join(tempDir, "release.go"), filepath.Join(tempDir, "overlay.json")
 	replace, err := json.Marshal(map[string]map[string]string{"Replace": {path: changed}})
 	if err != nil {
 		return err
@@ -67,7 +67,7 @@ func buildWithExtraLevel(ctx context.Context, dir, binary string) error {
 	if err := errors.Join(os.WriteFile(changed, source, 0o600), os.WriteFile(overlay, replace, 0o600)); err != nil {
 		return err
 	}
-	return build(ctx, binary, "-overlay="+overlay)
+	return buildServer(ctx, outputPath, "-overlay="+overlay)
 }
 
 var errNoCommit = errors.New("commit not found in this clone; fetch it or specify a different one")
@@ -75,7 +75,7 @@ var errNoCommit = errors.New("commit not found in this clone; fetch it or specif
 // buildCommit builds the server at the given Git commit and returns the path of the binary.
 // Temporary files are written to tempDir. The binary is cached by commit, Go version and platform,
 // so callers must not modify it.
-func buildCommit(ctx context.Context, dir, commit string) (string, error) {
+func buildCommit(ctx context.Context, tempDir, commit string) (string, error) {
 	out, err := exec.CommandContext(ctx, "git", "rev-parse", "--verify", commit+"^{commit}").Output()
 	if err != nil {
 		return "", fmt.Errorf("build %s: %w", commit, errNoCommit)
@@ -89,7 +89,7 @@ func buildCommit(ctx context.Context, dir, commit string) (string, error) {
 	return cachedFile(filepath.Join(cacheDir(), "releases", name), func(binary string) error {
 		const script = `mkdir "$1" && git archive "$2" | tar -x -C "$1" && cd "$1" &&
 			go build -buildvcs=false -ldflags "-X main.version=$3" -o "$4" ./cmd/holdfast`
-		source, version := filepath.Join(dir, "source"), "0.0.0+"+hash[:12]
+		source, version := filepath.Join(tempDir, "source"), "0.0.0+"+hash[:12]
 		if out, err := exec.CommandContext(ctx, "sh", "-c", script, "sh", source, hash, version, binary).CombinedOutput(); err != nil {
 			return fmt.Errorf("build %s: %w\n%s", commit, err, out)
 		}
@@ -141,17 +141,17 @@ func cachedFile(path string, create func(temp string) error) (string, error) {
 // temporary files. Earlier releases need modules that the current version does not. These must be
 // downloaded in advance, because the build runs in a network namespace that cannot reach a module
 // proxy.
-func downloadModules(ctx context.Context, dir, commit string) error {
+func downloadModules(ctx context.Context, tempDir, commit string) error {
 	for _, name := range []string{"go.mod", "go.sum"} {
 		content, err := exec.CommandContext(ctx, "git", "show", commit+":"+name).Output()
 		if err != nil {
 			return fmt.Errorf("read %s of %s: %w", name, commit, err)
 		}
-		if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(tempDir, name), content, 0o600); err != nil {
 			return err
 		}
 	}
-	download := exec.CommandContext(ctx, "go", "mod", "download", "-modfile="+filepath.Join(dir, "go.mod"))
+	download := exec.CommandContext(ctx, "go", "mod", "download", "-modfile="+filepath.Join(tempDir, "go.mod"))
 	if out, err := download.CombinedOutput(); err != nil {
 		return fmt.Errorf("download the modules of %s: %w\n%s", commit, err, out)
 	}

@@ -22,7 +22,7 @@ const (
 	// not, but it makes the node's timestamps differ from those of the other nodes.
 	clockJump, clockDrift = time.Hour, 10 * time.Minute
 	// clockOffsetDuration is how long each clock offset stays in effect.
-	clockHoldTime = 4 * time.Second
+	clockOffsetDuration = 4 * time.Second
 	// clockPollInterval is how often a node rereads its clock offset. It is compiled into
 	// pollerSource.
 	clockPollInterval = 20 * time.Millisecond
@@ -113,7 +113,7 @@ func buildWithAdjustableClock(ctx context.Context, dir string) (string, error) {
 
 // setClockOffset shifts the node's wall clock. The change takes effect within clockPollInterval.
 func (m *member) setClockOffset(offset time.Duration) error {
-	path := filepath.Join(m.f.dir, m.host.Name+".clock")
+	path := filepath.Join(m.fleet.dir, m.host.Name+".clock")
 	if err := os.WriteFile(path+".new", fmt.Appendln(nil, int64(offset/time.Second)), 0o600); err != nil {
 		return err
 	}
@@ -166,7 +166,7 @@ func (s *scenarioRunner) skewClock(ctx context.Context, m *member) error {
 			}
 			m.setCondition(load.Healthy)
 		}
-		if err := sleep(ctx, clockHoldTime); err != nil {
+		if err := sleep(ctx, clockOffsetDuration); err != nil {
 			return err
 		}
 	}

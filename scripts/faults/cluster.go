@@ -82,16 +82,16 @@ func clusterMain(args []string) error {
 	})
 }
 
-func clusterRequirements(disks bool) []requirement {
-	if disks {
+func clusterRequirements(useDisks bool) []requirement {
+	if useDisks {
 		return []requirement{needNamespaces, needPowerCuts}
 	}
 	return []requirement{needNamespaces}
 }
 
 // runCluster runs the cluster test inside the namespaces and prints its report.
-func runCluster(ctx context.Context, o clusterOptions, dir string) error {
-	s := &scenarioRunner{clusterOptions: o, rand: rand.New(rand.NewPCG(o.seed, 0)), page: report.New(o.reportTitle(), o.seed, minClusterWriteRate)}
+func runCluster(ctx context.Context, opts clusterOptions, dir string) error {
+	s := &scenarioRunner{clusterOptions: opts, rand: rand.New(rand.NewPCG(opts.seed, 0)), page: report.New(opts.reportTitle(), opts.seed, minClusterWriteRate)}
 	return s.closeReport(s.execute(ctx, dir))
 }
 

@@ -81,22 +81,22 @@ func (c *composeCluster) execute(ctx context.Context, seed uint64, scenario func
 	return scenario()
 }
 
-func newComposeCluster(fronts, ids, ca string) (*composeCluster, error) {
+func newComposeCluster(nodeAddresses, containerIDs, caFile string) (*composeCluster, error) {
 	c := &composeCluster{ids: map[string]string{}, user: os.Getenv("HOLDFAST_ROOT_USER"), secret: os.Getenv("HOLDFAST_ROOT_PASSWORD")}
-	pem, err := os.ReadFile(ca)
+	pem, err := os.ReadFile(caFile)
 	if err != nil {
 		return nil, err
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("no certificate found in %s", ca)
+		return nil, fmt.Errorf("no certificate found in %s", caFile)
 	}
-	for _, text := range strings.Fields(ids) {
+	for _, text := range strings.Fields(containerIDs) {
 		service, id, _ := strings.Cut(text, "=")
 		c.ids[service] = id
 	}
 	c.fronts = load.NewFronts(load.ClientConfig{User: c.user, Password: c.secret, Roots: roots})
-	for text := range strings.SplitSeq(fronts, ",") {
+	for text := range strings.SplitSeq(nodeAddresses, ",") {
 		service, address, ok := strings.Cut(text, "=")
 		if !ok || c.ids[service] == "" {
 			return nil, fmt.Errorf("--fronts %q: no such container", text)

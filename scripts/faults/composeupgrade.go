@@ -50,7 +50,7 @@ func (c *composeCluster) testUpgrade(ctx context.Context, maxPause time.Duration
 
 // replaceContainer waits until it is safe to stop a node and then recreates the service's container
 // from the new image.
-func (c *composeCluster) replaceContainer(ctx context.Context, f *load.Front) error {
+func (c *composeCluster) replaceContainer(ctx context.Context, node *load.Front) error {
 	err := poll(ctx, redundancyTimeout, "timed out waiting until a node can be stopped safely", func() error {
 		u, err := c.upgradeState(ctx)
 		if err == nil && !u.MayStop {
@@ -61,10 +61,10 @@ func (c *composeCluster) replaceContainer(ctx context.Context, f *load.Front) er
 	if err != nil {
 		return err
 	}
-	c.fronts.SetCondition(f.Name, load.Unresponsive)
+	c.fronts.SetCondition(node.Name, load.Unresponsive)
 	c.page.RecordFault("upgrade")
-	if out, err := exec.CommandContext(ctx, "docker-compose", "up", "-d", "--no-deps", "--no-build", f.Name).CombinedOutput(); err != nil {
-		return fmt.Errorf("docker-compose up %s: %w: %s", f.Name, err, out)
+	if out, err := exec.CommandContext(ctx, "docker-compose", "up", "-d", "--no-deps", "--no-build", node.Name).CombinedOutput(); err != nil {
+		return fmt.Errorf("docker-compose up %s: %w: %s", node.Name, err, out)
 	}
 	return c.waitReady(ctx)
 }
@@ -85,12 +85,12 @@ func (c *composeCluster) checkSameVersion(ctx context.Context) error {
 }
 
 // upgradeState returns the upgrade status from the first node that responds.
-func (c *composeCluster) upgradeState(ctx context.Context) (u operations.Upgrade, err error) {
+func (c *composeCluster) upgradeState(ctx context.Context) (state operations.Upgrade, err error) {
 	for _, f := range c.all {
 		var body []byte
 		if body, err = callAdminAPI(ctx, f.HTTP(), sigv4.Credentials{AccessKey: c.user, SecretKey: c.secret}, http.MethodGet, f.Address, "upgrade"); err == nil {
-			return u, json.Unmarshal(body, &u)
+			return state, json.Unmarshal(body, &state)
 		}
 	}
-	return u, err
+	return state, err
 }

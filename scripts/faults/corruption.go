@@ -137,7 +137,7 @@ func (s *scenarioRunner) flipMetadataBit(drive, dir string) (path string, err er
 // scrubUntilHealed waits until the cluster's count of healed drives exceeds healedBefore. It
 // requests scrubs repeatedly, because a scrub in progress may already have passed the corrupt byte.
 // It returns false if the file at path was deleted before the corruption was detected.
-func (s *scenarioRunner) scrubUntilHealed(ctx context.Context, m *member, before int64, path string) (bool, error) {
+func (s *scenarioRunner) scrubUntilHealed(ctx context.Context, m *member, healedBefore int64, path string) (bool, error) {
 	start, timeout := time.Now(), limit.Relaxed(healTimeout)
 	for {
 		if _, err := callAdminAPI(ctx, m.front.HTTP(), rootCredentials(), http.MethodPost, m.address(), "scrub"); err != nil {
@@ -145,10 +145,10 @@ func (s *scenarioRunner) scrubUntilHealed(ctx context.Context, m *member, before
 		}
 		now, err := s.fleet.status(ctx)
 		switch {
-		case err == nil && now.Healed == before+1:
+		case err == nil && now.Healed == healedBefore+1:
 			return true, nil
-		case err == nil && now.Healed > before:
-			return false, fmt.Errorf("%d drives were healed after corrupting %s, want 1", now.Healed-before, path)
+		case err == nil && now.Healed > healedBefore:
+			return false, fmt.Errorf("%d drives were healed after corrupting %s, want 1", now.Healed-healedBefore, path)
 		}
 		if waited := time.Since(start); waited > healTimeout {
 			if _, errStat := os.Stat(path); err == nil && errors.Is(errStat, os.ErrNotExist) {
@@ -167,7 +167,7 @@ func (s *scenarioRunner) scrubUntilHealed(ctx context.Context, m *member, before
 // countRebuiltReplicas returns the number of replicas from the given drive that have been rebuilt
 // since the given time, regardless of the destination drive. It gets this information from the logs
 // of all nodes.
-func (s *scenarioRunner) countRebuiltReplicas(since time.Time, drive string) (n int, err error) {
+func (s *scenarioRunner) countRebuiltReplicas(since time.Time, driveID string) (n int, err error) {
 	for _, other := range s.fleet.members {
 		f, err := os.Open(other.logPath())
 		if err != nil {
@@ -182,7 +182,7 @@ func (s *scenarioRunner) countRebuiltReplicas(since time.Time, drive string) (n 
 				Message string    `json:"msg"`
 				From    string
 			}
-			if json.Unmarshal(lines.Bytes(), &l) == nil && l.Message == "a metadata replica was rebuilt" && l.From == drive && !l.Time.Before(since) {
+			if json.Unmarshal(lines.Bytes(), &l) == nil && l.Message == "a metadata replica was rebuilt" && l.From == driveID && !l.Time.Before(since) {
 				n++
 			}
 		}

@@ -69,21 +69,21 @@ var crashOperations = []operation{
 }
 
 // newKeyOperation creates a key with one version of each size. Half of the keys use SSE-C.
-func (w *crashWalk) newKeyOperation(ctx context.Context, bucket string, sizes ...int) (d *keyOperation, err error) {
-	d = &keyOperation{bucket: bucket, key: fmt.Sprintf("k%06d", len(w.completed))}
+func (w *crashWalk) newKeyOperation(ctx context.Context, bucket string, sizes ...int) (op *keyOperation, err error) {
+	op = &keyOperation{bucket: bucket, key: fmt.Sprintf("k%06d", len(w.completed))}
 	if w.rand.IntN(2) == 0 {
-		if d.sse, err = encrypt.NewSSEC(load.CustomerKey(0)); err != nil {
+		if op.sse, err = encrypt.NewSSEC(load.CustomerKey(0)); err != nil {
 			return nil, err
 		}
 	}
 	for _, size := range sizes {
 		body := w.randomBody(size)
-		if err := w.put(ctx, d, body); err != nil {
+		if err := w.put(ctx, op, body); err != nil {
 			return nil, err
 		}
-		d.before = d.versionsAfterPut(digest(body))
+		op.before = op.versionsAfterPut(digest(body))
 	}
-	return d, nil
+	return op, nil
 }
 
 func (w *crashWalk) randomBody(size int) []byte {
@@ -103,27 +103,27 @@ func digest(body []byte) string {
 }
 
 // versionsAfterPut returns the key's expected versions after a new one has been written.
-func (d *keyOperation) versionsAfterPut(newest string) []string {
-	if d.bucket == plainBucket {
-		return []string{newest}
+func (o *keyOperation) versionsAfterPut(newDigest string) []string {
+	if o.bucket == plainBucket {
+		return []string{newDigest}
 	}
-	return append([]string{newest}, d.before...)
+	return append([]string{newDigest}, o.before...)
 }
 
 // setAction sets the request that the operation sends and the versions that the key should have
 // afterwards. It returns the receiver.
-func (d *keyOperation) setAction(after []string, do func(context.Context) error) *keyOperation {
-	d.after = after
-	d.do = func(ctx context.Context) error {
-		err := do(ctx)
-		d.acknowledged = err == nil
+func (o *keyOperation) setAction(wantVersions []string, request func(context.Context) error) *keyOperation {
+	o.after = wantVersions
+	o.do = func(ctx context.Context) error {
+		err := request(ctx)
+		o.acknowledged = err == nil
 		return err
 	}
-	return d
+	return o
 }
 
-func (w *crashWalk) put(ctx context.Context, d *keyOperation, body []byte) error {
-	_, err := w.core.PutObject(ctx, d.bucket, d.key, bytes.NewReader(body), int64(len(body)), "", "", minio.PutObjectOptions{ServerSideEncryption: d.sse, DisableContentSha256: true})
+func (w *crashWalk) put(ctx context.Context, op *keyOperation, body []byte) error {
+	_, err := w.core.PutObject(ctx, op.bucket, op.key, bytes.NewReader(body), int64(len(body)), "", "", minio.PutObjectOptions{ServerSideEncryption: op.sse, DisableContentSha256: true})
 	if err == nil {
 		w.stats.Writes++
 	}
@@ -141,26 +141,26 @@ func (w *crashWalk) preparePut(ctx context.Context, bucket string, existingSizes
 }
 
 // prepareComplete prepares the completion of a two-part upload.
-func prepareComplete(ctx context.Context, w *crashWalk) (*keyOperation, error) {
-	d, err := w.newKeyOperation(ctx, versionedBucket, smallBody)
+func prepareComplete(ctx context.Context, walk *crashWalk) (*keyOperation, error) {
+	d, err := walk.newKeyOperation(ctx, versionedBucket, smallBody)
 	if err != nil {
 		return nil, err
 	}
-	body := w.randomBody(partBytes + mediumBody)
-	upload, err := w.core.NewMultipartUpload(ctx, d.bucket, d.key, minio.PutObjectOptions{ServerSideEncryption: d.sse})
+	body := walk.randomBody(partBytes + mediumBody)
+	upload, err := walk.core.NewMultipartUpload(ctx, d.bucket, d.key, minio.PutObjectOptions{ServerSideEncryption: d.sse})
 	if err != nil {
 		return nil, err
 	}
 	var parts []minio.CompletePart
 	for i, piece := range [][]byte{body[:partBytes], body[partBytes:]} {
-		p, err := w.core.PutObjectPart(ctx, d.bucket, d.key, upload, i+1, bytes.NewReader(piece), int64(len(piece)), minio.PutObjectPartOptions{SSE: d.sse, DisableContentSha256: true})
+		p, err := walk.core.PutObjectPart(ctx, d.bucket, d.key, upload, i+1, bytes.NewReader(piece), int64(len(piece)), minio.PutObjectPartOptions{SSE: d.sse, DisableContentSha256: true})
 		if err != nil {
 			return nil, err
 		}
 		parts = append(parts, minio.CompletePart{PartNumber: i + 1, ETag: p.ETag})
 	}
 	return d.setAction(d.versionsAfterPut(digest(body)), func(ctx context.Context) error {
-		_, err := w.core.CompleteMultipartUpload(ctx, d.bucket, d.key, upload, parts, minio.PutObjectOptions{ServerSideEncryption: d.sse})
+		_, err := walk.core.CompleteMultipartUpload(ctx, d.bucket, d.key, upload, parts, minio.PutObjectOptions{ServerSideEncryption: d.sse})
 		return err
 	}), nil
 }
@@ -170,14 +170,14 @@ func prepareComplete(ctx context.Context, w *crashWalk) (*keyOperation, error) {
 const partBytes = 5 << 20
 
 // prepareCopy prepares copying a large object over a small one.
-func prepareCopy(ctx context.Context, w *crashWalk) (*keyOperation, error) {
-	source, err := w.newKeyOperation(ctx, versionedBucket, largeBody)
+func prepareCopy(ctx context.Context, walk *crashWalk) (*keyOperation, error) {
+	source, err := walk.newKeyOperation(ctx, versionedBucket, largeBody)
 	if err != nil {
 		return nil, err
 	}
 	source.after = source.before
-	w.completed = append(w.completed, source)
-	d, err := w.newKeyOperation(ctx, plainBucket, smallBody)
+	walk.completed = append(walk.completed, source)
+	d, err := walk.newKeyOperation(ctx, plainBucket, smallBody)
 	if err != nil {
 		return nil, err
 	}
@@ -186,14 +186,14 @@ func prepareCopy(ctx context.Context, w *crashWalk) (*keyOperation, error) {
 		from.Encryption = encrypt.SSECopy(source.sse)
 	}
 	return d.setAction(source.before, func(ctx context.Context) error {
-		_, err := w.core.Client.CopyObject(ctx, minio.CopyDestOptions{Bucket: d.bucket, Object: d.key, Encryption: d.sse}, from)
+		_, err := walk.core.Client.CopyObject(ctx, minio.CopyDestOptions{Bucket: d.bucket, Object: d.key, Encryption: d.sse}, from)
 		return err
 	}), nil
 }
 
 // prepareDelete prepares a DeleteObject request. If byVersionID is true, the request deletes only
 // the newer of the object's two versions.
-func (w *crashWalk) prepareDelete(ctx context.Context, bucket string, version bool) (*keyOperation, error) {
+func (w *crashWalk) prepareDelete(ctx context.Context, bucket string, byVersionID bool) (*keyOperation, error) {
 	d, err := w.newKeyOperation(ctx, bucket, largeBody, mediumBody)
 	if err != nil {
 		return nil, err
@@ -201,7 +201,7 @@ func (w *crashWalk) prepareDelete(ctx context.Context, bucket string, version bo
 	var opts minio.RemoveObjectOptions
 	after := []string{}
 	switch {
-	case version:
+	case byVersionID:
 		info, err := w.core.StatObject(ctx, d.bucket, d.key, minio.StatObjectOptions{ServerSideEncryption: d.sse})
 		if err != nil {
 			return nil, err
@@ -215,21 +215,21 @@ func (w *crashWalk) prepareDelete(ctx context.Context, bucket string, version bo
 
 // readVersions returns the digests of all versions of the operation's key, newest first. It returns
 // an error if the listings, the sizes, the ETags and a read without a version ID do not all agree.
-func (w *crashWalk) readVersions(ctx context.Context, d *keyOperation) ([]string, error) {
+func (w *crashWalk) readVersions(ctx context.Context, op *keyOperation) ([]string, error) {
 	defer func(began time.Time) { w.stats.VerifyTime += time.Since(began) }(time.Now())
 	all := []string{}
 	var newest minio.ObjectInfo
-	for o := range w.core.Client.ListObjects(ctx, d.bucket, minio.ListObjectsOptions{Prefix: d.key, WithVersions: true, Recursive: true}) {
+	for o := range w.core.Client.ListObjects(ctx, op.bucket, minio.ListObjectsOptions{Prefix: op.key, WithVersions: true, Recursive: true}) {
 		switch {
 		case o.Err != nil:
-			return nil, fmt.Errorf("list the versions of %s/%s: %w", d.bucket, d.key, o.Err)
+			return nil, fmt.Errorf("list the versions of %s/%s: %w", op.bucket, op.key, o.Err)
 		case o.IsLatest != (len(all) == 0):
-			return nil, fmt.Errorf("inconsistent state: version %d of %s/%s has an incorrect IsLatest value: %v", len(all)+1, d.bucket, d.key, o.IsLatest)
+			return nil, fmt.Errorf("inconsistent state: version %d of %s/%s has an incorrect IsLatest value: %v", len(all)+1, op.bucket, op.key, o.IsLatest)
 		case o.IsDeleteMarker:
 			all = append(all, deleteMarker)
 			continue
 		}
-		sum, err := w.readVersion(ctx, d, o, o.VersionID)
+		sum, err := w.readVersion(ctx, op, o, o.VersionID)
 		if err != nil {
 			return nil, err
 		}
@@ -239,32 +239,32 @@ func (w *crashWalk) readVersions(ctx context.Context, d *keyOperation) ([]string
 		all = append(all, sum)
 	}
 	listed := minio.ObjectInfo{}
-	for o := range w.core.Client.ListObjects(ctx, d.bucket, minio.ListObjectsOptions{Prefix: d.key, Recursive: true}) {
+	for o := range w.core.Client.ListObjects(ctx, op.bucket, minio.ListObjectsOptions{Prefix: op.key, Recursive: true}) {
 		if o.Err != nil {
-			return nil, fmt.Errorf("list %s/%s: %w", d.bucket, d.key, o.Err)
+			return nil, fmt.Errorf("list %s/%s: %w", op.bucket, op.key, o.Err)
 		}
 		listed = o
 	}
 	if listed.ETag != newest.ETag || listed.Size != newest.Size {
-		return nil, fmt.Errorf("inconsistent state: %s/%s is listed with %d bytes and ETag %q, but its newest version has %d bytes and ETag %q", d.bucket, d.key, listed.Size, listed.ETag, newest.Size, newest.ETag)
+		return nil, fmt.Errorf("inconsistent state: %s/%s is listed with %d bytes and ETag %q, but its newest version has %d bytes and ETag %q", op.bucket, op.key, listed.Size, listed.ETag, newest.Size, newest.ETag)
 	}
-	sum, err := w.readVersion(ctx, d, newest, "")
+	sum, err := w.readVersion(ctx, op, newest, "")
 	var gone minio.ErrorResponse
 	if errors.As(err, &gone) && gone.Code == minio.NoSuchKey && newest.ETag == "" {
 		return all, nil
 	}
 	if err == nil && (len(all) == 0 || sum != all[0]) {
-		err = fmt.Errorf("inconsistent state: %s/%s has digest %s, but its versions are %v", d.bucket, d.key, sum, all)
+		err = fmt.Errorf("inconsistent state: %s/%s has digest %s, but its versions are %v", op.bucket, op.key, sum, all)
 	}
 	return all, err
 }
 
 // readVersion reads one version of the operation's key and returns its digest. An empty versionID
 // selects the newest version. The size and ETag must match the listed values.
-func (w *crashWalk) readVersion(ctx context.Context, d *keyOperation, listed minio.ObjectInfo, version string) (string, error) {
-	body, info, _, err := w.core.GetObject(ctx, d.bucket, d.key, minio.GetObjectOptions{ServerSideEncryption: d.sse, VersionID: version})
+func (w *crashWalk) readVersion(ctx context.Context, op *keyOperation, listed minio.ObjectInfo, versionID string) (string, error) {
+	body, info, _, err := w.core.GetObject(ctx, op.bucket, op.key, minio.GetObjectOptions{ServerSideEncryption: op.sse, VersionID: versionID})
 	if err != nil {
-		return "", fmt.Errorf("read version %q of %s/%s: %w", version, d.bucket, d.key, err)
+		return "", fmt.Errorf("read version %q of %s/%s: %w", versionID, op.bucket, op.key, err)
 	}
 	defer body.Close()
 	content, err := io.ReadAll(body)
@@ -272,7 +272,7 @@ func (w *crashWalk) readVersion(ctx context.Context, d *keyOperation, listed min
 		err = errors.New("size or ETag does not match the listing")
 	}
 	if err != nil {
-		return "", fmt.Errorf("inconsistent state: read version %q of %s/%s: %w", version, d.bucket, d.key, err)
+		return "", fmt.Errorf("inconsistent state: read version %q of %s/%s: %w", versionID, op.bucket, op.key, err)
 	}
 	w.stats.Reads++
 	return digest(content), nil

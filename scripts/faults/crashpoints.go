@@ -47,7 +47,7 @@ type crashWalk struct {
 	fault     string // "power", "enospc", or "" for both
 	page      *report.Report
 	srv       *server
-	watch     *steps.Tracer
+	tracer    *steps.Tracer
 	disks     []*disk.Disk
 	core      *minio.Core
 	rand      *rand.Rand
@@ -108,7 +108,7 @@ func (w *crashWalk) execute(ctx context.Context, dir, binary string) error {
 	}
 	// A single drive is the hardest case, because writes cannot fall back to another drive.
 	for _, drives := range []int{1, walkDrives} {
-		deadline := time.Now().Add(shortSpaceDuration)
+		deadline := time.Now().Add(shortENOSPCDuration)
 		err := w.withServer(ctx, filepath.Join(dir, fmt.Sprint("enospc", drives)), binary, drives,
 			func(ctx context.Context) error { return w.failSteps(ctx, deadline) })
 		if err != nil || w.short {
@@ -119,13 +119,13 @@ func (w *crashWalk) execute(ctx context.Context, dir, binary string) error {
 }
 
 // withServer starts a server on new drives, calls inject, and verifies all data.
-func (w *crashWalk) withServer(ctx context.Context, dir, binary string, drives int, inject func(context.Context) error) error {
+func (w *crashWalk) withServer(ctx context.Context, dir, binary string, numDrives int, inject func(context.Context) error) error {
 	w.disks, w.completed, w.startupCrashStep = nil, nil, 0
 	var err error
 	if w.srv, err = newServer(ctx, dir, binary); err != nil {
 		return err
 	}
-	for n := range drives {
+	for n := range numDrives {
 		d, err := disk.Make(w.srv.drivePath(n+1), walkDiskBytes)
 		if err != nil {
 			return err
@@ -135,12 +135,12 @@ func (w *crashWalk) withServer(ctx context.Context, dir, binary string, drives i
 			return err
 		}
 	}
-	w.srv.args = []string{"--drives", fmt.Sprint(drives)}
+	w.srv.args = []string{"--drives", fmt.Sprint(numDrives)}
 	w.srv.run = func(cmd *exec.Cmd) (err error) {
 		if w.startFailure.Kind != "" {
-			w.watch, err = steps.StartFailing(cmd, w.startFailure)
+			w.tracer, err = steps.StartFailing(cmd, w.startFailure)
 		} else {
-			w.watch, err = steps.Start(cmd, w.startupCrashStep)
+			w.tracer, err = steps.Start(cmd, w.startupCrashStep)
 		}
 		return err
 	}
@@ -209,14 +209,14 @@ func (w *crashWalk) findCrashPoints(ctx context.Context) ([]crashPoint, error) {
 		if err := w.waitIdle(ctx); err != nil {
 			return nil, err
 		}
-		w.watch.Arm(0)
+		w.tracer.Arm(0)
 		if err := d.do(ctx); err != nil {
 			return nil, fmt.Errorf("%s: %w", o.name, err)
 		}
 		if err := w.waitIdle(ctx); err != nil {
 			return nil, err
 		}
-		n, _ := w.watch.Count()
+		n, _ := w.tracer.Count()
 		if _, err := w.checkAtomicity(ctx, d, true); err != nil {
 			return nil, fmt.Errorf("%s: %w", o.name, err)
 		}
@@ -242,7 +242,7 @@ func (w *crashWalk) findCrashPoints(ctx context.Context) ([]crashPoint, error) {
 // waitIdle waits until the server has stopped making traced system calls.
 func (w *crashWalk) waitIdle(ctx context.Context) error {
 	return w.srv.waitUntil(ctx, "quiet", idleTimeout, func() bool {
-		_, since := w.watch.Count()
+		_, since := w.tracer.Count()
 		return since > idleThreshold
 	})
 }
@@ -285,7 +285,7 @@ func (w *crashWalk) crashAt(ctx context.Context, p crashPoint) (outcome, step st
 	if err := w.waitIdle(ctx); err != nil {
 		return "", "", err
 	}
-	w.watch.Arm(p.step)
+	w.tracer.Arm(p.step)
 	err = d.do(ctx)
 	if err == nil {
 		w.stats.Writes++
@@ -293,7 +293,7 @@ func (w *crashWalk) crashAt(ctx context.Context, p crashPoint) (outcome, step st
 	} else {
 		w.stats.Unknown++
 	}
-	step = w.watch.KilledAt()
+	step = w.tracer.KilledAt()
 	if err != nil && step == "" {
 		return "", "", err // the operation failed without an injected fault
 	}
@@ -318,11 +318,11 @@ func (w *crashWalk) powerCycle(ctx context.Context) error {
 		}
 		err := w.srv.start(ctx)
 		if err == nil {
-			w.startupSteps, _ = w.watch.Count()
-			w.watch.Arm(0)
+			w.startupSteps, _ = w.tracer.Count()
+			w.tracer.Arm(0)
 			return nil
 		}
-		if at := w.watch.KilledAt(); at == "" {
+		if at := w.tracer.KilledAt(); at == "" {
 			return fmt.Errorf("restart after a power cut (startup crash step %d): %w", w.startupCrashStep, err)
 		}
 		w.page.RecordFault("power cut during startup")
@@ -354,28 +354,28 @@ func (w *crashWalk) cutPower() error {
 // acknowledged operation must be fully applied. An unacknowledged one must be applied fully or not
 // at all. If the operation was not applied, checkAtomicity retries it, as a client would, and the
 // retry must succeed.
-func (w *crashWalk) checkAtomicity(ctx context.Context, d *keyOperation, acknowledged bool) (outcome string, err error) {
-	got, err := w.readVersions(ctx, d)
+func (w *crashWalk) checkAtomicity(ctx context.Context, op *keyOperation, acknowledged bool) (outcome string, err error) {
+	got, err := w.readVersions(ctx, op)
 	if err != nil {
 		return "", err
 	}
-	w.completed = append(w.completed, d)
+	w.completed = append(w.completed, op)
 	switch {
-	case slices.Equal(got, d.after) && acknowledged:
+	case slices.Equal(got, op.after) && acknowledged:
 		return "acknowledged", nil
-	case slices.Equal(got, d.after):
+	case slices.Equal(got, op.after):
 		return "new", nil
-	case acknowledged || !slices.Equal(got, d.before):
+	case acknowledged || !slices.Equal(got, op.before):
 		w.stats.Violations++
-		return "", fmt.Errorf("data lost or corrupt: %s/%s has versions %v; want %v (before) or %v (after), acknowledged: %v", d.bucket, d.key, got, d.before, d.after, acknowledged)
+		return "", fmt.Errorf("data lost or corrupt: %s/%s has versions %v; want %v (before) or %v (after), acknowledged: %v", op.bucket, op.key, got, op.before, op.after, acknowledged)
 	}
-	if err := d.do(ctx); err != nil {
+	if err := op.do(ctx); err != nil {
 		return "", fmt.Errorf("retry of the interrupted operation failed: %w", err)
 	}
 	w.stats.Writes++
-	if got, err = w.readVersions(ctx, d); err == nil && !slices.Equal(got, d.after) {
+	if got, err = w.readVersions(ctx, op); err == nil && !slices.Equal(got, op.after) {
 		w.stats.Violations++
-		err = fmt.Errorf("data lost or corrupt after retry: %s/%s has versions %v, want %v", d.bucket, d.key, got, d.after)
+		err = fmt.Errorf("data lost or corrupt after retry: %s/%s has versions %v, want %v", op.bucket, op.key, got, op.after)
 	}
 	return "old", err
 }

@@ -24,7 +24,7 @@ const mixedBackupsMessage = "different backups were mixed"
 
 // disasterMain implements the "worst" command, which tests disaster recovery: losing the cluster
 // secret, restoring a node from an old backup, and permanently losing half of the nodes.
-func worstMain(args []string) error {
+func disasterMain(args []string) error {
 	o := clusterOptions{drives: 1, repairAfter: 20 * time.Second}
 	sizes, changes := []int{4, 6}, 0
 	fs := flag.NewFlagSet("worst", flag.ContinueOnError)
@@ -217,7 +217,7 @@ func (d *disasterTest) testQuorumLoss(ctx context.Context) error {
 
 // reviveMetadata runs "holdfast admin revive" to recover the metadata groups that have lost their
 // quorum. It returns the cluster ID.
-func (d *disasterTest) reviveMetadata(ctx context.Context, missing int) (string, error) {
+func (d *disasterTest) reviveMetadata(ctx context.Context, missingDrives int) (string, error) {
 	var l revive.LossReport
 	runRevive := func(args ...string) error {
 		out, err := d.fleet.runAdmin(ctx, append([]string{"revive", "--json"}, args...)...)
@@ -227,7 +227,7 @@ func (d *disasterTest) reviveMetadata(ctx context.Context, missing int) (string,
 		return nil
 	}
 	end := time.Now().Add(startTimeout)
-	for err := runRevive(); err != nil || len(l.Missing) != missing; err = runRevive() {
+	for err := runRevive(); err != nil || len(l.Missing) != missingDrives; err = runRevive() {
 		if time.Now().After(end) {
 			return "", fmt.Errorf("revive reported %+v: %w", l, err)
 		}

@@ -157,7 +157,7 @@ func (s *scenarioRunner) permanentHangScenario(m *member) scenario {
 	}}
 }
 
-func (s *scenarioRunner) newHangScenario(name string, m *member, a faultPlan) scenario {
+func (s *scenarioRunner) newHangScenario(name string, m *member, plan faultPlan) scenario {
 	thaw := func() (err error) {
 		for _, d := range m.disks {
 			err = errors.Join(err, d.Thaw())
@@ -175,8 +175,8 @@ func (s *scenarioRunner) newHangScenario(name string, m *member, a faultPlan) sc
 				_ = thaw() // a process blocked on a frozen disk cannot be killed
 			}
 		}()
-		last := a.inject
-		a.inject = func(ctx context.Context) error {
+		last := plan.inject
+		plan.inject = func(ctx context.Context) error {
 			hung = true
 			for _, d := range m.disks {
 				if err := d.Freeze(); err != nil {
@@ -188,14 +188,14 @@ func (s *scenarioRunner) newHangScenario(name string, m *member, a faultPlan) sc
 			}
 			return last(ctx)
 		}
-		a.restore = func(ctx context.Context) error {
+		plan.restore = func(ctx context.Context) error {
 			hung = false
 			if err := thaw(); err != nil {
 				return err
 			}
 			return m.waitDrivesInService(ctx)
 		}
-		return s.runScenario(ctx, name, a)
+		return s.runScenario(ctx, name, plan)
 	}}
 }
 
@@ -217,7 +217,7 @@ func (m *member) waitDrivesInService(ctx context.Context) error {
 // unavailableDrive describes the first drive of the node that is out of service, including the
 // reason. It returns "" if all drives are in service.
 func (m *member) unavailableDrive(ctx context.Context) (string, error) {
-	status, err := m.f.status(ctx)
+	status, err := m.fleet.status(ctx)
 	if err != nil {
 		return "", err
 	}

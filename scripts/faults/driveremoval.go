@@ -75,21 +75,21 @@ func removeAllWithRetry(path string) error {
 // testDriveRemoval removes a drive's files while the server is writing to it. The server must
 // detect and report the loss, keep serving requests, shut down promptly, and restore full
 // redundancy after the next start.
-func testDriveRemoval(ctx context.Context, r *serverTest) error {
-	r.load.Write(ctx, 20)
-	for round := range r.rounds {
+func testDriveRemoval(ctx context.Context, st *serverTest) error {
+	st.load.Write(ctx, 20)
+	for round := range st.rounds {
 		how := removals[round%len(removals)]
 		if how.prepare != nil {
-			if err := probeBindMount(r.srv.dir); err != nil {
-				r.page.Skip("drive "+how.name, err.Error())
+			if err := probeBindMount(st.srv.dir); err != nil {
+				st.page.Skip("drive "+how.name, err.Error())
 				continue
 			}
 		}
-		if err := r.runRemovalRound(ctx, how, r.srv.drivePath(1+r.rand.IntN(driveCount))); err != nil {
+		if err := st.runRemovalRound(ctx, how, st.srv.drivePath(1+st.rand.IntN(driveCount))); err != nil {
 			return fmt.Errorf("round %d, drive %s: %w", round, how.name, err)
 		}
 	}
-	return r.srv.stop()
+	return st.srv.stop()
 }
 
 // probeBindMount returns an error if this process cannot create bind mounts.
@@ -100,29 +100,29 @@ func probeBindMount(dir string) error {
 	return unix.Unmount(dir, unix.MNT_DETACH)
 }
 
-func (r *serverTest) runRemovalRound(ctx context.Context, method removal, drive string) error {
+func (t *serverTest) runRemovalRound(ctx context.Context, method removal, drive string) error {
 	if method.prepare != nil {
-		if err := r.srv.stop(); err != nil {
+		if err := t.srv.stop(); err != nil {
 			return err
 		}
 		if err := method.prepare(drive); err != nil {
 			return err
 		}
 		defer func() { _ = unmountDrive(drive) }() // in case the run fails before the drive is unmounted
-		if err := r.srv.start(ctx); err != nil {
+		if err := t.srv.start(ctx); err != nil {
 			return err
 		}
 	}
-	r.load.Start(ctx)
-	err := r.removeDriveUnderLoad(ctx, method, drive)
-	r.load.Stop()
+	t.load.Start(ctx)
+	err := t.removeDriveUnderLoad(ctx, method, drive)
+	t.load.Stop()
 	if err == nil {
-		err = r.load.Verify(ctx, "without the drive")
+		err = t.load.Verify(ctx, "without the drive")
 	}
 	if err != nil {
 		return err
 	}
-	if err := r.srv.stopWithin(limit.Relaxed(removalStopTimeout)); err != nil {
+	if err := t.srv.stopWithin(limit.Relaxed(removalStopTimeout)); err != nil {
 		return err
 	}
 	if method.restore != nil {
@@ -130,25 +130,25 @@ func (r *serverTest) runRemovalRound(ctx context.Context, method removal, drive 
 			return err
 		}
 	}
-	if err := r.srv.start(ctx); err != nil {
+	if err := t.srv.start(ctx); err != nil {
 		return err
 	}
-	if err := r.srv.waitFullRedundancy(ctx); err != nil {
+	if err := t.srv.waitFullRedundancy(ctx); err != nil {
 		return err
 	}
-	return r.load.Verify(ctx, "at rest")
+	return t.load.Verify(ctx, "at rest")
 }
 
 // removeDriveUnderLoad removes the drive, and waits until it has been taken offline and further
 // writes have succeeded.
-func (r *serverTest) removeDriveUnderLoad(ctx context.Context, method removal, drive string) error {
+func (t *serverTest) removeDriveUnderLoad(ctx context.Context, method removal, drive string) error {
 	if err := method.inject(drive); err != nil {
 		return err
 	}
-	r.page.RecordFault("drive " + method.name)
+	t.page.RecordFault("drive " + method.name)
 	begin, reason := time.Now(), ""
-	err := r.srv.waitUntil(ctx, "running without the drive", limit.Relaxed(removalDetectTimeout), func() bool {
-		reason = r.srv.offlineReason(ctx, drive)
+	err := t.srv.waitUntil(ctx, "running without the drive", limit.Relaxed(removalDetectTimeout), func() bool {
+		reason = t.srv.offlineReason(ctx, drive)
 		return reason != ""
 	})
 	if err != nil {
@@ -158,9 +158,9 @@ func (r *serverTest) removeDriveUnderLoad(ctx context.Context, method removal, d
 		return fmt.Errorf("drive status does not contain %q: %s", removalReason, reason)
 	}
 	fmt.Printf("%s was %s; taken offline after %s: %s\n", drive, method.name, time.Since(begin).Round(100*time.Millisecond), reason)
-	acked := &r.load.Ledger().Acked
+	acked := &t.load.Ledger().Acked
 	enough := acked.Load() + minDegradedWrites
-	return r.srv.waitUntil(ctx, "accepting writes", time.Minute, func() bool { return acked.Load() >= enough })
+	return t.srv.waitUntil(ctx, "accepting writes", time.Minute, func() bool { return acked.Load() >= enough })
 }
 
 // offlineReason returns the reason why the drive was taken offline, or "" if it is online or the

@@ -27,9 +27,9 @@ import (
 const (
 	// shortENOSPCDuration is how long a --short run keeps injecting out-of-space errors. It
 	// includes the setup time.
-	shortSpaceDuration = 14 * time.Second
+	shortENOSPCDuration = 14 * time.Second
 	// shortENOSPCOperations is the number of operations that a --short run tests.
-	spaceShortOperations = 4
+	shortENOSPCOperations = 4
 	// maxStepsPerKind limits how many steps of the same kind are tested in each activity.
 	maxStepsPerKind = 8
 	// failureDelay is how long a system call blocks before it returns the injected error. The delay
@@ -61,15 +61,15 @@ type activity struct {
 
 // A failurePoint identifies a step at which to inject an error: the n-th step of the given kind in
 // an activity.
-type spacePoint struct {
+type failurePoint struct {
 	activity activity
 	kind     string
 	n        int
 }
 
-func (w *crashWalk) activities() (all []activity) {
+func (w *crashWalk) activities() (activities []activity) {
 	for _, o := range crashOperations {
-		all = append(all, activity{name: o.name, serves: true, run: func(ctx context.Context, f steps.Failure) (*keyOperation, error) {
+		activities = append(activities, activity{name: o.name, serves: true, run: func(ctx context.Context, f steps.Failure) (*keyOperation, error) {
 			d, err := o.prepare(ctx, w)
 			if err != nil {
 				return nil, fmt.Errorf("prepare: %w", err)
@@ -77,7 +77,7 @@ func (w *crashWalk) activities() (all []activity) {
 			if err := w.waitIdle(ctx); err != nil {
 				return nil, err
 			}
-			w.watch.Fail(f)
+			w.tracer.Fail(f)
 			if err := d.do(ctx); err != nil && f.Kind == "" {
 				return nil, err
 			}
@@ -85,18 +85,18 @@ func (w *crashWalk) activities() (all []activity) {
 		}})
 	}
 	if w.short && w.only == "" { // shutdown and startup have too many kinds of steps to sample
-		w.rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
-		return all[:spaceShortOperations]
+		w.rand.Shuffle(len(activities), func(i, j int) { activities[i], activities[j] = activities[j], activities[i] })
+		return activities[:shortENOSPCOperations]
 	}
-	all = append(all,
-		activity{name: "stop", run: w.failInStop},
+	activities = append(activities,
+		activity{name: "stop", run: w.failDuringShutdown},
 		activity{name: "start", run: func(ctx context.Context, f steps.Failure) (*keyOperation, error) {
-			return w.failInStart(ctx, f, w.srv.stop)
+			return w.failDuringStartup(ctx, f, w.srv.stop)
 		}},
 		activity{name: "start after a power cut", run: func(ctx context.Context, f steps.Failure) (*keyOperation, error) {
-			return w.failInStart(ctx, f, w.powerOff)
+			return w.failDuringStartup(ctx, f, w.powerOff)
 		}})
-	return slices.DeleteFunc(all, func(a activity) bool { return !w.isSelected(a.name) })
+	return slices.DeleteFunc(activities, func(a activity) bool { return !w.isSelected(a.name) })
 }
 
 // writeTestObject writes an object and returns the acknowledged operation.
@@ -110,19 +110,19 @@ func (w *crashWalk) writeTestObject(ctx context.Context) (*keyOperation, error) 
 
 // failDuringShutdown injects the failure while the server shuts down, and leaves the server
 // stopped. The server may report the error, but must not crash.
-func (w *crashWalk) failInStop(ctx context.Context, f steps.Failure) (*keyOperation, error) {
+func (w *crashWalk) failDuringShutdown(ctx context.Context, failure steps.Failure) (*keyOperation, error) {
 	d, err := w.writeTestObject(ctx)
 	if err != nil {
 		return nil, err
 	}
-	w.watch.Fail(f)
-	if err := w.srv.stop(); err != nil && (f.Kind == "" || w.srv.cmd.ProcessState.ExitCode() != 1) {
+	w.tracer.Fail(failure)
+	if err := w.srv.stop(); err != nil && (failure.Kind == "" || w.srv.cmd.ProcessState.ExitCode() != 1) {
 		return nil, err
 	}
 	return d, nil
 }
 
-func (w *crashWalk) failInStart(ctx context.Context, f steps.Failure, stop func() error) (*keyOperation, error) {
+func (w *crashWalk) failDuringStartup(ctx context.Context, failure steps.Failure, stop func() error) (*keyOperation, error) {
 	d, err := w.writeTestObject(ctx)
 	if err != nil {
 		return nil, err
@@ -130,7 +130,7 @@ func (w *crashWalk) failInStart(ctx context.Context, f steps.Failure, stop func(
 	if err := stop(); err != nil {
 		return nil, err
 	}
-	w.startFailure = f
+	w.startFailure = failure
 	defer func() { w.startFailure = steps.Failure{} }()
 	if err := w.srv.start(ctx); err != nil {
 		return nil, err
@@ -156,12 +156,12 @@ func (s *server) isRunning() bool {
 // findFailurePoints performs each activity once and returns the steps at which an error can be
 // injected. The order is random, with two exceptions: a write to the Raft log comes first, and
 // every kind of step appears once before any kind is repeated.
-func (w *crashWalk) findSpacePoints(ctx context.Context) ([]spacePoint, error) {
-	byKind := map[string][]spacePoint{}
+func (w *crashWalk) findFailurePoints(ctx context.Context) ([]failurePoint, error) {
+	byKind := map[string][]failurePoint{}
 	activities := w.activities()
 	for _, a := range activities {
 		d, err := a.run(ctx, steps.Failure{})
-		kinds := w.watch.Kinds()
+		kinds := w.tracer.Kinds()
 		if err == nil && !w.srv.isRunning() {
 			err = w.srv.start(ctx)
 		}
@@ -176,13 +176,13 @@ func (w *crashWalk) findSpacePoints(ctx context.Context) ([]spacePoint, error) {
 		}
 		for kind, count := range kinds {
 			for n := range min(count, maxStepsPerKind) {
-				byKind[kind] = append(byKind[kind], spacePoint{a, kind, 1 + n*count/min(count, maxStepsPerKind)})
+				byKind[kind] = append(byKind[kind], failurePoint{a, kind, 1 + n*count/min(count, maxStepsPerKind)})
 			}
 		}
 	}
 	kinds := slices.Sorted(maps.Keys(byKind))
 	w.rand.Shuffle(len(kinds), func(i, j int) { kinds[i], kinds[j] = kinds[j], kinds[i] })
-	var points []spacePoint
+	var points []failurePoint
 	for len(byKind) > 0 {
 		for _, kind := range kinds {
 			if left := byKind[kind]; len(left) > 0 {
@@ -193,7 +193,7 @@ func (w *crashWalk) findSpacePoints(ctx context.Context) ([]spacePoint, error) {
 			}
 		}
 	}
-	if i := slices.IndexFunc(points, func(p spacePoint) bool { return p.activity.serves && p.kind == raftWrite && p.n == 1 }); i > 0 {
+	if i := slices.IndexFunc(points, func(p failurePoint) bool { return p.activity.serves && p.kind == raftWrite && p.n == 1 }); i > 0 {
 		points[0], points[i] = points[i], points[0]
 	}
 	w.page.Logf("%d activities have %d steps of %d kinds that can fail", len(activities), len(points), len(kinds))
@@ -202,7 +202,7 @@ func (w *crashWalk) findSpacePoints(ctx context.Context) ([]spacePoint, error) {
 
 // failSteps injects an error at each failure point in turn. With --short it stops at the deadline.
 func (w *crashWalk) failSteps(ctx context.Context, deadline time.Time) error {
-	points, err := w.findSpacePoints(ctx)
+	points, err := w.findFailurePoints(ctx)
 	if err != nil {
 		return err
 	}
@@ -232,15 +232,15 @@ func (w *crashWalk) failSteps(ctx context.Context, deadline time.Time) error {
 // failStep injects errno at one step and checks that the server becomes writable again without a
 // restart. It then cuts the power and checks that the drives open and still hold all acknowledged
 // data.
-func (w *crashWalk) failStep(ctx context.Context, p spacePoint, errno syscall.Errno) (occurred bool, err error) {
+func (w *crashWalk) failStep(ctx context.Context, p failurePoint, errno syscall.Errno) (occurred bool, err error) {
 	f := steps.Failure{Kind: p.kind, N: p.n, Errno: errno}
 	b := &writeBurst{core: w.core, prefix: fmt.Sprintf("burst%06d/", len(w.completed)), body: w.randomBody(smallBody)}
 	if p.activity.serves {
 		f.Before = func() { b.start(ctx) }
 	}
 	d, err := p.activity.run(ctx, f)
-	occurred = w.watch.Disarm() != ""
-	b.all.Wait()
+	occurred = w.tracer.Disarm() != ""
+	b.wg.Wait()
 	switch {
 	case err != nil:
 		return occurred, err
@@ -287,7 +287,7 @@ func (w *crashWalk) checkLog() error {
 
 // awaitWritable waits until the server is ready, has all drives online, accepts a write, and can
 // read the key that op modified.
-func (w *crashWalk) awaitWritable(ctx context.Context, d *keyOperation) error {
+func (w *crashWalk) awaitWritable(ctx context.Context, op *keyOperation) error {
 	probe, body := &keyOperation{bucket: plainBucket, key: "probe"}, w.randomBody(mediumBody)
 	var got []string
 	var last error
@@ -297,16 +297,16 @@ func (w *crashWalk) awaitWritable(ctx context.Context, d *keyOperation) error {
 		} else if up := w.srv.metric("holdfast_drive_up"); int(up) != len(w.disks) {
 			last = fmt.Errorf("%g of %d drives are online", up, len(w.disks))
 		} else if last = w.put(ctx, probe, body); last == nil {
-			got, last = w.readVersions(ctx, d)
+			got, last = w.readVersions(ctx, op)
 		}
 		return last == nil
 	})
 	if err != nil {
 		return errors.Join(err, last)
 	}
-	if d.acknowledged && !slices.Equal(got, d.after) {
+	if op.acknowledged && !slices.Equal(got, op.after) {
 		w.stats.Violations++
-		return fmt.Errorf("data lost or corrupt: %s/%s has versions %v, want %v", d.bucket, d.key, got, d.after)
+		return fmt.Errorf("data lost or corrupt: %s/%s has versions %v, want %v", op.bucket, op.key, got, op.after)
 	}
 	return nil
 }
@@ -316,14 +316,14 @@ type writeBurst struct {
 	core   *minio.Core
 	prefix string
 	body   []byte
-	all    sync.WaitGroup
+	wg     sync.WaitGroup
 	acked  [burstWrites]bool
 }
 
 // start starts the writes and returns after failureDelay.
 func (b *writeBurst) start(ctx context.Context) {
 	for i := range burstWrites {
-		b.all.Go(func() {
+		b.wg.Go(func() {
 			_, err := b.core.PutObject(ctx, plainBucket, fmt.Sprint(b.prefix, i), bytes.NewReader(b.body), int64(len(b.body)), "", "",
 				minio.PutObjectOptions{DisableContentSha256: true})
 			b.acked[i] = err == nil

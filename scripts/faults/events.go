@@ -23,37 +23,37 @@ const (
 
 // testEventDelivery kills the server at random moments while the webhook is healthy, returns 500,
 // hangs or is down.
-func testEventDelivery(ctx context.Context, r *serverTest) error {
-	client, err := r.srv.client()
+func testEventDelivery(ctx context.Context, st *serverTest) error {
+	client, err := st.srv.client()
 	if err != nil {
 		return err
 	}
-	l, err := events.Start(ctx, events.Config{Addresses: []string{r.srv.address}, Client: client, Credentials: rootCredentials(), Bucket: "announced", Listen: "127.0.0.1"})
+	l, err := events.Start(ctx, events.Config{Addresses: []string{st.srv.address}, Client: client, Credentials: rootCredentials(), Bucket: "announced", Listen: "127.0.0.1"})
 	if err != nil {
 		return err
 	}
-	for round := range r.rounds {
+	for round := range st.rounds {
 		mode, err := l.CycleMode(round + 1)
 		if err == nil {
-			err = sleep(ctx, time.Duration(500+r.rand.IntN(2000))*time.Millisecond)
+			err = sleep(ctx, time.Duration(500+st.rand.IntN(2000))*time.Millisecond)
 		}
 		if err != nil {
 			return err
 		}
-		r.srv.kill()
-		r.page.RecordFault("kill while the webhook " + mode.String())
-		if err := r.srv.start(ctx); err != nil {
+		st.srv.kill()
+		st.page.RecordFault("kill while the webhook " + mode.String())
+		if err := st.srv.start(ctx); err != nil {
 			return fmt.Errorf("round %d: %w", round, err)
 		}
 	}
 	said, err := l.Check(ctx, eventDeliveryTimeout)
-	r.page.RecordCheck("all events were delivered in per-key order: %s", said)
-	return errors.Join(err, r.srv.stop())
+	st.page.RecordCheck("all events were delivered in per-key order: %s", said)
+	return errors.Join(err, st.srv.stop())
 }
 
 // eventScenario alternates between node faults and webhook faults, and checks that every event is
 // delivered.
-func (s *scenarioRunner) eventScenario(faults int) scenario {
+func (s *scenarioRunner) eventScenario(numFaults int) scenario {
 	name := "events"
 	return scenario{name, func(ctx context.Context) error {
 		var addresses []string
@@ -72,7 +72,7 @@ func (s *scenarioRunner) eventScenario(faults int) scenario {
 		}
 		s.load.StartPhase(name)
 		s.load.Start(ctx) // background load that generates no events
-		for n := 0; n < faults && err == nil; n++ {
+		for n := 0; n < numFaults && err == nil; n++ {
 			if _, err = l.CycleMode(n + 1); err == nil {
 				if err = sleep(ctx, eventFaultDuration); err == nil {
 					err = s.injectNodeFault(ctx, n)
@@ -92,7 +92,7 @@ func (s *scenarioRunner) eventScenario(faults int) scenario {
 		if errCheck != nil {
 			s.recordFailure(name, errCheck.Error())
 		}
-		s.page.RecordCheck("all events were delivered in per-key order despite %d node faults and as many webhook faults: %s", faults, said)
+		s.page.RecordCheck("all events were delivered in per-key order despite %d node faults and as many webhook faults: %s", numFaults, said)
 		if err == nil {
 			err = s.load.Verify(ctx, "after "+name)
 		}

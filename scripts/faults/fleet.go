@@ -44,30 +44,30 @@ type fleet struct {
 
 // newFleet prepares a cluster of storage nodes and one front node in a new network. It does not
 // start them.
-func newFleet(ctx context.Context, o clusterOptions, dir string) (*fleet, error) {
+func newFleet(ctx context.Context, opts clusterOptions, dir string) (*fleet, error) {
 	net, err := netns.New(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return newFleetInNetwork(ctx, net, "", o, dir)
+	return newFleetInNetwork(ctx, net, "", opts, dir)
 }
 
 // newFleetInNetwork is like newFleet, but uses an existing network and adds prefix to the node
 // names.
-func newFleetInNetwork(ctx context.Context, net *netns.Net, prefix string, o clusterOptions, dir string) (*fleet, error) {
-	f := &fleet{net: net, dir: dir, binary: o.binary, drivesPerNode: o.drives, onDisks: o.disks, repairAfter: o.repairAfter}
+func newFleetInNetwork(ctx context.Context, net *netns.Net, prefix string, opts clusterOptions, dir string) (*fleet, error) {
+	f := &fleet{net: net, dir: dir, binary: opts.binary, drivesPerNode: opts.drives, onDisks: opts.disks, repairAfter: opts.repairAfter}
 	if err := f.generateSecrets(ctx); err != nil {
 		return nil, err
 	}
-	for n := range o.nodes {
-		m, err := f.newMember(ctx, fmt.Sprintf("%sn%d", prefix, n+1), o.drives)
+	for n := range opts.nodes {
+		m, err := f.newMember(ctx, fmt.Sprintf("%sn%d", prefix, n+1), opts.drives)
 		if err != nil {
 			return nil, err
 		}
 		f.seeds = append(f.seeds, m.host.IP)
 		f.members = append(f.members, m)
 	}
-	f.expect = o.nodes
+	f.expect = opts.nodes
 	m, err := f.newMember(ctx, prefix+"f1", 0)
 	f.frontNodes = append(f.frontNodes, m)
 	return f, err
@@ -90,17 +90,17 @@ func (f *fleet) generateSecrets(ctx context.Context) error {
 }
 
 // newMember creates the network host and the drives of a node without starting it.
-func (f *fleet) newMember(ctx context.Context, name string, drives int) (*member, error) {
+func (f *fleet) newMember(ctx context.Context, name string, numDrives int) (*member, error) {
 	h, err := f.net.Add(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	m := &member{f: f, host: h, dir: filepath.Join(f.dir, name)}
+	m := &member{fleet: f, host: h, dir: filepath.Join(f.dir, name)}
 	f.allCreated = append(f.allCreated, m)
 	if err := os.MkdirAll(m.dir, 0o700); err != nil {
 		return nil, err
 	}
-	for n := range drives {
+	for n := range numDrives {
 		path := filepath.Join(m.dir, fmt.Sprintf("d%d", n+1))
 		if f.onDisks {
 			d, err := disk.Make(path, diskBytes)
@@ -195,11 +195,11 @@ func (f *fleet) removeNode(removed *member) {
 }
 
 // drivePaths returns the directories of all drives.
-func (f *fleet) drivePaths() (all []string) {
+func (f *fleet) drivePaths() (paths []string) {
 	for _, m := range f.members {
-		all = append(all, m.drives...)
+		paths = append(paths, m.drives...)
 	}
-	return all
+	return paths
 }
 
 // waitFullRedundancy waits until every node reports full redundancy in two consecutive polls. One
@@ -362,11 +362,11 @@ func (f *fleet) waitRebalanced(ctx context.Context, timeout, stableFor time.Dura
 // isRebalanced reports whether the rebalancer has completed its survey and has nothing left to
 // move. It also requires the status to list all drives, because a node learns about new drives with
 // a delay of one second.
-func (f *fleet) isRebalanced(s *operations.Status) bool {
+func (f *fleet) isRebalanced(status *operations.Status) bool {
 	alive := map[string]int{}
-	for i := range s.Drives {
-		if s.Drives[i].Alive {
-			alive[s.Drives[i].NodeName]++
+	for i := range status.Drives {
+		if status.Drives[i].Alive {
+			alive[status.Drives[i].NodeName]++
 		}
 	}
 	for _, m := range f.members {
@@ -374,8 +374,8 @@ func (f *fleet) isRebalanced(s *operations.Status) bool {
 			return false
 		}
 	}
-	r := &s.Rebalance
-	return s.Redundancy.Full && r.Surveyed && r.LeftShards == 0 && r.LeftReplicas == 0
+	r := &status.Rebalance
+	return status.Redundancy.Full && r.Surveyed && r.LeftShards == 0 && r.LeftReplicas == 0
 }
 
 // waitFirstReplica waits until the named node has received its first metadata replica.

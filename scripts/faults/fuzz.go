@@ -53,7 +53,7 @@ type testFunc struct{ dir, name string }
 
 // findTests returns the tests and fuzz targets under root whose names start with prefix, which is a
 // regular expression.
-func findTests(root, prefix string) (all []testFunc, err error) {
+func findTests(root, prefix string) (tests []testFunc, err error) {
 	declared := regexp.MustCompile(`(?m)^func (` + prefix + `\w*)\(\w+ \*testing\.[TF]\)`)
 	err = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(path, "_test.go") {
@@ -61,9 +61,9 @@ func findTests(root, prefix string) (all []testFunc, err error) {
 		}
 		source, err := os.ReadFile(path)
 		for _, m := range declared.FindAllSubmatch(source, -1) {
-			all = append(all, testFunc{filepath.Dir(path), string(m[1])})
+			tests = append(tests, testFunc{filepath.Dir(path), string(m[1])})
 		}
 		return err
 	})
-	return all, err
+	return tests, err
 }

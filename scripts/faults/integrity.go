@@ -17,14 +17,14 @@ import (
 )
 
 // integrityOptions holds the flags of the "bytes" command, which verifies every stored byte.
-type bytesOptions struct {
+type integrityOptions struct {
 	clusterOptions
 	duration time.Duration
 	clients  int
 	old      string // binary that the cluster runs before the upgrade
 }
 
-func (o *bytesOptions) parse(args []string) error {
+func (o *integrityOptions) parse(args []string) error {
 	o.clusterOptions = clusterOptions{nodes: 6, drives: 1, repairAfter: 15 * time.Second}
 	fs := flag.NewFlagSet("bytes", flag.ContinueOnError)
 	fs.DurationVar(&o.duration, "for", time.Minute, "how long to inject faults, excluding the final verification")
@@ -50,8 +50,8 @@ func (o *bytesOptions) parse(args []string) error {
 }
 
 // integrityMain implements the "bytes" command, which runs in isolated namespaces.
-func bytesMain(args []string) error {
-	var o bytesOptions
+func integrityMain(args []string) error {
+	var o integrityOptions
 	if err := o.parse(args); err != nil {
 		return err
 	}
@@ -61,7 +61,7 @@ func bytesMain(args []string) error {
 		o.binary, o.seed = e.binary, e.seed
 		p := &integrityTest{
 			scenarioRunner: &scenarioRunner{clusterOptions: o.clusterOptions, rand: rand.New(rand.NewPCG(o.seed, 0)), page: report.New("bytes", o.seed, minBurstWriteRate)},
-			o:              o,
+			opts:           o,
 		}
 		err := p.execute(ctx, dir)
 		if p.burst != nil {
@@ -85,7 +85,7 @@ const (
 // integrityTest injects faults during and between bursts of client requests.
 type integrityTest struct {
 	*scenarioRunner
-	o       bytesOptions
+	opts    integrityOptions
 	burst   *burst.Load
 	hotNode *member // node that receives most requests
 }
@@ -93,52 +93,52 @@ type integrityTest struct {
 // lastRelease is the value of --old that builds and uses the previous release.
 const lastRelease = "release"
 
-func (p *integrityTest) execute(ctx context.Context, dir string) (err error) {
-	if p.o.old == lastRelease {
-		u := &upgradeTest{scenarioRunner: p.scenarioRunner}
-		if err := u.buildOld(ctx, dir, previousRelease); err != nil {
+func (t *integrityTest) execute(ctx context.Context, dir string) (err error) {
+	if t.opts.old == lastRelease {
+		u := &upgradeTest{scenarioRunner: t.scenarioRunner}
+		if err := u.buildOldBinary(ctx, dir, previousRelease); err != nil {
 			return err
 		}
-		p.o.old = u.old
+		t.opts.old = u.old
 	}
-	if p.fleet, err = newFleet(ctx, p.clusterOptions, dir); err != nil {
+	if t.fleet, err = newFleet(ctx, t.clusterOptions, dir); err != nil {
 		return err
 	}
-	defer p.fleet.killAll()
-	for _, m := range p.fleet.allNodes() {
-		m.binary = p.o.old
+	defer t.fleet.killAll()
+	for _, m := range t.fleet.allNodes() {
+		m.binary = t.opts.old
 	}
-	if err := p.fleet.formCluster(ctx); err != nil {
+	if err := t.fleet.formCluster(ctx); err != nil {
 		return fmt.Errorf("form cluster: %w", err)
 	}
-	scheme, err := erasure.Default(p.nodes * p.drives)
+	scheme, err := erasure.Default(t.nodes * t.drives)
 	if err != nil {
 		return err
 	}
-	p.burst, err = burst.New(ctx, burst.Config{Fronts: p.fleet.fronts, Bucket: "bytes", Seed: p.seed, Clients: p.o.clients, DataShards: scheme.K})
+	t.burst, err = burst.New(ctx, burst.Config{Fronts: t.fleet.fronts, Bucket: "bytes", Seed: t.seed, Clients: t.opts.clients, DataShards: scheme.K})
 	if err != nil {
 		return err
 	}
-	err = p.runFaults(ctx)
+	err = t.runFaults(ctx)
 	if err == nil {
-		_, err = p.verify(ctx, true)
+		_, err = t.verify(ctx, true)
 	}
-	return errors.Join(err, p.compareShards(ctx)) // the drive contents may explain a failure
+	return errors.Join(err, t.compareShards(ctx)) // the drive contents may explain a failure
 }
 
 // verify reads complete objects and compares their contents. It aborts if a node crashes, because
 // read errors are meaningless after that.
-func (p *integrityTest) verify(ctx context.Context, all bool) (objects int, err error) {
+func (t *integrityTest) verify(ctx context.Context, allObjects bool) (objects int, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watch sync.WaitGroup
 	watch.Go(func() {
 		for sleep(ctx, time.Second) == nil {
-			if err := p.fleet.checkCrashes(); err != nil {
+			if err := t.fleet.checkCrashes(); err != nil {
 				cancel(err)
 			}
 		}
 	})
-	objects, err = p.burst.Verify(ctx, all)
+	objects, err = t.burst.Verify(ctx, allObjects)
 	if err != nil {
 		err = context.Cause(ctx)
 	}
@@ -149,22 +149,22 @@ func (p *integrityTest) verify(ctx context.Context, all bool) (objects int, err 
 
 // runFaults injects faults until the requested duration has passed or a check fails. The first pass
 // starts with the faults that are most likely to expose bugs. Later passes use a random order.
-func (p *integrityTest) runFaults(ctx context.Context) error {
-	if p.o.old != "" {
-		if err := p.runFault(ctx, burstFault{"upgrade", p.upgradeNodes}, true); err != nil {
+func (t *integrityTest) runFaults(ctx context.Context) error {
+	if t.opts.old != "" {
+		if err := t.runFault(ctx, burstFault{"upgrade", t.upgradeNodes}, true); err != nil {
 			return err
 		}
 	}
-	all := p.selectedFaults()
+	all := t.selectedFaults()
 	if len(all) == 0 {
-		return fmt.Errorf("no fault matches %q", p.only)
+		return fmt.Errorf("no fault matches %q", t.only)
 	}
-	end := time.Now().Add(p.o.duration)
-	for n := 0; time.Now().Before(end) && p.burst.Err() == nil; n++ {
+	end := time.Now().Add(t.opts.duration)
+	for n := 0; time.Now().Before(end) && t.burst.Err() == nil; n++ {
 		if n > 0 && n%len(all) == 0 {
-			p.rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+			t.rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 		}
-		if err := p.runFault(ctx, all[n%len(all)], (n+n/len(all))%2 == 0); err != nil {
+		if err := t.runFault(ctx, all[n%len(all)], (n+n/len(all))%2 == 0); err != nil {
 			return err
 		}
 	}
@@ -173,55 +173,55 @@ func (p *integrityTest) runFaults(ctx context.Context) error {
 
 // runFault injects one fault, either between two bursts or in the middle of one, and then verifies
 // everything that was written.
-func (p *integrityTest) runFault(ctx context.Context, s burstFault, betweenBursts bool) error {
-	i := p.rand.IntN(len(p.fleet.members))
-	m := p.fleet.members[i]
-	p.hotNode = p.fleet.members[(i+1)%len(p.fleet.members)]
-	p.page.RecordFault(s.name)
+func (t *integrityTest) runFault(ctx context.Context, fault burstFault, betweenBursts bool) error {
+	i := t.rand.IntN(len(t.fleet.members))
+	m := t.fleet.members[i]
+	t.hotNode = t.fleet.members[(i+1)%len(t.fleet.members)]
+	t.page.RecordFault(fault.name)
 	began := time.Now()
-	stop := p.burst.Start(ctx, p.hotNode.front)
+	stop := t.burst.Start(ctx, t.hotNode.front)
 	err := sleep(ctx, burstDuration)
 	if betweenBursts {
 		stop()
 		stop = func() {}
 	}
 	if err == nil {
-		err = s.inject(ctx, m)
+		err = fault.inject(ctx, m)
 	}
 	if betweenBursts && err == nil {
-		stop = p.burst.Start(ctx, p.hotNode.front)
+		stop = t.burst.Start(ctx, t.hotNode.front)
 	}
 	if err == nil {
 		err = sleep(ctx, burstDuration)
 	}
 	stop()
-	if err = errors.Join(err, p.fleet.checkCrashes()); err != nil {
-		return fmt.Errorf("%s %s: %w", s.name, m.host.Name, err)
+	if err = errors.Join(err, t.fleet.checkCrashes()); err != nil {
+		return fmt.Errorf("%s %s: %w", fault.name, m.host.Name, err)
 	}
-	objects, err := p.verify(ctx, false)
-	if err == nil && p.burst.Err() == nil { // with corrupt shards, redundancy would never be restored
-		err = p.fleet.waitFullRedundancy(ctx, p.repairAfter+redundancyTimeout)
+	objects, err := t.verify(ctx, false)
+	if err == nil && t.burst.Err() == nil { // with corrupt shards, redundancy would never be restored
+		err = t.fleet.waitFullRedundancy(ctx, t.repairAfter+redundancyTimeout)
 	}
 	when := "during"
 	if betweenBursts {
 		when = "between"
 	}
-	fmt.Printf("%-9s %-3s %-7s bursts: %d objects verified, %d errors so far; %.1fs\n", s.name, m.host.Name, when, objects, p.burst.Stats().Violations, time.Since(began).Seconds())
+	fmt.Printf("%-9s %-3s %-7s bursts: %d objects verified, %d errors so far; %.1fs\n", fault.name, m.host.Name, when, objects, t.burst.Stats().Violations, time.Since(began).Seconds())
 	return err
 }
 
 // compareShards reports the client statistics, stops the nodes, and cross-checks all shards on
 // their drives.
-func (p *integrityTest) compareShards(ctx context.Context) error {
-	objects, bytes := p.burst.VerifiedTotals()
-	p.page.RecordCheck("verified %d complete objects (%.1f MB), each through a different node from the one that stored it", objects, float64(bytes)/1e6)
-	operations, err := p.burst.OperationSummary()
-	p.logf("operations: %s", operations)
-	errs := []error{p.burst.Err(), err, p.fleet.checkCorruptionLogs()}
-	for _, m := range p.fleet.allNodes() {
+func (t *integrityTest) compareShards(ctx context.Context) error {
+	objects, bytes := t.burst.VerifiedTotals()
+	t.page.RecordCheck("verified %d complete objects (%.1f MB), each through a different node from the one that stored it", objects, float64(bytes)/1e6)
+	operations, err := t.burst.OperationSummary()
+	t.logf("operations: %s", operations)
+	errs := []error{t.burst.Err(), err, t.fleet.checkCorruptionLogs()}
+	for _, m := range t.fleet.allNodes() {
 		errs = append(errs, m.stop())
 	}
-	report, err := p.takeCensus(ctx)
+	report, err := t.takeCensus(ctx)
 	errs = append(errs, err)
 	const compared = "%d objects and the shards of %d records were compared; the minimum is %d"
 	switch {

@@ -12,8 +12,8 @@ import (
 
 // upgradeNodes restarts every node with the current version. The clients are stopped during the
 // upgrade, because the old version may have bugs that have since been fixed.
-func (p *integrityTest) upgradeNodes(ctx context.Context, _ *member) error {
-	for _, m := range p.fleet.allNodes() {
+func (t *integrityTest) upgradeNodes(ctx context.Context, _ *member) error {
+	for _, m := range t.fleet.allNodes() {
 		if err := m.stop(); err != nil {
 			return err
 		}
@@ -21,7 +21,7 @@ func (p *integrityTest) upgradeNodes(ctx context.Context, _ *member) error {
 		if err := m.start(ctx); err != nil {
 			return err
 		}
-		if err := p.fleet.waitFullRedundancy(ctx, redundancyTimeout); err != nil {
+		if err := t.fleet.waitFullRedundancy(ctx, redundancyTimeout); err != nil {
 			return err
 		}
 	}
@@ -36,17 +36,17 @@ type burstFault struct {
 }
 
 // selectedFaults returns the faults selected by --only.
-func (p *integrityTest) selectedFaults() (selected []burstFault) {
+func (t *integrityTest) selectedFaults() (selected []burstFault) {
 	for _, s := range []burstFault{
-		{"rolling", p.rollingRestart},
-		{"reset", p.resetConnections},
+		{"rolling", t.rollingRestart},
+		{"reset", t.resetConnections},
 		{"kill", func(ctx context.Context, m *member) error { m.kill(); return m.start(ctx) }},
-		{"pause", p.pauseNode},
-		{"cut off", p.isolateNode},
+		{"pause", t.pauseNode},
+		{"cut off", t.isolateNode},
 		{"wipe", func(ctx context.Context, m *member) error { return errors.Join(m.stop(), m.wipe(), m.start(ctx)) }},
-		{"drain", p.replaceNode},
+		{"drain", t.replaceNode},
 	} {
-		if p.only == "" || containsAny(s.name, strings.Split(p.only, ",")) {
+		if t.only == "" || containsAny(s.name, strings.Split(t.only, ",")) {
 			selected = append(selected, s)
 		}
 	}
@@ -64,9 +64,9 @@ const (
 
 // rollingRestart restarts every storage node except hotNode, which receives most requests. This
 // breaks all streams that hotNode has open to its peers.
-func (p *integrityTest) rollingRestart(ctx context.Context, _ *member) error {
-	for _, m := range p.fleet.members {
-		if m == p.hotNode {
+func (t *integrityTest) rollingRestart(ctx context.Context, _ *member) error {
+	for _, m := range t.fleet.members {
+		if m == t.hotNode {
 			continue
 		}
 		if err := errors.Join(m.stop(), m.start(ctx)); err != nil {
@@ -77,44 +77,44 @@ func (p *integrityTest) rollingRestart(ctx context.Context, _ *member) error {
 }
 
 // resetConnections resets all connections between nodes without stopping the nodes.
-func (p *integrityTest) resetConnections(ctx context.Context, _ *member) error {
-	if err := p.fleet.forEachNode(func(m *member) error {
+func (t *integrityTest) resetConnections(ctx context.Context, _ *member) error {
+	if err := t.fleet.forEachNode(func(m *member) error {
 		m.setCondition(load.Partitioned)
-		return p.fleet.net.ResetConnections(ctx, m.host, peerPort)
+		return t.fleet.net.ResetConnections(ctx, m.host, peerPort)
 	}); err != nil {
 		return err
 	}
 	if err := sleep(ctx, resetDuration); err != nil {
 		return err
 	}
-	return errors.Join(p.fleet.healPartitions(ctx), p.fleet.forEachNode(func(m *member) error { return m.waitReady(ctx) }))
+	return errors.Join(t.fleet.healPartitions(ctx), t.fleet.forEachNode(func(m *member) error { return m.waitReady(ctx) }))
 }
 
 // pauseNode suspends a node for a random duration.
-func (p *integrityTest) pauseNode(ctx context.Context, m *member) error {
+func (t *integrityTest) pauseNode(ctx context.Context, m *member) error {
 	m.pause()
-	err := sleep(ctx, time.Duration(p.rand.Int64N(int64(maxPauseDuration))))
+	err := sleep(ctx, time.Duration(t.rand.Int64N(int64(maxPauseDuration))))
 	m.resume()
 	return errors.Join(err, m.waitReady(ctx))
 }
 
 // isolateNode temporarily drops all traffic between a node and its peers.
-func (p *integrityTest) isolateNode(ctx context.Context, m *member) error {
-	if err := p.fleet.partitionNode(ctx, m, true, true); err != nil {
+func (t *integrityTest) isolateNode(ctx context.Context, m *member) error {
+	if err := t.fleet.partitionNode(ctx, m, true, true); err != nil {
 		return err
 	}
 	err := sleep(ctx, maxPauseDuration/2)
-	return errors.Join(err, p.fleet.healPartitions(ctx), m.waitReady(ctx))
+	return errors.Join(err, t.fleet.healPartitions(ctx), m.waitReady(ctx))
 }
 
 // replaceNode adds a new node and drains m.
-func (p *integrityTest) replaceNode(ctx context.Context, m *member) error {
-	if _, err := p.fleet.addNode(ctx, fmt.Sprintf("n%d", len(p.fleet.allCreated))); err != nil {
+func (t *integrityTest) replaceNode(ctx context.Context, m *member) error {
+	if _, err := t.fleet.addNode(ctx, fmt.Sprintf("n%d", len(t.fleet.allCreated))); err != nil {
 		return err
 	}
-	if err := p.fleet.drainNode(ctx, m, redundancyTimeout); err != nil {
+	if err := t.fleet.drainNode(ctx, m, redundancyTimeout); err != nil {
 		return err
 	}
-	p.fleet.removeNode(m)
+	t.fleet.removeNode(m)
 	return errors.Join(m.stop(), m.wipe()) // free the disk space for the next node
 }

@@ -35,55 +35,55 @@ const (
 // runIsolated builds the server, creates a working directory, and then calls run in a child process
 // with new namespaces. The child's mounts and processes disappear when it exits. In the child, cfg
 // holds the binary and seed chosen by the parent.
-func runIsolated(title string, e *isolationConfig, run func(ctx context.Context, dir string) error) error {
+func runIsolated(title string, cfg *isolationConfig, run func(ctx context.Context, dir string) error) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if dir := os.Getenv(envDir); dir != "" {
 		if _, err := netns.Enter(); err != nil {
 			return err
 		}
-		e.binary = os.Getenv(envBinary)
-		if _, err := fmt.Sscan(os.Getenv(envSeed), &e.seed); err != nil {
+		cfg.binary = os.Getenv(envBinary)
+		if _, err := fmt.Sscan(os.Getenv(envSeed), &cfg.seed); err != nil {
 			return err
 		}
 		return run(ctx, dir)
 	}
-	if page := report.New(e.kind, e.seed, 0); !checkRequirements(page, "entire run", e.requirements...) {
-		return page.Close(e.summary, nil)
+	if page := report.New(cfg.kind, cfg.seed, 0); !checkRequirements(page, "entire run", cfg.requirements...) {
+		return page.Close(cfg.summary, nil)
 	}
 	dir, err := os.MkdirTemp("", "holdfast-faults-")
 	if err != nil {
 		return err
 	}
 	defer func() {
-		if err == nil || !e.keep {
+		if err == nil || !cfg.keep {
 			os.RemoveAll(dir)
 		} else {
 			fmt.Fprintln(os.Stderr, "kept:", dir)
 		}
 	}()
-	if e.binary == "" {
-		e.binary = filepath.Join(dir, "holdfast")
-		if e.extraLevel {
-			err = buildWithExtraLevel(ctx, dir, e.binary)
+	if cfg.binary == "" {
+		cfg.binary = filepath.Join(dir, "holdfast")
+		if cfg.extraLevel {
+			err = buildWithExtraLevel(ctx, dir, cfg.binary)
 		} else {
-			err = build(ctx, e.binary)
+			err = buildServer(ctx, cfg.binary)
 		}
 		if err != nil {
 			return err
 		}
-	} else if e.binary, err = filepath.Abs(e.binary); err != nil {
+	} else if cfg.binary, err = filepath.Abs(cfg.binary); err != nil {
 		return err
 	}
 	// A failed download is not fatal, because most runs do not build the previous release.
 	if err := downloadModules(ctx, dir, previousRelease); err != nil {
 		fmt.Fprintln(os.Stderr, "building the previous release may fail:", err)
 	}
-	fmt.Printf("%s; seed %d\n", title, e.seed)
+	fmt.Printf("%s; seed %d\n", title, cfg.seed)
 	stop() // from here on, signals are forwarded to the child
-	_, err = netns.Enter(envDir+"="+dir, envBinary+"="+e.binary, fmt.Sprintf("%s=%d", envSeed, e.seed))
+	_, err = netns.Enter(envDir+"="+dir, envBinary+"="+cfg.binary, fmt.Sprintf("%s=%d", envSeed, cfg.seed))
 	if err != nil {
-		err = fmt.Errorf("seed %d: %w", e.seed, err)
+		err = fmt.Errorf("seed %d: %w", cfg.seed, err)
 	}
 	return err
 }

@@ -18,16 +18,16 @@ type resourceUsage struct {
 	files      int // excludes one read-only descriptor per file, because drives cache those
 }
 
-func (l resourceUsage) String() string {
-	return fmt.Sprintf("%d goroutines, %d sockets, %d files", l.goroutines, l.sockets, l.files)
+func (u resourceUsage) String() string {
+	return fmt.Sprintf("%d goroutines, %d sockets, %d files", u.goroutines, u.sockets, u.files)
 }
 
 // withinBaseline reports whether the usage is close enough to baseline to rule out a leak. The
 // margins allow for normal growth: the node may lead more groups, keep idle peer connections, and
 // have more log files open.
-func (l resourceUsage) withinBaseline(baseline resourceUsage) bool {
+func (u resourceUsage) withinBaseline(baseline resourceUsage) bool {
 	const few = 10
-	return l.goroutines <= 5*baseline.goroutines/4+few && l.sockets <= 2*baseline.sockets+few && l.files <= 2*baseline.files+few
+	return u.goroutines <= 5*baseline.goroutines/4+few && u.sockets <= 2*baseline.sockets+few && u.files <= 2*baseline.files+few
 }
 
 // measureUsage returns the resource usage of a process, based on /proc and its metrics output.
@@ -59,11 +59,11 @@ func measureUsage(pid int, metrics []byte) (resourceUsage, error) {
 
 // isPrecreatedShardFile reports whether an open file is an empty file that was created in advance
 // for a future shard.
-func isPrecreatedShardFile(fd, path string) bool {
-	if !strings.Contains(path, "/blobs/") {
+func isPrecreatedShardFile(fdPath, target string) bool {
+	if !strings.Contains(target, "/blobs/") {
 		return false
 	}
-	info, err := os.Stat(fd)
+	info, err := os.Stat(fdPath)
 	return err == nil && info.Size() == 0
 }
 
@@ -153,23 +153,23 @@ func (s *scenarioRunner) checkLeaks(ctx context.Context) error {
 }
 
 // checkLeaks runs a load against the server and checks that it releases its resources afterwards.
-func (r *serverTest) checkLeaks(ctx context.Context) error {
+func (t *serverTest) checkLeaks(ctx context.Context) error {
 	measure := func() (resourceUsage, error) {
-		for _, f := range r.srv.fronts.All() {
+		for _, f := range t.srv.fronts.All() {
 			f.HTTP().CloseIdleConnections()
 		}
-		_, body := r.srv.fetch("/-/metrics")
-		return measureUsage(r.srv.cmd.Process.Pid, body)
+		_, body := t.srv.fetch("/-/metrics")
+		return measureUsage(t.srv.cmd.Process.Pid, body)
 	}
-	r.load.Write(ctx, 10) // warm up, so that resources that are opened once do not count as leaks
+	t.load.Write(ctx, 10) // warm up, so that resources that are opened once do not count as leaks
 	before, err := measureBaseline(ctx, measure)
 	if err != nil {
 		return err
 	}
-	r.load.Write(ctx, leakOperations)
+	t.load.Write(ctx, leakOperations)
 	after, err := waitForBaseline(ctx, serverReleaseTimeout, before, measure)
 	if err == nil {
-		r.page.RecordCheck("no leaks: %s before the load, %s after", before, after)
+		t.page.RecordCheck("no leaks: %s before the load, %s after", before, after)
 	}
 	return err
 }

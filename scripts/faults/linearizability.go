@@ -23,7 +23,7 @@ const (
 // linearizabilityScenario injects node faults one at a time while clients access a few keys
 // concurrently through all nodes, and then checks that the history is linearizable. There is no
 // grace period: a paused node receives requests as soon as it resumes.
-func (s *scenarioRunner) linearizabilityScenario(faults int) scenario {
+func (s *scenarioRunner) linearizabilityScenario(numFaults int) scenario {
 	name := "linearizable"
 	return scenario{name, func(ctx context.Context) error {
 		begin := time.Now()
@@ -32,7 +32,7 @@ func (s *scenarioRunner) linearizabilityScenario(faults int) scenario {
 		if err != nil {
 			return err
 		}
-		for n := 0; n < faults && err == nil; n++ {
+		for n := 0; n < numFaults && err == nil; n++ {
 			if err = sleep(ctx, linearFaultDuration); err == nil {
 				err = s.injectNodeFault(ctx, n)
 			}
@@ -50,16 +50,16 @@ func (s *scenarioRunner) linearizabilityScenario(faults int) scenario {
 			s.recordFailure(name, errCheck.Error())
 		}
 		s.page.RecordCheck("porcupine %s for %d operations on %d keys through all nodes (%d with unknown outcome, %d faults) in %s",
-			found, v.Operations, v.Keys, v.Unknown, faults, v.Took.Round(time.Millisecond))
+			found, v.Operations, v.Keys, v.Unknown, numFaults, v.Took.Round(time.Millisecond))
 		return errors.Join(err, ctx.Err())
 	}}
 }
 
 // injectNodeFault kills, pauses or partitions a random node, and then restores it. The round number
 // selects the kind of fault.
-func (s *scenarioRunner) injectNodeFault(ctx context.Context, n int) error {
+func (s *scenarioRunner) injectNodeFault(ctx context.Context, round int) error {
 	m := s.fleet.members[s.rand.IntN(len(s.fleet.members))]
-	switch n % 3 {
+	switch round % 3 {
 	case 0:
 		s.page.RecordFault("kill")
 		m.kill()

@@ -95,7 +95,7 @@ var guarantees = []guarantee{
 const powerCutTest = "TestAckedWritesSurvivePowerCuts"
 
 // commandRequirements returns the machine capabilities that a command requires.
-func requirementsFor(command string) (all []requirement) {
+func commandRequirements(command string) (requirements []requirement) {
 	args, ours := strings.CutPrefix(command, harnessCommand)
 	switch {
 	case ours && strings.HasPrefix(args, "walk"):
@@ -127,7 +127,7 @@ func listMain([]string) error {
 		fmt.Printf("\n%s\n  %s\n", p.name, p.description)
 		for i, command := range []string{p.short, p.long} {
 			status := ""
-			for _, n := range requirementsFor(command) {
+			for _, n := range commandRequirements(command) {
 				if lacks[n] != nil {
 					status += "   CANNOT RUN HERE: " + string(n)
 				}

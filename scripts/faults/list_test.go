@@ -54,7 +54,7 @@ func TestEveryListedCommandExists(t *testing.T) {
 	}
 }
 
-// TestPowerCutTestIsListed checks that requirementsFor still recognizes the power cut test.
+// TestPowerCutTestIsListed checks that commandRequirements still recognizes the power cut test.
 func TestPowerCutTestIsListed(t *testing.T) {
 	if !slices.ContainsFunc(guarantees, func(g guarantee) bool { return strings.Contains(g.short, powerCutTest) }) {
 		t.Errorf("no guarantee runs %s", powerCutTest)

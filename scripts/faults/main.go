@@ -111,7 +111,7 @@ func main() {
 
 // commands maps names to the commands that are not in serverTests.
 var commands = map[string]func(args []string) error{
-	"cluster": clusterMain, "bytes": bytesMain, "refill": refillMain, "upgrade": upgradeMain, "sites": sitesMain, "rescue": rescueMain, "worst": worstMain, "walk": walkMain, "compose": composeMain, "plants": plantsMain, "census": censusMain, "fuzz": fuzzMain, "--list": listMain,
+	"cluster": clusterMain, "bytes": integrityMain, "refill": refillMain, "upgrade": upgradeMain, "sites": sitesMain, "rescue": rescueMain, "worst": disasterMain, "walk": walkMain, "compose": composeMain, "plants": plantsMain, "census": censusMain, "fuzz": fuzzMain, "--list": listMain,
 	steps.Subcommand: steps.Exec, receivers.KafkaSubcommand: receivers.RunKafka,
 	receivers.StoreSubcommand: func(args []string) error { return receivers.RunStore(args, rootCredentials()) },
 }
@@ -158,36 +158,36 @@ func runCommand() error {
 	return err
 }
 
-func runServerTest(ctx context.Context, name string, o options, dir string) error {
-	r := &serverTest{options: o, rand: rand.New(rand.NewPCG(o.seed, 0)), page: report.New(name, o.seed, serverTests[name].least)}
+func runServerTest(ctx context.Context, name string, opts options, dir string) error {
+	r := &serverTest{options: opts, rand: rand.New(rand.NewPCG(opts.seed, 0)), page: report.New(name, opts.seed, serverTests[name].least)}
 	err := r.execute(ctx, name, dir)
 	if r.load != nil {
 		r.page.SetStats(report.LoadStats(r.load))
 	}
-	return r.page.Close(o.summary, err)
+	return r.page.Close(opts.summary, err)
 }
 
-func (r *serverTest) execute(ctx context.Context, name, dir string) error {
-	o := r.options
+func (t *serverTest) execute(ctx context.Context, name, dir string) error {
+	o := t.options
 	srv, err := newServer(ctx, dir, o.binary)
 	if err != nil {
 		return err
 	}
 	defer srv.kill()
-	r.srv = srv
+	t.srv = srv
 	if err := srv.start(ctx); err != nil {
 		return err
 	}
-	if r.load, err = newLoad(ctx, srv, o); err != nil {
+	if t.load, err = newLoad(ctx, srv, o); err != nil {
 		return err
 	}
-	return serverTests[name].play(ctx, r)
+	return serverTests[name].play(ctx, t)
 }
 
 // newLoad creates a load generator for a single server.
-func newLoad(ctx context.Context, srv *server, o options) (*load.Load, error) {
+func newLoad(ctx context.Context, srv *server, opts options) (*load.Load, error) {
 	if err := srv.connect(); err != nil {
 		return nil, err
 	}
-	return load.New(ctx, load.Config{Fronts: srv.fronts, Bucket: "ledger", Seed: o.seed, Writers: o.writers, LargePercent: 5})
+	return load.New(ctx, load.Config{Fronts: srv.fronts, Bucket: "ledger", Seed: opts.seed, Writers: opts.writers, LargePercent: 5})
 }

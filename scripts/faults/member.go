@@ -28,7 +28,7 @@ const degradedField = "degraded"
 // A member is a cluster node that runs on its own network host, with or without drives.
 type member struct {
 	baseline     usageBaseline
-	f            *fleet
+	fleet        *fleet
 	host         *netns.Host
 	dir          string
 	binary       string // if empty, the fleet's binary is used
@@ -60,17 +60,17 @@ func (m *member) launch() error {
 	defer log.Close()
 	args := []string{
 		"server", "--address", m.address(), "--peer-address", m.host.IP + ":9001", "--gossip-address", m.host.IP + ":9002",
-		"--advertise", m.host.IP, "--node-name", m.host.Name, "--cluster-secret-file", m.f.secretFile, "--metrics-token-file", m.f.tokenFile,
-		"--certs-dir", filepath.Join(m.dir, "certs"), "--join", strings.Join(m.f.seeds, ","),
-		"--repair-after", m.f.repairAfter.String(), "--reclaim-after", "5s", "--drain-timeout", "15s", "--log-format", "json", "--log-level", "detail",
+		"--advertise", m.host.IP, "--node-name", m.host.Name, "--cluster-secret-file", m.fleet.secretFile, "--metrics-token-file", m.fleet.tokenFile,
+		"--certs-dir", filepath.Join(m.dir, "certs"), "--join", strings.Join(m.fleet.seeds, ","),
+		"--repair-after", m.fleet.repairAfter.String(), "--reclaim-after", "5s", "--drain-timeout", "15s", "--log-format", "json", "--log-level", "detail",
 	}
-	if m.f.expect > 0 && len(m.drives) > 0 {
-		args = append(args, "--expect", strconv.Itoa(m.f.expect))
+	if m.fleet.expect > 0 && len(m.drives) > 0 {
+		args = append(args, "--expect", strconv.Itoa(m.fleet.expect))
 	}
 	for _, d := range m.drives {
 		args = append(args, "--data", d)
 	}
-	m.cmd = m.host.Command(cmp.Or(m.binary, m.f.binary), args...)
+	m.cmd = m.host.Command(cmp.Or(m.binary, m.fleet.binary), args...)
 	m.cmd.Env = append(os.Environ(), "HOLDFAST_ROOT_USER="+accessKey, "HOLDFAST_ROOT_PASSWORD="+secretKey)
 	m.cmd.Stdout, m.cmd.Stderr = log, log
 	// Use a separate process group so that Ctrl-C does not reach the node. The harness stops the
@@ -88,7 +88,7 @@ func (m *member) launch() error {
 	return nil
 }
 
-func (m *member) logPath() string { return filepath.Join(m.f.dir, m.host.Name+".log") }
+func (m *member) logPath() string { return filepath.Join(m.fleet.dir, m.host.Name+".log") }
 
 // start starts the process and waits until it accepts requests.
 func (m *member) start(ctx context.Context) error {
@@ -113,7 +113,7 @@ func (m *member) waitReady(ctx context.Context) error {
 
 // setCondition notifies the load generator of the node's condition.
 func (m *member) setCondition(condition load.Condition) {
-	m.f.fronts.SetCondition(m.host.Name, condition)
+	m.fleet.fronts.SetCondition(m.host.Name, condition)
 }
 
 // waitUntil polls until cond returns true. It fails if the process exits or the timeout expires.
@@ -150,7 +150,7 @@ func (m *member) fetch(path string) (int, []byte) {
 	if err != nil {
 		return 0, nil
 	}
-	req.Header.Set("Authorization", "Bearer "+m.f.token)
+	req.Header.Set("Authorization", "Bearer "+m.fleet.token)
 	resp, err := c.Do(req)
 	if err != nil {
 		return 0, nil

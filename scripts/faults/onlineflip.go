@@ -16,43 +16,43 @@ import (
 // flipBitOnline flips a bit in a database table or Raft log of the running server, and triggers a
 // scrub while clients write. The server must heal the drive without a restart: the corrupt
 // directory must be quarantined, and a second scrub must find nothing.
-func (r *serverTest) flipBitOnline(ctx context.Context, round int) error {
-	pick, part := r.pickTableByte, "badger"
+func (t *serverTest) flipBitOnline(ctx context.Context, round int) error {
+	pick, part := t.pickTableByte, "badger"
 	if round%2 == 1 {
-		pick, part = r.pickRaftLogByte, "raft"
+		pick, part = t.pickRaftLogByte, "raft"
 	}
 	path, off, err := pick()
 	if err != nil {
 		return err
 	}
-	what, err := filepath.Rel(r.srv.data, path)
+	what, err := filepath.Rel(t.srv.data, path)
 	if err != nil {
 		return err
 	}
-	before, process, err := r.healedDriveCount(ctx)
+	before, process, err := t.healedDriveCount(ctx)
 	if err != nil {
 		return err
 	}
-	if err := flipBit(path, off, r.rand.IntN(8)); err != nil {
+	if err := flipBit(path, off, t.rand.IntN(8)); err != nil {
 		return err
 	}
-	r.page.RecordFault("bit flipped while running")
+	t.page.RecordFault("bit flipped while running")
 	flipped, err := os.Stat(filepath.Dir(path)) // the file itself may be removed by a compaction
 	if err != nil {
 		return err
 	}
-	if err := r.load.Verify(ctx, "while corrupt"); err != nil {
+	if err := t.load.Verify(ctx, "while corrupt"); err != nil {
 		return fmt.Errorf("after corrupting %s on the running server: %w", what, err)
 	}
 	var wg sync.WaitGroup
-	wg.Go(func() { r.load.Write(ctx, 3) })
-	err = r.scrub(ctx)
+	wg.Go(func() { t.load.Write(ctx, 3) })
+	err = t.scrub(ctx)
 	wg.Wait()
 	if err != nil {
 		return fmt.Errorf("after corrupting %s on the running server: %w", what, err)
 	}
 	for scrubs := range 2 {
-		after, now, err := r.healedDriveCount(ctx)
+		after, now, err := t.healedDriveCount(ctx)
 		switch aside, statErr := os.Stat(filepath.Dir(path) + ".damaged"); {
 		case err != nil:
 			return err
@@ -64,7 +64,7 @@ func (r *serverTest) flipBitOnline(ctx context.Context, round int) error {
 			return fmt.Errorf("%s was corrupted, but the drive's %s directory was not replaced: %w", what, part, statErr)
 		}
 		if scrubs == 0 {
-			if err := r.scrub(ctx); err != nil { // detects any remaining corruption
+			if err := t.scrub(ctx); err != nil { // detects any remaining corruption
 				return err
 			}
 		}
@@ -75,8 +75,8 @@ func (r *serverTest) flipBitOnline(ctx context.Context, round int) error {
 
 // healedDriveCount returns the number of drives that the server has healed since it started, and
 // its process ID.
-func (r *serverTest) healedDriveCount(ctx context.Context) (n int64, pid int, err error) {
-	body, err := callAdminAPI(ctx, r.srv.http, rootCredentials(), http.MethodGet, r.srv.address, "status")
+func (t *serverTest) healedDriveCount(ctx context.Context) (n int64, pid int, err error) {
+	body, err := callAdminAPI(ctx, t.srv.http, rootCredentials(), http.MethodGet, t.srv.address, "status")
 	if err != nil {
 		return 0, 0, err
 	}
@@ -87,32 +87,32 @@ func (r *serverTest) healedDriveCount(ctx context.Context) (n int64, pid int, er
 	if status.Healed == nil {
 		return 0, 0, fmt.Errorf("the status does not include the number of healed drives")
 	}
-	return *status.Healed, r.srv.cmd.Process.Pid, nil
+	return *status.Healed, t.srv.cmd.Process.Pid, nil
 }
 
 // randomDriveWithFile returns a random drive that has a file matching pattern.
-func (r *serverTest) randomDriveWith(pattern string) (string, error) {
-	names, err := filepath.Glob(filepath.Join(r.srv.data, "drive?", pattern))
+func (t *serverTest) randomDriveWithFile(pattern string) (string, error) {
+	names, err := filepath.Glob(filepath.Join(t.srv.data, "drive?", pattern))
 	if err != nil || len(names) == 0 {
 		return "", fmt.Errorf("no drive has a file matching %s: %w", pattern, err)
 	}
-	return filepath.Dir(filepath.Dir(names[r.rand.IntN(len(names))])), nil
+	return filepath.Dir(filepath.Dir(names[t.rand.IntN(len(names))])), nil
 }
 
-func (r *serverTest) pickTableByte() (path string, off int64, err error) {
-	drive, err := r.randomDriveWith("badger/*.sst")
+func (t *serverTest) pickTableByte() (path string, off int64, err error) {
+	drive, err := t.randomDriveWithFile("badger/*.sst")
 	if err != nil {
 		return "", 0, err
 	}
-	return randomTableByte(r.rand, drive)
+	return randomTableByte(t.rand, drive)
 }
 
-func (r *serverTest) pickRaftLogByte() (path string, off int64, err error) {
-	drive, err := r.randomDriveWith("raft/*.log")
+func (t *serverTest) pickRaftLogByte() (path string, off int64, err error) {
+	drive, err := t.randomDriveWithFile("raft/*.log")
 	if err != nil {
 		return "", 0, err
 	}
-	return randomRaftByte(r.rand, drive)
+	return randomRaftByte(t.rand, drive)
 }
 
 // randomTableByte picks a random byte in one of the drive's tables. Every byte of a table is

@@ -53,18 +53,18 @@ var plantedBugs = []plantedBug{
 	{"learner replaces a replica on a different drive", "meta/replica/move.go", "case c.voterOnDrive(to) != 0 && from != to:", "case learner == 0 && c.voterOnDrive(to) != 0 && from != to:",
 		"./meta/replica", "TestLearnerOnlyReplacesVoterOnItsDrive"},
 	{"write acknowledged before enough shards are durable", "erasure/fanout/put.go", "quorum: spec.Scheme.K + spec.Margin", "quorum: spec.Scheme.K", "./erasure/fanout", "TestPutWaitsForDurableQuorum"},
-	{"block checksum is not verified", "node/drive/shard/shard.go", "if want != [TrailerLen]byte(b) {", "if false {", "./node/drive", "TestEveryFlippedShardByteIsDetected"},
+	{"block checksum is not verified", "node/drive/shard/shard.go", "if want != [TrailerLen]byte(trailer) {", "if false {", "./node/drive", "TestEveryFlippedShardByteIsDetected"},
 	{"reads use a lease instead of a quorum", "meta/replica/replica.go", "raft.ReadOnlySafe", "raft.ReadOnlyLeaseBased", "./meta/replica", "TestLinearizableUnderRandomFaults|TestReadsFailWithoutQuorum"},
 	{"vote is lost in a power cut", "meta/replica/loop.go", "rd.HardState.GetVote(), rd.HardState.GetCommit()}", "0, rd.HardState.GetCommit()}", "./meta/replica", "TestVoteSurvivesPowerLoss"},
 	{"nonce is reused for every chunk", "seal/stream.go", "binary.BigEndian.PutUint64(c.nonce[3:11], uint64(n))", "binary.BigEndian.PutUint64(c.nonce[3:11], 0*uint64(n))", "./seal", "TestOpenRejectsChunkTampering|TestStreamVectors"},
 	{"chunks are decrypted without associated data", "seal/stream.go", "c.gcm.Open(p[:0], c.nonce[:], p, c.aad[:])", "c.gcm.Open(p[:0], c.nonce[:], p, nil)", "./seal", "TestOpenRejectsWrongKeyOrStreamID|TestStreamVectors"},
 	{"two If-None-Match writes to one key both succeed", "meta/fsm/condition.go", `c.IfNoneMatch == "*" ||`, "false ||", "./meta/fsm", "TestScripts|Condition|Rapid|Model"},
-	{"governance bypass lifts a compliance retention", "meta/fsm/objectlock.go", "(m.Retention.Mode != metapb.Retention_GOVERNANCE || !bypass)", "!bypass", "./meta/fsm", "TestScripts|Lock|Rapid|Model"},
-	{"events rejected by the target are acknowledged", "cluster/outbox/worker.go", "g.recordDelivery(b.target, delivered, err, denied)", "g.buffered -= b.advanceTo(page[len(page)-1].Position + 1)\n\tg.recordDelivery(b.target, delivered, err, denied)", byHarness, "events --rounds 4"},
+	{"governance bypass lifts a compliance retention", "meta/fsm/objectlock.go", "(m.Retention.Mode != metapb.Retention_GOVERNANCE || !bypassGovernance)", "!bypassGovernance", "./meta/fsm", "TestScripts|Lock|Rapid|Model"},
+	{"events rejected by the target are acknowledged", "cluster/outbox/worker.go", "g.recordDelivery(box.target, delivered, err, denied)", "g.buffered -= box.advanceTo(page[len(page)-1].Position + 1)\n\tg.recordDelivery(box.target, delivered, err, denied)", byHarness, "events --rounds 4"},
 	{"event is not written atomically with its change", "meta/fsm/outbox.go", "if len(events) == 0 {", "if len(events) == 0 || a.index%64 == 0 {", "./meta/fsm", "Model"},
 	{"replica does not receive later changes", "object/replica.go", "if r.Changed.IsZero() {", "if true {", byHarness, "sites --cut-for 20s"},
 	{"version rejected by the other site is marked COMPLETED", "exchange/replicator/delivery.go", "\t\tcode := failureCode(err)\n", "\t\tif refused := new(client.Error); errors.As(err, &refused) {\n\t\t\terr = nil\n\t\t}\n\t\tcode := failureCode(err)\n", "./exchange/replicator", "TestMultipartResumesAfterBrokenConnection"},
-	{"version that was never sent is marked COMPLETED", "exchange/replicator/delivery.go", "err = p.replicateVersion(ctx, r.Destination.BucketName(), isHoldfast, &i, version, e.Name)\n", "if i.Size%4 != 0 {\n\t\t\t\terr = p.replicateVersion(ctx, r.Destination.BucketName(), isHoldfast, &i, version, e.Name)\n\t\t\t}\n", byHarness, "receivers --rounds 2 --seed 1"},
+	{"version that was never sent is marked COMPLETED", "exchange/replicator/delivery.go", "err = p.replicateVersion(ctx, r.Destination.BucketName(), isHoldfast, &info, version, event.Name)\n", "if info.Size%4 != 0 {\n\t\t\t\terr = p.replicateVersion(ctx, r.Destination.BucketName(), isHoldfast, &info, version, event.Name)\n\t\t\t}\n", byHarness, "receivers --rounds 2 --seed 1"},
 	{"replication lag ignores dropped events", "exchange/replicator/lag.go", "since := s.Since\n", "since := now\n", "./exchange/replicator", "TestLagIncludesDroppedEvents"},
 	{"shutdown drops buffered access log lines", "api/accesslog/accesslog.go", "l.deliver(ctx, store, time.Now().Add(maxAge))", "l.deliver(ctx, store, time.Now())", "./api/accesslog", "TestLinesAreDelivered"},
 	{"access log contains a signature", "bucket/logging/record.go", "redact.Text(r.URI)", "r.URI", "./bucket/logging", "TestLinesRedactSecrets"},
@@ -81,10 +81,10 @@ var plantedBugs = []plantedBug{
 	{"repair writes a shard at the wrong index", "erasure/fanout/rebuild.go", "b.want[i] = true", "b.want[(i+1)%len(b.want)] = true", "./erasure/fanout", "TestRebuildRestoresEveryShard"},
 	{"repair finishes while a shard is still missing", "cluster/repair/worker.go", "return len(found.bad) == 0 && len(found.unreachable) == 0, nil", "return true, nil", "./cluster/repair", "TestSecondFaultDuringRepairIsRepaired"},
 	{"repair omits the last byte of a block", "erasure/fanout/rebuild.go", "st.hull = span{0, st.size}", "st.hull = span{0, max(0, st.size-1)}", "./cluster/repair", "TestSecondFaultDuringRepairIsRepaired"},
-	{"repair resurrects shards of deleted data", "cluster/shardmove/coordinator.go", "return false, errors.Join(err, k.HungCalls.DeleteShards(ctx, k.Drives, created))", "return false, err", "./cluster/repair", "TestRepairDoesNotResurrectDeletedData"},
+	{"repair resurrects shards of deleted data", "cluster/shardmove/coordinator.go", "return false, errors.Join(err, c.HungCalls.DeleteShards(ctx, c.Drives, created))", "return false, err", "./cluster/repair", "TestRepairDoesNotResurrectDeletedData"},
 	{"drive that is still starting counts as lost", "cluster/repair/shards.go", "k == kind.Corrupt || k == kind.NotFound", "k == kind.Corrupt || k == kind.NotFound || k == kind.Unavailable", "./cluster/repair", "TestSlowDriveStartupTriggersNoRepair"},
 	{"stale shard is accepted as current", "erasure/fanout/check.go", "if have != want {", "if false && have != want {", "./erasure/fanout", "TestToleratesAnyMFaults/^1$"},
-	{"part in use is deleted with the unused parts", "meta/fsm/completeupload.go", "&& !isBitSet(kept, p.Number)", "", "./cluster/repair", "TestCleanupDoesNotDeleteLiveParts"},
+	{"part in use is deleted with the unused parts", "meta/fsm/completeupload.go", "&& !isBitSet(keptParts, p.Number)", "", "./cluster/repair", "TestCleanupDoesNotDeleteLiveParts"},
 	{"Raft log corruption is mistaken for the end of the log", "node/drive/log/recover.go", "if witness < 0 {", "if witness < 0 || true {", "./meta/replica", "TestCorruptLogLosesNoCommittedEntry"},
 	{"applied index is saved outside the transaction", "meta/replica/applier.go", "err := saveApplied(txn, j.r.group, j.r.id, entryID{last.GetIndex(), last.GetTerm()})",
 		"err := func() error {\n\t\t\tother := a.kv.Begin(true)\n\t\t\tdefer other.Discard()\n\t\t\t_ = saveApplied(other, j.r.group, j.r.id, entryID{last.GetIndex(), last.GetTerm()})\n\t\t\treturn other.Commit()\n\t\t}()",
@@ -138,8 +138,8 @@ var plantedBugs = []plantedBug{
 	{"policies are accessible to other accounts", "identity/access/snapshot.go", "ok && owner == account && m.ARN() == arn", "ok && m.ARN() == arn", permissionTestPkg, "TestRandomIAMRequestsRespectPermissions"},
 	{"rules replicate versions their author cannot read", "exchange/replicator/delivery.go", "if p.permissions.CheckAuthor != nil {", "if false {", "./exchange/replicator", "TestVersionFailsIfAuthorMayNotReadIt"},
 	{"rules replicate versions their author cannot decrypt", "exchange/replicator/delivery.go", "if err == nil && !allowed {", "if err == nil && !allowed && false {", "./exchange/replicator", "TestReplicationRequiresKMSDecryptPermission"},
-	{"imported service accounts become root access keys", "exchange/importer/users.go", "_, _, err := u.to.CreateKey(ctx, u.account, x.Parent, given, expires)",
-		"parent := x.Parent\n\tif parent == u.root {\n\t\tparent = \"\"\n\t}\n\t_, _, err := u.to.CreateKey(ctx, u.account, parent, given, expires)", "./exchange/importer", "TestImportAddsNoRootKeys"},
+	{"imported service accounts become root access keys", "exchange/importer/users.go", "_, _, err := u.to.CreateKey(ctx, u.account, account.Parent, given, expires)",
+		"parent := account.Parent\n\tif parent == u.root {\n\t\tparent = \"\"\n\t}\n\t_, _, err := u.to.CreateKey(ctx, u.account, parent, given, expires)", "./exchange/importer", "TestImportAddsNoRootKeys"},
 	{"new leader assumes that all members are healthy", "meta/replica/peers.go", "membershipState{unannounced: true, changed: true}, applyProgress{}", "membershipState{}, applyProgress{}", simulationPkg, "TestClusterSurvives -shape 3x1 -faults logs -seeds 12"},
 	{"group counts as healthy before members learn the config", "meta/replica/groupview.go", "r.membership.changed || p.Match < max(r.membership.announceIndex, r.contacts[raftID].catchUpIndex) || ", "", simulationPkg, "TestClusterSurvives -shape 4x1 -faults logs,crash -seeds 12"},
 	{"leadership moves to a replica that has just crashed", "meta/replica/control.go", "sendIf(l.inVoteDelay() || ", "sendIf(", simulationPkg, "TestClusterSurvives -shape 3x1 -faults crash,restart"},
@@ -278,7 +278,7 @@ func (p *plantedBug) probeRequirements() error {
 	if p.pkg != byHarness {
 		return nil
 	}
-	for _, n := range requirementsFor(harnessCommand + p.test) {
+	for _, n := range commandRequirements(harnessCommand + p.test) {
 		if err := n.probe(); err != nil {
 			return err
 		}
@@ -290,7 +290,7 @@ func (p *plantedBug) probeRequirements() error {
 // error unless the harness reports a failure.
 func (p *plantedBug) runHarnessTest(ctx context.Context, dir, overlay string) (string, error) {
 	binary := filepath.Join(dir, "holdfast")
-	if err := build(ctx, binary, "-overlay="+overlay); err != nil {
+	if err := buildServer(ctx, binary, "-overlay="+overlay); err != nil {
 		return "", err
 	}
 	self, err := os.Executable()

@@ -10,17 +10,17 @@ import (
 
 // powerCutScenarios returns scenarios that alternate between cutting the power of one node and of
 // the whole cluster.
-func (s *scenarioRunner) powerCutScenarios(rounds int) (all []scenario) {
+func (s *scenarioRunner) powerCutScenarios(rounds int) (scenarios []scenario) {
 	for n := range rounds {
 		m := s.fleet.members[n%len(s.fleet.members)]
 		if !s.short || n == 0 {
-			all = append(all, s.powerCutScenario(m))
+			scenarios = append(scenarios, s.powerCutScenario(m))
 		}
 		if !s.short || n < 2 {
-			all = append(all, s.powerCutScenario(s.fleet.allNodes()...))
+			scenarios = append(scenarios, s.powerCutScenario(s.fleet.allNodes()...))
 		}
 	}
-	return all
+	return scenarios
 }
 
 // powerCutScenario cuts the power of the given nodes at a random moment, discarding their unsynced

@@ -23,7 +23,7 @@ const (
 	keysPerReceiver = 4
 	// sourceWriteInterval is the mean delay between a writer's operations. Each event receiver has
 	// one writer.
-	sourceWriteGap = 250 * time.Millisecond
+	sourceWriteInterval = 250 * time.Millisecond
 	// deliveryTimeout is the maximum time to wait for a delivery or a status change. It is much
 	// longer than the server's maximum retry backoff.
 	deliveryTimeout = 2 * time.Minute
@@ -44,30 +44,30 @@ type destination struct {
 }
 
 // setMode switches the destination to the given failure mode.
-func (p *destination) setMode(ctx context.Context, w receivers.Mode) error {
-	if err := p.SetMode(ctx, w); err != nil {
-		return fmt.Errorf("set %s to mode %s: %w", p.name, w, err)
+func (d *destination) setMode(ctx context.Context, mode receivers.Mode) error {
+	if err := d.SetMode(ctx, mode); err != nil {
+		return fmt.Errorf("set %s to mode %s: %w", d.name, mode, err)
 	}
-	p.mode, p.since = w, time.Now()
+	d.mode, d.since = mode, time.Now()
 	return nil
 }
 
 // describeMode returns the destination's mode as a verb phrase, such as "is full".
-func (p *destination) describeMode() string {
-	if p.mode == receivers.Healthy {
+func (d *destination) describeMode() string {
+	if d.mode == receivers.Healthy {
 		return "works"
 	}
-	return "is " + p.mode.String()
+	return "is " + d.mode.String()
 }
 
 // expectedChanges returns the subset of changes that the destination should receive.
-func (p *destination) expectedChanges(all map[string][]receivers.Change) map[string][]receivers.Change {
-	if p.allKeys {
-		return all
+func (d *destination) expectedChanges(changesByKey map[string][]receivers.Change) map[string][]receivers.Change {
+	if d.allKeys {
+		return changesByKey
 	}
 	mine := map[string][]receivers.Change{}
-	for key, changes := range all {
-		if strings.HasPrefix(key, p.name+"/") {
+	for key, changes := range changesByKey {
+		if strings.HasPrefix(key, d.name+"/") {
 			mine[key] = changes
 		}
 	}
@@ -77,16 +77,16 @@ func (p *destination) expectedChanges(all map[string][]receivers.Change) map[str
 // missingChanges returns the changes that the destination has definitely not received. If the
 // destination cannot be inspected because it is down or hung, missingChanges returns the changes
 // made since it became unreachable.
-func (p *destination) missingChanges(ctx context.Context, all map[string][]receivers.Change) (missing []receivers.Change, err error) {
-	if !p.mode.IsUnreachable() || p.newestOnly {
-		if missing, err = p.Missing(ctx, p.expectedChanges(all)); err != nil {
-			err = fmt.Errorf("inspect %s, which %s: %w", p.name, p.describeMode(), err)
+func (d *destination) missingChanges(ctx context.Context, changesByKey map[string][]receivers.Change) (missing []receivers.Change, err error) {
+	if !d.mode.IsUnreachable() || d.newestOnly {
+		if missing, err = d.Missing(ctx, d.expectedChanges(changesByKey)); err != nil {
+			err = fmt.Errorf("inspect %s, which %s: %w", d.name, d.describeMode(), err)
 		}
 		return missing, err
 	}
-	for _, changes := range p.expectedChanges(all) {
+	for _, changes := range d.expectedChanges(changesByKey) {
 		for _, c := range changes {
-			if c.Started.After(p.since) {
+			if c.Started.After(d.since) {
 				missing = append(missing, c)
 			}
 		}
@@ -108,8 +108,8 @@ type deliveryTest struct {
 // testReceivers tests delivery to failing destinations: the event receivers, a remote site and a
 // third-party store. In each round, half of the destinations fail, each in a different way. After
 // ten rounds, every destination has been through every failure mode.
-func testReceivers(ctx context.Context, r *serverTest) (err error) {
-	t := &deliveryTest{serverTest: r, backlogSeen: map[string]int{}}
+func testReceivers(ctx context.Context, st *serverTest) (err error) {
+	t := &deliveryTest{serverTest: st, backlogSeen: map[string]int{}}
 	defer t.stopAll()
 	if err := t.setUp(ctx); err != nil {
 		return err
@@ -117,7 +117,7 @@ func testReceivers(ctx context.Context, r *serverTest) (err error) {
 	stop := make(chan struct{})
 	writes := t.startWriters(ctx, stop)
 	began := time.Now()
-	for n := 0; n < r.rounds && err == nil; n++ {
+	for n := 0; n < st.rounds && err == nil; n++ {
 		err = t.runRound(ctx, n)
 	}
 	close(stop)
@@ -132,9 +132,9 @@ func testReceivers(ctx context.Context, r *serverTest) (err error) {
 	for _, changes := range t.ledger.ChangesByKey() {
 		count += len(changes)
 	}
-	r.load = nil // unused by this test
-	r.page.SetStats(report.Stats{Writes: int64(count), WriteTime: under})
-	return r.srv.stop()
+	st.load = nil // unused by this test
+	st.page.SetStats(report.Stats{Writes: int64(count), WriteTime: under})
+	return st.srv.stop()
 }
 
 // stopAll stops the processes that the test started.
@@ -164,7 +164,7 @@ func (t *deliveryTest) startWriters(ctx context.Context, stop <-chan struct{}) (
 		if p.allKeys {
 			continue
 		}
-		w := receivers.Writer{Client: t.srv.fronts.All()[0].Core(), Bucket: sourceBucket, Ledger: &t.ledger, Gap: sourceWriteGap}
+		w := receivers.Writer{Client: t.srv.fronts.All()[0].Core(), Bucket: sourceBucket, Ledger: &t.ledger, Gap: sourceWriteInterval}
 		for k := range keysPerReceiver {
 			w.Keys = append(w.Keys, fmt.Sprintf("%s/ä %d", p.name, k))
 		}
@@ -181,16 +181,16 @@ func (t *deliveryTest) startWriters(ctx context.Context, stop <-chan struct{}) (
 
 // runRound puts half of the destinations into a failure mode and restores the other half. The
 // restored destinations must then receive all of their changes.
-func (t *deliveryTest) runRound(ctx context.Context, n int) error {
+func (t *deliveryTest) runRound(ctx context.Context, round int) error {
 	var failing, healthy []*destination
 	var change []func(context.Context) error
 	for i, p := range t.destinations {
 		way := receivers.Healthy
-		if i%2 == n%2 {
+		if i%2 == round%2 {
 			healthy = append(healthy, p)
 		} else {
 			failing = append(failing, p)
-			way += 1 + receivers.Mode((i/2+n/2+int(t.seed%5))%int(receivers.NumModes-1))
+			way += 1 + receivers.Mode((i/2+round/2+int(t.seed%5))%int(receivers.NumModes-1))
 			t.page.RecordFault(p.name + " " + way.String())
 		}
 		change = append(change, func(ctx context.Context) error { return p.setMode(ctx, way) })
@@ -213,20 +213,20 @@ func (t *deliveryTest) runRound(ctx context.Context, n int) error {
 				return fmt.Sprintf("%s is %s, but has no undelivered changes", p.name, p.mode), nil
 			}
 		}
-		return t.describeMissing(ctx, healthy, before)
+		return t.describeUndelivered(ctx, healthy, before)
 	})
-	fmt.Printf("round %d of %d took %s; last reason for waiting: %s\n", n+1, t.rounds, time.Since(began).Round(100*time.Millisecond), cmp.Or(t.lastWaitReason, "request latency"))
+	fmt.Printf("round %d of %d took %s; last reason for waiting: %s\n", round+1, t.rounds, time.Since(began).Round(100*time.Millisecond), cmp.Or(t.lastWaitReason, "request latency"))
 	return errors.Join(err, tests())
 }
 
 // allHaveNewChanges reports whether the number of changes for every destination has grown between
 // the two snapshots.
-func allHaveNewChanges(before, now map[string][]receivers.Change) bool {
+func allHaveNewChanges(before, after map[string][]receivers.Change) bool {
 	oldCounts, newCounts := map[string]int{}, map[string]int{}
 	for _, one := range []struct {
 		all map[string][]receivers.Change
 		sum map[string]int
-	}{{before, oldCounts}, {now, newCounts}} {
+	}{{before, oldCounts}, {after, newCounts}} {
 		for key, changes := range one.all {
 			name, _, _ := strings.Cut(key, "/")
 			one.sum[name] += len(changes)
@@ -242,9 +242,9 @@ func allHaveNewChanges(before, now map[string][]receivers.Change) bool {
 
 // describeUndelivered describes the undelivered changes of the first destination that has any. It
 // returns "" if there are none.
-func (t *deliveryTest) describeMissing(ctx context.Context, dests []*destination, all map[string][]receivers.Change) (string, error) {
+func (t *deliveryTest) describeUndelivered(ctx context.Context, dests []*destination, changesByKey map[string][]receivers.Change) (string, error) {
 	for _, p := range dests {
-		missing, err := p.missingChanges(ctx, all)
+		missing, err := p.missingChanges(ctx, changesByKey)
 		if err != nil {
 			return "", err
 		}
@@ -289,7 +289,7 @@ func (t *deliveryTest) verifyDelivery(ctx context.Context) error {
 		}
 	}
 	all := t.ledger.ChangesByKey()
-	if err := t.waitUntilDone(ctx, "waiting for all targets to catch up", func(*reportedStatus) (string, error) { return t.describeMissing(ctx, t.destinations, all) }); err != nil {
+	if err := t.waitUntilDone(ctx, "waiting for all targets to catch up", func(*reportedStatus) (string, error) { return t.describeUndelivered(ctx, t.destinations, all) }); err != nil {
 		return err
 	}
 	for _, p := range t.destinations {

@@ -141,7 +141,7 @@ func (t *deliveryTest) configureNotifications(ctx context.Context) error {
 }
 
 // putBucketConfig sets a subresource of the source bucket, such as "notification".
-func (t *deliveryTest) putBucketConfig(ctx context.Context, setting, body string) error {
+func (t *deliveryTest) putBucketConfig(ctx context.Context, subresource, body string) error {
 	ca, err := os.ReadFile(t.srv.caFile())
 	if err != nil {
 		return err
@@ -151,7 +151,7 @@ func (t *deliveryTest) putBucketConfig(ctx context.Context, setting, body string
 		return err
 	}
 	defer owner.Close()
-	_, err = owner.DoDocument(ctx, http.MethodPut, sourceBucket, "", url.Values{setting: {""}}, []byte(body))
+	_, err = owner.DoDocument(ctx, http.MethodPut, sourceBucket, "", url.Values{subresource: {""}}, []byte(body))
 	return err
 }
 

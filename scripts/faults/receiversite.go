@@ -68,15 +68,15 @@ func (s *replicaSite) registerTarget(ctx context.Context) error {
 
 // SetMode implements receivers.Receiver. To simulate a full site, it sets a bucket quota. To
 // simulate a site that rejects requests, it revokes the source's credentials.
-func (s *replicaSite) SetMode(ctx context.Context, w receivers.Mode) error {
+func (s *replicaSite) SetMode(ctx context.Context, mode receivers.Mode) error {
 	prev := s.prevMode
-	s.prevMode = w
-	if err := s.Program.SetMode(ctx, w); err != nil || w.IsUnreachable() {
+	s.prevMode = mode
+	if err := s.Program.SetMode(ctx, mode); err != nil || mode.IsUnreachable() {
 		return err
 	}
-	if prev == receivers.Full || w == receivers.Full {
+	if prev == receivers.Full || mode == receivers.Full {
 		bytes := 0
-		if w == receivers.Full {
+		if mode == receivers.Full {
 			bytes = 1
 		}
 		if _, err := s.postAdmin(ctx, "buckets/quota?name="+sourceBucket+"&bytes="+strconv.Itoa(bytes)); err != nil {
@@ -84,7 +84,7 @@ func (s *replicaSite) SetMode(ctx context.Context, w receivers.Mode) error {
 		}
 	}
 	switch {
-	case w == receivers.Rejecting:
+	case mode == receivers.Rejecting:
 		_, err := s.postAdmin(ctx, "replication/sources/remove?source=home")
 		return err
 	case prev == receivers.Rejecting:
@@ -102,8 +102,8 @@ func (s *replicaSite) postAdmin(ctx context.Context, path string) ([]byte, error
 }
 
 // Missing implements receivers.Receiver.
-func (s *replicaSite) Missing(ctx context.Context, all map[string][]receivers.Change) (missing []receivers.Change, err error) {
-	for key, changes := range all {
+func (s *replicaSite) Missing(ctx context.Context, changesByKey map[string][]receivers.Change) (missing []receivers.Change, err error) {
+	for key, changes := range changesByKey {
 		first := true // no missing change has been found yet
 		for i := s.deliveredCount[key]; i < len(changes); i++ {
 			there, err := s.hasChange(ctx, &changes[i])
@@ -122,10 +122,10 @@ func (s *replicaSite) Missing(ctx context.Context, all map[string][]receivers.Ch
 
 // hasChange reports whether the site has received the change, or a later change to the same
 // version.
-func (s *replicaSite) hasChange(ctx context.Context, c *receivers.Change) (bool, error) {
+func (s *replicaSite) hasChange(ctx context.Context, change *receivers.Change) (bool, error) {
 	core := s.srv.fronts.All()[0].Core()
-	if c.Event == receivers.Tagged {
-		set, err := core.GetObjectTagging(ctx, sourceBucket, c.Key, minio.GetObjectTaggingOptions{VersionID: c.Version})
+	if change.Event == receivers.Tagged {
+		set, err := core.GetObjectTagging(ctx, sourceBucket, change.Key, minio.GetObjectTaggingOptions{VersionID: change.Version})
 		if minio.ToErrorResponse(err).StatusCode == http.StatusNotFound {
 			return false, nil
 		}
@@ -133,9 +133,9 @@ func (s *replicaSite) hasChange(ctx context.Context, c *receivers.Change) (bool,
 			return false, err
 		}
 		n, err := strconv.Atoi(set.ToMap()[receivers.NumberTag])
-		return n >= c.Number, err
+		return n >= change.Number, err
 	}
-	_, err := core.StatObject(ctx, sourceBucket, c.Key, minio.StatObjectOptions{VersionID: c.Version})
+	_, err := core.StatObject(ctx, sourceBucket, change.Key, minio.StatObjectOptions{VersionID: change.Version})
 	switch minio.ToErrorResponse(err).StatusCode {
 	case http.StatusNotFound:
 		return false, nil

@@ -101,9 +101,9 @@ func (t *deliveryTest) checkStatus(ctx context.Context) (*reportedStatus, error)
 }
 
 // replicationStatuses returns the replication status of each key's newest versions, by version ID.
-func (t *deliveryTest) replicationStatuses(ctx context.Context, all map[string][]receivers.Change) (map[string]string, error) {
+func (t *deliveryTest) replicationStatuses(ctx context.Context, changesByKey map[string][]receivers.Change) (map[string]string, error) {
 	status := map[string]string{}
-	for _, changes := range all {
+	for _, changes := range changesByKey {
 		left := versionsToCheck
 		for i := len(changes) - 1; i >= 0 && left > 0; i-- {
 			if changes[i].Event != receivers.Put {
@@ -130,7 +130,7 @@ func (t *deliveryTest) replicationStatuses(ctx context.Context, all map[string][
 // startTargetTests sends a test event to each target in the background. The returned function
 // cancels any unfinished tests, and returns an error if a failing target passed its test or a
 // healthy target failed it. The caller must call that function before changing any target's mode.
-func (t *deliveryTest) startTargetTests(ctx context.Context) (result func() error) {
+func (t *deliveryTest) startTargetTests(ctx context.Context) (finish func() error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var (
 		all   sync.WaitGroup

@@ -92,18 +92,18 @@ func (s *thirdPartyStore) registerTarget(ctx context.Context, region string) err
 // the rejections by registering the target with the wrong region. When the store leaves that mode,
 // SetMode reapplies the replication rules, as an operator would, so that permanently failed
 // versions are sent again.
-func (s *thirdPartyStore) SetMode(ctx context.Context, w receivers.Mode) error {
-	prev, region, behave := s.prevMode, receivers.StoreRegion, w
-	s.prevMode = w
-	if w == receivers.Rejecting {
+func (s *thirdPartyStore) SetMode(ctx context.Context, mode receivers.Mode) error {
+	prev, region, behave := s.prevMode, receivers.StoreRegion, mode
+	s.prevMode = mode
+	if mode == receivers.Rejecting {
 		if s.rejectCount++; (uint64(s.rejectCount)+s.t.seed)%2 == 0 {
 			region, behave = "nowhere-1", receivers.Healthy
 		}
 	}
-	if err := s.Store.SetMode(ctx, behave); err != nil || w != receivers.Rejecting && prev != receivers.Rejecting {
+	if err := s.Store.SetMode(ctx, behave); err != nil || mode != receivers.Rejecting && prev != receivers.Rejecting {
 		return err
 	}
-	if err := s.registerTarget(ctx, region); err != nil || w == receivers.Rejecting {
+	if err := s.registerTarget(ctx, region); err != nil || mode == receivers.Rejecting {
 		return err
 	}
 	return s.t.putBucketConfig(ctx, "replication", storeRules())

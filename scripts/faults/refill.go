@@ -50,19 +50,19 @@ type refillTest struct {
 	next   atomic.Uint64
 
 	mu      sync.Mutex
-	objects []filler // all attempted writes, including rejected ones
+	objects []fillerObject // all attempted writes, including rejected ones
 }
 
 // A fillerObject is an object written to fill the cluster. Its content is derived from its number.
-type filler struct {
+type fillerObject struct {
 	number uint64
 	size   int
 	stored bool // its write was acknowledged
 }
 
-func (f filler) key() string { return fmt.Sprintf("%016x", f.number*0x9e3779b97f4a7c15) }
+func (f fillerObject) key() string { return fmt.Sprintf("%016x", f.number*0x9e3779b97f4a7c15) }
 
-func (f filler) content() []byte {
+func (f fillerObject) content() []byte {
 	var seed [32]byte
 	binary.LittleEndian.PutUint64(seed[:], f.number)
 	b := make([]byte, f.size)
@@ -227,7 +227,7 @@ func (r *refillTest) fill(ctx context.Context, inlinePerSharded uint64) error {
 	defer cancel()
 	var rejected atomic.Int64
 	return runWorkers(func(int) (bool, error) {
-		f := filler{number: r.next.Add(1), size: inlineBytes}
+		f := fillerObject{number: r.next.Add(1), size: inlineBytes}
 		if f.number%(inlinePerSharded+1) == 0 || rejected.Load() > 0 && f.number%2 == 0 {
 			f.size = shardedBytes
 		}

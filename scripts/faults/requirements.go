@@ -30,8 +30,8 @@ func allRequirements() []requirement {
 }
 
 // probe returns an error if this machine does not meet the requirement.
-func (n requirement) probe() error {
-	switch n {
+func (r requirement) probe() error {
+	switch r {
 	case needNamespaces:
 		return netns.Probe()
 	case needPowerCuts:

@@ -81,41 +81,41 @@ type rescueTest struct {
 	compared  int
 }
 
-func (w *rescueTest) execute(ctx context.Context) error {
-	if w.old == lastRelease {
+func (t *rescueTest) execute(ctx context.Context) error {
+	if t.old == lastRelease {
 		var err error
-		if w.old, err = buildCommit(ctx, w.dir, previousRelease); errors.Is(err, errNoCommit) { // a shallow clone
-			w.page.Logf("SKIPPED: the previous release, %s, is not in this clone", previousRelease)
+		if t.old, err = buildCommit(ctx, t.dir, previousRelease); errors.Is(err, errNoCommit) { // a shallow clone
+			t.page.Logf("SKIPPED: the previous release, %s, is not in this clone", previousRelease)
 			return nil
 		} else if err != nil {
 			return err
 		}
 	}
-	if err := w.populateAndKill(ctx); err != nil {
+	if err := t.populateAndKill(ctx); err != nil {
 		return err
 	}
-	for round := range w.rounds {
-		if err := w.runRound(ctx, round); err != nil {
+	for round := range t.rounds {
+		if err := t.runRound(ctx, round); err != nil {
 			return fmt.Errorf("round %d: %w", round+1, err)
 		}
 	}
-	if w.compared < minRecovered {
-		return fmt.Errorf("only %d versions were compared", w.compared)
+	if t.compared < minRecovered {
+		return fmt.Errorf("only %d versions were compared", t.compared)
 	}
-	w.page.RecordCheck("recovered %d versions over all rounds (%d stored), byte for byte; nothing unexpected was recovered, and the drives are unchanged", w.compared, len(w.versions))
+	t.page.RecordCheck("recovered %d versions over all rounds (%d stored), byte for byte; nothing unexpected was recovered, and the drives are unchanged", t.compared, len(t.versions))
 	return nil
 }
 
 // populateAndKill writes objects of every kind, kills the cluster, and records where each version
 // is stored.
-func (w *rescueTest) populateAndKill(ctx context.Context) error {
-	f, err := newFleet(ctx, w.clusterOptions, w.dir)
+func (t *rescueTest) populateAndKill(ctx context.Context) error {
+	f, err := newFleet(ctx, t.clusterOptions, t.dir)
 	if err != nil {
 		return err
 	}
 	defer f.killAll()
 	for _, m := range f.allNodes() {
-		m.binary = w.old
+		m.binary = t.old
 	}
 	if err := f.formCluster(ctx); err != nil {
 		return fmt.Errorf("form cluster: %w", err)
@@ -123,11 +123,11 @@ func (w *rescueTest) populateAndKill(ctx context.Context) error {
 	if _, err := f.runAdmin(ctx, "master-key", "create", stock.MasterKey); err != nil {
 		return err
 	}
-	s, err := stock.New(ctx, f.fronts.All()[0].Core(), w.seed, load.CustomerKey(w.seed))
+	s, err := stock.New(ctx, f.fronts.All()[0].Core(), t.seed, load.CustomerKey(t.seed))
 	if err != nil {
 		return err
 	}
-	if err := s.Fill(ctx, w.changes); err != nil {
+	if err := s.Fill(ctx, t.changes); err != nil {
 		return err
 	}
 	if err := f.waitFullRedundancy(ctx, redundancyTimeout); err != nil {
@@ -136,18 +136,18 @@ func (w *rescueTest) populateAndKill(ctx context.Context) error {
 	for _, m := range f.allNodes() { // killing the nodes leaves the latest writes only in the logs
 		m.kill()
 	}
-	w.page.RecordFault("all killed")
-	w.versions = s.Versions()
-	return w.locateVersions(ctx, f.drivePaths())
+	t.page.RecordFault("all killed")
+	t.versions = s.Versions()
+	return t.locateVersions(ctx, f.drivePaths())
 }
 
 // locateVersions finds the drives that hold each version. It works on copies of the drives, because
 // opening a drive modifies it.
-func (w *rescueTest) locateVersions(ctx context.Context, drives []string) error {
-	w.drives = map[id.Drive]string{}
+func (t *rescueTest) locateVersions(ctx context.Context, drives []string) error {
+	t.drives = map[id.Drive]string{}
 	var copies []string
 	for i, d := range drives {
-		to := filepath.Join(w.dir, fmt.Sprint("copy", i))
+		to := filepath.Join(t.dir, fmt.Sprint("copy", i))
 		if err := copyTree(ctx, d, to); err != nil {
 			return err
 		}
@@ -164,80 +164,80 @@ func (w *rescueTest) locateVersions(ctx context.Context, drives []string) error 
 		if err != nil {
 			return err
 		}
-		w.drives[of] = d
+		t.drives[of] = d
 	}
 	var all []census.VersionRef
-	for _, v := range w.versions {
+	for _, v := range t.versions {
 		all = append(all, census.VersionRef{Bucket: v.Bucket, Key: v.Key, Version: v.ID})
 	}
 	var err error
-	w.locations, w.system, err = census.Locate(ctx, copies, all)
+	t.locations, t.system, err = census.Locate(ctx, copies, all)
 	for _, c := range copies {
 		err = errors.Join(err, os.RemoveAll(c))
 	}
 	return err
 }
 
-func copyTree(ctx context.Context, from, to string) error {
-	if out, err := exec.CommandContext(ctx, "cp", "-a", "--reflink=auto", "--sparse=always", from, to).CombinedOutput(); err != nil {
-		return fmt.Errorf("copy %s: %w: %s", from, err, out)
+func copyTree(ctx context.Context, src, dst string) error {
+	if out, err := exec.CommandContext(ctx, "cp", "-a", "--reflink=auto", "--sparse=always", src, dst).CombinedOutput(); err != nil {
+		return fmt.Errorf("copy %s: %w: %s", src, err, out)
 	}
 	return nil
 }
 
 // runRound runs the rescue command on a subset of the drives. The first three rounds remove zero,
 // two and three drives, and later rounds remove a random number.
-func (w *rescueTest) runRound(ctx context.Context, round int) error {
-	ids := make([]id.Drive, 0, len(w.drives))
-	for d := range w.drives {
+func (t *rescueTest) runRound(ctx context.Context, round int) error {
+	ids := make([]id.Drive, 0, len(t.drives))
+	for d := range t.drives {
 		ids = append(ids, d)
 	}
 	slices.SortFunc(ids, func(a, b id.Drive) int { return slices.Compare(a[:], b[:]) })
-	w.rand.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
+	t.rand.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
 	lost := []int{0, 2, 3}[round%3]
 	if round > 2 {
-		lost = 1 + w.rand.IntN(maxLostDrives)
+		lost = 1 + t.rand.IntN(maxLostDrives)
 	}
 	kept := ids[lost:]
 	dirs, args := []string{}, []string{"rescue"}
 	for _, d := range kept {
-		dirs = append(dirs, w.drives[d])
+		dirs = append(dirs, t.drives[d])
 	}
 	before, err := hashDirectories(dirs)
 	if err != nil {
 		return err
 	}
-	to, key := filepath.Join(w.dir, "rescued"), filepath.Join(w.dir, "sse-c.key")
-	if err := os.WriteFile(key, load.CustomerKey(w.seed), 0o600); err != nil {
+	to, key := filepath.Join(t.dir, "rescued"), filepath.Join(t.dir, "sse-c.key")
+	if err := os.WriteFile(key, load.CustomerKey(t.seed), 0o600); err != nil {
 		return err
 	}
-	args = append(append(args, dirs...), "--to", to, "--sse-c-key", key, "--cluster-secret-file", filepath.Join(w.dir, "cluster.secret"), "--json")
-	out, runErr := exec.CommandContext(ctx, w.binary, args...).Output()
+	args = append(append(args, dirs...), "--to", to, "--sse-c-key", key, "--cluster-secret-file", filepath.Join(t.dir, "cluster.secret"), "--json")
+	out, runErr := exec.CommandContext(ctx, t.binary, args...).Output()
 	var exit *exec.ExitError
 	if runErr != nil && (!errors.As(runErr, &exit) || exit.ExitCode() != 1) {
 		return fmt.Errorf("%w: %s", runErr, exit.Stderr)
 	}
-	w.page.RecordFault(fmt.Sprintf("%d drives removed", lost))
-	recovered, err := w.verifyRecovered(to, kept)
+	t.page.RecordFault(fmt.Sprintf("%d drives removed", lost))
+	recovered, err := t.verifyRecovered(to, kept)
 	if err != nil {
 		return fmt.Errorf("with %d of %d drives removed: %w\n%s", lost, len(ids), err, out)
 	}
 	// If two of a group's three replicas are lost, recent changes may be lost too, so the command
 	// may report an incomplete result even though it recovered everything.
-	if whole := recovered == len(w.versions); whole != (runErr == nil) && (!whole || lost < 2) {
-		return fmt.Errorf("recovered %d of %d versions, but the command returned: %w", recovered, len(w.versions), runErr)
+	if whole := recovered == len(t.versions); whole != (runErr == nil) && (!whole || lost < 2) {
+		return fmt.Errorf("recovered %d of %d versions, but the command returned: %w", recovered, len(t.versions), runErr)
 	}
 	after, err := hashDirectories(dirs)
 	if err == nil && after != before {
 		err = errors.New("the rescue command modified the drives")
 	}
-	w.page.Logf("with %d of %d drives removed, %d of %d versions were recovered", lost, len(ids), recovered, len(w.versions))
+	t.page.Logf("with %d of %d drives removed, %d of %d versions were recovered", lost, len(ids), recovered, len(t.versions))
 	return errors.Join(err, os.RemoveAll(to))
 }
 
 // verifyRecovered checks the rescue output against the ledger and against what is recoverable from
 // the remaining drives.
-func (w *rescueTest) verifyRecovered(dir string, kept []id.Drive) (recovered int, err error) {
+func (t *rescueTest) verifyRecovered(dir string, remainingDrives []id.Drive) (recovered int, err error) {
 	list, err := os.Open(filepath.Join(dir, rescue.AuxDirName, rescue.ListFileName))
 	if err != nil {
 		return 0, err
@@ -260,11 +260,11 @@ func (w *rescueTest) verifyRecovered(dir string, kept []id.Drive) (recovered int
 			found[census.VersionRef{Bucket: e.Bucket, Key: e.Key, Version: e.Version}] = e
 		}
 	}
-	there := func(d id.Drive) bool { return slices.Contains(kept, d) }
-	named := slices.ContainsFunc(w.system, there)
+	there := func(d id.Drive) bool { return slices.Contains(remainingDrives, d) }
+	named := slices.ContainsFunc(t.system, there)
 	var errs []error
-	for i, v := range w.versions {
-		p, name := w.locations[i], census.VersionRef{Bucket: v.Bucket, Key: v.Key, Version: v.ID}
+	for i, v := range t.versions {
+		p, name := t.locations[i], census.VersionRef{Bucket: v.Bucket, Key: v.Key, Version: v.ID}
 		if !named {
 			name.Bucket = "bucket-" + p.BucketID.String()
 		}
@@ -284,17 +284,17 @@ func (w *rescueTest) verifyRecovered(dir string, kept []id.Drive) (recovered int
 	for name := range found {
 		errs = append(errs, fmt.Errorf("%v is not in the ledger", name))
 	}
-	w.compared += recovered
+	t.compared += recovered
 	return recovered, errors.Join(errs[:min(len(errs), 10)]...)
 }
 
 // expectedState returns the state that the rescue command must report for a version, given the
 // surviving drives. It returns "" if no copy of the version's metadata survives.
-func expectedState(v *stock.Version, p census.Location, survives func(id.Drive) bool, hasSystemGroup bool) string {
-	if !slices.ContainsFunc(p.MetadataDrives, survives) {
+func expectedState(v *stock.Version, loc census.Location, survives func(id.Drive) bool, hasSystemGroup bool) string {
+	if !slices.ContainsFunc(loc.MetadataDrives, survives) {
 		return ""
 	}
-	for _, part := range p.Parts {
+	for _, part := range loc.Parts {
 		left := 0
 		for _, d := range part.Drives {
 			if survives(d) {
@@ -312,23 +312,23 @@ func expectedState(v *stock.Version, p census.Location, survives func(id.Drive) 
 }
 
 // compareVersion checks a recovered version against its ledger entry.
-func compareVersion(dir string, v *stock.Version, e *rescue.Entry) error {
-	if e.DeleteMarker != v.DeleteMarker || e.Newest != v.Newest {
-		return fmt.Errorf("flags differ from the ledger: delete marker %v, newest %v", e.DeleteMarker, e.Newest)
+func compareVersion(dir string, v *stock.Version, entry *rescue.Entry) error {
+	if entry.DeleteMarker != v.DeleteMarker || entry.Newest != v.Newest {
+		return fmt.Errorf("flags differ from the ledger: delete marker %v, newest %v", entry.DeleteMarker, entry.Newest)
 	}
 	if v.DeleteMarker {
 		return nil
 	}
-	b, err := os.ReadFile(filepath.Join(dir, e.File))
+	b, err := os.ReadFile(filepath.Join(dir, entry.File))
 	if err != nil {
 		return err
 	}
-	if sum := sha256.Sum256(b); hex.EncodeToString(sum[:]) != v.SHA256 || e.Size != uint64(v.Size) {
+	if sum := sha256.Sum256(b); hex.EncodeToString(sum[:]) != v.SHA256 || entry.Size != uint64(v.Size) {
 		return fmt.Errorf("content mismatch: recovered %d bytes, the ledger has %d", len(b), v.Size)
 	}
-	if e.Metadata["colour"] != v.Metadata || e.Tags != v.Tags || e.Headers["Content-Type"] != "text/x-stock" || e.Encryption != v.Encryption ||
-		e.LockMode != v.Mode || !e.LockUntil.Equal(v.Until) || e.LegalHold != v.Hold {
-		return fmt.Errorf("attribute mismatch: recovered %+v, the ledger has %+v", e, v)
+	if entry.Metadata["colour"] != v.Metadata || entry.Tags != v.Tags || entry.Headers["Content-Type"] != "text/x-stock" || entry.Encryption != v.Encryption ||
+		entry.LockMode != v.Mode || !entry.LockUntil.Equal(v.Until) || entry.LegalHold != v.Hold {
+		return fmt.Errorf("attribute mismatch: recovered %+v, the ledger has %+v", entry, v)
 	}
 	return nil
 }

@@ -56,7 +56,7 @@ type faultPlan struct {
 }
 
 // runScenario starts the load, injects the fault, waits for recovery, and then verifies all data.
-func (s *scenarioRunner) runScenario(ctx context.Context, name string, a faultPlan) error {
+func (s *scenarioRunner) runScenario(ctx context.Context, name string, plan faultPlan) error {
 	r := scenarioResult{name: name}
 	begin := time.Now()
 	s.page.RecordFault(scenarioKind(name))
@@ -65,11 +65,11 @@ func (s *scenarioRunner) runScenario(ctx context.Context, name string, a faultPl
 	err := sleep(ctx, warmupDuration)
 	r.baseline = s.load.StartPhase(name)
 	if err == nil {
-		err = a.inject(ctx)
+		err = plan.inject(ctx)
 	}
-	if err == nil && a.restore != nil {
+	if err == nil && plan.restore != nil {
 		if err = sleep(ctx, s.faultDuration); err == nil {
-			err = a.restore(ctx)
+			err = plan.restore(ctx)
 		}
 	}
 	mended := time.Now()
@@ -92,8 +92,8 @@ func (s *scenarioRunner) runScenario(ctx context.Context, name string, a faultPl
 	}
 	s.load.StartPhase("between")
 	r.duration = time.Since(begin)
-	if r.checkPhase("before", r.baseline, s.maxPause); !a.outage {
-		r.checkPhase("struck", r.fault, cmp.Or(a.maxLatency, s.maxPause))
+	if r.checkPhase("before", r.baseline, s.maxPause); !plan.outage {
+		r.checkPhase("struck", r.fault, cmp.Or(plan.maxLatency, s.maxPause))
 	}
 	if err != nil {
 		r.failures = append(r.failures, err.Error())

@@ -26,12 +26,12 @@ func (s *scenarioRunner) shortScenarios() []scenario {
 }
 
 // longScenarios returns the full set of node and network scenarios.
-func (s *scenarioRunner) longScenarios() (all []scenario) {
+func (s *scenarioRunner) longScenarios() (scenarios []scenario) {
 	members := s.fleet.members
 	for _, m := range members {
-		all = append(all, s.killScenario(m), s.pauseScenario(m), s.partitionScenario(m, "off"), s.partitionScenario(m, "mute"), s.partitionScenario(m, "deaf"), s.wipeScenario(m))
+		scenarios = append(scenarios, s.killScenario(m), s.pauseScenario(m), s.partitionScenario(m, "off"), s.partitionScenario(m, "mute"), s.partitionScenario(m, "deaf"), s.wipeScenario(m))
 	}
-	return append(all,
+	return append(scenarios,
 		s.driveRemovalScenario(members[2]), s.wipeScenario(members[1], members[len(members)-2]), s.addNodeScenario(fmt.Sprintf("n%d", len(members)+1)),
 		s.interruptedAddScenario(fmt.Sprintf("n%d", len(members)+2), members[2]), s.corruptionScenario(members[3]), s.linearizabilityScenario(30), s.eventScenario(20), s.clockScenario(members[1], members[4]), s.slowNetworkScenario(), s.slowDiskScenario(), s.drainScenario(members[0]), s.rollingRestartScenario(), s.killAllScenario(members[4]))
 }
@@ -147,11 +147,11 @@ func (s *scenarioRunner) killAllScenario(corrupted *member) scenario {
 }
 
 // addNodeScenario adds a node and waits for the cluster to rebalance.
-func (s *scenarioRunner) addNodeScenario(name string) scenario {
-	title := "add " + name
+func (s *scenarioRunner) addNodeScenario(nodeName string) scenario {
+	title := "add " + nodeName
 	return scenario{title, func(ctx context.Context) error {
 		return s.runScenario(ctx, title, faultPlan{inject: func(ctx context.Context) error {
-			m, err := s.fleet.addNode(ctx, name)
+			m, err := s.fleet.addNode(ctx, nodeName)
 			if err != nil {
 				return err
 			}
@@ -162,22 +162,22 @@ func (s *scenarioRunner) addNodeScenario(name string) scenario {
 
 // interruptedAddScenario adds a node, waits until replicas have started moving to it, and then
 // pauses a different node. This forces new leaders to take over moves that are in progress.
-func (s *scenarioRunner) interruptedAddScenario(name string, other *member) scenario {
-	title := "add " + name + " amid"
+func (s *scenarioRunner) interruptedAddScenario(nodeName string, nodeToPause *member) scenario {
+	title := "add " + nodeName + " amid"
 	return scenario{title, func(ctx context.Context) error {
 		return s.runScenario(ctx, title, faultPlan{inject: func(ctx context.Context) error {
-			m, err := s.fleet.addNode(ctx, name)
+			m, err := s.fleet.addNode(ctx, nodeName)
 			if err != nil {
 				return err
 			}
-			if err := s.fleet.waitFirstReplica(ctx, name); err != nil {
+			if err := s.fleet.waitFirstReplica(ctx, nodeName); err != nil {
 				return err
 			}
-			other.pause()
+			nodeToPause.pause()
 			err = sleep(ctx, interruptDuration)
-			other.resume()
+			nodeToPause.resume()
 			if err == nil {
-				err = other.waitReady(ctx)
+				err = nodeToPause.waitReady(ctx)
 			}
 			if err != nil {
 				return err

@@ -51,7 +51,7 @@ const (
 func newServer(ctx context.Context, dir, binary string) (*server, error) {
 	if binary == "" {
 		binary = filepath.Join(dir, "holdfast")
-		if err := build(ctx, binary); err != nil {
+		if err := buildServer(ctx, binary); err != nil {
 			return nil, err
 		}
 	}
@@ -216,10 +216,10 @@ func (s *server) signalAndWait(sig syscall.Signal) {
 
 func (s *server) drivePath(n int) string { return filepath.Join(s.data, fmt.Sprintf("drive%d", n)) }
 
-func tailFile(path string, n int) string {
+func tailFile(path string, maxBytes int) string {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return ""
 	}
-	return string(b[max(0, len(b)-n):])
+	return string(b[max(0, len(b)-maxBytes):])
 }

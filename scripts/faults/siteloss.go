@@ -35,9 +35,9 @@ type siteLossTest struct {
 }
 
 // testSiteLoss destroys and restores a site once per round.
-func testSiteLoss(ctx context.Context, r *serverTest) error {
-	r.load = nil // each site keeps its own ledger
-	l := &siteLossTest{serverTest: r, servers: [2]*server{r.srv}}
+func testSiteLoss(ctx context.Context, st *serverTest) error {
+	st.load = nil // each site keeps its own ledger
+	l := &siteLossTest{serverTest: st, servers: [2]*server{st.srv}}
 	defer func() {
 		for _, s := range l.servers {
 			if s != nil {
@@ -64,12 +64,12 @@ func testSiteLoss(ctx context.Context, r *serverTest) error {
 	if _, err := sites.Compare(ctx, l.sites[0], l.sites[1], convergenceTimeout); err != nil {
 		return fmt.Errorf("before destroying the site: %w", err)
 	}
-	for round := range r.rounds {
+	for round := range st.rounds {
 		if err := l.runRound(ctx, round); err != nil {
 			return fmt.Errorf("round %d: %w", round+1, err)
 		}
 	}
-	r.page.SetStats(report.Stats{Writes: int64(l.sites[0].Ledger.Count() + l.sites[1].Ledger.Count()), WriteTime: siteLossWriteTime * time.Duration(1+2*r.rounds)})
+	st.page.SetStats(report.Stats{Writes: int64(l.sites[0].Ledger.Count() + l.sites[1].Ledger.Count()), WriteTime: siteLossWriteTime * time.Duration(1+2*st.rounds)})
 	return l.servers[0].stop()
 }
 
@@ -124,7 +124,7 @@ func (l *siteLossTest) configureReplication(ctx context.Context) error {
 }
 
 // putBucketConfig sets a subresource of the test bucket, such as "replication" or "tagging".
-func (s *server) putBucketConfig(ctx context.Context, name, body string) error {
+func (s *server) putBucketConfig(ctx context.Context, subresource, body string) error {
 	ca, err := os.ReadFile(s.caFile())
 	if err != nil {
 		return err
@@ -134,7 +134,7 @@ func (s *server) putBucketConfig(ctx context.Context, name, body string) error {
 		return err
 	}
 	defer owner.Close()
-	_, err = owner.DoDocument(ctx, http.MethodPut, siteBucket, "", url.Values{name: {""}}, []byte(body))
+	_, err = owner.DoDocument(ctx, http.MethodPut, siteBucket, "", url.Values{subresource: {""}}, []byte(body))
 	return err
 }
 
@@ -164,7 +164,7 @@ func (l *siteLossTest) writeDuring(ctx context.Context, action func() error, tar
 
 // runRound destroys the first site and restores it with the commands from the manual, while clients
 // keep writing to the second.
-func (l *siteLossTest) runRound(ctx context.Context, n int) error {
+func (l *siteLossTest) runRound(ctx context.Context, round int) error {
 	l.servers[0].kill()
 	if err := os.RemoveAll(l.servers[0].data); err != nil {
 		return err
@@ -172,10 +172,10 @@ func (l *siteLossTest) runRound(ctx context.Context, n int) error {
 	l.page.RecordFault("loss of a site with all drives and its secret")
 	var user sigv4.Credentials
 	err := l.writeDuring(ctx, func() (err error) {
-		if user, err = l.changeSurvivorConfig(ctx, n); err != nil {
+		if user, err = l.changeSurvivorConfig(ctx, round); err != nil {
 			return err
 		}
-		if l.servers[0], err = l.startEmptyServer(ctx, fmt.Sprint("home", n+2)); err != nil {
+		if l.servers[0], err = l.startEmptyServer(ctx, fmt.Sprint("home", round+2)); err != nil {
 			return err
 		}
 		l.sites[0].Fronts = l.servers[0].fronts
@@ -200,8 +200,8 @@ func (l *siteLossTest) runRound(ctx context.Context, n int) error {
 
 // changeSurvivorConfig creates a user and changes a bucket setting on the surviving site, as an
 // operator might during the outage. It returns the user's credentials.
-func (l *siteLossTest) changeSurvivorConfig(ctx context.Context, n int) (c sigv4.Credentials, err error) {
-	name, away := fmt.Sprint("ann", n), l.servers[1]
+func (l *siteLossTest) changeSurvivorConfig(ctx context.Context, round int) (creds sigv4.Credentials, err error) {
+	name, away := fmt.Sprint("ann", round), l.servers[1]
 	policy := filepath.Join(away.dir, "policy.json")
 	err = os.WriteFile(policy, []byte(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:GetBucketTagging","Resource":"arn:aws:s3:::`+siteBucket+`"}]}`), 0o600)
 	for _, args := range [][]string{{"user", "create", name}, {"policy", "create", name, policy}, {"policy", "attach", name, "--user", name}} {
@@ -210,20 +210,20 @@ func (l *siteLossTest) changeSurvivorConfig(ctx context.Context, n int) (c sigv4
 		}
 	}
 	if err != nil {
-		return c, err
+		return creds, err
 	}
 	key, err := away.runAdmin(ctx, "key", "create", name)
 	if err != nil {
-		return c, err
+		return creds, err
 	}
 	for line := range strings.Lines(string(key)) {
 		if text, ok := strings.CutPrefix(line, "access key"); ok {
-			c.AccessKey = strings.TrimSpace(text)
+			creds.AccessKey = strings.TrimSpace(text)
 		} else if text, ok := strings.CutPrefix(line, "secret key"); ok {
-			c.SecretKey = strings.TrimSpace(text)
+			creds.SecretKey = strings.TrimSpace(text)
 		}
 	}
-	return c, away.putBucketConfig(ctx, "tagging", "<Tagging><TagSet><Tag><Key>round</Key><Value>"+name+"</Value></Tag></TagSet></Tagging>")
+	return creds, away.putBucketConfig(ctx, "tagging", "<Tagging><TagSet><Tag><Key>round</Key><Value>"+name+"</Value></Tag></TagSet></Tagging>")
 }
 
 // importFromSurvivor imports the users and objects of the surviving site into the new site.

@@ -143,19 +143,19 @@ const siteRules = `<ReplicationConfiguration><Role>arn:aws:iam::1:role/r</Role><
 
 // addReplicationTarget registers one cluster as a replication target of the other, using the admin
 // commands.
-func (p *sitePair) addReplicationTarget(ctx context.Context, from, to *fleet) error {
-	credentials, err := to.runAdmin(ctx, "replication", "source", "add", "other", "--buckets", siteBucket, "--lift-locks")
+func (p *sitePair) addReplicationTarget(ctx context.Context, source, target *fleet) error {
+	credentials, err := target.runAdmin(ctx, "replication", "source", "add", "other", "--buckets", siteBucket, "--lift-locks")
 	if err != nil {
 		return err
 	}
-	file := filepath.Join(from.dir, "other.env")
+	file := filepath.Join(source.dir, "other.env")
 	if err := os.WriteFile(file, credentials, 0o600); err != nil {
 		return err
 	}
-	if _, err := from.runAdmin(ctx, "replication", "target", "add", "other", "--url", "https://"+to.frontNodes[0].address(), "--target-credentials", file, "--target-ca", to.caFile()); err != nil {
+	if _, err := source.runAdmin(ctx, "replication", "target", "add", "other", "--url", "https://"+target.frontNodes[0].address(), "--target-credentials", file, "--target-ca", target.caFile()); err != nil {
 		return err
 	}
-	_, err = from.runAdmin(ctx, "replication", "target", "test", "other")
+	_, err = source.runAdmin(ctx, "replication", "target", "test", "other")
 	return err
 }
 

@@ -57,8 +57,8 @@ func (p *sitePair) startWriters(ctx context.Context, seed uint64) (stop func() e
 }
 
 // upgradeSite performs a rolling upgrade of one site.
-func (p *sitePair) upgradeSite(ctx context.Context, i int) error {
-	f := p.fleets[i]
+func (p *sitePair) upgradeSite(ctx context.Context, siteIndex int) error {
+	f := p.fleets[siteIndex]
 	for _, m := range f.allNodes() {
 		if err := f.waitSafeToStop(ctx, redundancyTimeout); err != nil {
 			return err

@@ -128,7 +128,7 @@ func (s *scenarioRunner) newSlowNodeScenario(name string, newSlowdown func(conte
 				if err != nil {
 					return err
 				}
-				left = countLedGroups(now, m)
+				left = countGroupsLedByNode(now, m)
 				meanwhile, err = second.Measure(ctx, measureDuration)
 				return err
 			},
@@ -147,27 +147,27 @@ func (s *scenarioRunner) newSlowNodeScenario(name string, newSlowdown func(conte
 
 // busiestLeader returns the node that leads the most metadata groups, and the number of those
 // groups.
-func (f *fleet) busiestLeader(ctx context.Context) (leader *member, n int, err error) {
+func (f *fleet) busiestLeader(ctx context.Context) (leader *member, groups int, err error) {
 	s, err := f.status(ctx)
 	if err != nil {
 		return nil, 0, err
 	}
 	for _, m := range f.members {
-		if led := countLedGroups(s, m); led > n {
-			leader, n = m, led
+		if led := countGroupsLedByNode(s, m); led > groups {
+			leader, groups = m, led
 		}
 	}
 	if leader == nil {
 		return nil, 0, errors.New("no node leads a group")
 	}
-	return leader, n, nil
+	return leader, groups, nil
 }
 
 // countGroupsLedByNode returns the number of metadata groups whose leader is on the node m.
-func countLedGroups(s *operations.Status, m *member) int {
-	i := slices.IndexFunc(s.Nodes, func(n operations.NodeStatus) bool { return n.Name == m.host.Name })
+func countGroupsLedByNode(status *operations.Status, m *member) int {
+	i := slices.IndexFunc(status.Nodes, func(n operations.NodeStatus) bool { return n.Name == m.host.Name })
 	if i < 0 {
 		return 0
 	}
-	return s.Nodes[i].Leads
+	return status.Nodes[i].Leads
 }

@@ -46,8 +46,8 @@ const (
 // syscallFaultScenario makes a running node's system calls fail or falsely succeed, then cuts its
 // power and restarts it. A failing drive must be taken offline before the power cut, and no
 // acknowledged write may be lost.
-func (s *scenarioRunner) syscallFaultScenario(d syscallFault, m *member) scenario {
-	name := d.name + " " + m.host.Name
+func (s *scenarioRunner) syscallFaultScenario(fault syscallFault, m *member) scenario {
+	name := fault.name + " " + m.host.Name
 	return scenario{name, func(ctx context.Context) error {
 		if len(m.disks) == 0 {
 			s.skip(name, "requires --disks to simulate power cuts")
@@ -58,12 +58,12 @@ func (s *scenarioRunner) syscallFaultScenario(d syscallFault, m *member) scenari
 			return nil
 		}
 		return s.runScenario(ctx, name, faultPlan{inject: func(ctx context.Context) error {
-			detach, err := m.injectSyscallFault(ctx, d)
+			detach, err := m.injectSyscallFault(ctx, fault)
 			if err != nil {
 				return err
 			}
 			began := time.Now()
-			if d.silent {
+			if fault.silent {
 				err = sleep(ctx, fakeSyncDuration)
 			} else if err = m.waitDriveOffline(ctx); err == nil {
 				s.logf("%s: drive was taken offline after %s", name, time.Since(began).Round(100*time.Millisecond))
@@ -99,8 +99,8 @@ func probeStrace(ctx context.Context) error {
 
 // injectSyscallFault attaches strace to the running node and injects the fault until detach is
 // called.
-func (m *member) injectSyscallFault(ctx context.Context, d syscallFault) (detach func() error, err error) {
-	cmd := exec.CommandContext(ctx, "strace", "-f", "-o", "/dev/null", "-p", strconv.Itoa(m.cmd.Process.Pid), "-e", "trace="+d.calls, "-e", "inject="+d.calls+":"+d.result)
+func (m *member) injectSyscallFault(ctx context.Context, fault syscallFault) (detach func() error, err error) {
+	cmd := exec.CommandContext(ctx, "strace", "-f", "-o", "/dev/null", "-p", strconv.Itoa(m.cmd.Process.Pid), "-e", "trace="+fault.calls, "-e", "inject="+fault.calls+":"+fault.result)
 	stderr, err := cmd.StderrPipe()
 	if err != nil {
 		return nil, err
@@ -142,7 +142,7 @@ func (m *member) waitDriveOffline(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
-		status, err := m.f.status(ctx)
+		status, err := m.fleet.status(ctx)
 		if err == nil {
 			for i := range status.Drives {
 				if d := &status.Drives[i]; d.NodeName == m.host.Name && d.Out {

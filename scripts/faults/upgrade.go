@@ -79,7 +79,7 @@ type upgradeTest struct {
 }
 
 // buildOldBinary builds the server at the given commit, unless an old binary was specified.
-func (u *upgradeTest) buildOld(ctx context.Context, dir, commit string) (err error) {
+func (u *upgradeTest) buildOldBinary(ctx context.Context, dir, commit string) (err error) {
 	if u.old != "" {
 		return nil
 	}
@@ -93,8 +93,8 @@ func (u *upgradeTest) buildOld(ctx context.Context, dir, commit string) (err err
 	return err
 }
 
-func (u *upgradeTest) execute(ctx context.Context, dir string, o *upgradeOptions) (err error) {
-	if err := u.buildOld(ctx, dir, o.from); err != nil {
+func (u *upgradeTest) execute(ctx context.Context, dir string, opts *upgradeOptions) (err error) {
+	if err := u.buildOldBinary(ctx, dir, opts.from); err != nil {
 		return err
 	}
 	if u.fleet, err = newFleet(ctx, u.clusterOptions, dir); err != nil {
@@ -111,7 +111,7 @@ func (u *upgradeTest) execute(ctx context.Context, dir string, o *upgradeOptions
 	if err != nil {
 		return fmt.Errorf("create bucket: %w", err)
 	}
-	if err := u.runUpgradeSteps(ctx, o.next == ""); err != nil {
+	if err := u.runUpgradeSteps(ctx, opts.next == ""); err != nil {
 		u.printLogTails()
 		return err
 	}

@@ -64,7 +64,7 @@ type fillStats struct {
 }
 
 // fill writes objects until the bucket holds total objects.
-func (f *filler) fill(ctx context.Context, objects int) (stats fillStats, err error) {
+func (f *filler) fill(ctx context.Context, total int) (stats fillStats, err error) {
 	progressPath := f.progressFile()
 	have := 0
 	text, err := os.ReadFile(progressPath)
@@ -77,10 +77,10 @@ func (f *filler) fill(ctx context.Context, objects int) (stats fillStats, err er
 			return stats, fmt.Errorf("%s: %w", progressPath, err)
 		}
 	}
-	if have > objects {
-		return stats, fmt.Errorf("%s already has %d objects; use a different --dir for %d", f.dir, have, objects)
+	if have > total {
+		return stats, fmt.Errorf("%s already has %d objects; use a different --dir for %d", f.dir, have, total)
 	}
-	if have == objects {
+	if have == total {
 		return stats, nil
 	}
 	if have == 0 {
@@ -90,8 +90,8 @@ func (f *filler) fill(ctx context.Context, objects int) (stats fillStats, err er
 	}
 	err = f.withEngine(ctx, func(engine *object.Engine) error {
 		began, cpu, from := time.Now(), selfCPU(), have
-		for have < objects {
-			next := min(have+checkpointInterval, objects)
+		for have < total {
+			next := min(have+checkpointInterval, total)
 			if err := f.writeObjects(ctx, engine, have, next); err != nil {
 				return err
 			}
@@ -100,10 +100,10 @@ func (f *filler) fill(ctx context.Context, objects int) (stats fillStats, err er
 				return err
 			}
 			took := time.Since(began)
-			left := time.Duration(float64(took) / float64(have-from) * float64(objects-have))
-			fmt.Fprintf(os.Stderr, "%d of %d objects, %.0f per second, %s left\n", have, objects, float64(have-from)/took.Seconds(), left.Round(time.Second))
+			left := time.Duration(float64(took) / float64(have-from) * float64(total-have))
+			fmt.Fprintf(os.Stderr, "%d of %d objects, %.0f per second, %s left\n", have, total, float64(have-from)/took.Seconds(), left.Round(time.Second))
 		}
-		stats = fillStats{objects - from, time.Since(began), selfCPU() - cpu}
+		stats = fillStats{total - from, time.Since(began), selfCPU() - cpu}
 		return nil
 	})
 	return stats, err
@@ -123,7 +123,7 @@ func (f *filler) makeBucket(ctx context.Context) error {
 }
 
 // writeObjects concurrently writes the objects with numbers in the range [start, end).
-func (f *filler) writeObjects(ctx context.Context, engine *object.Engine, from, to int) error {
+func (f *filler) writeObjects(ctx context.Context, engine *object.Engine, start, end int) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	next := make(chan int, f.writers)
@@ -137,7 +137,7 @@ func (f *filler) writeObjects(ctx context.Context, engine *object.Engine, from, 
 			}
 		})
 	}
-	for n := from; n < to && ctx.Err() == nil; n++ {
+	for n := start; n < end && ctx.Err() == nil; n++ {
 		next <- n
 	}
 	close(next)
@@ -153,7 +153,7 @@ func (f *filler) objectBody(n int) []byte {
 }
 
 // withEngine runs a server in this process and calls fn with the server's object engine.
-func (f *filler) withEngine(ctx context.Context, do func(*object.Engine) error) error {
+func (f *filler) withEngine(ctx context.Context, fn func(*object.Engine) error) error {
 	root, err := secret.NewRoot(solo.User, solo.Password)
 	if err != nil {
 		return err
@@ -179,7 +179,7 @@ func (f *filler) withEngine(ctx context.Context, do func(*object.Engine) error) 
 	err = server.Run(ctx, cfg, func(r server.Ready) error {
 		work.Go(func() {
 			defer stop()
-			failed = do(r.Engine)
+			failed = fn(r.Engine)
 		})
 		return nil
 	})

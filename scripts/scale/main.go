@@ -52,31 +52,31 @@ func main() {
 
 // parseObjectCounts parses the --objects flag. It sorts the counts, so that each fill builds on the
 // previous one.
-func parseObjectCounts(list string) (all []int, err error) {
+func parseObjectCounts(list string) (counts []int, err error) {
 	for text := range strings.SplitSeq(list, ",") {
 		n, err := strconv.Atoi(strings.TrimSpace(text))
 		if err != nil || n < minObjects {
 			return nil, fmt.Errorf("invalid --objects %s: each count must be at least %d", list, minObjects)
 		}
-		all = append(all, n)
+		counts = append(counts, n)
 	}
-	slices.Sort(all)
-	return all, nil
+	slices.Sort(counts)
+	return counts, nil
 }
 
-func run(ctx context.Context, f *filler, levels []int, skip []string, empty bool) error {
+func run(ctx context.Context, f *filler, objectCounts []int, skip []string, measureDeletion bool) error {
 	if err := os.MkdirAll(f.dir, 0o700); err != nil {
 		return err
 	}
 	todo := slices.DeleteFunc(steps(), func(s step) bool { return slices.Contains(skip, s.name) })
 	var t table
-	for i, objects := range levels {
+	for i, objects := range objectCounts {
 		filled, err := f.fill(ctx, objects)
 		if err != nil {
 			return err
 		}
 		m := newMeasurement(f, objects)
-		if empty && i == len(levels)-1 {
+		if measureDeletion && i == len(objectCounts)-1 {
 			todo = append(todo, step{"empty", (*measurement).measureBucketDeletion})
 		}
 		err = m.runSteps(ctx, todo)

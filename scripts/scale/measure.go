@@ -43,11 +43,11 @@ func steps() []step {
 	}
 }
 
-func stepNames() (all []string) {
+func stepNames() (names []string) {
 	for _, s := range steps() {
-		all = append(all, s.name)
+		names = append(names, s.name)
 	}
-	return all
+	return names
 }
 
 // result is one measured value.
@@ -108,13 +108,13 @@ func (m *measurement) waitIdle(ctx context.Context) error {
 
 // measureOperation calls op repeatedly, and records the server's CPU time per call and the median
 // latency.
-func (m *measurement) measureOperation(ctx context.Context, name string, clients, operations int, do func(n int) error) error {
+func (m *measurement) measureOperation(ctx context.Context, name string, clients, operations int, op func(n int) error) error {
 	var mu sync.Mutex
 	var took []time.Duration
 	before := m.CPU()
 	err := forEachParallel(ctx, clients, operations, func(n int) error {
 		began := time.Now()
-		if err := do(n); err != nil {
+		if err := op(n); err != nil {
 			return err
 		}
 		mu.Lock()
@@ -133,15 +133,15 @@ func (m *measurement) measureOperation(ctx context.Context, name string, clients
 
 // forEachParallel calls fn for each number from 0 to n-1, using the given number of worker
 // goroutines. It stops at the first error.
-func forEachParallel(ctx context.Context, clients, n int, do func(n int) error) error {
+func forEachParallel(ctx context.Context, workers, n int, fn func(n int) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	next := make(chan int)
 	var all sync.WaitGroup
-	for range clients {
+	for range workers {
 		all.Go(func() {
 			for i := range next {
-				if err := do(i); err != nil {
+				if err := fn(i); err != nil {
 					cancel(err)
 				}
 			}

@@ -14,10 +14,10 @@ type table struct {
 	values  map[string][]string
 }
 
-func (t *table) addColumn(objects int, f fillStats, results []result) {
-	if f.objects > 0 {
+func (t *table) addColumn(objects int, stats fillStats, results []result) {
+	if stats.objects > 0 {
 		results = append([]result{
-			{"fill", "objects per second", float64(f.objects) / f.took.Seconds()}, {"fill", "µs of CPU per object", float64(f.cpu.Microseconds()) / float64(f.objects)},
+			{"fill", "objects per second", float64(stats.objects) / stats.took.Seconds()}, {"fill", "µs of CPU per object", float64(stats.cpu.Microseconds()) / float64(stats.objects)},
 		}, results...)
 	}
 	if t.values == nil {

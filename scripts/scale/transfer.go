@@ -84,7 +84,7 @@ func (m *measurement) measureReplication(ctx context.Context) error {
 
 // withSecondServer starts a temporary second server, calls fn, and then stops the server and
 // deletes its data.
-func (m *measurement) withSecondServer(ctx context.Context, do func(other *solo.Server) error) error {
+func (m *measurement) withSecondServer(ctx context.Context, fn func(other *solo.Server) error) error {
 	other := &solo.Server{Binary: m.Binary, Dir: filepath.Join(m.Dir, "other")}
 	if err := os.MkdirAll(other.Dir, 0o700); err != nil {
 		return err
@@ -94,7 +94,7 @@ func (m *measurement) withSecondServer(ctx context.Context, do func(other *solo.
 		return err
 	}
 	defer other.Stop()
-	return do(other)
+	return fn(other)
 }
 
 // measureCopyProgress waits until the second server has copySampleSize objects, and records the

@@ -80,10 +80,10 @@ func (f *filler) put(target, body string, header ...string) *set.Response {
 	return f.send(r)
 }
 
-func pairsToMap(list []string) map[string]string {
+func pairsToMap(pairs []string) map[string]string {
 	m := map[string]string{}
-	for i := 0; i+1 < len(list); i += 2 {
-		m[list[i]] = list[i+1]
+	for i := 0; i+1 < len(pairs); i += 2 {
+		m[pairs[i]] = pairs[i+1]
 	}
 	return m
 }
@@ -140,31 +140,31 @@ func (f *filler) recordRejection(r set.Request) {
 
 // putObject stores an object with generated content of the given length and records it in the
 // manifest.
-func (f *filler) putObject(bucket, key string, length int, customerKey bool, header ...string) {
+func (f *filler) putObject(bucket, key string, length int, useSSEC bool, header ...string) {
 	r := f.send(set.Request{
-		Method: "PUT", Target: set.ObjectTarget(bucket, key, ""), Body: string(set.Content(length)), CustomerKey: customerKey, Header: pairsToMap(header),
+		Method: "PUT", Target: set.ObjectTarget(bucket, key, ""), Body: string(set.Content(length)), CustomerKey: useSSEC, Header: pairsToMap(header),
 	})
-	f.recordObject(bucket, key, r.Header.Get("X-Amz-Version-Id"), length, customerKey)
+	f.recordObject(bucket, key, r.Header.Get("X-Amz-Version-Id"), length, useSSEC)
 }
 
 // volatileHeaders lists the headers that vary between responses and are not recorded.
 var volatileHeaders = []string{"Date", "X-Amz-Request-Id", "X-Amz-Id-2", "Server", "Connection"}
 
 // recordObject records an object whose content is generated test data of the given length.
-func (f *filler) recordObject(bucket, key, version string, length int, customerKey bool) {
-	f.recordObjectContent(bucket, key, version, set.Content(length), customerKey)
+func (f *filler) recordObject(bucket, key, version string, length int, useSSEC bool) {
+	f.recordObjectContent(bucket, key, version, set.Content(length), useSSEC)
 }
 
 // recordObjectContent records an object's size, content hash and current response headers in the
 // manifest.
-func (f *filler) recordObjectContent(bucket, key, version string, content []byte, customerKey bool) {
-	r := f.send(set.Request{Method: "GET", Target: set.ObjectTarget(bucket, key, version), CustomerKey: customerKey})
+func (f *filler) recordObjectContent(bucket, key, version string, content []byte, useSSEC bool) {
+	r := f.send(set.Request{Method: "GET", Target: set.ObjectTarget(bucket, key, version), CustomerKey: useSSEC})
 	if f.err != nil {
 		return
 	}
 	sum := sha256.Sum256(content)
 	o := set.Object{
-		Bucket: bucket, Key: key, Version: version, CustomerKey: customerKey, Size: len(content), SHA256: hex.EncodeToString(sum[:]), Header: map[string]string{},
+		Bucket: bucket, Key: key, Version: version, CustomerKey: useSSEC, Size: len(content), SHA256: hex.EncodeToString(sum[:]), Header: map[string]string{},
 	}
 	for name := range r.Header {
 		if !slices.Contains(volatileHeaders, name) {
@@ -176,17 +176,17 @@ func (f *filler) recordObjectContent(bucket, key, version string, content []byte
 
 // startUpload creates a multipart upload and uploads parts with the given lengths, keyed by part
 // number. It returns the upload ID and the parts' ETags.
-func (f *filler) startUpload(bucket, key string, customerKey bool, lengths map[int]int, header ...string) (id string, tags map[int]string) {
-	r := f.send(set.Request{Method: "POST", Target: set.ObjectTarget(bucket, key, "", "uploads="), CustomerKey: customerKey, Header: pairsToMap(header)})
-	id, tags = xmlValue(r, "UploadId"), map[int]string{}
-	for n, length := range lengths {
+func (f *filler) startUpload(bucket, key string, useSSEC bool, partLengths map[int]int, header ...string) (id string, etags map[int]string) {
+	r := f.send(set.Request{Method: "POST", Target: set.ObjectTarget(bucket, key, "", "uploads="), CustomerKey: useSSEC, Header: pairsToMap(header)})
+	id, etags = xmlValue(r, "UploadId"), map[int]string{}
+	for n, length := range partLengths {
 		r := f.send(set.Request{
-			Method: "PUT", Target: set.ObjectTarget(bucket, key, "", fmt.Sprintf("partNumber=%d", n), "uploadId="+id), CustomerKey: customerKey,
+			Method: "PUT", Target: set.ObjectTarget(bucket, key, "", fmt.Sprintf("partNumber=%d", n), "uploadId="+id), CustomerKey: useSSEC,
 			Body: string(set.Content(length)),
 		})
-		tags[n] = r.Header.Get("ETag")
+		etags[n] = r.Header.Get("ETag")
 	}
-	return id, tags
+	return id, etags
 }
 
 func unexpectedResponseError(a *set.Answer) error {

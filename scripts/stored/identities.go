@@ -10,13 +10,13 @@ import (
 )
 
 // queryRequest builds an IAM or STS request. params holds alternating parameter names and values.
-func queryRequest(service, action string, list ...string) set.Request {
+func queryRequest(service, action string, params ...string) set.Request {
 	version := "2010-05-08"
 	if service == "sts" {
 		version = "2011-06-15"
 	}
 	form := url.Values{"Action": {action}, "Version": {version}}
-	for name, v := range pairsToMap(list) {
+	for name, v := range pairsToMap(params) {
 		form.Set(name, v)
 	}
 	return set.Request{
@@ -24,8 +24,8 @@ func queryRequest(service, action string, list ...string) set.Request {
 	}
 }
 
-func (f *filler) callIAM(action string, list ...string) *set.Response {
-	return f.send(queryRequest("iam", action, list...))
+func (f *filler) callIAM(action string, params ...string) *set.Response {
+	return f.send(queryRequest("iam", action, params...))
 }
 
 // allowPolicy returns a policy document with a single Allow statement.

@@ -64,7 +64,7 @@ func (f *filler) storeEncryptedObjects() {
 
 // storeMultipartObject creates and completes a multipart upload. Integers in args are part lengths,
 // and strings are alternating header names and values.
-func (f *filler) storeMultipartObject(bucket, key string, customerKey bool, args ...any) {
+func (f *filler) storeMultipartObject(bucket, key string, useSSEC bool, args ...any) {
 	lengths, content := map[int]int{}, []byte(nil)
 	var header []string
 	for _, a := range args {
@@ -76,16 +76,16 @@ func (f *filler) storeMultipartObject(bucket, key string, customerKey bool, args
 			header = append(header, a)
 		}
 	}
-	id, tags := f.startUpload(bucket, key, customerKey, lengths, header...)
+	id, tags := f.startUpload(bucket, key, useSSEC, lengths, header...)
 	list := ""
 	for n := 1; n <= len(lengths); n++ {
 		list += fmt.Sprintf("<Part><PartNumber>%d</PartNumber><ETag>%s</ETag></Part>", n, tags[n])
 	}
 	f.send(set.Request{
-		Method: "POST", Target: set.ObjectTarget(bucket, key, "", "uploadId="+id), CustomerKey: customerKey,
+		Method: "POST", Target: set.ObjectTarget(bucket, key, "", "uploadId="+id), CustomerKey: useSSEC,
 		Body: "<CompleteMultipartUpload>" + list + "</CompleteMultipartUpload>",
 	})
-	f.recordObjectContent(bucket, key, "", content, customerKey)
+	f.recordObjectContent(bucket, key, "", content, useSSEC)
 }
 
 // createOpenUploads creates multipart uploads and leaves them incomplete. To keep the archive

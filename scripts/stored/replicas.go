@@ -47,9 +47,9 @@ func (f *filler) storeReplicas() {
 
 // replicaRequest returns a request that replicates a version. metadata describes the version in
 // JSON.
-func replicaRequest(target, body, description string) set.Request {
+func replicaRequest(target, body, metadata string) set.Request {
 	return set.Request{
 		As: "source", Method: "PUT", Target: target, Body: body,
-		Header: map[string]string{"X-Holdfast-Replica": base64.StdEncoding.EncodeToString([]byte(description))},
+		Header: map[string]string{"X-Holdfast-Replica": base64.StdEncoding.EncodeToString([]byte(metadata))},
 	}
 }

@@ -29,7 +29,7 @@ func newSecret(ctx context.Context, binary, path string) error {
 
 // withServers starts a process for each node of the set, calls fn with a client for the first node,
 // and stops the nodes with stopSignal. It forms a new cluster if the set has no CA yet.
-func withServers(ctx context.Context, binary, dir string, s *set.Set, stopSignal syscall.Signal, do func(*set.Client) error) (err error) {
+func withServers(ctx context.Context, binary, dir string, s *set.Set, stopSignal syscall.Signal, fn func(*set.Client) error) (err error) {
 	var addresses []string
 	for range 3 * len(s.Nodes) {
 		address, release, err := ports.Reserve("127.0.0.1")
@@ -74,7 +74,7 @@ func withServers(ctx context.Context, binary, dir string, s *set.Set, stopSignal
 	}
 	c := s.Client(addresses[0])
 	defer c.Close()
-	return do(c)
+	return fn(c)
 }
 
 // serverArgs returns the command-line arguments for node n. addresses holds three entries per node.

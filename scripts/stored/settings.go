@@ -114,10 +114,10 @@ func (f *filler) applyAdminSettings() {
 	}
 }
 
-func adminPath(call string) string { return "/-/admin/v1/" + call }
+func adminPath(endpoint string) string { return "/-/admin/v1/" + endpoint }
 
-func (f *filler) callAdmin(method, call string) *set.Response {
-	return f.send(set.Request{Method: method, Target: adminPath(call)})
+func (f *filler) callAdmin(method, endpoint string) *set.Response {
+	return f.send(set.Request{Method: method, Target: adminPath(endpoint)})
 }
 
 // createMasterKeys creates the KMS master keys that later requests use.

@@ -76,17 +76,17 @@ func NewBucketKeyCache(cfg BucketConfig) (*BucketKeyCache, error) {
 }
 
 // ForWrite returns a copy of the data key for wrapping new objects. The caller must zero it.
-func (b *BucketKeyCache) ForWrite(ctx context.Context, k KMS, keyID string, c seal.Context) (DataKey, error) {
-	id := bucketKeyID{keyID: keyID, context: string(c.Canonical())}
-	return b.getOrFetch(ctx, id, func() (DataKey, error) { return k.GenerateDataKey(ctx, keyID, c) })
+func (b *BucketKeyCache) ForWrite(ctx context.Context, k KMS, keyID string, encContext seal.Context) (DataKey, error) {
+	id := bucketKeyID{keyID: keyID, context: string(encContext.Canonical())}
+	return b.getOrFetch(ctx, id, func() (DataKey, error) { return k.GenerateDataKey(ctx, keyID, encContext) })
 }
 
 // ForRead decrypts the bucket key in blob, or finds it in the cache, and returns a copy. The caller
 // must zero the copy.
-func (b *BucketKeyCache) ForRead(ctx context.Context, k KMS, keyID string, blob []byte, c seal.Context) (*seal.KMSKey, error) {
-	id := bucketKeyID{keyID: keyID, context: string(c.Canonical()), blob: string(blob)}
+func (b *BucketKeyCache) ForRead(ctx context.Context, k KMS, keyID string, blob []byte, encContext seal.Context) (*seal.KMSKey, error) {
+	id := bucketKeyID{keyID: keyID, context: string(encContext.Canonical()), blob: string(blob)}
 	d, err := b.getOrFetch(ctx, id, func() (DataKey, error) {
-		key, err := k.Decrypt(ctx, keyID, blob, c)
+		key, err := k.Decrypt(ctx, keyID, blob, encContext)
 		return DataKey{Key: key, Blob: blob}, err
 	})
 	return d.Key, err

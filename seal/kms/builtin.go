@@ -99,11 +99,11 @@ func NewBuiltin(cfg Config) (*Builtin, error) {
 }
 
 // GenerateDataKey implements KMS. The reserved keys KeyS3 and KeyDefault are created on first use.
-func (b *Builtin) GenerateDataKey(ctx context.Context, keyID string, c seal.Context) (DataKey, error) {
+func (b *Builtin) GenerateDataKey(ctx context.Context, keyID string, encContext seal.Context) (DataKey, error) {
 	if err := b.refreshIfNeeded(ctx, keyID); err != nil {
 		return DataKey{}, err
 	}
-	d, err := b.generateWithCachedKey(keyID, c)
+	d, err := b.generateWithCachedKey(keyID, encContext)
 	if CodeOf(err) != NotFound || keyID != KeyS3 && keyID != KeyDefault {
 		return d, err
 	}
@@ -113,10 +113,10 @@ func (b *Builtin) GenerateDataKey(ctx context.Context, keyID string, c seal.Cont
 	if err := b.load(ctx, b.cfg.Now()); err != nil { // another node may have created it
 		return DataKey{}, err
 	}
-	return b.generateWithCachedKey(keyID, c)
+	return b.generateWithCachedKey(keyID, encContext)
 }
 
-func (b *Builtin) generateWithCachedKey(keyID string, c seal.Context) (DataKey, error) {
+func (b *Builtin) generateWithCachedKey(keyID string, encContext seal.Context) (DataKey, error) {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
 	m, err := b.usableKeyLocked(keyID)
@@ -124,11 +124,11 @@ func (b *Builtin) generateWithCachedKey(keyID string, c seal.Context) (DataKey, 
 		return DataKey{}, err
 	}
 	newest := m.decoded.versions[len(m.decoded.versions)-1].number
-	return newDataKey(m.versionKeys[newest], keyID, newest, c, b.cfg.Rand)
+	return newDataKey(m.versionKeys[newest], keyID, newest, encContext, b.cfg.Rand)
 }
 
 // Decrypt implements KMS.
-func (b *Builtin) Decrypt(ctx context.Context, keyID string, blob []byte, c seal.Context) (*seal.KMSKey, error) {
+func (b *Builtin) Decrypt(ctx context.Context, keyID string, blob []byte, encContext seal.Context) (*seal.KMSKey, error) {
 	version, wrapped, err := parseBlob(blob)
 	if err != nil {
 		return nil, decryptError(keyID, "blob is not in the built-in KMS format")
@@ -136,7 +136,7 @@ func (b *Builtin) Decrypt(ctx context.Context, keyID string, blob []byte, c seal
 	if err := b.refreshIfNeeded(ctx, keyID); err != nil {
 		return nil, err
 	}
-	k, err := b.decryptWithCachedKey(keyID, version, wrapped, c)
+	k, err := b.decryptWithCachedKey(keyID, version, wrapped, encContext)
 	if CodeOf(err) != Internal || b.hasVersion(keyID, version) {
 		return k, err
 	}
@@ -144,10 +144,10 @@ func (b *Builtin) Decrypt(ctx context.Context, keyID string, blob []byte, c seal
 	if err := b.reloadRateLimited(ctx); err != nil {
 		return nil, err
 	}
-	return b.decryptWithCachedKey(keyID, version, wrapped, c)
+	return b.decryptWithCachedKey(keyID, version, wrapped, encContext)
 }
 
-func (b *Builtin) decryptWithCachedKey(keyID string, version uint32, wrapped []byte, c seal.Context) (*seal.KMSKey, error) {
+func (b *Builtin) decryptWithCachedKey(keyID string, version uint32, wrapped []byte, encContext seal.Context) (*seal.KMSKey, error) {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
 	m, err := b.usableKeyLocked(keyID)
@@ -158,7 +158,7 @@ func (b *Builtin) decryptWithCachedKey(keyID string, version uint32, wrapped []b
 	if master == nil {
 		return nil, decryptError(keyID, fmt.Sprintf("version %d does not exist", version))
 	}
-	k, err := wrapParams{domainDataKey, keyID, version, c.Canonical()}.unwrap(master, wrapped)
+	k, err := wrapParams{domainDataKey, keyID, version, encContext.Canonical()}.unwrap(master, wrapped)
 	if err != nil {
 		return nil, decryptError(keyID, "blob was modified or the encryption context differs")
 	}

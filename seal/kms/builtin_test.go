@@ -377,7 +377,7 @@ func TestKeyAndVersionLimits(t *testing.T) {
 // output.
 type readerFunc func([]byte) (int, error)
 
-func (s readerFunc) Read(p []byte) (int, error) { return s(p) }
+func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
 func TestKeysAreNeverPrinted(t *testing.T) {
 	store, c := newMemStore(), newFakeClock()

@@ -26,12 +26,12 @@ type ObjectLocation struct {
 
 // Wrap creates the envelope for an object key. sse.KeyID is the name of the master key (see
 // Names.ParseKeyID), and is ignored for SSE-S3, which always uses KeyS3.
-func (e *Envelopes) Wrap(ctx context.Context, key *seal.ObjectKey, s seal.SSE, p ObjectLocation) (seal.ManagedEnvelope, error) {
-	r := seal.KeyRef{Method: s.Method, KeyID: s.KeyID, Context: s.Context, BucketKey: s.BucketKey}
-	if s.Method == seal.SSES3 {
-		r = seal.KeyRef{Method: s.Method, KeyID: KeyS3}
+func (e *Envelopes) Wrap(ctx context.Context, key *seal.ObjectKey, sse seal.SSE, loc ObjectLocation) (seal.ManagedEnvelope, error) {
+	r := seal.KeyRef{Method: sse.Method, KeyID: sse.KeyID, Context: sse.Context, BucketKey: sse.BucketKey}
+	if sse.Method == seal.SSES3 {
+		r = seal.KeyRef{Method: sse.Method, KeyID: KeyS3}
 	}
-	k, c, err := e.selectKMS(r, p)
+	k, c, err := e.selectKMS(r, loc)
 	if err != nil {
 		return seal.ManagedEnvelope{}, err
 	}
@@ -46,41 +46,41 @@ func (e *Envelopes) Wrap(ctx context.Context, key *seal.ObjectKey, s seal.SSE, p
 	}
 	defer d.Key.Zero()
 	r.Blob = d.Blob
-	return key.WrapManaged(d.Key, r, p.Binding, e.Rand)
+	return key.WrapManaged(d.Key, r, loc.Binding, e.Rand)
 }
 
 // Unwrap decrypts the object key in an envelope. It returns an *Error if the KMS call fails, and
 // kind.Corrupt if the envelope fails authentication.
-func (e *Envelopes) Unwrap(ctx context.Context, m seal.ManagedEnvelope, p ObjectLocation) (*seal.ObjectKey, error) {
-	k, c, err := e.selectKMS(m.KeyRef, p)
+func (e *Envelopes) Unwrap(ctx context.Context, envelope seal.ManagedEnvelope, loc ObjectLocation) (*seal.ObjectKey, error) {
+	k, c, err := e.selectKMS(envelope.KeyRef, loc)
 	if err != nil {
 		return nil, err
 	}
 	var data *seal.KMSKey
-	if m.BucketKey && e.Buckets != nil {
-		data, err = e.Buckets.ForRead(ctx, k, m.KeyID, m.Blob, c)
+	if envelope.BucketKey && e.Buckets != nil {
+		data, err = e.Buckets.ForRead(ctx, k, envelope.KeyID, envelope.Blob, c)
 	} else {
-		data, err = k.Decrypt(ctx, m.KeyID, m.Blob, c)
+		data, err = k.Decrypt(ctx, envelope.KeyID, envelope.Blob, c)
 	}
 	if err != nil {
 		return nil, err
 	}
 	defer data.Zero()
-	return seal.UnwrapManaged(m, data, p.Binding)
+	return seal.UnwrapManaged(envelope, data, loc.Binding)
 }
 
 // selectKMS returns the KMS for ref.Method and the encryption context to send to it.
-func (e *Envelopes) selectKMS(r seal.KeyRef, p ObjectLocation) (KMS, seal.Context, error) {
-	c, err := r.Context.WithARN(p.BucketName, p.Key, r.BucketKey)
+func (e *Envelopes) selectKMS(ref seal.KeyRef, loc ObjectLocation) (KMS, seal.Context, error) {
+	c, err := ref.Context.WithARN(loc.BucketName, loc.Key, ref.BucketKey)
 	if err != nil {
 		return nil, nil, err
 	}
 	k := e.S3
-	if r.Method == seal.SSEKMS {
+	if ref.Method == seal.SSEKMS {
 		k = e.KMS
 	}
 	switch {
-	case r.Method.Header() == "":
+	case ref.Method.Header() == "":
 		return nil, nil, errors.New("kms: envelope has no encryption method")
 	case k == nil:
 		return nil, nil, &Error{Code: Unavailable, Message: "No key management service is configured."}

@@ -30,15 +30,15 @@ type seededRand struct {
 
 func newSeededRand(seed string) *seededRand { return &seededRand{seed: seed} }
 
-func (d *seededRand) Read(p []byte) (int, error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+func (r *seededRand) Read(p []byte) (int, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	for n := range p {
-		if len(d.rest) == 0 {
-			sum := sha256.Sum256(binary.BigEndian.AppendUint64([]byte(d.seed), d.block))
-			d.rest, d.block = sum[:], d.block+1
+		if len(r.rest) == 0 {
+			sum := sha256.Sum256(binary.BigEndian.AppendUint64([]byte(r.seed), r.block))
+			r.rest, r.block = sum[:], r.block+1
 		}
-		p[n], d.rest = d.rest[0], d.rest[1:]
+		p[n], r.rest = r.rest[0], r.rest[1:]
 	}
 	return len(p), nil
 }

@@ -14,9 +14,9 @@ import (
 type KMS interface {
 	// GenerateDataKey generates a data key under a master key. Decrypting the key's blob requires
 	// the same encryption context.
-	GenerateDataKey(ctx context.Context, keyID string, c seal.Context) (DataKey, error)
+	GenerateDataKey(ctx context.Context, keyID string, encContext seal.Context) (DataKey, error)
 	// Decrypt decrypts the blob of a data key. The caller must zero the returned key.
-	Decrypt(ctx context.Context, keyID string, blob []byte, c seal.Context) (*seal.KMSKey, error)
+	Decrypt(ctx context.Context, keyID string, blob []byte, encContext seal.Context) (*seal.KMSKey, error)
 }
 
 // DataKey holds a data key in plaintext and in wrapped form. The caller must zero Key.
@@ -104,15 +104,15 @@ type Mux struct {
 }
 
 // GenerateDataKey implements KMS.
-func (m Mux) GenerateDataKey(ctx context.Context, keyID string, c seal.Context) (DataKey, error) {
+func (m Mux) GenerateDataKey(ctx context.Context, keyID string, encContext seal.Context) (DataKey, error) {
 	if m.New == nil {
 		return DataKey{}, &Error{Code: Unavailable, Message: "No key management service is configured."}
 	}
-	return m.New.GenerateDataKey(ctx, keyID, c)
+	return m.New.GenerateDataKey(ctx, keyID, encContext)
 }
 
 // Decrypt implements KMS.
-func (m Mux) Decrypt(ctx context.Context, keyID string, blob []byte, c seal.Context) (*seal.KMSKey, error) {
+func (m Mux) Decrypt(ctx context.Context, keyID string, blob []byte, encContext seal.Context) (*seal.KMSKey, error) {
 	if len(blob) == 0 {
 		return nil, decryptError(keyID, "blob is empty")
 	}
@@ -121,5 +121,5 @@ func (m Mux) Decrypt(ctx context.Context, keyID string, blob []byte, c seal.Cont
 		return nil, &Error{Code: Unavailable, Message: "The key management service that encrypted this object is not configured.",
 			Err: fmt.Errorf("blob format %d", blob[0])}
 	}
-	return k.Decrypt(ctx, keyID, blob, c)
+	return k.Decrypt(ctx, keyID, blob, encContext)
 }

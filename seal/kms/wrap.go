@@ -94,12 +94,12 @@ func (w wrapParams) deriveAEAD(parent *seal.KMSKey, salt []byte) (cipher.AEAD, [
 }
 
 // newDataKey generates a data key and wraps it under one version of a master key.
-func newDataKey(master *seal.KMSKey, name string, version uint32, c seal.Context, rand io.Reader) (DataKey, error) {
+func newDataKey(master *seal.KMSKey, name string, version uint32, encContext seal.Context, rand io.Reader) (DataKey, error) {
 	key := make([]byte, seal.KeySize)
 	if _, err := io.ReadFull(rand, key); err != nil {
 		return DataKey{}, fmt.Errorf("kms: read random bytes: %w", err)
 	}
-	wrapped, err := wrapParams{domainDataKey, name, version, c.Canonical()}.wrap(master, key, rand)
+	wrapped, err := wrapParams{domainDataKey, name, version, encContext.Canonical()}.wrap(master, key, rand)
 	if err != nil {
 		clear(key)
 		return DataKey{}, err

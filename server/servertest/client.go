@@ -21,20 +21,20 @@ var Root = sigv4.Credentials{AccessKey: "tester", SecretKey: "tester-password"}
 
 // SendRequest sends a request signed with creds for the given service, and returns the status code
 // and body. If creds is zero, the request is unsigned. headers holds alternating names and values.
-func (r *Server) SendRequest(t *testing.T, c sigv4.Credentials, service, method, target, body string, headers ...string) (int, string) {
+func (s *Server) SendRequest(t *testing.T, creds sigv4.Credentials, service, method, target, body string, headers ...string) (int, string) {
 	t.Helper()
-	q, err := http.NewRequest(method, "https://"+r.Address+target, strings.NewReader(body))
+	q, err := http.NewRequest(method, "https://"+s.Address+target, strings.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i := 0; i < len(headers); i += 2 {
 		q.Header.Set(headers[i], headers[i+1])
 	}
-	if c.AccessKey != "" {
+	if creds.AccessKey != "" {
 		sum := sha256.Sum256([]byte(body))
-		sigv4.Sign(q, c, "us-east-1", service, time.Now(), hex.EncodeToString(sum[:]))
+		sigv4.Sign(q, creds, "us-east-1", service, time.Now(), hex.EncodeToString(sum[:]))
 	}
-	resp, err := r.HTTP.Do(q)
+	resp, err := s.HTTP.Do(q)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,13 +48,13 @@ func (r *Server) SendRequest(t *testing.T, c sigv4.Credentials, service, method,
 
 // CallIAM calls an IAM action as root and returns the response body. pairs holds alternating
 // parameter names and values.
-func (r *Server) CallIAM(t *testing.T, action string, pairs ...string) string {
+func (s *Server) CallIAM(t *testing.T, action string, pairs ...string) string {
 	t.Helper()
 	form := url.Values{"Action": {action}, "Version": {"2010-05-08"}}
 	for i := 0; i < len(pairs); i += 2 {
 		form.Set(pairs[i], pairs[i+1])
 	}
-	code, text := r.SendRequest(t, Root, "iam", "POST", "/", form.Encode(), "Content-Type", "application/x-www-form-urlencoded")
+	code, text := s.SendRequest(t, Root, "iam", "POST", "/", form.Encode(), "Content-Type", "application/x-www-form-urlencoded")
 	if code != http.StatusOK {
 		t.Fatalf("%s: %d %s", action, code, text)
 	}
@@ -69,17 +69,17 @@ func XMLElement(text, name string) string {
 }
 
 // CreateUser creates an IAM user with an inline policy and returns its credentials.
-func (r *Server) CreateUser(t *testing.T, name, policy string) sigv4.Credentials {
+func (s *Server) CreateUser(t *testing.T, name, policy string) sigv4.Credentials {
 	t.Helper()
-	r.CallIAM(t, "CreateUser", "UserName", name)
-	r.CallIAM(t, "PutUserPolicy", "UserName", name, "PolicyName", "p", "PolicyDocument", policy)
-	k := r.CallIAM(t, "CreateAccessKey", "UserName", name)
+	s.CallIAM(t, "CreateUser", "UserName", name)
+	s.CallIAM(t, "PutUserPolicy", "UserName", name, "PolicyName", "p", "PolicyDocument", policy)
+	k := s.CallIAM(t, "CreateAccessKey", "UserName", name)
 	return sigv4.Credentials{AccessKey: XMLElement(k, "AccessKeyId"), SecretKey: XMLElement(k, "SecretAccessKey")}
 }
 
 // PolicyDocument returns a policy document that contains the given JSON statements.
-func PolicyDocument(list ...string) string {
-	return `{"Version":"2012-10-17","Statement":[` + strings.Join(list, ",") + `]}`
+func PolicyDocument(statements ...string) string {
+	return `{"Version":"2012-10-17","Statement":[` + strings.Join(statements, ",") + `]}`
 }
 
 // ReserveAddress reserves a loopback address for TCP and UDP until the test ends. Use it for
@@ -97,14 +97,14 @@ func ReserveAddress(t *testing.T) string {
 
 // Eventually polls cond until it returns true. It stops immediately if the test has already failed,
 // for example because a server exited.
-func Eventually(t *testing.T, what string, cond func() bool) {
+func Eventually(t *testing.T, description string, cond func() bool) {
 	t.Helper()
 	for end := time.Now().Add(Timeout); !cond(); time.Sleep(50 * time.Millisecond) {
 		if t.Failed() {
-			t.Fatalf("stopped waiting for: %s", what)
+			t.Fatalf("stopped waiting for: %s", description)
 		}
 		if time.Now().After(end) {
-			t.Fatalf("timed out waiting for: %s", what)
+			t.Fatalf("timed out waiting for: %s", description)
 		}
 	}
 }

@@ -159,9 +159,9 @@ func Connect(t *testing.T, ready server.Ready) *Server {
 }
 
 // Put stores an object in the bucket named "bucket".
-func (r *Server) Put(t *testing.T, key string, body []byte, sse encrypt.ServerSide) {
+func (s *Server) Put(t *testing.T, key string, body []byte, sse encrypt.ServerSide) {
 	t.Helper()
-	_, err := r.PutObject(t.Context(), "bucket", key, bytes.NewReader(body), int64(len(body)), minio.PutObjectOptions{ServerSideEncryption: sse})
+	_, err := s.PutObject(t.Context(), "bucket", key, bytes.NewReader(body), int64(len(body)), minio.PutObjectOptions{ServerSideEncryption: sse})
 	if err != nil {
 		t.Fatalf("put %s: %v", key, err)
 	}
@@ -169,9 +169,9 @@ func (r *Server) Put(t *testing.T, key string, body []byte, sse encrypt.ServerSi
 
 // CheckObject reads an object from the bucket named "bucket" and fails the test if its content
 // differs from body.
-func (r *Server) CheckObject(t *testing.T, key string, body []byte, sse encrypt.ServerSide) {
+func (s *Server) CheckObject(t *testing.T, key string, body []byte, sse encrypt.ServerSide) {
 	t.Helper()
-	o, err := r.GetObject(t.Context(), "bucket", key, minio.GetObjectOptions{ServerSideEncryption: sse})
+	o, err := s.GetObject(t.Context(), "bucket", key, minio.GetObjectOptions{ServerSideEncryption: sse})
 	if err != nil {
 		t.Fatalf("get %s: %v", key, err)
 	}
@@ -182,9 +182,9 @@ func (r *Server) CheckObject(t *testing.T, key string, body []byte, sse encrypt.
 }
 
 // Fetch sends an unsigned GET request and returns the status code and body.
-func (r *Server) Fetch(t *testing.T, url string) (int, string) {
+func (s *Server) Fetch(t *testing.T, url string) (int, string) {
 	t.Helper()
-	resp, err := r.HTTP.Get(url)
+	resp, err := s.HTTP.Get(url)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -197,10 +197,10 @@ func (r *Server) Fetch(t *testing.T, url string) (int, string) {
 }
 
 // WaitFullRedundancy waits until the server's metrics report full redundancy.
-func (r *Server) WaitFullRedundancy(t *testing.T) {
+func (s *Server) WaitFullRedundancy(t *testing.T) {
 	t.Helper()
 	Eventually(t, "full redundancy", func() bool {
-		_, text := r.Fetch(t, "https://"+r.Address+"/-/metrics")
+		_, text := s.Fetch(t, "https://"+s.Address+"/-/metrics")
 		return strings.Contains(text, "\nholdfast_full_redundancy 1\n")
 	})
 }

@@ -23,13 +23,13 @@ const (
 	minSeparateRecord = 4 << 10
 	// writeBatchLen is the number of bytes batched into one system call. It is half the size of a
 	// typical L2 cache.
-	writeLen = 128 << 10
+	writeBatchLen = 128 << 10
 	// writeBufferLen is the size of the write buffer. It holds a full batch plus one more record,
 	// because the last record may extend past writeBatchLen.
-	writeBufferLen = writeLen + headerLen + maxRecord + tagLen
+	writeBufferLen = writeBatchLen + headerLen + maxRecord + tagLen
 	// readBufferLen is the size of the read buffer under load. idleBufferLen is the size of the
 	// smaller buffer that an idle connection keeps.
-	readLen, idleLen = 128 << 10, 4 << 10
+	readBufferLen, idleBufferLen = 128 << 10, 4 << 10
 	// flushDelay is how long Write buffers data when it expects another frame. The wait must be
 	// limited, because flow control may be holding that frame back.
 	flushDelay = time.Millisecond
@@ -49,7 +49,7 @@ type Conn struct {
 	// Read state. Only one goroutine may read.
 	readKeys *Keys
 	pooled   *[]byte // backing array of c.in, or nil while c.in uses c.idle
-	idle     [idleLen]byte
+	idle     [idleBufferLen]byte
 	in       []byte
 	r, w     int    // in[r:w] has been read but not decrypted
 	rest     []byte // decrypted but not yet returned by Read
@@ -135,7 +135,7 @@ func (c *Conn) fill(n int) error {
 		if c.r+n > len(c.in) {
 			from := c.in[c.r:c.w]
 			if c.pooled == nil {
-				c.pooled = buffer.Get(readLen)
+				c.pooled = buffer.Get(readBufferLen)
 				c.in = *c.pooled
 			}
 			c.r, c.w = 0, copy(c.in, from)
@@ -214,7 +214,7 @@ func (c *Conn) sealRecord(part []byte) {
 	}
 	out := binary.BigEndian.AppendUint32(*c.out, uint32(len(part)))
 	*c.out, c.writeErr = c.writeKeys.seal(out, part, out[len(out)-headerLen:])
-	if len(*c.out) >= writeLen {
+	if len(*c.out) >= writeBatchLen {
 		c.write()
 	}
 }

@@ -147,7 +147,7 @@ func TestWritesCoalesced(t *testing.T) {
 		}
 		want = append(want, f...)
 	}
-	if out.writes > len(block)/writeLen+1 {
+	if out.writes > len(block)/writeBatchLen+1 {
 		t.Errorf("%d system calls for %d bytes", out.writes, len(block))
 	}
 	reader, _ := newTestConn(t, out.Bytes())

@@ -25,10 +25,10 @@ type Proxy struct {
 
 // NewProxy returns a proxy that listens on loopback and forwards all connections to the target
 // address.
-func NewProxy(t testing.TB, to string) *Proxy {
+func NewProxy(t testing.TB, target string) *Proxy {
 	t.Helper()
 	l := Listen(t)
-	p := &Proxy{Address: l.Addr().String(), to: to}
+	p := &Proxy{Address: l.Addr().String(), to: target}
 	p.flow.L = &p.mu
 	var all sync.WaitGroup
 	all.Go(func() {
@@ -62,10 +62,10 @@ func NewProxy(t testing.TB, to string) *Proxy {
 }
 
 // SetTarget forwards future connections to a different address.
-func (p *Proxy) SetTarget(to string) {
+func (p *Proxy) SetTarget(target string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.to = to
+	p.to = target
 }
 
 func (p *Proxy) target() string {
@@ -88,17 +88,17 @@ func (p *Proxy) trackConns(conns ...net.Conn) bool {
 	return !p.closed
 }
 
-func (p *Proxy) forward(from, to net.Conn) {
+func (p *Proxy) forward(src, dst net.Conn) {
 	defer func() {
-		from.Close()
-		to.Close()
+		src.Close()
+		dst.Close()
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.open--
 	}()
 	buf := make([]byte, 64<<10)
 	for {
-		n, err := from.Read(buf)
+		n, err := src.Read(buf)
 		if err != nil {
 			return
 		}
@@ -111,7 +111,7 @@ func (p *Proxy) forward(from, to net.Conn) {
 		}
 		p.moved += int64(n)
 		p.mu.Unlock()
-		if _, err := to.Write(buf[:n]); err != nil {
+		if _, err := dst.Write(buf[:n]); err != nil {
 			return
 		}
 	}

@@ -41,7 +41,7 @@ func Secret(t testing.TB, n byte) secret.Cluster {
 
 // New returns a storage node with cluster ID {1} and the secret Secret(t, 1). If configure is not
 // nil, it is called to adjust the node's configuration. The node is closed when the test ends.
-func New(t testing.TB, edit func(*rpc.Config)) *Node {
+func New(t testing.TB, configure func(*rpc.Config)) *Node {
 	t.Helper()
 	node, err := id.Random[id.Node](rand.Reader)
 	if err != nil {
@@ -53,8 +53,8 @@ func New(t testing.TB, edit func(*rpc.Config)) *Node {
 		Rand: rand.Reader, Logger: slog.New(slog.NewTextHandler(n.Log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 	}
 	cfg.PeerTimeout = Timeout(t)
-	if edit != nil {
-		edit(&cfg)
+	if configure != nil {
+		configure(&cfg)
 	}
 	if n.Identity, err = rpc.NewIdentity(cfg); err != nil {
 		t.Fatal(err)

@@ -44,62 +44,62 @@ type memVersion struct {
 func NewKV() *KV { return &KV{values: map[string][]memVersion{}} }
 
 // Crash discards all unflushed transactions and makes operations fail until Reopen.
-func (m *KV) Crash() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.crashed = true
-	for k, vs := range m.values {
-		for len(vs) > 0 && vs[len(vs)-1].version > m.flushed {
+func (kv *KV) Crash() {
+	kv.mu.Lock()
+	defer kv.mu.Unlock()
+	kv.crashed = true
+	for k, vs := range kv.values {
+		for len(vs) > 0 && vs[len(vs)-1].version > kv.flushed {
 			vs = vs[:len(vs)-1]
 		}
 		if len(vs) == 0 {
-			delete(m.values, k)
-			m.keysStale = true
+			delete(kv.values, k)
+			kv.keysStale = true
 		} else {
-			m.values[k] = vs
+			kv.values[k] = vs
 		}
 	}
-	m.version = m.flushed
+	kv.version = kv.flushed
 }
 
 // Reopen makes the KV usable again after Crash.
-func (m *KV) Reopen() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.crashed = false
+func (kv *KV) Reopen() {
+	kv.mu.Lock()
+	defer kv.mu.Unlock()
+	kv.crashed = false
 }
 
 // Corrupt makes all later transactions fail with err, as if a table were corrupt.
-func (m *KV) Corrupt(err error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.corruptErr = err
+func (kv *KV) Corrupt(err error) {
+	kv.mu.Lock()
+	defer kv.mu.Unlock()
+	kv.corruptErr = err
 }
 
 // Flushed implements replica.KV.
-func (m *KV) Flushed() uint64 {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.flushed
+func (kv *KV) Flushed() uint64 {
+	kv.mu.Lock()
+	defer kv.mu.Unlock()
+	return kv.flushed
 }
 
 // Flush implements replica.KV.
-func (m *KV) Flush(_ context.Context, version uint64) error {
-	time.Sleep(m.FlushTime)
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.crashed {
+func (kv *KV) Flush(_ context.Context, version uint64) error {
+	time.Sleep(kv.FlushTime)
+	kv.mu.Lock()
+	defer kv.mu.Unlock()
+	if kv.crashed {
 		return ErrCrashed
 	}
-	m.flushed = max(m.flushed, m.version)
+	kv.flushed = max(kv.flushed, kv.version)
 	return nil
 }
 
 // Begin implements replica.KV.
-func (m *KV) Begin(write bool) replica.Txn {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return &memTxn{kv: m, readVersion: m.version, write: write, writes: map[string][]byte{}, err: m.corruptErr}
+func (kv *KV) Begin(write bool) replica.Txn {
+	kv.mu.Lock()
+	defer kv.mu.Unlock()
+	return &memTxn{kv: kv, readVersion: kv.version, write: write, writes: map[string][]byte{}, err: kv.corruptErr}
 }
 
 type memTxn struct {
@@ -128,8 +128,8 @@ func (t *memTxn) Get(key []byte) ([]byte, error) {
 	return t.kv.valueAt(string(key), t.readVersion), nil
 }
 
-func (m *KV) valueAt(key string, version uint64) []byte {
-	vs := m.values[key]
+func (kv *KV) valueAt(key string, version uint64) []byte {
+	vs := kv.values[key]
 	for i := len(vs) - 1; i >= 0; i-- {
 		if vs[i].version <= version {
 			return vs[i].value

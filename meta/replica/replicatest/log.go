@@ -224,11 +224,11 @@ func (l *memLog) run() {
 	}
 }
 
-func (l *memLog) sync(all []memEntry) {
+func (l *memLog) sync(entries []memEntry) {
 	d := l.disk
 	if d.AcksBeforeSync {
-		go func() { time.Sleep(50 * time.Millisecond); l.persist(all) }()
-		for _, e := range all {
+		go func() { time.Sleep(50 * time.Millisecond); l.persist(entries) }()
+		for _, e := range entries {
 			e.done(log.Pos{Segment: 1}, nil)
 		}
 		return
@@ -239,8 +239,8 @@ func (l *memLog) sync(all []memEntry) {
 	if syncTime != nil {
 		time.Sleep(syncTime())
 	}
-	positions, err := l.persist(all)
-	for i, e := range all {
+	positions, err := l.persist(entries)
+	for i, e := range entries {
 		if err != nil {
 			e.done(log.Pos{}, err)
 		} else {
@@ -249,7 +249,7 @@ func (l *memLog) sync(all []memEntry) {
 	}
 }
 
-func (l *memLog) persist(all []memEntry) ([]log.Pos, error) {
+func (l *memLog) persist(entries []memEntry) ([]log.Pos, error) {
 	l.mu.Lock()
 	dead, first := l.dead, l.dead && !l.torn
 	l.torn = l.dead
@@ -259,12 +259,12 @@ func (l *memLog) persist(all []memEntry) ([]log.Pos, error) {
 		return nil, ErrCrashed
 	}
 	if dead {
-		all = all[:d.Torn(len(all))]
+		entries = entries[:d.Torn(len(entries))]
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var positions []log.Pos
-	for _, e := range all {
+	for _, e := range entries {
 		if d.used > d.SegmentBytes {
 			d.segment, d.used = d.segment+1, 0
 		}

@@ -117,11 +117,11 @@ func TestFallbackWithoutDirectIO(t *testing.T) {
 // noDirectFS is a file system that does not support direct I/O.
 type noDirectFS struct{ vfs.FS }
 
-func (r noDirectFS) OpenFile(path string, flag int, perm os.FileMode) (vfs.File, error) {
+func (f noDirectFS) OpenFile(path string, flag int, perm os.FileMode) (vfs.File, error) {
 	if flag&vfs.Direct != 0 {
 		return nil, vfs.ErrNoDirect
 	}
-	return r.FS.OpenFile(path, flag, perm)
+	return f.FS.OpenFile(path, flag, perm)
 }
 
 func TestCommitsShareDirectorySync(t *testing.T) {

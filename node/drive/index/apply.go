@@ -21,25 +21,25 @@ type replayState struct {
 }
 
 // Replay applies the next log record during startup. Records that were already applied are skipped.
-func (x *Index) Replay(op Op) error {
-	if !x.replaying.from.Less(op.Pos) {
+func (idx *Index) Replay(op Op) error {
+	if !idx.replaying.from.Less(op.Pos) {
 		return nil
 	}
-	x.pending = append(x.pending, op)
-	if len(x.pending) < maxTxnOps {
+	idx.pending = append(idx.pending, op)
+	if len(idx.pending) < maxTxnOps {
 		return nil
 	}
-	return x.applyPending()
+	return idx.applyPending()
 }
 
 // applyPending applies all pending ops on the calling goroutine.
-func (x *Index) applyPending() error {
+func (idx *Index) applyPending() error {
 	for {
-		batch, ok := x.nextBatch()
+		batch, ok := idx.nextBatch()
 		if !ok {
 			return nil
 		}
-		if err := x.apply(batch); err != nil {
+		if err := idx.apply(batch); err != nil {
 			return err
 		}
 	}
@@ -47,122 +47,122 @@ func (x *Index) applyPending() error {
 
 // Submit queues the op for a log record to be applied, and makes its effect visible to lookups
 // immediately. Ops must be submitted in log order.
-func (x *Index) Submit(op Op) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
+func (idx *Index) Submit(op Op) {
+	idx.mu.Lock()
+	defer idx.mu.Unlock()
 	switch op.Kind {
 	case Put:
-		x.overlay[op.Shard.Shard] = overlayEntry{op.Pos, op.entry()}
+		idx.overlay[op.Shard.Shard] = overlayEntry{op.Pos, op.entry()}
 	case Delete:
 		for _, d := range op.Deleted {
 			if d.At == op.Pos { // ignore copies of earlier deletions
-				x.overlay[d.Shard] = overlayEntry{op.Pos, nil}
+				idx.overlay[d.Shard] = overlayEntry{op.Pos, nil}
 			}
 		}
 	}
-	x.pending = append(x.pending, op)
+	idx.pending = append(idx.pending, op)
 	switch {
-	case len(x.pending) >= applyThreshold:
-		x.wake()
-	case !x.armed && x.timer != nil:
-		x.armed = true
-		x.timer.Reset(maxApplyDelay)
+	case len(idx.pending) >= applyThreshold:
+		idx.wake()
+	case !idx.armed && idx.timer != nil:
+		idx.armed = true
+		idx.timer.Reset(maxApplyDelay)
 	}
 }
 
-func (x *Index) wake() {
-	wait.Signal(x.wakeup)
+func (idx *Index) wake() {
+	wait.Signal(idx.wakeup)
 }
 
 // WaitForCapacity blocks while too many ops are pending. Call it before appending a record to the
 // log.
-func (x *Index) WaitForCapacity(ctx context.Context) error {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for len(x.pending) > maxPending && x.failed == nil && !x.closed {
-		stop := context.AfterFunc(ctx, func() { x.mu.Lock(); x.changed.Broadcast(); x.mu.Unlock() })
-		x.changed.Wait()
+func (idx *Index) WaitForCapacity(ctx context.Context) error {
+	idx.mu.Lock()
+	defer idx.mu.Unlock()
+	for len(idx.pending) > maxPending && idx.failed == nil && !idx.closed {
+		stop := context.AfterFunc(ctx, func() { idx.mu.Lock(); idx.changed.Broadcast(); idx.mu.Unlock() })
+		idx.changed.Wait()
 		stop()
 		if err := ctx.Err(); err != nil {
 			return err
 		}
 	}
-	return x.failed
+	return idx.failed
 }
 
 // Flush waits until all submitted ops have been committed to Badger.
-func (x *Index) Flush() error {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for (len(x.pending) > 0 || x.busy) && x.failed == nil && !x.closed {
-		x.wake()
-		x.changed.Wait()
+func (idx *Index) Flush() error {
+	idx.mu.Lock()
+	defer idx.mu.Unlock()
+	for (len(idx.pending) > 0 || idx.busy) && idx.failed == nil && !idx.closed {
+		idx.wake()
+		idx.changed.Wait()
 	}
-	return x.failed
+	return idx.failed
 }
 
 // Close applies the pending ops and stops the apply goroutine.
-func (x *Index) Close() error {
-	if !x.started {
+func (idx *Index) Close() error {
+	if !idx.started {
 		return nil
 	}
-	err := x.Flush()
-	x.mu.Lock()
-	x.closed = true
-	x.changed.Broadcast()
-	x.mu.Unlock()
-	x.wake()
-	<-x.done
-	x.timer.Stop()
+	err := idx.Flush()
+	idx.mu.Lock()
+	idx.closed = true
+	idx.changed.Broadcast()
+	idx.mu.Unlock()
+	idx.wake()
+	<-idx.done
+	idx.timer.Stop()
 	return err
 }
 
 // run applies pending ops until the index is closed or fails.
-func (x *Index) run() {
-	defer close(x.done)
-	for range x.wakeup {
-		x.mu.Lock()
-		x.armed = false
-		stop := x.closed || x.failed != nil
-		x.mu.Unlock()
+func (idx *Index) run() {
+	defer close(idx.done)
+	for range idx.wakeup {
+		idx.mu.Lock()
+		idx.armed = false
+		stop := idx.closed || idx.failed != nil
+		idx.mu.Unlock()
 		if stop {
 			return
 		}
-		if err := x.applyPending(); err != nil {
-			x.fail(err)
+		if err := idx.applyPending(); err != nil {
+			idx.fail(err)
 			return
 		}
 	}
 }
 
-func (x *Index) fail(err error) {
-	x.mu.Lock()
-	x.failed = fmt.Errorf("index: stopped after a failure: %w", err)
-	x.changed.Broadcast()
-	x.mu.Unlock()
-	if x.cfg.OnFailure != nil {
-		x.cfg.OnFailure(err)
+func (idx *Index) fail(err error) {
+	idx.mu.Lock()
+	idx.failed = fmt.Errorf("index: stopped after a failure: %w", err)
+	idx.changed.Broadcast()
+	idx.mu.Unlock()
+	if idx.cfg.OnFailure != nil {
+		idx.cfg.OnFailure(err)
 	}
 }
 
 // nextBatch dequeues the ops for the next transaction.
-func (x *Index) nextBatch() ([]Op, bool) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
+func (idx *Index) nextBatch() ([]Op, bool) {
+	idx.mu.Lock()
+	defer idx.mu.Unlock()
 	n, keys := 0, 0
-	for n < len(x.pending) && n < maxTxnOps && (n == 0 || keys+len(x.pending[n].Deleted) < maxTxnKeys) {
-		keys += 1 + len(x.pending[n].Deleted)
+	for n < len(idx.pending) && n < maxTxnOps && (n == 0 || keys+len(idx.pending[n].Deleted) < maxTxnKeys) {
+		keys += 1 + len(idx.pending[n].Deleted)
 		n++
 	}
 	if n == 0 {
 		return nil, false
 	}
-	batch := x.pending[:n:n]
-	x.pending = x.pending[n:]
-	if len(x.pending) == 0 {
-		x.pending = nil // release the backing array
+	batch := idx.pending[:n:n]
+	idx.pending = idx.pending[n:]
+	if len(idx.pending) == 0 {
+		idx.pending = nil // release the backing array
 	}
-	x.busy = true
+	idx.busy = true
 	return batch, true
 }
 
@@ -178,50 +178,50 @@ type batchChanges struct {
 	hasGarbage      bool
 }
 
-func (c *batchChanges) addStats(segment uint64, d SegmentStats) {
-	c.statsDeltas[segment] = c.statsDeltas[segment].add(d)
+func (c *batchChanges) addStats(segment uint64, delta SegmentStats) {
+	c.statsDeltas[segment] = c.statsDeltas[segment].add(delta)
 }
 
-func (x *Index) apply(batch []Op) error {
-	txn := x.cfg.DB.Begin(true)
+func (idx *Index) apply(batch []Op) error {
+	txn := idx.cfg.DB.Begin(true)
 	defer txn.Discard()
 	c := &batchChanges{txn: txn, statsDeltas: make(map[uint64]SegmentStats)}
-	x.mu.Lock()
-	c.state, c.removedSegments, x.removedSegments = x.state, x.removedSegments, nil
-	x.mu.Unlock()
+	idx.mu.Lock()
+	c.state, c.removedSegments, idx.removedSegments = idx.state, idx.removedSegments, nil
+	idx.mu.Unlock()
 	for i := range batch {
 		c.bytes += batch[i].Bytes
-		if err := x.applyOp(c, &batch[i]); err != nil {
+		if err := idx.applyOp(c, &batch[i]); err != nil {
 			return err
 		}
 	}
 	c.state.applied = batch[len(batch)-1].Pos
-	if err := x.writeStats(c); err != nil {
+	if err := idx.writeStats(c); err != nil {
 		return err
 	}
 	for _, n := range c.freed {
-		if err := x.cfg.FreeBlob(n); err != nil {
+		if err := idx.cfg.FreeBlob(n); err != nil {
 			return err
 		}
 	}
 	if err := txn.Commit(); err != nil {
 		return fmt.Errorf("index: commit: %w", err)
 	}
-	x.finishBatch(batch, c)
+	idx.finishBatch(batch, c)
 	return nil
 }
 
 // writeStats adds the updated segment statistics and index state to the transaction.
-func (x *Index) writeStats(c *batchChanges) error {
+func (idx *Index) writeStats(c *batchChanges) error {
 	for _, segment := range c.removedSegments {
 		if err := c.txn.Delete(statsKey(segment)); err != nil {
 			return fmt.Errorf("index: delete stats of segment %d: %w", segment, err)
 		}
 	}
 	for segment, d := range c.statsDeltas {
-		x.mu.RLock()
-		f := x.stats[segment].add(d)
-		x.mu.RUnlock()
+		idx.mu.RLock()
+		f := idx.stats[segment].add(d)
+		idx.mu.RUnlock()
 		if err := c.txn.Set(statsKey(segment), f.encode()); err != nil {
 			return fmt.Errorf("index: write stats of segment %d: %w", segment, err)
 		}
@@ -234,52 +234,52 @@ func (x *Index) writeStats(c *batchChanges) error {
 
 // finishBatch publishes the state of a committed transaction, removes its ops from the overlay, and
 // runs the callbacks.
-func (x *Index) finishBatch(batch []Op, c *batchChanges) {
-	x.mu.Lock()
-	x.state = c.state
+func (idx *Index) finishBatch(batch []Op, c *batchChanges) {
+	idx.mu.Lock()
+	idx.state = c.state
 	for segment, d := range c.statsDeltas {
-		x.stats[segment] = x.stats[segment].add(d)
+		idx.stats[segment] = idx.stats[segment].add(d)
 	}
 	for i := range batch {
 		op := &batch[i]
 		if op.Kind == Put {
-			x.removeFromOverlay(op.Shard.Shard, op.Pos)
+			idx.removeFromOverlay(op.Shard.Shard, op.Pos)
 		}
 		for _, d := range op.Deleted {
-			x.removeFromOverlay(d.Shard, op.Pos)
+			idx.removeFromOverlay(d.Shard, op.Pos)
 		}
 	}
-	x.cache.invalidate()
-	x.busy = false
-	x.changed.Broadcast()
-	x.mu.Unlock()
-	if x.replaying != nil {
+	idx.cache.invalidate()
+	idx.busy = false
+	idx.changed.Broadcast()
+	idx.mu.Unlock()
+	if idx.replaying != nil {
 		return
 	}
 	for _, s := range c.stale {
-		if x.cfg.OnStaleCopy != nil {
-			x.cfg.OnStaleCopy(s)
+		if idx.cfg.OnStaleCopy != nil {
+			idx.cfg.OnStaleCopy(s)
 		}
 	}
-	if x.cfg.OnApplied != nil {
-		x.cfg.OnApplied(c.bytes)
+	if idx.cfg.OnApplied != nil {
+		idx.cfg.OnApplied(c.bytes)
 	}
-	if c.hasGarbage && x.cfg.OnGarbage != nil {
-		x.cfg.OnGarbage()
-	}
-}
-
-func (x *Index) removeFromOverlay(s node.Shard, pos log.Pos) {
-	if o, ok := x.overlay[s]; ok && o.pos == pos {
-		delete(x.overlay, s)
+	if c.hasGarbage && idx.cfg.OnGarbage != nil {
+		idx.cfg.OnGarbage()
 	}
 }
 
-func (x *Index) applyOp(c *batchChanges, op *Op) error {
+func (idx *Index) removeFromOverlay(s node.Shard, pos log.Pos) {
+	if o, ok := idx.overlay[s]; ok && o.pos == pos {
+		delete(idx.overlay, s)
+	}
+}
+
+func (idx *Index) applyOp(c *batchChanges, op *Op) error {
 	if op.Kind == Delete {
 		c.addStats(op.Pos.Segment, SegmentStats{Deletions: op.Bytes})
 		for _, d := range op.Deleted {
-			if err := x.applyDeletion(c, d); err != nil {
+			if err := idx.applyDeletion(c, d); err != nil {
 				return err
 			}
 		}
@@ -291,7 +291,7 @@ func (x *Index) applyOp(c *batchChanges, op *Op) error {
 	if err != nil {
 		return err
 	}
-	if op.Kind == Copy && !x.isValidCopy(e, old) {
+	if op.Kind == Copy && !idx.isValidCopy(e, old) {
 		if old == nil {
 			c.stale = append(c.stale, Deletion{e.Shard, log.Pos{Segment: e.Origin.Segment, Offset: e.Origin.Offset + 1}})
 		}
@@ -310,16 +310,16 @@ func (x *Index) applyOp(c *batchChanges, op *Op) error {
 
 // isValidCopy reports whether a copy made by garbage collection should be applied, given the
 // shard's existing entry, which may be nil. See "Copies and deletions" in the package comment.
-func (x *Index) isValidCopy(e, old *Entry) bool {
-	r := x.replaying
-	if r == nil || !r.from.Less(e.Origin) {
-		return old != nil && old.Origin == e.Origin
+func (idx *Index) isValidCopy(copied, existing *Entry) bool {
+	r := idx.replaying
+	if r == nil || !r.from.Less(copied.Origin) {
+		return existing != nil && existing.Origin == copied.Origin
 	}
-	return !e.Origin.Less(r.deleted[e.Shard]) && (old == nil || !e.Origin.Less(old.Origin))
+	return !copied.Origin.Less(r.deleted[copied.Shard]) && (existing == nil || !copied.Origin.Less(existing.Origin))
 }
 
-func (x *Index) applyDeletion(c *batchChanges, d Deletion) error {
-	if r := x.replaying; r != nil && r.deleted[d.Shard].Less(d.At) {
+func (idx *Index) applyDeletion(c *batchChanges, d Deletion) error {
+	if r := idx.replaying; r != nil && r.deleted[d.Shard].Less(d.At) {
 		r.deleted[d.Shard] = d.At
 	}
 	old, err := getEntry(c.txn, d.Shard)

@@ -162,10 +162,10 @@ type SegmentStats struct {
 
 const statsLen = 16
 
-func (f SegmentStats) encode() []byte {
+func (s SegmentStats) encode() []byte {
 	b := make([]byte, 0, statsLen)
-	b = binary.LittleEndian.AppendUint64(b, uint64(f.Shards))
-	return binary.LittleEndian.AppendUint64(b, uint64(f.Deletions))
+	b = binary.LittleEndian.AppendUint64(b, uint64(s.Shards))
+	return binary.LittleEndian.AppendUint64(b, uint64(s.Deletions))
 }
 
 func decodeSegmentStats(b []byte) (SegmentStats, error) {
@@ -178,6 +178,6 @@ func decodeSegmentStats(b []byte) (SegmentStats, error) {
 	}, nil
 }
 
-func (f SegmentStats) add(d SegmentStats) SegmentStats {
-	return SegmentStats{f.Shards + d.Shards, f.Deletions + d.Deletions}
+func (s SegmentStats) add(delta SegmentStats) SegmentStats {
+	return SegmentStats{s.Shards + delta.Shards, s.Deletions + delta.Deletions}
 }

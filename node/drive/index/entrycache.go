@@ -15,19 +15,19 @@ const maxCachedEntries = 1024
 
 // invalidate clears the cache. This happens after every transaction: about ten times per second on
 // a drive that is receiving writes (see maxApplyDelay), and more often under heavy load.
-func (r *entryCache) invalidate() {
-	clear(r.entries)
-	r.generation++
+func (c *entryCache) invalidate() {
+	clear(c.entries)
+	c.generation++
 }
 
 // add caches the entry of a multi-block shard. generation is the cache's generation at the time the
 // entry was read. If the cache has been invalidated since, the entry is ignored.
-func (r *entryCache) add(e *Entry, generation uint64) {
-	if generation != r.generation || e.Spec.Blocks() < 2 {
+func (c *entryCache) add(e *Entry, generation uint64) {
+	if generation != c.generation || e.Spec.Blocks() < 2 {
 		return
 	}
-	if r.entries == nil || len(r.entries) >= maxCachedEntries {
-		r.entries = make(map[node.Shard]Entry)
+	if c.entries == nil || len(c.entries) >= maxCachedEntries {
+		c.entries = make(map[node.Shard]Entry)
 	}
-	r.entries[e.Spec.Shard] = *e
+	c.entries[e.Spec.Shard] = *e
 }

@@ -102,18 +102,18 @@ func Open(cfg Config) (*Index, error) {
 	return x, nil
 }
 
-func (x *Index) readState(txn *kv.Txn) error {
+func (idx *Index) readState(txn *kv.Txn) error {
 	item, err := txn.Get([]byte(stateKey))
 	if err != nil || item == nil {
 		return err
 	}
 	return item.Value(func(v []byte) error {
-		x.state, err = decodeState(v)
+		idx.state, err = decodeState(v)
 		return err
 	})
 }
 
-func (x *Index) readStats(txn *kv.Txn) error {
+func (idx *Index) readStats(txn *kv.Txn) error {
 	it := txn.Iterate([]byte(statsPrefix))
 	defer it.Close()
 	for it.Seek([]byte(statsPrefix)); it.Valid(); it.Next() {
@@ -123,7 +123,7 @@ func (x *Index) readStats(txn *kv.Txn) error {
 			if len(key) != statsKeyLen || err != nil {
 				return fmt.Errorf("%w: invalid segment stats", ErrFormat)
 			}
-			x.stats[binary.BigEndian.Uint64(key[2:])] = f
+			idx.stats[binary.BigEndian.Uint64(key[2:])] = f
 			return nil
 		})
 		if err != nil {
@@ -134,75 +134,75 @@ func (x *Index) readStats(txn *kv.Txn) error {
 }
 
 // Applied returns the position of the last record committed to Badger.
-func (x *Index) Applied() log.Pos {
-	x.mu.RLock()
-	defer x.mu.RUnlock()
-	return x.state.applied
+func (idx *Index) Applied() log.Pos {
+	idx.mu.RLock()
+	defer idx.mu.RUnlock()
+	return idx.state.applied
 }
 
 // ShardCount returns the number of shards, ignoring ops that have not been applied yet.
-func (x *Index) ShardCount() int64 {
-	x.mu.RLock()
-	defer x.mu.RUnlock()
-	return x.state.shards
+func (idx *Index) ShardCount() int64 {
+	idx.mu.RLock()
+	defer idx.mu.RUnlock()
+	return idx.state.shards
 }
 
 // NextBlob returns a number higher than any blob number that the index has seen.
-func (x *Index) NextBlob() uint64 {
-	x.mu.RLock()
-	defer x.mu.RUnlock()
-	return x.state.nextBlob
+func (idx *Index) NextBlob() uint64 {
+	idx.mu.RLock()
+	defer idx.mu.RUnlock()
+	return idx.state.nextBlob
 }
 
 // SegmentStats returns the live record sizes by segment. Segments without live records may be
 // absent.
-func (x *Index) SegmentStats() map[uint64]SegmentStats {
-	x.mu.RLock()
-	defer x.mu.RUnlock()
-	return maps.Clone(x.stats)
+func (idx *Index) SegmentStats() map[uint64]SegmentStats {
+	idx.mu.RLock()
+	defer idx.mu.RUnlock()
+	return maps.Clone(idx.stats)
 }
 
 // RetainSegments drops the statistics of the segments for which the exists callback returns false.
 // The exceptions are missing segments that still had live shards, which it returns. Their
 // statistics are kept until those shards are rewritten or deleted, so that the loss is detected
 // again after a restart.
-func (x *Index) RetainSegments(exists func(segment uint64) bool) (lost []uint64) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for segment := range x.stats {
+func (idx *Index) RetainSegments(exists func(segment uint64) bool) (lost []uint64) {
+	idx.mu.Lock()
+	defer idx.mu.Unlock()
+	for segment := range idx.stats {
 		if !exists(segment) {
-			if x.stats[segment].Shards > 0 {
+			if idx.stats[segment].Shards > 0 {
 				lost = append(lost, segment)
 				continue
 			}
-			delete(x.stats, segment)
+			delete(idx.stats, segment)
 			// the next transaction deletes the stored stats; it is harmless if none follows
-			x.removedSegments = append(x.removedSegments, segment)
+			idx.removedSegments = append(idx.removedSegments, segment)
 		}
 	}
 	return lost
 }
 
 // Start finishes the replay and starts the apply goroutine.
-func (x *Index) Start() error {
-	if err := x.applyPending(); err != nil {
+func (idx *Index) Start() error {
+	if err := idx.applyPending(); err != nil {
 		return err
 	}
-	x.replaying = nil
-	x.timer = time.AfterFunc(time.Hour, x.wake)
-	x.timer.Stop()
-	x.started = true
-	go x.run()
+	idx.replaying = nil
+	idx.timer = time.AfterFunc(time.Hour, idx.wake)
+	idx.timer.Stop()
+	idx.started = true
+	go idx.run()
 	return nil
 }
 
 // Get returns the entry of a shard and reports whether it exists.
-func (x *Index) Get(s node.Shard) (Entry, bool, error) {
-	x.mu.RLock()
-	o, covered := x.overlay[s]
-	known, ok := x.cache.entries[s]
-	applied := x.cache.generation
-	x.mu.RUnlock()
+func (idx *Index) Get(s node.Shard) (Entry, bool, error) {
+	idx.mu.RLock()
+	o, covered := idx.overlay[s]
+	known, ok := idx.cache.entries[s]
+	applied := idx.cache.generation
+	idx.mu.RUnlock()
 	switch {
 	case covered && o.entry == nil:
 		return Entry{}, false, nil
@@ -211,15 +211,15 @@ func (x *Index) Get(s node.Shard) (Entry, bool, error) {
 	case ok:
 		return known, true, nil
 	}
-	txn := x.cfg.DB.Begin(false)
+	txn := idx.cfg.DB.Begin(false)
 	defer txn.Discard()
 	e, err := getEntry(txn, s)
 	if err != nil || e == nil {
 		return Entry{}, false, err
 	}
-	x.mu.Lock()
-	x.cache.add(e, applied)
-	x.mu.Unlock()
+	idx.mu.Lock()
+	idx.cache.add(e, applied)
+	idx.mu.Unlock()
 	return *e, true, nil
 }
 
@@ -241,11 +241,11 @@ func getEntry(txn *kv.Txn, s node.Shard) (*Entry, error) {
 }
 
 // List returns up to limit entries that sort after the given shard, in ascending order.
-func (x *Index) List(ctx context.Context, after node.Shard, limit int) ([]Entry, error) {
-	if err := x.Flush(); err != nil {
+func (idx *Index) List(ctx context.Context, after node.Shard, limit int) ([]Entry, error) {
+	if err := idx.Flush(); err != nil {
 		return nil, err
 	}
-	txn := x.cfg.DB.Begin(false)
+	txn := idx.cfg.DB.Begin(false)
 	defer txn.Discard()
 	it := txn.Iterate([]byte(entryPrefix))
 	defer it.Close()

@@ -99,7 +99,7 @@ func NewBallast(cfg BallastConfig) (*Ballast, error) {
 		err = b.probe(b.keep)
 	}
 	if f != nil {
-		discard(f)
+		discardFile(f)
 	}
 	if err == nil {
 		cfg.Sync()
@@ -219,7 +219,7 @@ func (b *Ballast) probe(pieces int64) error {
 	if err != nil {
 		return b.wrapAllocError(err, pieces)
 	}
-	discard(f)
+	discardFile(f)
 	return nil
 }
 
@@ -242,7 +242,7 @@ func (b *Ballast) grow(pieces int64) error {
 
 func (b *Ballast) shrink(pieces int64) {
 	for last := b.pieces() - 1; last >= pieces; last-- {
-		discard(b.files[last])
+		discardFile(b.files[last])
 		b.files = b.files[:last]
 	}
 }
@@ -257,14 +257,14 @@ func (b *Ballast) allocate(n int64) (f *os.File, err error) {
 		return nil, err
 	}
 	if err := b.cfg.Allocate(f, n); err != nil {
-		discard(f)
+		discardFile(f)
 		return nil, err
 	}
 	return f, nil
 }
 
 // discardFile closes an unnamed file and frees its space.
-func discard(f *os.File) {
+func discardFile(f *os.File) {
 	_ = f.Truncate(0) // closing alone may not free the space: a forked child shares the descriptor until exec
 	_ = f.Close()
 }

@@ -71,7 +71,7 @@ const spacePollInterval = 100 * time.Millisecond
 // waitForResources blocks until disk space and a file descriptor are available for a table with the
 // given number of keys. Writing a table without enough space would kill the process (see
 // diskspace.go).
-func (c *Compactions) waitForResources(keys uint64) {
+func (c *Compactions) waitForResources(keyCount uint64) {
 	waitForFileDescriptor()
 	// Wait for Badger to finish opening, because the table size is unknown until then. The wait
 	// needs a deadline, because if Badger's Open fails, it waits for this compaction.
@@ -79,7 +79,7 @@ func (c *Compactions) waitForResources(keys uint64) {
 		time.Sleep(loanPollInterval)
 	}
 	for {
-		switch err := c.claimSpace(keys); {
+		switch err := c.claimSpace(keyCount); {
 		case err == nil:
 			return
 		case errors.Is(err, errOnLoan):
@@ -94,10 +94,10 @@ func (c *Compactions) waitForResources(keys uint64) {
 	}
 }
 
-func (c *Compactions) claimSpace(keys uint64) error {
+func (c *Compactions) claimSpace(keyCount uint64) error {
 	var n int64
 	if d := c.db.Load(); d != nil {
-		n = d.maxTableBytes(keys)
+		n = d.maxTableBytes(keyCount)
 	}
 	if !c.closing.Load() {
 		if err := c.checkSpace(n); err != nil {

@@ -39,39 +39,39 @@ type badgerSource struct {
 	readTs uint64 // newer versions are skipped
 }
 
-func newBadgerSource(txn *badger.Txn, prefix []byte, since, readTs uint64) *badgerSource {
+func newBadgerSource(txn *badger.Txn, prefix []byte, sinceTs, readTs uint64) *badgerSource {
 	opt := badger.DefaultIteratorOptions
 	opt.PrefetchValues, opt.AllVersions = false, true
-	opt.Prefix, opt.SinceTs = prefix, since
+	opt.Prefix, opt.SinceTs = prefix, sinceTs
 	return &badgerSource{it: txn.NewIterator(opt), prefix: prefix, readTs: readTs}
 }
 
-func (r *badgerSource) close() { r.it.Close() }
+func (s *badgerSource) close() { s.it.Close() }
 
-func (r *badgerSource) seek(key []byte) error {
-	r.it.Seek(key)
-	r.advanceToVisible()
+func (s *badgerSource) seek(key []byte) error {
+	s.it.Seek(key)
+	s.advanceToVisible()
 	return nil
 }
 
-func (r *badgerSource) next() error {
-	r.it.Next()
-	r.advanceToVisible()
+func (s *badgerSource) next() error {
+	s.it.Next()
+	s.advanceToVisible()
 	return nil
 }
 
-func (r *badgerSource) advanceToVisible() {
-	for r.it.ValidForPrefix(r.prefix) && r.it.Item().Version() > r.readTs {
-		r.it.Next()
+func (s *badgerSource) advanceToVisible() {
+	for s.it.ValidForPrefix(s.prefix) && s.it.Item().Version() > s.readTs {
+		s.it.Next()
 	}
-	if r.valid = r.it.ValidForPrefix(r.prefix); r.valid {
-		item := r.it.Item()
-		r.key, r.ts, r.deleted = item.Key(), item.Version(), item.IsDeletedOrExpired()
+	if s.valid = s.it.ValidForPrefix(s.prefix); s.valid {
+		item := s.it.Item()
+		s.key, s.ts, s.deleted = item.Key(), item.Version(), item.IsDeletedOrExpired()
 	}
 }
 
-func (r *badgerSource) value(dst []byte) (value []byte, userMeta byte, err error) {
-	item := r.it.Item()
+func (s *badgerSource) value(dst []byte) (value []byte, userMeta byte, err error) {
+	item := s.it.Item()
 	err = item.Value(func(v []byte) error { value = append(dst, v...); return nil })
 	return value, item.UserMeta(), err
 }

@@ -48,7 +48,7 @@ type Config struct {
 	OnNoSpace func(error)
 	// SpareSpace, if set, returns the number of bytes that a compaction may write, and whether
 	// space is so low that deleted data should be compacted away. Compactions must be set too.
-	Spare func() (bytes int64, short bool)
+	SpareSpace func() (bytes int64, short bool)
 	// Compactions, if set, must be the logger that Badger was opened with.
 	Compactions *Compactions
 	// Tables, if set, holds the tables that OpenTables opened before Badger was started. DB takes
@@ -310,10 +310,10 @@ func (d *DB) discardTableSet(s *tableSet, tables map[uint64]*tableHandle) {
 }
 
 // verifyCompacted verifies each table in s for which wasCompacted returns true.
-func (d *DB) verifyCompacted(s *tableSet, compacted func(id uint64) bool) error {
+func (d *DB) verifyCompacted(s *tableSet, wasCompacted func(id uint64) bool) error {
 	for _, tables := range s.levels {
 		for _, h := range tables {
-			if !compacted(h.t.ID()) {
+			if !wasCompacted(h.t.ID()) {
 				continue
 			}
 			if err := h.verify(); err != nil {

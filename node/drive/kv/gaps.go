@@ -71,17 +71,17 @@ const (
 
 // beginCommit updates the cache for keys that are about to be committed. The returned ticket must
 // be passed to endCommit.
-func (g *gapCache) beginCommit(sets [][]byte, deleted map[string]struct{}) (ticket uint64) {
+func (g *gapCache) beginCommit(setKeys [][]byte, deletedKeys map[string]struct{}) (ticket uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	ticket = g.writes
 	g.pending = append(g.pending, ticket)
-	for _, key := range sets {
+	for _, key := range setKeys {
 		recordWrite(g, key, false)
 		g.split(emptyRanges, key)
 		g.split(skippableRanges, key)
 	}
-	for name := range deleted {
+	for name := range deletedKeys {
 		key := recordWrite(g, name, true)
 		g.clearRelevantEnd(skippableRanges, key)
 	}
@@ -252,22 +252,22 @@ func (i *Iterator) skipKnownGap(key []byte) []byte {
 
 // recordGap caches the empty range from i.gapStart to the given end key. If end is nil, the range
 // extends to the end of the prefix.
-func (i *Iterator) recordGap(to []byte) {
+func (i *Iterator) recordGap(end []byte) {
 	if i.tombstones < minGapTombstones || i.t.hasWrites() {
 		return
 	}
-	if to == nil {
-		if to = prefixEnd(i.prefix); to == nil {
+	if end == nil {
+		if end = prefixEnd(i.prefix); end == nil {
 			return
 		}
 	}
-	i.t.db.gaps.add(emptyRanges, gap{from: bytes.Clone(i.gapStart), to: bytes.Clone(to), version: i.t.ReadTs()}, i.t.committedBelow)
+	i.t.db.gaps.add(emptyRanges, gap{from: bytes.Clone(i.gapStart), to: bytes.Clone(end), version: i.t.ReadTs()}, i.t.committedBelow)
 }
 
 // SkippableUntil returns the end of the range marked by MarkSkippable that contains key, or nil if
 // there is no such range. endIsRelevant reports whether the end key is itself relevant. The
 // transaction must not have written anything.
-func (t *Txn) SkippableUntil(key []byte) (to []byte, endIsRelevant bool) {
+func (t *Txn) SkippableUntil(key []byte) (end []byte, endIsRelevant bool) {
 	r := t.db.gaps.lookup(skippableRanges, key, t.ReadTs())
 	if r == nil {
 		return nil, false
@@ -278,9 +278,9 @@ func (t *Txn) SkippableUntil(key []byte) (to []byte, endIsRelevant bool) {
 // MarkSkippable records that the range [start, end) contains no keys relevant to the caller, so
 // that later readers with the same criteria can skip it. Setting a key removes that key from the
 // range. endIsRelevant specifies whether the end key is itself relevant.
-func (t *Txn) MarkSkippable(from, to []byte, endIsRelevant bool) {
+func (t *Txn) MarkSkippable(start, end []byte, endIsRelevant bool) {
 	if t.err == nil && !t.hasWrites() {
-		t.db.gaps.add(skippableRanges, gap{bytes.Clone(from), bytes.Clone(to), t.ReadTs(), endIsRelevant}, t.committedBelow)
+		t.db.gaps.add(skippableRanges, gap{bytes.Clone(start), bytes.Clone(end), t.ReadTs(), endIsRelevant}, t.committedBelow)
 	}
 }
 

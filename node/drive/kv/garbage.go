@@ -26,13 +26,13 @@ func totalBytes(tables []*tableHandle) (n int64) {
 }
 
 // estimateBytes estimates the total size of the entries in s that satisfy the predicate.
-func (s *tableSet) estimateBytes(test entryPredicate) (int64, error) {
+func (s *tableSet) estimateBytes(predicate entryPredicate) (int64, error) {
 	tables := slices.Concat(s.levels...)
 	stride := totalBytes(tables)/sampleBlocks + 1
 	var sum float64
 	for _, h := range tables {
 		err := catchFaults(h.path, func() error {
-			share, err := h.sampleFraction(int(h.t.Size()/stride)+1, test)
+			share, err := h.sampleFraction(int(h.t.Size()/stride)+1, predicate)
 			sum += share * float64(h.t.Size())
 			return err
 		})
@@ -45,10 +45,10 @@ func (s *tableSet) estimateBytes(test entryPredicate) (int64, error) {
 
 // sampleFraction samples about the given number of blocks, and returns the fraction of their bytes
 // that belong to entries satisfying the predicate.
-func (h *tableHandle) sampleFraction(n int, test entryPredicate) (share float64, err error) {
+func (h *tableHandle) sampleFraction(blocks int, predicate entryPredicate) (fraction float64, err error) {
 	it := h.t.NewIterator(table.NOCACHE)
 	defer it.Close()
-	starts := h.t.KeySplits(n, nil)
+	starts := h.t.KeySplits(blocks, nil)
 	for _, start := range starts {
 		var all, passed int
 		it.Seek([]byte(start))
@@ -56,7 +56,7 @@ func (h *tableHandle) sampleFraction(n int, test entryPredicate) (share float64,
 			size := len(it.Key()) + len(it.Value().Value)
 			all += size
 			if it.Value().Meta&bitDelete == 0 {
-				ok, err := test(y.ParseKey(it.Key()), y.ParseTs(it.Key()))
+				ok, err := predicate(y.ParseKey(it.Key()), y.ParseTs(it.Key()))
 				if err != nil {
 					return 0, err
 				}
@@ -66,9 +66,9 @@ func (h *tableHandle) sampleFraction(n int, test entryPredicate) (share float64,
 			}
 			it.Next()
 		}
-		share += float64(passed) / float64(max(all, 1)) / float64(len(starts))
+		fraction += float64(passed) / float64(max(all, 1)) / float64(len(starts))
 	}
-	return share, nil
+	return fraction, nil
 }
 
 // isDroppable reports whether merging all tables of s would drop the given version of key. That is

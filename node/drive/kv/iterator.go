@@ -141,12 +141,12 @@ func (i *Iterator) FirstKeyOrTombstone(key []byte) (first []byte) {
 	return first
 }
 
-func (i *Iterator) guardedMove(f func() error) {
+func (i *Iterator) guardedMove(move func() error) {
 	i.valid = false
 	if i.t.err != nil {
 		return
 	}
-	if err := catchFaults(i.t.db.cfg.Dir, f); err != nil && i.t.err == nil {
+	if err := catchFaults(i.t.db.cfg.Dir, move); err != nil && i.t.err == nil {
 		i.t.err = i.t.handleReadError(err)
 	}
 }

@@ -26,7 +26,7 @@ const (
 	loanPollInterval = 5 * time.Millisecond
 	// compactionBackoff is how long compactions must wait before borrowing space, after a commit or
 	// another write was blocked by a loan.
-	compactionYield = 4 * loanPollInterval
+	compactionBackoff = 4 * loanPollInterval
 )
 
 // errOnLoan means that the ballast cannot be refilled until Badger has finished writing its tables.
@@ -65,19 +65,19 @@ func (b *Ballast) reserveForMemtable(n int64) error {
 //
 // The isFlushed callback must report whether the new table is in the manifest. The loan lasts until
 // then, because Badger rewrites the table after an error.
-func (b *Ballast) lendToFlush(n, next int64, flushed func() bool) error {
+func (b *Ballast) lendToFlush(flushSize, nextSize int64, isFlushed func() bool) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	keep := b.piecesFor(next + marginBytes)
+	keep := b.piecesFor(nextSize + marginBytes)
 	err := errOnLoan
 	if b.tryEndLoan() || b.loan.flushed == nil {
-		err = b.lend(n, keep)
+		err = b.lend(flushSize, keep)
 	}
 	if err != nil {
 		b.lastWaitAt = time.Now()
 		return err
 	}
-	b.keep, b.loan.flushed = keep, flushed
+	b.keep, b.loan.flushed = keep, isFlushed
 	return nil
 }
 
@@ -94,14 +94,14 @@ func (b *Ballast) cancelFlush(n int64) {
 }
 
 // lendToClose releases the space reserved for the memtable, for the final flush when Badger closes.
-func (b *Ballast) lendToClose(flushed func() bool) {
+func (b *Ballast) lendToClose(isFlushed func() bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.loan.tables == 0 {
 		b.loan.lastID = b.maxTableID()
 	}
 	b.freePieces(b.keep)
-	b.keep, b.loan.flushed = 0, flushed
+	b.keep, b.loan.flushed = 0, isFlushed
 	b.addTable()
 }
 
@@ -112,7 +112,7 @@ func (b *Ballast) lendToCompaction(n int64) error {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if time.Since(b.lastWaitAt) < compactionYield {
+	if time.Since(b.lastWaitAt) < compactionBackoff {
 		return errOnLoan
 	}
 	err := b.lend(n, max(b.keep, flushPieces))
@@ -125,9 +125,9 @@ func (b *Ballast) lendToCompaction(n int64) error {
 }
 
 // lend releases space for a table of n bytes, keeping at least minPieces pieces in the ballast.
-func (b *Ballast) lend(n, leave int64) error {
+func (b *Ballast) lend(n, minPieces int64) error {
 	n += marginBytes
-	if b.loan.tables > 0 && b.extendLoan(n, leave) {
+	if b.loan.tables > 0 && b.extendLoan(n, minPieces) {
 		b.addTable()
 		return nil
 	}
@@ -136,12 +136,12 @@ func (b *Ballast) lend(n, leave int64) error {
 	}
 	b.lending.Store(true) // set this first, so that every write either sees the flag or is counted in b.writing
 	n += b.writing.Load()
-	if err := b.reserve(b.piecesFor(n) + leave); err != nil {
+	if err := b.reserve(b.piecesFor(n) + minPieces); err != nil {
 		b.endLoan()
 		return err
 	}
 	b.loan.lastID = b.maxTableID()
-	if !b.extendLoan(n, leave) { // statfs shows that space is short
+	if !b.extendLoan(n, minPieces) { // statfs shows that space is short
 		b.freePieces(b.piecesFor(n))
 	}
 	b.addTable()
@@ -155,13 +155,13 @@ func (b *Ballast) addTable() {
 
 // extendLoan adds n bytes to the loan. It returns false if that would leave fewer than minPieces
 // pieces in the ballast.
-func (b *Ballast) extendLoan(n, leave int64) bool {
+func (b *Ballast) extendLoan(n, minPieces int64) bool {
 	pieces := b.piecesFor(n - b.loan.credit)
-	if pieces > 0 && b.pieces()-pieces < leave {
+	if pieces > 0 && b.pieces()-pieces < minPieces {
 		return false
 	}
 	if pieces > 0 {
-		pieces = max(pieces, (b.pieces()-leave)/2) // cfg.Sync can be slow, so free extra pieces in advance
+		pieces = max(pieces, (b.pieces()-minPieces)/2) // cfg.Sync can be slow, so free extra pieces in advance
 		b.freePieces(pieces)
 	}
 	b.loan.credit += pieces*b.piece - n
@@ -200,7 +200,7 @@ func (b *Ballast) tryEndLoan() bool {
 		l.written = map[uint64]bool{}
 	}
 	for _, id := range tableIDs(b.cfg.Dir) {
-		if id > l.lastID && !l.written[id] && isWritten(table.NewFilename(id, b.cfg.Dir)) {
+		if id > l.lastID && !l.written[id] && isTableWritten(table.NewFilename(id, b.cfg.Dir)) {
 			l.written[id] = true
 		}
 	}
@@ -244,7 +244,7 @@ func tableIDs(dir string) []uint64 {
 
 // isTableWritten reports whether Badger has finished copying a table into its file. It checks the
 // last four bytes, which hold the checksum length and are never all zero in a complete table.
-func isWritten(path string) bool {
+func isTableWritten(path string) bool {
 	f, err := os.Open(path)
 	if err != nil {
 		return false

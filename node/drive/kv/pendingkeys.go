@@ -35,42 +35,42 @@ func (t *Txn) sortedPendingKeys() *pendingKeys {
 }
 
 // find returns the position of the first key greater than or equal to key.
-func (o *pendingKeys) find(key []byte) (chunk, at int, found bool) {
-	chunk = sort.Search(len(o.chunks), func(n int) bool { c := o.chunks[n]; return bytes.Compare(c[len(c)-1], key) >= 0 })
-	if chunk == len(o.chunks) {
+func (k *pendingKeys) find(key []byte) (chunk, index int, found bool) {
+	chunk = sort.Search(len(k.chunks), func(n int) bool { c := k.chunks[n]; return bytes.Compare(c[len(c)-1], key) >= 0 })
+	if chunk == len(k.chunks) {
 		return chunk, 0, false
 	}
-	at, found = slices.BinarySearchFunc(o.chunks[chunk], key, bytes.Compare)
-	return chunk, at, found
+	index, found = slices.BinarySearchFunc(k.chunks[chunk], key, bytes.Compare)
+	return chunk, index, found
 }
 
-func (o *pendingKeys) add(key []byte) {
-	n, at, found := o.find(key)
+func (k *pendingKeys) add(key []byte) {
+	n, at, found := k.find(key)
 	switch {
 	case found:
 		return
-	case len(o.chunks) == 0:
-		o.chunks = [][][]byte{{key}}
+	case len(k.chunks) == 0:
+		k.chunks = [][][]byte{{key}}
 		return
-	case n == len(o.chunks): // key is greater than all existing keys
+	case n == len(k.chunks): // key is greater than all existing keys
 		n--
-		at = len(o.chunks[n])
+		at = len(k.chunks[n])
 	}
-	c := slices.Insert(o.chunks[n], at, key)
-	o.chunks[n] = c
+	c := slices.Insert(k.chunks[n], at, key)
+	k.chunks[n] = c
 	if len(c) > maxChunkLen {
-		o.chunks[n] = c[: maxChunkLen/2 : maxChunkLen/2]
-		o.chunks = slices.Insert(o.chunks, n+1, slices.Clone(c[maxChunkLen/2:]))
+		k.chunks[n] = c[: maxChunkLen/2 : maxChunkLen/2]
+		k.chunks = slices.Insert(k.chunks, n+1, slices.Clone(c[maxChunkLen/2:]))
 	}
 }
 
 // ceiling returns the first key greater than or equal to key, or nil if there is none.
-func (o *pendingKeys) ceiling(key []byte) []byte {
-	n, at, _ := o.find(key)
-	if n == len(o.chunks) {
+func (k *pendingKeys) ceiling(key []byte) []byte {
+	n, at, _ := k.find(key)
+	if n == len(k.chunks) {
 		return nil
 	}
-	return o.chunks[n][at]
+	return k.chunks[n][at]
 }
 
 // pendingSource iterates over a transaction's uncommitted writes. They have the transaction's

@@ -21,9 +21,9 @@ const (
 	reclaimInterval = 3 * time.Second
 	// minGarbageDivisor sets the threshold for rewriting the tables: at least 1/32 of their size
 	// must be garbage. The garbage must also amount to at least half a memtable.
-	garbageShare = 32
+	minGarbageDivisor = 32
 	// mergeMarginDivisor adds a safety margin of 1/10 to the estimated output size of a compaction.
-	mergeMargin = 10
+	mergeMarginDivisor = 10
 	// fillerKey is the key of the dummy values used to fill a memtable.
 	fillerKey = "sz"
 	// lowestKey and highestKey sort before and after all keys in use, each of which starts with a
@@ -38,10 +38,10 @@ var errReclaimDone = errors.New("kv: no need to reclaim space")
 
 // triggerReclaim wakes reclaimLoop if space is short and there may be new garbage.
 func (d *DB) triggerReclaim() {
-	if d.cfg.Spare == nil || !d.written.Load() {
+	if d.cfg.SpareSpace == nil || !d.written.Load() {
 		return
 	}
-	if _, short := d.cfg.Spare(); short {
+	if _, short := d.cfg.SpareSpace(); short {
 		wait.Signal(d.lowSpace)
 	}
 }
@@ -77,7 +77,7 @@ func (d *DB) reclaimLoop() {
 func (d *DB) reclaim() error {
 	opts := d.cfg.Badger.Opts()
 	size, flushed, unflushed, err := d.estimateGarbage()
-	least := max(opts.MemTableSize/2, size/garbageShare)
+	least := max(opts.MemTableSize/2, size/minGarbageDivisor)
 	if err != nil || flushed+unflushed < least {
 		return err
 	}
@@ -114,7 +114,7 @@ func (d *DB) rewriteLastLevel() error {
 	if err != nil {
 		return err
 	}
-	if err := d.checkSpareSpace(n + n/mergeMargin + d.maxTableBytes(0) + 2*d.cfg.Badger.Opts().MemTableSize); err != nil {
+	if err := d.checkSpareSpace(n + n/mergeMarginDivisor + d.maxTableBytes(0) + 2*d.cfg.Badger.Opts().MemTableSize); err != nil {
 		return err
 	}
 	err = d.writeFiller(2*entryBytes([]byte(lowestKey), nil), func(txn *badger.Txn) error {
@@ -146,10 +146,10 @@ func (d *DB) fillLevel0() error {
 
 // waitFor polls until the done callback returns true, and then refreshes the table handles. After a
 // minute it returns a timeout error that names the given action.
-func (d *DB) waitFor(what string, done func() bool) error {
+func (d *DB) waitFor(action string, done func() bool) error {
 	for deadline := time.Now().Add(time.Minute); !done(); {
 		if time.Now().After(deadline) {
-			return fmt.Errorf("kv: timed out waiting to %s", what)
+			return fmt.Errorf("kv: timed out waiting to %s", action)
 		}
 		select {
 		case <-time.After(flushPollInterval):
@@ -163,22 +163,22 @@ func (d *DB) waitFor(what string, done func() bool) error {
 // estimateGarbage returns the total size of the tables, and estimates how many of those bytes are
 // deleted or overwritten. flushedGarbage is the amount that a compaction can drop now.
 // unflushedGarbage is the amount made obsolete by newer writes, which must be flushed first.
-func (d *DB) estimateGarbage() (size, flushed, unflushed int64, err error) {
+func (d *DB) estimateGarbage() (size, flushedGarbage, unflushedGarbage int64, err error) {
 	s := d.acquireTableSet()
 	defer d.releaseTableSet(s)
-	if flushed, err = s.estimateBytes(s.isDroppable); err != nil {
+	if flushedGarbage, err = s.estimateBytes(s.isDroppable); err != nil {
 		return 0, 0, 0, err
 	}
 	txn := d.Begin(false)
 	defer txn.Discard()
-	unflushed, err = s.estimateBytes(func(key []byte, version uint64) (bool, error) {
+	unflushedGarbage, err = s.estimateBytes(func(key []byte, version uint64) (bool, error) {
 		if counted, err := s.isDroppable(key, version); counted || err != nil || string(key) == fillerKey {
 			return false, err
 		}
 		item, err := txn.getUnverified(key)
 		return item == nil || item.Version() > version, err
 	})
-	return totalBytes(slices.Concat(s.levels...)), flushed, unflushed, err
+	return totalBytes(slices.Concat(s.levels...)), flushedGarbage, unflushedGarbage, err
 }
 
 // FillMemtable forces a memtable flush by filling the memtable with dummy values, which the next
@@ -235,7 +235,7 @@ func (d *DB) flush() error {
 // checkSpareSpace returns errReclaimDone if reclaiming should stop, and another error if there is
 // no space for a step that writes n bytes.
 func (d *DB) checkSpareSpace(n int64) error {
-	spare, short := d.cfg.Spare()
+	spare, short := d.cfg.SpareSpace()
 	switch {
 	case !short || d.cfg.Compactions.closing.Load() || d.CorruptionErr() != nil:
 		return errReclaimDone
@@ -288,24 +288,24 @@ func (d *DB) checkNextMerge() error {
 	if err != nil {
 		return err
 	}
-	return d.checkSpareSpace(n + n/mergeMargin + d.maxTableBytes(0))
+	return d.checkSpareSpace(n + n/mergeMarginDivisor + d.maxTableBytes(0))
 }
 
 // maxTableBytes estimates the maximum size of a table with the given number of keys, if a
 // compaction wrote it now. An estimate is needed because Badger reports neither the size nor the
 // level of the table.
-func (d *DB) maxTableBytes(keys uint64) int64 {
+func (d *DB) maxTableBytes(keyCount uint64) int64 {
 	levels := d.cfg.Badger.Levels()
 	n := levels[len(levels)-1].TargetFileSize
 	// A compaction within level 0 merges at least four tables into one of unlimited size.
-	if levels[0].NumTables >= 4 && keys > 0 {
+	if levels[0].NumTables >= 4 && keyCount > 0 {
 		var all uint64
 		for _, t := range d.cfg.Badger.Tables() {
 			if t.Level == 0 {
 				all += uint64(t.KeyCount)
 			}
 		}
-		n = max(n, int64(float64(levels[0].Size)*min(1, float64(keys)/float64(max(all, 1)))))
+		n = max(n, int64(float64(levels[0].Size)*min(1, float64(keyCount)/float64(max(all, 1)))))
 	}
 	return n
 }

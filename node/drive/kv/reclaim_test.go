@@ -32,7 +32,7 @@ func TestRewriteLastLevelWritesNothingUnlessResultFits(t *testing.T) {
 	attempted := errors.New("a commit was attempted")
 	d, err = New(Config{
 		Badger: db, Dir: dir, Compactions: log,
-		Spare:      func() (int64, bool) { return spare.Load(), true },
+		SpareSpace: func() (int64, bool) { return spare.Load(), true },
 		CheckSpace: func() error { return attempted },
 	})
 	if err != nil {

@@ -23,8 +23,8 @@ const sinkBytes = 1 << 20
 //
 // The log must belong to the newest memtable and be pinned. Otherwise its address range may have
 // been reused.
-func redirectToMemory(log string) error {
-	from, to, err := findMapping(log)
+func redirectToMemory(logPath string) error {
+	from, to, err := findMapping(logPath)
 	if err != nil || from == to {
 		return err
 	}
@@ -50,20 +50,20 @@ func redirectToMemory(log string) error {
 // releasePages removes the pages of a newly written table from the process's resident set, leaving
 // them in the page cache. Without this, the reported memory use would include everything that the
 // process ever wrote. The table must be pinned.
-func releasePages(table string) error {
-	from, to, err := findMapping(table)
+func releasePages(tablePath string) error {
+	from, to, err := findMapping(tablePath)
 	if err != nil || from == to {
 		return err
 	}
 	if _, _, errno := unix.Syscall(unix.SYS_MADVISE, from, to-from, unix.MADV_DONTNEED); errno != 0 {
-		return fmt.Errorf("kv: release pages of %s: %w", table, errno)
+		return fmt.Errorf("kv: release pages of %s: %w", tablePath, errno)
 	}
 	return nil
 }
 
 // findMapping returns the address range at which Badger has mapped a file, or zeros if it has not.
 // It recognizes Badger's mappings because they are shared, whereas this package's are private.
-func findMapping(path string) (from, to uintptr, err error) {
+func findMapping(path string) (start, end uintptr, err error) {
 	dir, err := filepath.EvalSymlinks(filepath.Dir(path))
 	if err != nil {
 		return 0, 0, fmt.Errorf("kv: %w", err)
@@ -82,11 +82,11 @@ func findMapping(path string) (from, to uintptr, err error) {
 			continue
 		}
 		var access string
-		if _, err := fmt.Sscanf(lines.Text(), "%x-%x %s", &from, &to, &access); err != nil {
+		if _, err := fmt.Sscanf(lines.Text(), "%x-%x %s", &start, &end, &access); err != nil {
 			return 0, 0, fmt.Errorf("kv: parse /proc/self/maps: %w", err)
 		}
 		if strings.HasSuffix(access, "s") {
-			return from, to, nil
+			return start, end, nil
 		}
 	}
 	return 0, 0, nil

@@ -160,17 +160,17 @@ func prefetch(path string) error {
 
 // newestVersion returns the newest version of a key in the table. versionedKey is the key followed
 // by the highest version to consider, and hash is Badger's hash of the key without the version.
-func (h *tableHandle) newestVersion(key []byte, hash uint32) (v keyVersion, err error) {
-	if y.CompareKeys(key, h.t.Biggest()) > 0 || h.t.DoesNotHave(hash) {
+func (h *tableHandle) newestVersion(versionedKey []byte, hash uint32) (v keyVersion, err error) {
+	if y.CompareKeys(versionedKey, h.t.Biggest()) > 0 || h.t.DoesNotHave(hash) {
 		return keyVersion{}, nil
 	}
 	it := h.t.NewIterator(table.NOCACHE)
 	defer it.Close()
-	it.Seek(key)
+	it.Seek(versionedKey)
 	if !it.Valid() { // the table has a key at or after the one sought, so Seek must find an entry
 		return keyVersion{}, corruptTableError(h.path, errUnreadableBlock)
 	}
-	if y.SameKey(key, it.Key()) {
+	if y.SameKey(versionedKey, it.Key()) {
 		v = keyVersion{ts: y.ParseTs(it.Key()), deleted: it.Value().Meta&bitDelete != 0}
 	}
 	return v, nil

@@ -22,19 +22,19 @@ type tableSet struct {
 
 // newestVersion returns the newest version of key in the range (floor, readTs], or the zero value
 // if the tables hold none.
-func (s *tableSet) newestVersion(key []byte, floor, readTs uint64) (best keyVersion, err error) {
+func (s *tableSet) newestVersion(key []byte, floor, readTs uint64) (newest keyVersion, err error) {
 	if len(s.levels) == 0 {
 		return keyVersion{}, nil
 	}
 	full, hash := y.KeyWithTs(key, readTs), y.Hash(key)
-	best.ts = floor
+	newest.ts = floor
 	searchTable := func(h *tableHandle) error {
-		if h.t.MaxVersion() <= best.ts {
+		if h.t.MaxVersion() <= newest.ts {
 			return nil
 		}
 		v, err := h.newestVersion(full, hash)
-		if err == nil && v.ts > best.ts {
-			best = v
+		if err == nil && v.ts > newest.ts {
+			newest = v
 		}
 		return err
 	}
@@ -49,20 +49,20 @@ func (s *tableSet) newestVersion(key []byte, floor, readTs uint64) (best keyVers
 			}
 		}
 	}
-	if best.ts == floor {
+	if newest.ts == floor {
 		return keyVersion{}, nil
 	}
-	return best, nil
+	return newest, nil
 }
 
 // tablesWithPrefix returns the tables that may contain keys with the given prefix.
-func tablesWithPrefix(prefix []byte, tables []*tableHandle) (out []*tableHandle) {
+func tablesWithPrefix(prefix []byte, tables []*tableHandle) (matching []*tableHandle) {
 	for _, h := range tables {
 		if comparePrefix(y.ParseKey(h.t.Biggest()), prefix) >= 0 && comparePrefix(y.ParseKey(h.t.Smallest()), prefix) <= 0 {
-			out = append(out, h)
+			matching = append(matching, h)
 		}
 	}
-	return out
+	return matching
 }
 
 // comparePrefix returns 0 if key starts with prefix. Otherwise it returns -1 or +1 if key sorts

@@ -148,11 +148,11 @@ func (t *Txn) getUnverified(key []byte) (item *badger.Item, err error) {
 
 // newestInTables returns the newest visible version of key in the tables, ignoring versions up to
 // and including floor.
-func (t *Txn) newestInTables(key []byte, above uint64) (v keyVersion, err error) {
+func (t *Txn) newestInTables(key []byte, floor uint64) (v keyVersion, err error) {
 	s := t.db.acquireTableSet()
 	defer t.db.releaseTableSet(s)
 	err = catchFaults(t.db.cfg.Dir, func() error {
-		v, err = s.newestVersion(key, above, t.ReadTs())
+		v, err = s.newestVersion(key, floor, t.ReadTs())
 		return err
 	})
 	return v, err
@@ -171,26 +171,26 @@ const maxResolveAttempts = 5
 // version that Badger returned (0 if none). It returns nil if the key was deleted in a memtable or
 // in a table that had no handle yet. Otherwise Badger is unable to read the newer version, which is
 // reported as corruption.
-func (t *Txn) resolveMismatch(key []byte, found uint64, inTables keyVersion) error {
+func (t *Txn) resolveMismatch(key []byte, foundVersion uint64, tableVersion keyVersion) error {
 	for range maxResolveAttempts {
 		shown, err := t.newestInBadger(key)
 		if err != nil {
 			return t.failCorrupt(err)
 		}
-		if found == 0 && shown.deleted && shown.ts >= inTables.ts {
+		if foundVersion == 0 && shown.deleted && shown.ts >= tableVersion.ts {
 			return nil
 		}
 		if err := t.db.refresh(); err != nil {
 			return t.handleReadError(err)
 		}
-		if inTables, err = t.newestInTables(key, found); err != nil {
+		if tableVersion, err = t.newestInTables(key, foundVersion); err != nil {
 			return t.failCorrupt(err)
 		}
-		if inTables.ts <= found || found == 0 && inTables.deleted {
+		if tableVersion.ts <= foundVersion || foundVersion == 0 && tableVersion.deleted {
 			return nil
 		}
 	}
-	return t.failCorrupt(kind.New(kind.Corrupt, "kv: a table holds version %d of a key in %s, but the lookup returned version %d", inTables.ts, t.db.cfg.Dir, found))
+	return t.failCorrupt(kind.New(kind.Corrupt, "kv: a table holds version %d of a key in %s, but the lookup returned version %d", tableVersion.ts, t.db.cfg.Dir, foundVersion))
 }
 
 func (t *Txn) handleReadError(err error) error {

@@ -47,9 +47,9 @@ func (d *DB) addVersionHold() {
 // takeVersionHold returns the newest hold at or below maxVersion, which may be the hold of the
 // current table set, and discards older unused holds. It returns nil if no hold is old enough,
 // which happens if Badger was opened with existing memtables. d.refreshing must be held.
-func (d *DB) takeVersionHold(since uint64) *versionHold {
+func (d *DB) takeVersionHold(maxVersion uint64) *versionHold {
 	newest, taken := d.current.hold, 0
-	for ; taken < len(d.holds) && d.holds[taken].txn.ReadTs() <= since; taken++ {
+	for ; taken < len(d.holds) && d.holds[taken].txn.ReadTs() <= maxVersion; taken++ {
 		if taken > 0 {
 			newest.txn.Discard()
 		}

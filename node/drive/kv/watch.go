@@ -61,8 +61,8 @@ func (g *gapCache) findWatch(r *gap, committedBelow uint64) *writeWatch {
 
 // recordSet records that the write with sequence number seq set key. It is called just before that
 // write drops out of the gapCache's recent writes.
-func (w *writeWatch) recordSet(n uint64, key []byte) {
-	if n < w.committedBelow || !bytes.HasPrefix(key, w.prefix) {
+func (w *writeWatch) recordSet(seq uint64, key []byte) {
+	if seq < w.committedBelow || !bytes.HasPrefix(key, w.prefix) {
 		return
 	}
 	if w.set = append(w.set, singleKeySpan(key)); len(w.set) >= maxSpans {

@@ -14,7 +14,9 @@ const writeOverhead = 8 << 10
 // GuardWrites wraps a file system so that its writes cannot take the space that the ballast has
 // released for a table. The getBallast function is called whenever a file is opened, and may return
 // nil.
-func GuardWrites(inner vfs.FS, ballast func() *Ballast) vfs.FS { return guardedFS{inner, ballast} }
+func GuardWrites(inner vfs.FS, getBallast func() *Ballast) vfs.FS {
+	return guardedFS{inner, getBallast}
+}
 
 type guardedFS struct {
 	vfs.FS

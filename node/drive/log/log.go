@@ -132,8 +132,8 @@ type Log struct {
 // Segments before start.Segment are not read, and that segment must exist unless Config.AllowGaps
 // is set. A torn tail is discarded. On corruption, Open replays the preceding records and then
 // returns an error that wraps ErrCorrupt.
-func Open(cfg Config, from Pos, replay func(p Pos, kind uint8, payload []byte) error) (*Log, error) {
-	return openLog(cfg, func(l *Log) error { return l.recover(from, replay) })
+func Open(cfg Config, start Pos, replay func(p Pos, kind uint8, payload []byte) error) (*Log, error) {
+	return openLog(cfg, func(l *Log) error { return l.recover(start, replay) })
 }
 
 // openLog creates a Log, calls findEnd to position the writer after the last record, and starts the

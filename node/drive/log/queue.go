@@ -61,17 +61,17 @@ func (q *queue) takeAll() []entry {
 	}
 }
 
-func (q *queue) tryTakeAll() (all []entry, closed bool) {
+func (q *queue) tryTakeAll() (entries []entry, closed bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(q.entries) == 0 {
 		return nil, q.closed
 	}
-	all = q.entries
-	q.entries, q.spare = q.spare[:0], all
+	entries = q.entries
+	q.entries, q.spare = q.spare[:0], entries
 	q.bytes = 0
 	q.hasSpace.Broadcast()
-	return all, false
+	return entries, false
 }
 
 // isEmpty reports whether no entries are queued.

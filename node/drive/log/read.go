@@ -98,9 +98,9 @@ func (l *Log) Remove(segment uint64) error {
 // remove deletes the sealed segments for which shouldRemove returns true, oldest first, and syncs
 // the directory after each one. Otherwise a segment could survive a power failure while its
 // successor does not, which would look like corruption.
-func (l *Log) remove(pick func(uint64) bool) error {
+func (l *Log) remove(shouldRemove func(uint64) bool) error {
 	for {
-		removed, err := l.files.removeFirst(pick)
+		removed, err := l.files.removeFirst(shouldRemove)
 		if err != nil || !removed {
 			return err
 		}

@@ -45,8 +45,8 @@ type header struct {
 func (h header) size() int64 { return RecordSize(int(h.length)) }
 
 // RecordSize returns the size on disk of a record with the given payload length.
-func RecordSize(payload int) int64 {
-	return int64(headerLen+payload+recordAlign-1) / recordAlign * recordAlign
+func RecordSize(payloadLen int) int64 {
+	return int64(headerLen+payloadLen+recordAlign-1) / recordAlign * recordAlign
 }
 
 // encode writes the header to b[:headerLen] and sets h.sum.

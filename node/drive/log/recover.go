@@ -31,8 +31,8 @@ type recovery struct {
 
 // recover lists the segments, replays the records from startPos onward, and positions the writer
 // after the last record.
-func (l *Log) recover(from Pos, replay func(Pos, uint8, []byte) error) error {
-	r := &recovery{Log: l, from: from, replay: replay}
+func (l *Log) recover(startPos Pos, replay func(Pos, uint8, []byte) error) error {
+	r := &recovery{Log: l, from: startPos, replay: replay}
 	if err := r.listSegments(); err != nil {
 		return err
 	}
@@ -51,27 +51,27 @@ func (l *Log) recover(from Pos, replay func(Pos, uint8, []byte) error) error {
 			return err
 		}
 	}
-	r.ensureAppendsAfter(from)
+	r.ensureAppendsAfter(startPos)
 	return nil
 }
 
 // ensureAppendsAfter ensures that new records are written after pos, the last position that the
 // caller has seen. If the end of the log was lost, so that it no longer reaches pos, the writer is
 // made to start a new segment.
-func (r *recovery) ensureAppendsAfter(from Pos) {
+func (r *recovery) ensureAppendsAfter(pos Pos) {
 	w := &r.w
-	if w.seg == nil || from.IsZero() {
+	if w.seg == nil || pos.IsZero() {
 		return
 	}
 	end := Pos{w.seg.id, w.pos}
-	if from.Less(end) {
+	if pos.Less(end) {
 		return
 	}
-	r.cfg.Logger.Error("the end of the log was lost", "dir", r.cfg.Dir, "found", end.String(), "seen", from.String())
-	w.sealed, w.prevEnd = true, from
+	r.cfg.Logger.Error("the end of the log was lost", "dir", r.cfg.Dir, "found", end.String(), "seen", pos.String())
+	w.sealed, w.prevEnd = true, pos
 	r.files.update(w.seg, w.pos, true)
 	if r.cfg.Salvage != nil {
-		r.cfg.Salvage(end, Pos{from.Segment, from.Offset + headerLen}, fmt.Errorf("%w: the log ends at %s", ErrCorrupt, end))
+		r.cfg.Salvage(end, Pos{pos.Segment, pos.Offset + headerLen}, fmt.Errorf("%w: the log ends at %s", ErrCorrupt, end))
 	}
 }
 
@@ -163,7 +163,7 @@ func (r *recovery) firstSegmentIndex() (int, error) {
 
 // replaySegment verifies and replays one segment. If it is the last segment, the writer is
 // positioned at its end.
-func (r *recovery) replaySegment(id uint64, last bool) error {
+func (r *recovery) replaySegment(id uint64, isLast bool) error {
 	s, done, err := r.openScanner(id)
 	if err != nil {
 		return err
@@ -178,14 +178,14 @@ func (r *recovery) replaySegment(id uint64, last bool) error {
 		case err != nil && !errors.Is(err, ErrCorrupt):
 			return err
 		case err != nil:
-			next, err := r.handleInvalidRecord(s, off, h, last, err)
+			next, err := r.handleInvalidRecord(s, off, h, isLast, err)
 			if err != nil || next < 0 {
 				return err
 			}
 			off = next
 			continue
 		case h.form == formMark:
-			return r.truncateTail(s, off, h, last)
+			return r.truncateTail(s, off, h, isLast)
 		case h.form == formData && !(Pos{id, off}).Less(r.from):
 			err = r.replay(Pos{id, off}, h.kind, payload)
 			buffer.Poison(payload)
@@ -196,7 +196,7 @@ func (r *recovery) replaySegment(id uint64, last bool) error {
 		r.chain, r.synced = checksumChain{h.sum, true}, int64(h.synced)
 		off += h.size()
 		if h.form == formEnd {
-			if last {
+			if isLast {
 				r.positionWriter(s, off, true, false)
 				return r.rewriteLastBatch(s, off)
 			}
@@ -223,21 +223,21 @@ func (r *recovery) checkSequence(h header, payload []byte, p Pos) error {
 
 // handleInvalidRecord determines whether an invalid record is the end of the log, a torn tail, or
 // corruption. It returns the offset at which to continue, or -1 if the segment has no more records.
-func (r *recovery) handleInvalidRecord(s *scanner, off int64, h header, last bool, cause error) (int64, error) {
-	if last {
+func (r *recovery) handleInvalidRecord(s *scanner, off int64, h header, inLastSegment bool, cause error) (int64, error) {
+	if inLastSegment {
 		witness, err := s.findHeader(off, s.size, func(h header) bool { return int64(h.synced) > off })
 		if err != nil {
 			return 0, err
 		}
 		if witness < 0 {
-			return -1, r.truncateTail(s, off, header{}, last)
+			return -1, r.truncateTail(s, off, header{}, inLastSegment)
 		}
 	}
 	next := off + recordAlign
 	if h.sum != 0 { // the header is intact, so skip its payload
 		next = off + h.size()
 	}
-	next, err := s.findHeader(next, s.size, func(h header) bool { return h.form != formMark || last })
+	next, err := s.findHeader(next, s.size, func(h header) bool { return h.form != formMark || inLastSegment })
 	if err != nil {
 		return 0, err
 	}
@@ -250,7 +250,7 @@ func (r *recovery) handleInvalidRecord(s *scanner, off int64, h header, last boo
 	}
 	r.cfg.Salvage(Pos{s.id, off}, to, cause)
 	r.chain.known = false
-	if next < 0 && last {
+	if next < 0 && inLastSegment {
 		return 0, fmt.Errorf("log: no valid record after the corrupt range in segment %d: %w", s.id, cause)
 	}
 	return next, nil
@@ -259,9 +259,9 @@ func (r *recovery) handleInvalidRecord(s *scanner, off int64, h header, last boo
 // truncateTail ends the log at off. It zeroes any headers left by an unacknowledged batch, so that
 // they cannot later be mistaken for new records. Other leftover bytes, such as partial records or
 // the contents of a reused segment, are harmless.
-func (r *recovery) truncateTail(s *scanner, off int64, mark header, last bool) error {
-	if !last {
-		_, err := r.handleInvalidRecord(s, off, header{}, last, fmt.Errorf("%w: segment %d ends prematurely at offset %d", ErrCorrupt, s.id, off))
+func (r *recovery) truncateTail(s *scanner, off int64, mark header, inLastSegment bool) error {
+	if !inLastSegment {
+		_, err := r.handleInvalidRecord(s, off, header{}, inLastSegment, fmt.Errorf("%w: segment %d ends prematurely at offset %d", ErrCorrupt, s.id, off))
 		return err
 	}
 	keep := off
@@ -307,10 +307,10 @@ func (r *recovery) rewriteLastBatch(s *scanner, end int64) error {
 	return nil
 }
 
-func zeroRange(s *scanner, from, to int64) error {
-	zeros := make([]byte, min(scanBufferBytes, to-from))
-	for off := from; off < to; off += scanBufferBytes {
-		if _, err := s.file.WriteAt(zeros[:min(scanBufferBytes, to-off)], off); err != nil {
+func zeroRange(s *scanner, start, end int64) error {
+	zeros := make([]byte, min(scanBufferBytes, end-start))
+	for off := start; off < end; off += scanBufferBytes {
+		if _, err := s.file.WriteAt(zeros[:min(scanBufferBytes, end-off)], off); err != nil {
 			return fmt.Errorf("log: zero the torn tail of segment %d: %w", s.id, err)
 		}
 	}

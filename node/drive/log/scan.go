@@ -72,7 +72,7 @@ func (s *scanner) readRecord(off int64) (h header, payload []byte, err error) {
 
 // findHeader returns the offset of the first intact header in [off, limit) for which match returns
 // true, or -1 if there is none.
-func (s *scanner) findHeader(off, limit int64, want func(header) bool) (int64, error) {
+func (s *scanner) findHeader(off, limit int64, match func(header) bool) (int64, error) {
 	var mark [4]byte
 	binary.LittleEndian.PutUint32(mark[:], magic)
 	for off < limit && off+headerLen <= s.size {
@@ -100,7 +100,7 @@ func (s *scanner) findHeader(off, limit int64, want func(header) bool) (int64, e
 		if err != nil {
 			return -1, err
 		}
-		if h, err := decodeHeader(head, s.seed, Pos{s.id, at}); err == nil && want(h) {
+		if h, err := decodeHeader(head, s.seed, Pos{s.id, at}); err == nil && match(h) {
 			return at, nil
 		}
 	}

@@ -40,56 +40,56 @@ func (l *Log) CheckFilesExist() error {
 	return nil
 }
 
-func (f *segmentSet) isFileDeleted(id uint64) bool {
+func (ss *segmentSet) isFileDeleted(id uint64) bool {
 	gone := func() bool {
-		_, err := f.fs.Stat(f.path(id))
+		_, err := ss.fs.Stat(ss.path(id))
 		return errors.Is(err, fs.ErrNotExist)
 	}
 	if !gone() {
 		return false
 	}
-	f.mu.Lock() // check again under the lock, because the log itself may have just removed the segment
-	defer f.mu.Unlock()
-	return f.byID[id] != nil && gone()
+	ss.mu.Lock() // check again under the lock, because the log itself may have just removed the segment
+	defer ss.mu.Unlock()
+	return ss.byID[id] != nil && gone()
 }
 
 // verifySegment verifies the synced part of a segment and returns the updated checksum chain. A
 // sealed segment must have an end record.
-func (l *Log) verifySegment(ctx context.Context, info SegmentInfo, c checksumChain) (checksumChain, error) {
+func (l *Log) verifySegment(ctx context.Context, info SegmentInfo, chain checksumChain) (checksumChain, error) {
 	seg, err := l.files.acquire(info.ID)
 	if err != nil {
-		return c, err
+		return chain, err
 	}
 	defer l.files.release(seg)
 	s := &scanner{file: seg.file, seed: l.seed, id: info.ID, size: info.Bytes}
 	for off := int64(0); off < info.Bytes; {
 		if ctx.Err() != nil {
-			return c, ctx.Err()
+			return chain, ctx.Err()
 		}
 		p := Pos{info.ID, off}
 		h, payload, err := s.readRecord(off)
 		if err != nil {
-			return c, err
+			return chain, err
 		}
-		if c.known && h.prevSum != c.sum {
-			return c, fmt.Errorf("%w: checksum chain broken at %s", ErrCorrupt, p)
+		if chain.known && h.prevSum != chain.sum {
+			return chain, fmt.Errorf("%w: checksum chain broken at %s", ErrCorrupt, p)
 		}
 		if (h.form == formHead) != (off == 0) || h.form == formMark {
-			return c, fmt.Errorf("%w: unexpected record of form %d at %s", ErrCorrupt, h.form, p)
+			return chain, fmt.Errorf("%w: unexpected record of form %d at %s", ErrCorrupt, h.form, p)
 		}
 		if h.form == formHead {
 			if _, err := decodeHeadInfo(payload); err != nil {
-				return c, err
+				return chain, err
 			}
 		}
-		c = checksumChain{h.sum, true}
+		chain = checksumChain{h.sum, true}
 		off += h.size()
 		if h.form == formEnd {
-			return c, nil
+			return chain, nil
 		}
 	}
 	if info.Sealed {
-		return c, fmt.Errorf("%w: sealed segment %d has no end record", ErrCorrupt, info.ID)
+		return chain, fmt.Errorf("%w: sealed segment %d has no end record", ErrCorrupt, info.ID)
 	}
-	return c, nil
+	return chain, nil
 }

@@ -116,11 +116,11 @@ func (l *Log) reject(err error) error {
 // handleWriteError handles a failed write and returns the entries that remain to be written. A full
 // file system is not fatal unless Config.Contiguous is set: the batch is rejected, its first header
 // is erased, and the next batch overwrites it.
-func (l *Log) handleWriteError(batch []entry, b encodedBatch, err error) []entry {
+func (l *Log) handleWriteError(batch []entry, encoded encodedBatch, err error) []entry {
 	w := &l.w
 	if vfs.IsFull(err) && !l.cfg.Contiguous {
 		if _, eraseErr := w.seg.file.WriteAt(make([]byte, headerLen), w.pos); eraseErr == nil {
-			return failEncodedBatch(batch, b, err)
+			return failEncodedBatch(batch, encoded, err)
 		}
 	}
 	w.failed = l.fail(err)
@@ -129,8 +129,8 @@ func (l *Log) handleWriteError(batch []entry, b encodedBatch, err error) []entry
 
 // failEncodedBatch fails the entries of batch that were encoded for the failed write, and returns
 // the remaining entries.
-func failEncodedBatch(batch []entry, b encodedBatch, err error) []entry {
-	n := max(b.entries, 1)
+func failEncodedBatch(batch []entry, encoded encodedBatch, err error) []entry {
+	n := max(encoded.entries, 1)
 	failEntries(batch[:n], fmt.Errorf("log: write: %w", err))
 	return batch[n:]
 }
@@ -216,7 +216,7 @@ func (l *Log) encodeBatch(batch []entry) encodedBatch {
 
 // planBatch returns the number of entries that fit in the next write, the staging space that they
 // need, and whether they fill the segment.
-func (w *writer) planBatch(batch []entry) (n, stage int, full bool) {
+func (w *writer) planBatch(batch []entry) (n, stagingBytes int, fillsSegment bool) {
 	pos, empty := w.pos, w.needsHead
 	if w.needsHead {
 		pos += RecordSize(headInfoLen)
@@ -225,22 +225,22 @@ func (w *writer) planBatch(batch []entry) (n, stage int, full bool) {
 	for _, e := range batch {
 		size := RecordSize(e.size)
 		if !empty && pos+size+headerLen > w.size {
-			return n, stage, true
+			return n, stagingBytes, true
 		}
 		if n > 0 && pos+size-start > maxBatchBytes {
-			return n, stage, false
+			return n, stagingBytes, false
 		}
 		empty = false
 		pos += size
 		n++
-		stage += headerLen + recordAlign
+		stagingBytes += headerLen + recordAlign
 		for _, p := range e.parts {
 			if len(p) < copyThreshold {
-				stage += len(p)
+				stagingBytes += len(p)
 			}
 		}
 	}
-	return n, stage, false
+	return n, stagingBytes, false
 }
 
 // encodeRecord encodes one record at b.end. It must not reallocate w.stage, because the write

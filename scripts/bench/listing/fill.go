@@ -62,11 +62,11 @@ const maxDeleteAttempts = 10
 
 // forEachParallel calls f for each integer from 0 through n-1, using the given number of
 // goroutines. It stops at the first error.
-func forEachParallel(clients, n int, f func(n int) error) error {
+func forEachParallel(concurrency, n int, f func(n int) error) error {
 	var next atomic.Int64
 	var failed atomic.Pointer[error]
 	var wg sync.WaitGroup
-	for range clients {
+	for range concurrency {
 		wg.Go(func() {
 			for i := int(next.Add(1)) - 1; i < n && failed.Load() == nil; i = int(next.Add(1)) - 1 {
 				if err := f(i); err != nil {

@@ -198,9 +198,9 @@ func (m *measurement) measureAfterDeletion(ctx context.Context, bucket string, v
 
 // compareLatencyDuring alternates between two page requests while the background function runs, and
 // prints the median latency of each.
-func (m *measurement) compareLatencyDuring(label string, a, b pageRequest, work func() error) error {
+func (m *measurement) compareLatencyDuring(label string, a, b pageRequest, background func() error) error {
 	done := make(chan error, 1)
-	go func() { done <- work() }()
+	go func() { done <- background() }()
 	var took [2][]time.Duration
 	for {
 		select {

@@ -46,8 +46,8 @@ func main() {
 	}
 }
 
-func run(ctx context.Context, binary string, uploads, sent, measured int) error {
-	if sent < 0 || sent >= uploadSize {
+func run(ctx context.Context, binary string, stalledUploads, sentBytes, timedUploads int) error {
+	if sentBytes < 0 || sentBytes >= uploadSize {
 		return fmt.Errorf("--sent must be less than %d", uploadSize)
 	}
 	dir, err := os.MkdirTemp("", "holdfast-stalled-")
@@ -66,7 +66,7 @@ func run(ctx context.Context, binary string, uploads, sent, measured int) error 
 	if err := timeUpload(ctx, s, "alone"); err != nil {
 		return err
 	}
-	conns, err := startStalledUploads(ctx, s, uploads, sent)
+	conns, err := startStalledUploads(ctx, s, stalledUploads, sentBytes)
 	defer func() {
 		for _, c := range conns {
 			_ = c.Close()
@@ -75,8 +75,8 @@ func run(ctx context.Context, binary string, uploads, sent, measured int) error 
 	if err != nil {
 		return err
 	}
-	for n := range measured {
-		if err := timeUpload(ctx, s, fmt.Sprintf("upload %d with %d stalled uploads", n+1, uploads)); err != nil {
+	for n := range timedUploads {
+		if err := timeUpload(ctx, s, fmt.Sprintf("upload %d with %d stalled uploads", n+1, stalledUploads)); err != nil {
 			return err
 		}
 		time.Sleep(uploadInterval)
@@ -100,7 +100,7 @@ const dialConcurrency = 32
 
 // startStalledUploads opens one connection per upload and sends a PUT request with an incomplete
 // body on each.
-func startStalledUploads(ctx context.Context, s *solo.Server, uploads, sent int) (conns []net.Conn, err error) {
+func startStalledUploads(ctx context.Context, s *solo.Server, uploads, sentBytes int) (conns []net.Conn, err error) {
 	ca, err := os.ReadFile(s.CAFile())
 	if err != nil {
 		return nil, err
@@ -113,7 +113,7 @@ func startStalledUploads(ctx context.Context, s *solo.Server, uploads, sent int)
 		return nil, err
 	}
 	head := fmt.Sprintf("PUT %s HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n\r\n", u.RequestURI(), u.Host, uploadSize)
-	request := append([]byte(head), make([]byte, sent)...)
+	request := append([]byte(head), make([]byte, sentBytes)...)
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for n := range dialConcurrency {

@@ -102,9 +102,9 @@ func parseSSECKey(text string) (ssecKey, error) {
 	return ssecKey{aws.String("AES256"), &text, aws.String(base64.StdEncoding.EncodeToString(sum[:]))}, err
 }
 
-func encryptionFromEnv(algorithm, master string) managedEncryption {
-	m := managedEncryption{algorithm: types.ServerSideEncryption(os.Getenv(algorithm))}
-	if name := os.Getenv(master); name != "" {
+func encryptionFromEnv(algorithmVar, masterKeyVar string) managedEncryption {
+	m := managedEncryption{algorithm: types.ServerSideEncryption(os.Getenv(algorithmVar))}
+	if name := os.Getenv(masterKeyVar); name != "" {
 		m.master = &name
 	}
 	return m
@@ -118,9 +118,9 @@ func readPayload(name string) []byte {
 	return b
 }
 
-func (c *client) read(ctx context.Context, key string, k ssecKey, byteRange *string) ([]byte, error) {
+func (c *client) read(ctx context.Context, key string, ssec ssecKey, byteRange *string) ([]byte, error) {
 	r, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: c.bucket, Key: &key, Range: byteRange,
-		SSECustomerAlgorithm: k.algorithm, SSECustomerKey: k.key, SSECustomerKeyMD5: k.md5})
+		SSECustomerAlgorithm: ssec.algorithm, SSECustomerKey: ssec.key, SSECustomerKeyMD5: ssec.md5})
 	if err != nil {
 		return nil, err
 	}
@@ -128,8 +128,8 @@ func (c *client) read(ctx context.Context, key string, k ssecKey, byteRange *str
 	return io.ReadAll(r.Body)
 }
 
-func (c *client) verifyObject(ctx context.Context, key string, k ssecKey, want []byte) error {
-	got, err := c.read(ctx, key, k, nil)
+func (c *client) verifyObject(ctx context.Context, key string, ssec ssecKey, want []byte) error {
+	got, err := c.read(ctx, key, ssec, nil)
 	if err != nil {
 		return fmt.Errorf("read %s: %w", key, err)
 	}
@@ -201,11 +201,11 @@ func (c *client) head(ctx context.Context) error {
 	return nil
 }
 
-func (c *client) copyTo(ctx context.Context, from string, k ssecKey, to string, k2 ssecKey, m managedEncryption) error {
-	_, err := c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: c.bucket, Key: &to, CopySource: aws.String(*c.bucket + "/" + from),
-		ServerSideEncryption: m.algorithm, SSEKMSKeyId: m.master,
-		CopySourceSSECustomerAlgorithm: k.algorithm, CopySourceSSECustomerKey: k.key, CopySourceSSECustomerKeyMD5: k.md5,
-		SSECustomerAlgorithm: k2.algorithm, SSECustomerKey: k2.key, SSECustomerKeyMD5: k2.md5})
+func (c *client) copyTo(ctx context.Context, srcKey string, srcSSEC ssecKey, dstKey string, dstSSEC ssecKey, encryption managedEncryption) error {
+	_, err := c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: c.bucket, Key: &dstKey, CopySource: aws.String(*c.bucket + "/" + srcKey),
+		ServerSideEncryption: encryption.algorithm, SSEKMSKeyId: encryption.master,
+		CopySourceSSECustomerAlgorithm: srcSSEC.algorithm, CopySourceSSECustomerKey: srcSSEC.key, CopySourceSSECustomerKeyMD5: srcSSEC.md5,
+		SSECustomerAlgorithm: dstSSEC.algorithm, SSECustomerKey: dstSSEC.key, SSECustomerKeyMD5: dstSSEC.md5})
 	return err
 }
 

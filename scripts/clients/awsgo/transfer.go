@@ -150,8 +150,8 @@ func (t *transferClient) multipart(ctx context.Context) error {
 // ssecRequestUpdater adds the SSE-C key to each request of a directory download.
 type ssecRequestUpdater struct{ ssecKey }
 
-func (k ssecRequestUpdater) UpdateRequest(in *tm.GetObjectInput) {
-	in.SSECustomerAlgorithm, in.SSECustomerKey, in.SSECustomerKeyMD5 = k.algorithm, k.key, k.md5
+func (u ssecRequestUpdater) UpdateRequest(in *tm.GetObjectInput) {
+	in.SSECustomerAlgorithm, in.SSECustomerKey, in.SSECustomerKeyMD5 = u.algorithm, u.key, u.md5
 }
 
 // list tests listing by downloading one directory of the listing bucket, because the manager must

@@ -35,7 +35,7 @@ func main() {
 	}
 }
 
-func run(address, path string, tokens []string) error {
+func run(address, issuerPath string, tokenSpecs []string) error {
 	private, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		return err
@@ -44,13 +44,13 @@ func run(address, path string, tokens []string) error {
 	if err != nil {
 		return err
 	}
-	issuer := "http://localhost:" + fmt.Sprint(l.Addr().(*net.TCPAddr).Port) + path
+	issuer := "http://localhost:" + fmt.Sprint(l.Addr().(*net.TCPAddr).Port) + issuerPath
 	key := jose.JSONWebKey{Key: private, KeyID: "1", Algorithm: string(jose.RS256), Use: "sig"}
 	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.RS256, Key: key}, nil)
 	if err != nil {
 		return err
 	}
-	for _, t := range tokens {
+	for _, t := range tokenSpecs {
 		file, claims, _ := strings.Cut(t, "=")
 		if err := writeToken(signer, issuer, file, claims); err != nil {
 			return fmt.Errorf("token %s: %w", file, err)
@@ -63,11 +63,11 @@ func run(address, path string, tokens []string) error {
 		}
 	}
 	mux := http.NewServeMux()
-	mux.Handle("GET "+path+"/.well-known/openid-configuration", serveJSON(map[string]any{
+	mux.Handle("GET "+issuerPath+"/.well-known/openid-configuration", serveJSON(map[string]any{
 		"issuer": issuer, "jwks_uri": issuer + "/keys", "response_types_supported": []string{"id_token"}, "subject_types_supported": []string{"public"},
 		"id_token_signing_alg_values_supported": []string{"RS256"},
 	}))
-	mux.Handle("GET "+path+"/keys", serveJSON(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{key.Public()}}))
+	mux.Handle("GET "+issuerPath+"/keys", serveJSON(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{key.Public()}}))
 	server := &http.Server{Handler: mux, ReadHeaderTimeout: time.Minute}
 	go func() {
 		_, _ = io.Copy(io.Discard, os.Stdin)
@@ -80,9 +80,9 @@ func run(address, path string, tokens []string) error {
 	return nil
 }
 
-func writeToken(signer jose.Signer, issuer, file, text string) error {
+func writeToken(signer jose.Signer, issuer, file, claimsJSON string) error {
 	claims := map[string]any{}
-	if err := json.Unmarshal([]byte(text), &claims); err != nil {
+	if err := json.Unmarshal([]byte(claimsJSON), &claims); err != nil {
 		return err
 	}
 	now := time.Now()

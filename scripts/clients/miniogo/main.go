@@ -84,21 +84,21 @@ func connect() (*client, error) {
 }
 
 // selectEncryption returns SSE-S3 or SSE-KMS if algorithm is set, and the customer key otherwise.
-func selectEncryption(customer encrypt.ServerSide, algorithm, master string) (encrypt.ServerSide, error) {
+func selectEncryption(customerKey encrypt.ServerSide, algorithm, masterKeyID string) (encrypt.ServerSide, error) {
 	switch algorithm {
 	case "":
-		return customer, nil
+		return customerKey, nil
 	case "AES256":
 		return encrypt.NewSSE(), nil
 	}
-	return encrypt.NewSSEKMS(master, nil)
+	return encrypt.NewSSEKMS(masterKeyID, nil)
 }
 
-func parseSSECKey(text string) (encrypt.ServerSide, error) {
-	if text == "" {
+func parseSSECKey(encoded string) (encrypt.ServerSide, error) {
+	if encoded == "" {
 		return nil, nil
 	}
-	raw, err := base64.StdEncoding.DecodeString(text)
+	raw, err := base64.StdEncoding.DecodeString(encoded)
 	if err != nil {
 		return nil, err
 	}
@@ -196,14 +196,14 @@ func (c *client) head(ctx context.Context) error {
 	return nil
 }
 
-func (c *client) copyTo(ctx context.Context, from string, fromKey encrypt.ServerSide, to string, toKey encrypt.ServerSide) error {
-	_, err := c.Client.CopyObject(ctx, minio.CopyDestOptions{Bucket: c.bucket, Object: to, Encryption: toKey},
-		minio.CopySrcOptions{Bucket: c.bucket, Object: from, Encryption: fromKey})
+func (c *client) copyObject(ctx context.Context, src string, srcSSE encrypt.ServerSide, dst string, dstSSE encrypt.ServerSide) error {
+	_, err := c.Client.CopyObject(ctx, minio.CopyDestOptions{Bucket: c.bucket, Object: dst, Encryption: dstSSE},
+		minio.CopySrcOptions{Bucket: c.bucket, Object: src, Encryption: srcSSE})
 	return err
 }
 
 func (c *client) copy(ctx context.Context) error {
-	if err := c.copyTo(ctx, "mid", c.key, "copy", c.encryption2); err != nil {
+	if err := c.copyObject(ctx, "mid", c.key, "copy", c.encryption2); err != nil {
 		return err
 	}
 	return c.verifyObject(ctx, "copy", c.key2, readPayload("mid"))
@@ -236,7 +236,7 @@ func (c *client) multipart(ctx context.Context) error {
 }
 
 // composeFromRanges tests UploadPartCopy by building an object from two ranges of another.
-func (c *client) composeFromRanges(ctx context.Context, big []byte) error {
+func (c *client) composeFromRanges(ctx context.Context, source []byte) error {
 	part := func(first, last int64) minio.CopySrcOptions {
 		return minio.CopySrcOptions{Bucket: c.bucket, Object: "big", Encryption: c.key, MatchRange: true, Start: first, End: last}
 	}
@@ -245,12 +245,12 @@ func (c *client) composeFromRanges(ctx context.Context, big []byte) error {
 	if err != nil {
 		return fmt.Errorf("compose: %w", err)
 	}
-	return c.verifyObject(ctx, "copy-composed", c.key2, slices.Concat(big[15<<20:25<<20], big[7:10<<20+1]))
+	return c.verifyObject(ctx, "copy-composed", c.key2, slices.Concat(source[15<<20:25<<20], source[7:10<<20+1]))
 }
 
 func (c *client) rotateKey(ctx context.Context) error {
 	for _, name := range []string{"empty", "mid"} {
-		if err := c.copyTo(ctx, name, c.key, name, c.key2); err != nil {
+		if err := c.copyObject(ctx, name, c.key, name, c.key2); err != nil {
 			return err
 		}
 		if err := c.verifyObject(ctx, name, c.key2, readPayload(name)); err != nil {

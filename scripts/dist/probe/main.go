@@ -37,8 +37,8 @@ func main() {
 	}
 }
 
-func probe(ctx context.Context, address, ca, file string) error {
-	pem, err := os.ReadFile(ca)
+func probe(ctx context.Context, address, caFile, file string) error {
+	pem, err := os.ReadFile(caFile)
 	if err != nil {
 		return err
 	}

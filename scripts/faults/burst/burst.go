@@ -49,7 +49,7 @@ type Load struct {
 	acked, rejected, unknown atomic.Int64 // writes, by outcome
 	reads, objects, bytes    atomic.Int64 // reads verified during bursts; objects and bytes checked by Verify
 	violationCount           atomic.Int64 // total number of violations
-	bursting, verifying      atomic.Int64 // total time spent in bursts and in Verify
+	burstNanos, verifyNanos  atomic.Int64 // total time spent in bursts and in Verify
 }
 
 // New creates the bucket and the clients, but does not start them.
@@ -118,7 +118,7 @@ func (l *Load) Start(ctx context.Context, preferred *load.Front) (stop func()) {
 	return func() {
 		over.Store(true)
 		running.Wait()
-		l.bursting.Add(int64(time.Since(began)))
+		l.burstNanos.Add(int64(time.Since(began)))
 	}
 }
 
@@ -132,13 +132,13 @@ func (l *Load) nextWriteNumber(k *key) uint64 {
 
 // keyNameForWrite returns the name of the key that the given write modified, or "" if there is no
 // such write.
-func (l *Load) keyOfWrite(write uint64) string {
+func (l *Load) keyNameForWrite(writeNumber uint64) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if write == 0 || write > uint64(len(l.writes)) {
+	if writeNumber == 0 || writeNumber > uint64(len(l.writes)) {
 		return ""
 	}
-	return l.writes[write-1].name
+	return l.writes[writeNumber-1].name
 }
 
 // maxViolations is the maximum number of violations that are described in detail.
@@ -213,7 +213,7 @@ func (l *Load) OperationSummary() (string, error) {
 func (l *Load) Stats() report.Stats {
 	return report.Stats{
 		Writes: l.acked.Load(), Rejected: l.rejected.Load(), Unknown: l.unknown.Load(), Reads: l.reads.Load() + l.objects.Load(),
-		Violations: int(l.violationCount.Load()), WriteTime: time.Duration(l.bursting.Load()), VerifyTime: time.Duration(l.verifying.Load()),
+		Violations: int(l.violationCount.Load()), WriteTime: time.Duration(l.burstNanos.Load()), VerifyTime: time.Duration(l.verifyNanos.Load()),
 	}
 }
 
@@ -221,4 +221,6 @@ func (l *Load) Stats() report.Stats {
 // size.
 func (l *Load) VerifiedTotals() (objects, bytes int64) { return l.objects.Load(), l.bytes.Load() }
 
-func (l *Load) newRand(n int) *rand.Rand { return rand.New(rand.NewPCG(l.cfg.Seed, uint64(n)+1)) }
+func (l *Load) newRand(stream int) *rand.Rand {
+	return rand.New(rand.NewPCG(l.cfg.Seed, uint64(stream)+1))
+}

@@ -38,8 +38,8 @@ type client struct {
 	keys []*key // keysPerClient active keys, followed by retired keys
 }
 
-func newClient(l *Load, n int) *client {
-	c := &client{l: l, n: n, rand: l.newRand(n)}
+func newClient(l *Load, index int) *client {
+	c := &client{l: l, n: index, rand: l.newRand(index)}
 	for range keysPerClient {
 		c.keys = append(c.keys, c.newKey())
 	}
@@ -132,10 +132,10 @@ func (c *client) newContent(k *key, size int64) content {
 }
 
 // write sends a request that modifies k and records its outcome.
-func (c *client) write(ctx context.Context, op string, k *key, o object, send func(context.Context, *minio.Core) error) {
-	o.front = c.pickFront()
-	k.beginWrite(&o)
-	err := send(ctx, o.front.Core())
+func (c *client) write(ctx context.Context, op string, k *key, state object, send func(context.Context, *minio.Core) error) {
+	state.front = c.pickFront()
+	k.beginWrite(&state)
+	err := send(ctx, state.front.Core())
 	k.endWrite(err)
 	c.l.recordOperation(op, err)
 	switch {
@@ -143,7 +143,7 @@ func (c *client) write(ctx context.Context, op string, k *key, o object, send fu
 		c.l.acked.Add(1)
 	case load.IsRejected(err):
 		c.l.rejected.Add(1)
-		c.l.recordViolation(k, "valid request was rejected: %s %s through %s: %v", op, k.name, o.front.Name, err)
+		c.l.recordViolation(k, "valid request was rejected: %s %s through %s: %v", op, k.name, state.front.Name, err)
 	default:
 		c.l.unknown.Add(1)
 	}

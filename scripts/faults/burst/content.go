@@ -55,10 +55,10 @@ func newGenerator(seed uint64) (generator, error) {
 }
 
 // fill fills dst with the bytes of a write, starting at offset off.
-func (g generator) fill(dst []byte, write uint64, off int64) {
+func (g generator) fill(dst []byte, writeNumber uint64, off int64) {
 	var cell [cellLen]byte
 	for len(dst) > 0 {
-		binary.BigEndian.PutUint64(cell[:], write)
+		binary.BigEndian.PutUint64(cell[:], writeNumber)
 		binary.BigEndian.PutUint64(cell[8:], uint64(off/cellLen))
 		g.cell.Encrypt(cell[:], cell[:])
 		n := copy(dst, cell[off%cellLen:])
@@ -94,17 +94,17 @@ func (r *reader) Read(dst []byte) (n int, err error) {
 
 // equal reports whether got matches the content c. If complete is false, got may be a prefix of the
 // content.
-func (g generator) equal(b []byte, c content, complete bool) bool {
-	if size := c.size(); int64(len(b)) > size || complete && int64(len(b)) != size {
+func (g generator) equal(got []byte, c content, complete bool) bool {
+	if size := c.size(); int64(len(got)) > size || complete && int64(len(got)) != size {
 		return false
 	}
 	r, want := g.newReader(c), make([]byte, 32<<10)
-	for len(b) > 0 {
-		n, _ := r.Read(want[:min(len(want), len(b))]) // cannot fall short, because the size was checked above
-		if !bytes.Equal(b[:n], want[:n]) {
+	for len(got) > 0 {
+		n, _ := r.Read(want[:min(len(want), len(got))]) // cannot fall short, because the size was checked above
+		if !bytes.Equal(got[:n], want[:n]) {
 			return false
 		}
-		b = b[n:]
+		got = got[n:]
 	}
 	return true
 }
@@ -112,12 +112,12 @@ func (g generator) equal(b []byte, c content, complete bool) bool {
 // describeMismatch describes where got differs from the content c, and which write the differing
 // bytes came from. The keyOfWrite callback returns the key name for a write number, or "" if there
 // is no such write.
-func (g generator) describeMismatch(b []byte, c content, keyOfWrite func(write uint64) string) string {
+func (g generator) describeMismatch(got []byte, c content, keyOfWrite func(write uint64) string) string {
 	want := make([]byte, c.size())
 	_, _ = io.ReadFull(g.newReader(c), want) // never fails
 	first, last, n := -1, 0, 0
-	for i := range min(len(b), len(want)) {
-		if b[i] != want[i] {
+	for i := range min(len(got), len(want)) {
+		if got[i] != want[i] {
 			if first < 0 {
 				first = i
 			}
@@ -125,9 +125,9 @@ func (g generator) describeMismatch(b []byte, c content, keyOfWrite func(write u
 		}
 	}
 	if first < 0 {
-		return fmt.Sprintf("got %d bytes, want %d", len(b), len(want))
+		return fmt.Sprintf("got %d bytes, want %d", len(got), len(want))
 	}
-	return fmt.Sprintf("%d corrupt bytes between offsets %d and %d of %d: %s", n, first, last, len(want), g.identifySource(b[first:last+1], keyOfWrite))
+	return fmt.Sprintf("%d corrupt bytes between offsets %d and %d of %d: %s", n, first, last, len(want), g.identifySource(got[first:last+1], keyOfWrite))
 }
 
 // identifySource describes which write the bytes in b came from.

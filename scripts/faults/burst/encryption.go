@@ -24,22 +24,22 @@ func encryptionTypes(seed uint64) ([]encryptionType, error) {
 }
 
 // customerKey returns the SSE-C key that a reader must supply, or nil if none is needed.
-func (k encryptionType) customerKey() encrypt.ServerSide {
-	if k.sse != nil && k.sse.Type() == encrypt.SSEC {
-		return k.sse
+func (t encryptionType) customerKey() encrypt.ServerSide {
+	if t.sse != nil && t.sse.Type() == encrypt.SSEC {
+		return t.sse
 	}
 	return nil
 }
 
 // copyHeaders returns the encryption headers for a copy request. The source object is encrypted as
 // described by srcType, and the destination is to be encrypted with dstSSE.
-func copyHeaders(from encryptionType, sse encrypt.ServerSide) map[string]string {
+func copyHeaders(srcType encryptionType, dstSSE encrypt.ServerSide) map[string]string {
 	h := http.Header{}
-	if customer := from.customerKey(); customer != nil {
+	if customer := srcType.customerKey(); customer != nil {
 		encrypt.SSECopy(customer).Marshal(h)
 	}
-	if sse != nil {
-		sse.Marshal(h)
+	if dstSSE != nil {
+		dstSSE.Marshal(h)
 	}
 	all := map[string]string{}
 	for name := range h {

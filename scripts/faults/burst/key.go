@@ -28,8 +28,8 @@ type key struct {
 	checked bool      // checked by Verify since the last write
 }
 
-func newKey(name string, k encryptionType) *key {
-	return &key{name: name, kind: k, states: []*object{{absent: true}}}
+func newKey(name string, encryption encryptionType) *key {
+	return &key{name: name, kind: encryption, states: []*object{{absent: true}}}
 }
 
 // beginWrite adds o to the key's possible states.

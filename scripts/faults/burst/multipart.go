@@ -54,13 +54,13 @@ func (c *client) findCopySource(k *key, minSize int64) (*key, *object) {
 
 // uploadPart stores a part of at least minSize bytes. It copies a range of another object if one is
 // large enough, and uploads new content otherwise.
-func (c *client) uploadPart(ctx context.Context, k *key, upload string, number int, minSize int64, completed *minio.CompletePart) (content, error) {
+func (c *client) uploadPart(ctx context.Context, k *key, uploadID string, partNumber int, minSize int64, completed *minio.CompletePart) (content, error) {
 	core, customer := c.pickFront().Core(), k.kind.customerKey()
 	if source, o := c.findCopySource(k, minSize); o != nil {
 		spare := o.content.size() - max(1, minSize)
 		from := c.rand.Int64N(spare + 1)
 		to := o.content.size() - c.rand.Int64N(spare-from+1)
-		p, err := core.CopyObjectPart(ctx, c.l.cfg.Bucket, source.name, c.l.cfg.Bucket, k.name, upload, number, from, to-from, copyHeaders(source.kind, customer))
+		p, err := core.CopyObjectPart(ctx, c.l.cfg.Bucket, source.name, c.l.cfg.Bucket, k.name, uploadID, partNumber, from, to-from, copyHeaders(source.kind, customer))
 		if *completed = p; err == nil && p.ETag == "" {
 			err = errInBody
 		}
@@ -68,9 +68,9 @@ func (c *client) uploadPart(ctx context.Context, k *key, upload string, number i
 		return o.content.slice(from, to), err
 	}
 	body := c.newContent(k, max(1, minSize+randomSize(c.rand, c.l.boundaries[:len(c.l.boundaries)/2])))
-	p, err := core.PutObjectPart(ctx, c.l.cfg.Bucket, k.name, upload, number, c.l.generator.newReader(body), body.size(),
+	p, err := core.PutObjectPart(ctx, c.l.cfg.Bucket, k.name, uploadID, partNumber, c.l.generator.newReader(body), body.size(),
 		minio.PutObjectPartOptions{SSE: customer, DisableContentSha256: true})
-	*completed = minio.CompletePart{PartNumber: number, ETag: p.ETag}
+	*completed = minio.CompletePart{PartNumber: partNumber, ETag: p.ETag}
 	c.l.recordOperation("send part", err)
 	return body, err
 }

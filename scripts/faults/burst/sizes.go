@@ -10,11 +10,11 @@ import (
 // Size thresholds, in bytes, at which the server switches to a different code path. Package erasure
 // defines further ones.
 const (
-	inlineLimit  = 8 << 10   // largest object stored inline in the metadata
-	copiedBlock  = 32 << 10  // largest block that is copied when sent to another node
-	loggedShard  = 256 << 10 // smallest shard that gets its own file
-	sealedChunk  = 64 << 10  // plaintext bytes per encrypted chunk
-	sealOverhead = erasure.SealedChunk - sealedChunk
+	inlineLimit        = 8 << 10   // largest object stored inline in the metadata
+	maxCopiedBlockSize = 32 << 10  // largest block that is copied when sent to another node
+	minFileShardSize   = 256 << 10 // smallest shard that gets its own file
+	sealedChunk        = 64 << 10  // plaintext bytes per encrypted chunk
+	sealOverhead       = erasure.SealedChunk - sealedChunk
 )
 
 // sizeBoundaries returns, in ascending order, the object sizes at which the data path changes for a
@@ -22,7 +22,7 @@ const (
 func sizeBoundaries(k int) []int64 {
 	stripe := k * erasure.BlockLen(k)
 	stored := []int{
-		0, 1, inlineLimit, erasure.SealedChunk, k * copiedBlock, erasure.BlockLen(k), k * loggedShard,
+		0, 1, inlineLimit, erasure.SealedChunk, k * maxCopiedBlockSize, erasure.BlockLen(k), k * minFileShardSize,
 		stripe, k * erasure.LongBlockLen(k), 3 * stripe, 3 * k * erasure.LongBlockLen(k),
 	}
 	var all []int64

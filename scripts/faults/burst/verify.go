@@ -18,11 +18,11 @@ import (
 type byteRange struct{ from, to int64 }
 
 // apply returns the part of c that lies in the range.
-func (s byteRange) apply(c content) content {
-	if s.to < 0 {
+func (r byteRange) apply(c content) content {
+	if r.to < 0 {
 		return c
 	}
-	return c.slice(s.from, s.to)
+	return c.slice(r.from, r.to)
 }
 
 // readAndCheck reads a key through the given node and compares the result with the states that the
@@ -65,7 +65,7 @@ func (l *Load) readAndCheck(ctx context.Context, body *bytes.Buffer, k *key, fro
 		return nil, err
 	default:
 		l.recordViolation(k, "content mismatch: %s (%d bytes), stored through %s and read through %s, range %v, %d possible states: %s",
-			k.name, last.content.size(), frontName(last.front), front.Name, r, len(states), l.generator.describeMismatch(body.Bytes(), r.apply(last.content), l.keyOfWrite))
+			k.name, last.content.size(), frontName(last.front), front.Name, r, len(states), l.generator.describeMismatch(body.Bytes(), r.apply(last.content), l.keyNameForWrite))
 	}
 	return nil, err
 }
@@ -82,8 +82,8 @@ func frontName(f *load.Front) string {
 // the objects written since the previous call. No writes may be in progress.
 //
 // Use Err to retrieve the violations. Verify stops reading once maxViolations have been found.
-func (l *Load) Verify(ctx context.Context, all bool) (int, error) {
-	defer func(began time.Time) { l.verifying.Add(int64(time.Since(began))) }(time.Now())
+func (l *Load) Verify(ctx context.Context, allObjects bool) (int, error) {
+	defer func(began time.Time) { l.verifyNanos.Add(int64(time.Since(began))) }(time.Now())
 	type task struct {
 		c *client
 		k *key
@@ -102,7 +102,7 @@ func (l *Load) Verify(ctx context.Context, all bool) (int, error) {
 	}
 	for _, c := range l.clients {
 		for _, k := range c.allKeys() {
-			if _, wrong := k.status(); !wrong && (all || k.needsVerification()) {
+			if _, wrong := k.status(); !wrong && (allObjects || k.needsVerification()) {
 				tasks <- task{c, k}
 			}
 		}

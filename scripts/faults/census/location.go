@@ -30,7 +30,7 @@ type Shards struct {
 
 // Locate finds the given versions on the drives of a stopped cluster. It also returns the drives
 // that hold a replica of the system group.
-func Locate(ctx context.Context, drives []string, versions []VersionRef) (locations []Location, system []id.Drive, err error) {
+func Locate(ctx context.Context, drives []string, versions []VersionRef) (locations []Location, systemDrives []id.Drive, err error) {
 	c := &census{drives: map[id.Drive]*drive.Drive{}}
 	defer func() { err = errors.Join(err, c.close()) }()
 	if err := c.open(ctx, Config{Drives: drives, Groups: meta.DefaultGroups, Logger: slog.New(slog.DiscardHandler)}); err != nil {
@@ -55,23 +55,23 @@ func Locate(ctx context.Context, drives []string, versions []VersionRef) (locati
 	return locations, replicas[meta.SystemGroup], nil
 }
 
-func (c *census) locateVersion(ctx context.Context, n VersionRef, replicas map[uint32][]id.Drive) (Location, error) {
-	b, err := c.meta.Query(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetBucket_{GetBucket_: &metapb.GetBucket{Name: n.Bucket}}})
+func (c *census) locateVersion(ctx context.Context, ref VersionRef, replicas map[uint32][]id.Drive) (Location, error) {
+	b, err := c.meta.Query(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetBucket_{GetBucket_: &metapb.GetBucket{Name: ref.Bucket}}})
 	if err != nil || len(b.Buckets) != 1 {
 		return Location{}, errors.Join(errors.New("bucket not found"), err)
 	}
 	p := Location{BucketID: id.Bucket(b.Buckets[0].Id)}
-	group := meta.GroupForKey(c.meta.Groups(), p.BucketID, n.Key)
+	group := meta.GroupForKey(c.meta.Groups(), p.BucketID, ref.Key)
 	p.MetadataDrives = replicas[group]
-	q := &metapb.GetVersion{NullVersion: n.Version == "null"}
+	q := &metapb.GetVersion{NullVersion: ref.Version == "null"}
 	if !q.NullVersion {
-		v, err := id.Parse[id.Version](n.Version)
+		v, err := id.Parse[id.Version](ref.Version)
 		if err != nil {
 			return p, err
 		}
 		q.VersionId = v[:]
 	}
-	a, err := c.meta.Query(ctx, group, &metapb.Query{Bucket: p.BucketID[:], Key: n.Key, Op: &metapb.Query_GetVersion{GetVersion: q}})
+	a, err := c.meta.Query(ctx, group, &metapb.Query{Bucket: p.BucketID[:], Key: ref.Key, Op: &metapb.Query_GetVersion{GetVersion: q}})
 	if err != nil {
 		return p, err
 	}

@@ -30,9 +30,9 @@ func countVoters(g replica.GroupStatus) (n int) {
 	return n
 }
 
-func (c *census) checkGroup(ctx context.Context, g replica.GroupStatus, want int) {
-	if n := countVoters(g); n < want || g.Joint {
-		c.report.addFinding("replicas", "group %d has %d of %d voters; joint configuration: %v", g.Group, n, want, g.Joint)
+func (c *census) checkGroup(ctx context.Context, g replica.GroupStatus, wantVoters int) {
+	if n := countVoters(g); n < wantVoters || g.Joint {
+		c.report.addFinding("replicas", "group %d has %d of %d voters; joint configuration: %v", g.Group, n, wantVoters, g.Joint)
 	}
 	type content struct{ index, sum uint64 }
 	var first content

@@ -180,7 +180,7 @@ func (c *census) checkRecord(ctx context.Context, r *metapb.DataRecord) {
 }
 
 // verifyShard checks that a shard is intact and stored on an active drive, and returns its size.
-func (c *census) verifyShard(ctx context.Context, layout erasure.Layout, s shardKey, d id.Drive) (bytes int64, err error) {
+func (c *census) verifyShard(ctx context.Context, layout erasure.Layout, s shardKey, d id.Drive) (size int64, err error) {
 	open, here := c.drives[d]
 	switch state, known := c.report.states[d]; {
 	case !here:

@@ -16,8 +16,8 @@ type Btrfs struct {
 }
 
 // MakeBtrfs creates and mounts a btrfs file system. No quota limit is set initially.
-func MakeBtrfs(dir string, bytes int64) (*Btrfs, error) {
-	d, err := Format(dir, bytes, "mkfs.btrfs", "-q", "-m", "single")
+func MakeBtrfs(dir string, size int64) (*Btrfs, error) {
+	d, err := Format(dir, size, "mkfs.btrfs", "-q", "-m", "single")
 	if err != nil {
 		return nil, err
 	}
@@ -37,13 +37,13 @@ func MakeBtrfs(dir string, bytes int64) (*Btrfs, error) {
 }
 
 // SetQuota sets a quota on the subvolume. The quota is not reflected in statfs.
-func (b *Btrfs) SetQuota(bytes int64) error {
-	return run("btrfs", "qgroup", "limit", strconv.FormatInt(bytes, 10), b.Subvolume)
+func (b *Btrfs) SetQuota(limitBytes int64) error {
+	return run("btrfs", "qgroup", "limit", strconv.FormatInt(limitBytes, 10), b.Subvolume)
 }
 
 // SetHiddenQuota sets a quota on the subvolume's parent group, which the server cannot query.
-func (b *Btrfs) SetHiddenQuota(bytes int64) error {
-	return run("btrfs", "qgroup", "limit", strconv.FormatInt(bytes, 10), parentGroup, b.Dir)
+func (b *Btrfs) SetHiddenQuota(limitBytes int64) error {
+	return run("btrfs", "qgroup", "limit", strconv.FormatInt(limitBytes, 10), parentGroup, b.Dir)
 }
 
 // Unmount detaches the file system. Its loop device is freed when the last file is closed.

@@ -18,13 +18,13 @@ import (
 type Disk struct{ image, Dir string }
 
 // Make creates an ext4 file system of the given size in a sparse file and mounts it at dir.
-func Make(dir string, bytes int64) (*Disk, error) {
-	return Format(dir, bytes, "mkfs.ext4", "-q", "-F", "-m", "0")
+func Make(dir string, size int64) (*Disk, error) {
+	return Format(dir, size, "mkfs.ext4", "-q", "-F", "-m", "0")
 }
 
 // Format is like Make, but creates the file system with the given command. The image path is
 // appended to args.
-func Format(dir string, bytes int64, mkfs string, args ...string) (*Disk, error) {
+func Format(dir string, size int64, mkfs string, args ...string) (*Disk, error) {
 	d := &Disk{image: dir + sniff.ImageSuffix, Dir: dir}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -34,7 +34,7 @@ func Format(dir string, bytes int64, mkfs string, args ...string) (*Disk, error)
 		return nil, err
 	}
 	defer image.Close()
-	if err := image.Truncate(bytes); err != nil {
+	if err := image.Truncate(size); err != nil {
 		return nil, err
 	}
 	if err := run(mkfs, append(args, d.image)...); err != nil {

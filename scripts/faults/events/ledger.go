@@ -37,7 +37,7 @@ type Ledger struct {
 	cfg      Config
 	receiver *receiver
 	cancel   context.CancelFunc
-	all      sync.WaitGroup
+	wg       sync.WaitGroup
 
 	mu    sync.Mutex
 	acked map[string]int // number of acknowledged changes per key
@@ -62,7 +62,7 @@ func Start(ctx context.Context, cfg Config) (*Ledger, error) {
 	}
 	ctx, l.cancel = context.WithCancel(ctx)
 	for n := range writers {
-		l.all.Go(func() { l.write(ctx, fmt.Sprint("key ", n)) })
+		l.wg.Go(func() { l.write(ctx, fmt.Sprint("key ", n)) })
 	}
 	return l, nil
 }
@@ -107,8 +107,8 @@ func (l *Ledger) write(ctx context.Context, key string) {
 
 // CycleMode sets the webhook's mode for the given round and returns that mode. Successive rounds
 // cycle through the modes.
-func (l *Ledger) CycleMode(n int) (Mode, error) {
-	m := Mode(n % int(numLedgerModes))
+func (l *Ledger) CycleMode(round int) (Mode, error) {
+	m := Mode(round % int(numLedgerModes))
 	return m, l.receiver.Set(m)
 }
 
@@ -117,7 +117,7 @@ func (l *Ledger) CycleMode(n int) (Mode, error) {
 func (l *Ledger) Check(ctx context.Context, timeout time.Duration) (string, error) {
 	defer func() { _ = l.receiver.Set(Down) }()
 	l.cancel()
-	l.all.Wait()
+	l.wg.Wait()
 	if err := l.receiver.Set(Healthy); err != nil {
 		return "", err
 	}

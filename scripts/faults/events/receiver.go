@@ -54,30 +54,30 @@ func (r *receiver) handleMessage(body []byte) error {
 }
 
 // recordEvent records the arrival of an event. The caller must hold mu.
-func (r *receiver) recordEvent(key string, number int) {
+func (r *receiver) recordEvent(key string, changeNumber int) {
 	r.arrived++
 	if r.seen[key] == nil {
 		r.seen[key] = map[int]bool{}
 	}
-	if !r.seen[key][number] && number < r.newest[key] {
-		r.outOfOrder = append(r.outOfOrder, fmt.Sprintf("%s: change %d arrived after change %d", key, number, r.newest[key]))
+	if !r.seen[key][changeNumber] && changeNumber < r.newest[key] {
+		r.outOfOrder = append(r.outOfOrder, fmt.Sprintf("%s: change %d arrived after change %d", key, changeNumber, r.newest[key]))
 	}
-	r.seen[key][number] = true
-	r.newest[key] = max(r.newest[key], number)
+	r.seen[key][changeNumber] = true
+	r.newest[key] = max(r.newest[key], changeNumber)
 }
 
 // missingEvents returns the events in the ledger that have not been received.
-func (r *receiver) missingEvents(ledger map[string]int) (all []string) {
+func (r *receiver) missingEvents(ledger map[string]int) (missing []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for key, n := range ledger {
 		for i := 1; i <= n; i++ {
 			if !r.seen[key][i] {
-				all = append(all, fmt.Sprintf("%s: change %d", key, i))
+				missing = append(missing, fmt.Sprintf("%s: change %d", key, i))
 			}
 		}
 	}
-	return all
+	return missing
 }
 
 // waitForEvents polls until all events in the ledger have been received or ctx is done, and returns

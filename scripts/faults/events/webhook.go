@@ -59,40 +59,40 @@ func NewWebhook(ip string, handle func(body []byte) error) (*Webhook, error) {
 	return h, nil
 }
 
-// serve starts an HTTP server on l. The caller must hold mu or have exclusive access to h.
-func (h *Webhook) serve(l net.Listener) {
-	h.server = &http.Server{Handler: h, ReadHeaderTimeout: time.Minute}
-	s := h.server
+// serve starts an HTTP server on l. The caller must hold mu or have exclusive access to we.
+func (we *Webhook) serve(l net.Listener) {
+	we.server = &http.Server{Handler: we, ReadHeaderTimeout: time.Minute}
+	s := we.server
 	go func() { _ = s.Serve(l) }() // returns when the server is closed
 }
 
 // Set switches the webhook to mode m.
-func (h *Webhook) Set(m Mode) error {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	close(h.changed)
-	h.changed = make(chan struct{})
-	prev := h.mode
-	h.mode = m
+func (we *Webhook) Set(m Mode) error {
+	we.mu.Lock()
+	defer we.mu.Unlock()
+	close(we.changed)
+	we.changed = make(chan struct{})
+	prev := we.mode
+	we.mode = m
 	switch {
 	case m == Down && prev != Down:
-		return h.server.Close()
+		return we.server.Close()
 	case m != Down && prev == Down:
-		l, err := net.Listen("tcp", h.Address)
+		l, err := net.Listen("tcp", we.Address)
 		if err != nil {
 			return err
 		}
-		h.serve(l)
+		we.serve(l)
 	}
 	return nil
 }
 
 // ServeHTTP implements http.Handler.
-func (h *Webhook) ServeHTTP(w http.ResponseWriter, req *http.Request) {
+func (we *Webhook) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	body, err := io.ReadAll(req.Body)
-	h.mu.Lock()
-	mode, changed := h.mode, h.changed
-	h.mu.Unlock()
+	we.mu.Lock()
+	mode, changed := we.mode, we.changed
+	we.mu.Unlock()
 	switch mode {
 	case Hanging:
 		select {
@@ -105,7 +105,7 @@ func (h *Webhook) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		w.WriteHeader(http.StatusInsufficientStorage)
 		return
 	}
-	if err != nil || mode != Healthy && mode != Slow || h.handle(body) != nil {
+	if err != nil || mode != Healthy && mode != Slow || we.handle(body) != nil {
 		w.WriteHeader(http.StatusInternalServerError)
 	}
 }

@@ -178,8 +178,8 @@ func (c *client) newBody(value uint32) []byte {
 
 // readVersion reads a version of an object and decodes the value in its body. An empty versionID
 // selects the current version.
-func readVersion(ctx context.Context, core *minio.Core, bucket, key, id string) (value uint32, v version, err error) {
-	body, info, _, err := core.GetObject(ctx, bucket, key, minio.GetObjectOptions{VersionID: id})
+func readVersion(ctx context.Context, core *minio.Core, bucket, key, versionID string) (value uint32, v version, err error) {
+	body, info, _, err := core.GetObject(ctx, bucket, key, minio.GetObjectOptions{VersionID: versionID})
 	if err != nil {
 		return 0, v, err
 	}

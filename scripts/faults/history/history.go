@@ -25,7 +25,7 @@ func newHistory() *History { return &History{begin: time.Now(), seen: map[uint32
 func (h *History) now() int64 { return int64(time.Since(h.begin)) }
 
 // add records an operation that started at startTime and has just returned.
-func (h *History) add(client int, in input, out output, call int64) {
+func (h *History) add(client int, in input, out output, startTime int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	end := h.now()
@@ -39,7 +39,7 @@ func (h *History) add(client int, in input, out output, call int64) {
 	default:
 		h.seen[in.value] = true
 	}
-	h.ops = append(h.ops, porcupine.Operation{ClientId: client, Input: in, Output: out, Call: call, Return: end})
+	h.ops = append(h.ops, porcupine.Operation{ClientId: client, Input: in, Output: out, Call: startTime, Return: end})
 }
 
 // annotateAndPrune annotates each write with the final position of its version. It also drops
@@ -82,7 +82,7 @@ const checkTimeout = 10 * time.Minute
 
 // check searches for a valid linearization. If there is none, it writes an HTML visualization of
 // the counterexample to htmlPath.
-func (h *History) check(path string) (Result, error) {
+func (h *History) check(htmlPath string) (Result, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.annotateAndPrune()
@@ -104,8 +104,8 @@ func (h *History) check(path string) (Result, error) {
 	case porcupine.Unknown:
 		return v, fmt.Errorf("history: linearizability check of %d operations timed out after %s", v.Operations, checkTimeout)
 	}
-	if err := porcupine.VisualizePath(model, info, path); err != nil {
+	if err := porcupine.VisualizePath(model, info, htmlPath); err != nil {
 		return v, fmt.Errorf("history: not linearizable; cannot write the visualization: %w", err)
 	}
-	return v, fmt.Errorf("history: not linearizable; see %s for the counterexample", path)
+	return v, fmt.Errorf("history: not linearizable; see %s for the counterexample", htmlPath)
 }

@@ -119,7 +119,7 @@ func (r *Recorder) recordVersion(slot int, name string, v version) {
 // Finish stops the clients, lists all versions and checks the history for linearizability. If the
 // check fails, it writes an HTML visualization of the counterexample to htmlPath. The caller must
 // first end all injected faults.
-func (r *Recorder) Finish(ctx context.Context, path string) (Result, error) {
+func (r *Recorder) Finish(ctx context.Context, htmlPath string) (Result, error) {
 	close(r.stop)
 	r.running.Wait()
 	names := r.retired
@@ -132,7 +132,7 @@ func (r *Recorder) Finish(ctx context.Context, path string) (Result, error) {
 			return Result{}, fmt.Errorf("history: list the versions of %s: %w", name, err)
 		}
 	}
-	return r.history.check(path)
+	return r.history.check(htmlPath)
 }
 
 // recordListing lists all versions of a key and adds the result to the history.
@@ -161,8 +161,8 @@ func (r *Recorder) recordListing(ctx context.Context, c *minio.Core, name string
 // Check is like Finish, but also returns an error if no operation had a definite outcome, because a
 // cluster that fails every request would otherwise pass. If the history has fewer than minOps
 // operations, Check calls limit.Missed.
-func (r *Recorder) Check(ctx context.Context, path string, minOps int) (Result, error) {
-	v, err := r.Finish(ctx, path)
+func (r *Recorder) Check(ctx context.Context, htmlPath string, minOps int) (Result, error) {
+	v, err := r.Finish(ctx, htmlPath)
 	switch {
 	case err != nil:
 	case v.Operations-v.Unknown <= v.Keys: // Finish adds one listing per key

@@ -16,7 +16,7 @@ import (
 const Env = "TEST_LIMITS"
 
 // relaxFactor is the factor by which Relaxed extends a duration.
-const slack = 6
+const relaxFactor = 6
 
 func isEnforced() bool { return os.Getenv(Env) == "1" }
 
@@ -37,5 +37,5 @@ func Relaxed(d time.Duration) time.Duration {
 	if isEnforced() {
 		return d
 	}
-	return slack * d
+	return relaxFactor * d
 }

@@ -51,12 +51,12 @@ type ClientConfig struct {
 
 // Fronts tracks the nodes that clients can use and their conditions.
 type Fronts struct {
-	access     ClientConfig
-	mu         sync.Mutex
-	all        []*Front
-	conditions map[*Front]Condition
-	outages    []outage
-	next       int
+	clientConfig ClientConfig
+	mu           sync.Mutex
+	all          []*Front
+	conditions   map[*Front]Condition
+	outages      []outage
+	next         int
 }
 
 // An outage records a past period during which a node was not healthy.
@@ -67,8 +67,8 @@ type outage struct {
 }
 
 // NewFronts returns an empty set of nodes.
-func NewFronts(a ClientConfig) *Fronts {
-	return &Fronts{access: a, conditions: map[*Front]Condition{}}
+func NewFronts(cfg ClientConfig) *Fronts {
+	return &Fronts{clientConfig: cfg, conditions: map[*Front]Condition{}}
 }
 
 const dialTimeout = 2 * time.Second
@@ -83,11 +83,11 @@ func (f *Fronts) Add(name, address string) (*Front, error) {
 	}
 	x := &Front{Name: name, Address: address, transport: &http.Transport{
 		DialContext:         (&net.Dialer{Timeout: dialTimeout}).DialContext,
-		TLSClientConfig:     &tls.Config{RootCAs: f.access.Roots, ServerName: f.access.ServerName},
+		TLSClientConfig:     &tls.Config{RootCAs: f.clientConfig.Roots, ServerName: f.clientConfig.ServerName},
 		TLSHandshakeTimeout: attemptTimeout(), MaxIdleConnsPerHost: 64, DisableCompression: true,
 	}}
 	client, err := minio.New(address, &minio.Options{
-		Creds: credentials.NewStaticV4(f.access.User, f.access.Password, ""), Secure: true, Transport: x.transport, MaxRetries: 1, Region: "us-east-1",
+		Creds: credentials.NewStaticV4(f.clientConfig.User, f.clientConfig.Password, ""), Secure: true, Transport: x.transport, MaxRetries: 1, Region: "us-east-1",
 	})
 	if err != nil {
 		return nil, fmt.Errorf("load: create client for %s: %w", name, err)
@@ -124,12 +124,12 @@ func (f *Fronts) SetCondition(name string, condition Condition) {
 
 // worstConditionSince returns the worst condition that a node has been in since begin. Callers use
 // it to decide whether a request that started at that time was allowed to fail.
-func (f *Fronts) worstConditionSince(x *Front, begin time.Time) Condition {
+func (f *Fronts) worstConditionSince(node *Front, begin time.Time) Condition {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	how := f.conditions[x]
+	how := f.conditions[node]
 	for i := len(f.outages) - 1; i >= 0 && f.outages[i].until.After(begin); i-- {
-		if f.outages[i].front == x {
+		if f.outages[i].front == node {
 			how = worseCondition(how, f.outages[i].condition)
 		}
 	}
@@ -137,10 +137,10 @@ func (f *Fronts) worstConditionSince(x *Front, begin time.Time) Condition {
 }
 
 // condition returns the current condition of a node.
-func (f *Fronts) condition(x *Front) Condition {
+func (f *Fronts) condition(node *Front) Condition {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.conditions[x]
+	return f.conditions[node]
 }
 
 // Next returns the next healthy node in round-robin order, or any node if none is healthy.
@@ -177,13 +177,13 @@ func (f *Fronts) RandomRunning(r *rand.Rand) *Front {
 }
 
 // AllExcept returns all nodes except the given one.
-func (f *Fronts) AllExcept(x *Front) []*Front {
-	return slices.DeleteFunc(f.All(), func(other *Front) bool { return other == x })
+func (f *Fronts) AllExcept(excluded *Front) []*Front {
+	return slices.DeleteFunc(f.All(), func(other *Front) bool { return other == excluded })
 }
 
 // HealthyExcept returns all healthy nodes except the given one.
-func (f *Fronts) HealthyExcept(x *Front) []*Front {
-	return slices.DeleteFunc(f.healthy(), func(other *Front) bool { return other == x })
+func (f *Fronts) HealthyExcept(excluded *Front) []*Front {
+	return slices.DeleteFunc(f.healthy(), func(other *Front) bool { return other == excluded })
 }
 
 // firstFaulty returns the first partitioned or unresponsive node, or nil if there is none.

@@ -27,8 +27,8 @@ type Latency struct {
 	P50, P99 time.Duration
 }
 
-func (p Latency) String() string {
-	return fmt.Sprintf("p50 %.1f ms, p99 %.1f ms (%d reads)", float64(p.P50.Microseconds())/1000, float64(p.P99.Microseconds())/1000, p.Reads)
+func (l Latency) String() string {
+	return fmt.Sprintf("p50 %.1f ms, p99 %.1f ms (%d reads)", float64(l.P50.Microseconds())/1000, float64(l.P99.Microseconds())/1000, l.Reads)
 }
 
 const (

@@ -40,16 +40,16 @@ type keyRecord struct {
 
 // observe reports whether s is a valid result of a read. If s comes from a write with an unknown
 // outcome, it becomes the acknowledged state.
-func (a *keyRecord) observe(s state) bool {
-	if s == a.acked {
+func (r *keyRecord) observe(s state) bool {
+	if s == r.acked {
 		return true
 	}
-	i := slices.Index(a.pending, s)
+	i := slices.Index(r.pending, s)
 	if i < 0 {
 		return false
 	}
 	// The write was applied. From now on, only other pending writes may replace it.
-	a.acked, a.pending = s, slices.Delete(a.pending, i, i+1)
+	r.acked, r.pending = s, slices.Delete(r.pending, i, i+1)
 	return true
 }
 
@@ -79,7 +79,7 @@ func CustomerKey(seed uint64) []byte {
 }
 
 // getOrCreateRecord returns the record of a key, creating it if necessary. The caller must hold mu.
-func (l *Ledger) recordFor(key string) *keyRecord {
+func (l *Ledger) getOrCreateRecord(key string) *keyRecord {
 	a := l.records[key]
 	if a == nil {
 		a = &keyRecord{encrypted: map[state]bool{}}
@@ -93,7 +93,7 @@ func (l *Ledger) recordFor(key string) *keyRecord {
 func (l *Ledger) recordWrite(key string, s state, encrypted bool, out outcome) (writable bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	a := l.recordFor(key)
+	a := l.getOrCreateRecord(key)
 	a.encrypted[s], a.verified = encrypted, false
 	switch {
 	case out.result == succeeded:
@@ -135,7 +135,7 @@ func (l *Ledger) checkRead(phase, key string, got state) {
 	l.Reads.Add(1)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	a := l.recordFor(key)
+	a := l.getOrCreateRecord(key)
 	a.verified = true
 	if want := a.acked; !a.observe(got) {
 		l.violations = append(l.violations, fmt.Sprintf("data lost or corrupt %s: %s has hash %x (zero means absent), want %x or one of %d unconfirmed writes", phase, key, got[:4], want[:4], len(a.pending)))
@@ -146,7 +146,7 @@ func (l *Ledger) checkRead(phase, key string, got state) {
 func (l *Ledger) expectedState(key string) (s state, encrypted bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	a := l.recordFor(key)
+	a := l.getOrCreateRecord(key)
 	return a.acked, a.encrypted[a.acked]
 }
 
@@ -164,13 +164,13 @@ func (l *Ledger) readState(ctx context.Context, c *minio.Core, key string) (stat
 	return s, err
 }
 
-func (l *Ledger) getObjectState(ctx context.Context, c *minio.Core, key string, encrypted bool) (state, error) {
+func (l *Ledger) getObjectState(ctx context.Context, client *minio.Core, key string, encrypted bool) (state, error) {
 	opts := minio.GetObjectOptions{}
 	if encrypted {
 		opts.ServerSideEncryption = l.key
 	}
 	// Core.GetObject sends exactly one request, whereas Client.GetObject would retry silently.
-	body, info, _, err := c.GetObject(ctx, l.bucket, key, opts)
+	body, info, _, err := client.GetObject(ctx, l.bucket, key, opts)
 	if err != nil {
 		return absent, err
 	}

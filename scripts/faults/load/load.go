@@ -108,7 +108,7 @@ func (l *Load) WriteTime() time.Duration { return time.Duration(l.busy.Load()) }
 func (l *Load) VerifyTime() time.Duration { return time.Duration(l.verifyTime.Load()) }
 
 // SetReadOnly sets whether the writers are restricted to reads.
-func (l *Load) SetReadOnly(only bool) { l.readOnly.Store(only) }
+func (l *Load) SetReadOnly(readOnly bool) { l.readOnly.Store(readOnly) }
 
 // Stop waits for every writer to finish its current operation. It does not cancel requests.
 func (l *Load) Stop() {
@@ -151,14 +151,14 @@ func (l *Load) Verify(ctx context.Context, phase string) error { return l.verify
 // VerifyRecent is like Verify, but reads only a sample of the keys that are unchanged since they
 // were last read. Otherwise a long run would spend most of its time rereading old keys.
 func (l *Load) VerifyRecent(ctx context.Context, phase string) error {
-	return l.verify(ctx, phase, resampleRatio)
+	return l.verify(ctx, phase, resampleOneIn)
 }
 
 // resampleOneIn sets the sampling rate of VerifyRecent, which rereads an unchanged key with
 // probability 1/resampleOneIn.
-const resampleRatio = 20
+const resampleOneIn = 20
 
-func (l *Load) verify(ctx context.Context, phase string, ratio int) error {
+func (l *Load) verify(ctx context.Context, phase string, sampleOneIn int) error {
 	defer func(began time.Time) { l.verifyTime.Add(int64(time.Since(began))) }(time.Now())
 	if l.fronts.waitHealthy(ctx) != nil {
 		return fmt.Errorf("load: verify %s: no node is healthy: %w", phase, ctx.Err())
@@ -181,7 +181,7 @@ func (l *Load) verify(ctx context.Context, phase string, ratio int) error {
 		})
 	}
 	for key, known := range all {
-		if !known.verified || known.uncertain || rand.IntN(ratio) == 0 {
+		if !known.verified || known.uncertain || rand.IntN(sampleOneIn) == 0 {
 			keys <- key
 		}
 	}

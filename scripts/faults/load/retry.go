@@ -75,7 +75,7 @@ type outcome struct {
 // runWithRetry calls the send callback until it gets a definite response, retryTimeout expires or
 // ctx is done. If pinned is not nil, all attempts use that node. Otherwise each attempt uses the
 // next healthy node.
-func (l *Load) runWithRetry(ctx context.Context, op string, r *rand.Rand, pinned *Front, f func(context.Context, *minio.Core) error) outcome {
+func (l *Load) runWithRetry(ctx context.Context, op string, r *rand.Rand, pinned *Front, send func(context.Context, *minio.Core) error) outcome {
 	begin := time.Now()
 	backoff, out := minBackoff, outcome{}
 	var attempts []string
@@ -87,7 +87,7 @@ func (l *Load) runWithRetry(ctx context.Context, op string, r *rand.Rand, pinned
 		started := time.Now()
 		attempt, cancel := context.WithTimeout(ctx, attemptTimeout())
 		watch := l.startSlowTimer(front)
-		out.err = f(attempt, front.core)
+		out.err = send(attempt, front.core)
 		watch.Stop()
 		cancel()
 		took := time.Since(started)

@@ -38,8 +38,8 @@ type SDKReport struct {
 	Failed     []string
 }
 
-func (r SDKReport) String() string {
-	return fmt.Sprintf("SDK clients with default retries: %d operations, %d failed", r.Operations, len(r.Failed))
+func (s SDKReport) String() string {
+	return fmt.Sprintf("SDK clients with default retries: %d operations, %d failed", s.Operations, len(s.Failed))
 }
 
 // The number of clients per SDK, and the mean delay between a client's operations.
@@ -115,7 +115,7 @@ func (s *SDKClients) recordOperation(op string, err error) {
 func (l *Load) newRoundRobinTransport() *http.Transport {
 	var next atomic.Int64
 	return &http.Transport{
-		TLSClientConfig: &tls.Config{RootCAs: l.fronts.access.Roots, ServerName: commonName}, MaxIdleConnsPerHost: 4, DisableCompression: true,
+		TLSClientConfig: &tls.Config{RootCAs: l.fronts.clientConfig.Roots, ServerName: commonName}, MaxIdleConnsPerHost: 4, DisableCompression: true,
 		DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
 			addresses := l.fronts.addresses()
 			var err error
@@ -132,17 +132,17 @@ func (l *Load) newRoundRobinTransport() *http.Transport {
 }
 
 // addresses returns the addresses of all nodes, as DNS would.
-func (f *Fronts) addresses() (all []string) {
+func (f *Fronts) addresses() (addrs []string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, x := range f.all {
-		all = append(all, x.Address)
+		addrs = append(addrs, x.Address)
 	}
-	return all
+	return addrs
 }
 
 func (l *Load) newAWSClient() (putFunc, getFunc) {
-	a := l.fronts.access
+	a := l.fronts.clientConfig
 	c := s3.New(s3.Options{
 		BaseEndpoint: aws.String("https://" + commonName + ":9000"), UsePathStyle: true, Region: "us-east-1",
 		HTTPClient: &http.Client{Transport: l.newRoundRobinTransport()}, Credentials: awscredentials.NewStaticCredentialsProvider(a.User, a.Password, ""),
@@ -164,7 +164,7 @@ func (l *Load) newAWSClient() (putFunc, getFunc) {
 }
 
 func (l *Load) newMinIOClient() (putFunc, getFunc) {
-	a := l.fronts.access
+	a := l.fronts.clientConfig
 	c, err := minio.New(commonName+":9000", &minio.Options{
 		Creds: credentials.NewStaticV4(a.User, a.Password, ""), Secure: true, Transport: l.newRoundRobinTransport(), Region: "us-east-1",
 	})

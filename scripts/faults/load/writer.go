@@ -32,8 +32,8 @@ type writer struct {
 	stop         atomic.Bool
 }
 
-func newWriter(l *Load, n int, targetFaulty bool) *writer {
-	return &writer{l: l, prefix: fmt.Sprintf("w%d/", n), rand: rand.New(rand.NewPCG(l.cfg.Seed, uint64(n)+1)), targetFaulty: targetFaulty}
+func newWriter(l *Load, index int, targetFaulty bool) *writer {
+	return &writer{l: l, prefix: fmt.Sprintf("w%d/", index), rand: rand.New(rand.NewPCG(l.cfg.Seed, uint64(index)+1)), targetFaulty: targetFaulty}
 }
 
 // step performs one operation and then sleeps for about Config.Gap.

@@ -94,11 +94,11 @@ func (h *Host) Command(name string, args ...string) *exec.Cmd {
 
 // Redirect redirects the host's incoming connections from fromPort to toPort, and resets the
 // existing connections to fromPort.
-func (n *Net) Redirect(ctx context.Context, h *Host, from, to string) error {
+func (n *Net) Redirect(ctx context.Context, h *Host, fromPort, toPort string) error {
 	tables := "ip netns exec " + h.Name + " iptables -w"
 	return run(ctx,
-		fmt.Sprintf("%s -t nat -A PREROUTING -p tcp --dport %s -j REDIRECT --to-ports %s", tables, from, to),
-		fmt.Sprintf("%s -A INPUT ! -i lo -p tcp --dport %s -j REJECT --reject-with tcp-reset", tables, from))
+		fmt.Sprintf("%s -t nat -A PREROUTING -p tcp --dport %s -j REDIRECT --to-ports %s", tables, fromPort, toPort),
+		fmt.Sprintf("%s -A INPUT ! -i lo -p tcp --dport %s -j REJECT --reject-with tcp-reset", tables, fromPort))
 }
 
 // ClearRules removes all of the host's redirections and packet filters.

@@ -27,22 +27,22 @@ const ackFile = "told"
 
 // SetMode calls Program.SetMode. If the emulator is then reachable, SetMode also signals it to
 // switch modes and waits for its acknowledgment.
-func (i *emulator) SetMode(ctx context.Context, w Mode) error {
-	if err := i.Program.SetMode(ctx, w); err != nil || w.IsUnreachable() {
+func (e *emulator) SetMode(ctx context.Context, mode Mode) error {
+	if err := e.Program.SetMode(ctx, mode); err != nil || mode.IsUnreachable() {
 		return err
 	}
 	sig := syscall.SIGHUP
-	switch w {
+	switch mode {
 	case Full:
 		sig = syscall.SIGUSR1
 	case Rejecting:
 		sig = syscall.SIGUSR2
 	}
-	file := filepath.Join(i.dir, ackFile)
+	file := filepath.Join(e.dir, ackFile)
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		return err
 	}
-	if err := i.process.Signal(sig); err != nil {
+	if err := e.process.Signal(sig); err != nil {
 		return err
 	}
 	return pollUntil(ctx, func() bool {
@@ -53,16 +53,16 @@ func (i *emulator) SetMode(ctx context.Context, w Mode) error {
 
 // runEmulator starts an emulator's server and then switches it between the healthy, full and
 // rejecting modes in response to signals.
-func runEmulator(dir string, start func() (behave func(Mode), err error)) error {
+func runEmulator(dir string, start func() (setMode func(Mode), err error)) error {
 	signals := make(chan os.Signal, 1)
 	// Register the signals before the server becomes reachable.
 	signal.Notify(signals, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2)
-	behave, err := start()
+	setMode, err := start()
 	if err != nil {
 		return err
 	}
 	for s := range signals {
-		behave(map[os.Signal]Mode{syscall.SIGUSR1: Full, syscall.SIGUSR2: Rejecting}[s])
+		setMode(map[os.Signal]Mode{syscall.SIGUSR1: Full, syscall.SIGUSR2: Rejecting}[s])
 		if err := os.WriteFile(filepath.Join(dir, ackFile), []byte(s.String()), 0o600); err != nil {
 			return err
 		}

@@ -65,10 +65,10 @@ func (in *Inbox) recordEvent(key string, e event) {
 
 // Missing returns the changes for which no event was received. Extra events are allowed, because a
 // change may have been applied even though the client never received the response.
-func (in *Inbox) Missing(all map[string][]Change) (missing []Change) {
+func (in *Inbox) Missing(changesByKey map[string][]Change) (missing []Change) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	for key, changes := range all {
+	for key, changes := range changesByKey {
 		events := in.keys[key]
 		for _, c := range changes {
 			at := slices.IndexFunc(events, func(e event) bool { return e.name == c.Event && e.version == c.Version })

@@ -53,7 +53,7 @@ func RunKafka(args []string) error {
 }
 
 // Missing implements Receiver.
-func (k *Kafka) Missing(ctx context.Context, all map[string][]Change) ([]Change, error) {
+func (k *Kafka) Missing(ctx context.Context, changesByKey map[string][]Change) ([]Change, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	c, err := kgo.NewClient(kgo.SeedBrokers(k.address), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{Topic: {0: kgo.NewOffset().At(k.consumed)}}))
@@ -75,7 +75,7 @@ func (k *Kafka) Missing(ctx context.Context, all map[string][]Change) ([]Change,
 	if err != nil {
 		return nil, fmt.Errorf("kafka: %w", err)
 	}
-	return k.Inbox.Missing(all), nil
+	return k.Inbox.Missing(changesByKey), nil
 }
 
 // endOffset returns the offset after the last message.

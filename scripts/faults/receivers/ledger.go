@@ -97,19 +97,19 @@ const (
 	NumModes
 )
 
-func (w Mode) String() string {
-	return [...]string{"works", "gone", "hanging", "full", "refusing", "slow"}[w]
+func (m Mode) String() string {
+	return [...]string{"works", "gone", "hanging", "full", "refusing", "slow"}[m]
 }
 
 // IsUnreachable reports whether a receiver in this mode can neither receive changes nor be
 // inspected.
-func (w Mode) IsUnreachable() bool { return w == Down || w == Hanging }
+func (m Mode) IsUnreachable() bool { return m == Down || m == Hanging }
 
 // Receiver is a destination for changes that supports fault injection.
 type Receiver interface {
 	// SetMode switches the receiver to the given mode.
-	SetMode(ctx context.Context, w Mode) error
+	SetMode(ctx context.Context, mode Mode) error
 	// Missing returns the subset of the changes that the receiver has not received. It must not be
 	// called while the receiver is unreachable.
-	Missing(ctx context.Context, all map[string][]Change) ([]Change, error)
+	Missing(ctx context.Context, changesByKey map[string][]Change) ([]Change, error)
 }

@@ -36,9 +36,9 @@ func NewNATS(dir, port string) *NATS {
 }
 
 // SetMode implements Receiver.
-func (n *NATS) SetMode(ctx context.Context, w Mode) error {
+func (n *NATS) SetMode(ctx context.Context, mode Mode) error {
 	deny := ""
-	if w == Rejecting {
+	if mode == Rejecting {
 		deny = `, permissions: {publish: {deny: "` + Topic + `"}}`
 	}
 	text := fmt.Sprintf("listen: %q\njetstream: {store_dir: %q}\nauthorization: {users: [{user: %s, password: %s%s}, {user: %s, password: %s}]}\n",
@@ -46,10 +46,10 @@ func (n *NATS) SetMode(ctx context.Context, w Mode) error {
 	if err := os.WriteFile(n.config, []byte(text), 0o600); err != nil {
 		return err
 	}
-	if err := n.Program.SetMode(ctx, w); err != nil || w.IsUnreachable() {
+	if err := n.Program.SetMode(ctx, mode); err != nil || mode.IsUnreachable() {
 		return err
 	}
-	if n.rejecting != (w == Rejecting) {
+	if n.rejecting != (mode == Rejecting) {
 		n.rejecting = !n.rejecting
 		if err := n.process.Signal(syscall.SIGHUP); err != nil { // reloads the configuration file
 			return err
@@ -58,14 +58,14 @@ func (n *NATS) SetMode(ctx context.Context, w Mode) error {
 			return fmt.Errorf("nats did not reload its configuration: %w", err)
 		}
 	}
-	if w == Full { // Read all messages first, because the stream may discard old messages once it has a size limit.
+	if mode == Full { // Read all messages first, because the stream may discard old messages once it has a size limit.
 		if _, err := n.Missing(ctx, nil); err != nil {
 			return err
 		}
 	}
 	return n.withJetStream(ctx, func(js jetstream.JetStream) error {
 		most := int64(-1)
-		if w == Full {
+		if mode == Full {
 			stream, err := js.Stream(ctx, "s3")
 			if err != nil {
 				return err
@@ -120,7 +120,7 @@ func (n *NATS) tryJetStream(ctx context.Context, fn func(jetstream.JetStream) er
 }
 
 // Missing implements Receiver.
-func (n *NATS) Missing(ctx context.Context, all map[string][]Change) ([]Change, error) {
+func (n *NATS) Missing(ctx context.Context, changesByKey map[string][]Change) ([]Change, error) {
 	err := n.withJetStream(ctx, func(js jetstream.JetStream) error {
 		stream, err := js.Stream(ctx, "s3")
 		if err != nil {
@@ -140,5 +140,5 @@ func (n *NATS) Missing(ctx context.Context, all map[string][]Change) ([]Change, 
 			n.consumed++
 		}
 	})
-	return n.Inbox.Missing(all), err
+	return n.Inbox.Missing(changesByKey), err
 }

@@ -37,13 +37,13 @@ const (
 
 // SetMode kills, suspends or throttles the process as the mode requires. For the other modes, which
 // the caller must configure in the server, it only ensures that the process is running.
-func (p *Program) SetMode(ctx context.Context, w Mode) error {
+func (p *Program) SetMode(ctx context.Context, mode Mode) error {
 	if p.stopThrottle != nil {
 		p.stopThrottle()
 		p.stopThrottle = nil
 	}
 	prev := p.mode
-	p.mode = w
+	p.mode = mode
 	if prev == Hanging {
 		if err := p.process.Signal(syscall.SIGCONT); err != nil {
 			return err
@@ -55,7 +55,7 @@ func (p *Program) SetMode(ctx context.Context, w Mode) error {
 			return err
 		}
 	}
-	switch w {
+	switch mode {
 	case Down:
 		p.Kill()
 	case Hanging:

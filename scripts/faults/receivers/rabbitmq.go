@@ -59,13 +59,13 @@ func NewRabbitMQ(dir, port string) (*RabbitMQ, error) {
 // SetMode implements Receiver. In Down mode it stops the broker but keeps the Erlang process
 // running, because that process is very slow to start. In Full mode it sets the memory watermark to
 // zero.
-func (r *RabbitMQ) SetMode(ctx context.Context, w Mode) error {
+func (r *RabbitMQ) SetMode(ctx context.Context, mode Mode) error {
 	if r.epmd.process == nil {
 		if err := r.epmd.SetMode(ctx, Healthy); err != nil {
 			return err
 		}
 	}
-	if w == Down {
+	if mode == Down {
 		r.stopped = true
 		return errors.Join(r.Program.SetMode(ctx, Healthy), r.eval(ctx, "ok = rabbit:stop(), done."))
 	}
@@ -75,11 +75,11 @@ func (r *RabbitMQ) SetMode(ctx context.Context, w Mode) error {
 		}
 		r.stopped = false
 	}
-	if err := r.Program.SetMode(ctx, w); err != nil || w.IsUnreachable() {
+	if err := r.Program.SetMode(ctx, mode); err != nil || mode.IsUnreachable() {
 		return err
 	}
 	memory, write := "0.4", ".*"
-	switch w {
+	switch mode {
 	case Full:
 		memory = "0"
 	case Rejecting:
@@ -131,7 +131,7 @@ func (r *RabbitMQ) withChannel(fn func(*amqp.Channel) error) error {
 }
 
 // Missing implements Receiver. It moves all messages from the queue to the inbox.
-func (r *RabbitMQ) Missing(_ context.Context, all map[string][]Change) ([]Change, error) {
+func (r *RabbitMQ) Missing(_ context.Context, changesByKey map[string][]Change) ([]Change, error) {
 	err := r.withChannel(func(ch *amqp.Channel) error {
 		for last := uint64(0); ; {
 			m, ok, err := ch.Get(Topic, false)
@@ -150,5 +150,5 @@ func (r *RabbitMQ) Missing(_ context.Context, all map[string][]Change) ([]Change
 			last = m.DeliveryTag
 		}
 	})
-	return r.Inbox.Missing(all), err
+	return r.Inbox.Missing(changesByKey), err
 }

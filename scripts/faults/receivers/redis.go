@@ -30,12 +30,12 @@ func NewRedis(dir, port string) *Redis {
 }
 
 // SetMode implements Receiver.
-func (r *Redis) SetMode(ctx context.Context, w Mode) error {
-	if err := r.Program.SetMode(ctx, w); err != nil || w.IsUnreachable() {
+func (r *Redis) SetMode(ctx context.Context, mode Mode) error {
+	if err := r.Program.SetMode(ctx, mode); err != nil || mode.IsUnreachable() {
 		return err
 	}
 	memory, right := "0", "+rpush"
-	switch w {
+	switch mode {
 	case Full:
 		memory = "1" // the default noeviction policy then rejects writes
 	case Rejecting:
@@ -65,7 +65,7 @@ func (r *Redis) do(ctx context.Context, name string, args ...any) (any, error) {
 }
 
 // Missing implements Receiver.
-func (r *Redis) Missing(ctx context.Context, all map[string][]Change) ([]Change, error) {
+func (r *Redis) Missing(ctx context.Context, changesByKey map[string][]Change) ([]Change, error) {
 	messages, err := redis.Strings(r.do(ctx, "LRANGE", Topic, r.consumed, -1))
 	if err != nil {
 		return nil, fmt.Errorf("redis: %w", err)
@@ -76,5 +76,5 @@ func (r *Redis) Missing(ctx context.Context, all map[string][]Change) ([]Change,
 		}
 		r.consumed++
 	}
-	return r.Inbox.Missing(all), nil
+	return r.Inbox.Missing(changesByKey), nil
 }

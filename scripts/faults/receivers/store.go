@@ -43,14 +43,14 @@ const (
 
 // NewStore returns a store emulator that has not been started. The emulator forwards requests to
 // the Holdfast server at address, and verifies that server with the CA certificate in caFile.
-func NewStore(dir, port, address, ca, bucket string, backend *minio.Core, ledger *Ledger) (*Store, error) {
-	i, err := newEmulator(dir, "127.0.0.1:"+port, StoreSubcommand, port, address, ca)
+func NewStore(dir, port, address, caFile, bucket string, backend *minio.Core, ledger *Ledger) (*Store, error) {
+	i, err := newEmulator(dir, "127.0.0.1:"+port, StoreSubcommand, port, address, caFile)
 	return &Store{emulator: i, backend: backend, bucket: bucket, ledger: ledger, seen: map[string]int{}}, err
 }
 
 // RunStore runs the store emulator until the process is killed. It signs forwarded requests with
 // the given credentials.
-func RunStore(args []string, user sigv4.Credentials) error {
+func RunStore(args []string, creds sigv4.Credentials) error {
 	pem, err := os.ReadFile(args[3])
 	if err != nil {
 		return err
@@ -66,7 +66,7 @@ func RunStore(args []string, user sigv4.Credentials) error {
 			r.SetURL(&url.URL{Scheme: "https", Host: args[2]})
 			r.Out.Header.Del("X-Holdfast-Replica")
 			r.Out.Header.Del("Authorization")
-			sigv4.Sign(r.Out, user, StoreRegion, "s3", time.Now(), r.Out.Header.Get("X-Amz-Content-Sha256"))
+			sigv4.Sign(r.Out, creds, StoreRegion, "s3", time.Now(), r.Out.Header.Get("X-Amz-Content-Sha256"))
 		},
 	}
 	return runEmulator(args[0], func() (func(Mode), error) {
@@ -90,14 +90,14 @@ func RunStore(args []string, user sigv4.Credentials) error {
 
 // injectedError returns the error response for a request, or status 0 if it should be forwarded. In
 // Rejecting mode, the error depends on the key.
-func injectedError(w Mode, r *http.Request) (status int, code string) {
+func injectedError(mode Mode, r *http.Request) (status int, code string) {
 	_, key, _ := strings.Cut(strings.Trim(r.URL.Path, "/"), "/")
 	switch {
 	case !strings.Contains(r.Header.Get("Authorization"), "/"+StoreRegion+"/s3/"):
 		return http.StatusBadRequest, "AuthorizationHeaderMalformed"
-	case w == Full && r.Method == http.MethodPut:
+	case mode == Full && r.Method == http.MethodPut:
 		return http.StatusInsufficientStorage, "StorageFull"
-	case w != Rejecting || key == "" && r.URL.Path != "/":
+	case mode != Rejecting || key == "" && r.URL.Path != "/":
 		return 0, ""
 	case strings.HasSuffix(key, "0"):
 		return http.StatusForbidden, "AccessDenied"
@@ -109,8 +109,8 @@ func injectedError(w Mode, r *http.Request) (status int, code string) {
 
 // Missing implements Receiver. It queries the backend directly, so it also works while the emulator
 // is down or hung.
-func (s *Store) Missing(ctx context.Context, all map[string][]Change) (missing []Change, err error) {
-	for key, changes := range all {
+func (s *Store) Missing(ctx context.Context, changesByKey map[string][]Change) (missing []Change, err error) {
+	for key, changes := range changesByKey {
 		last := changes[len(changes)-1]
 		n, err := s.storedChangeNumber(ctx, key)
 		if err != nil {
@@ -128,8 +128,8 @@ func (s *Store) Missing(ctx context.Context, all map[string][]Change) (missing [
 }
 
 // maybeDeletedAfter reports whether the key may have been deleted after the given change.
-func (s *Store) maybeDeletedAfter(since Change) bool {
-	for _, c := range s.ledger.ChangesAfter(since) {
+func (s *Store) maybeDeletedAfter(change Change) bool {
+	for _, c := range s.ledger.ChangesAfter(change) {
 		if c.Event == Deleted {
 			return true
 		}

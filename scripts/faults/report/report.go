@@ -65,13 +65,13 @@ func New(kind string, seed uint64, minRate float64) *Report {
 }
 
 // DisableRateCheck removes the minimum write rate, for runs that generate no load.
-func (p *Report) DisableRateCheck() { p.minRate = 0 }
+func (r *Report) DisableRateCheck() { r.minRate = 0 }
 
 // RecordFault counts an injected fault of the given kind.
-func (p *Report) RecordFault(kind string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.faults[kind]++
+func (r *Report) RecordFault(kind string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.faults[kind]++
 }
 
 // FailedPrefix is the prefix of the verdict line of a failed run.
@@ -82,60 +82,60 @@ const FailedPrefix = "FAILED:"
 const EnvMustRun = "CI_MUST_RUN"
 
 // Skip records that a fault was not tested because this machine does not support it.
-func (p *Report) Skip(fault, reason string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.skipped = append(p.skipped, fault+": "+reason)
+func (r *Report) Skip(fault, reason string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.skipped = append(r.skipped, fault+": "+reason)
 	if os.Getenv(EnvMustRun) == "1" {
-		p.failures = append(p.failures, fault+" must not be skipped: "+reason)
+		r.failures = append(r.failures, fault+" must not be skipped: "+reason)
 	}
-	fmt.Fprintf(p.out, "SKIPPED %s: %s\n", fault, reason)
+	fmt.Fprintf(r.out, "SKIPPED %s: %s\n", fault, reason)
 }
 
 // RecordCheck prints the result of a check and adds it to the report.
-func (p *Report) RecordCheck(format string, args ...any) { p.appendLine(&p.checks, format, args...) }
+func (r *Report) RecordCheck(format string, args ...any) { r.appendLine(&r.checks, format, args...) }
 
 // Logf prints an informational line and adds it to the report.
-func (p *Report) Logf(format string, args ...any) { p.appendLine(&p.lines, format, args...) }
+func (r *Report) Logf(format string, args ...any) { r.appendLine(&r.lines, format, args...) }
 
-func (p *Report) appendLine(lines *[]string, format string, args ...any) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (r *Report) appendLine(lines *[]string, format string, args ...any) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	line := fmt.Sprintf(format, args...)
 	*lines = append(*lines, line)
-	fmt.Fprintln(p.out, line)
+	fmt.Fprintln(r.out, line)
 }
 
 // Fail records a failure without stopping the run.
-func (p *Report) Fail(source, message string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.failures = append(p.failures, source+": "+message)
+func (r *Report) Fail(source, message string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.failures = append(r.failures, source+": "+message)
 }
 
 // SetStats sets the final client statistics.
-func (p *Report) SetStats(d Stats) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.stats = d
+func (r *Report) SetStats(stats Stats) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.stats = stats
 }
 
 // Close prints the report and, if summaryFile is not empty, appends the report to that file. It
 // returns an error if err is not nil, if a failure was recorded, or if too few writes were
 // acknowledged.
-func (p *Report) Close(summary string, err error) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (r *Report) Close(summaryFile string, err error) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	if err != nil {
-		p.failures = append(p.failures, err.Error())
+		r.failures = append(r.failures, err.Error())
 	}
-	if len(p.skipped) == 0 || p.stats != (Stats{}) { // a run that was skipped entirely has no statistics to check
-		p.checkStats()
+	if len(r.skipped) == 0 || r.stats != (Stats{}) { // a run that was skipped entirely has no statistics to check
+		r.checkStats()
 	}
-	text := p.render()
-	fmt.Fprint(p.out, "\n", text)
-	if summary != "" {
-		f, err := os.OpenFile(summary, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
+	text := r.render()
+	fmt.Fprint(r.out, "\n", text)
+	if summaryFile != "" {
+		f, err := os.OpenFile(summaryFile, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
 		if err != nil {
 			return err
 		}
@@ -144,58 +144,58 @@ func (p *Report) Close(summary string, err error) error {
 			return err
 		}
 	}
-	if len(p.failures) == 0 {
+	if len(r.failures) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%s, seed %d:\n  %s", p.kind, p.seed, strings.Join(p.failures, "\n  "))
+	return fmt.Errorf("%s, seed %d:\n  %s", r.kind, r.seed, strings.Join(r.failures, "\n  "))
 }
 
-func (p *Report) checkStats() {
-	if p.stats.Violations > 0 {
-		p.failures = append(p.failures, fmt.Sprintf("%d lost or corrupt", p.stats.Violations))
+func (r *Report) checkStats() {
+	if r.stats.Violations > 0 {
+		r.failures = append(r.failures, fmt.Sprintf("%d lost or corrupt", r.stats.Violations))
 	}
-	switch rate := p.stats.writeRate(); {
-	case rate >= p.minRate:
-	case p.stats.Writes == 0:
-		p.failures = append(p.failures, "no write was acknowledged; at least one is required for the run to pass")
+	switch rate := r.stats.writeRate(); {
+	case rate >= r.minRate:
+	case r.stats.Writes == 0:
+		r.failures = append(r.failures, "no write was acknowledged; at least one is required for the run to pass")
 	default:
-		if err := limit.Missed("%.1f writes per second were acknowledged; the minimum is %g", rate, p.minRate); err != nil {
-			p.failures = append(p.failures, err.Error())
+		if err := limit.Missed("%.1f writes per second were acknowledged; the minimum is %g", rate, r.minRate); err != nil {
+			r.failures = append(r.failures, err.Error())
 		}
 	}
 }
 
-func (d *Stats) writeRate() float64 {
-	if d.WriteTime <= 0 {
+func (s *Stats) writeRate() float64 {
+	if s.WriteTime <= 0 {
 		return 0
 	}
-	return float64(d.Writes) / d.WriteTime.Seconds()
+	return float64(s.Writes) / s.WriteTime.Seconds()
 }
 
 // render formats the report as text.
-func (p *Report) render() string {
+func (r *Report) render() string {
 	var b strings.Builder
 	row := func(name, format string, args ...any) {
 		fmt.Fprintf(&b, "%-11s %s\n", name, fmt.Sprintf(format, args...))
 	}
-	fmt.Fprintf(&b, "== %s ==\n", p.kind)
-	row("run", "%s, %s, seed %d", p.begin.UTC().Format("2006-01-02 15:04 UTC"), time.Since(p.begin).Round(time.Second), p.seed)
-	row("operations", "%d writes acknowledged, %d rejected, %d with unknown outcome; %d reads verified", p.stats.Writes, p.stats.Rejected, p.stats.Unknown, p.stats.Reads)
-	row("rate", "%.1f writes per second under load (minimum %g)", p.stats.writeRate(), p.minRate)
-	total, kinds := 0, slices.Sorted(maps.Keys(p.faults))
+	fmt.Fprintf(&b, "== %s ==\n", r.kind)
+	row("run", "%s, %s, seed %d", r.begin.UTC().Format("2006-01-02 15:04 UTC"), time.Since(r.begin).Round(time.Second), r.seed)
+	row("operations", "%d writes acknowledged, %d rejected, %d with unknown outcome; %d reads verified", r.stats.Writes, r.stats.Rejected, r.stats.Unknown, r.stats.Reads)
+	row("rate", "%.1f writes per second under load (minimum %g)", r.stats.writeRate(), r.minRate)
+	total, kinds := 0, slices.Sorted(maps.Keys(r.faults))
 	for i, k := range kinds {
-		total += p.faults[k]
-		kinds[i] = fmt.Sprintf("%d × %s", p.faults[k], k)
+		total += r.faults[k]
+		kinds[i] = fmt.Sprintf("%d × %s", r.faults[k], k)
 	}
 	row("faults", "%d: %s", total, orNone(strings.Join(kinds, ", ")))
-	row("skipped", "%s", orNone(strings.Join(p.skipped, "; ")))
-	ledger := fmt.Sprintf("ledger: %d lost or corrupt, verified in %s", p.stats.Violations, p.stats.VerifyTime.Round(100*time.Millisecond))
-	row("checkers", "%s", strings.Join(append([]string{ledger}, p.checks...), "\n            "))
-	for _, l := range p.lines {
+	row("skipped", "%s", orNone(strings.Join(r.skipped, "; ")))
+	ledger := fmt.Sprintf("ledger: %d lost or corrupt, verified in %s", r.stats.Violations, r.stats.VerifyTime.Round(100*time.Millisecond))
+	row("checkers", "%s", strings.Join(append([]string{ledger}, r.checks...), "\n            "))
+	for _, l := range r.lines {
 		b.WriteString(l + "\n")
 	}
-	if len(p.failures) > 0 {
-		row("verdict", FailedPrefix+" %s", strings.Join(p.failures, "\n            "))
+	if len(r.failures) > 0 {
+		row("verdict", FailedPrefix+" %s", strings.Join(r.failures, "\n            "))
 	} else {
 		row("verdict", "ok")
 	}

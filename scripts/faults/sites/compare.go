@@ -44,15 +44,15 @@ func Compare(ctx context.Context, a, b *Site, timeout time.Duration) (int, error
 
 // diffSites returns an error with the number of differences between the sites and one example, or
 // nil if they match.
-func diffSites(a, b *Site, x, y map[string]string) error {
+func diffSites(a, b *Site, versionsA, versionsB map[string]string) error {
 	var all []string
-	for name, text := range x {
-		if y[name] != text {
-			all = append(all, fmt.Sprintf("%s\n  %s has %s\n  %s has %s", name, a.Name, text, b.Name, y[name]))
+	for name, text := range versionsA {
+		if versionsB[name] != text {
+			all = append(all, fmt.Sprintf("%s\n  %s has %s\n  %s has %s", name, a.Name, text, b.Name, versionsB[name]))
 		}
 	}
-	for name, text := range y {
-		if x[name] == "" {
+	for name, text := range versionsB {
+		if versionsA[name] == "" {
 			all = append(all, fmt.Sprintf("%s\n  %s has nothing\n  %s has %s", name, a.Name, b.Name, text))
 		}
 	}
@@ -62,7 +62,7 @@ func diffSites(a, b *Site, x, y map[string]string) error {
 			if !ok {
 				break
 			}
-			if x[v.key+" "+v.id] == "" {
+			if versionsA[v.key+" "+v.id] == "" {
 				all = append(all, fmt.Sprintf("%s %s was acknowledged by %s but is lost", v.key, v.id, s.Name))
 			}
 		}
@@ -71,7 +71,7 @@ func diffSites(a, b *Site, x, y map[string]string) error {
 		return nil
 	}
 	slices.Sort(all)
-	return fmt.Errorf("the sites differ in %d of %d versions, for example: %s", len(all), max(len(x), len(y)), all[0])
+	return fmt.Errorf("the sites differ in %d of %d versions, for example: %s", len(all), max(len(versionsA), len(versionsB)), all[0])
 }
 
 // describeVersions returns a description of every version on the site, indexed by key and version

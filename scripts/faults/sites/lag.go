@@ -33,10 +33,10 @@ type LagMonitor struct {
 const minBadStreak = 3
 
 // Run samples the lag every second until stop is closed.
-func (w *LagMonitor) Run(ctx context.Context, stop <-chan struct{}) error {
+func (m *LagMonitor) Run(ctx context.Context, stop <-chan struct{}) error {
 	for {
-		if err := w.sample(ctx); err != nil {
-			return fmt.Errorf("measure the lag of %s: %w", w.To.Name, err)
+		if err := m.sample(ctx); err != nil {
+			return fmt.Errorf("measure the lag of %s: %w", m.To.Name, err)
 		}
 		select {
 		case <-stop:
@@ -50,45 +50,45 @@ func (w *LagMonitor) Run(ctx context.Context, stop <-chan struct{}) error {
 
 // sample fetches the reported lag, and measures the actual lag before and after doing so. The
 // sample is correct if the reported lag lies between the two measurements, within the tolerances.
-func (w *LagMonitor) sample(ctx context.Context) error {
-	most, err := w.actualLag(ctx)
+func (m *LagMonitor) sample(ctx context.Context) error {
+	most, err := m.actualLag(ctx)
 	if err != nil {
 		return err
 	}
-	reported, err := w.Reported(ctx)
+	reported, err := m.Reported(ctx)
 	if err != nil {
 		return nil // a node did not respond; skip this sample
 	}
-	least, err := w.actualLag(ctx)
+	least, err := m.actualLag(ctx)
 	if err != nil {
 		return err
 	}
-	w.samples++
-	w.longest = max(w.longest, reported)
-	if reported >= min(least, most)-w.UnderTolerance && reported <= max(least, most)+w.OverTolerance {
-		w.badStreak = 0
-	} else if w.badStreak++; w.badStreak >= minBadStreak {
-		w.mismatches = append(w.mismatches, fmt.Sprintf("%s was %s behind, but %s reported %s", w.To.Name, most.Round(time.Second), w.From.Name, reported.Round(time.Second)))
+	m.samples++
+	m.longest = max(m.longest, reported)
+	if reported >= min(least, most)-m.UnderTolerance && reported <= max(least, most)+m.OverTolerance {
+		m.badStreak = 0
+	} else if m.badStreak++; m.badStreak >= minBadStreak {
+		m.mismatches = append(m.mismatches, fmt.Sprintf("%s was %s behind, but %s reported %s", m.To.Name, most.Round(time.Second), m.From.Name, reported.Round(time.Second)))
 	}
 	return nil
 }
 
 // actualLag returns the age of the oldest version that has not been replicated.
-func (w *LagMonitor) actualLag(ctx context.Context) (time.Duration, error) {
-	r := rand.New(rand.NewPCG(uint64(w.replicated), 2))
+func (m *LagMonitor) actualLag(ctx context.Context) (time.Duration, error) {
+	r := rand.New(rand.NewPCG(uint64(m.replicated), 2))
 	for {
-		v, ok := w.From.Ledger.versionAt(w.replicated)
+		v, ok := m.From.Ledger.versionAt(m.replicated)
 		if !ok {
 			return 0, nil
 		}
-		there, err := w.To.hasVersion(ctx, r, v)
+		there, err := m.To.hasVersion(ctx, r, v)
 		if err != nil {
 			return 0, err
 		}
 		if !there {
 			return time.Since(v.acked), nil
 		}
-		w.replicated++
+		m.replicated++
 	}
 }
 
@@ -109,13 +109,13 @@ func (s *Site) hasVersion(ctx context.Context, r *rand.Rand, v version) (bool, e
 
 // Result returns a summary of the samples. It returns an error if the reported lag was persistently
 // incorrect or never reached minPeakLag.
-func (w *LagMonitor) Result(minPeakLag time.Duration) (string, error) {
-	summary := fmt.Sprintf("the lag reported by %s was correct in %d samples and peaked at %s", w.From.Name, w.samples-len(w.mismatches), w.longest.Round(time.Second))
+func (m *LagMonitor) Result(minPeakLag time.Duration) (string, error) {
+	summary := fmt.Sprintf("the lag reported by %s was correct in %d samples and peaked at %s", m.From.Name, m.samples-len(m.mismatches), m.longest.Round(time.Second))
 	switch {
-	case len(w.mismatches) > 0:
-		return summary, fmt.Errorf("the reported lag was incorrect in %d of %d samples, for example: %s", len(w.mismatches), w.samples, slices.MaxFunc(w.mismatches, func(a, b string) int { return len(a) - len(b) }))
-	case w.longest < minPeakLag:
-		return summary, fmt.Errorf("%s reported a lag of at most %s, although the link was cut for longer", w.From.Name, w.longest)
+	case len(m.mismatches) > 0:
+		return summary, fmt.Errorf("the reported lag was incorrect in %d of %d samples, for example: %s", len(m.mismatches), m.samples, slices.MaxFunc(m.mismatches, func(a, b string) int { return len(a) - len(b) }))
+	case m.longest < minPeakLag:
+		return summary, fmt.Errorf("%s reported a lag of at most %s, although the link was cut for longer", m.From.Name, m.longest)
 	}
 	return summary, nil
 }

@@ -19,7 +19,7 @@ const sharedKeys = 12
 
 // Write makes random changes until stop is closed. It returns the first error that persists despite
 // retries.
-func (s *Site) Write(ctx context.Context, seed uint64, gap time.Duration, stop <-chan struct{}) error {
+func (s *Site) Write(ctx context.Context, seed uint64, meanDelay time.Duration, stop <-chan struct{}) error {
 	r := rand.New(rand.NewPCG(seed, 1))
 	for {
 		var err error
@@ -41,7 +41,7 @@ func (s *Site) Write(ctx context.Context, seed uint64, gap time.Duration, stop <
 			return nil
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(time.Duration(r.Int64N(int64(2 * gap)))):
+		case <-time.After(time.Duration(r.Int64N(int64(2 * meanDelay)))):
 		}
 	}
 }

@@ -91,34 +91,34 @@ func (s *Sniffer) Run(ctx context.Context) error {
 }
 
 // scanPacket searches one packet, which starts with its IP header.
-func (s *Sniffer) scanPacket(p []byte) {
-	if len(p) < 20 || p[0]>>4 != 4 {
+func (s *Sniffer) scanPacket(packet []byte) {
+	if len(packet) < 20 || packet[0]>>4 != 4 {
 		return
 	}
-	from, to := netip.AddrFrom4([4]byte(p[12:16])), netip.AddrFrom4([4]byte(p[16:20]))
+	from, to := netip.AddrFrom4([4]byte(packet[12:16])), netip.AddrFrom4([4]byte(packet[16:20]))
 	if !s.hosts[from] || !s.hosts[to] {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.report.Packets++
-	s.report.Bytes += int64(len(p))
+	s.report.Bytes += int64(len(packet))
 	for name, pattern := range s.patterns {
-		if bytes.Contains(p, pattern) {
+		if bytes.Contains(packet, pattern) {
 			if s.report.Found[name]++; s.report.First[name] == "" {
-				s.report.First[name] = fmt.Sprintf("%s to %s, port %d to %d", from, to, readPort(p, 0), readPort(p, 2))
+				s.report.First[name] = fmt.Sprintf("%s to %s, port %d to %d", from, to, readPort(packet, 0), readPort(packet, 2))
 			}
 		}
 	}
 }
 
 // readPort returns the port number at the given offset in a packet's TCP or UDP header.
-func readPort(p []byte, offset int) uint16 {
-	header := int(p[0]&0xf) * 4
-	if len(p) < header+4 {
+func readPort(packet []byte, offset int) uint16 {
+	header := int(packet[0]&0xf) * 4
+	if len(packet) < header+4 {
 		return 0
 	}
-	return binary.BigEndian.Uint16(p[header+offset:])
+	return binary.BigEndian.Uint16(packet[header+offset:])
 }
 
 // Report returns the results so far.

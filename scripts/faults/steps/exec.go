@@ -49,7 +49,7 @@ func Exec(args []string) error {
 func installFilter() (listener int, err error) {
 	code := []unix.SockFilter{load(0)} // the first field of struct seccomp_data is the system call number
 	for nr := range stepSyscalls {
-		rule := ruleFor(nr)
+		rule := syscallRule(nr)
 		code = append(append(code, jump(unix.BPF_JEQ, nr, 0, uint8(len(rule)))), rule...)
 	}
 	code = append(code, ret(unix.SECCOMP_RET_ALLOW))
@@ -66,7 +66,7 @@ func installFilter() (listener int, err error) {
 
 // syscallRule returns the BPF instructions that decide whether a call of system call nr is reported
 // to the listener.
-func ruleFor(nr uint32) []unix.SockFilter {
+func syscallRule(nr uint32) []unix.SockFilter {
 	notify, allow := ret(unix.SECCOMP_RET_USER_NOTIF), ret(unix.SECCOMP_RET_ALLOW)
 	switch nr {
 	case unix.SYS_OPENAT:

@@ -30,45 +30,45 @@ func StartFailing(cmd *exec.Cmd, f Failure) (*Tracer, error) {
 }
 
 // Fail resets the step counters and schedules the failure f.
-func (w *Tracer) Fail(f Failure) { w.arm(0, f) }
+func (t *Tracer) Fail(f Failure) { t.arm(0, f) }
 
 // Disarm cancels the scheduled failure if it has not occurred yet. If it has occurred, Disarm waits
 // until the program has received the error and returns a description of the failed step.
-func (w *Tracer) Disarm() (failed string) {
-	w.mu.Lock()
-	failed, w.failed, w.failure = w.failed, "", Failure{}
-	w.mu.Unlock()
-	w.failing.Wait()
-	return failed
+func (t *Tracer) Disarm() (failedStep string) {
+	t.mu.Lock()
+	failedStep, t.failed, t.failure = t.failed, "", Failure{}
+	t.mu.Unlock()
+	t.failing.Wait()
+	return failedStep
 }
 
 // Kinds returns the number of steps of each kind since the counters were last reset. A kind
 // consists of the system call, the parent directory and the file name, with every number replaced
 // by N, as in "pwrite raft/N.log".
-func (w *Tracer) Kinds() map[string]int {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return maps.Clone(w.kinds)
+func (t *Tracer) Kinds() map[string]int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return maps.Clone(t.kinds)
 }
 
 // maybeFailStep counts a step by its kind, and makes the step fail if it matches the scheduled
 // Failure. It reports whether the step matched. The caller must hold mu.
-func (w *Tracer) maybeFailStep(id uint64, call, path string) bool {
+func (t *Tracer) maybeFailStep(id uint64, call, path string) bool {
 	kind := stepKind(call, path)
-	if w.kinds == nil {
-		w.kinds = map[string]int{}
+	if t.kinds == nil {
+		t.kinds = map[string]int{}
 	}
-	w.kinds[kind]++
-	f := w.failure
-	if kind != f.Kind || w.kinds[kind] != f.N {
+	t.kinds[kind]++
+	f := t.failure
+	if kind != f.Kind || t.kinds[kind] != f.N {
 		return false
 	}
-	w.failed = call + " " + path
-	w.failing.Go(func() {
+	t.failed = call + " " + path
+	t.failing.Go(func() {
 		if f.Before != nil {
 			f.Before()
 		}
-		w.respond(response{id: id, errno: -int32(f.Errno)})
+		t.respond(response{id: id, errno: -int32(f.Errno)})
 	})
 	return true
 }

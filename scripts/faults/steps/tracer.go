@@ -34,8 +34,8 @@ type Tracer struct {
 // killed. cmd must not have ExtraFiles.
 func Start(cmd *exec.Cmd, n int) (*Tracer, error) { return start(&Tracer{cmd: cmd, killAt: n}) }
 
-func start(w *Tracer) (*Tracer, error) {
-	cmd := w.cmd
+func start(tracer *Tracer) (*Tracer, error) {
+	cmd := tracer.cmd
 	self, err := os.Executable()
 	if err != nil {
 		return nil, fmt.Errorf("steps: locate executable: %w", err)
@@ -53,11 +53,11 @@ func start(w *Tracer) (*Tracer, error) {
 	if err != nil {
 		return nil, err
 	}
-	if w.listener, err = receiveListener(pair[0]); err != nil {
+	if tracer.listener, err = receiveListener(pair[0]); err != nil {
 		return nil, errors.Join(err, cmd.Process.Kill())
 	}
-	go w.serve()
-	return w, nil
+	go tracer.serve()
+	return tracer, nil
 }
 
 // receiveListener receives the seccomp listener descriptor from the child.
@@ -97,10 +97,10 @@ type (
 )
 
 // serve handles one step at a time until the process exits.
-func (w *Tracer) serve() {
-	defer unix.Close(w.listener)
-	defer w.failing.Wait()
-	ready := []unix.PollFd{{Fd: int32(w.listener), Events: unix.POLLIN}}
+func (t *Tracer) serve() {
+	defer unix.Close(t.listener)
+	defer t.failing.Wait()
+	ready := []unix.PollFd{{Fd: int32(t.listener), Events: unix.POLLIN}}
 	for {
 		if _, err := unix.Poll(ready, -1); err != nil && !errors.Is(err, unix.EINTR) {
 			return
@@ -112,24 +112,24 @@ func (w *Tracer) serve() {
 			continue
 		}
 		var n notification
-		if _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(w.listener), unix.SECCOMP_IOCTL_NOTIF_RECV, uintptr(unsafe.Pointer(&n))); errno != 0 {
+		if _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(t.listener), unix.SECCOMP_IOCTL_NOTIF_RECV, uintptr(unsafe.Pointer(&n))); errno != 0 {
 			continue // the process exited in the meantime
 		}
-		if w.handleStep(&n) { // otherwise the step blocks until it fails or the process is killed
-			w.respond(response{id: n.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE})
+		if t.handleStep(&n) { // otherwise the step blocks until it fails or the process is killed
+			t.respond(response{id: n.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE})
 		}
 	}
 }
 
-func (w *Tracer) respond(r response) {
+func (t *Tracer) respond(r response) {
 	// the process may have exited
-	_, _, _ = unix.Syscall(unix.SYS_IOCTL, uintptr(w.listener), unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&r)))
+	_, _, _ = unix.Syscall(unix.SYS_IOCTL, uintptr(t.listener), unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&r)))
 }
 
 // handleStep counts a step and reports whether it may proceed. When the count reaches killAt, it
 // kills the program. As in a real crash, this may also interrupt steps that other threads have just
 // started.
-func (w *Tracer) handleStep(n *notification) bool {
+func (t *Tracer) handleStep(n *notification) bool {
 	call, path := stepSyscalls[uint32(n.nr)], syscallPath(n)
 	if n.nr == unix.SYS_WRITE && path == "" { // not a file
 		return true
@@ -137,41 +137,41 @@ func (w *Tracer) handleStep(n *notification) bool {
 	if n.nr == unix.SYS_OPENAT && isFile(path) { // opening an existing file is not a step
 		return true
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.count, w.last = w.count+1, time.Now()
-	if w.killAt == 0 || w.count < w.killAt {
-		return !w.maybeFailStep(n.id, call, path)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.count, t.last = t.count+1, time.Now()
+	if t.killAt == 0 || t.count < t.killAt {
+		return !t.maybeFailStep(n.id, call, path)
 	}
-	if w.killedAt == "" {
-		_ = w.cmd.Process.Kill() // the process may have exited
-		w.killedAt = strings.TrimSpace(call + " " + path)
+	if t.killedAt == "" {
+		_ = t.cmd.Process.Kill() // the process may have exited
+		t.killedAt = strings.TrimSpace(call + " " + path)
 	}
 	return false
 }
 
 // Arm resets the step counter and kills the program before the n-th step from now. If n is 0, the
 // program is not killed.
-func (w *Tracer) Arm(n int) { w.arm(n, Failure{}) }
+func (t *Tracer) Arm(n int) { t.arm(n, Failure{}) }
 
-func (w *Tracer) arm(n int, f Failure) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.count, w.killAt, w.last = 0, n, time.Now()
-	w.kinds, w.failure = nil, f
+func (t *Tracer) arm(n int, f Failure) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.count, t.killAt, t.last = 0, n, time.Now()
+	t.kinds, t.failure = nil, f
 }
 
 // Count returns the number of steps since Arm and the time since the last one.
-func (w *Tracer) Count() (steps int, idle time.Duration) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.count, time.Since(w.last)
+func (t *Tracer) Count() (steps int, idle time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.count, time.Since(t.last)
 }
 
 // KilledAt describes the step before which the program was killed, or returns "" if it was not
 // killed.
-func (w *Tracer) KilledAt() string {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.killedAt
+func (t *Tracer) KilledAt() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.killedAt
 }

@@ -51,10 +51,10 @@ type Dataset struct {
 
 // New creates the test buckets and returns an empty Dataset. customerKey is the key for SSE-C
 // objects.
-func New(ctx context.Context, core *minio.Core, seed uint64, key []byte) (*Dataset, error) {
+func New(ctx context.Context, core *minio.Core, seed uint64, customerKey []byte) (*Dataset, error) {
 	s := &Dataset{core: core, rand: rand.New(rand.NewPCG(seed, 7))}
 	var err error
-	if s.key, err = encrypt.NewSSEC(key); err != nil {
+	if s.key, err = encrypt.NewSSEC(customerKey); err != nil {
 		return nil, err
 	}
 	for _, b := range []string{Plain, Versioned, Locked} {
@@ -66,7 +66,7 @@ func New(ctx context.Context, core *minio.Core, seed uint64, key []byte) (*Datas
 }
 
 // Versions returns all existing versions, including delete markers.
-func (s *Dataset) Versions() []*Version { return s.versions }
+func (d *Dataset) Versions() []*Version { return d.versions }
 
 // testSizes returns object sizes around the thresholds of the data path: the 8 KiB inline limit,
 // the 64 KiB encryption chunk, and stripes whose blocks hold 4 or 8 chunks.
@@ -88,49 +88,49 @@ func testKeys() []string {
 
 // Fill writes objects that cover every test size, test key and encryption type, and then makes the
 // given number of random changes.
-func (s *Dataset) Fill(ctx context.Context, changes int) error {
+func (d *Dataset) Fill(ctx context.Context, changes int) error {
 	kinds := []string{"", "SSE-C", "SSE-S3", "SSE-KMS"}
 	for i, size := range testSizes() {
-		if err := s.put(ctx, Plain, fmt.Sprintf("size/%d", size), kinds[i%len(kinds)], size); err != nil {
+		if err := d.put(ctx, Plain, fmt.Sprintf("size/%d", size), kinds[i%len(kinds)], size); err != nil {
 			return err
 		}
 	}
 	for _, key := range testKeys() {
-		if err := s.put(ctx, Plain, key, kinds[s.rand.IntN(len(kinds))], 10_000*s.rand.IntN(3)); err != nil {
+		if err := d.put(ctx, Plain, key, kinds[d.rand.IntN(len(kinds))], 10_000*d.rand.IntN(3)); err != nil {
 			return err
 		}
 	}
 	for _, kind := range kinds {
-		if err := s.multipart(ctx, Versioned, "parts/"+kind, kind); err != nil {
+		if err := d.putMultipart(ctx, Versioned, "parts/"+kind, kind); err != nil {
 			return err
 		}
 	}
 	for range changes {
-		if err := s.randomChange(ctx, kinds); err != nil {
+		if err := d.randomChange(ctx, kinds); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *Dataset) randomChange(ctx context.Context, kinds []string) error {
-	bucket := []string{Plain, Versioned, Locked}[s.rand.IntN(3)]
-	key := fmt.Sprintf("changes/%d", s.rand.IntN(6))
-	switch s.rand.IntN(8) {
+func (d *Dataset) randomChange(ctx context.Context, kinds []string) error {
+	bucket := []string{Plain, Versioned, Locked}[d.rand.IntN(3)]
+	key := fmt.Sprintf("changes/%d", d.rand.IntN(6))
+	switch d.rand.IntN(8) {
 	case 0:
-		return s.remove(ctx, bucket, key)
+		return d.remove(ctx, bucket, key)
 	case 1:
-		return s.removeVersion(ctx, bucket, key)
+		return d.removeVersion(ctx, bucket, key)
 	case 2:
-		return s.tag(ctx, bucket, key)
+		return d.tag(ctx, bucket, key)
 	}
-	return s.put(ctx, bucket, key, kinds[s.rand.IntN(len(kinds))], []int{s.rand.IntN(9000), s.rand.IntN(3_000_000)}[s.rand.IntN(2)])
+	return d.put(ctx, bucket, key, kinds[d.rand.IntN(len(kinds))], []int{d.rand.IntN(9000), d.rand.IntN(3_000_000)}[d.rand.IntN(2)])
 }
 
-func (s *Dataset) randomBody(size int) []byte {
+func (d *Dataset) randomBody(size int) []byte {
 	b := make([]byte, size)
 	for i := 0; i < len(b); i += 8 {
-		n := s.rand.Uint64()
+		n := d.rand.Uint64()
 		for j := i; j < min(len(b), i+8); j++ {
 			b[j], n = byte(n), n>>8
 		}
@@ -138,10 +138,10 @@ func (s *Dataset) randomBody(size int) []byte {
 	return b
 }
 
-func (s *Dataset) encryptionFor(kind string) (encrypt.ServerSide, error) {
+func (d *Dataset) encryptionOption(kind string) (encrypt.ServerSide, error) {
 	switch kind {
 	case "SSE-C":
-		return s.key, nil
+		return d.key, nil
 	case "SSE-S3":
 		return encrypt.NewSSE(), nil
 	case "SSE-KMS":
@@ -152,13 +152,13 @@ func (s *Dataset) encryptionFor(kind string) (encrypt.ServerSide, error) {
 
 // newVersion returns a Version with random attributes, and the upload options that set those
 // attributes.
-func (s *Dataset) newVersion(bucket, key, kind string) (*Version, minio.PutObjectOptions, error) {
-	v := &Version{Bucket: bucket, Key: key, Encryption: kind, Metadata: fmt.Sprint("blue ", s.rand.IntN(9)), Tags: fmt.Sprint("n=", s.rand.IntN(9))}
-	sse, err := s.encryptionFor(kind)
+func (d *Dataset) newVersion(bucket, key, kind string) (*Version, minio.PutObjectOptions, error) {
+	v := &Version{Bucket: bucket, Key: key, Encryption: kind, Metadata: fmt.Sprint("blue ", d.rand.IntN(9)), Tags: fmt.Sprint("n=", d.rand.IntN(9))}
+	sse, err := d.encryptionOption(kind)
 	opts := minio.PutObjectOptions{ServerSideEncryption: sse, UserMetadata: map[string]string{"colour": v.Metadata}, UserTags: map[string]string{"n": v.Tags[2:]}, ContentType: "text/x-stock"}
 	if bucket == Locked {
 		opts.SendContentMd5 = true
-		switch s.rand.IntN(4) {
+		switch d.rand.IntN(4) {
 		case 0:
 			v.Mode = "GOVERNANCE"
 		case 1:
@@ -175,19 +175,19 @@ func (s *Dataset) newVersion(bucket, key, kind string) (*Version, minio.PutObjec
 }
 
 // addVersion records v as the newest version of its key.
-func (s *Dataset) addVersion(v *Version, id string) {
+func (d *Dataset) addVersion(v *Version, id string) {
 	if v.ID = strings.ReplaceAll(id, "-", ""); id == "" {
 		v.ID = "null"
-		s.versions = slices.DeleteFunc(s.versions, func(o *Version) bool { return o.Bucket == v.Bucket && o.Key == v.Key })
+		d.versions = slices.DeleteFunc(d.versions, func(o *Version) bool { return o.Bucket == v.Bucket && o.Key == v.Key })
 	}
-	s.versions = append(s.versions, v)
-	s.markNewest(v.Bucket, v.Key)
+	d.versions = append(d.versions, v)
+	d.markNewest(v.Bucket, v.Key)
 }
 
 // markNewest updates the Newest flag of all versions of a key.
-func (s *Dataset) markNewest(bucket, key string) {
+func (d *Dataset) markNewest(bucket, key string) {
 	var last *Version
-	for _, v := range s.versions {
+	for _, v := range d.versions {
 		if v.Bucket == bucket && v.Key == key {
 			v.Newest, last = false, v
 		}
@@ -197,77 +197,77 @@ func (s *Dataset) markNewest(bucket, key string) {
 	}
 }
 
-func (s *Dataset) versionsOf(bucket, key string) (all []*Version) {
-	for _, v := range s.versions {
+func (d *Dataset) keyVersions(bucket, key string) (versions []*Version) {
+	for _, v := range d.versions {
 		if v.Bucket == bucket && v.Key == key {
-			all = append(all, v)
+			versions = append(versions, v)
 		}
 	}
-	return all
+	return versions
 }
 
-func (s *Dataset) put(ctx context.Context, bucket, key, kind string, size int) error {
-	v, opts, err := s.newVersion(bucket, key, kind)
+func (d *Dataset) put(ctx context.Context, bucket, key, kind string, size int) error {
+	v, opts, err := d.newVersion(bucket, key, kind)
 	if err != nil {
 		return err
 	}
-	body := s.randomBody(size)
+	body := d.randomBody(size)
 	sum := sha256.Sum256(body)
 	v.Size, v.SHA256 = size, hex.EncodeToString(sum[:])
-	info, err := s.core.Client.PutObject(ctx, bucket, key, bytes.NewReader(body), int64(size), opts)
+	info, err := d.core.Client.PutObject(ctx, bucket, key, bytes.NewReader(body), int64(size), opts)
 	if err != nil {
 		return fmt.Errorf("put %s/%s: %w", bucket, key, err)
 	}
-	s.addVersion(v, info.VersionID)
+	d.addVersion(v, info.VersionID)
 	return nil
 }
 
 const partBytes = 5 << 20
 
-func (s *Dataset) multipart(ctx context.Context, bucket, key, kind string) error {
-	v, opts, err := s.newVersion(bucket, key, kind)
+func (d *Dataset) putMultipart(ctx context.Context, bucket, key, kind string) error {
+	v, opts, err := d.newVersion(bucket, key, kind)
 	if err != nil {
 		return err
 	}
-	id, err := s.core.NewMultipartUpload(ctx, bucket, key, opts)
+	id, err := d.core.NewMultipartUpload(ctx, bucket, key, opts)
 	if err != nil {
 		return fmt.Errorf("create multipart upload for %s/%s: %w", bucket, key, err)
 	}
 	var parts []minio.CompletePart
 	whole := sha256.New()
 	for n, size := range []int{partBytes, partBytes + 12345, 5000} {
-		body := s.randomBody(size)
+		body := d.randomBody(size)
 		_, _ = whole.Write(body)
 		options := minio.PutObjectPartOptions{}
 		if kind == "SSE-C" {
 			options.SSE = opts.ServerSideEncryption
 		}
-		p, err := s.core.PutObjectPart(ctx, bucket, key, id, n+1, bytes.NewReader(body), int64(size), options)
+		p, err := d.core.PutObjectPart(ctx, bucket, key, id, n+1, bytes.NewReader(body), int64(size), options)
 		if err != nil {
 			return fmt.Errorf("upload part of %s/%s: %w", bucket, key, err)
 		}
 		parts, v.Size = append(parts, minio.CompletePart{PartNumber: n + 1, ETag: p.ETag}), v.Size+size
 	}
 	v.SHA256 = hex.EncodeToString(whole.Sum(nil))
-	info, err := s.core.CompleteMultipartUpload(ctx, bucket, key, id, parts, minio.PutObjectOptions{})
+	info, err := d.core.CompleteMultipartUpload(ctx, bucket, key, id, parts, minio.PutObjectOptions{})
 	if err != nil {
 		return fmt.Errorf("complete %s/%s: %w", bucket, key, err)
 	}
-	s.addVersion(v, info.VersionID)
+	d.addVersion(v, info.VersionID)
 	return nil
 }
 
 // remove deletes a key, which creates a delete marker in a versioned bucket.
-func (s *Dataset) remove(ctx context.Context, bucket, key string) error {
+func (d *Dataset) remove(ctx context.Context, bucket, key string) error {
 	if bucket == Plain {
-		s.versions = slices.DeleteFunc(s.versions, func(v *Version) bool { return v.Bucket == bucket && v.Key == key })
-		return s.core.Client.RemoveObject(ctx, bucket, key, minio.RemoveObjectOptions{})
+		d.versions = slices.DeleteFunc(d.versions, func(v *Version) bool { return v.Bucket == bucket && v.Key == key })
+		return d.core.Client.RemoveObject(ctx, bucket, key, minio.RemoveObjectOptions{})
 	}
-	for o := range s.core.Client.RemoveObjectsWithResult(ctx, bucket, singleKeyChannel(key), minio.RemoveObjectsOptions{}) {
+	for o := range d.core.Client.RemoveObjectsWithResult(ctx, bucket, singleKeyChannel(key), minio.RemoveObjectsOptions{}) {
 		if o.Err != nil {
 			return o.Err
 		}
-		s.addVersion(&Version{Bucket: bucket, Key: key, DeleteMarker: true}, o.DeleteMarkerVersionID)
+		d.addVersion(&Version{Bucket: bucket, Key: key, DeleteMarker: true}, o.DeleteMarkerVersionID)
 	}
 	return nil
 }
@@ -280,35 +280,35 @@ func singleKeyChannel(key string) <-chan minio.ObjectInfo {
 }
 
 // removeVersion deletes a random version of a key, unless that version is locked.
-func (s *Dataset) removeVersion(ctx context.Context, bucket, key string) error {
-	all := s.versionsOf(bucket, key)
+func (d *Dataset) removeVersion(ctx context.Context, bucket, key string) error {
+	all := d.keyVersions(bucket, key)
 	if len(all) == 0 || bucket == Plain {
 		return nil
 	}
-	v := all[s.rand.IntN(len(all))]
+	v := all[d.rand.IntN(len(all))]
 	if v.Mode != "" || v.Hold {
 		return nil
 	}
-	if err := s.core.Client.RemoveObject(ctx, bucket, key, minio.RemoveObjectOptions{VersionID: v.ID}); err != nil {
+	if err := d.core.Client.RemoveObject(ctx, bucket, key, minio.RemoveObjectOptions{VersionID: v.ID}); err != nil {
 		return fmt.Errorf("remove a version of %s/%s: %w", bucket, key, err)
 	}
-	s.versions = slices.DeleteFunc(s.versions, func(o *Version) bool { return o == v })
-	s.markNewest(bucket, key)
+	d.versions = slices.DeleteFunc(d.versions, func(o *Version) bool { return o == v })
+	d.markNewest(bucket, key)
 	return nil
 }
 
 // tag changes the tags of the newest version.
-func (s *Dataset) tag(ctx context.Context, bucket, key string) error {
-	all := s.versionsOf(bucket, key)
+func (d *Dataset) tag(ctx context.Context, bucket, key string) error {
+	all := d.keyVersions(bucket, key)
 	if len(all) == 0 || all[len(all)-1].DeleteMarker {
 		return nil
 	}
 	v := all[len(all)-1]
-	t, err := tags.NewTags(map[string]string{"n": fmt.Sprint(10 + s.rand.IntN(9))}, true)
+	t, err := tags.NewTags(map[string]string{"n": fmt.Sprint(10 + d.rand.IntN(9))}, true)
 	if err != nil {
 		return err
 	}
-	if err := s.core.Client.PutObjectTagging(ctx, bucket, key, t, minio.PutObjectTaggingOptions{}); err != nil {
+	if err := d.core.Client.PutObjectTagging(ctx, bucket, key, t, minio.PutObjectTaggingOptions{}); err != nil {
 		return fmt.Errorf("tag %s/%s: %w", bucket, key, err)
 	}
 	v.Tags = t.String()

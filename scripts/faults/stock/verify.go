@@ -12,13 +12,13 @@ import (
 
 // VerifyVersion reads a version and returns an error if it cannot be read or has the wrong content.
 // corrupt is true only if the content is wrong.
-func (s *Dataset) VerifyVersion(ctx context.Context, core *minio.Core, v *Version) (corrupt bool, err error) {
+func (d *Dataset) VerifyVersion(ctx context.Context, core *minio.Core, v *Version) (corrupt bool, err error) {
 	if v.DeleteMarker {
 		return false, nil
 	}
 	opts := minio.GetObjectOptions{VersionID: v.ID}
 	if v.Encryption == "SSE-C" {
-		opts.ServerSideEncryption = s.key
+		opts.ServerSideEncryption = d.key
 	}
 	body, _, _, err := core.GetObject(ctx, v.Bucket, v.Key, opts)
 	if err != nil {

@@ -117,14 +117,14 @@ func (r *Response) Fields() ([]string, error) {
 		d := json.NewDecoder(bytes.NewReader(r.Body))
 		d.UseNumber()
 		err := d.Decode(&v)
-		return jsonFields(nil, "", v), err
+		return appendJSONFields(nil, "", v), err
 	case strings.Contains(kind, "xml"):
 		return xmlFields(r.Body)
 	}
 	return []string{"=" + string(r.Body)}, nil
 }
 
-func jsonFields(all []string, path string, v any) []string {
+func appendJSONFields(fields []string, path string, v any) []string {
 	switch v := v.(type) {
 	case map[string]any:
 		names := make([]string, 0, len(v))
@@ -133,26 +133,26 @@ func jsonFields(all []string, path string, v any) []string {
 		}
 		slices.Sort(names)
 		for _, name := range names {
-			all = jsonFields(all, path+"/"+name, v[name])
+			fields = appendJSONFields(fields, path+"/"+name, v[name])
 		}
-		return all
+		return fields
 	case []any:
 		for _, e := range v {
-			all = jsonFields(all, path, e)
+			fields = appendJSONFields(fields, path, e)
 		}
-		return all
+		return fields
 	}
-	return append(all, fmt.Sprintf("%s=%v", strings.TrimPrefix(path, "/"), v))
+	return append(fields, fmt.Sprintf("%s=%v", strings.TrimPrefix(path, "/"), v))
 }
 
-func xmlFields(text []byte) (all []string, err error) {
+func xmlFields(text []byte) (fields []string, err error) {
 	var path []string
 	var value strings.Builder
 	leaf := false
 	for d := xml.NewDecoder(bytes.NewReader(text)); ; {
 		token, err := d.Token()
 		if errors.Is(err, io.EOF) {
-			return all, nil
+			return fields, nil
 		}
 		if err != nil {
 			return nil, err
@@ -165,7 +165,7 @@ func xmlFields(text []byte) (all []string, err error) {
 			value.Write(token)
 		case xml.EndElement:
 			if name := path[len(path)-1]; leaf && name != "RequestId" && name != "HostId" {
-				all = append(all, strings.Join(path, "/")+"="+value.String())
+				fields = append(fields, strings.Join(path, "/")+"="+value.String())
 			}
 			path, leaf = path[:len(path)-1], false
 		}

@@ -99,8 +99,8 @@ type Start struct {
 }
 
 // ReadStart reads the start.json of a drive directory.
-func ReadStart(drive string) (s Start, err error) {
-	err = readJSON(filepath.Join(drive, "start.json"), &s)
+func ReadStart(driveDir string) (s Start, err error) {
+	err = readJSON(filepath.Join(driveDir, "start.json"), &s)
 	return s, err
 }
 

@@ -285,7 +285,7 @@ func (c *Client) fetchToken(ctx context.Context) (secret.Text, time.Time, error)
 // readSecretFile reads a token or secret ID from a file. The file must be writable only by its
 // owner and must not be world-readable.
 func readSecretFile(path string) (string, error) {
-	text, err := keyfile.ReadGroupLine(path)
+	text, err := keyfile.ReadLineAllowGroup(path)
 	if err == nil && strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		err = fmt.Errorf("%s must contain only a token, but has whitespace or non-ASCII characters", path)
 	}

@@ -91,8 +91,8 @@ func (c *Config) validate() error {
 
 // isValidMount reports whether mount is a slash-separated path of valid segments. "." and ".." are
 // not valid segments.
-func isValidMount(m string) bool {
-	for s := range strings.SplitSeq(m, "/") {
+func isValidMount(mount string) bool {
+	for s := range strings.SplitSeq(mount, "/") {
 		if !isValidSegment(s) {
 			return false
 		}

@@ -59,13 +59,13 @@ func (c *Client) getMode(ctx context.Context, keyID string) (byte, error) {
 	}
 }
 
-func (c *Client) runModeLookup(ctx context.Context, keyID string, aadVerified bool, q *modeLookup) {
+func (c *Client) runModeLookup(ctx context.Context, keyID string, aadVerified bool, lookup *modeLookup) {
 	m, err := c.fetchKeyMode(ctx, keyID, aadVerified)
-	q.mode, q.err = m.mode, err
+	lookup.mode, lookup.err = m.mode, err
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.modeLookups, keyID)
-	close(q.done)
+	close(lookup.done)
 	switch {
 	case kms.CodeOf(err) == kms.InvalidUsage:
 		m = keyMode{expires: c.cfg.Now().Add(rejectionCacheTTL), err: err}

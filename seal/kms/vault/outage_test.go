@@ -30,15 +30,15 @@ type blackholeConn struct {
 	dead atomic.Bool
 }
 
-func (m *blackholeListener) Accept() (net.Conn, error) {
-	c, err := m.Listener.Accept()
+func (l *blackholeListener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.conns = append(m.conns, &blackholeConn{Conn: c})
-	return m.conns[len(m.conns)-1], nil
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.conns = append(l.conns, &blackholeConn{Conn: c})
+	return l.conns[len(l.conns)-1], nil
 }
 
 func (c *blackholeConn) Write(b []byte) (int, error) {
@@ -49,10 +49,10 @@ func (c *blackholeConn) Write(b []byte) (int, error) {
 }
 
 // blackholeAll makes all existing connections discard their writes.
-func (m *blackholeListener) blackholeAll() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, c := range m.conns {
+func (l *blackholeListener) blackholeAll() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, c := range l.conns {
 		c.dead.Store(true)
 	}
 }
@@ -99,9 +99,9 @@ type notifyingContext struct {
 	onWait func()
 }
 
-func (a notifyingContext) Done() <-chan struct{} {
-	a.onWait()
-	return a.Context.Done()
+func (c notifyingContext) Done() <-chan struct{} {
+	c.onWait()
+	return c.Context.Done()
 }
 
 func TestWaitersShareLoginFailure(t *testing.T) {

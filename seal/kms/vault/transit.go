@@ -22,7 +22,7 @@ const (
 const domainContext = "holdfast/vault-context/v1"
 
 // GenerateDataKey implements kms.KMS.
-func (c *Client) GenerateDataKey(ctx context.Context, keyID string, ec seal.Context) (kms.DataKey, error) {
+func (c *Client) GenerateDataKey(ctx context.Context, keyID string, encContext seal.Context) (kms.DataKey, error) {
 	if !isValidSegment(keyID) {
 		return kms.DataKey{}, &kms.Error{Code: kms.NotFound, Message: fmt.Sprintf("Invalid keyId '%s'", keyID)}
 	}
@@ -31,18 +31,18 @@ func (c *Client) GenerateDataKey(ctx context.Context, keyID string, ec seal.Cont
 		return kms.DataKey{}, err
 	}
 	if mode == modeDerived {
-		return c.generateInVault(ctx, keyID, ec)
+		return c.generateInVault(ctx, keyID, encContext)
 	}
-	return c.generateLocally(ctx, keyID, ec)
+	return c.generateLocally(ctx, keyID, encContext)
 }
 
 // generateInVault has Vault generate a data key under a derived master key. Vault's key derivation
 // binds the data key to the encryption context.
-func (c *Client) generateInVault(ctx context.Context, keyID string, ec seal.Context) (kms.DataKey, error) {
+func (c *Client) generateInVault(ctx context.Context, keyID string, encContext seal.Context) (kms.DataKey, error) {
 	in := struct {
 		Bits    int    `json:"bits"`
 		Context []byte `json:"context"`
-	}{8 * seal.KeySize, hashContext(ec)}
+	}{8 * seal.KeySize, hashContext(encContext)}
 	var out struct {
 		Data struct {
 			Plaintext  []byte `json:"plaintext"`
@@ -57,24 +57,24 @@ func (c *Client) generateInVault(ctx context.Context, keyID string, ec seal.Cont
 
 // generateLocally generates a data key and has Vault encrypt it, with the context as associated
 // data.
-func (c *Client) generateLocally(ctx context.Context, keyID string, ec seal.Context) (kms.DataKey, error) {
+func (c *Client) generateLocally(ctx context.Context, keyID string, encContext seal.Context) (kms.DataKey, error) {
 	key := make([]byte, seal.KeySize)
 	defer clear(key)
 	if _, err := io.ReadFull(c.cfg.Rand, key); err != nil {
 		return kms.DataKey{}, fmt.Errorf("vault: read random bytes: %w", err)
 	}
-	ciphertext, err := c.transitEncrypt(ctx, keyID, key, hashContext(ec))
+	ciphertext, err := c.transitEncrypt(ctx, keyID, key, hashContext(encContext))
 	if err != nil {
 		return kms.DataKey{}, err
 	}
 	return newDataKey(key, modeAssociated, ciphertext)
 }
 
-func (c *Client) transitEncrypt(ctx context.Context, keyID string, plaintext, associated []byte) (string, error) {
+func (c *Client) transitEncrypt(ctx context.Context, keyID string, plaintext, associatedData []byte) (string, error) {
 	in := struct {
 		Plaintext []byte `json:"plaintext"`
 		AAD       []byte `json:"associated_data"`
-	}{plaintext, associated}
+	}{plaintext, associatedData}
 	var out struct {
 		Data struct {
 			Ciphertext string `json:"ciphertext"`
@@ -100,16 +100,16 @@ func newDataKey(key []byte, mode byte, ciphertext string) (kms.DataKey, error) {
 }
 
 // Decrypt implements kms.KMS.
-func (c *Client) Decrypt(ctx context.Context, keyID string, blob []byte, ec seal.Context) (*seal.KMSKey, error) {
+func (c *Client) Decrypt(ctx context.Context, keyID string, blob []byte, encContext seal.Context) (*seal.KMSKey, error) {
 	if !isValidSegment(keyID) || len(blob) < 2 || len(blob) > seal.MaxKMSBlob || blob[0] != kms.FormatVault || !isValidCiphertext(string(blob[2:])) {
 		return nil, corruptBlobError(errors.New("vault: invalid key name or blob format"))
 	}
 	in := decryptRequest{Ciphertext: string(blob[2:])}
 	switch blob[1] {
 	case modeDerived:
-		in.Context = hashContext(ec)
+		in.Context = hashContext(encContext)
 	case modeAssociated:
-		in.AAD = hashContext(ec)
+		in.AAD = hashContext(encContext)
 	default:
 		return nil, corruptBlobError(fmt.Errorf("vault: unknown blob mode %d", blob[1]))
 	}
@@ -171,8 +171,8 @@ func isValidCiphertext(s string) bool {
 }
 
 // hashContext returns the hash that is sent to Vault in place of the encryption context.
-func hashContext(ec seal.Context) []byte {
-	sum := sha256.Sum256(append([]byte(domainContext), ec.Canonical()...))
+func hashContext(encContext seal.Context) []byte {
+	sum := sha256.Sum256(append([]byte(domainContext), encContext.Canonical()...))
 	return sum[:]
 }
 
