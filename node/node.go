@@ -15,7 +15,6 @@ import (
 
 	"holdfast/internal/buffer"
 	"holdfast/internal/id"
-	"holdfast/internal/racecheck"
 	"holdfast/node/sketch"
 )
 
@@ -129,7 +128,7 @@ type Status struct {
 // Checksum returns the end-to-end checksum of a block, which accompanies it from the encoder to the
 // drive and back to the reader.
 func Checksum(block []byte) uint64 {
-	racecheck.Reads(block)
+	buffer.RaceRead(block)
 	return xxh3.Hash(block)
 }
 

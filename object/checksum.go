@@ -11,8 +11,8 @@ import (
 
 	"github.com/minio/crc64nvme"
 
+	"holdfast/internal/buffer"
 	"holdfast/internal/kind"
-	"holdfast/internal/racecheck"
 	"holdfast/proto/metapb"
 )
 
@@ -47,7 +47,7 @@ func newDigests(withMD5, withCRC bool, c *Checksum) *digests {
 const digestChunkSize = 16 << 10
 
 func (d *digests) write(b []byte) {
-	racecheck.Reads(b)
+	buffer.RaceRead(b)
 	for len(b) > 0 {
 		hot := b[:min(len(b), digestChunkSize)]
 		b = b[len(hot):]

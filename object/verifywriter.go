@@ -5,8 +5,8 @@ import (
 	"hash"
 	"io"
 
+	"holdfast/internal/buffer"
 	"holdfast/internal/kind"
-	"holdfast/internal/racecheck"
 	"holdfast/proto/metapb"
 )
 
@@ -50,7 +50,7 @@ func (w *verifyingWriter) Write(b []byte) (int, error) {
 	if w.err != nil {
 		return 0, w.err
 	}
-	racecheck.Reads(b)
+	buffer.RaceRead(b)
 	w.updateHash(b)
 	if w.remaining -= int64(len(b)); w.remaining == 0 && !bytes.Equal(w.checksum(), w.want) {
 		w.err = kind.New(kind.Corrupt, "the object's data does not match its stored checksum; its shards are being checked, retry the request")

@@ -1,8 +1,8 @@
 package seal
 
 import (
+	"holdfast/internal/buffer"
 	"holdfast/internal/kind"
-	"holdfast/internal/racecheck"
 )
 
 // SealBytes seals plaintext as a complete stream in one call. It is meant for small objects that
@@ -41,7 +41,7 @@ func OpenBytes(k *DataKey, streamID [16]byte, ciphertext []byte) ([]byte, error)
 	for n := int64(0); n <= c.last; n++ {
 		want := c.plainLen(n) + Overhead
 		c.setNonce(n)
-		racecheck.Reads(ciphertext[:want])
+		buffer.RaceRead(ciphertext[:want])
 		if out, err = c.gcm.Open(out, c.nonce[:], ciphertext[:want], c.aad[:]); err != nil {
 			return nil, kind.New(kind.Corrupt, "seal: chunk %d failed authentication", n)
 		}

@@ -5,8 +5,8 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"holdfast/internal/buffer"
 	"holdfast/internal/kind"
-	"holdfast/internal/racecheck"
 )
 
 // Stream format parameters.
@@ -128,14 +128,14 @@ func (c *chunkCipher) setNonce(n int64) {
 // tag.
 func (c *chunkCipher) seal(n int64, p []byte) {
 	c.setNonce(n)
-	racecheck.Writes(p)
+	buffer.RaceWrite(p)
 	c.gcm.Seal(p[:0], c.nonce[:], p[:len(p)-Overhead], c.aad[:])
 }
 
 // open decrypts chunk n in place. If authentication fails, it clears p and returns an error.
 func (c *chunkCipher) open(n int64, p []byte) ([]byte, error) {
 	c.setNonce(n)
-	racecheck.Writes(p)
+	buffer.RaceWrite(p)
 	plain, err := c.gcm.Open(p[:0], c.nonce[:], p, c.aad[:])
 	if err != nil {
 		clear(p)

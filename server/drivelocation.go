@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"holdfast/cluster/operations"
-	"holdfast/internal/disks"
+	"holdfast/internal/sysinfo"
 	"holdfast/internal/vfs"
 	"holdfast/node"
 )
@@ -46,7 +46,7 @@ func describeLocation(path string, drives []node.Status, oneDisk bool) (operatio
 		return p, nil
 	}
 	var sharing []string
-	location := disks.Locate(existing)
+	location := sysinfo.LocateDisk(existing)
 	for i := range drives {
 		switch d := &drives[i]; {
 		case filepath.Clean(d.Path) == path: // already a drive

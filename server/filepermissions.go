@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"holdfast/internal/shell"
+	"holdfast/internal/plaintext"
 )
 
 // hiddenFromService lists the directories that the server cannot access when it runs under the
@@ -43,11 +43,11 @@ func permissionHelp(path string) string {
 	info, err := os.Stat(path)
 	switch {
 	case err == nil && !info.IsDir():
-		return fmt.Sprintf("the server runs as user %s, who must be able to read the file: chown %s %s", username, shell.Word(username, "USER"), shell.Word(path, "PATH"))
+		return fmt.Sprintf("the server runs as user %s, who must be able to read the file: chown %s %s", username, plaintext.ShellWord(username, "USER"), plaintext.ShellWord(path, "PATH"))
 	case err == nil:
-		return fmt.Sprintf("the server runs as user %s, who must own the directory: chown -R %s %s", username, shell.Word(username, "USER"), shell.Word(path, "PATH"))
+		return fmt.Sprintf("the server runs as user %s, who must own the directory: chown -R %s %s", username, plaintext.ShellWord(username, "USER"), plaintext.ShellWord(path, "PATH"))
 	}
-	return fmt.Sprintf("the server runs as user %s, who must own the directory: install -d -o %s %s", username, shell.Word(username, "USER"), shell.Word(path, "PATH"))
+	return fmt.Sprintf("the server runs as user %s, who must own the directory: install -d -o %s %s", username, plaintext.ShellWord(username, "USER"), plaintext.ShellWord(path, "PATH"))
 }
 
 func isWithinDir(path, dir string) bool {

@@ -18,7 +18,7 @@ import (
 	"holdfast/api/s3"
 	"holdfast/cluster/formation"
 	"holdfast/internal/audit"
-	"holdfast/internal/inflight"
+	"holdfast/internal/wait"
 )
 
 // HTTP server limits. S3 bodies have no total timeout; instead, api/s3 closes a connection that
@@ -49,7 +49,7 @@ type frontend struct {
 	client func(*http.Request) (address string, secure bool)
 	former atomic.Pointer[formation.Participant] // reports which nodes startup is waiting for; nil if standalone
 
-	requests inflight.Counter
+	requests wait.Counter
 }
 
 type handlers struct {

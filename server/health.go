@@ -10,7 +10,7 @@ import (
 
 	"holdfast/api/console"
 	"holdfast/identity/oidc"
-	"holdfast/internal/loopback"
+	"holdfast/internal/netutil"
 )
 
 // opsHandler serves the operational endpoints under /-/, such as health checks and metrics. The
@@ -122,7 +122,7 @@ func (o *opsHandler) canReadMetrics(r *http.Request) bool {
 			return false
 		}
 	}
-	return loopback.IsPeer(r.RemoteAddr)
+	return netutil.IsLoopbackPeer(r.RemoteAddr)
 }
 
 func writeJSON(w http.ResponseWriter, status int, body any) {

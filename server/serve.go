@@ -28,11 +28,11 @@ import (
 	"holdfast/erasure/fanout"
 	"holdfast/exchange/bootstrap"
 	"holdfast/internal/audit"
-	"holdfast/internal/cgroup"
 	"holdfast/internal/id"
 	"holdfast/internal/listen"
 	"holdfast/internal/release"
 	"holdfast/internal/rpc"
+	"holdfast/internal/sysinfo"
 	"holdfast/internal/telemetry"
 	"holdfast/meta/client"
 	"holdfast/node"
@@ -99,7 +99,7 @@ func Run(ctx context.Context, serverConfig Config, ready func(Ready) error) (err
 	if cfg.Domains, err = s3.ParseDomains(cfg.Domains); err != nil {
 		return fmt.Errorf("--domain: %w", err)
 	}
-	tuneMemory(ctx, cfg.MemoryLimit, cfg.fitMemory(cgroup.MemoryLimit(os.DirFS("/"))))
+	tuneMemory(ctx, cfg.MemoryLimit, cfg.fitMemory(sysinfo.MemoryLimit(os.DirFS("/"))))
 	if err := throttleMonitorThread(); err != nil {
 		cfg.Logger.Debug("cannot throttle the runtime's monitor thread", "reason", err)
 	} else {

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"holdfast/internal/disks"
+	"holdfast/internal/sysinfo"
 )
 
 // warnSharedFileSystems logs a single warning if several drives share a file system. Such drives
@@ -37,7 +37,7 @@ func (s *storage) warnSharedFileSystems() {
 func (s *storage) warnSharedDisks(paths map[uint64][]string) {
 	onDisk := map[string][]string{}
 	for _, drives := range paths {
-		for _, disk := range disks.Locate(drives[0]).Disks {
+		for _, disk := range sysinfo.LocateDisk(drives[0]).Disks {
 			if !slices.Contains(onDisk[disk], drives[0]) {
 				onDisk[disk] = append(onDisk[disk], drives[0])
 			}

@@ -19,7 +19,7 @@ import (
 	"holdfast/identity/sigv4"
 	"holdfast/internal/audit"
 	"holdfast/internal/kind"
-	"holdfast/internal/loopback"
+	"holdfast/internal/netutil"
 )
 
 // Service names, as they appear in signatures.
@@ -77,7 +77,7 @@ func (c *Config) validate() error {
 		c.ClientInfo = connectionInfo
 	}
 	if c.CanSendSecrets == nil {
-		c.CanSendSecrets = func(r *http.Request) bool { return r.TLS != nil || loopback.IsPeer(r.RemoteAddr) }
+		c.CanSendSecrets = func(r *http.Request) bool { return r.TLS != nil || netutil.IsLoopbackPeer(r.RemoteAddr) }
 	}
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	return nil

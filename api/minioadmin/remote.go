@@ -11,7 +11,7 @@ import (
 
 	"holdfast/bucket/replication"
 	"holdfast/exchange/targets"
-	"holdfast/internal/shell"
+	"holdfast/internal/plaintext"
 	"holdfast/object"
 	"holdfast/proto/metapb"
 )
@@ -103,7 +103,7 @@ func (s *Server) setRemote(ctx context.Context, r *request) (any, error) {
 		return nil, err
 	}
 	if i.Versioning != metapb.Versioning_ENABLED {
-		return nil, newAPIError(http.StatusBadRequest, "InvalidRequest", "Replication requires versioning on bucket %q. To enable it, run: mc version enable ALIAS/%s", source, shell.Word(source, "BUCKET"))
+		return nil, newAPIError(http.StatusBadRequest, "InvalidRequest", "Replication requires versioning on bucket %q. To enable it, run: mc version enable ALIAS/%s", source, plaintext.ShellWord(source, "BUCKET"))
 	}
 	if b.Bucket == source && b.Endpoint == r.host {
 		return nil, newAPIError(http.StatusBadRequest, "InvalidRequest", "A bucket cannot be replicated to itself. --remote-bucket must be a different bucket or a bucket in another cluster.")

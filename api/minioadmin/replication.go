@@ -10,7 +10,7 @@ import (
 	"holdfast/exchange/replicator"
 	"holdfast/exchange/targets"
 	"holdfast/internal/kind"
-	"holdfast/internal/shell"
+	"holdfast/internal/plaintext"
 )
 
 // Scanner replicates the existing objects of a bucket. It is implemented by *replicator.Scanner.
@@ -167,7 +167,7 @@ func (s *Server) startResync(ctx context.Context, r *request) (any, error) {
 		return nil, newAPIError(http.StatusNotImplemented, "NotImplemented", "--older-than is not supported. A resync checks all versions and sends the ones that the other site lacks. Retry the command without this option.")
 	}
 	if !slices.ContainsFunc(to, func(d destination) bool { return d.replicatesExisting }) {
-		return nil, newAPIError(http.StatusBadRequest, "InvalidRequest", "The rule does not replicate existing objects. To enable that, run: mc replicate update ALIAS/%s --id ID --replicate existing-objects,delete-marker,metadata-sync", shell.Word(r.Get("bucket"), "BUCKET"))
+		return nil, newAPIError(http.StatusBadRequest, "InvalidRequest", "The rule does not replicate existing objects. To enable that, run: mc replicate update ALIAS/%s --id ID --replicate existing-objects,delete-marker,metadata-sync", plaintext.ShellWord(r.Get("bucket"), "BUCKET"))
 	}
 	if err := s.cfg.Scanner.Begin(ctx, r.Get("bucket"), true); err != nil {
 		return nil, err

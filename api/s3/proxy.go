@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"holdfast/internal/loopback"
+	"holdfast/internal/netutil"
 )
 
 // Client returns the client's address, or "" if it is unknown, and whether the client uses TLS.
@@ -19,7 +19,7 @@ func (s *Server) Client(r *http.Request) (address string, secure bool) {
 // client uses TLS or is on this machine, or if the operator allows plain HTTP. A client that
 // reaches a local proxy without TLS does not count as local.
 func (s *Server) CanSendSecrets(r *http.Request) bool {
-	return s.cfg.SecretsOverHTTP || s.overTLS(r) || loopback.IsPeer(r.RemoteAddr) && allHTTPS(r.Header["X-Forwarded-Proto"])
+	return s.cfg.SecretsOverHTTP || s.overTLS(r) || netutil.IsLoopbackPeer(r.RemoteAddr) && allHTTPS(r.Header["X-Forwarded-Proto"])
 }
 
 // overTLS reports whether the client uses TLS. The header of a trusted proxy overrides the state

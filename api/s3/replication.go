@@ -16,7 +16,7 @@ import (
 	"holdfast/bucket/versioning"
 	"holdfast/identity/policy"
 	"holdfast/internal/kind"
-	"holdfast/internal/shell"
+	"holdfast/internal/plaintext"
 	"holdfast/internal/xmlio"
 	"holdfast/object"
 	"holdfast/proto/metapb"
@@ -200,7 +200,7 @@ func onPutReplication(c *call, b *object.BucketInfo, w xmlio.Writable, to *objec
 		case found == "" && name == "":
 			return badRequest("Destination bucket must exist. This server has either no replication target or several. If it has several, select one in the ARN: arn:aws:s3::TARGET:BUCKET. An operator can define targets with: holdfast admin target add NAME --kind s3")
 		case found == "":
-			return badRequest("Destination bucket must exist. This server has no target %q for replication. An operator can define it with: holdfast admin target add %s --kind s3", name, shell.Word(name, "NAME"))
+			return badRequest("Destination bucket must exist. This server has no target %q for replication. An operator can define it with: holdfast admin target add %s --kind s3", name, plaintext.ShellWord(name, "NAME"))
 		case name == "":
 			to.Documents[object.DocumentReplicaStore] = []byte(found)
 		}

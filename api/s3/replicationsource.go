@@ -10,7 +10,7 @@ import (
 	"holdfast/identity/policy"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/kind"
-	"holdfast/internal/shell"
+	"holdfast/internal/plaintext"
 	"holdfast/object"
 )
 
@@ -57,7 +57,7 @@ func (c *call) authorizeSourceCluster() error {
 	}
 	if err != nil || !c.sourceCluster.CanReplicateTo(b.Name, b.Owner) {
 		return kind.New(kind.AccessDenied, "The replication source %s may not deliver to this bucket. Run on the receiving cluster: holdfast admin replication source add %s --buckets %s",
-			c.sourceCluster.Name, shell.Word(c.sourceCluster.Name, "NAME"), shell.Word(c.bucket, "BUCKET"))
+			c.sourceCluster.Name, plaintext.ShellWord(c.sourceCluster.Name, "NAME"), plaintext.ShellWord(c.bucket, "BUCKET"))
 	}
 	return c.rejectIfImporting()
 }
@@ -74,7 +74,7 @@ func (c *call) rejectUserReplica() error {
 	}
 	return kind.New(kind.AccessDenied, "Replicas are accepted only from replication sources, but this access key belongs to a user. "+
 		"Run on the receiving cluster: holdfast admin replication source add NAME --buckets %s. "+
-		"Then run on the sending cluster, with the printed credentials: holdfast admin replication target add TARGET --url URL --target-credentials FILE", shell.Word(c.bucket, "BUCKET"))
+		"Then run on the sending cluster, with the printed credentials: holdfast admin replication target add TARGET --url URL --target-credentials FILE", plaintext.ShellWord(c.bucket, "BUCKET"))
 }
 
 // setReplicaSupportHeader responds to headerReplica. It identifies the server as Holdfast and

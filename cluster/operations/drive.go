@@ -9,7 +9,7 @@ import (
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
-	"holdfast/internal/shell"
+	"holdfast/internal/plaintext"
 	"holdfast/proto/metapb"
 )
 
@@ -59,7 +59,7 @@ func (o *Operator) UndrainDrive(ctx context.Context, name string) (Change, error
 		case d.State == metapb.Drive_GONE:
 			return Change{}, reject(CodeGone, "this drive is lost, which cannot be undone. To use it again, wait until its state is retired, stop its node, delete the contents of the directory, and start the node; it will join as a new drive")
 		case p.isNodeDraining(d):
-			return Change{}, reject(CodeInvalid, "the whole node is being drained; to cancel that, run `holdfast admin node undrain %s`", shell.Word(p.nodeName(d.Node), "NODE"))
+			return Change{}, reject(CodeInvalid, "the whole node is being drained; to cancel that, run `holdfast admin node undrain %s`", plaintext.ShellWord(p.nodeName(d.Node), "NODE"))
 		case d.State == metapb.Drive_ACTIVE:
 			return p.newDriveChange(d, false, StateActive, "is already in use"), nil
 		}
@@ -100,7 +100,7 @@ func (o *Operator) removeDrive(ctx context.Context, name string, force bool, che
 		empty, err := o.isDriveEmpty(ctx, p, d)
 		switch {
 		case empty && !force && p.Disposition(d.ID) == shardmove.Staying: // writes to the drive may be in flight
-			return Change{}, reject(CodeNotEmpty, "this drive is still in use, although it is empty now. Drain it first: `holdfast admin drive drain %s --wait`", shell.Word(d.ID.String()[:shortIDLen], "DRIVE"))
+			return Change{}, reject(CodeNotEmpty, "this drive is still in use, although it is empty now. Drain it first: `holdfast admin drive drain %s --wait`", plaintext.ShellWord(d.ID.String()[:shortIDLen], "DRIVE"))
 		case empty && p.Disposition(d.ID) == shardmove.Leaving:
 			// The removal is conditional on the layout version, because the node's drain may have
 			// been canceled in the meantime.
@@ -125,7 +125,7 @@ func (cs *clusterState) notEmptyError(d *cluster.DriveView, checkErr error) erro
 	if checkErr != nil {
 		holds = "data, or could not be verified as empty"
 	}
-	return reject(CodeNotEmpty, "this drive still holds %s. Drain it first: `holdfast admin drive drain %s --wait`. If it has failed permanently, use --force to rebuild its data on other drives", holds, shell.Word(id, "DRIVE"))
+	return reject(CodeNotEmpty, "this drive still holds %s. Drain it first: `holdfast admin drive drain %s --wait`. If it has failed permanently, use --force to rebuild its data on other drives", holds, plaintext.ShellWord(id, "DRIVE"))
 }
 
 // metadataScanTimeout limits how long a command scans the metadata for references to a drive. A
@@ -199,7 +199,7 @@ func (o *Operator) AddDrive(ctx context.Context, node, path string) (Change, err
 	}
 	switch n.State { // an empty drive on a draining node would be retired immediately
 	case metapb.Node_DRAINING:
-		return Change{}, reject(CodeInvalid, "cannot add a drive to a node that is being drained. To keep the node, first run `holdfast admin node undrain %s`", shell.Word(p.nodeName(n.ID), "NODE"))
+		return Change{}, reject(CodeInvalid, "cannot add a drive to a node that is being drained. To keep the node, first run `holdfast admin node undrain %s`", plaintext.ShellWord(p.nodeName(n.ID), "NODE"))
 	case metapb.Node_GONE:
 		return Change{}, nodeRemovedError()
 	}

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"holdfast/cluster"
-	"holdfast/internal/shell"
+	"holdfast/internal/plaintext"
 	"holdfast/proto/metapb"
 )
 
@@ -23,7 +23,7 @@ func (o *Operator) DrainNode(ctx context.Context, name string) (Change, error) {
 		case n.State == metapb.Node_GONE:
 			return Change{}, reject(CodeGone, "this node is already removed")
 		case !n.Storage:
-			return Change{}, reject(CodeInvalid, "this is a front node and stores no data: stop it, then run `holdfast admin node remove %s`", shell.Word(p.nodeName(n.ID), "NODE"))
+			return Change{}, reject(CodeInvalid, "this is a front node and stores no data: stop it, then run `holdfast admin node remove %s`", plaintext.ShellWord(p.nodeName(n.ID), "NODE"))
 		case n.State == metapb.Node_DRAINING:
 			return p.newNodeChange(n, false, StateDraining, "is already being drained"), nil
 		}
@@ -33,7 +33,7 @@ func (o *Operator) DrainNode(ctx context.Context, name string) (Change, error) {
 				return Change{}, err
 			}
 		}
-		c := p.newNodeChange(n, true, StateDraining, "is being drained: %s. When all are retired, stop the node, then run `holdfast admin node remove %s`", pluralize(len(leaving), "drive"), shell.Word(p.nodeName(n.ID), "NODE"))
+		c := p.newNodeChange(n, true, StateDraining, "is being drained: %s. When all are retired, stop the node, then run `holdfast admin node remove %s`", pluralize(len(leaving), "drive"), plaintext.ShellWord(p.nodeName(n.ID), "NODE"))
 		c.Warnings = p.drainWarnings(leaving)
 		if err := o.setNodeState(ctx, n.ID, false, metapb.Node_DRAINING, metapb.Node_ACTIVE); err != nil {
 			return Change{}, err
@@ -107,10 +107,10 @@ func (o *Operator) removeNode(ctx context.Context, name string, force bool, chec
 		case left > 0 && !force && n.State == metapb.Node_DRAINING:
 			return Change{}, reject(CodeNotEmpty, "the drain of this node is not finished: %s left. To wait for it, run `holdfast admin node drain %s --wait`. If the node has failed permanently, use --force to rebuild its data on other drives",
 				// use the ID, because a replacement may have the same name
-				pluralize(left, "drive"), shell.Word(n.ID.String()[:shortIDLen], "NODE"))
+				pluralize(left, "drive"), plaintext.ShellWord(n.ID.String()[:shortIDLen], "NODE"))
 		case len(holding) > 0 && !force:
 			return Change{}, reject(CodeNotEmpty, "this node still has %s in use. Drain it first: `holdfast admin node drain %s --wait`. If it has failed permanently, use --force to rebuild its data on other drives",
-				pluralize(len(holding), "drive"), shell.Word(p.nodeName(n.ID), "NODE"))
+				pluralize(len(holding), "drive"), plaintext.ShellWord(p.nodeName(n.ID), "NODE"))
 		case len(holding) > 0:
 			if warnings, err = check(ctx, p, holding); err != nil {
 				return Change{}, err

@@ -13,8 +13,8 @@ import (
 	"holdfast/api/admin"
 	"holdfast/exchange/importer"
 	"holdfast/internal/pki"
+	"holdfast/internal/plaintext"
 	"holdfast/internal/secret"
-	"holdfast/internal/shell"
 )
 
 func (f *adminFlags) newImportCmd() *cobra.Command {
@@ -273,7 +273,7 @@ them.`,
 			if err := s.client.post(ctx, "imports/start", q, &j); err != nil {
 				return err
 			}
-			return s.printResult(&j, "Importing %s from %s. To follow the progress, run: holdfast admin import status %s --watch", pluralize(len(j.Buckets), "bucket"), j.Source, shell.Word(j.Source, "SOURCE"))
+			return s.printResult(&j, "Importing %s from %s. To follow the progress, run: holdfast admin import status %s --watch", pluralize(len(j.Buckets), "bucket"), j.Source, plaintext.ShellWord(j.Source, "SOURCE"))
 		}),
 	}
 	cmd.Flags().IntVar(&parallel, "parallel", 0, "number of keys to copy concurrently, up to 64 (default: the previous value, or 16)")

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"holdfast/exchange/targets"
-	"holdfast/internal/shell"
+	"holdfast/internal/plaintext"
 )
 
 func (f *adminFlags) newReplicationCmd() *cobra.Command {
@@ -61,7 +61,7 @@ s3:ListBucket, s3:PutObject, s3:PutObjectTagging and s3:DeleteObject.`,
 			if err := s.client.postSecret(ctx, "targets/add", q, string(body), &added); err != nil {
 				return err
 			}
-			return s.printResult(&added, "Added replication target %s. In replication rules, refer to its buckets as %s. To test it, run: holdfast admin replication target test %s", added.Name, added.ARN, shell.Word(added.Name, "NAME"))
+			return s.printResult(&added, "Added replication target %s. In replication rules, refer to its buckets as %s. To test it, run: holdfast admin replication target test %s", added.Name, added.ARN, plaintext.ShellWord(added.Name, "NAME"))
 		}),
 	}
 	cmd.Flags().StringVar(&t.URL, "url", "", "`URL` of the store, for example https://dr.example.com:9000")

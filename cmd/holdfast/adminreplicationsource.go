@@ -12,8 +12,8 @@ import (
 	"holdfast/api/admin"
 	"holdfast/cluster/operations"
 	"holdfast/exchange/targets"
+	"holdfast/internal/plaintext"
 	"holdfast/internal/release"
-	"holdfast/internal/shell"
 )
 
 func (f *adminFlags) newReplicationSourceCmd() *cobra.Command {
@@ -107,7 +107,7 @@ func (f *adminFlags) newReplicationSourceRemoveCmd() *cobra.Command {
 func rejectedSourceWarnings(sources *admin.SourceList) (warnings []string) {
 	for _, one := range sources.Refused {
 		warnings = append(warnings, fmt.Sprintf("another cluster tried to replicate to bucket %s with user access key %s: run \"holdfast admin replication source add NAME --buckets %s\" and configure that cluster with the new credentials",
-			one.Bucket, printable(one.AccessKey), shell.Word(one.Bucket, "BUCKET")))
+			one.Bucket, printable(one.AccessKey), plaintext.ShellWord(one.Bucket, "BUCKET")))
 	}
 	return warnings
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"holdfast/cluster/revive"
-	"holdfast/internal/shell"
+	"holdfast/internal/plaintext"
 )
 
 // errLeaderlessGroups is returned after metadata groups without a leader have been reported, so
@@ -114,6 +114,6 @@ surviving nodes are running, because the drives of stopped nodes are also listed
 run:
 
   holdfast admin revive --confirm %s
-`, shell.Word(report.Code, "CODE"))
+`, plaintext.ShellWord(report.Code, "CODE"))
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"holdfast/api/admin"
 	"holdfast/exchange/targets"
 	"holdfast/internal/pki"
+	"holdfast/internal/plaintext"
 	"holdfast/internal/secret"
-	"holdfast/internal/shell"
 )
 
 func (f *adminFlags) newTargetCmd() *cobra.Command {
@@ -76,7 +76,7 @@ AWS_SECRET_ACCESS_KEY are also accepted.`,
 			if err := s.client.postSecret(ctx, "targets/add", q, string(body), &added); err != nil {
 				return err
 			}
-			return s.printResult(&added, "Added target %s. Its ARN is %s. To test it, run: holdfast admin target test %s", added.Name, added.ARN, shell.Word(added.Name, "NAME"))
+			return s.printResult(&added, "Added target %s. Its ARN is %s. To test it, run: holdfast admin target test %s", added.Name, added.ARN, plaintext.ShellWord(added.Name, "NAME"))
 		}),
 	}
 	flags := cmd.Flags()

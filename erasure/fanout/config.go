@@ -11,8 +11,8 @@ import (
 	"holdfast/erasure"
 	"holdfast/internal/budget"
 	"holdfast/internal/id"
-	"holdfast/internal/inflight"
 	"holdfast/internal/kind"
+	"holdfast/internal/wait"
 	"holdfast/node"
 	"holdfast/node/cache"
 	"holdfast/proto/metapb"
@@ -125,7 +125,7 @@ type Fanout struct {
 	health        healthTracker
 	stats         counters
 	// background tracks goroutines that outlive their request because they are blocked on a drive.
-	background    inflight.Counter
+	background    wait.Counter
 	activeRepairs atomic.Int32 // number of read repairs in progress
 	repairDone    sync.Map     // maps each id.Data under read repair to a chan struct{} that is closed on completion
 }

@@ -25,7 +25,7 @@ import (
 	"time"
 
 	"holdfast/identity/sigv4"
-	"holdfast/internal/deadpeer"
+	"holdfast/internal/netutil"
 )
 
 const (
@@ -98,7 +98,7 @@ func NewWithRoots(address string, roots *x509.CertPool, region string, credentia
 		return nil, err
 	}
 	t := &http.Transport{
-		DialContext:           (&deadpeer.Dialer{Dialer: net.Dialer{Timeout: dialTimeout}, Idle: keepAliveIdle, Limit: deadPeerTimeout}).DialContext,
+		DialContext:           (&netutil.Dialer{Dialer: net.Dialer{Timeout: dialTimeout}, Idle: keepAliveIdle, Limit: deadPeerTimeout}).DialContext,
 		TLSHandshakeTimeout:   dialTimeout,
 		ResponseHeaderTimeout: responseTimeout,
 		MaxIdleConnsPerHost:   maxIdleConns,

@@ -10,7 +10,7 @@ import (
 
 	"holdfast/exchange/client"
 	"holdfast/internal/kind"
-	"holdfast/internal/shell"
+	"holdfast/internal/plaintext"
 	"holdfast/meta/documents"
 	"holdfast/object"
 	"holdfast/proto/metapb"
@@ -90,7 +90,7 @@ func (i *Importer) checkImportable(ctx context.Context, j *Job) error {
 		}
 		if err != nil && !errors.Is(err, client.ErrUnavailable) {
 			return invalidArgument("The bucket %q cannot be imported: %v. Fix the problem, or skip the bucket with: holdfast admin import skip %s %s",
-				name, err, shell.Word(j.Source, "SOURCE"), shell.Word(name, "BUCKET"))
+				name, err, plaintext.ShellWord(j.Source, "SOURCE"), plaintext.ShellWord(name, "BUCKET"))
 		}
 	}
 	return nil
@@ -121,7 +121,7 @@ func (i *Importer) checkAllBucketsSelected(ctx context.Context, j *Job) error {
 		return err
 	}
 	return invalidArgument("The source has buckets that are not imported: %s. To copy them, run: holdfast admin import start %s. To skip one, run: holdfast admin import skip %s %s",
-		strings.Join(missed, ", "), shell.Word(j.Source, "SOURCE"), shell.Word(j.Source, "SOURCE"), shell.Word(missed[0], "BUCKET"))
+		strings.Join(missed, ", "), plaintext.ShellWord(j.Source, "SOURCE"), plaintext.ShellWord(j.Source, "SOURCE"), plaintext.ShellWord(missed[0], "BUCKET"))
 }
 
 // Skip removes buckets from an import. The objects copied so far are kept, and the buckets are
@@ -140,7 +140,7 @@ func (i *Importer) Skip(ctx context.Context, source string, buckets []string) (*
 		j.Skipped = union(j.Skipped, buckets)
 		j.Buckets = slices.DeleteFunc(j.Buckets, func(name string) bool { return slices.Contains(buckets, name) })
 		if len(j.Buckets) == 0 {
-			return invalidArgument("Cannot skip every bucket. To abandon the import, run: holdfast admin import finish %s --abandon", shell.Word(source, "SOURCE"))
+			return invalidArgument("Cannot skip every bucket. To abandon the import, run: holdfast admin import finish %s --abandon", plaintext.ShellWord(source, "SOURCE"))
 		}
 		return nil
 	})

@@ -8,7 +8,7 @@ import (
 	"holdfast/identity/access"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/kind"
-	"holdfast/internal/shell"
+	"holdfast/internal/plaintext"
 	"holdfast/meta/documents"
 )
 
@@ -24,7 +24,7 @@ func (i *Importer) loadSource(ctx context.Context, name string) (*Source, string
 			return &all[n], string(key), err
 		}
 	}
-	return nil, "", kind.New(kind.NotFound, "Source %q does not exist. Add it with: holdfast admin import source add %s", name, shell.Word(name, "NAME"))
+	return nil, "", kind.New(kind.NotFound, "Source %q does not exist. Add it with: holdfast admin import source add %s", name, plaintext.ShellWord(name, "NAME"))
 }
 
 func (i *Importer) connect(ctx context.Context, name string) (*remote, error) {

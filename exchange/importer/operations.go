@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"holdfast/internal/kind"
-	"holdfast/internal/shell"
+	"holdfast/internal/plaintext"
 	"holdfast/internal/wait"
 	"holdfast/meta/documents"
 	"holdfast/proto/metapb"
@@ -229,7 +229,7 @@ func (i *Importer) Start(ctx context.Context, source string, buckets []string, p
 			*j = Job{Source: source, State: Stopped, Started: time.Now().UTC()}
 		}
 		if j.isPastFinalPass() {
-			return invalidArgument("Clients already write to the imported buckets in this cluster. Run \"holdfast admin import finish %s\" before importing from this source again.", shell.Word(source, "SOURCE"))
+			return invalidArgument("Clients already write to the imported buckets in this cluster. Run \"holdfast admin import finish %s\" before importing from this source again.", plaintext.ShellWord(source, "SOURCE"))
 		}
 		if j.State == Stopped {
 			j.State = Copying
@@ -289,7 +289,7 @@ func (i *Importer) Switch(ctx context.Context, source string, force, verify bool
 func (i *Importer) Verify(ctx context.Context, source string) (*Job, error) {
 	return i.modifyJob(ctx, source, func(j *Job) error {
 		if j.State == Stopped {
-			return invalidArgument("The import is stopped. Run \"holdfast admin import start %s\" first.", shell.Word(source, "SOURCE"))
+			return invalidArgument("The import is stopped. Run \"holdfast admin import start %s\" first.", plaintext.ShellWord(source, "SOURCE"))
 		}
 		if !j.isPastFinalPass() {
 			if err := i.checkImportable(ctx, j); err != nil {
@@ -334,7 +334,7 @@ func (i *Importer) Finish(ctx context.Context, source string, abandon bool) erro
 	case err != nil:
 		return err
 	case j.State != Switched && !abandon:
-		return invalidArgument("The import has not been switched, so clients cannot write to its buckets yet. Run \"holdfast admin import switch %s\" first, or finish with --abandon to keep the objects copied so far.", shell.Word(source, "SOURCE"))
+		return invalidArgument("The import has not been switched, so clients cannot write to its buckets yet. Run \"holdfast admin import switch %s\" first, or finish with --abandon to keep the objects copied so far.", plaintext.ShellWord(source, "SOURCE"))
 	case !abandon:
 		if err := i.checkBackfillComplete(ctx, source); err != nil {
 			return err

@@ -12,7 +12,7 @@ import (
 	"holdfast/cluster/outbox"
 	"holdfast/exchange/client"
 	"holdfast/internal/kind"
-	"holdfast/internal/shell"
+	"holdfast/internal/plaintext"
 	"holdfast/object"
 )
 
@@ -51,5 +51,5 @@ func (p *Peer) protectImportSource(ctx context.Context, destBucket string, info 
 		return nil
 	}
 	return fmt.Errorf("%w: destination bucket %s is not versioned and holds the only copy of data that has not been imported yet. This write would destroy it. Enable versioning: mc version enable ALIAS/%s",
-		outbox.ErrBucketRejected, destBucket, shell.Word(destBucket, "BUCKET"))
+		outbox.ErrBucketRejected, destBucket, plaintext.ShellWord(destBucket, "BUCKET"))
 }

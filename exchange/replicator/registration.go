@@ -15,7 +15,7 @@ import (
 	"holdfast/exchange/client"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/kind"
-	"holdfast/internal/shell"
+	"holdfast/internal/plaintext"
 )
 
 func invalidArgument(format string, args ...any) error {
@@ -32,9 +32,9 @@ func Probe(ctx context.Context, dest *client.Client, bucket string) error {
 	var s3Err *client.Error
 	switch authority := (x509.UnknownAuthorityError{}); {
 	case errors.As(err, &authority):
-		return invalidArgument("The certificate of %s is signed by an unknown authority. Add the target with its CA certificate, then retry: holdfast admin replication target add NAME --url %s --target-credentials FILE --target-ca ca.pem", dest.Address(), shell.Word(dest.Address(), "URL"))
+		return invalidArgument("The certificate of %s is signed by an unknown authority. Add the target with its CA certificate, then retry: holdfast admin replication target add NAME --url %s --target-credentials FILE --target-ca ca.pem", dest.Address(), plaintext.ShellWord(dest.Address(), "URL"))
 	case client.IsCode(err, "NoSuchBucket", "NotFound"):
-		return invalidArgument("The bucket %q does not exist at %s. Create it with versioning enabled: mc mb --with-versioning ALIAS/%s", bucket, dest.Address(), shell.Word(bucket, "BUCKET"))
+		return invalidArgument("The bucket %q does not exist at %s. Create it with versioning enabled: mc mb --with-versioning ALIAS/%s", bucket, dest.Address(), plaintext.ShellWord(bucket, "BUCKET"))
 	case errors.As(err, &s3Err) && !errors.Is(err, client.ErrUnavailable):
 		return invalidArgument("%s denied access to the bucket %q. Check the access key, secret key, policies and region. The response was: %v", dest.Address(), bucket, s3Err)
 	case err != nil:
@@ -42,7 +42,7 @@ func Probe(ctx context.Context, dest *client.Client, bucket string) error {
 	}
 	var state struct{ Status versioning.State } // ignore the extra elements that other stores return
 	if len(text) > 0 && xml.Unmarshal(text, &state) == nil && state.Status != versioning.Enabled {
-		return invalidArgument("The bucket %q at %s does not have versioning enabled. Enable it with: mc version enable ALIAS/%s", bucket, dest.Address(), shell.Word(bucket, "BUCKET"))
+		return invalidArgument("The bucket %q at %s does not have versioning enabled. Enable it with: mc version enable ALIAS/%s", bucket, dest.Address(), plaintext.ShellWord(bucket, "BUCKET"))
 	}
 	return nil
 }
@@ -80,7 +80,7 @@ func RegisterSource(ctx context.Context, dest *client.Client, clusterID, bucket 
 	}
 	if refused := new(client.Error); errors.As(err, &refused) && !errors.Is(err, client.ErrUnavailable) {
 		return nil, invalidArgument("%s accepts replicas only from registered replication sources. Its operator can create credentials over HTTPS with: holdfast admin replication source add NAME --buckets %s. "+
-			"Use them for the remote bucket: https://KEY:SECRET@HOST/%s", dest.Address(), shell.Word(bucket, "BUCKET"), bucket)
+			"Use them for the remote bucket: https://KEY:SECRET@HOST/%s", dest.Address(), plaintext.ShellWord(bucket, "BUCKET"), bucket)
 	}
 	if err != nil {
 		return nil, err

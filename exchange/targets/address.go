@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"holdfast/internal/loopback"
+	"holdfast/internal/netutil"
 )
 
 // schemes maps each target kind to its plaintext and TLS URL schemes, in that order.
@@ -58,7 +58,7 @@ func (t *Target) parseURL() error {
 // isInsecureRemote reports whether the target is an S3 store that is reached over the network
 // without TLS.
 func (t *Target) isInsecureRemote() bool {
-	return t.Kind == S3 && t.addr != nil && !t.addr.secure && !loopback.IsHost(t.addr.url.Hostname())
+	return t.Kind == S3 && t.addr != nil && !t.addr.secure && !netutil.IsLoopbackHost(t.addr.url.Hostname())
 }
 
 // requireTLS rejects an S3 target that would send objects over the network unencrypted, unless

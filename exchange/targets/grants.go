@@ -12,7 +12,7 @@ import (
 	"holdfast/cluster/outbox"
 	"holdfast/identity/access"
 	"holdfast/internal/kind"
-	"holdfast/internal/shell"
+	"holdfast/internal/plaintext"
 	"holdfast/object"
 	"holdfast/proto/metapb"
 )
@@ -68,9 +68,9 @@ func (t *Targets) Permit(ctx context.Context, name, account, bucket string) erro
 }
 
 func denialMessage(target, account, bucket string) string {
-	command := "holdfast admin target allow " + shell.Word(target, "TARGET") + " " + shell.Word(account, "ACCOUNT")
+	command := "holdfast admin target allow " + plaintext.ShellWord(target, "TARGET") + " " + plaintext.ShellWord(account, "ACCOUNT")
 	if bucket != "" {
-		command += " " + shell.Word(bucket, "BUCKET")
+		command += " " + plaintext.ShellWord(bucket, "BUCKET")
 	}
 	return "Account " + account + " is not allowed to use the target " + target + " for this purpose. An operator can allow it with: " + command
 }

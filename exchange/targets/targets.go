@@ -17,8 +17,8 @@ import (
 	"holdfast/exchange/replicator"
 	"holdfast/identity/access"
 	"holdfast/internal/kind"
+	"holdfast/internal/plaintext"
 	"holdfast/internal/secret"
-	"holdfast/internal/shell"
 	"holdfast/meta/documents"
 	"holdfast/object"
 	"holdfast/proto/metapb"
@@ -310,5 +310,5 @@ func (t *Targets) Test(ctx context.Context, name string, src *metapb.EventSource
 }
 
 func notFound(name string) error {
-	return kind.New(kind.NotFound, "The target %q does not exist. Add it with: holdfast admin target add %s --kind KIND --url URL", name, shell.Word(name, "NAME"))
+	return kind.New(kind.NotFound, "The target %q does not exist. Add it with: holdfast admin target add %s --kind KIND --url URL", name, plaintext.ShellWord(name, "NAME"))
 }

@@ -18,7 +18,7 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/internal/loopback"
+	"holdfast/internal/netutil"
 )
 
 const (
@@ -48,7 +48,7 @@ func (v *Verifier) fetchKeys(ctx context.Context, p *Provider) ([]crypto.PublicK
 	}
 	u, err := url.Parse(settings.Keys)
 	local := strings.HasPrefix(p.Issuer, "http://") // ParseIssuer allows plain HTTP only for loopback hosts
-	if err != nil || u.Host == "" || u.Scheme != "https" && (!local || u.Scheme != "http" || !loopback.IsHost(u.Hostname())) {
+	if err != nil || u.Host == "" || u.Scheme != "https" && (!local || u.Scheme != "http" || !netutil.IsLoopbackHost(u.Hostname())) {
 		return nil, fmt.Errorf("%s has the jwks_uri %.300q, which is not an https:// URL", discoveryURL, settings.Keys)
 	}
 	if text, err = v.fetchDocument(ctx, p, settings.Keys); err != nil {

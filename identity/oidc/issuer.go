@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"holdfast/internal/loopback"
+	"holdfast/internal/netutil"
 )
 
 // maxIssuerLen is the maximum length of an issuer in bytes, as on AWS.
@@ -48,7 +48,7 @@ func ParseIssuer(text string) (string, error) {
 		return "", errors.New("the issuer contains characters that are not allowed in an ARN; percent-encode them")
 	case slices.Contains(reservedKeyPrefixes, strings.ToLower(strings.Trim(u.Host+u.Path, "/"))):
 		return "", fmt.Errorf("the issuer cannot be %s, because its claims would conflict with the condition keys that start with %s:; use the fully qualified host name", u.Host, u.Host)
-	case u.Scheme == "http" && !loopback.IsHost(u.Hostname()):
+	case u.Scheme == "http" && !netutil.IsLoopbackHost(u.Hostname()):
 		return "", errors.New("the issuer must start with https://; plain HTTP is only allowed for localhost, because an attacker could forge the provider's keys")
 	case u.Scheme != "https" && u.Scheme != "http":
 		return "", fmt.Errorf("the issuer must start with https://, not %s://", u.Scheme)

@@ -10,8 +10,8 @@ import (
 	"net"
 	"net/http"
 
+	"holdfast/internal/buffer"
 	"holdfast/internal/kind"
-	"holdfast/internal/racecheck"
 )
 
 // Body returns a reader for the decoded body of a request. The id and payload arguments must come
@@ -76,7 +76,7 @@ func (r *plainReader) Read(p []byte) (int, error) {
 	n, err := r.src.Read(p)
 	r.remaining -= int64(n)
 	if r.hash != nil {
-		racecheck.Reads(p[:n])
+		buffer.RaceRead(p[:n])
 		r.hash.Write(p[:n])
 	}
 	if r.remaining == 0 {

@@ -8,7 +8,6 @@ import (
 	"io"
 
 	"holdfast/internal/buffer"
-	"holdfast/internal/racecheck"
 )
 
 // chunkReader decodes an aws-chunked body.
@@ -131,7 +130,7 @@ func (c *chunkReader) consume(b []byte) error {
 	c.chunkRemaining -= int64(len(b))
 	c.remaining -= int64(len(b))
 	if c.chain != nil {
-		racecheck.Reads(b)
+		buffer.RaceRead(b)
 		c.hash.Write(b)
 		if c.chunkRemaining == 0 {
 			if err := c.verifyChunk(); err != nil {

@@ -15,7 +15,7 @@ func commandPatterns() (command, verb *regexp.Regexp) {
 }
 
 // Users copy the commands that messages suggest. Values in them may be untrusted, so they must pass
-// through shell.Word.
+// through plaintext.ShellWord.
 func TestSuggestedCommandsUseShellWord(t *testing.T) {
 	checked := 0
 	for _, s := range sourceFiles(t) {
@@ -31,7 +31,7 @@ func TestSuggestedCommandsUseShellWord(t *testing.T) {
 				for _, at := range verbsInCommands(stringLiteral(arg)) {
 					checked++
 					if i+1+at >= len(call.Args) || !isShellWordCall(call.Args[i+1+at]) {
-						t.Errorf("%s: argument %d of this message is part of a command; use shell.Word", s.position(n), at+1)
+						t.Errorf("%s: argument %d of this message is part of a command; use plaintext.ShellWord", s.position(n), at+1)
 					}
 				}
 			}
@@ -45,7 +45,7 @@ func TestSuggestedCommandsUseShellWord(t *testing.T) {
 
 func isShellWordCall(e ast.Expr) bool {
 	call, ok := e.(*ast.CallExpr)
-	return ok && isQualifiedName(call.Fun, "shell", "Word")
+	return ok && isQualifiedName(call.Fun, "plaintext", "ShellWord")
 }
 
 // verbsInCommands returns the indexes of the format verbs that are inside a command.

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/internal/loglevel"
+	"holdfast/internal/telemetry"
 	"holdfast/meta"
 )
 
@@ -26,7 +26,7 @@ const (
 func (c *cluster) watchLogs(pattern string) (matches func() map[string]time.Time, stop func()) {
 	var mu sync.Mutex
 	first, match, before := map[string]time.Time{}, regexp.MustCompile(pattern), c.level.Level()
-	c.level.Set(min(before, loglevel.Detail))
+	c.level.Set(min(before, telemetry.LevelDetail))
 	c.history.setListener(func(line []byte) {
 		mu.Lock()
 		defer mu.Unlock()

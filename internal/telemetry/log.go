@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"strings"
 
-	"holdfast/internal/loglevel"
 	"holdfast/internal/redact"
 )
 
@@ -16,8 +15,8 @@ import (
 // context, if any (see WithRequestID). The secrets of presigned URLs are redacted.
 func NewLogger(w io.Writer, format, level string) (*slog.Logger, error) {
 	var l slog.Level
-	if strings.EqualFold(level, loglevel.DetailName) {
-		l = loglevel.Detail
+	if strings.EqualFold(level, levelDetailName) {
+		l = LevelDetail
 	} else if err := l.UnmarshalText([]byte(level)); err != nil || strings.ContainsAny(level, "+-") {
 		return nil, fmt.Errorf("--log-level %q is invalid: use debug, detail, info, warn or error", level)
 	}
@@ -36,11 +35,11 @@ func NewLogger(w io.Writer, format, level string) (*slog.Logger, error) {
 	return slog.New(requestHandler{h}), nil
 }
 
-// replaceDetailLevel replaces the level loglevel.Detail with its name, because slog has no name for
+// replaceDetailLevel replaces the level LevelDetail with its name, because slog has no name for
 // this custom level.
 func replaceDetailLevel(groups []string, a slog.Attr) slog.Attr {
-	if a.Key == slog.LevelKey && len(groups) == 0 && a.Value.Any() == loglevel.Detail {
-		a.Value = slog.StringValue(loglevel.DetailName)
+	if a.Key == slog.LevelKey && len(groups) == 0 && a.Value.Any() == LevelDetail {
+		a.Value = slog.StringValue(levelDetailName)
 	}
 	return a
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"holdfast/internal/id"
-	"holdfast/internal/loglevel"
+	"holdfast/internal/telemetry"
 )
 
 // Host runs the replicas on all drives of a process.
@@ -184,7 +184,7 @@ func (h *Host) setLeader(l *loop, r *replica) {
 	}
 	// Elections are rare, so log each one. The combined logs of all nodes can then confirm that no
 	// term had two leaders.
-	h.cfg.Logger.Log(context.Background(), loglevel.Detail, "a replica leads its group", "group", r.group, "term", current.term, "raft_id", r.id, "drive", l.drive.ID.String())
+	h.cfg.Logger.Log(context.Background(), telemetry.LevelDetail, "a replica leads its group", "group", r.group, "term", current.term, "raft_id", r.id, "drive", l.drive.ID.String())
 	h.notifyLeaderChange()
 }
 

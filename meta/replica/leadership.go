@@ -8,7 +8,7 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"holdfast/internal/loglevel"
+	"holdfast/internal/telemetry"
 	"holdfast/internal/wait"
 )
 
@@ -51,7 +51,7 @@ func (l *loop) maybeTransferLeadership(r *replica, forceReason string) {
 	if next == raft.None || !required && busy || l.tick < l.crashed[r.config.members[next]] {
 		return
 	}
-	l.cfg.Logger.Log(context.Background(), loglevel.Detail, "transferring leadership", "group", r.group, "drive", l.drive.ID, "to", r.config.members[next], "why", reason)
+	l.cfg.Logger.Log(context.Background(), telemetry.LevelDetail, "transferring leadership", "group", r.group, "drive", l.drive.ID, "to", r.config.members[next], "why", reason)
 	l.transferLeadership(r, next)
 }
 

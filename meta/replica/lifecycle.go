@@ -8,7 +8,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"holdfast/internal/id"
-	"holdfast/internal/loglevel"
+	"holdfast/internal/telemetry"
 	"holdfast/meta/fsm"
 )
 
@@ -39,7 +39,7 @@ func (l *loop) deleteReplicaState(group uint32, raftID uint64) {
 
 // dropReplica permanently removes a replica from this drive.
 func (l *loop) dropReplica(r *replica, reason string) {
-	l.cfg.Logger.Log(context.Background(), loglevel.Detail, "replica dropped", "drive", l.drive.ID, "group", r.group, "raft_id", r.id, "why", reason)
+	l.cfg.Logger.Log(context.Background(), telemetry.LevelDetail, "replica dropped", "drive", l.drive.ID, "group", r.group, "raft_id", r.id, "why", reason)
 	l.stopReplica(r)
 	l.deleteReplicaState(r.group, r.id)
 }
@@ -141,7 +141,7 @@ func (l *loop) createLearner(m *Message, old *replica) *replica {
 		return nil
 	}
 	l.registerReplica(r)
-	l.cfg.Logger.Log(context.Background(), loglevel.Detail, "replica created", "drive", l.drive.ID, "group", m.Group, "raft_id", to)
+	l.cfg.Logger.Log(context.Background(), telemetry.LevelDetail, "replica created", "drive", l.drive.ID, "group", m.Group, "raft_id", to)
 	l.writeStorageMessage(r, &pb.Message{}, &entryID{})
 	return r
 }

@@ -7,7 +7,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"holdfast/internal/id"
-	"holdfast/internal/loglevel"
+	"holdfast/internal/telemetry"
 )
 
 const (
@@ -121,7 +121,7 @@ func (l *loop) finishMembershipChanges(r *replica) {
 // proposeLeaveJoint proposes to leave the joint configuration, as Raft does automatically. Raft
 // ignores the proposal while another change is pending.
 func (l *loop) proposeLeaveJoint(r *replica) {
-	l.cfg.Logger.Log(context.Background(), loglevel.Detail, "leaving a joint configuration", "drive", l.drive.ID, "group", r.group)
+	l.cfg.Logger.Log(context.Background(), telemetry.LevelDetail, "leaving a joint configuration", "drive", l.drive.ID, "group", r.group)
 	_ = r.node.Step(&pb.Message{Type: pb.MsgProp.Enum(), From: new(r.id), Entries: []*pb.Entry{{Type: pb.EntryConfChangeV2.Enum()}}})
 	l.markDirty(r)
 }

@@ -7,7 +7,7 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"holdfast/internal/loglevel"
+	"holdfast/internal/telemetry"
 )
 
 // Refilling a stateless replica. A replica that has lost its KV tables still has its log, including
@@ -31,7 +31,7 @@ func (l *loop) restoreStateless(r *replica, st *kvState) error {
 	}
 	l.registerReplica(r)
 	l.markDirty(r)
-	l.cfg.Logger.Log(context.Background(), loglevel.Detail, "replica lost its state; it continues to vote while waiting for a snapshot", "drive", l.drive.ID, "group", r.group, "raft_id", r.id)
+	l.cfg.Logger.Log(context.Background(), telemetry.LevelDetail, "replica lost its state; it continues to vote while waiting for a snapshot", "drive", l.drive.ID, "group", r.group, "raft_id", r.id)
 	return nil
 }
 
@@ -133,5 +133,5 @@ func (l *loop) finishRefill(r *replica, job *installJob) {
 		return
 	}
 	l.markDirty(r)
-	l.cfg.Logger.Log(context.Background(), loglevel.Detail, "replica state restored", "drive", l.drive.ID, "group", r.group, "raft_id", r.id)
+	l.cfg.Logger.Log(context.Background(), telemetry.LevelDetail, "replica state restored", "drive", l.drive.ID, "group", r.group, "raft_id", r.id)
 }

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holdfast/internal/disks"
 	"holdfast/internal/kind"
+	"holdfast/internal/sysinfo"
 	"holdfast/internal/vfs"
 )
 
@@ -30,7 +30,7 @@ type spaceTracker struct {
 	fs      vfs.FS
 	path    string
 	reserve int64
-	pool    uint64 // identifies the storage pool; see disks.Location
+	pool    uint64 // identifies the storage pool; see sysinfo.DiskLocation
 
 	qgroup       string                    // Btrfs quota group directory; empty on other file systems
 	lastCommitAt atomic.Pointer[time.Time] // when commitIfLowSpace last started a commit
@@ -49,7 +49,7 @@ type spaceTracker struct {
 
 func (s *spaceTracker) init(cfg Config) error {
 	s.fs, s.path, s.reserve = cfg.FS, cfg.Path, cfg.ReserveBytes
-	s.pool = disks.Locate(s.path).Pool
+	s.pool = sysinfo.LocateDisk(s.path).Pool
 	var err error
 	if isBtrfs(s.path) {
 		s.qgroup, err = btrfsQgroup(s.path)

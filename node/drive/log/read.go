@@ -8,7 +8,6 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"holdfast/internal/buffer"
-	"holdfast/internal/racecheck"
 )
 
 // SegmentInfo describes a segment. Bytes is the total size of its records. For a segment that was
@@ -48,7 +47,7 @@ func (l *Log) Read(p Pos, dst []byte) (kind uint8, payload []byte, err error) {
 	if err := readFull(s, dst, p.Offset+headerLen); err != nil {
 		return 0, nil, err
 	}
-	racecheck.Reads(dst)
+	buffer.RaceRead(dst)
 	if xxh3.Hash(dst) != h.payloadSum {
 		return 0, nil, fmt.Errorf("%w: payload checksum mismatch at %s", ErrCorrupt, p)
 	}

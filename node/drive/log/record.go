@@ -6,7 +6,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"holdfast/internal/racecheck"
+	"holdfast/internal/buffer"
 )
 
 const (
@@ -96,7 +96,7 @@ func headerChecksum(b []byte, seed uint64, p Pos) uint64 {
 // payloadChecksum returns the checksum of the concatenation of parts.
 func payloadChecksum(parts [][]byte) uint64 {
 	for _, p := range parts {
-		racecheck.Reads(p)
+		buffer.RaceRead(p)
 	}
 	switch len(parts) {
 	case 0:

@@ -1,5 +1,4 @@
-// Package disks uses Linux's /proc and /sys to find the physical storage behind a directory.
-package disks
+package sysinfo
 
 import (
 	"fmt"
@@ -9,8 +8,8 @@ import (
 	"strings"
 )
 
-// Location describes the storage behind a directory. Unknown fields are zero.
-type Location struct {
+// DiskLocation describes the storage behind a directory. Unknown fields are zero.
+type DiskLocation struct {
 	// Pool identifies the Btrfs file system or ZFS pool. Subvolumes and datasets in the same pool
 	// have different device numbers, but share their free space.
 	Pool uint64
@@ -19,11 +18,11 @@ type Location struct {
 	Disks []string
 }
 
-// Locate returns the location of an existing directory.
-func Locate(dir string) Location {
+// LocateDisk returns the location of an existing directory.
+func LocateDisk(dir string) DiskLocation {
 	f, err := os.Open(dir)
 	if err != nil {
-		return Location{}
+		return DiskLocation{}
 	}
 	defer f.Close()
 	// If these files are missing, as on systems other than Linux, no mount matches.
@@ -36,12 +35,12 @@ func Locate(dir string) Location {
 			return locateMount(line, "/sys")
 		}
 	}
-	return Location{}
+	return DiskLocation{}
 }
 
 // locateMount returns the location of the mount that a line of mountinfo describes. sysfsDir is the
 // mount point of sysfs.
-func locateMount(line, sysfsDir string) (loc Location) {
+func locateMount(line, sysfsDir string) (loc DiskLocation) {
 	before, after, _ := strings.Cut(line, " - ")
 	mount, system := strings.Fields(before), strings.Fields(after)
 	if len(mount) < 3 || len(system) < 2 {
@@ -58,7 +57,7 @@ func locateMount(line, sysfsDir string) (loc Location) {
 		name, _, _ := strings.Cut(system[1], "/")
 		pool = "zfs " + name
 	default:
-		return Location{Disks: wholeDisks(filepath.Join(sysfsDir, "dev/block", mount[2]))}
+		return DiskLocation{Disks: wholeDisks(filepath.Join(sysfsDir, "dev/block", mount[2]))}
 	}
 	if len(loc.Disks) == 0 {
 		loc.Disks = []string{pool}

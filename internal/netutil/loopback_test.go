@@ -1,4 +1,4 @@
-package loopback
+package netutil
 
 import "testing"
 
@@ -7,12 +7,12 @@ func TestLoopbackDetection(t *testing.T) {
 		"localhost": true, "LocalHost": true, "127.0.0.1": true, "127.9.9.9": true, "::1": true, "[::1]": true, "::ffff:127.0.0.1": true,
 		"": false, "10.0.0.1": false, "localhost.example.com": false, "::": false, "0.0.0.0": false, "127.0.0.1.example.com": false,
 	} {
-		if IsHost(host) != want {
+		if IsLoopbackHost(host) != want {
 			t.Errorf("%q: %v", host, !want)
 		}
 	}
 	for address, want := range map[string]bool{"127.0.0.1:80": true, "[::1]:80": true, "[::ffff:127.0.0.1]:80": true, "10.0.0.1:80": false, "127.0.0.1": false, "@": false} {
-		if IsPeer(address) != want {
+		if IsLoopbackPeer(address) != want {
 			t.Errorf("%q: %v", address, !want)
 		}
 	}

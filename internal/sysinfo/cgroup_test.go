@@ -1,4 +1,4 @@
-package cgroup
+package sysinfo
 
 import (
 	"testing"

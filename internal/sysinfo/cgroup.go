@@ -1,5 +1,4 @@
-// Package cgroup reads the limits that Linux control groups put on this process.
-package cgroup
+package sysinfo
 
 import (
 	"io/fs"

@@ -1,4 +1,4 @@
-package deadpeer
+package netutil
 
 import (
 	"context"
@@ -7,10 +7,13 @@ import (
 	"time"
 )
 
-// Watch configures c to detect a dead peer. Keepalive probes start once the connection has been
+// DetectDeadPeer configures c to detect a dead peer. Keepalive probes start once the connection has been
 // idle for idleTime. The kernel closes the connection if a probe or data stays unacknowledged or
 // unsent for longer than timeout.
-func Watch(c *net.TCPConn, idleTime, timeout time.Duration) error {
+//
+// This detects a peer that has silently disappeared, for example after a power failure or a network
+// partition. By default, TCP takes about 15 minutes to notice.
+func DetectDeadPeer(c *net.TCPConn, idleTime, timeout time.Duration) error {
 	if err := c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: idleTime, Interval: timeout, Count: 1}); err != nil {
 		return fmt.Errorf("enable TCP keepalive: %w", err)
 	}
@@ -26,17 +29,17 @@ func Watch(c *net.TCPConn, idleTime, timeout time.Duration) error {
 	return err
 }
 
-// Dialer is a net.Dialer that calls Watch on each TCP connection.
+// Dialer is a net.Dialer that calls DetectDeadPeer on each TCP connection.
 type Dialer struct {
 	net.Dialer
-	Idle, Limit time.Duration // see Watch
+	Idle, Limit time.Duration // see DetectDeadPeer
 }
 
 // DialContext connects to address. It can be used as http.Transport.DialContext.
 func (d *Dialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	c, err := d.Dialer.DialContext(ctx, network, address)
 	if tcp, ok := c.(*net.TCPConn); ok && err == nil {
-		if err := Watch(tcp, d.Idle, d.Limit); err != nil {
+		if err := DetectDeadPeer(tcp, d.Idle, d.Limit); err != nil {
 			c.Close()
 			return nil, err
 		}

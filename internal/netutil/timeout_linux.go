@@ -1,4 +1,4 @@
-package deadpeer
+package netutil
 
 import (
 	"time"

@@ -1,7 +1,4 @@
-// Package shell sanitizes values that are inserted into the shell commands suggested by Holdfast's
-// messages. Users copy and run these commands, so a value must not be able to inject another
-// command.
-package shell
+package plaintext
 
 import "strings"
 
@@ -13,9 +10,12 @@ const (
 	safePunctuation = "-_./:@%+,="
 )
 
-// Word returns text if a shell would read it as one literal word. Otherwise it returns the given
+// ShellWord returns text if a shell would read it as one literal word. Otherwise it returns the given
 // placeholder, which is typically a word like "NAME".
-func Word(text, placeholder string) string {
+//
+// Use it for values in the commands that messages suggest. Users copy these commands, so a value
+// must not be able to inject another command.
+func ShellWord(text, placeholder string) string {
 	if text == "" || len(text) > maxWordLen || text[0] == '-' || strings.ContainsFunc(text, isSpecial) {
 		return placeholder
 	}

@@ -1,6 +1,4 @@
-// Package inflight counts operations in progress. Unlike with sync.WaitGroup, an operation may
-// start while another goroutine is waiting.
-package inflight
+package wait
 
 import (
 	"sync"
@@ -9,6 +7,8 @@ import (
 
 // Counter counts the operations in progress. The zero value is ready to use, and it is safe for
 // concurrent use.
+//
+// Unlike with sync.WaitGroup, an operation may start while another goroutine is waiting.
 type Counter struct {
 	n    atomic.Int64
 	mu   sync.Mutex

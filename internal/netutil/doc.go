@@ -1,0 +1,2 @@
+// Package netutil identifies loopback addresses and detects dead TCP peers.
+package netutil
