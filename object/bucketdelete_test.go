@@ -13,7 +13,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/proto/metapb"
 )
 

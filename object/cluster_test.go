@@ -11,14 +11,14 @@ import (
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
 	"holdfast/internal/rpc"
-	"holdfast/internal/rpc/rpctest"
+	"holdfast/internal/testsupport/nodetest"
+	"holdfast/internal/testsupport/replicatest"
+	"holdfast/internal/testsupport/rpctest"
 	"holdfast/meta/client"
 	"holdfast/meta/fsm"
 	"holdfast/meta/replica"
-	"holdfast/meta/replica/replicatest"
 	"holdfast/meta/wire"
 	clients "holdfast/node/client"
-	"holdfast/node/nodetest"
 )
 
 // testCluster runs an engine on each of several nodes, with real Raft groups that communicate over

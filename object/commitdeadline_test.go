@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"holdfast/internal/kind"
-	"holdfast/node/nodetest"
+	"holdfast/internal/testsupport/nodetest"
 )
 
 // TestSlowWriteIsNotCommitted checks that a write fails after maxCommitDelay, when the orphan sweep

@@ -9,8 +9,8 @@ import (
 
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
+	"holdfast/internal/testsupport/nodetest"
 	"holdfast/node"
-	"holdfast/node/nodetest"
 )
 
 func (s *testStore) corruptBlock(drive, block int) {

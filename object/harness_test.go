@@ -16,10 +16,10 @@ import (
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
-	"holdfast/meta/metatest"
+	"holdfast/internal/testsupport/metatest"
+	"holdfast/internal/testsupport/nodetest"
 	"holdfast/node"
 	"holdfast/node/client"
-	"holdfast/node/nodetest"
 	"holdfast/seal"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"holdfast/node/nodetest"
+	"holdfast/internal/testsupport/nodetest"
 )
 
 // TestHungDriveDuringRepairDoesNotBlockScrub gives many objects a corrupt shard on a hung drive,

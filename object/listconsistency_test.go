@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"holdfast/internal/kind"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/proto/metapb"
 )
 

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"holdfast/internal/id"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/meta/replica"
 	"holdfast/node"
 	"holdfast/proto/metapb"

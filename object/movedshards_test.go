@@ -7,9 +7,9 @@ import (
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/testsupport/nodetest"
 	"holdfast/node"
 	"holdfast/node/client"
-	"holdfast/node/nodetest"
 	"holdfast/proto/metapb"
 	"holdfast/seal"
 )

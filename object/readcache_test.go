@@ -10,10 +10,10 @@ import (
 	"holdfast/erasure"
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
+	"holdfast/internal/testsupport/nodetest"
 	"holdfast/node"
 	"holdfast/node/cache"
 	"holdfast/node/client"
-	"holdfast/node/nodetest"
 )
 
 // TestCorruptCachedBlockIsEvicted caches a corrupt block, then fails its drive and rebuilds the

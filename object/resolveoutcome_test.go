@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"holdfast/internal/kind"
+	"holdfast/internal/testsupport/nodetest"
 	"holdfast/meta/replica"
-	"holdfast/node/nodetest"
 	"holdfast/proto/metapb"
 )
 

@@ -13,9 +13,9 @@ import (
 
 	"holdfast/erasure"
 	"holdfast/internal/id"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
+	"holdfast/internal/testsupport/vfstest"
 	"holdfast/internal/vfs"
-	"holdfast/internal/vfs/vfstest"
 	"holdfast/node"
 	"holdfast/node/client"
 	"holdfast/node/drive"

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"holdfast/internal/kind"
-	"holdfast/node/nodetest"
+	"holdfast/internal/testsupport/nodetest"
 )
 
 type writerFunc func([]byte)

@@ -9,8 +9,8 @@ import (
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/testsupport/nodetest"
 	"holdfast/node"
-	"holdfast/node/nodetest"
 	"holdfast/proto/metapb"
 )
 

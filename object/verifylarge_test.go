@@ -5,7 +5,7 @@ import (
 	"io"
 	"testing"
 
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 // TestLargeUnencryptedObjectIsRepairedUsingMD5 checks that two corrupt shards out of six can be

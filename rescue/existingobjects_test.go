@@ -9,7 +9,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"holdfast/erasure"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 // Objects that already exist in a target bucket must not be overwritten or hidden by a new version.

@@ -3,7 +3,7 @@ package rescue
 import (
 	"testing"
 
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 func TestMain(m *testing.M) { slowtest.Main(m) }

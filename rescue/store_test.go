@@ -19,8 +19,8 @@ import (
 
 	"holdfast/erasure"
 	"holdfast/exchange/client"
+	"holdfast/internal/testsupport/servertest"
 	"holdfast/scripts/stored/set"
-	"holdfast/server/servertest"
 )
 
 func newTestStore(t *testing.T, srv *servertest.Server) *Store {

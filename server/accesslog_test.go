@@ -13,7 +13,7 @@ import (
 
 	"holdfast/erasure"
 	"holdfast/identity/sigv4"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 // readAccessLog reads all access log objects under prefix. It returns the operation, key, status

@@ -18,7 +18,7 @@ import (
 
 	"holdfast/erasure"
 	"holdfast/identity/sigv4"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 // No API may reveal whether an access key exists.

@@ -14,7 +14,7 @@ import (
 
 	"holdfast/erasure"
 	"holdfast/internal/audit"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 // The audit log must record each read, change and denied request once, and must never contain

@@ -15,10 +15,10 @@ import (
 	"time"
 
 	"holdfast/erasure"
-	"holdfast/identity/oidc/oidctest"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/audit"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/oidctest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 const formType = "application/x-www-form-urlencoded"

@@ -8,7 +8,7 @@ import (
 
 	"holdfast/erasure"
 	"holdfast/exchange/bootstrap"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 // A missing secret file must not keep a node from starting, because the cluster may need the node

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"holdfast/internal/id"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/internal/vfs"
 	"holdfast/meta/replica"
 	nodeclient "holdfast/node/client"

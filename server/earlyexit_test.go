@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"holdfast/erasure"
-	"holdfast/internal/slowtest"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/servertest"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 // waitModeEnv is set when TestEndedServerFailsItsTest runs itself as a subprocess. Its value

@@ -18,8 +18,8 @@ import (
 
 	"holdfast/erasure"
 	"holdfast/identity/sigv4"
-	"holdfast/internal/slowtest"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/servertest"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 // callAdmin sends a signed request to the admin API and returns the response body.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"holdfast/internal/secret"
-	"holdfast/meta/metatest"
+	"holdfast/internal/testsupport/metatest"
 	"holdfast/seal"
 	"holdfast/seal/kms"
 )

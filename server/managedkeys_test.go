@@ -9,7 +9,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/encrypt"
 
 	"holdfast/erasure"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 // TestServerManagedKeysSurviveRestart also checks that a real client can list and read all versions

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"holdfast/erasure"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 // Once the drive's data has been rebuilt elsewhere, holdfast_drive_up is the only metric that shows

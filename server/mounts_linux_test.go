@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"holdfast/erasure"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/servertest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/server"
-	"holdfast/server/servertest"
 )
 
 // Data written under the mount point of an unmounted disk would be hidden once the disk is mounted.

@@ -11,7 +11,7 @@ import (
 
 	"holdfast/cluster/operations"
 	"holdfast/erasure"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 func TestQuarantinedDirectoriesAreReportedAndKept(t *testing.T) {

@@ -16,10 +16,10 @@ import (
 	"holdfast/api/admin"
 	"holdfast/cluster/revive"
 	"holdfast/erasure"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/servertest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/object"
 	"holdfast/server"
-	"holdfast/server/servertest"
 )
 
 // Three of five drives are permanently lost, so the server has no quorum until the operator revives

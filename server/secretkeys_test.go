@@ -12,7 +12,7 @@ import (
 
 	"holdfast/erasure"
 	"holdfast/identity/sigv4"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 // postWithoutTLS sends a signed POST over plain HTTP. If proto is not empty, it is sent as

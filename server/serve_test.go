@@ -18,9 +18,9 @@ import (
 
 	"holdfast/api/admin"
 	"holdfast/erasure"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/servertest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/server"
-	"holdfast/server/servertest"
 )
 
 func customerKey(t *testing.T) encrypt.ServerSide {

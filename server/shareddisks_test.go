@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"holdfast/erasure"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 // One warning covers all drives, and OneDisk suppresses it.

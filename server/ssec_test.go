@@ -15,8 +15,8 @@ import (
 	"github.com/minio/minio-go/v7/pkg/encrypt"
 
 	"holdfast/erasure"
+	"holdfast/internal/testsupport/servertest"
 	"holdfast/server"
-	"holdfast/server/servertest"
 )
 
 // ssecObjects returns one object that is stored inline in the metadata and one that is stored in

@@ -17,8 +17,8 @@ import (
 
 	"holdfast/erasure"
 	"holdfast/identity/sigv4"
-	"holdfast/internal/slowtest"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/servertest"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 const (

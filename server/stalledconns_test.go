@@ -11,9 +11,9 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"holdfast/erasure"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/servertest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/server"
-	"holdfast/server/servertest"
 )
 
 // openStalledConns opens n connections that each send one of the prefixes and then stall.

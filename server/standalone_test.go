@@ -16,9 +16,9 @@ import (
 
 	"holdfast/cluster/operations"
 	"holdfast/erasure"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/servertest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/server"
-	"holdfast/server/servertest"
 )
 
 // callAdminJSON calls the admin API and decodes the JSON response into result.

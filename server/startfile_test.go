@@ -8,7 +8,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"holdfast/erasure"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 // A server can write start.json to a directory whose drive was just removed. That directory must

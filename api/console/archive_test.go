@@ -11,8 +11,8 @@ import (
 	"slices"
 	"testing"
 
-	"holdfast/internal/browsertest"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/browsertest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 // testArchive checks that a folder downloads as one ZIP archive with all names and contents intact,

@@ -17,8 +17,8 @@ import (
 
 	"holdfast/api/console"
 	"holdfast/erasure"
-	"holdfast/internal/browsertest"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/browsertest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 // screenshotDir lets a developer review all pages after changing them.

@@ -9,7 +9,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"holdfast/erasure"
-	"holdfast/internal/browsertest"
+	"holdfast/internal/testsupport/browsertest"
 )
 
 // blockRequests blocks the page's fetch calls that match condition until the page calls release().

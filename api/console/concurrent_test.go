@@ -14,8 +14,8 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"holdfast/erasure"
-	"holdfast/internal/browsertest"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/browsertest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 // TestConcurrentChangesArePreserved makes changes in the console while another client makes

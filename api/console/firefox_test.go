@@ -11,7 +11,7 @@ import (
 
 	"holdfast/api/console"
 	"holdfast/erasure"
-	"holdfast/internal/browsertest"
+	"holdfast/internal/testsupport/browsertest"
 )
 
 // This is an end-to-end smoke test for Firefox. To run all tests of this package in Firefox:

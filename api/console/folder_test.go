@@ -11,7 +11,7 @@ import (
 
 	"holdfast/api/console"
 	"holdfast/erasure"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 // A user with write access to a folder can delete and restore objects in it without permission to

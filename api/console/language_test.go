@@ -10,8 +10,8 @@ import (
 
 	"holdfast/api/console"
 	"holdfast/erasure"
-	"holdfast/internal/browsertest"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/browsertest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 // findEnglish is a script that returns the English strings on the page that have a German

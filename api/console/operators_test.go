@@ -11,8 +11,8 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"holdfast/erasure"
-	"holdfast/internal/browsertest"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/browsertest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 // newAuditedEnv returns a test environment with an audit log and one bucket that has an object in a

@@ -11,8 +11,8 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"holdfast/erasure"
-	"holdfast/internal/browsertest"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/browsertest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 // waitForUploads waits until all uploads are complete. File names appear in the transfer list

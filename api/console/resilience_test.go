@@ -15,8 +15,8 @@ import (
 
 	"holdfast/api/console"
 	"holdfast/erasure"
-	"holdfast/internal/browsertest"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/browsertest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 const (

@@ -20,8 +20,8 @@ import (
 
 	"holdfast/api/console"
 	"holdfast/erasure"
-	"holdfast/internal/browsertest"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/browsertest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 // linkFromDialog returns the link shown in the open dialog.

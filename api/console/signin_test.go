@@ -15,9 +15,9 @@ import (
 	"holdfast/api/console"
 	"holdfast/erasure"
 	"holdfast/identity/oidc"
-	"holdfast/identity/oidc/oidctest"
-	"holdfast/internal/browsertest"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/browsertest"
+	"holdfast/internal/testsupport/oidctest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 // serveAutoSignIn makes the provider sign in every visitor as ann without a prompt, using the

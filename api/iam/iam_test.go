@@ -21,7 +21,7 @@ import (
 	"holdfast/identity/policy"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/secret"
-	"holdfast/meta/metatest"
+	"holdfast/internal/testsupport/metatest"
 )
 
 const (

@@ -11,9 +11,9 @@ import (
 
 	"holdfast/identity/access"
 	"holdfast/identity/oidc"
-	"holdfast/identity/oidc/oidctest"
 	"holdfast/identity/policy"
 	"holdfast/identity/sigv4"
+	"holdfast/internal/testsupport/oidctest"
 )
 
 // startProvider starts an identity provider and registers it with the client ID "app".

@@ -13,10 +13,10 @@ import (
 
 	"holdfast/api/auditing"
 	"holdfast/api/minioadmin"
-	"holdfast/api/storetest"
 	"holdfast/identity/access"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/audit"
+	"holdfast/internal/testsupport/storetest"
 )
 
 func TestAuditRecordsNewKeys(t *testing.T) {

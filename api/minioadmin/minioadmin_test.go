@@ -14,14 +14,14 @@ import (
 
 	"holdfast/api/minioadmin"
 	"holdfast/api/s3"
-	"holdfast/api/storetest"
 	"holdfast/cluster/operations"
 	"holdfast/exchange/replicator"
 	"holdfast/exchange/targets"
 	"holdfast/identity/access"
 	"holdfast/identity/sigv4"
-	"holdfast/internal/slowtest"
 	"holdfast/internal/telemetry"
+	"holdfast/internal/testsupport/slowtest"
+	"holdfast/internal/testsupport/storetest"
 	"holdfast/object"
 )
 

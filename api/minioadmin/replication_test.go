@@ -11,8 +11,8 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/replication"
 
-	"holdfast/api/storetest"
 	"holdfast/identity/sigv4"
+	"holdfast/internal/testsupport/storetest"
 )
 
 // startRemoteSite starts a second cluster without TLS, with one versioned and one unversioned

@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"holdfast/identity/sigv4"
-	"holdfast/identity/sigv4/sigv4test"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/sigv4test"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 // makePublic grants everyone full access to the bucket "docs", so that a request wrongly treated as

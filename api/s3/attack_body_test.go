@@ -14,9 +14,9 @@ import (
 	"testing"
 
 	"holdfast/identity/sigv4"
-	"holdfast/identity/sigv4/sigv4test"
 	"holdfast/internal/kind"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/sigv4test"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/object"
 )
 

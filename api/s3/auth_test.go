@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"holdfast/identity/sigv4"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/seal"
 )
 

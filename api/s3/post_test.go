@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"holdfast/internal/kind"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 const testScope = "20261122/us-east-1/s3/aws4_request"

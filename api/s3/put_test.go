@@ -15,7 +15,7 @@ import (
 
 	"holdfast/api/s3/checksums"
 	"holdfast/identity/sigv4"
-	"holdfast/identity/sigv4/sigv4test"
+	"holdfast/internal/testsupport/sigv4test"
 	"holdfast/internal/xmlio"
 	"holdfast/object"
 	"holdfast/proto/metapb"

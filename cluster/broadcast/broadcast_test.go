@@ -9,8 +9,8 @@ import (
 	"holdfast/cluster"
 	"holdfast/cluster/broadcast"
 	"holdfast/internal/id"
-	"holdfast/internal/rpc/rpctest"
 	"holdfast/internal/sim"
+	"holdfast/internal/testsupport/rpctest"
 	"holdfast/proto/metapb"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"holdfast/erasure"
 	"holdfast/internal/id"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/proto/formpb"
 )
 

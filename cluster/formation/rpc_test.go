@@ -10,8 +10,8 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/rpc"
-	"holdfast/internal/rpc/rpctest"
 	"holdfast/internal/sim"
+	"holdfast/internal/testsupport/rpctest"
 	"holdfast/internal/vfs"
 )
 

@@ -16,7 +16,7 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/release"
 	"holdfast/internal/secret"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 // logBuffer collects a node's log output. It is safe for concurrent use.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/meta/metatest"
+	"holdfast/internal/testsupport/metatest"
 )
 
 type leader bool

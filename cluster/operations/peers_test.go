@@ -17,7 +17,7 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/internal/rpc"
-	"holdfast/internal/rpc/rpctest"
+	"holdfast/internal/testsupport/rpctest"
 )
 
 // rpcCluster is a fakeCluster whose nodes communicate over loopback RPC.

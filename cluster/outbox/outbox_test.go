@@ -10,9 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/metatest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/meta/fsm"
-	"holdfast/meta/metatest"
 	"holdfast/proto/metapb"
 )
 

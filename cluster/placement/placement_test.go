@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"holdfast/internal/id"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 func dataID(n int) id.Data {

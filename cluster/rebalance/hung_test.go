@@ -6,7 +6,7 @@ import (
 
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
-	"holdfast/node/nodetest"
+	"holdfast/internal/testsupport/nodetest"
 )
 
 // A hung source or target drive must not block other moves. Its own shards move after it recovers.

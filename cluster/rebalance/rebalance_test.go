@@ -16,10 +16,10 @@ import (
 	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/nodetest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/meta"
 	"holdfast/node"
-	"holdfast/node/nodetest"
 	"holdfast/object"
 	"holdfast/proto/metapb"
 )

@@ -16,7 +16,7 @@ import (
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
 	"holdfast/internal/id"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
 )

@@ -15,7 +15,7 @@ import (
 	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/internal/vfs"
 	"holdfast/node"
 	"holdfast/node/drive"

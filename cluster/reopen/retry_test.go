@@ -11,7 +11,7 @@ import (
 
 	"holdfast/erasure"
 	"holdfast/internal/id"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/internal/vfs"
 	"holdfast/node"
 	"holdfast/node/drive"

@@ -15,10 +15,10 @@ import (
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/testsupport/nodetest"
 	"holdfast/meta"
 	"holdfast/meta/replica"
 	"holdfast/node"
-	"holdfast/node/nodetest"
 	"holdfast/proto/metapb"
 )
 

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"holdfast/internal/id"
+	"holdfast/internal/testsupport/nodetest"
 	"holdfast/meta"
 	"holdfast/node"
-	"holdfast/node/nodetest"
 )
 
 // Data with a shard on a hung drive is rebuilt once the drive has hung for RepairAfter. Nothing

@@ -5,8 +5,8 @@ import (
 	"io"
 	"testing"
 
+	"holdfast/internal/testsupport/nodetest"
 	"holdfast/node"
-	"holdfast/node/nodetest"
 	"holdfast/node/sketch"
 )
 

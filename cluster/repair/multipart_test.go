@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"holdfast/internal/kind"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/object"
 )
 

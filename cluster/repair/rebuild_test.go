@@ -12,9 +12,9 @@ import (
 	"holdfast/erasure"
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/nodetest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/node"
-	"holdfast/node/nodetest"
 	"holdfast/object"
 )
 

@@ -17,11 +17,11 @@ import (
 	"holdfast/erasure"
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
+	"holdfast/internal/testsupport/metatest"
+	"holdfast/internal/testsupport/nodetest"
 	"holdfast/meta"
-	"holdfast/meta/metatest"
 	"holdfast/node"
 	"holdfast/node/client"
-	"holdfast/node/nodetest"
 	"holdfast/object"
 	"holdfast/proto/metapb"
 )

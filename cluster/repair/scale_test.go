@@ -18,9 +18,9 @@ import (
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
+	"holdfast/internal/testsupport/nodetest"
 	"holdfast/meta"
 	"holdfast/node"
-	"holdfast/node/nodetest"
 	"holdfast/node/sketch"
 	"holdfast/proto/metapb"
 )

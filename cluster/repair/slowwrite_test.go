@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"holdfast/node/nodetest"
+	"holdfast/internal/testsupport/nodetest"
 	"holdfast/object"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/node/nodetest"
+	"holdfast/internal/testsupport/nodetest"
 	"holdfast/proto/metapb"
 )
 

@@ -6,8 +6,8 @@ import (
 	"holdfast/cluster"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/testsupport/metatest"
 	"holdfast/meta"
-	"holdfast/meta/metatest"
 	"holdfast/proto/metapb"
 )
 

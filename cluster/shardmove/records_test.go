@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"holdfast/internal/id"
-	"holdfast/meta/metatest"
+	"holdfast/internal/testsupport/metatest"
 	"holdfast/proto/metapb"
 )
 

@@ -23,9 +23,9 @@ import (
 	"holdfast/erasure"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/secret"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/servertest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/server"
-	"holdfast/server/servertest"
 )
 
 var update = flag.Bool("update", false, "update the golden files in testdata")

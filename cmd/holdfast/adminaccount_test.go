@@ -12,7 +12,7 @@ import (
 	"holdfast/api/admin"
 	"holdfast/erasure"
 	"holdfast/internal/secret"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 // setAdminEnv sets the environment variables that point admin commands to r.

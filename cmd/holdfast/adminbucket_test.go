@@ -7,7 +7,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"holdfast/erasure"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 func TestBucketUsageAndQuota(t *testing.T) {

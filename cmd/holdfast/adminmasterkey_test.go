@@ -10,7 +10,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/encrypt"
 
 	"holdfast/erasure"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 func TestMasterKeyCommands(t *testing.T) {

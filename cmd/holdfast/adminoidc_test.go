@@ -13,8 +13,8 @@ import (
 
 	"holdfast/erasure"
 	"holdfast/identity/oidc"
-	"holdfast/identity/oidc/oidctest"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/oidctest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 // TestOIDCSignInAndTestCommand signs in with minio-go, both with a MinIO-style policy claim and by

@@ -17,8 +17,8 @@ import (
 
 	"holdfast/erasure"
 	"holdfast/exchange/restore"
-	"holdfast/internal/slowtest"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/servertest"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 // TestBucketRestore checks that overwrites, deletions, metadata changes and uploads after the

@@ -8,7 +8,7 @@ import (
 
 	"holdfast/erasure"
 	"holdfast/internal/secret"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 func TestKeyCommandsManageRootKeys(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"holdfast/erasure"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 // TestUserGroupAndPolicyCommands checks that a user gains permissions from an attached policy or a

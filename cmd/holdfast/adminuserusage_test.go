@@ -8,7 +8,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"holdfast/erasure"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 // TestUsagePerUser checks that an object is attributed to the user who stored it, not to the bucket

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 // healthySeries returns the metrics of two healthy nodes, in promtool's series notation.

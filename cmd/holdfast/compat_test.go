@@ -26,10 +26,10 @@ import (
 	"holdfast/exchange/restore"
 	"holdfast/exchange/targets"
 	"holdfast/internal/audit"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/servertest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/rescue"
 	"holdfast/server"
-	"holdfast/server/servertest"
 )
 
 var recordRelease = flag.String("release", "", "record the current interfaces as those of the given release")

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"holdfast/erasure"
-	"holdfast/internal/slowtest"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/servertest"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 // TestReleasedOperationsRemainSupported checks that every released S3, IAM and STS operation is

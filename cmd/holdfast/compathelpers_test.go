@@ -17,7 +17,7 @@ import (
 
 	"holdfast/api/admin"
 	"holdfast/cluster/operations"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 // checkAdminCoverage fails the test if an admin route or command is missing from adminRequests or

@@ -15,8 +15,8 @@ import (
 	"holdfast/erasure"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/secret"
+	"holdfast/internal/testsupport/servertest"
 	"holdfast/server"
-	"holdfast/server/servertest"
 )
 
 // No shipped file may contain a password or cluster secret that the server would accept.

@@ -13,8 +13,8 @@ import (
 	"holdfast/api/admin"
 	"holdfast/erasure"
 	"holdfast/identity/access"
-	"holdfast/identity/oidc/oidctest"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/oidctest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 // startExternalServices starts a second S3 store, an event receiver and an identity provider. It

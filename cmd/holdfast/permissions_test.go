@@ -12,7 +12,7 @@ import (
 	"holdfast/api/permissions"
 	"holdfast/erasure"
 	"holdfast/identity/sigv4"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 const permissionsPage = "../../docs/rights.md"

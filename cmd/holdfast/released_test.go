@@ -14,9 +14,9 @@ import (
 
 	"holdfast/api/admin"
 	"holdfast/internal/secret"
+	"holdfast/internal/testsupport/servertest"
 	"holdfast/scripts/stored/set"
 	"holdfast/server"
-	"holdfast/server/servertest"
 )
 
 // releasedSets is the directory of data sets written by released versions.

@@ -13,8 +13,8 @@ import (
 	"testing"
 
 	"holdfast/internal/audit"
+	"holdfast/internal/testsupport/servertest"
 	"holdfast/scripts/stored/set"
-	"holdfast/server/servertest"
 )
 
 // The checks in this file are part of TestReleasedDataOpens. Each skips sets that predate its

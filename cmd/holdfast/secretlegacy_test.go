@@ -13,10 +13,10 @@ import (
 	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/internal/secret"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/servertest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/node/drive"
 	"holdfast/server"
-	"holdfast/server/servertest"
 )
 
 // formatLegacyDrives formats drives as release 0.1.0 did, with a mark derived from the cluster

@@ -31,9 +31,9 @@ import (
 	"holdfast/internal/keyfile"
 	"holdfast/internal/rpc"
 	"holdfast/internal/secret"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/servertest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/server"
-	"holdfast/server/servertest"
 )
 
 // testNode is an in-process cluster node that can be started and stopped repeatedly.

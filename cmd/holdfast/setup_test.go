@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"holdfast/internal/secret"
-	"holdfast/internal/slowtest"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/servertest"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 func TestMain(m *testing.M) { slowtest.Main(m) }

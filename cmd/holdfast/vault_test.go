@@ -15,7 +15,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/encrypt"
 
 	"holdfast/erasure"
-	"holdfast/server/servertest"
+	"holdfast/internal/testsupport/servertest"
 )
 
 // serveFakeTransit implements the documented Vault Transit API for a single key, using base64 in

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"holdfast/erasure"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 func assertNear(t *testing.T, what string, got, want, tolerance float64) {

@@ -13,9 +13,9 @@ import (
 	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/nodetest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/node"
-	"holdfast/node/nodetest"
 )
 
 // tinyBlock is a block length that makes exhaustive tests cheap while exercising the same

@@ -12,9 +12,9 @@ import (
 	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/nodetest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/node"
-	"holdfast/node/nodetest"
 )
 
 // defaultHedge restores the production hedge delays. Use it only with a fake clock.

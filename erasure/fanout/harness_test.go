@@ -10,9 +10,9 @@ import (
 
 	"holdfast/erasure"
 	"holdfast/internal/id"
+	"holdfast/internal/testsupport/nodetest"
 	"holdfast/node"
 	"holdfast/node/client"
-	"holdfast/node/nodetest"
 )
 
 // testEnv is a Fanout backed by in-memory drives.

@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"holdfast/node/nodetest"
+	"holdfast/internal/testsupport/nodetest"
 )
 
 // A data drive and the first hedge target both hang. If the last block of the stripe is short, the

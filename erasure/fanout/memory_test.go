@@ -13,8 +13,8 @@ import (
 
 	"holdfast/erasure"
 	"holdfast/internal/kind"
+	"holdfast/internal/testsupport/nodetest"
 	"holdfast/node"
-	"holdfast/node/nodetest"
 )
 
 func TestBlockPoolSupportsAllBlockSizes(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/testsupport/nodetest"
 	"holdfast/node"
-	"holdfast/node/nodetest"
 )
 
 var scheme42 = erasure.Scheme{K: 4, M: 2}

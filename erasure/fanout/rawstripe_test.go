@@ -7,8 +7,8 @@ import (
 
 	"holdfast/erasure"
 	"holdfast/internal/kind"
+	"holdfast/internal/testsupport/nodetest"
 	"holdfast/node"
-	"holdfast/node/nodetest"
 )
 
 // The blocks are inconsistent, and then one of them becomes unreadable. The remaining blocks must

@@ -7,7 +7,7 @@ import (
 
 	"holdfast/erasure"
 	"holdfast/internal/kind"
-	"holdfast/node/nodetest"
+	"holdfast/internal/testsupport/nodetest"
 )
 
 // Two shards of 2+2 are silently corrupted. One is offline while a reader identifies the other, and

@@ -10,8 +10,8 @@ import (
 	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/testsupport/nodetest"
 	"holdfast/node"
-	"holdfast/node/nodetest"
 )
 
 // The test loses random sets of up to m shards, rebuilds them on other drives, and compares them

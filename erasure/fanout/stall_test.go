@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"holdfast/internal/id"
-	"holdfast/node/nodetest"
+	"holdfast/internal/testsupport/nodetest"
 )
 
 // There are far more slow readers than the budget has stripes for. A fast reader must still be

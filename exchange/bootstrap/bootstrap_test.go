@@ -11,10 +11,10 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
-	"holdfast/api/storetest"
 	"holdfast/exchange/bootstrap"
 	"holdfast/exchange/client"
 	"holdfast/identity/sigv4"
+	"holdfast/internal/testsupport/storetest"
 )
 
 const file = `

@@ -7,7 +7,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"holdfast/exchange/importer"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 // TestAbandonedImportCanRestart checks that an abandoned import can be restarted even if the source

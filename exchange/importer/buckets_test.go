@@ -10,7 +10,7 @@ import (
 
 	"holdfast/exchange/importer"
 	"holdfast/identity/access"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/object"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"holdfast/exchange/importer"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/object"
 )
 

@@ -15,7 +15,7 @@ import (
 	"holdfast/exchange/importer"
 	"holdfast/identity/access"
 	"holdfast/identity/sigv4"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 // serveAdminAPI makes the store serve the admin API as well, like a Holdfast cluster.

@@ -21,10 +21,10 @@ import (
 	"github.com/minio/minio-go/v7/pkg/encrypt"
 	"github.com/minio/minio-go/v7/pkg/tags"
 
-	"holdfast/api/storetest"
 	"holdfast/exchange/importer"
 	"holdfast/identity/sigv4"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
+	"holdfast/internal/testsupport/storetest"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"holdfast/exchange/importer"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 // TestImportWithConcurrentWrites imports 1,040 objects, more than one listing page, while a client

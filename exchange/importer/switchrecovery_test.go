@@ -16,9 +16,9 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"holdfast/api/s3"
-	"holdfast/api/storetest"
 	"holdfast/exchange/importer"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
+	"holdfast/internal/testsupport/storetest"
 	"holdfast/meta/documents"
 	"holdfast/object"
 )

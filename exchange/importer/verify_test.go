@@ -11,7 +11,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/tags"
 
 	"holdfast/exchange/importer"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 // TestVerifyFindsChangedTags covers tags and locks, which change without a new version. Before the

@@ -12,8 +12,8 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/sse"
 
-	"holdfast/api/storetest"
 	"holdfast/identity/sigv4"
+	"holdfast/internal/testsupport/storetest"
 	"holdfast/object"
 	"holdfast/proto/metapb"
 )

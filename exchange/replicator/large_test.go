@@ -12,7 +12,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"holdfast/identity/sigv4"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 // breakingReader simulates a connection that breaks after a given number of bytes.

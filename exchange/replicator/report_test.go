@@ -6,8 +6,8 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
-	"holdfast/api/storetest"
 	"holdfast/exchange/replicator"
+	"holdfast/internal/testsupport/storetest"
 	"holdfast/object"
 )
 

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"holdfast/cluster/outbox"
-	"holdfast/internal/slowtest"
-	"holdfast/meta/metatest"
+	"holdfast/internal/testsupport/metatest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/object"
 )
 

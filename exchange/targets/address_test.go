@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/internal/testsupport/metatest"
 	"holdfast/meta"
-	"holdfast/meta/metatest"
 	"holdfast/proto/metapb"
 )
 

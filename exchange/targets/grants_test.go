@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"holdfast/api/s3"
-	"holdfast/api/storetest"
 	"holdfast/cluster/outbox"
 	"holdfast/identity/access"
 	"holdfast/identity/sigv4"
+	"holdfast/internal/testsupport/storetest"
 	"holdfast/proto/metapb"
 )
 

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"holdfast/api/storetest"
 	"holdfast/internal/kind"
+	"holdfast/internal/testsupport/storetest"
 	"holdfast/meta"
 	"holdfast/proto/metapb"
 )

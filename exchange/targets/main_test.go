@@ -4,7 +4,7 @@ import (
 	"flag"
 	"testing"
 
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 // TestMain runs more parallel tests than there are cores, because they mostly wait for hung

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/internal/testsupport/metatest"
 	"holdfast/meta/documents"
-	"holdfast/meta/metatest"
 	"holdfast/proto/metapb"
 )
 

@@ -28,7 +28,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"holdfast/internal/ports"
+	"holdfast/internal/testsupport/ports"
 	"holdfast/proto/metapb"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"holdfast/api/s3"
-	"holdfast/api/storetest"
 	"holdfast/internal/kind"
+	"holdfast/internal/testsupport/storetest"
 )
 
 // TestConnectReusesTarget checks that rules for the same store and access key share one target, and

@@ -23,8 +23,8 @@ import (
 	"holdfast/identity/access"
 	"holdfast/internal/kind"
 	"holdfast/internal/secret"
+	"holdfast/internal/testsupport/metatest"
 	"holdfast/meta"
-	"holdfast/meta/metatest"
 	"holdfast/object"
 	"holdfast/proto/metapb"
 )

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"holdfast/identity/oidc"
-	"holdfast/identity/oidc/oidctest"
 	"holdfast/identity/policy"
+	"holdfast/internal/testsupport/oidctest"
 )
 
 // newStoreWithPolicyClaim returns a Store whose policy claim is "Groups".

@@ -18,8 +18,8 @@ import (
 	"holdfast/identity/sigv4"
 	"holdfast/internal/kind"
 	"holdfast/internal/secret"
+	"holdfast/internal/testsupport/metatest"
 	"holdfast/meta"
-	"holdfast/meta/metatest"
 	"holdfast/proto/metapb"
 )
 

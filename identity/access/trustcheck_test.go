@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"holdfast/identity/oidc"
-	"holdfast/identity/oidc/oidctest"
+	"holdfast/internal/testsupport/oidctest"
 )
 
 func TestCheckTokenExplainsDenials(t *testing.T) {

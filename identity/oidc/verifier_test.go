@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"holdfast/identity/oidc"
-	"holdfast/identity/oidc/oidctest"
+	"holdfast/internal/testsupport/oidctest"
 )
 
 // fixture is a Verifier with a fake clock.

@@ -15,9 +15,9 @@ import (
 	"testing"
 	"testing/iotest"
 
-	"holdfast/identity/sigv4/sigv4test"
 	"holdfast/internal/kind"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/sigv4test"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 const crc = "x-amz-checksum-crc32"

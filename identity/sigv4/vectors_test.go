@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/identity/sigv4/sigv4test"
+	"holdfast/internal/testsupport/sigv4test"
 )
 
 // The test vectors are from the Amazon S3 API Reference, "Signature Calculations for the

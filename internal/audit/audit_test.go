@@ -15,7 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 func openLog(t *testing.T, cfg Config) *Log {

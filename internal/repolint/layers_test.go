@@ -15,7 +15,6 @@ func layers() [][]string {
 		{"server"},
 		{"internal/sim"},
 		{"api/console"},
-		{"api/storetest"},
 		{"api/s3", "api/admin", "api/iam", "api/minioadmin"},
 		{"api/s3/authz", "api/s3/s3xml"},
 		{"api/s3/checksums"},
@@ -65,7 +64,7 @@ func layerOf(dir string) (layer int, entry string) {
 
 // testOnlyPackages lists the packages that only tests may import.
 func testOnlyPackages() []string {
-	return []string{"internal/browsertest", "internal/slowtest", "internal/sim", "internal/repolint", "internal/rpc/rpctest", "node/nodetest", "server/servertest", "identity/oidc/oidctest", "identity/sigv4/sigv4test"}
+	return []string{"internal/testsupport/browsertest", "internal/testsupport/slowtest", "internal/sim", "internal/repolint", "internal/testsupport/rpctest", "internal/testsupport/nodetest", "internal/testsupport/servertest", "internal/testsupport/oidctest", "internal/testsupport/sigv4test"}
 }
 
 func TestPackagesImportOnlyLayersBelow(t *testing.T) {
@@ -121,7 +120,7 @@ func importBans() []importBan {
 		{in: []string{"identity/policy"}, pkgs: []string{"net", "net/http", "log/slog", "holdfast/object", "holdfast/object/"}, why: "policy evaluation works on plain values and does no I/O"},
 		{in: []string{"identity"}, pkgs: append(append(shards, records...), "holdfast/object", "holdfast/cluster"), why: "identity must not depend on objects, and reaches the system group through an interface"},
 		{in: []string{"exchange"}, pkgs: append(shards, records...), why: "exchange works with objects, and reaches the system group through an interface"},
-		{in: []string{"api"}, except: []string{"api/storetest"}, pkgs: append(append(shards, records...), "holdfast/cluster", "holdfast/cluster/repair", "holdfast/cluster/rebalance", "holdfast/cluster/formation"),
+		{in: []string{"api"}, except: []string{"internal/testsupport/storetest"}, pkgs: append(append(shards, records...), "holdfast/cluster", "holdfast/cluster/repair", "holdfast/cluster/rebalance", "holdfast/cluster/formation"),
 			why: "the APIs must go through object and cluster/operations"},
 		{in: []string{"server"}, pkgs: []string{"github.com/spf13/"}, why: "flags are read in cmd/holdfast"},
 		{in: []string{"object", "cluster", "meta", "erasure", "seal", "node", "proto", "internal"},

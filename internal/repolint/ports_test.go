@@ -7,7 +7,7 @@ import (
 )
 
 // TestNoReuseOfClosedPorts finds functions that listen on port 0, close the listener and return its
-// address. Another connection could take that port before the server does. Use internal/ports
+// address. Another connection could take that port before the server does. Use internal/testsupport/ports
 // instead.
 func TestNoReuseOfClosedPorts(t *testing.T) {
 	for _, s := range sourceFiles(t) {
@@ -17,7 +17,7 @@ func TestNoReuseOfClosedPorts(t *testing.T) {
 				continue
 			}
 			if l := ephemeralListenerName(f.Body); l != "" && closesAtReturn(f.Body, l) {
-				t.Errorf("%s: %s returns the address of a port that it closes: use internal/ports", s.fset.Position(f.Pos()), f.Name.Name)
+				t.Errorf("%s: %s returns the address of a port that it closes: use internal/testsupport/ports", s.fset.Position(f.Pos()), f.Name.Name)
 			}
 		}
 	}

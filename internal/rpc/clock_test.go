@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"holdfast/internal/rpc"
-	"holdfast/internal/rpc/rpctest"
+	"holdfast/internal/testsupport/rpctest"
 )
 
 // A node whose clock is ahead presents a certificate that is not valid yet. This must not be blamed

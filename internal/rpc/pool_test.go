@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"holdfast/internal/rpc"
-	"holdfast/internal/rpc/rpctest"
+	"holdfast/internal/testsupport/rpctest"
 )
 
 func TestIdleConnectionsClosedAndRedialed(t *testing.T) {

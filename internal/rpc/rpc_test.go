@@ -17,8 +17,8 @@ import (
 	"holdfast/internal/kind"
 	"holdfast/internal/release"
 	"holdfast/internal/rpc"
-	"holdfast/internal/rpc/rpctest"
 	"holdfast/internal/sim"
+	"holdfast/internal/testsupport/rpctest"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"holdfast/internal/rpc"
-	"holdfast/internal/rpc/rpctest"
+	"holdfast/internal/testsupport/rpctest"
 )
 
 // Dropping a secret must also close existing connections, even in the middle of a call.

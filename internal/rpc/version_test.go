@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"holdfast/internal/rpc"
-	"holdfast/internal/rpc/rpctest"
+	"holdfast/internal/testsupport/rpctest"
 )
 
 // Release 0.1.0 is incompatible with this one. In both directions, this node must report both

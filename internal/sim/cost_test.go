@@ -21,8 +21,8 @@ import (
 	"time"
 
 	"holdfast/identity/sigv4"
-	"holdfast/internal/slowtest"
-	"holdfast/internal/vfs/vfstest"
+	"holdfast/internal/testsupport/slowtest"
+	"holdfast/internal/testsupport/vfstest"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"holdfast/internal/vfs/vfstest"
+	"holdfast/internal/testsupport/vfstest"
 	"holdfast/object"
 	"holdfast/server"
 )

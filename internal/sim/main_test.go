@@ -5,7 +5,7 @@ package sim
 import (
 	"testing"
 
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 func TestMain(m *testing.M) { slowtest.Main(m) }

@@ -16,7 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"holdfast/internal/vfs/vfstest"
+	"holdfast/internal/testsupport/vfstest"
 )
 
 // hangTimeout is the maximum real time that one simulated second may take. The synctest clock stops

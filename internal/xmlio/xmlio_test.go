@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"holdfast/internal/kind"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 // flatten formats the subtree at i on one line, including the text of leaf elements.

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"holdfast/internal/kind"
+	"holdfast/internal/testsupport/metatest"
 	"holdfast/meta/documents"
-	"holdfast/meta/metatest"
 )
 
 type counter struct {

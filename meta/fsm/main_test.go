@@ -4,7 +4,7 @@ import (
 	"flag"
 	"testing"
 
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 // TestMain sets the default effort of the property tests. Override it with -rapid.checks and

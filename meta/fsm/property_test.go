@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"holdfast/internal/kind"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/proto/metapb"
 )
 

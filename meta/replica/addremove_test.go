@@ -13,10 +13,10 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/testsupport/replicatest"
 	"holdfast/meta/client"
 	"holdfast/meta/fsm"
 	"holdfast/meta/replica"
-	"holdfast/meta/replica/replicatest"
 	"holdfast/proto/metapb"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"holdfast/internal/kind"
+	"holdfast/internal/testsupport/replicatest"
 	"holdfast/meta/replica"
-	"holdfast/meta/replica/replicatest"
 )
 
 // diskFullKV is a KV that takes its drive offline if a transaction commits while the file system is

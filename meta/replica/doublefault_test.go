@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"holdfast/internal/id"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/replicatest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/meta/replica"
-	"holdfast/meta/replica/replicatest"
 )
 
 // A lost replica is rebuilt in place. As soon as the leader reports the group as stable and

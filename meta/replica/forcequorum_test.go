@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"holdfast/internal/id"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
 )

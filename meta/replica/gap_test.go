@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/internal/testsupport/replicatest"
 	"holdfast/meta/replica"
-	"holdfast/meta/replica/replicatest"
 	"holdfast/node/drive/log"
 )
 

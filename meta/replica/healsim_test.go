@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"holdfast/internal/id"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/replicatest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/meta/client"
 	"holdfast/meta/replica"
-	"holdfast/meta/replica/replicatest"
 )
 
 // healSim is a single process with several drives that mimics cluster/reopen and cluster/repair. It

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/testsupport/replicatest"
 	"holdfast/meta/replica"
-	"holdfast/meta/replica/replicatest"
 	"holdfast/proto/metapb"
 )
 

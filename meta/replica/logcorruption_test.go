@@ -15,11 +15,11 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"holdfast/internal/id"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/replicatest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/internal/vfs"
 	"holdfast/meta/client"
 	"holdfast/meta/replica"
-	"holdfast/meta/replica/replicatest"
 	"holdfast/node/drive/log"
 	"holdfast/proto/metapb"
 )

@@ -11,8 +11,8 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"holdfast/internal/testsupport/replicatest"
 	"holdfast/meta/replica"
-	"holdfast/meta/replica/replicatest"
 )
 
 // chunkedKV calls a hook before it commits a snapshot chunk. It recognizes chunks by their large

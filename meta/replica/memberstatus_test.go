@@ -6,9 +6,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/replicatest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/meta/replica"
-	"holdfast/meta/replica/replicatest"
 )
 
 // memberOnHost returns the leader's status for the group's member on host i.

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"holdfast/internal/id"
-	"holdfast/internal/slowtest"
-	"holdfast/internal/vfs/vfstest"
+	"holdfast/internal/testsupport/slowtest"
+	"holdfast/internal/testsupport/vfstest"
 	"holdfast/meta"
 	"holdfast/meta/replica"
 	"holdfast/proto/metapb"

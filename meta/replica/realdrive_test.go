@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"holdfast/internal/kind"
-	"holdfast/internal/slowtest"
-	"holdfast/internal/vfs/vfstest"
+	"holdfast/internal/testsupport/slowtest"
+	"holdfast/internal/testsupport/vfstest"
 	"holdfast/meta"
 	"holdfast/proto/metapb"
 )

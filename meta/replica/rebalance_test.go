@@ -13,10 +13,10 @@ import (
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/nodetest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/meta/replica"
 	"holdfast/node/client"
-	"holdfast/node/nodetest"
 	"holdfast/proto/metapb"
 )
 

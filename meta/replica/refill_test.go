@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"holdfast/internal/slowtest"
-	"holdfast/meta/replica/replicatest"
+	"holdfast/internal/testsupport/replicatest"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 // A stateless replica still has its log. A group of three therefore stays available, without a

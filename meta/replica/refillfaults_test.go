@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"holdfast/internal/id"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/replicatest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/meta/replica"
-	"holdfast/meta/replica/replicatest"
 	"holdfast/node/drive/log"
 )
 

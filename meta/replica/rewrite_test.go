@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/meta/replica"
 )
 

@@ -16,9 +16,9 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/testsupport/replicatest"
 	"holdfast/meta/client"
 	"holdfast/meta/replica"
-	"holdfast/meta/replica/replicatest"
 	"holdfast/proto/metapb"
 )
 

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"holdfast/internal/id"
+	"holdfast/internal/testsupport/replicatest"
 	"holdfast/meta/client"
 	"holdfast/meta/replica"
-	"holdfast/meta/replica/replicatest"
 	"holdfast/proto/metapb"
 )
 

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"holdfast/internal/kind"
+	"holdfast/internal/testsupport/replicatest"
 	"holdfast/meta/fsm"
 	"holdfast/meta/replica"
-	"holdfast/meta/replica/replicatest"
 	"holdfast/proto/metapb"
 )
 

@@ -10,8 +10,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"holdfast/internal/kind"
+	"holdfast/internal/testsupport/replicatest"
 	"holdfast/meta/replica"
-	"holdfast/meta/replica/replicatest"
 	"holdfast/proto/metapb"
 )
 

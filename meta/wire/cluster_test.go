@@ -12,11 +12,11 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/rpc"
-	"holdfast/internal/rpc/rpctest"
 	"holdfast/internal/sim"
+	"holdfast/internal/testsupport/replicatest"
+	"holdfast/internal/testsupport/rpctest"
 	"holdfast/meta/client"
 	"holdfast/meta/replica"
-	"holdfast/meta/replica/replicatest"
 	"holdfast/meta/wire"
 	"holdfast/proto/metapb"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"holdfast/internal/kind"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/meta/replica"
 )
 

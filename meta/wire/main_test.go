@@ -3,7 +3,7 @@ package wire
 import (
 	"testing"
 
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 func TestMain(m *testing.M) { slowtest.Main(m) }

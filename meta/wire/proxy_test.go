@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"holdfast/internal/rpc/rpctest"
+	"holdfast/internal/testsupport/rpctest"
 )
 
 // proxy is a link between two nodes that can silently drop all traffic in either direction.

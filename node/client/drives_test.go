@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"holdfast/internal/id"
-	"holdfast/node/nodetest"
+	"holdfast/internal/testsupport/nodetest"
 )
 
 func TestDriveLookupByID(t *testing.T) {

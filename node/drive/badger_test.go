@@ -15,7 +15,7 @@ import (
 	"github.com/dgraph-io/badger/v4/y"
 
 	"holdfast/internal/kind"
-	"holdfast/internal/vfs/vfstest"
+	"holdfast/internal/testsupport/vfstest"
 )
 
 // Badger would retry the fsync, although the kernel has already dropped the dirty pages.

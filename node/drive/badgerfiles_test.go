@@ -16,8 +16,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"holdfast/internal/kind"
+	"holdfast/internal/testsupport/vfstest"
 	"holdfast/internal/vfs"
-	"holdfast/internal/vfs/vfstest"
 	"holdfast/node/drive/kv"
 )
 

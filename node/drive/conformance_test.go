@@ -3,10 +3,10 @@ package drive
 import (
 	"testing"
 
-	"holdfast/internal/slowtest"
-	"holdfast/internal/vfs/vfstest"
+	"holdfast/internal/testsupport/nodetest"
+	"holdfast/internal/testsupport/slowtest"
+	"holdfast/internal/testsupport/vfstest"
 	"holdfast/node"
-	"holdfast/node/nodetest"
 )
 
 // The suite runs twice: with all shards in the log, and with the larger shards in blob files.

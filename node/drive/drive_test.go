@@ -11,7 +11,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
-	"holdfast/internal/vfs/vfstest"
+	"holdfast/internal/testsupport/vfstest"
 	"holdfast/node"
 )
 

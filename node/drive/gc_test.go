@@ -14,8 +14,8 @@ import (
 	"github.com/dgraph-io/badger/v4"
 
 	"holdfast/internal/kind"
-	"holdfast/internal/slowtest"
-	"holdfast/internal/vfs/vfstest"
+	"holdfast/internal/testsupport/slowtest"
+	"holdfast/internal/testsupport/vfstest"
 	"holdfast/node"
 	"holdfast/node/drive/log"
 )

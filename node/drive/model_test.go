@@ -12,8 +12,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"holdfast/internal/slowtest"
-	"holdfast/internal/vfs/vfstest"
+	"holdfast/internal/testsupport/slowtest"
+	"holdfast/internal/testsupport/vfstest"
 	"holdfast/node"
 )
 

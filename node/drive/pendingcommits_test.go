@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"holdfast/internal/kind"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
+	"holdfast/internal/testsupport/vfstest"
 	"holdfast/internal/vfs"
-	"holdfast/internal/vfs/vfstest"
 	"holdfast/node"
 )
 

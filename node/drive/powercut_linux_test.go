@@ -19,7 +19,7 @@ import (
 	"github.com/dgraph-io/badger/v4"
 
 	"holdfast/internal/kind"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/node"
 	"holdfast/node/drive/log"
 )

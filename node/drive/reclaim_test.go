@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"holdfast/internal/kind"
-	"holdfast/internal/vfs/vfstest"
+	"holdfast/internal/testsupport/vfstest"
 )
 
 const recordBytes = 8000

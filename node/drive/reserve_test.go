@@ -13,9 +13,9 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
+	"holdfast/internal/testsupport/vfstest"
 	"holdfast/internal/vfs"
-	"holdfast/internal/vfs/vfstest"
 	"holdfast/node"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
-	"holdfast/internal/slowtest"
-	"holdfast/internal/vfs/vfstest"
+	"holdfast/internal/testsupport/slowtest"
+	"holdfast/internal/testsupport/vfstest"
 	"holdfast/node/drive/log"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"holdfast/internal/vfs/vfstest"
+	"holdfast/internal/testsupport/vfstest"
 	"holdfast/node"
 )
 

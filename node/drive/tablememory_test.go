@@ -8,8 +8,8 @@ import (
 	"github.com/dgraph-io/badger/v4"
 
 	"holdfast/internal/id"
-	"holdfast/internal/slowtest"
-	"holdfast/internal/vfs/vfstest"
+	"holdfast/internal/testsupport/slowtest"
+	"holdfast/internal/testsupport/vfstest"
 )
 
 // Badger's table buffers dominate a server's memory use under small writes. The test measures

@@ -10,7 +10,7 @@ import (
 	"github.com/dgraph-io/badger/v4"
 
 	"holdfast/internal/kind"
-	"holdfast/internal/vfs/vfstest"
+	"holdfast/internal/testsupport/vfstest"
 )
 
 func TestEveryFlippedTableByteIsDetected(t *testing.T) {

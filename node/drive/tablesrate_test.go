@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"holdfast/internal/vfs/vfstest"
+	"holdfast/internal/testsupport/vfstest"
 )
 
 // Each scrub verifies all tables, which may total hundreds of GB, so it must leave disk bandwidth

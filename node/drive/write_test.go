@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"holdfast/internal/kind"
+	"holdfast/internal/testsupport/vfstest"
 	"holdfast/internal/vfs"
-	"holdfast/internal/vfs/vfstest"
 	"holdfast/node"
 )
 

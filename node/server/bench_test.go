@@ -9,7 +9,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/rpc"
-	"holdfast/internal/rpc/rpctest"
+	"holdfast/internal/testsupport/rpctest"
 	"holdfast/node"
 	"holdfast/node/client"
 )

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"holdfast/internal/id"
+	"holdfast/internal/testsupport/nodetest"
 	"holdfast/node"
-	"holdfast/node/nodetest"
 )
 
 // corruptingDrive modifies a block after it has been verified, simulating a buffer that is used

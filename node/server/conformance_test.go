@@ -7,11 +7,11 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/rpc"
-	"holdfast/internal/rpc/rpctest"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/nodetest"
+	"holdfast/internal/testsupport/rpctest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/node"
 	"holdfast/node/drive"
-	"holdfast/node/nodetest"
 )
 
 func TestRemoteMemoryDriveConformance(t *testing.T) {

@@ -8,10 +8,10 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/internal/rpc"
-	"holdfast/internal/rpc/rpctest"
+	"holdfast/internal/testsupport/nodetest"
+	"holdfast/internal/testsupport/rpctest"
 	"holdfast/node"
 	"holdfast/node/client"
-	"holdfast/node/nodetest"
 	"holdfast/node/server"
 )
 

@@ -9,10 +9,10 @@ import (
 	"holdfast/erasure"
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
-	"holdfast/internal/rpc/rpctest"
+	"holdfast/internal/testsupport/nodetest"
+	"holdfast/internal/testsupport/rpctest"
 	"holdfast/node"
 	"holdfast/node/client"
-	"holdfast/node/nodetest"
 )
 
 // The test writes 4+2 data while one drive is offline, and reads it back after two more nodes have

@@ -8,11 +8,11 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/rpc"
-	"holdfast/internal/rpc/rpctest"
 	"holdfast/internal/sim"
+	"holdfast/internal/testsupport/nodetest"
+	"holdfast/internal/testsupport/rpctest"
 	"holdfast/node"
 	"holdfast/node/client"
-	"holdfast/node/nodetest"
 	"holdfast/node/server"
 )
 

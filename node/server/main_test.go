@@ -3,7 +3,7 @@ package server_test
 import (
 	"testing"
 
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 func TestMain(m *testing.M) { slowtest.Main(m) }

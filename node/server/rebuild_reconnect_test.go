@@ -12,11 +12,11 @@ import (
 	"holdfast/erasure"
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
-	"holdfast/internal/rpc/rpctest"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/nodetest"
+	"holdfast/internal/testsupport/rpctest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/node"
 	"holdfast/node/client"
-	"holdfast/node/nodetest"
 )
 
 // The test rebuilds intact shards after dropping the connections, and checks that their contents

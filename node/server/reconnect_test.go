@@ -10,10 +10,10 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/rpc"
-	"holdfast/internal/rpc/rpctest"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/nodetest"
+	"holdfast/internal/testsupport/rpctest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/node"
-	"holdfast/node/nodetest"
 )
 
 // Pooled streams break when a peer restarts or a connection drops, and the first message on such a

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"holdfast/internal/id"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/meta/fsm"
 	"holdfast/proto/metapb"
 )

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"holdfast/internal/ports"
+	"holdfast/internal/testsupport/ports"
 )
 
 func TestExpandNodeCommand(t *testing.T) {

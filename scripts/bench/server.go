@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"holdfast/internal/ports"
+	"holdfast/internal/testsupport/ports"
 )
 
 // Timeouts for starting and stopping a server.

@@ -22,7 +22,7 @@ def reserve_port():
     reservation.
 
     The port is odd and outside the ephemeral range. Listening on the preceding even port acts as
-    the lock, as in internal/ports."""
+    the lock, as in internal/testsupport/ports."""
     for lock in random.sample(range(10000, 16000, 2), 3000):
         held = socket.socket()
         try:

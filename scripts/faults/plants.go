@@ -31,7 +31,7 @@ const byHarness = ""
 
 // permissionTestPkg is the package that checks authorization with random requests from random
 // users.
-const permissionTestPkg = "./api/storetest"
+const permissionTestPkg = "./internal/testsupport/storetest"
 
 // simulationPkg is the package that simulates complete clusters in one process.
 const simulationPkg = "./internal/sim"

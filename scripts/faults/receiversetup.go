@@ -16,7 +16,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"holdfast/exchange/client"
-	"holdfast/internal/ports"
+	"holdfast/internal/testsupport/ports"
 	"holdfast/scripts/faults/load"
 	"holdfast/scripts/faults/receivers"
 )

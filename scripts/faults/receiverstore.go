@@ -10,7 +10,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
-	"holdfast/internal/ports"
+	"holdfast/internal/testsupport/ports"
 	"holdfast/scripts/faults/receivers"
 )
 

@@ -18,7 +18,7 @@ import (
 	"syscall"
 	"time"
 
-	"holdfast/internal/ports"
+	"holdfast/internal/testsupport/ports"
 	"holdfast/scripts/faults/load"
 )
 

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"holdfast/internal/ports"
+	"holdfast/internal/testsupport/ports"
 	"holdfast/scripts/stored/set"
 )
 

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 // countingSource counts the seek and next calls on an entrySource.

@@ -18,7 +18,7 @@ import (
 	"github.com/dgraph-io/badger/v4/options"
 
 	"holdfast/internal/kind"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 type nopLogger struct{}

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"testing"
 
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 // Pending writes must override committed data, in both tables and memtables, while other

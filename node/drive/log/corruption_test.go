@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/internal/vfs"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/internal/ports"
+	"holdfast/internal/testsupport/ports"
 )
 
 // Mode selects the behavior of the webhook.

@@ -12,7 +12,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"holdfast/internal/ports"
+	"holdfast/internal/testsupport/ports"
 )
 
 // RabbitMQ is a real RabbitMQ server with one durable queue.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"holdfast/internal/secret"
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/seal"
 	"holdfast/seal/kms"
 	"holdfast/seal/kms/vault"

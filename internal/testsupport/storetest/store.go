@@ -23,10 +23,10 @@ import (
 	"holdfast/identity/sigv4"
 	"holdfast/internal/id"
 	"holdfast/internal/secret"
-	"holdfast/meta/metatest"
+	"holdfast/internal/testsupport/metatest"
+	"holdfast/internal/testsupport/nodetest"
 	"holdfast/node"
 	"holdfast/node/client"
-	"holdfast/node/nodetest"
 	"holdfast/object"
 	"holdfast/seal/kms"
 )

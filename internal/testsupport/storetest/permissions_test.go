@@ -23,10 +23,10 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"holdfast/api/s3"
-	"holdfast/api/storetest"
 	"holdfast/identity/access"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/kind"
+	"holdfast/internal/testsupport/storetest"
 	"holdfast/object"
 )
 
@@ -57,7 +57,7 @@ type world struct {
 // random permissions. No request may weaken a lock, read or change data that a policy denies, or
 // escape the caller's account.
 //
-//	go test -tags integration ./api/storetest -seeds 1000 -seed0 1
+//	go test -tags integration ./internal/testsupport/storetest -seeds 1000 -seed0 1
 func TestRandomRequestsRespectPermissions(t *testing.T) {
 	ops, done := operations(), map[string]int{}
 	for seed := *firstSeed; seed < *firstSeed+*seeds && !t.Failed(); seed++ {

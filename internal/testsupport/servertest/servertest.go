@@ -24,7 +24,7 @@ import (
 
 	"holdfast/erasure"
 	"holdfast/internal/secret"
-	"holdfast/internal/vfs/vfstest"
+	"holdfast/internal/testsupport/vfstest"
 	"holdfast/server"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
-	"holdfast/api/storetest"
+	"holdfast/internal/testsupport/storetest"
 	"holdfast/object"
 )
 

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"holdfast/internal/slowtest"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 // Neither the kernel nor another test may take a reserved port, whether or not a server is

@@ -13,7 +13,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"holdfast/identity/sigv4"
-	"holdfast/internal/ports"
+	"holdfast/internal/testsupport/ports"
 )
 
 // Root holds the root credentials of every Fixture.

@@ -17,9 +17,9 @@ import (
 	"time"
 
 	"holdfast/api/iam"
-	"holdfast/api/storetest"
 	"holdfast/identity/access"
 	"holdfast/identity/sigv4"
+	"holdfast/internal/testsupport/storetest"
 )
 
 // TestRandomIAMRequestsRespectPermissions sends random requests for all IAM and STS operations. No
