@@ -120,7 +120,7 @@ func importBans() []importBan {
 		{in: []string{"identity/policy"}, pkgs: []string{"net", "net/http", "log/slog", "holdfast/object", "holdfast/object/"}, why: "policy evaluation works on plain values and does no I/O"},
 		{in: []string{"identity"}, pkgs: append(append(shards, records...), "holdfast/object", "holdfast/cluster"), why: "identity must not depend on objects, and reaches the system group through an interface"},
 		{in: []string{"exchange"}, pkgs: append(shards, records...), why: "exchange works with objects, and reaches the system group through an interface"},
-		{in: []string{"api"}, except: []string{"internal/testsupport/storetest"}, pkgs: append(append(shards, records...), "holdfast/cluster", "holdfast/cluster/repair", "holdfast/cluster/rebalance", "holdfast/cluster/formation"),
+		{in: []string{"api"}, pkgs: append(append(shards, records...), "holdfast/cluster", "holdfast/cluster/repair", "holdfast/cluster/rebalance", "holdfast/cluster/formation"),
 			why: "the APIs must go through object and cluster/operations"},
 		{in: []string{"server"}, pkgs: []string{"github.com/spf13/"}, why: "flags are read in cmd/holdfast"},
 		{in: []string{"object", "cluster", "meta", "erasure", "seal", "node", "proto", "internal"},
