@@ -66,6 +66,9 @@ func appendDecoded(b []byte, c byte) []byte {
 		rest, escaped := bytes.CutSuffix(b[:len(b)-1], []byte("%"))
 		if !escaped {
 			rest, escaped = bytes.CutSuffix(rest, []byte(`\u00`))
+			if escaped && high >= 0 {
+				rest = bytes.TrimRight(rest, `\`) // quoting the text again doubles the backslash
+			}
 		}
 		if high < 0 || !escaped {
 			return append(b, c)

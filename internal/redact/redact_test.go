@@ -114,6 +114,16 @@ func TestTextLeaksNothingAfterAnyEncoding(t *testing.T) {
 	})
 }
 
+func TestTextDecodesQuotedJSONEscapes(t *testing.T) {
+	s := `?X-Amz-Signature\u003d` + marker
+	for range 3 {
+		s = strconv.Quote(s)
+		if got := Text(s); leaks(got) {
+			t.Errorf("Text(%q) = %q", s, got)
+		}
+	}
+}
+
 func FuzzText(f *testing.F) {
 	for i := range transforms {
 		f.Add("/b/k", uint8(i), []byte{byte(i), byte(i)})
