@@ -36,6 +36,9 @@ check: PARTS := fmt lint vulns console test integration race seeds clients fault
 check-long: PARTS := limits faults sites rolling cluster-all power refill seeds-long plants helm dist-check compose
 check-long: export TEST_LIMITS := 1
 
+# Property tests use a fixed seed in check, and a random seed in a plain `go test`.
+check: export RAPID_SEED := 1
+
 # These parts spend much of their time waiting, so check runs JOBS of them concurrently, longest
 # first, after the others. Each prints its output when it ends.
 JOBS := 3
