@@ -158,7 +158,7 @@ func TestNonOperatorGetsAccessDenied(t *testing.T) {
 	f.cfg.IsOperator = func(string) bool { return false }
 	for name := range f.calls {
 		method, what, _ := strings.Cut(name, " ")
-		if code, body := f.request(t, method, Prefix+what, rootSecret, ""); code != 403 || !strings.Contains(body, "Only the root credentials") {
+		if code, body := f.request(t, method, Prefix+what, rootSecret, ""); code != 403 || !strings.Contains(body, "requires the server's root credentials") {
 			t.Errorf("%s: %d %s", name, code, body)
 		}
 		if code, body := f.request(t, method, Prefix+what, "wrong", ""); code != 403 || !strings.Contains(body, "SignatureDoesNotMatch") {

@@ -16,7 +16,7 @@ type Row struct {
 }
 
 // OperatorOnlyMessage is the error message for callers that are not the cluster operator.
-const OperatorOnlyMessage = "Only the root credentials of the server may do this."
+const OperatorOnlyMessage = "This operation requires the server's root credentials."
 
 // Operator is the value of Row.Permission for routes that only the cluster operator may call.
 const Operator = "root of the first account"

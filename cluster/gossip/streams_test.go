@@ -155,8 +155,10 @@ func TestLargeMessagesAreRateLimitedPerHost(t *testing.T) {
 			_, err := io.Copy(io.Discard, conn)
 			return err == nil
 		}
-		if !accepts(hostIP(2), maxStreamBytes) || !accepts(hostIP(2), maxStreamBytes) || accepts(hostIP(2), maxStreamBytes) {
-			t.Error("want a burst of exactly two messages of the maximum size")
+		for i, want := range []bool{true, true, false} {
+			if got := accepts(hostIP(2), maxStreamBytes); got != want {
+				t.Errorf("message %d of the maximum size: accepted = %t, want %t", i+1, got, want)
+			}
 		}
 		if !accepts(hostIP(2), 1000) || !accepts(hostIP(3), maxStreamBytes) {
 			t.Error("the limit affects small messages or other hosts")

@@ -1,7 +1,7 @@
 package gossip
 
 import (
-	"log"
+	"log" //nolint:depguard // memberlist requires a *log.Logger
 	"net"
 	"sync"
 	"time"

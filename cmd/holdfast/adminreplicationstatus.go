@@ -99,7 +99,7 @@ const maxShownFailures = 20
 // printVersionCounts prints the version counts of each bucket, followed by examples of failed
 // versions.
 func printVersionCounts(s *session, tallies []*replicator.Tally) error {
-	t := newTable("BUCKET", ">VERSIONS", ">ARRIVED", ">WAITING", ">FAILED", ">SSE-C", ">NO RULE")
+	t := newTable("BUCKET", ">VERSIONS", ">REPLICATED", ">WAITING", ">FAILED", ">SSE-C", ">NO RULE")
 	for _, b := range tallies {
 		t.addRow(b.Bucket, formatCount(b.Versions), formatCount(b.Arrived), formatCount(b.Waiting), formatCount(b.Failed), formatCount(b.SSEC), formatCount(b.Uncovered))
 	}
@@ -137,7 +137,7 @@ func (r *replicationStatus) print(s *session) error {
 	if err := t.write(s.out); err != nil {
 		return err
 	}
-	t, left := newTable("BUCKET", ">EXISTING VERSIONS", ">ANNOUNCED"), 0
+	t, left := newTable("BUCKET", ">EXISTING VERSIONS", ">QUEUED"), 0
 	for _, b := range r.Existing {
 		if b.Ended.IsZero() {
 			left++

@@ -93,7 +93,7 @@ func printLostGroups(w *bytes.Buffer, report *revive.LossReport) {
 	}
 	_ = t.write(w) // writing to a bytes.Buffer cannot fail
 	w.WriteString("\n")
-	t = newTable("GROUP", ">REPLICAS LEFT", "CAN GO ON")
+	t = newTable("GROUP", ">REPLICAS LEFT", "RECOVERABLE")
 	recoverable := 0
 	for _, g := range report.Lost {
 		can := "no: all its metadata is lost"

@@ -80,7 +80,11 @@ func commandRows() (rows []commandRow) {
 			row.Flags = "`--scheme`, `--drives`, `--nodes`, …"
 		default:
 			var names []string
-			c.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) { names = append(names, "`--"+f.Name+"`") })
+			c.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) {
+				if !f.Hidden {
+					names = append(names, "`--"+f.Name+"`")
+				}
+			})
 			row.Flags = strings.Join(names, ", ")
 		}
 		rows = append(rows, row)

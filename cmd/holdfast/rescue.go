@@ -69,7 +69,7 @@ could not start or finish.`,
   holdfast rescue /mnt/a /mnt/b /mnt/c --to /backup --sse-c-key my.key --bucket photos`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return reportRescueError(cmd, errors.New("at least one data directory is required: holdfast rescue DRIVE-DIR..."))
+				return reportRescueError(cmd, errors.New("at least one data directory is required, as in: holdfast rescue /mnt/disk1 /mnt/disk2"))
 			}
 			return nil
 		},

@@ -87,7 +87,7 @@ func (c *conn) callError(l *link, err error, method string, sent bool) error {
 	text := status.Convert(err).Message()
 	err = fromStatus(err, method, c.address, sent)
 	if errors.Is(err, ErrRefused) {
-		c.pool.identity.rejections.record(c.address, "it refused this node: "+text)
+		c.pool.identity.rejections.record(c.address, "the peer rejected this node: "+text)
 	}
 	return err
 }

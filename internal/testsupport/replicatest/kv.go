@@ -85,7 +85,7 @@ func (kv *KV) Flushed() uint64 {
 
 // Flush implements replica.KV.
 func (kv *KV) Flush(_ context.Context, version uint64) error {
-	time.Sleep(kv.FlushTime)
+	time.Sleep(kv.FlushTime) // simulates a slow flush
 	kv.mu.Lock()
 	defer kv.mu.Unlock()
 	if kv.crashed {
@@ -154,7 +154,7 @@ func (t *memTxn) Delete(key []byte) error { return t.Set(key, nil) }
 
 func (t *memTxn) Commit() error {
 	m := t.kv
-	time.Sleep(m.CommitTime)
+	time.Sleep(m.CommitTime) // simulates a slow commit
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.crashed {

@@ -227,7 +227,7 @@ func (l *memLog) run() {
 func (l *memLog) sync(entries []memEntry) {
 	d := l.disk
 	if d.AcksBeforeSync {
-		go func() { time.Sleep(50 * time.Millisecond); l.persist(entries) }()
+		go func() { time.Sleep(50 * time.Millisecond); l.persist(entries) }() // simulates a late sync
 		for _, e := range entries {
 			e.done(log.Pos{Segment: 1}, nil)
 		}
@@ -237,7 +237,7 @@ func (l *memLog) sync(entries []memEntry) {
 	syncTime := d.SyncTime
 	d.mu.Unlock()
 	if syncTime != nil {
-		time.Sleep(syncTime())
+		time.Sleep(syncTime()) // simulates a slow sync
 	}
 	positions, err := l.persist(entries)
 	for i, e := range entries {

@@ -37,7 +37,7 @@ func TestCompactionAfterPartialManifestRecordIsNotDamage(t *testing.T) {
 		dir := t.TempDir()
 		log := NewCompactions(nopLogger{}, func(int64) error { return nil }, nil)
 		d := &DB{cfg: Config{Dir: dir, Compactions: log}, manifestLog: newManifestReader(dir)}
-		content := make([]byte, manifestHeaderLen)
+		content := bytes.Repeat([]byte{0}, manifestHeaderLen)
 		appendAndCheck := func(b []byte, compactionEnds bool) {
 			content = append(content, b...)
 			if err := os.WriteFile(d.manifestLog.path, content, 0o600); err != nil {
