@@ -17,12 +17,12 @@ import (
 )
 
 const (
-	// maxLoggedURI and maxLoggedText are the maximum lengths, in bytes, of the URI and of the other
-	// strings in an access log record.
+	// maxLoggedURI is the maximum length in bytes of the URI in an access log record. maxLoggedText
+	// is the same limit for header values.
 	maxLoggedURI  = 8 << 10
 	maxLoggedText = 1 << 10
-	// bucketLookupTimeout limits the bucket lookup that is needed to log a rejected request. The
-	// bucket is almost always cached.
+	// bucketLookupTimeout is the timeout for looking up a bucket in order to log a rejected
+	// request. The bucket is almost always cached.
 	bucketLookupTimeout = 200 * time.Millisecond
 )
 

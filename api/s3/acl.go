@@ -84,7 +84,8 @@ func (c *call) grantsToOthers() bool {
 	return false
 }
 
-// applyObjectACL sets the ACL and the owner of a new object in a. Default values are not stored.
+// applyObjectACL sets the ACL and the owner in the attributes of a new object. Default values are
+// not stored.
 func (c *call) applyObjectACL(a *object.Attributes) error {
 	l, err := c.newObjectACL()
 	if err != nil {
@@ -129,7 +130,8 @@ func (c *call) applyBucketACL(req *object.CreateBucketRequest) error {
 	return nil
 }
 
-// checkOwnership rejects disabling ACLs while the bucket ACL grants access to other accounts.
+// checkOwnership returns an error if the new ownership setting would disable ACLs while the bucket
+// ACL grants access to other accounts.
 func checkOwnership(c *call, b *object.BucketInfo, w xmlio.Writable, _ *object.BucketChange) error {
 	return w.(acl.Ownership).CheckBucketACL(c.s.rulesFor(b).acl)
 }

@@ -9,9 +9,10 @@ import (
 	"holdfast/object"
 )
 
-// headerAllowedActions lets a client query its permissions. The request header lists actions, such
-// as s3:PutObject. The response header, which is also sent with errors, lists those allowed for the
-// request's bucket and prefix. The console uses it to hide actions that would be denied.
+// headerAllowedActions is the header that lets a client query its own permissions. In a request, it
+// lists actions such as s3:PutObject. In the response, including an error response, it lists which
+// of these actions are allowed for the request's bucket and prefix. The console uses it to hide
+// actions that would be denied.
 const headerAllowedActions = "X-Holdfast-May"
 
 // maxAllowedActionsLen is the maximum length of headerAllowedActions in bytes. It is enough to list
@@ -49,8 +50,9 @@ func (c *call) setAllowedActionsHeader() {
 	c.w.Header().Set(headerAllowedActions, strings.Join(allowed, ","))
 }
 
-// folderAccess returns the evaluator for the Folder elements of ListBuckets, an extension that the
-// console requests. It returns nil for other clients.
+// folderFilter returns the filter that determines which prefixes ListBuckets reports in its Folder
+// elements. These elements are an extension that the console requests. It returns nil for other
+// clients.
 func (c *call) folderAccess() *authz.BucketFilter {
 	switch {
 	case c.header(headerAllowedActions) == "" || c.identity.Presigned || c.principal.IsRoot():
@@ -61,8 +63,9 @@ func (c *call) folderAccess() *authz.BucketFilter {
 	return c.s.authorizer.NewBucketFilter(c.authzRequest(), policy.ListAllMyBuckets)
 }
 
-// isActionAllowed evaluates n for a sample key under the request's prefix. An account-level action
-// is allowed if the policies permit it for any bucket name.
+// isActionAllowed reports whether the caller meets the requirement for a sample key under the
+// request's prefix. An account-level action is allowed if the policies permit it for at least one
+// bucket name.
 func (c *call) isActionAllowed(n *authz.Requirement, b *object.BucketInfo) bool {
 	if n.Scope != authz.ScopeAccount {
 		return b != nil && c.authorizeKeyAction(n.Action, n.Scope, c.query.get("prefix")+"x") == nil

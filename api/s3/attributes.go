@@ -24,7 +24,7 @@ func (c *call) getObjectAttributes() error {
 	if err := c.parseReadEncryption(); err != nil {
 		return err
 	}
-	plaintext := wanted["Checksum"] || wanted["ObjectParts"] // both reveal checksums of the plaintext
+	plaintext := wanted["Checksum"] || wanted["ObjectParts"] // both attributes reveal checksums of the plaintext
 	req.Customer, req.WithParts, req.Checksums = c.customer, wanted["ObjectParts"], plaintext
 	limit, after, err := c.parsePartsPage()
 	if err != nil {

@@ -30,8 +30,9 @@ func (c *call) isMutating() bool {
 	return true
 }
 
-// writeAuditEntry writes a finished request to the audit log. An error means that the entry is not
-// as durable as the configuration requires, so the client must not receive a success response.
+// writeAuditEntry writes a finished request to the audit log. It returns an error if the entry
+// could not be stored as durably as the configuration requires. In that case the client must not
+// receive a success response.
 func (s *Server) writeAuditEntry(c *call, e *audit.Entry) error {
 	l, objects := s.cfg.Audit, c.deletes
 	e.NoEffect = e.Changes && !c.authorized && c.w.status >= statusClientClosed
@@ -61,9 +62,9 @@ func (s *Server) writeAuditEntry(c *call, e *audit.Entry) error {
 // responseHeader returns the first value of a response header. The name is not canonicalized.
 func responseHeader(h http.Header, name string) string { return firstValue(h[name]) }
 
-// maxAuditNameBytes limits the total size of the keys and version IDs in one audit entry. Further
-// objects go into additional entries. Audit targets accept messages of 1 MB, and JSON escaping can
-// expand a string by a factor of six.
+// maxAuditNameBytes limits the total size of the keys and version IDs in one audit entry. Objects
+// beyond the limit go into additional entries. The limit keeps an entry below the 1 MB that audit
+// targets accept, even if JSON escaping expands the strings by a factor of six.
 const maxAuditNameBytes = 64 << 10
 
 func (c *call) auditEntry() *audit.Entry {
@@ -76,7 +77,7 @@ func (c *call) auditEntry() *audit.Entry {
 	if api.VersionID == "" {
 		api.VersionID = kind.TruncateMessage(c.query.get("versionId"), maxVersionID)
 	}
-	if c.isCopy() && c.principal != nil { // otherwise the server never acted on the header
+	if c.isCopy() && c.principal != nil { // the header is ignored until the caller is authenticated
 		if src, err := parseCopySource(c.header(headerCopySource)); err == nil {
 			api.Source = &audit.Source{Bucket: src.Bucket, Object: src.Key, VersionID: src.VersionID}
 		}

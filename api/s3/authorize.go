@@ -16,7 +16,8 @@ var errReplaced = kind.New(kind.Conflict, "the object was replaced while the req
 // maxReplacedAttempts is the maximum number of attempts for a request that fails with errReplaced.
 const maxReplacedAttempts = 5
 
-// restrictCondition sets c so that a delete applies only to the object state that was authorized.
+// restrictCondition modifies cond so that a delete succeeds only if the object has not changed
+// since it was looked up for authorization.
 func restrictCondition(c *object.Condition, l *authz.Lookup) {
 	c.IfNoneMatch, c.IfIdentity = "", l.Info.Identity
 	if l.Err != nil {
@@ -61,7 +62,7 @@ func (c *call) authorize() error {
 	return c.rejectIfImporting()
 }
 
-// applyDecision records the results of d that affect the response and the access log. It returns
+// applyDecision saves the parts of d that affect the response and the access log, and returns
 // d.Err.
 func (c *call) applyDecision(d authz.Decision) error {
 	c.byACL = c.byACL || d.ByACL
@@ -159,7 +160,7 @@ func (c *call) authorizeDeleteEntry(d *deleteEntry) error {
 	r := c.authzRequest()
 	r.Key, r.Version = d.Key, d.VersionID
 	err := c.applyDecision(c.s.authorizer.AuthorizeDeleteEntry(c.ctx, r, d.etag, comparesContent(&d.Condition)))
-	if authz.IsObjectMissing(err) { // callers who may list the bucket learn that the object is missing, so the condition fails
+	if authz.IsObjectMissing(err) { // the caller may know that the object is missing, so report a failed condition
 		return standardError(kind.NoSuchKeyCondition)
 	}
 	return err

@@ -11,7 +11,8 @@ import (
 	"holdfast/internal/kind"
 )
 
-// maxSmallBody is the largest body, in bytes, whose memory use is negligible.
+// maxSmallBody is the size in bytes up to which the memory used by a request body is considered
+// negligible.
 const maxSmallBody = 64 << 10
 
 // requestBody wraps the body of an HTTP request. It extends the read deadline while data flows, so
@@ -38,8 +39,8 @@ func (b *requestBody) Read(p []byte) (int, error) {
 		}
 		_ = b.w.control.SetReadDeadline(deadline)
 	}
-	// must follow SetReadDeadline, so that a concurrent End either overrides the deadline or is
-	// detected here
+	// This call must follow SetReadDeadline, so that a concurrent Abort either overrides the new
+	// deadline or is detected here.
 	n, err := b.Measure(b.ReadCloser, p, now)
 	switch {
 	case err == nil || kind.Of(err) == kind.RequestTimeout:
@@ -63,16 +64,16 @@ func (b *requestBody) setTimeLimit(d time.Duration) {
 	}
 }
 
-// End aborts the read in progress and makes later reads fail.
+// Abort interrupts the read in progress and makes later reads fail.
 func (b *requestBody) Abort() {
 	b.Aborted.Store(true)
 	_ = b.w.control.SetReadDeadline(time.Unix(1, 0))
 }
 
 const (
-	// lingerBytes and lingerTime limit how much of a body is drained after an early error response.
-	// Many clients read the response only after sending the whole body, and miss it if the
-	// connection closes before that.
+	// lingerBytes and lingerTime limit how much of a request body is drained after an early error
+	// response. Many clients read the response only after they have sent the whole body. Without
+	// draining, they would see a closed connection instead of the error.
 	lingerBytes = 64 << 20
 	lingerTime  = 10 * time.Second
 )
@@ -83,7 +84,8 @@ func (b *requestBody) drainAfterError(r *http.Request) {
 	if b.ReadCloser == nil || b.eof || b.Aborted.Load() || r.ContentLength-b.BytesRead.Load() > lingerBytes || r.Header["Expect"] != nil && b.BytesRead.Load() == 0 {
 		return
 	}
-	// set before Flush, because net/http drains a short body before it responds
+	// Set the deadline before calling Flush, because net/http drains a short body before it
+	// responds.
 	_ = b.w.control.SetReadDeadline(time.Now().Add(min(lingerTime, b.w.idle/2)))
 	_ = b.w.control.Flush()
 	n, err := io.Copy(io.Discard, io.LimitReader(b.ReadCloser, lingerBytes)) // the length may be unknown
@@ -91,8 +93,8 @@ func (b *requestBody) drainAfterError(r *http.Request) {
 }
 
 // limitDrainTime sets a read deadline if the body was not read completely. net/http drains part of
-// the body before it serves the next request, and a client must not be able to block it forever.
-// The deadline of a client that was aborted as too slow stays expired.
+// the body before it serves the next request, and the deadline prevents a client from stalling that
+// forever. If the body was aborted for being too slow, its expired deadline is left in place.
 func (b *requestBody) limitDrainTime() {
 	if b.ReadCloser != nil && !b.eof && !b.Aborted.Load() {
 		_ = b.w.control.SetReadDeadline(time.Now().Add(b.w.idle))

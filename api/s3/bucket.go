@@ -60,7 +60,8 @@ func (c *call) listBuckets() error {
 
 // listVisibleBuckets returns one page of the buckets that the caller can see.
 func (c *call) listVisibleBuckets(prefix, after string, limit int) (own []object.BucketInfo, more bool, err error) {
-	// fetch one extra to detect truncation; other accounts' buckets are filtered out
+	// Fetch one extra bucket to detect truncation. Filtering out other accounts' buckets may
+	// require more batches.
 	for batch := limit + 1; ; batch *= 2 {
 		page, rest, err := c.s.cfg.Engine.ListBuckets(c.ctx, prefix, after, min(batch, object.MaxBuckets))
 		if err != nil {
@@ -123,9 +124,10 @@ func (c *call) createBucket() error {
 	return nil
 }
 
-// checkRecreate returns nil if an existing bucket already matches its owner's CreateBucket request.
-// In us-east-1, AWS returns 200 in this case for compatibility with old clients. AWS also silently
-// replaces the ACL and ignores other differences, whereas checkRecreate rejects both.
+// checkRecreate handles a CreateBucket request for a bucket that the caller already owns. It
+// returns nil if the bucket matches the request, because AWS returns 200 in us-east-1 for
+// compatibility with old clients. If the bucket differs, it returns an error, whereas AWS silently
+// replaces the ACL and ignores other differences.
 func (c *call) checkRecreate(req *object.CreateBucketRequest) error {
 	b, err := c.bucketInfo()
 	if err != nil {

@@ -13,17 +13,18 @@ import (
 	"holdfast/object"
 )
 
-// headerConfirmSelf makes the bucket policy also apply to the owner's root user. It is honored only
-// if that root user sends it, because the resulting lockout cannot be undone.
+// headerConfirmSelf makes the bucket policy also apply to the owner's root user. A resulting
+// lockout cannot be undone, so the header is honored only if the root user sends it.
 const headerConfirmSelf = "X-Amz-Confirm-Remove-Self-Bucket-Access"
 
-// settingPolicyIDs is the bucket document that holds a policyIDs as JSON. Policies stored without
-// it identify users and roles by ARN.
+// settingPolicyIDs is the name of the bucket document that stores the JSON encoding of policyIDs.
+// If the document is missing, the policy identifies users and roles by ARN.
 const settingPolicyIDs = "policy-ids"
 
 // policyIDs maps the ARNs of a policy's principals to their unique IDs.
 type policyIDs struct {
-	// SHA-256 of the policy; older releases replace the policy without updating the IDs
+	// PolicyDigest is the SHA-256 of the policy. It detects stale IDs, because older releases
+	// replace the policy without updating them.
 	PolicyDigest string            `json:"of"`
 	IDs          map[string]string `json:"ids"`
 }
@@ -33,14 +34,15 @@ func sha256Hex(doc []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// bucketPolicyRules returns the rules for compiling a bucket policy. Principals without an account
-// belong to the owner's account. New policies are compiled with strict set.
+// bucketPolicyRules returns the rules for compiling a bucket policy. Principals that specify no
+// account are assumed to belong to the owner's account. Callers set strict when they compile a new
+// policy.
 func bucketPolicyRules(bucket, account string, strict bool) policy.Rules {
 	return policy.Rules{Kind: policy.Bucket, Name: bucket, Bucket: bucket, Account: account, Strict: strict}
 }
 
-// storedPrincipalIDs returns the IDs in the bucket's settingPolicyIDs, or nil if they belong to a
-// different policy.
+// storedPrincipalIDs returns the principal IDs stored with the bucket's policy. It returns nil if
+// there are none, or if they were stored for a different policy.
 func storedPrincipalIDs(b *object.BucketInfo) (map[string]string, error) {
 	doc := b.Documents[settingPolicyIDs]
 	if len(doc) == 0 {
@@ -91,9 +93,9 @@ func (c *call) policyWithCurrentNames(b *object.BucketInfo, doc []byte) []byte {
 	return []byte(shown)
 }
 
-// maxVerbatimPolicy is the largest policy, in bytes, that is stored with its white space, which
-// some programs compare. Longer policies are compacted because every node keeps all policies in
-// memory. AWS always compacts policies.
+// maxVerbatimPolicy is the maximum size in bytes of a policy that is stored with its white space
+// intact. Some programs compare the returned policy with the text they sent. Longer policies are
+// compacted, because every node keeps all policies in memory. AWS always compacts policies.
 const maxVerbatimPolicy = 2 * policy.MaxBucket
 
 // maxPolicyBody is the maximum size of a PutBucketPolicy body in bytes. It allows for UTF-16, which
@@ -142,9 +144,10 @@ func (c *call) putBucketPolicy() error {
 	return nil
 }
 
-// resolvePrincipalIDs looks up the principals of a new policy and returns an encoded policyIDs. It
-// rejects unknown principals, because a Deny for them would never match, and a user created later
-// with the same name must not inherit their permissions.
+// resolvePrincipalIDs looks up the principals of a new policy and returns their IDs as a
+// JSON-encoded policyIDs value. It rejects unknown principals for two reasons: a Deny statement for
+// them would never match, and a user created later with the same name must not inherit their
+// permissions.
 func (c *call) resolvePrincipalIDs(p *policy.Policy, text []byte) ([]byte, error) {
 	ids := map[string]string{}
 	for _, who := range p.Principals() {

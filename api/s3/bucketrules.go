@@ -31,7 +31,7 @@ type bucketRules struct {
 	corsError error                // error from parsing the CORS rules
 	author    *replicationAuthor   // author of the replication rules, or nil
 
-	account   string // the owner's account ID and the documents are the inputs of compileRules
+	account   string // the owner's account ID at the time the rules were compiled
 	documents [len(ruleDocuments)][]byte
 }
 
@@ -149,7 +149,7 @@ func (s *Server) compileRules(b *object.BucketInfo, account string) *bucketRules
 }
 
 // parseStoredACL parses a stored ACL and fills in the current account names. If doc is empty, it
-// returns the private ACL of owner, which is a canonical ID.
+// returns a private ACL for the account with the canonical ID ownerID.
 func (s *Server) parseStoredACL(doc []byte, owner string) (*acl.List, error) {
 	if len(doc) > 0 {
 		l, err := acl.Parse(string(doc), nil)

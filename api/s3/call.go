@@ -17,7 +17,7 @@ import (
 	"holdfast/seal"
 )
 
-// Headers included in every response, in their wire spelling.
+// Headers included in every response, spelled exactly as they are sent.
 const (
 	headerRequestID = "x-amz-request-id"
 	headerHostID    = "x-amz-id-2"
@@ -91,8 +91,9 @@ func (c *call) header(name string) string {
 // botocore releases send "True".
 func (c *call) isHeaderTrue(name string) bool { return strings.EqualFold(c.header(name), "true") }
 
-// openBody returns a reader for the decoded body, verified by sigv4, and its size. The trailers are
-// available after the body has been read to EOF.
+// openBody returns a reader for the decoded request body, and the body's size. The reader verifies
+// the body against the request's signature. The trailers are available after the body has been read
+// to EOF.
 func (c *call) openBody() (body io.Reader, size int64, trailers func() map[string]string, err error) {
 	size = c.payload.DecodedLength
 	if size < 0 {

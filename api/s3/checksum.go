@@ -20,7 +20,8 @@ const (
 	headerSDKChecksumAlgorithm = "X-Amz-Sdk-Checksum-Algorithm"
 )
 
-// algorithmByName returns the algorithm with the given name. header is used in the error message.
+// algorithmByName returns the algorithm with the given name. If the name is invalid, the error
+// refers to headerName.
 func algorithmByName(name, header string) (*checksums.Algorithm, error) {
 	for i := range checksums.All {
 		if strings.EqualFold(checksums.All[i].Name, name) {
@@ -55,8 +56,9 @@ func (c *call) rejectUnsupportedChecksums() error {
 	return nil
 }
 
-// declaredChecksum returns the checksum that the request sends in a header, declares as a trailer,
-// or both. At most one algorithm is allowed.
+// declaredChecksum returns the checksum algorithm that the request specifies in a header, in a
+// trailer declaration, or in both. It also returns the header's value, if any. A request may
+// specify at most one algorithm.
 func (c *call) declaredChecksum() (a *checksums.Algorithm, value string, trailer bool, err error) {
 	n := 0
 	for i := range checksums.All {

@@ -12,9 +12,9 @@ import (
 	"holdfast/object"
 )
 
-// parseReadCondition parses the four conditional headers of a read. With a prefix, it parses the
-// conditions on a copy source. An ETag condition takes precedence over the corresponding date
-// condition (RFC 9110, section 13.2.2), so that date is dropped.
+// parseReadCondition parses the four conditional headers of a read. If prefix is not empty, it
+// parses the conditions on a copy source instead. If both an ETag condition and the corresponding
+// date condition are present, the date condition is ignored (RFC 9110, section 13.2.2).
 func (c *call) parseReadCondition(prefix string) object.ReadCondition {
 	var rc object.ReadCondition
 	h := c.r.Header
@@ -50,8 +50,8 @@ func parseHTTPTime(s string) time.Time {
 }
 
 // parseETagList splits If-Match or If-None-Match values into unquoted ETags. Like S3, it also
-// accepts ETags without quotes. If weak is set (If-None-Match), the W/ prefix is removed. Otherwise
-// it is kept, so that the ETag matches no object.
+// accepts ETags without quotes. If allowWeak is set, as it is for If-None-Match, the W/ prefix of a
+// weak ETag is removed. Otherwise the prefix is kept, so that a weak ETag matches no object.
 func parseETagList(values []string, weak bool) []string {
 	var list []string
 	for _, v := range values {
@@ -93,7 +93,7 @@ const (
 )
 
 // unsupportedCondition returns the AWS error for a conditional header that writes do not support.
-// The reason is repeated in the message because clients display nothing else.
+// The reason also appears in the error message, because clients do not display the error's details.
 func unsupportedCondition(header, reason string) error {
 	return kind.WithDetails(kind.New(kind.NotImplemented, "A header you provided implies functionality that is not implemented. %s", reason), "Header", header, "additionalMessage", reason)
 }
@@ -115,8 +115,8 @@ func parseSingleETag(values []string) (string, error) {
 }
 
 // parseWriteCondition parses the condition of a write: either If-None-Match with "*" or If-Match
-// with an ETag. Policies that prevent overwrites check only that the header is present, so no value
-// may allow replacing an arbitrary object.
+// with an ETag. Policies that prevent overwrites check only that the header is present, so any
+// value that would allow replacing an arbitrary object is rejected.
 func (c *call) parseWriteCondition() (object.Condition, error) {
 	var cond object.Condition
 	match, noneMatch := c.r.Header[ifMatch], c.r.Header[ifNoneMatch]

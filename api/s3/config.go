@@ -22,7 +22,7 @@ const (
 	maxXML           = 1 << 20  // maximum size of an XML body
 	maxLongXML       = 2 << 20  // limit for XML bodies that list 10,000 parts or 1,000 keys
 	maxHeaders       = 16 << 10 // total size of header names and values; AWS allows 8 KiB
-	deleteWorkers    = 32       // concurrent deletes per DeleteObjects, so that they share commits
+	deleteWorkers    = 32       // concurrent deletes per DeleteObjects request; lets them share commits
 	maxVersionID     = 1024     // maximum length of a version ID or upload ID in a request
 	defaultRegion    = "us-east-1"
 	defaultIdle      = time.Minute
@@ -54,8 +54,8 @@ type Config struct {
 	KMSNames kms.Names
 	// BlockSSEC rejects SSE-C uploads unless the bucket explicitly allows them.
 	BlockSSEC bool
-	// Console indicates that the web console is served on the same origin. Objects are then
-	// sandboxed so that their scripts cannot access it.
+	// Console indicates that the web console is served on the same origin as the S3 API. If it is
+	// set, objects are sandboxed so that their scripts cannot access the console.
 	Console bool
 	// PostSignatureV2 accepts Signature Version 2 (HMAC-SHA1 of the policy) in browser POST forms.
 	// It does not affect other requests.
@@ -72,7 +72,7 @@ type Config struct {
 	// TrustedProxies lists the proxies whose X-Forwarded-Proto and X-Forwarded-For headers are
 	// trusted.
 	TrustedProxies []netip.Prefix
-	// idleTimeout closes a connection if a body transfer makes no progress for this long. The
+	// idleTimeout is how long a body transfer may stall before the connection is closed. The
 	// default is one minute. It covers only bodies, so the http.Server needs its own
 	// ReadHeaderTimeout and WriteTimeout, and must not set ReadTimeout.
 	idleTimeout time.Duration
@@ -94,7 +94,7 @@ type Config struct {
 	Now func() time.Time
 	// Logger receives every request at debug level and 5xx responses at error level.
 	Logger *slog.Logger
-	// Metrics may be nil.
+	// Metrics records metrics for every request. It may be nil.
 	Metrics Observer
 	// Audit receives one entry per request. It may be nil.
 	Audit *audit.Log

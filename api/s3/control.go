@@ -23,8 +23,8 @@ const (
 	controlTags     = controlPrefix + "tags/"
 	headerAccountID = "X-Amz-Account-Id"
 
-	// maxTagAttempts is the maximum number of attempts for a tag update that conflicts with
-	// another.
+	// maxTagAttempts is the maximum number of attempts to update a bucket's tags when concurrent
+	// updates conflict.
 	maxTagAttempts = 8
 )
 
@@ -38,8 +38,8 @@ var controlRoutes = map[string]*route{
 
 func controlAction(r *route) string { return "s3:" + r.op }
 
-// isControl reports whether r is an S3 Control request. Clients send the account ID in a header and
-// also as a host name prefix, which must not be parsed as a bucket.
+// isControl reports whether r is an S3 Control request. S3 Control clients send the account ID both
+// in a header and as a prefix of the host name. That prefix must not be mistaken for a bucket name.
 func isControl(r *http.Request) bool {
 	return strings.HasPrefix(r.URL.Path, controlPrefix) && len(r.Header[headerAccountID]) > 0
 }
@@ -178,8 +178,8 @@ func (c *call) untagResource() error {
 	})
 }
 
-// updateBucketTags replaces the bucket's tags with the result of change. It retries on conflict, so
-// concurrent updates are not lost.
+// updateBucketTags replaces the bucket's tags with the result of the update callback. It retries on
+// conflict, so concurrent updates are not lost.
 func (c *call) updateBucketTags(change func(tagging.Set) tagging.Set) error {
 	c.authorized = true
 	for attempt := 1; ; attempt++ {

@@ -34,7 +34,8 @@ func (c *call) copyObject() error {
 	})
 }
 
-// setSourceVersionHeader reports the version that was copied, if the source bucket is versioned.
+// setSourceVersionHeader adds the ID of the copied version to the response, if the source bucket is
+// versioned.
 func setSourceVersionHeader(h *headers, version string) {
 	if version != "" && version != "null" {
 		h.set("x-amz-copy-source-version-id", version)
@@ -80,8 +81,8 @@ func (c *call) parseCopyRequest() (object.CopyRequest, error) {
 	return req, nil
 }
 
-// parseDirective reports whether the given COPY/REPLACE directive header is REPLACE. unknown is the
-// error message for an invalid value.
+// parseDirective reports whether a directive header has the value REPLACE rather than COPY. For any
+// other value it returns an error with the message errorMessage.
 func (c *call) parseDirective(header, unknown string) (replace bool, err error) {
 	switch c.header(header) {
 	case "", "COPY":

@@ -34,9 +34,9 @@ func (c *call) handlePreflight() error {
 	return nil
 }
 
-// applyCORS adds the CORS headers for the request's origin. Error responses need them too, or the
-// page could not read the error. It runs before authentication, but reveals no more than a
-// preflight request.
+// applyCORS adds the CORS headers for the request's origin. Error responses also need these
+// headers, so that a web page can read the error. applyCORS runs before authentication, but it
+// reveals no more than a preflight request does.
 func (c *call) applyCORS() {
 	origin := c.header(headerOrigin)
 	if origin == "" || c.level == levelService {

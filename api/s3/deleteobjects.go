@@ -57,7 +57,7 @@ func (c *call) deleteObjects() error {
 	return nil
 }
 
-// authorizeDeletes authorizes each entry and records denials in its err field.
+// authorizeDeletes authorizes each entry. A denial is stored in the entry's err field.
 func (c *call) authorizeDeletes(list []deleteEntry) {
 	for i := range list {
 		d := &list[i]

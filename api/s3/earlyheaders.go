@@ -7,15 +7,17 @@ import (
 	"holdfast/object"
 )
 
-// earlyHeaders passes the preview of a slow write from the engine to the goroutine that keeps the
-// connection alive. It guarantees that a write succeeds only with the values that were sent.
+// earlyHeaders holds the expected result (the preview) of a slow write, so that the response
+// headers can be sent before the write finishes. The engine updates the preview, and the keep-alive
+// goroutine reads it. Once the headers have been sent, the write fails if the preview changes.
 type earlyHeaders struct {
 	mu          sync.Mutex
 	preview     object.Preview
 	known, sent bool
 }
 
-// update is an object.PreviewFunc. It returns a retryable error if p differs from the sent preview.
+// update is an object.PreviewFunc that stores p. It returns a retryable error if a different
+// preview has already been sent to the client.
 func (e *earlyHeaders) update(p object.Preview) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -26,8 +28,8 @@ func (e *earlyHeaders) update(p object.Preview) error {
 	return nil
 }
 
-// freeze returns the preview to send and rejects later changes. It returns false if there is none
-// yet.
+// freeze returns the preview to send, and makes update reject later changes. It returns false if no
+// preview is available yet.
 func (e *earlyHeaders) freeze() (object.Preview, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -25,8 +25,9 @@ const (
 	wireCustomerMD5       = "x-amz-server-side-encryption-customer-key-MD5"
 )
 
-// detectSSECHeader sets customerSent if the canonical name is an SSE-C header. It rejects a common
-// misspelling of the copy source headers.
+// detectSSECHeader sets c.customerSent if name, which must be in canonical form, is the name of an
+// SSE-C header. It returns an error for a common misspelling of the SSE-C headers for a copy
+// source.
 func (c *call) detectSSECHeader(name string) error {
 	switch {
 	case strings.HasPrefix(name, prefixCustomer), strings.HasPrefix(name, prefixSourceCustomer):
@@ -109,9 +110,9 @@ func (c *call) parseWriteEncryption() error {
 	return c.authorizeMasterKey(policy.KMSGenerateDataKey, c.sse)
 }
 
-// parseUploadEncryption parses the SSE-C key for an operation on an existing multipart upload. The
-// encryption was chosen when the upload was created, so SSE-S3 and SSE-KMS headers, which mc and
-// other clients repeat, are ignored.
+// parseUploadEncryption parses the SSE-C key for an operation on an existing multipart upload. Some
+// clients, such as mc, repeat the SSE-S3 or SSE-KMS headers on these requests. Those headers are
+// ignored, because the encryption was chosen when the upload was created.
 func (c *call) parseUploadEncryption() error {
 	if h := c.sseHeaders(); h.Customer {
 		if err := h.CheckAbsent(); err != nil {

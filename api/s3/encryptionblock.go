@@ -21,9 +21,9 @@ func storedEncryption(b *object.BucketInfo) (*encryption.Config, error) {
 	return former, nil
 }
 
-// preserveSSECBlock keeps an existing SSE-C block if the new encryption settings do not mention it,
-// as AWS does. Most tools are unaware of the block and would otherwise remove it whenever they
-// change the default encryption.
+// preserveSSECBlock keeps SSE-C blocked if the bucket already blocks it and the new encryption
+// settings do not mention it. AWS does the same. Most tools are unaware of this setting and would
+// otherwise clear it whenever they change the default encryption.
 func preserveSSECBlock(_ *call, b *object.BucketInfo, w xmlio.Writable, to *object.BucketChange) error {
 	c := w.(*encryption.Config)
 	if c.Blocked != encryption.BlockUnset {
@@ -38,7 +38,8 @@ func preserveSSECBlock(_ *call, b *object.BucketInfo, w xmlio.Writable, to *obje
 	return nil
 }
 
-// deleteBucketEncryption resets the default encryption but keeps an SSE-C block.
+// deleteBucketEncryption resets the default encryption. If the bucket blocks SSE-C, it stays
+// blocked.
 func (c *call) deleteBucketEncryption() error {
 	b, err := c.bucketInfo()
 	if err != nil {

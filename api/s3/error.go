@@ -83,7 +83,7 @@ var apiErrors = map[kind.Kind]apiError{
 	kind.NoSuchKeyCondition:  {code: "NoSuchKey", status: 404, message: "The specified key does not exist."},
 
 	// An unknown access key gets the same response as a bad signature, so that clients cannot probe
-	// which keys exist. The log distinguishes the two.
+	// which keys exist. The server log distinguishes the two cases.
 	kind.InvalidAccessKeyID:      {code: "SignatureDoesNotMatch", status: 403, message: msgSignature},
 	kind.TimeTooSkewed:           {code: "RequestTimeTooSkewed", status: 403, message: "The difference between the request time and the current time is too large."},
 	kind.AuthHeaderMalformed:     {code: "AuthorizationHeaderMalformed", status: 400, message: "The authorization header that you provided is not valid.", useErrorMessage: true},
@@ -169,7 +169,7 @@ func toAPIError(err error) apiError {
 	if !ok {
 		r = apiErrors[kind.Unknown]
 	}
-	// status 410, so that clients neither retry nor assume that the object was deleted
+	// Use status 410, so that clients neither retry nor assume that the object was deleted.
 	if errors.Is(err, object.ErrDataLost) {
 		r = apiError{code: "ObjectDataLost", status: http.StatusGone, message: "The object's data was permanently lost with the drives that stored it. Restore the object from a backup, or delete it."}
 	}
@@ -187,8 +187,9 @@ func toAPIError(err error) apiError {
 func (c *call) sendError(err error) {
 	r := toAPIError(err)
 	if c.w.writeErr != nil || c.ctx.Err() != nil && r.status >= http.StatusInternalServerError {
-		// The disconnect overrides the engine's error. A stalled body also cancels the context, but
-		// it has its own 4xx error, which the client can still read.
+		// Report the disconnect instead of the engine's error. A stalled request body also cancels
+		// the context, but it does not get here: it causes a 4xx error, which the client can still
+		// read.
 		err = kind.Wrap(kind.Canceled, err, "client disconnected")
 		r = toAPIError(err)
 	}
@@ -232,8 +233,8 @@ func (c *call) errorDocument(r apiError, err error) s3xml.Error {
 	return doc
 }
 
-// allowHeader returns the Allow header for a 405 response. The request either addressed a delete
-// marker by version ID or matched no operation.
+// allowHeader returns the value of the Allow header for a 405 response. That status is sent when a
+// request addresses a delete marker by version ID or matches no operation.
 func (c *call) allowHeader() string {
 	if c.route != c.s.router.unknown {
 		return del

@@ -22,8 +22,8 @@ import (
 // Elements never contain an encryption key, a token or a signature. elementValues lists every part
 // of a request that may be echoed.
 
-// errorElements lists the XML elements for each error kind. An entry "name" takes its value from
-// elementValues, and "name=value" is a constant.
+// errorElements lists the XML elements for each error kind. An entry of the form "name" takes its
+// value from elementValues. An entry of the form "name=value" has a constant value.
 var errorElements = map[kind.Kind][]string{
 	kind.NoSuchBucket:        {"BucketName"},
 	kind.BucketExists:        {"BucketName"},
@@ -153,8 +153,9 @@ func (c *call) copySourceOrZero() object.CopySource {
 	return src
 }
 
-// failedCondition returns the name of the conditional header that failed, or "" if it is ambiguous.
-// It is never ambiguous for a read, because If-Match takes precedence over a date.
+// failedCondition returns the name of the conditional header that failed, or "" if that cannot be
+// determined. It can always be determined for a read, because If-Match takes precedence over
+// If-Unmodified-Since.
 func (c *call) failedCondition() string {
 	var found []string
 	for _, prefix := range []string{prefixCopySource, ""} {

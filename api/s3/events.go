@@ -17,8 +17,8 @@ import (
 type Targets interface {
 	// Known reports whether the named target exists.
 	Known(ctx context.Context, name string) (bool, error)
-	// Permit returns an error if the account with the given ID may not send events to the target.
-	// bucket is always "".
+	// Permit returns an error if the account with the given ID is not allowed to send events to the
+	// target. The bucket argument is always empty.
 	Permit(ctx context.Context, name, account, bucket string) error
 	// Test sends s3:TestEvent to a target.
 	Test(ctx context.Context, name string, source *metapb.EventSource) error
@@ -29,8 +29,9 @@ const targetTestTimeout = 20 * time.Second
 
 const headerSkipValidation = "X-Amz-Skip-Destination-Validation"
 
-// announceFunc returns a callback that the engine uses to find the subscribers when it changes key.
-// marker is the event to use if the operation creates a delete marker.
+// eventsFunc returns a callback that the engine calls to find the event subscribers when it
+// modifies key. If the operation creates a delete marker, markerEvent is published instead of
+// event.
 func (c *call) announceFunc(key, event, marker string) object.EventsFunc {
 	return func(b *object.BucketInfo) *metapb.Outgoing { return c.eventSubscribers(b, key, event, marker) }
 }

@@ -8,7 +8,8 @@ import (
 	"holdfast/object"
 )
 
-// setExpirationHeader sets x-amz-expiration if a lifecycle rule expires the current version v.
+// setExpirationHeader sets x-amz-expiration if a lifecycle rule will expire the given version,
+// which must be the current one.
 func (c *call) setExpirationHeader(h *headers, v *object.PutResult) {
 	b, err := c.bucketInfo()
 	if err != nil || len(b.Documents[settingLifecycle]) == 0 {
@@ -27,8 +28,8 @@ func (c *call) setExpirationHeader(h *headers, v *object.PutResult) {
 	}
 }
 
-// setAbortHeaders reports when a lifecycle rule will abort the multipart upload, if any rule
-// applies.
+// setAbortHeaders sets the headers that state when a lifecycle rule will abort the multipart
+// upload. It does nothing if no rule applies.
 func (c *call) setAbortHeaders(h *headers, initiated time.Time) {
 	b, err := c.bucketInfo()
 	if err != nil || len(b.Documents[settingLifecycle]) == 0 {

@@ -36,7 +36,7 @@ func (c *call) serveObject(open openFunc) error {
 	if err := c.reauthorizeObject(&rd.Info); err != nil {
 		return err
 	}
-	if c.r.Method != head || c.wantsChecksum() { // a plain HEAD reveals nothing that is encrypted
+	if c.r.Method != head || c.wantsChecksum() { // a HEAD without a checksum reveals nothing about the plaintext
 		if err := c.authorizeMasterKey(policy.KMSDecrypt, rd.SSE); err != nil {
 			return err
 		}
@@ -146,7 +146,7 @@ func (c *call) setObjectHeaders(h *headers, rd *object.Reader, overrides []heade
 		h.set("Content-Range", formatContentRange(rd.First, rd.Length, rd.Size))
 	}
 	if c.wantsChecksum() && (rd.Length == rd.Size || c.query.has("partNumber")) {
-		setChecksumHeaders(h, rd.Checksum) // covers exactly the bytes sent, because clients verify it
+		setChecksumHeaders(h, rd.Checksum) // clients verify the checksum, so it must cover exactly the bytes sent
 	}
 	if rd.Parts > 0 && c.query.has("partNumber") {
 		h.set("x-amz-mp-parts-count", strconv.Itoa(rd.Parts))
@@ -202,9 +202,9 @@ func (c *call) setValidatorHeaders(h *headers, i *object.Info) {
 	}
 }
 
-// openRange opens the object and evaluates If-Range, which the engine does not support. With some
-// errors, such as InvalidRange and NotModified, the engine also returns the object's metadata,
-// which openRange uses for If-Range and for the response headers.
+// openRange opens the object and evaluates If-Range, which the engine does not support. The engine
+// returns the object's metadata even with some errors, such as InvalidRange and NotModified.
+// openRange uses that metadata to evaluate If-Range and to set the response headers.
 func (c *call) openRange(open openFunc, req object.GetRequest) (*object.Reader, error) {
 	rd, err := open(c.ctx, req)
 	ifRange := c.r.Header["If-Range"]
@@ -239,8 +239,8 @@ func (c *call) openRange(open openFunc, req object.GetRequest) (*object.Reader, 
 	return nil, err
 }
 
-// ifRangeMatches evaluates If-Range (RFC 9110, section 13.1.5), which holds a strong ETag or the
-// exact modification time.
+// ifRangeMatches reports whether an If-Range value matches the object (RFC 9110, section 13.1.5).
+// The value is either a strong ETag or the exact modification time.
 func ifRangeMatches(v string, i *object.Info) bool {
 	if t, err := http.ParseTime(v); err == nil {
 		return i.Modified.Unix() == t.Unix()

@@ -33,8 +33,8 @@ func (h *headers) set(name, value string) {
 	h.h[name] = h.buf[n-1 : n : n]
 }
 
-// storedHeaders lists the headers that are stored with an object. Their canonical and wire names
-// are the same.
+// storedHeaders lists the headers that are stored with an object. They are sent in responses under
+// their canonical names.
 var storedHeaders = []string{"Content-Type", "Content-Encoding", "Content-Disposition", "Content-Language", "Cache-Control", "Expires"}
 
 const (
@@ -44,8 +44,8 @@ const (
 	headerStorageClass = "X-Amz-Storage-Class"
 )
 
-// storageClasses lists the accepted AWS storage classes. Some tools request the cheaper classes by
-// default. All of them are stored as STANDARD.
+// storageClasses lists the accepted AWS storage classes. The cheaper classes are accepted because
+// some tools request them by default. All objects are stored as STANDARD.
 var storageClasses = []string{"", "STANDARD", "REDUCED_REDUNDANCY", "STANDARD_IA", "ONEZONE_IA", "INTELLIGENT_TIERING", "GLACIER_IR", "GLACIER", "DEEP_ARCHIVE"}
 
 // checkHeaders performs the header validation that is common to all operations, and records whether
@@ -77,14 +77,16 @@ func (c *call) checkHeaders() error {
 // signatureParams lists the query parameters that make up the signature of a presigned URL.
 const signatureParams = " x-amz-algorithm x-amz-credential x-amz-date x-amz-expires x-amz-signedheaders x-amz-signature x-amz-security-token x-amz-content-sha256 "
 
-// copyQueryToHeaders turns the x-amz- parameters of a presigned URL into headers, because SDKs move
-// headers into the query when they presign. The signature covers them like the rest of the query.
-// SSE-C keys are rejected, because URLs end up in logs and browser histories.
+// copyQueryToHeaders turns the x-amz- query parameters of a presigned URL into headers, because
+// SDKs move headers into the query when they presign a request. These parameters are signed, like
+// the rest of the query. An SSE-C key in the query is rejected, because URLs end up in logs and
+// browser histories.
 func (c *call) copyQueryToHeaders() error {
 	bodiless := false
 	for _, p := range c.query {
 		if c.identity.Presigned && c.r.Method == http.MethodPut && (strings.EqualFold(p.name, "If-Match") || strings.EqualFold(p.name, "If-None-Match")) {
-			// otherwise a URL presigned for create-only would allow overwrites
+			// Without this header, a URL that was presigned only to create an object would allow
+			// overwrites.
 			c.r.Header[textproto.CanonicalMIMEHeaderKey(p.name)] = []string{p.value}
 			continue
 		}
@@ -158,8 +160,8 @@ func (c *call) parseAttributes() (object.Attributes, error) {
 	return a, err
 }
 
-// parseObjectHeaders parses the standard headers, user metadata and tags into a. It does not handle
-// encryption, object lock or ACLs.
+// parseObjectHeaders parses the standard headers, user metadata and tags into attrs. It does not
+// handle encryption, object lock or ACLs.
 func parseObjectHeaders(a *object.Attributes, h http.Header) (err error) {
 	if !slices.Contains(storageClasses, firstValue(h[headerStorageClass])) {
 		return standardError(kind.InvalidStorageClass)

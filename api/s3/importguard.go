@@ -6,8 +6,8 @@ import (
 	"holdfast/exchange/importer"
 )
 
-// rejectIfImporting rejects object writes while the bucket is being imported. Until the switch,
-// clients must write to the source store.
+// rejectIfImporting rejects object writes while the bucket is being imported. Clients must write to
+// the source store until the operator switches over to this bucket.
 func (c *call) rejectIfImporting() error {
 	if c.r.Method == http.MethodGet || c.r.Method == http.MethodHead || c.level != levelObject && c.route.op != "DeleteObjects" {
 		return nil

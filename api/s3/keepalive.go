@@ -8,13 +8,14 @@ import (
 	"holdfast/object"
 )
 
-// respondWithKeepAlive runs the potentially slow operation do and responds with the XML that result
-// returns. If do takes longer than Config.keepAlive, it sends status 200, the XML declaration and
-// periodic spaces, so that clients and proxies do not time out. As on AWS, a later error is
-// reported in the body.
+// respondWithKeepAlive runs the potentially slow operation op, and responds with the XML that
+// buildResponse returns. If op takes longer than Config.keepAlive, the response starts early with
+// status 200, the XML declaration and periodic spaces, so that clients and proxies do not time out.
+// As on AWS, a later error is reported in the body.
 //
-// In that case the headers that result sets are too late. The early response uses the preview that
-// do reports instead, and does not start until a preview is available.
+// Once the response has started, headers set by buildResponse have no effect. An early response
+// therefore takes its headers from the preview that op reports, and is delayed until a preview is
+// available.
 func (c *call) respondWithKeepAlive(do func(object.PreviewFunc) error, result func() *xmlio.Writer) error {
 	err := c.runWithKeepAlive(do)
 	if err != nil && (!c.w.started || c.w.writeErr != nil) {
@@ -36,7 +37,7 @@ func (c *call) respondWithKeepAlive(do func(object.PreviewFunc) error, result fu
 	return nil
 }
 
-// runWithKeepAlive runs do and sends white space periodically until it returns.
+// runWithKeepAlive runs op and periodically sends white space to the client until op returns.
 func (c *call) runWithKeepAlive(do func(object.PreviewFunc) error) (err error) {
 	var early earlyHeaders
 	done := make(chan struct{})

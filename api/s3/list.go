@@ -29,7 +29,8 @@ func (c *call) parseEncodingType() (bool, error) {
 	return false, invalidArgumentValue("encoding-type", v, "Invalid Encoding Method specified in Request")
 }
 
-// fetchPage loads one page into l. With a limit of zero, it only checks that the bucket exists.
+// fetchPage loads one page of results into l. If l.MaxKeys is zero, it only checks that the bucket
+// exists.
 func (c *call) fetchPage(l *s3xml.Listing, after string, afterPrefix bool) (err error) {
 	if l.MaxKeys == 0 {
 		_, err = c.bucketInfo()
@@ -69,7 +70,8 @@ func (c *call) listObjectsV2() error {
 	}
 	token, startAfter := c.query.get("continuation-token"), c.query.get("start-after")
 	after, afterPrefix := startAfter, false
-	if c.query.has("continuation-token") { // reject an empty token, or a client that lost its token would loop forever
+	// An empty token is rejected. Otherwise a client that lost its token would loop forever.
+	if c.query.has("continuation-token") {
 		if after, afterPrefix, err = parseToken(token); err != nil {
 			return err
 		}
@@ -86,7 +88,8 @@ func (c *call) listObjectsV2() error {
 }
 
 // positionAfterMarker returns the position at which a listing resumes. If the marker falls within a
-// common prefix, it returns that prefix and true, and the listing skips the whole prefix.
+// common prefix, it returns that prefix and true, which makes the listing skip all keys under the
+// prefix.
 func positionAfterMarker(marker, prefix, delimiter string) (after string, isPrefix bool) {
 	rest, ok := strings.CutPrefix(marker, prefix)
 	if !ok || delimiter == "" {

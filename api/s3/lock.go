@@ -29,8 +29,8 @@ func defaultLockConfig(b *object.BucketInfo) (xmlio.Writable, error) {
 	return &lock.Config{}, nil
 }
 
-// onPutLockConfig enables object lock. Like AWS since 2023, it allows this on an existing bucket
-// that has versioning enabled.
+// onPutLockConfig enables object lock. An existing bucket must have versioning enabled. AWS has
+// allowed enabling object lock on such buckets since 2023.
 func onPutLockConfig(_ *call, b *object.BucketInfo, _ xmlio.Writable, to *object.BucketChange) error {
 	to.ObjectLock = true
 	if b.ObjectLock {
@@ -65,8 +65,8 @@ func (c *call) getObjectRetention() error {
 	return nil
 }
 
-// putObjectRetention sets or extends the retention of a version, or shortens it where that is
-// allowed.
+// putObjectRetention implements PutObjectRetention. It sets or extends the retention period of a
+// version, or shortens the period if the retention mode allows that.
 func (c *call) putObjectRetention() error {
 	text, err := c.readBody(lock.MaxBytes, checksumRequired)
 	if err != nil {
@@ -125,8 +125,8 @@ func (c *call) putObjectLegalHold() error {
 }
 
 // parseProtection returns the retention and legal hold for a new version. If the headers specify no
-// retention, the bucket default applies. An unreadable default is an error, so that the object is
-// not stored unprotected.
+// retention, the bucket's default retention applies. If that default cannot be parsed,
+// parseProtection returns an error rather than let the object be stored unprotected.
 func (c *call) parseProtection() (object.Protection, error) {
 	var p object.Protection
 	h := c.lockHeaders()
@@ -166,12 +166,12 @@ func defaultRetention(b *object.BucketInfo, c *call) (lock.Retention, error) {
 	if err != nil {
 		return lock.Retention{}, kind.Wrap(kind.Corrupt, err, "the object lock configuration of bucket %q cannot be read", b.Name)
 	}
-	// the creation time guards against a clock that is set too early
+	// The bucket's creation time protects against a system clock that is set in the past.
 	return config.Default.Retention(c.s.cfg.Now(), b.Created), nil
 }
 
-// requireChecksumForLock rejects an upload that has object lock protection but neither Content-MD5
-// nor a checksum, as AWS does.
+// requireChecksumForLock rejects an upload that is protected by object lock but has neither
+// Content-MD5 nor a checksum. AWS does the same.
 func requireChecksumForLock(a *object.Attributes, u *uploadBody) error {
 	if (toLockRetention(a.Retention).Mode != lock.NoMode || a.LegalHold) && u.md5 == nil && u.checksum == nil {
 		return badRequest("Content-MD5 OR x-amz-checksum- HTTP header is required for Put Object requests with Object Lock parameters")

@@ -16,7 +16,7 @@ func (s *Server) logFailure(c *call, err error) {
 }
 
 // logRequest logs a finished request and its error, if any. Server-side failures are logged at
-// error level, subject to a rate limit, and everything else at debug level.
+// error level, subject to a rate limit. All other requests are logged at debug level.
 func (s *Server) logRequest(c *call, seconds float64) {
 	level, msg := slog.LevelDebug, "request"
 	if r := effectiveStatus(c); r >= 500 && r != http.StatusNotImplemented {
@@ -73,9 +73,10 @@ func failureLogMessage(err error) string {
 	return "internal server error: if the error mentions a drive, check it; otherwise please report this line"
 }
 
-// maxFailureLogsPerSecond limits the error-level log lines per failureKey. Further failures are
-// logged at debug level. When drives are full or a group has no quorum, every request fails and is
-// retried, so an unlimited log would fill the disk.
+// maxFailureLogsPerSecond is the maximum number of error-level log lines per second for each
+// failureKey. Further failures are logged at debug level. Without this limit the log could fill the
+// disk, because clients keep retrying failed requests while drives are full or a group has no
+// quorum.
 const maxFailureLogsPerSecond = 10
 
 // failureKey identifies a class of failures for rate limiting. The number of distinct keys is
@@ -90,11 +91,11 @@ type failureLogLimiter struct {
 
 type failureCount struct {
 	second              int64
-	written, suppressed int // lines written in this second, and suppressed since the last line
+	written, suppressed int // lines written in this second; lines suppressed since the last write
 }
 
-// allow reports whether a failure may be logged, and how many with the same key were suppressed
-// since the last line.
+// allow reports whether a failure may be logged. If so, it also returns the number of failures with
+// the same key that were suppressed since the previous log line.
 func (f *failureLogLimiter) allow(key failureKey, now time.Time) (write bool, suppressed int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

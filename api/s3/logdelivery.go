@@ -46,7 +46,7 @@ func onPutLogging(c *call, b *object.BucketInfo, w xmlio.Writable, to *object.Bu
 	}
 	to.Documents[settingLogging] = []byte(xmlio.Marshal(config))
 	r, target := c.s.rulesFor(d.cachedBucket), c.s.authzBucket(d.cachedBucket)
-	// required for any upload with grants
+	// Any upload that sets ACL grants requires s3:PutObjectAcl.
 	if err := c.authorizeResource(policy.PutObjectAcl, policy.Resource{Bucket: config.Bucket, Key: d.key, BucketOwner: r.account}, &target, false); err != nil {
 		return err
 	}
@@ -60,9 +60,9 @@ func (s *Server) logSource(bucket, owner string) logging.Source {
 	return logging.Source{Account: s.accountID(owner), Region: s.cfg.Region, Bucket: bucket}
 }
 
-// newLogDeliveryCall returns a synthetic PutObject call from the log delivery service, or an error
-// if the target bucket does not allow it. The call never crosses the network, so policies treat it
-// as a TLS request.
+// newLogDeliveryCall returns a synthetic PutObject call made on behalf of the log delivery service.
+// It returns an error if the target bucket does not allow the write. The call never crosses the
+// network, so policies treat it as a TLS request.
 func (s *Server) newLogDeliveryCall(ctx context.Context, config *logging.Config, source logging.Source, owner, key string) (*call, error) {
 	r := &http.Request{Method: put, URL: &url.URL{}, Header: http.Header{"Content-Type": {"text/plain"}}, TLS: &tls.ConnectionState{Version: tls.VersionTLS13}}
 	c := &call{s: s, r: r, ctx: ctx, id: newRequestID(), route: &route{op: opPutObject}, target: target{levelObject, config.Bucket, key}, identity: sigv4.Identity{Anonymous: true}}
@@ -77,7 +77,7 @@ func (s *Server) newLogDeliveryCall(ctx context.Context, config *logging.Config,
 	}
 	account, _ := s.cfg.Directory.Account(owner)
 	c.principal = &access.Identity{
-		// so that the bucket owner owns the log objects
+		// Use the bucket owner's account, so that it owns the log objects.
 		Principal: policy.Principal{Type: policy.Service, Name: policy.LogDelivery, ID: policy.LogDelivery}, Account: account,
 		Tags: map[string][]string{"aws:sourcearn": {"arn:aws:s3:::" + source.Bucket}, "aws:sourceaccount": {source.Account}},
 	}
@@ -132,8 +132,9 @@ func (s *Server) StoreLog(ctx context.Context, b *accesslog.Batch) error {
 	return err
 }
 
-// logObjectACL returns the ACL for a log object, or nil for the bucket owner's private ACL. If the
-// bucket no longer allows the grants, they are dropped so that the log is still delivered.
+// logObjectACL returns the ACL for a log object, or nil if the object is private to the bucket
+// owner. If the bucket no longer allows the grants, they are dropped so that the log can still be
+// delivered.
 func (c *call) logObjectACL(grants []acl.Grant) ([]byte, error) {
 	b, err := c.bucketInfo()
 	if err != nil {

@@ -15,7 +15,8 @@ var minioPrefixes = []string{"admin/", "kms/", "health/", "metrics/", "v2/metric
 // operation.
 var minioQueries = []string{"replication-metrics", "replication-reset", "replication-reset-status"}
 
-// minioQuery returns the parameter from minioQueries that the request has, or "".
+// minioQuery returns the name of the request's first query parameter that is listed in
+// minioQueries, or "" if there is none.
 func (c *call) minioQuery() string {
 	if c.level != levelBucket || c.s.cfg.MinIO == nil {
 		return ""
@@ -28,9 +29,10 @@ func (c *call) minioQuery() string {
 	return ""
 }
 
-// isMinIORequest reports whether the request is for a MinIO-specific API. The path is ambiguous,
-// because a bucket can be named "minio". MinIO clients sign with an empty region, which S3 clients
-// never do. All other requests, including unsigned ones, go to that bucket if it exists.
+// isMinIORequest reports whether the request is for a MinIO-specific API. The path alone is
+// ambiguous, because a bucket can be named "minio". A request signed with an empty region is for
+// MinIO, because S3 clients never sign that way. Any other request, including an unsigned one, goes
+// to the bucket if it exists.
 func (c *call) isMinIORequest() bool {
 	if c.minioQuery() != "" {
 		return true
@@ -49,10 +51,10 @@ func (c *call) isMinIORequest() bool {
 }
 
 // serveMinIO forwards MinIO admin API calls to Config.MinIO. For other MinIO APIs it returns an
-// error that points to the alternative, which mc prints.
+// error that names the Holdfast equivalent. The mc client shows this error to the user.
 func (c *call) serveMinIO() error {
 	if name := c.minioQuery(); name != "" {
-		c.route = c.s.router.unknown // do not log it as an S3 operation
+		c.route = c.s.router.unknown // do not log the request as an S3 operation
 		c.r.SetPathValue("bucket", c.bucket)
 		c.r.SetPathValue("call", name)
 		c.delegated = true

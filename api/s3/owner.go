@@ -9,8 +9,8 @@ import (
 	"holdfast/object"
 )
 
-// displayOwner returns the user to list for a canonical ID. It uses the bucket owner if the ID is
-// empty or ACLs are disabled.
+// displayOwner returns the user to show in a listing for the given canonical ID. It returns the
+// bucket owner if the ID is empty or ACLs are disabled.
 func (c *call) displayOwner(canonical string) acl.User {
 	if b, err := c.bucketInfo(); err == nil && (canonical == "" || !c.s.rulesFor(b).aclsEnabled()) {
 		canonical = b.Owner
@@ -18,8 +18,8 @@ func (c *call) displayOwner(canonical string) acl.User {
 	return c.s.aclUser(canonical)
 }
 
-// ownerID returns the ID to store for the caller as an owner or initiator. It is "" for the bucket
-// owner.
+// ownerID returns the ID to store when the caller becomes the owner of an object or the initiator
+// of an upload. It returns "" if the caller's account owns the bucket.
 func (c *call) ownerID() string {
 	if b, err := c.bucketInfo(); err == nil && b.Owner == c.principal.Account.Canonical {
 		return ""
@@ -27,7 +27,7 @@ func (c *call) ownerID() string {
 	return c.principal.Account.Canonical
 }
 
-// writerID returns the ID to store for the caller as the writer of an object. All sessions of a
+// writerID returns the ID that records the caller as the writer of an object. All sessions of a
 // role share one ID.
 func (c *call) writerID() string {
 	switch c.principal.Type {
@@ -40,7 +40,7 @@ func (c *call) writerID() string {
 	return c.principal.ID
 }
 
-// Headers with which a client states the expected bucket owner and the payer.
+// Request headers that specify the expected bucket owner and who pays for the request.
 const (
 	headerExpectedOwner       = "X-Amz-Expected-Bucket-Owner"
 	headerSourceExpectedOwner = "X-Amz-Source-Expected-Bucket-Owner"

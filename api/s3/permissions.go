@@ -11,7 +11,8 @@ import (
 
 const apiS3 = "S3"
 
-// Permissions lists the permissions that each operation requires, for the manual.
+// Permissions returns the permissions that each operation requires. The result is used to generate
+// the tables in the manual.
 func (s *Server) Permissions() []permissions.Row {
 	var rows []permissions.Row
 	for _, r := range routes() {
@@ -47,8 +48,8 @@ func permissionRow(n *authz.Requirement, op string) permissions.Row {
 	return row
 }
 
-// conditionalPermissions lists the permissions that depend on more than the request, which
-// an authz.Requirement cannot express.
+// conditionalPermissions lists the permissions that an authz.Requirement cannot express, because
+// they depend on more than the request itself.
 var conditionalPermissions = []permissions.Row{
 	{API: apiS3, Route: "deletes and retention reductions", Permission: policy.BypassGovernanceRetention, Resource: "object", Headers: []string{headerLockBypass}},
 	{API: apiS3, Route: "CopyObject with tags", Permission: policy.GetObjectTagging + " on the source, " + policy.PutObjectTagging, Resource: "object", Headers: []string{"X-Amz-Tagging-Directive"}},

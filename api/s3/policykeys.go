@@ -90,7 +90,7 @@ func sliceIfNotEmpty(v string) []string {
 }
 
 // queryConditionKey returns the value of a condition key that comes from a query parameter. If
-// prefix is set, it replaces the parameter of that name.
+// prefixOverride is not empty, it is used in place of the "prefix" parameter.
 func (c *call) queryConditionKey(name, prefix string) []string {
 	if name == "prefix" && prefix != "" {
 		return []string{prefix}
@@ -113,7 +113,8 @@ func (c *call) signatureConditionKey(key string) []string {
 		return []string{"REST-QUERY-STRING"}
 	case key == "s3:authtype":
 		return []string{"REST-HEADER"}
-	// only presigned URLs have an age, and V2 URLs carry only an expiry time
+	// Only presigned URLs have a signature age. Version 2 URLs do not, because they contain only an
+	// expiry time.
 	case !c.identity.Presigned || c.identity.Signed.IsZero():
 		return nil
 	}

@@ -40,8 +40,8 @@ func (c *call) postObject() error {
 	if b, there := f.fields["bucket"]; there && b != c.bucket {
 		return policyViolation("Bucket name does not match.")
 	}
-	// always set, so that a policy without a bucket condition fails instead of matching every
-	// bucket
+	// Always set the bucket field, so that a policy without a bucket condition fails instead of
+	// matching every bucket.
 	f.fields["bucket"] = c.bucket
 	p, err := c.verifyForm(f)
 	if err != nil {
@@ -143,7 +143,8 @@ func (c *call) verifyForm(f *postForm) (*postPolicy, error) {
 	return p, p.check(f.fields, c.s.cfg.Now())
 }
 
-// keptHeaders lists the request headers that are kept when the form fields replace the rest.
+// keptHeaders lists the request headers that a form upload keeps. All other headers are replaced by
+// the form fields.
 var keptHeaders = []string{"User-Agent", "Referer", headerOrigin, "X-Forwarded-Proto", "X-Forwarded-For"}
 
 // convertFieldsToHeaders replaces the request headers with the PutObject headers that correspond to
@@ -278,8 +279,8 @@ func (c *call) sendFormResponse(f *postForm, res object.PutResult) error {
 	return nil
 }
 
-// redirectURL appends the bucket, key and ETag to the query of page. It returns "" if page is not
-// an absolute HTTP or HTTPS URL.
+// redirectURL returns baseURL with the bucket, key and ETag appended to its query. It returns "" if
+// baseURL is not an absolute HTTP or HTTPS URL.
 func redirectURL(page, bucket, key, etag string) string {
 	u, err := url.Parse(page)
 	if err != nil || !u.IsAbs() || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {

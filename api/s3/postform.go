@@ -23,8 +23,8 @@ const (
 	postReadAhead   = 1 << 20  // files up to this size are buffered to determine their length
 	maxPostTrailing = 64 << 10 // bytes allowed after a file larger than postReadAhead
 	maxBoundaryLen  = 70       // RFC 2046
-	// postMemory is the memory needed to parse a form up to its file: the buffer, one line and two
-	// copies of the fields.
+	// postMemory is the number of bytes needed to parse the part of a form that precedes the file.
+	// It covers the read buffer, one line and two copies of the fields.
 	postMemory = postBuffer + maxPostLine + 2*maxPostFields
 )
 
@@ -217,13 +217,13 @@ func (f *postForm) readDelimiter() (last bool, err error) {
 	return false, nil
 }
 
-// openFile returns a reader for the file and the number of bytes that it yields. A file of up to
-// postReadAhead bytes is buffered, and complete is true. For a larger file, the reader yields a
-// prefix whose length is derived from contentLength and maxPostTrailing, and readTail returns the
-// rest.
+// openFile returns a reader for the form's file and the number of bytes that the reader yields. A
+// file of up to postReadAhead bytes is buffered in full, and complete is true. For a larger file,
+// the reader yields only the first part, and readTail returns the rest. The length of that first
+// part is derived from contentLength and maxPostTrailing.
 //
-// reserve is called to wait for the memory of the read-ahead buffer. For a larger file, release is
-// called once that buffer has been consumed.
+// openFile calls reserve to wait for the memory that the read-ahead buffer needs. For a larger
+// file, the reader calls release once that buffer has been consumed.
 func (f *postForm) openFile(contentLength int64, reserve func(int64) error, release func()) (r io.Reader, size int64, complete bool, err error) {
 	start := f.src.n - int64(f.br.Buffered())
 	capacity := int64(postReadAhead + 1 + bytes.MinRead)
@@ -263,8 +263,8 @@ func (r *notifyingReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// readTail returns the rest of the file after the reader from openFile is exhausted. Fields after
-// the file are ignored.
+// readTail returns the rest of the file. It must be called after the reader from openFile is
+// exhausted. Form fields that follow the file are ignored.
 func (f *postForm) readTail() ([]byte, error) {
 	b, err := io.ReadAll(io.LimitReader(f, maxPostTrailing+1))
 	if err == nil && len(b) > maxPostTrailing { // the body is longer than its declared length
@@ -273,8 +273,8 @@ func (f *postForm) readTail() ([]byte, error) {
 	return b, err
 }
 
-// exactReader reads a fixed-length prefix of the file. An early EOF means that too much data
-// follows the file.
+// exactReader reads a fixed number of bytes from the start of the file. If the file ends early, the
+// form has more than maxPostTrailing bytes after the file, and Read returns an error.
 type exactReader struct {
 	r    io.Reader
 	left int64
@@ -310,7 +310,7 @@ func (f *postForm) expandFilename() error {
 	return nil
 }
 
-// missingFields returns the names that the form has no field for.
+// missingFields returns those of the given field names that are absent from the form.
 func (f *postForm) missingFields(names ...string) []string {
 	return slices.DeleteFunc(names, func(name string) bool {
 		_, there := f.fields[strings.ToLower(name)]

@@ -42,8 +42,8 @@ func policyViolation(format string, args ...any) error {
 	return kind.New(kind.AccessDenied, "Invalid according to Policy: "+format, args...)
 }
 
-// parsePostPolicy parses a base64-encoded policy. Names are case-sensitive, except for field names
-// and operators.
+// parsePostPolicy parses a base64-encoded POST policy. The top-level keys are case-sensitive, but
+// field names and operators are not.
 func parsePostPolicy(text string) (*postPolicy, error) {
 	raw, err := base64.StdEncoding.DecodeString(strings.TrimSpace(text))
 	if err != nil {
@@ -160,7 +160,7 @@ func parsePolicyNumber(raw json.RawMessage) (int64, bool) {
 	return n, err == nil && n >= 0
 }
 
-// check validates the form fields against the policy. The keys of fields are in lower case.
+// check validates the form fields against the policy. The field names must be in lower case.
 func (p *postPolicy) check(fields map[string]string, now time.Time) error {
 	if !now.Before(p.expires) {
 		return policyViolation("Policy expired.")
@@ -222,8 +222,8 @@ func (c postCondition) String() string {
 }
 
 // isExemptField reports whether a field is allowed without a policy condition. Unlike on AWS,
-// checksums are exempt, because they grant nothing and the policy's author cannot know them in
-// advance.
+// checksum fields are exempt. They grant no access, and the policy's author cannot know their
+// values in advance.
 func isExemptField(name string) bool {
 	switch name {
 	case "policy", "signature", "awsaccesskeyid", "x-amz-signature", "file":
@@ -235,8 +235,8 @@ func isExemptField(name string) bool {
 	return slices.ContainsFunc(checksums.All[:], func(a *checksums.Algorithm) bool { return a.WireName == name })
 }
 
-// checkSize checks the file size n against content-length-range and the maximum upload size. The
-// minimum is enforced only if complete is set, because more data may follow otherwise.
+// checkSize checks the size of the file against content-length-range and the maximum upload size.
+// If complete is false, more data may follow, so the minimum size is not enforced.
 func (p *postPolicy) checkSize(n int64, complete bool) error {
 	least, most := int64(0), int64(object.MaxPutSize)
 	if p != nil && p.hasLengthRange {

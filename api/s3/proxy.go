@@ -9,8 +9,8 @@ import (
 	"holdfast/internal/netutil"
 )
 
-// Client returns the client's address, or "" if it is unknown, and whether the client uses TLS.
-// Other APIs on the same port use it to evaluate policies.
+// Client returns the client's address and reports whether the client uses TLS. The address is empty
+// if it is unknown. The other APIs on the same port use these values to evaluate policies.
 func (s *Server) Client(r *http.Request) (address string, secure bool) {
 	return s.sourceIP(r), s.overTLS(r)
 }
@@ -22,8 +22,9 @@ func (s *Server) CanSendSecrets(r *http.Request) bool {
 	return s.cfg.SecretsOverHTTP || s.overTLS(r) || netutil.IsLoopbackPeer(r.RemoteAddr) && allHTTPS(r.Header["X-Forwarded-Proto"])
 }
 
-// overTLS reports whether the client uses TLS. The header of a trusted proxy overrides the state
-// of the connection, because a proxy can use TLS to this server and not to its clients.
+// overTLS reports whether the client uses TLS. If the peer is a trusted proxy, its
+// X-Forwarded-Proto header takes precedence over the state of the connection. A proxy may use TLS
+// to reach this server while serving its own clients over plain HTTP.
 func (s *Server) overTLS(r *http.Request) bool {
 	if proto := r.Header["X-Forwarded-Proto"]; len(proto) > 0 {
 		if peer, ok := parseRemoteAddr(r.RemoteAddr); ok && s.isTrustedProxy(peer) {
@@ -33,8 +34,8 @@ func (s *Server) overTLS(r *http.Request) bool {
 	return r.TLS != nil
 }
 
-// allHTTPS reports whether every entry of X-Forwarded-Proto is https. The first entry alone proves
-// nothing, because the client may have sent it.
+// allHTTPS reports whether every entry of X-Forwarded-Proto is https. Checking only the first entry
+// is not enough, because the client may have forged it.
 func allHTTPS(lines []string) bool {
 	for _, line := range lines {
 		for proto := range strings.SplitSeq(line, ",") {
@@ -46,9 +47,9 @@ func allHTTPS(lines []string) bool {
 	return true
 }
 
-// sourceIP returns the client's address. Behind trusted proxies it is the last entry of
-// X-Forwarded-For that is not a trusted proxy. If that entry is not an address, sourceIP returns ""
-// and does not try the entries before it, which the client controls.
+// sourceIP returns the client's address. Behind trusted proxies, this is the last entry of
+// X-Forwarded-For that is not a trusted proxy. If that entry is not a valid address, sourceIP
+// returns "". It does not fall back to earlier entries, because the client controls them.
 func (s *Server) sourceIP(r *http.Request) string {
 	peer, ok := parseRemoteAddr(r.RemoteAddr)
 	if !ok {

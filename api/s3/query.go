@@ -16,8 +16,8 @@ type param struct{ name, value string }
 type query []param
 
 // parseQuery decodes a raw query in the same way as net/url and sigv4, but rejects input that
-// net/url would silently drop. It also rejects duplicate names. The canonical request is sorted, so
-// an intermediary could swap duplicates without invalidating the signature.
+// net/url would silently drop. It also rejects duplicate parameter names, because the signature
+// does not cover their order and an intermediary could swap them.
 func parseQuery(dst query, raw string) (query, error) {
 	for raw != "" {
 		var part string

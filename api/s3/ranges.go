@@ -8,8 +8,8 @@ import (
 )
 
 // parseRange parses a Range header with a single byte range (RFC 9110, section 14). It returns nil
-// for malformed values, other units and multiple ranges. The whole object is then served, as the
-// RFC allows and S3 does.
+// for a malformed value, a unit other than bytes, or multiple ranges. In these cases the whole
+// object is served, which the RFC allows and which matches S3.
 func parseRange(v string) *object.Range {
 	spec, ok := strings.CutPrefix(strings.TrimSpace(v), "bytes=")
 	if !ok || strings.IndexByte(spec, ',') >= 0 {
@@ -41,12 +41,13 @@ func parseRange(v string) *object.Range {
 
 // isSuffixOfEmptyObject reports whether r requests the last bytes of an empty object. Clients that
 // read files from the end send such ranges, and AWS responds with the empty object. Any other range
-// on an empty object is InvalidRange.
+// on an empty object fails with InvalidRange.
 func isSuffixOfEmptyObject(r *object.Range, size int64) bool {
 	return size == 0 && r.IsSuffix && r.Suffix > 0
 }
 
-// maxPosition is the value that larger offsets are clamped to. No object is that large.
+// maxPosition is the maximum byte offset in a range. Larger offsets are clamped to it. It exceeds
+// the size of any object.
 const maxPosition = 1<<63 - 2
 
 // parsePosition parses a non-empty string of decimal digits of any length.

@@ -18,8 +18,8 @@ const (
 	// defaultDecisionAge is how long an authorization decision stays valid while the body is being
 	// received.
 	defaultDecisionAge = time.Second
-	// defaultDocumentTime is the time limit for receiving a document or the fields of a form. It
-	// allows 2 MB at 35 KB/s.
+	// defaultDocumentTime is the time limit for receiving a buffered request body or the fields of
+	// a form. It is long enough to receive 2 MB at 35 KB/s.
 	defaultDocumentTime = time.Minute
 )
 
@@ -44,11 +44,11 @@ func (c *call) onBodyReceived() error {
 	return c.authorize()
 }
 
-// refreshIdentity looks up the caller's credentials again. As on AWS, a request is not rejected
-// because its session expired after it started.
+// refreshIdentity looks up the caller's credentials again. As on AWS, a session that expires while
+// the request is in progress does not cause the request to fail.
 func (c *call) refreshIdentity() error {
 	previous, _ := c.identity.Who.(*access.Identity)
-	// the session expired normally
+	// Skip the lookup if the caller is anonymous or its session has expired normally.
 	if c.identity.Anonymous || previous != nil && !previous.Ends.IsZero() && !c.s.cfg.Now().Before(previous.Ends) {
 		return nil
 	}
@@ -88,7 +88,7 @@ func (c *call) sessionToken() string {
 	return c.header(name)
 }
 
-// reauthReader wraps an upload body and returns the last byte only if the request is still
+// reauthReader wraps an upload body. It withholds the end of the body unless the request is still
 // authorized.
 type reauthReader struct {
 	io.Reader

@@ -15,9 +15,9 @@ const (
 // bucketARN returns the ARN of a bucket.
 func bucketARN(name string) string { return "arn:aws:s3:::" + name }
 
-// addRegionToError adds the region header to the errors that SDKs use for region discovery: a
-// signature for the wrong region, and a 403 on a bucket. It must be a header because HEAD responses
-// have no body.
+// addRegionToError adds the region header to the error responses that SDKs use to discover a
+// bucket's region. These are the error for a request signed for the wrong region, and any 403 on a
+// bucket. The region must be in a header, because HEAD responses have no body.
 func (c *call) addRegionToError(err error) {
 	e := (*sigv4.Error)(nil)
 	wrong := errors.As(err, &e) && e.Region != ""

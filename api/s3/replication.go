@@ -23,18 +23,21 @@ import (
 	"holdfast/seal"
 )
 
-// headerReplica is sent by clusters that replicate to this one. In a PUT it describes a version
-// (see object.EncodeReplica), and the response value is replicaDone if the version is stored, or else
-// the number of the first missing part. In other requests it asks whether this cluster accepts
-// replicas, and the response value is replicaDone, or replicaRefused for user credentials.
+// headerReplica is sent by clusters that replicate to this one. It has two uses.
+//
+// In a PUT request, it describes a version (see object.EncodeReplica). The response header is
+// replicaDone if the version is stored. Otherwise it is the number of the first missing part.
+//
+// In other requests, it queries whether this cluster accepts replicas from the caller. The response
+// header is replicaDone if it does, and replicaRefused if the caller used a user's credentials.
 const (
 	headerReplica  = "X-Holdfast-Replica"
 	replicaDone    = "done"
 	replicaRefused = "refused"
 )
 
-// putReplica stores a version from another cluster. A request without a body asks whether the data
-// needs to be sent.
+// putReplica stores a version from another cluster. The sender can omit the body to find out
+// whether it needs to send the data.
 func (c *call) putReplica() error {
 	if c.sourceCluster == nil {
 		return c.rejectUserReplica()
@@ -76,8 +79,8 @@ func (c *call) putReplica() error {
 }
 
 // applyUploadRulesToReplica validates a replica and applies the bucket's defaults as for a normal
-// upload. The replica keeps its version ID, time, ETag and locks, but its retention is at least the
-// bucket default.
+// upload. The replica keeps its version ID, modification time, ETag and locks. Its retention is
+// extended if it is shorter than the bucket's default.
 func (c *call) applyUploadRulesToReplica(r *object.Replica) error {
 	r.LiftLocks = c.sourceCluster.LiftLocks
 	if r.DeleteMarker {
@@ -116,7 +119,8 @@ func (c *call) applyUploadRulesToReplica(r *object.Replica) error {
 	return err
 }
 
-// uploadHeaders returns the headers of an upload that would produce the attributes a.
+// uploadHeaders returns the request headers that an upload would need in order to produce the given
+// attributes.
 func uploadHeaders(a *object.Attributes) http.Header {
 	h := http.Header{headerStorageClass: {a.StorageClass}, headerTagging: {a.Tags}}
 	for _, name := range storedHeaders {
@@ -133,13 +137,13 @@ const (
 	replicaPut     = object.ReplicaEvent + "Put"
 	replicaChanged = object.ReplicaEvent + "Changed"
 	replicaMarker  = object.ReplicaEvent + "DeleteMarker"
-	// eventLock is the event for a change of retention or legal hold. S3 has no notification for
-	// it.
+	// eventLock is the event for a change of retention or legal hold. S3 defines no notification
+	// for such changes.
 	eventLock = "ObjectLock:Put"
 )
 
-// addReplicationSubscribers adds to o the targets of the replication rules that match key. The
-// replicator evaluates the rest of each rule when it sends the version.
+// addReplicationSubscribers adds a subscriber to events for the target of each replication rule
+// that matches key. The replicator checks the rule's other conditions when it sends the version.
 func (c *call) addReplicationSubscribers(o *metapb.Outgoing, b *object.BucketInfo, key, name string, marker bool) *metapb.Outgoing {
 	config := c.s.rulesFor(b).replicas
 	if config == nil {
@@ -162,17 +166,17 @@ func replicationTarget(b *object.BucketInfo, r *replication.Rule) string {
 
 // Replicas provides access to the replication targets that the operator has defined.
 type Replicas interface {
-	// Find resolves a target name. An empty name selects the only target. Find returns "" if there
-	// is no match.
+	// Find returns the name of the matching target, or "" if there is none. An empty name matches
+	// if exactly one target is defined.
 	Find(ctx context.Context, name string) (string, error)
-	// Begin is called when a bucket gets new rules. If existing is set, it starts replicating the
-	// objects already in the bucket.
+	// Begin is called when a bucket gets new replication rules. If includeExisting is set, it
+	// starts replicating the objects that are already in the bucket.
 	Begin(ctx context.Context, bucket string, existing bool) error
-	// Permit returns an error if the account with the given ID may not replicate to bucket on the
-	// named target.
+	// Permit returns an error if the account with the given ID is not allowed to replicate to the
+	// given bucket on the named target.
 	Permit(ctx context.Context, name, account, bucket string) error
-	// Release removes a target that was created together with its first rule, if no rule uses it
-	// anymore.
+	// Release removes the named target if it was created together with a replication rule and no
+	// rule uses it anymore.
 	Release(ctx context.Context, name string) error
 }
 
@@ -226,9 +230,9 @@ func onPutReplication(c *call, b *object.BucketInfo, w xmlio.Writable, to *objec
 	return c.s.cfg.Replicas.Begin(c.ctx, c.bucket, existing)
 }
 
-// authorizeTarget checks that both the caller's account and the bucket owner may use a target,
-// because rules run with the target's credentials. bucket is the destination bucket for
-// replication, or "" for events.
+// authorizeTarget checks that both the caller's account and the bucket owner may use a target. The
+// check is needed because rules run with the target's credentials. For replication, destBucket is
+// the destination bucket. For events, it is empty.
 func (c *call) authorizeTarget(t interface {
 	Permit(ctx context.Context, name, account, bucket string) error
 }, b *object.BucketInfo, target, bucket string) error {
@@ -238,12 +242,12 @@ func (c *call) authorizeTarget(t interface {
 	return t.Permit(c.ctx, target, c.s.accountID(b.Owner), bucket)
 }
 
-// authorizeReplicationRule rejects a rule if its author cannot read the source objects, or could
-// not write to the destination bucket if it were local. On AWS, the rule's role needs these
-// permissions and the author needs iam:PassRole.
+// authorizeReplicationRule checks that the author of a rule can read the source objects and write
+// to the destination bucket. The destination is evaluated as if it were a local bucket. On AWS, the
+// rule's role needs these permissions and the author needs iam:PassRole.
 //
-// It checks only sample keys, to report mistakes early. CheckReplication enforces the permissions
-// for each version.
+// Only sample keys are checked here, in order to report mistakes early. CheckReplication enforces
+// the permissions for each version.
 func (c *call) authorizeReplicationRule(b *object.BucketInfo, r *replication.Rule) error {
 	p := policy.Policies{Identity: c.principal.Policies, Session: c.principal.Session, Bucket: c.s.rulesFor(b).policy}
 	req := policy.Request{Principal: c.principal.Principal, Time: c.s.cfg.Now()}
@@ -268,9 +272,9 @@ func (c *call) authorizeReplicationKey(r *replication.Rule, key string) error {
 	return err
 }
 
-// recordKMSPrincipal stores the caller as the principal for replicating SSE-KMS objects. Its
-// kms:Decrypt permission is checked for each master key at replication time, so it must be a
-// principal whose permissions can be looked up later.
+// recordKMSPrincipal stores the caller as the principal that replicates SSE-KMS objects. The
+// principal's kms:Decrypt permission is checked for each master key at replication time. The caller
+// is therefore rejected if its permissions cannot be looked up later.
 func (c *call) recordKMSPrincipal(b *object.BucketInfo, to *object.BucketChange) error {
 	if !c.principal.IsSessionIndependent() {
 		return kind.New(kind.AccessDenied, "Replication rules for SSE-KMS objects cannot be set by a session or an access key that has its own policies or tags. Use the credentials of a user.")
@@ -305,8 +309,8 @@ func (c *call) deleteReplication() error {
 	return nil
 }
 
-// releaseReplicationTargets removes the targets that only this bucket's rules used. The rules are
-// already deleted, so failures are only logged.
+// releaseReplicationTargets removes the targets that were used only by this bucket's rules. It logs
+// failures instead of returning them, because the rules have already been deleted.
 func (c *call) releaseReplicationTargets(b *object.BucketInfo) {
 	config := c.s.rulesFor(b).replicas
 	if config == nil || c.s.cfg.Replicas == nil {

@@ -16,22 +16,25 @@ import (
 	"holdfast/object"
 )
 
-// settingReplicationAuthor is the bucket document that holds a replicationAuthor as JSON.
+// settingReplicationAuthor is the name of the bucket document that stores the JSON encoding of
+// replicationAuthor.
 const settingReplicationAuthor = "replication-author"
 
 // replicationAuthor records the caller that set the replication rules of a bucket.
 type replicationAuthor struct {
-	// RulesDigest is the SHA-256 of the rules. Nodes of 0.3.0 and earlier replace the rules without
-	// updating this record, which must then not be applied to the new rules.
+	// RulesDigest is the SHA-256 of the rules. It detects a stale record, because releases up to
+	// 0.3.0 replace the rules without updating their author. A stale record must not be applied to
+	// the new rules.
 	RulesDigest string           `json:"rules_sha256"`
 	Caller      access.Reference `json:"caller"`
 	// Request holds the values of authorRequestKeys in the PutBucketReplication request.
 	Request map[string][]string `json:"request"`
 }
 
-// authorRequestKeys are the condition keys that describe how a client connects and signs.
-// Replication has no client, so it uses the values of the request that put the rules. Without them,
-// a policy that requires TLS or an address range would deny every version.
+// authorRequestKeys are the condition keys that describe how a client connects and signs its
+// requests. Replication runs without a client, so it reuses the values from the
+// PutBucketReplication request. Without these values, a policy that requires TLS or an address
+// range would deny every version.
 var authorRequestKeys = []string{
 	"aws:sourceip", "aws:securetransport", "aws:useragent", "aws:referer", "s3:tlsversion",
 	"s3:authtype", "s3:signatureversion", "s3:signatureage", "s3:x-amz-content-sha256",
@@ -39,7 +42,8 @@ var authorRequestKeys = []string{
 
 func rulesDigest(rules []byte) string { return fmt.Sprintf("%x", sha256.Sum256(rules)) }
 
-// recordAuthor stores the caller as the author of the replication rules in the same change.
+// recordAuthor adds a document to change that identifies the caller as the author of the new
+// replication rules.
 func (c *call) recordAuthor(to *object.BucketChange) (err error) {
 	author := replicationAuthor{
 		RulesDigest: rulesDigest(to.Documents[settingReplication]),
@@ -74,9 +78,10 @@ func (s *Server) loadReplicationAuthor(b *object.BucketInfo) *replicationAuthor 
 	return author
 }
 
-// CheckReplication returns a *replication.Denial unless the author of the bucket's rules may
-// currently read the version i and replicate it to the bucket named destination. Any other error is
-// temporary. Rules without a recorded author may replicate every version.
+// CheckReplication checks that the author of the bucket's replication rules is currently allowed to
+// read the given version and to replicate it to the destination bucket. If not, it returns a
+// *replication.Denial. Any other error is temporary. If the rules have no recorded author, every
+// version is allowed.
 func (s *Server) CheckReplication(ctx context.Context, iam *access.Store, b *object.BucketInfo, i *object.Info, destination string) error {
 	r := s.rulesFor(b)
 	if r.author == nil {
@@ -109,8 +114,8 @@ func (s *Server) CheckReplication(ctx context.Context, iam *access.Store, b *obj
 	})
 }
 
-// newAuthorDenial returns the error for a permission that the author lacks. It omits the author's
-// name, because every reader of the version can see the reason.
+// newAuthorDenial returns the error for a permission that the author of the rules lacks. The error
+// omits the author's name, because anyone who can read the version can see the message.
 func newAuthorDenial(code, action, resource string) error {
 	reason := fmt.Sprintf("the author of the replication rules is not allowed %s on %s", action, resource)
 	return &replication.Denial{Code: code, Reason: reason}

@@ -17,10 +17,11 @@ import (
 // Sources provides the clusters that are allowed to replicate to this one. *access.Store implements
 // it.
 type Sources interface {
-	// Source is a sigv4.Lookup. The Who field of its result is an *access.Source.
+	// LookupSource is a sigv4.Lookup for replication sources. The Who field of its result is an
+	// *access.Source.
 	LookupSource(ctx context.Context, accessKey string) (sigv4.Credentials, bool, error)
-	// RecordRejectedSource records, for the operator, that a cluster tried to replicate with a user's access
-	// key.
+	// RecordRejectedSource records that a cluster tried to replicate with a user's access key, so
+	// that the operator can be warned.
 	RecordRejectedSource(ctx context.Context, bucket, accessKey string)
 }
 
@@ -41,8 +42,9 @@ func (c *call) authenticateSourceCluster() (err error) {
 var sourceOperations = []string{opListBuckets, "HeadBucket", "GetBucketVersioning", opPutObject}
 
 // authorizeSourceCluster authorizes a request from a replication source. A source may write
-// replicas to its buckets and make the read-only calls needed to check them. The replica header
-// must be signed. Presigned URLs are rejected because third parties may hold them.
+// replicas to the buckets assigned to it, and make the read-only calls needed to check those
+// buckets. The replica header must be signed. Presigned URLs are rejected because third parties may
+// hold them.
 func (c *call) authorizeSourceCluster() error {
 	describes := c.header(headerReplica) != "" && c.identity.IsHeaderSigned(strings.ToLower(headerReplica))
 	if c.identity.Presigned || !slices.Contains(sourceOperations, c.route.op) || c.route.op == opPutObject && !describes {
@@ -66,8 +68,8 @@ func (c *call) sourceDeniedError() error {
 	return kind.New(kind.AccessDenied, "These credentials belong to the replication source %s, which can only deliver replicas, using requests with signed headers.", c.sourceCluster.Name)
 }
 
-// rejectUserReplica rejects a replica sent with a user's access key, as clusters of release 0.2.0
-// do. It reports the fix to the operators of both clusters.
+// rejectUserReplica rejects a replica that was sent with a user's access key, which is how release
+// 0.2.0 sends replicas. The error explains what the operators of both clusters need to change.
 func (c *call) rejectUserReplica() error {
 	if allowed := c.authorizeKeyAction(policy.ReplicateObject, authz.ScopeKey, c.key) == nil; allowed && c.s.cfg.Sources != nil {
 		c.s.cfg.Sources.RecordRejectedSource(c.ctx, c.bucket, c.identity.AccessKey)
@@ -77,8 +79,9 @@ func (c *call) rejectUserReplica() error {
 		"Then run on the sending cluster, with the printed credentials: holdfast admin replication target add TARGET --url URL --target-credentials FILE", plaintext.ShellWord(c.bucket, "BUCKET"))
 }
 
-// setReplicaSupportHeader responds to headerReplica. It identifies the server as Holdfast and
-// reports whether the caller's credentials can deliver replicas.
+// setReplicaSupportHeader sets headerReplica in the response if the request has that header. The
+// response header identifies the server as Holdfast and indicates whether the caller's credentials
+// can deliver replicas.
 func (c *call) setReplicaSupportHeader(h *headers) {
 	switch {
 	case c.header(headerReplica) == "":

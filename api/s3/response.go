@@ -29,8 +29,9 @@ func (r *response) WriteHeader(status int) {
 	r.ResponseWriter.WriteHeader(status)
 }
 
-// Write sends b, preceded on the first call by the header with the pending status. An empty write
-// does not send the header, so an error response is still possible afterward.
+// Write writes b to the response body. If the header has not been sent yet, Write first sends it
+// with the pending status. An empty write does not send the header, so an error response is still
+// possible afterward.
 func (r *response) Write(b []byte) (int, error) {
 	if len(b) == 0 {
 		return 0, nil
@@ -55,8 +56,9 @@ func (r *response) pendingStatus() int {
 	return http.StatusOK
 }
 
-// extendDeadline moves the write deadline to one idle timeout after now, which must be the real
-// time and not Config.Now. Writers that do not support deadlines, as in tests, are ignored.
+// extendDeadline sets the write deadline to now plus the idle timeout. The argument must come from
+// the system clock, not from Config.Now. extendDeadline has no effect on writers that do not
+// support deadlines, such as those used in tests.
 func (r *response) extendDeadline(now time.Time) {
 	if now.Sub(r.lastExtended) < r.idle/deadlineSlack {
 		return

@@ -24,9 +24,9 @@ type route struct {
 // come first.
 type router struct {
 	byMethod map[string]*[3][]route
-	// subresources holds the sub-resource names of each level. An unsupported method on a
-	// sub-resource must not fall through to the resource itself. For example, DELETE ?acl must not
-	// delete the object.
+	// subresources holds the sub-resource names for each level. It prevents a request with an
+	// unsupported method on a sub-resource from falling through to the resource itself. For
+	// example, DELETE ?acl must not delete the object.
 	subresources [3]map[string]bool
 	// unknown is the route for requests that match no S3 operation.
 	unknown *route
@@ -57,7 +57,8 @@ func (rt router) find(c *call) *route {
 	return rt.findIn(m[c.level], c)
 }
 
-// findIn returns the matching route in list, which holds the routes of one method and level.
+// findIn returns the first route in list that matches the request, or rt.unknown. All routes in
+// list must have the same method and level.
 func (rt router) findIn(list []route, c *call) *route {
 	for i := range list {
 		if !list[i].matches(c) {

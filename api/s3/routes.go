@@ -17,10 +17,10 @@ const (
 	opPutObject    = "PutObject"
 )
 
-// routes returns every operation of the S3 API. It omits those whose requests are indistinguishable
-// from another operation: the deprecated GetBucketLifecycle, PutBucketLifecycle,
-// GetBucketNotification and PutBucketNotification, and ListDirectoryBuckets, which differs from
-// ListBuckets only in its endpoint.
+// routes returns the routes for all operations of the S3 API, except for those whose requests
+// cannot be distinguished from another operation. The exceptions are ListDirectoryBuckets, which
+// differs from ListBuckets only in its endpoint, and the deprecated GetBucketLifecycle,
+// PutBucketLifecycle, GetBucketNotification and PutBucketNotification.
 func routes() []route {
 	return append(append(serviceRoutes(), bucketRoutes()...), objectRoutes()...)
 }

@@ -21,12 +21,13 @@ func (c *call) sendEncoded(status int, x *xmlio.Writer) {
 
 var contentXML = []string{"application/xml"}
 
-// sendXML sends a complete XML document, or only the header for HEAD. Write errors mean that the
-// client disconnected and are ignored.
+// sendXML sends a complete XML document. For a HEAD request it sends only the headers. Write errors
+// are ignored, because they mean that the client has disconnected.
 func (c *call) sendXML(status int, x *xmlio.Writer) {
 	h := c.w.Header()
 	h["Content-Type"] = contentXML
-	// without Content-Length, the client cannot finish reading before the audit entry is written
+	// Omit Content-Length for an audited change, so that the client cannot finish reading the
+	// response before the audit entry is written.
 	if !c.s.cfg.Audit.Enabled() || !c.isMutating() {
 		h["Content-Length"] = []string{itoa(int64(len(x.B)))}
 	}

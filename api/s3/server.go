@@ -26,8 +26,8 @@ type Server struct {
 	rules          ruleCache
 	largeBodies    budget.Senders // bodies larger than maxSmallBody or of unknown length
 	failures       failureLogLimiter
-	// documents is the memory budget for bodies that are buffered in full. senders tracks the
-	// requests that are still receiving such a body.
+	// documents is the memory budget for request bodies that are buffered in full. The senders
+	// field tracks the requests that are still receiving such a body.
 	documents *budget.Budget
 	senders   budget.Senders
 }
@@ -51,7 +51,8 @@ func New(cfg Config) (*Server, error) {
 	return s, nil
 }
 
-// EndSlowest aborts uploads that are too slow. Call it when other requests are waiting for memory.
+// AbortSlowUploads aborts uploads that are too slow. Call it when other requests are waiting for
+// memory.
 func (s *Server) EndSlowest() { s.largeBodies.AbortSlowest(time.Now()) }
 
 // ServeHTTP implements http.Handler.
@@ -71,8 +72,8 @@ func (s *Server) newCall(w http.ResponseWriter, r *http.Request) *call {
 	c.w, c.requestID[0] = &c.response, c.id
 	c.ctx, c.authorizedAt = object.WithPinnedBuckets(telemetry.WithRequestID(r.Context(), c.id)), c.start
 	if r.ContentLength == 0 && r.Header["Expect"] != nil && r.ProtoAtLeast(1, 1) {
-		// net/http omits 100 Continue for an empty body. boto3 and the AWS CLI then mismatch the
-		// responses on the connection.
+		// net/http does not send 100 Continue for an empty body. Without it, boto3 and the AWS CLI
+		// pair later responses on the connection with the wrong requests.
 		w.WriteHeader(http.StatusContinue)
 	}
 	if r.Body != nil && r.Body != http.NoBody {
@@ -171,8 +172,8 @@ func (c *call) serve() error {
 	return c.hideNotFound(c.run())
 }
 
-// finishCall releases the request's resources, logs it and records its metrics. It must be
-// deferred, because it also recovers from panics.
+// finishCall releases the request's resources, logs the request and records its metrics. It also
+// recovers from panics, so it must be called with defer.
 func (s *Server) finishCall(c *call) {
 	v := recover()
 	c.zeroKeys()

@@ -62,7 +62,8 @@ const (
 	settingNoMFADelete = "versioning-no-mfa-delete"
 )
 
-// settings maps names to settings. Content-MD5 or a checksum is required wherever AWS requires it.
+// settings maps each setting name to its definition. A setting requires Content-MD5 or a checksum
+// if AWS requires it for that setting.
 var settings = map[string]setting{
 	settingCORS:         {limit: cors.MaxBytes, parse: asWritableParser(cors.Parse), checksum: checksumRequired, missing: kind.NoCORS},
 	settingEncryption:   {limit: encryption.MaxBytes, parse: asWritableParser(encryption.Parse), missing: kind.NoBucketEncryption, onPut: preserveSSECBlock},
@@ -78,7 +79,8 @@ var settings = map[string]setting{
 	settingVersioning:   {limit: versioning.MaxBytes, parse: asWritableParser(versioning.Parse), defaultValue: currentVersioning, onPut: onPutVersioning},
 }
 
-// asWritableParser adapts the Parse function of a bucket/ package to the type of setting.parse.
+// asWritableParser converts the Parse function of a bucket settings package to the type that
+// setting.parse requires.
 func asWritableParser[T xmlio.Writable](parse func(string) (T, error)) func(string) (xmlio.Writable, error) {
 	return func(doc string) (xmlio.Writable, error) { return parse(doc) }
 }

@@ -6,9 +6,9 @@ import (
 	"holdfast/internal/xmlio"
 )
 
-// getEmptySetting returns a GET handler for an unimplemented setting. It responds with an empty
-// document, as AWS does if the setting is unused. Tools that manage buckets read every setting and
-// would fail on an error.
+// getEmptySetting returns a GET handler for an unimplemented setting. The handler responds with an
+// empty document, as AWS does if the setting is not configured. Returning an error would break
+// bucket management tools, which read every setting.
 func getEmptySetting(root string) func(*call) error {
 	return func(c *call) error {
 		if _, err := c.bucketInfo(); err != nil {
@@ -19,8 +19,8 @@ func getEmptySetting(root string) func(*call) error {
 	}
 }
 
-// getBucketWebsite returns NoSuchWebsiteConfiguration. Unlike other unused settings, AWS reports
-// this one as an error.
+// getBucketWebsite returns NoSuchWebsiteConfiguration. AWS reports a missing website configuration
+// as an error, not as an empty document.
 func (c *call) getBucketWebsite() error {
 	if _, err := c.bucketInfo(); err != nil {
 		return err

@@ -26,7 +26,8 @@ type target struct {
 }
 
 // parseTarget extracts the bucket and key from the host and path. It uses r.URL.Path, which
-// net/http has unescaped once and which sigv4 signs. The path is never cleaned or unescaped again.
+// net/http has already unescaped and which sigv4 uses to verify the signature. The path is never
+// cleaned or unescaped again.
 func parseTarget(r *http.Request, domains []string) (target, error) {
 	path := r.URL.Path
 	if path == "" || path[0] != '/' {

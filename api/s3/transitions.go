@@ -6,7 +6,8 @@ import (
 )
 
 // headerMinTransitionSize specifies the minimum object size for storage class transitions. Holdfast
-// performs no transitions, but stores the value because Terraform waits until it can read it back.
+// performs no transitions. It stores the value anyway, because Terraform waits until it can read
+// the value back.
 const headerMinTransitionSize = "X-Amz-Transition-Default-Minimum-Object-Size"
 
 const (
@@ -14,7 +15,7 @@ const (
 	transitionsByStorage = "varies_by_storage_class"
 )
 
-// getLifecycle returns the lifecycle rules and the stored headerMinTransitionSize.
+// getLifecycle responds with the lifecycle rules and the stored value of headerMinTransitionSize.
 func (c *call) getLifecycle() error {
 	b, err := c.bucketInfo()
 	if err != nil {
@@ -32,7 +33,7 @@ func (c *call) setMinTransitionSizeHeader(stored []byte) {
 	c.w.Header()[headerMinTransitionSize] = []string{value}
 }
 
-// onPutLifecycle stores headerMinTransitionSize together with the lifecycle rules.
+// onPutLifecycle stores the value of headerMinTransitionSize together with the lifecycle rules.
 func onPutLifecycle(c *call, _ *object.BucketInfo, _ xmlio.Writable, to *object.BucketChange) error {
 	var keep []byte
 	switch v := c.header(headerMinTransitionSize); v {

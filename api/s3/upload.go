@@ -43,7 +43,8 @@ func (c *call) createUpload() error {
 }
 
 // parseUploadChecksum parses the checksum algorithm and type of a multipart upload. As on AWS,
-// CRC64NVME supports only FULL_OBJECT, the SHA algorithms only COMPOSITE, and the other CRCs both.
+// CRC64NVME supports only FULL_OBJECT, the SHA algorithms support only COMPOSITE, and the other CRC
+// algorithms support both types.
 func (c *call) parseUploadChecksum() (metapb.Checksum_Algorithm, metapb.Checksum_Type, error) {
 	name, kindOf := c.header(headerChecksumAlgorithm), c.header(headerChecksumType)
 	if name == "" {

@@ -11,8 +11,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// versioningState returns the bucket's versioning state in its API form. The state is a field of
-// the bucket record, not a document, because the metadata groups depend on it.
+// versioningState returns the bucket's versioning state in its API form. Unlike other settings, the
+// state is stored in a field of the bucket record rather than in a document, because the metadata
+// groups need to read it.
 func versioningState(b *object.BucketInfo) versioning.State {
 	switch b.Versioning {
 	case metapb.Versioning_ENABLED:
@@ -29,7 +30,8 @@ func currentVersioning(b *object.BucketInfo) (xmlio.Writable, error) {
 
 func onPutVersioning(c *call, b *object.BucketInfo, w xmlio.Writable, to *object.BucketChange) error {
 	requested, state := w.(versioning.Config), metapb.Versioning_SUSPENDED
-	// a client that sends x-amz-mfa relies on MFA delete, unless it is disabling it
+	// A client that sends x-amz-mfa expects MFA delete to be enforced, unless the request disables
+	// it.
 	if len(c.r.Header["X-Amz-Mfa"]) > 0 && !requested.NoMFADelete {
 		return notImplemented("Versioning with MFA delete (x-amz-mfa)")
 	}
@@ -50,8 +52,9 @@ func onPutVersioning(c *call, b *object.BucketInfo, w xmlio.Writable, to *object
 	return nil
 }
 
-// addDeleteMarkerHeaders adds headers to the error response if i is a delete marker. A marker
-// addressed by version ID yields a 405, which also includes its creation time.
+// addDeleteMarkerHeaders adds headers to the error response if info describes a delete marker. If
+// the request addressed the marker by version ID, the response is a 405 and also includes the
+// marker's creation time.
 func (c *call) addDeleteMarkerHeaders(i *object.Info) {
 	if !i.DeleteMarker {
 		return
@@ -79,9 +82,9 @@ func (c *call) statObject() (object.Info, error) {
 	return i, c.reauthorizeObject(&i)
 }
 
-// updateObject modifies the version that the request addresses and sets its version ID in the
-// response. If authorization looked up the object, the update is pinned to that exact version,
-// because the current or null version may have been replaced since.
+// updateObject modifies the version that the request addresses, and sets the version ID header in
+// the response. If the object was looked up during authorization, the update applies only to that
+// exact version, because the current or null version may have been replaced in the meantime.
 func (c *call) updateObject(r object.UpdateRequest) error {
 	r.Bucket, r.Key = c.bucket, c.key
 	var err error

@@ -32,11 +32,11 @@ func (c *call) readXML(root string, limit int64, mode checksumMode) (xmlio.Doc, 
 }
 
 const (
-	// documentMemory is the memory budget in bytes for the documents of all requests. It fits
-	// hundreds of typical documents or 10 of the largest.
+	// documentMemory is the memory budget in bytes that all buffered request bodies share. It is
+	// enough for hundreds of typical bodies, or for 10 of the maximum size.
 	documentMemory = 64 << 20
-	// documentWaitTimeout is how long a request waits for documentMemory before it fails with
-	// SlowDown.
+	// documentWaitTimeout is how long a request waits for memory to buffer its body before it fails
+	// with SlowDown.
 	documentWaitTimeout = 10 * time.Second
 )
 
@@ -47,7 +47,7 @@ type bodyText struct {
 }
 
 // readBody reads a body of at most limit bytes and verifies its checksums. It may authorize the
-// request again, so earlier bucket and object lookups must not be reused.
+// request again, so callers must not reuse the results of earlier bucket and object lookups.
 func (c *call) readBody(limit int64, mode checksumMode) (string, error) {
 	text, err := c.readBodyOnce(limit, mode)
 	if err == nil {
@@ -77,7 +77,8 @@ func (c *call) reserveMemory(bytes int64) error {
 	return nil
 }
 
-// releaseExcessMemory shrinks the reservation to what the received document needs.
+// releaseExcessMemory shrinks the request's memory reservation to the amount needed to hold and
+// parse the received body.
 func (c *call) releaseExcessMemory(text string) {
 	c.s.senders.Remove(&c.body)
 	rest := c.reservedBytes - 2*int64(len(text)) - xmlio.Footprint(text)

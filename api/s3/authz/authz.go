@@ -46,7 +46,8 @@ type Request struct {
 	CopiesTags           bool        // the new object inherits the tags of the copy source
 
 	// Object and Source cache the lookups of the object and the copy source across decisions. They
-	// must not be nil. If a lookup is done, the caller must act only on the object state in it.
+	// must not be nil. Once a lookup is done, the caller must act only on the object state that the
+	// lookup returned.
 	Object, Source *Lookup
 
 	Cache    *policy.Cache // optional; speeds up many decisions for the same request
@@ -69,8 +70,8 @@ type Resolver interface {
 	ConditionKey(key string, input ConditionInput) []string
 	// Time returns the time for date conditions. It must be the same throughout a request.
 	Time() time.Time
-	// ComparesContent reports whether a delete is conditional on the object's ETag, size or
-	// modification time.
+	// ComparesContent reports whether the request is a delete that is conditional on the object's
+	// ETag, size or modification time.
 	ComparesContent() bool
 	// GrantsToOthers reports whether the ACL of a new object grants access to anyone except the
 	// owners of the object and the bucket.
@@ -110,7 +111,7 @@ type Lookup struct {
 	Err  error // set if the lookup failed, for example because the object does not exist
 }
 
-// Load looks up an object unless l is already done.
+// Load looks up an object and stores the result in l. It does nothing if l already holds a result.
 func (l *Lookup) Load(r Resolver, bucket, key, version string) {
 	if !l.Done {
 		l.Done = true
@@ -126,15 +127,15 @@ func IsObjectMissing(err error) bool {
 
 // Decision is the result of authorization.
 type Decision struct {
-	// Err is nil if the request is allowed. Otherwise it is the error for the client, which is a
-	// denial or a failed lookup.
+	// Err is nil if the request is allowed. Otherwise it is the error to return to the client:
+	// either a denial or the error from a failed lookup.
 	Err error
 	// ByACL reports whether one of the permissions was granted by an ACL and not by a policy.
 	ByACL bool
 	// Filter is set if ListBuckets is allowed only for the buckets that the caller can access.
 	Filter *BucketFilter
-	// Missing is set if an object was not found and the caller may know that. It describes the
-	// delete marker, if there is one.
+	// Missing is set if the object was not found and the caller is allowed to learn this. If the
+	// object is hidden by a delete marker, Missing describes the marker.
 	Missing *object.Info
 }
 
@@ -169,8 +170,8 @@ func (a *Authorizer) AuthorizeDeleteEntry(ctx context.Context, r Request, etag s
 }
 
 // AuthorizeResource checks an action on a resource other than the request's own, such as the
-// destination of a replication rule. b is nil if the resource is not in a local bucket. granted
-// specifies whether an ACL grants the action.
+// destination of a replication rule. The bucket b is nil if the resource is not in a local bucket.
+// The caller sets grantedByACL if an ACL grants the action.
 func (a *Authorizer) AuthorizeResource(ctx context.Context, r Request, action string, res policy.Resource, b *Bucket, granted bool) Decision {
 	e := evaluation{Authorizer: a, Request: r}
 	return e.decide(e.evaluatePolicies(ctx, action, res, b, granted, ConditionInput{}))

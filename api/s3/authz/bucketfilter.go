@@ -8,9 +8,9 @@ import (
 	"holdfast/identity/policy"
 )
 
-// BucketFilter evaluates the caller's identity and session policies. A caller without
-// s3:ListAllMyBuckets sees the buckets that these policies give access to. This matches MinIO,
-// whose clients start by listing buckets.
+// BucketFilter selects the buckets that the caller's identity and session policies give access to.
+// A caller without s3:ListAllMyBuckets sees only these buckets instead of being denied. MinIO
+// behaves the same way, and its clients rely on listing buckets first.
 type BucketFilter struct {
 	request  policy.Request
 	policies policy.Policies
@@ -18,7 +18,7 @@ type BucketFilter struct {
 }
 
 // fallBackToFilteredList turns an implicit denial of ListBuckets into a filtered listing. In all
-// other cases it returns denial.
+// other cases it returns the given error unchanged.
 func (e *evaluation) fallBackToFilteredList(denial error) error {
 	if e.Operation != "ListBuckets" || e.Principal.Type == policy.Anonymous || len(e.Principal.Policies) == 0 {
 		return denial
@@ -32,8 +32,8 @@ func (e *evaluation) fallBackToFilteredList(denial error) error {
 	return nil
 }
 
-// NewBucketFilter prepares the evaluation of action against the caller's identity and session
-// policies.
+// NewBucketFilter returns a BucketFilter that evaluates the given action against the caller's
+// identity and session policies.
 func (a *Authorizer) NewBucketFilter(req Request, action string) *BucketFilter {
 	r := &BucketFilter{policies: policy.Policies{Identity: req.Principal.Policies, Session: req.Principal.Session}}
 	r.request = policy.Request{Action: action, Principal: req.Principal.Principal, Time: a.now(), Cache: new(policy.Cache)}
@@ -47,8 +47,8 @@ func (r *BucketFilter) Includes(bucket string) bool {
 	return r == nil || policy.IsBucketVisible(&r.request, &r.policies, bucket)
 }
 
-// ListableFolders returns the prefixes that the caller can list, for the console to open. It
-// returns nil if the caller can list the whole bucket.
+// ListableFolders returns the prefixes in a bucket that the caller can list, so that the console
+// can offer them as folders. It returns nil if the caller can list the whole bucket.
 func (r *BucketFilter) ListableFolders(bucket string) (all []string) {
 	if r == nil {
 		return nil

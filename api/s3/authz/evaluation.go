@@ -13,8 +13,8 @@ import (
 	"holdfast/object"
 )
 
-// evaluation holds the state of one decision. It must stay on the stack, because every request
-// creates one.
+// evaluation holds the state of one authorization decision. Every request creates an evaluation, so
+// it must not escape to the heap.
 type evaluation struct {
 	*Authorizer
 	Request
@@ -50,7 +50,7 @@ func (e *evaluation) checkOperation(ctx context.Context) error {
 	return nil
 }
 
-// applies reports whether the request must meet requirement n.
+// applies reports whether the requirement applies to the request.
 func (e *evaluation) applies(n *Requirement) bool {
 	present := func(header string) bool { v := e.Header[header]; return len(v) > 0 && v[0] != "" }
 	if n.Headers != nil && !slices.ContainsFunc(n.Headers, present) {
@@ -79,7 +79,7 @@ func (e *evaluation) isAnonymousWithoutPolicy() bool {
 	return err != nil || b.Policy == nil
 }
 
-// checkRequirement returns nil if the caller meets requirement n.
+// checkRequirement returns nil if the caller meets the requirement.
 func (e *evaluation) checkRequirement(ctx context.Context, n *Requirement) error {
 	switch n.Scope {
 	case ScopeAccount:
@@ -200,14 +200,14 @@ func (e *evaluation) checkNotFound(ctx context.Context, b *Bucket, key string) e
 	return e.checkKey(ctx, &list, b, "", ConditionInput{Prefix: key})
 }
 
-// aclAllows reports whether ACL l grants permission p to the caller's account.
+// aclAllows reports whether the ACL grants the given permission to the caller's account.
 func (e *evaluation) aclAllows(b *Bucket, l *acl.List, p acl.Permission) bool {
 	return p != "" && b.ACLsEnabled && l.Allows(e.Principal.CanonicalID, p, b.Block.IgnorePublicACLs)
 }
 
 // ownsObject reports whether the object belongs to the caller's account or does not exist. As on
-// AWS, WRITE permission in the bucket ACL allows deleting only such objects. It is always true for
-// the bucket owner. For other callers, it records the object in e.Object.
+// AWS, WRITE permission in the bucket ACL allows deleting only such objects. It always returns true
+// for the bucket owner. For other callers, it looks up the object and saves the result in e.Object.
 func (e *evaluation) ownsObject(b *Bucket, key string) bool {
 	caller := cmp.Or(e.Principal.CanonicalID, acl.AnonymousID)
 	if caller == b.Owner {
@@ -221,8 +221,8 @@ func (e *evaluation) ownsObject(b *Bucket, key string) bool {
 	return err != nil || i.Owner == caller
 }
 
-// evaluatePolicies returns AccessDenied unless the policies or an ACL grant allow action on res. b
-// is nil if the action does not involve an existing bucket.
+// evaluatePolicies returns AccessDenied unless the policies or an ACL grant allow the action on
+// res. The bucket b is nil if the action does not involve an existing bucket.
 func (e *evaluation) evaluatePolicies(ctx context.Context, action string, res policy.Resource, b *Bucket, granted bool, input ConditionInput) error {
 	p := policy.Policies{Identity: e.Principal.Policies, Session: e.Principal.Session, ACL: granted}
 	if b != nil {
@@ -255,8 +255,8 @@ func (e *evaluation) policiesUseObjectTags(b *Bucket) bool {
 	return usesTags(b.Policy) || slices.ContainsFunc(e.Principal.Policies, usesTags) || slices.ContainsFunc(e.Principal.Session, usesTags)
 }
 
-// collectConditionKeys returns the values of the condition keys that the policies use and the
-// action supports.
+// collectConditionKeys returns the values of the condition keys that the policies refer to. It
+// omits s3: keys that the action does not support.
 func collectConditionKeys(r Resolver, action string, p *policy.Policies, input ConditionInput) map[string][]string {
 	var keys map[string][]string
 	gather := func(of *policy.Policy) {

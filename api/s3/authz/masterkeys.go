@@ -11,10 +11,10 @@ import (
 	"holdfast/seal/kms"
 )
 
-// AuthorizeMasterKey checks that the caller may perform action (kms:GenerateDataKey or kms:Decrypt)
-// with an SSE-KMS master key. As on AWS, bucket policies do not apply, anonymous callers are
-// denied, and the default key is usable unless a policy denies it. The built-in default key keeps
-// this status after a migration to Vault.
+// AuthorizeMasterKey checks that the caller may perform an action (kms:GenerateDataKey or
+// kms:Decrypt) with an SSE-KMS master key. As on AWS, bucket policies do not apply, anonymous
+// callers are denied, and the default key is usable unless a policy denies it. The built-in default
+// key is still treated as a default key after a migration to Vault.
 func (a *Authorizer) AuthorizeMasterKey(r Request, action string, sse seal.SSE) Decision {
 	if sse.Method != seal.SSEKMS {
 		return Decision{}
@@ -36,8 +36,8 @@ func canUseMasterKey(names *kms.Names, principal *access.Identity, key string, d
 	return d.Allowed() || d.Effect == policy.ImplicitDeny && isDefault && principal.Type != policy.Anonymous
 }
 
-// CanDecrypt reports whether principal has kms:Decrypt on a master key at the given time. It is for
-// background work, such as replication, that has no request.
+// CanDecrypt reports whether principal has kms:Decrypt permission on a master key at the given
+// time. It is intended for background work, such as replication, that runs outside of a request.
 func CanDecrypt(names kms.Names, principal *access.Identity, key string, now time.Time) bool {
 	p := policy.Policies{Identity: principal.Policies, Session: principal.Session}
 	req := policy.Request{Action: policy.KMSDecrypt, Resource: policy.Resource{ARN: names.ARN(key)}, Principal: principal.Principal, Time: now}

@@ -59,8 +59,8 @@ const (
 // ACLHeaders lists the headers that set an ACL.
 var ACLHeaders = []string{HeaderACL, HeaderGrantRead, HeaderGrantWrite, HeaderGrantReadACP, HeaderGrantWriteACP, HeaderGrantFullControl}
 
-// anonymousDenials maps the operations that always require authentication to the AWS error message
-// for anonymous callers. No policy or ACL can override this.
+// anonymousDenials lists the operations that always require authentication, regardless of policies
+// and ACLs. Each value is the error message that AWS returns to anonymous callers.
 var anonymousDenials = map[string]string{
 	"CreateBucket":                  msgSignIn,
 	"PutBucketAcl":                  msgSignIn,
@@ -79,8 +79,9 @@ const (
 	msgSignInForOwnership = "s3:PutBucketOwnershipControls does not support Anonymous requests!"
 )
 
-// operationRequirements returns the requirements of each operation, all of which must be met. S3
-// operations missing from the map are not implemented and are denied to anonymous callers.
+// operationRequirements returns the requirements of each operation. A caller must meet all of them.
+// S3 operations that are missing from the map are not implemented, and are denied to anonymous
+// callers.
 func operationRequirements() map[string][]Requirement {
 	all := map[string][]Requirement{
 		"ListBuckets":  {{Action: policy.ListAllMyBuckets}},
@@ -158,7 +159,7 @@ var (
 	}
 )
 
-// bucketActions maps bucket operations to the single action that they require. ACLs cannot grant
+// bucketActions maps each bucket operation to the single action that it requires. ACLs cannot grant
 // these actions.
 var bucketActions = map[string]string{
 	"GetBucketAccelerateConfiguration": policy.GetAccelerateConfiguration, "PutBucketAccelerateConfiguration": policy.PutAccelerateConfiguration,

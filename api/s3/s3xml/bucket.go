@@ -9,12 +9,12 @@ import (
 	"holdfast/internal/xmlio"
 )
 
-// Bucket is one entry of ListBuckets.
+// Bucket is one entry in a ListBuckets response.
 type Bucket struct {
 	Name, Region, ARN string
 	Created           time.Time
-	// Folders is a Holdfast extension. It lets the console open folders of a bucket whose root
-	// cannot be listed.
+	// Folders is a Holdfast extension that lists the prefixes the caller can access. The console
+	// uses it when the caller cannot list the whole bucket.
 	Folders []string
 }
 
@@ -26,7 +26,7 @@ type ListBuckets struct {
 	NextToken string // empty on the last page
 }
 
-// Encode returns the document.
+// Encode returns the response as XML.
 func (d *ListBuckets) Encode() *xmlio.Writer {
 	x := xmlio.New(smallSize)
 	x.Root("ListAllMyBucketsResult")
@@ -56,7 +56,7 @@ type BucketLocation struct {
 	Region string
 }
 
-// Encode returns the document.
+// Encode returns the response as XML.
 func (d *BucketLocation) Encode() *xmlio.Writer {
 	x := xmlio.New(smallSize)
 	x.Root("LocationConstraint")
@@ -70,7 +70,7 @@ type PolicyStatus struct {
 	Public bool
 }
 
-// Encode returns the document.
+// Encode returns the response as XML.
 func (d *PolicyStatus) Encode() *xmlio.Writer {
 	x := xmlio.New(smallSize)
 	x.Root("PolicyStatus")
@@ -81,12 +81,12 @@ func (d *PolicyStatus) Encode() *xmlio.Writer {
 
 const controlNamespace = ` xmlns="http://awss3control.amazonaws.com/doc/2018-08-20/"`
 
-// ResourceTags is the response to ListTagsForResource of S3 Control.
+// ResourceTags is the response to the S3 Control operation ListTagsForResource.
 type ResourceTags struct {
 	Tags tagging.Set
 }
 
-// Encode returns the document.
+// Encode returns the response as XML.
 func (d *ResourceTags) Encode() *xmlio.Writer {
 	x := xmlio.New(smallSize)
 	x.Open("ListTagsForResourceResult" + controlNamespace)

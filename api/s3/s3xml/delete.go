@@ -98,7 +98,7 @@ type DeleteResult struct {
 	Entries []DeleteOutcome
 }
 
-// Encode returns the document.
+// Encode returns the response as XML.
 func (d *DeleteResult) Encode() *xmlio.Writer {
 	x := xmlio.New(smallSize)
 	x.Root("DeleteResult")

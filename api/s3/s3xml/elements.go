@@ -16,7 +16,8 @@ const (
 	maxListSize = 1 << 20 // largest buffer that is reused, in bytes
 )
 
-// listSize returns the initial buffer size for a listing, given the estimated size of its entries.
+// listBufferSize returns the initial buffer size for a listing, given the estimated size of its
+// entries.
 func listSize(entryBytes int) int { return min(smallSize+entryBytes, maxListSize) }
 
 // An OwnerFunc returns the user to display for a stored owner or initiator ID.

@@ -9,7 +9,8 @@ type Error struct {
 	Resource, RequestID, HostID string
 }
 
-// Encode returns the document. details writes the elements that are specific to the error.
+// Encode returns the error as XML. It calls writeDetails to add the elements that are specific to
+// the error.
 func (d *Error) Encode(details func(*xmlio.Writer)) *xmlio.Writer {
 	x := xmlio.New(smallSize)
 	d.open(x)
@@ -21,7 +22,7 @@ func (d *Error) Encode(details func(*xmlio.Writer)) *xmlio.Writer {
 	return x
 }
 
-// EncodeControl returns the document in the envelope of S3 Control, which has no resource.
+// EncodeControl returns the error in the XML format of S3 Control, which has no Resource element.
 func (d *Error) EncodeControl() *xmlio.Writer {
 	x := xmlio.New(smallSize)
 	x.Open("ErrorResponse")

@@ -20,7 +20,7 @@ type ListObjects struct {
 	Marker string
 }
 
-// Encode returns the document.
+// Encode returns the response as XML.
 func (d *ListObjects) Encode() *xmlio.Writer {
 	x := d.start()
 	x.Key("Marker", d.Marker, d.EncodeKeys)
@@ -41,7 +41,7 @@ type ListObjectsV2 struct {
 	NextToken  string // empty on the last page
 }
 
-// Encode returns the document.
+// Encode returns the response as XML.
 func (d *ListObjectsV2) Encode() *xmlio.Writer {
 	x := d.start()
 	switch {
@@ -125,7 +125,7 @@ type ListVersions struct {
 	Owners                    OwnerFunc
 }
 
-// Encode returns the document.
+// Encode returns the response as XML.
 func (d *ListVersions) Encode() *xmlio.Writer {
 	x := xmlio.New(listSize(450 * len(d.Page.Entries)))
 	x.Root("ListVersionsResult")

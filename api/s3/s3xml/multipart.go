@@ -16,7 +16,7 @@ type InitiateUpload struct {
 	Bucket, Key, UploadID string
 }
 
-// Encode returns the document.
+// Encode returns the response as XML.
 func (d *InitiateUpload) Encode() *xmlio.Writer {
 	x := xmlio.New(smallSize)
 	x.Root("InitiateMultipartUploadResult")
@@ -34,7 +34,7 @@ type CopyPart struct {
 	Checksum *object.ChecksumValue
 }
 
-// Encode returns the document.
+// Encode returns the response as XML.
 func (d *CopyPart) Encode() *xmlio.Writer {
 	x := xmlio.New(smallSize)
 	x.Root("CopyPartResult")
@@ -51,7 +51,7 @@ type CompleteUpload struct {
 	Checksum                    *object.ChecksumValue
 }
 
-// Encode returns the document.
+// Encode returns the response as XML.
 func (d *CompleteUpload) Encode() *xmlio.Writer {
 	x := xmlio.New(smallSize)
 	x.Root("CompleteMultipartUploadResult")
@@ -129,7 +129,7 @@ type ListParts struct {
 	Owners                OwnerFunc
 }
 
-// Encode returns the document.
+// Encode returns the response as XML.
 func (d *ListParts) Encode() *xmlio.Writer {
 	x := xmlio.New(listSize(256 * len(d.Page.Parts)))
 	x.Root("ListPartsResult")
@@ -175,7 +175,7 @@ type ListUploads struct {
 	Owners                    OwnerFunc
 }
 
-// Encode returns the document.
+// Encode returns the response as XML.
 func (d *ListUploads) Encode() *xmlio.Writer {
 	x := xmlio.New(listSize(400 * len(d.Page.Entries)))
 	x.Root("ListMultipartUploadsResult")

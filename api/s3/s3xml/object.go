@@ -16,7 +16,7 @@ type CopyObject struct {
 	Checksum *object.ChecksumValue
 }
 
-// Encode returns the document.
+// Encode returns the response as XML.
 func (d *CopyObject) Encode() *xmlio.Writer {
 	x := xmlio.New(smallSize)
 	x.Root("CopyObjectResult")
@@ -32,7 +32,7 @@ type PostObject struct {
 	Location, Bucket, Key, QuotedETag string
 }
 
-// Encode returns the document.
+// Encode returns the response as XML.
 func (d *PostObject) Encode() *xmlio.Writer {
 	x := xmlio.New(smallSize)
 	x.Open("PostResponse")
@@ -49,11 +49,11 @@ type ObjectAttributes struct {
 	Wanted           map[string]bool // names of the requested attributes
 	Object           *object.Info
 	Checksum         *object.ChecksumValue
-	Parts            []object.PartInfo // all parts, of which one page is written
+	Parts            []object.PartInfo // all parts; Encode writes only the requested page
 	Marker, MaxParts int
 }
 
-// Encode returns the document.
+// Encode returns the response as XML.
 func (d *ObjectAttributes) Encode() *xmlio.Writer {
 	x := xmlio.New(listSize(256 * min(d.MaxParts, len(d.Parts))))
 	x.Root("GetObjectAttributesResponse")
