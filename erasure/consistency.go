@@ -11,9 +11,8 @@ import (
 // ones cannot be identified.
 var ErrInconsistentShards = errors.New("shards are inconsistent, and too few remain to identify the corrupt ones")
 
-// maxCandidateSets is the maximum number of sets of possibly corrupt blocks that FindCorruptBlocks
-// tests. It limits the search to a few seconds, even for schemes with many more shards than the
-// defaults.
+// maxCandidateSets is the maximum number of block combinations that FindCorruptBlocks tests. It
+// limits the search to a few seconds, even for schemes with many more shards than the defaults.
 const maxCandidateSets = 20_000
 
 // FindCorruptBlocks returns the indexes of the blocks that are inconsistent with the rest of their
@@ -59,8 +58,8 @@ func (c *Codec) FindCorruptBlocks(blocks [][]byte) (corrupt []int, err error) {
 	return nil, ErrInconsistentShards
 }
 
-// isConsistent reports whether the blocks selected by the bit mask set are consistent with each
-// other. The mask must select at least K blocks.
+// isConsistent reports whether the selected blocks are consistent with each other. The set argument
+// is a bit mask, and must select at least K blocks.
 func (c *Codec) isConsistent(blocks [][]byte, set uint32) (bool, error) {
 	some, want := make([][]byte, len(blocks)), make([]bool, len(blocks))
 	for n, i := range BitIndexes(set) {
@@ -81,7 +80,7 @@ func (c *Codec) isConsistent(blocks [][]byte, set uint32) (bool, error) {
 	return true, nil
 }
 
-// BitIndexes returns the indexes of the one bits in mask, in ascending order.
+// BitIndexes returns the indexes of the bits that are set in mask, in ascending order.
 func BitIndexes(mask uint32) []int {
 	var all []int
 	for ; mask != 0; mask &= mask - 1 {

@@ -14,10 +14,11 @@ const (
 // DefaultForNodes returns the default scheme for a new cluster with the given number of drives on
 // each node.
 //
-// With n shards, the fullest node holds s = ceil(n/nodes) of them, provided the other nodes have
-// enough drives. With four or more nodes, m is s+1, so losing any node leaves n-s ≥ k+1 shards,
-// which is the write quorum. With three nodes, m is s, so only reads stay available. The result is
-// the scheme with the most data shards, with ties broken by the fewest total shards.
+// With n shards, no node holds more than s = ceil(n/nodes) of them, provided that the nodes have
+// enough drives. With four or more nodes, m is s+1. Losing any node then leaves n-s ≥ k+1 shards,
+// which is enough for a write quorum. With three nodes, m is s, so only reads survive the loss of a
+// node. The result is the scheme with the most data shards. In a tie, the scheme with fewer shards
+// in total wins.
 //
 //	nodes × drives   4×1  4×2  4×4   5×4   6×1  8×2   16×1
 //	scheme           2+2  5+3  11+5  11+4  4+2  12+4  12+4
@@ -25,10 +26,12 @@ const (
 // Large clusters get additional parity (see minParity), because more drives can fail during one
 // repair.
 //
-// Each metadata group also keeps its quorum. It has 2m+1 replicas (see replica.ReplicationFactor),
-// limited by the number of drives and spread in the same way as shards. A cluster of one or two
-// nodes cannot survive a node failure, so its scheme depends only on the number of drives, as in
-// Default.
+// Each metadata group also keeps its quorum when a node fails. A group has 2m+1 replicas, but no
+// more than there are drives (see replica.ReplicationFactor). Replicas are spread in the same way
+// as shards.
+//
+// A cluster of one or two nodes cannot survive a node failure, so its scheme depends only on the
+// number of drives, as in Default.
 func DefaultForNodes(drivesPerNode []int) (Scheme, error) {
 	nodes, drives := 0, 0
 	for _, d := range drivesPerNode {

@@ -19,8 +19,8 @@ const (
 	// to be in flight.
 	targetChunksPerStripe = 16
 	// minChunksPerBlock is the minimum number of chunks in a block. Smaller blocks are too
-	// expensive: with 128 KiB blocks and a 6+2 scheme, per-block overhead took an eighth of the CPU
-	// time of Put and Get, mostly in transfers between nodes.
+	// expensive. With 128 KiB blocks and a 6+2 scheme, the per-block overhead was an eighth of the
+	// CPU time of Put and Get. Most of it was in transfers between nodes.
 	minChunksPerBlock = 4
 	// minChunksPerLongBlock is used instead of minChunksPerBlock when memory is plentiful. The
 	// longer blocks reduce CPU time by about 10%.
@@ -90,9 +90,9 @@ func (l Layout) ShardLen() int64 {
 // Stripe returns the index of the stripe that contains offset off.
 func (l Layout) Stripe(off int64) int { return int(off / l.StripeLen()) }
 
-// Span returns the byte range [from, to) within the given data block of the given stripe that
-// overlaps the data range [off, end), excluding padding. If there is no overlap, the range is
-// empty.
+// Span locates the data range [off, end) in one data block of a stripe. It returns the overlapping
+// part as the range [from, to) within that block, excluding padding. If there is no overlap, the
+// range is empty.
 func (l Layout) Span(stripe, block int, off, end int64) (from, to int) {
 	start := int64(stripe) * l.StripeLen()
 	size := l.BlockSize(stripe)
@@ -106,7 +106,7 @@ func (l Layout) Span(stripe, block int, off, end int64) (from, to int) {
 	return int(first - blockStart), int(last - blockStart)
 }
 
-// Spec returns the description of shard i that is passed to a drive.
+// Spec returns the node.Spec that describes shard i to a drive.
 func (l Layout) Spec(data id.Data, i int) node.Spec {
 	return node.Spec{
 		Shard: node.Shard{Data: data, Index: uint8(i)},

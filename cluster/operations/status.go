@@ -24,16 +24,16 @@ type Status struct {
 	Placement []string `json:"placement,omitempty"`
 	// Notes are cleanup tasks for the operator that do not affect the cluster's health.
 	Notes []string `json:"notes,omitempty"`
-	// Healed is the number of drives whose metadata tables or Raft log were replaced since their
-	// node started.
+	// RepairedDrives is the number of drives whose metadata tables or Raft log were replaced. Each
+	// node counts from the time it started.
 	Healed int64 `json:"healed"`
-	// Trouble describes the cluster's problems and how to fix them, in human-readable form.
+	// Problems holds human-readable descriptions of the cluster's problems and how to fix them.
 	Trouble []string `json:"trouble,omitempty"`
-	// dataProblems is the subset of Trouble that affects stored data.
+	// dataProblems holds the entries of Problems that affect stored data.
 	dataProblems []string
 	// repaired is set if no automatic repairs remain. Some objects may still be corrupt.
 	repaired bool
-	// moving is set if repaired is false only because a metadata replica is being moved.
+	// movingReplica is set if the only unfinished repair work is the move of a metadata replica.
 	moving bool
 }
 
@@ -64,7 +64,7 @@ type NodeStatus struct {
 	// Started is when the node's process started. It is omitted if the node did not respond or its
 	// release does not report it.
 	Started time.Time `json:"started,omitzero"`
-	// Answered is set if the node responded, so that the cluster-wide stats include it.
+	// Responded is set if the node responded. The cluster-wide stats include only such nodes.
 	Answered bool `json:"answered"`
 }
 
@@ -108,15 +108,15 @@ type GroupStatus struct {
 
 // Redundancy describes the cluster's current redundancy and fault tolerance.
 type Redundancy struct {
-	// Full is set if all nodes responded and none knows of missing or corrupt data.
+	// Full is set if all nodes responded and none of them reported missing or corrupt data.
 	Full bool `json:"full"`
-	// Below is the number of objects or parts that are waiting for repair.
+	// AwaitingRepair is the number of objects or parts that are waiting for repair.
 	Below int64 `json:"below"`
-	// AwayDrives is the number of drives that are unreachable but not yet marked as lost.
-	// AwayShards is the number of shards on them.
+	// OfflineDrives is the number of drives that are unreachable but not yet marked as lost.
+	// OfflineShards is the number of shards on those drives.
 	AwayDrives int   `json:"away_drives"`
 	AwayShards int64 `json:"away_shards"`
-	// LostDrives is the number of drives marked as lost whose data is not fully rebuilt.
+	// LostDrives is the number of lost drives whose data has not been fully rebuilt yet.
 	LostDrives int     `json:"lost_drives"`
 	MayFail    MayFail `json:"may_fail"`
 }
@@ -136,13 +136,13 @@ type Tolerance struct {
 	Writes int `json:"writes"`
 }
 
-// RepairStatus combines the repair stats of all nodes. Each node's counters start at zero when it
-// starts.
+// RepairStatus combines the repair stats of all nodes. A node's counters are reset when it
+// restarts.
 type RepairStatus struct {
 	FullRedundancy bool  `json:"full_redundancy"`
 	Queued         int64 `json:"queued"` // objects or parts waiting for repair
-	// LostData is the number of objects or parts that have too few shards left, whether their
-	// repair is still queued or was abandoned.
+	// LostData is the number of objects or parts that have too few shards left to be rebuilt. It
+	// includes both queued and abandoned repairs.
 	LostData     int64          `json:"lost_data,omitempty"`
 	DisputedData int64          `json:"disputed_data,omitempty"` // queued objects or parts whose shards are inconsistent
 	Rebuilt      int64          `json:"rebuilt_shards"`
@@ -160,7 +160,8 @@ type OfflineDrive struct {
 	Drive   string    `json:"drive"`
 	Since   time.Time `json:"since"`       // as seen by the reporting node
 	GivenUp time.Time `json:"given_up_at"` // when the drive will be marked as lost, by the reporting node's clock
-	// Stays is set if the drive will not be marked as lost, because too few other drives remain.
+	// TooFewDrives is set if the drive will not be marked as lost, because too few other drives
+	// remain.
 	Stays  bool   `json:"too_few_drives,omitempty"`
 	Shards int64  `json:"shards"`         // last known shard count
 	Node   string `json:"node,omitempty"` // node name
@@ -180,7 +181,7 @@ type LostDrive struct {
 type RebalanceStatus struct {
 	Paused bool `json:"paused"`
 	// LimitPerNode is the rate limit in bytes per second. LimitDefault is set if no operator has
-	// changed it.
+	// changed the limit.
 	LimitPerNode int64 `json:"limit_bytes_per_second"`
 	LimitDefault bool  `json:"limit_is_default,omitempty"`
 	// Surveyed is set once all nodes have scanned their records and replicas, so that the remaining
@@ -197,7 +198,8 @@ type RebalanceStatus struct {
 	// because that node holds too many of their shards.
 	CrowdedData   int64 `json:"crowded_data,omitempty"`
 	MovedReplicas int64 `json:"moved_replicas"` // since each node started
-	// replicas that are on draining drives or are next to move in their group
+	// LeftReplicas is the number of replicas that are known to need moving. Such a replica is
+	// either on a draining drive or the next one that its group will move.
 	LeftReplicas   int64 `json:"left_replicas"`
 	BytesPerSecond int64 `json:"bytes_per_second"`
 	EtaSeconds     int64 `json:"eta_seconds,omitempty"`
@@ -206,39 +208,42 @@ type RebalanceStatus struct {
 // ScrubStatus combines the scrub state of all nodes.
 type ScrubStatus struct {
 	Running bool `json:"running"`
-	// shards checked by running scrubs and by scrubs that finished while those were running
+	// Done is the number of shards checked by the running scrubs. It also includes the shards of
+	// scrubs that finished while the others were still running.
 	Done  int64 `json:"done_shards"`
 	Total int64 `json:"total_shards"` // total number of shards in the scrubs that Done covers
 	ScrubFindings
 	// Incomplete is set if the last scrub of any node could not read everything.
 	Incomplete bool `json:"incomplete,omitempty"`
-	// Oldest is the earliest of the times at which each node last completed a scrub. It is omitted
-	// if any node has never completed one.
+	// Oldest is the time since which every node has completed a scrub, that is, the oldest of the
+	// nodes' last completion times. It is omitted if any node has never completed a scrub.
 	Oldest time.Time   `json:"last_complete,omitzero"`
 	Nodes  []NodeScrub `json:"nodes,omitempty"`
 }
 
-// ScrubFindings holds scrub results. Verified, Damaged and Wrong count shards since each node
-// started. The other fields refer to the last scrub.
+// ScrubFindings holds scrub results. Verified, Damaged and SilentlyCorrupt are shard counts that
+// accumulate from the time each node started. The other fields refer to the last scrub.
 type ScrubFindings struct {
 	Verified int64 `json:"verified_shards"`
 	Damaged  int64 `json:"damaged_shards"`
-	// Wrong counts silently corrupted shards, which are detected by comparing shards. They are also
-	// counted in Damaged.
+	// SilentlyCorrupt counts the corrupt shards that were detected by comparison with the other
+	// shards. Damaged includes this count.
 	Wrong int64 `json:"wrong_shards,omitempty"`
 	// Undecided counts the objects or parts whose shards are inconsistent and whose corrupt shard
 	// cannot be identified.
 	Undecided int64 `json:"undecided_data,omitempty"`
 	Unread    int64 `json:"unread_shards,omitempty"` // shards on drives that did not respond
-	// The results of a deep scrub. In order, these fields count the objects that were intact, that
-	// failed their checksum, that require a client's key, and that could not be read.
+	// The following fields hold the results of a deep scrub. ReadObjects counts intact objects, and
+	// DamagedObjects counts checksum failures. ClosedObjects counts objects that require a client's
+	// key, and UnreadObjects counts objects that could not be read.
 	ReadObjects    int64 `json:"read_objects,omitempty"`
 	DamagedObjects int64 `json:"damaged_objects,omitempty"`
 	ClosedObjects  int64 `json:"client_key_objects,omitempty"`
 	UnreadObjects  int64 `json:"unread_objects,omitempty"`
 }
 
-// NodeScrub describes one node's scrub of its share of the metadata groups.
+// NodeScrub describes the scrub on one node, which covers the metadata groups assigned to that
+// node.
 type NodeScrub struct {
 	Node    string    `json:"node"`
 	Name    string    `json:"name,omitempty"`
@@ -260,11 +265,11 @@ type NodeScrub struct {
 type Capacity struct {
 	Total int64 `json:"total_bytes"`
 	Free  int64 `json:"free_bytes"`
-	// Away is the size of the unreachable drives, whose free space is unknown.
+	// Offline is the total size of the unreachable drives. Their free space is unknown.
 	Away int64 `json:"away_bytes"`
-	// UsableFree estimates how many more bytes of objects can be stored at full redundancy, given
-	// placement and reserves. Usable is UsableFree plus the rest of Total, converted to object
-	// bytes.
+	// UsableFree estimates how many more bytes of object data can be stored at full redundancy,
+	// taking placement and reserved space into account. Usable adds the space that is not free
+	// (Total - Free), after subtracting its parity overhead.
 	Usable     int64 `json:"usable_bytes"`
 	UsableFree int64 `json:"usable_free_bytes"`
 }

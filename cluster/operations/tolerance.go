@@ -11,14 +11,15 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Fault tolerance is derived from the placement rules, without inspecting individual objects. It
-// assumes that no object has more shards on a node or in a zone than an even distribution would put
-// there, and that one object had a shard on every offline or lost drive. Until rebalancing
-// finishes, the result may be optimistic, because data written while a node was offline is spread
-// over fewer nodes.
+// Fault tolerance is derived from the placement rules, without inspecting individual objects. The
+// calculation makes two assumptions. First, the shards of every object are spread evenly over the
+// nodes and zones. Second, some object had a shard on every offline or lost drive.
+//
+// The result may be optimistic until rebalancing finishes, because data that was written during a
+// node outage is spread over fewer nodes.
 
-// failureDomain maps a drive to the unit that fails together with it: the drive itself, its node or
-// its zone.
+// failureDomain returns the name of the failure domain that contains a drive. The domain is the
+// drive itself, its node or its zone.
 type failureDomain func(d *cluster.DriveView) string
 
 func driveDomain(d *cluster.DriveView) string { return d.ID.String() }
@@ -89,8 +90,8 @@ func (cs *clusterState) maxMissingShards(spread placement.Spread, alsoLost map[i
 	return total + max(0, cs.View.Scheme.Shards()-spread.Placed), perNode
 }
 
-// shardSpread returns how placement distributes an object's shards over the active drives, whether
-// or not they are reachable.
+// shardSpread returns the distribution of an object's shards over the active drives, including
+// unreachable drives.
 func (cs *clusterState) shardSpread() placement.Spread {
 	all := cs.Candidates(func(d id.Drive) bool { return cs.Disposition(d) == shardmove.Staying })
 	return placement.ComputeSpread(all, cs.View.Scheme.Shards(), cs.View.Scheme.M)
@@ -130,8 +131,8 @@ func (cs *clusterState) groupTolerance(g *replica.GroupStatus, domain failureDom
 	all := voters(g)
 	for i := range all {
 		if m := all[i]; !m.Ready() {
-			// A new leader has not received responses from its followers yet. The group is
-			// available, but cannot be assumed to tolerate any failure.
+			// A newly elected leader has not received responses from its followers yet. Treat the
+			// group as available, but do not assume that it can tolerate a failure.
 			if m.Uninformed = false; m.Ready() {
 				unheard++
 			}
@@ -151,8 +152,9 @@ func (cs *clusterState) groupTolerance(g *replica.GroupStatus, domain failureDom
 	return worstCaseFailures(readyVoters, total-quorum)
 }
 
-// worstCaseFailures returns how many failure domains can fail without their combined size exceeding
-// spare, assuming that the largest ones fail first. It returns -1 if spare is negative.
+// worstCaseFailures returns how many failure domains can fail before their combined size exceeds
+// the spare argument. It assumes that the largest domains fail first. It returns -1 if spare is
+// negative.
 func worstCaseFailures(domainSizes map[string]int, spare int) (n int) {
 	if spare < 0 {
 		return -1
@@ -172,10 +174,11 @@ func worstCaseFailures(domainSizes map[string]int, spare int) (n int) {
 	return n
 }
 
-// checkLossTolerance returns an error if losing the given drives, in addition to those already
-// missing, would cause data loss or cost a group its quorum. numQueued is the number of objects or
-// parts waiting for repair. reportsMissing is set if a node did not report its repair queue.
-// balanced is set if all data is known to be placed correctly.
+// checkLossTolerance returns an error if losing the given drives would cause data loss or leave a
+// group without a quorum. It takes into account the drives that are already missing.
+//
+// numQueued is the number of objects or parts waiting for repair. reportsMissing is set if a node
+// did not report its repair queue. balanced is set if all data is known to be placed correctly.
 func (cs *clusterState) checkLossTolerance(lost map[id.Drive]bool, numQueued int64, reportsMissing, balanced bool) error {
 	m, alive, instead := cs.View.Scheme.M, false, "bring other missing drives back first, or wait for the repair (`holdfast admin repair status`)"
 	for d := range lost {
@@ -190,8 +193,8 @@ func (cs *clusterState) checkLossTolerance(lost map[id.Drive]bool, numQueued int
 		spread.MaxOnNode = cs.View.Scheme.Shards()
 	}
 	after, _ := cs.maxMissingShards(spread, lost)
-	// Data that is queued for repair is on drives that responded, so removing dead drives does not
-	// affect it.
+	// The repair queue matters only when live drives are removed. The queued data is on drives that
+	// responded, so removing a dead drive does not affect that data.
 	if alive && (numQueued > 0 || reportsMissing) {
 		after++
 	}

@@ -21,7 +21,8 @@ type Upgrade struct {
 	Common uint32 `json:"common_level"`
 	Step   string `json:"step"`
 	Advice string `json:"advice"` // human-readable description of Step
-	// MayStop is set if any one node can safely be stopped now and restarted with another version.
+	// MayStop is set if it is currently safe to stop any single node and restart it with another
+	// version.
 	MayStop bool `json:"may_stop"`
 	// WritesPause is set if stopping a node would leave too few drives for writes. Writes would
 	// then block until the node is back.
@@ -53,8 +54,8 @@ type ProgramStatus struct {
 	Replaced time.Time `json:"replaced,omitzero"` // when the version last changed
 }
 
-// rollbackWindow is the time between upgrading the last node and finishing the upgrade
-// automatically. It gives operators time to notice problems and roll back.
+// rollbackWindow is how long the cluster waits after the last node was upgraded before it finishes
+// the upgrade automatically. The delay gives operators time to notice problems and roll back.
 const rollbackWindow = 24 * time.Hour
 
 // Upgrade reports the version of each node and the next step of the upgrade.
@@ -65,7 +66,7 @@ func (o *Operator) Upgrade(ctx context.Context) Upgrade {
 	return u
 }
 
-// upgradeState derives the nodes' versions and the next step from v.
+// upgradeState returns the version of each node and the next upgrade step, based on the view v.
 func (o *Operator) upgradeState(v *cluster.View) Upgrade {
 	u := Upgrade{Level: uint32(v.Level), Nodes: []ProgramStatus{}}
 	common, latest := o.cfg.Levels.Max, time.UnixMilli(o.standaloneUpgradedMs.Load())
@@ -93,8 +94,8 @@ func (o *Operator) upgradeState(v *cluster.View) Upgrade {
 	return u
 }
 
-// setNextStep sets u.Step and u.Advice, given the target version and the time of the latest version
-// change.
+// setNextStep sets u.Step and u.Advice. newest is the upgrade target, and lastChange is when a node
+// last changed its version.
 func (u *Upgrade) setNextStep(newest cluster.Program, lastChange time.Time) {
 	target := newest.Version
 	// Compare the levels too, because builds without a commit hash may have the same version
@@ -205,7 +206,7 @@ func (o *Operator) raiseLevel(ctx context.Context, oldLevel, newLevel uint32) er
 	return err
 }
 
-// upgradeCheckInterval is the time between checks for an upgrade that is due to be finished.
+// upgradeCheckInterval is how often a node checks whether it is time to finish an upgrade.
 const upgradeCheckInterval = 5 * time.Second
 
 // AutoFinishUpgrades finishes upgrades automatically until ctx is done. An upgrade is finished when

@@ -11,26 +11,26 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// A standalone server has no node record, so its version and the time it last changed are stored in
-// this document of the system group.
+// A standalone server has no node record. Instead, a document in the system group stores the
+// server's version and the time of the last version change. These constants identify that document.
 const (
 	programCollection = "program"
 	programName       = "alone"
 )
 
-// versionRecord is the content of the standalone version document.
+// versionRecord is the document in which a standalone server stores its version.
 type versionRecord struct {
 	Version    string `json:"version"`
 	ReplacedMs int64  `json:"replaced_ms,omitempty"`
 }
 
-// newClusterAge is the age below which a cluster without a versionRecord is assumed to be newly
-// created. An older cluster is assumed to have been upgraded from 0.1.0, which wrote no such
-// record.
+// newClusterAge distinguishes new clusters from upgraded ones when there is no versionRecord. A
+// cluster younger than this is assumed to be new. An older cluster is assumed to have been upgraded
+// from 0.1.0, which did not write the record.
 const newClusterAge = 10 * time.Minute
 
-// recordStandaloneVersion loads the time at which a standalone server's version last changed, and
-// updates the stored record if the running version differs.
+// recordStandaloneVersion loads the time of a standalone server's last version change. If the
+// running version differs from the stored version, it updates the stored record.
 func (o *Operator) recordStandaloneVersion(ctx context.Context) error {
 	stored, _, err := documents.List(ctx, o.cfg.Metadata, programCollection, 0)
 	if err != nil {

@@ -20,7 +20,8 @@ func (g *group) requestAck() {
 	wait.Signal(g.ackNow)
 }
 
-// acknowledge removes delivered events from the outboxes and stores the state of their targets.
+// acknowledge removes delivered events from the outboxes and stores the delivery state of each
+// target.
 func (g *group) acknowledge(ctx context.Context) {
 	for {
 		ack, boxes, more := g.buildAck()

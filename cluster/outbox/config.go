@@ -37,8 +37,8 @@ var ErrNoTarget = errors.New("the target was removed")
 // for other buckets continues.
 var ErrBucketRejected = errors.New("the target rejects events from this bucket")
 
-// ErrDenied means that some events were discarded for lack of permission. They count as delivered
-// and are not retried, but the error is stored as the target's last error.
+// ErrDenied means that some events were discarded for lack of permission. The discarded events
+// count as delivered and are not retried. The error is still stored as the target's last error.
 var ErrDenied = errors.New("permission denied")
 
 // Config configures a Runner.
@@ -80,8 +80,9 @@ func (c *Config) validate() error {
 const (
 	// pageEvents is the maximum number of events per call to Deliver.
 	pageEvents = 256
-	// maxBufferedPerOutbox and maxBufferedPerGroup limit the events kept in memory, to about 5 MB
-	// per group. Further events are read from the group's tables.
+	// maxBufferedPerOutbox and maxBufferedPerGroup limit the number of events kept in memory. The
+	// buffered events take up to about 5 MB per group. Events that do not fit are read from the
+	// group's tables.
 	maxBufferedPerOutbox = 1024
 	maxBufferedPerGroup  = 8192
 	// maxAcked, maxAckedBoxes and maxStates keep an AckEvents command within its size limits.
@@ -92,6 +93,7 @@ const (
 	dropCountRetention = 7 * 24 * time.Hour
 	// listPageSize is the number of outboxes listed per query.
 	listPageSize = 1000
-	// finalAckTimeout is the timeout for the last acknowledgment when delivery for a group stops.
+	// finalAckTimeout is the timeout for the last acknowledgment, which is sent when this node
+	// stops delivering a group's events.
 	finalAckTimeout = 2 * time.Second
 )

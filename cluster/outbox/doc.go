@@ -5,17 +5,17 @@
 //	target   a receiver defined by the operator, such as a webhook
 //	worker   the goroutine that delivers one group's outboxes to one target
 //
-// The leader of a group delivers its events, and acknowledges them about once a second. The
+// The leader of a group delivers the group's events, and acknowledges them about once a second. The
 // guarantees are:
 //
 //  1. Every event is delivered at least once, unless its outbox overflowed or its target was
 //     removed. Dropped events are counted.
 //  2. Events for the same key are delivered in order. A key belongs to one group, and an event is
-//     sent only after all earlier events for its key were delivered. Receivers can detect
-//     duplicates by the sequencer.
+//     sent only after all earlier events for its key were delivered. Receivers can use an event's
+//     sequencer field to detect duplicates.
 //  3. An unreachable target delays only its own workers, and never blocks a write.
 //
 // The outboxes are the only persistent state, and a new leader resumes by reading them. In normal
-// operation no reads are needed, because the replica passes each event to Runner.Posted as it is
-// applied.
+// operation no reads are needed, because the replica passes each applied event to
+// Runner.NotifyApplied.
 package outbox

@@ -11,8 +11,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// group holds the delivery state of one metadata group for a single term in which this node is the
-// leader.
+// group holds the delivery state of a metadata group that this node leads. The state is valid for a
+// single Raft term.
 type group struct {
 	runner *Runner
 	number uint32
@@ -105,8 +105,8 @@ func (g *group) loadOutboxes(ctx context.Context) error {
 	return nil
 }
 
-// expireDropCounts deletes the empty outboxes whose most recent drop of events is older than
-// dropCountRetention.
+// expireDropCounts deletes the empty outboxes that last dropped an event more than
+// dropCountRetention ago.
 func (g *group) expireDropCounts(ctx context.Context, outboxes []*metapb.Outbox) {
 	ack := &metapb.AckEvents{}
 	before := g.runner.cfg.Now().Add(-dropCountRetention).UnixMilli()

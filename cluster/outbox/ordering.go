@@ -6,8 +6,9 @@ import (
 )
 
 // SendInKeyOrder calls the send function for each event index from 0 to n-1. Events with the same
-// key are sent in order, and events with different keys may be sent concurrently. It returns the
-// number of events that precede the first failed event, and that event's error.
+// key are sent in order, and events with different keys may be sent concurrently. If an event
+// fails, SendInKeyOrder returns the lowest failed index and the error for that index. Otherwise it
+// returns n.
 func SendInKeyOrder(n, concurrency int, key func(int) string, send func(int) error) (int, error) {
 	lanes := make([][]int, concurrency)
 	for i := range n {

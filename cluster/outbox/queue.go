@@ -26,8 +26,8 @@ type outboxState struct {
 	backingOff bool // waiting for the backoff to end
 }
 
-// addEvent records a newly applied event, and buffers it if canBuffer is set and the event is next
-// in sequence. It returns the change in the number of buffered events.
+// addEvent records a newly applied event. If canBuffer is set and the event is next in sequence,
+// the event is also buffered. addEvent returns the change in the number of buffered events.
 func (s *outboxState) addEvent(e *metapb.Event, canBuffer bool) (delta int) {
 	if fsm.IsFirstEvent(e) { // the outbox was empty, so no earlier event is pending
 		delta = -s.clearBuffer()

@@ -27,8 +27,8 @@ func New(cfg Config) (*Runner, error) {
 	return &Runner{cfg: cfg, groups: map[uint32]*group{}, counts: statsByTarget{targets: map[string]*TargetStats{}, failing: map[string]bool{}}}, nil
 }
 
-// Posted schedules the delivery of events that were just applied in a group that this node leads.
-// It does not block.
+// NotifyApplied schedules the delivery of events that a group has just applied. It is called on the
+// group's leader and does not block.
 func (r *Runner) Posted(groupNum uint32, events []fsm.EventRecord) {
 	r.mu.RLock()
 	g := r.groups[groupNum]
@@ -38,7 +38,7 @@ func (r *Runner) Posted(groupNum uint32, events []fsm.EventRecord) {
 	}
 }
 
-// leaderPollInterval is the time between checks of which groups this node leads.
+// leaderPollInterval is how often the Runner checks which groups this node leads.
 const leaderPollInterval = time.Second
 
 // Run delivers events until ctx is done.

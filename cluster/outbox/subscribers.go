@@ -15,9 +15,9 @@ const (
 	MaxEventsPerGroup = 1_000_000
 )
 
-// MatchSubscribers returns the subscribers that a bucket's notification rules define for a change
-// to key, or nil if no rule matches. markerEventName is used instead of eventName if the command
-// creates a delete marker.
+// MatchSubscribers returns the subscribers to notify when the given key changes, according to the
+// bucket's notification rules. It returns nil if no rule matches. If the change creates a delete
+// marker, markerEventName is used instead of eventName.
 func MatchSubscribers(rules *notification.Config, key, eventName, markerEventName string) *metapb.Outgoing {
 	var to []*metapb.Subscriber
 	if r := rules.Match(eventName, key); r != nil {
@@ -32,8 +32,8 @@ func MatchSubscribers(rules *notification.Config, key, eventName, markerEventNam
 	return &metapb.Outgoing{Subscribers: to, Keep: MaxEventsPerOutbox, KeepAll: MaxEventsPerGroup}
 }
 
-// Attach adds the subscribers to cmd, so that applying cmd queues their events. It does nothing if
-// outgoing is nil.
+// Attach adds the subscribers to cmd, so that events are queued for them when cmd is applied. It
+// does nothing if outgoing is nil.
 func Attach(cmd *metapb.Command, outgoing *metapb.Outgoing) {
 	if outgoing != nil {
 		cmd.Outgoing, cmd.Needs = outgoing, max(cmd.Needs, uint32(release.Outbox))

@@ -9,8 +9,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// targetWorker delivers the events in one group's outboxes to one target, visiting the outboxes in
-// round-robin order. It is guarded by the group's mutex.
+// targetWorker delivers one group's events to one target. It visits the outboxes in round-robin
+// order. Its fields are guarded by the group's mutex.
 type targetWorker struct {
 	target  string
 	waiting []*outboxState
@@ -130,8 +130,8 @@ func (g *group) deliverPage(box *outboxState) (delivered int, more bool, err err
 	return delivered, box.backlog() > 0, err
 }
 
-// nextPage returns the next events of an outbox, from the buffer if possible and otherwise from the
-// group.
+// nextPage returns the next events of an outbox. It takes them from the buffer if possible, and
+// otherwise queries the group.
 func (g *group) nextPage(box *outboxState) ([]*metapb.Event, error) {
 	g.mu.Lock()
 	page, from, tail := box.bufferedPage(), box.next, box.tail
@@ -166,7 +166,7 @@ func (g *group) nextPage(box *outboxState) ([]*metapb.Event, error) {
 }
 
 // recordOverflow counts the events that a full outbox has dropped. It logs a warning for the first
-// drop, and no further warning until the outbox has been empty.
+// drop, and suppresses further warnings until the outbox has been emptied.
 func (g *group) recordOverflow(box *outboxState, stored *metapb.Outbox, remaining []*metapb.Event) {
 	if stored.Dropped <= box.dropped {
 		return

@@ -16,10 +16,12 @@ type Pool struct {
 // shards, each step fills 1 + (p-n)/batchDivisor pools.
 const batchDivisor = 16
 
-// Capacity estimates how many bytes per shard can be written before there are fewer drives with
-// free space than shards. shards is the number of shards per write, and parity is how many of them
-// may be lost. Capacity fills the pools at the average rates at which Choose selects their drives,
-// and recomputes the rates when pools become full.
+// Capacity estimates how many bytes per shard can be written before too few drives have free space
+// for a write. Each write has the given number of shards, and parity is how many of them may be
+// lost.
+//
+// Capacity simulates filling the pools. Each pool fills at the average rate at which Choose selects
+// its drives. The rates are recomputed when pools become full.
 func Capacity(pools []Pool, shards, parity int) int64 {
 	free := make([]float64, len(pools))
 	for i := range pools {
@@ -59,7 +61,7 @@ func Capacity(pools []Pool, shards, parity int) int64 {
 	return 0
 }
 
-// domain is a zone, node or drive in the tree over which shards are spread.
+// domain is a zone, node or drive. Domains form a tree, and shards are spread over its branches.
 type domain struct {
 	limit    float64 // maximum number of shards of one data ID
 	weight   float64
@@ -104,8 +106,8 @@ func shardShares(drives []Candidate, shards, parity int) []float64 {
 	return shares
 }
 
-// distribute spreads shards over the children of d. It gives every child the same whole number of
-// shards, up to the child's limit, and divides the remainder by weight.
+// distribute spreads shards over the children of d. Every child first receives the same integer
+// number of shards, up to its limit. The remaining shards are divided by weight.
 func (d *domain) distribute(shards float64) {
 	open := slices.Clone(d.children)
 	for len(open) > 0 && shards > float64(len(open))-1e-6 {
@@ -123,11 +125,12 @@ func (d *domain) distribute(shards float64) {
 	}
 }
 
-// distributeByWeight divides shards among the domains by weight. shards must be less than the
-// number of domains.
+// distributeByWeight divides shards among the domains by weight. There must be fewer shards than
+// domains.
 //
-// It models an exponential race, in which a domain has finished by time t with probability
-// 1-exp(-weight·t). Newton's method finds the time at which these probabilities add up to shards.
+// It models the selection as a race in which each domain has an exponentially distributed finishing
+// time. A domain has finished by time t with probability 1-exp(-weight·t). Newton's method finds
+// the time at which the sum of these probabilities equals the number of shards.
 func distributeByWeight(domains []*domain, shards float64) {
 	if shards <= 1 { // The probability of finishing first is exactly proportional to the weight.
 		total := 0.0

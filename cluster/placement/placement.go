@@ -28,9 +28,9 @@ type scoredDrive struct {
 	zone, node int32   // indexes into the zone and node counts
 }
 
-// Choose selects drives for the n shards of a data ID, of which m may be lost. It returns the
-// chosen drives in shard order, padded with zero IDs if too few drives are healthy. It also returns
-// the next best drives as spares, best first.
+// Choose selects drives for the n shards of a data ID. m is the number of shards that may be lost.
+// The chosen drives are returned in shard order, padded with zero IDs if too few drives are
+// healthy. The spares are the next best drives, in order of preference.
 func Choose(drives []Candidate, data id.Data, n, m int) (chosen, spares []id.Drive) {
 	if n <= 0 {
 		return nil, nil
@@ -75,9 +75,9 @@ func Choose(drives []Candidate, data id.Data, n, m int) (chosen, spares []id.Dri
 	return picked[:n:n], picked[n:]
 }
 
-// maxPerNode returns how many of n shards or replicas one node may receive while other nodes have
-// capacity. The limit equals tolerance, the number that may be lost, unless it has to be higher for
-// all n to fit.
+// maxPerNode returns how many of the n shards or replicas one node may receive, as long as other
+// nodes have capacity. The limit is normally tolerance, which is the number that may be lost. It is
+// raised if the n shards or replicas would not fit otherwise.
 //
 // The limit has no effect if the loss of any zone is already tolerated. It matters when there are
 // few zones and one of them consists of a single node. That node would otherwise get as many shards
@@ -114,8 +114,8 @@ func ranksHigher(a, b *scoredDrive, zones, nodes []domainCount, nodeLimit int) b
 	return a.drive < b.drive
 }
 
-// rendezvousScore returns an exponentially distributed value with rate weight, derived from the
-// data and drive IDs.
+// rendezvousScore derives a score from the data ID and the drive ID. The scores are exponentially
+// distributed, with weight as the rate parameter.
 func rendezvousScore(data id.Data, drive id.Drive, weight float64) float64 {
 	var name [2 * id.Size]byte
 	copy(name[:], data[:])
@@ -126,8 +126,8 @@ func rendezvousScore(data id.Data, drive id.Drive, weight float64) float64 {
 	return -math.Log(u) / weight
 }
 
-// domainCount holds the number of drives in a zone or node, and the number of shards assigned to
-// it. first is the index of its first candidate.
+// domainCount holds the number of drives and the number of assigned shards in a zone or node. The
+// first field is the index of the domain's first candidate.
 type domainCount struct {
 	first  int
 	drives int

@@ -132,9 +132,9 @@ func (a *replicaAssigner) ranksHigher(i, j int) bool {
 	return i < j
 }
 
-// loadPriority ranks drive i by its progress toward its share of replicas for this round. It
-// returns 1 if the drive needs a replica of every remaining group, -1 if the drive already has its
-// share, and 0 otherwise.
+// loadPriority returns the priority of drive i, based on how many replicas it still needs in this
+// round. It returns 1 if the drive can reach its share only by taking a replica of every remaining
+// group. It returns -1 if the drive already has its share, and 0 otherwise.
 func (a *replicaAssigner) loadPriority(i int) int {
 	switch n := len(a.drives); {
 	case a.load[i]*n >= a.roundTotal:

@@ -11,8 +11,8 @@ import (
 type Spread struct {
 	Zones, Nodes, Drives int // numbers of healthy zones, nodes and drives
 	Placed               int // number of shards or replicas that were assigned a drive
-	// MaxInZone and MaxOnNode are the largest numbers of shards or replicas in one zone and on one
-	// node. Zone and Node identify that zone and node.
+	// MaxInZone is the largest number of shards or replicas in any zone, and Zone identifies that
+	// zone. MaxOnNode and Node are the equivalents for nodes.
 	MaxInZone, MaxOnNode int
 	Zone                 string
 	Node                 id.Node

@@ -8,9 +8,9 @@ import (
 	"holdfast/internal/id"
 )
 
-// fingerprint is a hash of the parts of the cluster state that determine where shards belong and
-// whether they can move there. As long as the fingerprint is unchanged, a new survey would give the
-// same result as the last one.
+// fingerprint is a hash of the cluster state. It covers the state that determines where shards
+// belong and whether they can move there. As long as the fingerprint is unchanged, a new survey
+// would give the same result as the last one.
 type fingerprint struct {
 	topology uint64 // hash of the drives, their dispositions and their liveness
 	writable uint64 // hash of the drives that accept shards
@@ -24,8 +24,8 @@ type driveSnapshot struct {
 
 func (r *Rebalancer) currentFingerprint() fingerprint { return r.snapshotDrives().key }
 
-// isSupersetOf reports whether all drives in old are present and unchanged in s. Drives may have
-// been added.
+// isSupersetOf reports whether s contains every drive of the old map, with the same hash. s may
+// contain additional drives.
 func (s *driveSnapshot) isSupersetOf(old map[id.Drive]uint64) bool {
 	for d, sum := range old {
 		if now, ok := s.drives[d]; !ok || now != sum {
@@ -39,8 +39,9 @@ func (s *driveSnapshot) isSupersetOf(old map[id.Drive]uint64) bool {
 type fingerprintInput struct {
 	placement.Candidate // Healthy means that the drive is online
 	disposition         shardmove.Disposition
-	// since is the time of the last liveness change. Hashing it reveals even brief outages, during
-	// which shards may have been written to other drives.
+	// since is when the drive last went online or offline. It is hashed so that even a brief outage
+	// changes the fingerprint, because shards may have been written to other drives during the
+	// outage.
 	since int64
 }
 

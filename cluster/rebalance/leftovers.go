@@ -22,8 +22,8 @@ type leftover struct {
 	drive id.Drive
 }
 
-// maxLeftovers is the maximum number of leftovers that are tracked for deletion. The orphan sweep
-// deletes any others.
+// maxLeftovers is the maximum number of old shard copies that are tracked for deletion. Copies
+// beyond this limit are deleted by the orphan sweep.
 const maxLeftovers = 200_000
 
 // leftoverSet tracks leftovers and the earliest time at which each may be deleted.
@@ -74,9 +74,9 @@ func (r *Rebalancer) leftoverLoop(ctx context.Context) {
 	}
 }
 
-// deleteLeftovers deletes each expired leftover, provided that its record references a different
-// drive and that drive has the shard. If either cannot be confirmed, the leftover is left to the
-// sweep.
+// deleteLeftovers deletes the old shard copies that have expired. For each copy, it first confirms
+// that the data record references a different drive and that the shard exists there. If it cannot
+// confirm both, it leaves the copy to the orphan sweep.
 func (r *Rebalancer) deleteLeftovers(ctx context.Context) {
 	for page := range slices.Chunk(r.leftovers.listExpired(r.cfg.Now()), shardmove.PageSize) {
 		byGroup := map[uint32][]leftover{}

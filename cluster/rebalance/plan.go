@@ -40,12 +40,11 @@ type movePlan struct {
 	blocked int        // number of moves that must wait for repair
 }
 
-// plan returns the moves needed to get the shards of a data ID onto the drives that placement
-// selects.
+// plan returns the moves that bring the shards of a data ID to the drives selected by placement.
 //
-// If a shard is missing or lost, repair has priority, because it will use one of the selected
-// drives. Until the repair is done, only shards on draining drives are moved, since the repair may
-// depend on those moves.
+// If a shard is missing or lost, its repair has priority, because the repair will use one of the
+// selected drives. Until the repair is done, only shards on draining drives are moved, since the
+// repair may depend on those moves.
 func (p *planner) plan(ref fanout.Ref) (out movePlan) {
 	out.wanted, _ = placement.Choose(p.staying, ref.Data, len(ref.Drives), ref.Layout.M)
 	leaving := 0 // shards on draining drives get targets first
@@ -83,8 +82,9 @@ func (p *planner) exceedsNodeTolerance(ref fanout.Ref) bool {
 	return false
 }
 
-// assignTargets sets the target of each move to one of the wanted drives that has no shard of the
-// data yet. If none is available, a shard on a draining drive may move to any other drive.
+// assignTargets chooses a target drive for each move. The target is one of the wanted drives that
+// holds no shard of the data yet. If there is no such drive, a shard on a draining drive may move
+// to any other drive.
 func (p *planner) assignTargets(ref fanout.Ref, moves []relocation, wanted []id.Drive) {
 	used := slices.Clone(ref.Drives)
 	next := func(from []id.Drive) id.Drive {

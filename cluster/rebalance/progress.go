@@ -17,26 +17,27 @@ type Progress struct {
 	Surveyed bool
 	Layout   uint64
 	Paused   bool
-	// These fields count the shards and bytes moved since the current rebalance started, and those
-	// that remain.
+	// These fields count the shards and bytes that the current rebalance has moved, and the shards
+	// and bytes that it still has to move.
 	MovedShards, MovedBytes int64
 	LeftShards, LeftBytes   int64
 	// WaitingShards is the number of remaining shards whose target drive is offline, full or
 	// nonexistent.
 	WaitingShards int64
-	// Crowded is the number of data IDs with more than m shards on one node. They are unreadable if
-	// that node fails.
+	// Crowded is the number of data IDs that have more than m shards on one node. Such data becomes
+	// unreadable if that node fails.
 	Crowded int64
-	// MinBytes is a lower bound on the bytes that the current rebalance must move. It is the total
-	// growth of all drives that gain data.
+	// MinBytes is a lower bound on the number of bytes that the current rebalance must move. It is
+	// the sum of the net growth of all drives that gain data.
 	MinBytes int64
 	// BytesPerSecond is the recent transfer rate, and Limit is the configured maximum.
 	BytesPerSecond, Limit int64
 	// Eta is the estimated time remaining at the recent rate. It is 0 if nothing remains or nothing
 	// is moving.
 	Eta time.Duration
-	// MovedReplicas counts the replicas moved since startup. LeftReplicas counts the groups led by
-	// this node that have a replica move pending or in progress.
+	// MovedReplicas is the number of replicas moved since startup. LeftReplicas is the number of
+	// this node's groups in which a replica move is pending or in progress. Only groups that this
+	// node leads are counted.
 	MovedReplicas, LeftReplicas int64
 	// Drives holds the remaining work for each drive from which shards or replicas have to be
 	// moved.

@@ -11,8 +11,8 @@ import (
 	"holdfast/internal/wait"
 )
 
-// rateLimiter is a token bucket whose rate can change at any time. Its capacity is one second of
-// tokens, and it starts full.
+// rateLimiter is a token bucket whose rate can change at any time. It holds up to one second's
+// worth of tokens, and starts full.
 type rateLimiter struct {
 	rate func() int64 // bytes per second
 
@@ -38,8 +38,9 @@ func (l *rateLimiter) reserve(n int) time.Duration {
 	now := time.Now()
 	l.bucket.SetLimitAt(now, limit)
 	l.bucket.SetBurstAt(now, capacity)
-	// A shard can be larger than the capacity, and ReserveN rejects more than the burst size. No
-	// time passes while the burst size is raised, so the bucket gains no tokens.
+	// Raise the burst size temporarily, because a shard can be larger than the capacity and
+	// ReserveN rejects requests above the burst size. The bucket gains no tokens from this, since
+	// all calls use the same timestamp.
 	l.bucket.SetBurstAt(now, max(capacity, n))
 	defer l.bucket.SetBurstAt(now, capacity)
 	return l.bucket.ReserveN(now, n).DelayFrom(now)
@@ -73,8 +74,8 @@ func (m *rateMeter) advance(now time.Time) {
 	}
 }
 
-// rate returns the average bytes per second over the window, or since the first sample if that is
-// more recent.
+// rate returns the average number of bytes per second over the window. If the first sample is more
+// recent than the start of the window, the average starts at that sample.
 func (m *rateMeter) rate(now time.Time) int64 {
 	if m.second == 0 {
 		return 0

@@ -38,9 +38,11 @@ type Rebalancer struct {
 	meter        rateMeter
 	fullAt       map[id.Drive]time.Time // when each drive last rejected a shard as full
 	busy         bool                   // a rebalance is in progress
-	// cluster state and groups for which the progress field's shard counts are valid
+	// shardCoverage identifies the cluster state and the groups that the shard counts in r.progress
+	// refer to.
 	shardCoverage surveyCoverage
-	// cluster state and groups for which the progress field's replica counts are valid
+	// replicaCoverage identifies the cluster state and the groups that the replica counts in
+	// r.progress refer to.
 	replicaCoverage surveyCoverage
 }
 
@@ -178,14 +180,15 @@ func (r *Rebalancer) moveLoop(ctx context.Context) {
 // failure.
 const minRetryInterval = 10 * time.Second
 
-// debouncer detects when the cluster has been unchanged for debounceDelay, or for
-// newDriveDebounceDelay after drives were added.
+// debouncer detects when the cluster has been unchanged for debounceDelay. If the only change was
+// that drives were added, it waits for newDriveDebounceDelay instead.
 type debouncer struct {
 	key      fingerprint
 	skipWait bool // skip the delay on the next poll
 	changed  bool // the cluster has changed since it was last stable
-	// base holds the hash of each drive at the time when the cluster was last stable or an existing
-	// drive last changed. It is nil before the first poll.
+	// base holds the hash of each drive, as a baseline for detecting added drives. It is updated
+	// when the cluster becomes stable and when an existing drive changes. It is nil before the
+	// first poll.
 	base     map[id.Drive]uint64
 	until    time.Time // end of the current delay
 	deadline time.Time // end of the wait regardless of further changes; zero while stable
@@ -214,14 +217,14 @@ func (d *debouncer) poll(b *Rebalancer) (fingerprint, bool) {
 	return d.key, ok
 }
 
-// groupsToSurvey returns the groups that this node leads and that need a survey. The least recently
-// surveyed group comes first, so that no group starves if rounds are interrupted repeatedly. It
-// also discards the survey results of groups that this node no longer leads.
+// groupsToSurvey returns the groups that need a survey, among the groups that this node leads. The
+// least recently surveyed group comes first, so that no group starves if rounds are interrupted
+// repeatedly. groupsToSurvey also discards the results for groups that this node no longer leads.
 func (r *Rebalancer) groupsToSurvey(current fingerprint) (groups []uint32) {
 	led, paused, maxAge := r.ledGroups(), r.paused(), surveyInterval
 	if f := r.driveSets.Current(); slices.ContainsFunc(f.View.Drives, func(d cluster.DriveView) bool { return f.Disposition(d.ID) == shardmove.Leaving }) {
-		// A write that started before the drain may have stored a shard on the drive since the last
-		// survey.
+		// Survey more often during a drain. A write that started before the drain may have stored a
+		// shard on the draining drive after the last survey.
 		maxAge = min(maxAge, maxRetryInterval)
 	}
 	for _, g := range led {
@@ -235,8 +238,8 @@ func (r *Rebalancer) groupsToSurvey(current fingerprint) (groups []uint32) {
 	return groups
 }
 
-// runRound surveys groups in batches and moves their shards, until no survey finds anything left to
-// move. It reports whether work remains that should be retried even if the cluster does not change.
+// runRound surveys groups in batches and moves their shards, until nothing is left to move. It
+// reports whether the caller should retry later even if the cluster does not change.
 func (r *Rebalancer) runRound(ctx context.Context, groups []uint32, key fingerprint) (retry bool) {
 	for len(groups) > 0 && ctx.Err() == nil {
 		n, found, err := r.survey(ctx, groups, key)
@@ -262,8 +265,8 @@ func (r *Rebalancer) runRound(ctx context.Context, groups []uint32, key fingerpr
 	return retry
 }
 
-// updateProgress recomputes the progress counters from the latest surveys. It ignores the outdated
-// surveys of pending groups, which are still to be surveyed in this round.
+// updateProgress recomputes the progress counters from the latest surveys. The pending groups have
+// not been surveyed in this round yet, so their outdated results are ignored.
 func (r *Rebalancer) updateProgress(key fingerprint, pending []uint32) {
 	t := newSurveyCounts()
 	outdated := func(g uint32) bool {
@@ -284,8 +287,8 @@ func (r *Rebalancer) updateProgress(key fingerprint, pending []uint32) {
 	if r.busy && !busy {
 		r.cfg.Logger.Info("all shards are in place", "moved_shards", p.MovedShards, "moved_bytes", p.MovedBytes, "least_bytes", p.MinBytes)
 	}
-	// MinBytes comes from the first survey of a rebalance. A different fingerprint or set of groups
-	// counts as a new rebalance.
+	// MinBytes is taken from the first survey of a rebalance. A new rebalance starts whenever the
+	// fingerprint or the set of groups changes.
 	if t.shards > 0 && (!r.busy || key != r.shardCoverage.key || !slices.Equal(groups, r.shardCoverage.groups)) {
 		p.MinBytes = p.MovedBytes + t.minBytesToMove()
 	}

@@ -48,9 +48,9 @@ func (r *Rebalancer) moveGroups(ctx context.Context, groups []uint32, key finger
 	return done.Load(), nil
 }
 
-// moveData moves the shards of one data ID and returns the number moved. It moves them one at a
-// time, because each swap is conditional on the whole record. This also minimizes the impact on
-// readers that hold an older record.
+// moveData moves the shards of one data ID and returns the number moved. It moves one shard at a
+// time, because each record update succeeds only if the whole record is unchanged. This also
+// minimizes the impact on readers that hold an older record.
 func (r *Rebalancer) moveData(ctx context.Context, p *planner, ref fanout.Ref, moves []relocation) (moved int64) {
 	for _, m := range moves {
 		if m.to.IsZero() || r.leftovers.pendingOnTarget(ref, m) || r.hung.IsHung(m.to) || r.hung.IsHung(m.from) && !m.draining {
@@ -102,8 +102,8 @@ func (r *Rebalancer) relocate(ctx context.Context, p *planner, ref fanout.Ref, m
 	return err
 }
 
-// transferShard copies a shard to its new drive, or rebuilds it there if the source cannot be read.
-// Rebuilds that cannot be verified are left to repair.
+// transferShard copies a shard to its new drive. If the source cannot be read, it rebuilds the
+// shard on the new drive instead. A rebuild that cannot be verified is left to package repair.
 func (r *Rebalancer) transferShard(ctx context.Context, p *planner, ref fanout.Ref, m relocation, waitingOn *atomic.Pointer[id.Drive]) error {
 	waitingOn.Store(&m.to)
 	sourceOnline := p.drives.Alive(m.from) && !r.hung.IsHung(m.from)
@@ -117,7 +117,8 @@ func (r *Rebalancer) transferShard(ctx context.Context, p *planner, ref fanout.R
 		return err
 	}
 	err := r.cfg.Shards.RebuildVerified(ctx, r.hung.ExcludeHung(ref), []int{m.index}, []id.Drive{m.to})
-	// If the source is offline, its data is queued for repair when the drive is marked as lost.
+	// Queue a repair only if the source drive is online. The data of an offline drive is queued
+	// when that drive is marked as lost.
 	if err != nil && sourceOnline {
 		err = errors.Join(err, r.coordinator().QueueRepair(ctx, ref.Data.Group(), [][]byte{ref.Data[:]}))
 	}

@@ -14,9 +14,9 @@ import (
 	"holdfast/meta/replica"
 )
 
-// A replica moves between two staying drives only if the source has at least this many more
-// replicas than the target. A new move must improve the balance, whereas a resumed move only must
-// not worsen it.
+// These constants apply to replica moves between two drives that both stay in the cluster. The
+// source must have at least this many more replicas than the target. A new move must improve the
+// balance, but a resumed move may leave it unchanged.
 const (
 	minGainToStart  = 2
 	minGainToResume = 1
@@ -30,9 +30,9 @@ func (r *Rebalancer) replicaLoop(ctx context.Context) {
 	for wait.Sleep(ctx, r.cfg.pollInterval) == nil {
 		before := led
 		led = r.ledGroupsFrom(meta.SystemGroup)
-		// If this node has become the leader of another group, check immediately. The previous
-		// leader may have transferred leadership so that its own replica can move, or may have
-		// failed during a move.
+		// If this node has become the leader of another group, check the replicas immediately. The
+		// previous leader may have stepped down so that its own replica can be moved, or it may
+		// have failed during a move.
 		if !isSubset(led, before) {
 			next, failures = time.Time{}, 0
 		}
@@ -122,8 +122,8 @@ type replicaStep struct {
 	from, to id.Drive // the replica to move; to is zero if no target is available
 }
 
-// nextReplicaStep returns the next action for a group. It resumes a move started by a previous
-// leader if the move is still beneficial.
+// nextReplicaStep returns the next action for a group. If a previous leader started a move that is
+// still beneficial, the action is to resume that move.
 func nextReplicaStep(drives *shardmove.DriveSet, g *replica.GroupStatus, counts *replicaCounts, accepts func(id.Drive) bool) replicaStep {
 	var s replicaStep
 	learner, begun := shardmove.Learner(g)

@@ -13,12 +13,13 @@ import (
 )
 
 const (
-	// lateWriteCheckDelay is how long after its retirement a drive is checked again for references.
-	// Nodes with a stale view may have written to the drive while it was being retired. When the
-	// delay is over, each such write has either committed or will omit the drive from its record.
+	// lateWriteCheckDelay is the time between retiring a drive and checking again whether any
+	// record references it. Nodes with a stale view may have written to the drive while it was
+	// being retired. After this delay, any such write has already committed, or else it will omit
+	// the drive from its record.
 	lateWriteCheckDelay = time.Minute
-	// emptyCheckBackoffFactor sets the minimum delay between two checks of whether a drive is
-	// empty. The delay is this factor times the duration of the last check.
+	// emptyCheckBackoffFactor limits how often a drive is checked for remaining data. The minimum
+	// delay before the next check is this factor times the duration of the last check.
 	emptyCheckBackoffFactor = 9
 	// lateWriteCheckWindow is how long after its retirement a drive may still be checked for late
 	// writes. A leader change does not extend the window.
@@ -46,8 +47,8 @@ func (r *Rebalancer) retireLoop(ctx context.Context) {
 	}
 }
 
-// checkRetiredDrives marks a retired drive as lost if a record still references it. Repair then
-// rebuilds its shards on other drives.
+// checkRetiredDrives marks a retired drive as lost if a record still references it. Package repair
+// then rebuilds the drive's shards elsewhere.
 func (r *Rebalancer) checkRetiredDrives(ctx context.Context, verified map[id.Drive]bool) {
 	for _, d := range r.driveSets.Current().View.Drives {
 		age := r.cfg.Now().Sub(d.Changed)
@@ -68,9 +69,10 @@ func (r *Rebalancer) checkRetiredDrives(ctx context.Context, verified map[id.Dri
 }
 
 // retireEmptyDrives retires the draining and lost drives that are no longer referenced. It runs on
-// the leader of the system group and queries all groups. This can scan every record, so repeated
-// checks back off. The first check is immediate, so that a drive that is already empty does not
-// delay the next removal.
+// the leader of the system group and queries all groups.
+//
+// A check may have to scan every record, so repeated checks back off. The first check is immediate,
+// so that an already empty drive does not delay the next removal.
 func (r *Rebalancer) retireEmptyDrives(ctx context.Context, lastGroup map[id.Drive]uint32, checks map[id.Drive]emptyCheckState) {
 	f := r.driveSets.Current()
 	version := f.View.Version
@@ -99,8 +101,8 @@ func (r *Rebalancer) retireEmptyDrives(ctx context.Context, lastGroup map[id.Dri
 		checks[d.ID] = wait
 		switch {
 		case err != nil || !empty:
-		// Read the latest Removed flag, because the drive may register again unless an operator has
-		// removed it.
+		// Preserve the current value of the Removed flag. Unless an operator has removed the drive,
+		// it is allowed to register again.
 		case lost:
 			err = shardmove.SetDriveState(ctx, r.cfg.Metadata, r.cfg.Now().UnixMilli(), d.ID, r.driveSets.Current().Removed(d.ID), metapb.Drive_RETIRED, metapb.Drive_GONE)
 			if err == nil {

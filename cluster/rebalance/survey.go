@@ -44,12 +44,12 @@ func (r *Rebalancer) survey(ctx context.Context, groups []uint32, key fingerprin
 // would be too expensive.
 func (r *Rebalancer) isLongBatch() bool { return r.batchRecords >= batchSeconds*r.cfg.recordsPerSecond }
 
-// scanGroup calls fn for each data record of a group, passing it a planner for the current cluster
-// state. It returns the fingerprint for which the scan is valid: key, or the zero value if the
-// state changed during the scan.
+// scanGroup calls fn for each data record of a group, with a planner for the current cluster state.
+// It returns the fingerprint for which the scan is valid. This is the key argument, or the zero
+// value if the state changed during the scan.
 //
-// A topology change aborts the scan unless isLongBatch returns true. A drive that fills up or
-// regains free space never aborts the scan, because that can happen again and again.
+// A topology change aborts the scan unless isLongBatch returns true. The scan is never aborted
+// because a drive fills up or regains free space, since that can happen repeatedly.
 func (r *Rebalancer) scanGroup(ctx context.Context, group uint32, key fingerprint, fn func(*planner, fanout.Ref) error) (validFor fingerprint, err error) {
 	validFor = key
 	err = shardmove.EachPage(ctx, r.cfg.Metadata, group, shardmove.ScanData(id.Drive{}), func(page []*metapb.DataRecord) error {

@@ -7,11 +7,10 @@ import (
 )
 
 const (
-	// minBackoff and maxBackoff limit the delay between attempts to use a drive that keeps failing
-	// with transient errors. The maximum is short, because such errors do not indicate a faulty
-	// disk.
+	// minBackoff and maxBackoff limit the retry delay for a drive that keeps failing with transient
+	// errors. The maximum is short, because such errors do not indicate a faulty disk.
 	minBackoff, maxBackoff = time.Second, 30 * time.Second
-	// stablePeriod is how long a reopened drive must stay online to reset its backoff.
+	// stablePeriod is how long a reopened drive must stay online before its backoff is reset.
 	stablePeriod = time.Minute
 )
 
@@ -21,8 +20,8 @@ type recovery struct {
 	repeats int // result of repeatedFailures before that reopen
 }
 
-// repeatedFailures returns how many times in a row a drive that has just failed did so within
-// stablePeriod of being reopened.
+// repeatedFailures is called when drive d has just failed. It returns the number of consecutive
+// times that the drive has failed within stablePeriod of being reopened.
 func (o *Opener) repeatedFailures(d id.Drive) int {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -33,7 +32,7 @@ func (o *Opener) repeatedFailures(d id.Drive) int {
 	return last.repeats + 1
 }
 
-// recordRecovery starts the stable period of a drive that was reopened.
+// recordRecovery records that a drive was reopened. The stablePeriod is measured from this time.
 func (o *Opener) recordRecovery(d id.Drive, repeats int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -16,8 +16,8 @@ type Drives interface {
 	// Release takes a drive and its replicas out of service. It returns replica.ErrClosed if the
 	// server is stopping.
 	Release(d id.Drive) error
-	// Reopen opens a replacement for a drive that has been released and closed, and starts its
-	// replicas.
+	// Reopen opens a drive again after it has been released and closed. It starts the drive's
+	// replicas and returns the new instance.
 	Reopen(ctx context.Context, old *drive.Drive) (*drive.Drive, error)
 }
 
@@ -32,8 +32,8 @@ type Groups interface {
 type Config struct {
 	Drives Drives
 	Groups Groups
-	// DriveStatuses returns this node's view of the status of all drives in the cluster, excluding
-	// lost drives.
+	// DriveStatuses returns the status of every drive in the cluster, as seen by this node. Lost
+	// drives are excluded.
 	DriveStatuses func() []node.Status
 	// Serve puts an open drive into service, replacing the drive with the same ID.
 	Serve func(*drive.Drive)

@@ -48,8 +48,8 @@ type recoveryTask struct {
 	waitReason atomic.Pointer[error] // reason the repair of a corrupt drive is delayed
 }
 
-// maxRepairWait is how long a scrub waits for the repair of a corrupt drive. A repair may have to
-// wait, for example, until the replicas of another reopened drive have been rebuilt. The Opener
+// maxRepairWait is how long a scrub waits for the repair of a corrupt drive. A repair can be
+// delayed, for example while the replicas of another reopened drive are being rebuilt. The Opener
 // keeps retrying after this time, and logs a warning every maxRepairWait.
 const maxRepairWait = 15 * time.Minute
 
@@ -81,8 +81,8 @@ func (o *Opener) SetScheme(s erasure.Scheme) { o.scheme.Store(&s) }
 // RepairCount returns the number of drives repaired since Start.
 func (o *Opener) RepairCount() int64 { return o.repaired.Load() }
 
-// PendingRepairs returns the corrupt drives that are waiting for repair, with the reason for each
-// delay.
+// PendingRepairs returns the corrupt drives that are waiting for repair, and the reason why each
+// one is waiting.
 func (o *Opener) PendingRepairs() map[id.Drive]error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -95,12 +95,12 @@ func (o *Opener) PendingRepairs() map[id.Drive]error {
 	return all
 }
 
-// MarkSuspect schedules a check of a drive that has failed, or on which a replica detected
-// corruption. It does not block.
+// MarkSuspect schedules a check of a drive. It is called when the drive has failed or one of its
+// replicas has detected corruption. It does not block.
 func (o *Opener) MarkSuspect(d id.Drive, _ error) { o.ensureTask(d, nil) }
 
-// ensureTask returns the recovery task for drive d, creating it if necessary. cause is the
-// corruption that a verification detected, or nil.
+// ensureTask returns the recovery task for drive d, creating it if necessary. If verifying the
+// drive revealed corruption, cause is the resulting error. Otherwise it is nil.
 func (o *Opener) ensureTask(d id.Drive, cause error) *recoveryTask {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -124,7 +124,8 @@ func (o *Opener) startTaskLocked(t *recoveryTask) {
 	}
 }
 
-// runTask restores a suspect drive, and repeats if the drive was reported again in the meantime.
+// runTask restores a suspect drive. If the drive is marked as suspect again in the meantime,
+// runTask starts over.
 func (o *Opener) runTask(t *recoveryTask) {
 	defer close(t.done)
 	for again := true; again; {
@@ -140,8 +141,8 @@ func (o *Opener) runTask(t *recoveryTask) {
 	}
 }
 
-// VerifyAndRepair verifies the metadata on a drive and repairs it if it is corrupt. It returns nil
-// if the metadata is intact afterwards.
+// VerifyAndRepair verifies the metadata on a drive and repairs any corruption. It returns nil if
+// the metadata is intact afterwards.
 func (o *Opener) VerifyAndRepair(ctx context.Context, d id.Drive) error {
 	found := verifyMetadata(ctx, o.cfg.Drives.Find(d)) // a scrub does not wait for a full drive
 	if !kind.Is(found, kind.Corrupt) {

@@ -17,8 +17,9 @@ import (
 )
 
 const (
-	// readinessPollInterval is the average time between checks of whether a drive can be closed.
-	// Jitter is added so that two drives that block each other do not poll in lockstep.
+	// readinessPollInterval is how often, on average, the Opener checks whether a drive can be
+	// closed. The interval has jitter, so that two drives that block each other are not polled in
+	// lockstep.
 	readinessPollInterval = time.Second
 	// minReopenBackoff and maxReopenBackoff limit the delay after a failed reopen. The delay
 	// doubles each time, because the disk may be failing.
@@ -147,7 +148,8 @@ func (o *Opener) checkSafeToClose(ctx context.Context, t *recoveryTask, old *dri
 		return errors.New("the cluster's erasure coding scheme is not known yet")
 	}
 	others := slices.DeleteFunc(o.cfg.DriveStatuses(), func(st node.Status) bool { return st.ID == t.drive })
-	// DriveStatuses omits drives that are not open
+	// DriveStatuses omits drives that are not open, so assume at least as many drives as the scheme
+	// needs.
 	missing, writable := max(len(others), scheme.Shards()-1, scheme.K), 0
 	for _, st := range others {
 		if !st.Out {
@@ -157,13 +159,13 @@ func (o *Opener) checkSafeToClose(ctx context.Context, t *recoveryTask, old *dri
 			writable++
 		}
 	}
-	// Wait for more writable drives only if there is an offline drive that can return.
+	// Wait for more writable drives only if some drive is offline and may come back.
 	if want := scheme.WriteQuorum(); writable < want && missing > 0 {
 		return fmt.Errorf("only %d other drives are writable, but %d are required for scheme %s", writable, want, scheme)
 	}
-	// After a group allows one drive to close, it rejects requests to close other drives for a few
-	// seconds. To avoid blocking other drives needlessly, start with the group that rejected the
-	// last request.
+	// After a group allows one drive to close, it rejects requests for other drives for a few
+	// seconds. Start with the group that rejected the last request. If it rejects this one too, no
+	// other group has been blocked needlessly.
 	for range meta.DefaultGroups + 1 {
 		if err := o.cfg.Groups.CheckRemovable(ctx, t.nextGroup, t.drive); err != nil {
 			return err

@@ -8,9 +8,9 @@ import (
 	"holdfast/node/drive"
 )
 
-// OpenInBackground opens a drive that could not be opened at startup because it was full or had a
-// transient error. It returns immediately. A goroutine waits for free space, retries after
-// transient errors, and then puts the drive into service.
+// OpenInBackground opens a drive that failed to open at startup, either because the drive was full
+// or because of a transient error. It returns immediately. A goroutine waits for free space,
+// retries after transient errors, and then puts the drive into service.
 func (o *Opener) OpenInBackground(cfg drive.Config, open func(context.Context) (*drive.Drive, error)) {
 	o.wg.Go(func() {
 		for failures := 0; ; {

@@ -1,13 +1,13 @@
 package repair
 
 // emptyListCache records which groups have an empty garbage list or repair queue. It maps each such
-// group to its applied index at the time of the scan. The list stays empty until the group applies
-// another entry, so querying it again would waste a round of heartbeats. Each loop has its own
-// cache.
+// group to the group's applied index when the list was found empty. The list cannot change until
+// the group applies another entry, so another query would only waste a round of Raft heartbeats.
+// Each background loop has its own cache.
 type emptyListCache map[uint32]uint64
 
-// scanUnlessEmpty calls the scan function and returns the list length that it reports. If the
-// group's list is known to be empty, it returns 0 without scanning.
+// scanUnlessEmpty calls scan and returns its result, which is the length of the group's list. If
+// the list is known to be empty, scanUnlessEmpty returns 0 without calling scan.
 func (c emptyListCache) scanUnlessEmpty(groups Groups, group uint32, scan func() (int64, error)) (int64, error) {
 	// Read the index first, so that entries added during the scan trigger another scan.
 	term, applied := groups.LeaderState(group)

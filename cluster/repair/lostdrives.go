@@ -19,10 +19,11 @@ type driveGroup struct {
 	group uint32
 }
 
-// lostDriveScan is the state of the latest scan of a group for records that reference a lost drive.
-// The state is kept so that the worker does not repeat the scan in every iteration. Only the
-// group's leader scans. It normally scans twice per drive, and then periodically until the drive is
-// retired.
+// lostDriveScan tracks the search for records that reference a lost drive in one group. The state
+// of the latest scan is kept so that the worker does not repeat the scan in every iteration.
+//
+// Only the group's leader scans. It normally scans twice per drive, and then periodically until the
+// drive is retired.
 type lostDriveScan struct {
 	startedAt, finishedAt time.Time  // finishedAt is zero while the scan is in progress
 	after                 []byte     // last data ID scanned
@@ -34,9 +35,9 @@ type lostDriveScan struct {
 }
 
 const (
-	// rescanInterval is the minimum time before a scan is repeated, if the scan found nothing or
-	// the repair queue is not yet empty. Rescans can be rare because only writers that have not yet
-	// learned of the loss can add new references to the drive.
+	// rescanInterval is the minimum time before a scan is repeated. It applies if the last scan
+	// found nothing or the repair queue is not empty yet. Frequent rescans are unnecessary, because
+	// only writers that are still unaware of the loss can add references to the drive.
 	rescanInterval = 10 * time.Minute
 	// maxPagesPerIteration is the number of pages that a scan reads from a group in one worker
 	// iteration.
@@ -55,8 +56,9 @@ func (r *Repairer) lostDrives() []id.Drive {
 	return all
 }
 
-// scanLostDrives continues to queue the data of lost drives in the groups that this node leads. It
-// returns the number of data IDs that were not queued because no drive can receive their shards.
+// scanLostDrives advances the scans that queue the data of lost drives for repair. It covers the
+// groups that this node leads. It returns the number of data IDs that were not queued because no
+// drive can receive their shards.
 func (r *Repairer) scanLostDrives(ctx context.Context) (unplaceable int64) {
 	lost := r.lostDrives()
 	// Drop the scans of drives that are no longer lost and of groups that this node no longer
@@ -103,10 +105,12 @@ func (r *Repairer) currentScan(key driveGroup) *lostDriveScan {
 	return r.scans[key]
 }
 
-// advanceScan continues a scan of the group for data that has a shard on drive d, and queues that
-// data for repair. Data is not queued if no drive can receive its shard, because reading it would
-// achieve nothing and would delay other repairs. The scrub and readers still report damage to the
-// other shards of such data.
+// advanceScan continues to scan the group for data that has a shard on drive d, and queues that
+// data for repair.
+//
+// Data is not queued if no drive can receive the rebuilt shard. Reading such data would achieve
+// nothing and would delay other repairs. If its other shards are damaged, the scrub and readers
+// still report them.
 func (r *Repairer) advanceScan(ctx context.Context, d id.Drive, group uint32, s *lostDriveScan) error {
 	for n := 0; n < maxPagesPerIteration && s.finishedAt.IsZero(); n++ {
 		a, err := r.cfg.Metadata.Query(ctx, group, shardmove.ScanData(d)(s.after))

@@ -13,9 +13,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// downtimeTracker records how long this process has observed each drive to be offline. Only time
-// during which the process was polling counts, so a pause of the process or a clock jump does not
-// cause drives to be marked as lost. The durations are reset on restart.
+// downtimeTracker records how long each drive has been offline, as observed by this process. It
+// counts only the time during which the process was polling. A paused process or a clock jump
+// therefore does not cause drives to be marked as lost. The durations are reset on restart.
 type downtimeTracker struct {
 	byDrive   map[id.Drive]time.Duration
 	lastCheck time.Time
@@ -30,9 +30,9 @@ func (r *Repairer) monitorLoop(ctx context.Context) {
 	}
 }
 
-// checkOfflineMembers updates the downtime of all drives. Drives that have been offline for longer
-// than repairAfter are marked as lost, and front nodes that have been offline that long are
-// removed.
+// checkOfflineMembers updates the downtime of all drives, and marks a drive as lost once it has
+// been offline for longer than repairAfter. It also removes front nodes that have been offline for
+// that long.
 func (r *Repairer) checkOfflineMembers(ctx context.Context) {
 	f := r.driveSet()
 	r.updateDowntime(f)
@@ -54,7 +54,8 @@ func (r *Repairer) checkOfflineMembers(ctx context.Context) {
 }
 
 // removeFrontNode removes an unreachable front node from the layout, so that other nodes stop
-// waiting for it. If the node was only partitioned, gossip registers it again when it reconnects.
+// waiting for it. If the cause was only a network partition, the node is registered again through
+// gossip when it reconnects.
 func (r *Repairer) removeFrontNode(ctx context.Context, n *cluster.NodeView) {
 	cmd := cluster.RemoveFrontNodeCommand(n.ID[:])
 	cmd.NowMs = r.cfg.Now().UnixMilli()
@@ -106,16 +107,16 @@ func (r *Repairer) repairAfter() time.Duration {
 }
 
 // markLost marks an offline drive as lost, so that its shards are rebuilt on other drives. If there
-// are too few other drives for a rebuild, it only logs a warning. Marking the drive as lost would
-// then invalidate its shards without replacing them.
+// are too few other drives for a rebuild, markLost only logs a warning. In that case, marking the
+// drive as lost would invalidate its shards without replacing them.
 func (r *Repairer) markLost(ctx context.Context, drives *shardmove.DriveSet, d id.Drive) {
 	if !drives.CanRebuild(d) {
 		r.warnRateLimited(d, "a drive is offline and its shards cannot be rebuilt; add a drive or bring it back online", "path", drives.Drive(d).Status.Path,
 			"for", r.downtime(d).Round(time.Second).String(), "scheme", drives.View.Scheme.String())
 		return
 	}
-	// A draining drive must stay removed if it comes back. The update is conditional on the state
-	// read here.
+	// If the drive is draining, keep it flagged as removed so that it does not rejoin when it comes
+	// back. The update succeeds only if the state is still the one read here.
 	state := drives.Drive(d).State
 	err := shardmove.SetDriveState(ctx, r.cfg.Metadata, r.cfg.Now().UnixMilli(), d, state == metapb.Drive_DRAINING, metapb.Drive_GONE, state)
 	switch {
@@ -128,13 +129,13 @@ func (r *Repairer) markLost(ctx context.Context, drives *shardmove.DriveSet, d i
 	}
 }
 
-// warnRemovedDrive logs instructions for a local drive that was removed from the cluster. Such a
-// drive receives no new shards, and the sweep deletes its shards once they are unreferenced. Until
-// then, those shards may be the only source for a rebuild.
+// warnRemovedDrive logs instructions for the operator about a local drive that was removed from the
+// cluster. Such a drive receives no new shards. The sweep deletes its existing shards once they are
+// unreferenced, but until then they may be the only source for a rebuild.
 func (r *Repairer) warnRemovedDrive(drives *shardmove.DriveSet, d id.Drive) {
 	v := drives.Drive(d)
-	// No warning is needed for a drive that was marked as lost only because it was offline, since
-	// it registers again automatically.
+	// Do not warn about a drive that was marked as lost only because it was offline. Such a drive
+	// registers again automatically.
 	if !v.Local || !v.Alive || !v.Removed || v.State == metapb.Drive_RETIRED && v.Status.Shards == 0 {
 		return
 	}

@@ -24,15 +24,15 @@ type queueState struct {
 	busy      bool      // the last batch was productive, so the next one starts immediately
 	notBefore time.Time // earliest start of the next batch
 
-	// postponed holds the data IDs that cannot be repaired until a drive returns or is added.
-	// Checking a data ID reads all of its shards, so these are not retried in every pass. They are
+	// postponed holds the data IDs that cannot be repaired until a drive comes back or is added.
+	// They are not retried in every pass, because each attempt reads all shards. Instead, they are
 	// retried with backoff, or when the set of drives changes.
 	postponed map[string]postponement
-	// overflow and prevOverflow summarize the data IDs that did not fit into the postponed map, in
-	// this pass and in the previous one respectively.
+	// overflow summarizes the data IDs that did not fit into the postponed map in this pass.
+	// prevOverflow does the same for the previous pass.
 	overflow, prevOverflow overflow
-	// abandoned and prevAbandoned count the abandoned data IDs that this pass and the previous one
-	// left on the queue.
+	// abandoned is the number of abandoned data IDs that this pass has left on the queue.
+	// prevAbandoned is the same count for the previous pass.
 	abandoned, prevAbandoned int64
 }
 
@@ -46,8 +46,8 @@ type postponement struct {
 }
 
 type overflow struct {
-	// when a rebuild first started waiting for an extra shard for verification; zero if none is
-	// waiting
+	// since is when the rebuild started waiting for the extra shard needed to verify it. It is zero
+	// if the rebuild is not waiting for one.
 	since time.Time
 	lost  int64
 	bytes int64 // bytes read in this batch
@@ -56,10 +56,10 @@ type overflow struct {
 const (
 	minBackoff = 2 * time.Second
 	maxBackoff = 5 * time.Minute
-	// noTargetRecheckInterval is how often data is checked again if its repair is waiting only for
-	// a target drive. A new drive or a new damage report normally ends the wait sooner. The
-	// periodic check is needed because reports from release 0.2.0 have no mark, so they cannot be
-	// recognized as new.
+	// noTargetRecheckInterval is how often data is checked again while its repair is waiting only
+	// for a target drive. A new drive or a new damage report normally ends the wait sooner. The
+	// periodic check is needed because release 0.2.0 does not set DataRecord.Mark, so its reports
+	// cannot be recognized as new.
 	noTargetRecheckInterval = 24 * time.Hour
 	// maxPostponed is the maximum number of postponed data IDs tracked across all groups.
 	maxPostponed = 100_000
@@ -126,14 +126,16 @@ func (r *Repairer) isDue(rec *metapb.DataRecord) bool {
 	if stuck && p.reason == errNoTargetDrive && p.mark == rec.Mark && r.cfg.Now().Sub(p.until) < noTargetRecheckInterval {
 		return false
 	}
-	// After a read repair, the shard is reported again with a new mark.
+	// A read repair reports the shard again, which changes rec.Mark.
 	return !r.cfg.Now().Before(p.until) || p.reason == erasure.ErrInconsistentShards && p.mark != rec.Mark
 }
 
-// countUnplaceable returns the number of shards that need a new drive when no drive can receive any
-// of them. A shard needs a new drive if it has none or its drive is lost. The result is 0 if a
-// drive is available or the data is unrecoverable. If the result is nonzero, reading the data
-// repairs nothing unless another shard is also bad.
+// countUnplaceable returns the number of shards that need a new drive, provided that no drive can
+// receive any of them. A shard needs a new drive if it is unassigned or its drive is lost. The
+// result is 0 if a target drive is available or the data is unrecoverable.
+//
+// A nonzero result means that a repair attempt would be useless, unless some other shard is also
+// bad.
 func (r *Repairer) countUnplaceable(rec *metapb.DataRecord) int {
 	ref, err := shardmove.RefFromRecord(rec)
 	if err != nil {
@@ -183,8 +185,8 @@ func (r *Repairer) postpone(rec *metapb.DataRecord, reason error) {
 	}
 }
 
-// verificationWait returns how long the rebuild of a data ID has been waiting for the extra shard
-// that is needed to verify it.
+// verificationWait returns how long the rebuild of a data ID has been waiting for an extra shard.
+// The extra shard is needed to verify the rebuild.
 func (r *Repairer) verificationWait(data id.Data) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -206,12 +208,13 @@ func (r *Repairer) clearPostponed(rec *metapb.DataRecord) {
 }
 
 // maxAbandoned is the maximum number of abandoned data IDs kept on a group's queue. The number is
-// limited because every pass reads them. Any others are dequeued, and the next scrub queues them
-// again.
+// limited because every pass reads them. Data IDs beyond the limit are dequeued, and the next scrub
+// queues them again.
 const maxAbandoned = 4 * pageSize
 
-// retainAbandoned reports whether abandoned data should stay on the queue. Retained data counts as
-// lost, but not as waiting for repair, until its object is deleted or overwritten.
+// retainAbandoned reports whether abandoned data should stay on the queue. Data that stays is
+// counted as lost until its object is deleted or overwritten. It is not counted as waiting for
+// repair.
 func (r *Repairer) retainAbandoned(rec *metapb.DataRecord) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -11,9 +11,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// reapsPerGracePeriod is the number of times the garbage lists are polled in each ReclaimAfter
-// period. It is small because each poll costs every group a round of heartbeats, and garbage cannot
-// be deleted before ReclaimAfter anyway.
+// reapsPerGracePeriod is how many times the garbage lists are polled in each ReclaimAfter period.
+// The number is small because each poll costs every group a round of Raft heartbeats, and garbage
+// must be kept for ReclaimAfter anyway.
 const reapsPerGracePeriod = 6
 
 func (r *Repairer) reapLoop(ctx context.Context) {
@@ -34,22 +34,22 @@ func (r *Repairer) reapLoop(ctx context.Context) {
 	}
 }
 
-// backlogFlushInterval is how often an empty acknowledgment is sent to each group. A group works
-// off its backlog of references to drop only when it applies commands, so an idle group would
-// otherwise keep the backlog left by a large command.
+// backlogFlushInterval is how often an empty acknowledgment is sent to each group. A large command
+// can leave a group with a backlog of data references to drop. The group processes this backlog
+// only when it applies commands, so an idle group would otherwise never finish it.
 const backlogFlushInterval = 10 * time.Minute
 
 func (r *Repairer) backlogFlushDue(group uint32) bool {
 	return r.cfg.Now().Sub(r.lastBacklogFlush[group]) >= backlogFlushInterval
 }
 
-// maxReadDuration is the longest time that readers can delay the deletion of data, so that a very
-// slow client cannot retain it forever.
+// maxReadDuration is the longest time that readers can delay the deletion of data. It prevents a
+// very slow client from keeping the data on disk forever.
 const maxReadDuration = 24 * time.Hour
 
-// reapGroup deletes the shards of a group's expired garbage and removes it from the list. It
-// returns the number of data IDs that remain. Unreachable, failing and hung drives are skipped. The
-// sweep deletes their unreferenced shards after they recover.
+// reapGroup deletes the shards of the expired entries on a group's garbage list, and then removes
+// those entries. It returns the number of data IDs that remain. Unreachable, failing and hung
+// drives are skipped. After such a drive recovers, the sweep deletes its unreferenced shards.
 func (r *Repairer) reapGroup(ctx context.Context, group uint32) (remaining int64, err error) {
 	limit := r.cfg.Now().Add(-r.cfg.ReclaimAfter).UnixMilli()
 	reaped := 0
@@ -73,8 +73,9 @@ func (r *Repairer) reapGroup(ctx context.Context, group uint32) (remaining int64
 	return remaining, err
 }
 
-// deleteGarbagePage deletes the shards of each record in page that became garbage before cutoffMs
-// and is not being read. It makes one call per drive and returns the deleted data IDs.
+// deleteGarbagePage deletes the shards of the reclaimable records in page. A record is reclaimable
+// if it became garbage before cutoffMs and is not being read. deleteGarbagePage makes one call per
+// drive and returns the deleted data IDs.
 func (r *Repairer) deleteGarbagePage(ctx context.Context, page []*metapb.DataRecord, cutoffMs int64) (ids [][]byte, err error) {
 	byDrive := map[id.Drive][]node.Shard{}
 	for _, d := range r.selectReclaimable(ctx, page, cutoffMs) {

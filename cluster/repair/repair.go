@@ -61,16 +61,16 @@ type Config struct {
 	// RepairAfter is how long a drive may be offline before it is marked as lost and its metadata
 	// replicas are moved. The cluster-wide setting takes precedence. The default is 15 minutes.
 	RepairAfter time.Duration
-	// ReclaimAfter is the minimum time that the shards of a deleted version are kept for readers
-	// that have already looked it up. The default is 1 minute.
+	// ReclaimAfter is the minimum time that the shards of a deleted version are kept. Readers that
+	// looked up the version before its deletion may still need them. The default is 1 minute.
 	ReclaimAfter time.Duration
-	// ActiveReads returns the subset of data that is being read on any node, or an error if a node
-	// does not respond. Such data is not deleted until the reads finish, or until it has been
-	// garbage for maxReadDuration. If ActiveReads is nil, reads are assumed to finish within
-	// ReclaimAfter.
+	// ActiveReads reports which of the given data IDs are being read on any node. It returns an
+	// error if a node does not respond. Data that is being read is not deleted until the reads
+	// finish, or until it has been garbage for maxReadDuration. If ActiveReads is nil, reads are
+	// assumed to finish within ReclaimAfter.
 	ActiveReads func(ctx context.Context, data []id.Data) ([]id.Data, error)
-	// concurrency is the number of data IDs repaired concurrently. The default is only 4, because
-	// one repair is enough to keep the drives that it uses busy.
+	// concurrency is the number of data IDs repaired in parallel. The default is only 4, because a
+	// single repair already saturates the drives involved.
 	concurrency int
 	// ScrubInterval is the time between full scrubs. The default is 7 days. A negative value
 	// disables periodic scrubs.
@@ -78,12 +78,13 @@ type Config struct {
 	// scrubBytesPerSecond limits the read rate per drive when all nodes scrub. The default is 32
 	// MiB/s.
 	scrubBytesPerSecond int64
-	// ReadObjects reads and verifies all objects of a group that do not require a customer key.
-	// Deep scrubs call it with a sink that limits the rate at which it can write the data.
+	// ReadObjects reads and verifies a group's objects, except for objects that require a customer
+	// key. A deep scrub calls it with a rate-limited sink, to which it writes the object data.
 	// ReadObjects may be nil.
 	ReadObjects func(ctx context.Context, group uint32, sink io.Writer, report func(part float64)) (ObjectCounts, error)
-	// MarkSuspect is called for data whose shards are inconsistent, if the corrupt shards cannot be
-	// identified. A later read with the object's key can identify them. MarkSuspect may be nil.
+	// MarkSuspect is called when the shards of a data ID are inconsistent and the corrupt ones
+	// cannot be identified. A later read with the object's encryption key can identify them.
+	// MarkSuspect may be nil.
 	MarkSuspect func(data id.Data)
 	// ScrubDrive verifies the metadata stored on a drive. It may be nil.
 	ScrubDrive func(ctx context.Context, d id.Drive) error
@@ -114,14 +115,15 @@ func (c *Config) validate() error {
 }
 
 const (
-	// pollInterval is the time between polls of the repair queues, and the minimum for the garbage
-	// lists. A damage report or Kick triggers a poll of the queues immediately.
+	// pollInterval is the time between polls of the repair queues. It is also the minimum time
+	// between polls of the garbage lists. A damage report or a call to Kick causes the queues to be
+	// polled immediately.
 	pollInterval = 2 * time.Second
-	// sweepInterval is the pause between rounds of the orphan sweep, and therefore the minimum time
-	// between the two checks of a shard.
+	// sweepInterval is the pause between rounds of the orphan sweep. A shard is checked in two
+	// rounds before it is deleted, so this is also the minimum time between those checks.
 	sweepInterval = 15 * time.Minute
-	// sweepShardsPerSecond limits the rate at which the sweep checks the shards of a drive, because
-	// each shard costs a group leader one lookup.
+	// sweepShardsPerSecond limits the rate at which the sweep checks the shards of a drive. Each
+	// check requires a lookup on a group's leader.
 	sweepShardsPerSecond = 2000
 )
 
@@ -176,8 +178,8 @@ type Repairer struct {
 	stats    Stats
 	reported map[id.Data]struct{}  // damage reports not yet added to a queue
 	recent   map[id.Data]time.Time // damage reports from the last minute
-	// unverified maps each data ID that was rebuilt without verification to the indexes of the
-	// shards that were unreadable at the time.
+	// unverified tracks the data IDs that were rebuilt without verification. Each value lists the
+	// indexes of the shards that were unreadable during the rebuild.
 	unverified     map[id.Data][]int
 	queues         map[uint32]*queueState
 	writableDrives []id.Drive // drives that accepted shards in the last iteration
@@ -195,8 +197,8 @@ type Repairer struct {
 // and the scrub finds that damage later.
 const maxReports = 10_000
 
-// reportDedupWindow is how long further damage reports for a data ID are ignored after the first
-// one, which has already started a repair.
+// reportDedupWindow is how long repeated damage reports for a data ID are ignored. They are
+// redundant because the first report has already started a repair.
 const reportDedupWindow = time.Minute
 
 // New creates a Repairer. Call Run to start it.
@@ -232,7 +234,8 @@ func (r *Repairer) ReportDamage(s node.Shard, d id.Drive, err error) {
 	now := r.cfg.Now()
 	r.mu.Lock()
 	at, known := r.recent[s.Data]
-	// Never ignore the report of a read repair, because a postponed repair may be waiting for it.
+	// Never ignore a report that comes from a read repair, because a postponed repair may be
+	// waiting for that report.
 	known = known && now.Sub(at) < reportDedupWindow && !errors.Is(err, fanout.ErrReadRepaired)
 	if !known && len(r.reported) < maxReports {
 		if len(r.recent) >= maxReports {

@@ -23,9 +23,9 @@ type Groups interface {
 	LeaderState(group uint32) (term, applied uint64)
 }
 
-// reopenGracePeriod is how long to wait before moving replicas off a drive that was taken offline
-// by an error. The drive's node reopens it if its tables or log were corrupt, and moving the
-// replicas in the meantime would cause needless membership changes.
+// reopenGracePeriod is how long to wait before moving replicas off a drive that went offline
+// because of an error. If the cause was a corrupt table or log, the node reopens the drive. Moving
+// the replicas in the meantime would cause needless membership changes.
 const reopenGracePeriod = time.Minute
 
 // missingReplica is a group member that is inactive or whose drive is lost. A member on a lost
@@ -70,7 +70,7 @@ func (r *Repairer) repairReplicas(ctx context.Context, missingSince map[memberKe
 }
 
 // markAbandonedDrives marks drives as lost if an operator abandoned them in a forced quorum
-// recovery. Their shards, and their replicas of other groups, are then rebuilt without delay.
+// recovery. The shards and the remaining replicas on those drives are then rebuilt without delay.
 func (r *Repairer) markAbandonedDrives(ctx context.Context, missing []missingReplica) {
 	f, seen := r.driveSet(), map[id.Drive]bool{}
 	for _, m := range missing {
@@ -106,8 +106,8 @@ func (r *Repairer) missingReplicas(ctx context.Context) (missing []missingReplic
 	return missing
 }
 
-// shouldWaitForReplica reports whether the missing replica on drive d may still return, so that it
-// should not be replaced yet.
+// shouldWaitForReplica reports whether to delay replacing the missing replica on drive d, because
+// the replica may still come back.
 func (r *Repairer) shouldWaitForReplica(d id.Drive, missingSince time.Time, lost bool) bool {
 	waited := r.cfg.Now().Sub(missingSince)
 	f := r.driveSet()
@@ -127,15 +127,16 @@ func nodeAlive(drives *shardmove.DriveSet, n id.Node) bool {
 	return slices.ContainsFunc(drives.View.Nodes, func(v cluster.NodeView) bool { return v.ID == n && v.Alive })
 }
 
-// moveReplica rebuilds a missing replica on its current drive if that drive is healthy, and
-// otherwise on a drive that has no replica of the group.
+// moveReplica rebuilds a missing replica. It reuses the replica's current drive if that drive is
+// healthy. Otherwise it chooses a drive that has no replica of the group.
 func (r *Repairer) moveReplica(ctx context.Context, m missingReplica) error {
 	groups, to := r.cfg.Groups.Status(ctx).Groups, m.Drive
 	i := slices.IndexFunc(groups, func(g replica.GroupStatus) bool { return g.Group == m.group })
 	if i < 0 || len(groups[i].Members) == 0 {
 		return nil // this node is no longer the leader
 	}
-	// A bug in 0.2.0 could put two voters on one drive, where only one can run.
+	// A bug in 0.2.0 could assign two voters to the same drive, although a drive can run only one
+	// of them.
 	votersOnDrive := slices.DeleteFunc(shardmove.Voters(&groups[i]), func(d id.Drive) bool { return d != to })
 	if f := r.driveSet(); len(votersOnDrive) > 1 || !r.reachable(to) || f.Disposition(to) != shardmove.Staying || !f.Alive(to) {
 		var ok bool
@@ -152,8 +153,8 @@ func (r *Repairer) moveReplica(ctx context.Context, m missingReplica) error {
 }
 
 // replicaTarget returns the drive for a new replica. If a previous leader already started creating
-// a replica, it prefers that replica's drive. Otherwise it returns a drive that placement selects,
-// so that the replica does not have to move again.
+// a replica on some drive, that drive is preferred. Otherwise the result is a drive selected by
+// placement, so that the replica does not have to move again.
 func (r *Repairer) replicaTarget(g *replica.GroupStatus, from id.Drive) (id.Drive, bool) {
 	f := r.driveSet()
 	takes := func(d id.Drive) bool { return f.AcceptsShards(d) && r.reachable(d) }

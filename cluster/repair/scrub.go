@@ -38,14 +38,14 @@ type scrubState struct {
 	stopResumed              func() // cancels the running scrub; nil unless it was resumed after a restart
 }
 
-// Scrub starts a scrub unless one that is at least as thorough is already running. A deep scrub
+// Scrub starts a scrub, unless an equally or more thorough scrub is already running. A deep scrub
 // also reads every object that does not require a customer key.
 func (r *Repairer) Scrub(deep bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := &r.scrubs
-	// Cancel a resumed scrub, because it may already have passed shards that were lost in the
-	// restart.
+	// Cancel a scrub that was resumed after a restart. Shards that it checked before the restart
+	// may have been lost since.
 	if s.stopResumed != nil {
 		s.stopResumed()
 	} else if s.Running && (s.Deep || !deep) {
@@ -71,12 +71,12 @@ const (
 	// scrubRetryDelay is the delay before an incomplete scrub is repeated. A scrub can be
 	// incomplete, for example, because a drive was being reopened.
 	scrubRetryDelay = 10 * time.Second
-	// retryBackoffFactor sets the delay after two consecutive incomplete scrubs, which is this
-	// factor times the duration of the last scrub. The delay is long because a drive can be offline
+	// retryBackoffFactor determines the delay after two consecutive incomplete scrubs. The delay is
+	// this factor times the duration of the last scrub. It is long because a drive can be offline
 	// for days.
 	retryBackoffFactor = 9
-	// scrubStartupDelay is how long after startup an interrupted or overdue scrub starts. The delay
-	// gives the other nodes time to start.
+	// scrubStartupDelay is how long a node waits after startup before it runs an interrupted or
+	// overdue scrub. The delay gives the other nodes time to start.
 	scrubStartupDelay = 5 * time.Minute
 	// checkpointInterval is how often a scrub saves its position. It limits the work that is
 	// repeated after a restart.
@@ -101,8 +101,8 @@ type scrubPosition struct {
 	savedAt time.Time
 }
 
-// unresolvedFindings counts the problems found by earlier scrubs. They are reported until a
-// complete scrub no longer finds them. Only a deep scrub can clear the count of corrupt objects.
+// unresolvedFindings counts the problems found by earlier scrubs. A problem is reported until a
+// scrub completes without finding it. Only a deep scrub can clear the count of corrupt objects.
 type unresolvedFindings struct {
 	Undecided int64 `json:"undecided,omitempty"`
 	Damaged   int64 `json:"damaged,omitempty"`
@@ -133,8 +133,8 @@ func (r *Repairer) scheduleFirstScrub(ctx context.Context, period time.Duration)
 	// the same time.
 	delay = period/2 + rand.N(period/4+1)
 	pos, err := loadPosition[scrubPosition](ctx, r.cfg.Metadata, r.scrubPositionName())
-	// Retry until the position is loaded. Even a requested scrub has to wait, or it would overwrite
-	// earlier findings.
+	// Retry until the saved position is loaded. Even a scrub that an operator requested has to
+	// wait, because it would otherwise overwrite the earlier findings.
 	for err != nil && sleepOrWake(ctx, pollInterval, nil) {
 		pos, err = loadPosition[scrubPosition](ctx, r.cfg.Metadata, r.scrubPositionName())
 	}
@@ -143,8 +143,8 @@ func (r *Repairer) scheduleFirstScrub(ctx context.Context, period time.Duration)
 		return scrubPosition{}, delay
 	}
 	due := time.UnixMilli(pos.DueMs).Sub(r.cfg.Now())
-	// A due time more than one period ahead means that the interval was shortened or the clock was
-	// wrong, so it is replaced.
+	// Ignore a due time that is more than one period away. It means that the interval was shortened
+	// or the clock was wrong.
 	if pos.Group != 0 || pos.DueMs != 0 && due <= period {
 		return pos, max(due, min(scrubStartupDelay, delay))
 	}
@@ -246,10 +246,12 @@ func (r *Repairer) scrubFrom(ctx context.Context, pos *scrubPosition) bool {
 	return true
 }
 
-// assignedGroups returns the groups that this node scrubs. Groups are assigned to nodes by group
-// number. Assigning them by leadership could skip or duplicate a group when its leader changes, and
-// assigning them by liveness would depend on each node's own view. The groups of an offline node
-// are scrubbed when it returns, or by the other nodes after --repair-after.
+// assignedGroups returns the groups that this node scrubs. The groups of an offline node are
+// scrubbed when it returns, or by the other nodes after --repair-after.
+//
+// The assignment is based on the group number. It is not based on leadership, because a leader
+// change could cause a group to be skipped or scrubbed twice. Nor is it based on liveness, because
+// each node has its own view of which nodes are alive.
 func (r *Repairer) assignedGroups() []uint32 {
 	view := r.driveSet().View
 	storing := map[id.Node]bool{}
@@ -356,8 +358,9 @@ func (r *Repairer) scrubGroup(ctx context.Context, pos *scrubPosition, reportPro
 // the end of a deep scrub.
 const maxUndecided = 10_000
 
-// keyspaceFraction estimates the progress of an ordered scan that has reached the given data ID,
-// from 0 to 1. It relies on the bytes after the group number being random.
+// keyspaceFraction estimates how far an ordered scan has progressed when it reaches the given data
+// ID. The result is between 0 and 1. The estimate assumes that the bytes after the group number are
+// random.
 func keyspaceFraction(dataID []byte) float64 {
 	if len(dataID) != id.Size {
 		return 0
@@ -423,12 +426,14 @@ func (r *Repairer) scrubData(ctx context.Context, rec *metapb.DataRecord) (intac
 		r.reportInconsistent(ref.Data, err)
 	}
 	r.throttleScrub(ctx, float64(ref.Layout.ShardLen())*float64(len(ref.Drives)*r.cfg.concurrency))
-	// Data that is waiting for a target drive need not be queued, because it is found again when a
-	// drive is added. Data on a retired drive must be queued, because no other scan would find it.
+	// There is no need to queue data that is waiting for a target drive, because it is found again
+	// when a drive is added. Data on a retired drive must be queued, because no other scan would
+	// find it.
 	return len(found.bad) == 0 || len(found.bad) == r.countUnplaceable(rec) && !slices.ContainsFunc(ref.Drives, r.isRetired), err == nil
 }
 
-// reportInconsistent marks data with inconsistent shards as suspect for readers, and logs an error.
+// reportInconsistent logs an error for data whose shards are inconsistent, and marks the data as
+// suspect so that readers check it.
 func (r *Repairer) reportInconsistent(data id.Data, err error) {
 	r.cfg.MarkSuspect(data)
 	r.cfg.Logger.Error("shards are inconsistent and too few remain to identify the corrupt ones; run \"holdfast admin scrub start --deep\" or read the object with its key",

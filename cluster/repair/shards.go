@@ -25,9 +25,9 @@ type checkResult struct {
 	tooFewToCompare bool  // the data has parity, but too few shards were readable to compare
 }
 
-// checkAllShards verifies each shard of a data ID on its drive, and compares the shards. It returns
-// an error if they are inconsistent and the corrupt ones cannot be identified. Each drive is
-// queried separately, so a hung drive does not affect the results from the others.
+// checkAllShards verifies each shard of a data ID on its drive, and compares the shards with each
+// other. It returns an error if the shards are inconsistent and the corrupt ones cannot be
+// identified. Each drive is queried separately, so a hung drive does not affect the other results.
 func (r *Repairer) checkAllShards(ctx context.Context, ref fanout.Ref) (result checkResult, err error) {
 	verdicts := make([]error, len(ref.Drives))
 	sketches := fanout.NewSketches(ref, true)
@@ -64,8 +64,8 @@ func (r *Repairer) checkAllShards(ctx context.Context, ref fanout.Ref) (result c
 }
 
 // selectShardsToRebuild returns the bad shards to rebuild in this attempt. If too few good shards
-// can be read and compared, it omits shards that can still be read from lost drives, because they
-// are needed as sources. The omitted shards are rebuilt in a later attempt.
+// can be read and compared, any shards that are still readable on lost drives are needed as
+// sources. Those shards are left for a later attempt.
 func (r *Repairer) selectShardsToRebuild(ctx context.Context, ref fanout.Ref, bad []int, numUnreachable int) []int {
 	needed := len(bad) + numUnreachable - ref.Layout.M
 	if needed+1 < len(bad) {
@@ -80,10 +80,10 @@ func (r *Repairer) selectShardsToRebuild(ctx context.Context, ref fanout.Ref, ba
 	})
 }
 
-// shouldWaitForVerification reports whether a rebuild should wait for drives that may return soon.
-// Without those drives, the source shards cannot be checked against each other. A corrupt source
-// would then produce corrupt shards, and together these could outvote the intact shards on the
-// returning drives.
+// shouldWaitForVerification reports whether a rebuild should wait for drives that may come back
+// soon. Without those drives, the source shards cannot be checked against each other, so a corrupt
+// source would produce more corrupt shards. The corrupt shards could then outnumber the intact
+// shards on the returning drives.
 func (r *Repairer) shouldWaitForVerification(ref fanout.Ref, numMissing int, unreachable []int) bool {
 	if ref.Layout.M == 0 || ref.Layout.Length == 0 || len(ref.Drives)-numMissing-len(unreachable) > ref.Layout.K {
 		return false
@@ -95,8 +95,8 @@ func (r *Repairer) shouldWaitForVerification(ref fanout.Ref, numMissing int, unr
 	return slices.ContainsFunc(unreachable, func(i int) bool { return r.driveSet().Alive(ref.Drives[i]) || r.downtime(ref.Drives[i]) < limit })
 }
 
-// maxVerificationWait is the longest time that a rebuild waits for the extra shard needed to verify
-// it, regardless of RepairAfter.
+// maxVerificationWait is the longest time that a rebuild waits for an extra shard to verify
+// against. The limit applies even if RepairAfter is longer.
 const maxVerificationWait = 15 * time.Minute
 
 // checkShard checks shard i on its drive. If dst is not nil, the drive reads the whole shard and
@@ -112,9 +112,9 @@ func (r *Repairer) checkShard(ctx context.Context, ref fanout.Ref, i int, dst *s
 	return err
 }
 
-// rebuild writes all missing shards in one operation. A timeout does not identify the hung target,
-// so rebuild then retries each target separately. This lets the next attempt skip only the hung
-// drive.
+// rebuild writes all missing shards in one operation. If that operation times out, it is unknown
+// which target drive is hung, so rebuild retries each target separately. The next attempt can then
+// skip only the hung drive.
 func (r *Repairer) rebuild(ctx context.Context, ref fanout.Ref, missing []int, targets []id.Drive) error {
 	if len(missing) == 1 {
 		return r.rebuildWithTimeout(ctx, ref, missing, targets, targets...)

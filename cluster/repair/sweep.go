@@ -13,9 +13,9 @@ import (
 	"holdfast/node"
 )
 
-// maxSuspects is the maximum number of suspected orphans held between their two checks. When it is
-// reached, the scan pauses until the next round. maxSuspectsOnLostDrive is the higher limit for a
-// local drive that was marked as lost, because all of its shards are or will soon be orphans.
+// maxSuspects is the maximum number of suspected orphans that can be waiting for their second
+// check. At this limit, the scan pauses until the next round. A local drive that was marked as lost
+// has the higher limit maxSuspectsOnLostDrive, because all of its shards will become orphans.
 const (
 	maxSuspects            = 100_000
 	maxSuspectsOnLostDrive = 1_000_000
@@ -46,13 +46,13 @@ func (r *Repairer) sweepLoop(ctx context.Context) {
 	}
 }
 
-// sweep runs one round of the orphan sweep and returns the suspects for the next round. It first
-// rechecks the suspects from the previous round, and then continues to scan the local drives for
-// unreferenced shards.
+// sweep runs one round of the orphan sweep and returns the suspected orphans for the next round. It
+// first rechecks the suspects from the previous round, and then continues to scan the local drives
+// for unreferenced shards.
 //
-// A shard that is unreferenced in both checks is an orphan, left by a write that failed before its
-// commit or by a drive that was offline. The time between the checks is far longer than any write
-// takes from its last shard to its commit.
+// A shard that is unreferenced in both checks is an orphan. Orphans remain when a write fails
+// before its commit, or when a drive was offline. The time between the checks is far longer than
+// the gap between a write's last shard and its commit.
 func (r *Repairer) sweep(ctx context.Context, prevSuspects map[suspectedOrphan]struct{}) map[suspectedOrphan]struct{} {
 	found, again := map[suspectedOrphan]struct{}{}, map[driveGroup][]node.Shard{}
 	for s := range prevSuspects {
@@ -86,7 +86,8 @@ func (r *Repairer) sweep(ctx context.Context, prevSuspects map[suspectedOrphan]s
 	return found
 }
 
-// throttleSweep enforces sweepShardsPerSecond after a query for the given number of shards.
+// throttleSweep is called after a query for numShards shards. It sleeps long enough to keep the
+// rate within sweepShardsPerSecond.
 func throttleSweep(ctx context.Context, numShards int) error {
 	if numShards == pageSize {
 		sleepOrWake(ctx, pageSize*time.Second/sweepShardsPerSecond, nil)
@@ -137,8 +138,8 @@ func (r *Repairer) sweepDrive(ctx context.Context, d id.Drive, budget time.Durat
 	return nil
 }
 
-// collectSuspects performs the first of the two orphan checks on a page of shards from drive d. It
-// adds the unreferenced shards to the suspects set.
+// collectSuspects adds the unreferenced shards in a page from drive d to the suspects set. This is
+// the first of the two checks that precede the deletion of an orphan.
 func (r *Repairer) collectSuspects(ctx context.Context, d id.Drive, page []node.Spec, suspects map[suspectedOrphan]struct{}) error {
 	byGroup := map[uint32][]node.Shard{}
 	for _, s := range page {
@@ -168,9 +169,9 @@ func (r *Repairer) deleteOrphans(ctx context.Context, d id.Drive, group uint32, 
 	if err != nil || len(orphans) == 0 {
 		return err
 	}
-	// A write that timed out may still be in the Raft logs of hung disks, and could commit when the
-	// disks recover. Apply an empty command as a barrier: once the barrier has committed, no
-	// earlier write can commit anymore.
+	// A write that timed out may still be in the Raft logs on hung disks, and could commit when the
+	// disks recover. Apply an empty command as a barrier. Once the barrier has committed, no
+	// earlier write can commit.
 	if err := r.ackGarbage(ctx, group, nil); err != nil {
 		return err
 	}
@@ -186,8 +187,8 @@ func (r *Repairer) deleteOrphans(ctx context.Context, d id.Drive, group uint32, 
 	return nil
 }
 
-// unreferencedShards returns the given shards of drive d that are not referenced by any record in
-// the group.
+// unreferencedShards filters the given shards of drive d, and returns the ones that no record in
+// the group references.
 func (r *Repairer) unreferencedShards(ctx context.Context, d id.Drive, group uint32, shards []node.Shard) (unreferenced []node.Shard, err error) {
 	records, err := shardmove.LookupRecords(ctx, r.cfg.Metadata, group, shards)
 	if err != nil {
@@ -201,8 +202,9 @@ func (r *Repairer) unreferencedShards(ctx context.Context, d id.Drive, group uin
 	return unreferenced, nil
 }
 
-// existingShards returns those of the given shards that still exist on drive d. Many suspected
-// orphans no longer exist, because moves and failed writes try to delete their own leftovers.
+// existingShards filters the given shards, and returns the ones that still exist on drive d. Many
+// suspected orphans are already gone, because moves and failed writes try to clean up after
+// themselves.
 func (r *Repairer) existingShards(ctx context.Context, d id.Drive, shards []node.Shard) (existing []node.Shard, err error) {
 	for _, s := range shards {
 		_, err := r.coordinator().Stat(ctx, d, s)

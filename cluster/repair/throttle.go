@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// scrubRate returns the number of bytes per second that this node's scrub may read across the
-// cluster. It is proportional to the number of local drives, so each drive is read at the
-// configured limit when all nodes scrub.
+// scrubRate returns how many bytes per second this node's scrub may read from all drives in the
+// cluster. The rate is proportional to the number of local drives. When all nodes scrub, each drive
+// is therefore read at the configured limit.
 func (r *Repairer) scrubRate() float64 {
 	return float64(r.cfg.scrubBytesPerSecond) * float64(max(1, len(r.cfg.LocalDrives())))
 }
@@ -17,8 +17,9 @@ func (r *Repairer) throttleScrub(ctx context.Context, bytes float64) {
 	sleepOrWake(ctx, time.Duration(bytes/r.scrubRate()*float64(time.Second)), nil)
 }
 
-// throttledSink is an io.Writer that discards the object data read by a deep scrub. The function is
-// called with the size of each write, and sleeps to enforce the rate limit.
+// throttledSink is an io.Writer that discards the object data read by a deep scrub. Each write
+// calls the underlying function with the number of bytes, and that function sleeps to enforce the
+// rate limit.
 type throttledSink func(bytes float64)
 
 // Write implements io.Writer.

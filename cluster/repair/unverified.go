@@ -6,8 +6,9 @@ import (
 	"holdfast/internal/id"
 )
 
-// recordUnverifiedRebuild records which shards were unreadable while other shards of the data were
-// rebuilt from exactly k sources. If any source was corrupt, the rebuilt shards are corrupt too.
+// recordUnverifiedRebuild records that data was rebuilt from exactly k source shards, and which
+// shards were unreadable at the time. Such a rebuild cannot be verified. If any source was corrupt,
+// the rebuilt shards are corrupt too.
 func (r *Repairer) recordUnverifiedRebuild(data id.Data, unreachable []int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

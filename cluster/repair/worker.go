@@ -34,8 +34,9 @@ func (r *Repairer) workLoop(ctx context.Context) {
 	}
 }
 
-// runIteration queues reported damage and the data of lost drives, and then processes one batch
-// from the repair queue of each group that this node leads.
+// runIteration runs one iteration of the worker. It first queues the data that was reported as
+// damaged or is on a lost drive. It then processes one batch from the repair queue of each group
+// that this node leads.
 func (r *Repairer) runIteration(ctx context.Context) {
 	for g := uint32(1); g <= r.cfg.Metadata.Groups(); g++ {
 		if err := r.queueReports(ctx, g); err != nil {
@@ -59,9 +60,9 @@ func (r *Repairer) runIteration(ctx context.Context) {
 	r.checkedGroups, r.stats.Queued = checked, total
 }
 
-// queueReports moves the damage reports from readers and the scrub to the group's repair queue. The
-// queue is durable, and the group's leader processes it. A report stays in memory until it has been
-// queued.
+// queueReports moves pending damage reports to the group's repair queue. The reports come from
+// readers and from the scrub, and stay in memory until they have been queued. The queue is durable,
+// and the group's leader processes it.
 func (r *Repairer) queueReports(ctx context.Context, group uint32) error {
 	var ids [][]byte
 	r.mu.Lock()
@@ -89,11 +90,11 @@ var (
 )
 
 const (
-	// batchDuration is how long a batch keeps starting repairs. It limits the delay for damage
-	// reports, lost drives and other groups.
+	// batchDuration is the time after which a batch starts no more repairs. It limits how long
+	// damage reports, lost drives and other groups have to wait.
 	batchDuration = 5 * time.Second
-	// maxSkippedPerBatch is the number of unrepaired data IDs after which a batch stops. It limits
-	// the scan rate of a queue that is waiting for a drive.
+	// maxSkippedPerBatch is how many data IDs a batch may leave unrepaired before it stops. It
+	// limits the scan rate while the queued repairs are waiting for a drive.
 	maxSkippedPerBatch = 4 * pageSize
 )
 
@@ -137,8 +138,8 @@ func (r *Repairer) processQueue(ctx context.Context, group uint32) (int64, error
 	return q.length, err
 }
 
-// maxQueueEstimate caps the estimated queue length. Without a cap, a few closely spaced data IDs
-// could inflate the estimate.
+// maxQueueEstimate caps the estimated queue length. The estimate is extrapolated from the spacing
+// of the data IDs, so a few closely spaced IDs could otherwise inflate it.
 const maxQueueEstimate = 1e9
 
 // runBatch repairs a batch of queued data IDs, starting with the first one after startAfter. It
@@ -209,8 +210,9 @@ func scanStartingAfter(start []byte, scan shardmove.Scan) shardmove.Scan {
 	}
 }
 
-// ackRepair removes repaired data from a group's queue. It includes the marks that were read from
-// the queue, so that data reported again in the meantime stays queued.
+// ackRepair removes repaired data from a group's queue. It sends the Mark that each record had when
+// it was read. If the data has been reported again since then, its Mark differs and it stays
+// queued.
 func (r *Repairer) ackRepair(ctx context.Context, group uint32, repaired []*metapb.DataRecord) error {
 	ack := &metapb.AckRepair{}
 	for _, d := range repaired {
@@ -220,8 +222,8 @@ func (r *Repairer) ackRepair(ctx context.Context, group uint32, repaired []*meta
 	return err
 }
 
-// repairOrPostpone repairs a data ID, and postpones it if the repair cannot be completed. It
-// reports whether the data is now intact.
+// repairOrPostpone repairs a data ID, or postpones the repair if it cannot be completed. It reports
+// whether the data is now intact.
 func (r *Repairer) repairOrPostpone(ctx context.Context, rec *metapb.DataRecord) bool {
 	intact, err := r.repairData(ctx, rec)
 	switch {
@@ -255,8 +257,8 @@ var errDataLost = errors.New("repair: data is lost")
 // intact.
 var errNoTargetDrive = errors.New("repair: no drive is available for the missing shards")
 
-// errAwaitingVerification indicates that a rebuild could not be verified, and is waiting for a
-// drive that has another shard.
+// errAwaitingVerification indicates that a rebuild cannot be verified yet. The rebuild is waiting
+// for a drive that holds an extra shard.
 var errAwaitingVerification = errors.New("repair: waiting for another shard to verify the rebuild")
 
 // shardsWithoutDrive returns the indexes of the shards that have no drive or are on a lost drive.
@@ -287,8 +289,8 @@ func isAbandoned(ref fanout.Ref) bool {
 	return len(slices.DeleteFunc(slices.Clone(ref.Drives), id.Drive.IsZero)) < ref.Layout.K
 }
 
-// unlinkLostDrives removes lost drives from the record of abandoned data, so that they can be
-// retired.
+// unlinkLostDrives removes lost drives from the record of abandoned data, so that those drives can
+// be retired.
 func (r *Repairer) unlinkLostDrives(ctx context.Context, ref fanout.Ref) error {
 	var moves []shardmove.Move
 	for i, d := range ref.Drives {
@@ -357,9 +359,9 @@ func (r *Repairer) repairData(ctx context.Context, rec *metapb.DataRecord) (inta
 	return len(missing) == len(found.bad) && len(found.unreachable) == 0, nil
 }
 
-// chooseTargets selects a drive for each bad shard. It prefers the shard's current drive if that
-// accepts shards, and then a drive that holds no shard of the data. As a last resort it uses the
-// current drive even if it is draining.
+// chooseTargets selects a drive for each bad shard. The first choice is the shard's current drive,
+// if that drive accepts shards. The second choice is a drive that holds no shard of the data. As a
+// last resort, the current drive is used even if it is draining.
 func (r *Repairer) chooseTargets(ref fanout.Ref, bad []int) (missing []int, targets []id.Drive) {
 	if len(bad) == 0 {
 		return nil, nil

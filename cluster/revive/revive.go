@@ -36,8 +36,9 @@ type Config struct {
 	Groups  Groups
 	// View returns the current view of the cluster, which may be incomplete.
 	View func() *cluster.View
-	// ResetStartTokens makes the system group accept drives whose start tokens are newer than the
-	// ones in the group's recovered state.
+	// ResetStartTokens makes the system group accept drives that were started after its recovered
+	// state was written. The start tokens on such drives are newer than the tokens that the group
+	// has recorded.
 	ResetStartTokens func(ctx context.Context) error
 	Logger           *slog.Logger
 }
@@ -57,8 +58,8 @@ func New(cfg Config) *Reviver { return &Reviver{cfg: cfg} }
 // LossReport describes the metadata groups that have lost their quorum.
 type LossReport struct {
 	Cluster id.Cluster `json:"cluster"`
-	// Groups is the total number of groups, and Leaderless the number without a leader. Lost lists
-	// the groups that cannot elect one.
+	// Groups is the total number of groups, and Leaderless is the number of groups without a
+	// leader. Lost lists the groups that cannot elect a leader.
 	Groups     int         `json:"groups"`
 	Leaderless int         `json:"leaderless"`
 	Lost       []LostGroup `json:"lost"`
@@ -66,12 +67,13 @@ type LossReport struct {
 	// the lost groups.
 	Drives  int            `json:"drives"`
 	Missing []MissingDrive `json:"missing_drives"`
-	// Code is the confirmation code for exactly these losses. It is empty if no group is lost.
+	// Code is the code with which the operator confirms this exact report. It is empty if no group
+	// is lost.
 	Code string `json:"code,omitempty"`
 
-	// forced lists the replicas that already vote on behalf of lost members. A replica's status
-	// does not show whether its decision to do so is durable. forcedLeaders lists the forced
-	// replicas that lead their group, and forcedCandidates lists those whose group is electing a
+	// forced lists the replicas that already vote on behalf of lost members. Their status does not
+	// show whether this setting has been persisted. forcedLeaders lists the forced replicas that
+	// lead their group. forcedCandidates lists the forced replicas whose group is still electing a
 	// leader.
 	forced, forcedLeaders, forcedCandidates []LostGroup
 }
@@ -96,8 +98,8 @@ type MissingDrive struct {
 }
 
 const (
-	// electionTimeout is how long a group is given to elect a leader on its own. reviveTimeout is
-	// how long a recovered group may take to elect one.
+	// electionTimeout is how long to wait for a group to elect a leader without intervention.
+	// reviveTimeout is how long to wait for an election after the group has been recovered.
 	electionTimeout, reviveTimeout = 10 * time.Second, 30 * time.Second
 	pollInterval                   = 500 * time.Millisecond
 	// summaryCacheTTL is how long MissingDrivesSummary caches its result.
@@ -177,8 +179,8 @@ func (r *Reviver) assessGroups(ctx context.Context) *LossReport {
 	return l
 }
 
-// detectQuorumLoss reports whether a group has too few voters to elect a leader and, if so, how it
-// would be recovered.
+// detectQuorumLoss reports whether a group has too few voters to elect a leader. If so, it also
+// returns the plan for recovering the group.
 func detectQuorumLoss(g *replica.GroupStatus) (LostGroup, bool) {
 	if !g.Leader.IsZero() {
 		return LostGroup{}, false
@@ -206,8 +208,8 @@ func detectQuorumLoss(g *replica.GroupStatus) (LostGroup, bool) {
 		return LostGroup{}, false
 	}
 	gone := slices.DeleteFunc(slices.Clone(best.Voters), func(d id.Drive) bool { return slices.Contains(vote, d) })
-	// Other replicas with a gap in their log may withhold their votes. If the election needs those
-	// votes, the replicas are abandoned too, and are rebuilt from the best replica.
+	// Other replicas may refuse to vote if they have a gap in their log. If the election needs
+	// their votes, abandon those replicas too. They are then rebuilt from the best replica.
 	blocks := func(d id.Drive) bool { return d != best.Drive && g.HasGap(d) }
 	if !replica.HasQuorum(best.Voters, slices.DeleteFunc(slices.Clone(best.Voters), blocks)) {
 		gone = append(gone, slices.DeleteFunc(slices.Clone(best.Voters), func(d id.Drive) bool { return !blocks(d) })...)
@@ -215,8 +217,8 @@ func detectQuorumLoss(g *replica.GroupStatus) (LostGroup, bool) {
 	return LostGroup{Number: g.Group, Replicas: len(best.Voters), Left: left, From: best.Drive, Gone: gone}, true
 }
 
-// confirmationCode derives a code from the cluster ID and each lost group's recovery plan. The
-// operator thus confirms exactly the losses that were shown, and none that occurred later.
+// confirmationCode derives a code from the cluster ID and the recovery plan of each lost group. The
+// code confirms only the losses that were shown to the operator, and not any later ones.
 func confirmationCode(report *LossReport) string {
 	h := sha256.New()
 	for _, g := range report.Lost {
@@ -274,8 +276,8 @@ func (r *Reviver) Revive(ctx context.Context, code string) (*LossReport, error) 
 	return r.recoverGroups(ctx, confirmed)
 }
 
-// recoverGroups forces a quorum in the confirmed groups. It waits until these decisions, and those
-// of earlier attempts, are durable.
+// recoverGroups forces a quorum in the groups that the operator confirmed. It waits until every
+// forced quorum is durable, including any from earlier attempts.
 func (r *Reviver) recoverGroups(ctx context.Context, confirmed []LostGroup) (*LossReport, error) {
 	stored := map[uint32]bool{}
 	for end, tokensReset := time.Now().Add(reviveTimeout), false; ; {
@@ -304,8 +306,9 @@ var errNoElection = errors.New("leader elections have not finished")
 
 var errCodeMismatch = kind.New(kind.InvalidArgument, "the confirmation code does not match the drives that are missing now; run \"holdfast admin revive\" without --confirm to get a new code")
 
-// verifyPlanUnchanged returns the groups that are still lost. It fails if any recovery plan differs
-// from the one shown to the operator, because a drive that has since returned may have newer data.
+// verifyPlanUnchanged returns the groups that are still lost. It fails if a group's recovery plan
+// has changed since it was shown to the operator. In that case a drive may have come back with
+// newer data.
 func verifyPlanUnchanged(shown, current []LostGroup) ([]LostGroup, error) {
 	for i := range current {
 		if !slices.ContainsFunc(shown, func(g LostGroup) bool { return g.planKey() == current[i].planKey() }) {
@@ -315,13 +318,16 @@ func verifyPlanUnchanged(shown, current []LostGroup) ([]LostGroup, error) {
 	return current, nil
 }
 
-// forceQuorums makes the best replica of each group that is still lost vote on behalf of the
-// abandoned replicas. It reports whether any group still needed work. The stored map tracks the
-// groups for which the last ForceQuorum call succeeded. A call that took effect but returned an
-// error is repeated, because its effect may not be durable.
+// forceQuorums calls ForceQuorum for each group that is still lost, so that the group's best
+// replica votes on behalf of the abandoned replicas. It reports whether any group still needed
+// work.
 //
-// A call from an earlier recovery attempt is repeated only once its replica is the leader, because
-// the call then only flushes the decision to disk. Until then, the group counts as pending.
+// The stored map tracks the groups for which the last call succeeded. A call that took effect but
+// returned an error is repeated, because its effect may not be durable.
+//
+// If an earlier recovery attempt already forced a replica, the call is not repeated until that
+// replica is the leader. At that point the call only flushes the decision to disk. Until then, the
+// group counts as pending.
 func (r *Reviver) forceQuorums(ctx context.Context, confirmed []LostGroup, current *LossReport, stored map[uint32]bool) (pending bool, lastErr error) {
 	pending = slices.ContainsFunc(current.forcedCandidates, func(g LostGroup) bool { return !stored[g.Number] })
 	earlier := slices.DeleteFunc(slices.Clone(current.forcedLeaders), func(g LostGroup) bool {

@@ -20,12 +20,13 @@ type DriveResolver interface {
 	Drive(d id.Drive) (node.Drive, bool)
 }
 
-// Coordinator keeps data records and drives consistent while shards are swapped in and deleted.
+// Coordinator keeps data records and drives consistent while shards are moved and deleted.
 //
-// A shard is deleted when its record references another drive. Between that query and the deletion,
-// a concurrent move can copy the shard back and then update the record, leaving the shard missing
-// unnoticed. To detect this race, Delete queries the group again after deleting, and SwapIn checks
-// the drive after the swap. Whichever finishes last queues the shard for repair.
+// A shard is deleted after a query shows that its record references another drive. Between the
+// query and the deletion, a concurrent move can copy the shard back and then update the record. The
+// shard would then be lost without being noticed. To detect this race, Delete queries the group
+// again after deleting, and SwapIn checks the drive after updating the record. Whichever call
+// finishes last queues the shard for repair.
 type Coordinator struct {
 	Metadata  Metadata
 	Drives    DriveResolver
@@ -37,8 +38,9 @@ type Coordinator struct {
 const (
 	// recheckTimeout is the timeout for the checks that follow a deletion or a swap.
 	recheckTimeout = 10 * time.Second
-	// maxResponseAge is the maximum age of a group response on which a deletion may be based. The
-	// process may have been paused since the query, and the record may reference the shard by now.
+	// maxResponseAge is how long a group's response can be relied on when deleting a shard. If the
+	// response is older, the process may have been paused, and the record may reference the shard
+	// again.
 	maxResponseAge = 10 * time.Second
 )
 
@@ -71,8 +73,8 @@ func (c Coordinator) Stat(ctx context.Context, d id.Drive, s node.Shard) (node.S
 	return have, nil
 }
 
-// Delete deletes shards that were unreferenced on their drives when the group was queried at
-// queriedAt.
+// Delete deletes the given shards from their drives. queriedAt is the time of the query that showed
+// the shards to be unreferenced.
 func (c Coordinator) Delete(ctx context.Context, group uint32, queriedAt time.Time, shards map[id.Drive][]node.Shard) error {
 	if c.Now().Sub(queriedAt) > maxResponseAge {
 		return kind.New(kind.Timeout, "shardmove: response from group %d is too old to delete shards safely", group)
@@ -84,8 +86,8 @@ func (c Coordinator) Delete(ctx context.Context, group uint32, queriedAt time.Ti
 	return err
 }
 
-// recheckDeleted queues a repair for each deleted shard that its record now places on the drive
-// from which it was deleted.
+// recheckDeleted looks up the records of shards that were just deleted from a drive. If a record
+// now references one of the deleted shards, its data is queued for repair.
 func (c Coordinator) recheckDeleted(ctx context.Context, group uint32, drive id.Drive, deleted []node.Shard) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recheckTimeout) // must run even during shutdown
 	defer cancel()
@@ -112,9 +114,9 @@ func References(rec *metapb.DataRecord, s node.Shard, drive id.Drive) bool {
 }
 
 // SwapIn updates a data record to reference shards that were copied or rebuilt. If the data has
-// been deleted in the meantime, it deletes the new shards. If the record has only changed, it
-// leaves them to the sweep, because another node performing the same move may be about to reference
-// them.
+// been deleted in the meantime, SwapIn deletes the new shards. If the record has merely changed,
+// the new shards are left to the orphan sweep. Another node may be performing the same move, and
+// may be about to reference them.
 //
 // If swapped is true, the record was definitely updated, even if err is not nil.
 func (c Coordinator) SwapIn(ctx context.Context, ref fanout.Ref, moves []Move) (swapped bool, err error) {
@@ -133,8 +135,9 @@ func (c Coordinator) SwapIn(ctx context.Context, ref fanout.Ref, moves []Move) (
 	return false, fmt.Errorf("shardmove: swap shards of %s: %w", ref.Data, err)
 }
 
-// recheckSwapped checks that the shards just swapped in, one per drive, exist on the reachable
-// drives. It queues the data for repair if a check fails.
+// recheckSwapped checks that the shards that were just added to a record still exist. There is one
+// shard per drive, and unreachable drives are skipped. If a check fails, the data is queued for
+// repair.
 func (c Coordinator) recheckSwapped(ctx context.Context, data id.Data, created map[id.Drive][]node.Shard) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recheckTimeout)
 	defer cancel()

@@ -20,8 +20,8 @@ type Layout interface {
 type Disposition uint8
 
 const (
-	// Unknown means that the drive is not in the layout, or that the layout is not yet known.
-	// Callers must draw no conclusion from it.
+	// Unknown means that the drive is not in the layout, or that the layout has not been loaded
+	// yet. Callers must not assume anything about such a drive.
 	Unknown Disposition = iota
 	// Staying means that the drive and its node are both active.
 	Staying
@@ -122,8 +122,8 @@ func (c *DriveSetCache) Current() *DriveSet {
 }
 
 // SetDriveState changes the state of drive d. It returns kind.Conflict unless the current state is
-// one of oldStates. If removed is true, an operator requested the removal, and the drive does not
-// rejoin automatically.
+// one of oldStates. The removed argument indicates that an operator requested the drive's removal,
+// which prevents the drive from rejoining automatically.
 func SetDriveState(ctx context.Context, m Metadata, nowMs int64, d id.Drive, removed bool, newState metapb.Drive_State, oldStates ...metapb.Drive_State) error {
 	for _, old := range oldStates {
 		if err := cluster.CheckDriveTransition(old, newState); err != nil {

@@ -104,8 +104,8 @@ func (h *HungCalls) Call(ctx context.Context, d id.Drive, timeout time.Duration,
 // Wait blocks until all operations have returned, including abandoned ones.
 func (h *HungCalls) Wait() { h.tasks.Wait() }
 
-// ExcludeHung returns a copy of ref with the hung drives cleared, so that a reader does not wait
-// for them.
+// ExcludeHung returns a copy of ref in which the IDs of hung drives are zeroed, so that a reader
+// does not wait for those drives.
 func (h *HungCalls) ExcludeHung(ref fanout.Ref) fanout.Ref {
 	ref.Drives = slices.Clone(ref.Drives)
 	for i, d := range ref.Drives {
@@ -116,7 +116,8 @@ func (h *HungCalls) ExcludeHung(ref fanout.Ref) fanout.Ref {
 	return ref
 }
 
-// FixedDrives returns a blockedOn function for Do that always returns the given drives.
+// BlockedOn returns a function that always returns the given drives. It is meant to be passed to
+// Do.
 func FixedDrives(drives ...id.Drive) func() []id.Drive { return func() []id.Drive { return drives } }
 
 // DeleteShards deletes shards from several drives concurrently, skipping unreachable drives. The

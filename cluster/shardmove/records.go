@@ -23,19 +23,19 @@ type Metadata interface {
 const (
 	// PageSize is the number of records requested per query.
 	PageSize = 256
-	// maxRecordsExamined is the number of records that a group examines per page of a filtered
-	// scan, which takes a few milliseconds. Without this limit, a scan of a very large group would
-	// time out.
+	// maxRecordsExamined is the number of records that a group examines for each page of a filtered
+	// scan. Examining that many takes a few milliseconds. Without this limit, a scan of a very
+	// large group would time out.
 	maxRecordsExamined = 4096
-	// pageRetries is the number of times a failed page query is retried, and pageRetryDelay is the
-	// time between attempts. The retries outlast a leader change or a brief overload. There are few
-	// of them, so that a longer outage of one group does not delay work on the others.
+	// pageRetries is how many times a failed page query is retried, and pageRetryDelay is the time
+	// between attempts. Together they are enough to ride out a leader change or a brief overload.
+	// They are kept small so that a longer outage of one group does not delay work on other groups.
 	pageRetries    = 2
 	pageRetryDelay = time.Second
 )
 
-// Scan builds the query for the page of at most PageSize data records that follows the given data
-// ID.
+// Scan builds the query for the next page of a scan. The page starts after the given data ID and
+// holds at most PageSize data records.
 type Scan func(after []byte) *metapb.Query
 
 // ScanData returns a Scan over the data records of a group. If onDrive is not zero, the scan is
@@ -143,9 +143,9 @@ func GroupReferencesDrive(ctx context.Context, m Metadata, group uint32, d id.Dr
 	return false, err
 }
 
-// AnyGroupReferencesDrive reports whether a record in any group references drive d. It caches the
-// matching group in lastGroup and queries that group first on the next call, because querying all
-// groups scans every record.
+// AnyGroupReferencesDrive reports whether a record in any group references drive d. Querying all
+// groups scans every record. To avoid this, the matching group is saved in lastGroup and is queried
+// first on the next call.
 func AnyGroupReferencesDrive(ctx context.Context, m Metadata, d id.Drive, lastGroup map[id.Drive]uint32) (bool, error) {
 	first := max(1, lastGroup[d])
 	for n := range m.Groups() {

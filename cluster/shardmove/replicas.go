@@ -19,8 +19,8 @@ const unhealthyTargetTimeout = 10 * time.Second
 
 // Mover moves replicas of the groups that this node leads. It is implemented by *replica.Host.
 type Mover interface {
-	// MoveReplica moves a replica, resuming an interrupted move with the same target. It fails if
-	// the move stops making progress.
+	// MoveReplica moves a replica. If an earlier move to the same target was interrupted,
+	// MoveReplica resumes it. It fails if the move stops making progress.
 	MoveReplica(ctx context.Context, group uint32, from, to id.Drive) error
 }
 
@@ -71,7 +71,7 @@ func MembersByGroup(groups []replica.GroupStatus) map[uint32][]id.Drive {
 }
 
 // HasReplica reports whether any group has a member on drive d. It returns an error if it
-// encounters a group whose members are unknown, because that group might have one.
+// encounters a group whose members are unknown, because that group might have a member on d.
 func HasReplica(members map[uint32][]id.Drive, numGroups uint32, d id.Drive) (bool, error) {
 	for g := range numGroups + 1 {
 		if len(members[g]) == 0 {
@@ -104,10 +104,10 @@ func Learner(g *replica.GroupStatus) (d id.Drive, ok bool) {
 	return g.Members[i].Drive, true
 }
 
-// ReplicaTarget returns a healthy candidate to replace the group's replica on oldDrive. Among the
-// drives that placement selects for the group, it picks the one that shares the fewest zones and
-// nodes with the other members. If all selected drives are already members, it tries again with a
-// higher replication factor.
+// ReplicaTarget returns a healthy drive that can take over the group's replica from oldDrive. It
+// considers the drives that placement selects for the group, and picks the drive that shares the
+// fewest zones and nodes with the other members. If all of those drives are already members, it
+// tries again with a higher replication factor.
 func ReplicaTarget(candidates []placement.Candidate, group uint32, members []id.Drive, oldDrive id.Drive) (best id.Drive, ok bool) {
 	var others []id.Drive
 	for _, c := range candidates {
@@ -129,8 +129,8 @@ func ReplicaTarget(candidates []placement.Candidate, group uint32, members []id.
 	return best, ok
 }
 
-// CrowdingScorer returns a function that scores how concentrated a set of drives is in zones and
-// nodes. A lower score is better, and zones outweigh nodes.
+// CrowdingScorer returns a function that scores a set of drives by how many of them share a zone or
+// node. A lower score is better. Sharing a zone counts for more than sharing a node.
 func CrowdingScorer(candidates []placement.Candidate) func([]id.Drive) int {
 	at := make(map[id.Drive]*placement.Candidate, len(candidates))
 	for i := range candidates {

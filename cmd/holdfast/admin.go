@@ -25,7 +25,7 @@ type adminFlags struct {
 	usesPackageCredentials bool // the credentials were read from the installed package
 }
 
-// minInterval is the shortest allowed --interval. It keeps polling from overloading the cluster.
+// minInterval is the shortest allowed --interval. Faster polling could overload the cluster.
 const minInterval = 200 * time.Millisecond
 
 func newAdminCmd() *cobra.Command {
@@ -83,7 +83,8 @@ type session struct {
 // withSession returns a cobra RunE function that sets up a session and calls fn with it.
 func (f *adminFlags) withSession(fn func(ctx context.Context, s *session, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
-		// Only the shared flags are read from the environment, never flags such as --force.
+		// Read only the shared flags from the environment. Flags such as --force must be given on
+		// the command line.
 		connection := cmd.InheritedFlags()
 		if err := applyEnv(connection); err != nil {
 			return err

@@ -98,8 +98,8 @@ func (f *adminFlags) newAccountNewKeyCmd() *cobra.Command {
 	}
 }
 
-// createRootKey calls an admin API path that creates an access key for an account's root user, and
-// prints the account and the key.
+// createRootKey creates an access key for an account's root user by calling the admin API at the
+// given path. It prints the account and the key.
 func (s *session) createRootKey(ctx context.Context, path string, args url.Values) error {
 	var created admin.NewAccount
 	if err := s.client.post(ctx, path, args, &created); err != nil {

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// newCACmd returns the command that prints the CA certificates that clients should trust. The
-// command exists because the container image has no shell with which to print the file.
+// newCACmd returns the command that prints the CA certificates for clients to trust. The command is
+// needed because the container image has no shell for printing the certificate file.
 func (f *adminFlags) newCACmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "ca",
@@ -28,7 +28,8 @@ In pods deployed by the Helm chart, HOLDFAST_CA points to the cluster's CA.`,
 				return err
 			}
 			file := f.ca
-			// Do not fall back to ./ca.pem, because the output is usually redirected there.
+			// Do not fall back to ./ca.pem, because the output of this command is usually
+			// redirected to that file.
 			if file == "" && fileExists(f.installed.credentials) {
 				file = f.installed.ca
 			}

@@ -36,7 +36,7 @@ const (
 	maxResponseSize = 64 << 20
 )
 
-// adminClient is a client for the admin API that fails over between endpoints.
+// adminClient is an admin API client with failover between endpoints.
 type adminClient struct {
 	endpoints   []*url.URL
 	current     int // index of the endpoint that responded last
@@ -140,8 +140,8 @@ func (c *adminClient) call(ctx context.Context, timeout time.Duration, method, p
 	return c.tryEndpoints(ctx, func(endpoint *url.URL) error { return c.callEndpoint(ctx, endpoint, method, path, args, "", result) })
 }
 
-// tryEndpoints calls fn with each endpoint in turn, starting with the one that responded last,
-// until a call succeeds or fails with a permanent API error.
+// tryEndpoints calls fn with each endpoint in turn, until a call succeeds or fails with a permanent
+// API error. It starts with the endpoint that most recently responded.
 func (c *adminClient) tryEndpoints(ctx context.Context, fn func(endpoint *url.URL) error) error {
 	var bestErr error
 	for n := range c.endpoints {
@@ -190,8 +190,8 @@ func (c *adminClient) callEndpoint(ctx context.Context, endpoint *url.URL, metho
 	return nil
 }
 
-// notReadyReason queries the readiness endpoint of a starting server and returns the reasons why it
-// is not ready.
+// notReadyReason returns the reasons why a server that is still starting is not ready, as reported
+// by its readiness endpoint.
 func (c *adminClient) notReadyReason(ctx context.Context, endpoint *url.URL) string {
 	u := *endpoint
 	u.Path, u.RawQuery = server.OperationsPrefix+"ready", ""

@@ -22,9 +22,11 @@ const (
 	maxCredentialCheckNodes = 32
 )
 
-// checkNodeCredentials returns a warning that lists the nodes that reject this machine's root
-// credentials, or "" if there are none. Each package installation generates its own credentials.
-// Nodes with different credentials still form a cluster, but some of them then reject clients.
+// checkNodeCredentials checks whether the nodes accept this machine's root credentials. It returns
+// a warning that lists the rejecting nodes, or "" if there are none.
+//
+// Each installation of the OS package generates its own credentials. Nodes with different
+// credentials still form a cluster, but some of them then reject clients.
 func (c *adminClient) checkNodeCredentials(ctx context.Context, nodes []operations.NodeStatus) string {
 	ctx, cancel := context.WithTimeout(ctx, statusCheckTimeout)
 	defer cancel()

@@ -36,9 +36,9 @@ func packagePaths() installedPaths {
 	return installedPaths{ca: "/var/lib/holdfast/certs/ca.pem", credentials: "/etc/holdfast/credentials"}
 }
 
-// loadCredentials returns the credentials for signing requests. It tries the flags, then the
-// environment, then the files of a server started in the current directory, and finally those of
-// the installed package.
+// loadCredentials returns the credentials for signing requests. It tries the flags first, and then
+// the environment. Next it tries the files of a server that was started in the current directory,
+// and finally the files of the installed OS package.
 func (f *adminFlags) loadCredentials() (sigv4.Credentials, error) {
 	if f.accessKey != "" || f.secretKeyFile != "" {
 		if f.accessKey == "" || f.secretKeyFile == "" {

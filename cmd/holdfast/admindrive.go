@@ -94,8 +94,8 @@ Also add the directory to the node's --data setting, so that the node finds it a
 			switch {
 			case node != "":
 				q.Set("node", node)
-			// The default node would be ambiguous, because any of the endpoints might handle the
-			// request.
+			// There is no default node when several endpoints are configured, because any of them
+			// might handle the request.
 			case len(s.client.endpoints) > 1:
 				return errors.New("--node is required with multiple endpoints: set it to the node that has the directory")
 			}
@@ -249,8 +249,8 @@ type drainTracker struct {
 	latest     drainProgress
 }
 
-// maxEarlyPolls is how many status polls may fail to show a new drain before the drain is
-// considered canceled. Some tolerance is needed because the polled node may lag behind the node
+// maxEarlyPolls is the number of status polls to wait for a new drain to appear. After that, the
+// drain is considered canceled. The wait is needed because the polled node may lag behind the node
 // that accepted the drain request.
 const maxEarlyPolls = 5
 
@@ -332,8 +332,8 @@ func (d *drainTracker) formatProgress(st *operations.Status, progress *drainProg
 		return "all data has been moved; checking for remaining references"
 	}
 	text := fmt.Sprintf("%s (%s) and %s to move", pluralize(progress.ShardsLeft, "shard"), formatBytes(progress.BytesLeft), pluralize(progress.ReplicasLeft, "metadata replica"))
-	// The count of blocked shards is cluster-wide. Subtract the shards that may be on other drives
-	// to get a lower bound for this drain.
+	// WaitingShards counts the blocked shards of the whole cluster. Subtract the shards that may be
+	// on other drives, which gives a lower bound for this drain.
 	if waiting := st.Rebalance.WaitingShards - max(0, st.Rebalance.LeftShards-progress.ShardsLeft); waiting > 0 {
 		return text + "; no drive can accept " + formatCount(waiting) + " of the shards: add drives, or bring failed drives back online"
 	}

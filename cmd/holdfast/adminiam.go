@@ -22,8 +22,8 @@ import (
 // iamFields maps XML element names to their text content.
 type iamFields map[string]string
 
-// callIAM calls an IAM action and follows pagination markers. It returns the list members from all
-// pages and the remaining fields of the last response.
+// callIAM calls an IAM action and fetches all pages of the result. It returns the list entries from
+// all pages, and the other fields of the last response.
 func (c *adminClient) callIAM(ctx context.Context, action string, args url.Values) (members []iamFields, fields iamFields, err error) {
 	ctx, cancel := context.WithTimeout(ctx, postTimeout)
 	defer cancel()

@@ -80,7 +80,8 @@ cluster, use the environment variables HOLDFAST_CREDENTIALS_FILE, HOLDFAST_CA an
 		return s.printResult(&added, "Added source %s (%s).", added.Name, added.URL)
 	})
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		// This command's flags shadow some of the shared flags, so read those from the environment.
+		// This command shadows some of the shared flags with its own. Read the shared flags from
+		// the environment instead.
 		for up := cmd.Parent(); up != nil; up = up.Parent() {
 			if err := applyEnv(up.PersistentFlags()); err != nil {
 				return err
@@ -224,8 +225,9 @@ administrative permissions.`,
 	return cmd
 }
 
-// formatImportedCounts summarizes the number of imported IAM entities. Accounts, roles and identity
-// providers are omitted if there are none, because only Holdfast sources have them.
+// formatImportedCounts summarizes the number of imported IAM entities. Counts of accounts, roles
+// and identity providers are omitted if they are zero, because these entities exist only when the
+// source is another Holdfast cluster.
 func formatImportedCounts(imported *importer.ImportedUsers) string {
 	var more []string
 	for _, m := range []struct {
@@ -281,8 +283,8 @@ them.`,
 	return cmd
 }
 
-// newImportActionCmd returns a command that performs the action named by verb on an import, and
-// prints the resulting state.
+// newImportActionCmd returns a command that performs an action on an import and prints the
+// resulting state. verb is the name of the action.
 func (f *adminFlags) newImportActionCmd(verb, short, long string) *cobra.Command {
 	return &cobra.Command{
 		Use: verb + " SOURCE", Short: short, Long: long, Example: "  holdfast admin import " + verb + " old", Args: cobra.ExactArgs(1),

@@ -100,8 +100,8 @@ func (s *session) watchImport(ctx context.Context, source string, isDone func(*i
 	}
 }
 
-// printImport prints the status of one import. The estimator tracks the transfer rate across calls.
-// It is nil if the status is printed only once.
+// printImport prints the status of one import. The estimator tracks the transfer rate across calls,
+// and is nil if the status is printed only once.
 func printImport(w io.Writer, st *importer.Status, estimator *rateEstimator) error {
 	state := st.State
 	switch st.State {

@@ -60,8 +60,8 @@ versions were marked as lost; 1 if some are "away".`,
 	return cmd
 }
 
-// summarizeLostVersions prints how many versions --mark-lost marked as permanently lost. It returns
-// errUnreadable if any unreadable version was not marked.
+// summarizeLostVersions prints the number of versions that were marked as permanently lost by
+// --mark-lost. It returns errUnreadable if any unreadable version was not marked.
 func (s *session) summarizeLostVersions(versions []object.LostVersion, markLost bool) error {
 	marked := 0
 	for _, v := range versions {
@@ -78,8 +78,9 @@ func (s *session) summarizeLostVersions(versions []object.LostVersion, markLost 
 	return nil
 }
 
-// fetchLostVersions collects all pages of the scan for unreadable versions. If clusterID is not
-// empty, it also marks the versions whose drives were removed as permanently lost.
+// fetchLostVersions scans for unreadable versions and returns the results of all pages. If
+// clusterID is not empty, versions that were stored on removed drives are also marked as
+// permanently lost.
 func (s *session) fetchLostVersions(ctx context.Context, bucket, clusterID string) (*admin.LostPage, error) {
 	all := &admin.LostPage{Versions: []object.LostVersion{}}
 	line := &progressLine{s: s}

@@ -162,8 +162,8 @@ func (f *adminFlags) newPolicyAttachmentCmd(verb, short, action, resultPhrase st
 // maxPolicyVersions is the maximum number of versions per policy. It matches the AWS limit.
 const maxPolicyVersions = 5
 
-// prunePolicyVersions deletes the oldest non-default versions of a policy until at most maxVersions
-// of them remain. The newer ones stay available for rollback.
+// prunePolicyVersions deletes the oldest non-default versions of a policy, keeping at most
+// maxVersions of them. The remaining versions are available for rollback.
 func (s *session) prunePolicyVersions(ctx context.Context, arn string, maxVersions int) error {
 	all, _, err := s.client.callIAM(ctx, "ListPolicyVersions", url.Values{"PolicyArn": {arn}})
 	if err != nil {

@@ -37,8 +37,8 @@ func (p prompter) isInteractive() bool {
 	return true
 }
 
-// promptTimeout is how long to wait for the user's response before assuming that a script controls
-// the terminal.
+// promptTimeout is how long to wait for a response to a prompt. After that, the command assumes
+// that it is being run by a script.
 const promptTimeout = time.Minute
 
 // confirm asks a yes/no question and reports whether the user entered "y" or "yes". If there is no

@@ -102,8 +102,8 @@ func (f *adminFlags) newReplicationSourceRemoveCmd() *cobra.Command {
 	}
 }
 
-// rejectedSourceWarnings returns a warning for each cluster that was rejected because it tried to
-// replicate with an ordinary user's access key.
+// rejectedSourceWarnings returns a warning for each source cluster whose replication requests were
+// rejected because they used an ordinary user's access key.
 func rejectedSourceWarnings(sources *admin.SourceList) (warnings []string) {
 	for _, one := range sources.Refused {
 		warnings = append(warnings, fmt.Sprintf("another cluster tried to replicate to bucket %s with user access key %s: run \"holdfast admin replication source add NAME --buckets %s\" and configure that cluster with the new credentials",
@@ -112,8 +112,8 @@ func rejectedSourceWarnings(sources *admin.SourceList) (warnings []string) {
 	return warnings
 }
 
-// pendingUpgradeWarning returns a warning if the cluster cannot accept replicas until its upgrade
-// is finished, and "" otherwise.
+// pendingUpgradeWarning returns a warning if an unfinished upgrade prevents the cluster from
+// accepting replicated objects. Otherwise it returns "".
 func (s *session) pendingUpgradeWarning(ctx context.Context) string {
 	var u operations.Upgrade
 	if s.client.get(ctx, "upgrade", nil, &u) != nil || u.Level >= uint32(release.Replication) {

@@ -16,8 +16,8 @@ import (
 	"holdfast/internal/plaintext"
 )
 
-// errLeaderlessGroups is returned after metadata groups without a leader have been reported, so
-// that the command exits with a non-zero status.
+// errLeaderlessGroups makes the command exit with a non-zero status after it has listed the
+// metadata groups that have no leader.
 var errLeaderlessGroups = errors.New("some metadata groups have no leader")
 
 func (f *adminFlags) newReviveCmd() *cobra.Command {

@@ -8,8 +8,9 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// withRootFlag adds --root to a key command whose first argument is USER. With the flag, that
-// argument is omitted and an empty user name is sent, which IAM interprets as the calling user.
+// withRootFlag adds the --root flag to an access key command whose first argument is USER. If the
+// flag is set, the argument is omitted and the command sends an empty user name. IAM interprets an
+// empty name as the calling user.
 func (f *adminFlags) withRootFlag(cmd *cobra.Command) *cobra.Command {
 	root := cmd.Flags().Bool("root", false, "manage the keys of the account's root user; omit USER")
 	checkArgs, run := cmd.Args, cmd.RunE

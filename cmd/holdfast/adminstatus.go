@@ -48,9 +48,9 @@ Exit status: 0 if the cluster has full redundancy; 1 if it does not, or if no no
 				if !watch {
 					st.Trouble = append(st.Trouble, s.replicationProblems(ctx)...)
 				}
-				// Check the credentials only if the cluster CA exists. Otherwise the nodes use
-				// custom certificates, which do not cover the IP addresses that the check connects
-				// to.
+				// Check the credentials only if the cluster's CA file exists. Without it, the nodes
+				// use custom certificates. The check connects by IP address, which those
+				// certificates do not cover.
 				if !watch && s.usesPackageCredentials && fileExists(s.installed.ca) {
 					if text := s.client.checkNodeCredentials(ctx, st.Nodes); text != "" {
 						st.Trouble = append(st.Trouble, text)

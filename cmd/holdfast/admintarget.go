@@ -98,8 +98,8 @@ AWS_SECRET_ACCESS_KEY are also accepted.`,
 	return cmd
 }
 
-// marshalSecrets reads the files and returns the JSON request body with the target's URL,
-// credentials and TLS material. These values are sensitive and must not appear in the query string.
+// marshalSecrets reads the files and returns a JSON request body. The body contains the target's
+// URL, credentials and TLS material, which are too sensitive to send in the query string.
 func (t *targetFiles) marshalSecrets(target *targets.Target) ([]byte, error) {
 	s := admin.TargetSecrets{URL: target.URL}
 	switch {
@@ -132,9 +132,9 @@ func (t *targetFiles) marshalSecrets(target *targets.Target) ([]byte, error) {
 	return json.Marshal(s)
 }
 
-// loadS3Keys reads the access key and secret key of an S3 target from a file. The variables USER
-// and PASSWORD, which other kinds of target use, are accepted only as a fallback, because an
-// environment file may use those names for something else.
+// loadS3Keys reads the access key and secret key of an S3 target from a file. Other kinds of target
+// use the variables USER and PASSWORD. Here those variables are only a fallback, because an
+// environment file may use the same names for something else.
 func loadS3Keys(path string) (accessKey, secretKey string, err error) {
 	if accessKey, secretKey, err = secret.LoadKeys(path); err == nil {
 		return accessKey, secretKey, nil

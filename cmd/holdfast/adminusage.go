@@ -27,8 +27,8 @@ type usageRow struct {
 	Bytes         int64  `json:"bytes"`
 	UploadBytes   int64  `json:"upload_bytes"` // size of incomplete multipart uploads; not included in Bytes
 	Quota         int64  `json:"quota_bytes,omitempty"`
-	// Growth is the change in bytes since the oldest sample from the last 30 days, or nil if
-	// unknown.
+	// Growth is the change in size over the last 30 days, in bytes. It is measured from the oldest
+	// sample in that period, and is nil if unknown.
 	Growth *int64 `json:"grown_bytes,omitempty"`
 }
 

@@ -16,9 +16,9 @@ func newCommandGroup(use, short, long, example string, subcommands ...*cobra.Com
 	return cmd
 }
 
-// newIAMActionCmd returns a command that calls one IAM action. The command's positional arguments
-// become the values of the IAM parameters in paramNames. On success, it prints successFormat,
-// formatted with the same arguments.
+// newIAMActionCmd returns a command that calls one IAM action. Each positional argument is sent as
+// the corresponding IAM parameter in paramNames. On success, the command formats successFormat with
+// the same arguments and prints the result.
 func (f *adminFlags) newIAMActionCmd(use, short, long, example, action, successFormat string, paramNames ...string) *cobra.Command {
 	return &cobra.Command{
 		Use: use, Short: short, Long: long, Example: "  holdfast admin " + example, Args: cobra.ExactArgs(len(paramNames)),
@@ -46,7 +46,7 @@ func (s *session) printResult(result any, format string, args ...any) error {
 }
 
 // newIAMListCmd returns a command that calls an IAM list action and prints one table row per
-// member. Each column has the form "HEADER=XMLElement".
+// result. Each element of columns has the form "HEADER=XMLElement".
 func (f *adminFlags) newIAMListCmd(use, short, long, example, action string, paramNames, columns []string) *cobra.Command {
 	return &cobra.Command{
 		Use: use, Short: short, Long: long, Example: "  holdfast admin " + example, Args: cobra.ExactArgs(len(paramNames)),
@@ -112,9 +112,10 @@ func (f *adminFlags) newIAMDeleteCmd(noun, example, kind, long, forceHelp string
 	return cmd
 }
 
-// iamDependency describes a kind of resource that blocks the deletion of a user or role. The IAM
-// action listAction returns each resource's identifier in the XML element idElement. The IAM action
-// removeAction takes that identifier in the parameter idParam.
+// iamDependency describes a kind of resource that must be removed before a user or role can be
+// deleted. listAction is the IAM action that lists these resources, and idElement is the XML
+// element that holds each identifier. removeAction is the IAM action that removes a resource, and
+// idParam is its parameter for the identifier.
 type iamDependency struct{ listAction, idElement, removeAction, idParam string }
 
 var (

@@ -11,8 +11,8 @@ import (
 )
 
 // pollStatus fetches the cluster status and passes it to fn. If repeat is set, it keeps polling
-// until fn returns true or ctx is canceled. While polling, it retries after transient errors,
-// because the operation being watched continues in the cluster.
+// until fn returns true or ctx is canceled. Transient errors do not stop the polling, because the
+// watched operation is still running in the cluster.
 func (s *session) pollStatus(ctx context.Context, repeat bool, fn func(*operations.Status) (done bool, err error)) error {
 	lastMessage := ""
 	for {
@@ -93,8 +93,8 @@ type rateSample struct {
 	left int64
 }
 
-// observe records the amount of remaining work and returns the rate per second at which it is
-// decreasing. ok is false if the rate is not known yet.
+// observe records the amount of remaining work and returns how much that amount decreases per
+// second. ok is false if the rate is not known yet.
 func (e *rateEstimator) observe(now time.Time, remaining int64) (rate float64, ok bool) {
 	e.samples = append(e.samples, rateSample{now, remaining})
 	for len(e.samples) > 2 && now.Sub(e.samples[0].at) > rateWindow {

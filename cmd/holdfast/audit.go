@@ -132,7 +132,7 @@ func printAuditReports(w io.Writer, reports []*audit.Report) error {
 }
 
 // printMissingStartNote prints a note if the log does not start at line 1. The note states whether
-// the node recorded that it deleted the earlier lines.
+// the log contains a record of the node deleting the earlier lines.
 func printMissingStartNote(w io.Writer, r *audit.Report) {
 	if r.First <= 1 {
 		return

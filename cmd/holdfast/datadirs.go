@@ -58,7 +58,8 @@ func expandDataDirs(paths []string) (expanded []string, err error) {
 }
 
 // warnAboutJoinedPaths logs a warning for each path that looks like a list of directories. Release
-// 0.1.0 treated such a list as a single drive, so its data has no redundancy.
+// 0.1.0 treated such a list as the path of a single drive, so the data stored there has no
+// redundancy.
 func warnAboutJoinedPaths(dirs []string, log *slog.Logger) {
 	for _, d := range dirs {
 		if regexp.MustCompile(`[\s,;:]+[/~]`).MatchString(d) {

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// maxExpandedPaths limits range expansion, so that a typo cannot generate millions of paths. It
-// exceeds the number of drives in any one machine.
+// maxExpandedPaths limits range expansion, so that a typo cannot generate millions of paths. The
+// limit is higher than the number of drives in any real machine.
 const maxExpandedPaths = 1024
 
 // expandRanges expands MinIO-style ranges, so that /mnt/disk{1...4} yields four paths. The bounds

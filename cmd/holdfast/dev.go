@@ -103,13 +103,13 @@ func (f *devFlags) config(drivesSet bool) (cfg server.Config, fromEnvironment bo
 	return cfg, fromEnvironment, err
 }
 
-// syncDriveCount saves the number of drives on the first start and loads it on later starts, so
-// that a deleted drive directory is replaced with a new one.
+// syncDriveCount saves the number of drives on the first start and loads it on later starts.
+// Because the number is saved, a drive directory that was deleted is recreated.
 func (f *devFlags) syncDriveCount(drivesSet bool) error {
 	path := filepath.Join(f.dir, "drives")
 	text, err := os.ReadFile(path)
-	// Also save the count if no drive is formatted yet, because a previous attempt at the first
-	// start may have failed.
+	// Also save the count if no drive has been formatted yet, because an earlier start may have
+	// failed before formatting the drives.
 	if made, _ := filepath.Glob(filepath.Join(f.dir, "drive*", "drive.json")); errors.Is(err, fs.ErrNotExist) || len(made) == 0 {
 		return keyfile.Replace(path, fmt.Appendln(nil, f.drives), keyfile.Public)
 	}
@@ -127,8 +127,8 @@ func (f *devFlags) syncDriveCount(drivesSet bool) error {
 	return nil
 }
 
-// recordAddedDrive increments the saved drive count if path is the next drive directory in
-// sequence. A drive at any other path is not opened on the next start.
+// recordAddedDrive increments the saved drive count if path is the next numbered drive directory. A
+// drive that was added at any other path will not be opened on the next start.
 func (f *devFlags) recordAddedDrive(path string) error {
 	if path != f.drivePath(f.drives+1) {
 		return nil

@@ -6,8 +6,8 @@ import (
 	"text/template"
 )
 
-// devBanner holds the data for the message that "holdfast dev" prints when it is ready, which
-// includes client commands to copy and paste.
+// devBanner holds the data for the startup message of "holdfast dev". The message includes client
+// commands that the user can copy and paste.
 type devBanner struct {
 	Version  string
 	Endpoint string // for example https://127.0.0.1:9000
@@ -23,7 +23,7 @@ type devBanner struct {
 	Secret          string
 	FromEnvironment bool
 	// InFile makes the banner refer to the credentials file instead of printing the password. It is
-	// set if the output is not a terminal, because the output may then end up in a log.
+	// set if the output is not a terminal, because such output may end up in a log.
 	InFile          bool
 	CredentialsFile string
 	CA              string

@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// confirmNewDir asks for confirmation if --dir does not exist and looks mistyped, because starting
-// would create a new, empty server there. Without a terminal it only prints a warning, so that
-// scripts continue.
+// confirmNewDir asks for confirmation if the --dir directory does not exist and its name looks
+// mistyped. Continuing would create a new, empty server there. Without a terminal, confirmNewDir
+// only prints a warning, so that scripts are not blocked.
 func (f *devFlags) confirmNewDir(ctx context.Context, prompt prompter) error {
 	dir, err := filepath.Abs(f.dir)
 	if err != nil || fileExists(dir) {
@@ -37,8 +37,9 @@ func (f *devFlags) confirmNewDir(ctx context.Context, prompt prompter) error {
 	return nil
 }
 
-// findSimilarDevDir returns a sibling of dir that holds a test server and whose name differs only
-// by a typo, or "" if there is none. Digits are ignored, so try1 and try2 do not count as a typo.
+// findSimilarDevDir looks for a test server's directory that is a sibling of dir and has almost the
+// same name. It returns "" if there is none. Digits are ignored, so try1 is not considered a typo
+// for try2.
 func findSimilarDevDir(dir string) string {
 	// the pattern is always valid
 	matches, _ := filepath.Glob(filepath.Join(escapeGlob(filepath.Dir(dir)), "*", "drive1", "drive.json"))

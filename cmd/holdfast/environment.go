@@ -32,8 +32,8 @@ func applyEnv(flags *pflag.FlagSet) error {
 		values := []string{unquote(value)}
 		if _, many := flag.Value.(pflag.SliceValue); many {
 			values = splitCommaList(value)
-			// Strip the quotes, unless they are part of an existing data path that release 0.1.0
-			// created.
+			// Strip the quotes, unless the value is an existing data path. Release 0.1.0 may have
+			// created a directory with quotes in its name.
 			if flag.Name != dataFlag || !slices.ContainsFunc(values, fileExists) {
 				values = splitCommaList(unquote(value))
 			}
@@ -72,13 +72,14 @@ func splitCommaList(values ...string) []string {
 	return all
 }
 
-// kubernetesPattern matches the variables that Kubernetes injects into every container for a
-// service named holdfast or holdfast-*.
+// kubernetesPattern matches the environment variables that Kubernetes injects into every container
+// when a service is named holdfast or holdfast-*.
 const kubernetesPattern = `^HOLDFAST_(.+_)?(SERVICE_(HOST|PORT(_.+)?)|PORT_[0-9]+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)$`
 
-// envWarnings returns a warning for each unknown HOLDFAST_ variable in environ, and for a quoted
-// root password. environ has the format of os.Environ. The warnings never include values, which may
-// be secret. If typosOnly is set, unknown variables are reported only if they resemble a known one.
+// envWarnings checks environ, which has the format of os.Environ. It returns a warning for each
+// unknown HOLDFAST_ variable, and a warning if the root password is enclosed in quotes. The
+// warnings never include values, which may be secret. If typosOnly is set, an unknown variable is
+// reported only if it resembles a known one.
 func envWarnings(environ []string, typosOnly bool) []string {
 	known := knownEnvVars()
 	kubernetes := regexp.MustCompile(kubernetesPattern)
@@ -116,7 +117,8 @@ func knownEnvVars() []string {
 }
 
 // maxSuggestionInput is the maximum length, in bytes, of a name that closestName compares. It
-// limits the cost, because a key in a configuration file can be a megabyte long.
+// limits the cost of computing edit distances, because a key in a configuration file can be a
+// megabyte long.
 const maxSuggestionInput = 64
 
 // closestName returns the candidate in names that has the smallest edit distance to name, or "" if
@@ -135,8 +137,8 @@ func closestName(name string, names []string) string {
 	return best
 }
 
-// editDistance returns the number of insertions, deletions, substitutions and swaps of adjacent
-// bytes needed to turn a into b.
+// editDistance returns the number of edits needed to turn a into b. An edit inserts, deletes or
+// replaces a byte, or swaps two adjacent bytes.
 func editDistance(a, b string) int {
 	rows := make([][]int, len(a)+1) // rows[i][j] is the distance from a[:i] to b[:j]
 	for i := range rows {

@@ -26,7 +26,7 @@ func durationVar(f *pflag.FlagSet, p *time.Duration, name string, value time.Dur
 }
 
 // formatFlagDuration formats d compactly for help output, for example 7d instead of 168h0m0s. Zero
-// is formatted as "0", which pflag does not print as a default.
+// is formatted as "0", so that pflag omits the default from the help.
 func formatFlagDuration(d time.Duration) string {
 	const day = 24 * time.Hour
 	switch {
@@ -130,8 +130,8 @@ func (p *pathFlag) Set(text string) error {
 	return nil
 }
 
-// expandHome replaces a leading ~ in path with the home directory. A shell only expands ~ at the
-// start of a word, so it is left unexpanded in --flag=~/file, in lists and in YAML files.
+// expandHome replaces a leading ~ in path with the home directory. This is needed for
+// --flag=~/file, lists and YAML files, because a shell expands ~ only at the start of a word.
 func expandHome(path string) (string, error) {
 	rest, home := strings.CutPrefix(path, "~")
 	if !home || rest != "" && rest[0] != '/' || fileExists("~") { // a directory named "~" takes precedence

@@ -24,9 +24,9 @@ type usageGrowth struct {
 	Days   []growth.Day `json:"days"`
 }
 
-// fetchGrowth sets each row's growth since the oldest daily sample, and returns the growth of the
-// whole cluster. It returns nil if there is less than a day of history, or if prefix selects a
-// subset of the buckets.
+// fetchGrowth computes the growth since the oldest daily sample. It stores the growth of each row
+// in that row, and returns the growth of the whole cluster. It returns nil if there is less than a
+// day of history, or if prefix selects a subset of the buckets.
 func (s *session) fetchGrowth(ctx context.Context, rows []usageRow, prefix string) (*usageGrowth, error) {
 	var history admin.UsageDays
 	err := s.client.get(ctx, "usage/days", nil, &history)

@@ -49,8 +49,8 @@ credentials are required.
 	return cmd
 }
 
-// checkHealth returns nil if the probe returns 200 OK. It uses plain HTTP, which is served on the
-// same port as HTTPS, so no CA certificate is needed.
+// checkHealth requests a probe endpoint and returns nil if the response is 200 OK. It uses plain
+// HTTP so that no CA certificate is needed. The server accepts HTTP and HTTPS on the same port.
 func checkHealth(ctx context.Context, address, probe string) error {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()

@@ -99,9 +99,9 @@ func withDefaultPort(address, defaultPort string) (string, error) {
 	return address, nil
 }
 
-// resolveAdvertiseHost returns the host that other nodes use to reach this one. It uses --advertise
-// if that is set, then the host of the listen address, and finally a local IP address chosen by
-// pickLocalAddress.
+// resolveAdvertiseHost returns the host that other nodes use to reach this node. It prefers the
+// value of --advertise, followed by the host of the listen address. If neither is set,
+// pickLocalAddress chooses a local IP address.
 func resolveAdvertiseHost(advertise, listenAddr string, peers []string) (string, error) {
 	if _, _, err := net.SplitHostPort(advertise); err == nil || strings.Contains(advertise, "/") {
 		return "", fmt.Errorf("--advertise %s: use a host without a port; --peer-address and --gossip-address set the ports", advertise)
@@ -146,8 +146,8 @@ func pickLocalAddress(localAddrs, peers []string, sourceIP func(other string) ne
 // peerLookupTimeout is the timeout for resolving a peer's host name.
 const peerLookupTimeout = 2 * time.Second
 
-// sourceIPFor returns the local IP address that packets to address would be sent from, or nil if
-// there is no route. It sends no packets to that address.
+// sourceIPFor returns the local IP address that would be used to connect to the given address, or
+// nil if there is no route. It sends no packets to that address.
 func sourceIPFor(address string) net.IP {
 	c, err := net.DialTimeout("udp", address, peerLookupTimeout)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 )
 
 // maxPolicyFile is the maximum size of a policy file, in bytes. It is much higher than the server's
-// limits, because those do not count white space.
+// policy size limits, because the server does not count white space.
 const maxPolicyFile = 1 << 20
 
 // readPolicy reads a JSON policy document from path. It checks the syntax locally, because the IAM

@@ -21,7 +21,7 @@ import (
 
 const (
 	// Exit statuses of "holdfast rescue". exitFailed means that the rescue could not start or
-	// finish, and exitIncomplete that some versions were not recovered.
+	// finish. exitIncomplete means that some versions were not recovered.
 	exitFailed     exitStatus = 2
 	exitIncomplete exitStatus = 1
 )

@@ -85,7 +85,8 @@ func (r *rescueFlags) stateDescriptions() [][2]string {
 	}
 }
 
-// maxProblemsShown is the maximum number of problem versions that the report lists individually.
+// maxProblemsShown is the maximum number of problems that the report lists individually, one per
+// object version.
 const maxProblemsShown = 30
 
 // printReport prints the result of a rescue. The completed argument is false if the rescue ended

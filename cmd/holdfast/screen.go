@@ -10,9 +10,9 @@ import (
 	"unicode/utf8"
 )
 
-// printable escapes text so that a terminal displays it on one line without interpreting it.
-// Control characters, bidirectional overrides and other invisible characters become \uXXXX, and
-// invalid UTF-8 becomes U+FFFD.
+// printable escapes text so that a terminal displays it literally, on one line. Control characters,
+// bidirectional overrides and other invisible characters become \uXXXX. Invalid UTF-8 becomes
+// U+FFFD.
 func printable(text string) string { return escapeInvisible(text, false) }
 
 // escapeInvisible implements printable. If keepLayout is set, tabs and line endings are preserved.

@@ -81,8 +81,8 @@ func (f *serverFlags) serve(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	// Ignore SIGHUP, which certificate renewal tools send. The server reloads the certificate files
-	// automatically.
+	// Certificate renewal tools send SIGHUP to request a reload. Ignore it, because the server
+	// reloads the certificate files automatically.
 	signal.Ignore(syscall.SIGHUP)
 	return server.Run(cmd.Context(), cfg, nil)
 }

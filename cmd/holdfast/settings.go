@@ -74,7 +74,8 @@ func (s *settings) bind(f *pflag.FlagSet) {
 	s.lifecycle.bind(f)
 	s.audit.bind(f)
 	durationVar(f, &s.shutdownDelay, "shutdown-delay", 0, "how long to keep serving after a stop signal, while /-/ready returns 503 so that load balancers can remove the node")
-	// The default is below the 30 seconds after which Kubernetes kills a stopping process.
+	// The default is less than 30 seconds, because Kubernetes kills a process that takes longer
+	// than that to stop.
 	durationVar(f, &s.drainTimeout, "drain-timeout", 20*time.Second, "maximum time to wait for in-flight requests at shutdown")
 	f.StringVar(&s.memoryLimit, "memory-limit", "", "soft limit for the Go heap, at least 64MiB (default: GOMEMLIMIT if set; otherwise 512MiB, raised under load but kept below the cgroup limit)")
 	pathVar(f, &s.metricsToken, "metrics-token-file", "", "`file` with the bearer token that all clients must send to /-/metrics (default: no token, and only local clients can read metrics)")

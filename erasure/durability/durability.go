@@ -116,9 +116,9 @@ func (c *Cluster) objectLossRate(shardsPerNode []int, m int) (rate float64) {
 	return rate
 }
 
-// nodeLossDistribution returns a slice whose element i is the probability that exactly i of a
-// node's shards are unavailable. driveDown and nodeDown are the probabilities that a drive and a
-// node are down.
+// nodeLossDistribution returns the probability distribution of the number of unavailable shards on
+// one node. Element i is the probability that exactly i shards are unavailable. driveDown is the
+// probability that a drive is down, and nodeDown is the same for a node.
 func nodeLossDistribution(shards int, driveDown, nodeDown float64) []float64 {
 	out := make([]float64, shards+1)
 	for i := range out {
@@ -138,8 +138,8 @@ func convolve(a, b []float64) []float64 {
 	return out
 }
 
-// anyObjectLossRate returns the annual rate at which drive failures alone make more than m shards
-// of any object unavailable.
+// anyObjectLossRate returns the annual rate at which at least one object loses more than m shards.
+// It considers only drive failures.
 func (c *Cluster) anyObjectLossRate(n, m int) (rate float64) {
 	u := c.unavailability(c.AFR)
 	// Compute the probability that a set of m+1 drives holds m+1 shards of a given object. Then

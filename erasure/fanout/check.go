@@ -10,8 +10,8 @@ import (
 	"holdfast/node/sketch"
 )
 
-// NewSketches returns one sketch per shard, for CheckShard to fill and Compare to evaluate. If
-// compare is false, all elements are nil.
+// NewSketches allocates one sketch (a compact digest) per shard. CheckShard fills in the sketches,
+// and Compare evaluates them. If compare is false, all elements are nil.
 func NewSketches(ref Ref, compare bool) []*sketch.Sketch {
 	all := make([]*sketch.Sketch, len(ref.Drives))
 	for i, seed := 0, 1+rand.Uint64N(math.MaxUint64); compare && i < len(all); i++ {

@@ -33,14 +33,15 @@ type Config struct {
 	// IsLocal reports whether a drive is on this machine, so that reading it needs no network
 	// transfer. If nil, all drives are local.
 	IsLocal func(id.Drive) bool
-	// Cache holds blocks read from remote drives for later reads. If nil, nothing is cached.
+	// Cache stores blocks that were read from remote drives, so that later reads can reuse them. If
+	// nil, nothing is cached.
 	Cache *cache.Cache
 	// BroadcastInvalidation tells all nodes to evict their cached blocks of a data ID, because
 	// those blocks may be corrupt (see EvictCached). It must not block, and may be nil.
 	BroadcastInvalidation func(id.Data)
-	// OnDamage is called for each corrupt or missing shard, at most once per request. It may be
-	// called concurrently, and after the request has returned if the drive responds late. It must
-	// not block, and may be nil.
+	// OnDamage is called for each corrupt or missing shard, at most once per request. Calls may be
+	// concurrent. If a drive responds late, the call may happen after the request has returned.
+	// OnDamage must not block, and may be nil.
 	OnDamage func(node.Shard, id.Drive, error)
 	Logger   *slog.Logger
 	// BufferLimit is the maximum buffer memory in bytes, applied separately to writes and to reads.
@@ -49,14 +50,15 @@ type Config struct {
 
 	// The remaining fields are set only by tests.
 
-	// maxPutBytes and maxGetBytes limit the total buffer memory of writes and of reads, and thus
-	// the number of concurrent requests. The default is 512 MiB each, enough for about 340 writes
-	// with a 4+2 scheme. The budgets are separate because copying an object holds memory from one
-	// budget while waiting for the other.
+	// maxPutBytes and maxGetBytes limit the total buffer memory of writes and reads respectively,
+	// and thus the number of concurrent requests. The default is 512 MiB each, enough for about 340
+	// writes with a 4+2 scheme. The budgets are separate because an object copy holds memory from
+	// one budget while it waits for memory from the other.
 	maxPutBytes, maxGetBytes int64
-	// readAheadBytes is the threshold for reading ahead. A request may have more than one stripe in
-	// flight only while the usage of its budget stays within this many bytes. The default is 96
-	// stripes of a 4+2 scheme. Higher values did not improve throughput with 64 clients.
+	// readAheadBytes is the memory threshold for reading ahead. A request may have more than one
+	// stripe in flight only while at most this many bytes of its budget are in use. The default is
+	// the size of 96 stripes of a 4+2 scheme. Higher values did not improve throughput with 64
+	// clients.
 	readAheadBytes int64
 	// hedgeMin and hedgeMax limit the delay before a hedged read is sent to another shard.
 	// hedgeInitial is the delay used until latencies have been measured. hedgeMax is also how long
@@ -72,8 +74,8 @@ const (
 	// Slow uploads can hold all memory for hours, so it is better to fail and let the client try
 	// another node.
 	putMemoryTimeout = 30 * time.Second
-	// stallTimeout is how long a sink may take for one stripe before the read releases its memory
-	// and continues in small chunks.
+	// stallTimeout is how long a sink may take to consume one stripe. After that, the read releases
+	// its memory and continues in small chunks.
 	stallTimeout = time.Second
 	// stripesInFlight is the number of stripes buffered per write. One is read while the other is
 	// written.
@@ -83,12 +85,12 @@ const (
 	slowDriveGrace         = 500 * time.Millisecond
 	slowDriveGraceFraction = 0.5
 	// maxCommitGrace is the maximum wait for slow drives after the body has been read, regardless
-	// of the write's duration. The wait must be short because the sweep treats durable shards as
-	// orphans until a record references them.
+	// of the write's duration. The wait must be short, because the shards that are already durable
+	// have no record yet, and the orphan sweep could mistake them for orphans.
 	maxCommitGrace = 10 * time.Second
-	// maxStuck limits the blocked operations on a drive, each of which pins a block buffer. Writes
-	// skip a drive that has this many abandoned writes outstanding. Reads try a drive last if it
-	// has this many late reads outstanding.
+	// maxStuck limits the number of blocked operations on a drive, because each one holds a block
+	// buffer. Writes skip a drive that has this many abandoned writes outstanding. Reads use a
+	// drive only as a last resort if it has this many late reads outstanding.
 	maxStuck = 4
 )
 
@@ -120,7 +122,8 @@ type Fanout struct {
 	stripePool sync.Pool // *stripe values without buffers
 	putBudget  *budget.Budget
 	getBudget  *budget.Budget
-	// stalledBudget accounts for the memory of stalled readers, each of which holds one block.
+	// stalledBudget tracks the memory held by reads whose sink has stalled. Each such read holds
+	// one block.
 	stalledBudget *budget.Budget
 	health        healthTracker
 	stats         counters

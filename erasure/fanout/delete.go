@@ -15,14 +15,15 @@ import (
 const (
 	// cleanupTimeout is the timeout for cleaning up after a failed request.
 	cleanupTimeout = 10 * time.Second
-	// maxCleanupWait is how long a failed request waits for its cleanup. The shards should normally
-	// be gone when the client sees the error, but the client must not wait for a hung drive.
+	// maxCleanupWait is how long a failed request waits for its cleanup. Ideally the shards are
+	// deleted before the client sees the error, but a hung drive must not delay the response.
 	maxCleanupWait = 300 * time.Millisecond
 )
 
-// Discard is a best-effort Delete for shards that no record will reference, such as those of a
-// failed write. It ignores the cancellation of ctx, and returns after a short time even if the
-// deletion is still running. Shards that it cannot delete are left to the orphan sweep.
+// Discard is a best-effort version of Delete. It is for shards that no record will reference, such
+// as the shards of a failed write. It ignores the cancellation of ctx, and returns after a short
+// time even if the deletion is still running. Shards that it cannot delete are left to the orphan
+// sweep.
 func (f *Fanout) Discard(ctx context.Context, data id.Data, drives []id.Drive) {
 	f.runCleanup(ctx, func(ctx context.Context) { f.deleteOrLog(ctx, data, drives) })
 }
@@ -51,9 +52,9 @@ func (f *Fanout) runCleanup(ctx context.Context, cleanup func(context.Context)) 
 	}
 }
 
-// Delete deletes the shards with the given data ID concurrently, where drives[i] holds shard i.
-// Zero drive IDs are skipped. If Delete returns nil, the deletion is durable. Otherwise the error
-// lists every drive that failed.
+// Delete concurrently deletes the shards of a data ID. Shard i is on drives[i], and zero drive IDs
+// are skipped. If Delete returns nil, the deletion is durable. Otherwise the error lists every
+// drive that failed.
 func (f *Fanout) Delete(ctx context.Context, data id.Data, drives []id.Drive) error {
 	errs := make([]error, len(drives))
 	var wg sync.WaitGroup

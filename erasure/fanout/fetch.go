@@ -28,7 +28,8 @@ type stripeFetch struct {
 	n    int                  // stripe number
 	size int                  // block size
 	want [node.MaxShards]span // wanted span of each data block; empty if none
-	// smallest span that covers all wanted spans; decoding needs this span from K blocks
+	// decodeSpan is the smallest span that covers all wanted spans. To decode, this span must be
+	// read from K blocks.
 	hull        span
 	quota       int // if nonzero, the number of shards from which to read the hull span
 	reads       []*blockRead
@@ -74,8 +75,8 @@ func (st *stripeFetch) startRead(shard int, sp span) *blockRead {
 }
 
 // allocBuffer allocates a block from the memory reserved for the stripe. Hedged reads and decoding
-// can need up to M more blocks than were reserved. These extra blocks are charged to the budget
-// without waiting.
+// can need up to M more blocks than were reserved. These extra blocks count against the memory
+// budget, but allocBuffer does not wait for them.
 func (st *stripeFetch) allocBuffer(size int) lease {
 	b := lease{block: st.g.f.blocks.get(size)}
 	if st.unusedGrant -= b.bytes(); st.unusedGrant < 0 {
@@ -84,8 +85,8 @@ func (st *stripeFetch) allocBuffer(size int) lease {
 	return b
 }
 
-// lease holds a block buffer. If the buffer is not covered by its stripe's reservation, the lease
-// also records the budget that the buffer is charged to.
+// lease holds a block buffer. If the buffer was allocated beyond its stripe's reservation, the
+// lease also records which memory budget it counts against.
 type lease struct {
 	block   block // nil if the lease is empty
 	charged *budget.Budget
@@ -192,7 +193,8 @@ func (st *stripeFetch) start() {
 	st.issueReads()
 }
 
-// ready reports whether the wanted spans have arrived or can be decoded, or the fetch has failed.
+// ready reports whether the fetch has finished. It has finished if the wanted spans have arrived,
+// if they can be decoded, or if the fetch has failed.
 func (st *stripeFetch) ready() bool {
 	if st.err != nil {
 		return true
@@ -225,8 +227,8 @@ func (st *stripeFetch) findRead(shard int, sp span, state readState) *blockRead 
 	return nil
 }
 
-// countShards returns the number of shards with a read that is in the given state and covers
-// st.hull. Slow reads do not count as pending.
+// countShards returns the number of shards that have a read of st.decodeSpan in the given state.
+// Slow reads do not count as pending.
 func (st *stripeFetch) countShards(state readState) int {
 	n := 0
 	for i := range st.g.shards {
@@ -237,8 +239,8 @@ func (st *stripeFetch) countShards(state readState) int {
 	return n
 }
 
-// allWantedSpansInFlight reports whether every wanted span has arrived or has a pending read that
-// is not slow. If so, no further reads are needed.
+// allWantedSpansInFlight reports whether every wanted span has either arrived or is being read
+// without delay. If so, no further reads are needed.
 func (st *stripeFetch) allWantedSpansInFlight() bool {
 	if st.quota > 0 {
 		return false
@@ -282,8 +284,8 @@ func (st *stripeFetch) issueReads() {
 	}
 }
 
-// nextCandidate returns the best-ranked shard from which st.hull has not been requested yet, or -1
-// if there is none.
+// nextCandidate returns the best shard from which to read st.decodeSpan, excluding the shards that
+// have already been tried. It returns -1 if there is none.
 func (st *stripeFetch) nextCandidate() int {
 	best, bestRank := -1, rankNever
 	for i := range st.g.shards {
@@ -358,7 +360,7 @@ func (st *stripeFetch) assemble() error {
 	return st.decode(blocks[:len(g.shards)], missing[:len(g.shards)])
 }
 
-// decode reconstructs the byte range st.hull of each missing data block.
+// decode reconstructs the byte range st.decodeSpan of each missing data block.
 func (st *stripeFetch) decode(blocks [][]byte, missing []bool) error {
 	g := st.g
 	size := st.hull.to - st.hull.from

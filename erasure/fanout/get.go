@@ -200,7 +200,8 @@ func (g *getOp) newFetch(n int, configure func(*stripeFetch)) *stripeFetch {
 	return st
 }
 
-// bufferBytes returns the buffer memory that the fetch needs if no read fails or is hedged.
+// bufferBytes returns the buffer memory that the fetch needs, assuming that there are no failed or
+// hedged reads.
 func (st *stripeFetch) bufferBytes() int64 {
 	if st.quota > 0 {
 		return int64(st.quota) * blockBytes(st.size)
@@ -224,7 +225,8 @@ func (g *getOp) notify() {
 	wait.Signal(g.wake)
 }
 
-// awaitStripe blocks until a stripe is ready, hedging reads that are late.
+// awaitStripe blocks until a stripe is ready. If a read is late, it starts a hedged read from
+// another shard.
 func (g *getOp) awaitStripe(ctx context.Context, st *stripeFetch) error {
 	for {
 		g.mu.Lock()

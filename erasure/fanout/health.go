@@ -14,8 +14,9 @@ type healthTracker struct {
 	drives sync.Map // id.Drive → *driveHealth
 }
 
-// driveHealth holds a drive's smoothed read latency and its deviation, estimated like TCP
-// round-trip times (RFC 6298). It also counts the abandoned operations that are still outstanding.
+// driveHealth holds the smoothed mean and deviation of a drive's read latency. They are estimated
+// in the same way as TCP round-trip times (RFC 6298). driveHealth also counts the abandoned
+// operations that are still outstanding.
 type driveHealth struct {
 	meanNS, devNS   atomic.Int64
 	abandonedWrites atomic.Int32

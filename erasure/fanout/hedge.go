@@ -2,9 +2,9 @@ package fanout
 
 import "time"
 
-// hedge issues reads to other shards in place of late ones. It returns the time until it should be
-// called again, or 0 if there is nothing to wait for. Each shard is tried once, so there are at
-// most M more reads than decoding requires.
+// hedge starts a read from another shard for each read that is late. It returns the delay until
+// hedge should be called again, or 0 if there is nothing to wait for. Each shard is tried only
+// once, so there are at most M more reads than decoding requires.
 func (st *stripeFetch) hedge() (next time.Duration) {
 	threshold := st.hedgeThreshold()
 	// Recheck the length on each iteration, because issueReads appends reads that can be late too.
@@ -15,8 +15,8 @@ func (st *stripeFetch) hedge() (next time.Duration) {
 		}
 		waited := time.Since(r.began)
 		if left := threshold - waited; left > 0 {
-			// Reads that complete can lower the threshold without waking this goroutine, so check
-			// again at intervals that double each time.
+			// The threshold can drop when other reads complete, and this goroutine is not woken
+			// when that happens. Poll instead, doubling the interval each time.
 			left = min(left, max(waited, st.g.f.cfg.hedgeMin))
 			if next == 0 || left < next {
 				next = left
@@ -30,9 +30,9 @@ func (st *stripeFetch) hedge() (next time.Duration) {
 	return next
 }
 
-// hedgeThreshold returns how long a read may take before it counts as late. Because the latency
-// history may be stale, the threshold also depends on the completed reads of the same stripe, which
-// reflect the current load.
+// hedgeThreshold returns how long a read may take before it counts as late. The latency history may
+// be stale, so the threshold also takes into account the completed reads of the same stripe. Those
+// reads reflect the current load.
 func (st *stripeFetch) hedgeThreshold() time.Duration {
 	g, n, longest := st.g, 0, time.Duration(0)
 	for _, r := range st.reads {
@@ -47,8 +47,9 @@ func (st *stripeFetch) hedgeThreshold() time.Duration {
 	return min(g.hedgeDelay, max(peerLatencyFactor*longest, g.f.cfg.hedgeMin))
 }
 
-// peerLatencyFactor determines when a read is late compared with the other reads of its stripe. A
-// read is late if it takes this many times as long as half of the stripe took to arrive.
+// peerLatencyFactor determines when a read is late compared with the other reads of its stripe. The
+// baseline is the time that the first half of the stripe took to arrive. A read is late once it has
+// taken this multiple of the baseline.
 const peerLatencyFactor = 3
 
 // demoteSlowShards marks shards with late reads as slow, so that subsequent stripes try them last.

@@ -22,8 +22,8 @@ type PutSpec struct {
 	Length   int64      // number of bytes to read from src
 	Drives   []id.Drive // one per shard; zero if the shard has no drive
 	Spares   []id.Drive // used in order to replace drives that are missing or fail early
-	// Margin is the number of shards beyond K that must be durable. It must be between 1 and M, or
-	// 0 if M is 0.
+	// Margin is the number of shards that must be durable in addition to the minimum of K. It must
+	// be between 1 and M, or 0 if M is 0.
 	Margin int
 	// Inspect, if set, is called with the bytes read from the source, in order. The calls are
 	// sequential, and run in a separate goroutine while Put is still reading. They all complete
@@ -59,8 +59,8 @@ func (f *Fanout) BlockLen(s erasure.Scheme) int {
 	return erasure.BlockLen(s.K)
 }
 
-// putOp is the state of one Put. The caller's goroutine reads stripes, and one goroutine per shard
-// writes them. A write of several stripes also has an encoder goroutine.
+// putOp is the state of one Put. The caller's goroutine reads the stripes, and each shard has a
+// goroutine that writes its blocks. If there are several stripes, another goroutine encodes them.
 type putOp struct {
 	f          *Fanout
 	spec       PutSpec
@@ -210,9 +210,10 @@ func (p *putOp) startShards() {
 	}
 }
 
-// acquireStripe returns buffers for stripe n. It allocates new buffers if the budget allows.
-// Otherwise it waits to reuse those of a stripe that every live shard has written. A write that has
-// started never waits for another write, because it keeps its memory until it finishes.
+// acquireStripe returns buffers for stripe n. It allocates new buffers if the memory budget allows.
+// Otherwise it waits until an earlier stripe has been written to every live shard, and reuses that
+// stripe's buffers. A write keeps its memory until it finishes, so once started it never waits for
+// another write.
 func (p *putOp) acquireStripe(ctx context.Context, n int) (*stripe, error) {
 	var lag lagTimer
 	defer lag.stop()
@@ -266,8 +267,7 @@ func (p *putOp) findFreeStripe(n int) *stripe {
 	return nil
 }
 
-// processedStripes returns the number of stripes that both the encoder and the inspector have
-// finished.
+// processedStripes returns the number of stripes that have been both encoded and passed to Inspect.
 func (p *putOp) processedStripes() int {
 	if p.spec.Inspect == nil {
 		return p.encoded

@@ -60,16 +60,16 @@ func (l *lagTimer) stop() {
 	}
 }
 
-// remainingGrace returns how much longer the write may wait for slow drives. currentWait is the
-// duration so far of the wait in progress.
+// remainingGrace returns how much longer the write may wait for slow drives. currentWait is how
+// long the current wait has already lasted.
 func (p *putOp) remainingGrace(currentWait time.Duration) time.Duration {
 	waited := p.lagged + currentWait
 	worked := time.Since(p.began) - waited
 	return slowDriveGrace + time.Duration(slowDriveGraceFraction*float64(worked)) - waited
 }
 
-// waitForCommits blocks until every shard is durable or lost. Once a quorum is durable, it abandons
-// the remaining shards when the grace period expires.
+// waitForCommits blocks until every shard is either durable or lost. Once a quorum of shards is
+// durable, the remaining shards have a grace period to finish, after which they are abandoned.
 func (p *putOp) waitForCommits(ctx context.Context) error {
 	var lag lagTimer
 	defer lag.stop()

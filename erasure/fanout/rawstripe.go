@@ -36,8 +36,8 @@ type Verdict struct{ Intact, Corrupt []int }
 // arrived to decode it.
 const extraBlockTimeout = 2 * time.Second
 
-// ReadStripe reads stripe n from all drives. Its memory is charged to the read budget until Close,
-// so the caller must not hold other memory from that budget in the meantime.
+// ReadStripe reads stripe n from all drives. The stripe counts against the memory budget for reads
+// until it is closed. The caller must not hold other memory from that budget in the meantime.
 func (f *Fanout) ReadStripe(ctx context.Context, ref Ref, n int) (*RawStripe, error) {
 	if err := ref.validate(); err != nil {
 		return nil, err
@@ -47,8 +47,8 @@ func (f *Fanout) ReadStripe(ctx context.Context, ref Ref, n int) (*RawStripe, er
 		return nil, err
 	}
 	s := &RawStripe{codec: codec, layout: ref.Layout, n: n, blocks: make([][]byte, len(ref.Drives)), f: f, budget: f.getBudget}
-	// Reserve memory for all blocks, for the decoded blocks that they are compared with, and for
-	// two copies of the data.
+	// Reserve memory for the stored blocks, for a decoded set of blocks to compare them with, and
+	// for two copies of the data.
 	memory := blockBytes(ref.Layout.BlockSize(n)) * int64(2*ref.Layout.Shards()+ref.Layout.K)
 	if err := f.getBudget.Acquire(ctx, memory); err != nil {
 		return nil, fmt.Errorf("fanout: read stripe %d of %s: %w", n, ref.Data, err)
@@ -113,8 +113,8 @@ func (s *RawStripe) Close() {
 }
 
 // ReleaseBlocks frees everything except the memory for the decoded data. Call it before sending
-// that data to a client. If the client is slow, the remaining memory is moved out of the read
-// budget so that other reads do not wait for it.
+// that data to a client. If the client is slow, the remaining memory stops counting against the
+// read budget, so that it does not block other reads.
 func (s *RawStripe) ReleaseBlocks() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -160,9 +160,9 @@ func (s *RawStripe) decodeByMajority() (data []byte, v Verdict, ok bool) {
 	return data, v, err == nil
 }
 
-// decodeUnambiguous returns the data of the stripe if only one decoding is possible, either because
-// all blocks agree or because only K are readable. If allowMajority is true, it also accepts data
-// on which more than K blocks agree.
+// decodeUnambiguous returns the data of the stripe if only one decoding is possible. This is the
+// case if all blocks agree or if only K blocks are readable. If allowMajority is true, it is enough
+// that more than K blocks agree.
 func (s *RawStripe) decodeUnambiguous(allowMajority bool) (data []byte, v Verdict, ok bool) {
 	if readable := s.readableMask(); bits.OnesCount32(readable) == s.layout.K {
 		data, v, err := s.decodeFrom(erasure.BitIndexes(readable))

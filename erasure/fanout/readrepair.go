@@ -13,7 +13,7 @@ import (
 
 const (
 	// maxConcurrentReadRepairs is the maximum number of read repairs in progress. Additional
-	// repairs are skipped, and are triggered again by the next read of the data.
+	// repairs are skipped. The next read of the same data triggers a skipped repair again.
 	maxConcurrentReadRepairs = 4
 	// The timeout for repairing a shard is readRepairBaseTimeout plus one second per
 	// readRepairMinRate bytes. It is generous because the repair reads from many drives.
@@ -22,10 +22,10 @@ const (
 )
 
 // StartReadRepair repairs silently corrupted shards in place, in the background. The verdicts map
-// is keyed by stripe number. In each of these stripes, the corrupt blocks are rebuilt only from
-// blocks known to be intact, because a block that was unreadable may be corrupt too. Other stripes
-// are not modified, since different shards may be corrupt there. If no shard is corrupt, the bad
-// data came from a cache, so the caches are invalidated.
+// lists the stripes to repair, by stripe number. Their corrupt blocks are rebuilt only from blocks
+// that are known to be intact, because an unreadable block may be corrupt too. Other stripes are
+// not modified, since they may have different corrupt shards. If no shard is corrupt, the bad data
+// must have come from a cache, so the caches are invalidated.
 //
 // StartReadRepair does nothing if too many repairs are in progress, or if this data is already
 // being repaired. The next reader will detect the corruption again.
@@ -69,8 +69,8 @@ func (f *Fanout) repairShard(ref Ref, i int, verdicts map[int]Verdict) error {
 	f.background.Go(func() {
 		defer cancel()
 		err := f.rewriteShard(ctx, ref, i, verdicts)
-		// invalidate even on error, because the commit may have succeeded and its response been
-		// lost
+		// Invalidate the caches even on error, because the commit may have succeeded and only its
+		// response may have been lost.
 		f.InvalidateCaches(ref.Data)
 		if err == nil {
 			// Report the shard so that the repair worker compares the shards again.
@@ -107,8 +107,8 @@ func (f *Fanout) repairShard(ref Ref, i int, verdicts map[int]Verdict) error {
 // again.
 var ErrReadRepaired = errors.New("shard was silently corrupted and has just been repaired")
 
-// rewriteShard rewrites shard i, replacing the blocks that fail their checksum or that a verdict
-// lists as corrupt.
+// rewriteShard rewrites shard i. It replaces each block that fails its checksum or is listed as
+// corrupt in verdicts.
 func (f *Fanout) rewriteShard(ctx context.Context, ref Ref, i int, verdicts map[int]Verdict) error {
 	drive, ok := f.cfg.Drives.Drive(ref.Drives[i])
 	if !ok || f.health.forDrive(ref.Drives[i]).abandonedWrites.Load() > 0 {
@@ -138,9 +138,9 @@ func (f *Fanout) rewriteShard(ctx context.Context, ref Ref, i int, verdicts map[
 	return w.Commit(ctx)
 }
 
-// reconstructBlock decodes block i of stripe n from the intact shards. It returns an error if too
-// few of them are readable. If intact is nil, it uses all readable shards, provided that they are
-// consistent.
+// reconstructBlock decodes block i of stripe n from the shards listed in intact. It returns an
+// error if too few of them are readable. If the list is nil, it uses all readable shards, provided
+// that they are consistent.
 func (f *Fanout) reconstructBlock(ctx context.Context, ref Ref, n, i int, intact []int) ([]byte, error) {
 	s, err := f.ReadStripe(ctx, ref, n)
 	if err != nil {

@@ -158,9 +158,9 @@ func (o *rebuildOp) rebuildStripe(ctx context.Context, st *stripeFetch) error {
 	})
 }
 
-// compareWithOldBlocks compares blocks that were decoded from exactly K shards with the old blocks
-// that they replace. A shard with one corrupt block still has intact blocks, which may be the only
-// evidence that one of the K shards is corrupt.
+// compareWithOldBlocks compares rebuilt blocks with the old blocks that they replace. It is used
+// when the blocks were decoded from exactly K source shards. A damaged shard can still have intact
+// blocks, and these may be the only evidence that one of the sources is corrupt.
 func (o *rebuildOp) compareWithOldBlocks(ctx context.Context, st *stripeFetch, rebuilt [][]byte) error {
 	for _, i := range slices.Clone(o.partlyReadable) {
 		if o.oldBlock == nil {

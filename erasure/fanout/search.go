@@ -12,15 +12,16 @@ import (
 )
 
 const (
-	// maxShardSubsets is the maximum number of shard combinations tried. It covers all combinations
-	// of 12+4 and takes a few seconds of CPU time.
+	// maxShardSubsets is the maximum number of shard combinations to try. It is enough for all
+	// combinations of a 12+4 scheme. Trying that many takes a few seconds of CPU time.
 	maxShardSubsets = 2000
-	// maxSearchDecodeBytes limits the bytes decoded in one Search. Each combination of shards costs
-	// the size of the part. The limit is enough for 5 GiB with 4+2 or 128 MiB with 12+4, and takes
-	// minutes of CPU time.
+	// maxSearchDecodeBytes limits the number of bytes decoded in one Search. The whole part is
+	// decoded once for each combination of shards. The limit is enough for 5 GiB of data with a 4+2
+	// scheme, or 128 MiB with 12+4. Reaching it takes minutes of CPU time.
 	maxSearchDecodeBytes = 256 << 30
-	// maxCandidates limits the memory of a Search to tens of MiB. The number of combinations
-	// multiplies with each part covered by the same checksum.
+	// maxCandidates limits the number of candidates in a Search, which keeps its memory to tens of
+	// MiB. Without a limit, the number could grow exponentially with the number of parts that a
+	// checksum covers.
 	maxCandidates = 100_000
 )
 
@@ -65,9 +66,10 @@ func (s *RawStripe) decodings(sets iter.Seq[[]int]) iter.Seq[decoding] {
 	}
 }
 
-// Candidates yields each distinct decoding of the stripe from K of its blocks, with the
-// corresponding verdict. The majority decoding, if any, comes first. It is for data that can be
-// verified one stripe at a time; use Search if a checksum covers several stripes.
+// Candidates yields each distinct result of decoding the stripe from K of its blocks, together with
+// its verdict. If a majority of blocks agree on a result, that result comes first. Use Candidates
+// for data that can be verified one stripe at a time. Use Search if a checksum covers several
+// stripes.
 func (s *RawStripe) Candidates() iter.Seq2[[]byte, Verdict] {
 	return func(yield func([]byte, Verdict) bool) {
 		data, majority, hasMajority := s.decodeByMajority()
@@ -90,9 +92,9 @@ func (s *RawStripe) Candidates() iter.Seq2[[]byte, Verdict] {
 	}
 }
 
-// Search identifies corrupt shards from a checksum that covers one or more parts. It evaluates all
-// combinations of shards in a single pass, using the same combination for all inconsistent stripes
-// of a part.
+// Search identifies corrupt shards by finding the combination of shards whose data matches a
+// checksum. The checksum may cover one or more parts. All combinations are evaluated in a single
+// pass. Within a part, the same combination is used for every inconsistent stripe.
 type Search struct {
 	useMajority  bool
 	majorityUsed bool
@@ -114,8 +116,9 @@ func (search *Search) AddInline(data []byte) {
 	}
 }
 
-// StartPart starts an erasure-coded part, whose stripes must then be added in order. Each candidate
-// starts again with all shard combinations, because different shards may be corrupt in each part.
+// StartPart starts an erasure-coded part. The caller must then add the part's stripes in order. All
+// shard combinations are tried again for each candidate, because each part may have different
+// corrupt shards.
 func (search *Search) StartPart(ref Ref) {
 	search.part = ref
 	sets := slices.Collect(shardSubsets(ref.Layout.Scheme))
@@ -124,9 +127,9 @@ func (search *Search) StartPart(ref Ref) {
 	}
 }
 
-// AddStripe extends all candidates by the next stripe of the current part, and closes s. It returns
-// the stripe data as decoded by one of the candidates. The error has kind Corrupt if the search
-// exceeds its limits.
+// AddStripe adds s, the next stripe of the current part, to all candidates and then closes it. It
+// returns the stripe data as decoded by one of the candidates. It returns an error of kind Corrupt
+// if the search exceeds its limits.
 func (search *Search) AddStripe(ctx context.Context, s *RawStripe) ([]byte, error) {
 	defer s.Close()
 	ref := search.part
@@ -156,8 +159,9 @@ func (search *Search) AddStripe(ctx context.Context, s *RawStripe) ([]byte, erro
 // MajorityUsed reports whether at least one stripe was resolved by a vote.
 func (search *Search) MajorityUsed() bool { return search.majorityUsed }
 
-// Match finds the first candidate whose checksum satisfies matches. It returns the verdicts for the
-// stripes in which that candidate found corrupt shards, keyed by data ID and stripe number.
+// Match finds the first candidate whose checksum is accepted by the matches function. It returns a
+// verdict for each stripe in which that candidate found corrupt shards. The verdicts are keyed by
+// data ID and stripe number.
 func (search *Search) Match(matches func(hash.Hash) bool) (corrupt map[id.Data]map[int]Verdict, ok bool) {
 	i := slices.IndexFunc(search.candidates, func(c *candidate) bool { return matches(c.sum) })
 	if i < 0 {
@@ -186,8 +190,8 @@ type stripeID struct {
 	n    int
 }
 
-// corruptStripe is a node in a linked list of the stripes that a candidate considers corrupt.
-// Candidates share the nodes from before they diverged.
+// corruptStripe is an element of a linked list of the stripes that a candidate considers corrupt.
+// When a candidate splits, the resulting candidates share its existing list.
 type corruptStripe struct {
 	stripe  stripeID
 	verdict Verdict
@@ -202,7 +206,7 @@ func (c *candidate) appendStripe(stripe stripeID, data []byte, verdict Verdict) 
 }
 
 // split divides c into one candidate for each distinct decoding of the stripe. It also returns the
-// data decoded last.
+// data of the last decoding.
 func (c *candidate) split(stripe stripeID, s *RawStripe) (all []*candidate, last []byte) {
 	byGroup := map[int]*candidate{}
 	for d := range s.decodings(slices.Values(c.sets)) {

@@ -128,9 +128,9 @@ func (p *putOp) writeToDrive(i int, drive node.Drive) error {
 // the caller.
 var errWriteFinished = fmt.Errorf("fanout: write has already finished")
 
-// borrowBlock waits until stripe n is encoded, and returns the block for shard i and its checksum.
-// It returns nil if the shard should no longer be written. The stripe itself is not returned,
-// because it may be reused as soon as the lock is released.
+// borrowBlock waits until stripe n is encoded, and returns the block for shard i together with the
+// block's checksum. It returns nil if the shard should no longer be written. It does not return the
+// whole stripe, because the stripe may be reused as soon as the lock is released.
 func (p *putOp) borrowBlock(i, n int) (block []byte, sum uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -183,10 +183,10 @@ func (p *putOp) beginCommit(i int) bool {
 // recordResult records the outcome of writing shard i to a drive. It returns false if the shard
 // should be retried on another drive.
 //
-// An abandoned shard that commits late is deleted only if the write has failed, because nothing
-// will ever reference it then. After a successful write, repair may have rebuilt the same shard on
-// that drive, and the record may reference it. The shard is therefore kept. If repair chose another
-// drive, the sweep deletes it as an orphan.
+// An abandoned shard may still commit later. If the write has failed, the shard is deleted, because
+// nothing will ever reference it. If the write succeeded, the shard is kept, because a repair may
+// have rebuilt it on the same drive and added it to the record. If the repair chose another drive,
+// the sweep deletes the shard as an orphan.
 func (p *putOp) recordResult(i int, drive node.Drive, err error) bool {
 	p.mu.Lock()
 	s := &p.shards[i]
@@ -194,8 +194,8 @@ func (p *putOp) recordResult(i int, drive node.Drive, err error) bool {
 		if s.state == shardAbandoned {
 			s.health.abandonedWrites.Add(-1)
 		} else if s.state == shardWriting {
-			// Mark the shard as lost before the slow deletion below, so that abandon does not count
-			// this finished write as outstanding.
+			// Mark the shard as lost before the deletion below, which can be slow. Otherwise
+			// p.abandon could count this finished write as outstanding.
 			s.state = shardLost
 		}
 		late := s.commitCalled
@@ -264,8 +264,10 @@ func (p *putOp) minStripesWritten() int {
 }
 
 // isLagging reports whether only slow drives are delaying the write. This is the case if a quorum
-// has written all encoded stripes, and the encoder and inspector are ahead of the slowest drive.
-// Merely being one stripe behind the other drives is not lagging: even a marginally slower drive
+// of drives has written all encoded stripes, and both the encoder and the inspector are ahead of
+// the slowest drive.
+//
+// It is not enough for a drive to be one stripe behind the others. Even a marginally slower drive
 // falls that far behind, and it causes little delay.
 func (p *putOp) isLagging() bool {
 	if p.processedStripes() <= p.minStripesWritten() {
@@ -298,8 +300,8 @@ func (p *putOp) abandon(match func(*shardWrite) bool) {
 	p.writeCond.Broadcast()
 }
 
-// reclaimStripe prepares a stripe for reuse. If a slow drive is still using a block, its shard
-// takes ownership of the block and the stripe gets a new one.
+// reclaimStripe prepares a stripe for reuse. If a slow drive is still using one of its blocks,
+// ownership of that block passes to the drive's shardWrite, and the stripe gets a new block.
 func (p *putOp) reclaimStripe(st *stripe) {
 	for i := range p.shards {
 		s := &p.shards[i]

@@ -106,9 +106,9 @@ func (g *getOp) enableCache() {
 	}
 }
 
-// demoteStuckDrives marks drives with maxStuck outstanding late reads as slow, because another read
-// would also block and pin a buffer. If more than M drives qualify, it marks none of them, because
-// the whole system is overloaded and decoding would add to the load.
+// demoteStuckDrives marks a drive as slow if it has maxStuck late reads outstanding. Another read
+// from that drive would also block and hold a buffer. If more than M drives qualify, none is
+// marked. In that case the whole system is overloaded, and decoding would add to the load.
 func (g *getOp) demoteStuckDrives() {
 	var stuck [node.MaxShards]bool
 	count := 0
@@ -156,9 +156,9 @@ func (g *getOp) applyLatencyEstimates() {
 	}
 }
 
-// preferLocalParity arranges for local parity shards to be read instead of remote data shards,
-// because fetching a byte costs six times as much as decoding it. It is used only for reads of at
-// least one stripe, since decoding needs whole blocks.
+// preferLocalParity arranges for local parity shards to be read instead of remote data shards.
+// Fetching a byte from another node costs six times as much as decoding it. preferLocalParity is
+// used only for reads of at least one stripe, since decoding needs whole blocks.
 func (g *getOp) preferLocalParity() {
 	if g.f.cfg.IsLocal == nil {
 		return

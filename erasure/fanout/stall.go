@@ -43,8 +43,8 @@ func (g *getOp) streamStripes(ctx context.Context, pos, end int64, sink func([]b
 	return pos, err
 }
 
-// lendBlock returns data block i and marks it as in use by the sink. If i is negative, it clears
-// the mark.
+// lendBlock returns data block i and records that the sink is using it. If i is negative, lendBlock
+// records that the sink is using no block.
 func (g *getOp) lendBlock(st *stripeFetch, i int) ([]byte, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -82,9 +82,9 @@ func (g *getOp) onStall() {
 	g.granted = 0
 }
 
-// streamChunks passes data to a stalled sink one sealed chunk at a time. It uses at most one block,
-// which is not charged to the read budget. It returns early once the sink has kept up for a whole
-// stripe and memory is available.
+// streamChunks passes data to a stalled sink, one encrypted chunk at a time. It uses at most one
+// block, which does not count against the read budget. It returns early if the sink has kept up for
+// a whole stripe and memory is available again.
 func (g *getOp) streamChunks(ctx context.Context, pos, end int64, sink func([]byte) error) (int64, error) {
 	g.mu.Lock()
 	g.budget, g.stripeBytes = g.f.stalledBudget, 0
@@ -96,8 +96,8 @@ func (g *getOp) streamChunks(ctx context.Context, pos, end int64, sink func([]by
 		if err := g.readChunk(ctx, pos, to, sink); err != nil {
 			return pos, err
 		}
-		// To resume reading whole stripes, the sink must be at least twice as fast as the rate that
-		// counts as a stall.
+		// Resume reading whole stripes only if the sink is fast enough to consume a stripe in half
+		// of stallTimeout.
 		if stripe := g.layout.StripeLen(); time.Since(began) > time.Duration(float64(stallTimeout)/2*float64(to-pos)/float64(stripe)) {
 			fastBytes = 0
 		} else if fastBytes += to - pos; fastBytes >= stripe {

@@ -69,8 +69,8 @@ func (s *stripe) data(i int) []byte {
 func (s *stripe) fill(src io.Reader, k int, progress func(bytes int)) error {
 	first := *s.bufs[0]
 	if k > 1 && s.dataLen <= cap(first)-node.BlockTrailer {
-		// Read a short stripe in one call and then split it into blocks, because a reader that
-		// encrypts in place needs space for whole chunks.
+		// Read a short stripe in one call, and split it into blocks afterwards. If src encrypts in
+		// place, it needs a buffer that holds whole chunks.
 		whole := first[:s.dataLen]
 		if err := readFull(src, whole); err != nil {
 			return err
