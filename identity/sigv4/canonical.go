@@ -33,11 +33,11 @@ type scratch struct {
 var scratchPool = sync.Pool{New: func() any { return new(scratch) }}
 
 const (
-	// scratchSize is a buffer size that suffices for most requests, and encodedQuerySize is the
-	// part reserved for the query.
+	// scratchSize is a buffer size that is large enough for most requests. Of that size,
+	// encodedQuerySize bytes are reserved for the encoded query.
 	scratchSize, encodedQuerySize = 4 << 10, 1 << 10
-	// maxPooledParams is the largest capacity of scratch.query that is kept for reuse. A scratch
-	// with a larger one is not returned to the pool.
+	// maxPooledParams limits the memory that the pool retains. A scratch is not returned to the
+	// pool if the capacity of its query slice exceeds this value.
 	maxPooledParams = 1 << 10
 )
 
@@ -186,8 +186,8 @@ func appendQuery(b []byte, s *scratch, presigned bool) []byte {
 	return b
 }
 
-// hoistedHeader returns the value of a signed header that a presigned URL carries as a query
-// parameter. SDKs that move headers into the query may still list them as signed.
+// hoistedHeader returns the value of a signed header that was moved into the query of a presigned
+// URL. Some SDKs move a header into the query but still list it as a signed header.
 func hoistedHeader(r *http.Request, a *auth, s *scratch, name string) (value string, ok bool) {
 	if a.method != authQuery || !strings.HasPrefix(name, "x-amz-") || len(r.Header[textproto.CanonicalMIMEHeaderKey(name)]) > 0 {
 		return "", false
@@ -199,8 +199,9 @@ func hoistedHeader(r *http.Request, a *auth, s *scratch, name string) (value str
 	return s.query[i].value, true
 }
 
-// appendHeader appends "name:value\n", joining the values of a repeated header with commas. It
-// restores the headers that net/http removes from the map, such as Host, Content-Length and Expect.
+// appendHeader appends "name:value\n" to b. The values of a repeated header are joined with commas.
+// It also handles the headers that net/http removes from r.Header, such as Host, Content-Length and
+// Expect.
 func appendHeader(b []byte, r *http.Request, name string) []byte {
 	b = append(b, name...)
 	b = append(b, ':')
@@ -252,9 +253,9 @@ func findUnsignedHeader(h http.Header, signed []string) string {
 	return ""
 }
 
-// dropUnsignedHash handles an x-amz-content-sha256 header that a presigned URL does not cover. If
-// the value is the default, UNSIGNED-PAYLOAD, it removes the header, which AWS also ignores. Any
-// other value is an error.
+// dropUnsignedHash removes the x-amz-content-sha256 header from a presigned request if the header
+// is not signed and has the default value, UNSIGNED-PAYLOAD. AWS also ignores the header in this
+// case. If the unsigned header has any other value, dropUnsignedHash returns an error.
 func dropUnsignedHash(h http.Header, a *auth) *Error {
 	hash := h.Get(argSHA256)
 	if a.method != authQuery || hash == "" || isSigned(a.signedHeaders, argSHA256) {
@@ -267,14 +268,16 @@ func dropUnsignedHash(h http.Header, a *auth) *Error {
 	return nil
 }
 
-// listHeaders contains the list-valued x-amz-* headers, which clients may send once per element.
+// listValuedHeaders contains the x-amz-* headers whose value is a list. Clients may repeat such a
+// header for each element of the list.
 var listHeaders = [...]string{"X-Amz-Trailer", "X-Amz-Object-Attributes", "X-Amz-Optional-Object-Attributes"}
 
-// checkRepeatedAmzHeaders rejects repeated x-amz-* headers. The value "a,b" has the same signature
-// as two headers "a" and "b", so an intermediary could truncate a value by splitting it.
+// checkRepeatedAmzHeaders rejects repeated x-amz-* headers. One header with the value "a,b" has the
+// same signature as two headers with the values "a" and "b". An intermediary could therefore
+// truncate a value by splitting the header in two.
 //
 // Metadata headers are exempt because the server joins their values. Checksum headers are exempt
-// because the code that parses them rejects repetitions.
+// because the code that parses them rejects duplicates.
 func checkRepeatedAmzHeaders(h http.Header) *Error {
 	for name, values := range h {
 		if len(values) < 2 || !strings.HasPrefix(name, "X-Amz-") || slices.Contains(listHeaders[:], name) ||
@@ -286,8 +289,8 @@ func checkRepeatedAmzHeaders(h http.Header) *Error {
 	return nil
 }
 
-// isSigned reports whether signed, a sorted list of lower-case header names, contains name. The
-// comparison ignores case.
+// isSigned reports whether name is in the list of signed headers, ignoring the case of name. The
+// list must be sorted and in lower case.
 func isSigned(signed []string, name string) bool {
 	_, found := slices.BinarySearchFunc(signed, name, func(e, t string) int {
 		for i := 0; i < len(e) && i < len(t); i++ {

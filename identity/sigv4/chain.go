@@ -29,12 +29,12 @@ func newChainSigner(c *Chain) *chainSigner {
 	return &chainSigner{Chain: *c, mac: hmac.New(sha256.New, c.key[:]), stringToSign: make([]byte, 0, 512)}
 }
 
-// signChunk advances the chain with the signature of a chunk that has the given hash.
+// signChunk computes the next signature in the chain for a chunk with the given hash.
 func (c *chainSigner) signChunk(sum *[sha256.Size]byte) {
 	c.signNext("AWS4-HMAC-SHA256-PAYLOAD", EmptySHA256, sum)
 }
 
-// signTrailer advances the chain with the signature of trailers that have the given hash.
+// signTrailer computes the next signature in the chain for trailers with the given hash.
 func (c *chainSigner) signTrailer(sum *[sha256.Size]byte) {
 	c.signNext("AWS4-HMAC-SHA256-TRAILER", "", sum)
 }

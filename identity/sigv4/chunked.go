@@ -101,8 +101,8 @@ func (c *chunkReader) read(p []byte) (int, error) {
 	return n, c.consume(p[:n])
 }
 
-// readFullChunk reads the entire current chunk into b and verifies it. It hashes each piece while
-// it is still in the CPU cache.
+// readFullChunk reads the entire current chunk into b and verifies it. The data is hashed after
+// each read, while it is still in the CPU cache.
 func (c *chunkReader) readFullChunk(b []byte) error {
 	for idle := 0; len(b) > 0; {
 		n, err := c.src.Read(b)
@@ -124,8 +124,8 @@ func (c *chunkReader) readFullChunk(b []byte) error {
 	return nil
 }
 
-// consume hashes and accounts for data that was just read. It verifies the signature at the end of
-// a chunk, and calls finish at the end of the data.
+// consume hashes the bytes that were just read and subtracts them from the remaining length. At the
+// end of a chunk, it verifies the chunk's signature. At the end of the data, it calls finish.
 func (c *chunkReader) consume(b []byte) error {
 	c.chunkRemaining -= int64(len(b))
 	c.remaining -= int64(len(b))

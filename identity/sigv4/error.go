@@ -4,8 +4,9 @@ import (
 	"holdfast/internal/kind"
 )
 
-// Error describes why a request failed authentication or its body was rejected. It never contains a
-// secret, a signature computed by the server, or any header value except the credential scope.
+// Error describes why a request failed authentication or why its body was rejected. It never
+// contains a secret or a signature computed by the server. The only header value that it may
+// contain is the credential scope.
 type Error struct {
 	Code    string    // S3 error code for the XML response
 	Kind    kind.Kind // the kind that corresponds to Code
@@ -32,7 +33,7 @@ func (e *Error) Unwrap() []error {
 	return []error{k, e.err}
 }
 
-// Error messages from AWS's documentation or observed from its servers.
+// These error messages match the ones that AWS documents or that its servers return.
 const (
 	msgSignature     = "The request signature we calculated does not match the signature you provided. Check your key and signing method."
 	msgAccessKey     = "The AWS Access Key Id you provided does not exist in our records."
@@ -140,8 +141,8 @@ func expiredToken() *Error {
 	return &Error{Code: "ExpiredToken", Kind: kind.ExpiredToken, Message: msgTokenExpired}
 }
 
-// InvalidToken returns the error that a Lookup should return for a session token that is not
-// authentic or belongs to another key.
+// InvalidToken returns the error for a session token that is not authentic or that belongs to
+// another access key. It is intended for implementations of Lookup.
 func InvalidToken() error { return invalidToken() }
 
 func notImplemented(msg string) *Error {

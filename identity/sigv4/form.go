@@ -7,10 +7,10 @@ import (
 	"strings"
 )
 
-// VerifyForm authenticates a request to a service other than S3, given its complete body. These
-// services always sign the body's SHA-256, even without an x-amz-content-sha256 header. Like
-// Verify, it returns Anonymous for an unsigned request. The path must be "/", because these
-// services normalize other paths.
+// VerifyForm authenticates a request to a service other than S3. The caller must pass the complete
+// body, because the signature of such a request always covers the body's SHA-256, even if there is
+// no x-amz-content-sha256 header. The path must be "/", because these services normalize all other
+// paths. Like Verify, VerifyForm returns Anonymous for an unsigned request.
 func (v *Verifier) VerifyForm(r *http.Request, body []byte) (Identity, error) {
 	s := newScratch()
 	defer s.release()
@@ -49,8 +49,9 @@ func (v *Verifier) VerifyForm(r *http.Request, body []byte) (Identity, error) {
 // service's Verifier.
 func ClaimedService(r *http.Request) string { return parseClaimedCredential(r).service }
 
-// ClaimedKey returns the unverified access key in a request's Authorization header or presigned
-// URL, or "". The result may be a secret key if the client swapped its two keys.
+// ClaimedKey returns the access key in a request's Authorization header or presigned URL, or "" if
+// there is none. The key is not verified. It may even be a secret key, if the client has swapped
+// its access key and secret key.
 func ClaimedKey(r *http.Request) string {
 	a := parseClaimedCredential(r)
 	if a.accessKey != "" || r.URL.RawQuery == "" {

@@ -17,7 +17,8 @@ type signingKey [sha256.Size]byte
 // Format implements fmt.Formatter. It redacts the key for all verbs.
 func (signingKey) Format(f fmt.State, _ rune) { _, _ = f.Write([]byte("REDACTED")) }
 
-// deriveKey computes the signing key with the four HMACs described in "Calculate Signature".
+// deriveKey computes the signing key with four HMACs, as described under "Calculate Signature" in
+// the AWS documentation.
 func deriveKey(secret, day, region, service string) signingKey {
 	k := hmacSHA256([]byte("AWS4"+secret), day)
 	k = hmacSHA256(k[:], region)
@@ -36,9 +37,9 @@ func hmacSHA256(key []byte, msg string) (out signingKey) {
 // secret invalidates cached keys.
 type keyCacheKey struct{ access, secret, day, region string }
 
-// keyCache caches signing keys in two generations of keyCacheSize entries each. When the young
-// generation is full, the old one is discarded. Keys are added only after successful verification,
-// so unauthenticated clients cannot evict them.
+// keyCache caches signing keys in two generations, each with up to keyCacheSize entries. When the
+// young generation is full, the old generation is discarded. A key is added only after a request
+// has been verified, so unauthenticated clients cannot cause evictions.
 type keyCache struct {
 	mu         sync.RWMutex
 	young, old map[keyCacheKey]*signingKey
@@ -76,8 +77,9 @@ func (v *Verifier) authenticate(r *http.Request, a *auth, s *scratch, payloadHas
 }
 
 // verifySignature looks up the secret key, calls sign to compute the expected signature, and
-// compares the result with the signature in the request. To avoid timing leaks, every failure costs
-// one lookup, one key derivation and one HMAC, whether the key is unknown, known or cached.
+// compares the result with the signature in the request. To avoid timing leaks, every failed
+// verification does the same work: one lookup, one key derivation and one HMAC. This holds whether
+// or not the key is known or cached.
 func (v *Verifier) verifySignature(ctx context.Context, a *auth, sign func(*Chain)) (Identity, error) {
 	creds, known, err := v.cfg.Lookup(ctx, a.accessKey)
 	if err == nil && known && creds.Session != nil {
@@ -127,8 +129,9 @@ func (v *Verifier) verifySignature(ctx context.Context, a *auth, sign func(*Chai
 	}, nil
 }
 
-// sign computes the seed signature of a canonical request and stores it in c.prev. It overwrites
-// canonical with the string to sign, and returns that buffer for reuse.
+// sign computes the signature of a canonical request and stores it in c.prev as the first signature
+// of the chain. It builds the string to sign in the canonical buffer, and returns that buffer for
+// reuse.
 func (c *Chain) sign(canonical []byte) []byte {
 	sum := sha256.Sum256(canonical)
 	b := append(canonical[:0], algorithm...)

@@ -54,9 +54,9 @@ type Payload struct {
 	hash string // payload hash for the canonical request
 }
 
-// parsePayload parses x-amz-content-sha256, x-amz-decoded-content-length and x-amz-trailer. For a
-// presigned request, the hash may also be in the query. For an anonymous request, the auth argument
-// is nil.
+// parsePayload parses the x-amz-content-sha256, x-amz-decoded-content-length and x-amz-trailer
+// headers. For a presigned request, it also looks for the hash in the query. The argument a is nil
+// if the request is anonymous.
 func parsePayload(r *http.Request, a *auth, query []param) (Payload, *Error) {
 	p := Payload{DecodedLength: r.ContentLength, hash: r.Header.Get(argSHA256)}
 	if a != nil && a.method == authQuery {
@@ -94,7 +94,7 @@ func parsePayload(r *http.Request, a *auth, query []param) (Payload, *Error) {
 	return p, p.parseDecodedLength(r)
 }
 
-// parsePresignedHash takes the payload hash from the query if it is present. The default is
+// parsePresignedHash parses the payload hash in the query. If the query has no hash, the default is
 // UNSIGNED-PAYLOAD.
 func (p *Payload) parsePresignedHash(query []param) *Error {
 	header, found := p.hash, false
@@ -112,9 +112,10 @@ func (p *Payload) parsePresignedHash(query []param) *Error {
 	return nil
 }
 
-// parseTrailerNames parses x-amz-trailer, and rejects trailers that would not be verified. If the
-// payload kind has no trailers, each declared name must be present as a regular header. The AWS SDK
-// for Java 2 sends such requests over plain HTTP.
+// parseTrailerNames parses the x-amz-trailer header, and rejects trailers that would not be
+// verified. A request may declare trailers although its payload kind does not support them, as the
+// AWS SDK for Java 2 does over plain HTTP. In that case, each declared trailer must be present as a
+// regular header.
 func (p *Payload) parseTrailerNames(r *http.Request) *Error {
 	declared := r.Header["X-Amz-Trailer"]
 	if len(declared) == 0 {

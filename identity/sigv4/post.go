@@ -14,8 +14,8 @@ type Form struct {
 	Policy                                        string // base64, exactly as signed
 }
 
-// VerifyPost authenticates a browser upload by the signature of its policy. Nothing else is signed,
-// so the caller must check every form field against the policy.
+// VerifyPost authenticates a browser upload by verifying the signature of its policy. Only the
+// policy is signed, so the caller must check every form field against it.
 func (v *Verifier) VerifyPost(ctx context.Context, f Form) (Identity, error) {
 	a := auth{method: authQuery, token: f.Token, expires: maxExpires * time.Second}
 	switch {

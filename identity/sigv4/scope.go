@@ -27,8 +27,8 @@ func (a *auth) parseCredential(s string) bool {
 		a.accessKey != "" && len(a.accessKey) <= maxAccessKeyLen && isGraphicASCII(a.accessKey)
 }
 
-// parseSignedHeaders parses the list of signed headers. The names must be in lower case and
-// strictly ascending, and must include host.
+// parseSignedHeaders parses the list of signed headers. The names must be in lower case, sorted and
+// unique. The list must include "host".
 func (a *auth) parseSignedHeaders(s string) bool {
 	n := strings.Count(s, ";") + 1
 	if n > maxSignedHeaders {
@@ -69,8 +69,8 @@ func (a *auth) parseDate(s string) bool {
 	return err == nil
 }
 
-// checkScope checks the credential scope against the request date and the Verifier's service and
-// regions.
+// checkScope checks that the credential scope matches the request date, the Verifier's service and
+// one of the Verifier's regions.
 func (v *Verifier) checkScope(a *auth) *Error {
 	fail := headerMalformed
 	if a.method == authQuery {

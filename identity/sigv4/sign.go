@@ -36,8 +36,9 @@ func Sign(r *http.Request, creds Credentials, region, service string, now time.T
 		", SignedHeaders=" + strings.Join(a.signedHeaders, ";") + ", Signature=" + string(chain.prev[:])}
 }
 
-// Presign returns a presigned URL for r that is valid for the given duration, at most seven days.
-// The headers of r must be sent unchanged with the URL. Presign does not modify r.
+// Presign returns a presigned URL for r, without modifying r. The URL is valid for the given
+// duration, which must be at most seven days. A client that uses the URL must send the headers of r
+// unchanged.
 func Presign(r *http.Request, creds Credentials, region, service string, now time.Time, expires time.Duration) *url.URL {
 	date := now.UTC().Format(isoBasic)
 	a := newAuth(authQuery, creds, region, service, date)

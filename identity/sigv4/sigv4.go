@@ -32,19 +32,21 @@ type Credentials struct {
 
 	// The remaining fields are set by a Lookup.
 
-	// Session, if set, resolves temporary credentials from the request's session token, which may
-	// be empty. Its result replaces these credentials. It returns an *Error to reject the request.
+	// Session, if set, returns the temporary credentials for the request's session token, which may
+	// be empty. The returned credentials are used instead of these. To reject the request, Session
+	// returns an *Error.
 	Session func(ctx context.Context, token string) (Credentials, error)
-	// Expires is the expiry time, or zero for none. A correctly signed request with expired
-	// credentials fails with ExpiredToken.
+	// Expires is the time at which the credentials expire, or zero if they never do. After that
+	// time, a correctly signed request fails with ExpiredToken.
 	Expires time.Time
 	// Who identifies the owner of the credentials, and is copied to Identity.Who. If it implements
 	// AuthObserver, it is notified of each successful authentication.
 	Who any
 }
 
-// An AuthObserver is notified whenever a request is authenticated with the Credentials whose Who
-// field holds the observer. Its Authenticated method must return quickly.
+// An AuthObserver is notified of successful authentications. To receive the notifications for a set
+// of credentials, store the observer in Credentials.Who. The Authenticated method must return
+// quickly.
 type AuthObserver interface {
 	Authenticated(service, region string, at time.Time)
 }
@@ -61,19 +63,20 @@ func (c Credentials) MarshalJSON() ([]byte, error) { return []byte(`"REDACTED"`)
 // LogValue implements slog.LogValuer. It redacts the secrets.
 func (c Credentials) LogValue() slog.Value { return slog.StringValue(c.String()) }
 
-// Lookup returns the credentials of an access key, and reports whether the key is usable. For an
-// unknown key, it returns zero Credentials and false. For a key that exists but must not be used,
-// it returns false and may set the AccessKey field, but no other. An error means that the lookup
-// itself failed. The Verifier returns such an error unchanged.
+// Lookup returns the credentials for an access key, and reports whether the key is usable. If the
+// key is unknown, it returns zero Credentials and false. If the key exists but must not be used, it
+// returns false and Credentials in which at most AccessKey is set.
+//
+// An error means that the lookup itself failed. The Verifier returns such an error unchanged.
 type Lookup func(ctx context.Context, accessKey string) (Credentials, bool, error)
 
 // Config configures a Verifier.
 type Config struct {
 	// Lookup resolves access keys. Required.
 	Lookup Lookup
-	// Regions lists the regions that requests may be signed for. A client that uses an unlisted
-	// region gets an error that names the first one. An empty list accepts any region, and ""
-	// stands for us-east-1.
+	// Regions lists the regions that requests may be signed for. If the list is empty, any region
+	// is accepted. The entry "" stands for us-east-1. If a request uses another region, the error
+	// reports the first region in the list as the expected one.
 	Regions []string
 	// Service is the service that requests must be signed for. The default is "s3".
 	Service string
@@ -125,9 +128,9 @@ type Identity struct {
 // IsHeaderSigned reports whether the signature covers the given header.
 func (id Identity) IsHeaderSigned(header string) bool { return isSigned(id.SignedHeaders, header) }
 
-// Verify authenticates r by its Authorization header or its query. It does not read the body, but
-// returns a Payload that describes how to verify it. A request with no authentication data is
-// Anonymous, whereas invalid authentication data is always an error.
+// Verify authenticates r using the signature in its Authorization header or query. It does not read
+// the body. Instead, it returns a Payload that describes how to verify the body. If r has no
+// authentication data, the identity is Anonymous. Invalid authentication data is always an error.
 func (v *Verifier) Verify(r *http.Request) (Identity, Payload, error) {
 	s := newScratch()
 	defer s.release()

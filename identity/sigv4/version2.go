@@ -25,18 +25,20 @@ const (
 // mistakenly given in milliseconds exceeds this limit and is rejected.
 const maxExpiresV2 = 1e11
 
-// VersionTwo is the Identity.Version of requests signed with Signature Version 2, as used in
-// policies.
+// VersionTwo is the value of Identity.Version for requests signed with Signature Version 2.
+// Policies use the same value.
 const VersionTwo = "AWS"
 
 // QueryV2 configures the verification of URLs that are presigned with Signature Version 2. Such a
-// signature covers only some of the query parameters, so the Verifier needs a way to identify them.
+// signature covers only some of the query parameters, so the Verifier needs to know which
+// parameters are signed.
 type QueryV2 struct {
-	// Bucket returns the bucket name in a virtual-hosted host name, or "" if there is none. Clients
-	// sign the bucket name as the first path segment.
+	// Bucket extracts the bucket name from the host of a virtual-hosted-style request. It returns
+	// "" if the host contains no bucket name. Clients sign the bucket name as the first path
+	// segment.
 	Bucket func(host string) string
 	// SubResource reports whether a query parameter selects an operation or a part of the object.
-	// Only such parameters are signed, and the holder of a URL can change the others.
+	// Only such parameters are signed. Anyone who has the URL can change the other parameters.
 	SubResource func(argument string) bool
 }
 
@@ -124,8 +126,9 @@ func (v *Verifier) checkExpires(expires string) *Error {
 }
 
 // signedHeadersV2 returns the Content-MD5, Content-Type and x-amz-* headers, sorted by lower-case
-// name. It also looks for them in the query, where clients move them when they presign a URL. A
-// request header takes precedence over a query parameter of the same name.
+// name. Clients move these headers into the query when they presign a URL, so matching query
+// parameters are included too. A request header takes precedence over a query parameter of the same
+// name.
 func signedHeadersV2(h http.Header, query []param) ([]param, *Error) {
 	var all []param
 	for name, values := range h {
@@ -192,9 +195,12 @@ func (q *QueryV2) isSignedParam(name string) bool {
 	return q.SubResource(name)
 }
 
-// resourceCandidates returns the forms of the path that a client may have signed: the path as sent,
-// its canonical encoding in case a proxy re-encoded it, and for a bucket the path with a trailing
-// slash. All of them identify the same bucket or object.
+// resourceCandidates returns the forms of the path that a client may have signed. All of them
+// identify the same bucket or object:
+//
+//   - the path as it was sent
+//   - the path in canonical encoding, in case a proxy re-encoded it
+//   - the path with a trailing slash, if it refers to a bucket
 func (q *QueryV2) resourceCandidates(r *http.Request) []string {
 	prefix := ""
 	if bucket := q.Bucket(r.Host); bucket != "" {
@@ -210,7 +216,7 @@ func (q *QueryV2) resourceCandidates(r *http.Request) []string {
 	return all
 }
 
-// stringToSignV2 holds the parts of a Version 2 string to sign, except for the resource.
+// stringToSignV2 holds all components of a Version 2 "string to sign" except the resource.
 type stringToSignV2 struct {
 	method, expires string
 	headers, args   []param
@@ -225,8 +231,7 @@ func (t *stringToSignV2) header(name string) string {
 	return ""
 }
 
-// buildCandidates returns the string to sign for each of the resources. The results point into
-// s.buf.
+// buildCandidates builds one "string to sign" for each resource. The results point into s.buf.
 func (t *stringToSignV2) buildCandidates(s *scratch, resources []string) [][]byte {
 	texts := make([][]byte, 0, len(resources))
 	s.buf = s.buf[:0]
@@ -238,8 +243,8 @@ func (t *stringToSignV2) buildCandidates(s *scratch, resources []string) [][]byt
 	return texts
 }
 
-// appendTo appends the string to sign. It has one line each for the method, Content-MD5,
-// Content-Type, the expiry and every x-amz-* header, followed by the resource with its parameters.
+// appendTo appends the "string to sign" to b. The method, Content-MD5, Content-Type, the expiry and
+// each x-amz-* header take one line each. The resource and its parameters come last.
 func (t *stringToSignV2) appendTo(b []byte, resource string) []byte {
 	for _, line := range [...]string{t.method, t.header("content-md5"), t.header("content-type"), t.expires} {
 		b = append(append(b, line...), '\n')
@@ -260,7 +265,7 @@ func (t *stringToSignV2) appendTo(b []byte, resource string) []byte {
 }
 
 // verifySignatureV2 looks up an access key and checks that signature is the HMAC-SHA1 of one of the
-// candidate strings to sign.
+// candidates. Each candidate is a possible "string to sign".
 func (v *Verifier) verifySignatureV2(ctx context.Context, accessKey, signature, token string, candidates ...[]byte) (Identity, error) {
 	if len(accessKey) > maxAccessKeyLen || len(token) > maxTokenLen {
 		return Identity{}, unknownKey()

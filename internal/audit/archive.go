@@ -13,10 +13,11 @@ import (
 )
 
 const (
-	// ArchiveDir is the subdirectory that holds the protected lines of deleted log files.
+	// ArchiveDir is the subdirectory of the archive. Before a log file is deleted, its protected
+	// lines (see Entry.isProtected) are copied there.
 	ArchiveDir = "changes"
-	// originalKey is the JSON key under which an archived line stores its trailer from the main
-	// log.
+	// originalKey is the JSON key under which an archived line stores the trailer that it had in
+	// the main log.
 	originalKey = `,"original":{`
 	// archiveBatchBytes is the number of bytes that are appended to the archive in one write.
 	archiveBatchBytes = 256 << 10
@@ -41,15 +42,15 @@ type archive struct {
 	kind archiveKind
 	cfg  Config
 	w    writer
-	// coveredSince is the timestamp for the next file header. The archive is complete from that
-	// time on.
+	// coveredSince is the time from which the archive is complete. It is used as the timestamp of
+	// the next file header.
 	coveredSince time.Time
 	pending      []byte
 }
 
-// archiveFile copies the lines that belong in the given kind of archive from the log file at path,
-// and syncs the archive. nextPath is the path of the following log file. archiveFile returns the
-// entry with which the caller records the deletion of the file.
+// archiveFile copies lines from the log file at path to the archive of the given kind, and syncs
+// the archive. The kind determines which lines are copied. nextPath is the path of the following
+// log file. The caller logs the returned entry to record the deletion of the file.
 //
 // Archived lines get a new hash chain, which must not hide earlier tampering. The file is therefore
 // verified while it is copied. If verification fails, an EventDamage line is added to the archive,
@@ -112,8 +113,8 @@ func (a *archive) copyLines(path string, first, following storedLine) (*Entry, e
 	return trim, err
 }
 
-// countCopiedLines returns the number of leading lines of a file that an earlier, interrupted
-// attempt to archive it has already processed.
+// countProcessedLines returns how many lines at the start of the file have already been processed.
+// The count is nonzero if an earlier attempt to archive the file was interrupted.
 func (a *archive) countCopiedLines(path string, first storedLine) (n int, err error) {
 	all, err := listLogFiles(a.cfg.Dir)
 	if err != nil {
@@ -180,8 +181,8 @@ func (a *archive) close() error {
 	return errors.Join(a.w.file.Sync(), a.w.file.Close(), syncDir(a.cfg.Dir), syncDir(filepath.Dir(a.cfg.Dir)))
 }
 
-// parseProtected parses a line and reports whether it is protected. A substring check rules out
-// most unprotected lines without parsing them.
+// parseProtected parses a line and reports whether it is protected (see Entry.isProtected). Most
+// unprotected lines are ruled out by a substring check and are not parsed.
 func parseProtected(line []byte) (storedLine, bool) {
 	if !bytes.Contains(line, []byte(`"changes":true`)) && !bytes.Contains(line, []byte(`"event":"`)) {
 		return storedLine{}, false
@@ -203,7 +204,7 @@ func trailerOffset(line []byte) int {
 	return seq
 }
 
-// parseTrailer parses only the fields that the writer appended to line.
+// parseTrailer parses only the trailer of line: the log ID, sequence number and chain hash.
 func parseTrailer(line []byte) (t trailer, ok bool) {
 	cut := trailerOffset(line)
 	if cut < 0 || !bytes.Contains(line[cut:], []byte(chainKey)) {
@@ -213,7 +214,7 @@ func parseTrailer(line []byte) (t trailer, ok bool) {
 	return t, err == nil
 }
 
-// toArchivedLine converts a valid log line for the archive, by moving its trailer into the
+// toArchivedLine converts a valid log line to the archive format by moving its trailer into the
 // "original" field.
 func toArchivedLine(line []byte) []byte {
 	cut := trailerOffset(line)

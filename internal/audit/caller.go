@@ -6,13 +6,15 @@ import (
 	"strings"
 )
 
-// Caller returns a short name for the caller that is unambiguous across the kinds of caller:
+// Caller returns a short name for the caller. Each kind of caller has its own form, so that names
+// of different kinds cannot be confused:
 //
-//	root, lifecycle          an account's root user; a lifecycle rule
-//	ann                      an IAM user, or user/root if the name is reserved
+//	root                     an account's root user
+//	lifecycle                a lifecycle rule
+//	ann                      an IAM user; a reserved name gets a prefix, as in user/root
 //	role/etl/job7            a session of the role etl
 //	federated-user/ann       a session without a role, from an identity provider
-//	oidc/ann                 the bearer of a verified token who requests a session
+//	oidc/ann                 a client that requests a session with a verified token
 //	replication-source/site  another cluster
 //	(unverified:KEY)         a request that has an access key but was not authenticated
 //	anonymous                a request without credentials
@@ -48,14 +50,16 @@ func (e *Entry) userResource() string {
 	return e.User
 }
 
-// isReservedName reports whether Caller uses name for something other than an IAM user.
+// isReservedName reports whether name has a special meaning in the results of Entry.Caller, and
+// therefore cannot stand for an IAM user.
 func isReservedName(name string) bool {
 	return slices.Contains([]string{"root", "lifecycle", "anonymous"}, strings.ToLower(name))
 }
 
 func lastElement(path string) string { return path[strings.LastIndexByte(path, '/')+1:] }
 
-// matchesUser reports whether the entry matches name, a non-empty Filter.User.
+// matchesUser reports whether the entry matches name, which is the value of Filter.User and must
+// not be empty.
 func (e *Entry) matchesUser(name string) bool {
 	if name == e.AccessKey || name == e.ClaimedAccessKey || name == e.NewAccessKey || slices.Contains(e.ParentKeys, name) {
 		return true
@@ -74,8 +78,8 @@ func (e *Entry) matchesUser(name string) bool {
 	if kind != "assumed-role" {
 		return strings.HasSuffix(resource, "/"+name) || name == kind+"/"+lastElement(path)
 	}
-	// Callers choose the names of their role sessions freely, so a session name matches only
-	// together with its role.
+	// Callers can choose any name for a role session, so a session name alone does not match. The
+	// filter must also specify the role.
 	role, _, _ := strings.Cut(path, "/")
 	return name == "role/"+role || name == path && role != "user" && role != "role"
 }

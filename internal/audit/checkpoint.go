@@ -38,8 +38,8 @@ func (c *Config) saveState(name string, v any) error {
 	return vfs.ReplaceFile(c.stateFS, c.Dir, name, text)
 }
 
-// loadCheckpoint returns the end of the chain as of the last start or stop, or the zero trailer if
-// there is no checkpoint.
+// loadCheckpoint returns the trailer that was saved when the log was last started or stopped. It
+// returns the zero trailer if there is no checkpoint.
 func (w *writer) loadCheckpoint() trailer {
 	var saved trailer
 	if err := w.cfg.loadState(checkpointFile, &saved); err != nil {
@@ -49,9 +49,9 @@ func (w *writer) loadCheckpoint() trailer {
 	return saved
 }
 
-// saveCheckpoint records the end of the chain, so that the chain can be continued after a restart
-// even if the newest file has been truncated or moved. Errors are logged but not returned, because
-// the checkpoint is only a fallback for the log files.
+// saveCheckpoint saves the current end of the hash chain. This lets the log continue the chain
+// after a restart, even if the newest file has been truncated or moved. Errors are logged but not
+// returned, because the checkpoint is only a fallback.
 func (w *writer) saveCheckpoint(event string) {
 	err := w.file.Sync() // the checkpoint must never be ahead of the durable lines
 	if err == nil {

@@ -13,11 +13,11 @@ const (
 	// fileBytes is the default size at which a file is rotated. A smaller size is used if
 	// Config.TotalBytes cannot hold minFiles files of this size.
 	fileBytes = 64 << 20
-	// minFiles is the minimum number of files that a log is divided into, since space is freed one
-	// file at a time.
+	// minFiles is the minimum number of files that a log is divided into. A log needs several files
+	// because space is freed by deleting whole files.
 	minFiles = 16
-	// maxQueue is the maximum number of bytes queued in memory for a slow disk. Unprotected lines
-	// may use half of it.
+	// maxQueue is the maximum number of bytes that are queued in memory while the disk is slow.
+	// Unprotected lines (see Entry.isProtected) may use at most half of the queue.
 	maxQueue = 16 << 20
 	// flushDelay is how long asynchronous lines may be buffered in memory.
 	flushDelay = 100 * time.Millisecond
@@ -38,11 +38,12 @@ type Config struct {
 	Node, Deployment string
 	// TotalBytes limits the size of all files, including the archive. The default is 1 GiB.
 	TotalBytes int64
-	// MinCoverage is the minimum period of history that the log should hold. The server exports it
+	// MinCoverage is how far back the log should reach, at a minimum. The server exports this value
 	// as a metric, for use in alerts.
 	MinCoverage time.Duration
-	// Required causes changes to be rejected while the log cannot be written. It also causes the
-	// line for each change to be synced before the response is sent.
+	// Required makes the log mandatory for requests that change something. If it is set, such
+	// requests are rejected while the log cannot be written, and their lines are synced before the
+	// response is sent.
 	Required bool
 	// Targets lists event targets that also receive every line. The server sends the lines with
 	// Ship.

@@ -52,8 +52,8 @@ type Entry struct {
 	// ClaimedAccessKey is the access key of a request whose signature was not verified. If it is
 	// set, AccessKey, User and Account are empty.
 	ClaimedAccessKey string `json:"claimedAccessKey,omitempty"`
-	// ParentKeys lists the access keys and sessions from which the caller's session was derived,
-	// oldest first.
+	// ParentKeys lists the access keys and sessions from which the caller's session was derived.
+	// The oldest comes first.
 	ParentKeys []string `json:"parentKeys,omitempty"`
 	// Issuer and Subject come from a verified OpenID Connect token. The token was either presented
 	// with this request or used to create the caller's session.
@@ -64,7 +64,8 @@ type Entry struct {
 
 	// Request holds the non-secret arguments of an admin or IAM call.
 	Request map[string]string `json:"request,omitempty"`
-	// Before and After hold the user, group, role or policy that an admin or IAM call changed.
+	// Before and After hold the old and new state of the user, group, role or policy that an admin
+	// or IAM call changed.
 	Before json.RawMessage `json:"before,omitempty"`
 	After  json.RawMessage `json:"after,omitempty"`
 
@@ -72,21 +73,22 @@ type Entry struct {
 	Lost  uint64 `json:"lost,omitempty"`        // EventGap: number of lost lines
 	Chain string `json:"after_chain,omitempty"` // EventFile: chain hash of the previous line
 
-	// LostUnprotected is the number of lost lines that are known to be unprotected.
+	// LostUnprotected is how many of the lost lines are known to be unprotected (see isProtected).
 	LostUnprotected uint64 `json:"lost_unprotected,omitempty"`
-	// Complete is set on line 1 of an archive that covers the main log from its very first line.
+	// Complete is set on the first line of an archive if the archive covers the entire history of
+	// the main log.
 	Complete bool `json:"complete,omitempty"`
 	// Trimmed describes the log file that an EventTrim or EventDamage line refers to.
 	Trimmed *Trimmed `json:"trimmed,omitempty"`
-	// NoEffect is set if a mutating request failed with status 499 or 5xx before it was authorized.
-	// If NoEffect is not set, a request with such a status may have taken effect.
+	// NoEffect is set if a mutating request failed with status 499 or 5xx before it was authorized,
+	// and therefore changed nothing. Otherwise, a request with such a status may have taken effect.
 	NoEffect bool `json:"noEffect,omitempty"`
 	// Truncated is set if values were shortened to fit the size limit of a line.
 	Truncated bool `json:"truncated,omitempty"`
 }
 
-// Trimmed describes a deleted log file: the sequence numbers of its first and last lines, how many
-// lines were kept in an archive, and how many were dropped.
+// Trimmed describes a deleted log file. It holds the sequence numbers of the file's first and last
+// lines, and the numbers of lines that were archived and dropped.
 type Trimmed struct {
 	First   uint64 `json:"first"`
 	Last    uint64 `json:"last"`
@@ -114,14 +116,14 @@ type API struct {
 	TookNS     Nanoseconds `json:"timeToResponseInNS"`
 }
 
-// Source is the object that a copy reads.
+// Source identifies the source object of a copy operation.
 type Source struct {
 	Bucket    string `json:"bucket"`
 	Object    string `json:"object"`
 	VersionID string `json:"versionId,omitempty"`
 }
 
-// Object is one object of a multi-object operation.
+// Object identifies one of the objects in a multi-object operation.
 type Object struct {
 	Name         string `json:"objectName"`
 	VersionID    string `json:"versionId,omitempty"`

@@ -10,24 +10,23 @@ import (
 )
 
 const (
-	// maxUnprotectedLine is the maximum encoded size of an unprotected line without its trailer.
-	// With the trailer, the line stays below 8 KiB. Any object key fits, even if all its bytes need
-	// escaping.
+	// maxUnprotectedLine is the maximum encoded size of an unprotected line, excluding its trailer.
+	// It keeps the whole line below 8 KiB. It is large enough for any object key, even if every
+	// byte of the key must be escaped.
 	maxUnprotectedLine = 8<<10 - 256
 	// minValueBytes is the minimum length to which a value is truncated. Timestamps, IDs and error
 	// codes are shorter, so they always stay intact.
 	minValueBytes = 64
 
-	// The HTTP statuses that determine whether a request can have changed something.
+	// These HTTP status codes are used to decide whether a request may have changed something.
 	statusRedirect       = 300 // the first status that is not a success
 	statusClientGone     = 499 // the client disconnected before the response
 	statusNotImplemented = 501
 )
 
-// isProtected reports whether the entry records a change that the server or an authenticated client
-// has made, or may have made. A protected entry can be evicted from the log only by other protected
-// entries. This matters because even a client without write permission can generate unprotected
-// entries.
+// isProtected reports whether the entry records a change, or a possible change, by the server or an
+// authenticated client. Only other protected entries can push a protected entry out of the log.
+// This matters because even a client without write permission can generate unprotected entries.
 func (e *Entry) isProtected() bool {
 	if e.API == nil {
 		return e.Event == EventStart && e.Clean != nil && !*e.Clean || e.Lost > e.LostUnprotected
@@ -48,8 +47,8 @@ func (o Object) maybeDeleted() bool {
 }
 
 // truncateEntry decodes the entry in line and shortens it until its encoding fits in limit bytes.
-// It truncates the longest values first. It operates on generic JSON values, so it covers every
-// field of Entry.
+// The longest values are truncated first. The entry is processed as generic JSON, so that every
+// field of Entry is handled.
 func truncateEntry(line []byte, limit int) (*Entry, error) {
 	var tree map[string]any
 	dec := json.NewDecoder(bytes.NewReader(line))
@@ -93,8 +92,9 @@ func truncateValue(v any, size int) any {
 			}
 		}
 	case map[string]any:
-		// No struct in an Entry has this many fields, or a field name long enough to be truncated,
-		// so members are removed only from Go maps.
+		// Members are removed only from JSON objects that represent Go maps. Structs are not
+		// affected, because no struct in an Entry has this many fields, and their field names are
+		// too short to be truncated.
 		const maxMembers = 48
 		for i, name := range slices.Sorted(maps.Keys(v)) {
 			if i >= maxMembers || truncateString(name, size) != name {

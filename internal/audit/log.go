@@ -10,7 +10,7 @@ import (
 	"holdfast/internal/wait"
 )
 
-// ErrNotWritten is returned if Config.Required is set and the line for a change is not durable.
+// ErrNotWritten is returned if Config.Required is set and a change could not be logged durably.
 var ErrNotWritten = errors.New("audit: the audit log cannot be written")
 
 var errWriteTimeout = errors.New("disk write timed out")
@@ -20,8 +20,8 @@ var errWriteTimeout = errors.New("disk write timed out")
 type Log struct {
 	cfg    Config
 	writer writer // used only by the run goroutine
-	// trimDone is closed when the most recent trim has finished. It is accessed only by the run
-	// goroutine.
+	// trimDone is closed when the most recent call to trim has finished. Only the goroutine that
+	// executes run accesses this field.
 	trimDone chan struct{}
 
 	mu      sync.Mutex
@@ -39,7 +39,8 @@ type Log struct {
 	counts  struct{ written, lost, unsent, dropped atomic.Uint64 }
 }
 
-// lossCounts counts lines that could not be written, and the unprotected lines among them.
+// lossCounts holds the number of lines that could not be written, and how many of those were
+// unprotected.
 type lossCounts struct{ all, unprotected uint64 }
 
 // batch is a group of lines that are written together.
@@ -86,8 +87,8 @@ func (l *Log) Close() error {
 // Enabled reports whether audit logging is enabled.
 func (l *Log) Enabled() bool { return l != nil }
 
-// Counts returns three line counts: lines that were written, lines that were lost because they
-// could not be written, and lines that were deleted before a target received them.
+// Counts returns how many lines were written, how many were lost because they could not be written,
+// and how many were deleted before they were sent to a target.
 func (l *Log) Counts() (written, lost, unsent uint64) {
 	if l == nil {
 		return 0, 0, 0
@@ -106,9 +107,9 @@ func (l *Log) RecordRead(e *Entry) {
 	}
 }
 
-// RecordChange logs a change and waits up to writeTimeout for the line to reach the file, where it
-// survives a process crash. If the disk hangs, the line is written later or counted as lost. If
-// Config.Required is set, RecordChange returns an error unless the line is durable.
+// RecordChange logs a change and waits up to writeTimeout for the line to be written. Once written,
+// the line survives a process crash. If the disk hangs, the line is written later or counted as
+// lost. If Config.Required is set, RecordChange returns nil only if the line is durable.
 func (l *Log) RecordChange(e *Entry) error {
 	if l == nil {
 		return nil
@@ -180,9 +181,9 @@ func (l *Log) enqueue(e *Entry, wait bool) *batch {
 	return b
 }
 
-// encodeWithin sets the entry's timestamp and encodes the entry into l.line, truncating it if it
-// exceeds limit bytes. The caller must hold l.mu. Truncation is slow, so encodeWithin releases the
-// lock while it truncates.
+// encodeWithin sets the entry's timestamp and encodes the entry into l.line. If the encoding
+// exceeds limit bytes, the entry is truncated. The caller must hold l.mu. The lock is released
+// during truncation, which is slow.
 func (l *Log) encodeWithin(e *Entry, limit int) (err error) {
 	for {
 		e.Time = l.cfg.Now().UTC() // set under the lock, so that lines are in time order
@@ -206,8 +207,8 @@ func (l *Log) signal() {
 	wait.Signal(l.wake)
 }
 
-// takeBatch removes and returns the pending batch, along with the counts of lines dropped before
-// it. The next batch reuses buf.
+// takeBatch removes and returns the pending batch. It also returns how many lines were dropped
+// before that batch. The next batch will use buf as its buffer.
 func (l *Log) takeBatch(buf []byte) (b *batch, lost lossCounts) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -254,7 +255,7 @@ func (l *Log) run() {
 	}
 }
 
-// prependGap inserts a line at the start of b that records the lost lines.
+// prependGap inserts a gap event at the start of b to record how many lines were lost.
 func (l *Log) prependGap(b *batch, lost lossCounts) {
 	e := Entry{Version: Version, Deployment: l.cfg.Deployment, Node: l.cfg.Node, Time: l.cfg.Now().UTC(), Event: EventGap, Trigger: Self, Lost: lost.all}
 	e.LostUnprotected = lost.unprotected
@@ -273,9 +274,10 @@ func (l *Log) reportFailure(err error) {
 	}
 }
 
-// persistQueuedCount records how many lines would be lost if the process were killed now. The count
-// is batchLines, the size of the batch that could not be written, plus all lines queued or dropped
-// after that batch. If batchLines is zero, the count is cleared.
+// persistQueuedCount records how many lines would be lost if the process were killed now.
+// batchLines is the number of lines in the batch that could not be written. All lines that were
+// queued or dropped after that batch are added to it. If batchLines is zero, the recorded count is
+// cleared.
 func (l *Log) persistQueuedCount(batchLines uint64) {
 	if batchLines > 0 {
 		l.mu.Lock()

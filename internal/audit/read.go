@@ -9,8 +9,8 @@ import (
 	"os"
 )
 
-// scanLines calls f for each line of a file, without its newline, until f returns false. The last
-// line may be incomplete.
+// scanLines calls f for each line of a file until f returns false. Lines are passed without the
+// trailing newline. The last line may be incomplete.
 func scanLines(path string, f func(line []byte) bool) error {
 	file, err := os.Open(path)
 	if err != nil {

@@ -10,8 +10,9 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// startTrim frees space in the background, after the writer has started a new file. It first waits
-// for the previous trim, so the log cannot grow faster than it is trimmed.
+// startTrim runs trim in the background. It is called after the writer has started a new file. It
+// first waits for the previous run to finish, so that the log cannot grow faster than old files are
+// deleted.
 func (l *Log) startTrim() {
 	l.waitForTrim()
 	done, logID := make(chan struct{}), l.writer.id
@@ -30,12 +31,12 @@ func (l *Log) waitForTrim() {
 	}
 }
 
-// trim deletes old files until the size limit leaves space for two more files: the current file
-// once it is full, and the archived copy of one file.
+// trim deletes old files until two more files would fit within the size limit. That space is needed
+// for the current file to fill up, and for the archived copy of one file.
 //
-// Archive files are deleted only while the archive takes up more than half of the size limit. The
-// archive holds only protected lines, so unprotected lines can never displace them. The session
-// archive has a separate quota, which comes out of the other half.
+// Archive files are deleted only while the archive uses more than half of the size limit. The
+// archive holds only protected lines, so a flood of unprotected lines cannot displace them. The
+// session archive has a separate quota, which counts toward the other half of the limit.
 func (l *Log) trim(logID string) error {
 	for {
 		select {
@@ -71,7 +72,8 @@ func (l *Log) trim(logID string) error {
 }
 
 // trimFile archives the protected lines of a file and then deletes the file. If archiving fails,
-// the file is deleted only if force is set, which keeps the log from filling the disk.
+// the file is kept unless force is set. The caller sets force to prevent the log from filling the
+// disk.
 func (l *Log) trimFile(logID, path, nextPath string, force bool) error {
 	e, err := archiveFile(l.cfg, changeArchive, logID, path, nextPath)
 	if err != nil {
@@ -119,9 +121,9 @@ func (l *Log) Dropped() uint64 {
 	return l.counts.dropped.Load()
 }
 
-// Coverage returns how many seconds of history the log holds, for all lines and for changes only.
-// Each result is +Inf until a line of that kind has been deleted, so that a new log does not
-// trigger an alert about short coverage.
+// Coverage returns how far back the log reaches, in seconds. The first result applies to all lines,
+// and the second to lines that record changes. Each result is +Inf until a line of that kind has
+// been deleted, so that a new log does not trigger an alert.
 func (l *Log) Coverage() (all, changes float64) {
 	if l == nil {
 		return math.Inf(1), math.Inf(1)
@@ -137,8 +139,8 @@ func (l *Log) Coverage() (all, changes float64) {
 }
 
 // oldestLines returns the oldest line of the main log and the oldest line of the archive. If there
-// is no archive, it returns the oldest line of the main log for both. A result has Complete set if
-// no earlier lines ever existed.
+// is no archive, both results are the oldest line of the main log. The Complete field of a result
+// is set if no earlier lines ever existed.
 func (l *Log) oldestLines() (recent, archived storedLine) {
 	first := func(dir string) storedLine {
 		all, _ := listLogFiles(dir) // the writer reports a directory that cannot be read

@@ -29,9 +29,9 @@ type Filter struct {
 	// Key is a key prefix, or the exact key if Whole is set.
 	Key   string `json:"key,omitempty"`
 	Whole bool   `json:"whole,omitempty"`
-	// User is an ARN, a name returned by Entry.Caller, role/NAME, an OpenID Connect subject, or an
-	// access key. An access key also matches the request that created it, the sessions derived from
-	// it, and failed attempts to use it.
+	// User selects lines by caller. It can be an ARN, a name returned by Entry.Caller, role/NAME,
+	// an OpenID Connect subject, or an access key. An access key also matches the request that
+	// created the key, sessions derived from the key, and failed attempts to use it.
 	User string `json:"user,omitempty"`
 	// Operation is matched case-insensitively.
 	Operation string    `json:"operation,omitempty"`
@@ -51,8 +51,8 @@ type SearchResult struct {
 	More bool `json:"more"`
 	// Begins is the time of the oldest line in the main log. The log is complete from then on.
 	Begins time.Time `json:"begins"`
-	// ChangesBegin is the start of the period for which the log and its archive contain all
-	// changes. Release 0.3.0 does not set it.
+	// ChangesBegin is the time since which every change is recorded in the log or its archive.
+	// Release 0.3.0 does not set this field.
 	ChangesBegin time.Time `json:"changes_begin,omitzero"`
 }
 
@@ -85,7 +85,8 @@ type searcher struct {
 	substrings [][]byte
 	bytesLeft  int // remaining size budget of the result
 	found      SearchResult
-	// oldest is the first line of the oldest file of the main log that has been searched.
+	// oldest is the oldest line of the main log that the search has covered so far. It is always
+	// the first line of a file.
 	oldest storedLine
 }
 
@@ -99,13 +100,15 @@ func (s *searcher) add(line []byte) bool {
 	return true
 }
 
-// searchArchives adds the matches of several archives, newest first. Their time ranges overlap.
+// searchArchives searches several archives and adds the matches to the result, newest first. The
+// matches must be merged, because the archives cover overlapping periods.
 func (s *searcher) searchArchives(dirs ...string) error {
 	type match struct {
 		line []byte
 		time time.Time
 		seq  uint64
-		// cut is set if the archive has older matches that were not read. The result must end here.
+		// cut is set on the last match read from an archive that has more, older matches. The
+		// result must end with this match.
 		cut bool
 	}
 	var matches []match
@@ -161,7 +164,8 @@ func (s *searcher) searchDir(dir string) (done bool, err error) {
 	return false, nil
 }
 
-// searchFile returns the first line of a file, and its newest matching lines in the file's order.
+// searchFile returns the first line of a file and the newest lines that match the filter. The
+// matches are in the order in which they appear in the file.
 func (s *searcher) searchFile(file string) (first storedLine, matches []json.RawMessage, err error) {
 	limit, started := s.filter.Limit, false
 	err = scanLines(file, func(line []byte) bool {
@@ -179,8 +183,8 @@ func (s *searcher) searchFile(file string) (first storedLine, matches []json.Raw
 		case err != nil || !s.filter.match(&w.Entry):
 		case w.Original == nil:
 			matches = append(matches, slices.Clone(line))
-		// Add an archived line only if it predates the files of the main log that were searched.
-		// Otherwise it has already been found there.
+		// Add an archived line only if it is older than the part of the main log that was searched.
+		// Newer lines have already been found in the main log.
 		case s.oldest.Seq == 0 || w.Original.Seq < s.oldest.Seq || w.Time.Before(s.oldest.Time):
 			matches = append(matches, restoreOriginalLine(line))
 		}
@@ -192,8 +196,8 @@ func (s *searcher) searchFile(file string) (first storedLine, matches []json.Raw
 	return first, matches, err
 }
 
-// requiredSubstrings returns strings that every matching line contains. Lines that lack one can be
-// skipped without parsing.
+// requiredSubstrings returns the strings that a line must contain to match the filter. A line that
+// lacks any of them can be skipped without being parsed.
 func (f *Filter) requiredSubstrings() (substrings [][]byte) {
 	for _, text := range []string{f.Bucket, f.Key, path.Base(f.User)} {
 		if text == "" || text == "." || text == "/" {
@@ -219,7 +223,7 @@ func (f *Filter) match(e *Entry) bool {
 	return (f.User == "" || e.matchesUser(f.User)) && (f.matchTarget(e.API) || f.matchSource(e.API))
 }
 
-// matchTarget reports whether the request was addressed to the filter's bucket and key.
+// matchesTarget reports whether the request was addressed to the filter's bucket and key.
 func (f *Filter) matchTarget(api *API) bool {
 	if f.Bucket != "" && api.Bucket != f.Bucket {
 		return false
@@ -227,8 +231,9 @@ func (f *Filter) matchTarget(api *API) bool {
 	return f.Key == "" || f.matchKey(api.Object) || slices.ContainsFunc(api.Objects, func(o Object) bool { return f.matchKey(o.Name) })
 }
 
-// matchSource reports whether the request was a copy from the filter's bucket and key. It checks
-// the operation because release 0.3.0 recorded a source for any request that specified one.
+// matchesSource reports whether the request was a copy from the filter's bucket and key. The
+// operation must be checked too, because release 0.3.0 also recorded a source for other requests if
+// they specified one.
 func (f *Filter) matchSource(api *API) bool {
 	if api.Source == nil || api.Name != "CopyObject" && api.Name != "UploadPartCopy" {
 		return false

@@ -6,16 +6,16 @@ import (
 )
 
 const (
-	// SessionDir is the subdirectory of the session archive, which preserves the lines that record
-	// new sessions after their log files are deleted.
+	// SessionDir is the subdirectory of the session archive. Before a log file is deleted, the
+	// lines that record new sessions are copied there.
 	SessionDir = "sessions"
 	// sessionArchiveDivisor limits the session archive to Config.TotalBytes/sessionArchiveDivisor.
 	sessionArchiveDivisor = 8
 )
 
-// sessionArchive keeps the lines that record the creation of a session. Creating a session requires
-// only an access key and no permission, so these lines are archived separately and cannot displace
-// changes.
+// sessionArchive keeps the lines that record the creation of a session. Anyone with an access key
+// can create sessions without any permission. These lines therefore have their own archive, where
+// they cannot displace the lines that record changes.
 var sessionArchive = archiveKind{SessionDir, parseSessionCreation}
 
 // parseSessionCreation parses a line and reports whether it records a new session. It returns false
@@ -28,9 +28,9 @@ func parseSessionCreation(line []byte) (storedLine, bool) {
 	return w, err == nil && w.NewAccessKey != "" && !w.Changes
 }
 
-// archiveSessions copies the lines that record new sessions from a log file to the session archive,
-// and returns how many there are. Errors are logged but not returned, so that they do not prevent
-// changes from being archived.
+// archiveSessions copies a log file's session creation lines to the session archive, and returns
+// the number of such lines. Errors are logged but not returned, so that they do not prevent changes
+// from being archived.
 func (l *Log) archiveSessions(logID, path, nextPath string) uint64 {
 	found := false
 	err := scanLines(path, func(line []byte) bool {

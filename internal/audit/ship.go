@@ -25,8 +25,8 @@ type shipPosition struct {
 
 // Ship sends all lines to the named target, in order, until ctx is done. The log files serve as the
 // queue, so a slow target never delays a request, and shipping resumes after a restart. The send
-// callback returns the number of lines, counted from the start of the batch, that it delivered.
-// After a failure, the target may receive duplicates.
+// callback returns how many lines at the start of the batch were delivered. After a failure, the
+// target may receive duplicates.
 func (l *Log) Ship(ctx context.Context, target string, send func(ctx context.Context, lines [][]byte) (int, error)) {
 	stateFile := "sent-" + target + ".json"
 	var at shipPosition
@@ -86,8 +86,8 @@ func (l *Log) Ship(ctx context.Context, target string, send func(ctx context.Con
 	}
 }
 
-// markShipping records that Ship was called for a target, and reports whether this process had
-// called it before.
+// markShipping records that Ship was called for a target. It reports whether Ship had already been
+// called for that target in this process.
 func (l *Log) markShipping(target string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

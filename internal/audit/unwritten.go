@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// unwrittenCounter persists the number of lines that are queued in memory because the log cannot be
+// unwrittenCounter stores in a file how many lines are queued in memory while the log cannot be
 // written. If the process is killed, those lines are reported as lost after the restart. The file
 // has a fixed length, so it can be overwritten even on a full disk.
 type unwrittenCounter struct {

@@ -26,7 +26,7 @@ type Report struct {
 	Faults []Fault `json:"faults"`
 	// Lost is the number of lines that the node failed to write.
 	Lost uint64 `json:"lost"`
-	// TrimmedThrough is the number of the last line that the node recorded as deleted.
+	// TrimmedThrough is the sequence number of the last line whose deletion the node has recorded.
 	TrimmedThrough uint64 `json:"trimmed_through,omitempty"`
 	// Crashes lists the times at which the node started after an unclean shutdown. Lines from just
 	// before a crash may be missing.
@@ -40,13 +40,13 @@ type Fault struct {
 	What string `json:"what"`
 }
 
-// maxFaults is the maximum number of faults reported per log. In a file that is not an audit log,
-// every line is a fault.
+// maxFaults is the maximum number of faults reported per log. Without a limit, a file that is not
+// an audit log would produce a fault for every line.
 const maxFaults = 100
 
-// Verify checks the hash chains in the given files, which may belong to several nodes and be in any
-// order. A file written by a target may interleave the lines of several nodes and contain
-// duplicates. Verify returns an error only if a file cannot be read.
+// Verify checks the hash chains in the given files. The files may be in any order and may come from
+// several nodes. A file written by an event target may also contain duplicates and interleaved
+// lines from several nodes. Verify returns an error only if a file cannot be read.
 func Verify(paths []string) ([]*Report, error) {
 	parts, err := sortFiles(paths)
 	if err != nil {
@@ -77,8 +77,8 @@ func Verify(paths []string) ([]*Report, error) {
 	return append(slices.DeleteFunc(c.reports, func(r *Report) bool { return r.Archive }), archives...), nil
 }
 
-// hasRotatedCopy reports whether paths includes another generation of the file at path, such as
-// audit-N.log.1 for audit-N.log. If so, the file may legitimately be empty.
+// hasRotatedCopy reports whether paths includes a rotated copy of the file at path, such as
+// audit-N.log.1 for audit-N.log. If so, it is not an error for the file to be empty.
 func hasRotatedCopy(path string, paths []string) bool {
 	stem, _, ok := strings.Cut(filepath.Base(path), suffix)
 	return ok && slices.ContainsFunc(paths, func(other string) bool {
@@ -96,9 +96,9 @@ type chainSet struct {
 // verifierForLine returns the verifier of the log that a line belongs to. It creates a verifier if
 // the line is the first of its log.
 //
-// Lines are normally matched by log ID, but release 0.3.0 did not write one. If the line or the log
-// has no ID, the line is assigned to the log whose hash chain it continues or, failing that, to the
-// log with the same node name.
+// Lines are normally matched by log ID, but release 0.3.0 did not write IDs. If the line or the log
+// has no ID, the line is assigned to the log whose hash chain it continues. If there is no such
+// log, it is assigned to the log with the same node name.
 func (c *chainSet) verifierForLine(line []byte, parsed *storedLine) *verifier {
 	var named *verifier
 	cut := bytes.LastIndex(line, []byte(chainKey))
@@ -143,8 +143,8 @@ func archiveName(logID string) string {
 // ArchiveName returns "changes" or "sessions" if r describes an archive, and "" otherwise.
 func (r *Report) ArchiveName() string { return archiveName(r.LogID) }
 
-// fileHead holds the path of a file, and the node, log ID, sequence number and time of its first
-// line.
+// fileHead holds the path of a file and the fields of its first line: node, log ID, sequence number
+// and time.
 type fileHead struct {
 	path     string
 	node, id string
@@ -177,8 +177,8 @@ func sortFiles(paths []string) ([]fileHead, error) {
 	return parts, nil
 }
 
-// sortGroups groups files by key and sorts each group by sequence number. Files are exchanged only
-// within their group, and files with an empty key do not move.
+// sortGroups sorts files that have the same key by sequence number. A file changes places only with
+// files that have the same key. Files with an empty key do not move.
 func sortGroups(files []fileHead, key func(fileHead) string) {
 	places := map[string][]int{}
 	for i, p := range files {

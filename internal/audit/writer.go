@@ -46,8 +46,8 @@ type writer struct {
 	rotated func()
 	// complete is the value to write as Entry.Complete in the first line of the log.
 	complete bool
-	// beforeAppend holds the values that size, seq and chain had before the last append, so that it
-	// can be undone.
+	// beforeAppend holds the values of size, seq and chain from before the last append, so that the
+	// append can be undone.
 	beforeAppend struct {
 		size  int64
 		seq   uint64
@@ -69,8 +69,8 @@ func parseFileName(path string) (uint64, bool) {
 	return n, ours && ours2 && err == nil
 }
 
-// listLogFiles returns the log files in dir, oldest first. It relies on ReadDir sorting the
-// fixed-width names.
+// listLogFiles returns the log files in dir, oldest first. The numbers in the file names have a
+// fixed width, so ReadDir already returns the files in that order.
 func listLogFiles(dir string) ([]string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -136,9 +136,9 @@ func (w *writer) writeEvent(e *Entry) error {
 	return w.append(line.Bytes())
 }
 
-// openNewestFile opens the newest file and resumes the chain from the file's last line or from the
-// checkpoint, whichever is later. The clean result is true if the previous shutdown was clean or
-// the log is new.
+// openNewestFile opens the newest file and resumes the hash chain. The chain continues from the
+// file's last line or from the checkpoint, whichever is later. The clean result is true if the
+// previous shutdown was clean or the log is new.
 func (w *writer) openNewestFile(checkpoint trailer) (clean bool, err error) {
 	all, err := listLogFiles(w.cfg.Dir)
 	if err != nil {
@@ -253,8 +253,9 @@ func (w *writer) writeHeader() error {
 // was emptied, for example by logrotate's copytruncate, checkSize writes a new header. After any
 // other change, it leaves the file untouched and starts a new one.
 //
-// A truncation right after the check is harmless. The file is opened with O_APPEND, so the lines
-// are written at its start, and the next check starts a new file.
+// It is harmless if the file is emptied right after the check. Because the file is opened with
+// O_APPEND, the next lines are written at the start of the file. The next check then starts a new
+// file.
 func (w *writer) checkSize() error {
 	info, err := w.file.Stat()
 	switch {
@@ -330,8 +331,8 @@ func (w *writer) truncateToLastLine() error {
 	return w.file.Truncate(w.size)
 }
 
-// lock locks the directory, so that a second process cannot corrupt the log. It succeeds if the
-// file system does not support locks.
+// lock locks the directory, so that a second process cannot corrupt the log. If the file system
+// does not support locks, it returns nil.
 func (w *writer) lock() error {
 	if w.lockedDir != nil {
 		return nil
@@ -380,7 +381,8 @@ func (w *writer) close() (err error) {
 		err = errors.Join(err, w.unwritten.file.Close())
 	}
 	if w.lockedDir != nil {
-		// Unlock explicitly, because a child process that is starting may share the descriptor.
+		// Unlock explicitly. Closing is not enough if a newly forked child process still shares the
+		// descriptor.
 		err = errors.Join(err, syscall.Flock(int(w.lockedDir.Fd()), syscall.LOCK_UN), w.lockedDir.Close())
 	}
 	return err

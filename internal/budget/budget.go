@@ -16,11 +16,11 @@ const (
 	contentionDelay = 200 * time.Millisecond
 	// contentionInterval is the interval between subsequent calls to OnContention.
 	contentionInterval = time.Second
-	// The budget is congested while the oldest request has waited for between one tenth and one
-	// half of Config.MaxWait. During congestion, grants alternate between the oldest and the newest
-	// request, because the queue may be full of slow clients that would each stall once they get
-	// memory. Past the upper limit, the oldest requests are close to timing out and regain
-	// priority.
+	// The budget is considered congested while the wait time of the oldest request is between 1/10
+	// and 1/2 of Config.MaxWait. During congestion, memory is granted alternately to the oldest and
+	// the newest request. The reason is that the queue may be full of slow clients, each of which
+	// would stall after getting its memory. Beyond 1/2 of Config.MaxWait, the oldest requests are
+	// close to timing out, so they are served first again.
 	congestionStartDivisor, congestionEndDivisor = 10, 2
 )
 
@@ -28,20 +28,20 @@ const (
 type Config struct {
 	// Bytes is the total size of the budget.
 	Bytes int64
-	// TryLimit is the maximum number of bytes that may be in use after a successful TryAcquire.
-	// Zero disables TryAcquire.
+	// TryLimit is the limit for TryAcquire, which fails if more than this many bytes would be in
+	// use. Zero disables TryAcquire.
 	TryLimit int64
 	// MaxWait is the maximum time that Acquire waits. If it is zero, Acquire waits until its
 	// context is done.
 	MaxWait time.Duration
-	// OnContention, if not nil, is called by each waiting request after a short delay and then
-	// every second, so that the owner can free memory.
+	// OnContention, if not nil, is called while requests are waiting, so that the budget's owner
+	// can free memory. Each waiting request calls it after a short delay, and then once per second.
 	OnContention func()
 }
 
-// Budget limits the number of bytes in use. Requests are granted in arrival order, so that small
-// ones do not starve large ones. Under congestion, grants alternate between the oldest and the
-// newest request.
+// Budget limits the number of bytes in use. Requests are served in arrival order, so that small
+// requests do not starve large ones. When the queue is congested, the oldest and the newest request
+// are served alternately.
 type Budget struct {
 	cfg        Config
 	mu         sync.Mutex
@@ -128,7 +128,7 @@ func (b *Budget) TryAcquire(n int64) bool {
 	return true
 }
 
-// CanAcquire reports whether TryAcquire(n) would currently succeed.
+// CanTryAcquire reports whether TryAcquire(n) would currently succeed.
 func (b *Budget) CanAcquire(n int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

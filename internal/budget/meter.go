@@ -14,8 +14,8 @@ type Meter struct {
 	BytesRead atomic.Int64
 	Aborted   atomic.Bool // the body was too slow; further reads fail
 
-	// waited is the total duration of completed reads. since is the start time of the read in
-	// progress, or 0. Both are in nanoseconds.
+	// waited is the total duration of the completed reads, in nanoseconds. The since field is the
+	// start time of the current read in nanoseconds, or 0 if no read is in progress.
 	waited, since atomic.Int64
 }
 
@@ -32,7 +32,8 @@ func (m *Meter) Measure(r io.Reader, p []byte, now time.Time) (int, error) {
 	return n, err
 }
 
-// Pace returns the progress so far. It is safe to call concurrently with Measure.
+// Pace returns the bytes received and the time spent waiting so far. It is safe to call
+// concurrently with Measure.
 func (m *Meter) Pace(now time.Time) Pace {
 	p := Pace{Bytes: m.BytesRead.Load(), Waited: time.Duration(m.waited.Load())}
 	if since := m.since.Load(); since != 0 {

@@ -8,15 +8,15 @@ import (
 )
 
 const (
-	// minRate is the minimum upload rate, in bytes per second, while other requests are waiting for
-	// memory.
+	// minRate is the rate, in bytes per second, that an upload must sustain while other requests
+	// are waiting for memory.
 	minRate = 64 << 10
 	// defaultGracePeriod is the default for Senders.GracePeriod.
 	defaultGracePeriod = 5 * time.Second
 	// packetSize is the typical payload of one network packet, in bytes.
 	packetSize = 1460
-	// contentionResetDelay is the quiet time that ends a period of contention. The period ends once
-	// no request has been waiting for this long.
+	// contentionResetDelay determines when a period of contention ends. It ends after this much
+	// time has passed without any request waiting for memory.
 	contentionResetDelay = 3 * time.Second
 	// maxDoublings caps the growth of the abort limit, so that one call to AbortSlowest aborts at
 	// most 1,024 uploads.
@@ -36,17 +36,18 @@ type Pace struct {
 	Waited time.Duration
 }
 
-// Senders tracks the requests that hold memory while their bodies arrive, so that a few hundred
-// slow clients cannot exhaust the budget.
+// Senders tracks the requests that hold memory while their bodies are being received. It prevents a
+// few hundred slow clients from exhausting the budget.
 type Senders struct {
-	// GracePeriod is how long the server waits for a client before it checks the client's rate. The
-	// default is 5 s.
+	// GracePeriod is how long the server waits for a client's data before it starts to enforce the
+	// minimum upload rate. The default is 5 s.
 	GracePeriod time.Duration
 
 	mu  sync.Mutex
 	all map[Sender]Pace // progress at the last successful rate check
 
-	// when the current period of contention started, and when it was last observed
+	// contendedSince is the start of the current period of contention. lastContended is the last
+	// time that contention was observed.
 	contendedSince, lastContended time.Time
 }
 
@@ -74,10 +75,10 @@ func (s *Senders) Len() int {
 	return len(s.all)
 }
 
-// AbortSlowest aborts the slowest of the uploads that are below minRate, which makes their clients
-// retry. Each request that is waiting for memory calls it once per second.
+// AbortSlowest aborts the slowest uploads among those below minRate. Their clients will then retry.
+// Each request that is waiting for memory calls AbortSlowest once per second.
 //
-// At first, a call aborts at most one upload. The limit doubles for each second of contention,
+// At first, a call aborts at most one upload. This limit doubles with each second of contention,
 // because a slow upload may hold far less memory than the waiting request needs.
 func (s *Senders) AbortSlowest(now time.Time) {
 	s.mu.Lock()
@@ -125,8 +126,8 @@ func (s *Senders) findSlowUploads(now time.Time) (slow []slowBody) {
 }
 
 // effectiveGracePeriod returns the grace period for a client that has sent the given number of
-// bytes. The period is shorter under sustained contention, because freed memory may go to yet more
-// slow uploads. Waiting a full grace period for each such wave would take too long.
+// bytes. The period is shorter under sustained contention. The memory of an aborted upload may go
+// to another slow upload, and waiting a full grace period each time would take too long.
 func (s *Senders) effectiveGracePeriod(sustainedContention bool, bytes int64) time.Duration {
 	switch {
 	case !sustainedContention:

@@ -5,16 +5,17 @@ import (
 	"unsafe"
 )
 
-// Align is the alignment in bytes of the address and capacity of every buffer, as direct I/O
-// requires.
+// Align is the alignment in bytes that direct I/O requires. The address and the capacity of every
+// buffer are multiples of it.
 const Align = 4096
 
-// classes lists the capacities of pooled buffers, in pages of Align bytes. The small classes double
-// in size. The classes from 17 to 513 pages hold 1, 2, 3, 4, 5, 8, 16 and 32 sealed chunks plus a
-// trailer. The last class holds the largest message between nodes.
+// classes lists the capacities of pooled buffers, in pages of Align bytes. The small classes are
+// powers of two. The classes from 17 to 513 pages are sized for 1, 2, 3, 4, 5, 8, 16 and 32
+// encrypted chunks plus a trailer. The last class fits the largest message that nodes exchange.
 var classes = [...]int{1, 2, 4, 8, 17, 33, 49, 65, 81, 129, 257, 513, 1025, 2049}
 
-// pools holds one process-wide pool per size class. The garbage collector drains them.
+// pools holds one process-wide pool per size class. The garbage collector frees the buffers that
+// stay unused.
 var pools [len(classes)]sync.Pool
 
 // Get returns a buffer of n bytes with arbitrary contents.
@@ -33,8 +34,8 @@ func Get(n int) *[]byte {
 	return &b
 }
 
-// Put returns a buffer obtained from Get to the pool. The caller may have changed the buffer's
-// length.
+// Put returns a buffer to the pool. The buffer must have come from Get, but its length may have
+// changed.
 func Put(b *[]byte) {
 	class := sizeClass(cap(*b))
 	if poisoning {

@@ -12,15 +12,16 @@ import (
 )
 
 const (
-	// maxReturns and minReturns are the upper and lower limits on the number of Put calls that are
-	// tracked per size class. maxQuarantineBytes limits the total size of the tracked buffers.
+	// maxQuarantineLen and minQuarantineLen are the upper and lower limits on the number of freed
+	// buffers that are tracked per size class. maxQuarantineBytes limits the total size of the
+	// tracked buffers.
 	maxReturns, minReturns = 64, 4
 	maxQuarantineBytes     = 8 << 20
 
 	stackDepth = 24
 )
 
-// poisonPage is the pattern that returned buffers are filled with.
+// poisonPage is the pattern that Put writes over freed buffers.
 var poisonPage = func() (page [Align]byte) {
 	for i := range page {
 		page[i] = 0xDB
@@ -28,8 +29,7 @@ var poisonPage = func() (page [Align]byte) {
 	return page
 }()
 
-// quarantines holds the returned buffers of each size class. It is unused unless poisoning is
-// enabled.
+// quarantines holds the freed buffers of each size class. It is used only if poisoning is enabled.
 var quarantines [len(classes)]quarantine
 
 // mode enables poisoning if it is set at link time with
@@ -37,7 +37,8 @@ var quarantines [len(classes)]quarantine
 // force the importing packages to be recompiled.
 var mode string
 
-// poisoning is true if mode enables it, and in test binaries that do not run benchmarks.
+// poisoning reports whether freed buffers are poisoned. It is true if mode enables poisoning, or if
+// this is a test binary that is not running benchmarks.
 var poisoning = func() bool {
 	bench := func(arg string) bool { return strings.HasPrefix(arg, "-test.bench=") }
 	return mode == "hostile" || testing.Testing() && !slices.ContainsFunc(os.Args, bench)
@@ -46,8 +47,7 @@ var poisoning = func() bool {
 // Poisoning reports whether buffers are poisoned to detect ownership bugs.
 func Poisoning() bool { return poisoning }
 
-// poisoningGet implements Get when poisoning is enabled. It reuses the most recently returned
-// buffer.
+// poisoningGet implements Get when poisoning is enabled. It reuses the most recently freed buffer.
 func poisoningGet(class, n int) *[]byte {
 	if class < len(classes) {
 		if r := quarantines[class].pop(); r.isFree {
@@ -84,8 +84,8 @@ func poisoningPut(class int, b *[]byte) {
 	}
 }
 
-// Poison overwrites b with the poison pattern if poisoning is enabled. Call it to mark the contents
-// as invalid when memory is reused without going through the pool.
+// Poison overwrites b with the poison pattern if poisoning is enabled. Code that reuses memory
+// without going through the pool should call it to invalidate the old contents.
 func Poison(b []byte) {
 	if poisoning {
 		fillPoison(b)
@@ -94,8 +94,8 @@ func Poison(b []byte) {
 }
 
 // fillPoison overwrites b with the poison pattern. It bypasses the race detector, which is slow on
-// large ranges. Callers use markWritten to report a sample of the writes instead. fillPoison avoids
-// the built-in copy, which the compiler would instrument.
+// large ranges. For the same reason, it avoids the built-in copy, which the compiler would
+// instrument. Callers use markWritten to report a sample of the writes to the race detector.
 //
 //go:norace
 func fillPoison(b []byte) {
@@ -170,21 +170,21 @@ func (b *freedBuffer) formatStack() string {
 	}
 }
 
-// quarantine is a ring of the most recently returned buffers of one size class. Its lock is hidden
-// from the race detector. Otherwise the lock would synchronize all users of the pool, and mask
-// races that exist in production.
+// quarantine is a ring buffer that holds the most recently freed buffers of one size class. Its
+// lock is hidden from the race detector. Otherwise the lock would synchronize all users of the
+// pool, and mask races that exist in production.
 type quarantine struct {
 	mu   sync.Mutex
 	ring [maxReturns]freedBuffer
 	last int // index of the most recent entry
 }
 
-// quarantineLen returns how many Put calls are tracked for buffers of the given size.
+// quarantineLen returns how many freed buffers of the given size are tracked.
 func quarantineLen(size int) int { return max(minReturns, min(maxReturns, maxQuarantineBytes/size)) }
 
-// push poisons a buffer and stores it in place of the oldest entry, which it returns as evicted. If
-// the buffer is already in quarantine, push leaves it untouched and returns the existing entry as
-// duplicate.
+// push poisons a buffer and adds it to the quarantine. The oldest entry is removed and returned in
+// the evicted result. If the buffer is already in the quarantine, push leaves it untouched and
+// returns the existing entry in the duplicate result.
 //
 //go:norace
 func (q *quarantine) push(freed freedBuffer) (duplicate, evicted freedBuffer) {
@@ -209,7 +209,7 @@ func (q *quarantine) push(freed freedBuffer) (duplicate, evicted freedBuffer) {
 	return freedBuffer{}, evicted
 }
 
-// pop removes and returns the most recently returned buffer.
+// pop removes and returns the most recently freed buffer.
 //
 //go:norace
 func (q *quarantine) pop() freedBuffer {

@@ -7,10 +7,11 @@ import (
 	"unsafe"
 )
 
-// markEvery is the distance between the bytes that markWritten writes.
+// markEvery is the distance in bytes between the positions that markWritten writes to.
 const markEvery = 128
 
-// markWritten writes to b at intervals, so that the race detector reports any concurrent use.
+// markWritten writes to b at intervals of markEvery bytes, so that the race detector reports any
+// concurrent use of b.
 //
 //go:noinline
 func markWritten(b []byte) {

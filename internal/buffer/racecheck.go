@@ -7,9 +7,10 @@ import (
 	"unsafe"
 )
 
-// The race detector instruments only Go code. Callers of assembly code (AES-GCM, Reed-Solomon and
-// checksums) report its memory accesses with these functions, so that race tests notice when it
-// uses a buffer that the caller no longer owns.
+// The race detector instruments only Go code. It does not see the memory accesses of assembly code,
+// such as AES-GCM, Reed-Solomon and checksums. Callers of such code report the accesses with the
+// functions in this file. Race tests can then detect the use of a buffer that the caller no longer
+// owns.
 
 // RaceRead reports a read of b to the race detector.
 func RaceRead(b []byte) {

@@ -3,8 +3,8 @@ package fields
 
 import "encoding/binary"
 
-// Reader reads consecutive fields from a buffer. After a truncated field, Bad is set and all
-// further reads return zero.
+// Reader reads consecutive fields from a buffer. If the buffer ends before a field is complete, Bad
+// is set and all further reads return zero.
 type Reader struct {
 	Buf []byte
 	Off int // offset of the next field

@@ -50,8 +50,8 @@ func Random[T ~[Size]byte](rand io.Reader) (T, error) {
 	return T(b), nil
 }
 
-// NewData generates a data ID that embeds the number of its metadata group. This allows the owner
-// of a shard to be found without knowing the bucket or key.
+// NewData generates a data ID that embeds the number of its metadata group. This makes it possible
+// to find the group that owns a shard without knowing the bucket or key.
 func NewData(group uint32, rand io.Reader) (Data, error) {
 	d, err := Random[Data](rand)
 	if err != nil {
@@ -69,8 +69,8 @@ func (d Data) Group() uint32 { return binary.BigEndian.Uint32(d[:4]) }
 const uploadTimeLen = 7
 
 // NewUpload generates the ID of an upload that starts at the given time. The ID begins with the
-// Unix time in microseconds, because uploads are stored in ID order and S3 lists the uploads of a
-// key in order of start time.
+// Unix time in microseconds, so that IDs sort by start time. This matters because uploads are
+// stored in ID order, and S3 lists the uploads of a key by start time.
 func NewUpload(now time.Time, rand io.Reader) (Upload, error) {
 	u, err := Random[Upload](rand)
 	if err != nil {

@@ -75,9 +75,9 @@ const (
 	forbiddenForGroup   fs.FileMode = 0o037 // allows group read access
 )
 
-// forbiddenPermissions returns the permission bits that a secret file must not have. It returns
-// defaultMask unless the file is owned by another user. Such a file may be group-readable, because
-// Kubernetes mounts secrets that way.
+// forbiddenPermissions returns the permission bits that a secret file must not have. The result is
+// normally defaultMask. If the file is owned by another user, it is allowed to be group-readable,
+// because Kubernetes mounts secrets that way.
 func forbiddenPermissions(info fs.FileInfo, defaultMask fs.FileMode) fs.FileMode {
 	if stat, ok := info.Sys().(*syscall.Stat_t); ok && int64(stat.Uid) != int64(os.Geteuid()) {
 		return forbiddenForGroup
@@ -136,8 +136,8 @@ func readBytes(path string, forbidden fs.FileMode) ([]byte, error) {
 	return b, nil
 }
 
-// ReadLine returns the single line of a file that holds a token, key or password. Errors never
-// include the content.
+// ReadLine reads a token, key or password from a file that consists of a single line. Errors never
+// include the file's content.
 func ReadLine(path string) (string, error) { return readLine(path, forbiddenForPrivate) }
 
 // ReadLineAllowGroup is like ReadLine, but also accepts group-readable files. Vault Agent, for

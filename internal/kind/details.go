@@ -19,8 +19,8 @@ func WithDetails(err error, pairs ...string) error {
 	return &detailedError{err, pairs}
 }
 
-// Details returns the name-value pairs attached to err. It stops at the outermost Error, so that a
-// wrapped error cannot reveal more to the client than the outer one intends.
+// Details returns the name-value pairs attached to err. It does not unwrap the outermost Error, so
+// the details of an underlying cause are not revealed to the client.
 func Details(err error) []string {
 	var all []string
 	for err != nil {

@@ -30,8 +30,8 @@ const (
 	Full Kind = 5
 	// Corrupt means that stored data failed its checksum and could not be reconstructed.
 	Corrupt Kind = 6
-	// NotFound means that a shard, record or drive does not exist. It is internal; the S3 kinds are
-	// below.
+	// NotFound means that a shard, record or drive does not exist. It is for internal use. The
+	// kinds that are reported to S3 clients are defined below.
 	NotFound Kind = 7
 	// Conflict indicates a concurrent modification. The caller should read again and retry.
 	Conflict Kind = 8
@@ -40,7 +40,7 @@ const (
 	// Exists means that the item to be created already exists.
 	Exists Kind = 10
 
-	// NoSuchBucket and the following kinds are caused by S3 clients.
+	// NoSuchBucket and the following kinds describe errors caused by S3 clients.
 	NoSuchBucket        Kind = 100
 	BucketExists        Kind = 101
 	BucketOwnedByYou    Kind = 102
@@ -99,8 +99,8 @@ const (
 	SSECBlocked           Kind = 213 // blocked by the bucket
 	SSECMisspelledHeaders Kind = 214 // the copy-source SSE-C headers use the incorrect short names
 
-	// MalformedXML and the following kinds are returned by api/s3 for requests that never reach the
-	// engine.
+	// MalformedXML and the following kinds are returned by api/s3 when it rejects a request before
+	// calling the storage engine.
 	MalformedXML         Kind = 300
 	InvalidURI           Kind = 301 // the path or the query is not percent-encoded UTF-8
 	MissingContentLength Kind = 302
@@ -114,8 +114,8 @@ const (
 	HeadersTooLarge      Kind = 310
 	InvalidBucketOwner   Kind = 311 // x-amz-expected-bucket-owner is not a valid account ID
 
-	// MalformedACL and the following kinds indicate an invalid or missing bucket or object
-	// configuration (bucket/...).
+	// MalformedACL and the following kinds indicate that the configuration of a bucket or object is
+	// invalid or missing. See the packages under bucket/.
 	MalformedACL           Kind = 320
 	BadRequest             Kind = 321
 	InvalidRetentionPeriod Kind = 322

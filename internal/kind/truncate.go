@@ -5,8 +5,8 @@ import (
 	"unicode/utf8"
 )
 
-// TruncateMessage prepares an error message for sending to another node. The result is valid UTF-8,
-// as protobuf requires, and is cut at a character boundary to at most maxBytes.
+// TruncateMessage prepares an error message to be sent to another node. It truncates the message to
+// at most maxBytes, at a character boundary. The result is valid UTF-8, as protobuf requires.
 func TruncateMessage(text string, maxBytes int) string {
 	text = strings.ToValidUTF8(text, "\uFFFD")
 	if len(text) <= maxBytes {

@@ -24,15 +24,16 @@ type Config struct {
 	TLS *tls.Config
 	// PeekTimeout is how long a new connection may take to send its first byte.
 	PeekTimeout time.Duration
-	// MaxPending limits the connections that have not sent a byte yet. Each costs a goroutine
-	// (about 4 KiB).
+	// MaxPending is the maximum number of connections that have not sent a byte yet. Each one needs
+	// a goroutine (about 4 KiB).
 	MaxPending int
-	// MaxConns limits all open connections, including those that Accept has not returned yet.
+	// MaxConns is the maximum number of open connections, including those that Accept has not
+	// returned yet.
 	MaxConns int
 	// HoldTime is how long full TLS records may be buffered.
 	HoldTime time.Duration
-	// Logger, if not nil, receives at most one warning per minute when a limit causes connections
-	// to be closed.
+	// Logger, if not nil, receives a warning when connections are closed because of a limit. At
+	// most one warning is logged per minute.
 	Logger *slog.Logger
 }
 

@@ -7,12 +7,11 @@ import (
 	"time"
 )
 
-// DetectDeadPeer configures c to detect a dead peer. Keepalive probes start once the connection has been
-// idle for idleTime. The kernel closes the connection if a probe or data stays unacknowledged or
-// unsent for longer than timeout.
+// DetectDeadPeer configures c to detect a peer that has silently disappeared, for example after a
+// power failure or a network partition. By default, TCP takes about 15 minutes to notice this.
 //
-// This detects a peer that has silently disappeared, for example after a power failure or a network
-// partition. By default, TCP takes about 15 minutes to notice.
+// Keepalive probes start once the connection has been idle for idleTime. The kernel closes the
+// connection if it cannot deliver a probe or pending data within timeout.
 func DetectDeadPeer(c *net.TCPConn, idleTime, timeout time.Duration) error {
 	if err := c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: idleTime, Interval: timeout, Count: 1}); err != nil {
 		return fmt.Errorf("enable TCP keepalive: %w", err)

@@ -34,9 +34,9 @@ type authority struct {
 	cert *x509.Certificate
 }
 
-// deriveAuthorityKey derives the authority's key from secret. If the derived scalar exceeds the
-// curve order, which happens with probability 2^-32, it increments a counter and derives another
-// one.
+// deriveAuthorityKey derives the authority's key from secret. With probability 2^-32, the derived
+// scalar exceeds the order of the curve. In that case, the derivation is repeated with an
+// incremented counter.
 func deriveAuthorityKey(secret []byte) (*ecdsa.PrivateKey, error) {
 	for n := range 16 {
 		scalar, err := hkdf.Key(sha256.New, secret, nil, fmt.Sprintf("%s/%d", caInfo, n), 32)

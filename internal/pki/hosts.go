@@ -20,7 +20,7 @@ type hosts struct {
 	ips   []net.IP
 }
 
-// newHosts sorts the given hosts into DNS names and IP addresses, and adds localhost and the
+// newHosts separates the given hosts into DNS names and IP addresses, and adds localhost and the
 // loopback addresses. A name may start with "*.", to support virtual-hosted-style bucket URLs.
 func newHosts(extra []string) (hosts, error) {
 	h := hosts{}

@@ -18,8 +18,8 @@ import (
 	"holdfast/internal/release"
 )
 
-// Peer certificates are short-lived and exist only in memory. A node renews its certificate halfway
-// through its lifetime. Issuing a certificate requires the cluster secret.
+// Peer certificates are short-lived and exist only in memory. A node renews its certificate after
+// half of the certificate's lifetime. Issuing a certificate requires the cluster secret.
 const (
 	PeerLifetime = 24 * time.Hour
 
@@ -66,11 +66,12 @@ type Peer struct {
 	issuers []*issuer
 	trusted []trustedAuthority // includes the authorities in issuers
 	// acceptIntroductions is true until SetTrust is first called. While it is true, the node also
-	// trusts any authority that has an introduction voucher from its own authority. See PeerTrust.
+	// trusts any authority that the node's own authority has vouched for with an introduction
+	// voucher. See PeerTrust.
 	acceptIntroductions bool
 }
 
-// issuer is an authority that this node can issue certificates under.
+// issuer is an authority with which this node can issue certificates.
 type issuer struct {
 	*PeerAuthority
 	chain [][]byte         // sent after the leaf certificate
@@ -106,7 +107,7 @@ func NewPeer(cfg PeerConfig) (*Peer, error) {
 	return p, nil
 }
 
-// SetRole sets the role for future certificates.
+// SetRole sets the node role that is stated in future certificates.
 func (p *Peer) SetRole(role string) {
 	p.mu.Lock()
 	p.role = role
@@ -123,7 +124,8 @@ func (p *Peer) Renew() {
 	}
 }
 
-// Certificate returns this node's certificate, renewing it after half of its lifetime.
+// Certificate returns this node's certificate. The certificate is renewed once half of its lifetime
+// has passed.
 func (p *Peer) Certificate() (*tls.Certificate, error) {
 	return p.selectCertificate(func(*issuer) bool { return true })
 }

@@ -151,8 +151,8 @@ func parseCerts(text []byte) ([]*x509.Certificate, error) {
 	return nil, noCertificateError(text)
 }
 
-// noCertificateError returns an error that describes what text contains instead of a PEM
-// certificate.
+// noCertificateError returns the error for text that contains no PEM certificate. The error
+// describes what the text contains instead.
 func noCertificateError(text []byte) error {
 	if block, _ := pem.Decode(text); block != nil {
 		return fmt.Errorf("expected a certificate in PEM form, found a %s", strings.ToLower(block.Type))
@@ -163,8 +163,8 @@ func noCertificateError(text []byte) error {
 	return errors.New("no certificate in PEM form")
 }
 
-// ValidityProblem describes why c is expired or not yet valid at the given time. It returns "" if c
-// is within its validity period.
+// ValidityProblem returns a message if c has expired or is not yet valid at the given time.
+// Otherwise it returns "".
 func ValidityProblem(c *x509.Certificate, now time.Time) string {
 	switch {
 	case now.After(c.NotAfter):

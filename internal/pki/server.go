@@ -113,9 +113,9 @@ func (s *Server) Leaf() *x509.Certificate { return s.current.Load().tls.Leaf }
 // which case clients need ca.pem.
 func (s *Server) IsSelfIssued() bool { return s.current.Load().selfIssued }
 
-// GetCertificate implements tls.Config.GetCertificate. About once an hour it reloads the
-// certificate from disk, and renews a self-issued one if necessary. If that fails, it keeps serving
-// the old certificate.
+// GetCertificate implements tls.Config.GetCertificate. About once an hour, it reloads the
+// certificate from disk and, if the certificate is self-issued, renews it when necessary. If
+// reloading or renewal fails, the old certificate stays in use.
 func (s *Server) GetCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	h := s.current.Load()
 	if s.cfg.Now().Before(h.checkAt) || !s.renewal.TryLock() {
@@ -148,7 +148,7 @@ func (s *Server) refresh(current *activeCert) (*activeCert, error) {
 	return s.issue()
 }
 
-// install starts serving cert. It logs a warning if cert was issued externally and is invalid or
+// install starts serving cert. It logs a warning if an externally issued certificate is invalid or
 // expires soon.
 func (s *Server) install(cert *activeCert) {
 	now := s.cfg.Now()

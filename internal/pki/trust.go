@@ -17,29 +17,29 @@ import (
 )
 
 // During a rotation of the cluster secret there are two authorities, and a node may have the key of
-// only one. Each side of a handshake therefore advertises the authorities that it trusts. The
-// client encodes them in the TLS server name, and the server in its list of acceptable CAs. If
+// only one of them. Each side of a handshake therefore advertises the authorities that it trusts.
+// The client lists them in the TLS server name, and the server lists them as acceptable CAs. If
 // possible, the other side presents a certificate from one of these authorities. Otherwise it
 // relies on a voucher in its certificate chain. A voucher is a certificate that one authority
 // issues for the other.
 const (
-	// vouchIntroduction is the URI path of an introduction voucher. The new authority issues this
-	// voucher for the previous one, so that nodes that have only the new secret can accept peers
-	// that still use the previous secret.
+	// vouchIntroduction is the URI path that marks a certificate as an introduction voucher. The
+	// new authority issues this voucher for the previous authority. It lets a node that has only
+	// the new secret accept peers that still use the previous secret.
 	vouchIntroduction = "/introduction"
-	// vouchSuccessor is the URI path of a succession voucher, which the previous authority issues
-	// for its replacement. The voucher grants no access. It only lets a node that has the previous
-	// secret determine why it is being rejected.
+	// vouchSuccessor is the URI path that marks a certificate as a succession voucher. The previous
+	// authority issues this voucher for the new authority. The voucher grants no access. Its only
+	// purpose is to show a node with the previous secret why it is being rejected.
 	vouchSuccessor = "/successor"
 	voucherHost    = "authority"
 
-	// IntroductionLifetime limits how long a node that knows only the new secret accepts peers with
-	// the previous one.
+	// IntroductionLifetime limits how long a node that has only the new secret accepts peers that
+	// still use the previous secret.
 	IntroductionLifetime = 7 * 24 * time.Hour
 
 	fingerprintSize = 8
-	// sniSuffix is appended to the list of fingerprints to form a host name, because crypto/tls
-	// sends only host names as the server name.
+	// sniSuffix turns the list of fingerprints into a host name. It is needed because crypto/tls
+	// sends a server name only if it is a host name.
 	sniSuffix = ".holdfast"
 	// maxChain is the maximum number of certificates examined in a peer's chain.
 	maxChain = 4
@@ -51,8 +51,8 @@ type PeerAuthority struct {
 	fingerprint string
 }
 
-// NewPeerAuthority derives an authority from secret, which must be 32 bytes derived from the
-// cluster secret for this purpose only.
+// NewPeerAuthority derives an authority from secret. The secret must be a 32-byte key that is
+// derived from the cluster secret and used for no other purpose.
 func NewPeerAuthority(secret []byte, now time.Time, rand io.Reader) (*PeerAuthority, error) {
 	if len(secret) != 32 {
 		return nil, fmt.Errorf("pki: secret must be 32 bytes, got %d", len(secret))
@@ -87,14 +87,14 @@ type trustedAuthority struct {
 // peers, but not to issue certificates.
 func (a *PeerAuthority) Certificate() []byte { return a.cert.Raw }
 
-// IssueIntroduction returns a voucher, signed by this authority, that introduces the previous
-// authority to nodes that have only the new secret.
+// IssueIntroduction returns a voucher for the previous authority, signed by this authority. With
+// this voucher, nodes that have only the new secret can trust the previous authority.
 func (a *PeerAuthority) IssueIntroduction(previous *PeerAuthority, now time.Time, rand io.Reader) ([]byte, error) {
 	return a.issueVoucher(previous, vouchIntroduction, now, IntroductionLifetime, rand)
 }
 
-// IssueSuccession returns a voucher, signed by this authority, that identifies the given successor
-// as its replacement.
+// IssueSuccession returns a voucher, signed by this authority, which states that successor replaces
+// this authority.
 func (a *PeerAuthority) IssueSuccession(successor *PeerAuthority, now time.Time, rand io.Reader) ([]byte, error) {
 	return a.issueVoucher(successor, vouchSuccessor, now, caLifetime, rand)
 }
@@ -126,14 +126,15 @@ func (a *PeerAuthority) issueVoucher(subject *PeerAuthority, voucherPath string,
 
 // PeerTrust specifies which certificates a node presents and accepts.
 //
-// Until SetTrust is called, a node has a single authority, and also trusts any authority that has
-// an introduction voucher from it. This is necessary because the node may have been started with
-// the new secret while other nodes still use the previous one.
+// Until SetTrust is called, a node has a single authority of its own. It also trusts any other
+// authority for which its own has issued an introduction voucher. This is necessary because the
+// node may have been started with the new secret while other nodes still use the previous secret.
 type PeerTrust struct {
-	// Own lists the authorities that this node can issue certificates under. The first one is used
-	// if a peer advertises none of them.
+	// Own lists the authorities with which this node can issue certificates. If a peer advertises
+	// none of them, the first authority is used.
 	Own []OwnAuthority
-	// Accepted lists the DER certificates of trusted authorities whose key this node does not have.
+	// Accepted lists the DER certificates of the authorities that this node trusts but has no key
+	// for.
 	Accepted [][]byte
 }
 
@@ -191,9 +192,10 @@ func (p *Peer) ServerName() string {
 	return strings.Join(marks, ".") + sniSuffix
 }
 
-// Authorities returns the acceptable CAs that this node advertises as a server. Each trusted
-// authority is represented by a placeholder certificate with the fingerprint as its subject,
-// because crypto/tls sends only the subjects. The pool is not used for verification.
+// Authorities returns the acceptable CAs that this node advertises as a server. Because crypto/tls
+// sends only the subject of each CA, the pool contains placeholder certificates. The subject of
+// each placeholder is the fingerprint of a trusted authority. The pool is not used for
+// verification.
 func (p *Peer) Authorities() *x509.CertPool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

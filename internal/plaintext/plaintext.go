@@ -1,5 +1,5 @@
-// Package plaintext normalizes text files to UTF-8 without a byte order mark. PowerShell and
-// Notepad write UTF-16, or UTF-8 with a byte order mark.
+// Package plaintext normalizes text files to UTF-8 without a byte order mark. This is needed
+// because PowerShell and Notepad save files as UTF-16, or as UTF-8 with a byte order mark.
 package plaintext
 
 import (

@@ -11,8 +11,8 @@ import (
 	"unicode"
 )
 
-// maxDigits is the maximum length of a number. It is far more than any valid size or duration
-// needs.
+// maxDigits is the maximum length of a number, in characters. Valid sizes and durations are far
+// shorter.
 const maxDigits = 40
 
 // cutQuantity parses a leading number and its unit. For "1.5 days 3h" it returns 1.5, "days" and
@@ -33,8 +33,8 @@ func leadingRun(text string, match func(rune) bool) string {
 	return text[:len(text)-len(strings.TrimLeftFunc(text, match))]
 }
 
-// MaxBytes is the largest size that ParseBytes accepts. It leaves headroom in an int64 for adding
-// sizes.
+// MaxBytes is the largest size that ParseBytes accepts. It is low enough to leave headroom in an
+// int64 when sizes are added.
 const MaxBytes = 1 << 62
 
 // ParseBytes parses a size such as 500GB, 1.5 TiB, 512MiB or a plain number of bytes. As in

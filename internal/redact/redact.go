@@ -1,8 +1,9 @@
 // Package redact removes the secrets of presigned URLs from text before it is logged.
 //
 // If a client double-encodes a presigned URL, the query ends up in the object key or in the value
-// of another parameter. From there it reaches URIs, resource names and error messages. All of these
-// are therefore treated as text that may contain a query, encoded any number of times.
+// of another parameter. From there it reaches URIs, resource names and error messages. This package
+// therefore assumes that any such text may contain a query, and that the query may have been
+// encoded any number of times.
 package redact
 
 import (
@@ -85,7 +86,7 @@ func endsWithSecretName(text []byte) bool {
 	}
 	name := text[start:]
 	if i := bytes.LastIndex(name, []byte("x-amz-")); i >= 0 {
-		// Any header can be moved into a query, including an SSE-C key.
+		// A client can move any header into the query, even the header that holds an SSE-C key.
 		switch string(name[i:]) {
 		case "x-amz-algorithm", "x-amz-date", "x-amz-expires", "x-amz-signedheaders":
 			return false
@@ -95,9 +96,9 @@ func endsWithSecretName(text []byte) bool {
 	if bytes.HasSuffix(name, []byte("awsaccesskeyid")) || bytes.HasSuffix(name, []byte("webidentitytoken")) {
 		return true
 	}
-	// The remaining names are secret only inside a query, since "signature=1" could also be part of
-	// an object key. A name with an invalid escape cannot be identified, so it is treated as
-	// secret.
+	// The remaining names mark a secret only if they appear inside a query, because text such as
+	// "signature=1" could also be part of an object key. A name with an invalid escape sequence
+	// cannot be identified, so its value is treated as a secret.
 	inQuery := start > 0 && strings.IndexByte(`?&;," `, text[start-1]) >= 0
 	return inQuery && (string(name) == "signature" || bytes.HasPrefix(name, []byte("%")))
 }

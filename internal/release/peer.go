@@ -2,7 +2,7 @@ package release
 
 import "fmt"
 
-// Peer describes a node's release to other nodes.
+// Peer is the release information that a node presents to other nodes.
 type Peer struct {
 	Version string
 	Levels  Range // zero for release 0.1.0
@@ -12,8 +12,8 @@ type Peer struct {
 // preLevelVersion is the only release that predates protocol levels.
 const preLevelVersion = "0.1.0"
 
-// CheckCompatible returns nil if two nodes can work together. Otherwise the error explains why not
-// and how to fix it.
+// CheckCompatible returns nil if two nodes can work together. Otherwise it returns an error that
+// explains the incompatibility and how to fix it.
 func CheckCompatible(local, peer Peer) error {
 	if peer.Levels.IsZero() {
 		return fmt.Errorf("the peer runs %s and this node runs %s, which are incompatible; stop all nodes, then start all of them with %s",

@@ -26,7 +26,7 @@ import (
 	"strings"
 )
 
-// Version is the release version. A -dev suffix marks development toward that release.
+// Version is the release version. A -dev suffix indicates that the release is still in development.
 const Version = "0.4.0-dev"
 
 // revisionLen is the number of commit hash digits in a version string.
@@ -61,21 +61,24 @@ type Level uint32
 
 // Protocol levels, named after the features that they enable.
 const (
-	// Base is the first level. Nodes communicate only over gRPC, and commands specify the level
-	// that they require.
+	// Base is the first level. At this level, nodes communicate only over gRPC, and each command
+	// specifies the level that it requires.
 	Base Level = 1
-	// Outbox lets commands carry events, which groups store until they are delivered.
+	// Outbox is the level at which commands can carry events. A group stores the events until they
+	// are delivered.
 	Outbox Level = 2
-	// Sources allows an object version to exist locally while its data is still in the source store
-	// of an import.
+	// Sources is the level at which an imported object version can exist locally while its data is
+	// still in the source store.
 	Sources Level = 2
-	// Replication gives an object version its own timestamp, independent of the command that stores
-	// it. It also prevents versions replicated from another site from weakening object locks.
+	// Replication is the level at which an object version can have a timestamp that differs from
+	// the time of the command that stores it. At this level, versions replicated from another site
+	// also cannot weaken object locks.
 	Replication Level = 3
-	// Writers records which user wrote each object version, and makes groups track usage per
-	// writer.
+	// Writers is the level at which each object version records the user who wrote it, and groups
+	// track the usage of each such user.
 	Writers Level = 3
-	// AccessLogs makes every node log the requests to buckets that have access logging enabled.
+	// AccessLogs is the level at which every node logs requests for the buckets that have access
+	// logging enabled.
 	AccessLogs Level = 3
 )
 

@@ -68,17 +68,17 @@ type Config struct {
 	Node id.Node
 	// Role is the initial role. See Identity.SetRole.
 	Role Role
-	// Cluster returns the ID of this node's cluster, or zero during formation. It is called for
-	// every RPC.
+	// Cluster returns the ID of this node's cluster, or zero while the cluster is still being
+	// formed. It is called for every RPC.
 	Cluster func() id.Cluster
-	// OnSecretReplaced, if not nil, is called when a peer proves that the cluster secret was
-	// rotated and this node has the previous one. It may be called often, and must not block.
+	// OnSecretReplaced, if not nil, is called when a peer proves that this node's cluster secret is
+	// outdated because the secret was rotated. It may be called often, and must not block.
 	OnSecretReplaced func(error)
 	// Version and Levels describe this program. The defaults come from package release.
 	Version string
 	Levels  release.Range
-	// PeerTimeout is how long a peer may take to connect, complete the handshake, respond to a ping
-	// or acknowledge data before the connection is closed. The default is 3 s.
+	// PeerTimeout is how long to wait for a peer before closing the connection. It applies to
+	// connecting, the handshake, ping responses and data acknowledgments. The default is 3 s.
 	PeerTimeout time.Duration
 	// Now is the clock for issuing and verifying certificates. The default is time.Now.
 	Now func() time.Time
@@ -115,19 +115,20 @@ func (c *Config) validate() error {
 
 // Limits and timeouts shared by clients and servers.
 const (
-	// MaxMessage is the maximum message size in bytes. It fits a metadata command (4 MiB) and its
-	// envelope with space to spare. Callers must split larger payloads.
+	// MaxMessage is the maximum message size in bytes. It is more than enough for a metadata
+	// command (4 MiB) and its envelope. Callers must split larger payloads.
 	MaxMessage = 8 << 20
-	// CallTimeout applies on both sides to unary calls whose context has no deadline.
+	// CallTimeout is the timeout for a unary call whose context has no deadline. Both the client
+	// and the server apply it.
 	CallTimeout = 10 * time.Second
 
 	// Flow control windows, in bytes.
 	//
-	// serverWindow limits the data that a server with a slow drive buffers per stream. It holds
-	// several shard blocks, so that a sender does not stall in the middle of a block. clientWindow
-	// is larger, because clients read responses immediately and a larger window needs fewer updates
-	// (gRPC sends one per quarter of the window). connWindow is shared by all streams of a
-	// connection.
+	// serverWindow limits how much data a server buffers per stream when its drive is slow. The
+	// window holds several shard blocks, so that a sender does not stall in the middle of a block.
+	// clientWindow is larger, because clients read responses immediately and a larger window needs
+	// fewer updates. (gRPC sends an update after each quarter of the window.) connWindow is shared
+	// by all streams of a connection.
 	serverWindow = 4 << 20
 	clientWindow = 16 << 20
 	connWindow   = 64 << 20
@@ -147,8 +148,8 @@ type ServerConfig struct {
 	// MaxStreams limits the concurrent calls per connection. Further calls wait on the client side.
 	// The default is 1,024.
 	MaxStreams int
-	// MaxConns limits the number of connections. The default of 4,096 suffices for about a thousand
-	// nodes.
+	// MaxConns limits the number of connections. The default is 4,096, which is enough for about a
+	// thousand nodes.
 	MaxConns int
 }
 

@@ -71,14 +71,14 @@ type creds struct {
 
 // ALPN protocol names (RFC 7301).
 const (
-	// protocol identifies gRPC over the encryption layer in package record. The name changes only
-	// if the record format changes. The gRPC payloads are versioned by protocol levels (see package
-	// release).
+	// protocol is the ALPN name for gRPC over a connection encrypted by package record. The name
+	// changes only if the record format changes. The gRPC payloads are versioned separately, by
+	// protocol levels (see package release).
 	protocol = "holdfast/1"
-	// channelProtocol identifies a Channel over the encryption layer in package record.
+	// channelProtocol is the ALPN name for a Channel over a connection encrypted by package record.
 	channelProtocol = "holdfast-channel/1"
-	// oldProtocol and oldTransfers are the protocols of release 0.1.0. Clients offer oldProtocol so
-	// that the handshake can identify a peer that runs that release.
+	// oldProtocol and oldTransferProtocol are the ALPN names of release 0.1.0. Clients offer
+	// oldProtocol so that the handshake can identify a peer that runs that release.
 	oldProtocol  = "h2"
 	oldTransfers = "holdfast-transfer/3"
 )
@@ -142,8 +142,8 @@ func (c *creds) handshake(ctx context.Context, raw net.Conn, newTLSConn func(net
 	conn := newTLSConn(&handshakeConn{Conn: raw}, cfg)
 	err = conn.HandshakeContext(ctx)
 	if err == nil || old {
-		// Check the versions after the handshake, so that each side has the other's certificate and
-		// can report why they are incompatible.
+		// Check the versions only after the handshake. Each side then has the other's certificate,
+		// and can report why the versions are incompatible.
 		if why := release.CheckCompatible(c.identity.Program(), name.Program); why != nil {
 			c.identity.recordIncompatible(raw.RemoteAddr().String(), why)
 			err = fmt.Errorf("%w: %w", ErrVersion, why)

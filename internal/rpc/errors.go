@@ -34,10 +34,12 @@ var (
 	ErrNotSent = errors.New("rpc: not sent")
 )
 
-// SecretFiles describes the files that must be identical on all nodes, for use in messages.
+// SecretFiles is a phrase for use in messages. It lists the files that must be identical on all
+// nodes.
 const SecretFiles = "cluster.secret and credentials (in /etc/holdfast if installed from a package)"
 
-// gRPC codes with which a server rejects a call. Handler errors never use them.
+// A server uses these gRPC codes to reject a call. They are never used for errors returned by
+// handlers.
 const (
 	codeCluster = codes.Unauthenticated
 	codeRole    = codes.PermissionDenied

@@ -12,14 +12,14 @@ import (
 
 const (
 	// streamIdleTimeout is how long an unused stream is kept. maxIdleStreams limits the number of
-	// idle streams per peer and method. It is high enough for all shards that are in flight during
-	// a burst of uploads. Each stream costs a few KiB on both sides.
+	// idle streams per peer and method. The limit is high enough to keep a stream for every shard
+	// in flight during a burst of uploads. Each stream uses a few KiB on both sides.
 	streamIdleTimeout = time.Minute
 	maxIdleStreams    = 128
 )
 
-// Exchange is a request and its responses on a pooled stream, which avoids the cost of opening a
-// stream per request. It is not safe for concurrent use.
+// Exchange represents a request and its responses. It uses a pooled stream, to avoid the cost of
+// opening a stream for each request. An Exchange is not safe for concurrent use.
 type Exchange struct {
 	pool   *Pool
 	key    streamKey

@@ -5,8 +5,8 @@ import (
 	"net"
 )
 
-// handshakeConn prevents crypto/tls from reading past the current record, because the data after
-// the handshake is not TLS.
+// handshakeConn prevents crypto/tls from reading past the end of the current TLS record. This is
+// necessary because the connection stops using TLS after the handshake.
 type handshakeConn struct {
 	net.Conn
 	header    []byte

@@ -19,8 +19,8 @@ type Identity struct {
 	peer   *pki.Peer
 	role   atomic.Uint32
 	active atomic.Uint32 // the cluster's active protocol level
-	// incremented when the role, level or trust changes; connections from earlier generations are
-	// stale
+	// generation is incremented when the role, the protocol level or the trusted secrets change.
+	// Connections from earlier generations are stale.
 	generation   atomic.Uint64
 	rejections   rejectionLog
 	watches      trustWatchers
@@ -74,8 +74,8 @@ func (i *Identity) Program() release.Peer {
 	return release.Peer{Version: i.cfg.Version, Levels: i.cfg.Levels, Active: release.Level(i.active.Load())}
 }
 
-// SetActiveLevel sets the cluster's active protocol level. Nodes that do not support it are
-// rejected from then on.
+// SetActiveLevel sets the cluster's active protocol level. From then on, nodes that do not support
+// that level are rejected.
 func (i *Identity) SetActiveLevel(level release.Level) {
 	if i.active.Swap(uint32(level)) != uint32(level) {
 		i.peer.Renew()
@@ -97,7 +97,8 @@ func (i *Identity) tlsConfig(onVerified func(pki.PeerName), protocols []string) 
 		// Connections between nodes are long-lived and carry shards, so use full-size records from
 		// the start.
 		DynamicRecordSizingDisabled: true,
-		// Both sides advertise their trusted authorities. There are two during a secret rotation.
+		// Both sides advertise the authorities that they trust. During a rotation of the cluster
+		// secret, there are two such authorities.
 		ServerName:           i.peer.ServerName(),
 		ClientCAs:            i.peer.Authorities(),
 		GetCertificate:       i.peer.ServerCertificate,

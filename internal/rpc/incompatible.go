@@ -8,15 +8,15 @@ import (
 )
 
 const (
-	// incompatibleTTL is how long a rejected node is tracked. A node that is still running retries
-	// every few seconds.
+	// incompatibleTTL is how long a node is tracked after it was rejected. A node that is still
+	// running stays tracked, because it retries every few seconds.
 	incompatibleTTL = 30 * time.Second
 	// maxIncompatiblePeers limits the number of tracked nodes.
 	maxIncompatiblePeers = 256
 )
 
-// incompatiblePeers tracks the nodes that were rejected because of their version, for reporting to
-// the operator.
+// incompatiblePeers tracks the nodes that were rejected because of their version, so that they can
+// be reported to the operator.
 type incompatiblePeers struct {
 	now func() time.Time
 

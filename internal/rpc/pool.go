@@ -18,8 +18,8 @@ import (
 	"holdfast/internal/buffer"
 )
 
-// Pool manages the connections to peers. It dials them on first use, reconnects after failures, and
-// closes them when idle. It is safe for concurrent use.
+// Pool manages the connections to peers. A connection is dialed on first use, reestablished after a
+// failure, and closed when it is idle. A Pool is safe for concurrent use.
 type Pool struct {
 	identity *Identity
 	connect  func(ctx context.Context, address string) (net.Conn, error)
@@ -31,8 +31,8 @@ type Pool struct {
 	closed bool
 }
 
-// maxStreamLinks is the maximum number of connections per peer that carry streams. Several are
-// needed because each connection encrypts on a single goroutine.
+// maxStreamLinks is the maximum number of connections to one peer that are used for streams.
+// Several are needed because each connection does all its encryption on a single goroutine.
 const maxStreamLinks = 4
 
 // linkKey identifies a connection to a peer. Connection 0 carries unary calls, and connections 1 to
@@ -69,8 +69,8 @@ func (p *Pool) Conn(address string) grpc.ClientConnInterface {
 	return &conn{pool: p, address: address}
 }
 
-// Close aborts all calls and makes later ones fail. Channels are unaffected and end with their
-// contexts.
+// Close aborts all calls and makes later calls fail. It does not affect channels, which stay open
+// until their contexts are done.
 func (p *Pool) Close() {
 	p.mu.Lock()
 	links := p.links
@@ -109,7 +109,8 @@ func (p *Pool) acquireLink(key linkKey) (*link, error) {
 	return l, nil
 }
 
-// leastBusyLink returns the key of the stream link with the fewest calls.
+// leastBusyLink returns the key of the least busy connection for streams to address, which is the
+// one with the fewest calls in progress.
 func (p *Pool) leastBusyLink(address string) linkKey {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -149,8 +150,8 @@ func (p *Pool) dropLink(key linkKey, l *link) {
 	}
 }
 
-// sweep closes idle streams and links, unless it has already done so recently. It runs whenever a
-// link is acquired. No timer is needed, because the nodes' health checks use the pool constantly.
+// sweep closes idle streams and links, unless it has done so recently. It is called whenever a link
+// is acquired. No timer is needed, because health checks between nodes acquire links constantly.
 func (p *Pool) sweep(now time.Time) {
 	if now.Sub(p.swept) < streamIdleTimeout/4 {
 		return

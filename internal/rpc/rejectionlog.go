@@ -17,8 +17,8 @@ const (
 	maxRejectedPeers     = 256             // rejections of further peers are not logged
 )
 
-// rejectionLog logs rejected peers with rate limiting, because a rejected peer retries every
-// second.
+// rejectionLog logs the peers that were rejected. It limits the rate of messages, because a
+// rejected peer retries every second.
 type rejectionLog struct {
 	logger *slog.Logger
 	now    func() time.Time
@@ -34,8 +34,8 @@ type rejectionReason struct {
 	peers  map[string]bool // whether each host has been logged
 }
 
-// record logs that the peer at address was rejected, batched with other peers rejected for the same
-// reason.
+// record logs that the peer at address was rejected. Peers that are rejected for the same reason
+// are combined into one message.
 func (r *rejectionLog) record(address, reason string) {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {

@@ -107,7 +107,8 @@ func (s *Server) Serve(l net.Listener) error {
 // streams.
 const flushTimeout = 200 * time.Millisecond
 
-// Stop rejects new calls, waits for calls in progress until ctx is done, and then aborts the rest.
+// Stop rejects new calls and waits for the calls in progress to finish. When ctx is done, it aborts
+// the calls that remain.
 func (s *Server) Stop(ctx context.Context) {
 	drained := make(chan struct{})
 	go func() {
@@ -173,7 +174,8 @@ func (c *call) finish() {
 	}
 }
 
-// resume counts a finished call as in progress again. It returns false if the server is stopping.
+// resume marks a call that had finished as being in progress again. It returns false if the server
+// is stopping.
 func (c *call) resume() bool {
 	c.s.mu.Lock()
 	defer c.s.mu.Unlock()
@@ -184,7 +186,8 @@ func (c *call) resume() bool {
 	return c.counted
 }
 
-// boundedListener immediately closes connections that exceed its limit.
+// boundedListener limits the number of open connections. It immediately closes any connection
+// beyond the limit.
 type boundedListener struct {
 	net.Listener
 	slots chan struct{}

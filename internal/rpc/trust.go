@@ -13,19 +13,19 @@ import (
 // purposePeers is the key derivation label for the peer authority.
 const purposePeers = "peer-ca"
 
-// Trust specifies the cluster secrets that this node uses and accepts. There are two during a
-// rotation.
+// Trust specifies the cluster secrets that this node uses and accepts. During a rotation, there are
+// two secrets.
 type Trust struct {
-	// Own lists the secrets that this node has. The first one is used if a peer advertises none of
-	// the corresponding authorities.
+	// Own lists the secrets that this node has. If a peer advertises none of the corresponding
+	// authorities, the first secret is used.
 	Own []OwnSecret
-	// Accepted lists the DER certificates of trusted authorities whose secret this node does not
-	// have.
+	// Accepted lists the DER certificates of the authorities that this node trusts but has no
+	// secret for.
 	Accepted [][]byte
 }
 
-// OwnSecret is a cluster secret and the vouchers to send with its certificates. See
-// pki.PeerAuthority.
+// OwnSecret holds a cluster secret, and the vouchers to send along with certificates issued from
+// that secret. See pki.PeerAuthority.
 type OwnSecret struct {
 	Secret   secret.Cluster
 	Vouchers [][]byte

@@ -95,15 +95,15 @@ func LoadOrCreate(path string, rand io.Reader) (c Cluster, created bool, err err
 	return c, created && err == nil, err
 }
 
-// Reveal returns the secret in the form that Parse accepts. Use it only to write a file that the
-// operator stores securely.
+// Reveal returns the secret in the form that Parse accepts. Use it only to write the secret to a
+// file that the operator will store securely.
 func (c Cluster) Reveal() string { return base64.StdEncoding.EncodeToString(c.bytes()) }
 
 // IsZero reports whether the secret is unset.
 func (c Cluster) IsZero() bool { return len(c.bytes()) == 0 }
 
-// Derive returns an n-byte key for a purpose, such as "gossip". It uses HKDF-SHA256 with an info
-// string that consists of a fixed prefix and the purpose, so different purposes never share a key.
+// Derive returns an n-byte key for the given purpose, such as "gossip". It uses HKDF-SHA256. The
+// info string consists of a fixed prefix and the purpose, so different purposes never share a key.
 func (c Cluster) Derive(purpose string, n int) ([]byte, error) {
 	if c.IsZero() {
 		return nil, errors.New("secret: no cluster secret")

@@ -17,9 +17,10 @@ import (
 // Redacted is printed in place of a secret.
 const Redacted = "REDACTED"
 
-// redactedBytes holds a secret behind two levels of pointers, so that fmt can never print it. The
-// redacting methods alone are not enough: fmt cannot call methods on unexported fields, and with a
-// mismatched verb it dereferences one pointer. It never dereferences two.
+// redactedBytes holds a secret behind two levels of pointers, so that fmt can never print it.
+// Methods such as Format are not enough, because fmt cannot call the methods of an unexported
+// field. One pointer is not enough either, because fmt dereferences it if the verb does not match
+// the type. It never dereferences two pointers.
 type redactedBytes struct{ p **[]byte }
 
 func newRedactedBytes(b []byte) redactedBytes {

@@ -6,10 +6,12 @@ import (
 	"strings"
 )
 
-// parseAssignment parses a NAME=value line. It uses shell syntax, so that a shell can source the
-// same file. Unlike a shell, it allows spaces around the equals sign. It also does not expand
-// variables, because passwords may contain dollar signs. The returned name is empty for a blank
-// line or a comment. Errors never include the line.
+// parseAssignment parses a NAME=value line. The returned name is empty for a blank line or a
+// comment. Errors never include the line.
+//
+// The syntax is that of a shell, so that a shell can source the same file. There are two
+// differences. Spaces are allowed around the equals sign, and variables are not expanded, because
+// passwords may contain dollar signs.
 func parseAssignment(line string) (name, value string, err error) {
 	line = strings.TrimSpace(line)
 	if line == "" || line[0] == '#' {
@@ -30,8 +32,9 @@ func parseAssignment(line string) (name, value string, err error) {
 	return name, value, err
 }
 
-// parseShellValue removes the quotes around a value and any trailing comment. leadingSpace
-// indicates that white space preceded the value, in which case an initial '#' starts a comment.
+// parseShellValue returns a value without its surrounding quotes and trailing comment. leadingSpace
+// indicates that the value was preceded by white space. In that case, an initial '#' starts a
+// comment.
 func parseShellValue(text string, leadingSpace bool) (string, error) {
 	if text == "" || text[0] != '"' && text[0] != '\'' {
 		for i := range len(text) {

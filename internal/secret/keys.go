@@ -8,8 +8,8 @@ import (
 	"holdfast/internal/keyfile"
 )
 
-// keyNames returns the variable names that MinIO, the AWS tools and Holdfast use for an access key
-// and for a secret key.
+// keyNames returns two lists of variable names, one for the access key and one for the secret key.
+// They include the names used by MinIO, the AWS tools and Holdfast.
 func keyNames() [2][]string {
 	return [2][]string{
 		{"MINIO_ROOT_USER", "MINIO_ACCESS_KEY", "AWS_ACCESS_KEY_ID", EnvUser, "ACCESS_KEY"},

@@ -17,8 +17,8 @@ const (
 	EnvPassword = "HOLDFAST_ROOT_PASSWORD"
 )
 
-// Constraints on root credentials. The user name serves as an S3 access key ID, so it must not
-// contain the slashes and commas that act as delimiters in the Authorization header.
+// Constraints on root credentials. The user name serves as an S3 access key ID. It must not contain
+// slashes or commas, because they are delimiters in the Authorization header.
 const (
 	rootUser       = "holdfast-root"
 	passwordLength = 40 // 238 bits with an alphabet of 62
@@ -70,7 +70,8 @@ func GenerateRoot(rand io.Reader) (Root, error) {
 	return NewRoot(rootUser, string(password))
 }
 
-// Password returns the plaintext password, for verifying signatures or showing it to its owner.
+// Password returns the plaintext password. Use it to verify signatures or to show the password to
+// its owner.
 func (r Root) Password() string { return string(r.password.bytes()) }
 
 // IsZero reports whether the credentials are unset.
@@ -93,7 +94,7 @@ func LoadRoot(path string) (Root, error) {
 			return Root{}, fmt.Errorf("secret: %s line %d: %w", path, n, err)
 		case name != EnvUser && name != EnvPassword && strings.Contains(name, "ROOT"):
 			return Root{}, fmt.Errorf("secret: %s line %d: unknown name; the file can have %s=… and %s=… only", path, n, EnvUser, EnvPassword)
-		// unrelated settings, as in a docker-compose .env file
+		// Skip unrelated settings, such as those in a docker-compose .env file.
 		case name == "", name != EnvUser && name != EnvPassword:
 		case values[name] != "":
 			return Root{}, fmt.Errorf("secret: %s line %d: %s is set twice", path, n, name)

@@ -59,8 +59,8 @@ func (c *conn) SetWriteDeadline(t time.Time) error {
 	return nil
 }
 
-// pipe is one direction of a connection. Writes never block, because a goroutine that blocks while
-// holding a lock would stop the synctest clock.
+// pipe is one direction of a connection. Writes never block. If a writer blocked while it held a
+// lock, the fake clock of testing/synctest would stop.
 type pipe struct {
 	net  *Network
 	link link

@@ -43,8 +43,8 @@ func NewNetwork(r *rand.Rand) *Network {
 	}
 }
 
-// Cut cuts or restores the link from one host to another. Data in flight is held until the link is
-// restored, as if TCP retransmitted it.
+// Cut cuts or restores the link from one host to another. Data in flight is delivered once the link
+// is restored, as if TCP had retransmitted it.
 func (n *Network) Cut(from, to string, cut bool) {
 	n.updateLinks(func() { n.cut[link{from, to}] = cut })
 }
@@ -54,8 +54,8 @@ func (n *Network) Delay(from, to string, d time.Duration) {
 	n.updateLinks(func() { n.delay[link{from, to}] = d })
 }
 
-// SetPacketLoss drops the given fraction of packets and duplicates the same fraction. Streams are
-// not affected.
+// SetPacketLoss sets the fraction of packets that are dropped. The same fraction of packets is
+// duplicated. Streams are not affected.
 func (n *Network) SetPacketLoss(rate float64) {
 	n.updateLinks(func() { n.loss = rate })
 }
@@ -76,7 +76,7 @@ func (n *Network) updateLinks(f func()) {
 	}
 }
 
-// Host is one process's handle to the network. It is usable until Crash is called.
+// Host gives one simulated process access to the network. It is usable until Crash is called.
 type Host struct {
 	net     *Network
 	ip      string

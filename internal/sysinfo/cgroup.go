@@ -11,9 +11,9 @@ import (
 // unlimited is the threshold above which a cgroup v1 value means "no limit".
 const unlimited = 1 << 60
 
-// MemoryLimit returns the lowest memory limit, in bytes, among the process's cgroup and its
-// ancestors. It returns 0 if there is no limit or the limit cannot be read. The root argument is
-// the file system that contains /proc and /sys.
+// MemoryLimit returns the lowest of the memory limits of the process's cgroup and that cgroup's
+// ancestors, in bytes. It returns 0 if there is no limit or the limit cannot be read. The root
+// argument is the file system that contains /proc and /sys.
 func MemoryLimit(root fs.FS) (limit int64) {
 	read := func(name string) string {
 		b, _ := fs.ReadFile(root, strings.TrimPrefix(name, "/")) // A missing file sets no limit.
@@ -52,7 +52,8 @@ func MemoryLimit(root fs.FS) (limit int64) {
 			for _, name := range []string{"memory.max", "memory.high", "memory.limit_in_bytes"} {
 				lower(read(path.Join(mount[4], dir, name)))
 			}
-			// Version 1 also reports the limits of ancestors outside the mount.
+			// With cgroup v1, memory.stat also reports the limits of ancestors that are outside the
+			// mount.
 			_, rest, _ := strings.Cut(read(path.Join(mount[4], dir, "memory.stat")), "hierarchical_memory_limit ")
 			value, _, _ := strings.Cut(rest, "\n")
 			if lower(value); dir == "/" {

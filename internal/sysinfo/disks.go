@@ -8,13 +8,14 @@ import (
 	"strings"
 )
 
-// DiskLocation describes the storage behind a directory. Unknown fields are zero.
+// DiskLocation describes the storage that holds a directory. A field is zero if its value is
+// unknown.
 type DiskLocation struct {
 	// Pool identifies the Btrfs file system or ZFS pool. Subvolumes and datasets in the same pool
 	// have different device numbers, but share their free space.
 	Pool uint64
-	// Disks lists the names of the whole disks, such as sda. If the disks of a pool are unknown, it
-	// holds the name of the pool.
+	// Disks lists the names of the underlying disks (not partitions), such as sda. For a pool whose
+	// disks are unknown, it holds the name of the pool instead.
 	Disks []string
 }
 
@@ -25,7 +26,8 @@ func LocateDisk(dir string) DiskLocation {
 		return DiskLocation{}
 	}
 	defer f.Close()
-	// If these files are missing, as on systems other than Linux, no mount matches.
+	// Errors are ignored. If these files are missing, as on systems other than Linux, no matching
+	// mount is found.
 	info, _ := os.ReadFile(fmt.Sprintf("/proc/self/fdinfo/%d", f.Fd()))
 	mounts, _ := os.ReadFile("/proc/self/mountinfo")
 	_, rest, _ := strings.Cut(string(info), "mnt_id:")
@@ -68,8 +70,9 @@ func locateMount(line, sysfsDir string) (loc DiskLocation) {
 	return loc
 }
 
-// wholeDisks returns the names of the physical disks behind a block device, given its sysfs path.
-// It resolves partitions, LVM, encryption and RAID.
+// wholeDisks returns the names of the physical disks that hold the block device with the given
+// sysfs path. It resolves partitions, LVM volumes, encrypted devices and RAID arrays to their
+// disks.
 func wholeDisks(device string) (names []string) {
 	device, err := filepath.EvalSymlinks(device)
 	if err != nil {

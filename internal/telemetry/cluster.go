@@ -25,8 +25,8 @@ type Group struct {
 	Applied uint64 // index of the last applied entry
 }
 
-// Repair holds the stats of repair, scrub and garbage collection at scrape time. Counters are reset
-// when the process starts.
+// Repair holds the statistics for repair, scrubbing and garbage collection at scrape time. The
+// counters start at zero when the process starts.
 type Repair struct {
 	// FullRedundancy is true if no shard is known to be missing.
 	FullRedundancy bool
@@ -46,8 +46,8 @@ type Repair struct {
 	OrphanShards   int64     // counter; removed because no manifest references them
 }
 
-// snapshotCollector emits a fixed set of metrics from a single reading of the state, so that the
-// values of a scrape are consistent.
+// snapshotCollector emits a fixed set of metrics. It reads the state only once per scrape, so that
+// the values are consistent with each other.
 type snapshotCollector struct {
 	descs   []*prometheus.Desc
 	collect func(emit func(metric int, value float64, labels ...string))

@@ -6,9 +6,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Events holds the delivery stats of an event target, for the groups that this node leads.
+// Events holds the delivery statistics for an event target. It covers only the metadata groups for
+// which this node is the leader.
 type Events struct {
-	// counters; Failed counts delivery attempts, Delivered and Dropped count events
+	// Delivered and Dropped count events. Failed counts failed delivery attempts.
 	Delivered, Failed, Dropped uint64
 	Backlog                    uint64        // undelivered events
 	Behind                     time.Duration // age of the oldest undelivered event

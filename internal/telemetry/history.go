@@ -15,12 +15,12 @@ import (
 const (
 	// SampleInterval is the period that one Sample covers.
 	SampleInterval = 10 * time.Second
-	// maxSamples is the number of samples retained, which covers one hour.
+	// maxSamples is the number of samples that are retained. Together they cover one hour.
 	maxSamples = 360
 )
 
-// Sample holds the S3 request stats for one interval. Samples from several nodes with the same
-// timestamp can be summed.
+// Sample holds the S3 request statistics for one interval. Samples from different nodes can be
+// added together if they have the same timestamp.
 type Sample struct {
 	At       time.Time `json:"at"` // end of the interval; a multiple of SampleInterval
 	Requests int64     `json:"requests"`

@@ -6,7 +6,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Lifecycle holds the lifecycle stats of this process since it started.
+// Lifecycle holds statistics about the bucket lifecycle rules that this process has applied since
+// it started.
 type Lifecycle struct {
 	Scanned  int64     // versions and uploads scanned
 	Expired  int64     // current versions expired

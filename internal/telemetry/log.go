@@ -35,8 +35,8 @@ func NewLogger(w io.Writer, format, level string) (*slog.Logger, error) {
 	return slog.New(requestHandler{h}), nil
 }
 
-// replaceDetailLevel replaces the level LevelDetail with its name, because slog has no name for
-// this custom level.
+// replaceDetailLevel makes log output show LevelDetail by name. This is needed because slog has no
+// name for the custom level.
 func replaceDetailLevel(groups []string, a slog.Attr) slog.Attr {
 	if a.Key == slog.LevelKey && len(groups) == 0 && a.Value.Any() == LevelDetail {
 		a.Value = slog.StringValue(levelDetailName)

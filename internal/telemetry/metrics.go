@@ -26,8 +26,8 @@ type Config struct {
 	Lifecycle func() Lifecycle
 	// Events returns the delivery stats by target.
 	Events func() map[string]Events
-	// Buckets returns the usage of each bucket, or an empty list if another node is responsible for
-	// aggregating it.
+	// Buckets returns the usage of each bucket. It returns an empty list if another node is
+	// responsible for aggregating bucket usage.
 	Buckets func() []Bucket
 	// Logger receives scrape errors.
 	Logger *slog.Logger
@@ -93,9 +93,9 @@ func New(cfg Config) (*Metrics, error) {
 	return m, nil
 }
 
-// Observe records a finished S3 request: its operation (a name from the router's table), HTTP
-// status, duration and body sizes. It is safe for concurrent use, and allocates only for a new pair
-// of operation and code.
+// Observe records the operation, HTTP status, duration and body sizes of a finished S3 request. The
+// operation must be a name from the router's table. Observe is safe for concurrent use. It
+// allocates only the first time that it sees a combination of operation and status.
 func (m *Metrics) Observe(op string, code int, seconds float64, bytesIn, bytesOut int64) {
 	m.requests.observe(op, code, seconds, bytesIn, bytesOut)
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// MaxSeries limits the distinct pairs of operation and status code, so that a bug that generates
-// operation names cannot exhaust memory.
+// MaxSeries is the maximum number of combinations of operation and status code that are tracked. It
+// prevents memory exhaustion if a bug produces arbitrary operation names.
 const MaxSeries = 1024
 
 // latencyBuckets holds the upper bounds of the latency histogram, in seconds. They cover everything
@@ -23,8 +23,8 @@ type seriesKey struct {
 	code int
 }
 
-// seriesMetrics caches the metrics of one series, because the label lookup costs more than the rest
-// of an observation.
+// seriesMetrics caches the metrics of one series, because looking them up by label costs more than
+// recording an observation.
 type seriesMetrics struct {
 	count    prometheus.Counter
 	latency  prometheus.Observer

@@ -27,8 +27,8 @@ const (
 	numOps
 )
 
-// Call describes a file system call that is about to be made. N counts the calls with the same Op,
-// starting at 1.
+// Call describes a file system call that is about to be made. N is the position of this call among
+// the calls with the same Op, starting at 1.
 type Call struct {
 	Op   Op
 	Path string

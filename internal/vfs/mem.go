@@ -27,7 +27,8 @@ type Mem struct {
 	Capacity Space
 }
 
-// memDir is a directory, with its current entries and those made durable by SyncDir.
+// memDir is a directory. It holds both the current entries and the entries that SyncDir has made
+// durable.
 type memDir struct {
 	names, synced map[string]*memInode
 }
@@ -56,9 +57,9 @@ func newMemDir() *memDir {
 	return &memDir{names: map[string]*memInode{}, synced: map[string]*memInode{}}
 }
 
-// Crash returns a possible state of the file system after a power failure. Synced data and all
-// directories survive. Whether each unsynced sector and directory entry survives is chosen at
-// random, using r.
+// Crash returns a state that the file system could be in after a power failure. Synced data and all
+// directories survive. Each unsynced sector or directory entry is kept or lost at random, using r
+// as the source of randomness.
 func (m *Mem) Crash(r *rand.Rand) *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -53,8 +53,8 @@ func (OS) ReadDir(path string) ([]fs.DirEntry, error) { return os.ReadDir(path) 
 // Stat implements FS.
 func (OS) Stat(path string) (fs.FileInfo, error) { return os.Stat(path) }
 
-// SyncDir implements FS. Callers treat a failure as data loss, so SyncDir retries if the process
-// has only run out of file descriptors.
+// SyncDir implements FS. It retries if the process has run out of file descriptors, because callers
+// treat any failure as data loss.
 func (OS) SyncDir(path string) error {
 	var d *os.File
 	err := RetryOpen(func() (err error) {
@@ -84,8 +84,8 @@ func (OS) Lock(path string) (io.Closer, error) {
 	return fileLock{f}, nil
 }
 
-// fileLock is a locked file. Closing the file does not suffice to unlock it, because a child
-// process that is starting may briefly share the descriptor.
+// fileLock is a locked file. It must be unlocked explicitly. Closing the file is not enough,
+// because a newly forked child process may briefly share the descriptor.
 type fileLock struct{ *os.File }
 
 // Close implements io.Closer.

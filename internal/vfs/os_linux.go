@@ -15,8 +15,8 @@ const (
 	maxIovecs = 1024
 )
 
-// blockSize returns the unit of the statfs block counts in bytes. Bsize is only the preferred
-// transfer size, which is larger on virtiofs and NFS.
+// blockSize returns the size in bytes of the blocks that statfs counts. It does not rely on Bsize,
+// which is only the preferred transfer size and is larger than the block size on virtiofs and NFS.
 func blockSize(s *unix.Statfs_t) int64 {
 	if s.Frsize > 0 {
 		return s.Frsize

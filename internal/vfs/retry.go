@@ -12,9 +12,9 @@ const (
 	maxOpenRetries = 100
 )
 
-// RetryOpen calls the open function, and retries while it fails for lack of file descriptors or
-// memory. Such shortages are usually brief and should not take a drive offline. The function must
-// have no effect when it fails, and must not sync data written by other callers.
+// RetryOpen calls open, and retries as long as it fails for lack of file descriptors or memory.
+// Such shortages are usually brief and should not take a drive offline. A failed call to open must
+// have no side effects, and open must not sync data written by other callers.
 func RetryOpen(open func() error) error {
 	err := open()
 	for range maxOpenRetries {

@@ -19,7 +19,7 @@ var ErrLocked = errors.New("vfs: already locked")
 
 // FS is a file system. Implementations are safe for concurrent use.
 type FS interface {
-	// OpenFile accepts the flags of package os, and Direct.
+	// OpenFile opens a file. It accepts Direct in addition to the flags of package os.
 	OpenFile(path string, flag int, perm fs.FileMode) (File, error)
 	Rename(from, to string) error
 	Remove(path string) error

@@ -24,7 +24,8 @@ var _ FS = (*Watched)(nil)
 // Watch returns a Watched that wraps inner.
 func Watch(inner FS) *Watched { return &Watched{FS: inner, start: time.Now()} }
 
-// OldestCallAge returns how long the oldest call has been in progress, or 0 if there is none.
+// OldestCallAge returns how long the oldest unfinished call has been running, or 0 if no call is in
+// progress.
 func (w *Watched) OldestCallAge() time.Duration {
 	now, oldest := w.now(), int64(0)
 	for i := range w.startTimes {

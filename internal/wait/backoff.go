@@ -5,16 +5,19 @@ import (
 	"time"
 )
 
-// Backoff returns the delay before a retry after the given number of consecutive failures, or 0 if
-// there were none. The delay starts at minDelay and doubles with each failure, up to maxDelay.
-// Random jitter shortens it by at most a fifth, but never below minDelay, so that callers that
-// failed together do not keep retrying together. If the limits conflict, maxDelay applies.
+// Backoff returns how long to wait before retrying, given the number of consecutive failures. It
+// returns 0 if there were no failures. The delay starts at minDelay and doubles with each failure,
+// up to maxDelay. If minDelay exceeds maxDelay, maxDelay takes precedence.
+//
+// Random jitter shortens the delay by up to a fifth, but never below minDelay. This keeps callers
+// that failed at the same time from retrying in lockstep.
 func Backoff(failures int, minDelay, maxDelay time.Duration) time.Duration {
 	return BackoffWithJitter(failures, minDelay, maxDelay, rand.Float64()) //nolint:gosec // jitter need not be unpredictable
 }
 
-// BackoffWithJitter is like [Backoff], for packages that receive randomness as an argument. jitter
-// must be between 0 (the full delay) and 1 (a fifth less).
+// BackoffWithJitter is like [Backoff], but the caller supplies the random value. The jitter
+// argument must be between 0 and 1. A value of 0 gives the full delay, and 1 shortens it by a
+// fifth.
 func BackoffWithJitter(failures int, minDelay, maxDelay time.Duration, jitter float64) time.Duration {
 	if failures <= 0 {
 		return 0

@@ -5,10 +5,10 @@ import (
 	"sync/atomic"
 )
 
-// Counter counts the operations in progress. The zero value is ready to use, and it is safe for
-// concurrent use.
+// Counter counts the operations in progress. It is like sync.WaitGroup, except that an operation
+// may start while another goroutine is waiting.
 //
-// Unlike with sync.WaitGroup, an operation may start while another goroutine is waiting.
+// The zero value is ready to use. A Counter is safe for concurrent use.
 type Counter struct {
 	n    atomic.Int64
 	mu   sync.Mutex

@@ -13,9 +13,9 @@ import (
 	"time"
 )
 
-// NextTick returns the time until the wall clock next reaches a multiple of interval. If that is
-// less than half an interval away, it skips to the following tick. The result never exceeds 1.5
-// intervals, even if the clock is adjusted.
+// NextTick returns the time until the next tick, which is when the wall clock reaches a multiple of
+// interval. If that tick is less than half an interval away, NextTick uses the following one. The
+// result never exceeds 1.5 intervals, even if the clock is adjusted.
 func NextTick(interval time.Duration) time.Duration { return untilNextTick(time.Now(), interval) }
 
 func untilNextTick(now time.Time, interval time.Duration) time.Duration {

@@ -65,9 +65,11 @@ func (e Element) Attr(localName string) string {
 type Fields map[string][]Element
 
 // Fields validates the children of e against a schema and returns them. The schema lists the
-// permitted names, which may occur in any order. A plain name requires exactly one text-only
-// element. The suffix "?" makes the element optional, "+" makes it repeatable, and "*" does both. A
-// slash before the suffix allows child elements, as in "Rule/+".
+// permitted element names. The elements may occur in any order.
+//
+// By default, an element must occur exactly once and contain only text. The suffix "?" makes it
+// optional, "+" makes it repeatable, and "*" does both. A slash before the suffix allows child
+// elements, as in "Rule/+".
 func (e Element) Fields(schema ...string) (Fields, error) {
 	self := e.doc[e.at].Name
 	if text := strings.TrimSpace(e.Text()); text != "" {
@@ -103,8 +105,8 @@ func (e Element) Fields(schema ...string) (Fields, error) {
 	return f, nil
 }
 
-// missingError returns the error for a missing element. If an element has the same name in a
-// different case, it reports that element as unknown instead.
+// missingError returns the error for a missing element. If there is an element whose name differs
+// only in case, the error reports that element as unknown instead.
 func (f Fields) missingError(parent, name string, schema []string) error {
 	for there := range f {
 		if strings.EqualFold(there, name) {

@@ -8,7 +8,8 @@ import (
 	"holdfast/internal/plaintext"
 )
 
-// maxDeclarationLen is the number of bytes searched for the encoding in an XML declaration.
+// maxDeclarationLen is the maximum number of bytes of an XML declaration that are examined to find
+// the encoding.
 const maxDeclarationLen = 256
 
 // toUTF8 converts a document to UTF-8. It supports UTF-16, which PowerShell writes, and
@@ -31,7 +32,8 @@ func toUTF8(s string) (string, error) {
 	}
 	valid, encoding := utf8.ValidString(s), declaredEncoding(s)
 	switch strings.ToLower(encoding) {
-	// A tool may have converted UTF-16 without updating the declaration.
+	// The declaration can still specify UTF-16 if a tool converted the text to UTF-8 without
+	// updating it.
 	case "", "utf-8", "utf8", "us-ascii", "ascii", "utf-16":
 		if !valid {
 			return "", Invalid("the document is not UTF-8, and does not declare another encoding; save it as UTF-8")
@@ -48,8 +50,8 @@ func toUTF8(s string) (string, error) {
 	return "", Invalid("the document is in the encoding %.40q; save it as UTF-8", encoding)
 }
 
-// withBOM returns s with a byte order mark if s is UTF-16 or UTF-32, and "" otherwise. A missing
-// mark is inferred from the first '<'.
+// withBOM returns s with a byte order mark if s is UTF-16 or UTF-32. Otherwise it returns "". If s
+// has no mark, the encoding is inferred from how the first '<' is encoded.
 func withBOM(s string) string {
 	switch {
 	case strings.HasPrefix(s, "\xff\xfe"), strings.HasPrefix(s, "\xfe\xff"), strings.HasPrefix(s, "\x00\x00\xfe\xff"):
@@ -99,8 +101,8 @@ func declaredEncoding(s string) string {
 	return ""
 }
 
-// decodeWindows1252 converts windows-1252 to UTF-8. Like browsers, this package also uses it for
-// ISO-8859-1, which differs only in control characters.
+// decodeWindows1252 converts windows-1252 to UTF-8. This package also uses it for ISO-8859-1, as
+// browsers do, because the two encodings differ only in control characters.
 func decodeWindows1252(s string) string {
 	b := make([]byte, 0, len(s)+len(s)/8)
 	for i := 0; i < len(s); i++ {

@@ -8,8 +8,8 @@ import (
 // maxDepth is the maximum nesting depth. It is more than any S3 request needs.
 const maxDepth = 16
 
-// Maximum number of elements per document, by root element. A size limit alone is not enough,
-// because a 4-byte tag takes 15 times its size in memory once parsed.
+// The maximum number of elements in a document, depending on its root element. Limiting the
+// document size is not enough, because parsing a 4-byte tag needs 15 times as much memory.
 const (
 	maxDeleteElements      = 10_000 // 1,000 keys with version, ETag, size and time need 6,002 elements
 	maxElements            = 80_001 // 10,000 parts with all checksums; the largest document
@@ -33,8 +33,8 @@ func elementLimit(root string) int {
 	return maxOtherElements
 }
 
-// estimateElements returns an upper bound on the number of elements in s. Comments and CDATA may
-// inflate it.
+// estimateElements returns an upper bound on the number of elements in s. The result may be too
+// high if s contains comments or CDATA.
 func estimateElements(s string) int { return strings.Count(s, "<") - strings.Count(s, "</") }
 
 // Footprint returns the maximum memory in bytes that Parse allocates for s, excluding s itself.

@@ -8,16 +8,17 @@ import (
 	"unicode/utf8"
 )
 
-// Node is an element of a parsed document. It holds the element's local name, its character data if
-// it has no child elements, and the index that follows its last descendant.
+// Node is an element of a parsed document. It holds the element's local name, and the index in the
+// Doc just after the element's last descendant. If the element has no children, the Node also holds
+// its character data.
 type Node struct {
 	Name, Text string
 	attrs      string // the raw attribute text, including quotes
 	end        int
 }
 
-// Doc is a parsed document: its elements in document order, starting with the root. It avoids
-// reflection, so a request with 10,000 parts is parsed in a few milliseconds.
+// Doc is a parsed document. It lists the elements in document order, starting with the root. No
+// reflection is involved, so a request with 10,000 parts is parsed in a few milliseconds.
 type Doc []Node
 
 // Children iterates over the children of element i, yielding the index and node of each.
@@ -123,7 +124,8 @@ func (p *parser) parseDocument() bool {
 	return true
 }
 
-// skipDelimited skips from an opening delimiter past the closing one.
+// skipDelimited skips a construct that is enclosed in the given delimiters, including the
+// delimiters themselves.
 func (p *parser) skipDelimited(opening, closing string) bool {
 	from := p.pos + len(opening)
 	n := strings.Index(p.s[from:], closing)
@@ -174,9 +176,9 @@ func (p *parser) parseText(insideRoot bool) bool {
 	}
 }
 
-// appendText appends s to the current element's text. It accepts the control characters that XML
-// 1.0 forbids, because keys may contain them and boto3 sends them unescaped when deleting such a
-// key.
+// appendText appends s to the current element's text. It accepts control characters, although XML
+// 1.0 forbids them. Object keys may contain such characters, and boto3 sends them unescaped in
+// delete requests.
 func (p *parser) appendText(s string) {
 	if len(p.chars) == 0 && p.piece == "" {
 		p.piece = s
@@ -201,8 +203,9 @@ func normalizeNewlines(s string) string {
 	return strings.ReplaceAll(strings.ReplaceAll(s, "\r\n", "\n"), "\r", "\n")
 }
 
-// resolveReference resolves the text between '&' and ';'. It accepts numeric references to
-// characters that XML 1.0 forbids, because keys may contain them and S3 lists them that way.
+// resolveReference resolves an entity or character reference, given the text between '&' and ';'.
+// It accepts numeric references even for characters that XML 1.0 forbids. Object keys may contain
+// such characters, and S3 encodes them that way in listings.
 func resolveReference(ref string) (string, bool) {
 	switch ref {
 	case "lt":
@@ -252,8 +255,8 @@ func hexDigit(c rune) (rune, bool) {
 	return 0, false
 }
 
-// parseEndTag parses an end tag and closes the innermost element, whose text is kept only if it has
-// no children.
+// parseEndTag parses an end tag and closes the innermost open element. The element's text is kept
+// only if the element has no children.
 func (p *parser) parseEndTag() bool {
 	p.pos += len("</")
 	name := p.parseName()

@@ -18,11 +18,11 @@ const namespace = ` xmlns="http://s3.amazonaws.com/doc/2006-03-01/"`
 // page of a listing.
 const maxPooledSize = 1 << 20
 
-// TimeLayout is ISO 8601 with milliseconds, as in all of S3's XML.
+// TimeLayout is the timestamp format that S3 uses in all XML documents: ISO 8601 with milliseconds.
 const TimeLayout = "2006-01-02T15:04:05.000Z"
 
-// Writer builds an XML response in a pooled buffer. It avoids encoding/xml, because encoding a
-// listing with that package costs more than the rest of the request.
+// Writer builds an XML response in a pooled buffer. It does not use encoding/xml, which takes
+// longer to encode a listing than the server needs for the rest of the request.
 type Writer struct{ B []byte }
 
 var pool = sync.Pool{New: func() any { return new(Writer) }}
@@ -125,15 +125,16 @@ func appendDigits(b []byte, n, width int) []byte {
 	return b
 }
 
-// ETag writes an ETag element, adding the quotes.
+// ETag writes an ETag element that contains tag in double quotes.
 func (w *Writer) ETag(tag string) {
 	w.B = append(w.B, "<ETag>&quot;"...)
 	w.Text(tag)
 	w.B = append(w.B, "&quot;</ETag>"...)
 }
 
-// Text appends escaped character data. Keys may contain characters that XML 1.0 forbids. Like AWS,
-// Text writes them as numeric references. Clients that list such keys use encoding-type=url.
+// Text appends escaped character data. Object keys may contain characters that XML 1.0 forbids.
+// Text writes these characters as numeric references, as AWS does. Clients use encoding-type=url to
+// list such keys.
 func (w *Writer) Text(s string) {
 	from := 0
 	for i := 0; i < len(s); {

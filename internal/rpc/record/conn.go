@@ -11,9 +11,9 @@ import (
 	"holdfast/internal/buffer"
 )
 
-// Records are aligned with gRPC's writes, so that the payload of an HTTP/2 frame is encrypted
-// directly from its source buffer and decrypted directly into gRPC's read buffer. TLS would need
-// two more copies of each byte.
+// Record boundaries are aligned with gRPC's writes. The payload of an HTTP/2 frame can therefore be
+// encrypted directly from its source buffer, and decrypted directly into gRPC's read buffer. TLS
+// would need two more copies of each byte.
 const (
 	headerLen = 4
 	// maxRecord is the maximum plaintext size of a record. It equals gRPC's frame size.
@@ -31,7 +31,7 @@ const (
 	// smaller buffer that an idle connection keeps.
 	readBufferLen, idleBufferLen = 128 << 10, 4 << 10
 	// flushDelay is how long Write buffers data when it expects another frame. The wait must be
-	// limited, because flow control may be holding that frame back.
+	// limited, because flow control may prevent gRPC from sending that frame.
 	flushDelay = time.Millisecond
 
 	frameHeaderLen = 9  // HTTP/2 frame header (RFC 9113, section 4.1)
@@ -65,8 +65,8 @@ type Conn struct {
 	writeErr       error
 }
 
-// New wraps a connection whose TLS handshake is complete. isClient must be set on the client side,
-// where gRPC sends a preface before its first frame.
+// New wraps a connection whose TLS handshake is complete. isClient must be true on the client side,
+// because a gRPC client sends a preface before its first frame.
 func New(raw net.Conn, writeKeys, readKeys *Keys, isClient bool) *Conn {
 	c := &Conn{Conn: raw, done: make(chan struct{}), writeKeys: writeKeys, readKeys: readKeys}
 	c.in = c.idle[:]
@@ -89,9 +89,9 @@ func (c *Conn) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// decryptRecord decrypts the next record. If the plaintext fits in p, it is written to p and its
-// length is returned. Otherwise the record is decrypted in place and stored in c.rest, and the
-// result is 0.
+// decryptRecord decrypts the next record. If the plaintext fits in p, decryptRecord writes it to p
+// and returns its length. Otherwise it decrypts the record in place, stores the plaintext in
+// c.rest, and returns 0.
 func (c *Conn) decryptRecord(p []byte) (int, error) {
 	if err := c.fill(headerLen); err != nil {
 		return 0, err
@@ -186,7 +186,8 @@ func (c *Conn) WriteAll(parts ...[]byte) error {
 	return c.writeErr
 }
 
-// appendData splits or coalesces p into records. The caller must hold c.mu.
+// appendData adds p to the outgoing records, splitting large writes and combining small ones. The
+// caller must hold c.mu.
 func (c *Conn) appendData(p []byte) {
 	for len(p) > 0 && c.writeErr == nil {
 		part := p[:min(len(p), maxRecord)]

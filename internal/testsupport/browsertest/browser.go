@@ -1,6 +1,6 @@
 // Package browsertest drives a headless browser in tests. It controls Chromium through the DevTools
-// protocol and Firefox through WebDriver BiDi. Page uses only DevTools commands, which firefox.go
-// translates.
+// protocol and Firefox through WebDriver BiDi. Page issues only DevTools commands. For Firefox, the
+// code in firefox.go translates them to BiDi.
 package browsertest
 
 import (
@@ -21,8 +21,8 @@ const Timeout = time.Minute
 // Browser is a running browser.
 type Browser struct {
 	*connection
-	// call runs a DevTools command and decodes the response into result. A non-empty session
-	// directs the command to a page.
+	// call runs a DevTools command and decodes the response into result. If session is not empty,
+	// the command is sent to the page with that session ID.
 	call      func(session, method string, params values, result any) error
 	process   *exec.Cmd
 	downloads string // download directory
@@ -43,8 +43,8 @@ func findExecutable(names ...string) string {
 	return ""
 }
 
-// Start starts a browser that runs until the test ends. If no browser is installed, it skips the
-// test, or fails it in CI.
+// Start starts a browser that runs until the test ends. If no browser is installed, the test is
+// skipped, except in CI, where it fails.
 func Start(t *testing.T) *Browser {
 	t.Helper()
 	name, path, start := "Chromium", findExecutable(os.Getenv("CHROMIUM"), "chromium-headless-shell", "chromium", "chromium-browser", "google-chrome"), startChromium
@@ -107,8 +107,8 @@ func (b *Browser) mustCall(t *testing.T, session, method string, params values, 
 	}
 }
 
-// WaitForDownload waits until the named file has been downloaded and opens it. It also matches
-// names in which the browser replaced characters with underscores.
+// WaitForDownload waits until the named file has been downloaded, and opens it. The file is also
+// found if the browser has replaced some characters of its name with underscores.
 func (b *Browser) WaitForDownload(t *testing.T, name string) *os.File {
 	t.Helper()
 	for end := time.Now().Add(Timeout); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {

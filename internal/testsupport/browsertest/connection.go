@@ -34,8 +34,8 @@ type connection struct {
 	events  []message
 }
 
-// connect returns a connection that sends commands by calling send. It reads responses and events
-// by calling receive until that function returns an error.
+// connect returns a connection that uses the given functions to send commands and to receive
+// responses and events. The connection stops reading when receive returns an error.
 func connect(send func(text []byte) error, receive func() (message, error)) *connection {
 	c := &connection{send: send, pending: map[int]chan message{}}
 	go c.readLoop(receive)
@@ -64,8 +64,8 @@ func (c *connection) readLoop(receive func() (message, error)) {
 	}
 }
 
-// call sends a command and decodes the response into result. A non-empty session directs the
-// command to a page.
+// call sends a command and decodes the response into result. If session is not empty, the command
+// is sent to the page with that session ID.
 func (c *connection) call(session, method string, params values, result any) error {
 	text, err := json.Marshal(params)
 	if err != nil {

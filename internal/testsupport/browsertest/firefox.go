@@ -14,9 +14,9 @@ import (
 	"time"
 )
 
-// firefoxPrefs holds the preferences of the test profile. Focus test mode makes unfocused windows
-// behave like focused ones. The proxy address is deliberately unreachable, so the browser can
-// connect only to localhost.
+// firefoxPrefs holds the preferences of the test profile. The focusmanager.testmode setting makes
+// windows behave as if they had the focus. The proxy address is deliberately unreachable, so that
+// the browser can connect only to localhost.
 const firefoxPrefs = `user_pref("focusmanager.testmode", true);
 user_pref("dom.disable_window_flip", false);
 user_pref("ui.prefersReducedMotion", 1);
@@ -80,8 +80,8 @@ func dialWhenReady(file string) (*socket, error) {
 	return nil, errors.New("timed out waiting for the browser to start")
 }
 
-// canceledDownloadMessage is part of the error that Firefox logs when a service worker download is
-// aborted. Chromium logs nothing in that case.
+// canceledDownloadMessage is part of the error that Firefox logs when a download served by a
+// service worker is aborted. Chromium logs nothing in that case.
 const canceledDownloadMessage = "A ServiceWorker intercepted the request"
 
 // readBiDiMessage reads the next response or event and converts it to the DevTools format.
@@ -186,7 +186,8 @@ func (f firefox) call(session, method string, params values, result any) error {
 	case "Input.insertText":
 		_, err = f.evaluate(session, "document.execCommand('insertText', false, "+quote(params["text"].(string))+")")
 	case "Input.dispatchKeyEvent":
-		// Enter does not press buttons in an inactive window
+		// Activate the window first, because the Enter key does not trigger buttons in an inactive
+		// window.
 		if err = do("browsingContext.activate", values{}, nil); err == nil {
 			_, err = f.evaluate(session, "new Promise((done) => { const look = (n) => document.hasFocus() || !n ? done() : (window.focus(), setTimeout(look, 10, n - 1)); look(200); })")
 		}

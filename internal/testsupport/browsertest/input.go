@@ -27,8 +27,9 @@ const (
 	inputSelector  = "input, textarea, select"
 )
 
-// Click clicks a button, link or checkbox with the mouse. It waits until the element is visible,
-// enabled and stationary, and retries if the click misses because the element moved.
+// Click clicks a button, link or checkbox with the mouse. It first waits until the element is
+// visible, enabled and not moving. If the element still moves and the click misses it, Click
+// retries.
 func (p *Page) Click(name string) {
 	p.t.Helper()
 	// globalThis.hit is undefined if the click loaded another page.
@@ -51,7 +52,7 @@ func (p *Page) Fill(name, text string) {
 	p.call("Input.insertText", values{"text": text}, nil)
 }
 
-// SelectOption selects the first option whose text starts with prefix in the named field.
+// SelectOption finds the named field and selects its first option whose text starts with prefix.
 func (p *Page) SelectOption(name, prefix string) {
 	p.t.Helper()
 	at := "findByName(" + quote(name) + ", " + quote(inputSelector) + ")"

@@ -166,7 +166,7 @@ func quote(text string) string {
 	return string(quoted)
 }
 
-// ForceReload reloads a page that prompts before unloading, and accepts the prompt.
+// ForceReload reloads a page that asks for confirmation before it unloads, and confirms the prompt.
 func (p *Page) ForceReload() {
 	p.t.Helper()
 	p.Eval("setTimeout(() => location.reload())", nil)

@@ -42,8 +42,8 @@ const (
 )
 
 // maskByte is repeated to form the masking key of client frames. Masking only protects against
-// faulty proxies, so a constant key is sufficient here. It is not zero because Firefox rejects an
-// all-zero key.
+// faulty proxies, so a constant key is sufficient here. The value must be nonzero, because Firefox
+// rejects an all-zero key.
 const maskByte = 1
 
 // send writes a text message as a single masked frame.

@@ -51,8 +51,8 @@ func New(n int) *Groups {
 	return g
 }
 
-// FailCommands registers fn to be called before every command. If fn returns an error, Apply
-// returns it and skips the command.
+// FailCommands registers fn to be called before every command. If fn returns an error, Apply skips
+// the command and returns that error.
 func (g *Groups) FailCommands(fn func(cmd *metapb.Command) error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -43,12 +43,13 @@ func RunConformanceTests(t *testing.T, newDrive func() node.Drive) {
 	}
 }
 
-// testBlockLen is the block size used by the suite: four encrypted chunks, which is not a multiple
-// of the page size.
+// testBlockLen is the block size that the suite uses. It equals four encrypted chunks, and is not a
+// multiple of the page size.
 const testBlockLen = 4 * (64<<10 + 16)
 
-// testShardLengths covers shards that are empty, or that have a partial block, one block or several
-// blocks. Some are small enough for the log, and others are large enough for a blob file.
+// testShardLengths lists the shard lengths to test: empty, part of a block, one block and several
+// blocks. Some of these shards are small enough to be stored in the log, and others need a blob
+// file.
 var testShardLengths = []uint64{0, 1, 100, 4095, 4096, 65552, testBlockLen - 1, testBlockLen, testBlockLen + 1, 3 * testBlockLen, 5*testBlockLen + 4097}
 
 func testSpec(n int, length uint64) node.Spec {
@@ -129,7 +130,7 @@ func wantKind(t *testing.T, err error, want kind.Kind, operation string) {
 	}
 }
 
-// readFirstByte reads the first byte of a shard and returns the error.
+// readFirstByte tries to read the first byte of a shard, and returns any error.
 func readFirstByte(d node.Drive, spec node.Spec) error {
 	_, err := d.ReadBlock(context.Background(), spec, 0, 0, make([]byte, 1))
 	return err
@@ -216,8 +217,8 @@ func testChecksumMismatch(t *testing.T, d node.Drive) {
 	}
 }
 
-// testBuffers writes from buffers that are unaligned, lack capacity for a trailer, or have extra
-// capacity that the drive may overwrite.
+// testBuffers tests writes from three kinds of buffer: unaligned, without capacity for a trailer,
+// and with extra capacity that the drive may overwrite.
 func testBuffers(t *testing.T, d node.Drive) {
 	ctx := context.Background()
 	for n, length := range []uint64{100, 2*testBlockLen + 5000} {
@@ -365,8 +366,8 @@ func testNotFound(t *testing.T, d node.Drive) {
 	wantNotFound(t, d, other)
 }
 
-// testGeometryMismatch reads a shard with a geometry that differs from the stored one. The stored
-// shard is then stale, so none of its data may be returned.
+// testGeometryMismatch checks that a drive returns no data if the requested geometry differs from
+// the stored geometry. Such a mismatch means that the stored shard is stale.
 func testGeometryMismatch(t *testing.T, d node.Drive) {
 	for n, length := range []uint64{1000, 3 * testBlockLen} {
 		spec := testSpec(n, length)
@@ -460,7 +461,8 @@ func testList(t *testing.T, d node.Drive) {
 	}
 }
 
-// testConcurrent writes, reads and deletes shards concurrently, some of which share a data ID.
+// testConcurrent writes, reads and deletes shards concurrently. Some of the shards have the same
+// data ID.
 func testConcurrent(t *testing.T, d node.Drive) {
 	var wg sync.WaitGroup
 	errs := make(chan error, 64)

@@ -28,8 +28,8 @@ type Drive struct {
 	offline     bool
 }
 
-// storedShard is a committed shard. Each checksum covers the block's payload and number, and the
-// shard ID.
+// storedShard is a committed shard. The checksum of each block covers the payload, the block number
+// and the shard ID.
 type storedShard struct {
 	spec   node.Spec
 	blocks [][]byte

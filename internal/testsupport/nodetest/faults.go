@@ -25,7 +25,8 @@ const (
 	numOps
 )
 
-// fault holds the faults for one operation. They apply in order: delay, hang, error.
+// fault holds the faults to inject into one operation. The delay is applied first, then the hang,
+// and then the error.
 type fault struct {
 	delay time.Duration
 	hold  chan struct{} // closed to release hung calls
@@ -62,7 +63,7 @@ func (d *Drive) injectFaults(ctx context.Context, op Op) error {
 	return err
 }
 
-// Fail makes calls of op return err, after allowing the given number of calls to succeed. A nil err
+// Fail lets the given number of calls of op succeed, and makes later calls return err. A nil err
 // clears the fault.
 func (d *Drive) Fail(op Op, err error, successes int) {
 	d.mu.Lock()
@@ -118,7 +119,7 @@ func (d *Drive) Contents() (shards []node.Shard, openWriters int) {
 	return shards, d.openWriters
 }
 
-// modifyShard replaces a stored shard with a modified copy, so that reads in progress are
+// modifyShard replaces a stored shard with a modified copy. Using a copy leaves reads in progress
 // unaffected. It reports whether the shard exists.
 func (d *Drive) modifyShard(s node.Shard, change func(*storedShard)) bool {
 	d.mu.Lock()

@@ -15,9 +15,9 @@ import (
 	"time"
 )
 
-// Reserved ports are the odd ports above firstPort. They lie below the ephemeral range, which
-// starts at 32768 on Linux and at 16000 on gVisor. The preceding even port acts as a lock: the
-// process that listens on it owns the odd port.
+// Reserve hands out the odd-numbered ports above firstPort. They lie below the ephemeral range,
+// which starts at 32768 on Linux and at 16000 on gVisor. The even port below each of them acts as a
+// lock. A process reserves an odd port by listening on that even port.
 const (
 	firstPort = 10_000
 	numPairs  = 3000
@@ -49,8 +49,8 @@ func reservePair(host string, lockPort int) (string, func(), error) {
 }
 
 // checkUnused returns an error if another program is using address. It tests the TCP port by
-// dialing rather than listening, because a concurrently forked child would inherit the listener and
-// hold the port until it calls exec.
+// dialing it. Listening would be unsafe, because a child process forked at that moment would
+// inherit the listener and hold the port until it calls exec.
 func checkUnused(address string) error {
 	if c, err := net.DialTimeout("tcp", address, time.Second); err == nil {
 		return errors.Join(errors.New("ports: another program is listening on "+address), c.Close())

@@ -26,8 +26,8 @@ type KV struct {
 	crashed    bool
 	corruptErr error
 
-	// AutoFlush is the number of versions by which the flushed version trails the latest one. Zero
-	// disables automatic flushing.
+	// AutoFlush enables automatic flushing if it is nonzero. All versions except the latest
+	// AutoFlush versions are then flushed.
 	AutoFlush uint64
 	// Limit is the maximum size of a transaction in bytes. Zero means no limit.
 	Limit int

@@ -11,7 +11,8 @@ import (
 	"holdfast/node/drive/log"
 )
 
-// Disk is the simulated storage of a raft log. It persists across opens of the log.
+// Disk is the simulated storage of a Raft log. It keeps its contents when the log is closed and
+// reopened.
 type Disk struct {
 	mu             sync.Mutex
 	records        []memRecord
@@ -29,11 +30,11 @@ type Disk struct {
 	// SyncTime returns the duration of a sync. If it is nil, syncs are instantaneous. Use
 	// SetSyncTime to change it while the log is open.
 	SyncTime func() time.Duration
-	// Torn returns how many of the n records being synced survive a power failure. If it is nil,
-	// none do.
+	// Torn decides how many records survive if the power fails while n records are being synced. If
+	// Torn is nil, none of them survive.
 	Torn func(n int) int
 	// AcksBeforeSync makes the log acknowledge records before it stores them. No protocol can
-	// tolerate this, so the option is used to verify that the tests detect data loss.
+	// tolerate this. The option exists to verify that the tests detect data loss.
 	AcksBeforeSync bool
 }
 
@@ -87,8 +88,8 @@ func (d *Disk) saveSummary(summary []byte) {
 	d.summary, d.recordsAtClose = summary, d.records
 }
 
-// Resume opens the log using the summary from the last close. It returns nil if the log has changed
-// since then.
+// Resume opens the log using the summary that was saved when the log was last closed. It returns
+// nil if the log has changed since then.
 func (d *Disk) Resume(accept func(summary []byte) error) replica.Log {
 	d.mu.Lock()
 	summary, same := d.summary, !d.Corrupt && len(d.records) == len(d.recordsAtClose)
@@ -121,8 +122,8 @@ func (d *Disk) SetSyncTime(duration time.Duration) {
 	d.SyncTime = func() time.Duration { return duration }
 }
 
-// Watch registers f to be called whenever a record is added or removed. f receives a function that
-// replays the records that would survive a power failure at that moment.
+// Watch registers f to be called whenever a record is added or removed. The argument of f is a
+// replay function. It replays only the records that would survive a power failure at that moment.
 func (d *Disk) Watch(f func(replay func(replica.Replay) error)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -10,13 +10,15 @@ import (
 	"time"
 )
 
-// Network is a host with the address 127.0.0.1 on an in-memory network. *sim.Host implements it.
+// Network provides access to an in-memory network, as a host with the address 127.0.0.1. It is
+// implemented by *sim.Host.
 type Network interface {
 	Listen(address string) (net.Listener, error)
 	Dial(ctx context.Context, address string) (net.Conn, error)
 }
 
-// bubble is a testing.TB that passes its network to New, NewProxy and ListenSilent.
+// bubble is the testing.TB of a test that runs in Bubble. It carries the network that New, NewProxy
+// and ListenSilent use.
 type bubble struct {
 	testing.TB
 	network Network
@@ -37,9 +39,9 @@ func Bubble(t *testing.T, network Network, test func(testing.TB)) {
 	})
 }
 
-// Timeout returns a value for rpc.Config.PeerTimeout that the test should never reach. In a Bubble,
-// it returns zero, which selects the default. With the real clock, it returns a duration longer
-// than any stall on a busy machine.
+// Timeout returns a value for rpc.Config.PeerTimeout that should never expire during the test. In a
+// Bubble, it returns zero, which selects the default. With the real clock, it returns a duration
+// longer than any stall on a busy machine.
 func Timeout(t testing.TB) time.Duration {
 	if _, ok := t.(*bubble); ok {
 		return 0
@@ -47,7 +49,8 @@ func Timeout(t testing.TB) time.Duration {
 	return time.Minute
 }
 
-// Listen listens on a free port of the test's network, which is loopback outside a Bubble.
+// Listen listens on a free port of the test's network. Outside a Bubble, it uses the loopback
+// interface.
 func Listen(t testing.TB) net.Listener {
 	t.Helper()
 	var (

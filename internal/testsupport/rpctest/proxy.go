@@ -136,8 +136,8 @@ func (p *Proxy) DropConnections() {
 	p.conns = nil
 }
 
-// Record starts capturing traffic, which Recorded returns. Use it only for small amounts of
-// traffic, because the race detector multiplies memory use.
+// Record starts capturing traffic. Call Recorded to get the captured bytes. Use Record only for
+// small amounts of traffic, because memory use is several times higher under the race detector.
 func (p *Proxy) Record() *Proxy {
 	p.mu.Lock()
 	defer p.mu.Unlock()

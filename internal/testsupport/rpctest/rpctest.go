@@ -1,4 +1,5 @@
-// Package rpctest creates nodes that communicate over loopback or in memory, for testing services.
+// Package rpctest creates nodes for testing RPC services. The nodes communicate over the loopback
+// interface or an in-memory network.
 package rpctest
 
 import (
@@ -65,8 +66,8 @@ func New(t testing.TB, configure func(*rpc.Config)) *Node {
 	return n
 }
 
-// ResetServer replaces the node's server, which must not be serving, with a new one that has the
-// given limits.
+// ResetServer replaces the node's server with a new server that has the given limits. The old
+// server must not be serving.
 func (n *Node) ResetServer(t testing.TB, cfg rpc.ServerConfig) {
 	t.Helper()
 	var err error

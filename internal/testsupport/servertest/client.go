@@ -19,8 +19,9 @@ import (
 // Root holds the root credentials of every Fixture.
 var Root = sigv4.Credentials{AccessKey: "tester", SecretKey: "tester-password"}
 
-// SendRequest sends a request signed with creds for the given service, and returns the status code
-// and body. If creds is zero, the request is unsigned. headers holds alternating names and values.
+// SendRequest signs a request for the given service with creds, sends it, and returns the status
+// code and body of the response. If creds is zero, the request is unsigned. The headers argument
+// holds alternating names and values.
 func (s *Server) SendRequest(t *testing.T, creds sigv4.Credentials, service, method, target, body string, headers ...string) (int, string) {
 	t.Helper()
 	q, err := http.NewRequest(method, "https://"+s.Address+target, strings.NewReader(body))

@@ -8,10 +8,10 @@ import (
 	"testing"
 )
 
-// Listen opens a loopback port for the fixture's server and returns its address, to be used as
-// Config.Address or Config.Network.Peer. The port stays open until the test ends, so other nodes
-// can know it in advance and no other process can take it during a restart. While the server is not
-// listening, new connections are closed immediately.
+// Listen opens a loopback port for the fixture's server and returns its address, for use as
+// Config.Address or Config.Network.Peer. The port stays open until the test ends. Other nodes can
+// therefore be given the address in advance, and no other process can take the port during a
+// restart. While the server is not listening, new connections are closed immediately.
 func (f *Fixture) Listen(t *testing.T) string {
 	t.Helper()
 	socket, err := net.Listen("tcp", "127.0.0.1:0")

@@ -70,8 +70,8 @@ type Server struct {
 	*minio.Client
 	// HTTP is a client that trusts the server's certificate.
 	HTTP *http.Client
-	// Stop stops the server and returns the result of server.Run. It is nil if the server was not
-	// started through a Fixture.
+	// Stop stops the server and returns the result of server.Run. The field is nil if the server
+	// was not started through a Fixture.
 	Stop func() error
 }
 

@@ -14,8 +14,8 @@ import (
 	"testing"
 )
 
-// gcPercent replaces Go's default of 100. Tests have a small live heap, so with the default they
-// spend a fifth of their CPU time on garbage collection.
+// gcPercent is the GOGC value for tests. Tests have a small live heap, so with Go's default of 100
+// they spend a fifth of their CPU time on garbage collection.
 const gcPercent = 400
 
 // Main implements TestMain for packages whose tests allocate heavily. It makes garbage collection
@@ -36,9 +36,9 @@ func Integration(t testing.TB) {
 	}
 }
 
-// EnforceLimits reports whether a test should fail when a latency, a memory size or a count of
-// wake-ups exceeds its limit. Such measurements are reliable only on an idle machine.
+// EnforceLimits reports whether a test should fail when it exceeds a limit on latency, memory use
+// or wake-ups. Such measurements are reliable only on an idle machine.
 //
-// Call it in the Test function itself, because "make limits" finds the tests by searching for the
-// call.
+// Call EnforceLimits directly in the Test function, because "make limits" selects tests by
+// searching the source for this call.
 func EnforceLimits() bool { return os.Getenv("TEST_LIMITS") == "1" }

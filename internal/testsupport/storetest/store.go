@@ -1,5 +1,5 @@
-// Package storetest provides a complete in-memory S3 store for tests of packages that call the S3
-// API.
+// Package storetest provides a complete in-memory S3 store. It is used to test packages that call
+// the S3 API.
 package storetest
 
 import (
@@ -51,7 +51,8 @@ type Store struct {
 	Handler atomic.Pointer[http.HandlerFunc] // if set, handles requests instead of API
 }
 
-// New returns a Store. Each option can modify the configuration of the S3 API before it is created.
+// New returns a Store. The options are applied to the configuration of the S3 API before the API is
+// created.
 func New(t *testing.T, options ...func(*s3.Config)) *Store {
 	t.Helper()
 	s := &Store{Meta: metatest.New(4)}
@@ -111,8 +112,8 @@ func (s *Store) AddReplicationSource(t *testing.T, name string, liftLocks bool, 
 	return creds
 }
 
-// ServeSourceAdminCalls makes the store emulate the admin API calls that add and remove replication
-// sources. The emulated calls require TLS and the root user's access key.
+// ServeSourceAdminCalls makes the store emulate the admin API endpoints that add and remove
+// replication sources. These endpoints require TLS and the root user's access key.
 func (s *Store) ServeSourceAdminCalls() {
 	const calls = "/-/admin/v1/replication/sources/"
 	answer := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

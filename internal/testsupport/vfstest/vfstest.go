@@ -12,13 +12,13 @@ import (
 const (
 	tmpfsDir = "/dev/shm"
 	// minFreeBytes is the free space that tmpfs must have for MemoryDir to use it. Containers often
-	// provide only 64 MB, which would make unrelated tests fail with full drives.
+	// provide only 64 MB. The drives would then fill up, and unrelated tests would fail.
 	minFreeBytes = 4 << 30
 )
 
 // MemoryDir returns a temporary directory on tmpfs, where syncs take no time. If tmpfs is too
-// small, it falls back to t.TempDir. It is not suitable for testing power failures; use vfs.Mem, or
-// scripts/faults for real disks.
+// small, MemoryDir falls back to t.TempDir. The directory is not suitable for testing power
+// failures. For that, use vfs.Mem, or use scripts/faults with real disks.
 func MemoryDir(t testing.TB) string {
 	t.Helper()
 	if space, err := (vfs.OS{}).Space(tmpfsDir); err != nil || space.Free < minFreeBytes {
