@@ -18,9 +18,10 @@ const (
 	DefaultGroups uint32 = 16
 )
 
-// GroupForKey returns the group, from 1 to numGroups, that owns a key in a bucket. It uses the
-// XXH3-64 hash of the bucket ID and the key, modulo numGroups. The mapping is part of the storage
-// format, so the number of groups in a cluster never changes.
+// GroupForKey returns the number of the group that owns a key in a bucket. The result is between 1
+// and numGroups, and is derived from the XXH3-64 hash of the bucket ID and the key, modulo
+// numGroups. The mapping is part of the storage format, so the number of groups in a cluster never
+// changes.
 func GroupForKey(numGroups uint32, bucket id.Bucket, key string) uint32 {
 	var buf [256]byte
 	b := append(buf[:0], bucket[:]...)

@@ -1,7 +1,7 @@
 // Package yamlfile reads hand-written YAML or JSON files. A file must have one document and no
-// duplicate keys. Quotes around values are optional, and a single value can stand for a list of
-// one. Ambiguous input is rejected with its line number. Errors never include values, which may be
-// secret.
+// duplicate keys. Quotes around values are optional, and a single value is accepted where a list is
+// expected. Ambiguous input is rejected with an error that gives the line number. Errors never
+// include values, because values may be secret.
 package yamlfile
 
 import (
@@ -127,8 +127,8 @@ func (v Value) IsNull() bool {
 
 func (v Value) typeError(want string) error { return fmt.Errorf("line %d: want %s", v.Line(), want) }
 
-// Entries returns the entries of a mapping in order, followed by those merged with "<<". It returns
-// nil for null.
+// Entries returns the entries of a mapping in order, followed by the entries merged in with "<<".
+// It returns nil if v is null.
 func (v Value) Entries() ([]Entry, error) {
 	if v.IsNull() {
 		return nil, nil
@@ -160,8 +160,8 @@ func (v Value) Entries() ([]Entry, error) {
 	return all, nil
 }
 
-// List returns the elements of a list. Any other value is treated as a list of one, and null as an
-// empty list.
+// List returns the elements of a list. It treats null as an empty list, and any other value as a
+// list with one element.
 func (v Value) List() []Value {
 	n := v.node()
 	switch {

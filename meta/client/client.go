@@ -21,15 +21,17 @@ import (
 // *wire.Router.
 type Host interface {
 	Groups() uint32
-	// Propose submits a command once to the last known leader. An error of kind NotLeader, or
-	// replica.ErrOverloaded, guarantees that the command was not applied. After a
-	// *replica.UnknownError or a context error, the command may have been applied. ResolveOutcome
-	// cannot resolve an UnknownError that has neither an index nor a term.
+	// Propose submits a command once to the last known leader.
+	//
+	// If it returns replica.ErrOverloaded or an error of kind NotLeader, the command was not
+	// applied. If it returns a *replica.UnknownOutcomeError or a context error, the command may
+	// have been applied. ResolveOutcome can resolve an UnknownOutcomeError only if the error has an
+	// index or a term.
 	Propose(ctx context.Context, group uint32, command []byte) (*metapb.Result, error)
 	Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error)
-	// ResolveOutcome determines the outcome of a proposal that failed with an UnknownError.
+	// ResolveOutcome determines the outcome of a proposal that failed with an UnknownOutcomeError.
 	ResolveOutcome(ctx context.Context, unknown *replica.UnknownError) (result *metapb.Result, known bool, err error)
-	// IsFull reports whether the group's drives lack space for commands that add data.
+	// IsFull reports whether the group's drives are too full to accept commands that add data.
 	IsFull(group uint32) bool
 	// LeaderChanged returns a channel that is closed the next time any leader changes.
 	LeaderChanged() <-chan struct{}
@@ -40,8 +42,8 @@ type Host interface {
 type Config struct {
 	// Host provides access to the replicas.
 	Host Host
-	// Timeout limits each call, including any wait for an election, so it must exceed the longest
-	// election. The default of 8 s keeps every request under 10 s.
+	// Timeout limits the duration of each call. A call may have to wait for an election, so Timeout
+	// must be longer than the longest election. The default of 8 s keeps every request under 10 s.
 	Timeout time.Duration
 	// Rand is the source of request IDs. The default is crypto/rand.
 	Rand io.Reader
@@ -85,9 +87,11 @@ func (c *Client) WaitReady(ctx context.Context) error {
 }
 
 // Apply commits and applies a command, and returns its result. If the state machine rejects the
-// command, Apply returns both the result and an error of the corresponding kind. It sets a request
-// ID if cmd has none. cmd must not be modified during the call and is not retained. See the package
+// command, Apply returns both the result and an error of the corresponding kind. See the package
 // comment for the retry rules.
+//
+// If cmd has no request ID, Apply sets one. The caller must not modify cmd during the call. Apply
+// does not retain cmd.
 func (c *Client) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
 	if addsData(cmd) && c.cfg.Host.IsFull(group) {
 		return nil, kind.New(kind.Full, "the drives of a metadata group are full")
@@ -109,8 +113,8 @@ func (c *Client) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (
 	return res, resultError(res.GetKind(), res.GetMessage())
 }
 
-// addsData reports whether cmd must be rejected when the drives are full. Commands that complete,
-// move or delete data are allowed, because they may free space.
+// addsData reports whether cmd adds data, and must therefore be rejected when the drives are full.
+// Commands that complete, move or delete data are still allowed, because they may free space.
 func addsData(cmd *metapb.Command) bool {
 	switch cmd.Op.(type) {
 	case *metapb.Command_PutVersion, *metapb.Command_PutPart, *metapb.Command_CreateUpload, *metapb.Command_CreateBucket:
@@ -126,7 +130,7 @@ type proposal struct {
 	data  []byte // encoded form of cmd
 }
 
-// encode marshals the command, after generating a request ID if newID is true.
+// encode marshals the command. If newID is true, it first generates a new request ID.
 func (c *Client) encode(p *proposal, newID bool) (err error) {
 	if newID {
 		p.cmd.RequestId = make([]byte, id.Size)
@@ -140,8 +144,8 @@ func (c *Client) encode(p *proposal, newID bool) (err error) {
 	return nil
 }
 
-// proposeOnce proposes the command once. If the outcome is unknown, it tries to resolve it before
-// returning.
+// proposeOnce proposes the command once. If the outcome is unknown, proposeOnce tries to determine
+// the outcome before it returns.
 func (c *Client) proposeOnce(ctx context.Context, p *proposal) (*metapb.Result, error) {
 	res, err := c.cfg.Host.Propose(ctx, p.group, p.data)
 	var u *replica.UnknownError
@@ -158,7 +162,7 @@ func (c *Client) proposeOnce(ctx context.Context, p *proposal) (*metapb.Result, 
 	})
 	switch {
 	case errors.Is(err, replica.ErrOverloaded): // only the lookup was rejected; the command may have been applied
-		// Do not return an UnknownError, because there is no time left to resolve it.
+		// Do not return an UnknownOutcomeError, because there is no time left to resolve it.
 		return nil, kind.New(kind.Unavailable, "%v", u)
 	case err != nil:
 		return nil, err
@@ -190,14 +194,15 @@ func (c *Client) Query(ctx context.Context, group uint32, q *metapb.Query) (*met
 }
 
 const (
-	// minBackoff and maxBackoff limit the delay between attempts. The delay starts short because an
-	// overloaded group recovers quickly, and grows because an election can take about two seconds.
-	// A leader change ends the delay early.
+	// minBackoff and maxBackoff limit the delay between attempts. The first delay is short, because
+	// an overloaded group recovers quickly. Later delays are longer, because an election can take
+	// about two seconds. A leader change ends the delay early.
 	minBackoff = 2 * time.Millisecond
 	maxBackoff = 100 * time.Millisecond
 )
 
-// retry calls f until it succeeds, fails with an error that is not retryable, or ctx is done.
+// retry calls f until f succeeds or returns an error that is not retryable. It also stops when ctx
+// is done.
 func (c *Client) retry(ctx context.Context, f func() error) error {
 	var timer *time.Timer
 	for attempt := 1; ; attempt++ {

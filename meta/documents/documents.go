@@ -36,9 +36,9 @@ type Group interface {
 // in bytes.
 const pageSize = 1000
 
-// List returns the documents of a collection, sorted by name. It returns no documents if
-// knownRevision is nonzero and still current. The returned revision comes from the first page, so
-// the next call detects any change made during the listing.
+// List returns the documents of a collection, sorted by name. If knownRevision is nonzero and is
+// still the collection's revision, List returns no documents. The returned revision is read with
+// the first page, so the next call detects any change made during the listing.
 func List(ctx context.Context, querier Querier, collection string, knownRevision uint64) (docs []*metapb.Document, revision uint64, err error) {
 	q := &metapb.ListDocuments{Collection: collection, Limit: pageSize, KnownRevision: knownRevision}
 	for first := true; ; first = false {
@@ -99,20 +99,21 @@ func encodeAndApply(ctx context.Context, applier Applier, value any, change *met
 	return err
 }
 
-// maxAttempts is the maximum number of attempts for an update that conflicts with concurrent
-// updates.
+// maxAttempts is the maximum number of times an update is attempted when it conflicts with other
+// writers.
 const maxAttempts = 24
 
-// WaitToRetry sleeps before a conflicting update is retried, and reports whether to retry. The
-// delay is random and grows with each attempt, so that slower writers eventually succeed.
+// WaitToRetry sleeps after an update conflict, and reports whether the caller should retry the
+// update. The delay is random and grows with each attempt, so that slower writers eventually
+// succeed.
 func WaitToRetry(ctx context.Context, attempt int) bool {
 	maxDelay := time.Millisecond << min(attempt, 8)
 	return attempt < maxAttempts && wait.Sleep(ctx, rand.N(maxDelay)) == nil //nolint:gosec // jitter does not need a secure random source
 }
 
-// Update modifies a JSON document by calling the edit function, and retries if the document was
-// changed concurrently. The function may therefore be called several times. It receives the zero
-// value if the document does not exist.
+// Update modifies a JSON document by calling edit. If the document is changed concurrently, Update
+// retries, so edit may be called several times. If the document does not exist, edit receives the
+// zero value.
 func Update[T any](ctx context.Context, group Group, collection, name string, edit func(value *T, exists bool) error) (*T, error) {
 	for attempt := 1; ; attempt++ {
 		stored, _, err := List(ctx, group, collection, 0)

@@ -16,9 +16,9 @@ type applier struct {
 	group uint32
 	index uint64
 	cmd   *metapb.Command
-	// current is the store key of the object's Current record. The object field is the same key
-	// without its leading table byte. It holds the encoded bucket and S3 key, which the keys of
-	// other tables embed.
+	// current is the store key of the object's Current record. object is the same key without the
+	// leading table byte, which leaves the encoded bucket ID and S3 key. The object's keys in other
+	// tables are built from object.
 	current, object []byte
 	batch           int // releaseBatch, except in tests
 	maxRecordBytes  int // maxPartBytes, except in tests
@@ -30,13 +30,15 @@ type applier struct {
 	usage         *metapb.Usage // usage before the command; loaded lazily
 }
 
-// Apply applies cmd to the store. A rejected command returns a result with a nonzero kind and
-// changes nothing, except as described in invariant 6 of the package comment. An error indicates
-// corruption, a store failure or a command from a newer release (ErrUnsupportedLevel), and the
-// replica must then stop without committing. Apply does not modify cmd, but the result may share
-// memory with it.
+// Apply applies cmd to the store. index is the command's Raft log index, and becomes the sequence
+// number of any version that the command creates.
 //
-// index is the command's Raft log index. It becomes the sequence of any version that is created.
+// If the command is rejected, Apply returns a result with a nonzero kind and changes nothing,
+// except as described in invariant 6 of the package comment. An error indicates corruption, a store
+// failure or a command from a newer release (ErrUnsupportedLevel). After an error, the replica must
+// stop without committing.
+//
+// Apply does not modify cmd, but the result may share memory with it.
 func Apply(s Store, group uint32, index uint64, cmd *metapb.Command) (*metapb.Result, error) {
 	if index == 0 {
 		return nil, errors.New("fsm: command index must be at least 1")
@@ -160,8 +162,8 @@ func checkKey(key string) error {
 	return nil
 }
 
-// checkBucketOpen returns NoSuchBucket if the bucket is closed. A closed bucket has no versions, so
-// commands that found a version can skip this check.
+// checkBucketOpen returns NoSuchBucket if the bucket has been closed to writes. A closed bucket has
+// no versions, so a command that has already found a version can skip this check.
 func (a *applier) checkBucketOpen() error {
 	closed, err := hasRecord(a.s, tableKey(tableClosed, a.cmd.Bucket), "closed bucket")
 	if err != nil {

@@ -12,10 +12,11 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// A version or upload can have 10,000 parts. Dropping all their references in one command would
-// exceed the transaction size and stall the group. Sets of more than releaseBatch references are
-// therefore stored in a backlog of Release records. Each later command processes one batch, oldest
-// first. The references are still counted until their batch is processed.
+// A version or upload can have 10,000 parts. Dropping the data references of all these parts in one
+// command would exceed the transaction size limit and stall the group. If there are more than
+// releaseBatch references to drop, they are therefore stored in a backlog of Release records. Each
+// later command processes one batch, oldest first. A reference still counts until its batch is
+// processed.
 
 // releaseData drops one reference to each data ID. If the IDs do not fit in one batch, it adds them
 // to the backlog instead.
@@ -119,9 +120,9 @@ func (a *applier) oldestRelease() ([]byte, *metapb.Release, error) {
 	return slices.Clone(it.Key()), r, nil
 }
 
-// dropParts deletes up to releaseBatch part records of a completed or aborted upload. It releases
-// the data of each part whose bit is not set in keptParts. It reports whether all parts have been
-// deleted.
+// dropParts deletes up to releaseBatch part records of a completed or aborted upload, and reports
+// whether all parts have now been deleted. It also releases the data of each part, unless the part
+// is marked in the keptParts bitmap.
 func (a *applier) dropParts(uploadID, keptParts []byte) (done bool, err error) {
 	parts, more, err := readParts(a.s, uploadID, 0, a.batch)
 	if err != nil {

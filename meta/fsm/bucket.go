@@ -10,8 +10,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// closeBucket stops writes to a bucket in this group, provided that it has no versions. Bucket IDs
-// are never reused, so the record is kept forever unless openBucket removes it.
+// closeBucket makes this group reject writes to a bucket, provided that the bucket has no versions
+// in the group. The record that marks the bucket as closed is permanent unless openBucket removes
+// it. This is safe because bucket IDs are never reused.
 func (a *applier) closeBucket(c *metapb.CloseBucket) (*metapb.Result, error) {
 	turn, err := a.closingTurn()
 	if err != nil {
@@ -50,7 +51,7 @@ func (a *applier) closeBucket(c *metapb.CloseBucket) (*metapb.Result, error) {
 		return nil, err
 	}
 	if len(uploads) > closeBatch {
-		// This is not a rejection: the changes made so far are committed.
+		// Unlike a normal rejection, this result commits the changes made so far.
 		return &metapb.Result{Kind: uint32(kind.Unavailable), Message: "the bucket has more incomplete uploads to abort; retry the command"}, nil
 	}
 	return &metapb.Result{}, nil
@@ -78,8 +79,9 @@ func (a *applier) bucketUploadKeys() (keys [][]byte, err error) {
 	return keys, nil
 }
 
-// openBucket reverts closeBucket. It does nothing if the bucket was closed by a deletion attempt
-// with a later turn number (see markBucket), because that attempt has superseded the caller's.
+// openBucket undoes closeBucket. It does nothing if the bucket was closed by a newer attempt to
+// delete it, because that attempt supersedes the caller's attempt. Attempts are ordered by their
+// turn numbers; see markBucket.
 func (a *applier) openBucket(c *metapb.OpenBucket) (*metapb.Result, error) {
 	turn, err := a.closingTurn()
 	if err != nil || turn > c.Turn {
@@ -88,9 +90,9 @@ func (a *applier) openBucket(c *metapb.OpenBucket) (*metapb.Result, error) {
 	return &metapb.Result{}, a.s.Delete(tableKey(tableClosed, a.cmd.Bucket))
 }
 
-// closingTurn returns the turn number of the deletion attempt that closed the bucket (see
-// markBucket). It returns 0 if the bucket is open or was closed by a release that predates turn
-// numbers.
+// closingTurn returns the turn number that was recorded when the bucket was closed. The number
+// identifies one attempt to delete the bucket; see markBucket. The result is 0 if the bucket is
+// open, or if it was closed by a release that predates turn numbers.
 func (a *applier) closingTurn() (uint64, error) {
 	return loadMark(a.s, tableKey(tableClosed, a.cmd.Bucket), "closed bucket")
 }
@@ -168,10 +170,14 @@ func countKeys(r Reader, prefix []byte, limit int) (n int, err error) {
 	return n, nil
 }
 
-// markBucket performs one of two steps in deleting a bucket. A command with the state ACTIVE
-// assigns the caller a new turn number, which supersedes earlier numbers and entitles the caller to
-// close or reopen the bucket. Any other command marks the bucket as being deleted, provided that
-// the caller has the latest turn number.
+// markBucket performs one of two steps in deleting a bucket, depending on c.State.
+//
+// If the state is ACTIVE, markBucket assigns the caller a new turn number, which orders concurrent
+// attempts to delete the bucket. The new number supersedes earlier numbers and allows the caller to
+// close or reopen the bucket.
+//
+// For any other state, markBucket marks the bucket as being deleted, provided that the caller has
+// the latest turn number.
 func (a *applier) markBucket(c *metapb.MarkBucket) (*metapb.Result, error) {
 	b, err := loadBucket(a.s, c.Name)
 	if err != nil {
@@ -195,8 +201,8 @@ func (a *applier) markBucket(c *metapb.MarkBucket) (*metapb.Result, error) {
 	return &metapb.Result{Bucket: b}, saveRecord(a.s, bucketKey(c.Name), b)
 }
 
-// deleteBucket removes the record of a bucket that is marked as deleting. It succeeds if the bucket
-// no longer exists.
+// deleteBucket removes the record of a bucket that is marked for deletion. It is not an error if
+// the bucket no longer exists.
 func (a *applier) deleteBucket(c *metapb.DeleteBucket) (*metapb.Result, error) {
 	b, err := loadBucket(a.s, c.Name)
 	if err != nil {

@@ -10,8 +10,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// completeUpload creates a version from the parts of an upload. The data references of the listed
-// parts move from the part records to the manifest. The other parts are released.
+// completeUpload creates a version from the parts of an upload. For the parts that the command
+// lists, the data references move from the part records to the manifest. The data of all other
+// parts is released.
 func (a *applier) completeUpload(c *metapb.CompleteUpload) (*metapb.Result, error) {
 	if err := checkPartList(c); err != nil {
 		return nil, err
@@ -116,8 +117,8 @@ func selectParts(c *metapb.CompleteUpload, stored []*metapb.Part) (used []*metap
 	return used, keptParts, nil
 }
 
-// checksumsMatch reports whether the client's checksum matches the stored one. It returns true if
-// either is absent or encrypted.
+// checksumsMatch reports whether the client's checksum matches the stored checksum. It also returns
+// true if either checksum is absent or encrypted.
 func checksumsMatch(stored, requested *metapb.Checksum) bool {
 	if len(requested.GetValue()) == 0 || len(stored.GetValue()) == 0 {
 		return true
@@ -137,8 +138,8 @@ func manifestFromUpload(upload *metapb.Upload, c *metapb.CompleteUpload, parts [
 	return m
 }
 
-// consumeUpload deletes a completed upload and releases its parts. Parts whose bits are set in
-// keptParts are not released, because they now belong to a version.
+// consumeUpload deletes a completed upload and releases the data of its parts. It keeps the data of
+// the parts marked in the keptParts bitmap, because that data now belongs to a version.
 func (a *applier) consumeUpload(uploadID []byte, stored []*metapb.Part, keptParts []byte) error {
 	if err := a.s.Delete(uploadKey(a.object, uploadID)); err != nil {
 		return err
@@ -159,8 +160,9 @@ func (a *applier) consumeUpload(uploadID []byte, stored []*metapb.Part, keptPart
 	return nil
 }
 
-// findCompletedUpload handles a retried CompleteUpload whose upload no longer exists. It returns
-// the version created from the upload if that version has the listed parts.
+// findCompletedUpload handles a CompleteUpload that is retried after the upload has ceased to
+// exist. It returns the version that was created from the upload, provided that the version has the
+// parts listed in the command.
 func (a *applier) findCompletedUpload(cur *metapb.Current, c *metapb.CompleteUpload) (*metapb.Result, error) {
 	version := c.VersionId
 	if len(version) == 0 {

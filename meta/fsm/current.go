@@ -8,9 +8,9 @@ import (
 )
 
 // decodeCurrent is a fast equivalent of proto.Unmarshal for Current records. Speed matters because
-// a LIST page reads a thousand of them. All strings share one copy of the record, which cuts time
-// and allocations to a third. If the record has an unknown field, which a newer release may have
-// written, decodeCurrent falls back to proto.Unmarshal.
+// one LIST page reads a thousand records. All decoded strings point into a single copy of the
+// record, which reduces time and allocations by two thirds. If the record has an unknown field, for
+// example from a newer release, decodeCurrent falls back to proto.Unmarshal.
 func decodeCurrent(b []byte, c *metapb.Current) error {
 	var text string
 	for rest := b; len(rest) > 0; {

@@ -25,8 +25,8 @@ func loadPlacement(r Reader, dataID []byte) (*metapb.Placement, error) {
 }
 
 // checkNewData rejects data that is malformed, belongs to another group, or has an ID that is
-// already recorded. A recorded ID indicates a retried command whose result has since been replaced,
-// so the shards of that data may be deleted at any time.
+// already in the store. An existing ID means that the command is a retry, and that the result of
+// the first attempt has since been replaced. The shards of such data may be deleted at any time.
 func (a *applier) checkNewData(p *metapb.Part) error {
 	if err := a.checkDataID(p.DataId); err != nil {
 		return err
@@ -46,8 +46,9 @@ func (a *applier) checkNewData(p *metapb.Part) error {
 	return nil
 }
 
-// checkDataID verifies that a data ID belongs to this group. The orphan sweep relies on the group
-// number in the ID to find out whether shards are still referenced.
+// checkDataID verifies that a data ID belongs to this group. This matters because the sweep for
+// orphaned shards uses the group number in the ID to look up whether the shards are still
+// referenced.
 func (a *applier) checkDataID(dataID []byte) error {
 	if len(dataID) != id.Size || binary.BigEndian.Uint32(dataID) != a.group {
 		return reject(kind.InvalidArgument, "data ID must be 16 bytes and start with the group number")
@@ -154,7 +155,7 @@ func (a *applier) dropRef(dataID []byte) error {
 }
 
 // swapDrives atomically changes shard locations, provided that each shard is still on the drive
-// that the caller expects. A swap that has already been applied succeeds.
+// that the caller expects. Repeating a swap that has already been applied is not an error.
 func (a *applier) swapDrives(c *metapb.SwapDrives) (*metapb.Result, error) {
 	if err := a.checkDataID(c.DataId); err != nil {
 		return nil, err
@@ -207,8 +208,9 @@ func (a *applier) checkDataIDs(ids [][]byte) error {
 	return nil
 }
 
-// ackGarbage deletes the garbage records of data whose shards have been deleted. It also processes
-// up to ackBatches batches of the release backlog, even if the command lists no data.
+// ackGarbage deletes garbage records after the corresponding shards have been deleted. It also
+// processes up to ackBatches batches from the backlog of Release records, even if the command lists
+// no data.
 func (a *applier) ackGarbage(c *metapb.AckGarbage) (*metapb.Result, error) {
 	if err := a.checkDataIDs(c.DataIds); err != nil {
 		return nil, err

@@ -104,7 +104,8 @@ func (a *applier) deleteCurrent(cur *metapb.Current, c *metapb.DeleteVersion) (*
 			gone := manifestFromCurrent(cur)
 			return &metapb.Result{Found: true, Manifest: gone}, a.emitEvents(gone, false)
 		}
-		// The proposing node has not yet seen that versioning was enabled. Treat it as suspended.
+		// The node that proposed the command did not yet know that versioning was enabled. Treat
+		// versioning as suspended.
 	}
 	if len(c.MarkerId) != id.Size {
 		return nil, reject(kind.InvalidArgument, "version ID of a delete marker must be 16 bytes")
@@ -132,8 +133,8 @@ func (a *applier) checkTags(target *metapb.Current, want *string) error {
 	return err
 }
 
-// removeVersion removes the target version. If that is the current version, the next older version
-// becomes current.
+// removeVersion removes the target version. If the target is the current version, the next older
+// version becomes current.
 func (a *applier) removeVersion(cur, target *metapb.Current) error {
 	if target.Sequence != cur.Sequence {
 		return a.removeNoncurrent(cur, target)

@@ -8,9 +8,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// DeletedCache holds the sequence numbers of versions that were recently deleted by ID. They are
-// needed when a client deletes versions while it lists them, and so passes a deleted version as the
-// marker for its next page.
+// DeletedCache holds the sequence numbers of versions that were recently deleted by ID. A client
+// that deletes versions while listing them may pass a deleted version as the marker for the next
+// page. The cached sequence number lets the listing resume at the right position.
 //
 // The cache is local to one replica and is not replicated. After a cache miss, the listing is still
 // complete, but it repeats the newer versions of the key. The zero value is ready to use. A
@@ -25,8 +25,8 @@ type DeletedCache struct {
 // deletedVersion is a cache entry, identified by a hash of the bucket, key and version ID.
 type deletedVersion struct{ hash, sequence uint64 }
 
-// deletedCacheSize is the number of 16-byte entries in a DeletedCache. It is enough for 16 pages of
-// a listing in each group.
+// deletedCacheSize is the number of 16-byte entries in a DeletedCache. Each group can cache 16
+// listing pages' worth of deleted versions.
 const deletedCacheSize = 16 << 10
 
 // DeletedVersions is implemented by a Reader that has a DeletedCache.
@@ -79,8 +79,9 @@ func (d *DeletedCache) DeletedVersion(bucket []byte, key string, versionID []byt
 	return sequence
 }
 
-// missingVersionAnswer returns the NoSuchVersion response to q. If the sequence of the deleted
-// version is cached, the response includes a manifest with only that field set.
+// missingVersionAnswer returns the NoSuchVersion response to q. If the requested version was
+// deleted and its sequence number is cached, the response includes a manifest that holds only that
+// number.
 func missingVersionAnswer(r Reader, q *metapb.Query) *metapb.Answer {
 	a := &metapb.Answer{Kind: uint32(kind.NoSuchVersion), Message: errNoSuchVersion.Error()}
 	cache, ok := r.(DeletedVersions)

@@ -34,9 +34,9 @@ func encodeManifest(m *metapb.Manifest) ([]byte, error) {
 	return appendMap(appendMap(b, fieldHeaders, headers), fieldMetadata, metadata), nil
 }
 
-// encodeVersion returns the values to store for a manifest. The first is the main record, which
-// holds about maxBytes bytes of parts. The rest are overflow records for the remaining parts. It
-// sets m.PartRecords.
+// encodeVersion encodes a manifest as one or more record values, and sets m.PartRecords. The first
+// value is the main record, which holds up to about maxBytes bytes of parts. The other values are
+// overflow records for the remaining parts.
 func encodeVersion(m *metapb.Manifest, maxBytes int) (values [][]byte, err error) {
 	groups := splitParts(m.Parts, maxBytes)
 	all := m.Parts
@@ -60,8 +60,8 @@ func encodeVersion(m *metapb.Manifest, maxBytes int) (values [][]byte, err error
 	return values, nil
 }
 
-// splitParts splits parts into groups of at most maxBytes bytes. A larger part forms its own group.
-// The result has at least one group.
+// splitParts splits parts into groups of at most maxBytes bytes. A part that exceeds maxBytes gets
+// its own group. The result has at least one group.
 func splitParts(parts []*metapb.Part, maxBytes int) (groups [][]*metapb.Part) {
 	begin, size := 0, 0
 	if len(parts) > 1 {

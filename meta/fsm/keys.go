@@ -49,11 +49,12 @@ const (
 	endByte    = 0x01
 )
 
-// markValue is the value of a mark, which is a record whose existence is its only information.
+// markValue is the value of a mark. A mark is a record that acts as a flag: only its existence
+// matters.
 var markValue = []byte{1}
 
-// numberedMark returns a mark value that carries n. For 0 it returns the plain mark that older
-// releases write.
+// numberedMark returns the value for a mark record that also stores the number n. If n is 0, it
+// returns markValue, which is the value that older releases write.
 func numberedMark(n uint64) []byte {
 	if n == 0 {
 		return markValue
@@ -93,17 +94,17 @@ func appendEscaped(dst []byte, key string) []byte {
 	}
 }
 
-// currentKey returns the key of an object's Current record. The object's keys in other tables embed
-// everything after the first byte.
+// currentKey returns the store key of an object's Current record. Without its first byte, this key
+// is also part of the object's keys in other tables.
 func currentKey(bucket []byte, key string) []byte {
 	b := make([]byte, 0, 1+len(bucket)+len(key)+2+strings.Count(key, "\x00"))
 	b = append(append(b, tableCurrent), bucket...)
 	return append(appendEscaped(b, key), 0, endByte)
 }
 
-// splitKey decodes the S3 key at the start of b, which must be the part of a store key after the
-// bucket ID. It returns the S3 key and the remaining bytes. The returned key aliases b unless it
-// contains a zero byte.
+// splitKey decodes the S3 key at the start of b, and returns that key and the remaining bytes. b
+// must be the part of a store key that follows the bucket ID. The returned key aliases b, unless
+// the key contains a zero byte.
 func splitKey(b []byte) (key, rest []byte, ok bool) {
 	i := bytes.IndexByte(b, 0)
 	if i >= 0 && i+1 < len(b) && b[i+1] == endByte {
@@ -148,7 +149,8 @@ func versionKey(objectKey []byte, sequence uint64) []byte {
 	return binary.BigEndian.AppendUint64(b, ^sequence)
 }
 
-// partsKey returns the key of the nth overflow record of a version's parts.
+// partsKey returns the key of a version's nth overflow record. Overflow records hold the parts that
+// do not fit in the main record.
 func partsKey(objectKey []byte, sequence uint64, n uint32) []byte {
 	b := make([]byte, 0, 1+len(objectKey)+sequenceLen+4)
 	b = append(append(b, tableParts), objectKey...)

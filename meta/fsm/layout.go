@@ -14,8 +14,8 @@ import (
 // The layout is stored in the system group and consists of the node, drive, settings and cluster
 // records. The layout version is the index of the last command that changed any of them.
 
-// putLayoutRecord writes a layout record and advances the layout version, unless the record is
-// unchanged.
+// putLayoutRecord writes a layout record and advances the layout version. It does nothing if the
+// record is unchanged.
 func (a *applier) putLayoutRecord(key []byte, m proto.Message) (*metapb.Result, error) {
 	b, err := encode(m)
 	if err != nil {
@@ -159,8 +159,8 @@ func (a *applier) putNode(c *metapb.PutNode) (*metapb.Result, error) {
 }
 
 // deleteFrontNode deletes the record of a front node. Such records would otherwise accumulate,
-// because a front node gets a new ID at each start. If an operator removed the node, the record is
-// kept to preserve that fact.
+// because a front node gets a new ID at each start. If an operator removed the node,
+// deleteFrontNode keeps the record as evidence of the removal.
 func (a *applier) deleteFrontNode(key []byte, old *metapb.Node, exists bool) (*metapb.Result, error) {
 	if old.Storage {
 		return nil, reject(kind.InvalidArgument, "cannot delete the record of a storage node")
@@ -219,7 +219,7 @@ func (a *applier) checkLayoutCapacity(table byte, limit int, m proto.Message) er
 // recordOverhead is the maximum number of bytes needed to frame a record in a protobuf message.
 const recordOverhead = 8
 
-// tableSize returns the size in bytes of a table's records when embedded in a message.
+// tableSize returns the number of bytes that a table's records would occupy in a protobuf message.
 func tableSize(r Reader, table byte) (size int, err error) {
 	prefix := []byte{table}
 	it := r.Iterate(prefix)

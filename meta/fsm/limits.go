@@ -1,7 +1,7 @@
 package fsm
 
 // Limits on commands. The API layer enforces S3's limits earlier and with better error messages.
-// These checks ensure that the effect of any command is limited, regardless of its sender.
+// The limits here ensure that no command, whatever its source, can have an unbounded effect.
 const (
 	maxKeyLen     = 1024       // bytes in an S3 key
 	maxParts      = 10_000     // parts per version, and the highest part number
@@ -11,7 +11,8 @@ const (
 	maxInline     = 64 << 10   // bytes in an inlined part; well above the inlining threshold
 	maxDetails    = 32 << 10   // bytes in a manifest or upload, excluding its parts
 	maxManifest   = 2150 << 10 // bytes in all records of a version; see TestCommandsFitInOneTransaction
-	// bytes of parts per record; below 1 MiB so that Badger stores the value in its tables
+	// maxPartBytes limits the encoded size of the parts in one record. It is below 1 MiB so that
+	// Badger stores the value in its tables.
 	maxPartBytes     = 256 << 10
 	maxNewParts      = 1000            // parts with new data per PutVersion; a simple PUT has one
 	maxSharedParts   = 2048            // parts shared with a source version that is not being replaced

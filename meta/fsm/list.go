@@ -57,8 +57,8 @@ func listObjects(r Reader, bucket []byte, q *metapb.ListObjects) (*metapb.Answer
 	return p.answer(), nil
 }
 
-// listEntry holds a listing entry and its Current record. Values of this type are allocated
-// listSlabSize at a time.
+// listEntry holds a listing entry and its Current record. Entries are allocated in batches of
+// listSlabSize.
 type listEntry struct {
 	entry   metapb.Entry
 	current metapb.Current

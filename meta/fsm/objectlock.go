@@ -12,7 +12,8 @@ var errLocked error = &rejection{kind.AccessDenied, "Access Denied because objec
 // Object lock is enforced in the state machine, so that the check and the change are atomic. An
 // unknown retention mode, which a newer release may have written, is treated as compliance mode.
 
-// hasLock reports whether a version has a legal hold or a retention, even an expired one.
+// hasLock reports whether a version has a legal hold or a retention period. An expired retention
+// period also counts.
 func hasLock(m *metapb.Manifest) bool {
 	return m.LegalHold || m.GetRetention().GetMode() != metapb.Retention_NONE
 }
@@ -61,8 +62,8 @@ func (a *applier) checkRemovable(c *metapb.Current, bypassGovernance bool) error
 	return checkUnlocked(m, a.cmd.NowMs, bypassGovernance)
 }
 
-// checkNullReplaceable returns errLocked if the key has a protected null version, which a new null
-// version would replace.
+// checkNullReplaceable returns errLocked if the key has a null version that is protected from
+// deletion. Writing a new null version would delete the protected version.
 func (a *applier) checkNullReplaceable(cur *metapb.Current) error {
 	if cur == nil {
 		return nil
@@ -81,9 +82,9 @@ func (a *applier) checkNullReplaceable(cur *metapb.Current) error {
 	return checkUnlocked(m, a.cmd.NowMs, false)
 }
 
-// mergeReplicatedLocks adjusts an update that was replicated from another cluster, so that it
-// weakens the version's active locks only as far as c.Locks allows. It returns the adjusted copy.
-// Other updates are returned unchanged.
+// mergeReplicatedLocks returns an adjusted copy of an update that was replicated from another
+// cluster. The copy weakens the version's active locks no further than c.Locks allows. An update
+// that was not replicated is returned unchanged.
 func mergeReplicatedLocks(m *metapb.Manifest, c *metapb.UpdateVersion, nowMs int64) *metapb.UpdateVersion {
 	if !c.Replica || c.Locks == metapb.Locks_REPLACE {
 		return c
@@ -99,8 +100,8 @@ func mergeReplicatedLocks(m *metapb.Manifest, c *metapb.UpdateVersion, nowMs int
 	return c
 }
 
-// stricterRetention combines two retentions into one with the stricter mode and the later date. A
-// nil retention means none.
+// stricterRetention returns a retention with the stricter mode and the later date of a and b. A nil
+// value means that there is no retention.
 func stricterRetention(a, b *metapb.Retention) *metapb.Retention {
 	switch {
 	case a.GetMode() == metapb.Retention_NONE:

@@ -24,7 +24,8 @@ func checkOrigin(m *metapb.Manifest) error {
 	return nil
 }
 
-// fillVersion stores the data of an imported version that so far only references its source store.
+// fillVersion attaches the imported data to a version. Until then, the version only refers to the
+// object in the source store.
 func (a *applier) fillVersion(cur *metapb.Current, c *metapb.PutVersion) (*metapb.Result, error) {
 	m := c.Manifest
 	w := versionWrite{m: &metapb.Manifest{
@@ -84,8 +85,8 @@ func (a *applier) fillManifest(cur *metapb.Current, write *versionWrite) (*metap
 	}
 	m.Sequence, m.NullVersion, m.ModifiedMs, m.Owner, m.Writer = old.Sequence, old.NullVersion, old.ModifiedMs, old.Owner, old.Writer
 	m.Tags, m.Retention, m.LegalHold, m.HoldReleased, m.Acl, m.Replication = old.Tags, old.Retention, old.LegalHold, old.HoldReleased, old.Acl, old.Replication
-	// Release 0.2.0 would drop these fields, so copy them only for commands at a protocol level
-	// that it never receives.
+	// Release 0.2.0 would drop these fields. Copy them only if the command requires a protocol
+	// level that is too new for that release.
 	if a.cmd.Needs >= uint32(release.Replication) {
 		m.ChangedMs, m.Stores, m.ReplicationError = old.ChangedMs, old.Stores, old.ReplicationError
 	}

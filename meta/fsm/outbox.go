@@ -14,8 +14,8 @@ import (
 )
 
 // An outbox is the queue of events from one bucket to one target. The command that changes an
-// object also writes the event, so the two are atomic. The group's leader delivers the events and
-// acknowledges them.
+// object also writes the event, so both are committed atomically. The group's leader delivers the
+// events and acknowledges them.
 
 const (
 	maxSubscribers  = 8         // targets per command
@@ -33,9 +33,10 @@ const (
 	// 1/minShareDivisor of its configured limit, regardless of how many outboxes share the group's
 	// capacity.
 	minShareDivisor = 256
-	// positionShift is the number of bits by which the log index is shifted to get the position of
-	// the first event in an empty outbox. No command posts more than 1 << positionShift events, so
-	// positions always increase and a late AckEvents never removes newer events.
+	// positionShift determines the position of the first event in an empty outbox, which is the
+	// command's log index shifted left by this many bits. No command posts more than 1 <<
+	// positionShift events, so positions always increase. A late AckEvents therefore never removes
+	// newer events.
 	positionShift = 12
 )
 
@@ -255,8 +256,8 @@ func loadOutbox(r Reader, bucket []byte, target string) (*metapb.Outbox, error) 
 	return box, nil
 }
 
-// saveOutbox writes an outbox record, or deletes it if the outbox is empty and has no dropped
-// events.
+// saveOutbox writes an outbox record. It deletes the record instead if the outbox is empty and its
+// count of dropped events is zero.
 func (a *applier) saveOutbox(bucket []byte, target string, box *metapb.Outbox) error {
 	if box.First == box.Next && box.Dropped == 0 {
 		return a.s.Delete(outboxKey(bucket, target))

@@ -77,14 +77,13 @@ type EventRecord struct{ Key, Value []byte }
 // IsEventKey reports whether key is the key of an event record.
 func IsEventKey(key []byte) bool { return len(key) > 0 && key[0] == tableEvent }
 
-// IsOutboxCounterKey reports whether key belongs to an outbox record or the outbox count. These
-// records are rewritten as events are added.
+// IsOutboxCounterKey reports whether key is the key of an outbox record or of the record that
+// counts the outboxes. These records are rewritten as events are added.
 func IsOutboxCounterKey(key []byte) bool {
 	return len(key) > 0 && (key[0] == tableOutbox || key[0] == tableEventCount)
 }
 
-// Event decodes the record. It returns the bucket and target that identify the outbox, and the
-// event.
+// Event decodes the record. It returns the event together with the bucket and target of its outbox.
 func (r EventRecord) Event() (bucket id.Bucket, target string, e *metapb.Event, err error) {
 	end := len(r.Key) - sequenceLen - 1
 	if !IsEventKey(r.Key) || end <= bucketTableLen {

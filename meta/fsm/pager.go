@@ -7,19 +7,20 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Skipper is implemented by a Reader that caches key ranges that contain nothing to list. The
-// Reader must invalidate a range when a key in that range is written.
+// Skipper is implemented by a Reader that caches the key ranges that a listing can skip. The Reader
+// must invalidate a range when a key in that range is written.
 type Skipper interface {
-	// SkippableUntil returns the end of the cached empty range [key, end), or nil if there is no
-	// such range. listable reports whether end is itself the key of a listable record.
+	// SkippableUntil returns the end of the cached range [key, end) that a listing can skip, or nil
+	// if there is no such range. listable reports whether end is itself the key of a record that
+	// can be listed.
 	SkippableUntil(key []byte) (end []byte, listable bool)
 	// MarkSkippable records that the range [from, end) contains nothing to list.
 	MarkSkippable(from, end []byte, listable bool)
 }
 
-// pager iterates over a bucket's S3 keys in one table and groups them into common prefixes by the
-// delimiter. It seeks past the keys under a common prefix, so its cost is proportional to the page
-// size. If the Skipper has cached the next key, even the seek is avoided.
+// pager iterates over a bucket's S3 keys in one table, and uses the delimiter to group them into
+// common prefixes. It seeks past the keys under a common prefix, so its cost is proportional to the
+// page size. If the Skipper has cached the next key, the pager does not need to seek at all.
 type pager struct {
 	it          Iterator
 	storePrefix []byte // prefix of all store keys in the listing
@@ -37,7 +38,8 @@ type pager struct {
 	done      bool
 }
 
-// minHiddenRun is the minimum number of consecutive unlisted keys that is worth caching.
+// minHiddenRun is the number of consecutive keys that a listing must skip before their range is
+// worth caching.
 const minHiddenRun = 32
 
 func newPager(r Reader, table byte, bucket []byte, prefix, delimiter string, limit uint32) (*pager, error) {
@@ -51,10 +53,12 @@ func newPager(r Reader, table byte, bucket []byte, prefix, delimiter string, lim
 	return p, nil
 }
 
-// pageStartKey returns the store key at which a page starts, given that the previous page ended at
-// afterKey. It returns nil if no key can follow. If afterPrefix is true, the page starts after all
-// keys that have afterKey as a prefix. Otherwise it starts after the record of afterKey that ends
-// in afterSuffix, or after all its records if afterSuffix is nil.
+// pageStartKey returns the store key at which to resume a listing whose previous page ended at
+// afterKey. It returns nil if no key can follow.
+//
+//   - If afterPrefix is true, the page starts after all keys that begin with afterKey.
+//   - Otherwise, if afterSuffix is nil, the page starts after all records for afterKey.
+//   - Otherwise, the page starts after the record for afterKey whose store key ends in afterSuffix.
 func pageStartKey(table byte, bucket []byte, prefix, afterKey string, afterPrefix bool, afterSuffix []byte) []byte {
 	first := appendEscaped(tableKey(table, bucket), prefix)
 	b := tableKey(table, bucket)
@@ -128,8 +132,9 @@ func (p *pager) cachedSkip(key []byte) (end []byte, listable bool) {
 	return p.skipper.SkippableUntil(key)
 }
 
-// recordEmptyRange caches the current empty range, up to the given end key. It does so only if that
-// would save a seek per common prefix or a scan over many keys.
+// recordEmptyRange tells the Skipper that there is nothing to list from p.emptyFrom up to end. It
+// does so only if caching the range would save later listings a seek past a common prefix or a scan
+// over many keys.
 func (p *pager) recordEmptyRange(end []byte, listable bool) {
 	if p.skipper != nil && (p.didSeek && len(p.delimiter) > 0 || p.hidden >= minHiddenRun) {
 		p.skipper.MarkSkippable(p.emptyFrom, end, listable)
@@ -157,8 +162,8 @@ func (p *pager) admitKey() bool {
 	return !p.checkFull()
 }
 
-// checkFull reports whether the page is full, and if so marks it as truncated. Call it before
-// adding an entry.
+// checkFull reports whether the page is full, and marks a full page as truncated. It must be called
+// before an entry is added.
 func (p *pager) checkFull() bool {
 	p.truncated = len(p.entries) >= p.limit
 	return p.truncated

@@ -12,13 +12,14 @@ import (
 // A ranged read of an object with thousands of parts needs full details only for the parts that
 // overlap the range. For the other parts, the number and size are enough.
 
-// maxNarrowRange is the longest range, in plaintext bytes, for which the details of parts outside
-// the range are omitted. For very long ranges the caller requests only some placements, and needs
-// the data IDs of the other parts to look up their placements later.
+// maxNarrowRange is the length, in plaintext bytes, of the longest range that counts as narrow. For
+// a narrow range, the response omits the details of the parts outside the range. For a very long
+// range, the caller requests only some placements at first. It then needs the data IDs of the other
+// parts to look up their placements later.
 const maxNarrowRange = 1 << 30
 
-// isNarrowRange reports whether q is a ranged read of at most maxNarrowRange bytes. It excludes
-// HEAD, which requests the first byte but needs the details of all parts.
+// isNarrowRange reports whether q is a ranged read of at most maxNarrowRange bytes. It returns
+// false for a HEAD request, which queries only the first byte but needs the details of all parts.
 func isNarrowRange(q *metapb.GetVersion) bool {
 	return q.PlaceTo > 1 && q.PlaceTo > q.PlaceFrom && q.PlaceTo-q.PlaceFrom <= maxNarrowRange
 }
@@ -52,8 +53,8 @@ func loadManifestRange(r Reader, objectKey []byte, sequence, from, to uint64) (*
 	return m, nil
 }
 
-// partCollector collects the parts of a manifest, fully decoding only those that overlap [from,
-// to).
+// partCollector collects the parts of a manifest. It fully decodes only the parts that overlap the
+// requested range.
 type partCollector struct {
 	from, to uint64
 	end      uint64 // end offset of the parts added so far
@@ -69,8 +70,8 @@ const (
 	fieldPartSize   = 2
 )
 
-// extractParts adds the parts of the encoded manifest b to the collector, and returns the
-// manifest's other fields, still encoded.
+// extractParts adds the parts of the encoded manifest b to the collector. It returns the manifest's
+// other fields in encoded form.
 func (p *partCollector) extractParts(b []byte) (rest []byte, err error) {
 	for len(b) > 0 {
 		field, wire, n := protowire.ConsumeTag(b)

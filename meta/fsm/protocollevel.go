@@ -11,8 +11,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// ErrUnsupportedLevel is wrapped by errors for commands with fields that this release does not
-// know. The replica must stop, because ignoring the fields would make its state diverge.
+// ErrUnsupportedLevel indicates that a command has fields that this release does not know. The
+// replica must stop, because its state would diverge if it ignored those fields.
 var ErrUnsupportedLevel = errors.New("fsm: command is from a newer release")
 
 // checkRequiredLevel returns ErrUnsupportedLevel if cmd requires a protocol level that this release
@@ -67,7 +67,8 @@ func MustSupportLevel(n *metapb.Node) bool {
 	return !n.Removed && (n.Storage || n.State != metapb.Node_GONE)
 }
 
-// NodeLevels returns the protocol levels that a node supports. The range is zero for release 0.1.0.
+// NodeLevels returns the range of protocol levels that a node supports. It returns the zero Range
+// for a node that runs release 0.1.0.
 func NodeLevels(n *metapb.Node) release.Range {
 	return release.Range{Min: release.Level(n.MinLevel), Max: release.Level(n.MaxLevel)}
 }

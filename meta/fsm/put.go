@@ -68,7 +68,8 @@ func (a *applier) putVersion(c *metapb.PutVersion) (*metapb.Result, error) {
 	return &metapb.Result{Manifest: rec}, err
 }
 
-// versionWrite is a version to be stored, with its changes to data references.
+// versionWrite holds a version that is about to be stored, and the resulting changes to data
+// references.
 type versionWrite struct {
 	m         *metapb.Manifest
 	newParts  []*metapb.Part // parts from the command, with placements, that need data records
@@ -81,8 +82,8 @@ type versionWrite struct {
 // and nil otherwise.
 func (a *applier) findRetriedVersion(cur *metapb.Current, versionID []byte, versioning metapb.Versioning) (*metapb.Result, error) {
 	if cur != nil && cur.NullVersion && versioning != metapb.Versioning_ENABLED && !bytes.Equal(cur.VersionId, versionID) {
-		// an earlier attempt would have created the current null version, so there is no need to
-		// search older versions
+		// If this were a retry, the current null version would have the same version ID. There is
+		// no need to search older versions.
 		return nil, nil
 	}
 	sequence, ok, err := findVersion(a.s, a.object, cur, versionID)
@@ -131,7 +132,7 @@ func checkManifest(m *metapb.Manifest) error {
 	return checkMetadataSize(m)
 }
 
-// checkMetadataSize limits the size of a manifest, excluding its parts.
+// checkMetadataSize rejects a manifest that is too large, not counting its parts.
 func checkMetadataSize(m *metapb.Manifest) error {
 	size := stringMapSize(m.Headers) + stringMapSize(m.Metadata) + len(m.Tags) + proto.Size(m.Envelope) + proto.Size(m.Checksum) + len(m.Acl) + len(m.Owner) + len(m.Replication)
 	if size > maxDetails {
@@ -196,9 +197,9 @@ func (a *applier) collectNewData(write *versionWrite) error {
 	return nil
 }
 
-// storedParts returns parts in their stored form. It omits placements, which have their own
-// records, and stream IDs that equal the data ID. These savings let the 10,000 parts of an
-// encrypted object fit within maxManifest.
+// storedParts returns parts in their stored form. It omits the placements, because they have their
+// own records. It also omits each stream ID that equals the part's data ID. These savings let the
+// 10,000 parts of an encrypted object fit within maxManifest.
 func storedParts(parts []*metapb.Part) []*metapb.Part {
 	out := make([]*metapb.Part, len(parts))
 	for i, p := range parts {
@@ -230,9 +231,10 @@ func restoreStreamIDs(parts ...*metapb.Part) {
 	}
 }
 
-// shareData makes the new manifest reference the data of an existing version of the same key. The
-// command must either omit the parts or list all of them. If the new version replaces the source,
-// it inherits the source's references, and maxSharedParts does not apply.
+// shareData makes the new manifest reference the data of an existing version of the same key,
+// called the source. The command must list either all parts or none. If the new version replaces
+// the source, the new version inherits the source's data references, and the maxSharedParts limit
+// does not apply.
 func (a *applier) shareData(cur *metapb.Current, write *versionWrite, c *metapb.PutVersion) error {
 	sequence, ok, err := findVersion(a.s, a.object, cur, c.ShareFrom)
 	if err != nil {

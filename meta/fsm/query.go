@@ -181,8 +181,8 @@ func loadUpload(r Reader, objectKey, uploadID []byte) (*metapb.Upload, error) {
 	return u, err
 }
 
-// getUpload returns an upload and the requested parts that exist. It omits placements because the
-// parts of an incomplete upload are never read.
+// getUpload returns an upload and the requested parts, skipping any part that does not exist. It
+// omits placements, because the data of an incomplete upload is never read.
 func getUpload(r Reader, objectKey []byte, q *metapb.GetUpload) (*metapb.Answer, error) {
 	u, err := loadUpload(r, objectKey, q.UploadId)
 	if err != nil {

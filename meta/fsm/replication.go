@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// maxStores is the maximum number of replication targets per version. It equals the maximum
-	// number of rules per bucket.
+	// maxReplicationTargets is the maximum number of replication targets per version. It equals the
+	// maximum number of rules per bucket.
 	maxStores = 1000
 	// replicationCompleted is the S3 replication status of a version that has been replicated.
 	replicationCompleted = "COMPLETED"
@@ -46,7 +46,7 @@ func (a *applier) recordReplicationStatus(c *metapb.NoteReplicated) (*metapb.Res
 		a.current = currentKey(a.cmd.Bucket, n.Key)
 		a.object = a.current[1:]
 		_, err := a.updateVersion(n.Update)
-		// ignore rejections, for example of deleted versions
+		// Ignore rejections, which occur for example if a version has been deleted.
 		if refused := new(rejection); err != nil && !errors.As(err, &refused) {
 			return nil, err
 		}
@@ -54,8 +54,9 @@ func (a *applier) recordReplicationStatus(c *metapb.NoteReplicated) (*metapb.Res
 	return &metapb.Result{Done: uint32(len(c.Noted))}, nil
 }
 
-// setReplicationStatus records a replication outcome in m. With several targets, the status becomes
-// completed once all of them have the version, and failed as soon as one of them fails.
+// setReplicationStatus records the outcome of a replication attempt in m. If there are several
+// targets, the status is COMPLETED once all targets have the version. It is FAILED as soon as any
+// target fails.
 func setReplicationStatus(m *metapb.Manifest, c *metapb.UpdateVersion) {
 	done := *c.Replication == replicationCompleted
 	if c.Store != "" {

@@ -14,9 +14,9 @@ import (
 )
 
 // scanTable calls visit, in key order, for each record that has the given prefix and a key greater
-// than afterKey. Keys are passed without the table byte. The callback reports whether it accepts
-// the record. Once it has accepted limit records, scanTable calls it with fits set to false, only
-// to find out whether more records would be accepted.
+// than afterKey. Keys are passed without the table byte. visit reports whether it accepts the
+// record. After limit records have been accepted, scanTable calls visit with fits set to false.
+// These calls only determine whether there are more matching records.
 func scanTable(r Reader, table byte, prefix, afterKey []byte, limit uint32, visit func(key, value []byte, fits bool) (took bool, err error)) (more bool, err error) {
 	if limit == 0 {
 		limit = defaultScanLimit
@@ -79,9 +79,9 @@ func getData(r Reader, q *metapb.GetData) (*metapb.Answer, error) {
 // errScanLimit stops a scan that has examined the maximum number of records for its query.
 var errScanLimit = errors.New("fsm: scan limit reached")
 
-// scanData lists data records. It can filter for records that have a shard on a given drive or a
-// missing shard. A filter examines every record, so the cost depends on the size of the group
-// rather than the page, unless q.Look limits the number of records examined.
+// scanData lists data records. It can restrict the list to records with a shard on a given drive,
+// or to records with a missing shard. A filtered scan examines every record, so its cost depends on
+// the size of the group rather than the page size. q.Look can limit the number of records examined.
 func scanData(r Reader, q *metapb.ScanData) (*metapb.Answer, error) {
 	a := &metapb.Answer{}
 	var err error

@@ -9,8 +9,8 @@ import (
 	"holdfast/internal/kind"
 )
 
-// ErrCorrupt is wrapped by errors for stored records that differ from what Apply wrote. A replica
-// that encounters it must stop and be rebuilt from its peers.
+// ErrCorrupt indicates that a stored record differs from the record that Apply wrote. A replica
+// that gets this error must stop and be rebuilt from its peers.
 var ErrCorrupt = errors.New("fsm: corrupt record")
 
 // Reader is a point-in-time view of an ordered key-value store. Keys are relative to the group.
@@ -18,9 +18,9 @@ type Reader interface {
 	// Get returns the value of key, or nil if it does not exist. Stored values are never empty. The
 	// value is valid until the next call on the store and must not be modified.
 	Get(key []byte) ([]byte, error)
-	// Iterate returns an iterator over the keys with the given prefix, in ascending byte order.
-	// Call Seek before using it. Only one iterator may be open at a time, and no writes are allowed
-	// while it is open. It sees all earlier writes.
+	// Iterate returns an iterator over the keys with the given prefix, in ascending byte order. The
+	// iterator sees all earlier writes. The caller must position it with Seek before use. Only one
+	// iterator may be open at a time, and no writes are allowed while it is open.
 	Iterate(prefix []byte) Iterator
 }
 
@@ -38,16 +38,17 @@ type Iterator interface {
 }
 
 // Store is a writable Reader that sees its own writes. It may retain the slices passed to Set and
-// Delete until it is committed, and Apply does not modify them afterward.
+// Delete until it is committed. Apply never modifies a slice after passing it to the Store.
 type Store interface {
 	Reader
 	Set(key, value []byte) error
 	Delete(key []byte) error
 }
 
-// rejection is an unsuccessful outcome of a command or query. It is an error only inside this
-// package: Apply and Answer convert it to a response, whereas any other error stops the replica. It
-// is a separate type so that a store error with a kind is never mistaken for a response.
+// rejection is an unsuccessful outcome of a command or query. It is used as an error only inside
+// this package. Apply and Answer convert a rejection to a response, whereas any other error stops
+// the replica. Store errors can also have a kind, so a separate type is needed to keep them from
+// being mistaken for rejections.
 type rejection struct {
 	kind    kind.Kind
 	message string

@@ -32,7 +32,7 @@ func (a *applier) updateVersion(c *metapb.UpdateVersion) (*metapb.Result, error)
 	if err != nil {
 		return nil, err
 	}
-	// only the replication status of a marker can change
+	// Only the replication status of a delete marker can change.
 	if m.DeleteMarker && (c.Replication == nil || m.Replication == "") {
 		if len(c.VersionId) == 0 && !c.NullVersion {
 			return nil, errNoSuchKey
@@ -120,9 +120,9 @@ func applyUpdate(m *metapb.Manifest, c *metapb.UpdateVersion) {
 	}
 }
 
-// selectVersion returns the sequence number of the requested version. That is the null version if
-// nullVersion is true, the version with versionID if an ID is given, and otherwise the current
-// version.
+// selectVersion returns the sequence number of the requested version. If nullVersion is true, it
+// selects the null version. Otherwise it selects the version with the given ID, or the current
+// version if versionID is empty.
 func selectVersion(r Reader, objectKey []byte, cur *metapb.Current, versionID []byte, nullVersion bool) (uint64, error) {
 	sequence, found, err := uint64(0), false, error(nil)
 	switch {

@@ -50,8 +50,8 @@ func (a *applier) checkUploadExists(uploadID []byte) error {
 	return err
 }
 
-// putPart stores an uploaded part. It replaces any earlier part with the same number and releases
-// that part's data.
+// putPart stores an uploaded part. If an earlier part has the same number, putPart replaces that
+// part and releases its data.
 func (a *applier) putPart(c *metapb.PutPart) (*metapb.Result, error) {
 	p := c.Part
 	if err := checkPart(p); err != nil {
@@ -126,8 +126,8 @@ func loadPart(r Reader, key []byte, p *metapb.Part) (bool, error) {
 	return ok, err
 }
 
-// readParts returns up to limit parts of an upload whose numbers are greater than afterNumber, in
-// ascending order. It also reports whether there are more.
+// readParts returns up to limit parts of an upload in ascending order, starting after part number
+// afterNumber. It also reports whether there are more parts.
 func readParts(r Reader, uploadID []byte, afterNumber uint32, limit int) (parts []*metapb.Part, more bool, err error) {
 	it := r.Iterate(tableKey(tablePart, uploadID))
 	defer it.Close()

@@ -16,8 +16,8 @@ func (d *usageDelta) addTo(u *metapb.Usage) {
 	u.DeleteMarkers, u.Bytes = addClamped(u.DeleteMarkers, d.markers), addClamped(u.Bytes, d.bytes)
 }
 
-// updateUsage calls update on the pending change to the bucket's usage. If the version has a
-// writer, it also calls update on the pending change to that writer's usage.
+// updateUsage calls update with the bucket's pending usage delta. If the version records a writer,
+// updateUsage also calls update with that writer's delta.
 func (a *applier) updateUsage(c *metapb.Current, update func(*usageDelta)) {
 	update(&a.usageChange)
 	if c.Writer != "" {
@@ -37,8 +37,8 @@ func (a *applier) countVersion(c *metapb.Current, sign int64) {
 	})
 }
 
-// countCurrentChange updates the object count when a key's current version is replaced. Either
-// argument may be nil.
+// updateObjectCount adjusts the object count when next replaces cur as a key's current version.
+// Either argument may be nil.
 func (a *applier) countCurrentChange(cur, next *metapb.Current) {
 	if cur != nil && !cur.DeleteMarker {
 		a.updateUsage(cur, func(d *usageDelta) { d.objects-- })
@@ -78,8 +78,8 @@ func (a *applier) saveUsage() error {
 	return a.putUsage(u)
 }
 
-// addClamped returns n+delta, or 0 if the sum would be negative, so that an inaccurate counter
-// cannot wrap around or stop the group.
+// addClamped returns n+delta, or 0 if the sum would be negative. Clamping keeps an inaccurate
+// counter from wrapping around or stopping the group.
 func addClamped(n uint64, delta int64) uint64 {
 	if delta < 0 && uint64(-delta) > n {
 		return 0

@@ -86,8 +86,8 @@ func loadSequence(r Reader, key []byte, recordName string) (uint64, bool, error)
 	return binary.BigEndian.Uint64(b), true, nil
 }
 
-// findVersion returns the sequence of a version ID and reports whether it exists. cur is the key's
-// current version.
+// findVersion returns the sequence number of the version with the given ID, and reports whether
+// that version exists. cur is the key's current version.
 func findVersion(r Reader, objectKey []byte, cur *metapb.Current, versionID []byte) (uint64, bool, error) {
 	switch {
 	case cur == nil:
@@ -100,7 +100,8 @@ func findVersion(r Reader, objectKey []byte, cur *metapb.Current, versionID []by
 	return loadSequence(r, tableKey(tableIndex, objectKey, versionID), "version index")
 }
 
-// findNullVersion returns the sequence of the key's null version and reports whether it exists.
+// findNullVersion returns the sequence number of the key's null version, and reports whether that
+// version exists.
 func findNullVersion(r Reader, objectKey []byte, cur *metapb.Current) (uint64, bool, error) {
 	switch {
 	case cur == nil:
@@ -150,8 +151,9 @@ func manifestDataIDs(m *metapb.Manifest) [][]byte {
 }
 
 // putCurrent stores write.m as the key's current version in place of cur. If versioning is off or
-// suspended, it replaces the null version and releases that version's data. New references are
-// added before old ones are dropped, and any rejection occurs before anything is written.
+// suspended, the new version replaces the null version, whose data is released. putCurrent adds the
+// new data references before it drops the old references. If it rejects the command, it has written
+// nothing.
 func (a *applier) putCurrent(cur *metapb.Current, write *versionWrite, versioning metapb.Versioning) error {
 	m := write.m
 	m.Sequence = a.index
@@ -213,9 +215,9 @@ func (a *applier) writeVersionRecords(sequence uint64, values [][]byte) error {
 	return nil
 }
 
-// displaceCurrent prepares for a new current version by removing cur or making it noncurrent. If
-// replaceNull is true, it removes the existing null version. It reports whether older versions
-// remain.
+// displaceCurrent prepares for a new current version by removing cur or making cur noncurrent. If
+// replaceNull is true, the existing null version is removed. The result reports whether older
+// versions remain.
 func (a *applier) displaceCurrent(cur *metapb.Current, replaceNull, keepData bool) (hasOlder bool, err error) {
 	if cur == nil {
 		return false, nil

@@ -14,9 +14,9 @@ func listVersions(r Reader, bucket []byte, q *metapb.ListVersions) (*metapb.Answ
 	if q.SequenceAfter > 0 && (q.KeyAfter == "" || q.AfterPrefix) {
 		return nil, reject(kind.InvalidArgument, "a version marker requires a key marker")
 	}
-	// The first version listed for a key is its latest, unless the page starts in the middle of
-	// that key's versions. In that case the first version is the latest only if the newer versions
-	// were deleted since the previous page.
+	// The first version listed for a key is normally its latest version. However, a page can start
+	// in the middle of a key's versions. Its first entry is then the latest version only if all
+	// newer versions were deleted after the previous page was read.
 	var newest uint64 // applies to KeyAfter only; another key may use the same sequence
 	var tail []byte
 	if q.SequenceAfter > 0 {
@@ -26,7 +26,8 @@ func listVersions(r Reader, bucket []byte, q *metapb.ListVersions) (*metapb.Answ
 			return nil, err
 		}
 		newest = cur.GetSequence()
-		// A replicated version inserted since the previous page may have shifted the sequences.
+		// Look up the marker's sequence number again. It may have changed if a replicated version
+		// was inserted after the previous page was read.
 		after, exists, err := findVersion(r, key[1:], cur, q.VersionAfter)
 		if err != nil {
 			return nil, err

@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	// maxNewerVersions is the maximum number of versions of a key that may be newer than an
-	// incoming replicated version.
+	// maxNewerVersions limits how far back in a key's history a replicated version can be inserted.
+	// The version is rejected if the key has more than this many newer versions.
 	maxNewerVersions = 10_000
 	// maxRewriteBytes limits the total bytes that one command moves and stores, so that the command
-	// fits in one transaction. A larger version is moved or stored by a command that does nothing
-	// else.
+	// fits in one transaction. If a single version exceeds the limit, it is moved or stored by a
+	// separate command.
 	maxRewriteBytes = 1 << 20
 )
 
@@ -33,7 +33,8 @@ func (a *applier) addVersion(cur *metapb.Current, write *versionWrite, versionin
 	return a.putCurrent(cur, write, versioning)
 }
 
-// isNewerThan reports whether the given version is newer than m, comparing time and then ID.
+// isNewerThan reports whether the version with the given modification time and ID is newer than m.
+// The version ID breaks ties.
 func isNewerThan(modifiedMs int64, versionID []byte, m *metapb.Manifest) bool {
 	return cmp.Or(cmp.Compare(modifiedMs, m.ModifiedMs), bytes.Compare(versionID, m.VersionId)) > 0
 }
@@ -109,13 +110,13 @@ func (a *applier) newerSequences(m *metapb.Manifest) ([]uint64, error) {
 	return append(all, 0), nil
 }
 
-// allocateSequence returns an unused sequence number between the last two elements of newerSeqs,
-// for a version of the given size in bytes. If those two numbers are consecutive, it shifts the
-// newer versions up by one. This is always possible, because the number above the current version
-// is unused.
+// allocateSequence returns an unused sequence number between the last two elements of newerSeqs.
+// size is the size in bytes of the version to be inserted. If the two elements are consecutive
+// numbers, allocateSequence increments the sequence numbers of the newer versions. This is always
+// possible, because the number after the current version's number is unused.
 //
-// If the shift is too large for one command, it returns Unavailable, and a retry continues where
-// this command stopped.
+// If there are too many versions to renumber in one command, allocateSequence returns Unavailable.
+// A retry continues where this command stopped.
 func (a *applier) allocateSequence(cur *metapb.Current, newerSeqs []uint64, size int) (uint64, error) {
 	last := len(newerSeqs) - 2
 	if newerSeqs[last]-newerSeqs[last+1] > 1 {
@@ -145,10 +146,12 @@ func (a *applier) allocateSequence(cur *metapb.Current, newerSeqs []uint64, size
 // movedRecord is a value with its old and new keys.
 type movedRecord struct{ from, to, value []byte }
 
-// incrementSequence moves a version to the next sequence number, which must be unused, and returns
-// the number of bytes written. movedBytes is the amount that the command has already moved. If that
-// is not zero and the total would exceed maxRewriteBytes, incrementSequence does nothing and
-// returns 0.
+// incrementSequence moves a version to the next sequence number, which must be unused. It returns
+// the number of bytes written.
+//
+// movedBytes is the number of bytes that the command has already moved. If this move would bring
+// the total above maxRewriteBytes, incrementSequence does nothing and returns 0. The first move of
+// a command is exempt from this limit.
 func (a *applier) incrementSequence(cur *metapb.Current, sequence uint64, movedBytes int) (size int, err error) {
 	m, err := loadManifestRecord(a.s, a.object, sequence)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// writerDelta is a command's change to the usage of one writer in its bucket.
+// writerDelta is the change that a command makes to one writer's usage of the bucket.
 type writerDelta struct {
 	writer string
 	usageDelta

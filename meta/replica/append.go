@@ -17,8 +17,8 @@ type appendBatch struct {
 	replicas   []*replica // replicas that have a section in the record
 	entries    []batchEntry
 	remote     sendBuffer // messages to other drives, sent from the log's goroutine
-	// Responses that the loop delivers itself. They are either for this drive, or were queued after
-	// the batch was submitted.
+	// responses holds the responses that the loop delivers itself. A response is in this list if it
+	// is addressed to this drive, or if it was queued after the batch was submitted.
 	responses        []response
 	hasAllTombstones bool       // whether the record contains all of the drive's tombstones
 	applyJobs        []applyJob // jobs to pass to the applier
@@ -41,8 +41,8 @@ type response struct {
 }
 
 // onStorageAppend handles a request from Raft to persist entries, hard state or a snapshot. If only
-// the commit index has changed, it writes nothing, to save an fdatasync. The index is written with
-// the next record, and can be recovered after a restart.
+// the commit index has changed, it writes nothing, which saves an fdatasync. The commit index is
+// then written with the next record, and can be recovered after a restart.
 func (l *loop) onStorageAppend(r *replica, msg *pb.Message) {
 	if r.installing {
 		r.queuedAppends = append(r.queuedAppends, msg)
@@ -59,9 +59,9 @@ func (l *loop) onStorageAppend(r *replica, msg *pb.Message) {
 	l.writeStorageMessage(r, msg, nil)
 }
 
-// writeStorageMessage adds a storage message to the current batch, or to several batches if it has
-// many entries. Its responses are delivered when the last batch is durable. If base is not nil, the
-// replica's log restarts after that entry.
+// writeStorageMessage adds a storage message to the current batch, or to several batches if the
+// message has many entries. The message's responses are delivered when the last batch is durable.
+// If base is not nil, the replica's log is reset to start after the base entry.
 func (l *loop) writeStorageMessage(r *replica, m *pb.Message, base *entryID) {
 	s := section{flags: hasHard, group: r.group, raftID: r.id, hard: r.hard}
 	if base != nil {

@@ -28,8 +28,8 @@ type applier struct {
 	sampled []deletion
 }
 
-// applyJob is a unit of work for the applier. It usually holds the committed entries from one Ready
-// of a replica, or a snapshot to install.
+// applyJob is a unit of work for the applier. It usually holds either a snapshot to install or the
+// committed entries from one raft.Ready.
 type applyJob struct {
 	r         *replica
 	entries   []*pb.Entry
@@ -43,8 +43,8 @@ type applyJob struct {
 
 	next   int // position in entries of the first unapplied entry
 	failed error
-	// end is the position in entries that the current transaction has reached, and posted holds the
-	// events that it wrote. Both are consumed by publishResults.
+	// end is the position in entries that the current transaction has reached. posted holds the
+	// events that the transaction wrote. publishResults consumes both fields.
 	end    int
 	posted []fsm.EventRecord
 }
@@ -58,8 +58,9 @@ type applyResult struct {
 	driveErr  error // KV failure; the drive must be taken offline
 }
 
-// maxTxnBytes is the number of written bytes after which a transaction is committed. With 16 MiB
-// memtables, Badger allows about 2.4 MB per transaction, and a single command may write that much.
+// maxTxnBytes is the size at which the applier commits a transaction and starts a new one. With 16
+// MiB memtables, Badger allows about 2.4 MB per transaction, and a single command may write that
+// much.
 const maxTxnBytes = 1 << 20
 
 func newApplier(l *loop) *applier {
@@ -105,7 +106,8 @@ func (a *applier) run() {
 // needsOwnTxn reports whether the job cannot share a transaction with other jobs.
 func (j *applyJob) needsOwnTxn() bool { return j.install != nil || j.drop || j.forced != nil }
 
-// abandonJobs fails the proposals of jobs that will not be applied, with an unknown outcome.
+// abandonJobs fails the proposals of jobs that will not be applied. The proposers are told that the
+// outcome is unknown.
 func abandonJobs(jobs ...applyJob) {
 	for i := range jobs {
 		for _, p := range jobs[i].proposals {
@@ -171,10 +173,10 @@ func (a *applier) applyJobs(jobs []applyJob) error {
 	return nil
 }
 
-// applyInTxn applies up to maxEntries entries, or fewer if the transaction fills up, and commits
-// them together with the applied index of each group. It returns the number of entries applied. If
-// the error is ErrTxnTooBig, nothing was committed and the count is the number of entries that
-// would have fit.
+// applyInTxn applies up to maxEntries entries in one transaction, and stops early if the
+// transaction fills up. It commits the entries together with the applied index of each group, and
+// returns the number of entries applied. If the error is ErrTxnTooBig, nothing was committed, and
+// the count is the number of entries that would have fit.
 func (a *applier) applyInTxn(jobs []applyJob, maxEntries int) (int, error) {
 	txn := a.kv.Begin(true)
 	committed := false
@@ -234,7 +236,7 @@ func (a *applier) applyInTxn(jobs []applyJob, maxEntries int) (int, error) {
 }
 
 // publishResults advances the applied indexes after a commit and completes the waiting proposals.
-// Only the leader of a group forwards its events.
+// It also forwards new outbox events, but only for replicas that lead their group.
 func (a *applier) publishResults(jobs []applyJob) {
 	results := a.results
 	for i := range jobs {
@@ -260,8 +262,8 @@ func (a *applier) publishResults(jobs []applyJob) {
 	}
 }
 
-// applyEntry runs the state machine on one entry. It converts a panic into an error that stops only
-// the replica. Otherwise the same entry would crash the process again after every restart.
+// applyEntry runs the state machine on one entry. It converts a panic into an error, so that only
+// the affected replica stops. Otherwise the same entry would crash the process after every restart.
 func (a *applier) applyEntry(s *rangeStore, j *applyJob, e *pb.Entry) (res *metapb.Result, err error) {
 	defer func() {
 		if p := recover(); p != nil {

@@ -9,9 +9,10 @@ import (
 	"holdfast/node/drive/log"
 )
 
-// ReplicationFactor returns the number of replicas that a group needs to survive as many drive
-// failures as object data with the given number of parity shards. The result is at most the number
-// of drives. It is odd, because an even count tolerates no additional failure.
+// ReplicationFactor returns the number of replicas for each group. The number is chosen so that
+// metadata survives as many drive failures as object data with the given number of parity shards.
+// It never exceeds the number of drives. It is always odd, because adding a replica to reach an
+// even count does not improve fault tolerance.
 func ReplicationFactor(drives, parity int) int {
 	odd := drives
 	if odd%2 == 0 {
@@ -53,8 +54,9 @@ func (b *Bootstrap) validate() error {
 // writeRecords writes one bootstrap record to each local drive that has no groups. If it is
 // interrupted, the next Open writes the missing records.
 //
-// It does nothing if any local drive has progressed past its bootstrap record. In that case an
-// empty drive must have been wiped, and its replicas must not be recreated with the same raft IDs.
+// It does nothing if any local drive holds more than its bootstrap record. In that case the cluster
+// has already run, so an empty drive must have been wiped. The replicas of a wiped drive must not
+// be recreated with the same raft IDs.
 func (b *Bootstrap) writeRecords(drives []*openedDrive) error {
 	if slices.ContainsFunc(drives, (*openedDrive).hasStarted) {
 		return nil

@@ -13,18 +13,20 @@ import (
 )
 
 const (
-	// commandCacheSlots is the number of commands in the cache. The replicas of a group lag each
-	// other by only about one message, so this is ample even at 5,000 commands per second.
+	// commandCacheSlots is the number of commands in the cache. The replicas of a group are only
+	// about one message apart, so this size is ample even at 5,000 commands per second.
 	commandCacheSlots = 512
-	// maxEffectsBytes limits the total size of a command's writes. Larger writes are not cached for
-	// other replicas.
+	// maxEffectsBytes is the maximum total size of the writes that are cached for one command. If a
+	// command writes more, each replica runs the command itself.
 	maxEffectsBytes = 32 << 10
 )
 
-// commandCache lets the replicas in a process share the work of decoding and running commands. The
-// proposer or the first replica decodes a command, the first replica runs it, and the others replay
-// its writes. This is safe because group, term and index identify an entry permanently, every
-// replica applies it to the same state, and the state machine is pure.
+// commandCache lets the replicas in a process share the work of decoding and running commands. A
+// command is decoded once, by the proposer or by the first replica that needs it. The first replica
+// runs the command, and the other replicas replay the resulting writes.
+//
+// This is safe because an entry is permanently identified by its group, term and index. Every
+// replica applies the entry to the same state, and the state machine is pure.
 type commandCache struct {
 	slots [commandCacheSlots]atomic.Pointer[cachedCommand]
 }

@@ -40,9 +40,9 @@ func (l *loop) onStorageApply(r *replica, m *pb.Message) {
 	}
 }
 
-// deferredJobs collects the apply jobs of followers. No client waits for them, so they are applied
-// in bulk once per heartbeat interval. Keys that most entries update, such as bucket usage and the
-// applied index, are then written only once per transaction.
+// deferredJobs collects the apply jobs of followers. No client waits for these jobs, so they run in
+// bulk once per heartbeat interval. Most entries update the same few keys, such as the bucket usage
+// and the applied index, and batching writes those keys only once per transaction.
 type deferredJobs struct {
 	jobs  []applyJob
 	bytes int // total size of the entries
@@ -60,8 +60,8 @@ func (l *loop) flushDeferredJobs() {
 	}
 }
 
-// applyNow passes j to the applier immediately. To preserve order, it first flushes the deferred
-// jobs if any belong to the same group.
+// applyNow passes j to the applier immediately. If any deferred job belongs to the same group as j,
+// applyNow first flushes the deferred jobs to preserve their order.
 func (l *loop) applyNow(j applyJob) {
 	if slices.ContainsFunc(l.deferred.jobs, func(w applyJob) bool { return w.r.group == j.r.group }) {
 		l.flushDeferredJobs()
@@ -96,8 +96,8 @@ func (l *loop) applyConfChange(r *replica, e *pb.Entry) *groupConfig {
 	r.config = old.withConfState(r.node.ApplyConfChange(cc), added)
 	l.host.updateLeadership(r, func(now *leadership) { now.config = r.config })
 	if r.trackPlaceholders(old, added) {
-		// Store the list of lost members first, so that it includes every placeholder in the stored
-		// configuration.
+		// Store the list of lost members before the configuration, so that every placeholder in the
+		// stored configuration is also in the stored list.
 		l.saveLostMembers(r, nil)
 	}
 	r.onMembershipChange(old)

@@ -23,12 +23,12 @@ type DriveHandle struct {
 	// SaveSummary, if set, is called with a summary of the raft log after the log is closed.
 	//
 	// ResumeLog, if set, passes the saved summary to the accept callback and opens the log without
-	// replaying it. This requires that the drive was closed cleanly and has not been used since. If
-	// ResumeLog returns nil, OpenLog is called instead.
+	// a replay. This is possible only if the drive was closed cleanly and has not been used since.
+	// If ResumeLog returns nil, OpenLog is called instead.
 	SaveSummary func(summary []byte)
 	ResumeLog   func(accept func(summary []byte) error) Log
-	// ResetLog moves a corrupt raft log aside, so that OpenLog creates an empty one. If it is nil,
-	// a drive with a corrupt log runs no replicas.
+	// ResetLog moves a corrupt raft log aside, so that OpenLog creates an empty log. If ResetLog is
+	// nil, a drive with a corrupt log runs no replicas.
 	ResetLog func() error
 	// Fail takes the whole drive offline after an error in its log or KV.
 	Fail func(error)
@@ -37,10 +37,11 @@ type DriveHandle struct {
 	// IsFull, if set, reports whether the drive has only its reserved space left. It is called
 	// about once per second.
 	IsFull func() bool
-	// CatchUpLogBytes is the size to which the log may grow to retain the entries that a member
-	// needs after its snapshot. The limit rises as the snapshot is copied (see loop.logSizeLimit).
-	// If the log exceeds it, the snapshot becomes useless and a new one is started. Values below
-	// four times LogBytes, including zero, are raised to that.
+	// CatchUpLogBytes is the maximum size of the log while a member catches up from a snapshot.
+	// During that time, the log retains the entries that follow the snapshot. The limit rises as
+	// the snapshot is copied (see loop.logSizeLimit). If the log exceeds the limit, the snapshot
+	// becomes useless and a new snapshot is started. The minimum and default value is four times
+	// LogBytes.
 	CatchUpLogBytes int64
 	// Crashed is true if the drive was not closed cleanly. Its replicas then do not vote for a
 	// short time (see votedelay.go).
@@ -59,9 +60,9 @@ type Config struct {
 	Apply  func(s fsm.Store, group uint32, index uint64, cmd *metapb.Command) (*metapb.Result, error)
 	Answer func(r fsm.Reader, group uint32, q *metapb.Query) (*metapb.Answer, error)
 	// Bootstrap is the initial configuration of the groups, for the first start of a cluster. It is
-	// written to the local drives unless they are already in use. The caller must verify from the
-	// drives' identity files that the cluster is new, because drives that have all lost their logs
-	// also look new.
+	// written to the local drives unless they are already in use. The caller must check the drives'
+	// identity files to verify that the cluster is new. A cluster in which every drive has lost its
+	// log would otherwise be mistaken for a new cluster.
 	Bootstrap *Bootstrap
 	// Transport carries messages to the drives of other processes. It is nil if there are no other
 	// processes.
@@ -69,8 +70,9 @@ type Config struct {
 	// OnFailure, if set, is called on a new goroutine when a replica finds corrupt data, or when
 	// any error stops all replicas on a drive.
 	OnFailure func(drive id.Drive, err error)
-	// OnEvents, if set, is called after each transaction that adds events to the outboxes of a
-	// group whose leader is local. Calls are made in commit order. It must not block.
+	// OnEvents, if set, is called after each transaction that adds events to a group's outboxes,
+	// provided that the group's leader is local. Calls are made in commit order. OnEvents must not
+	// block.
 	OnEvents func(group uint32, events []fsm.EventRecord)
 	// IsFull, if set, reports whether a remote drive has only its reserved space left.
 	IsFull func(drive id.Drive) bool
@@ -85,9 +87,9 @@ type Config struct {
 	// heartbeat is due just as the shortest election timeout expires, which can trigger an
 	// election.
 	HeartbeatTicks int
-	// ElectionTicks is the election timeout in ticks. A follower campaigns after one to two times
-	// this period without a heartbeat. A leader steps down after this period without contact with a
-	// quorum. The default is 10.
+	// ElectionTicks is the election timeout in ticks. A follower campaigns if it receives no
+	// heartbeat for between one and two timeouts. A leader steps down if it cannot reach a quorum
+	// for one timeout. The default is 10.
 	ElectionTicks int
 
 	// CacheBytes is the maximum total size of the entry data that a replica caches for its
@@ -99,10 +101,12 @@ type Config struct {
 	// ChunkBytes is the approximate size of a snapshot chunk. The receiver writes each chunk in one
 	// transaction, or in several if it does not fit. The default is 512 KiB.
 	ChunkBytes int
-	// LogBytes is the total size of sealed log segments above which old segments are removed. The
-	// default is 64 MiB. The log can grow larger while a member catches up (see
-	// DriveHandle.CatchUpLogBytes). It can also grow to four times the size of the uncommitted
-	// entries, which accumulate in groups that have no quorum.
+	// LogBytes is the size limit of the log. Old segments are removed when the total size of the
+	// sealed segments exceeds it. The default is 64 MiB.
+	//
+	// The log can grow larger while a member catches up (see DriveHandle.CatchUpLogBytes). It can
+	// also grow to four times the size of the uncommitted entries, which accumulate in groups that
+	// have no quorum.
 	LogBytes int64
 }
 

@@ -2,13 +2,13 @@ package replica
 
 import "holdfast/internal/id"
 
-// Control is a message between the replicas of a group that is not part of the Raft protocol.
-// Control messages never change the replicated state, so losing one only causes a delay.
+// Control is a message that the replicas of a group exchange outside the Raft protocol. Control
+// messages never change the replicated state, so a lost message only causes a delay.
 type Control struct {
 	Kind ControlKind
 	// From and To are raft IDs.
 	From, To uint64
-	// Drive is the subject of a RemovalCheckRequest or RemovalCheckReply.
+	// Drive is the drive to be removed. It is set in a RemovalCheckRequest and a RemovalCheckReply.
 	Drive id.Drive
 	// Reason, in a RemovalCheckReply, explains why the group needs the replica on Drive. It is
 	// empty if the replica can be removed.
@@ -21,8 +21,8 @@ type ControlKind uint8
 const (
 	// LeadershipOffer offers to take over leadership from a leader whose node responds slowly.
 	LeadershipOffer ControlKind = iota + 1
-	// LeadershipDecline asks the leader not to transfer leadership to the sender, which has a slow
-	// disk or has just recovered from a crash.
+	// LeadershipDecline asks the leader not to transfer leadership to the sender. A replica sends
+	// it if its disk is slow or if it has just recovered from a crash.
 	LeadershipDecline
 	// ReplicaLost reports that the sender's log or state is lost or invalid. The sender must be
 	// replaced by a replica with a new raft ID.
@@ -38,8 +38,8 @@ const (
 )
 
 const (
-	// reportTTLTicks is how long a replica's report remains valid on the leader. The replica
-	// repeats it every maintenanceTicks.
+	// reportTTLTicks is how long the leader considers a replica's status report valid. The replica
+	// repeats the report every maintenanceTicks.
 	reportTTLTicks = 3 * maintenanceTicks
 	// declineTTLTicks is how long a LeadershipDecline remains valid. It is long because release
 	// 0.2.0 repeats the message only every 100 ticks.
@@ -90,8 +90,8 @@ func (l *loop) onLeadershipDecline(drive id.Drive) {
 	}
 }
 
-// reportToLeader sends the group's leader, if known, a control message for each abnormal condition
-// of r.
+// reportToLeader sends one control message to the group's leader for each problem that r currently
+// has. It does nothing if the leader is unknown.
 func (l *loop) reportToLeader(r *replica) {
 	drive, led := r.memberDrive(r.lead)
 	if !led || r.isLeader() || r.refilling {

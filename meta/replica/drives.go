@@ -10,13 +10,13 @@ import (
 	"holdfast/internal/id"
 )
 
-// resignTicks is the maximum time to wait for the leaders on a drive to transfer leadership before
-// the drive is removed. A transfer takes one message and one election.
+// resignTicks is how long the removal of a drive waits for the drive's replicas to transfer
+// leadership. A transfer takes one message and one election.
 const resignTicks = 5
 
 // AddDrive replays the log of a drive and starts its replicas. An empty drive has no replicas until
-// some are moved to it. The drive must not already belong to the host, so a failed drive has to be
-// removed first.
+// some are moved to it. The drive must not already belong to the host. To add a failed drive again,
+// remove it first.
 func (h *Host) AddDrive(ctx context.Context, d DriveHandle) error {
 	if d.ID.IsZero() || d.KV == nil || d.OpenLog == nil {
 		return fmt.Errorf("replica: drive %s is missing its ID, KV or OpenLog", d.ID)
@@ -71,10 +71,10 @@ func (h *Host) beginDriveChange(drive id.Drive, removing bool) (done func(), err
 	}, nil
 }
 
-// RemoveDrive stops the replicas on a drive and closes its raft log. When it returns, the host no
-// longer uses the drive. Groups whose leader was on the drive elect a new one if they still have a
-// quorum. The replicas remain members, as if their machine were off, until MoveReplica replaces
-// them.
+// RemoveDrive stops the replicas on a drive and closes its raft log. When RemoveDrive returns, the
+// host no longer uses the drive. Groups whose leader was on the drive elect a new leader if they
+// still have a quorum. The stopped replicas remain members of their groups until MoveReplica
+// replaces them, as if their machine had been powered off.
 func (h *Host) RemoveDrive(drive id.Drive) error {
 	if l := h.driveLoop(drive); l != nil {
 		ctx, cancel := context.WithTimeout(h.ctx, resignTicks*tickInterval)
@@ -115,7 +115,8 @@ func (h *Host) updateLoops(change func(map[id.Drive]*loop)) {
 	h.loops.Store(&next)
 }
 
-// releaseDrive waits until the drive of a stopped loop is no longer in use, and closes its log.
+// releaseDrive waits until the drive is no longer in use, and then closes the drive's log. The loop
+// must have stopped.
 func (l *loop) releaseDrive() error {
 	l.cancel()
 	l.gate.close()

@@ -23,17 +23,17 @@ var (
 	ErrReadLost = kind.New(kind.NotLeader, "the leader changed before the read was confirmed")
 )
 
-// UnknownError reports that the leader changed or its drive failed while a proposal was in flight,
-// so the proposal may or may not be committed. Host.ResolveOutcome can look it up by its log index
-// or, if Index is 0, by its request ID.
+// UnknownOutcomeError indicates that a proposal may or may not have been committed, because the
+// leader changed or its drive failed while the proposal was in flight. Host.ResolveOutcome can look
+// up the proposal by its log index, or by its request ID if Index is 0.
 type UnknownError struct {
 	Group uint32
 	// Index is the log index of the proposal, or 0 if unknown.
 	Index uint64
 	// Term is the only term in which the proposal can have entered the log, or 0 if unknown.
 	Term uint64
-	// After is an index that was committed before the proposal was submitted. The proposal can only
-	// have a higher index.
+	// After is an index that was committed before the proposal was submitted. If the proposal is in
+	// the log, its index is greater than After.
 	After uint64
 	// Request is the command's request ID. The proposer sets it.
 	Request []byte

@@ -2,9 +2,9 @@ package replica
 
 import "maps"
 
-// appliedSample pairs the applied indexes of a drive's replicas with a KV version that includes
-// them. The janitor uses samples to determine which entries the KV has flushed, because the log may
-// only be truncated up to those.
+// appliedSample holds the applied indexes of a drive's replicas, and a KV version by which those
+// entries had been applied. The janitor uses samples to determine which entries the KV has flushed,
+// because only flushed entries may be removed from the log.
 type appliedSample struct {
 	version uint64
 	applied map[*replica]uint64
@@ -14,8 +14,9 @@ type appliedSample struct {
 // memtables.
 const maxSamples = 128
 
-// flushedIndexes takes a new sample and returns the applied indexes of the newest sample that the
-// KV has flushed. It returns nil if no sample was flushed since the last call.
+// flushedIndexes takes a new sample. It then finds the newest sample that the KV has flushed, and
+// returns that sample's applied indexes. It returns nil if no sample was flushed since the last
+// call.
 func (l *loop) flushedIndexes() (indexes map[*replica]uint64) {
 	now := appliedSample{applied: map[*replica]uint64{}}
 	for _, r := range *l.published.Load() {

@@ -10,15 +10,15 @@ import (
 	"holdfast/meta/fsm"
 )
 
-// keyForced is the key prefix of the KV record that lists the lost members on whose behalf a
-// replica votes after a forced quorum recovery; see doc.go. Raft IDs are never reused, so stale
-// entries are harmless.
+// keyForced is the key prefix of the KV record that lists lost members; see doc.go. After a forced
+// quorum recovery, the surviving replica votes on behalf of these members. Raft IDs are never
+// reused, so stale entries in the list are harmless.
 const keyForced = "rf"
 
 func forcedKey(group uint32) []byte { return binary.BigEndian.AppendUint32([]byte(keyForced), group) }
 
-// saveLostMembers queues a write of r.lostMembers, in order with the entries that r applies. If the
-// flushed channel is not nil, it receives the result once the record is durable.
+// saveLostMembers queues a write of r.lostMembers behind the entries that are already waiting to be
+// applied. If the flushed channel is not nil, it receives the result once the record is durable.
 func (l *loop) saveLostMembers(r *replica, flushed chan<- error) {
 	record := binary.LittleEndian.AppendUint64(nil, r.id)
 	for _, raftID := range slices.Sorted(maps.Keys(r.lostMembers)) {

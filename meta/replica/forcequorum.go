@@ -25,13 +25,13 @@ import (
 // like any other unresponsive member.
 
 // forcedTermJump is the amount by which the surviving replica raises its term when a quorum is
-// forced. The jump keeps its term above those of the lost members. If they come back together
-// before they learn of their removal, they can hold elections among themselves.
+// forced. The lost members may come back together and hold their own elections before they learn of
+// their removal. The large jump keeps the survivor's term above any term that they reach.
 const forcedTermJump = 1 << 20
 
 // ForceQuorum makes the group's replica on a local drive vote on behalf of the members on the lost
-// drives. It must be called for only one replica, or the group would have two leaders. It returns
-// when the decision is durable. A repeated call flushes the decision again.
+// drives. It must be called for only one replica of the group, or the group would have two leaders.
+// It returns when the list of lost members is durable. A repeated call flushes the list again.
 func (h *Host) ForceQuorum(ctx context.Context, group uint32, drive id.Drive, lost []id.Drive) error {
 	l := h.driveLoop(drive)
 	if l == nil || !l.enter() {
@@ -99,8 +99,8 @@ func (l *loop) forceQuorum(group uint32, lost []id.Drive, flushed chan<- error) 
 // member or the placeholder for one.
 func (r *replica) votesOnBehalfOf(raftID uint64) bool { _, yes := r.lostMembers[raftID]; return yes }
 
-// replayAsLostMembers passes Raft a copy of the replica's own vote or acknowledgment for each lost
-// member, as if that member had sent it.
+// replayAsLostMembers duplicates the replica's own vote or acknowledgment for each lost member. It
+// passes each copy to Raft as if that member had sent it.
 func (l *loop) replayAsLostMembers(r *replica, m *pb.Message) {
 	if m.GetFrom() != r.id { // skip responses from Raft's local storage threads
 		return
@@ -112,8 +112,9 @@ func (l *loop) replayAsLostMembers(r *replica, m *pb.Message) {
 	}
 }
 
-// respondForLostMember intercepts a message to a lost member and reports whether it did. It
-// responds only to heartbeats, because replayAsLostMembers generates the votes and acknowledgments.
+// respondForLostMember reports whether m is addressed to a lost member, and if so handles m on that
+// member's behalf. It responds only to heartbeats, because replayAsLostMembers generates the votes
+// and acknowledgments.
 func (l *loop) respondForLostMember(r *replica, m *pb.Message) bool {
 	if !r.votesOnBehalfOf(m.GetTo()) {
 		return false
@@ -138,8 +139,8 @@ func (l *loop) proposePlaceholder(r *replica) {
 }
 
 // trackPlaceholders updates r.lostMembers after a membership change, and reports whether the change
-// added a placeholder. A placeholder is a member that is added directly as a voter, on the drive of
-// a member on whose behalf r already votes.
+// added a placeholder. A new member is a placeholder if it was added directly as a voter and shares
+// its drive with a member in r.lostMembers.
 func (r *replica) trackPlaceholders(old *groupConfig, added map[uint64]id.Drive) (addedPlaceholder bool) {
 	for raftID, drive := range added {
 		if r.config.isVoter(raftID) && r.votesOnBehalfOf(old.voterOnDrive(drive)) {

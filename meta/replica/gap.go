@@ -10,17 +10,19 @@ import (
 )
 
 // Recovery from a gap in the log. Up to release 0.3.0, a log on a full file system could reject one
-// record and then store later ones. Replay keeps the entries before the gap, and the newest term
-// and vote. Every record includes the hard state, so no vote that was sent is lost.
+// record and then store later records. Replay keeps the entries before the gap, and the newest term
+// and vote. Every record includes the hard state, so the replica never forgets a vote that it has
+// sent.
 //
 // The replica has not applied any entry in or after the gap, but as a follower it may have
-// acknowledged those entries. It therefore votes as if it still had them, and cannot win an
-// election, until a leader has filled its log.
+// acknowledged those entries. Until a leader has filled the gap, the replica therefore votes as if
+// it still had those entries, and it cannot win an election.
 //
-// If no voter has the entries, this would block the group forever. However, a client gets a
-// response only after some replica has applied its command, so that replica has the entry before
-// any gap. Once all other voters have reported their last entries in pre-votes, it is enough to
-// require the newest of those. A sole voter has no reports to wait for.
+// If no voter had the entries, this rule would block the group forever. However, a client gets a
+// response only after some replica has applied the command, and that replica has the command's
+// entry before any gap in its own log. The rule is therefore relaxed once all other voters have
+// reported their last entries in pre-votes: a candidate then needs only the newest reported entry.
+// A sole voter has no reports to wait for.
 
 // logGap describes entries that a replica may have acknowledged but does not have.
 type logGap struct {
@@ -30,8 +32,8 @@ type logGap struct {
 	warned   bool               // whether the warning about an oversized log has been logged
 }
 
-// gapFillTicks is how long a leader is given to fill a gap in a replica's log. After that, the
-// replica is marked as lost if the log is over its size limit.
+// gapFillTicks is how long a leader is given to fill a gap in a replica's log. If the gap is still
+// there afterward and the log exceeds its size limit, the replica is marked as lost.
 const gapFillTicks = 300
 
 var errGapUnfilled = errors.New("replica: no leader filled a gap in the raft log before the log reached its size limit")
@@ -77,9 +79,9 @@ func (r *replica) dropBecauseOfGap(m *pb.Message) bool {
 	return false
 }
 
-// updateGap lowers r.gap.floor if all voters have reported their last entries. It clears r.gap,
-// which lifts the voting restriction, once the log has reached that floor or an operator has forced
-// a quorum.
+// updateGap lowers r.gap.floor if all voters have reported their last entries. Once the log has
+// reached the floor, or an operator has forced a quorum, updateGap clears r.gap so that the replica
+// can vote normally again.
 func (r *replica) updateGap() {
 	if r.gap == nil {
 		return
@@ -92,8 +94,8 @@ func (r *replica) updateGap() {
 	}
 }
 
-// newestReported returns the newest of the last log entries that the other voters have reported. ok
-// is false until all of them have reported.
+// newestReported compares the last log entries that the other voters have reported, and returns the
+// newest. ok is false until every other voter has reported its last entry.
 func (r *replica) newestReported() (newest entryID, ok bool) {
 	if !r.config.isVoter(r.id) || r.raftApplied < r.hard.commit { // the configuration may be outdated
 		return newest, false
@@ -117,12 +119,12 @@ func (r *replica) newestReported() (newest entryID, ok bool) {
 	return newest, true
 }
 
-// checkLogGaps handles replicas whose logs have a gap, and reports whether it found any. If so, the
+// checkLogGaps reports whether the log of any replica has a gap. While there is a gap, the drive's
 // log must not be truncated, so that the next replay detects the gap again.
 //
-// If the log is over its size limit and a leader fails to fill a gap in time, checkLogGaps stops
-// the replica and marks it as lost. A replica without a leader may be the last usable one, so it is
-// kept and the log continues to grow.
+// If the log exceeds its size limit and the leader has not filled a gap in time, checkLogGaps stops
+// the replica and marks it as lost. A replica without a leader is never stopped, because it may be
+// the group's last usable replica. In that case the log continues to grow.
 func (l *loop) checkLogGaps() (keepLog bool) {
 	for _, r := range l.replicas {
 		if r.updateGap(); r.gap == nil {

@@ -21,7 +21,7 @@ type groupView struct {
 }
 
 // maxPromotionLag is the maximum number of entries by which a learner may lag when it is promoted.
-// It receives the remaining entries after it has become a voter.
+// The learner receives the remaining entries after it has become a voter.
 const maxPromotionLag = 256
 
 // member returns the status of raftID, or the zero value if it is not a member.
@@ -76,8 +76,8 @@ func (l *loop) leaderView(r *replica) *groupView {
 	return v
 }
 
-// memberStatus computes the status of a member of the group that r leads. All health decisions
-// about members are based on it.
+// memberStatus computes the status of a member of the group that r leads. All decisions that depend
+// on a member's health use this status.
 func (l *loop) memberStatus(r *replica, raftID uint64, p *tracker.Progress) MemberStatus {
 	drive := r.config.members[raftID]
 	m := MemberStatus{
@@ -89,13 +89,14 @@ func (l *loop) memberStatus(r *replica, raftID uint64, p *tracker.Progress) Memb
 	case l.host.driveError(drive) != nil, other == nil && l.cfg.Transport == nil:
 		m.Active = false
 	case other != nil && m.Voter: // a local member can be inspected directly
-		// Read exited last. A loop sets it before stopping its replicas, and a replica that was
-		// stopped this way must not be reported as lost.
+		// Read the exited flag last. A loop sets the flag before it stops its replicas, and those
+		// replicas must not be reported as lost.
 		local, exited := other.runningReplica(r.group), other.exited.Load()
 		m.Active, m.Lost = m.Active && !exited, !exited && (local == nil || local.id != raftID || local.hasInvalidState())
 		m.Restoring = !exited && !m.Lost && local.applied.Load() == 0
 	}
-	// creating the learner will drop this voter, even if it is healthy now
+	// A learner on the same drive will replace this voter when it is created, so the voter counts
+	// as lost even if it is healthy now.
 	m.Lost = m.Lost || m.Voter && r.config.learnerOnDrive(drive) != 0
 	m.Abandoned = r.votesOnBehalfOf(raftID)
 	m.Lost = m.Lost || m.Abandoned

@@ -54,7 +54,8 @@ type leadership struct {
 }
 
 // Open recovers the replicas on the configured drives and starts them. If a drive cannot be opened,
-// Open calls its Fail function and continues without it. Status reports the error.
+// Open calls the drive's Fail function and continues without that drive. The error is then
+// available from Host.Status.
 func Open(ctx context.Context, cfg Config) (*Host, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -197,8 +198,8 @@ func (h *Host) clearLeader(l *loop, r *replica) {
 	}
 }
 
-// updateLeadership calls update on a copy of the leadership of r's group and publishes the result.
-// It does nothing if r is no longer the leader.
+// updateLeadership copies the leadership record of r's group, calls update on the copy, and
+// publishes the result. It does nothing if r is no longer the leader.
 func (h *Host) updateLeadership(r *replica, update func(now *leadership)) {
 	g := &h.groups[r.group]
 	if old := g.leader.Load(); old != nil && old.r == r {
@@ -257,15 +258,15 @@ func (h *Host) localLeader(group uint32) *leadership {
 }
 
 // postToLeader asynchronously runs f on the loop of the group's local leader. f is skipped if there
-// is no local leader, or if it loses leadership first.
+// is no local leader, or if the leader steps down before f can run.
 func (h *Host) postToLeader(group uint32, f func(*loop, *replica)) {
 	if lead := h.localLeader(group); lead != nil {
 		lead.l.in.addCall(func(l *loop) { l.runIfLeader(group, f) })
 	}
 }
 
-// runOnLeader is like postToLeader, but waits and reports whether f ran. If it returns false, f may
-// still run later, so the caller must not read anything that f writes.
+// runOnLeader is like postToLeader, but waits for f and reports whether f ran. If the result is
+// false, f may still run later, so the caller must not read anything that f writes.
 func (h *Host) runOnLeader(ctx context.Context, group uint32, f func(*loop, *replica)) (ran bool) {
 	if lead := h.localLeader(group); lead != nil {
 		ran, _ = runOnLoop(ctx, lead.l, func(l *loop) bool { return l.runIfLeader(group, f) })

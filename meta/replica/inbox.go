@@ -114,8 +114,9 @@ func (in *inbox) addCall(f func(*loop)) bool {
 	return in.addWork(func(w *workSet) bool { w.calls = append(w.calls, f); return true })
 }
 
-// addTick queues a tick, unless two are already queued. If a stalled loop processed all missed
-// ticks, it would start elections even though heartbeats are waiting in its inbox.
+// addTick queues a tick, unless two are already queued. Without this limit, a loop that resumes
+// after a stall would process all missed ticks and start elections, even though heartbeats are
+// waiting in its inbox.
 func (in *inbox) addTick() {
 	in.addWork(func(w *workSet) bool { w.ticks = min(w.ticks+1, 2); return true })
 }

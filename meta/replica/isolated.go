@@ -7,8 +7,9 @@ import (
 )
 
 // IsolatedReplica identifies a local replica that has had no contact with a leader for some time.
-// It may have been removed from its group while it was offline. It cannot find out from the members
-// in its own configuration, because they may have been removed too, or may not include the leader.
+// The replica may have been removed from its group while it was offline. It cannot confirm this
+// with the members that it knows, because they may have been removed too, and the current leader
+// may not be among them.
 type IsolatedReplica struct {
 	Group  uint32
 	RaftID uint64
@@ -16,7 +17,8 @@ type IsolatedReplica struct {
 }
 
 // IsolatedReplicas returns the local replicas that have had no contact with a leader for three
-// election timeouts. Pass each to NotifyIfRemoved on its leader's host.
+// election timeouts. The caller should pass each replica to NotifyIfRemoved on the host that leads
+// the replica's group.
 func (h *Host) IsolatedReplicas(ctx context.Context) []IsolatedReplica {
 	var out []IsolatedReplica
 	for _, l := range h.allLoops() {
@@ -27,7 +29,8 @@ func (h *Host) IsolatedReplicas(ctx context.Context) []IsolatedReplica {
 }
 
 // NotifyIfRemoved checks whether a replica has been removed from its group. If so, the leader
-// notifies the replica as soon as it is safe to drop. It must be called on the leader's host.
+// notifies the replica as soon as the replica can safely delete itself. NotifyIfRemoved must be
+// called on the leader's host.
 func (h *Host) NotifyIfRemoved(ctx context.Context, isolated IsolatedReplica) error {
 	if !h.runOnLeader(ctx, isolated.Group, isolated.notifyIfRemoved) {
 		return ErrNotLeader
@@ -45,8 +48,8 @@ func (l *loop) isolatedReplicas() []IsolatedReplica {
 	return out
 }
 
-// checkIsolatedReplicas reports the drive's isolated replicas to local leaders. The caller of
-// Host.IsolatedReplicas is responsible for remote leaders.
+// checkIsolatedReplicas reports each isolated replica on the drive to its group's leader, if that
+// leader is local. Remote leaders must be contacted by the caller of Host.IsolatedReplicas.
 func (l *loop) checkIsolatedReplicas() {
 	for _, isolated := range l.isolatedReplicas() {
 		l.host.postToLeader(isolated.Group, isolated.notifyIfRemoved)

@@ -3,10 +3,11 @@ package replica
 import "time"
 
 const (
-	// sweepBatchKeys is the number of keys of an obsolete range that are deleted per transaction.
+	// sweepBatchKeys is the number of keys that one transaction deletes from an obsolete range.
 	sweepBatchKeys = 2000
-	// sweepInterval is the pause before each batch, which leaves KV capacity for the groups. Keys
-	// are still deleted faster than snapshots can add them.
+	// sweepInterval is the pause before each batch of deletions. It keeps the deletions from
+	// starving the groups of KV throughput. Keys are still deleted faster than snapshots can add
+	// them.
 	sweepInterval = 20 * time.Millisecond
 )
 
@@ -37,7 +38,7 @@ func (l *loop) scheduleSweep(rangeID uint64) {
 }
 
 // runJanitor does the slow background work that must not block the loop. It checks how far the KV
-// has flushed and truncates the log. In between, it deletes obsolete ranges in batches.
+// has flushed, and truncates the log. Between these checks, it deletes obsolete ranges in batches.
 func (l *loop) runJanitor() {
 	defer close(l.janitorDone)
 	for l.ctx.Err() == nil {

@@ -12,9 +12,9 @@ import (
 var ErrTxnTooBig = errors.New("replica: transaction too big")
 
 // KV is the ordered key-value store that holds the state of a drive's replicas. It is implemented
-// by Badger (package store), and by a map in tests. A committed transaction is durable only once
-// Flushed includes it. After a crash, the store holds a prefix of the transactions, each applied
-// atomically.
+// by Badger (package store), and by a map in tests. A committed transaction is not durable until
+// Flushed has reached its version. A crash may lose the most recent transactions, but never leaves
+// a transaction partially applied.
 type KV interface {
 	// Begin starts a transaction. A write transaction sees its own writes. Conflicts are not
 	// detected, so concurrent writers must use disjoint keys.
@@ -32,8 +32,9 @@ type Txn interface {
 	// Version returns a version at least as high as that of every transaction committed before
 	// Begin.
 	Version() uint64
-	// Err returns an error that invalidates everything the transaction has read. For example, an
-	// iterator may have stopped early.
+	// Err returns a non-nil error if the transaction's reads cannot be trusted, for example because
+	// an iterator stopped early. Such an error invalidates everything that the transaction has
+	// read.
 	Err() error
 	// Commit commits the transaction, making its writes visible to later transactions. It fails if
 	// Err is not nil.

@@ -9,9 +9,9 @@ import (
 )
 
 // Slow node detection. Raft only reacts to missing responses, so a slow node remains the leader of
-// its groups and delays every read. The node cannot determine on its own whether another leader
-// would be faster. Other nodes can, because they measure its latency in the groups that they lead.
-// They then offer to take over its groups.
+// its groups and delays every read. The slow node cannot determine on its own whether another
+// leader would be faster. Other nodes can, because they measure the slow node's latency in the
+// groups that they lead. When they find it slow, they offer to take over its groups.
 
 // latencyWindow holds the most recent latency samples for a drive.
 type latencyWindow struct {
@@ -106,9 +106,9 @@ func (l *loop) refreshDriveHealth() {
 	}
 }
 
-// onLeadershipOffer transfers the leadership of all groups whose quorum responds slowly. It ignores
-// the offer if only the link to the sender is slow. Otherwise the two nodes would pass leadership
-// back and forth.
+// onLeadershipOffer handles another member's offer to take over as leader. It transfers the
+// leadership of every group whose quorum responds slowly. If only the link to the sender is slow,
+// the offer is ignored, because the two nodes would otherwise pass leadership back and forth.
 func (l *loop) onLeadershipOffer(r *replica) {
 	if !r.isLeader() || !l.hasSlowQuorum(r) {
 		return

@@ -9,16 +9,16 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// Lazy replication. The leader sends new entries immediately to just enough followers to form a
-// quorum with itself. These are the eager followers. The remaining, lazy followers receive entries
+// Lazy replication. The leader sends new entries immediately to only as many followers as it needs
+// for a quorum. These are the eager followers. The other followers are lazy: they receive entries
 // once per heartbeat interval, so they can store many entries with one wake-up and one fdatasync.
 // Durability is unchanged, because a commit only requires a quorum. An entry that is not committed
 // within eagerQuorumTimeout is sent to all followers, which limits the delay that one slow disk can
 // cause.
 //
-// The eager followers are the next voters after the leader in ring order, so both roles are spread
-// evenly over the drives. While an eager follower is behind, the leader sends entries to all
-// followers immediately.
+// The eager followers are the next voters after the leader in ring order, so eager and lazy
+// followers are spread evenly over the drives. While an eager follower is behind, the leader sends
+// entries to all followers immediately.
 
 // eagerQuorumTimeout is how long the leader waits for the eager followers to acknowledge an entry
 // before it sends the entry to all followers. It is longer than a normal write and short compared
@@ -121,7 +121,7 @@ func (l *loop) startDelayTimer(delay time.Duration) {
 }
 
 // sendOverdueAppends sends the delayed entries that were not committed within eagerQuorumTimeout.
-// It disables delays for their groups until the next tick.
+// The affected groups then send all entries without delay until the next tick.
 func (l *loop) sendOverdueAppends() {
 	l.delayed.timerSet = false
 	now, next := time.Now(), time.Duration(0)
@@ -161,9 +161,9 @@ func (l *loop) sendDelayedAppends(match func(*replica) bool) {
 func everyReplica(*replica) bool { return true }
 
 // holdCommitUpdate delays an append message that has no entries and only updates the commit index.
-// The next append usually supersedes the message, so delaying it halves the number of messages per
-// write. A message to a follower that is being probed is held only until the next tick. Heartbeat
-// responses share the same queue and are sent with the next outgoing heartbeats.
+// The next append usually supersedes such a message, so the delay halves the number of messages per
+// write. If Raft is probing the follower, the message is held only until the next tick. Heartbeat
+// responses are held in the same queue, and are sent with the next outgoing heartbeats.
 func (r *replica) holdCommitUpdate(m *pb.Message) {
 	r.discardHeldMessages(m.GetTo())
 	r.held = append(r.held, m)
@@ -183,8 +183,8 @@ func (l *loop) sendHeldMessages(r *replica, sendAll bool) {
 	})
 }
 
-// alignHeartbeats aligns a new leader's heartbeats with those of the other leaders on this drive.
-// By default, Raft starts the heartbeat interval at the election.
+// alignHeartbeats makes a new leader send its heartbeats on the same ticks as the other leaders on
+// this drive. Otherwise Raft would count the heartbeat interval from the moment of the election.
 func (l *loop) alignHeartbeats(r *replica) {
 	if !r.isLeader() || r.heartbeatsAligned {
 		return

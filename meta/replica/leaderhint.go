@@ -12,8 +12,9 @@ type leaderHint struct {
 	drive id.Drive
 }
 
-// LeaderHint returns the local or remote drive that leads the group, according to the local replica
-// with the highest term. The result may be stale. ok is false if no local replica knows a leader.
+// LeaderHint returns the drive of the group's leader, which may be local or remote. The information
+// comes from the local replica with the highest term, and may be stale. ok is false if no local
+// replica knows a leader.
 func (h *Host) LeaderHint(group uint32) (drive id.Drive, ok bool) {
 	if lead := h.localLeader(group); lead != nil {
 		return lead.l.drive.ID, true
@@ -60,10 +61,10 @@ func (r *replica) memberDrive(raftID uint64) (id.Drive, bool) {
 	return drive, ok
 }
 
-// SuspectDrives notifies the host that the given drives have probably failed. Gossip can detect
-// this sooner than Raft. Followers of a leader on one of these drives campaign early, in rank
-// order, unless they receive a message from that leader first. A false report costs at most one
-// election, because PreVote and CheckQuorum still apply.
+// SuspectDrives notifies the host that the given drives have probably failed. Gossip can detect a
+// failure sooner than Raft. If a group's leader is on one of these drives, its followers campaign
+// early, in rank order. A message from the leader cancels the early campaign. A false report costs
+// at most one election, because PreVote and CheckQuorum still apply.
 func (h *Host) SuspectDrives(drives []id.Drive) {
 	suspected := make(map[id.Drive]bool, len(drives))
 	for _, d := range drives {
@@ -76,7 +77,7 @@ func (h *Host) SuspectDrives(drives []id.Drive) {
 	})
 }
 
-// forgetLeadersOn makes all other loops forget the leaders on the drive of a stopped loop. The
+// forgetLeadersOn notifies all other loops that the leaders on a stopped loop's drive are gone. The
 // stopped loop is skipped because its inbox is closed.
 func (h *Host) forgetLeadersOn(stopped *loop) {
 	out := map[id.Drive]bool{stopped.drive.ID: true}
@@ -105,8 +106,8 @@ func (l *loop) forgetOfflineLeader(r *replica, offline map[id.Drive]bool) {
 	l.markDirty(r)
 }
 
-// checkSuspectedLeader makes r forget a leader on a suspected drive once a heartbeat from that
-// leader is overdue. Until then, the leader may still be alive.
+// checkSuspectedLeader clears the leader of r if the leader's drive is suspected to have failed and
+// a heartbeat is overdue. Until a heartbeat is overdue, the leader may still be alive.
 func (l *loop) checkSuspectedLeader(r *replica) {
 	if r.suspects != nil && l.tick-r.leaderContactTick > uint64(l.cfg.HeartbeatTicks) {
 		l.forgetOfflineLeader(r, r.suspects)

@@ -13,19 +13,19 @@ import (
 )
 
 // Leadership transfer. Once per second, and on request, each leader decides whether another member
-// should lead its group. A group accepts no proposals during a transfer. There is therefore only
-// one transfer at a time, and never to a member that would not accept it: one that is lost, is
-// waiting for its state, or has just crashed.
+// should lead its group. A group accepts no proposals during a transfer, so a leader starts only
+// one transfer at a time. For the same reason, it never chooses a member that would not accept the
+// transfer. This excludes members that are lost, are waiting for their state, or have just crashed.
 
 const (
 	// minTenureTicks is how long a new leader waits before it transfers leadership to balance load.
-	// This leaves time to finish the operation that caused the change, such as moving the previous
-	// leader's replica.
+	// The delay leaves time to finish the operation that caused the leader change, such as moving
+	// the previous leader's replica.
 	minTenureTicks = 600
-	// crashGraceTicks is how long a member is not chosen as the target of a leadership transfer
-	// after its first LeadershipDecline. It exceeds the vote delay after a crash, during which a
-	// transfer would block proposals. A member that keeps declining for longer has a slow disk
-	// instead, and does accept a transfer.
+	// crashGraceTicks is how long a leader avoids transferring leadership to a member after that
+	// member's first LeadershipDecline. The member may have just crashed, in which case a transfer
+	// would block proposals until its vote delay ends. The period is therefore longer than the vote
+	// delay. A member that still declines afterward has a slow disk, and will accept a transfer.
 	crashGraceTicks = 25
 	// stallTicks is how long a leader may go without applying committed entries before it is
 	// considered stalled. It is longer than two syncs on a slow disk and shorter than the request
@@ -56,8 +56,8 @@ func (l *loop) maybeTransferLeadership(r *replica, forceReason string) {
 }
 
 // stepDownReason returns the reason why the leader r should step down, or "" if there is none. If
-// required is true, any eligible member may take over. Otherwise only a member whose leaderPenalty
-// is zero may.
+// required is true, any eligible member may take over. Otherwise the new leader must have a
+// leaderPenalty of zero.
 func (l *loop) stepDownReason(r *replica) (reason string, required bool) {
 	switch stuck := l.probeApplyStall(r); {
 	case stuck:
@@ -117,9 +117,9 @@ func (l *loop) eligibleLeaders(r *replica) map[uint64]uint64 {
 }
 
 // leaderPenalty returns a score for how unsuitable a member is as leader, or 0 if it is suitable. A
-// member that has declined leadership may ignore a transfer. A decline is repeated every second and
-// stays valid after its cause has ended, so the member that declined most recently gets the highest
-// penalty.
+// member that has declined leadership may ignore a transfer. The most recent decline gets the
+// highest penalty. This is because a member repeats its decline every second, so the cause of an
+// older decline may have ended even though the decline is still valid.
 func (l *loop) leaderPenalty(r *replica, raftID uint64) uint64 {
 	switch drive := r.config.members[raftID]; {
 	case l.declined[drive] > l.tick:
@@ -130,10 +130,10 @@ func (l *loop) leaderPenalty(r *replica, raftID uint64) uint64 {
 	return 0
 }
 
-// preferredLeader returns the voter that has the lowest raft ID among those without a penalty.
-// Transferring leadership to it rebalances the leaders after a drive comes back online. The result
-// is raft.None if that voter is r itself or has not fully caught up. Waiting for it to catch up
-// keeps the transfer to one message.
+// preferredLeader returns the voter with the lowest raft ID, ignoring voters that have a penalty.
+// Transferring leadership to this voter rebalances the leaders after a drive comes back online. The
+// result is raft.None if the voter is r itself or has not fully caught up. Once the voter has
+// caught up, the transfer takes only one message.
 func (l *loop) preferredLeader(r *replica) uint64 {
 	r.preferred = raft.None
 	// after a forced quorum, no other member can win an election
@@ -162,8 +162,8 @@ func (h *Host) requestStepDown(group uint32) {
 }
 
 // Resign transfers the leadership of all locally led groups to other processes, so that those
-// groups need not wait for an election timeout when the host closes. It returns when no local
-// leader has an eligible target left, or when ctx is done. Any remaining groups recover as they
+// groups need not wait for an election timeout when the host closes. It returns when no further
+// transfer is possible, or when ctx is done. Any groups that are still led locally recover as they
 // would after a crash.
 func (h *Host) Resign(ctx context.Context) {
 	h.resignLoops(ctx, slices.Collect(maps.Values(h.allLoops()))...)
@@ -208,9 +208,11 @@ type applyProgress struct{ applied, since uint64 }
 // entry, so that a later call can detect the stall.
 //
 // A leader does not count as stalled if all disks are equally slow, or if the group has no quorum
-// without it. In both cases the commit index does not run ahead of the applied index. If the log is
-// already known to be stalled, the per-group timeout is skipped. Otherwise a client that uses many
-// groups would wait for each timeout in turn.
+// without the leader. In both cases the commit index does not run ahead of the applied index.
+//
+// If the drive's log is already known to be stalled, probeApplyStall does not wait for the group's
+// own timeout. Otherwise a client that uses many groups would wait for each group's timeout in
+// turn.
 func (l *loop) probeApplyStall(r *replica) bool {
 	applied := r.applied.Load()
 	if applied >= r.hard.commit || applied != r.applyProgress.applied {

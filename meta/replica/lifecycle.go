@@ -29,8 +29,9 @@ func (t tombstone) write(w *recordWriter, group uint32) {
 	w.beginSection(&s, 0)
 }
 
-// deleteReplicaState writes a tombstone and deletes the replica from the KV once the tombstone is
-// durable. Without the tombstone, recovery would assume that the replica had lost its state.
+// deleteReplicaState writes a tombstone to the log. Once the tombstone is durable, it deletes the
+// replica from the KV. Without the tombstone, recovery would assume that the replica had lost its
+// state.
 func (l *loop) deleteReplicaState(group uint32, raftID uint64) {
 	l.writeTombstone(group, raftID, false)
 	b := l.currentBatch()
@@ -112,14 +113,14 @@ func (a *applier) deleteState(r *replica) error {
 	return nil
 }
 
-// createLearner creates an empty replica if m is from a leader to a new learner, and otherwise
-// returns nil. If the group already has a replica with a lower raft ID on this drive, the caller
-// passes it as old.
+// createLearner creates an empty replica if m is a message from a leader to a new learner.
+// Otherwise it returns nil. old is the group's existing replica on this drive, if any, and has a
+// lower raft ID than the learner.
 func (l *loop) createLearner(m *Message, old *replica) *replica {
 	to := m.Raft.GetTo()
 	// The commit index in a heartbeat shows how much the learner has acknowledged. Create an empty
-	// replica only if it is zero. Otherwise the learner existed before and has lost acknowledged
-	// entries.
+	// replica only if that index is zero. A nonzero index means that the learner existed before and
+	// has lost acknowledged entries.
 	if m.Raft.GetType() != pb.MsgHeartbeat || m.Raft.GetCommit() != 0 {
 		return nil
 	}

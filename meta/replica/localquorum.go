@@ -10,12 +10,13 @@ func (r *replica) publishHardState() {
 	r.committed.Store(r.hard.commit)
 }
 
-// confirmLocally reports whether a quorum of local members confirms the leadership, and the leader
-// has applied all entries that it knows to be committed. If a newer leader existed, it would have
-// needed votes from a quorum, so at least one of these members would have a higher term.
+// confirmLocally reports whether a read can proceed without a round of heartbeats. This requires
+// that a quorum of the voters is local and has not seen a later term than the leader's. The leader
+// must also have applied all entries that it knows to be committed. A newer leader would have
+// needed votes from a quorum, so at least one of the local voters would have a higher term.
 //
-// It returns false in a joint configuration. A concurrent membership change is safe, because the
-// quorums of consecutive configurations overlap.
+// confirmLocally returns false in a joint configuration. A concurrent membership change is safe,
+// because the quorums of consecutive configurations overlap.
 func (h *Host) confirmLocally(lead *leadership) bool {
 	if !lead.ready || lead.config.isJoint() || lead.l.runningReplica(lead.r.group) != lead.r {
 		return false
@@ -25,8 +26,8 @@ func (h *Host) confirmLocally(lead *leadership) bool {
 		if l == nil {
 			return false
 		}
-		// Check last that the loop is still running, because the drive may have been reopened in
-		// this or another process.
+		// The check that the loop is still running must come last, because the drive may have been
+		// reopened in this or another process.
 		r := l.runningReplica(lead.r.group)
 		return r != nil && r.id == voter && r.term.Load() <= lead.term && !l.exited.Load()
 	})

@@ -12,8 +12,9 @@ import (
 
 const (
 	// jointTimeoutTicks is how long a leader waits for Raft to leave a joint configuration
-	// automatically. Raft proposes leaving only when it applies an entry. If that proposal is
-	// dropped during a leadership transfer and the group is idle, Raft never retries.
+	// automatically. The timeout is needed because Raft proposes this change only when it applies
+	// an entry. If a leadership transfer drops the proposal and the group is idle, Raft never
+	// retries.
 	jointTimeoutTicks = 10
 	// learnerTimeoutTicks is how long a learner is kept while no move is running. It is longer than
 	// the time it takes to retry an interrupted MoveReplica.
@@ -22,11 +23,11 @@ const (
 
 // membershipState is a leader's record of membership changes in progress.
 type membershipState struct {
-	// ticks at which the group was first seen in a joint configuration and with a learner,
-	// respectively; 0 if it is not in that state
+	// joint is the tick at which the group was first seen in a joint configuration. learner is the
+	// tick at which it was first seen with a learner. Each is 0 while its condition does not hold.
 	joint, learner uint64
-	// unannounced is set while a quorum of voters may not know that the current configuration is
-	// committed.
+	// unannounced is true until a quorum of voters is certain to know that the current
+	// configuration is committed.
 	unannounced bool
 	changed     bool // whether the membership changed since the last check
 	// announceIndex is the index of the first entry appended after the change was committed. A
@@ -45,17 +46,19 @@ func (r *replica) onMembershipChange(old *groupConfig) {
 	}
 }
 
-// queueRemovalNotice makes a leader notify a removed replica as soon as that is safe.
+// queueRemovalNotice queues a notification for a removed replica. The leader sends it as soon as
+// the replica can safely delete itself.
 func (r *replica) queueRemovalNotice(raftID uint64, drive id.Drive) {
 	if r.isLeader() {
 		r.pendingRemovals[raftID] = drive
 	}
 }
 
-// announceMembership makes sure that a quorum of voters knows that the current configuration is
-// committed. If the leader failed before that, voters with the old configuration could need votes
-// from removed members. The leader therefore appends an entry, which carries the commit index. Once
-// a quorum has it, the leader notifies the removed members, which then drop themselves.
+// announceMembership ensures that a quorum of voters learns that the current configuration is
+// committed. Otherwise, if the leader failed, voters with the old configuration could need votes
+// from removed members. The leader therefore appends an entry, which carries the commit index to
+// the voters. Once a quorum has that entry, the leader notifies the removed members, which then
+// delete themselves.
 func (l *loop) announceMembership(r *replica) {
 	state := &r.membership
 	if !r.isLeader() || !state.unannounced && len(r.pendingRemovals) == 0 {
@@ -100,8 +103,8 @@ func (l *loop) finishMembershipChanges(r *replica) {
 		if r.config.conf.GetAutoLeave() || slices.Contains(r.config.conf.Voters, r.id) {
 			l.proposeLeaveJoint(r)
 		} else {
-			// The successor must complete the change. If this leader removed itself and the
-			// successor missed the commit, neither of them could win an election.
+			// Let the next leader complete the change. If this leader removed itself and its
+			// successor missed the commit, neither replica could win an election.
 			l.maybeTransferLeadership(r, "replica is being moved")
 		}
 	}

@@ -19,19 +19,19 @@ var (
 	errNoReplicaToMove   = errors.New("replica: neither drive holds a replica of the group")
 )
 
-// moveStallTimeout is how long a move may go without progress before it fails and lets other moves
-// run. It allows for several snapshot attempts.
+// moveStallTimeout is how long a move may go without progress before it fails, so that other moves
+// can run. The timeout is long enough for several snapshot attempts.
 const moveStallTimeout = 5 * transferStallTimeout
 
 // MoveReplica moves a group's replica from one drive to another. If the replica is lost, the source
 // and the target may be the same drive. The new replica joins as a learner with a new raft ID,
-// catches up, and replaces the old one in a single joint configuration change. MoveReplica returns
-// when the old replica has been removed.
+// catches up, and replaces the old replica in a single joint configuration change. MoveReplica
+// returns when the old replica has been removed.
 //
-// It must be called on the leader's host, and returns an error of kind NotLeader if leadership
-// moves to another host. If it is interrupted by ctx, a crash or a leader change, call it again on
-// the current leader. It then resumes with the existing learner on the target drive, and removes
-// learners on other drives.
+// MoveReplica must be called on the leader's host. It returns an error of kind NotLeader if
+// leadership passes to another host. If the move is interrupted by cancellation, a crash or a
+// leader change, call MoveReplica again on the current leader. The new call resumes with the
+// existing learner on the target drive, and removes learners on other drives.
 //
 // There is no overall time limit, but the move fails after moveStallTimeout without progress.
 func (h *Host) MoveReplica(ctx context.Context, group uint32, from, to id.Drive) error {
@@ -91,9 +91,9 @@ func (h *Host) stepUntilDone(ctx context.Context, group uint32, step func(*group
 }
 
 // recheckLearners requires existing learners to acknowledge a new entry before they are promoted.
-// The progress that the leader has recorded is not enough, because their drives may have been lost
-// in the meantime. A new learner, or any learner after a leader change, must acknowledge a new
-// entry in any case.
+// The progress that the leader recorded earlier is not enough, because a learner's drive may have
+// been lost since then. The same requirement always applies to new learners, and to all learners
+// after a leader change.
 func (h *Host) recheckLearners(group uint32) {
 	h.postToLeader(group, func(_ *loop, r *replica) {
 		if len(r.config.conf.Learners) > 0 {
@@ -130,7 +130,7 @@ func (h *Host) moveStep(ctx context.Context, v *groupView, from, to id.Drive) (d
 		return false, errNoReplicaToMove
 	case v.LeaderRaftID == old && len(v.lostMembers) > 0: // no other member could win an election
 		return false, kind.New(kind.Conflict, "cannot move the leader of group %d until its lost replicas are rebuilt", group)
-	// creating the new replica drops the old one long before the new one can vote
+	// Creating the new replica would delete the old replica long before the new one can vote.
 	case !started && from == to && !v.hasQuorumWithout(old, false):
 		return false, kind.New(kind.Conflict, "group %d would have no quorum while its replica on drive %s is rebuilt", group, from)
 	case learner == 0 && from == to && !v.hasQuorumWithout(old, true):
@@ -187,9 +187,9 @@ func (h *Host) commitConfChange(ctx context.Context, group uint32, changes []*pb
 		return ErrNotLeader
 	}
 	p := newConfProposal(group, changes, addedMember)
-	// A leader replaces itself only if it is the sole voter. It transfers leadership within the
-	// joint configuration, so Raft must not leave that configuration automatically; see
-	// finishMembershipChanges.
+	// A leader replaces itself only if it is the sole voter. It has to transfer leadership while
+	// the group is in the joint configuration, so Raft must not leave that configuration
+	// automatically. See finishMembershipChanges.
 	if slices.ContainsFunc(changes, func(c *pb.ConfChangeSingle) bool { return c.GetNodeId() == lead.r.id }) {
 		p.conf.Transition = pb.ConfChangeTransitionJointExplicit.Enum()
 	}
@@ -215,8 +215,8 @@ func (h *Host) hasRemoteLeader(group uint32) bool {
 	return ok && h.driveLoop(drive) == nil && h.cfg.Transport != nil
 }
 
-// proposeConfChange proposes a configuration change in a separate message. If Raft does not
-// currently allow a change, it appends an empty entry instead, and the proposal fails.
+// proposeConfChange proposes a configuration change in a separate message. If a change is not
+// currently allowed, Raft appends an empty entry instead, and the proposal fails.
 func (l *loop) proposeConfChange(p *proposal) {
 	l.processDirty()
 	r := l.replicas[p.group]

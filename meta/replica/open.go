@@ -56,8 +56,8 @@ func (o *openedDrive) hasStarted() bool {
 }
 
 // restoreReplicas creates the drive's replicas from the recovered state. If the drive fails during
-// this step, it creates none and writes no tombstones, so the next start can still recover them
-// all.
+// this step, restoreReplicas creates no replicas and writes no tombstones, so the next start can
+// still recover every replica.
 func (o *openedDrive) restoreReplicas() {
 	l := o.l
 	for _, rangeID := range o.ranges {
@@ -109,9 +109,9 @@ func (o *openedDrive) restoreReplicas() {
 	l.orphans = slices.DeleteFunc(o.ranges, func(r uint64) bool { return owned[r] })
 }
 
-// markReplicaLost prevents a replica from ever voting again, because it may have lost votes or
-// acknowledged entries. Its state stays in the KV until the replica is replaced, as a last resort
-// for manual recovery.
+// markReplicaLost prevents a replica from ever voting again, because the replica may have forgotten
+// its votes or entries that it acknowledged. Its state stays in the KV until the replica is
+// replaced, as a last resort for manual recovery.
 func (l *loop) markReplicaLost(group uint32, raftID uint64, err error) {
 	l.cfg.Logger.Error("metadata replica is lost; rebuilding it", "drive", l.drive.ID, "group", group, "raft_id", raftID, "error", err)
 	l.halted[group] = haltedReplica{max(raftID, l.halted[group].raftID), err}

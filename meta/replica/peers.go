@@ -8,8 +8,9 @@ import (
 
 // This file tracks the other members of a group, local or remote, based on the messages they send.
 
-// peerContact holds the tick of a member's last message to the leader, and the index that the
-// member must reach to count as caught up after it was last inactive.
+// peerContact holds the leader's record of one member. tick is the time of the member's last
+// message. catchUpIndex is the index that the member must reach, after a period of inactivity, to
+// count as caught up.
 type peerContact struct{ tick, catchUpIndex uint64 }
 
 // recordContact records that r has received a message from the given member and drive. It returns
@@ -66,9 +67,12 @@ func (r *replica) onReplicaLost(m *Message) {
 	}
 }
 
-// replyReplicaLost notifies a leader that the recipient of m is permanently unavailable. It does so
-// if the recipient has a tombstone or is halted. It also does so if the recipient does not exist,
-// although the leader considers it a voter or has received acknowledgments from it.
+// replyReplicaLost notifies the leader that sent m if the recipient is permanently unavailable.
+// This is the case if:
+//
+//   - the recipient has a tombstone or is halted; or
+//   - the recipient does not exist, although the leader considers it a voter or has received
+//     acknowledgments from it.
 func (l *loop) replyReplicaLost(m *Message) {
 	switch m.Raft.GetType() {
 	case pb.MsgApp, pb.MsgHeartbeat, pb.MsgSnap:

@@ -11,26 +11,29 @@ import (
 )
 
 // Prescanning of deleted keys. The first listing that has to skip many deleted objects is slow.
-// After that, the KV has cached the span as empty. To keep this cost away from clients, the leader
-// of a group periodically runs such a listing itself while objects are being deleted.
+// Later listings are fast, because the KV has cached that span of keys as empty. While objects are
+// being deleted, the group's leader periodically runs such a listing itself, so that clients do not
+// pay for the first one.
 
 const (
-	// prescanSampleRate is the number of deletions in a group that trigger one prescan. A prescan
+	// deletionsPerPrescan is the number of deletions in a group that trigger one prescan. A prescan
 	// costs a few short listings.
 	prescanSampleRate = 16
-	// prescanIdleFactor is the ratio of the pause after a scan to the duration of that scan. It
-	// limits the cost of the long scans that occur when clients delete keys in many parts of a
-	// bucket concurrently.
+	// prescanIdleFactor sets the pause after each scan, as a multiple of the time that the scan
+	// took. The pause limits the cost of long scans, which occur when clients delete keys in many
+	// parts of a bucket concurrently.
 	prescanIdleFactor = 9
 	// maxQueuedPrescans is the maximum number of queued deletions. Further ones can be dropped,
 	// because later scans cover them.
 	maxQueuedPrescans = 64
-	// maxScanStarts is the maximum number of runs of deleted keys tracked per bucket. It is about
-	// the number of clients that delete concurrently.
+	// maxRunsPerBucket limits how many runs of consecutive deleted keys are tracked in one bucket.
+	// There is about one run for each client that is deleting objects.
 	maxScanStarts = 64
-	// maxTrackedBuckets is the maximum number of tracked pairs of group and bucket.
+	// maxTrackedBuckets is the maximum number of buckets whose deletions are tracked. A bucket
+	// counts once for each group.
 	maxTrackedBuckets = 128
-	// prescanQuietPeriod is the time without deletions after which all runs are scanned again.
+	// prescanQuietPeriod is how long the prescanner waits after the last deletion before it rescans
+	// all runs of deleted keys.
 	prescanQuietPeriod = 20 * time.Millisecond
 )
 
@@ -52,8 +55,9 @@ type deletionRuns struct {
 	scans  int      // number of scans since the last rescanAllRuns
 }
 
-// sampleDeletion selects one in every prescanSampleRate deletions for a prescan, together with the
-// lowest key deleted so far. It runs on the applier before the transaction commits.
+// sampleDeletion selects one out of every deletionsPerPrescan deletions for a prescan. It also
+// selects the lowest key deleted so far, if that key has not been selected yet. It runs on the
+// applier before the transaction commits.
 func (a *applier) sampleDeletion(r *replica, cmd *metapb.Command) {
 	if cmd.GetDeleteVersion() == nil {
 		return
@@ -98,8 +102,8 @@ func (h *Host) runPrescanner() {
 	}
 }
 
-// runsFor returns the runs for the group and bucket of d. Only the prescanner goroutine may call
-// it.
+// runsFor returns the runs of deleted keys for the group and bucket of d. It must be called only
+// from the prescanner goroutine.
 func (p *prescanner) runsFor(d deletion) *deletionRuns {
 	d.key = ""
 	if t := p.buckets[d]; t != nil {
@@ -113,8 +117,8 @@ func (p *prescanner) runsFor(d deletion) *deletionRuns {
 	return t
 }
 
-// prescanDeletion scans the deleted keys around d. It extends the preceding run if no object lies
-// in between, and otherwise starts a new run.
+// prescanDeletion scans the deleted keys around d. If no object lies between d and the preceding
+// run of deleted keys, it extends that run. Otherwise it starts a new run.
 func (h *Host) prescanDeletion(d deletion) {
 	t := h.prescan.runsFor(d)
 	t.scans++
@@ -134,8 +138,9 @@ func (h *Host) prescanDeletion(d deletion) {
 	h.scanRun(d, t, n)
 }
 
-// rescanAllRuns scans every run again once deletions have stopped, because the last deletions may
-// not have been sampled. It does at most one scan per sampled deletion.
+// rescanAllRuns scans every run of deleted keys again. It is called once deletions have stopped,
+// because the last deletions may not have been sampled. It does at most one scan per sampled
+// deletion.
 func (h *Host) rescanAllRuns() {
 	for d, t := range h.prescan.buckets {
 		for n := 0; n < min(len(t.starts), t.scans) && h.ctx.Err() == nil; n++ {

@@ -13,9 +13,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Propose submits an encoded command to the group's log and returns its result. ErrNotLeader and
-// ErrOverloaded guarantee that the command was not applied. After an *UnknownError or a context
-// error, it may have been applied.
+// Propose submits an encoded command to the group's log and returns its result. If the error is
+// ErrNotLeader or ErrOverloaded, the command was not applied. After an *UnknownOutcomeError or a
+// context error, the command may have been applied.
 func (h *Host) Propose(ctx context.Context, group uint32, data []byte) (*metapb.Result, error) {
 	return h.ProposeInTerm(ctx, group, h.Term(group), data)
 }
@@ -96,18 +96,18 @@ func (h *Host) Query(ctx context.Context, group uint32, q *metapb.Query) (*metap
 	return a, nil
 }
 
-// readFailureWindow is the period after a read failure during which further failures are returned
-// to the caller instead of triggering another leadership transfer. Otherwise a query that fails on
-// every replica would move leadership indefinitely.
+// readFailureWindow is how long after a read failure no further leadership transfer is started.
+// During this period, failures are returned to the caller instead. Otherwise a query that fails on
+// every replica would cause endless leadership transfers.
 const readFailureWindow = 10 * time.Second
 
 // readFailureGrace is the time allowed for the leadership transfer after a read failure. Other
 // reads that fail during that time return ErrReadLost and are retried.
 const readFailureGrace = time.Second
 
-// handleReadFailure handles a leader's failure to read its own state, and returns the error for the
-// caller. It starts a leadership transfer, because other replicas have a copy of the state, and
-// returns ErrReadLost so that the caller retries. If reads still fail after readFailureGrace, it
+// handleReadFailure is called when a leader cannot read its own state, and returns the error for
+// the caller. Other replicas have a copy of the state, so it starts a leadership transfer and
+// returns ErrReadLost, which makes the caller retry. If reads still fail after readFailureGrace, it
 // returns an error of kind Unavailable until readFailureWindow has passed.
 func (h *Host) handleReadFailure(lead *leadership, err error) error {
 	r := lead.r
@@ -128,8 +128,8 @@ func (h *Host) handleReadFailure(lead *leadership, err error) error {
 }
 
 // hasInvalidState reports whether r failed to read its state although the KV tables are intact.
-// Such a replica must be replaced. If the tables are corrupt, the drive is reopened instead and its
-// replicas are refilled (see refill.go).
+// Such a replica must be replaced. Corrupt tables are handled differently: the drive is reopened,
+// and its replicas get their state from snapshots (see refill.go).
 func (r *replica) hasInvalidState() bool {
 	return r.lastReadFailure.Load() != nil && !r.tablesCorrupt.Load()
 }
@@ -143,7 +143,8 @@ func (l *loop) viewRange(r *replica, f func(fsm.Reader) error) error {
 	for {
 		rangeID := r.rangeID.Load()
 		txn := l.drive.KV.Begin(false)
-		// a snapshot was installed concurrently, so txn may see neither range in full
+		// A snapshot was installed concurrently, so txn may have an incomplete view of both the old
+		// and the new range.
 		if r.rangeID.Load() != rangeID {
 			txn.Discard()
 			continue
@@ -161,9 +162,9 @@ func (l *loop) viewRange(r *replica, f func(fsm.Reader) error) error {
 	}
 }
 
-// ResolveOutcome determines the outcome of a proposal that failed with an UnknownError. If the
-// command was applied, it returns the result. If the command can never take effect, known is true
-// and the result is nil. If the proposal is too old to trace, known is false.
+// ResolveOutcome determines the outcome of a proposal that failed with an UnknownOutcomeError. If
+// the command was applied, ResolveOutcome returns its result. If the command can never take effect,
+// known is true and the result is nil. If the proposal is too old to trace, known is false.
 func (h *Host) ResolveOutcome(ctx context.Context, unknown *UnknownError) (result *metapb.Result, known bool, err error) {
 	if !unknown.isTraceable() {
 		return nil, false, nil
@@ -185,8 +186,8 @@ func (h *Host) ResolveOutcome(ctx context.Context, unknown *UnknownError) (resul
 	case found:
 		return nil, true, nil // a different entry was committed at this index
 	case lead.r.applied.Load() < unknown.Index:
-		// The leader has committed an entry from a later term at a lower index. An entry from an
-		// earlier term cannot follow it, so the proposal can never be committed.
+		// The leader has committed an entry that has a later term and a lower index than the
+		// proposal. Terms never decrease along the log, so the proposal can never be committed.
 		return nil, true, nil
 	}
 	return nil, false, nil

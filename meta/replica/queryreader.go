@@ -6,9 +6,9 @@ import (
 	"holdfast/meta/fsm"
 )
 
-// queryReader is the view of a replica that queries use. It combines the replica's range, the
-// positions of deleted versions and, if the transaction is an fsm.Skipper, the KV's cache of
-// skippable key spans.
+// queryReader is the view of a replica that queries use. It provides the replica's range and the
+// positions of deleted versions. If the transaction is an fsm.Skipper, it also provides the KV's
+// cache of key spans that listings can skip.
 type queryReader struct {
 	*rangeStore
 	*fsm.DeletedCache

@@ -28,7 +28,7 @@ const (
 	sectionHeaderLen = 1 + 4 + 8
 	entryHeaderLen   = 1 + 8 + 8 + 4
 	// inlineDataThreshold is the size in bytes below which entry data is copied into the header
-	// buffer. This keeps the number of parts low for a record with many small entries.
+	// buffer. Copying keeps a record with many small entries from being split over many slices.
 	inlineDataThreshold = 512
 	// maxRecordBytes is the size at which a new record is started. A record can exceed this size by
 	// one entry and still stay below the log's limit of 8 MiB. Keeping records small also limits
@@ -84,8 +84,8 @@ func (w *recordWriter) reset() {
 	w.parts, w.headers, w.size = clearForReuse(w.parts), w.headerBuf, 0
 }
 
-// flushHeaders adds the pending header bytes to parts. A later append may reallocate headers, but
-// the part still references the original array.
+// flushHeaders adds the pending header bytes to w.parts as a new slice. That slice stays valid even
+// if a later append reallocates w.headers, because it references the original array.
 func (w *recordWriter) flushHeaders() {
 	if len(w.headers) > 0 {
 		w.parts = append(w.parts, w.headers)

@@ -25,9 +25,9 @@ type recoveredReplica struct {
 	logBehindSnapshot bool
 	// stateless is set if the log is intact but the state in the KV is lost. See refill.go.
 	stateless bool
-	// gap is set while entries are missing (see gap.go). The missing record may have replaced
-	// earlier entries, so the commit index in later records cannot be trusted, and appendCommit is
-	// used instead.
+	// gap is set while entries are missing from the log (see gap.go). The missing record may have
+	// replaced earlier entries, so the commit index in later records cannot be trusted. Recovery
+	// uses appendCommit instead.
 	gap          *logGap
 	appendCommit uint64 // the commit index when entries were last appended
 }
@@ -41,8 +41,8 @@ func (r *recoveredReplica) hasStarted() bool {
 type recovery struct {
 	groups     map[uint32]*recoveredReplica
 	tombstones map[uint32]tombstone
-	// kvStates holds the state in the KV for each group. Entries up to its applied index do not
-	// need to be cached.
+	// kvStates holds each group's state as stored in the KV. Entries up to a group's applied index
+	// do not need to be cached.
 	kvStates   map[uint32]*kvState
 	cacheLimit int
 }
@@ -90,8 +90,8 @@ func (r *recovery) replaySection(pos log.Pos, s *section) error {
 }
 
 func (r *recovery) replayEntries(recovered *recoveredReplica, pos log.Pos, s *section) error {
-	// skip rewritten entries and keep their old positions, which must be ascending (see
-	// storage.oldestPos)
+	// Skip entries that were rewritten, and keep their old positions. Positions must be in
+	// ascending order; see storage.oldestPos.
 	for len(s.entries) > 0 && recovered.st.hasEntry(s.entries[0].id) {
 		s.entries = s.entries[1:]
 	}
@@ -171,7 +171,8 @@ func (r *recoveredReplica) reconcile(kv *kvState) (*kvState, error) {
 	case st.applied.index == st.installed: // the log has no record of the latest snapshot
 		r.st.reset(st.applied)
 		r.logBehindSnapshot = true
-		// the log lacks the snapshot's term too, so the replica has not voted in that term
+		// The log has no record of the snapshot's term either, so the replica has not voted in that
+		// term.
 		if r.hard.term < st.applied.term {
 			r.hard.term, r.hard.vote = st.applied.term, 0
 		}

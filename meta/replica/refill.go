@@ -35,8 +35,8 @@ func (l *loop) restoreStateless(r *replica, st *kvState) error {
 	return nil
 }
 
-// skipApply acknowledges committed entries without applying them, because the expected snapshot
-// will cover them.
+// skipApply reports committed entries to Raft as applied without applying them. The snapshot that
+// the replica is waiting for will include their effects.
 func (l *loop) skipApply(r *replica, m *pb.Message) {
 	for _, resp := range m.GetResponses() {
 		l.deliverResponse(r, resp)
@@ -47,8 +47,9 @@ func (l *loop) skipApply(r *replica, m *pb.Message) {
 }
 
 // acceptsAppend reports whether a stateless replica may accept an append message. A stateless
-// learner must reject it, or the learner would appear caught up and could replace a member that has
-// state. A replica that is installing a refill must also reject it; see startRefill.
+// learner must reject the message. Otherwise it would appear to have caught up, and could replace a
+// member that has state. A replica that is installing a requested snapshot must also reject the
+// message; see startRefill.
 func (r *replica) acceptsAppend(m *Message) bool {
 	if m.Learner || r.refilling {
 		return false
@@ -59,9 +60,9 @@ func (r *replica) acceptsAppend(m *Message) bool {
 	return true
 }
 
-// requestStateFromCandidate requests a snapshot from a candidate whose log is older than the local
-// one. Raft refuses to vote for such a candidate, and the group may have no other candidate. With
-// the snapshot, this replica can become leader itself.
+// requestStateFromCandidate requests a snapshot from a candidate whose log is older than this
+// replica's log. Raft does not let the replica vote for such a candidate, and the group may have no
+// other candidate. With the snapshot, this replica can become leader itself.
 func (l *loop) requestStateFromCandidate(r *replica, m *Message) {
 	last := r.st.last()
 	term, err := r.st.Term(last)
@@ -74,8 +75,9 @@ func (l *loop) requestStateFromCandidate(r *replica, m *Message) {
 	l.out.add(Message{Group: r.group, From: l.drive.ID, To: m.From, Control: &Control{Kind: StateRequest, From: r.id, To: m.Raft.GetFrom()}})
 }
 
-// onStateRequest sends a snapshot to the requesting member if there is capacity. A leader also
-// acknowledges the request, so that the member keeps waiting instead of reporting itself as lost.
+// onStateRequest sends a snapshot to the requesting member, unless too many snapshots are already
+// being sent. If r is the leader, it also acknowledges the request, so that the member keeps
+// waiting instead of reporting itself as lost.
 func (l *loop) onStateRequest(r *replica, from uint64) {
 	r.refillWaitTick = l.tick
 	if !r.config.isMember(from) {
@@ -97,10 +99,12 @@ func (l *loop) onStateRequest(r *replica, from uint64) {
 	}
 }
 
-// startRefill starts to install a requested snapshot if the local log continues from it. Otherwise
-// it returns false, and Raft installs the snapshot and resets the log. The replica accepts no
-// entries until the snapshot is in the KV. This prevents it from applying an entry that a power
-// failure could still remove from the log.
+// startRefill starts to install a requested snapshot, provided that the local log continues from
+// the snapshot's last entry. Otherwise it returns false, and Raft installs the snapshot and resets
+// the log.
+//
+// The replica accepts no entries until the snapshot is in the KV. This prevents the replica from
+// applying an entry that a power failure could still remove from the log.
 func (l *loop) startRefill(r *replica, m *Message) bool {
 	if r.refilling || m.staged == nil {
 		return r.refilling

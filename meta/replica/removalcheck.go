@@ -14,9 +14,11 @@ import (
 const removalApprovalTicks = 50
 
 // CheckRemovable returns an error if the group might lose its quorum without the replica on drive.
-// The leader, local or remote, makes the decision and approves drives one at a time. An error of
-// kind NotLeader means that no leader could be reached, or that the leader's reply went to a later
-// call for the same group and drive.
+// The decision is made by the group's leader, which may be remote. The leader approves one drive at
+// a time.
+//
+// An error of kind NotLeader means that no leader could be reached. It can also mean that a later
+// call for the same group and drive received the leader's reply.
 func (h *Host) CheckRemovable(ctx context.Context, group uint32, drive id.Drive) error {
 	if int(group) >= len(h.groups) {
 		return fmt.Errorf("replica: group %d does not exist", group)
@@ -61,8 +63,8 @@ func (h *Host) checkRemovableRemote(ctx context.Context, group uint32, drive id.
 	return ErrNotLeader
 }
 
-// sendRemovalCheck sends a RemovalCheckRequest to the leader. It returns false if the drive has no
-// follower of the group with a known leader.
+// sendRemovalCheck sends a RemovalCheckRequest to the group's leader. It returns false if this
+// drive has no follower in the group, or if the follower knows no leader.
 func (l *loop) sendRemovalCheck(group uint32, target id.Drive, reply chan<- string) bool {
 	r := l.replicas[group]
 	if r == nil || r.isLeader() {
@@ -86,8 +88,8 @@ func (l *loop) onRemovalCheck(r *replica, m *Message) {
 	}
 }
 
-// approveRemoval decides whether drive can be removed, and must run on the leader. If so, it
-// records the approval and returns "". Otherwise it returns the reason for the refusal.
+// approveRemoval decides whether drive can be removed. It returns "" and records the approval, or
+// else returns the reason for the refusal. r must be the leader.
 func (l *loop) approveRemoval(r *replica, drive id.Drive) string {
 	v := l.leaderView(r)
 	member := false

@@ -89,14 +89,15 @@ type replica struct {
 	hint            atomic.Pointer[leaderHint]
 	lastReadFailure atomic.Pointer[time.Time] // time of the last read failure that triggered a leadership transfer
 	tablesCorrupt   atomic.Bool               // whether a read has found corruption in the KV
-	// The applier owns broken and installed. It sets broken when it finds corruption, and then
-	// applies no more entries. installed is the index of the latest installed snapshot.
+	// broken is set when the applier finds corruption, after which no more entries are applied.
+	// installed is the index of the latest installed snapshot. The applier owns both fields.
 	broken    bool
 	installed uint64
 	values    valueCache // owned by the applier
 	deletions uint64     // owned by the applier
-	// firstDeleted is the lowest deleted key in the bucket of the latest deletion, and firstIsNew
-	// is set until that key is sampled. The applier owns both.
+	// firstDeleted is the lowest deleted key in the bucket where the latest deletion occurred.
+	// firstIsNew is true until that key has been selected for a prescan. The applier owns both
+	// fields.
 	firstDeleted deletion
 	firstIsNew   bool
 	results      resultCache
@@ -150,8 +151,8 @@ func decodeReadSeq(b []byte) uint64 {
 	return binary.LittleEndian.Uint64(b)
 }
 
-// resultCacheSize is the number of results that a replica caches. A proposer can look up its result
-// there if the leader failed before responding.
+// resultCacheSize is the number of results that a replica caches. If the leader fails before it
+// responds, the proposer can look up the result in this cache.
 const resultCacheSize = 512
 
 // resultCache holds the results of the most recently applied entries.

@@ -37,7 +37,7 @@ func (p *proposal) finish(result proposalResult) { trySend(p.done, result) }
 
 func (p *proposal) fail(err error) { p.finish(proposalResult{err: err}) }
 
-// failUnknown fails the proposal with an UnknownError.
+// failUnknown fails the proposal with an UnknownOutcomeError.
 func (p *proposal) failUnknown() {
 	u := &UnknownError{Group: p.group, Index: p.at.index, Term: p.at.term, After: p.after}
 	if u.Index == 0 {
@@ -46,8 +46,8 @@ func (p *proposal) failUnknown() {
 	p.fail(u)
 }
 
-// readRequest completes when the leader has confirmed its leadership and applied every entry that
-// was committed when the request was made.
+// readRequest is a pending read. It completes when the leader has confirmed its leadership and
+// applied every entry that was committed when the request was made.
 type readRequest struct {
 	group uint32
 	done  chan readResult
@@ -94,8 +94,8 @@ func (l *loop) onProposals(proposals []*proposal) {
 	}
 }
 
-// proposeBatch passes Raft as many proposals as fit in one message, and returns the number
-// consumed.
+// proposeBatch submits to Raft as many proposals as fit in one message. It returns the number of
+// proposals consumed.
 func (l *loop) proposeBatch(r *replica, proposals []*proposal) int {
 	n, size := 0, 0
 	for n < len(proposals) && (n == 0 || size+len(proposals[n].data) <= maxProposalBytes) {
@@ -120,8 +120,8 @@ func (l *loop) proposeBatch(r *replica, proposals []*proposal) int {
 }
 
 // assignIndexes matches newly appended entries to their proposals, and caches the decoded commands.
-// Both lists are in the order in which Raft accepted them, and only proposals produce entries with
-// data.
+// Matching is by order: both entries and proposals are in the order in which Raft accepted them,
+// and only proposals produce entries with data.
 func (r *replica) assignIndexes(entries []*pb.Entry, cache *commandCache) {
 	n := 0
 	for _, e := range entries {
@@ -212,8 +212,9 @@ func (l *loop) onReadState(r *replica, rs raft.ReadState) {
 	if r.inflightReads == nil || decodeReadSeq(rs.RequestCtx) != r.readSeq {
 		return
 	}
-	// Raft does not make a sole voter wait until it has committed an entry in its term. After a
-	// restart, its commit index can therefore be lower than an index it has acknowledged.
+	// If the leader is the sole voter, Raft confirms reads before the leader has committed an entry
+	// in its term. After a restart, the commit index can therefore be lower than an index that the
+	// leader has already acknowledged.
 	confirmed := confirmedReads{index: max(rs.Index, r.termStart), reads: r.inflightReads}
 	r.inflightReads = nil
 	if r.applied.Load() >= confirmed.index {

@@ -11,10 +11,12 @@ import (
 )
 
 // Resolving a command by request ID. If a leader fails before it reports a command's log index, the
-// command can still be traced. It was proposed in one known term, after a known index. In the log
-// of a later leader, every committed entry of that term precedes the leader's own first entry, so a
-// command that is not found there will never be applied. If the original leader is still the
-// leader, it first fences the request ID, so that a delayed copy of the command is rejected.
+// command can still be traced, because it was proposed in a known term and after a known index. In
+// the log of a later leader, all committed entries of that term come before the leader's own first
+// entry. If the command is not among those entries, it will never be applied.
+//
+// If the original leader is still the leader, it first fences the request ID. From then on it
+// rejects that ID, so a delayed copy of the command cannot be applied.
 
 // requestID is the request ID of a command. The zero value means none.
 type requestID [id.Size]byte
@@ -37,8 +39,8 @@ func parseRequestID(command []byte) (request requestID) {
 // fencedRequests lists the request IDs that a leader must reject.
 type fencedRequests []requestID
 
-// maxFencedRequests is the maximum number of fenced requests. The list is cleared when the term
-// changes.
+// maxFencedRequests is the maximum length of a fencedRequests list. The list is cleared when the
+// term changes.
 const maxFencedRequests = 1024
 
 func (r fencedRequests) containsCommand(command []byte) bool {

@@ -6,7 +6,7 @@ import (
 	"holdfast/internal/id"
 )
 
-// sendBuffer collects the outgoing messages of one iteration by destination drive.
+// sendBuffer collects the outgoing messages of one loop iteration, grouped by destination drive.
 type sendBuffer map[id.Drive][]Message
 
 func (b *sendBuffer) add(m Message) {
@@ -43,8 +43,8 @@ func (l *loop) sendRaftMessage(r *replica, m *pb.Message) {
 		return
 	case pb.MsgApp:
 		if len(m.GetEntries()) == 0 {
-			// announce membership changes immediately, because the members may need to elect a
-			// leader next
+			// Announce membership changes immediately, because the members may soon need to elect a
+			// leader.
 			if r.config.isJoint() || r.membership.unannounced {
 				l.bufferMessage(r, m)
 				return

@@ -38,8 +38,8 @@ func (l *loop) finishDiskLagSample(r *replica, entries []*pb.Entry) {
 	}
 }
 
-// declineIfDiskSlow makes the drive decline leadership of all groups if its disk consistently lags
-// behind the followers.
+// declineIfDiskSlow checks whether the drive's disk is consistently slower than the followers'
+// disks. If so, the drive declines leadership of all groups.
 func (l *loop) declineIfDiskSlow() {
 	behind := l.diskLatency.minimum()
 	if behind < slowThreshold {

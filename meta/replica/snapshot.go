@@ -42,8 +42,8 @@ const maxConcurrentSnapshots = 2
 var errMalformedSnapshot = errors.New("replica: malformed snapshot")
 
 // makeSnapshot implements raft.Storage.Snapshot, and returns only the metadata of the current
-// state. The data and the final index are read when the snapshot is sent. Raft accepts a snapshot
-// that is newer than the one it requested.
+// state. The data and its actual index are read later, when the snapshot is sent. This works
+// because Raft accepts a snapshot that is newer than the one it requested.
 func (r *replica) makeSnapshot() (*pb.Snapshot, error) {
 	index := r.applied.Load()
 	term, err := r.st.Term(index)
@@ -158,8 +158,8 @@ func (c *rowChecksum) addRow(row []byte) {
 	c.rows++
 }
 
-// trailer returns the value of the final, keyless row: the row count and the XXH3 of all preceding
-// rows.
+// trailer returns the value of a snapshot's last row, which has no key. The value holds the row
+// count and the XXH3 hash of all preceding rows.
 func (c *rowChecksum) trailer() []byte {
 	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, c.rows), c.sum.Sum64())
 }
@@ -240,8 +240,9 @@ func (h *Host) ReceiveSnapshot(ctx context.Context, header SnapshotHeader, nextC
 	return nil
 }
 
-// stageSnapshot writes all chunks to the staged range. It holds the loop's gate for only one chunk
-// at a time, so that the local drive can stop while nextChunk is blocked on the sender's disk.
+// stageSnapshot writes all chunks to the staged range. It holds the loop's gate only while it
+// writes a chunk. The local drive can therefore be stopped while nextChunk is waiting for the
+// sender's disk.
 func (l *loop) stageSnapshot(ctx context.Context, group uint32, staged *stagedRange, nextChunk func() ([]byte, error)) error {
 	var c rowChecksum
 	for size := int64(0); ctx.Err() == nil; {
@@ -265,15 +266,15 @@ func (l *loop) stageSnapshot(ctx context.Context, group uint32, staged *stagedRa
 	return context.Cause(ctx)
 }
 
-// writeChunkOrAbandon writes a chunk, but stops waiting when ctx is done. It must not block
-// indefinitely, because the caller holds either the gate of the sending drive or one of the node's
-// few snapshot slots. The drive rejects further chunks until an abandoned write returns, so that
-// retries do not accumulate blocked goroutines.
+// writeChunkOrAbandon writes a chunk, but stops waiting for the write when ctx is done. It must not
+// block indefinitely, because the caller holds either the gate of the sending drive or one of the
+// node's few snapshot slots. Until an abandoned write returns, the receiving drive rejects further
+// chunks, so that retries do not accumulate blocked goroutines.
 func (l *loop) writeChunkOrAbandon(ctx context.Context, staged *stagedRange, checksum *rowChecksum, chunk []byte) error {
 	if l.abandonedWrites.Load() > 0 {
 		return fmt.Errorf("replica: drive %s is still writing a chunk of an earlier snapshot", l.drive.ID)
 	}
-	// the caller reuses the buffer, even if the write is abandoned
+	// Copy the chunk, because the caller reuses the buffer even if the write is abandoned.
 	done, own := make(chan error, 1), bytes.Clone(chunk)
 	go func() { done <- l.writeChunk(rangePrefix(staged.rangeID), checksum, own) }()
 	select {
@@ -321,13 +322,13 @@ func (l *loop) stepSnapshot(r *replica, m *Message) {
 	if r.stateless && l.startRefill(r, m) {
 		return
 	}
-	// Ignore the snapshot while another is being installed. Raft would accept it, but its data
-	// would be deleted before it could be installed. The leader resends whatever is missing.
+	// Ignore this snapshot while another snapshot is being installed. Raft would accept it, but the
+	// staged data would be deleted before installation. The leader resends whatever is missing.
 	if r.installing {
 		return
 	}
-	// Raft would treat a candidate that sends a snapshot as the leader; see
-	// requestStateFromCandidate
+	// If the sender is a candidate, Raft would mistake it for the leader. See
+	// requestStateFromCandidate.
 	if r.stateless && r.lead != m.Raft.GetFrom() && m.staged != nil {
 		return
 	}
@@ -373,12 +374,13 @@ func (l *loop) queueInstall(r *replica, job *installJob) {
 }
 
 // installRange switches the replica to the staged range in one transaction, and then flushes the
-// KV. Later acknowledgments must not depend on data that is only in a memtable.
+// KV. The flush is needed because later acknowledgments must not depend on data that is only in a
+// memtable.
 func (a *applier) installRange(j *applyJob) error {
 	r, job := j.r, j.install
 	job.old = r.rangeID.Load()
 	r.values.reset()
-	// A refill keeps the existing log, so do not record it as an installed snapshot. Otherwise
+	// A refill keeps the existing log, so do not record the snapshot as installed. Otherwise
 	// recovery would accept a log that ends before the snapshot.
 	if r.installed = 0; job.message != nil {
 		r.installed = job.staged.at.index

@@ -90,8 +90,8 @@ func loadState(r fsm.Reader, group uint32) (*kvState, error) {
 	return st, nil
 }
 
-// rawSeeker is an iterator that can seek without skipping deleted keys. Skipping them can be slow,
-// because a range may have millions.
+// rawSeeker is an iterator that can seek without skipping deleted keys. A normal seek can be slow,
+// because it may have to skip millions of deleted keys.
 type rawSeeker interface {
 	// FirstKeyOrTombstone returns the first key at or after key, even if it is deleted, or nil if
 	// there is none.

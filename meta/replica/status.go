@@ -17,8 +17,8 @@ import (
 // GroupStatus describes a group, as seen by its local leader and its local replicas.
 type GroupStatus struct {
 	Group uint32
-	// Leader is the drive of the local leader. If there is no local leader, it is zero and only
-	// Group and Replicas are set.
+	// Leader is the drive of the local leader. If there is no local leader, Leader is zero, and
+	// only the Group and Replicas fields are set.
 	Leader       id.Drive
 	LeaderRaftID uint64
 	Term         uint64
@@ -37,12 +37,12 @@ type MemberStatus struct {
 	Active bool   // whether the member has responded recently
 	Lost   bool   // whether the member's log or state is lost or invalid
 	State  string // replication state: StateProbe, StateReplicate or StateSnapshot
-	// Restoring is set if the member has its log and votes, but is waiting for a snapshot of the
-	// state.
+	// Restoring is set if the member is waiting for a snapshot of the state. Such a member still
+	// has its log and can vote.
 	Restoring bool
-	// Uninformed is set if the member has not caught up since the last leader change or membership
-	// change, or since it was last inactive. It is also set if the member's drive was just approved
-	// for removal.
+	// Uninformed is set if the member has not caught up since the most recent leader change,
+	// membership change or period of inactivity. It is also set if the member's drive was just
+	// approved for removal.
 	Uninformed bool
 	// Reconfiguring is set if the member is Uninformed only because of a membership change.
 	Reconfiguring bool
@@ -55,8 +55,8 @@ func (m *MemberStatus) Healthy() bool {
 	return m.Active && !m.Lost && !m.Restoring && (!m.Uninformed || m.Reconfiguring)
 }
 
-// Redundant reports whether the group has a leader and only healthy voters. Unlike Stable, it stays
-// true while a healthy replica is moved.
+// Redundant reports whether the group has a leader and all its voters are healthy. Unlike Stable,
+// it stays true while a healthy replica is being moved.
 func (g *GroupStatus) Redundant() bool {
 	return !g.Leader.IsZero() && !slices.ContainsFunc(g.Members, func(m MemberStatus) bool { return m.Voter && !m.Healthy() })
 }
@@ -64,8 +64,9 @@ func (g *GroupStatus) Redundant() bool {
 // Ready reports whether the member is responsive, has its state and has caught up.
 func (m *MemberStatus) Ready() bool { return m.Active && !m.Lost && !m.Restoring && !m.Uninformed }
 
-// UnavailableReason returns the reason why the member is unavailable, or "" if it is available. An
-// unavailable member can be replaced with MoveReplica, on the same drive if that drive is healthy.
+// UnavailableReason returns the reason why the member is unavailable, or "" if it is available.
+// MoveReplica can replace an unavailable member. If the member's drive is healthy, the replacement
+// can be on the same drive.
 func (m *MemberStatus) UnavailableReason() string {
 	switch {
 	case m.Lost:
@@ -78,8 +79,8 @@ func (m *MemberStatus) UnavailableReason() string {
 
 func (m *MemberStatus) isReplicating() bool { return m.State == tracker.StateReplicate.String() }
 
-// Stable reports whether the group has a leader, is not in a joint configuration, and has only
-// ready voters. A healthy replica should be moved only in a stable group. Learners are ignored,
+// Stable reports whether the group has a leader, all its voters are ready, and it is not in a joint
+// configuration. A healthy replica should be moved only in a stable group. Learners are ignored,
 // because they can be left over from an interrupted move.
 func (g *GroupStatus) Stable() bool {
 	return !g.Leader.IsZero() && !g.Joint && !slices.ContainsFunc(g.Members, func(m MemberStatus) bool { return m.Voter && !m.Ready() })
@@ -101,8 +102,9 @@ type ReplicaStatus struct {
 	Failed      string     // the error that stopped the replica, if any
 }
 
-// CanElect reports whether the voters that are present are certain to elect a leader. A replica
-// with a gap may deny its vote until all voters have reported their logs.
+// CanElect reports whether the voters on the present drives are guaranteed to be able to elect a
+// leader. A quorum is not always enough, because a replica with a gap in its log may withhold its
+// vote until all voters have reported their last entries.
 func (g *GroupStatus) CanElect(voters, present []id.Drive) bool {
 	absent := func(d id.Drive) bool { return !slices.Contains(present, d) }
 	if len(voters) > 0 && !slices.ContainsFunc(voters, absent) {
@@ -247,9 +249,9 @@ func (l *loop) groupStatuses() (statuses []GroupStatus) {
 	return statuses
 }
 
-// UnstableGroups returns the groups that need attention from this host. These are the locally led
-// groups that are not stable or still have a learner, and the groups whose local replicas know of
-// no leader.
+// UnstableGroups returns the groups that need attention from this host. A group with a local leader
+// is included if it is not stable or still has a learner. Any other group is included if its local
+// replicas know of no leader.
 func (h *Host) UnstableGroups(ctx context.Context) []GroupStatus {
 	return slices.DeleteFunc(h.Status(ctx).Groups, func(g GroupStatus) bool {
 		if !g.Leader.IsZero() {
@@ -260,8 +262,8 @@ func (h *Host) UnstableGroups(ctx context.Context) []GroupStatus {
 	})
 }
 
-// Hash returns the XXH3 of a group's keys and values on a local drive, and the applied index at
-// which it was computed. Replicas at the same index must have the same hash.
+// Hash returns the XXH3 hash of a group's keys and values on a local drive. It also returns the
+// applied index at which the hash was computed. Replicas at the same index must have the same hash.
 func (h *Host) Hash(ctx context.Context, group uint32, drive id.Drive) (index, sum uint64, err error) {
 	l := h.driveLoop(drive)
 	if l == nil || !l.enter() {

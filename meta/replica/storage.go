@@ -10,9 +10,10 @@ import (
 	"holdfast/node/drive/log"
 )
 
-// storage implements raft.Storage for one replica. It holds the log position of every entry and
-// caches the newest entries. It is owned by the loop. Entries are visible as soon as they are
-// submitted to the log, which is safe because Raft checks its own unstable entries first.
+// storage implements raft.Storage for one replica, and is owned by the loop. It holds the log
+// position of every entry and caches the newest entries. Entries are visible as soon as they are
+// submitted to the log, before they are durable. This is safe because Raft checks its own unstable
+// entries first.
 type storage struct {
 	log   Log
 	hard  hardState
@@ -133,10 +134,10 @@ func (s *storage) hasEntry(e entryID) bool {
 	return e.index > s.base.index && e.index <= s.last() && s.ref(e.index).term == e.term
 }
 
-// replayBase applies a base during log replay. If the log already contains the base entry, the
-// record is part of a rewrite of the replica. The later entries are then kept, because a power
-// failure may have interrupted the rewrite. A current base with term 0 matches any term; see
-// recoveredReplica.baseTruncated.
+// replayBase handles a base entry during log replay. If the log already contains that entry, the
+// record was written when the replica's state was copied to the end of the log. A power failure may
+// have interrupted the copy, so the entries after the base are kept. If the current base has term
+// 0, it matches any term; see recoveredReplica.baseTruncated.
 func (s *storage) replayBase(base entryID) {
 	switch {
 	case s.hasEntry(base):
@@ -188,9 +189,10 @@ func (s *storage) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	return out, nil
 }
 
-// readEntries returns the leading entries of [lo, hi) that are all in the cache or all in the same
-// record. It is the only place where a loop reads from the disk, which happens after a restart or
-// when a follower is far behind.
+// readEntries returns entries of the range [lo, hi), starting at lo. It reads from a single source,
+// either the cache or one log record, so it may return only part of the range. This is the only
+// place where a loop reads from the disk. Disk reads are needed after a restart or when a follower
+// is far behind.
 func (s *storage) readEntries(lo, hi uint64) ([]*pb.Entry, error) {
 	cached := s.firstCachedIndex()
 	if lo >= cached {
@@ -236,7 +238,7 @@ func dataBytes(entries []*pb.Entry) (size int) {
 	return size
 }
 
-// entrySize returns the approximate encoded size of e, which Raft's size limits refer to.
+// entrySize returns the approximate encoded size of e. Raft's size limits apply to encoded sizes.
 func entrySize(e *pb.Entry) int { return len(e.GetData()) + 24 }
 
 // Term implements raft.Storage.

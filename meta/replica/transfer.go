@@ -17,8 +17,8 @@ var (
 	errObsolete = kind.New(kind.Canceled, "the leader changed or the replica was removed from the group")
 )
 
-// transfer holds the sender's record of an outgoing snapshot and of the recipient's progress in
-// catching up afterward.
+// transfer tracks an outgoing snapshot on the sender. After the snapshot is sent, it tracks the
+// recipient's progress in catching up.
 type transfer struct {
 	copyProgress
 	cancel       context.CancelCauseFunc
@@ -36,9 +36,10 @@ func (c *copyProgress) set(rows uint64, bytes int64) {
 	c.bytes.Store(bytes)
 }
 
-// snapshotProgress returns the total progress of the snapshots for which the drive retains its log.
-// Outgoing snapshots always count. If any replica is stateless, all incoming snapshots count too,
-// because that replica retains the log from startup until its own snapshot arrives.
+// snapshotProgress returns the rows and bytes copied so far by the snapshots that keep the drive
+// from truncating its log. Outgoing snapshots always count. If any replica is stateless, all
+// incoming snapshots count too, because that replica retains the log from startup until its own
+// snapshot arrives.
 func (l *loop) snapshotProgress() (rows, bytes int64) {
 	anyStateless := false
 	for _, r := range l.replicas {

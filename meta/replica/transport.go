@@ -8,8 +8,8 @@ import (
 	"holdfast/internal/id"
 )
 
-// Message is a message between two replicas of a group on different drives. The values it points to
-// are shared between sender and receivers and must not be modified.
+// Message is a message between two replicas of a group on different drives. The values behind its
+// pointer fields are shared by the sender and the receivers, and must not be modified.
 type Message struct {
 	Group    uint32
 	From, To id.Drive
@@ -32,9 +32,9 @@ type Transport interface {
 	// Send sends messages that are all addressed to the same drive. It must not block or retain the
 	// slice, and must be safe for concurrent use. It may drop, duplicate or reorder messages.
 	Send(msgs []Message)
-	// Stream sends a snapshot, which consists of the header and the chunks that nextChunk returns
-	// before io.EOF. It returns when the receiver has stored all chunks and passed header.Message
-	// to its replica.
+	// Stream sends a snapshot. It sends the header, and then calls nextChunk for more data until
+	// nextChunk returns io.EOF. Stream returns when the receiver has stored all chunks and passed
+	// header.Message to its replica.
 	Stream(ctx context.Context, header SnapshotHeader, nextChunk func() ([]byte, error)) error
 }
 

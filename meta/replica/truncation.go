@@ -23,12 +23,12 @@ type truncationState struct {
 const (
 	// maintenanceTicks is the interval of periodic maintenance, including log truncation.
 	maintenanceTicks = 10
-	// maxRewriteBytes limits the data that is rewritten in one pass to free old segments. The last
-	// replica in a pass may exceed the limit. Rewritten committed entries are also limited to a
-	// quarter of LogBytes, so that rewrites do not fill the log.
+	// maxRewriteBytes limits the data that one pass copies to the end of the log in order to free
+	// old segments. The last replica in a pass may exceed the limit. The committed entries that are
+	// copied are also limited to a quarter of LogBytes, so that the copies do not fill the log.
 	maxRewriteBytes = 4 << 20
-	// maxBlockedChecks is the number of consecutive checks at which unflushed KV data may block
-	// truncation before a flush is forced.
+	// maxBlockedChecks is how many times in a row unflushed KV data may block log truncation. After
+	// that, a flush is forced.
 	maxBlockedChecks = 3
 	// catchUpLogFactor is the default log size limit while members catch up, as a multiple of
 	// LogBytes.
@@ -62,8 +62,8 @@ func (l *loop) runMaintenance() {
 // isDraining reports whether a drive is being drained.
 func (l *loop) isDraining(d id.Drive) bool { return l.cfg.IsDraining != nil && l.cfg.IsDraining(d) }
 
-// updateFullGroups records, for each group that this drive leads, whether it lacks a quorum of
-// drives with free space.
+// updateFullGroups updates the full flag of each group that this drive leads. A group is full if
+// the drives that have free space do not form a quorum.
 func (l *loop) updateFullGroups() {
 	for _, r := range l.replicas {
 		if r.isLeader() {
@@ -93,13 +93,14 @@ func (l *loop) checkStorage() {
 }
 
 // logSizeLimit returns the size in bytes to which the log may grow for members that are catching
-// up. A full drive gets only the default limit.
+// up. On a full drive, it returns the default limit.
 //
-// The size and entry limits both grow as snapshot data is copied. A replica of any size can
-// therefore be transferred, provided that copying outpaces the writes to its group. A stalled
-// snapshot does not raise the limits. Snapshot bytes are multiplied by the number of replicas on
-// the drive, because they share the log: retaining the entries of one replica retains those of all
-// others.
+// Otherwise the limits on the log's size and on its number of entries both grow as snapshot data is
+// copied. A replica of any size can therefore be transferred, provided that copying outpaces the
+// writes to its group. A stalled snapshot does not raise the limits.
+//
+// The snapshot bytes are multiplied by the number of replicas on the drive. The replicas share one
+// log, so retaining the entries of one replica also retains the entries of all the others.
 func (l *loop) logSizeLimit() int64 {
 	var entries int64
 	for _, r := range l.replicas {
@@ -120,8 +121,8 @@ func (l *loop) compactReplicas(flushed map[*replica]uint64) {
 		r.flushed = max(r.flushed, index)
 	}
 	for _, r := range l.replicas {
-		// A stateless replica keeps its entries while the log is below the size limit, so that they
-		// continue from the expected snapshot.
+		// A stateless replica keeps its entries until the log exceeds the size limit. It will need
+		// the entries that follow the snapshot it is waiting for.
 		if r.stateless && !r.refilling && l.trim.overLimit {
 			r.flushed = r.raftApplied
 		}
@@ -131,10 +132,11 @@ func (l *loop) compactReplicas(flushed map[*replica]uint64) {
 	}
 }
 
-// retentionIndex returns the index after which entries must be retained for members that are active
-// or have a transfer in progress. Without this, a snapshot would be outdated on arrival if more
-// than KeepEntries entries were written while it was sent. Retention is limited by the size of the
-// whole log, because all replicas on the drive share it.
+// retentionIndex returns the index after which the log must retain entries for other members. It
+// considers members that are active or are catching up from a snapshot. Without this retention, a
+// snapshot would be outdated on arrival if more than KeepEntries entries were written during the
+// transfer. Retention is limited by the size of the whole log, because all replicas on the drive
+// share the log.
 func (l *loop) retentionIndex(r *replica) uint64 {
 	index := uint64(math.MaxUint64)
 	if !r.isLeader() || l.trim.overLimit {
@@ -198,9 +200,9 @@ func (l *loop) truncateLog(segments []log.SegmentInfo) {
 	l.rewriteReplicas(pinned)
 }
 
-// sealedSizeLimit returns the total size of sealed segments above which old ones are removed. It is
-// at least four times the size of the uncommitted entries, so that those are not rewritten over and
-// over.
+// sealedSizeLimit returns the size limit for the log's sealed segments. Old segments are removed
+// when their total size exceeds it. The limit is at least four times the size of the uncommitted
+// entries, so that those entries are not rewritten repeatedly.
 func (l *loop) sealedSizeLimit() int64 {
 	var tails int64
 	for _, r := range l.replicas {
@@ -234,7 +236,7 @@ func (l *loop) pinningReplicas(firstKeptSegment uint64) ([]*replica, int64) {
 }
 
 // onTruncationBlocked forces a KV flush if unflushed data has blocked log truncation repeatedly.
-// This happens when many commands write too little to fill a memtable.
+// This happens when commands fill the log but write too little to the KV to fill a memtable.
 func (l *loop) onTruncationBlocked() {
 	l.trim.blockedChecks++
 	if l.trim.blockedChecks < maxBlockedChecks {
@@ -259,9 +261,9 @@ func (l *loop) flushKV(done func(error)) {
 	}()
 }
 
-// rewriteReplicas copies the Raft state of the pinned replicas, and all tombstones, to the end of
-// the log. It stops after maxRewriteBytes, and a later pass handles the remaining replicas once
-// these writes are durable.
+// rewriteReplicas copies all tombstones and the Raft state of the given replicas to the end of the
+// log, so that old segments can be removed. It stops after maxRewriteBytes. A later pass handles
+// the remaining replicas once these writes are durable.
 func (l *loop) rewriteReplicas(pinned []*replica) {
 	written := int64(0)
 	for _, r := range pinned {

@@ -7,9 +7,9 @@ import (
 )
 
 const (
-	// cachedKeyLen is the length of the keys whose values are cached. It matches the per-bucket
-	// keys that every command reads (usage, and whether the bucket is closed). It also matches some
-	// data ID keys, which is harmless.
+	// cachedKeyLen is the length of the keys whose values are cached. It is the length of the two
+	// per-bucket keys that every command reads, which hold the bucket's usage and its closed flag.
+	// Some keys that hold a data ID have the same length, and caching them is harmless.
 	cachedKeyLen = 17
 	// maxCachedValues limits the number of cached values, and maxCachedValueLen the size of each in
 	// bytes.

@@ -78,8 +78,8 @@ func (t *transaction) getPieces(key []byte, item item) ([]byte, error) {
 	return value, nil
 }
 
-// deletePieces deletes the pieces of the value stored under key, if that value was split. It skips
-// the lookup if the database has no split values.
+// deletePieces deletes the pieces of the value stored under key, if that value was split. If the
+// database has no split values, it returns without looking up the key.
 func (t *transaction) deletePieces(key []byte) error {
 	if !t.kv.hasSplitValues.Load() {
 		return nil

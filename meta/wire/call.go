@@ -19,13 +19,14 @@ type op uint8
 const (
 	opPropose op = 1 // Request: an encoded command. Response: a Result.
 	opQuery   op = 2 // Request: an encoded Query. Response: an Answer.
-	// opOutcome looks up the outcome of a proposal. The request holds index u64, term u64, after
-	// u64 and the request ID. The response is 0 (unknown), 1 (never applied), or 2 followed by the
-	// Result.
+	// opOutcome looks up the outcome of a proposal. The request holds three u64 values (Index, Term
+	// and After) and the request ID. The response is 0 if the outcome is unknown, 1 if the command
+	// was never applied, or 2 followed by the Result.
 	opOutcome op = 3
-	// opHints asks a node who leads each group. The request has no payload. For each group, the
-	// response holds hint u8 (0 none, 1 follower, 2 leader), a 16-byte drive ID, term u64 and
-	// committed u64.
+	// opHints queries a node for the leader of each group. The request has no payload. For each
+	// group, the response holds the hint kind (u8), a drive ID (16 bytes), a term (u64) and a
+	// committed index (u64). The kind is 0 for no hint, 1 for a follower's hint and 2 for a
+	// leader's hint.
 	opHints  op = 4
 	opMove   op = 6 // Request: the source and destination drive IDs.
 	opStatus op = 7 // Response: the node's replica.Status as JSON.
@@ -39,8 +40,8 @@ const (
 // isIdempotent reports whether a request can safely be resent to another node.
 func (o op) isIdempotent() bool { return o != opPropose && o != opProposeIn && o != opMove }
 
-// isRecoverable reports whether another node can take over a request that got no response, either
-// by executing it again or by determining its outcome.
+// isRecoverable reports whether another node can take over a request that got no response. That
+// node either executes the request again or determines its outcome.
 func (o op) isRecoverable() bool { return o.isIdempotent() || o == opProposeIn }
 
 // request is one item in a frame sent by a peerClient.
@@ -159,7 +160,7 @@ func decodeResponses(frame []byte, visit func(response)) error {
 	return nil
 }
 
-// err converts the response's status to an error, or nil on success.
+// err converts the response's status to an error. It returns nil if the request succeeded.
 func (r *response) err() error {
 	switch r.status {
 	case statusOK:
@@ -190,7 +191,7 @@ func encodeError(err error) []byte {
 	return append(binary.LittleEndian.AppendUint16(nil, uint16(kind.Of(err))), text...)
 }
 
-// encodeUnknownError encodes the fields needed to look up a command with an unknown outcome.
+// encodeUnknownOutcomeError encodes the fields needed to look up a command with an unknown outcome.
 func encodeUnknownError(unknown *replica.UnknownError) []byte {
 	buf := make([]byte, 0, 3*8+len(unknown.Request))
 	for _, v := range [...]uint64{unknown.Index, unknown.Term, unknown.After} {

@@ -27,8 +27,8 @@ type Config struct {
 	// stallTimeout is how long opening or writing to a stream may block. The default is 5 s.
 	stallTimeout time.Duration
 	// SilenceTimeout is how long a node with pending requests may be silent before it is considered
-	// hung. Requests that can be recovered are then sent to other nodes. The default is 1 s, which
-	// equals four keepalive intervals.
+	// hung. Requests that another node can take over are then sent elsewhere. The default is 1 s,
+	// which equals four keepalive intervals.
 	SilenceTimeout time.Duration
 	// AbandonTimeout is how long a node may be silent before its remaining requests fail and its
 	// stream is closed. The default is 2.5 s.
@@ -63,8 +63,8 @@ func setDefault[T int | time.Duration](field *T, value T) {
 
 const (
 	// maxQueuedMessages and maxQueuedBytes limit the send queue for one node. A full queue drops
-	// its oldest messages. The limits match the maximum that Raft keeps in flight to the drives of
-	// one node.
+	// its oldest messages. The limits match the maximum amount of unacknowledged data that Raft
+	// sends to the drives of one node.
 	maxQueuedMessages, maxQueuedBytes = 16 << 10, 32 << 20
 	// snapshotStallTimeout is how long a snapshot transfer may go without progress.
 	snapshotStallTimeout = 30 * time.Second
@@ -74,8 +74,8 @@ const (
 	maxBackoff = time.Second
 	// maxTimeout is the maximum duration of a request. It is long enough to move a replica.
 	maxTimeout = time.Hour
-	// queueIdleTimeout is how long an unused send queue and its stream stay open. A node that is
-	// sent nothing for this long has probably left the cluster.
+	// queueIdleTimeout is how long an unused send queue and its stream stay open. If there have
+	// been no messages for a node for this long, the node has probably left the cluster.
 	queueIdleTimeout = 10 * time.Minute
 	// logInterval is the minimum time between log messages about the same node. maxLogLimiterKeys
 	// is the maximum number of nodes for which that time is tracked.

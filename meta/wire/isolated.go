@@ -8,8 +8,8 @@ import (
 	"holdfast/meta/replica"
 )
 
-// checkIsolatedReplicas periodically checks whether local replicas that receive no messages have
-// been removed from their groups. It runs until the Router is closed.
+// checkIsolatedReplicas periodically looks for local replicas that receive no messages, and checks
+// whether they have been removed from their groups. It runs until the Router is closed.
 func (r *Router) checkIsolatedReplicas() {
 	for interval := r.cfg.IsolationCheckInterval; waitForChange(r.ctx, nil, wait.NextTick(interval)) == nil; {
 		ctx, cancel := context.WithTimeout(r.ctx, interval)
@@ -22,7 +22,8 @@ func (r *Router) checkIsolatedReplicas() {
 	}
 }
 
-// requestRemovalCheck asks the group's leader to notify the replica if it has been removed.
+// requestRemovalCheck asks the group's leader to check whether the isolated replica has been
+// removed, and to notify the replica if so.
 func (r *Router) requestRemovalCheck(ctx context.Context, isolated replica.IsolatedReplica) error {
 	payload := binary.LittleEndian.AppendUint64(nil, isolated.RaftID)
 	_, err := r.callLeader(ctx, request{op: opNotifyIfRemoved, group: isolated.Group, payload: append(payload, isolated.Drive[:]...)})

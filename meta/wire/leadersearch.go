@@ -9,8 +9,8 @@ import (
 	"holdfast/internal/id"
 )
 
-// leaderSearch holds the state of leader searches. A search requests hints for all groups from
-// every node, and is shared by all waiting requests.
+// leaderSearch holds the state of the search for group leaders. A search queries every node for the
+// leaders of all groups, so all waiting requests can share one search.
 type leaderSearch struct {
 	mu      sync.Mutex
 	running chan struct{} // closed when the current search finishes; nil if none is running
@@ -25,8 +25,8 @@ const (
 	// group would search continuously.
 	minSearchInterval = 25 * time.Millisecond
 	// slowQueryThreshold is how long a query may take before it triggers a leader search.
-	// slowQuerySearchInterval is the minimum time between such searches. It is needed because on a
-	// busy machine every query exceeds the threshold.
+	// slowQuerySearchInterval is the minimum time between such searches. The interval is needed
+	// because every query exceeds the threshold on a busy machine.
 	slowQueryThreshold      = 50 * time.Millisecond
 	slowQuerySearchInterval = time.Second
 	// hintTimeout is the timeout of a hint request.
@@ -79,8 +79,9 @@ func (r *Router) suggestLeader(group uint32, drive id.Drive) {
 	}
 }
 
-// do sends a request to a peer and waits for the response. A query is canceled as soon as a
-// different leader becomes known, because a slow former leader can take a long time to reject it.
+// do sends a request to a peer and waits for the response. If the request is a query, it is
+// canceled as soon as a different leader becomes known. A slow former leader could otherwise take a
+// long time to reject the query.
 func (r *Router) do(ctx context.Context, peer *peerClient, req request) (response, error) {
 	if req.op != opQuery {
 		return peer.do(ctx, req)
@@ -132,7 +133,8 @@ func (r *Router) searchLeaders(ctx context.Context, minInterval time.Duration) b
 	}
 }
 
-// fetchAllHints requests hints from all nodes, and waits up to searchTimeout for the healthy ones.
+// fetchAllHints requests leader hints from all nodes, and waits up to searchTimeout for the healthy
+// nodes to respond.
 func (r *Router) fetchAllHints() {
 	r.counts.searches.Add(1)
 	nodes := r.cfg.Peers.Nodes()
@@ -173,8 +175,9 @@ func (r *Router) fetchHints(peer *peerClient) {
 // applyHints updates the cached leaders from the hints sent by the node at address. A node's claim
 // to be the leader takes precedence over a follower's report.
 //
-// If the node has been removed, only its own claims to leadership in the latest term are accepted.
-// Nodes that an operator marked as lost may have formed a separate quorum in an earlier term.
+// If the node has been removed from the cluster, a hint is accepted only if the node itself claims
+// to be the leader and its term is not outdated. This is because nodes that an operator marked as
+// lost may have formed a separate quorum in an earlier term.
 func (r *Router) applyHints(address string, hints []hint) {
 	removed := slices.ContainsFunc(r.cfg.Peers.Nodes(), func(n Node) bool { return n.Address == address && n.Removed })
 	changed := false

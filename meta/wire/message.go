@@ -25,8 +25,8 @@ const (
 	// maxFrame is the maximum frame size in bytes. It allows for a full frame plus one item that
 	// holds the largest possible command.
 	maxFrame = targetFrameSize + replica.MaxCommand + 1<<20
-	// maxRun is the maximum number of messages in a run. A run is a sequence of messages that share
-	// a header with their source and destination drives.
+	// maxRun is the maximum number of messages in a run. A run is a sequence of messages with the
+	// same source and destination drives, which are encoded once in a shared header.
 	maxRun = math.MaxUint16
 )
 
@@ -155,8 +155,8 @@ func (d *decoder) readMessage(m *replica.Message) error {
 }
 
 // isPeerMessage reports whether Raft messages of type t may be received from other replicas on the
-// message stream. Accepting any other type could harm the replica: snapshots use a separate stream,
-// and the remaining types are local to a replica.
+// message stream. Snapshots use a separate stream, and the remaining types are internal to a
+// replica. Accepting such messages here could harm the replica.
 func isPeerMessage(t pb.MessageType) bool {
 	switch t {
 	case pb.MsgApp, pb.MsgAppResp, pb.MsgHeartbeat, pb.MsgHeartbeatResp, pb.MsgVote, pb.MsgVoteResp,

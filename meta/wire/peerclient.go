@@ -102,8 +102,9 @@ func (c *peerClient) isHung(requestOp op) bool {
 	return c.silent || !requestOp.isIdempotent() && len(c.pending) > 0 && c.silenceDuration() >= c.cfg.SilenceTimeout/2
 }
 
-// silenceDuration returns how long the node has sent nothing or has failed to acknowledge requests,
-// whichever is longer. c.mu must be held.
+// silenceDuration returns how long the node has been unresponsive. This is the time for which it
+// has sent no frames or the time for which it has not acknowledged requests, whichever is longer.
+// c.mu must be held.
 func (c *peerClient) silenceDuration() time.Duration {
 	quiet := time.Since(c.waitingSince)
 	if !c.unackedSince.IsZero() {
@@ -123,8 +124,8 @@ func (c *peerClient) recordAck(number uint64) {
 	}
 }
 
-// do sends a request and waits for the response. If none arrives, the error wraps errNotSent or
-// errLost.
+// do sends a request and waits for the response. If no response arrives, the error wraps errNotSent
+// or errLost.
 func (c *peerClient) do(ctx context.Context, req request) (response, error) {
 	req.timeout = maxTimeout
 	if deadline, ok := ctx.Deadline(); ok {
@@ -241,8 +242,8 @@ func (c *peerClient) write(s *activeStream) {
 	}
 }
 
-// nextBatch dequeues up to one frame of requests. If there are none, it clears s.writing and
-// returns nil.
+// nextBatch dequeues as many requests as fit in one frame. If the queue is empty, it clears
+// s.writing and returns nil.
 func (c *peerClient) nextBatch(s *activeStream) []*call {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -358,11 +359,12 @@ func (c *peerClient) armWatchdog() {
 
 var errUnresponsive = errors.New("node is unresponsive")
 
-// runWatchdog checks for an unresponsive node. After SilenceTimeout it fails the requests that can
-// be recovered on another node. After AbandonTimeout it fails the rest and closes the stream.
+// runWatchdog checks whether the node is unresponsive. After SilenceTimeout, it fails the requests
+// that another node can take over. After AbandonTimeout, it fails the remaining requests and closes
+// the stream.
 //
-// If a write is blocked, the stream is closed after only SilenceTimeout, because the blocked
-// goroutine is a caller that needs its own response.
+// If a write is blocked, the stream is closed as soon as SilenceTimeout expires. Writes run on a
+// caller's goroutine, and that caller is also waiting for its own response.
 func (c *peerClient) runWatchdog() {
 	c.mu.Lock()
 	c.watchdogArmed = false
@@ -395,8 +397,8 @@ func (c *peerClient) runWatchdog() {
 	}
 }
 
-// failPending fails the requests that are unsent or recoverable. If includeUnrecoverable is set, it
-// fails all pending requests. c.mu must be held.
+// failPending fails the requests that have not been sent or that another node can take over. If
+// includeUnrecoverable is set, it fails all pending requests. c.mu must be held.
 func (c *peerClient) failPending(includeUnrecoverable bool) {
 	for _, k := range c.pending {
 		if includeUnrecoverable || !k.sent || k.op.isRecoverable() {
