@@ -9,9 +9,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Copy copies an object. An object may be copied onto itself, for example to replace its metadata
-// or SSE-C key. If the stored data need not change in that case, the new version shares it, and no
-// data is read or written.
+// Copy copies an object. The source and destination may be the same, for example to replace the
+// object's metadata or SSE-C key. If such a copy leaves the stored data unchanged, the new version
+// shares the existing data, and no data is read or written.
 func (e *Engine) Copy(ctx context.Context, r CopyRequest) (PutResult, error) {
 	// All attempts use the same version ID, because it may already have been sent to the client.
 	// Reusing the ID is safe, because a conflict proves that the previous attempt was not applied.
@@ -103,9 +103,9 @@ func (v resolvedVersion) checksumAlgorithm() metapb.Checksum_Algorithm {
 	return v.manifest.GetChecksum().GetAlgorithm()
 }
 
-// copyMetadataOnly commits a version that has a new envelope and new metadata but shares the parts
-// of the source. The group fills in the parts, because 10,000 parts with their placements would not
-// fit in a command.
+// copyMetadataOnly commits a version that shares the parts of the source but has a new envelope and
+// new metadata. The command omits the parts, because 10,000 parts and their placements would be too
+// large. The metadata group copies them from the source instead.
 func (e *Engine) copyMetadataOnly(ctx context.Context, t target, src resolvedVersion, r CopyRequest, version id.Version, beforeCommit func(target) error) (_ PutResult, err error) {
 	old := src.manifest
 	m := newManifest(version, r.Attributes, old.Parts[0])
@@ -141,8 +141,8 @@ func (e *Engine) copyData(ctx context.Context, t target, src resolvedVersion, r 
 		Condition: r.Condition, Attributes: r.Attributes, Checksum: requestChecksum(algorithm), Events: r.Events}, version, beforeCommit)
 }
 
-// requestChecksum returns a Checksum that requests the given algorithm but has no client value to
-// verify against. It returns nil if the algorithm is NONE.
+// requestChecksum returns a Checksum that asks for the given algorithm to be computed, with no
+// expected value. It returns nil if the algorithm is NONE.
 func requestChecksum(algorithm metapb.Checksum_Algorithm) *Checksum {
 	if algorithm == metapb.Checksum_NONE {
 		return nil

@@ -11,13 +11,13 @@ import (
 	"holdfast/seal"
 )
 
-// readAroundCorruption writes plaintext bytes [off, off+n) of an encrypted part to w, stopping at
-// the end of the stripe. It is used when a stripe fails authentication or is suspected to be
-// corrupt. A shard that was corrupted before it was checksummed still looks valid, so the function
-// tries combinations of shards until every chunk of the stripe authenticates.
+// readAroundCorruption reads from a stripe of an encrypted part that has failed authentication or
+// is suspected to be corrupt. It writes plaintext bytes [off, off+n) to w, but stops at the end of
+// the stripe. Shard checksums cannot detect corruption that occurred before they were computed, so
+// it tries combinations of shards until every chunk of the stripe authenticates.
 //
-// It records which shards are corrupt in the verdicts map, keyed by stripe number. It returns the
-// number of bytes written, which is 0 if no combination authenticates.
+// It records the corrupt shards in the verdicts map, keyed by stripe number. It returns the number
+// of bytes written, which is 0 if no combination authenticates.
 func (e *Engine) readAroundCorruption(ctx context.Context, k *seal.DataKey, stream [16]byte, p *metapb.Part, off, n int64, w io.Writer, verdicts map[int]fanout.Verdict) (int64, error) {
 	ref, err := shardRefForPart(p)
 	if err != nil || ref.Layout.BlockLen%seal.SealedChunkSize != 0 {
@@ -59,8 +59,8 @@ func (e *Engine) readAroundCorruption(ctx context.Context, k *seal.DataKey, stre
 // corruptDataIDs lists the data IDs in which a read found corrupt shards.
 type corruptDataIDs []id.Data
 
-// repairShards starts rebuilding the shards that an authentication or checksum failure revealed to
-// be corrupt. If corruptIDs is not nil, the data ID is appended to it.
+// repairShards starts rebuilding the shards that verdicts identifies as corrupt after an
+// authentication or checksum failure. If corruptIDs is not nil, the data ID is appended to it.
 func (e *Engine) repairShards(ref fanout.Ref, verdicts map[int]fanout.Verdict, corruptIDs *corruptDataIDs) {
 	if corruptIDs != nil {
 		*corruptIDs = append(*corruptIDs, ref.Data)
@@ -79,7 +79,7 @@ func (e *Engine) repairShards(ref fanout.Ref, verdicts map[int]fanout.Verdict, c
 	e.cfg.Shards.StartReadRepair(ref, verdicts)
 }
 
-// isAuthentic reports whether ciphertext authenticates as the plaintext range [off, off+n). It
+// isAuthentic reports whether ciphertext is a valid encryption of bytes [off, off+n) of a part. It
 // overwrites ciphertext.
 func isAuthentic(k *seal.DataKey, stream [16]byte, size, off, n int64, ciphertext []byte) bool {
 	opener := seal.NewOpener(k, stream, size, off, n, io.Discard)

@@ -77,9 +77,9 @@ func errSSENotConfigured() error {
 	return kind.New(kind.NotImplemented, "Encryption with server-managed keys is not configured")
 }
 
-// unwrapObjectKey unwraps the object key in env with the given SSE-C key or with a server-managed
-// key. If the SSE-C key is missing or not applicable, it returns the error that S3 uses for reads.
-// For an unencrypted object it returns a nil key.
+// unwrapObjectKey decrypts the object key in env, using either customerKey or a server-managed key.
+// It returns nil for an unencrypted object. If customerKey is missing or does not apply to the
+// object, the error is the one that S3 returns for a read request.
 func (e *Engine) unwrapObjectKey(ctx context.Context, env *metapb.Envelope, customerKey *seal.CustomerKey, t target, version []byte) (*seal.ObjectKey, error) {
 	managed := env.GetMethod() != 0
 	switch {
@@ -180,7 +180,8 @@ type smallSealer interface {
 	SealSmall(label string, plaintext []byte, rand io.Reader) ([]byte, error)
 }
 
-// encodeChecksum returns the stored form of a checksum, which is encrypted unless key is nil.
+// encodeChecksum returns the stored form of a checksum. If key is not nil, the checksum is
+// encrypted.
 func encodeChecksum[K smallSealer](key K, label string, sum []byte, rand io.Reader) (plain, sealed []byte, err error) {
 	if key == nil {
 		return sum, nil, nil
@@ -189,8 +190,8 @@ func encodeChecksum[K smallSealer](key K, label string, sum []byte, rand io.Read
 	return nil, sealed, err
 }
 
-// decodeObjectChecksum returns the raw value of an object checksum. It returns nil if there is
-// none, or if it is encrypted and key is nil.
+// decodeObjectChecksum returns the raw value of an object checksum. It returns nil if the object
+// has no checksum, or if the checksum is encrypted and key is nil.
 func decodeObjectChecksum(c *metapb.Checksum, key *seal.ObjectKey) ([]byte, error) {
 	switch {
 	case c == nil || c.Algorithm == metapb.Checksum_NONE:
@@ -203,8 +204,8 @@ func decodeObjectChecksum(c *metapb.Checksum, key *seal.ObjectKey) ([]byte, erro
 	return wrapChecksumError(key.OpenSmall(checksumLabel, c.Sealed))
 }
 
-// decodePartChecksum returns the raw checksum of a part. It returns nil if there is none, or if it
-// is encrypted and key is nil.
+// decodePartChecksum returns the raw checksum of a part. It returns nil if the part has no
+// checksum, or if the checksum is encrypted and key is nil.
 func decodePartChecksum(p *metapb.Part, key *seal.ObjectKey) ([]byte, error) {
 	c := p.Checksum
 	switch {
@@ -225,13 +226,14 @@ func decryptPartChecksum(p *metapb.Part, key *seal.ObjectKey, label string, seal
 	return wrapChecksumError(k.OpenSmall(label, sealed))
 }
 
-// hasCRC reports whether p has a CRC64NVME, which may be encrypted.
+// hasCRC reports whether p has a CRC64NVME checksum, in either plain or encrypted form.
 func hasCRC(p *metapb.Part) bool {
 	return p.Checksum.GetAlgorithm() == metapb.Checksum_CRC64NVME || len(p.Checksum.GetCrc64Nvme()) > 0
 }
 
-// decodePartCRC returns the CRC64NVME of a part, from which the object's CRC is derived. It returns
-// nil if the CRC is encrypted and key is nil, or if an older release stored the part without one.
+// decodePartCRC returns the CRC64NVME checksum of a part, which is used to compute the CRC of the
+// whole object. It returns nil if the CRC is encrypted and key is nil. It also returns nil for
+// parts that an older release stored without a CRC.
 func decodePartCRC(p *metapb.Part, key *seal.ObjectKey) ([]byte, error) {
 	c := p.Checksum
 	switch {

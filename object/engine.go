@@ -22,9 +22,9 @@ import (
 	"holdfast/seal"
 )
 
-// DefaultInlineLimit is the size in stored bytes of the largest body that is kept inline in the
-// manifest. One record of up to 8 KiB costs less than six shards plus a record, provided that
-// Badger stores the value in its LSM tree.
+// DefaultInlineLimit is the maximum stored size of a body that is kept inline in the manifest. Up
+// to 8 KiB, a single record is cheaper than six shards plus a record, provided that Badger stores
+// the value in its LSM tree.
 const DefaultInlineLimit = 8 << 10
 
 // BucketCacheAge is the maximum time for which a node uses a cached bucket record.
@@ -48,18 +48,19 @@ type Shards interface {
 	StartReadRepair(ref fanout.Ref, stripes map[int]fanout.Verdict) // rebuilds corrupt shards in the background
 	// WaitForReadRepair waits for any rebuild of the given data that is in progress.
 	WaitForReadRepair(ctx context.Context, data id.Data) error
-	// Discard deletes shards that no record will reference. It waits only briefly for the deletion.
+	// Discard deletes shards that will never be referenced by a record. It waits only briefly for
+	// the deletion to finish.
 	Discard(ctx context.Context, data id.Data, drives []id.Drive)
 }
 
-// Placer chooses drives for new data. Place returns n drives in shard order, plus spares. If fewer
-// than n drives are healthy, the remaining entries are zero.
+// Placer chooses drives for new data. Its Place method returns n drives in shard order, and also
+// returns spare drives. If fewer than n drives are healthy, the remaining entries are zero IDs.
 type Placer interface {
 	Place(data id.Data, n int) (chosen, spares []id.Drive)
 	// Full reports whether free space is too low to store data inline in the metadata.
 	Full() bool
-	// IsRetiredOrLost reports whether a drive is permanently out of service, so that no new record
-	// may reference it.
+	// IsRetiredOrLost reports whether a drive is permanently out of service. New records must not
+	// reference such a drive.
 	IsRetiredOrLost(d id.Drive) bool
 }
 
@@ -76,11 +77,11 @@ type Config struct {
 	// Keys provides the server-managed keys for SSE-S3 and SSE-KMS. It is nil if none are
 	// configured.
 	Keys Keys
-	// BucketChanged is called after a bucket is changed or deleted. It must block until no other
-	// node uses the old record. It may be nil.
+	// BucketChanged, if not nil, is called after a bucket is changed or deleted. It must block
+	// until all other nodes have stopped using the old bucket record.
 	BucketChanged func(ctx context.Context, name string) error
-	// Level returns the cluster's protocol level, or 0 while that is unknown. If nil, the highest
-	// level supported by this binary is used.
+	// Level returns the cluster's protocol level, or 0 if it is not yet known. If Level is nil, the
+	// engine uses the highest level that this binary supports.
 	Level func() release.Level
 	// Rand is the source of randomness. It defaults to crypto/rand.Reader, wrapped in a check for
 	// repeated output. Only tests override it.
@@ -136,7 +137,7 @@ func New(cfg Config) (*Engine, error) {
 		readRepair: readRepair{running: map[id.Data]chan struct{}{}, stop: make(chan struct{})}}, nil
 }
 
-// target identifies a key in an existing bucket and the group that owns the key.
+// target identifies a key in an existing bucket. It also records which metadata group owns the key.
 type target struct {
 	bucket     id.Bucket
 	bucketName string
@@ -146,7 +147,8 @@ type target struct {
 	// this node.
 	versioning metapb.Versioning
 	lockable   bool
-	// events lists the subscribers to notify of commands on the key. It is nil if there are none.
+	// events lists the subscribers to notify when a command changes the key. It is nil if there are
+	// no subscribers.
 	events *metapb.Outgoing
 	// order determines where a new version is inserted among the versions of the key. Buckets that
 	// can be replicated use a different order from other buckets.
@@ -170,10 +172,10 @@ func (e *Engine) resolveTarget(ctx context.Context, bucket, key string) (target,
 		order: e.versionOrder(&b), quota: uint64(b.quota())}, nil
 }
 
-// refreshTarget returns t with the bucket's current settings and event subscribers. The settings
-// can change during a long upload: if versioning was enabled in the meantime, for example, the
-// previous version must be kept. If the bucket was recreated, t is returned unchanged, and the
-// group will reject the old bucket ID.
+// refreshTarget returns t with the bucket's current settings and event subscribers. It is needed
+// because the settings can change during a long upload. For example, if versioning was enabled in
+// the meantime, the previous version must be kept. If the bucket was deleted and recreated, t is
+// returned unchanged, and the group will reject the old bucket ID.
 func (e *Engine) refreshTarget(ctx context.Context, t target, events EventsFunc) (target, error) {
 	b, err := e.lookupBucket(ctx, t.bucketName)
 	if err != nil || b.id != t.bucket {
@@ -198,7 +200,7 @@ func (e *Engine) refreshEvents(ctx context.Context, t target, events EventsFunc)
 
 // newCommand returns a command for the key of t. The caller sets its operation.
 func (e *Engine) newCommand(t target) *metapb.Command {
-	// A command with events would halt the metadata replicas on nodes that run an older release.
+	// Replicas that run an older release would halt on a command that contains events.
 	if e.protocolLevel() < release.Outbox {
 		t.events = nil
 	}
@@ -207,8 +209,8 @@ func (e *Engine) newCommand(t target) *metapb.Command {
 	return cmd
 }
 
-// annotateCommand attaches the events of t to cmd and raises the protocol level that cmd requires,
-// if necessary.
+// annotateCommand attaches the events of t to cmd. If necessary, it also raises the command's
+// minimum protocol level.
 func (t *target) annotateCommand(cmd *metapb.Command) {
 	outbox.Attach(cmd, t.events)
 	if t.order != metapb.Order_COMMIT {
@@ -220,9 +222,9 @@ func (t *target) annotateCommand(cmd *metapb.Command) {
 // being deleted, or if the version changed during a key rewrap.
 const maxCommitAttempts = 5
 
-// commit proposes a command for a key. If the key's group has closed the bucket for deletion, the
-// command fails with kind.NoSuchBucket. It is retried if the bucket still exists, because the
-// deletion may have been canceled or interrupted by a crash.
+// commit proposes a command for a key. The command fails with kind.NoSuchBucket if the key's group
+// has closed the bucket in order to delete it. In that case commit retries if the bucket still
+// exists, because the deletion may have been canceled or interrupted by a crash.
 func (e *Engine) commit(ctx context.Context, t target, cmd *metapb.Command) (*metapb.Result, error) {
 	for try := 1; ; try++ {
 		res, err := e.cfg.Metadata.Apply(ctx, t.group, cmd)

@@ -18,11 +18,11 @@ const (
 )
 
 // checkNotFuture returns an error if a timestamp from another store is too far ahead of the local
-// clock. Each write to a key is dated later than the key's newest version, so a wrong timestamp
-// would carry over to all subsequent versions.
+// clock. A new version always gets a later timestamp than the previous version of its key, so one
+// wrong timestamp would affect all subsequent versions.
 //
-// The error has kind.InvalidBucketState, because the sending cluster retries that error regardless
-// of which release it runs.
+// The error has kind.InvalidBucketState, because every release retries replication after that
+// error.
 func (e *Engine) checkNotFuture(subject string, date time.Time) error {
 	if date.Sub(e.cfg.Now()) <= maxClockSkew {
 		return nil

@@ -38,9 +38,9 @@ func (e *Engine) Head(ctx context.Context, r GetRequest) (*Reader, error) {
 	return reader, nil
 }
 
-// Get opens an object or a range of it. For some errors, Get also returns a closed Reader that
-// holds the object's Info. It does so if the version is a delete marker, or if the error is
-// kind.NotModified, kind.PreconditionFailed or kind.InvalidRange.
+// Get opens an object, or a byte range of an object, for reading. Some errors are returned together
+// with a closed Reader that holds the object's Info. This happens if the version is a delete
+// marker, or if the error is kind.NotModified, kind.PreconditionFailed or kind.InvalidRange.
 func (e *Engine) Get(ctx context.Context, r GetRequest) (*Reader, error) {
 	q := &metapb.GetVersion{}
 	if rg := r.Range; rg != nil && !rg.IsSuffix && rg.Last >= rg.First && rg.First >= 0 {
@@ -182,12 +182,13 @@ func (r *Range) resolve(size int64) (first, length int64, err error) {
 	return r.First, last - r.First + 1, nil
 }
 
-// findVersion looks up a version in its group. For an SSE-C object, it returns no information
-// unless customerKey is correct. Server-managed keys stay wrapped until loadManagedKey is called.
-// For a delete marker, it returns the Info along with the error.
+// findVersion looks up a version in its metadata group. For an SSE-C object, it returns no
+// information unless customerKey is correct. If the object uses a server-managed key, its object
+// key stays wrapped until loadManagedKey is called. For a delete marker, findVersion returns the
+// Info along with the error.
 //
-// A caller that needs the parts sets requireLocal. An object that is still being imported is then
-// copied to this cluster first.
+// Callers that need the version's parts must set requireLocal. If the object is still being
+// imported, findVersion then copies it to this cluster first.
 func (e *Engine) findVersion(ctx context.Context, bucket, key, version string, customerKey *seal.CustomerKey, q *metapb.GetVersion, requireLocal bool) (resolvedVersion, error) {
 	t, err := e.resolveTarget(ctx, bucket, key)
 	if err != nil {
@@ -370,9 +371,9 @@ func (e *Engine) streamPart(ctx context.Context, key *seal.ObjectKey, p *metapb.
 	}
 }
 
-// maxPlacementLookups limits how many times a read looks up the placement of a part. More than one
-// lookup may be needed, because moved shards stay at their old location for only a minute, and
-// reading a large part can take longer than that.
+// maxPlacementLookups limits how many times a read looks up the placement of a part. Shards that
+// have been moved stay at their old location for only a minute. Reading a large part can take
+// longer than that, so several lookups may be needed.
 const maxPlacementLookups = 4
 
 // refreshPlacement returns a copy of p with its current placement, or nil if the shards have not

@@ -88,10 +88,10 @@ type groupCursor struct {
 // mergeListings merges the listings of all groups into a page of at most limit entries, and reports
 // whether more entries follow.
 //
-// Keys are spread evenly, so each group is queried for its share of the page plus a margin, and
-// rarely needs a second query. Common prefixes are an exception, because a single group can hold
-// all of them. If a group's batch ends with a common prefix, the next query to that group requests
-// enough entries to fill the page.
+// Keys are spread evenly over the groups, so each group is asked for slightly more than its share
+// of the page, and a second query is rarely needed. Common prefixes are an exception, because a
+// single group can hold all of them. If a group's batch ends with a common prefix, the next query
+// to that group requests enough entries to fill the page.
 func (e *Engine) mergeListings(ctx context.Context, limit int, fetch fetchPageFunc) ([]*metapb.Entry, bool, error) {
 	if limit <= 0 {
 		return nil, false, nil
@@ -127,7 +127,8 @@ func (e *Engine) mergeListings(ctx context.Context, limit int, fetch fetchPageFu
 	}
 }
 
-// nextMergedEntry returns the smallest entry among all cursors, after refilling any that are empty.
+// nextMergedEntry refills any empty cursors and then returns the entry that sorts first among all
+// cursors.
 func nextMergedEntry(ctx context.Context, cursors []*groupCursor, fetch fetchPageFunc, batchSize, remaining int) (*metapb.Entry, error) {
 	var best *metapb.Entry
 	for _, c := range cursors {

@@ -8,9 +8,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// lookupVersionSequence returns the sequence number of a version, from which a listing resumes. If
-// the version has been deleted, the group may still know its position. Otherwise the listing
-// restarts at the key's newest version, so the client may see duplicates but never misses a
+// lookupVersionSequence returns the sequence number of a version so that a listing can resume from
+// it. The group may know the position even if the version has been deleted. If it does not, the
+// listing restarts at the key's newest version, so the client may see duplicates but never misses a
 // version.
 func (e *Engine) lookupVersionSequence(ctx context.Context, t target, version string) (sequence uint64, err error) {
 	q := &metapb.GetVersion{WithoutParts: true}

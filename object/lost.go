@@ -14,8 +14,8 @@ import (
 // as lost.
 var ErrDataLost = errors.New("the object's data was on failed drives and has been marked as lost")
 
-// checkDataNotLost returns ErrDataLost if bytes [off, off+n) overlap a part that is permanently
-// unreadable because its record references too few drives.
+// checkDataNotLost returns ErrDataLost if bytes [off, off+n) overlap a lost part. A part is
+// permanently lost if its record references too few drives to read it.
 func checkDataNotLost(parts []*metapb.Part, off, n int64) error {
 	for _, p := range parts {
 		if layout := p.Placement.GetLayout(); layout != nil && n > 0 && off < int64(p.Size) && off+n > 0 {
@@ -42,11 +42,11 @@ type LostVersion struct {
 	VersionID string    `json:"version_id"`
 	Size      int64     `json:"size"`
 	Modified  time.Time `json:"modified"`
-	// Shards is the number of available shards in the worst-affected part, and Needed is the number
-	// required to read it.
+	// Shards is the number of available shards in the worst-affected part. Needed is the number of
+	// shards required to read that part.
 	Shards int `json:"shards"`
 	Needed int `json:"needed"`
-	// Away is set if the version becomes readable again once offline drives return.
+	// Away is true if the version will be readable again when the offline drives come back.
 	Away bool `json:"away"`
 }
 

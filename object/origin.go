@@ -13,10 +13,10 @@ import (
 
 // Origins provides access to the stores that still hold the data of imported versions.
 type Origins interface {
-	// Fetch copies the data of a version into this cluster with Engine.FillData and returns a nil
-	// RemoteObject. If the copy would be slow and requireLocal is false, Fetch may instead return a
-	// RemoteObject that reads from the other store. The customer argument is the request's SSE-C
-	// key, or nil.
+	// Fetch makes the data of a version available for reading. Normally it copies the data into
+	// this cluster with Engine.FillData and returns nil. If copying would be slow and requireLocal
+	// is false, Fetch may instead return a RemoteObject that reads from the other store. The
+	// customer argument is the request's SSE-C key, or nil.
 	Fetch(ctx context.Context, v *RemoteVersion, customer *seal.CustomerKey, requireLocal bool) (*RemoteObject, error)
 }
 
@@ -42,7 +42,8 @@ type RemoteObject struct {
 // SetOrigins sets the source from which the data of remote versions is fetched.
 func (e *Engine) SetOrigins(o Origins) { e.origins.Store(&o) }
 
-// SupportsRemoteVersions reports whether all nodes support versions whose data is in another store.
+// SupportsRemoteVersions reports whether all nodes support remote versions, which keep their data
+// in another store.
 func (e *Engine) SupportsRemoteVersions() bool { return e.protocolLevel() >= release.Sources }
 
 // adoptWithoutData stores only the metadata of a version.
@@ -73,8 +74,8 @@ func (e *Engine) FillData(ctx context.Context, a *Adoption) error {
 	return e.adoptSinglePart(ctx, t, &filling, nil)
 }
 
-// LookupRemoteVersion returns the description of a version whose data is in another store, or nil
-// if the data is local.
+// LookupRemoteVersion returns the description of a remote version. It returns nil if the version's
+// data is stored in this cluster.
 func (e *Engine) LookupRemoteVersion(ctx context.Context, bucket, key string, version id.Version) (*RemoteVersion, error) {
 	t, err := e.resolveTarget(ctx, bucket, key)
 	if err != nil {
@@ -95,8 +96,8 @@ func newRemoteVersion(t target, m *metapb.Manifest) (*RemoteVersion, error) {
 	return &RemoteVersion{Bucket: t.bucketName, Key: t.key, ID: v, Null: m.NullVersion, ETag: m.Etag, Size: int64(m.Size), Origin: m.Origin}, nil
 }
 
-// resolveRemoteVersion prepares a version whose data is in another store for reading. The result
-// refers to the local copy if the data could be fetched, and to the other store if not.
+// resolveRemoteVersion prepares to read a version whose data is in another store. If the data could
+// be fetched, the result refers to the local copy. Otherwise it refers to the other store.
 func (e *Engine) resolveRemoteVersion(ctx context.Context, t target, m *metapb.Manifest, customerKey *seal.CustomerKey, q *metapb.GetVersion, requireLocal bool) (resolvedVersion, error) {
 	switch {
 	case m.Origin.Customer && customerKey == nil:

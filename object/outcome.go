@@ -2,10 +2,10 @@ package object
 
 import "holdfast/internal/kind"
 
-// definitelyFailed reports whether err proves that a commit was not applied, so that its shards can
-// be deleted. After any other error the outcome is unknown and the shards must be kept. The orphan
-// sweep deletes them later if no record references them, so omitting an error kind from this list
-// is safe.
+// definitelyFailed reports whether err proves that a commit was not applied, in which case its
+// shards can be deleted. After any other error the outcome is unknown and the shards must be kept.
+// It is safe to omit an error kind from this function, because unreferenced shards are eventually
+// deleted in the background.
 func definitelyFailed(err error) bool {
 	switch kind.Of(err) {
 	case kind.Full: // returned before the command is proposed

@@ -8,8 +8,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// PendingEvents returns a bucket's events that have not yet been delivered to target. It returns up
-// to limit events per group, oldest first.
+// PendingEvents returns the events of a bucket that have not yet been delivered to target. It
+// returns up to limit events per group, oldest first.
 func (e *Engine) PendingEvents(ctx context.Context, bucket, target string, limit int) ([]*metapb.Event, error) {
 	b, err := e.lookupBucket(ctx, bucket)
 	if err != nil || e.protocolLevel() < release.Outbox {

@@ -12,10 +12,10 @@ import (
 // 10,000 parts would not fit in a message between nodes.
 const maxPlacementsPerQuery = 4000
 
-// clampPlacementRange shortens the byte range [from, to) so that it covers at most about
-// maxPlacementsPerQuery parts, and returns the new end offset. It assumes that every part except
-// the last has at least MinPartSize bytes. An end offset of 0 means that the range extends to the
-// end of the object.
+// clampPlacementRange returns a new end offset for the byte range [from, to), so that the range
+// covers no more than roughly maxPlacementsPerQuery parts. It assumes that every part except the
+// last has at least MinPartSize bytes. If to is 0, the original range extends to the end of the
+// object.
 func clampPlacementRange(from, to uint64) uint64 {
 	limit := from + maxPlacementsPerQuery*MinPartSize
 	if to == 0 {
@@ -24,8 +24,8 @@ func clampPlacementRange(from, to uint64) uint64 {
 	return min(to, limit)
 }
 
-// loadMissingPlacements fetches the placements that m lacks for the parts in the byte range [from,
-// to).
+// loadMissingPlacements fetches any placements that are missing from m. It considers only the parts
+// that overlap the byte range [from, to).
 func (e *Engine) loadMissingPlacements(ctx context.Context, t target, m *metapb.Manifest, from, to uint64) error {
 	var rest []*metapb.Part
 	end := uint64(0)

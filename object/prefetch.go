@@ -10,7 +10,8 @@ const prefetchSize = 4 << 10
 // prefetch waits for the first bytes of a client's body. Without this wait, thousands of clients
 // that declare a body but never send it could hold all shard buffers and block other requests.
 func (r *exactReader) prefetch() {
-	// Do not prefetch from a copy source, which needs shard buffers itself to read from the drives.
+	// Do not prefetch from the source of a copy, because reading the source also needs shard
+	// buffers.
 	if _, copied := r.src.(*sourcePipe); copied {
 		return
 	}

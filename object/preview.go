@@ -2,17 +2,17 @@ package object
 
 import "holdfast/seal"
 
-// Preview holds the fields of a write's result that are known before the write commits.
+// Preview holds the result fields that are already known before a write is committed.
 type Preview struct {
 	VersionID       string
 	SourceVersionID string
 	SSE             seal.SSE
 }
 
-// PreviewFunc receives the Preview of a copy or a multipart completion before the slow part of the
-// write starts. It is called again before every commit, because the Preview changes if the bucket's
-// versioning state changes or a retry reads a newer source. If it returns an error, the write is
-// aborted.
+// PreviewFunc is called with a Preview before the slow phase of a copy or a multipart completion.
+// It is called again before every commit attempt, because the Preview can change: the bucket's
+// versioning state may be modified, or a retry may read a newer source. If the function returns an
+// error, the write is aborted.
 type PreviewFunc func(Preview) error
 
 // report calls f unless it is nil.

@@ -10,8 +10,8 @@ import (
 	"holdfast/seal"
 )
 
-// Put stores an object, as described in the package documentation. As on AWS, an object uploaded
-// without a checksum gets a CRC64NVME.
+// Put stores an object, as described in the package documentation. As on AWS, a CRC64NVME checksum
+// is computed if the client does not supply a checksum.
 func (e *Engine) Put(ctx context.Context, r PutRequest) (PutResult, error) {
 	version, err := id.Random[id.Version](e.cfg.Rand)
 	if err != nil {
@@ -71,8 +71,8 @@ func newManifest(version id.Version, attrs Attributes, p *metapb.Part) *metapb.M
 	}
 }
 
-// setObjectChecksum stores sum in c and returns c. The value is encrypted with the object key, if
-// any, so that it can be read without unwrapping the key of a part.
+// setObjectChecksum stores sum in c and returns c. For an encrypted object, the checksum is
+// encrypted with the object key, so that reading it does not require the key of any part.
 func (e *Engine) setObjectChecksum(c *metapb.Checksum, sum []byte, key *seal.ObjectKey) (_ *metapb.Checksum, err error) {
 	c.Value, c.Sealed, err = encodeChecksum(key, checksumLabel, sum, e.cfg.Rand)
 	return c, err

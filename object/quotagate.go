@@ -12,33 +12,33 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// The groups' shares of a quota (usage.go) are not enough to enforce it. They count only versions,
-// and they add up to more than the quota if the quota was set below the current usage. Before a
-// node commits a version or a part, it therefore also checks the quota against the bucket's total
-// size, which it measures by querying all groups. See docs/decisions/quotas.md for the accuracy of
-// this check.
+// The groups' shares of a quota (usage.go) are not enough to enforce the quota, for two reasons.
+// The shares count only versions, and their sum exceeds the quota if the quota was set below the
+// current usage. A node therefore also checks the bucket's total size before it commits a version
+// or a part. It measures that size by querying all groups. See docs/decisions/quotas.md for the
+// accuracy of this check.
 
 const (
-	// quotaCreditDivisor limits a node's writes between two measurements to 1/quotaCreditDivisor of
+	// Between two measurements of a bucket's size, a node may write at most 1/quotaCreditDivisor of
 	// the remaining quota. The limit is needed because a node does not see the writes of other
 	// nodes until it measures again.
 	quotaCreditDivisor = 32
-	// A measurement of a bucket's size expires after minMeasurementTTL, or after
-	// measurementTTLFactor times as long as the measurement took, whichever is longer. This keeps a
-	// bucket with many parts from being scanned continuously.
+	// A measurement of a bucket's size is valid for measurementTTLFactor times the time that it
+	// took, and for at least minMeasurementTTL. This prevents a bucket with many parts from being
+	// scanned continuously.
 	minMeasurementTTL    = 2 * time.Second
 	measurementTTLFactor = 10
-	// measurementTimeout limits the wait for each group's usage, so that a group without a leader
-	// delays writes to other groups only briefly.
+	// measurementTimeout is how long to wait for each group to report its usage. It keeps a
+	// leaderless group from delaying writes to other groups for long.
 	measurementTimeout = 2 * time.Second
-	// quotaPollInterval is how often a write rechecks the quota when its admission depends on the
-	// outcome of other writes in flight.
+	// quotaPollInterval is how often a write rechecks the quota while it waits for the outcome of
+	// concurrent writes.
 	quotaPollInterval = 10 * time.Millisecond
-	// maxQuotaGates is the number of cached gates that triggers the removal of unused gates.
+	// maxQuotaGates is the number of cached gates at which unused gates are evicted.
 	maxQuotaGates = 1024
 )
 
-// quotaGate admits this node's writes to one bucket that has a quota.
+// quotaGate enforces the quota of one bucket on the writes that this node handles.
 type quotaGate struct {
 	users     int           // guarded by quotaGates.mu
 	measuring chan struct{} // held by the request that is measuring
@@ -106,8 +106,9 @@ func (e *Engine) commitWithinQuota(ctx context.Context, t target, cmd *metapb.Co
 	return err
 }
 
-// admitWrite adds size to g.inFlight if the write fits within the quota. It rejects a write only on
-// the basis of a measurement that started during the call, so freed space is available immediately.
+// admitWrite adds size to g.inFlight if the write fits within the quota. It always takes a fresh
+// measurement of the bucket before it rejects a write, so space that was just freed can be used
+// immediately.
 func (e *Engine) admitWrite(ctx context.Context, g *quotaGate, t target, size uint64) error {
 	if g.admitOnCredit(t.quota, size) {
 		return nil
@@ -125,8 +126,9 @@ func (e *Engine) admitWrite(ctx context.Context, g *quotaGate, t target, size ui
 	return kind.Wrap(kind.Unavailable, ctx.Err(), "cannot check the quota of bucket %s; retry the request", t.bucketName)
 }
 
-// admitOnCredit admits a write without a new measurement if a recent one shows that the bucket is
-// far below its quota. It reports whether the write was admitted.
+// admitOnCredit admits a write without measuring the bucket again, provided that a recent
+// measurement shows the bucket to be far below its quota. It reports whether the write was
+// admitted.
 func (g *quotaGate) admitOnCredit(quota, size uint64) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -138,9 +140,9 @@ func (g *quotaGate) admitOnCredit(quota, size uint64) bool {
 	return true
 }
 
-// admit reports whether a write fits within the quota after a new measurement. It returns false and
-// no error if the answer depends on concurrent writes, which the measurement may or may not
-// include.
+// admit reports whether a write fits within the quota, based on a fresh measurement. The
+// measurement may or may not include concurrent writes. If the decision depends on those writes,
+// admit returns false and a nil error.
 func (g *quotaGate) admit(quota, size uint64) (bool, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -154,10 +156,10 @@ func (g *quotaGate) admit(quota, size uint64) (bool, error) {
 	return true, nil
 }
 
-// measureBucket measures the size of the bucket and stores the result in g. It never uses a
-// measurement that started before the call, but concurrent callers can share one. It returns false
-// if ctx is done first. If a group does not respond, its size is estimated as its previous size
-// plus this node's writes.
+// measureBucket measures the size of the bucket and stores the result in g. Concurrent callers can
+// share a measurement, but only if it started after their calls. If a group does not respond, its
+// size is estimated as its previous size plus this node's writes. The result is false if ctx is
+// done before the measurement finishes.
 func (e *Engine) measureBucket(ctx context.Context, g *quotaGate, bucket id.Bucket) bool {
 	g.mu.Lock()
 	previous := g.started

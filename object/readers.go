@@ -41,8 +41,7 @@ func (r *activeReads) snapshot() []*activeRead {
 	return slices.Collect(maps.Keys(r.reads))
 }
 
-// FilterInUse returns the subset of ids that belong to objects currently being read by this
-// process.
+// FilterInUse returns the IDs in ids that belong to objects that this process is currently reading.
 func (e *Engine) FilterInUse(ids []id.Data) (inUse []id.Data) {
 	wanted := make(map[id.Data]struct{}, len(ids))
 	for _, d := range ids {

@@ -20,7 +20,7 @@ const (
 	readRepairTimeout = time.Hour
 )
 
-// readRepair tracks the background repairs started by reads that detected corruption.
+// readRepair tracks the background repairs that are started when a read detects corruption.
 type readRepair struct {
 	mu      sync.Mutex
 	running map[id.Data]chan struct{} // keyed by the object's first data ID; closed when the repair finishes
@@ -46,9 +46,9 @@ func (e *Engine) onChecksumMismatch(ctx context.Context, version resolvedVersion
 	}
 }
 
-// start runs the repair function in the background, unless a repair of the same data is already
-// running or the concurrency limit is reached. The returned channel is closed when no repair of
-// that data is running.
+// start runs the repair function in the background. It does nothing if the same data is already
+// being repaired or if the concurrency limit has been reached. The returned channel is closed once
+// the data is not being repaired.
 func (r *readRepair) start(data id.Data, repair func(context.Context)) <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -15,8 +15,8 @@ import (
 	"holdfast/seal"
 )
 
-// replicaJSON is the description of a version that one cluster sends to another along with the
-// data.
+// replicaJSON describes a replicated version. It is sent to the other cluster along with the
+// version's data.
 type replicaJSON struct {
 	ID         string `json:"id"`
 	Null       bool   `json:"null,omitempty"`

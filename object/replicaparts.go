@@ -9,8 +9,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// ReplicationInitiator is the Initiator recorded on the uploads that receive multipart objects from
-// other clusters. These uploads survive a broken connection, so that no part has to be sent twice.
+// ReplicationInitiator is the Initiator of the uploads that are created to receive multipart
+// objects from other clusters. These uploads survive a broken connection, so no part has to be sent
+// twice.
 const ReplicationInitiator = "replication"
 
 // uploadLookupPageSize is the number of uploads fetched per query. Each record can be as large as
@@ -77,9 +78,9 @@ func (e *Engine) acceptReplicaParts(ctx context.Context, t target, r *Replica) (
 // there is none. If concurrent requests created several uploads, it keeps the first and aborts the
 // rest.
 //
-// It also aborts uploads created by release 0.2.0, which used the version ID as the upload ID. An
-// earlier upload may have had the same ID, and the pending cleanup of that upload would delete
-// parts of the current one.
+// It also aborts uploads created by release 0.2.0, which used the version ID as the upload ID. Such
+// an upload may share its ID with an earlier upload that is still being cleaned up, and the cleanup
+// would delete the new parts.
 func (e *Engine) findReplicaUpload(ctx context.Context, t target, version id.Version) (uploadID string, err error) {
 	for q := (&metapb.ListUploads{Prefix: t.key, Limit: uploadLookupPageSize}); ; {
 		a, err := e.queryKey(ctx, t, &metapb.Query{Op: &metapb.Query_ListUploads{ListUploads: q}})

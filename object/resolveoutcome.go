@@ -18,10 +18,10 @@ import (
 // longer than a leader election.
 const resolveOutcomeTimeout = 5 * time.Second
 
-// resolveOutcome tries to determine whether a command was applied after its response was lost. It
-// succeeds if it finds the command's effect, or if the command is idempotent and a retry succeeds.
-// Otherwise it returns the original error. A missing effect proves nothing: the command may still
-// be in flight, or its effect may have been overwritten.
+// resolveOutcome tries to determine whether a command was applied when its response has been lost.
+// It returns a result if the command's change is visible, or if the command is idempotent and a
+// retry succeeds. Otherwise it returns the original error. Not finding the change proves nothing,
+// because the command may still be in flight or the change may have been overwritten.
 func (e *Engine) resolveOutcome(ctx context.Context, t target, cmd *metapb.Command, err error) (*metapb.Result, error) {
 	var u *replica.UnknownError
 	if !errors.As(err, &u) || ctx.Err() != nil {
@@ -46,9 +46,9 @@ func (e *Engine) resolveOutcome(ctx context.Context, t target, cmd *metapb.Comma
 	case *metapb.Command_AbortUpload:
 		return e.cfg.Metadata.Apply(ctx, t.group, cmd) // NoSuchUpload is also a definite result
 	case *metapb.Command_CreateUpload, *metapb.Command_CompleteUpload:
-		// These commands are safe to retry: an upload is completed only once, and no client knows
-		// an upload's ID before CreateUpload returns. If the retry is rejected, the outcome of the
-		// first attempt is still unknown.
+		// These commands are safe to retry. An upload can be completed only once, and no client
+		// knows the ID of a new upload until CreateUpload returns. If the retry is rejected, the
+		// outcome of the first attempt is still unknown.
 		if res, retryErr := e.cfg.Metadata.Apply(ctx, t.group, cmd); retryErr == nil {
 			return res, nil
 		}
@@ -62,9 +62,9 @@ func (e *Engine) queryKey(ctx context.Context, t target, q *metapb.Query) (*meta
 	return e.cfg.Metadata.Query(ctx, t.group, q)
 }
 
-// replayCompletion returns the result for a repeated CompleteUpload request. Because the upload no
-// longer exists, the result is taken from the version that has the upload's ID and the requested
-// parts.
+// replayCompletion returns the result for a repeated CompleteUpload request. The upload no longer
+// exists, so the result comes from the completed version. That version must have the same ID as the
+// upload and consist of the requested parts.
 func (e *Engine) replayCompletion(ctx context.Context, t target, r CompleteRequest) (PutResult, error) {
 	upload, err := id.Parse[id.Upload](r.UploadID)
 	if err != nil {

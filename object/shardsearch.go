@@ -9,11 +9,13 @@ import (
 	"holdfast/internal/kind"
 )
 
-// findCorruptShards uses the MD5 of unencrypted parts to identify their corrupt shards, and starts
-// rebuilding those shards. For inconsistent stripes it first tries a majority vote among the
-// shards. If there is no majority or the MD5 does not match, it tries every combination of shards.
-// Each combination is applied to all inconsistent stripes of a part. The md5Matched argument
-// indicates whether a normal read of the parts matched the MD5.
+// findCorruptShards identifies the corrupt shards of unencrypted parts by checking the data against
+// its MD5, and starts rebuilding those shards. The md5Matched argument indicates whether a normal
+// read of the parts matched the MD5.
+//
+// For an inconsistent stripe, it first tries the data on which a majority of the shards agree. If
+// there is no majority or the MD5 does not match, it tries every combination of shards. Each
+// combination is applied to all inconsistent stripes of a part.
 func (e *Engine) findCorruptShards(ctx context.Context, span md5Span, md5Matched bool, sink io.Writer, corruptIDs *corruptDataIDs) error {
 	var refs []fanout.Ref
 	for _, useMajority := range []bool{true, false} {

@@ -11,15 +11,16 @@ import (
 // the limit are reported again by the next scrub.
 const maxSuspectData = 100_000
 
-// suspectData is the set of data IDs whose shards are inconsistent but whose corrupt shards could
-// not be identified. Reads of such data check all shards, because a read that has the object's
-// encryption key can identify the corrupt ones.
+// suspectData is a set of data IDs whose shards are inconsistent, but for which it is unknown which
+// shards are corrupt. A read has the object's encryption key and can use it to identify the corrupt
+// shards, so reads of such data check all shards.
 type suspectData struct {
 	mu  sync.Mutex
 	ids map[id.Data]struct{}
 }
 
-// MarkSuspect makes subsequent reads of the given encrypted data check all of its shards.
+// MarkSuspect marks encrypted data as possibly corrupt, so that subsequent reads check all of its
+// shards.
 func (e *Engine) MarkSuspect(data []id.Data) {
 	d := &e.suspects
 	d.mu.Lock()

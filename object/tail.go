@@ -13,9 +13,9 @@ import (
 )
 
 // PutWithTail is like Put, but for a body whose exact length is not known in advance, such as a
-// browser form upload. It stores the first r.Size bytes, where r.Size is a lower bound on the
-// length, and then calls readTail to get the short remainder. The object is stored in up to two
-// parts but appears to readers as a single-part object.
+// browser form upload. r.Size is a lower bound on the length. PutWithTail stores that many bytes
+// and then calls readTail to get the short remainder. The object is stored in up to two parts but
+// appears to readers as a single-part object.
 func (e *Engine) PutWithTail(ctx context.Context, r PutRequest, readTail func() ([]byte, error)) (PutResult, error) {
 	t, err := e.resolveTarget(ctx, r.Bucket, r.Key)
 	if err != nil {
@@ -58,8 +58,8 @@ func (e *Engine) PutWithTail(ctx context.Context, r PutRequest, readTail func() 
 	return e.commitVersion(ctx, t, m, &metapb.PutVersion{Condition: r.Condition.toProto(), Versioning: t.versioning}, sum)
 }
 
-// buildJoinedManifest verifies the digests sent by the client, and returns the manifest and
-// checksum of the object that consists of the given parts.
+// buildJoinedManifest combines the given parts into one object and returns its manifest and
+// checksum. It also verifies the digests sent by the client.
 func (e *Engine) buildJoinedManifest(version id.Version, pieces []storedPart, r *PutRequest, objectDigests *digests, key *seal.ObjectKey, etagIsMD5 bool) (*metapb.Manifest, []byte, error) {
 	m := newManifest(version, r.Attributes, pieces[0].part)
 	for _, s := range pieces[1:] {

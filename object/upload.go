@@ -11,9 +11,9 @@ import (
 	"holdfast/seal"
 )
 
-// CreateUpload starts a multipart upload. The upload ID also becomes the version ID of the
-// completed object, which lets a repeated completion request find its result. The version ID must
-// be chosen now because the encryption keys of the parts are bound to it.
+// CreateUpload starts a multipart upload. The upload ID later becomes the version ID of the
+// completed object, so that a repeated completion request can find the object. The version ID must
+// be chosen in advance because the encryption keys of the parts are bound to it.
 func (e *Engine) CreateUpload(ctx context.Context, r CreateUploadRequest) (UploadInfo, error) {
 	t, err := e.resolveTarget(ctx, r.Bucket, r.Key)
 	if err != nil {
@@ -56,7 +56,8 @@ func errNoSuchUpload() error {
 	return kind.New(kind.NoSuchUpload, "The specified upload does not exist. The upload ID may be invalid, or the upload may have been aborted or completed.")
 }
 
-// lookupUpload returns the record of an upload, and its parts if withParts is set.
+// lookupUpload returns the record of an upload. If withParts is set, it also returns the upload's
+// parts.
 func (e *Engine) lookupUpload(ctx context.Context, bucket, key, uploadID string, withParts bool) (target, *metapb.Upload, []*metapb.Part, error) {
 	t, err := e.resolveTarget(ctx, bucket, key)
 	if err != nil {
@@ -155,10 +156,10 @@ func (e *Engine) partGrowth(ctx context.Context, t target, u *metapb.Upload, p *
 	return p.Size - min(p.Size, uint64(totalPartSize(a.Parts))), nil
 }
 
-// choosePartChecksum returns the checksum to compute for a part. The upload's algorithm applies to
-// all of its parts. If the upload has no algorithm, the completed object gets a CRC64NVME. In that
-// case, needCRC reports whether a CRC64NVME must be computed for the part in addition to the
-// checksum that the client requested.
+// choosePartChecksum returns the checksum to compute for a part. If the upload has a checksum
+// algorithm, every part uses it. Otherwise the completed object gets a CRC64NVME checksum, and
+// needCRC reports whether that CRC must be computed for the part in addition to the checksum that
+// the client requested.
 func choosePartChecksum(u *metapb.Upload, requested *Checksum) (_ *Checksum, needCRC bool, _ error) {
 	none := u.ChecksumAlgorithm == metapb.Checksum_NONE
 	switch {
@@ -229,8 +230,9 @@ func (e *Engine) AbortUpload(ctx context.Context, bucket, key, uploadID string) 
 	return err
 }
 
-// ListParts returns a page of an upload's parts. Checksums are included if the upload was created
-// with a checksum algorithm and, for SSE-C, the request has the key.
+// ListParts returns a page of an upload's parts. It includes their checksums if the upload was
+// created with a checksum algorithm. For an SSE-C upload, checksums are included only if the
+// request also supplies the key.
 func (e *Engine) ListParts(ctx context.Context, r ListPartsRequest) (PartsPage, error) {
 	t, u, _, err := e.lookupUpload(ctx, r.Bucket, r.Key, r.UploadID, false)
 	if err != nil {

@@ -15,8 +15,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Usage holds the object counts and sizes of a bucket. The contribution of each group is exact at
-// the time that group was queried.
+// Usage holds the object counts and sizes of a bucket. The values are summed over all groups, and
+// each group's values are exact as of the time it was queried.
 type Usage struct {
 	Objects       int64 // keys visible in a listing
 	Versions      int64 // excludes delete markers
@@ -32,8 +32,8 @@ const (
 	MaxQuota = int64(1) << 60
 	// maxQuotaTransfers limits how many times one request moves quota between groups.
 	maxQuotaTransfers = 3
-	// quotaTimeout limits the duration of one quota operation. It must stay well below 15 minutes,
-	// the time after which unreferenced shards are deleted (see checkCommitDeadline).
+	// quotaTimeout limits the duration of one quota operation. It must be much shorter than 15
+	// minutes, because unreferenced shards are deleted after that time (see checkCommitDeadline).
 	quotaTimeout = 30 * time.Second
 )
 
@@ -62,9 +62,9 @@ func (e *Engine) Usage(ctx context.Context, bucket string) (Usage, error) {
 	return sum, nil
 }
 
-// groupUsage returns the usage of a bucket in one group. The timeout applies to the query for each
-// page of uploads. Uploads started by AdoptionInitiator are omitted: such an upload either supplies
-// the data of a version that is already counted, or is counted when it completes.
+// groupUsage returns the usage of a bucket in one group. The timeout applies separately to each
+// page of uploads. Uploads started by AdoptionInitiator are not counted. Such an upload either
+// supplies the data of a version that is already counted, or will be counted when it completes.
 func (e *Engine) groupUsage(ctx context.Context, bucket id.Bucket, group uint32, timeout time.Duration) (Usage, error) {
 	var sum Usage
 	for after := []byte(nil); ; {
@@ -75,8 +75,8 @@ func (e *Engine) groupUsage(ctx context.Context, bucket id.Bucket, group uint32,
 		if err != nil {
 			return Usage{}, err
 		}
-		// Use the totals of the first page only. On a later page, an upload completed in between
-		// would be counted twice.
+		// Use only the totals from the first page. The totals on a later page would count an upload
+		// twice if it was completed between the queries.
 		if after == nil {
 			sum = sum.plus(a.Usage)
 		}
@@ -87,9 +87,9 @@ func (e *Engine) groupUsage(ctx context.Context, bucket id.Bucket, group uint32,
 	}
 }
 
-// writerForCommand returns the writer ID to record in cmd, and raises the protocol level that the
-// command requires. It returns "" if the cluster still has nodes whose release does not track usage
-// per writer.
+// writerForCommand returns the writer ID to record in cmd, and raises the command's minimum
+// protocol level. It returns "" if some nodes still run a release that does not track usage per
+// writer.
 func (e *Engine) writerForCommand(cmd *metapb.Command, writer string) string {
 	if writer == "" || e.protocolLevel() < release.Writers {
 		return ""
@@ -174,8 +174,8 @@ func (e *Engine) applyQuotaGrant(ctx context.Context, b bucketRecord, group uint
 
 // A bucket's quota is divided among the groups. Each group enforces its share independently, so the
 // total never exceeds the quota. When a share is too small for a request, unused quota is
-// transferred from other groups. If a node crashes during a transfer, that amount is unavailable
-// until the quota is set again, so a failure can only make the limit stricter.
+// transferred from other groups. If a node crashes during a transfer, the amount in transit is lost
+// until the quota is set again. A failure can therefore only make the limit stricter.
 
 // SetQuota limits the total size of a bucket's versions and incomplete uploads. A quota of 0
 // removes the limit. A bucket that already exceeds the quota keeps its data, but rejects writes
@@ -217,7 +217,8 @@ func (e *Engine) SetQuota(ctx context.Context, bucket string, bytes int64) error
 	})
 }
 
-// initQuotaShares sets the share of each group to its current usage and returns the total.
+// initQuotaShares sets each group's quota share to the group's current usage, and returns the sum
+// of the shares.
 func (e *Engine) initQuotaShares(ctx context.Context, b bucketRecord, revision uint64) (granted uint64, err error) {
 	var mu sync.Mutex
 	err = e.forEachGroup(ctx, func(ctx context.Context, group uint32) error {
@@ -234,7 +235,7 @@ func (e *Engine) initQuotaShares(ctx context.Context, b bucketRecord, revision u
 }
 
 // transferQuota moves unused quota to the group of t, so that the group can store the given number
-// of bytes. It returns kind.QuotaExceeded if all groups together have too little unused quota.
+// of bytes. It returns kind.QuotaExceeded if the combined unused quota of all groups is not enough.
 func (e *Engine) transferQuota(ctx context.Context, t target, bytes uint64) error {
 	b, err := e.lookupBucket(ctx, t.bucketName)
 	if err != nil {
@@ -277,9 +278,9 @@ func (e *Engine) transferQuota(ctx context.Context, t target, bytes uint64) erro
 	return err
 }
 
-// reclaimQuota takes at least neededBytes of quota from the groups other than exceptGroup, starting
-// with the group that has the most unused quota. It takes at least half of a group's unused share,
-// so that the next request does not need another transfer.
+// reclaimQuota takes at least neededBytes of unused quota from groups other than exceptGroup. It
+// starts with the group that has the most to spare. From each group that it uses, it takes at least
+// half of the unused quota, so that the next request does not need another transfer.
 func (e *Engine) reclaimQuota(ctx context.Context, b bucketRecord, exceptGroup uint32, shares []*metapb.Usage, revision, neededBytes uint64) (taken uint64, err error) {
 	order := make([]int, len(shares))
 	for i := range order {

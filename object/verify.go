@@ -173,9 +173,9 @@ func (e *Engine) verifyUnencrypted(ctx context.Context, version resolvedVersion,
 	m := version.manifest
 	defer e.readers.register(m.Parts)()
 	if !m.Multipart {
-		// Accept the ETag of either the object or its part, because neither is always an MD5. Parts
-		// written by PutWithTail have random ETags, and an adopted object keeps the ETag of its
-		// source.
+		// Accept a match with either the object's ETag or the part's ETag, because one of them may
+		// not be an MD5. Parts written by PutWithTail have random ETags, and an adopted object
+		// keeps the ETag of its source.
 		etags := []string{m.Etag}
 		if len(m.Parts) == 1 {
 			etags = append(etags, m.Parts[0].Etag)

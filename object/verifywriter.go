@@ -11,8 +11,8 @@ import (
 )
 
 // verifyingWriter forwards an unencrypted object to w, but withholds the final write until the
-// object's checksum has been verified. Corrupt data therefore never appears as a complete response,
-// even if it was corrupted before its shards were checksummed.
+// object's checksum has been verified. A client therefore never receives a complete response with
+// corrupt data, even if the corruption occurred before the shard checksums were computed.
 type verifyingWriter struct {
 	w         io.Writer
 	sum       hash.Hash

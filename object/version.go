@@ -128,7 +128,7 @@ func (e *Engine) RecordReplicationStatus(ctx context.Context, bucket string, upd
 	return nil
 }
 
-// Stat returns the Info of a version without requiring its encryption key, which is enough for tag,
+// Stat returns the Info of a version without requiring its encryption key. It is intended for tag,
 // lock and ACL operations. Like Head, it returns both an Info and an error for a delete marker.
 func (e *Engine) Stat(ctx context.Context, bucket, key, version string) (Info, error) {
 	t, err := e.resolveTarget(ctx, bucket, key)
@@ -186,8 +186,8 @@ func newVersionEntry(en *metapb.Entry) VersionEntry {
 	return v
 }
 
-// resolveVersionMarker returns the position among the versions of r.KeyAfter at which a page
-// starts. A marker from a previous page contains the position, so it stays valid even if its
+// resolveVersionMarker returns the position at which a page starts within the versions of
+// r.KeyAfter. Markers returned by ListVersions encode this position, so they stay valid even if the
 // version has been deleted. If the marker is a plain version ID, the position is looked up in the
 // group.
 func (e *Engine) resolveVersionMarker(ctx context.Context, b bucketRecord, r ListVersionsRequest) (sequence uint64, version []byte, err error) {

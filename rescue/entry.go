@@ -11,9 +11,9 @@ import (
 	"holdfast/seal"
 )
 
-// maxModifiedMs is the end of the year 9999 in Unix milliseconds, the latest time that the version
-// list can encode. Stored timestamps can exceed it: if a replicated version has this date, the next
-// version of the same key is dated even later.
+// maxModifiedMs is the latest time that the version list can encode: the end of the year 9999, in
+// Unix milliseconds. Stored timestamps can exceed it, because if a replicated version has this
+// timestamp, the next version of the same key gets a later one.
 const maxModifiedMs = 253_402_300_799_999
 
 // State is the outcome of rescuing a version. The package comment describes each state.
@@ -56,8 +56,8 @@ type Entry struct {
 	Encryption   string            `json:"encryption,omitempty"` // SSE-C, SSE-S3 or SSE-KMS
 	KeyID        string            `json:"key_id,omitempty"`     // SSE-KMS only
 	Checksum     string            `json:"checksum,omitempty"`   // algorithm, type and value
-	// Record is the encoded metapb.Manifest of a version in the Sealed state. The manifest is
-	// needed, along with the encryption key, to decrypt the file later.
+	// Record is the encoded metapb.Manifest if the version is in the Sealed state. Decrypting the
+	// file later requires both the manifest and the encryption key.
 	Record   []byte `json:"record,omitempty"`
 	BucketID string `json:"bucket_id,omitempty"` // set only together with Record
 
@@ -117,7 +117,8 @@ func (v *version) toEntry() Entry {
 // checksumLabel is the label used to encrypt the checksum of an encrypted object.
 const checksumLabel = "checksum"
 
-// checksum returns the version's checksum, or nil if it has none or it cannot be decrypted.
+// checksum returns the version's checksum, or nil if the checksum is missing or cannot be
+// decrypted.
 func (v *version) checksum() []byte {
 	c := v.manifest.Checksum
 	if c == nil || len(c.Sealed) == 0 {

@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// AuxDirName is the subdirectory of the target that holds everything except the newest version
-	// of each key. It is not a valid bucket name, so it cannot collide with a bucket.
+	// AuxDirName is the name of a subdirectory of the target. It holds everything except the newest
+	// version of each key. The name is not a valid bucket name, so it cannot collide with a bucket.
 	AuxDirName = "_rescue"
 	// maxNameLen and maxPathLen are the file system limits on names and paths, in bytes.
 	maxNameLen, maxPathLen = 255 - len(sealedSuffix), 4000
@@ -107,8 +107,8 @@ func (f *Folder) Put(ctx context.Context, item *Item) error {
 	return fmt.Errorf("cannot create a file for %s/%s: %w", item.Bucket, item.Key, err)
 }
 
-// removeSealedCopy removes the encrypted copy of a version that an earlier run saved because it
-// lacked the key.
+// removeSealedCopy removes the encrypted copy of a version. An earlier run may have saved such a
+// copy because it did not have the encryption key.
 func (f *Folder) removeSealedCopy(item *Item) {
 	if item.Encryption == "" || item.State == Sealed {
 		return
@@ -146,8 +146,8 @@ func isValidFilePath(key string) bool {
 	return len(key) <= maxPathLen
 }
 
-// linkNoReplace makes the file src available at the path dst. It fails if a file with different
-// content already exists there.
+// linkNoReplace links the file src to the path dst. It fails if dst already exists and has
+// different content.
 func (f *Folder) linkNoReplace(src, dst string) error {
 	if err := f.root.MkdirAll(path.Dir(dst), privateDirMode); err != nil {
 		return err

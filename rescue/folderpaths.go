@@ -20,8 +20,8 @@ type pathOwner struct {
 // plainPath returns BUCKET/KEY, the path at which the newest version of a key is saved.
 func plainPath(e *Entry) string { return e.Bucket + "/" + e.Key }
 
-// noncurrentPath returns the path to which a version is moved when a later run finds a newer
-// version.
+// noncurrentPath returns the path to which the file of e is moved if a later run finds a newer
+// version of the key.
 func noncurrentPath(e *Entry) string {
 	name := e.Version
 	if name == nullVersion { // a key can have several null versions
@@ -30,8 +30,9 @@ func noncurrentPath(e *Entry) string {
 	return path.Join(AuxDirName, "versions", e.Bucket, e.Key, name)
 }
 
-// reconcilePath updates e.File if the file was moved to its noncurrent path after the entry was
-// written. If e is the newest version and the path BUCKET/KEY is free, it moves the file there.
+// reconcilePath updates e.File if the file has been moved to noncurrentPath since the entry was
+// written. Conversely, if e is the newest version but is saved elsewhere, it moves the file to
+// BUCKET/KEY if that path is free.
 func (f *Folder) reconcilePath(e *Entry) {
 	if e.State != Recovered {
 		return
@@ -46,7 +47,8 @@ func (f *Folder) reconcilePath(e *Entry) {
 	if err != nil {
 		return
 	}
-	// If both paths refer to the same file, an earlier run stopped between the link and the unlink.
+	// If both paths refer to the same file, an earlier run was interrupted after it created the new
+	// link but before it removed the old one.
 	if plain, err := f.root.Stat(e.File); err == nil && os.SameFile(plain, moved) {
 		_ = f.root.Remove(e.File)
 	}
@@ -65,8 +67,8 @@ func (f *Folder) promoteToPlainPath(e *Entry) {
 	}
 }
 
-// Withdraw implements Target. It keeps the version's file, but moves it from BUCKET/KEY to its
-// noncurrent path.
+// Withdraw implements Target. Instead of deleting the version's file, it moves the file from
+// BUCKET/KEY to the path returned by noncurrentPath.
 func (f *Folder) Withdraw(e *Entry) error {
 	h, ok := f.plainPathOwners[xxh3.HashString128(plainPath(e))]
 	if !ok || h.version != e.Version || !h.modified.Equal(e.Modified) {

@@ -18,9 +18,9 @@ type Target interface {
 	// Put stores a version and records its location in the item's Entry. A *RejectedError affects
 	// only this version; any other error aborts the run.
 	Put(ctx context.Context, item *Item) error
-	// Withdraw retracts a version that an earlier run stored, after newer metadata has shown that
-	// the version was deleted. If the operator must do this manually, Withdraw returns a
-	// *RejectedError with instructions.
+	// Withdraw retracts a version that an earlier run stored. It is called when newer metadata
+	// shows that the version had been deleted. If the operator must remove the version manually,
+	// Withdraw returns a *RejectedError with instructions.
 	Withdraw(e *Entry) error
 	// Sync makes all stored versions durable.
 	Sync() error
@@ -56,8 +56,8 @@ type Item struct {
 	Read func(ctx context.Context, w Sink, from, to int) error
 }
 
-// Sink receives the data of a version. It supports Truncate so that data that fails verification
-// can be discarded.
+// Sink receives the data of a version. Its Truncate method is used to discard data that fails
+// verification.
 type Sink interface {
 	io.ReadWriteSeeker
 	Truncate(size int64) error

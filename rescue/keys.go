@@ -32,8 +32,8 @@ type keyUnwrapper struct {
 	hasVault  bool
 }
 
-// RootKey uses the cluster secret to decrypt the root key that is stored on the drives at the given
-// paths. It is safe to call while the servers are running.
+// RootKey reads the root key from the drives at the given paths and decrypts it with the cluster
+// secret. It is safe to call while the servers are running.
 func RootKey(clusterSecret secret.Cluster, paths []string) (secret.Cluster, error) {
 	var drives []*disk.Drive
 	for _, path := range paths {
@@ -61,9 +61,9 @@ func verifyRootKey(root secret.Cluster, drives []*disk.Drive) error {
 // corrupt.
 var errRootKeyCorrupt = errors.New("all copies of the root key (keyring.json) are corrupt, so data encrypted with the cluster's keys cannot be decrypted: copy the file from any other drive of the cluster")
 
-// decryptRootKey decrypts the root key with the cluster secret. It first tries systemCopy, the
-// optional copy from the system group, and then the copy on each drive. See FORMATS.md, "The root
-// key".
+// decryptRootKey decrypts the root key with the cluster secret. It first tries systemCopy, which
+// comes from the system group and may be nil. It then tries the copy on each drive. See FORMATS.md,
+// "The root key".
 func decryptRootKey(clusterSecret secret.Cluster, drives []*disk.Drive, systemCopy []byte) (secret.Cluster, error) {
 	if clusterSecret.IsZero() {
 		return clusterSecret, nil

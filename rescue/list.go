@@ -37,12 +37,13 @@ type versionList struct {
 	lock           *os.File
 
 	mu sync.Mutex
-	// for each recovered version, the number of newer versions that the list file records
+	// maps each recovered version to the number of newer versions, as recorded in the list file
 	recovered    map[xxh3.Uint128]int
 	newer        map[xxh3.Uint128]int    // updated numbers of newer versions, where they differ from the list file
 	reasons      map[xxh3.Uint128]string // why a version was only partially recovered
 	nullModTimes map[xxh3.Uint128]int64  // by key: modification time of the latest recovered null version
-	// like nullModTimes, but for null versions that this run recovered in place of earlier ones
+	// newNullModTimes is like nullModTimes, but covers the null versions that this run recovered to
+	// replace older null versions.
 	newNullModTimes map[xxh3.Uint128]int64
 	sealed          map[xxh3.Uint128]bool
 	decrypted       map[xxh3.Uint128]bool   // previously sealed versions that this run decrypted
@@ -52,8 +53,8 @@ type versionList struct {
 	flushed         time.Time
 }
 
-// versionHash returns a hash that identifies the version. For a null version it includes the
-// modification time and ETag, because null versions replace each other under the same ID.
+// versionHash returns a hash that identifies the version. All null versions of a key have the same
+// ID, so their hash also includes the modification time and ETag.
 func versionHash(e *Entry) xxh3.Uint128 {
 	version := e.Version
 	if version == nullVersion {
@@ -64,8 +65,8 @@ func versionHash(e *Entry) xxh3.Uint128 {
 
 func keyHash(e *Entry) xxh3.Uint128 { return xxh3.HashString128(e.Bucket + "\x00" + e.Key) }
 
-// openList opens or creates the version list in dir. It keeps the entry of a previously saved
-// version only if existsInTarget returns true for it.
+// openList opens or creates the version list in dir. Entries for previously saved versions are
+// dropped unless existsInTarget returns true for them.
 func openList(dir string, ident listIdentity, target Target, existsInTarget func(*Entry) bool) (*versionList, error) {
 	if err := os.MkdirAll(dir, privateDirMode); err != nil {
 		return nil, err
@@ -106,8 +107,8 @@ func lockDir(dir string) (*os.File, error) {
 	return f, nil // ignore other errors: some file systems do not support locks
 }
 
-// rewrite atomically replaces the list file with a copy that has only the entries accepted by the
-// keep callback. It leaves the file open for appending.
+// rewrite atomically replaces the list file with a copy that contains only the entries for which
+// keep returns true. It leaves the file open for appending.
 func (l *versionList) rewrite(keep func(*Entry) bool) error {
 	path := filepath.Join(l.dir, ListFileName)
 	next, err := os.OpenFile(path+".new", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, privateFileMode)
@@ -195,7 +196,7 @@ func (l *versionList) partialReason(e *Entry) string {
 	return l.reasons[versionHash(e)]
 }
 
-// wasSavedSealed reports whether an earlier run saved e without decrypting it.
+// wasSavedSealed reports whether an earlier run saved e in encrypted form.
 func (l *versionList) wasSavedSealed(e *Entry) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -283,8 +284,8 @@ func (l *versionList) close() error {
 			return e.State != Sealed || !l.decrypted[versionHash(e)]
 		})
 	}
-	// Sync both directories: files in the target may have moved without a new list entry, and the
-	// list file was renamed.
+	// Sync both the target directory and the list directory. Files in the target may have been
+	// moved without a new list entry, and the list file has been renamed.
 	if err == nil {
 		err = errors.Join(l.target.Sync(), vfs.OS{}.SyncDir(l.dir))
 	}

@@ -25,9 +25,8 @@ type group struct {
 	fullReplicas []*disk.Replica // all replicas that have records; older ones may include deleted versions
 	baseReplica  *disk.Replica   // the replica whose records were used to build the latest state
 	lastIndex    uint64          // index of the last command
-	// The corrupt flag is set if records are missing, in which case versions from older replicas
-	// are merged in. The incomplete flag is set if either records or the most recent commands are
-	// missing.
+	// corrupt is true if records are missing, in which case versions from older replicas are merged
+	// in. incomplete is true if records or the most recent commands are missing.
 	corrupt, incomplete bool
 }
 
@@ -85,8 +84,8 @@ func mayMissCommits(available []*disk.Replica) bool {
 	return len(available) <= voters-(voters/2+1)
 }
 
-// selectReplicas chooses the replicas from which a group is reconstructed. logSource is the replica
-// with the most recent usable log, and base is a replica on whose records that log can be replayed.
+// selectReplicas chooses the replicas from which to reconstruct a group. logSource is the replica
+// with the most recent usable log. base provides the records on top of which that log is replayed.
 // upToDate reports whether the log includes the latest command that any replica has seen.
 func selectReplicas(replicas []*disk.Replica) (base, logSource *disk.Replica, upToDate bool) {
 	replicas = slices.SortedFunc(slices.Values(replicas), func(a, b *disk.Replica) int {
@@ -116,8 +115,8 @@ func compareLogPositions(a, b func() (term, index uint64)) int {
 	return cmp.Or(cmp.Compare(termA, termB), cmp.Compare(indexA, indexB))
 }
 
-// replayCommands calls the apply callback for each command in the log of logSource that the base
-// replica has not yet applied.
+// replayCommands reads the log of logSource and calls apply for each command that base has not yet
+// applied.
 func replayCommands(base, logSource *disk.Replica, apply func(index uint64, cmd *metapb.Command) error) error {
 	return logSource.Commands(base.Applied, func(index uint64, b []byte) error {
 		cmd := &metapb.Command{}
@@ -167,7 +166,7 @@ func readGroup(number uint32, replicas []*disk.Replica) *group {
 	return g
 }
 
-// placeholderPrefix starts the generated name of a bucket whose metadata is lost.
+// placeholderPrefix is the prefix of the names generated for buckets whose metadata is lost.
 const placeholderPrefix = "bucket-"
 
 // bucketByID returns the metadata of a bucket, or a placeholder with a generated name if the
@@ -179,9 +178,8 @@ func (m *metadata) bucketByID(bucketID id.Bucket) *metapb.Bucket {
 	return m.buckets[bucketID]
 }
 
-// forEachKey calls the visit callback with the versions of each key, newest first. If
-// includeDeleted is set, it also visits versions that exist only on older replicas, and sets the
-// callback's deleted argument for them.
+// forEachKey calls visit with the versions of each key, newest first. If includeDeleted is set, it
+// also calls visit for versions that exist only on older replicas, with deleted set to true.
 func (m *metadata) forEachKey(includeDeleted bool, visit func(versions []*version, deleted bool) error) error {
 	for _, g := range m.groups {
 		if g.corrupt {
@@ -226,8 +224,8 @@ func (m *metadata) visitMerged(g *group, visit func(versions []*version, deleted
 	}
 	var failed error
 	for i, r := range replicas {
-		// Ignore read errors: they end the scan of this replica, but other replicas may have the
-		// remaining keys.
+		// Ignore read errors. An error ends the scan of this replica, but other replicas may have
+		// the remaining keys.
 		_ = r.ForEachKey(func(bucket id.Bucket, key string, all []*metapb.Manifest) error {
 			for _, before := range replicas[:i] {
 				if known, _ := before.Versions(bucket, key); len(known) > 0 {

@@ -65,7 +65,7 @@ func (r *reader) readPart(ctx context.Context, v *version, i int, w Sink) error 
 	return first
 }
 
-// tryReadPart reads and verifies a part without using the excluded shards.
+// tryReadPart reads and verifies a part, ignoring the shards listed in exclude.
 func (r *reader) tryReadPart(ctx context.Context, v *version, p *metapb.Part, shards *shardSet, exclude []int, verifier *partVerifier, w io.Writer) error {
 	out := io.MultiWriter(verifier.reset(), targetWriter{w})
 	if v.objectKey == nil {
@@ -168,7 +168,7 @@ func (v *version) newPartVerifier(i int) *partVerifier {
 	return c
 }
 
-// objectMD5 returns the MD5 of all parts concatenated, or "" if it is not stored.
+// objectMD5 returns the MD5 of the whole object, or "" if no such digest is stored.
 func (v *version) objectMD5() string {
 	if m := v.manifest; m.Envelope == nil && !m.Multipart && len(m.Parts) > 1 && len(m.Etag) == 2*md5.Size {
 		return m.Etag

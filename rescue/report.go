@@ -30,8 +30,8 @@ type Report struct {
 	States  map[State]Count `json:"states"`
 	// WithoutLock is the number of versions that were recovered without their object lock settings.
 	WithoutLock int64 `json:"without_lock,omitempty"`
-	// Problems lists the first maxProblems versions that could not be recovered or decrypted, or
-	// that lost their object lock settings.
+	// Problems lists the versions that could not be recovered or decrypted, or that lost their
+	// object lock settings. It holds only the first maxProblems entries.
 	Problems []Entry `json:"problems,omitempty"`
 	// PreviouslyRecovered counts the versions that earlier runs had already recovered.
 	PreviouslyRecovered Count `json:"before"`
@@ -46,7 +46,8 @@ type Report struct {
 	// MinorityGroups lists the groups for which a majority of the replicas is unavailable. Their
 	// most recent changes may be missing.
 	MinorityGroups []uint32 `json:"minority_groups,omitempty"`
-	// Unnamed is the number of objects and parts that have shards but belong to a lost group.
+	// Unnamed is the number of objects and parts whose shards were found, but whose metadata group
+	// is lost.
 	Unnamed int64 `json:"unnamed"`
 	// Notes describes other problems with the drives.
 	Notes []string `json:"notes,omitempty"`

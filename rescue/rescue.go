@@ -37,8 +37,8 @@ type Config struct {
 	// Target receives the versions. If it is nil, Run reads only metadata and reports what could be
 	// recovered.
 	Target Target
-	// Store identifies the store, bucket and prefix that Target writes to. It is empty for a
-	// directory. A version list is valid for only one Store value.
+	// Store identifies the store, bucket and prefix that Target writes to. It is empty if Target is
+	// a directory. A version list cannot be reused with a different value of Store.
 	Store string
 	// List is the directory that holds the version list. Has reports whether a listed version
 	// exists in the target. Both fields are required if Target is set.
@@ -198,8 +198,8 @@ func (r *run) rescueAll(ctx context.Context) error {
 	return err
 }
 
-// withdrawDeleted retracts the deleted versions that an earlier run saved. It must run last, after
-// newer versions have been saved at their final paths.
+// withdrawDeleted retracts the versions that an earlier run saved but that are now known to be
+// deleted. It must run last, after newer versions have been saved at their final paths.
 func (r *run) withdrawDeleted(ctx context.Context) error {
 	for i := range r.deleted {
 		e := &r.deleted[i]

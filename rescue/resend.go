@@ -30,15 +30,15 @@ type savedDir struct {
 	deleted []Entry // versions that later runs found to be deleted
 }
 
-// IsRescueDir reports whether dir contains a version list, which means that it is the output of a
-// rescue and not a drive.
+// IsRescueDir reports whether dir is the output of a rescue rather than a drive. It checks for the
+// presence of a version list.
 func IsRescueDir(dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, AuxDirName, ListFileName))
 	return err == nil
 }
 
-// Resend copies the versions that an earlier run saved in dir to another target. Versions that were
-// saved in encrypted form are decrypted if cfg has their key.
+// Resend copies versions from dir, where an earlier run saved them, to another target. Versions
+// that were saved in encrypted form are decrypted if cfg has their key.
 func Resend(ctx context.Context, dir string, cfg Config) (*Report, error) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
@@ -78,7 +78,8 @@ func Resend(ctx context.Context, dir string, cfg Config) (*Report, error) {
 	return r.report, errors.Join(err, r.list.close())
 }
 
-// load reads the saved versions from the list at path, sorted by key and then oldest first.
+// load reads the list at path and returns the saved versions, sorted by key and then from oldest to
+// newest.
 func (s *savedDir) load(path string) (entries []Entry, err error) {
 	f, err := os.Open(path)
 	if err != nil {

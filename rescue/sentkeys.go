@@ -11,8 +11,8 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// sentKeysFileName is the name of the file that holds the hashes of the keys that the rescue
-// created in the target store. A hash is written before its object is sent, so that a restarted run
+// sentKeysFileName is the name of the file that records which keys the rescue has created in the
+// target store. The hash of each key is written before the object is sent, so that a restarted run
 // can recognize its own objects.
 const sentKeysFileName = "sent.keys"
 

@@ -13,11 +13,11 @@ import (
 )
 
 // spool is a Sink that holds an object part in an unlinked file until the part is verified and
-// sent. Because the blocks of an unlinked file stay on the disk, the file is encrypted with
-// AES-256-CTR under a random key that exists only in memory.
+// sent. The contents of an unlinked file remain on the disk, so the file is encrypted with
+// AES-256-CTR, using a random key that exists only in memory.
 //
-// Writes must append. Truncate switches to a new key stream, so that two writes to the same offset
-// never use the same key stream. ReadAt may be called concurrently as long as no write is in
+// Data can only be appended. Truncate switches to a new key stream, so that two writes to the same
+// offset never use the same key stream. ReadAt may be called concurrently as long as no write is in
 // progress.
 type spool struct {
 	file  *os.File

@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	// maxAttempts and initialBackoff limit the retries for an unavailable store. The backoff
-	// doubles after each attempt.
+	// A request to an unavailable store is attempted up to maxAttempts times. The delay starts at
+	// initialBackoff and doubles after each attempt.
 	maxAttempts    = 7
 	initialBackoff = 500 * time.Millisecond
 	maxBackoff     = initialBackoff << (maxAttempts - 1)
@@ -53,10 +53,10 @@ type targetBucket struct {
 	created    bool // created by this run, so it has no objects from other writers
 }
 
-// NewStore returns a Store that uploads with the given client. If the bucket argument is empty,
-// each version goes to a bucket with its original name, which is created if necessary. Otherwise
-// all versions go to that bucket, and each key is prefixed with the given prefix and the original
-// bucket name. The keys that were sent are recorded in scratchDir.
+// NewStore returns a Store that uploads with the given client. If bucket is empty, each version is
+// uploaded to a bucket with the same name as its source bucket. Missing buckets are created.
+// Otherwise all versions are uploaded to the given bucket, and prefix and the source bucket's name
+// are prepended to each key. The Store records the keys that it has sent in scratchDir.
 func NewStore(c *client.Client, region, bucket, prefix, scratchDir string) *Store {
 	return &Store{client: c, region: region, bucket: bucket, prefix: prefix, scratch: scratchDir, sent: sentKeys{dir: scratchDir}, buckets: map[string]*targetBucket{}}
 }
@@ -266,9 +266,9 @@ func (s *Store) doRequest(ctx context.Context, method, bucket, key string, query
 	})
 }
 
-// withRetry calls fn, and retries with exponential backoff while the store is unavailable. S3
-// errors other than authentication and permission failures affect only one version, and are
-// returned as a *RejectedError.
+// withRetry calls fn, and retries with exponential backoff while the store is unavailable. Most S3
+// errors affect only one version and are returned as a *RejectedError. Authentication and
+// permission failures are the exceptions.
 func withRetry(ctx context.Context, fn func() error) (err error) {
 	for attempt := 1; attempt <= maxAttempts; attempt++ {
 		if err = fn(); !errors.Is(err, client.ErrUnavailable) {
@@ -343,8 +343,8 @@ func (s *Store) createBucket(ctx context.Context, name string, item *Item) error
 		}
 		return res.Body.Close()
 	})
-	// Always enable versioning on a shared target bucket, because it may also receive objects from
-	// versioned buckets.
+	// If all versions go to a single target bucket, always enable versioning, because some of them
+	// may come from versioned buckets.
 	plain := item.Source.GetVersioning() == metapb.Versioning_UNVERSIONED && s.bucket == ""
 	if err != nil || plain || item.Source.GetObjectLock() {
 		return err

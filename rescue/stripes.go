@@ -31,8 +31,8 @@ type shardSet struct {
 	shards [][]disk.Shard // by shard index; a shard can have copies on several drives
 }
 
-// find returns the shards of dataID, whose data is length bytes long. It returns an error if there
-// are too few to decode the data.
+// find returns the shards of dataID. The length argument is the size of the data in bytes. It
+// returns an error if there are too few shards to decode the data.
 func (s *shardFinder) find(dataID id.Data, length int64) (*shardSet, error) {
 	found := map[erasure.Layout]*shardSet{}
 	var best *shardSet
@@ -166,7 +166,7 @@ func (ss *shardSet) readStripe(n int, exclude []int) ([][]byte, error) {
 	return blocks, nil
 }
 
-// readBlockFromAnyCopy returns block n from the first copy in which it is intact, or nil.
+// readBlockFromAnyCopy returns the first intact copy of block n, or nil if there is none.
 func readBlockFromAnyCopy(copies []disk.Shard, n int) []byte {
 	for i := range copies {
 		if b, err := copies[i].ReadBlock(n); err == nil {
@@ -179,8 +179,9 @@ func readBlockFromAnyCopy(copies []disk.Shard, n int) []byte {
 // maxReadAttempts limits the shard combinations that are tried when the shards are inconsistent.
 const maxReadAttempts = 200
 
-// exclusionSets returns the sets of shards to exclude in successive read attempts: the empty set,
-// then each single shard, then each pair, and so on while at least K shards remain.
+// exclusionSets returns the sets of shards to exclude in successive read attempts. The first set is
+// empty, followed by each single shard, each pair, and so on. Every set leaves at least K shards to
+// read.
 func (ss *shardSet) exclusionSets() [][]int {
 	all := [][]int{nil}
 	for i := 0; i < len(all) && len(all) < maxReadAttempts; i++ {

@@ -41,8 +41,8 @@ type logReader struct {
 	corruptRegions int // number of unreadable segments, plus corrupt regions that are followed by valid records
 }
 
-// newLogReader returns a reader for the named log of the drive at path. The drive ID, in string
-// form, and the log name together seed the record checksums.
+// newLogReader returns a reader for the named log of the drive at path. The record checksums are
+// seeded with the log name and the string form of the drive ID.
 func newLogReader(driveID, path, name string) *logReader {
 	return &logReader{dir: filepath.Join(path, name), seed: xxh3.HashString(driveID + "/" + name)}
 }

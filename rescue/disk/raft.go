@@ -28,7 +28,7 @@ type entry struct {
 	length      uint32
 }
 
-// raftLog holds the entries of one replica in a drive's Raft log.
+// raftLog holds the entries that belong to one replica in a drive's shared Raft log.
 type raftLog struct {
 	raftID uint64
 	voters int // number of voters in the group as of the log's base entry
@@ -113,8 +113,8 @@ func (l *raftLog) setBase(index, term uint64) {
 	l.hasStart, l.base, l.term, l.earlierRuns = true, index, term, nil
 }
 
-// add appends e, replacing any entries at or after its index. It ignores e if it is only a
-// rewritten copy of an existing entry.
+// add appends e, replacing any entries at or after its index. If e is merely a copy of an existing
+// entry, it is ignored.
 func (l *raftLog) add(e entry) {
 	if l.isRedundant(e) {
 		return
@@ -149,7 +149,7 @@ func (l *raftLog) isRedundant(e entry) bool {
 	return same(&l.entryRun) || slices.ContainsFunc(l.earlierRuns, func(r entryRun) bool { return same(&r) })
 }
 
-// isPrecededBy reports whether the entry before position i has the given index.
+// isPrecededBy reports whether the entry just before slice position i has the given log index.
 func (r *entryRun) isPrecededBy(i int, index uint64) bool {
 	if i == 0 {
 		return r.hasStart && r.base == index

@@ -20,8 +20,8 @@ const (
 	pieceBytes     = 768 << 10
 )
 
-// Replica is a drive's copy of a metadata group. It consists of the records as of the last flush
-// and the commands logged since then.
+// Replica is a drive's copy of a metadata group. It consists of the records that were flushed to
+// the database, plus the commands that were logged after the last flush.
 type Replica struct {
 	Drive *Drive
 	Group uint32
@@ -96,8 +96,9 @@ func (r *Replica) initFromLogStart() {
 	}
 }
 
-// selectUsableRun keeps only the run of entries that continues from the replica's records. A
-// replica without records keeps its log, which may continue from the records of another replica.
+// selectUsableRun discards all log entries except the consecutive run that can be applied to the
+// replica's records. A replica without records keeps its log, because the log may be applicable to
+// the records of another replica.
 func (r *Replica) selectUsableRun() {
 	r.lastSeen.term, r.lastSeen.index = r.Last()
 	if r.log == nil || !r.HasBaseState {
@@ -112,8 +113,8 @@ func (r *Replica) selectUsableRun() {
 	r.log.entryRun = entryRun{}
 }
 
-// LastSeen returns the term and index of the last command that the replica ever received. If that
-// command is later than the one that Last returns, part of the log is lost.
+// LastSeen returns the term and index of the last command that the replica ever received. If this
+// position is later than the result of Last, part of the log has been lost.
 func (r *Replica) LastSeen() (term, index uint64) { return r.lastSeen.term, r.lastSeen.index }
 
 // firstIndex is the base index of a new group's log.

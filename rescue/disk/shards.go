@@ -43,8 +43,8 @@ type shardLocation struct {
 	Spec
 	blob uint64      // blob file number, or 0 if the data is in the log
 	pos  logPosition // position of the shard's log record
-	// position of the record that first stored the shard; among copies, the one with the latest
-	// origin is used
+	// origin is the position of the record that first stored the shard. If a shard has several
+	// copies, the copy with the latest origin is used.
 	origin logPosition
 }
 
@@ -113,8 +113,7 @@ func (d *Drive) readShardLog() error {
 }
 
 // addUnindexed records a shard that was found outside the index. If there are several copies, it
-// keeps the one with the latest origin. Among copies with the same origin, it keeps the one added
-// last.
+// keeps the copy with the latest origin. In a tie, the copy that was added last wins.
 func (d *Drive) addUnindexed(loc shardLocation) {
 	list := d.unindexed[loc.Data]
 	for i := range list {

@@ -18,9 +18,9 @@ const (
 	corruptionMarkerName = "DAMAGED" // created in the database directory when a server detects corruption
 )
 
-// openTables opens a drive's database without modifying it. It builds a copy in scratchDir, using
-// symbolic links for the large table files. The *.mem files are omitted because they never hold
-// data.
+// openTables opens a drive's database without modifying it. To do so, it copies the database to
+// scratchDir, but creates symbolic links instead of copying the large table files. The *.mem files
+// are omitted because they never hold data.
 func openTables(path, scratchDir string) (db *badger.DB, err error) {
 	from := filepath.Join(path, databaseDirName)
 	names, err := os.ReadDir(from)

@@ -18,8 +18,8 @@ const (
 	// maxSharedParts is the maximum number of parts that a copy can share with its source version.
 	// It does not apply if the copy replaces the source.
 	maxSharedParts = 2048
-	// maxNewerVersions is the maximum number of newer versions that a key may already have when a
-	// replicated version is inserted.
+	// maxNewerVersions limits how far back in a key's history a replicated version can be inserted.
+	// At most this many existing versions may be newer.
 	maxNewerVersions = 10_000
 )
 
@@ -140,9 +140,9 @@ func (c *command) putVersion(p *metapb.PutVersion) {
 	}
 }
 
-// hasOnlyNewData reports whether all data IDs of the given parts are unused. A data ID that is
-// already in use means that the command is a duplicate, and that the version it created has since
-// been replaced.
+// hasOnlyNewData reports whether all data IDs of the given parts are unused. If a data ID is
+// already in use, the command is a duplicate of an earlier command whose version has since been
+// replaced.
 func (c *command) hasOnlyNewData(parts []*metapb.Part) bool {
 	for _, p := range parts {
 		if len(p.DataId) == 0 {
@@ -196,7 +196,7 @@ func detailsSize(m *metapb.Manifest) int {
 	return size
 }
 
-// fillImported attaches local data to a version whose data was still at the import source. It
+// fillImported attaches local data to an imported version that previously had only metadata. It
 // reports whether it succeeded.
 func (c *command) fillImported(m *metapb.Manifest) bool {
 	i := c.indexOfVersion(m.VersionId)
@@ -251,8 +251,8 @@ func isNewerVersion(a, b *metapb.Manifest) bool {
 	return cmp.Or(cmp.Compare(a.ModifiedMs, b.ModifiedMs), bytes.Compare(a.VersionId, b.VersionId)) > 0
 }
 
-// conditionHolds reports whether the condition holds for m, the version that a command would
-// replace or remove. A delete marker is treated as a missing object.
+// conditionHolds reports whether m satisfies the condition c, where m is the version that a command
+// would replace or remove. A delete marker is treated as a missing object.
 func conditionHolds(c *metapb.Condition, m *metapb.Manifest) bool {
 	switch {
 	case c == nil:
@@ -304,7 +304,7 @@ func (c *command) removeAt(i int, d *metapb.DeleteVersion) {
 	c.saveVersions(slices.Delete(slices.Clone(c.versions), i, i+1))
 }
 
-// removeCurrent deletes the object in an unversioned bucket, and adds a delete marker otherwise.
+// removeCurrent deletes the object if the bucket is unversioned. Otherwise it adds a delete marker.
 func (c *command) removeCurrent(d *metapb.DeleteVersion) {
 	cur := c.current()
 	if cur == nil && c.g.bucketState(c.Bucket).closed || c.alreadyApplied(d.MarkerId, d.Versioning) || !conditionHolds(d.Condition, cur) ||

@@ -8,7 +8,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// maxQuota is the maximum share of a quota that a group can hold, in bytes.
+// maxQuota is the largest quota share that a group can hold, in bytes.
 const maxQuota = 1 << 60
 
 func (g *Group) bucketState(bucket []byte) *closeState {
@@ -27,7 +27,8 @@ func (g *Group) bucketState(bucket []byte) *closeState {
 
 var errFound = errors.New("found")
 
-// closeBucket closes a bucket for writes if it has no versions.
+// closeBucket stops an empty bucket from accepting writes. It does nothing if the bucket has
+// versions.
 func (g *Group) closeBucket(bucket []byte, op *metapb.CloseBucket) {
 	c := g.bucketState(bucket)
 	if c.turn > op.Turn || !g.isBucketEmpty(bucket) {
@@ -88,8 +89,8 @@ func (g *Group) updateUsage(bucket []byte, m *metapb.Manifest, sign int) {
 	}
 }
 
-// fitsQuota reports whether the group's share of the bucket's quota allows the given number of
-// additional bytes.
+// fitsQuota reports whether size additional bytes fit within the group's share of the bucket's
+// quota.
 func (g *Group) fitsQuota(bucket []byte, size uint64) bool {
 	u := g.bucketUsage(bucket)
 	return size == 0 || !u.Limited || u.Bytes <= u.GrantedBytes && size <= u.GrantedBytes-u.Bytes

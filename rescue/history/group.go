@@ -12,8 +12,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Group is the state of an object group. It overlays the effects of replayed commands on the stored
-// records.
+// Group holds the state of a metadata group that stores objects. It combines the stored records
+// with the changes made by replayed commands.
 type Group struct {
 	number  uint32
 	records Records
@@ -25,8 +25,8 @@ type Group struct {
 	data    map[string]bool               // data IDs added by replayed commands
 	err     error                         // first error from reading the records
 
-	// CorruptKeys is the set of keys that have an unreadable version record. Those versions are
-	// skipped.
+	// CorruptKeys is the set of keys that have at least one unreadable version record. Unreadable
+	// versions are skipped.
 	CorruptKeys map[string]bool
 }
 

@@ -41,15 +41,16 @@ type emptyRecords struct{}
 func (emptyRecords) Get([]byte) ([]byte, error)                       { return nil, nil }
 func (emptyRecords) Walk([]byte, func(key, value []byte) error) error { return nil }
 
-// encodeObjectKey returns the part of a record key that identifies an object. It consists of the
-// bucket ID, the object key with 00 escaped as 00 FF, and the terminator 00 01.
+// encodeObjectKey returns the part of a record key that identifies an object. The result consists
+// of the bucket ID, the object key, and the terminator 00 01. Each 00 byte in the object key is
+// escaped as 00 FF.
 func encodeObjectKey(bucket []byte, key string) string {
 	b := slices.Concat(bucket, bytes.ReplaceAll([]byte(key), []byte{0}, []byte{0, 0xff}), []byte{0, 1})
 	return string(b)
 }
 
-// splitObjectKey splits b, a record key without its table byte, into the encoded object key and the
-// remainder.
+// splitObjectKey splits a record key into the encoded object key and the remainder. The caller must
+// remove the leading table byte first.
 func splitObjectKey(b []byte) (object, rest []byte, ok bool) {
 	for i := id.Size; i+1 < len(b); i++ {
 		if b[i] != 0 {

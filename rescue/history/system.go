@@ -157,8 +157,8 @@ func (s *System) updateBucket(index uint64, op *metapb.UpdateBucket) {
 }
 
 // putDocuments applies the changes if all their conditions hold. It ignores commands for
-// collections other than masterKeys and keyring. This is safe because a command that changes either
-// of those two collections never changes any other.
+// collections other than masterKeys and keyring. This is safe because no command changes one of
+// these collections together with an unrelated collection.
 func (s *System) putDocuments(index uint64, changes []*metapb.DocumentChange) {
 	for _, c := range changes {
 		old := s.documents[c.Collection+"/"+c.Name]

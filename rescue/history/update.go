@@ -60,8 +60,8 @@ func applyUpdate(m *metapb.Manifest, u *metapb.UpdateVersion) {
 	}
 }
 
-// weakensRetention reports whether replacing the old retention with the new one would weaken a
-// retention that is in effect.
+// weakensRetention reports whether old is still in effect and would be weakened if it were replaced
+// with updated.
 func weakensRetention(old, updated *metapb.Retention, nowMs int64, bypassGovernance bool) bool {
 	if !isRetentionActive(old, nowMs) || old.Mode == metapb.Retention_GOVERNANCE && bypassGovernance {
 		return false
@@ -81,7 +81,7 @@ func isNewerUpdate(u *metapb.UpdateVersion, m *metapb.Manifest) bool {
 		cmp.Compare(u.GetRetention().GetUntilMs(), m.GetRetention().GetUntilMs()), cmp.Compare(hold(u.GetLegalHold()), hold(m.LegalHold))) > 0
 }
 
-// mergeReplicaLocks adjusts a replicated update so that it weakens the locks of m only as far as
+// mergeReplicaLocks adjusts a replicated update so that it does not weaken the locks of m more than
 // u.Locks allows.
 func mergeReplicaLocks(m *metapb.Manifest, u *metapb.UpdateVersion, nowMs int64) *metapb.UpdateVersion {
 	if !u.Replica || u.Locks == metapb.Locks_REPLACE {

@@ -1,6 +1,6 @@
-// Command awsmodel lists the request members of an AWS service, one per line: the operation, the
-// member's location in the request, and its wire name. It reads the service model that ships with
-// botocore.
+// Command awsmodel lists the request members of an AWS service. Each line contains the operation,
+// the member's location in the request, and its wire name. The input is the service model that
+// ships with botocore.
 //
 //	go run ./scripts/awsmodel BOTOCORE/data/s3/2006-03-01 > api/s3/testdata/members.txt
 //

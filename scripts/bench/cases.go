@@ -101,7 +101,7 @@ type worker struct {
 
 func objectKey(prefix string, n int) string { return prefix + fmt.Sprintf("%07d", n) }
 
-// runOperation performs one operation and returns the number of object bytes transferred and the
+// runOperation performs one operation. It returns the number of object bytes transferred, and the
 // number of objects or listing entries processed.
 func (w *worker) runOperation() (bytes, entries int64, err error) {
 	w.n++

@@ -14,10 +14,10 @@ import (
 	"time"
 )
 
-// writeCerts writes a CA (ca.pem) and a certificate for 127.0.0.1 and extraIPs to dir. The
-// certificate is written both as cert.pem/key.pem and as public.crt/private.key, because servers
-// expect different names. The CA is also copied to CAs/, where cluster nodes look for trusted
-// roots.
+// writeCerts writes a CA certificate (ca.pem) and a server certificate to dir. The server
+// certificate is valid for 127.0.0.1 and extraIPs. It is written both as cert.pem/key.pem and as
+// public.crt/private.key, because different servers expect different names. The CA certificate is
+// also copied to CAs/, where cluster nodes look for trusted roots.
 func writeCerts(dir string, extraIPs ...string) error {
 	if err := os.MkdirAll(filepath.Join(dir, "CAs"), 0o700); err != nil {
 		return err

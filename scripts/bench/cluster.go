@@ -18,8 +18,8 @@ import (
 const (
 	s3Port   = "9000"
 	maxNodes = 50
-	// envDir is the name of the environment variable that passes the working directory to the child
-	// process that runs in the new namespaces.
+	// envDir is the environment variable that passes the working directory to the child process
+	// started by enterNamespaces.
 	envDir = "BENCH_CLUSTER_DIR"
 	// clusterArgs is the default value of --start-args for cluster nodes.
 	clusterArgs = "--log-level warn"

@@ -30,8 +30,8 @@ type dialer struct {
 	config        *tls.Config
 }
 
-// bufferedConn is a TCP connection with buffered reads. Writes are also buffered while the
-// buffering field is set. Without buffering, crypto/tls makes one system call per 16 KiB record.
+// bufferedConn is a TCP connection that buffers reads, and also buffers writes while its buffering
+// field is true. Without a buffer, crypto/tls makes one system call per 16 KiB record.
 type bufferedConn struct {
 	net.Conn
 	in        *bufio.Reader

@@ -15,7 +15,7 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// headLen is the number of leading bytes of an object that are derived from its key.
+// headLen is the length of the key hash at the start of each object.
 const headLen = sha256.Size
 
 // content generates object bodies of a fixed size. Each body consists of a hash of the key,

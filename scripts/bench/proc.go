@@ -60,8 +60,8 @@ func cpuSeconds(pids []int) float64 {
 	return sum
 }
 
-// cpuPerNode returns the CPU seconds used by each of the target's processes, including its
-// descendants.
+// cpuPerNode returns the CPU seconds used by each of the target's processes. Each value includes
+// the descendants of the process.
 func (t *target) cpuPerNode() []float64 {
 	var all []float64
 	for _, pid := range t.pids {

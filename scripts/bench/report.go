@@ -76,7 +76,7 @@ func newResult(b *bench) *result {
 	return r
 }
 
-// redactSecrets returns a copy of args with the values of secret key flags hidden.
+// redactSecrets returns a copy of args in which secret keys are hidden.
 func redactSecrets(args []string) []string {
 	var out []string
 	for i, a := range args {
@@ -144,8 +144,8 @@ func median(values []float64) float64 {
 	return (values[n/2-1] + values[n/2]) / 2
 }
 
-// units returns the units in which the case's rate and CPU cost are reported. They are based on
-// bytes for large transfers, on keys for listings, and on operations otherwise.
+// units returns the units for the case's rate and CPU cost. Large transfers are measured in bytes,
+// listings in keys, and all other cases in operations.
 func (c benchCase) units() (rate, cpu string) {
 	switch {
 	case c.op == opList:
@@ -180,8 +180,8 @@ func (s *sample) formatProgress(bc benchCase) string {
 	return fmt.Sprintf("%s %s  server %s %s  p50 %.2f ms  p99 %.2f ms  RSS %.0f MiB", formatNumber(f.Rate), rate, formatNumber(f.ServerCPU), cpu, f.P50ms, f.P99ms, f.ResidentMiB)
 }
 
-// maxOtherCores is the CPU load from other processes, in cores, above which the report prints a
-// warning. The load includes interrupts and kernel threads.
+// maxOtherCores is the maximum acceptable CPU load from other processes, in cores. The report
+// prints a warning if it is exceeded. The load includes interrupts and kernel threads.
 const maxOtherCores = 0.25
 
 // otherCores returns the median number of cores used by processes other than the client and the

@@ -30,10 +30,11 @@ type bench struct {
 	contents map[int64]*content
 }
 
-// loaders is the number of connections used to create and delete objects between measurements.
+// setupConnections is the number of connections used to create and delete objects between
+// measurements.
 const loaders = 8
 
-// idleCores is the total CPU usage, in cores, below which the servers are considered idle.
+// The servers are considered idle when their total CPU usage is below idleCores cores.
 const idleCores = 0.15
 
 // idleCoresPerNode is the idle threshold per node, which applies to clusters.
@@ -152,7 +153,8 @@ func (b *bench) newWorker(bc benchCase, c *conn, putPrefix string) *worker {
 		random: mathrand.New(mathrand.NewPCG(mathrand.Uint64(), 0))}
 }
 
-// runParallel calls f concurrently on n new connections and returns one of the errors, if any.
+// runParallel opens n connections and calls f concurrently for each. If any calls fail, it returns
+// one of their errors.
 func (b *bench) runParallel(t *target, n int, f func(c *conn) error) error {
 	errs := make([]error, n)
 	var wait sync.WaitGroup
@@ -201,8 +203,8 @@ func (b *bench) measure(ctx context.Context, t *target, bc benchCase, putPrefix 
 	bytes, entries := make([]int64, len(workers)), make([]int64, len(workers))
 	// Wait for each worker to finish one operation, so that the workers are no longer in lockstep.
 	warmed := newCountdown(int64(len(workers)))
-	// Require a minimum number of operations, to limit the error caused by operations that cross
-	// the start or end of the interval.
+	// Require a minimum number of operations. This limits the measurement error from operations
+	// that fall only partly within the interval.
 	enough := newCountdown(minOperations * int64(len(workers)))
 	var wait sync.WaitGroup
 	for i, w := range workers {

@@ -101,8 +101,8 @@ func (o *options) startStandalone(dir string) (started []*process, err error) {
 	return started, nil
 }
 
-// setDefaultCredentials sets root credentials for a server started by the benchmark, unless the
-// user supplied some.
+// setDefaultCredentials sets default root credentials for a server that the benchmark starts. It
+// does nothing if the user supplied credentials.
 func (t *target) setDefaultCredentials() {
 	if t.creds.AccessKey == "" {
 		t.creds.AccessKey, t.creds.SecretKey = "bench", "bench-secret-of-the-harness"

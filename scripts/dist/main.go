@@ -25,7 +25,7 @@ import (
 	"time"
 )
 
-// platforms lists the platforms that get an archive. Packages are built only for Linux.
+// platforms lists the platforms for which an archive is built. Packages are built only for Linux.
 const platforms = "linux/amd64,linux/arm64,darwin/arm64,darwin/amd64"
 
 // builder builds the artifacts of one version.
@@ -101,8 +101,8 @@ func (b *builder) compile(ctx context.Context, goos, arch string) (program strin
 	if _, err := os.Stat(program); err == nil {
 		return program, nil
 	}
-	// Go stamps VCS information in a clone but not in a linked worktree. Disable stamping and put
-	// the commit in the version string instead.
+	// Go embeds VCS information when it builds in a clone, but not in a linked worktree. Disable
+	// the embedding and put the commit in the version string instead.
 	flags := "-s -w -X main.version=" + b.build.program
 	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-buildvcs=false", "-ldflags", flags, "-o", program, "./cmd/holdfast")
 	// Override local Go settings that would change the binary.

@@ -80,9 +80,9 @@ func (t *serverTest) scrub(ctx context.Context) error {
 	return t.srv.waitFullRedundancy(ctx)
 }
 
-// flipRandomBit flips one bit in a random file under dir. Two times out of three, it chooses the
-// file with a probability proportional to its size. Otherwise all files are equally likely, so that
-// small files are covered too.
+// flipRandomBit flips one bit in a random file under dir. In two thirds of the calls, the choice of
+// file is weighted by size. In the rest, all files are equally likely, so that small files are
+// covered too.
 func (t *serverTest) flipRandomBit(dir string) (location string, undo func() error, err error) {
 	var files []string
 	var total int64
@@ -129,8 +129,8 @@ func (t *serverTest) flipRandomBit(dir string) (location string, undo func() err
 // so if it is corrupt, the server exits and the operator must intervene.
 const identityFile = "drive.json"
 
-// rejectedDrive reports whether the server's log ends with a startup error that identifies drive as
-// unusable.
+// rejectedDrive reports whether the server failed to start because the given drive is unusable,
+// according to the end of its log.
 func (s *server) rejectedDrive(drive string) bool {
 	last := tailFile(filepath.Join(s.dir, "holdfast.log"), 1000)
 	_, why, found := strings.Cut(last, "the data directories cannot be used")

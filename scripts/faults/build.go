@@ -24,9 +24,9 @@ func buildServer(ctx context.Context, outputPath string, flags ...string) error 
 // buildPackage compiles the program pkg with buffer poisoning enabled and writes the executable to
 // outputPath.
 //
-// It uses "go run -exec=cp", which copies the executable instead of running it. Unlike "go build",
-// which links again for every new output path, "go run" caches the executable, so all scenarios
-// share one link step.
+// It uses "go run -exec=cp", which copies the executable instead of running it. "go run" caches the
+// executable, so all scenarios share one link step, whereas "go build" would link again for every
+// new output path.
 func buildPackage(ctx context.Context, pkg, outputPath string, flags ...string) error {
 	args := append([]string{"run", "-exec=cp", poisonFlag}, flags...)
 	if out, err := exec.CommandContext(ctx, "go", append(args, pkg, outputPath)...).CombinedOutput(); err != nil {
@@ -43,9 +43,9 @@ const (
 	nextLevelSource    = "maxLevel = 1 + "
 )
 
-// buildWithExtraLevel is like buildServer, but adds one protocol level. Upgrading to the resulting
-// binary therefore raises the cluster's level, even if the current version defines no new one.
-// Temporary files are written to tempDir.
+// buildWithExtraLevel is like buildServer, but builds a server that supports one additional
+// protocol level. Upgrading to that binary always raises the cluster's level, even if the current
+// version does not define a new level. Temporary files are written to tempDir.
 func buildWithExtraLevel(ctx context.Context, tempDir, outputPath string) error {
 	source, err := os.ReadFile(levelFile)
 	if err != nil {
@@ -137,10 +137,10 @@ func cachedFile(path string, create func(temp string) error) (string, error) {
 	return path, os.Rename(temp, path)
 }
 
-// downloadModules adds the dependencies of the given commit to the module cache, using tempDir for
-// temporary files. Earlier releases need modules that the current version does not. These must be
-// downloaded in advance, because the build runs in a network namespace that cannot reach a module
-// proxy.
+// downloadModules adds the dependencies of the given commit to the module cache. Earlier releases
+// need modules that the current version does not use. They must be downloaded in advance, because
+// the build runs in a network namespace that cannot reach a module proxy. Temporary files are
+// written to tempDir.
 func downloadModules(ctx context.Context, tempDir, commit string) error {
 	for _, name := range []string{"go.mod", "go.sum"} {
 		content, err := exec.CommandContext(ctx, "git", "show", commit+":"+name).Output()

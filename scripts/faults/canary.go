@@ -21,9 +21,9 @@ import (
 	"holdfast/scripts/faults/sniff"
 )
 
-// canaries holds the marker strings that the test searches for in network traffic and files.
-// Finding a secret marker indicates a leak. The other markers are controls, which must be found to
-// prove that the search works.
+// canaries holds marker strings that the test searches for in network traffic and files. Some
+// markers are secrets, and finding one indicates a leak. The others are not secret and must be
+// found, to prove that the search works.
 type canaries struct {
 	key                     []byte // SSE-C key
 	encrypted, plain, clear string // object contents: SSE-C over HTTPS, unencrypted over HTTPS, unencrypted over HTTP
@@ -155,8 +155,8 @@ func putAndGet(ctx context.Context, writer, reader *minio.Client, key, canary st
 	return nil
 }
 
-// sendControlCanary sends a canary over plain HTTP from one node's host to another node, to prove
-// that the capture can detect plaintext.
+// sendControlCanary sends a canary between two node hosts over plain HTTP, to prove that the
+// traffic capture can detect plaintext.
 func (s *scenarioRunner) sendControlCanary(ctx context.Context, from, to *member) error {
 	c, err := s.newClient(to, false, &http.Transport{DialContext: from.host.Dial, DisableKeepAlives: true})
 	if err != nil {

@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// clockJump and clockDrift are the amounts by which a node's clock is moved forward and
-	// backward. clockJump is large enough to make the node reject request signatures. clockDrift is
-	// not, but it makes the node's timestamps differ from those of the other nodes.
+	// clockJump and clockDrift are the offsets applied to a node's clock, in both directions.
+	// clockJump is large enough to make the node reject request signatures. clockDrift is smaller,
+	// and only makes the node's timestamps differ from those of the other nodes.
 	clockJump, clockDrift = time.Hour, 10 * time.Minute
 	// clockOffsetDuration is how long each clock offset stays in effect.
 	clockOffsetDuration = 4 * time.Second
@@ -120,9 +120,9 @@ func (m *member) setClockOffset(offset time.Duration) error {
 	return os.Rename(path+".new", path)
 }
 
-// clockScenario moves the clocks of the given nodes forward and backward, one node at a time, while
-// clients access a few keys concurrently through all nodes. The only effect that clients may
-// observe is that a node with a large offset rejects their signatures.
+// clockScenario moves the clocks of the given nodes forward and backward, one node at a time.
+// Meanwhile, clients access a few keys concurrently through all nodes. A node with a large offset
+// may reject their signatures, but clients must not observe any other effect.
 func (s *scenarioRunner) clockScenario(targets ...*member) scenario {
 	const name = "clock"
 	return scenario{name, func(ctx context.Context) error {

@@ -131,8 +131,8 @@ func (s *scenarioRunner) execute(ctx context.Context, dir string) (err error) {
 	return nil
 }
 
-// minClusterWriteRate is the minimum number of acknowledged writes per second under load. It is
-// less than a tenth of the rate on a two-core machine.
+// minClusterWriteRate is the minimum number of acknowledged writes per second under load. A
+// two-core machine achieves more than ten times this rate.
 const minClusterWriteRate = 1
 
 // reportTitle returns the command name and the flags that select scenarios.
@@ -150,7 +150,8 @@ func (o *clusterOptions) reportTitle() string {
 	return name
 }
 
-// runClientMatrix runs real S3 clients that alternate between a storage node and a front node.
+// runClientMatrix tests the cluster with real S3 clients, which alternate between a storage node
+// and a front node.
 func (s *scenarioRunner) runClientMatrix(ctx context.Context) error {
 	if s.clients == "" {
 		return nil
@@ -206,8 +207,8 @@ func containsAny(text string, words []string) bool {
 	return false
 }
 
-// reclaimDelay is the time until deleted or moved data is gone from the disks: --reclaim-after plus
-// the delay until the next scan.
+// reclaimDelay is how long it takes for deleted or moved data to be removed from the disks. It is
+// the value of --reclaim-after plus the delay until the next scan.
 const reclaimDelay = 13 * time.Second
 
 // runFinalChecks runs after all scenarios. It measures idle CPU usage and inspects the traffic
@@ -226,13 +227,13 @@ func (s *scenarioRunner) runFinalChecks(ctx context.Context) error {
 	return errors.Join(append(errs, s.checkOneLeaderPerTerm(), s.searchFiles(), s.checkDrives(ctx))...)
 }
 
-// checkDrives calls takeCensus and returns only its error.
+// checkDrives is like inspectDrives, but returns only the error.
 func (s *scenarioRunner) checkDrives(ctx context.Context) error {
 	_, err := s.takeCensus(ctx)
 	return err
 }
 
-// takeCensus verifies the contents of all drives. The nodes must be stopped. The error describes
+// inspectDrives verifies the contents of all drives. The nodes must be stopped. The error describes
 // any missing or corrupt data.
 func (s *scenarioRunner) takeCensus(ctx context.Context) (*census.Report, error) {
 	report, err := census.Take(ctx, census.Config{Drives: s.fleet.drivePaths()})

@@ -15,9 +15,9 @@ import (
 	"holdfast/scripts/faults/load"
 )
 
-// testUpgrade performs a rolling upgrade to the most recently built image under load, following
-// docs/upgrade.md. docker-compose locates the project through COMPOSE_FILE and
-// COMPOSE_PROJECT_NAME.
+// testUpgrade performs a rolling upgrade under load, following docs/upgrade.md. The nodes are
+// upgraded to the most recently built image. The environment variables COMPOSE_FILE and
+// COMPOSE_PROJECT_NAME select the docker-compose project.
 func (c *composeCluster) testUpgrade(ctx context.Context, maxPause time.Duration) error {
 	r := scenarioResult{name: "upgrade"}
 	begin := time.Now()

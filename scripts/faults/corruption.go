@@ -27,8 +27,8 @@ const (
 const healTimeout = 60 * time.Second
 
 // corruptionScenario returns a scenario that flips a bit in one of a drive's database tables, and
-// then a bit in its Raft log. It triggers a scrub after each flip. The node must recover from its
-// peers under load, without a restart.
+// then a bit in its Raft log. It triggers a scrub after each flip. The node must restore the
+// metadata from its peers while it is under load, and without a restart.
 func (s *scenarioRunner) corruptionScenario(m *member) scenario {
 	title := "damage " + m.host.Name
 	return scenario{title, func(ctx context.Context) error {
@@ -47,8 +47,8 @@ func (s *scenarioRunner) corruptionScenario(m *member) scenario {
 	}}
 }
 
-// ensureTablesExist restarts the node if its first drive has no table files yet, because a shutdown
-// flushes the in-memory tables to disk.
+// ensureTablesExist restarts the node if its first drive has no table files yet. The shutdown
+// creates these files by flushing the in-memory tables to disk.
 func (s *scenarioRunner) ensureTablesExist(ctx context.Context, m *member) error {
 	if tables, _ := filepath.Glob(filepath.Join(m.drives[0], tablesDir, "*.sst")); len(tables) > 0 {
 		return nil
@@ -164,9 +164,9 @@ func (s *scenarioRunner) scrubUntilHealed(ctx context.Context, m *member, healed
 	}
 }
 
-// countRebuiltReplicas returns the number of replicas from the given drive that have been rebuilt
-// since the given time, regardless of the destination drive. It gets this information from the logs
-// of all nodes.
+// countRebuiltReplicas searches the logs of all nodes and counts the replicas of the given drive
+// that have been rebuilt since the given time. A replica counts regardless of the drive on which it
+// was rebuilt.
 func (s *scenarioRunner) countRebuiltReplicas(since time.Time, driveID string) (n int, err error) {
 	for _, other := range s.fleet.members {
 		f, err := os.Open(other.logPath())

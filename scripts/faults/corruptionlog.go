@@ -22,7 +22,7 @@ var corruptionMessages = []string{
 	"does not match its stored checksum",
 }
 
-// releasedCorruptionMessages is the equivalent of corruptionMessages for releases up to 0.3.0.
+// legacyCorruptionMessages is the equivalent of corruptionMessages for releases up to 0.3.0.
 var releasedCorruptionMessages = []string{"wrong bytes", "another checksum than it was stored with"}
 
 // checkCorruptionLogs returns an error if any node has logged silent corruption. Once the data has

@@ -17,7 +17,7 @@ import (
 	"holdfast/scripts/faults/load"
 )
 
-// A keyOperation is an operation on a key that no other operation modifies. It records the versions
+// A keyOperation is a test operation that has exclusive use of one key. It records the versions
 // that the key should have before and after the operation, newest first.
 type keyOperation struct {
 	bucket, key   string
@@ -34,14 +34,14 @@ const deleteMarker = "marker"
 // shard log, and a large body spans several stripes.
 const smallBody, mediumBody, largeBody = 3 << 10, 200 << 10, 3<<20 + 17
 
-// An operation is a named kind of request. Its prepare function sets up a keyOperation while no
-// faults are injected.
+// An operation is a named kind of request. Its prepare function creates a keyOperation, and runs
+// before any fault is injected.
 type operation struct {
 	name    string
 	prepare func(context.Context, *crashWalk) (*keyOperation, error)
 }
 
-// crashOperations lists the operations that the walk command interrupts.
+// crashOperations lists the operations during which "faults walk" injects faults.
 var crashOperations = []operation{
 	{"put small", func(ctx context.Context, w *crashWalk) (*keyOperation, error) {
 		return w.preparePut(ctx, versionedBucket, nil, smallBody)
@@ -68,7 +68,8 @@ var crashOperations = []operation{
 	}},
 }
 
-// newKeyOperation creates a key with one version of each size. Half of the keys use SSE-C.
+// newKeyOperation returns an operation on a new key, after writing one version for each of the
+// given sizes. Half of the keys use SSE-C.
 func (w *crashWalk) newKeyOperation(ctx context.Context, bucket string, sizes ...int) (op *keyOperation, err error) {
 	op = &keyOperation{bucket: bucket, key: fmt.Sprintf("k%06d", len(w.completed))}
 	if w.rand.IntN(2) == 0 {
@@ -169,7 +170,7 @@ func prepareComplete(ctx context.Context, walk *crashWalk) (*keyOperation, error
 // last part.
 const partBytes = 5 << 20
 
-// prepareCopy prepares copying a large object over a small one.
+// prepareCopy prepares a copy that overwrites a small object with a large one.
 func prepareCopy(ctx context.Context, walk *crashWalk) (*keyOperation, error) {
 	source, err := walk.newKeyOperation(ctx, versionedBucket, largeBody)
 	if err != nil {
@@ -213,8 +214,9 @@ func (w *crashWalk) prepareDelete(ctx context.Context, bucket string, byVersionI
 	return d.setAction(after, func(ctx context.Context) error { return w.core.RemoveObject(ctx, d.bucket, d.key, opts) }), nil
 }
 
-// readVersions returns the digests of all versions of the operation's key, newest first. It returns
-// an error if the listings, the sizes, the ETags and a read without a version ID do not all agree.
+// readVersions returns the digests of all versions of the operation's key, newest first. It
+// cross-checks the listings, the sizes, the ETags and the result of a read without a version ID,
+// and returns an error if they are inconsistent.
 func (w *crashWalk) readVersions(ctx context.Context, op *keyOperation) ([]string, error) {
 	defer func(began time.Time) { w.stats.VerifyTime += time.Since(began) }(time.Now())
 	all := []string{}

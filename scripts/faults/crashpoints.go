@@ -27,17 +27,17 @@ import (
 const (
 	walkDrives    = 4
 	walkDiskBytes = 1 << 30
-	// shortWalkDuration is how long crash points are tested with --short.
+	// shortCrashTestDuration is how long crash points are tested with --short.
 	shortWalkDuration = 45 * time.Second
-	// minWalkWriteRate is the minimum number of acknowledged writes per second, including the time
-	// for restarts. It is less than a tenth of the rate on a two-core machine.
+	// minCrashTestWriteRate is the minimum number of acknowledged writes per second, averaged over
+	// a run that includes restarts. A two-core machine achieves more than ten times this rate.
 	minWalkWriteRate = 0.2
 	// The server is considered idle once it has made no traced system call for idleThreshold.
 	// idleTimeout is the maximum time to wait for the server to become idle.
 	idleThreshold, idleTimeout = 40 * time.Millisecond, 90 * time.Second
 )
 
-// crashWalk holds the state of the walk command, which injects a fault at every step of an
+// crashTest holds the state of the "faults walk" command, which injects a fault at every step of an
 // operation. A step is a system call that modifies a drive. The first phase kills the server before
 // each step and cuts the power to its drives. The second phase makes individual steps fail with
 // out-of-space errors; see enospc.go.
@@ -60,7 +60,7 @@ type crashWalk struct {
 	startFailure steps.Failure // failure to inject during the next startup
 }
 
-// walkMain implements the walk command, which runs in isolated namespaces.
+// walkMain implements the "faults walk" command, which runs in isolated namespaces.
 func walkMain(args []string) error {
 	var w crashWalk
 	e := &isolationConfig{kind: "walk", requirements: walkRequirements()}
@@ -247,7 +247,8 @@ func (w *crashWalk) waitIdle(ctx context.Context) error {
 	})
 }
 
-// testCrashPoints tests each crash point in turn. With --short it stops after shortWalkDuration.
+// testCrashPoints tests each crash point in turn. With --short it stops after
+// shortCrashTestDuration.
 func (w *crashWalk) testCrashPoints(ctx context.Context, points []crashPoint) error {
 	begin, tried := time.Now(), map[string]int{}
 	outcomes := map[string]int{}
@@ -350,10 +351,10 @@ func (w *crashWalk) cutPower() error {
 	return errors.Join(errs...)
 }
 
-// checkAtomicity verifies the result of an operation that may have been interrupted. An
-// acknowledged operation must be fully applied. An unacknowledged one must be applied fully or not
-// at all. If the operation was not applied, checkAtomicity retries it, as a client would, and the
-// retry must succeed.
+// checkAtomicity verifies the result of an operation that may have been interrupted. If the
+// operation was acknowledged, it must have been fully applied. Otherwise it must have been applied
+// either fully or not at all. An operation that was not applied is retried, as a client would do,
+// and the retry must succeed.
 func (w *crashWalk) checkAtomicity(ctx context.Context, op *keyOperation, acknowledged bool) (outcome string, err error) {
 	got, err := w.readVersions(ctx, op)
 	if err != nil {

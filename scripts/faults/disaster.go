@@ -128,8 +128,8 @@ func (d *disasterTest) testLostSecret(ctx context.Context) error {
 	return d.verifyVersions(ctx, nil)
 }
 
-// restoreDetectionDelay is how long a node must run before it can recognize a backup from before
-// that run as stale.
+// restoreDetectionDelay is how long a node must run after a backup is taken before it can detect
+// that the backup is stale.
 const restoreDetectionDelay = 40 * time.Second
 
 // testStaleRestore restores one node from an outdated backup and checks that the node refuses to

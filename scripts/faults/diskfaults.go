@@ -30,7 +30,7 @@ func (s *scenarioRunner) skip(name, reason string) {
 	s.page.Skip(name, reason)
 }
 
-// refillInterval is how often fillDisks claims any space that has been freed.
+// refillInterval is how often fillDisks fills any space that has become free.
 const refillInterval = 50 * time.Millisecond
 
 // fillDisks keeps the node's file systems full until the returned function is called to release the
@@ -132,7 +132,7 @@ func (s *scenarioRunner) fullDiskRestartScenario(m *member) scenario {
 }
 
 // maxHungDiskLatency is the latency limit for an operation while a disk is hung. It allows time for
-// the leaders on that disk to detect the hang.
+// the Raft leaders whose replicas are on that disk to detect the hang.
 const maxHungDiskLatency = 8 * time.Second
 
 // hungDiskScenario freezes a node's disks temporarily under load.
@@ -141,8 +141,8 @@ func (s *scenarioRunner) hungDiskScenario(m *member) scenario {
 }
 
 // permanentHangScenario freezes a node's disks until the cluster has rebuilt their contents
-// elsewhere. Rebuilding requires a spare node, so the scenario adds one if the cluster still has
-// its initial size.
+// elsewhere. Rebuilding requires a spare node, so the scenario adds a node unless the cluster has
+// already grown.
 func (s *scenarioRunner) permanentHangScenario(m *member) scenario {
 	hangs := s.newHangScenario("disk hangs for good "+m.host.Name, m, faultPlan{maxLatency: maxHungDiskLatency, inject: func(ctx context.Context) error {
 		return s.fleet.waitDrivesRetired(ctx, m, s.repairAfter+redundancyTimeout)
@@ -214,7 +214,7 @@ func (m *member) waitDrivesInService(ctx context.Context) error {
 	}
 }
 
-// unavailableDrive describes the first drive of the node that is out of service, including the
+// unavailableDrive returns a description of the node's first out-of-service drive, including the
 // reason. It returns "" if all drives are in service.
 func (m *member) unavailableDrive(ctx context.Context) (string, error) {
 	status, err := m.fleet.status(ctx)

@@ -30,7 +30,7 @@ const (
 	minDegradedWrites = 20
 )
 
-// A removal is a method of taking a drive's files away from a running server.
+// A removal is one way to make a drive's files disappear while the server is running.
 type removal struct {
 	name    string
 	prepare func(drive string) error // optional; runs first, while the server is stopped

@@ -12,8 +12,9 @@ const (
 	parity     = 2
 )
 
-// testDriveLoss repeatedly deletes two of the six drives of a stopped server, verifies all data and
-// waits for repair. The data survives the loss of the next pair only if the repair was complete.
+// testDriveLoss repeatedly stops the server and deletes two of its six drives. After each loss it
+// verifies all data and waits for repair. An incomplete repair shows up as data loss in the next
+// round.
 func testDriveLoss(ctx context.Context, st *serverTest) error {
 	st.load.Write(ctx, 60)
 	if err := st.load.Verify(ctx, "at rest"); err != nil {

@@ -21,8 +21,9 @@ import (
 	"holdfast/scripts/faults/steps"
 )
 
-// The second part of the walk command makes one step at a time fail with ENOSPC or EDQUOT. A
-// copy-on-write file system or a quota can cause these errors even when statfs reports free space.
+// The second part of the "faults walk" command makes one system call at a time fail with ENOSPC or
+// EDQUOT. A copy-on-write file system or a quota can cause these errors even when statfs reports
+// free space.
 
 const (
 	// shortENOSPCDuration is how long a --short run keeps injecting out-of-space errors. It
@@ -35,23 +36,25 @@ const (
 	// failureDelay is how long a system call blocks before it returns the injected error. The delay
 	// lets later log records queue up behind the failing one.
 	failureDelay = 150 * time.Millisecond
-	// burstWrites is the number of small objects written during failureDelay. With this many
-	// writes, the metadata group whose record fails almost always has another record queued.
+	// burstWrites is the number of small objects written during failureDelay. It is large enough
+	// that, when a group's log write fails, the same group almost always has another write queued.
 	burstWrites = 48
 	// raftWrite is the kind of step that appends to the Raft log.
 	raftWrite = "pwrite raft/N.log"
 	// gapMessage is logged by a server that finds a gap in a Raft log. The server recovers
 	// automatically, so clients do not notice the gap.
 	gapMessage = "the raft log has a gap"
-	// replacedMessage is logged by a server that discards a metadata database. Clients do not
-	// notice the loss unless the Raft log has been truncated.
+	// replacedMessage is logged by a server that discards a metadata database. Clients notice the
+	// loss only if the Raft log has been truncated.
 	replacedMessage = "metadata on the drive cannot be opened"
-	// lostTableMessage identifies the only acceptable reason for discarding a database: Badger
-	// ignores a failure to write a table during compaction. See docs/decisions/badger.md.
+	// lostTableMessage is logged when a database has lost a table, which is the only acceptable
+	// reason for discarding it. This can happen because Badger ignores errors when it writes a
+	// table during compaction. See docs/decisions/badger.md.
 	lostTableMessage = "tables, but the manifest lists"
 )
 
-// An activity is an operation, a shutdown or a startup of the server.
+// An activity is a piece of work during which an error can be injected: a client operation, a
+// server shutdown or a server startup.
 type activity struct {
 	name string
 	// run performs the activity with the failure f injected. It returns the operation to verify.
@@ -154,7 +157,7 @@ func (s *server) isRunning() bool {
 }
 
 // findFailurePoints performs each activity once and returns the steps at which an error can be
-// injected. The order is random, with two exceptions: a write to the Raft log comes first, and
+// injected. The first step is a write to the Raft log. The rest are in random order, except that
 // every kind of step appears once before any kind is repeated.
 func (w *crashWalk) findFailurePoints(ctx context.Context) ([]failurePoint, error) {
 	byKind := map[string][]failurePoint{}

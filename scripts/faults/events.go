@@ -21,8 +21,8 @@ const (
 	harnessIP = "10.77.0.254"
 )
 
-// testEventDelivery kills the server at random moments while the webhook is healthy, returns 500,
-// hangs or is down.
+// testEventDelivery kills the server at random moments and checks that its events are still
+// delivered. Meanwhile, the webhook may be healthy, returning 500, hung or down.
 func testEventDelivery(ctx context.Context, st *serverTest) error {
 	client, err := st.srv.client()
 	if err != nil {

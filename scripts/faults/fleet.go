@@ -42,8 +42,8 @@ type fleet struct {
 	allCreated    []*member // includes nodes that have been removed
 }
 
-// newFleet prepares a cluster of storage nodes and one front node in a new network. It does not
-// start them.
+// newFleet creates a new network and prepares a cluster in it, consisting of storage nodes and one
+// front node. It does not start the nodes.
 func newFleet(ctx context.Context, opts clusterOptions, dir string) (*fleet, error) {
 	net, err := netns.New(ctx)
 	if err != nil {
@@ -73,7 +73,7 @@ func newFleetInNetwork(ctx context.Context, net *netns.Net, prefix string, opts 
 	return f, err
 }
 
-// diskBytes is the size of a drive with --disks.
+// diskBytes is the size of each drive when --disks is set.
 const diskBytes = 4 << 30
 
 // generateSecrets creates the files that hold the cluster secret and the metrics token.
@@ -89,7 +89,7 @@ func (f *fleet) generateSecrets(ctx context.Context) error {
 	return errors.Join(os.WriteFile(f.secretFile, secret, 0o600), os.WriteFile(f.tokenFile, []byte(f.token+"\n"), 0o600))
 }
 
-// newMember creates the network host and the drives of a node without starting it.
+// newMember creates the network host and the drives for a node. It does not start the node.
 func (f *fleet) newMember(ctx context.Context, name string, numDrives int) (*member, error) {
 	h, err := f.net.Add(ctx, name)
 	if err != nil {
@@ -268,8 +268,8 @@ func (m *member) describeProblems() string {
 	return fmt.Sprintf("%d queued for repair, problems: %v", s.Repair.Queued, s.Trouble)
 }
 
-// partitionNode drops the outbound traffic, the inbound traffic or both between m and the other
-// nodes. Clients can still reach m.
+// partitionNode drops traffic between m and the other nodes in the selected directions. Clients can
+// still reach m.
 func (f *fleet) partitionNode(ctx context.Context, m *member, outbound, inbound bool) error {
 	m.setCondition(load.Partitioned)
 	for _, other := range f.allNodes() {
@@ -359,9 +359,8 @@ func (f *fleet) waitRebalanced(ctx context.Context, timeout, stableFor time.Dura
 	}
 }
 
-// isRebalanced reports whether the rebalancer has completed its survey and has nothing left to
-// move. It also requires the status to list all drives, because a node learns about new drives with
-// a delay of one second.
+// isRebalanced reports whether the rebalancer has finished scanning and has nothing left to move.
+// The status must also list all drives, because a node takes a second to learn about new drives.
 func (f *fleet) isRebalanced(status *operations.Status) bool {
 	alive := map[string]int{}
 	for i := range status.Drives {

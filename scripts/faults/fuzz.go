@@ -51,8 +51,8 @@ func fuzzMain(args []string) error {
 // testFunc identifies a test or fuzz target in the repository.
 type testFunc struct{ dir, name string }
 
-// findTests returns the tests and fuzz targets under root whose names start with prefix, which is a
-// regular expression.
+// findTests returns the tests and fuzz targets under root whose names start with a match for the
+// regular expression prefix.
 func findTests(root, prefix string) (tests []testFunc, err error) {
 	declared := regexp.MustCompile(`(?m)^func (` + prefix + `\w*)\(\w+ \*testing\.[TF]\)`)
 	err = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {

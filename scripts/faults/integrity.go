@@ -72,11 +72,11 @@ func integrityMain(args []string) error {
 }
 
 const (
-	// minBurstWriteRate is the minimum number of acknowledged writes per second during bursts. It
-	// is less than a tenth of the rate on a two-core machine.
+	// minBurstWriteRate is the minimum number of acknowledged writes per second during bursts. A
+	// two-core machine achieves more than ten times this rate.
 	minBurstWriteRate = 3
-	// minCompared is the minimum number of objects that a run must verify in full. The same minimum
-	// applies to the data records whose shards are compared.
+	// minCompared is the minimum number of objects that a run must verify in full. A run must also
+	// compare the shards of at least this many data records.
 	minCompared = 100
 	// burstDuration is how long the clients run before and after each fault.
 	burstDuration = 4 * time.Second
@@ -90,7 +90,8 @@ type integrityTest struct {
 	hotNode *member // node that receives most requests
 }
 
-// lastRelease is the value of --old that builds and uses the previous release.
+// lastRelease is the special value of the --old flag that selects the previous release, which is
+// then built from source.
 const lastRelease = "release"
 
 func (t *integrityTest) execute(ctx context.Context, dir string) (err error) {
@@ -126,8 +127,8 @@ func (t *integrityTest) execute(ctx context.Context, dir string) (err error) {
 	return errors.Join(err, t.compareShards(ctx)) // the drive contents may explain a failure
 }
 
-// verify reads complete objects and compares their contents. It aborts if a node crashes, because
-// read errors are meaningless after that.
+// verify reads objects in full and checks their contents. It aborts if a node crashes, because read
+// errors are meaningless after that.
 func (t *integrityTest) verify(ctx context.Context, allObjects bool) (objects int, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watch sync.WaitGroup

@@ -62,8 +62,8 @@ const (
 	maxPauseDuration = 6 * time.Second
 )
 
-// rollingRestart restarts every storage node except hotNode, which receives most requests. This
-// breaks all streams that hotNode has open to its peers.
+// rollingRestart restarts every storage node except hotNode, the node that receives most requests.
+// The restarts break all streams that hotNode has open to its peers.
 func (t *integrityTest) rollingRestart(ctx context.Context, _ *member) error {
 	for _, m := range t.fleet.members {
 		if m == t.hotNode {

@@ -57,8 +57,8 @@ func measureUsage(pid int, metrics []byte) (resourceUsage, error) {
 	return l, nil
 }
 
-// isPrecreatedShardFile reports whether an open file is an empty file that was created in advance
-// for a future shard.
+// isPrecreatedShardFile reports whether an open file is an empty placeholder created for a future
+// shard.
 func isPrecreatedShardFile(fdPath, target string) bool {
 	if !strings.Contains(target, "/blobs/") {
 		return false
@@ -82,11 +82,12 @@ func isReadOnlyFD(pid int, fd string) bool {
 const (
 	// A baseline is the minimum of baselineSamples samples, taken sampleInterval apart.
 	baselineSamples, sampleInterval = 8, 250 * time.Millisecond
-	// serverReleaseTimeout is how long a server may take to release resources after a load. It must
-	// be short enough to catch leaked files before the garbage collector closes them.
+	// serverReleaseTimeout is how long a server may take to release resources after the load stops.
+	// It must be short enough to catch leaked files before the garbage collector closes them.
 	serverReleaseTimeout = 30 * time.Second
-	// nodeReleaseTimeout is how long a cluster node may take to release resources after a load. It
-	// is longer because a node keeps idle peer connections open for a minute.
+	// nodeReleaseTimeout is how long a cluster node may take to release resources after the load
+	// stops. It is longer than serverReleaseTimeout because a node keeps idle peer connections open
+	// for a minute.
 	nodeReleaseTimeout = 90 * time.Second
 )
 
@@ -117,8 +118,8 @@ func waitForBaseline(ctx context.Context, timeout time.Duration, baseline resour
 	})
 }
 
-// usageBaseline is the first idle measurement of a node. It is valid only for the same process and
-// cluster size.
+// usageBaseline holds the resource usage of a node when it was first measured while idle. It
+// becomes invalid if the node restarts or the cluster size changes.
 type usageBaseline struct {
 	pid, nodes int
 	usage      resourceUsage

@@ -16,13 +16,14 @@ const (
 	// linearFaultDuration is the duration of each fault and of the gap between faults. It is longer
 	// than a leader election.
 	linearFaultDuration = 5 * time.Second
-	// minHistoryRate is the minimum number of operations per second for a meaningful history.
+	// minHistoryRate is the minimum number of operations per second needed for the linearizability
+	// check to be meaningful.
 	minHistoryRate = 50
 )
 
-// linearizabilityScenario injects node faults one at a time while clients access a few keys
-// concurrently through all nodes, and then checks that the history is linearizable. There is no
-// grace period: a paused node receives requests as soon as it resumes.
+// linearizabilityScenario checks that operations remain linearizable during node faults. Clients
+// access a few keys concurrently through all nodes while the faults are injected one at a time. A
+// paused node receives requests as soon as it resumes, with no grace period.
 func (s *scenarioRunner) linearizabilityScenario(numFaults int) scenario {
 	name := "linearizable"
 	return scenario{name, func(ctx context.Context) error {

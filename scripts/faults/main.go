@@ -93,8 +93,8 @@ type serverTest struct {
 }
 
 // serverTests maps command names to single-server tests. Each entry includes the minimum number of
-// acknowledged writes per second under load, which is less than a tenth of the rate on a two-core
-// machine.
+// acknowledged writes per second under load. A two-core machine achieves more than ten times that
+// rate.
 var serverTests = map[string]struct {
 	play  func(context.Context, *serverTest) error
 	least float64

@@ -42,7 +42,8 @@ type member struct {
 
 const (
 	s3Port = "9000"
-	// startTimeout is generous because the machine may be busy with other work.
+	// startTimeout is how long a node may take to start. It is generous because the machine may be
+	// busy with other work.
 	startTimeout = 90 * time.Second
 	// stopTimeout is how long a node may take to shut down. It is longer than the node's own
 	// timeout for finishing in-flight requests.

@@ -73,8 +73,8 @@ func (t *serverTest) flipBitOnline(ctx context.Context, round int) error {
 	return nil
 }
 
-// healedDriveCount returns the number of drives that the server has healed since it started, and
-// its process ID.
+// healedDriveCount returns the number of drives that the server has healed since it started. It
+// also returns the server's process ID.
 func (t *serverTest) healedDriveCount(ctx context.Context) (n int64, pid int, err error) {
 	body, err := callAdminAPI(ctx, t.srv.http, rootCredentials(), http.MethodGet, t.srv.address, "status")
 	if err != nil {
@@ -130,8 +130,8 @@ func randomTableByte(rnd *rand.Rand, drive string) (path string, off int64, err 
 	return path, rnd.Int64N(info.Size()), nil
 }
 
-// randomRaftByte picks a random byte in a record header of the drive's Raft log. Choosing a header
-// avoids the padding and the unused space after the last record. The byte is in the oldest segment,
+// randomRaftByte picks a random byte in a record header of the drive's Raft log. It uses headers in
+// order to avoid padding and the unused space after the last record. It uses the oldest segment
 // because newer segments may still be empty.
 func randomRaftByte(rnd *rand.Rand, drive string) (path string, off int64, err error) {
 	segments, err := filepath.Glob(filepath.Join(drive, "raft", "*.log"))

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// sourceBucket is the bucket whose changes are delivered. The remote site has a bucket with the
-	// same name.
+	// sourceBucket is the bucket whose changes are sent to the destinations. The remote site has a
+	// bucket with the same name.
 	sourceBucket = "told"
 	// keysPerReceiver is the number of keys written for each event receiver.
 	keysPerReceiver = 4
@@ -152,8 +152,8 @@ func (t *deliveryTest) stopAll() {
 	}
 }
 
-// startWriters modifies the keys of all receivers until stop is closed. The returned function waits
-// for the writers to finish.
+// startWriters starts goroutines that modify the keys of each receiver until stop is closed. The
+// returned function waits for them to finish.
 func (t *deliveryTest) startWriters(ctx context.Context, stop <-chan struct{}) (wait func() error) {
 	var (
 		all    sync.WaitGroup
@@ -219,8 +219,7 @@ func (t *deliveryTest) runRound(ctx context.Context, round int) error {
 	return errors.Join(err, tests())
 }
 
-// allHaveNewChanges reports whether the number of changes for every destination has grown between
-// the two snapshots.
+// allHaveNewChanges reports whether every destination has more changes in after than in before.
 func allHaveNewChanges(before, after map[string][]receivers.Change) bool {
 	oldCounts, newCounts := map[string]int{}, map[string]int{}
 	for _, one := range []struct {
@@ -240,8 +239,8 @@ func allHaveNewChanges(before, after map[string][]receivers.Change) bool {
 	return len(newCounts) > 0
 }
 
-// describeUndelivered describes the undelivered changes of the first destination that has any. It
-// returns "" if there are none.
+// describeUndelivered finds the first destination with undelivered changes and returns a
+// description of those changes. It returns "" if everything has been delivered.
 func (t *deliveryTest) describeUndelivered(ctx context.Context, dests []*destination, changesByKey map[string][]receivers.Change) (string, error) {
 	for _, p := range dests {
 		missing, err := p.missingChanges(ctx, changesByKey)

@@ -24,7 +24,8 @@ type replicaSite struct {
 // siteName is the name of the replication target for the remote site.
 const siteName = "away"
 
-// startSite starts the remote site. A new cluster needs a few seconds before it accepts replicas.
+// startSite starts the remote site. A new cluster needs a few seconds before it accepts replicated
+// objects.
 func (t *deliveryTest) startSite(ctx context.Context) error {
 	dir := filepath.Join(t.srv.dir, siteName)
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -51,8 +52,8 @@ func (t *deliveryTest) startSite(ctx context.Context) error {
 	return t.createBucket(ctx, srv)
 }
 
-// registerTarget creates new replication credentials on the site and adds it as a target on the
-// source server.
+// registerTarget creates new replication credentials on the site, and then adds the site as a
+// target on the source server.
 func (s *replicaSite) registerTarget(ctx context.Context) error {
 	made, err := s.srv.runAdmin(ctx, "replication", "source", "add", "home", "--buckets", sourceBucket)
 	if err != nil {

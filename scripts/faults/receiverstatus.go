@@ -23,8 +23,8 @@ type reportedStatus struct {
 	errors map[string]string // last error, by target
 }
 
-// versionsToCheck is the number of versions per key, newest first, whose replication status is
-// checked in each poll.
+// versionsToCheck is the number of recent versions of each key whose replication status is checked
+// in each poll.
 const versionsToCheck = 2
 
 // checkStatus fetches the target status through the admin API, the metrics and the S3 API, and
@@ -127,9 +127,9 @@ func (t *deliveryTest) replicationStatuses(ctx context.Context, changesByKey map
 	return status, nil
 }
 
-// startTargetTests sends a test event to each target in the background. The returned function
-// cancels any unfinished tests, and returns an error if a failing target passed its test or a
-// healthy target failed it. The caller must call that function before changing any target's mode.
+// startTargetTests sends a test event to each target in the background. The caller must call finish
+// before changing the mode of any target. The finish function cancels any unfinished tests. It
+// returns an error if the test succeeded for a broken target or failed for a healthy target.
 func (t *deliveryTest) startTargetTests(ctx context.Context) (finish func() error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var (
@@ -138,8 +138,8 @@ func (t *deliveryTest) startTargetTests(ctx context.Context) (finish func() erro
 		wrong error
 	)
 	for _, p := range t.destinations {
-		// Skip slow targets. Also skip full replication targets, which pass because the test writes
-		// nothing.
+		// Skip slow targets. Also skip replication targets that are out of space, because the test
+		// writes nothing and would succeed.
 		if p.mode == receivers.Slow || (p.allKeys || p.newestOnly) && p.mode == receivers.Full {
 			continue
 		}

@@ -25,11 +25,12 @@ type thirdPartyStore struct {
 	rejectCount int // number of times the rejecting mode was set
 }
 
-// storeName is the store's target name and the prefix of the keys that it receives.
+// storeName is the name under which the store is registered as a target. It is also the prefix of
+// the keys that the store receives.
 const storeName = "store"
 
-// storeRules returns a configuration that replicates all keys to the remote site, and the keys
-// under storeName to the third-party store as well.
+// storeRules returns a configuration that replicates all keys to the remote site. Keys with the
+// prefix storeName are also replicated to the third-party store.
 func storeRules() string {
 	return strings.NewReplacer("arn:aws:s3::other:"+siteBucket, "arn:aws:s3::"+siteName+":"+sourceBucket, "</ReplicationConfiguration>",
 		`<Rule><ID>store</ID><Priority>2</Priority><Filter><Prefix>`+storeName+`/</Prefix></Filter><Status>Enabled</Status><DeleteMarkerReplication><Status>Enabled</Status></DeleteMarkerReplication>`+
@@ -88,10 +89,10 @@ func (s *thirdPartyStore) registerTarget(ctx context.Context, region string) err
 	return err
 }
 
-// SetMode implements receivers.Receiver. Every other time that the Rejecting mode is set, it causes
+// SetMode implements receivers.Receiver. On every second switch to the Rejecting mode, it provokes
 // the rejections by registering the target with the wrong region. When the store leaves that mode,
-// SetMode reapplies the replication rules, as an operator would, so that permanently failed
-// versions are sent again.
+// SetMode reapplies the replication rules, as an operator would. This resends the versions that had
+// failed permanently.
 func (s *thirdPartyStore) SetMode(ctx context.Context, mode receivers.Mode) error {
 	prev, region, behave := s.prevMode, receivers.StoreRegion, mode
 	s.prevMode = mode
@@ -109,8 +110,8 @@ func (s *thirdPartyStore) SetMode(ctx context.Context, mode receivers.Mode) erro
 	return s.t.putBucketConfig(ctx, "replication", storeRules())
 }
 
-// compareWithSource checks that the store holds exactly the newest versions on the source server,
-// and returns their number.
+// compareWithSource checks that, under the store's key prefix, the store and the source server have
+// the same current objects. It returns the number of objects.
 func (s *thirdPartyStore) compareWithSource(ctx context.Context) (n int, err error) {
 	var all [2]map[string]string
 	for i, at := range []*server{s.t.srv, s.backend} {

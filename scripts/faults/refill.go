@@ -25,8 +25,8 @@ import (
 const (
 	refillBucket = "filler"
 	// refillDiskBytes is the size of each file system. It is just large enough for an emptied drive
-	// to accept writes again: the drive needs 320 MiB of free space, and its logs, its ballast file
-	// and the btrfs metadata can occupy another 400 MiB.
+	// to accept writes again. The drive needs 320 MiB of free space, and another 400 MiB can be
+	// taken up by its logs, its ballast file and btrfs metadata.
 	refillDiskBytes = 768 << 20
 	// refillWorkers is the number of concurrent requests used to write and read objects.
 	refillWorkers = 8
@@ -36,9 +36,9 @@ const (
 	// fullAfterRejections is the number of consecutive rejected writes after which the cluster is
 	// considered full.
 	fullAfterRejections = 50
-	// fillTimeout is the maximum time to fill the cluster. resumeTimeout is the maximum time for
-	// the emptied cluster to accept writes again. It allows for the shards of recently read
-	// objects, which are kept for a minute after deletion.
+	// fillTimeout is the maximum time to fill the cluster. resumeTimeout is how long the emptied
+	// cluster may take to accept writes again. It must be long enough to cover the minute for which
+	// the shards of recently read objects are kept after deletion.
 	fillTimeout, resumeTimeout = 5 * time.Minute, 2 * time.Minute
 )
 
@@ -108,7 +108,8 @@ func (r *refillTest) run(ctx context.Context, dir string, rounds int) (err error
 		return err
 	}
 	for round := range rounds {
-		// The second round fills the drives mostly with metadata, the others mostly with shards.
+		// The second round fills the drives mostly with metadata. The other rounds fill them mostly
+		// with shards.
 		inlinePerSharded := []uint64{20, 300}[round%2]
 		if err := r.runUnderLoad(ctx, func() error { return r.fillAndEmpty(ctx, inlinePerSharded) }); err != nil {
 			return fmt.Errorf("round %d: %w", round+1, err)
@@ -142,7 +143,8 @@ func (r *refillTest) createDisks() (err error) {
 	return r.quota.SetQuota(refillDiskBytes * 9 / 10) // about the usable size of the others
 }
 
-// runUnderLoad calls fn while the load generator runs, and then verifies the ledger.
+// runUnderLoad calls fn while the load generator runs, and then checks the stored data against the
+// generator's record of writes.
 func (r *refillTest) runUnderLoad(ctx context.Context, fn func() error) error {
 	r.load.Start(ctx)
 	err := fn()
@@ -179,8 +181,8 @@ func (r *refillTest) fillAndEmpty(ctx context.Context, inlinePerSharded uint64) 
 	return nil
 }
 
-// exhaustHiddenQuota writes until a drive has exhausted a quota that its node cannot detect in
-// advance. The node must keep running, and the drive must return to service when the quota is
+// exhaustHiddenQuota writes until a drive reaches a file system quota that the node cannot detect
+// in advance. The node must keep running, and the drive must return to service when the quota is
 // raised.
 func (r *refillTest) exhaustHiddenQuota(ctx context.Context) error {
 	r.page.RecordFault("hidden quota exhausted")

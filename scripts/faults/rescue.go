@@ -34,8 +34,9 @@ type rescueOptions struct {
 }
 
 const (
-	// maxLostDrives is the maximum number of drives to remove, out of six. Removing more than two
-	// makes objects stored with the 4+2 scheme unrecoverable, so the test covers that case too.
+	// maxLostDrives is the maximum number of drives to remove, out of six. It deliberately exceeds
+	// the two losses that the 4+2 scheme tolerates, so that the test also covers unrecoverable
+	// objects.
 	maxLostDrives = 5
 	// minRecovered is the minimum number of versions that a run must recover and compare.
 	minRecovered = 100
@@ -235,8 +236,8 @@ func (t *rescueTest) runRound(ctx context.Context, round int) error {
 	return errors.Join(err, os.RemoveAll(to))
 }
 
-// verifyRecovered checks the rescue output against the ledger and against what is recoverable from
-// the remaining drives.
+// verifyRecovered checks that the rescue recovered exactly the versions that can be read from the
+// remaining drives, and that they match what the test wrote.
 func (t *rescueTest) verifyRecovered(dir string, remainingDrives []id.Drive) (recovered int, err error) {
 	list, err := os.Open(filepath.Join(dir, rescue.AuxDirName, rescue.ListFileName))
 	if err != nil {
@@ -311,7 +312,7 @@ func expectedState(v *stock.Version, loc census.Location, survives func(id.Drive
 	return string(rescue.Recovered)
 }
 
-// compareVersion checks a recovered version against its ledger entry.
+// compareVersion checks that a recovered version matches the version that the test wrote.
 func compareVersion(dir string, v *stock.Version, entry *rescue.Entry) error {
 	if entry.DeleteMarker != v.DeleteMarker || entry.Newest != v.Newest {
 		return fmt.Errorf("flags differ from the ledger: delete marker %v, newest %v", entry.DeleteMarker, entry.Newest)

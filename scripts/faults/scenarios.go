@@ -121,8 +121,8 @@ func (s *scenarioRunner) driveRemovalScenario(m *member) scenario {
 	}}
 }
 
-// killAllScenario kills all nodes at the same time, corrupts the Raft log of one, and restarts
-// them. The corrupted node's replicas must not vote, and must be rebuilt from their peers.
+// killAllScenario kills all nodes at the same time, corrupts the Raft log of one node, and restarts
+// them all. The replicas on the corrupted node must not vote, and must be rebuilt from their peers.
 func (s *scenarioRunner) killAllScenario(corrupted *member) scenario {
 	name := "all killed"
 	return scenario{name, func(ctx context.Context) error {
@@ -191,9 +191,9 @@ func (s *scenarioRunner) interruptedAddScenario(nodeName string, nodeToPause *me
 // timeout.
 const interruptDuration = 4 * time.Second
 
-// rebalanceStableTime is how long the cluster must report no pending moves before rebalancing
-// counts as finished. The delay is needed because a new leader takes time to rediscover pending
-// moves.
+// rebalanceStableTime is how long the cluster must report no pending moves before rebalancing is
+// considered finished. A new leader takes time to rediscover pending moves, so a single report is
+// not enough.
 const rebalanceStableTime = time.Second
 
 // checkRebalance waits until rebalancing has finished and checks that the new node m has received

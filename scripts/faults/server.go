@@ -44,7 +44,8 @@ func (s *server) setCondition(condition load.Condition) {
 const (
 	accessKey = "faults"
 	secretKey = "faults-secret-of-the-harness"
-	// readyTimeout is generous because the machine may be busy with other work.
+	// readyTimeout is how long the server may take to become ready. It is generous because the
+	// machine may be busy with other work.
 	readyTimeout = 90 * time.Second
 )
 

@@ -138,8 +138,8 @@ func (s *server) putBucketConfig(ctx context.Context, subresource, body string) 
 	return err
 }
 
-// writeDuring runs writers against the given sites for siteLossWriteTime. If action is not nil,
-// writeDuring then calls it and keeps the writers running until it returns.
+// writeDuring writes to the given sites for siteLossWriteTime. It then calls action, if not nil,
+// and keeps writing until action returns.
 func (l *siteLossTest) writeDuring(ctx context.Context, action func() error, targets ...*sites.Site) error {
 	stop, failed := make(chan struct{}), make(chan error, len(targets)*l.writers)
 	var all sync.WaitGroup
@@ -162,8 +162,8 @@ func (l *siteLossTest) writeDuring(ctx context.Context, action func() error, tar
 	return err
 }
 
-// runRound destroys the first site and restores it with the commands from the manual, while clients
-// keep writing to the second.
+// runRound destroys the first site and restores it with the commands from the manual. Meanwhile,
+// clients keep writing to the second site.
 func (l *siteLossTest) runRound(ctx context.Context, round int) error {
 	l.servers[0].kill()
 	if err := os.RemoveAll(l.servers[0].data); err != nil {
@@ -246,8 +246,8 @@ func (l *siteLossTest) importFromSurvivor(ctx context.Context) error {
 // importIncompleteMessage is printed by "import verify" if anything is missing on the new site.
 const importIncompleteMessage = "The import is incomplete"
 
-// runImportCommand runs an import subcommand on the new site. It retries "verify" for up to
-// convergenceTimeout while data is still being copied in the background.
+// runImportCommand runs an import subcommand on the new site. Data may still be arriving in the
+// background, so the "verify" subcommand is retried for up to convergenceTimeout.
 func (l *siteLossTest) runImportCommand(ctx context.Context, args ...string) error {
 	for deadline := time.Now().Add(convergenceTimeout); ; {
 		out, err := l.servers[0].runAdmin(ctx, append([]string{"import"}, args...)...)

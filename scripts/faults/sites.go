@@ -35,11 +35,11 @@ const (
 	siteRecoveryTime = 10 * time.Second
 	// convergenceTimeout is how long the sites may take to converge after the last write.
 	convergenceTimeout = 2 * time.Minute
-	// maxLagUnderreport and maxLagOverreport limit how far the reported replication lag may be
-	// below or above the age of the oldest missing version. The reported lag can be higher for
-	// three reasons:
+	// The reported replication lag should be close to the age of the oldest missing version. It may
+	// be lower by at most maxLagUnderreport, or higher by at most maxLagOverreport. It can be
+	// higher for three reasons:
 	//
-	//   - It includes tag and lock changes, which the ledger omits.
+	//   - It includes tag and lock changes, which the test does not track.
 	//   - Deliveries are acknowledged only once per second.
 	//   - A failed target is retried after a delay of up to 15 s.
 	maxLagUnderreport, maxLagOverreport = 3 * time.Second, 45 * time.Second

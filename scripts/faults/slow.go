@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	// injectedDelay is the latency added to a slow node's traffic, in each direction, or to its
-	// disk I/O.
+	// injectedDelay is the latency added to a slow node's disk I/O or to each direction of its
+	// network traffic.
 	injectedDelay = 300 * time.Millisecond
-	// During the fault, the 99th percentile read latency through the healthy nodes must not exceed
-	// the larger of latencyFloor and maxSlowdownFactor times the baseline. The floor allows for
-	// noise when all processes share two cores.
+	// During the fault, the 99th percentile latency of reads through healthy nodes may be at most
+	// maxSlowdownFactor times the baseline. Latencies up to latencyFloor are always accepted, to
+	// allow for noise when all processes share two cores.
 	maxSlowdownFactor, latencyFloor = 3, 100 * time.Millisecond
 	// reconnectDelay is how long to wait for peers to reconnect through the proxy before adding
 	// latency.
@@ -33,7 +33,8 @@ const (
 	slowName, slowBucket = "slow", "slow"
 )
 
-// A slowdown holds the functions that set up, start and stop a fault that makes a node slow.
+// A slowdown is a fault that makes a node slow. It holds the functions that set up, start and stop
+// the fault.
 type slowdown struct {
 	prepare, start, stop func(context.Context) error
 }
@@ -145,8 +146,7 @@ func (s *scenarioRunner) newSlowNodeScenario(name string, newSlowdown func(conte
 	}}
 }
 
-// busiestLeader returns the node that leads the most metadata groups, and the number of those
-// groups.
+// busiestLeader returns the node that leads the most metadata groups, and how many groups it leads.
 func (f *fleet) busiestLeader(ctx context.Context) (leader *member, groups int, err error) {
 	s, err := f.status(ctx)
 	if err != nil {

@@ -43,9 +43,9 @@ const (
 	attachTimeout = 90 * time.Second
 )
 
-// syscallFaultScenario makes a running node's system calls fail or falsely succeed, then cuts its
-// power and restarts it. A failing drive must be taken offline before the power cut, and no
-// acknowledged write may be lost.
+// syscallFaultScenario makes a running node's system calls fail or falsely report success. It then
+// cuts the node's power and restarts it. The node must take a failing drive offline before the
+// power cut, and no acknowledged write may be lost.
 func (s *scenarioRunner) syscallFaultScenario(fault syscallFault, m *member) scenario {
 	name := fault.name + " " + m.host.Name
 	return scenario{name, func(ctx context.Context) error {

@@ -19,8 +19,8 @@ import (
 	"holdfast/scripts/faults/report"
 )
 
-// previousRelease is the commit of the latest release, 0.3.0, from which the upgrade scenarios
-// start.
+// previousRelease is the commit of release 0.3.0, the latest release. The upgrade scenarios start
+// from this commit.
 const previousRelease = "4623a155"
 
 // upgradeOptions holds the flags of the upgrade command.
@@ -84,8 +84,8 @@ func (u *upgradeTest) buildOldBinary(ctx context.Context, dir, commit string) (e
 		return nil
 	}
 	u.old, err = buildCommit(ctx, dir, commit)
-	// A shallow clone lacks the previous release, so start from HEAD instead. The new binary still
-	// differs by its extra protocol level.
+	// A shallow clone does not contain the previous release, so use HEAD as the old version. The
+	// new binary still differs from it, because it has an extra protocol level.
 	if errors.Is(err, errNoCommit) && commit == previousRelease {
 		u.logf("%s is not in this clone; upgrading from HEAD instead", commit)
 		u.old, err = buildCommit(ctx, dir, "HEAD")
@@ -194,8 +194,8 @@ func (u *upgradeTest) switchBinary(ctx context.Context, name string, members []*
 	return errors.Join(err, ctx.Err())
 }
 
-// compareReplicas stops the mixed-version cluster, checks that the replicas of each group are
-// identical, and restarts it.
+// compareReplicas stops the mixed-version cluster and checks that the replicas of each group are
+// identical. It then restarts the cluster.
 func (u *upgradeTest) compareReplicas(ctx context.Context) error {
 	if err := u.stopAndCheckDrives(ctx); err != nil {
 		return fmt.Errorf("with mixed versions: %w", err)
@@ -209,9 +209,9 @@ func (u *upgradeTest) compareReplicas(ctx context.Context) error {
 	return u.fleet.forEachNode(func(m *member) error { return m.waitReady(ctx) })
 }
 
-// finishUpgrade finalizes the upgrade. If this raises the protocol level, it checks that a node
-// running the old version is rejected and reports the reason. If extraLevel is true, it is an error
-// for the level to stay the same.
+// finishUpgrade finalizes the upgrade. If the protocol level rises, it checks that the cluster
+// rejects a node running the old version, and that the node reports the reason. If extraLevel is
+// true, the level must rise.
 func (u *upgradeTest) finishUpgrade(ctx context.Context, extraLevel bool) error {
 	state, err := u.fleet.upgradeState(ctx)
 	if err != nil {

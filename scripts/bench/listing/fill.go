@@ -31,7 +31,7 @@ func (m *measurement) put(ctx context.Context, bucket, key string) error {
 	return err
 }
 
-// deleters is the number of clients that delete concurrently.
+// deleteConcurrency is the number of clients that delete objects concurrently.
 const deleters = 6
 
 // deleteObjects deletes the generated objects in batches of 1,000.

@@ -160,8 +160,8 @@ func (m *measurement) measureDeleteMarkers(ctx context.Context) error {
 	return m.measureAfterDeletion(ctx, "hidden", true)
 }
 
-// measureAfterDeletion deletes all objects in a bucket except the last key, and measures listings
-// of that key during and after the deletion.
+// measureAfterDeletion deletes all objects in a bucket except the last one. It measures the cost of
+// listing the remaining object during and after the deletion.
 func (m *measurement) measureAfterDeletion(ctx context.Context, bucket string, versioned bool) error {
 	fresh := bucket + "-fresh"
 	key := func(n int) string { return fmt.Sprintf("queue/%08d", n) }

@@ -17,9 +17,9 @@ import (
 	tmtypes "github.com/aws/aws-sdk-go-v2/feature/s3/transfermanager/types"
 )
 
-// transferClient implements the test steps with the SDK's transfer manager, which transfers
-// checksummed parts and ranges concurrently and can download whole directories. The steps for
-// copies and presigned URLs are omitted, because the manager adds no behavior of its own to them.
+// transferClient implements the test steps with the SDK's transfer manager. The manager transfers
+// parts and ranges concurrently, with checksums, and can download whole directories. The steps for
+// copies and presigned URLs are omitted, because the manager adds nothing to those operations.
 type transferClient struct {
 	*client
 	manager *tm.Client
@@ -48,7 +48,8 @@ func (t *transferClient) upload(ctx context.Context, key string, body io.Reader)
 	return out, nil
 }
 
-// download reads an object into memory, either by its uploaded parts or by ranges.
+// download reads an object into memory. Depending on mode, it requests either part numbers or byte
+// ranges.
 func (t *transferClient) download(ctx context.Context, key string, mode tmtypes.GetObjectType, byteRange *string) ([]byte, error) {
 	// Preallocate the buffer to avoid a reallocation for every block.
 	into := tmtypes.NewWriteAtBuffer(make([]byte, 0, 100<<20))
@@ -114,8 +115,8 @@ func (t *transferClient) head(ctx context.Context) error {
 	return nil
 }
 
-// multipart uploads an unseekable stream and reads it back by parts, by ranges and as a stream. It
-// then reads a range that spans several parts.
+// multipart uploads an unseekable stream and reads it back in three ways: by part number, by byte
+// range and sequentially. It then reads a range that spans several parts.
 func (t *transferClient) multipart(ctx context.Context) error {
 	big := readPayload("big")
 	out, err := t.upload(ctx, "big", unseekableReader{bytes.NewReader(big)})
@@ -154,8 +155,8 @@ func (u ssecRequestUpdater) UpdateRequest(in *tm.GetObjectInput) {
 	in.SSECustomerAlgorithm, in.SSECustomerKey, in.SSECustomerKeyMD5 = u.algorithm, u.key, u.md5
 }
 
-// list tests listing by downloading one directory of the listing bucket, because the manager must
-// list a directory to download it.
+// list downloads one directory from the bucket used for listing tests. This exercises listing,
+// because the manager must list a directory to download it.
 func (t *transferClient) list(ctx context.Context) error {
 	into, err := os.MkdirTemp(os.Getenv("HF_SCRATCH"), "dir-")
 	if err != nil {

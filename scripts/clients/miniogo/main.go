@@ -30,8 +30,8 @@ type client struct {
 	http      *http.Client
 	bucket    string
 	key, key2 encrypt.ServerSide // SSE-C keys, sent with every object request; nil without SSE-C
-	// encryption is the server-side encryption for uploads, and encryption2 is the one for the
-	// destination of a copy. A nil value means no encryption.
+	// encryption applies to uploads, and encryption2 applies to the destination of a copy. A nil
+	// value means no server-side encryption.
 	encryption, encryption2 encrypt.ServerSide
 }
 
@@ -235,7 +235,8 @@ func (c *client) multipart(ctx context.Context) error {
 	return c.composeFromRanges(ctx, big)
 }
 
-// composeFromRanges tests UploadPartCopy by building an object from two ranges of another.
+// composeFromRanges tests UploadPartCopy by building an object from two ranges of an existing
+// object.
 func (c *client) composeFromRanges(ctx context.Context, source []byte) error {
 	part := func(first, last int64) minio.CopySrcOptions {
 		return minio.CopySrcOptions{Bucket: c.bucket, Object: "big", Encryption: c.key, MatchRange: true, Start: first, End: last}

@@ -144,8 +144,8 @@ func (l *Load) keyNameForWrite(writeNumber uint64) string {
 // maxViolations is the maximum number of violations that are described in detail.
 const maxViolations = 30
 
-// recordViolation records that a key has invalid content. Each key is reported once and is never
-// written again.
+// recordViolation records that a key has invalid content. The key is reported only once, and
+// clients stop writing to it.
 func (l *Load) recordViolation(k *key, format string, args ...any) {
 	if !k.markInvalid() {
 		return
@@ -180,9 +180,9 @@ func (l *Load) Err() error {
 	return errors.New(strings.Join(l.violations, "\n"))
 }
 
-// OperationSummary returns a summary of the number of operations of each kind. It returns an error
-// if all attempts of some kind failed. If a kind was never attempted, it calls limit.Missed
-// instead, because clients on a slow machine may not get to every kind.
+// OperationSummary summarizes the number of operations of each kind. It returns an error if any
+// kind of operation failed on every attempt. A kind that was never attempted is reported through
+// limit.Missed instead, because clients on a slow machine may not reach every kind.
 func (l *Load) OperationSummary() (string, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

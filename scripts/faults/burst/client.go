@@ -19,7 +19,8 @@ const (
 	keysPerClient = 16
 	// initialUploads is the number of uploads that most clients perform at the start of a burst.
 	initialUploads = 8
-	// requestTimeout is generous because many clients share the machine with the servers.
+	// requestTimeout limits the duration of one request. It is generous because many clients share
+	// the machine with the servers.
 	requestTimeout = 30 * time.Second
 	// maxCancelDelay is the maximum delay before a client deliberately cancels a request. It is
 	// short enough that most requests are still in flight when they are canceled.
@@ -56,8 +57,8 @@ func (c *client) newKey() *key {
 }
 
 // runOperation performs the n-th operation of a burst. Most clients start with uploads, which are
-// the most sensitive to faults. The rest start with the other kinds of operation, so that every
-// burst includes them all.
+// the most sensitive to faults. The remaining clients start with other operations, so that every
+// burst includes every kind of operation.
 func (c *client) runOperation(ctx context.Context, n int) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -83,8 +84,8 @@ func (c *client) runOperation(ctx context.Context, n int) {
 	}
 }
 
-// pickWritableKey returns a random active key. A key whose last write had an unknown outcome is
-// replaced with a new key.
+// pickWritableKey returns a random active key. If the outcome of the last write to that key is
+// unknown, the key is first replaced with a new one.
 func (c *client) pickWritableKey() *key {
 	i := c.rand.IntN(keysPerClient)
 	c.mu.Lock()
@@ -183,7 +184,8 @@ func (c *client) remove(ctx context.Context) {
 	})
 }
 
-// get reads all or part of a random client's object, possibly while it is being overwritten.
+// get reads all or part of an object that belongs to a random client. The object may be overwritten
+// during the read.
 func (c *client) get(ctx context.Context) {
 	keys := c.l.clients[c.rand.IntN(len(c.l.clients))].allKeys()
 	k := keys[c.rand.IntN(len(keys))]

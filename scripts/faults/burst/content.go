@@ -66,8 +66,8 @@ func (g generator) fill(dst []byte, writeNumber uint64, off int64) {
 	}
 }
 
-// reader generates content on demand. It shares no memory with other readers, because a canceled
-// request may still be reading its body.
+// reader generates content on demand. Readers never share memory, because a canceled request may
+// still be reading its body.
 type reader struct {
 	generator
 	rest content
@@ -130,7 +130,7 @@ func (g generator) describeMismatch(got []byte, c content, keyOfWrite func(write
 	return fmt.Sprintf("%d corrupt bytes between offsets %d and %d of %d: %s", n, first, last, len(want), g.identifySource(got[first:last+1], keyOfWrite))
 }
 
-// identifySource describes which write the bytes in b came from.
+// identifySource returns a description of the write that produced the bytes in b.
 func (g generator) identifySource(b []byte, keyOfWrite func(write uint64) string) string {
 	var cell [cellLen]byte
 	for i := 0; i < min(cellLen, len(b)-cellLen+1); i++ {
