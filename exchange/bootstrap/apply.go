@@ -88,17 +88,17 @@ type Applier struct {
 	Logger  *slog.Logger
 
 	file *File // most recently loaded file
-	// names of completed steps, which are not repeated so that later changes by operators are
-	// preserved
+	// done holds the names of the completed steps. A completed step is not repeated, so that it
+	// cannot undo a later change by an operator.
 	done map[string]bool
 
 	mu       sync.Mutex
 	problems []Problem
 }
 
-// Run applies a.Source and retries until every entry has been applied, so correcting the bootstrap
-// file does not require a restart. It returns only after reading the same contents twice in a row,
-// because the first read may have seen a partially saved file.
+// Run applies a.Source and retries until every entry has been applied, so an operator can correct
+// the bootstrap file without a restart. Because the file may be read while it is only partially
+// saved, Run does not finish until two consecutive reads return the same contents.
 func (a *Applier) Run(ctx context.Context) {
 	for last := (*File)(nil); ; last = a.file {
 		if a.Apply(ctx) && last != nil && last.text == a.file.text && (a.Source.Path == "" || strings.TrimSpace(a.file.text) != "") {
@@ -183,7 +183,8 @@ func (a *Applier) runSteps(ctx context.Context) (problems []Problem) {
 	return problems
 }
 
-// step applies one entry of the file. Its apply function reports whether it changed anything.
+// A step applies one entry of the bootstrap file. Its apply function reports whether anything was
+// changed.
 type step struct {
 	name  string
 	apply func(ctx context.Context) (changed bool, err error)

@@ -21,7 +21,7 @@ type Bucket struct {
 	Expire     []Expiration
 }
 
-// Expiration is a lifecycle rule. A day count of 0 means unset.
+// Expiration is a lifecycle rule. A field that holds a number of days is ignored if it is 0.
 type Expiration struct {
 	Prefix                    string
 	Days, Noncurrent, Uploads int64
@@ -72,7 +72,8 @@ func parseBucket(v yamlfile.Value) (b Bucket, err error) {
 	return b, err
 }
 
-// noEncryption is the value of the encryption setting that removes a bucket's default encryption.
+// noEncryption is a special value for the encryption setting. It removes a bucket's default
+// encryption.
 const noEncryption = "none"
 
 func parseEncryption(v yamlfile.Value) (*encryption.Config, error) {

@@ -39,9 +39,9 @@ func (f *File) addProblem(entry string, err error) {
 	f.Problems = append(f.Problems, Problem{entry, err})
 }
 
-// Load reads a bootstrap file and the secret files it references. An invalid entry is skipped
-// entirely and reported in Problems, because partly configuring a user or bucket may be worse than
-// not creating it. Load returns an error only if the file as a whole is unreadable.
+// Load reads a bootstrap file and the secret files that it references. Load returns an error only
+// if the whole bootstrap file is unreadable. An invalid entry is skipped entirely and reported in
+// Problems, because a partly configured user or bucket may be worse than a missing one.
 func Load(path string) (*File, error) {
 	text, err := plaintext.ReadFile(path, maxFileSize)
 	if err != nil {
@@ -111,7 +111,8 @@ func unjoin(err error) []error {
 	return []error{err}
 }
 
-// AddBuckets adds buckets with default settings, unless the file already defines them.
+// AddBuckets adds the named buckets to f with default settings. It skips buckets that f already
+// defines.
 func (f *File) AddBuckets(buckets []string) {
 	for _, name := range buckets {
 		if _, exists := f.Buckets[name]; exists {

@@ -12,7 +12,7 @@ import (
 // Group lists the names of the policies to attach to a group.
 type Group struct{ Policies []string }
 
-// User lists a user's access keys and the names of the user's policies and groups.
+// User holds a user's access keys, policy names and group names.
 type User struct {
 	Policies, Groups []string
 	AccessKeys       []AccessKey
@@ -25,7 +25,8 @@ type AccessKey struct {
 	secret string
 }
 
-// parsePolicy converts a policy, written as a YAML mapping or a JSON string, to JSON.
+// parsePolicy returns a policy as JSON. The policy may be written as a YAML mapping or as a JSON
+// string.
 func parsePolicy(v yamlfile.Value) (string, error) {
 	if text, err := v.Text(); err == nil && json.Valid([]byte(text)) {
 		return text, nil

@@ -34,8 +34,8 @@ const (
 	// completeUploadTimeout replaces responseTimeout for CompleteMultipartUpload, because the store
 	// may assemble a large object before it responds.
 	completeUploadTimeout = 30 * time.Minute
-	// A connection is probed after it has been idle for keepAliveIdle, and closed if data remains
-	// unacknowledged for deadPeerTimeout.
+	// Keep-alive probes start after a connection has been idle for keepAliveIdle. The connection is
+	// closed if sent data is not acknowledged within deadPeerTimeout.
 	keepAliveIdle   = 10 * time.Second
 	deadPeerTimeout = 30 * time.Second
 	// MaxDocumentSize is the maximum size of an XML or JSON response in bytes. A listing of 1,000
@@ -111,9 +111,9 @@ func NewWithRoots(address string, roots *x509.CertPool, region string, credentia
 	return &Client{base: base, transport: t, slowTransport: slow, credentials: credentials, region: region}, nil
 }
 
-// LimitConnections limits the total number of connections to the maximum number of idle
-// connections, so that additional requests wait for a free connection. To avoid deadlock, the
-// caller must not start a request while reading the response to another.
+// LimitConnections caps the total number of connections at the maxIdleConns value that the client
+// was created with. Additional requests wait for a free connection. To avoid deadlock, the caller
+// must not start a request while it is still reading an earlier response.
 func (c *Client) LimitConnections() {
 	if t, ok := c.transport.(*http.Transport); ok {
 		t.MaxConnsPerHost = t.MaxIdleConnsPerHost
@@ -138,8 +138,8 @@ func parseEndpoint(address string) (*url.URL, error) {
 	return &url.URL{Scheme: u.Scheme, Host: u.Host}, nil
 }
 
-// Do sends a signed request. The caller must close the response body. Unless ctx is done, any error
-// is an *Error or wraps ErrUnavailable.
+// Do sends a signed request. The caller must close the response body. A returned error is either an
+// *Error or wraps ErrUnavailable, except when ctx is done.
 func (c *Client) Do(ctx context.Context, method, bucket, key string, query url.Values, header http.Header, body []byte) (*http.Response, error) {
 	sum := sha256.Sum256(body)
 	var r io.Reader

@@ -64,8 +64,8 @@ func (u *Upload) Complete(ctx context.Context) error {
 	return embeddedError(answer, "cannot complete multipart upload: ")
 }
 
-// embeddedError returns the error in the body of a 200 response, if any. S3 reports errors this way
-// for long-running operations.
+// embeddedError returns the error contained in the body of a 200 response, or nil if there is none.
+// S3 uses such responses to report the failure of a long-running operation.
 func embeddedError(body []byte, prefix string) error {
 	response := struct {
 		XMLName xml.Name

@@ -105,7 +105,7 @@ func VersionsQuery(prefix string) url.Values {
 	return q
 }
 
-// AdvanceQuery updates q to request the next page and reports whether there is one.
+// AdvanceQuery reports whether another page follows p. If so, it updates q to request that page.
 func (p *VersionsPage) AdvanceQuery(q url.Values) bool {
 	if !p.More || p.KeyMarker == q.Get("key-marker") && p.VersionMarker == q.Get("version-id-marker") {
 		return false

@@ -26,20 +26,20 @@ import (
 // abandonedSetting is the name of the bucket document that marks an abandoned import.
 const abandonedSetting = "import-abandoned"
 
-// abandonMarker records that the import of a bucket was abandoned. Versions older than Ended came
-// from the source, so the same import can be restarted.
+// abandonMarker records that the import of a bucket was abandoned. It allows the import to be
+// restarted, because versions older than Ended are known to have come from the source.
 type abandonMarker struct {
 	Source string    `json:"source"`
 	Ended  time.Time `json:"ended"`
 }
 
-// maxClockSkew is the largest possible clock difference between nodes, because certificate
-// validation fails with a larger one. Versions written up to this long before an import was
-// abandoned are still checked against the source.
+// maxClockSkew is the largest possible clock difference between nodes. With a larger difference,
+// certificate validation would fail. To allow for this skew, a version is checked against the
+// source even if it is dated up to maxClockSkew before the import was abandoned.
 const maxClockSkew = time.Hour
 
-// checkResumable returns an error unless an abandoned import can be resumed in the non-empty bucket
-// b. An import cannot be resumed if clients have written to the bucket after it was abandoned.
+// checkResumable checks that an abandoned import can be resumed in b, which is not empty. It
+// returns an error if clients have written to the bucket since the import was abandoned.
 func (r *remote) checkResumable(ctx context.Context, engine Engine, b *object.BucketInfo) error {
 	var a abandonMarker
 	if text := b.Documents[abandonedSetting]; len(text) == 0 || json.Unmarshal(text, &a) != nil || a.Source != r.name {
@@ -98,8 +98,8 @@ func (r *remote) listKeyVersions(ctx context.Context, bucket, key string) (versi
 	}
 }
 
-// abandonBuckets opens the given buckets for writes if they are being imported from the named
-// source, and marks them so that the import can be restarted.
+// abandonBuckets makes the given buckets writable and marks them as abandoned, so that the import
+// can be restarted. It skips buckets that are not being imported from the named source.
 func (i *Importer) abandonBuckets(ctx context.Context, source string, buckets []string) error {
 	text, err := json.Marshal(abandonMarker{Source: source, Ended: time.Now().UTC()})
 	if err != nil {
@@ -127,8 +127,8 @@ func (i *Importer) isImporting(ctx context.Context, source, bucket string) (bool
 	return err == nil && string(b.Documents[Setting]) == source, err
 }
 
-// allowWrites opens a bucket for client writes. If marker is not nil, it is stored with the bucket
-// to record that the import was abandoned.
+// allowWrites lets clients write to a bucket. If marker is not nil, allowWrites stores it with the
+// bucket to record that the import was abandoned.
 func (i *Importer) allowWrites(ctx context.Context, bucket string, marker []byte) error {
 	_, err := i.cfg.Engine.UpdateBucket(ctx, bucket, object.BucketChange{Documents: map[string][]byte{Setting: nil, abandonedSetting: marker}})
 	return err

@@ -14,12 +14,12 @@ import (
 	"holdfast/object"
 )
 
-// countPauseFactor limits the cost of counting stubs. The pause between two counts is at least
-// countPauseFactor times the duration of the previous count.
+// recountDelayFactor limits the time spent counting the versions whose data is still at the source.
+// If a count takes time t, the next count starts at least recountDelayFactor*t later.
 const countPauseFactor = 20
 
-// backfillBucket does the work that remains for a bucket after the switch: it runs any requested
-// verification and copies data that is still at the source.
+// backfillBucket finishes the import of a bucket after clients have switched to this cluster. It
+// runs a verification if one was requested, and copies the data that is still at the source.
 func (r *jobRunner) backfillBucket(ctx context.Context, job *Job, state *BucketState) error {
 	c, err := r.newCopier(ctx, job, state)
 	if kind.Is(err, kind.NoSuchBucket) {
@@ -75,11 +75,11 @@ func (s *BucketState) abortVerification(job *Job, failures ...Failure) {
 	s.Last, s.Verified, s.DifferingSettings = &last, &last, nil
 }
 
-// IsEmpty reports whether a count has confirmed that no data remains at the source.
+// IsEmpty reports whether the remaining versions have been counted and none were found.
 func (r *Remaining) IsEmpty() bool { return r != nil && r.Versions+r.Customer == 0 }
 
-// waitForNextBackfill reports whether all data has been copied. If not, it waits until the next
-// backfill round is due before returning.
+// waitForNextBackfill returns true if all data has been copied. Otherwise it waits until the next
+// backfill round is due and returns false.
 func (r *jobRunner) waitForNextBackfill(ctx context.Context, source string) (done bool) {
 	pause := max(r.i.cfg.PassInterval, countPauseFactor*r.countDuration)
 	r.countDuration = 0
@@ -98,8 +98,8 @@ func (r *jobRunner) waitForNextBackfill(ctx context.Context, source string) (don
 	return done
 }
 
-// backfill copies the data of all stubs, except for SSE-C objects, which cannot be read without the
-// client's key.
+// backfill copies the data of all versions that were imported without it. It skips SSE-C objects,
+// which cannot be read without the client's key.
 func (c *copier) backfill(ctx context.Context, parallel int, remaining Remaining, report func(Remaining)) error {
 	running, groupCtx := errgroup.WithContext(ctx)
 	running.SetLimit(parallel)
@@ -147,7 +147,7 @@ func forEachStub(ctx context.Context, engine Engine, bucket string, fn func(*obj
 	}
 }
 
-// backfiller copies the data of several stubs concurrently.
+// backfiller concurrently copies the data of versions that were imported without it.
 type backfiller struct {
 	*copier
 	running *errgroup.Group

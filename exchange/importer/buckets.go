@@ -16,8 +16,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// claimBucket blocks client writes to the local bucket. If the bucket does not exist, it is first
-// created with the same object lock mode as at the source.
+// claimBucket blocks client writes to the local bucket. If the bucket does not exist, claimBucket
+// first creates it with the object lock mode of the source bucket.
 func (r *jobRunner) claimBucket(ctx context.Context, state *BucketState) error {
 	ours, err := r.i.checkDestination(ctx, r.from, state.Bucket)
 	if ours || err != nil && !kind.Is(err, kind.NoSuchBucket) {
@@ -62,8 +62,9 @@ func (i *Importer) checkDestination(ctx context.Context, src *remote, bucket str
 	return false, err
 }
 
-// blockWrites makes a bucket read-only for clients. If an operator has concurrently skipped the
-// bucket or stopped the import, blockWrites makes the bucket writable again and returns an error.
+// blockWrites makes a bucket read-only for clients. If an operator has meanwhile excluded the
+// bucket from the import or stopped the import, blockWrites makes the bucket writable again and
+// returns an error.
 func (r *jobRunner) blockWrites(ctx context.Context, bucket string) error {
 	if _, err := r.i.cfg.Engine.UpdateBucket(ctx, bucket, object.BucketChange{Documents: map[string][]byte{Setting: []byte(r.source.Name)}}); err != nil {
 		return err
@@ -110,8 +111,8 @@ func (i *Importer) unselectedBuckets(ctx context.Context, j *Job) ([]string, err
 	return slices.DeleteFunc(names, func(name string) bool { return slices.Contains(j.Buckets, name) || slices.Contains(j.Skipped, name) }), nil
 }
 
-// checkAllBucketsSelected returns an error if the job is meant to import all buckets, but the
-// source has buckets that were created after the job started.
+// checkAllBucketsSelected checks that a job for all buckets still covers every bucket at the
+// source. It returns an error if a bucket was created there after the job started.
 func (i *Importer) checkAllBucketsSelected(ctx context.Context, j *Job) error {
 	if !j.All {
 		return nil
@@ -155,8 +156,8 @@ func (i *Importer) Skip(ctx context.Context, source string, buckets []string) (*
 		return nil, err
 	}
 	for _, name := range buckets {
-		// Keep the state if a pass has run, because the bucket may have stubs to backfill after the
-		// switch.
+		// Keep the bucket's state if a pass has run. The bucket may contain versions whose data
+		// must still be copied after the switch.
 		if m := moved[name]; m == nil || m.Current.Number > 0 {
 			continue
 		}

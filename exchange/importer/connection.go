@@ -49,8 +49,9 @@ func (i *Importer) connectTo(ctx context.Context, s *Source, secretKey string) (
 	return r, i.selectOwner(ctx, r, s, secretKey)
 }
 
-// selectOwner chooses the owner of the imported buckets. This is the local account whose root
-// credentials match the source's credentials, or the first account if there is no match.
+// selectOwner chooses the local account that will own the imported buckets. It prefers an account
+// whose root credentials match the source's credentials, and falls back to the cluster's first
+// account.
 func (i *Importer) selectOwner(ctx context.Context, r *remote, s *Source, secretKey string) error {
 	c, ok, err := i.cfg.Users.Lookup(ctx, s.AccessKey)
 	if err != nil || !ok || subtle.ConstantTimeCompare([]byte(c.SecretKey), []byte(secretKey)) != 1 {

@@ -48,10 +48,11 @@ type copier struct {
 	source   string                                       // name of the source
 	throttle func(ctx context.Context, bytes int64) error // enforces the job's rate limit
 	verify   bool                                         // also compare metadata, tags and locks
-	// compare without copying, because the bucket is open for writes
+	// verifyOnly causes versions to be compared but not copied. It is set when clients can already
+	// write to the bucket.
 	verifyOnly bool
-	// deferLargeObjects causes large objects to be imported as stubs. It is set while clients are
-	// waiting for the switch to complete.
+	// deferLargeObjects causes large objects to be imported without their data, which is copied
+	// later. It is set while clients are waiting for the switch to this cluster to complete.
 	deferLargeObjects bool
 	objectLock        bool // the bucket has object lock enabled
 }
@@ -89,8 +90,8 @@ func (c *copier) syncKey(ctx context.Context, history keyHistory, local []object
 	return result
 }
 
-// syncExistingVersion handles a source version that is not newer than the newest local version. If
-// the local version is a stub, it may copy the data.
+// syncExistingVersion handles a source version that is at most as recent as the newest local
+// version. If the matching local version has no data yet, syncExistingVersion may copy the data.
 func (c *copier) syncExistingVersion(ctx context.Context, v *version, local []object.VersionEntry, result *keyResult) error {
 	at := slices.IndexFunc(local, func(e object.VersionEntry) bool { return e.Identity == v.ID })
 	switch {
@@ -105,9 +106,11 @@ func (c *copier) syncExistingVersion(ctx context.Context, v *version, local []ob
 }
 
 // pruneVersions deletes the local versions that no longer exist at the source, and returns the
-// remaining versions. Because versions can only be added in order, it also deletes local versions
-// that are newer than a version that has not been copied yet. A null version that is about to be
-// replaced is kept, so that clients can read it in the meantime.
+// remaining versions.
+//
+// Versions can only be added in order. If a source version is missing locally, pruneVersions
+// therefore also deletes all newer local versions. It keeps a null version that is about to be
+// replaced, so that clients can read that version in the meantime.
 func (c *copier) pruneVersions(ctx context.Context, history keyHistory, local []object.VersionEntry, result *keyResult) ([]object.VersionEntry, error) {
 	var kept []object.VersionEntry
 	null := slices.ContainsFunc(history.versions, func(v version) bool { return v.Null && !v.Marker })
@@ -135,9 +138,9 @@ func (c *copier) pruneVersions(ctx context.Context, history keyHistory, local []
 	return kept, nil
 }
 
-// checkStillImporting returns an error if the bucket has been opened for writes, possibly by
-// another node. In such a bucket, versions that exist only locally may have been written by clients
-// and must not be deleted.
+// checkStillImporting returns an error if this node or another node has made the bucket writable.
+// From then on, a version that exists only locally may have been written by a client, and must not
+// be deleted.
 func (c *copier) checkStillImporting(ctx context.Context) error {
 	b, err := c.to.HeadBucket(ctx, c.bucket)
 	if err == nil && string(b.Documents[Setting]) != c.source {
@@ -146,7 +149,7 @@ func (c *copier) checkStillImporting(ctx context.Context) error {
 	return err
 }
 
-// copyVersion copies v from the source and stores it as the successor of prev, the newest local
+// copyVersion copies v from the source and stores it after prev, which must be the newest local
 // version.
 func (c *copier) copyVersion(ctx context.Context, v *version, prev id.Version, result *keyResult) error {
 	if c.deferLargeObjects && v.Size > maxSwitchCopySize && !v.Marker {
@@ -181,7 +184,7 @@ func (c *copier) createStub(ctx context.Context, v *version, prev id.Version, re
 	return c.to.Adopt(ctx, a)
 }
 
-// fillStub copies the data of a version that was imported as a stub.
+// fillStub copies the data of a version that was previously imported without data.
 func (c *copier) fillStub(ctx context.Context, v *version, result *keyResult) error {
 	a, done, err := c.from.openVersion(ctx, c.bucket, v)
 	if err != nil {
@@ -193,7 +196,7 @@ func (c *copier) fillStub(ctx context.Context, v *version, result *keyResult) er
 		return err
 	}
 	err = c.to.FillData(ctx, a)
-	// a client has deleted the version, or a client read has already copied its data
+	// A client has deleted the version, or its data was already copied when a client read it.
 	if kind.Is(err, kind.Conflict) || kind.Is(err, kind.NoSuchVersion) {
 		return nil
 	}

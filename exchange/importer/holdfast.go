@@ -15,8 +15,8 @@ import (
 	"holdfast/identity/policy"
 )
 
-// adminAPI and accountsPath form the path of Holdfast's admin API for accounts. They are passed to
-// the client in place of a bucket and a key.
+// adminAPI and accountsPath form the path of the accounts endpoint in Holdfast's admin API. They
+// are passed to the S3 client as if they were a bucket name and an object key.
 const adminAPI, accountsPath = "-", "admin/v1/accounts"
 
 // clusterInfo records whether a source is a Holdfast cluster.
@@ -55,8 +55,8 @@ func (r *remote) detectCluster(ctx context.Context) (*clusterInfo, error) {
 	return found, nil
 }
 
-// rewriteAccountID replaces references to the source's first account in a document with references
-// to the first account of this cluster.
+// rewriteAccountID rewrites doc so that references to the source's first account refer to this
+// cluster's first account instead.
 func (r *remote) rewriteAccountID(ctx context.Context, doc []byte) ([]byte, error) {
 	c, err := r.detectCluster(ctx)
 	if err != nil {
@@ -120,9 +120,9 @@ func (i *Importer) importHoldfastUsers(ctx context.Context, r *remote, rootKeyUs
 	return out, err
 }
 
-// ensureRootKeyUser returns the unique ID of the local user that receives the access keys of the
-// source's root user. If the local user does not exist, it is created with access to all buckets
-// and no administrative permissions.
+// ensureRootKeyUser returns the unique ID of the local user who will own the source's root access
+// keys. If that user does not exist, ensureRootKeyUser creates it. The new user can access all
+// buckets but has no administrative permissions.
 func (i *Importer) ensureRootKeyUser(ctx context.Context, name string, result *ImportedUsers) (string, error) {
 	account := i.cfg.Users.FirstAccount().ID
 	canned, _ := policy.FindCanned(rootPolicy)

@@ -11,9 +11,9 @@ import (
 	"holdfast/identity/policy"
 )
 
-// A matching name does not prove a matching identity: a local user or group may be unrelated to the
-// one with the same name at the source. The two are treated as the same only if doing so gives no
-// user more permissions than they had at the source.
+// A matching name does not prove a matching identity. A local user or group may be unrelated to its
+// namesake at the source. The importer merges the two only if no user would end up with more
+// permissions than at the source.
 
 // isSameUser reports whether an existing local user can be treated as the source's user. This is
 // the case if they share a secret key, or if the local user has no keys, policies or groups.
@@ -32,8 +32,8 @@ func (u *userImport) isSameUser(ctx context.Context, name string) (bool, error) 
 	return err == nil && len(keys)+len(e.Attached)+len(e.Inline)+len(e.Groups) == 0, err
 }
 
-// isSameGroup reports whether an existing local group has no policies or members beyond those of
-// the source's group.
+// isSameGroup reports whether an existing local group can be treated as the source's group. This is
+// the case if the source's group has all of the local group's policies and members.
 func (u *userImport) isSameGroup(ctx context.Context, name string) (bool, error) {
 	g, err := u.to.Get(ctx, u.account, access.Group, name)
 	if err != nil {
@@ -61,8 +61,9 @@ func policyNames(list string) []string {
 	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
 }
 
-// isSamePolicy reports whether the local policy is equal to doc, the source's policy document. A
-// built-in local policy also qualifies if it allows no more than doc allows.
+// isSamePolicy reports whether the local policy can stand in for doc, the source's policy document.
+// This is the case if the two are equal, or if the local policy is built in and allows nothing
+// beyond doc.
 func isSamePolicy(local *access.ManagedPolicy, doc string) bool {
 	if local.Account == "aws" {
 		return coversCannedPolicy(doc, local.Name)
@@ -73,7 +74,8 @@ func isSamePolicy(local *access.ManagedPolicy, doc string) bool {
 }
 
 // coversCannedPolicy reports whether doc allows everything that the named built-in policy allows.
-// Matching names are not enough, because the policy may have been modified at the source.
+// Comparing the policy names would not be enough, because the policy may have been modified at the
+// source.
 func coversCannedPolicy(doc, cannedName string) bool {
 	canned, ok := policy.FindCanned(cannedName)
 	there, plain := unconditionalActions(doc)

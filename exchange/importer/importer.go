@@ -25,8 +25,8 @@ type Config struct {
 	Engine Engine
 	// Metadata stores sources and jobs. Required.
 	Metadata documents.Group
-	// Groups reports whether this node leads the system group. Jobs run only on the leader. If
-	// Groups is nil, this node never runs jobs.
+	// Groups is used to check whether this node leads the system group. Jobs run only on the
+	// leader. If Groups is nil, this node never runs jobs.
 	Groups interface{ IsLeader(group uint32) bool }
 	// S3 is the S3 API handler of this process, and Root holds the root user's credentials. Both
 	// are required.
@@ -36,7 +36,8 @@ type Config struct {
 	Users Users
 	// Region is the region used to sign requests to the S3 handler.
 	Region string
-	// Secret is the cluster's root key, used to encrypt the secret keys of sources. Required.
+	// Secret is the cluster's root key. It encrypts the secret access keys of the import sources.
+	// Required.
 	Secret secret.Cluster
 	// PassInterval is the pause between passes. The default is 30 s.
 	PassInterval time.Duration
@@ -134,12 +135,13 @@ func (i *Importer) Run(ctx context.Context) {
 	}
 }
 
-// leaderGracePolls is the number of poll intervals that a new leader waits, so that the previous
-// leader has time to stop its jobs.
+// leaderGracePolls is the number of poll intervals that a new leader waits before it starts jobs.
+// The delay gives the previous leader time to stop its own jobs.
 const leaderGracePolls = 5
 
-// loadJobs returns all import jobs. On an error or timeout it returns no jobs, which makes Run stop
-// the running ones. This is intentional, because another node may have become the leader.
+// loadJobs returns all import jobs. On an error or timeout it returns an empty list, which causes
+// Run to stop all running jobs. This is intentional, because another node may have become the
+// leader.
 func (i *Importer) loadJobs(ctx context.Context) []Job {
 	ctx, cancel := context.WithTimeout(ctx, 2*i.cfg.PollInterval+time.Second)
 	defer cancel()
@@ -150,8 +152,8 @@ func (i *Importer) loadJobs(ctx context.Context) []Job {
 	return jobs
 }
 
-// hasWorkAfterSwitch reports whether a job in the Switched state still has data to backfill or a
-// verification to run.
+// hasWorkAfterSwitch reports whether a job in the Switched state still needs to copy data or run a
+// verification.
 func (i *Importer) hasWorkAfterSwitch(ctx context.Context, j *Job) bool {
 	if j.State != Switched {
 		return false

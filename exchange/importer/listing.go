@@ -67,9 +67,10 @@ func newVersion(v *client.Version) version {
 	return own
 }
 
-// assignID sets v.ID, the local version ID. MinIO's version IDs are UUIDs and are preserved. IDs in
-// other formats do not fit in an id.Version and are hashed. The ID of a null version is a hash of
-// its attributes, so that an overwrite yields a different ID.
+// assignID sets v.ID, the local version ID. MinIO's version IDs are UUIDs, which are used
+// unchanged. IDs in other formats are hashed, because they do not fit in an id.Version. For a null
+// version, the version's attributes are hashed, so that the ID changes when the object is
+// overwritten.
 func (v *version) assignID() {
 	v.Null = v.Name == client.NullVersion
 	if v.Null {

@@ -22,7 +22,7 @@ import (
 // DefaultParallel is the default number of keys that are copied concurrently.
 const DefaultParallel = 16
 
-// planTimeout limits the time spent counting objects. Counts that do not finish are reported as
+// planTimeout limits the time spent counting objects. If it expires, the totals are reported as
 // incomplete.
 const planTimeout = 40 * time.Second
 
@@ -188,12 +188,12 @@ func (r *remote) selectBuckets(ctx context.Context, requested []string) ([]strin
 	return requested, nil
 }
 
-// featureWaitTimeout is how long to wait for the nodes of a new cluster to agree on the features
-// that they all support.
+// featureWaitTimeout is how long to wait for the nodes of a new cluster to determine which features
+// they all support.
 const featureWaitTimeout = 20 * time.Second
 
-// waitForStubSupport waits until all nodes are known to support stubs, which are versions whose
-// data is still at the source. It returns false on timeout or cancellation.
+// waitForStubSupport waits until all nodes are known to support stubs. A stub is a version whose
+// data is still at the source. The result is false if the wait times out or ctx is canceled.
 func (i *Importer) waitForStubSupport(ctx context.Context) bool {
 	for end := time.Now().Add(featureWaitTimeout); !i.cfg.Engine.SupportsRemoteVersions(); _ = wait.Sleep(ctx, i.cfg.PollInterval) {
 		if ctx.Err() != nil || time.Now().After(end) {
@@ -203,8 +203,8 @@ func (i *Importer) waitForStubSupport(ctx context.Context) bool {
 	return true
 }
 
-// Start starts an import or resumes a stopped one. Calling it again with other buckets adds them to
-// the job.
+// Start starts an import or resumes a stopped one. If the import already exists, Start adds the
+// given buckets to it.
 func (i *Importer) Start(ctx context.Context, source string, buckets []string, parallel int, bytesPerSecond int64) (*Job, error) {
 	if parallel < 0 || parallel > maxParallel || bytesPerSecond < 0 {
 		return nil, invalidArgument("Parallelism must be between 1 and %d, and the rate must be 0 (unlimited) or a positive number of bytes per second.", maxParallel)
@@ -262,7 +262,8 @@ func (i *Importer) Stop(ctx context.Context, source string) (*Job, error) {
 // verification.
 func (i *Importer) Switch(ctx context.Context, source string, force, verify bool) (*Job, error) {
 	return i.modifyJob(ctx, source, func(j *Job) error {
-		// Start the final pass, or restart it if it is running without the requested verification.
+		// Start the final pass. If it is already running but does not include the requested
+		// verification, restart it.
 		if !j.isPastFinalPass() && (j.State != Switching || verify && !j.VerifyRequestedAt.Equal(j.SwitchRequestedAt)) {
 			if err := i.checkImportable(ctx, j); err != nil {
 				return err
@@ -284,8 +285,9 @@ func (i *Importer) Switch(ctx context.Context, source string, force, verify bool
 	})
 }
 
-// Verify requests a full comparison with the source. Before the switch, the comparison also updates
-// the local copy. After the switch, it only counts the differences.
+// Verify requests a full comparison of the imported buckets with the source. Until clients have
+// switched to this cluster, the comparison also updates the local copy. Afterward it only counts
+// the differences.
 func (i *Importer) Verify(ctx context.Context, source string) (*Job, error) {
 	return i.modifyJob(ctx, source, func(j *Job) error {
 		if j.State == Stopped {
@@ -306,8 +308,8 @@ func (i *Importer) Verify(ctx context.Context, source string) (*Job, error) {
 }
 
 // requestTime returns a timestamp for an operator's request. The timestamp is later than the start
-// of every pass so far, even if the nodes' clocks differ. Only a pass that starts after the request
-// can therefore satisfy it.
+// of every previous pass, even if the nodes' clocks differ. This ensures that an earlier pass is
+// never mistaken for the requested one.
 func (i *Importer) requestTime(ctx context.Context, source string) (time.Time, error) {
 	now := time.Now().UTC()
 	moved, err := i.loadBucketStates(ctx, source)
@@ -344,8 +346,8 @@ func (i *Importer) Finish(ctx context.Context, source string, abandon bool) erro
 			return err
 		}
 	}
-	// Include skipped buckets, because an interrupted Skip may have left a bucket read-only. Once
-	// the job is deleted, nothing could make that bucket writable again.
+	// Include the skipped buckets, because an interrupted call to Skip may have left one of them
+	// read-only. There is no way to make it writable after the job is deleted.
 	if err := i.abandonBuckets(ctx, source, slices.Concat(j.Buckets, j.Skipped)); err != nil {
 		return err
 	}

@@ -18,12 +18,12 @@ const (
 	maxParallel = 64
 	// saveInterval is how often the progress of a pass is saved.
 	saveInterval = 5 * time.Second
-	// maxFailures is the maximum number of failures per pass that are recorded in detail.
+	// maxFailures is the maximum number of failures for which a pass records details.
 	maxFailures = 20
 )
 
-// runPass synchronizes a bucket with the source and periodically passes its progress to the report
-// callback. It resumes after the key p.After and clears p.After on success.
+// runPass synchronizes a bucket with the source, and periodically calls report with its progress.
+// It starts at the first key after p.After, and clears p.After on success.
 func (c *copier) runPass(parent context.Context, p *Pass, parallel int, report func(Pass)) error {
 	running, ctx := errgroup.WithContext(parent)
 	running.SetLimit(parallel)
@@ -58,8 +58,8 @@ func (c *copier) runPass(parent context.Context, p *Pass, parallel int, report f
 	return err
 }
 
-// passRunner copies keys concurrently. It records how far the pass has completed without gaps, so
-// that the pass can be resumed.
+// passRunner copies keys concurrently. It tracks the last key up to which all keys have been
+// processed, so that an interrupted pass can resume from there.
 type passRunner struct {
 	*copier
 	running *errgroup.Group
@@ -115,8 +115,8 @@ func (r *passRunner) recordResult(pending *pendingKey, history *keyHistory, resu
 	}
 }
 
-// localLister iterates over the versions of a local bucket, so that they can be compared with the
-// source's listing key by key.
+// localLister iterates over the versions in a local bucket, one key at a time. It is used to
+// compare the bucket with the source's listing.
 type localLister struct {
 	engine    Engine
 	bucket    string
@@ -126,9 +126,9 @@ type localLister struct {
 	buffered  []object.VersionEntry
 }
 
-// advanceTo consumes the listing up to and including the given key. It returns the versions of the
-// preceding keys, grouped by key, and the versions of the given key. Versions are ordered oldest
-// first. If the key is empty, advanceTo consumes the rest of the listing.
+// advanceTo consumes the listing up to and including key, or to the end if key is empty. The
+// skipped result holds the versions of each earlier key, and the versions result holds the versions
+// of key itself. Versions are ordered oldest first.
 func (l *localLister) advanceTo(ctx context.Context, key string) (skipped [][]object.VersionEntry, versions []object.VersionEntry, err error) {
 	for {
 		h, err := l.peekKey(ctx)

@@ -72,9 +72,9 @@ func translateMinIOPolicy(doc []byte, isBucketPolicy bool) translatedPolicy {
 	return t
 }
 
-// impliedActions lists the actions that in MinIO also cover requests for specific versions. Each is
-// paired with the separate action that Holdfast requires for such requests. Version deletion is
-// never granted implicitly, because some MinIO releases and forks require s3:DeleteObjectVersion.
+// impliedActions lists the actions that MinIO also accepts for requests with a version ID. Each
+// entry includes the separate action that Holdfast requires for such requests. Permission to delete
+// versions is never implied, because some MinIO releases and forks require s3:DeleteObjectVersion.
 var impliedActions = []struct {
 	right, here string
 	given       bool
@@ -87,7 +87,7 @@ var impliedActions = []struct {
 	{policy.DeleteObject, policy.DeleteObjectVersion, false},
 }
 
-// expandStatement adds the actions and resources that the statement implies in MinIO.
+// expandStatement adds to a statement the actions and resources that MinIO would treat as implied.
 func (t *translatedPolicy) expandStatement(statement map[string]json.RawMessage, isBucketPolicy bool) {
 	var effect string
 	_ = json.Unmarshal(statement["Effect"], &effect) // validation reports the error later
@@ -125,8 +125,8 @@ func (t *translatedPolicy) expandStatement(statement map[string]json.RawMessage,
 	}
 }
 
-// updateList stores the list in the given field of the statement if it has more than oldLen
-// entries, and records the new entries in t.added.
+// updateList sets the given field of the statement to list, and records the new entries in t.added.
+// It does nothing unless list has grown beyond oldLen entries.
 func (t *translatedPolicy) updateList(statement map[string]json.RawMessage, field string, list []string, oldLen int) {
 	if len(list) > oldLen {
 		statement[field], _ = json.Marshal(list)
@@ -137,9 +137,10 @@ func (t *translatedPolicy) updateList(statement map[string]json.RawMessage, fiel
 const s3ARN = "arn:aws:s3:::"
 
 // bucketResource returns the bucket ARN for a resource of the form BUCKET/*, or "" for any other
-// resource. The exact result reports whether the ARN matches no objects beyond those that the
-// resource matches. It is false if the bucket name has a wildcard in the middle, because that
-// wildcard can match across a slash.
+// resource.
+//
+// The exact result is false if the bucket name has a wildcard in the middle. Such a wildcard can
+// match a slash, so the returned ARN could match objects that the original resource does not.
 func bucketResource(resource string) (bucket string, exact bool) {
 	text, ok := strings.CutPrefix(resource, s3ARN)
 	name, all := strings.CutSuffix(strings.TrimRight(text, "*"), "/")

@@ -10,9 +10,9 @@ import (
 	"holdfast/identity/policy"
 )
 
-// userExportTTL is how long a source's user export is cached. Caching keeps the source's log small,
-// because the source logs every export. As a result, a rejected policy is not checked against fresh
-// data until the cache expires.
+// userExportTTL is how long the users exported from a source are cached. The source logs every
+// export, so caching keeps its log small. The drawback is that a rejected policy is not rechecked
+// against current users until the cache expires.
 const userExportTTL = 10 * time.Minute
 
 // userExport is a cached, encrypted export of a source's users.
@@ -23,10 +23,10 @@ type userExport struct {
 	finalPass bool // fetched for the final pass
 }
 
-// checkPrincipals rejects a bucket policy from a Holdfast source if it refers to a user or role
-// whose name belongs to a different identity in this cluster. Importing the policy would grant its
-// permissions to that unrelated identity, because the policy is rewritten to refer to this
-// cluster's first account.
+// checkPrincipals checks the users and roles named in a bucket policy from a Holdfast source. It
+// returns an error if one of the names belongs to an unrelated identity in this cluster. That
+// identity would gain the policy's permissions, because the import rewrites the policy to refer to
+// this cluster's first account.
 func (r *jobRunner) checkPrincipals(ctx context.Context, bucket string, doc []byte, finalPass bool) error {
 	c, err := r.from.detectCluster(ctx)
 	if err != nil || c.firstAccount.ID == "" || r.i.cfg.Users == nil {

@@ -12,7 +12,7 @@ import (
 	"holdfast/exchange/client"
 )
 
-// quotaName is the name under which a quota is reported among the bucket settings.
+// quotaName is the name used for the quota in reports about bucket settings.
 const quotaName = "quota"
 
 // fetchQuota returns the quota of a source bucket in bytes, or 0 if the bucket has none. Because S3
@@ -46,8 +46,8 @@ func (r *jobRunner) importQuota(ctx context.Context, bucket string) error {
 	return r.i.cfg.Engine.SetQuota(ctx, bucket, bytes)
 }
 
-// quotaDifference describes how the local quota differs from the source's. It returns "" if they
-// match or the source has none.
+// quotaDifference describes how the local quota differs from the source's quota. It returns "" if
+// the quotas are equal or if the source has no quota.
 func (r *jobRunner) quotaDifference(ctx context.Context, bucket string) (string, error) {
 	want, err := r.from.fetchQuota(ctx, bucket)
 	switch {

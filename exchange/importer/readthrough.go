@@ -18,16 +18,19 @@ import (
 )
 
 const (
-	// maxSyncFetchSize is the size in bytes of the largest object that is copied while the client
-	// waits. Larger objects are streamed from the source and copied in the background.
+	// maxSyncFetchSize is the maximum size in bytes of an object that is copied while the reading
+	// client waits. A larger object is streamed from the source to the client, and copied in the
+	// background.
 	maxSyncFetchSize = 8 << 20
-	// fetchWorkers is the maximum number of concurrent background copies triggered by client reads.
+	// fetchWorkers is the number of goroutines that copy objects in the background after clients
+	// have read them.
 	fetchWorkers = 4
 	// sourceCacheTTL is how long the address and credentials of a source are cached.
 	sourceCacheTTL = 10 * time.Second
 )
 
-// fetcher copies objects on demand when clients read them before their data has been imported.
+// fetcher copies an object's data on demand if a client reads the object before the data has been
+// imported.
 type fetcher struct {
 	queue chan fetchRequest
 
@@ -109,8 +112,8 @@ func (i *Importer) Fetch(ctx context.Context, v *object.RemoteVersion, customerK
 		}}, nil
 }
 
-// fetchData copies the data of a stub from the source. If another goroutine is already copying it,
-// fetchData waits for that copy first.
+// fetchData copies the missing data of a version from the source. If another goroutine is already
+// copying the data, fetchData first waits for that goroutine to finish.
 func (i *Importer) fetchData(ctx context.Context, src *remote, v *object.RemoteVersion, customerKey *seal.CustomerKey) error {
 	for {
 		i.mu.Lock()

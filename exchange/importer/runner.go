@@ -16,8 +16,9 @@ import (
 )
 
 const (
-	// While the source is unreachable, each bucket is tried maxAttempts times before the job moves
-	// on to the next. The delay starts at initialBackoff and doubles after each attempt.
+	// If the source is unreachable, the job makes maxAttempts attempts to import a bucket before it
+	// moves on to the next bucket. The delay between attempts starts at initialBackoff and doubles
+	// each time.
 	initialBackoff, maxBackoff, maxAttempts = time.Second, 2 * time.Second, 3
 	// saveTimeout is the timeout for saving the progress of a bucket.
 	saveTimeout = 20 * time.Second
@@ -42,8 +43,8 @@ type jobRunner struct {
 	stopped bool
 }
 
-// updateJob applies the latest job definition, interrupting the current round or pause if
-// necessary.
+// updateJob replaces the runner's job with j. If necessary, it interrupts the current round of
+// copying or the pause between rounds.
 func (r *jobRunner) updateJob(j Job) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -77,9 +78,9 @@ func (r *jobRunner) stop() {
 	}
 }
 
-// beginRound starts a round, which is one pass over each bucket. It returns the current job and a
-// context that is canceled if a change to the job invalidates the round. It returns false if the
-// runner has been stopped.
+// beginRound starts a round, which consists of one pass over each bucket. It returns the current
+// job and a context for the round. The context is canceled if a change to the job makes the round
+// obsolete. The last result is false if the runner has been stopped.
 func (r *jobRunner) beginRound(ctx context.Context) (Job, context.Context, context.CancelFunc, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -99,7 +100,8 @@ func (r *jobRunner) loop(ctx context.Context) {
 			return
 		}
 		failed, err := int64(0), error(nil)
-		// once the buckets are being opened for writes, a pass would overwrite client writes
+		// Do not run a pass once the buckets are being made writable, because it would overwrite
+		// objects written by clients.
 		if !job.isOpeningBuckets() {
 			failed, err = r.runRound(round, &job)
 		}
@@ -149,8 +151,8 @@ func (r *jobRunner) connect(ctx context.Context, source string) error {
 	return nil
 }
 
-// runRound runs one pass over each bucket. It returns the number of keys that could not be copied
-// and the first bucket error. An error in one bucket does not block the others.
+// runRound runs one pass over each bucket, and continues with the next bucket if a pass fails. It
+// returns the number of keys that could not be copied, and the first error.
 func (r *jobRunner) runRound(ctx context.Context, job *Job) (failed int64, err error) {
 	if err := r.connect(ctx, job.Source); err != nil {
 		return 0, err
@@ -266,9 +268,9 @@ func (r *jobRunner) newCopier(ctx context.Context, job *Job, state *BucketState)
 		verifyOnly: job.State == Switched, deferLargeObjects: job.State == Switching, objectLock: b.ObjectLock}, err
 }
 
-// nextPass returns the initial state of the next pass. Callers wait for a verification that started
-// after their request, so the start time is never earlier than job.VerifyRequestedAt, even if that
-// time came from a node whose clock is ahead.
+// nextPass returns the initial state of the next pass. Its start time is never earlier than
+// job.VerifyRequestedAt, even if that timestamp came from a node whose clock is ahead. This is
+// necessary because a caller that requests a verification waits for a pass with a later start time.
 func (s *BucketState) nextPass(job *Job) Pass {
 	p := Pass{Number: s.Current.Number + 1, Began: time.Now().UTC(), FullVerify: s.needsVerification(job), SwitchRequestedAt: job.SwitchRequestedAt}
 	if p.Began.Before(job.VerifyRequestedAt) {
@@ -277,9 +279,9 @@ func (s *BucketState) nextPass(job *Job) Pass {
 	return p
 }
 
-// needsVerification reports whether a requested full verification is still outstanding. A
-// verification during the switch is repeated if it had failures, because a regular pass would not
-// detect those failures.
+// needsVerification reports whether a requested full verification has yet to be completed. If a
+// verification finds failures during the switch to this cluster, it must be repeated, because a
+// regular pass would not detect them.
 func (s *BucketState) needsVerification(job *Job) bool {
 	if job.VerifyRequestedAt.IsZero() || !slices.Contains(job.Buckets, s.Bucket) {
 		return false
@@ -287,8 +289,8 @@ func (s *BucketState) needsVerification(job *Job) bool {
 	return s.Verified == nil || s.Verified.Began.Before(job.VerifyRequestedAt) || job.State == Switching && s.Verified.SwitchRequestedAt.Equal(job.SwitchRequestedAt) && s.Verified.Failed > 0
 }
 
-// preparePass aborts stale uploads, imports the bucket settings and checks permissions before a
-// pass. It does nothing after the switch.
+// preparePass aborts stale uploads, imports the bucket settings and checks permissions. It does
+// nothing once clients have switched to this cluster.
 func (r *jobRunner) preparePass(ctx context.Context, job *Job, state *BucketState) error {
 	if job.State == Switched {
 		return nil
@@ -322,8 +324,8 @@ func (r *jobRunner) abortStaleUploads(ctx context.Context, bucket string) error 
 	return nil
 }
 
-// saveProgress persists the state of a bucket, even if ctx is canceled. Errors are only logged,
-// because lost progress merely causes work to be repeated.
+// saveProgress persists the state of a bucket, even if ctx is canceled. It logs errors instead of
+// returning them, because a failed save only causes some work to be repeated.
 func (r *jobRunner) saveProgress(ctx context.Context, state *BucketState) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), saveTimeout)
 	defer cancel()

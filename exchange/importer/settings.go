@@ -32,8 +32,8 @@ type setting struct {
 	absentCodes    []string // error codes that mean the setting is not configured
 	presenceMarker string   // substring that appears in the document only if the setting is configured
 	atSwitch       bool     // imported only during the switch
-	// imported only from Holdfast sources; other stores interpret the setting differently or
-	// respond with an object listing
+	// holdfastOnly is true if the setting is imported only from Holdfast sources. Other stores
+	// either interpret the setting differently, or mistake the request for an object listing.
 	holdfastOnly bool
 	required     bool // affects how objects are stored, so the import cannot proceed without it
 	// convert adapts a document to this cluster. If nil, the document is used unchanged.
@@ -41,7 +41,7 @@ type setting struct {
 	// validate checks a document without applying it. If nil, errors are detected only when the
 	// document is applied.
 	validate func(bucket, text string) error
-	// normalize returns a document in the form in which this cluster stores it. If nil, the
+	// normalize converts a document to the form that this cluster stores. If normalize is nil, the
 	// document is stored unchanged except for white space.
 	normalize func(text string) (string, error)
 }
@@ -54,8 +54,8 @@ type convertedSetting struct {
 	notes  []string // parts that were rewritten
 }
 
-// withParser returns a copy of s whose normalize function uses the given parser. If s.validate is
-// nil, it is also set to use the parser.
+// withParser returns a copy of s that uses parse to normalize documents. If s.validate is nil, the
+// copy also uses parse to validate them.
 func withParser[T xmlio.Writable](s setting, parse func(string) (T, error)) setting {
 	s.normalize = func(text string) (string, error) {
 		w, err := parse(text)
@@ -92,17 +92,18 @@ func bucketSettings() []setting {
 		withParser(setting{name: "ownershipControls", permission: policy.GetBucketOwnershipControls, absentCodes: []string{"OwnershipControlsNotFoundError"}, holdfastOnly: true}, acl.ParseOwnership),
 		{name: "acl", permission: policy.GetBucketAcl, holdfastOnly: true, convert: convertACL},
 		{name: "policy", permission: policy.GetBucketPolicy, absentCodes: []string{"NoSuchBucketPolicy"}, convert: convertPolicy, validate: checkPolicy},
-		// This setting rejects new public policies and ACLs, so it must be applied after them.
+		// Apply this setting after the policy and the ACL, because it prevents a public policy or
+		// ACL from being set.
 		withParser(setting{name: "publicAccessBlock", permission: policy.GetBucketPublicAccessBlock, absentCodes: []string{"NoSuchPublicAccessBlockConfiguration"}, holdfastOnly: true}, acl.ParsePublicAccessBlock),
-		// Lifecycle rules are imported only during the switch. Otherwise the two stores would
-		// expire objects at different times, and each pass would restore objects that the source
-		// still has.
+		// Lifecycle rules are not imported until clients switch to this cluster. Otherwise this
+		// cluster could expire an object before the source does, and the next pass would copy the
+		// object again.
 		withParser(setting{name: "lifecycle", permission: policy.GetLifecycleConfiguration, absentCodes: []string{"NoSuchLifecycleConfiguration"}, atSwitch: true, convert: convertLifecycle}, lifecycle.Parse),
 		// Notification rules refer to targets. If the operator has not defined the targets in this
 		// cluster, the status lists the rules as not imported.
 		withParser(setting{name: "notification", permission: policy.GetBucketNotification, presenceMarker: "<Event>", atSwitch: true, validate: needsTarget}, notification.Parse),
-		// Logging is imported during the switch, when the log bucket and its policy have already
-		// been imported.
+		// The logging configuration is not imported until clients switch to this cluster. By then,
+		// the bucket that receives the logs has been imported, along with its policy.
 		withParser(setting{name: "logging", permission: policy.GetBucketLogging, presenceMarker: "<LoggingEnabled>", atSwitch: true}, logging.Parse),
 		withParser(setting{name: "replication", permission: policy.GetReplicationConfiguration, absentCodes: []string{"ReplicationConfigurationNotFoundError"}, atSwitch: true, validate: needsTarget}, replication.Parse),
 	}
@@ -124,8 +125,8 @@ func checkPolicy(bucket, doc string) error {
 	return err
 }
 
-// permissionError returns an error naming the missing permission if err is a 403 response, and nil
-// otherwise.
+// permissionError converts a 403 response to an error that names the missing permission. It returns
+// nil for any other error.
 func permissionError(err error, permission string) error {
 	var s3Err *client.Error
 	if errors.As(err, &s3Err) && s3Err.Status == http.StatusForbidden {

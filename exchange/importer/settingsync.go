@@ -20,9 +20,10 @@ func (r *jobRunner) importInitialSettings(ctx context.Context, state *BucketStat
 	return r.importSettings(ctx, state, slices.DeleteFunc(bucketSettings(), func(s setting) bool { return s.atSwitch }), finalPass)
 }
 
-// importFinalSettings imports the settings that must wait until after the final pass. Applying them
-// earlier would interfere with the import: replication rules would miss objects copied later, a
-// quota could reject objects, and lifecycle rules would delete objects that the next pass restores.
+// importFinalSettings imports the settings that can only be applied after the final pass. If they
+// were applied earlier, replication rules would miss the objects copied afterward, and a quota
+// could reject objects. Lifecycle rules would also delete objects, which the next pass would copy
+// again.
 func (r *jobRunner) importFinalSettings(ctx context.Context, state *BucketState) error {
 	lost, notes := state.Settings, state.Notes
 	state.Settings, state.Notes = nil, nil
@@ -46,8 +47,8 @@ func (s *BucketState) recordSettingError(ctx context.Context, name string, err e
 	return nil
 }
 
-// importSettings copies the given settings from the source and records those that cannot be
-// applied.
+// importSettings copies the given settings from the source. Settings that cannot be applied are
+// recorded in state.
 func (r *jobRunner) importSettings(ctx context.Context, state *BucketState, settings []setting, finalPass bool) error {
 	found := make([]convertedSetting, len(settings))
 	for n := range settings {
@@ -55,8 +56,8 @@ func (r *jobRunner) importSettings(ctx context.Context, state *BucketState, sett
 		if found[n], err = r.from.fetchSetting(ctx, state.Bucket, s); err != nil && s.required {
 			return fmt.Errorf("read %s setting from the source: %w", s.name, err)
 		}
-		// Remove obsolete settings before applying the others, because an obsolete setting may
-		// forbid a new one.
+		// Remove obsolete settings first, because they may prevent the new settings from being
+		// applied.
 		if err == nil && found[n].absent && slices.Contains(state.ImportedSettings, s.name) {
 			err = r.removeSetting(ctx, state, s)
 		}
@@ -75,9 +76,9 @@ func (r *jobRunner) importSettings(ctx context.Context, state *BucketState, sett
 	return nil
 }
 
-// applySetting applies a source setting to the local bucket. Replication rules are reapplied even
-// if unchanged, because doing so triggers replication of the objects copied since the rules were
-// last applied.
+// applySetting applies a setting from the source to the local bucket. It reapplies replication
+// rules even if they have not changed. This triggers replication of the objects that were copied
+// since the rules were last applied.
 func (r *jobRunner) applySetting(ctx context.Context, state *BucketState, s *setting, doc []byte, finalPass bool) error {
 	before := state.ImportedSettings
 	state.ImportedSettings = union(before, []string{s.name})
@@ -143,12 +144,13 @@ func (r *jobRunner) hasSetting(ctx context.Context, bucket string, s *setting) b
 	return err == nil && !s.isAbsent(text, nil)
 }
 
-// localOnlySuffix is appended to a setting's name in the result of diffSettings if the setting
-// exists only in this cluster.
+// localOnlySuffix marks a setting that exists only in this cluster. The diffSettings method appends
+// it to the setting's name.
 const localOnlySuffix = ": the source has none"
 
-// diffSettings lists the bucket settings that differ between this cluster and the source. Settings
-// that are imported during the switch are compared only if switched is true.
+// diffSettings lists the bucket settings that differ between this cluster and the source. If
+// switched is false, it ignores the settings that are not imported until clients switch to this
+// cluster.
 func (r *jobRunner) diffSettings(ctx context.Context, bucket string, switched bool) (differences []string, err error) {
 	for _, s := range bucketSettings() {
 		if s.atSwitch && !switched {
@@ -191,8 +193,8 @@ func IsTargetDifference(difference string) bool {
 	return name == "notification" || name == "replication"
 }
 
-// IsLocalOnly reports whether an entry of BucketState.DifferingSettings describes a setting that
-// exists only in this cluster.
+// IsLocalOnlyDifference reports whether an entry of BucketState.DifferingSettings describes a
+// setting that exists only in this cluster.
 func IsLocalOnly(difference string) bool { return strings.HasSuffix(difference, localOnlySuffix) }
 
 // IsQuotaDifference reports whether an entry of BucketState.DifferingSettings concerns the bucket

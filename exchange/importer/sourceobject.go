@@ -33,8 +33,8 @@ var multipartETag = regexp.MustCompile(`^[0-9a-f]{32}-([0-9]{1,5})$`)
 // plainETag matches an ETag that has the form of an MD5 digest.
 var plainETag = regexp.MustCompile(`^[0-9a-f]{32}$`)
 
-// openVersion returns an object.Adoption whose data is streamed from the source while it is being
-// stored. The caller must call closeBody when finished.
+// openVersion returns an object.Adoption for importing v. The data is streamed from the source as
+// the engine stores it. The caller must call closeBody when finished.
 func (r *remote) openVersion(ctx context.Context, bucket string, v *version) (a *object.Adoption, closeBody func(), err error) {
 	a = &object.Adoption{Key: v.Key, ID: v.ID, Null: v.Null, DeleteMarker: v.Marker, Modified: v.Modified, ETag: v.ETag, Size: v.Size}
 	if v.Marker {
@@ -94,9 +94,9 @@ func (r *remote) openVersion(ctx context.Context, bucket string, v *version) (a 
 	return a, closeBody, nil
 }
 
-// isObjectUnreadable reports whether err affects only one object, even though it looks like an
-// outage of the source. For example, MinIO returns SlowDownRead when too many shards of an object
-// are corrupt.
+// isObjectUnreadable reports whether an error that looks like an outage of the source actually
+// affects only one object. For example, MinIO returns SlowDownRead when too many shards of an
+// object are corrupt.
 func (r *remote) isObjectUnreadable(ctx context.Context, err error) bool {
 	var s3Err *client.Error
 	if !errors.As(err, &s3Err) || s3Err.Code == "" {
@@ -106,7 +106,8 @@ func (r *remote) isObjectUnreadable(ctx context.Context, err error) bool {
 	return err == nil
 }
 
-// bodyOpener returns a function for object.AdoptedPart.Open that returns the body of res.
+// bodyOpener returns a function that returns the body of res. The function is suitable for
+// object.AdoptedPart.Open.
 func bodyOpener(res *http.Response) func(context.Context) (io.ReadCloser, int64, error) {
 	return func(context.Context) (io.ReadCloser, int64, error) { return res.Body, res.ContentLength, nil }
 }
@@ -212,7 +213,8 @@ func (r *remote) fetchTags(ctx context.Context, bucket string, v *version) (stri
 
 const metadataPrefix = "X-Amz-Meta-"
 
-// parseAttributes extracts all object attributes except tags from response headers.
+// parseAttributes extracts an object's attributes from the response headers h. The result does not
+// include tags.
 func parseAttributes(h http.Header) object.Attributes {
 	a := object.Attributes{Headers: map[string]string{}, Metadata: map[string]string{}}
 	for _, name := range []string{"Content-Type", "Content-Encoding", "Content-Disposition", "Content-Language", "Cache-Control", "Expires"} {
@@ -241,8 +243,8 @@ func parseAttributes(h http.Header) object.Attributes {
 	return a
 }
 
-// parseChecksum returns the checksum in the response headers, or nil if there is none with a
-// supported algorithm.
+// parseChecksum returns the checksum in the response headers. It returns nil if the headers contain
+// no checksum with a supported algorithm.
 func parseChecksum(h http.Header) *object.ChecksumValue {
 	for name, algorithm := range metapb.Checksum_Algorithm_value {
 		v := h.Get("X-Amz-Checksum-" + name)

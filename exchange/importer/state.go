@@ -32,7 +32,8 @@ type Job struct {
 	Buckets []string `json:"buckets"`
 	Skipped []string `json:"skipped,omitempty"` // buckets excluded by an operator
 	All     bool     `json:"all,omitempty"`     // import all buckets of the source
-	// source buckets that were neither imported nor skipped when verification was requested
+	// Unselected lists the source buckets that the job neither imports nor explicitly skips. It is
+	// recorded when a verification is requested.
 	Unselected        []string  `json:"missed,omitempty"`
 	Parallel          int       `json:"parallel"`        // number of keys copied concurrently
 	Rate              int64     `json:"rate,omitempty"`  // limit in bytes per second; 0 means unlimited
@@ -40,8 +41,9 @@ type Job struct {
 	Started           time.Time `json:"started"`         // when the job was first started
 	SwitchRequestedAt time.Time `json:"asked,omitzero"`  // when the switch was requested
 	VerifyRequestedAt time.Time `json:"verify,omitzero"` // when a full verification was requested
-	// Switched is the time at which the switch completed. While State is Switching, it is the time
-	// at which the final pass ended, or zero if that pass is still running.
+	// Switched is the time at which the switch to this cluster completed. While State is still
+	// Switching, the field instead holds the time at which the final pass ended, or zero if that
+	// pass is running.
 	Switched time.Time `json:"switched,omitzero"`
 }
 
@@ -49,7 +51,7 @@ type Job struct {
 // writes.
 func (j *Job) isOpeningBuckets() bool { return j.State == Switching && !j.Switched.IsZero() }
 
-// isPastFinalPass reports whether the final pass has ended, after which the import can no longer be
+// isPastFinalPass reports whether the final pass has ended. From then on, the import cannot be
 // changed.
 func (j *Job) isPastFinalPass() bool { return j.State == Switched || j.isOpeningBuckets() }
 
@@ -60,7 +62,8 @@ type BucketState struct {
 	WaitReason string   `json:"waiting,omitempty"`  // why copying is currently blocked
 	Settings   []string `json:"settings,omitempty"` // settings that could not be imported, with reasons
 	Notes      []string `json:"notes,omitempty"`    // settings that were rewritten
-	// names of imported settings; each is removed locally if it is removed at the source
+	// ImportedSettings lists the settings that were copied from the source. If the source removes
+	// one of them, it is also removed locally.
 	ImportedSettings  []string   `json:"taken,omitempty"`
 	Current           Pass       `json:"now"`
 	Last              *Pass      `json:"last,omitempty"` // last completed pass
@@ -69,8 +72,8 @@ type BucketState struct {
 	Verified          *Pass      `json:"verified,omitempty"` // last completed full verification
 	DifferingSettings []string   `json:"differs,omitempty"`  // settings that differed in that verification
 	Remaining         *Remaining `json:"left,omitempty"`     // data still to be copied after the switch
-	// Total is the size of the source bucket when the import started. The count is incomplete if it
-	// timed out.
+	// Total is the size of the source bucket when the import started. It is incomplete if counting
+	// the objects timed out.
 	Total *PlannedBucket `json:"total,omitempty"`
 }
 
@@ -79,8 +82,9 @@ type Pass struct {
 	Number     int       `json:"number"`
 	FullVerify bool      `json:"whole,omitempty"` // also compares metadata, tags and locks
 	Began      time.Time `json:"began,omitzero"`
-	// SwitchRequestedAt is copied from the job when the pass starts. It identifies the switch
-	// request that a final pass belongs to, without comparing the clocks of different nodes.
+	// SwitchRequestedAt is copied from the job when the pass starts. It links a final pass to the
+	// request that started it, so that timestamps from different nodes' clocks need not be
+	// compared.
 	SwitchRequestedAt time.Time `json:"asked,omitzero"`
 	Ended             time.Time `json:"ended,omitzero"`
 	After             string    `json:"after,omitempty"` // all keys up to and including this one are done
@@ -97,8 +101,8 @@ type Pass struct {
 	Failures          []Failure `json:"failures,omitempty"`
 }
 
-// Remaining counts the stubs of a bucket: versions that are visible locally while their data is
-// still at the source.
+// Remaining counts the versions in a bucket that are visible locally, but whose data is still at
+// the source.
 type Remaining struct {
 	Versions int64     `json:"versions"` // being copied in the background
 	Bytes    int64     `json:"bytes"`
@@ -137,12 +141,14 @@ func (p *Pass) addResult(history *keyHistory, result *keyResult) {
 	}
 }
 
-// Setting is the name of the bucket document that marks a bucket as being imported. Its value is
-// the name of the source. Clients cannot write to the bucket until the switch.
+// Setting is the name of the bucket document that marks a bucket as being imported. The document
+// contains the name of the source. Clients cannot write to the bucket until the import switches
+// them over to this cluster.
 const Setting = "import"
 
-// WriteBlockedError returns the error for a client write before the switch. SDKs retry this error,
-// so writes that arrive during the switch eventually succeed.
+// WriteBlockedError returns the error for a write to a bucket that is still being imported. SDKs
+// retry after this error, so a write that arrives during the switch to this cluster eventually
+// succeeds.
 func WriteBlockedError(source string) error {
 	return kind.New(kind.Importing, "This bucket is being imported from %q. Write to that store until \"holdfast admin import switch\" has completed.", source)
 }

@@ -16,9 +16,9 @@ import (
 	"holdfast/seal"
 )
 
-// maxSwitchCopySize is the size in bytes of the largest object that is copied in full during the
-// switch. Up to this size, copying is about as fast as reading the metadata. Larger objects are
-// first imported as stubs.
+// maxSwitchCopySize is the maximum size in bytes of an object whose data is copied during the
+// switch to this cluster. Copying such a small object is about as fast as reading its metadata. The
+// data of larger objects is copied later.
 const maxSwitchCopySize = 1 << 20
 
 // buildStub returns an object.Adoption for a version whose data stays at the source for now. The
@@ -42,7 +42,7 @@ func (r *remote) buildStub(ctx context.Context, bucket string, v *version, objec
 	return a, err
 }
 
-// attributesWithoutKey returns those attributes of an SSE-C object that are readable without the
+// attributesWithoutKey returns the attributes of an SSE-C object that can be read without the
 // customer key.
 func (r *remote) attributesWithoutKey(ctx context.Context, bucket string, v *version, objectLock bool) (a object.Attributes, err error) {
 	tags, err := r.fetchTags(ctx, bucket, v)
@@ -88,9 +88,10 @@ func (r *remote) fetchLockHeaders(ctx context.Context, bucket string, v *version
 	return nil
 }
 
-// checkTagAndLockAccess uses a sample object to check that the credentials can read tags and locks.
-// The check is needed because stores silently omit tags and locks when the permission is missing.
-// Unreadable tags produce a warning. Unreadable locks produce an error, which blocks the import.
+// checkTagAndLockAccess reads a sample object to check that the credentials can read tags and
+// locks. The check is needed because stores silently omit both if the permission is missing. It
+// returns a warning if tags are unreadable. If locks are unreadable, it returns an error, which
+// blocks the import.
 func (r *remote) checkTagAndLockAccess(ctx context.Context, bucket string) (warnings []string, err error) {
 	page, err := r.ListVersions(ctx, bucket, client.VersionsQuery(""))
 	if err != nil {

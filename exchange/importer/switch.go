@@ -10,9 +10,10 @@ import (
 	"holdfast/internal/wait"
 )
 
-// completeSwitch opens the buckets for writes after the final pass. It first records durably that
-// the final pass has ended. If it is then interrupted, the next leader opens the remaining buckets
-// instead of running another pass, which would overwrite client writes.
+// completeSwitch makes the buckets writable after the final pass. Before doing so, it durably
+// records that the final pass has ended. If this node is interrupted, the next leader then
+// continues with the remaining buckets. Without the record it would run another pass and overwrite
+// objects written by clients.
 func (r *jobRunner) completeSwitch(ctx context.Context, finalPassJob *Job) error {
 	job, err := r.i.modifyJob(ctx, finalPassJob.Source, func(j *Job) error {
 		if j.State != Switching || !j.SwitchRequestedAt.Equal(finalPassJob.SwitchRequestedAt) || !slices.Equal(j.Buckets, finalPassJob.Buckets) {
@@ -44,8 +45,8 @@ func (r *jobRunner) completeSwitch(ctx context.Context, finalPassJob *Job) error
 	}
 }
 
-// openBuckets enables client writes to the job's buckets that are still read-only. A failure in one
-// bucket does not block the others.
+// openBuckets lets clients write to all of the job's buckets that are still read-only. If it fails
+// for one bucket, it continues with the others.
 func (r *jobRunner) openBuckets(ctx context.Context, job *Job) error {
 	if err := r.connect(ctx, job.Source); err != nil {
 		return err

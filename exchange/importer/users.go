@@ -50,8 +50,8 @@ type ImportedUsers struct {
 // ImportUsers imports users, groups, policies and access keys from a Holdfast or MinIO source.
 // Existing users and policies are kept, and no user gets more permissions than at the source.
 //
-// If rootKeyUser is not empty, it names the local user that receives the access keys of the
-// source's root user. For MinIO, it must be the same as the name of the source's root user.
+// If rootKeyUser is not empty, the local user with that name receives the source's root access
+// keys. For a MinIO source, rootKeyUser must be the name of MinIO's root user.
 func (i *Importer) ImportUsers(ctx context.Context, source, rootKeyUser string) (*ImportedUsers, error) {
 	if i.cfg.Users == nil {
 		return nil, errors.New("importer: no user store is configured")
@@ -108,9 +108,9 @@ func (u *userImport) addNote(format string, args ...any) {
 	u.out.Notes = append(u.out.Notes, fmt.Sprintf(format, args...))
 }
 
-// recordResult records the result of creating an entity. On success it increments *count. An entity
-// that already exists is counted as kept. Any other IAM error is recorded as a note, so that the
-// import continues. All remaining errors are returned.
+// recordResult records the result of creating an entity. If err is nil, it increments *count. If
+// the entity already exists, it is counted as kept. Other IAM errors are recorded as notes, so that
+// the import can continue. Errors that do not come from IAM are returned.
 func (u *userImport) recordResult(count *int, subject string, err error) error {
 	accessErr, ok := access.AsError(err)
 	switch {
@@ -165,8 +165,8 @@ func (u *userImport) addPolicies(ctx context.Context) error {
 	return nil
 }
 
-// addUser creates the named user if necessary, and reports whether the local user is the same
-// identity as the user at the source.
+// addUser creates the named user if it does not exist. It reports whether the local user can be
+// treated as the same user as at the source.
 func (u *userImport) addUser(ctx context.Context, name string) (bool, error) {
 	_, err := u.to.Create(ctx, access.Entity{Kind: access.User, Account: u.account, Name: name})
 	made := err == nil
@@ -276,9 +276,9 @@ func (u *userImport) attachPolicies(ctx context.Context, k access.Kind, name, po
 // access to all buckets but grants no administrative permissions.
 const rootPolicy = "readwrite"
 
-// addServiceAccounts imports service accounts as access keys, preserving their session policies.
-// The service accounts of the source's root user are assigned to a regular user, because as keys of
-// this cluster's root user they would gain permissions.
+// addServiceAccounts imports service accounts as access keys, preserving their session policies. It
+// assigns the root user's service accounts to a regular user. Assigning them to this cluster's root
+// user would give them more permissions than at the source.
 func (u *userImport) addServiceAccounts(ctx context.Context) error {
 	ofRoot, err := u.to.Keys(ctx, u.account, "")
 	if err != nil {

@@ -11,14 +11,14 @@ import (
 	"holdfast/object"
 )
 
-// timeTolerance is the allowed difference between the local and source modification times of a
-// version. Some stores list times in whole seconds, whereas this cluster assigns distinct times to
+// timeTolerance is how much a version's local modification time may differ from the time at the
+// source. Some stores list times in whole seconds, whereas this cluster assigns distinct times to
 // versions created within the same second.
 const timeTolerance = time.Second
 
-// verifyKey compares the versions of a key that exist both locally and at the source. Before the
-// switch it also updates local tags and locks, because these can change at the source without a new
-// version being created.
+// verifyKey compares the local and source copies of each version of a key. Until clients have
+// switched to this cluster, it also updates the local tags and locks. This is needed because
+// changing tags or locks at the source does not create a new version.
 func (c *copier) verifyKey(ctx context.Context, history keyHistory, local []object.VersionEntry, result *keyResult) error {
 	last := -1
 	for i := range history.versions {
@@ -68,8 +68,8 @@ func (c *copier) verifyVersion(ctx context.Context, v *version, local *object.Ve
 			u.Retention = &object.Retention{}
 		}
 	}
-	// Also copy a released legal hold, because clients can distinguish it from a hold that was
-	// never set.
+	// Copy the legal hold even if it has been released, because clients can distinguish a released
+	// hold from one that was never set.
 	if a.LegalHold != here.LegalHold || a.HoldReleased && !here.HoldReleased {
 		u.LegalHold = &a.LegalHold
 	}
@@ -84,8 +84,8 @@ func (c *copier) verifyVersion(ctx context.Context, v *version, local *object.Ve
 	return err
 }
 
-// errMismatch indicates that a local version differs from the version at the source. After the
-// switch, the cause may be a change made by a client.
+// errMismatch indicates that a local version differs from the version at the source. Once the
+// bucket is writable, a client may have caused the difference.
 var errMismatch = errors.New("mismatch with the source")
 
 func sameRetention(a, b *object.Retention) bool {

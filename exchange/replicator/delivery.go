@@ -35,13 +35,13 @@ type outcome struct {
 }
 
 // SendAll replicates the versions referenced by the events of one bucket. Events for the same key
-// are sent in order; events for different keys are sent concurrently. It returns the number of
-// events that were handled, counting from the start of the slice.
+// are sent in order, and events for different keys are sent concurrently. SendAll returns the
+// number of events that were handled, counting from the start of the slice.
 //
-// If the destination rejects a version permanently, the version gets the status FAILED and its
-// event counts as handled. If all events were handled but the author of the rules was denied access
-// to a version, the error wraps outbox.ErrDenied. Any other error means that the destination cannot
-// accept versions at the moment.
+// If the destination permanently rejects a version, the version gets the status FAILED and its
+// event counts as handled. An error that wraps outbox.ErrDenied means that all events were handled,
+// but the user who set the replication rules was denied access to a version. Any other error means
+// that the destination cannot accept versions at the moment.
 func (p *Peer) SendAll(ctx context.Context, events []*metapb.Event) (int, error) {
 	var (
 		mu      sync.Mutex
@@ -143,8 +143,8 @@ func alreadyReplicated(info *object.Info, event string) bool {
 	return info.Replication == replication.Completed && (event == eventExisting || event == eventPut || info.DeleteMarker)
 }
 
-// authorize returns an error unless the bucket owner and the author of the rules have permission to
-// replicate the version to destBucket.
+// authorize checks that the version may be replicated to destBucket. Both the bucket owner and the
+// user who set the replication rules must have permission.
 func (p *Peer) authorize(ctx context.Context, rules *bucketRules, info *object.Info, destBucket string) error {
 	if p.permissions.CheckDestination != nil {
 		if err := p.permissions.CheckDestination(rules.eventSource.BucketOwner, destBucket); err != nil {
@@ -166,9 +166,9 @@ func (p *Peer) authorize(ctx context.Context, rules *bucketRules, info *object.I
 	return err
 }
 
-// recordOutcome determines the new replication status of a version. If the change triggers event
-// notifications, it is stored immediately. Otherwise the update is returned so that the caller can
-// batch it.
+// recordOutcome determines the new replication status of a version. If the status change triggers
+// event notifications, recordOutcome stores it immediately. Otherwise it returns the update, which
+// the caller can store in a batch.
 func (p *Peer) recordOutcome(ctx context.Context, rules *bucketRules, info *object.Info, event *metapb.Event, version string, out *outcome) (*object.UpdateRequest, error) {
 	targets := versionTargets(*rules, info, event.Name)
 	isTarget := slices.Contains(targets, p.name)
@@ -206,8 +206,8 @@ func (p *Peer) recordOutcome(ctx context.Context, rules *bucketRules, info *obje
 // maxReasonLength is the maximum length of a failure reason in bytes.
 const maxReasonLength = 200
 
-// sanitizeHeaderValue replaces characters that are not printable ASCII and truncates text to
-// maxReasonLength.
+// sanitizeHeaderValue makes text safe for use in an HTTP header. It replaces all characters other
+// than printable ASCII, and truncates the result to maxReasonLength bytes.
 func sanitizeHeaderValue(text string) string {
 	text = strings.Map(func(r rune) rune {
 		if r < ' ' || r > '~' {
@@ -243,8 +243,8 @@ type permanentError struct{ code, reason string }
 
 func (e *permanentError) Error() string { return e.reason }
 
-// failureCode returns the failure code for a permanent error that is specific to one version, or ""
-// if the error may be transient. See
+// failureCode returns the S3 replication failure code if err is permanent and affects only one
+// version. It returns "" if the error may be transient. See
 // https://docs.aws.amazon.com/AmazonS3/latest/userguide/replication-failure-codes.html
 func failureCode(err error) string {
 	if n := new(permanentError); errors.As(err, &n) {
@@ -259,8 +259,8 @@ func failureCode(err error) string {
 	return ""
 }
 
-// isRetryable reports whether an error response concerns the store, the bucket or the connection
-// rather than a single object.
+// isRetryable reports whether a request should be retried after e. This is the case if the error
+// concerns the store, the bucket or the connection, rather than a single object.
 func isRetryable(e *client.Error) bool {
 	switch e.Code {
 	case "IncompleteBody", "RequestTimeout", "OperationAborted", "InvalidBucketState",
@@ -277,8 +277,8 @@ func isRetryable(e *client.Error) bool {
 	return e.Status < http.StatusBadRequest || e.Status >= http.StatusInternalServerError
 }
 
-// logInterval is the minimum interval between log messages about permanent failures. Such failures
-// can be numerous, because every SSE-C object fails to replicate.
+// logInterval is the minimum interval between log messages about permanent failures. There can be
+// many such failures, because SSE-C objects can never be replicated.
 const logInterval = time.Minute
 
 // recordFailure counts a permanent failure and logs it, at most once per logInterval.
@@ -294,9 +294,9 @@ func (p *Peer) recordFailure(bucket string, err error) {
 	p.lastFailureLog, p.suppressedLogs = time.Now(), 0
 }
 
-// logDenial logs a denial at most once per logInterval for each bucket and reason. Denials are
-// rate-limited separately so that other failures cannot suppress them. The log volume stays low
-// because there are only a few distinct reasons.
+// logDenial logs that permission to replicate was denied, at most once per logInterval for each
+// bucket and reason. Denials have their own rate limit, so that other failures cannot crowd them
+// out of the log. The log volume stays low because there are only a few distinct reasons.
 func (p *Peer) logDenial(bucket string, denial *replication.Denial) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

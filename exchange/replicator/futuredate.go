@@ -7,14 +7,14 @@ import (
 	"holdfast/object"
 )
 
-// maxFutureWait is the longest that a version with a future timestamp may wait in its outbox. The
-// wait is limited because outboxes are delivered in order, so a waiting version delays all later
-// versions of its bucket.
+// maxFutureWait is how long a version with a future timestamp may wait in its outbox. The limit is
+// needed because events are delivered in order, so a waiting version delays all later versions in
+// the same bucket.
 const maxFutureWait = time.Hour
 
-// failIfFarFuture returns a permanent error if the destination rejected a version because of its
-// future timestamp, and that timestamp is more than maxFutureWait away. Otherwise it returns err
-// unchanged.
+// failIfFarFuture handles a version that the destination rejected for having a future timestamp. If
+// the timestamp is more than maxFutureWait away, it returns a permanent error. In all other cases
+// it returns err unchanged.
 func failIfFarFuture(err error, info *object.Info) error {
 	date := info.ExactModified
 	if info.Changed.After(date) {

@@ -18,8 +18,8 @@ import (
 	"holdfast/object"
 )
 
-// headerVersion is the user metadata header that stores the source version ID when an object is
-// replicated to a store other than Holdfast.
+// headerSourceVersion is a user metadata header that holds the original version ID. It is set on
+// objects that are replicated to a store other than Holdfast.
 const headerVersion = "X-Amz-Meta-Holdfast-Version"
 
 // errNotNewest indicates that a version was skipped because the destination receives only the
@@ -64,8 +64,8 @@ func (p *Peer) replicateCurrentVersion(ctx context.Context, destBucket string, i
 	return err
 }
 
-// checkNewest returns errNotNewest if the key has a newer version, which is replicated by a
-// separate event.
+// checkNewest returns errNotNewest if the key has a version newer than info. A separate event
+// replicates that newer version.
 func (p *Peer) checkNewest(ctx context.Context, info *object.Info) error {
 	newest, err := p.engine.Stat(ctx, info.Bucket, info.Key, "")
 	switch {
@@ -116,9 +116,9 @@ func objectHeaders(info *object.Info) http.Header {
 // destinationHasVersion reports whether the destination already has the version. For a delete
 // marker, it reports whether the key is absent from the destination.
 //
-// Two kinds of destination objects lack headerVersion: the originals of imported objects, and
-// copies sent by release 0.2.0. They are compared by size and ETag instead. Such an object is not a
-// match if it is older than the version, because its metadata may differ.
+// An object at the destination lacks headerSourceVersion if this cluster imported it from there, or
+// if release 0.2.0 sent it. Such an object is compared by size and ETag instead. It must also be at
+// least as recent as the version, because an older object may have different metadata.
 func (p *Peer) destinationHasVersion(ctx context.Context, destBucket string, info *object.Info) (bool, error) {
 	res, err := p.store.Do(ctx, http.MethodHead, destBucket, info.Key, nil, nil, nil)
 	s3Err := new(client.Error)
@@ -144,8 +144,8 @@ func (p *Peer) destinationHasVersion(ctx context.Context, destBucket string, inf
 // with a larger skew.
 const maxClockSkew = 15 * time.Minute
 
-// maxBufferedSize is the size in bytes of the largest upload that is buffered in memory. Larger
-// uploads are read twice: once to compute the MD5 and once to send the data.
+// maxBufferedSize is the maximum size in bytes of an upload that is buffered in memory. The data of
+// a larger upload is read twice, first to compute its MD5 digest and then to send it.
 const maxBufferedSize = 1 << 20
 
 // uploadWithMD5 uploads data with a Content-MD5 header, which many stores require for buckets with
@@ -187,8 +187,8 @@ func (p *Peer) uploadWithMD5(ctx context.Context, destBucket, key string, query 
 	return p.streamUpload(ctx, destBucket, key, query, header, rd)
 }
 
-// closeResponse returns err if it is not nil. Otherwise it closes the response body without reading
-// it.
+// closeResponse closes the response body without reading it. If err is not nil, it only returns
+// err.
 func closeResponse(res *http.Response, err error) error {
 	if err != nil {
 		return err

@@ -16,8 +16,8 @@ const (
 	// minPartSize is the minimum part size in bytes for non-Holdfast stores. Objects larger than
 	// this use a multipart upload.
 	minPartSize = 64 << 20
-	// maxPartAttempts is the number of attempts per part before the upload is abandoned and the
-	// whole object is retried later.
+	// maxPartAttempts is the maximum number of attempts to upload a part. If they all fail, the
+	// upload is abandoned and the whole object is retried later.
 	maxPartAttempts = 5
 	partRetryDelay  = 3 * time.Second
 	// abortTimeout is the timeout for aborting a failed upload.
@@ -76,7 +76,8 @@ func (p *Peer) sendPartsAndComplete(ctx context.Context, destBucket string, info
 	return err
 }
 
-// retryWhileUnavailable calls fn up to maxPartAttempts times while the store is unreachable.
+// retryWhileUnavailable calls fn and retries while the store is unreachable, up to maxPartAttempts
+// calls in total.
 func retryWhileUnavailable(ctx context.Context, fn func() error) error {
 	for try := 1; ; try++ {
 		err := fn()

@@ -16,9 +16,10 @@ import (
 	"holdfast/object"
 )
 
-// protectImportSource returns an error if a write would destroy data that this cluster still needs.
-// This happens when a version of the key was imported from the destination and its data has not
-// been copied yet. Only null versions in buckets without versioning are at risk.
+// protectImportSource returns an error if writing to the destination would destroy data that this
+// cluster still needs. That can happen if the destination is also an import source, and the data of
+// an imported version has not been copied yet. Only null versions in unversioned buckets are at
+// risk.
 func (p *Peer) protectImportSource(ctx context.Context, destBucket string, info *object.Info) error {
 	null, err := p.engine.Stat(ctx, info.Bucket, info.Key, client.NullVersion)
 	if null.DeleteMarker || kind.Is(err, kind.NoSuchVersion) || kind.Is(err, kind.NoSuchKey) {

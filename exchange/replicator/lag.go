@@ -11,8 +11,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// updateFromOutboxes updates a scan from the state of its bucket's outboxes. It returns the number
-// of queued versions and whether the scan changed.
+// updateFromOutboxes updates s to reflect the state of its bucket's outboxes. It returns the number
+// of queued versions and reports whether s changed.
 func (s *Scan) updateFromOutboxes(outboxes []*metapb.Outbox, now time.Time) (queued uint64, changed bool) {
 	oldest, dropped := now, false
 	for _, box := range outboxes {
@@ -29,8 +29,8 @@ func (s *Scan) updateFromOutboxes(outboxes []*metapb.Outbox, now time.Time) (que
 	case dropped: // rescan the bucket to recover the dropped events
 		since := s.Since
 		if !s.Delivered.IsZero() || since.IsZero() {
-			// Dropped events are detected quickly, so the time of the oldest remaining event is
-			// close to the time of the first dropped event.
+			// Approximate the time of the first dropped event with the time of the oldest queued
+			// event. The two are close, because drops are detected quickly.
 			since = oldest
 		}
 		*s = Scan{Bucket: s.Bucket, Began: now, Since: since, Targets: s.Targets, revision: s.revision}
@@ -61,9 +61,9 @@ func LoadScans(ctx context.Context, metadata documents.Querier) ([]Scan, error) 
 	return all, nil
 }
 
-// LagStartTimes returns the time at which replication started to lag, for each target with an
-// unfinished scan. A scan is unfinished until all of its versions have been delivered. Lag that is
-// not caused by a scan is tracked by the outboxes.
+// LagStartTimes returns the time at which each target started to fall behind. It covers only
+// targets with an unfinished scan, meaning a scan whose versions have not all been delivered. The
+// outboxes track all other replication lag.
 func LagStartTimes(scans []Scan) map[string]time.Time {
 	all := map[string]time.Time{}
 	for i := range scans {

@@ -33,8 +33,8 @@ const (
 	// headerReplica is the HTTP header that carries Holdfast's replication protocol. Package api/s3
 	// implements the receiving side.
 	headerReplica = "X-Holdfast-Replica"
-	// replicaRefused is the headerReplica value that Holdfast returns if the credentials belong to
-	// a user instead of a replication source.
+	// replicaRefused is a value of the headerReplica response header. Holdfast returns it if the
+	// request was signed by a user instead of a registered replication source.
 	replicaRefused = "refused"
 )
 
@@ -42,20 +42,21 @@ const (
 // replication uses the target's credentials and the cluster's encryption keys, not the credentials
 // of the user who set the rules.
 type Permissions struct {
-	// CheckDestination returns an error if the source bucket's owner, given by canonical ID, may
-	// not replicate to the destination bucket. If nil, all destinations are allowed.
+	// CheckDestination returns an error if owner may not replicate to the destination bucket. The
+	// owner argument is the canonical ID of the source bucket's owner. If CheckDestination is nil,
+	// all destinations are allowed.
 	CheckDestination func(owner, bucket string) error
-	// CanDecrypt reports whether a principal, given by unique ID, may decrypt data keys with an
-	// SSE-KMS master key.
+	// CanDecrypt reports whether a principal may use an SSE-KMS master key to decrypt data keys.
+	// The principal is identified by its unique ID.
 	CanDecrypt func(ctx context.Context, principal, key string) (bool, error)
-	// CheckAuthor verifies that the author of the rules may replicate a version. It is called
-	// before each version is sent. If nil, all versions are allowed.
+	// CheckAuthor verifies that the user who set the replication rules may replicate a version. It
+	// is called before each version is sent. If it is nil, all versions are allowed.
 	CheckAuthor AuthorCheck
 }
 
-// An AuthorCheck returns a *replication.Denial unless the author of the bucket's rules may
-// replicate the given version to the destination bucket. If it returns any other error, the version
-// is retried.
+// An AuthorCheck checks that the user who set a bucket's replication rules may replicate the given
+// version to the destination bucket. It returns a *replication.Denial if permission is denied. Any
+// other error causes replication of the version to be retried.
 type AuthorCheck func(ctx context.Context, bucket *object.BucketInfo, info *object.Info, destination string) error
 
 // Peer replicates versions to one destination store. It is safe for concurrent use.
@@ -80,8 +81,8 @@ type bucketRules struct {
 	bucket        *object.BucketInfo
 	config        *replication.Config
 	defaultTarget string // target for rules that do not specify one
-	// principal whose kms:Decrypt permission applies to SSE-KMS objects; empty for rules stored by
-	// release 0.2.0
+	// kmsPrincipal is the principal that needs the kms:Decrypt permission to replicate SSE-KMS
+	// objects. It is empty for rules stored by release 0.2.0.
 	kmsPrincipal string
 	events       *notification.Config // nil if the bucket has no event notifications
 	eventSource  *metapb.EventSource
@@ -99,7 +100,8 @@ func (p *Peer) Close() { p.store.Close() }
 // that the credentials may write replicas.
 func (p *Peer) Test(ctx context.Context) error {
 	res, err := p.store.Do(ctx, http.MethodGet, "", "", nil, http.Header{headerReplica: {"?"}}, nil)
-	// the access key is valid; replication does not need permission to list buckets
+	// AccessDenied shows that the access key is valid. Replication does not need permission to list
+	// buckets.
 	if client.IsCode(err, "AccessDenied") {
 		return nil
 	}

@@ -12,10 +12,11 @@ import (
 	"holdfast/exchange/client"
 )
 
-// protocolCacheTTL is how long the result of protocol detection is cached.
+// protocolCacheTTL is how long a Peer caches whether a destination supports Holdfast's replication
+// protocol.
 const protocolCacheTTL = time.Minute
 
-// protocolInfo is the cached result of protocol detection for a destination bucket.
+// protocolInfo caches whether a destination bucket supports Holdfast's replication protocol.
 type protocolInfo struct {
 	isHoldfast bool // the bucket is served by Holdfast
 	checked    time.Time
@@ -60,9 +61,9 @@ func (p *Peer) sendDescriptor(ctx context.Context, bucket, key, descriptor strin
 }
 
 // parseMissingPart returns the number of the first part that a Holdfast destination still needs, or
-// 0 if the version is complete. A response without headerReplica means that the destination has
-// been replaced by a different kind of store. In that case parseMissingPart discards the cached
-// protocol, so that the retry uses plain S3.
+// 0 if the version is complete. If the response lacks headerReplica, the destination is no longer a
+// Holdfast cluster. In that case parseMissingPart clears the cached protocolInfo, so that the next
+// attempt uses plain S3.
 func (p *Peer) parseMissingPart(bucket string, header http.Header) (missing int, err error) {
 	switch text := header.Get(headerReplica); text {
 	case "done":

@@ -47,7 +47,8 @@ func Probe(ctx context.Context, dest *client.Client, bucket string) error {
 	return nil
 }
 
-// sourceCredentials is the admin API's response to adding a replication source; see api/admin.
+// sourceCredentials is the response that the admin API returns when a replication source is added.
+// See package api/admin.
 type sourceCredentials struct {
 	AccessKey string `json:"access_key"`
 	SecretKey string `json:"secret_key"`

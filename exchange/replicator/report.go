@@ -11,9 +11,9 @@ import (
 // bucketPageSize is the number of buckets requested per listing page.
 const bucketPageSize = 1000
 
-// Report returns all scans, plus an Idle entry for each bucket whose rules specify no target and
-// therefore replicate nothing. Such rules come from earlier releases, which stored replication
-// rules but did not execute them.
+// Report returns all scans. It adds an entry marked Idle for each bucket that replicates nothing
+// because its rules specify no target. Such rules come from earlier releases, which stored
+// replication rules but did not execute them.
 func (s *Scanner) Report(ctx context.Context) ([]Scan, error) {
 	all, err := s.Scans(ctx)
 	for after, more := "", true; more && err == nil; {

@@ -16,9 +16,9 @@ const (
 	eventExisting = object.ReplicaExisting
 )
 
-// offerThreshold returns the minimum object size, in bytes, for which the destination is asked
-// whether it needs the data before the data is sent. The threshold is lower for events where the
-// destination is more likely to have the data already.
+// offerThreshold returns an object size in bytes. Before it sends an object of at least this size,
+// the Peer asks whether the destination needs the data. The threshold is lower if the event
+// suggests that the destination already has the data.
 func offerThreshold(event string) int64 {
 	switch event {
 	case eventPut:
@@ -29,8 +29,8 @@ func offerThreshold(event string) int64 {
 	return 0
 }
 
-// highestPriorityRules returns, for each destination bucket, the highest-priority enabled rule that
-// matches a version.
+// highestPriorityRules selects one rule per destination bucket. Among the enabled rules that match
+// the version, it selects the rule with the highest priority.
 func highestPriorityRules(rules bucketRules, info *object.Info) (winners []*replication.Rule) {
 	for n := range rules.config.Rules {
 		r := &rules.config.Rules[n]
@@ -79,8 +79,9 @@ func ruleMatches(rule *replication.Rule, info *object.Info) bool {
 	return err == nil && rule.Matches(info.Key, info.Size, tags, info.DeleteMarker)
 }
 
-// shouldReplicate reports whether a matching rule replicates a version. Failed versions are retried
-// on every scan of the bucket. See
+// shouldReplicate reports whether a version should be replicated under a rule whose filter it
+// matches. A version that previously failed to replicate is retried on every scan of the bucket.
+// See
 // https://docs.aws.amazon.com/AmazonS3/latest/userguide/replication-what-is-isnt-replicated.html
 func shouldReplicate(rule *replication.Rule, info *object.Info, event string) bool {
 	pending := info.Replication == replication.Pending || info.Replication == replication.Failed

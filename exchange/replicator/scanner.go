@@ -23,8 +23,8 @@ const (
 	collection = "replication-scans"
 	// scanPageSize is the number of versions enqueued at a time.
 	scanPageSize = 1000
-	// maxQueuedEvents is the number of queued events at which the scan of a bucket pauses, so that
-	// the outbox does not overflow and drop events.
+	// maxQueuedEvents is the queue length at which the scan of a bucket pauses. Pausing keeps the
+	// outbox from overflowing and dropping events.
 	maxQueuedEvents = 10_000
 	// maxVersionsPerKeyBatch limits how many versions of one key are enqueued at a time, because
 	// they all go to the same outbox.
@@ -40,8 +40,8 @@ type Scan struct {
 	Began  time.Time `json:"began"`
 	Ended  time.Time `json:"ended,omitzero"`
 	After  string    `json:"after,omitempty"` // all keys up to and including this one have been enqueued
-	// Version is the ID of the last version enqueued for the key that follows After. It is set only
-	// if that key has too many versions for one batch.
+	// Version is set only if the next key to scan has too many versions for one batch. It is the ID
+	// of that key's most recently enqueued version.
 	Version  string `json:"version,omitempty"`
 	Enqueued int64  `json:"seen"`            // versions enqueued
 	Total    int64  `json:"total"`           // versions in the bucket when the scan started
@@ -112,8 +112,8 @@ func NewScanner(cfg ScannerConfig) (*Scanner, error) {
 }
 
 // Begin schedules a scan of a bucket whose replication rules have changed. If includeExisting is
-// false, the scan sends only the versions that are pending or failed under earlier rules, and a
-// bucket that never had rules is not scanned at all.
+// false, the scan sends only versions whose status is pending or failed from earlier rules. In that
+// case, a bucket without earlier rules is not scanned at all.
 func (s *Scanner) Begin(ctx context.Context, bucket string, includeExisting bool) error {
 	now := s.cfg.Now().UTC()
 	scan := &Scan{Bucket: bucket, Began: now, Since: now}
@@ -129,8 +129,8 @@ func (s *Scanner) Begin(ctx context.Context, bucket string, includeExisting bool
 	return s.save(ctx, scan)
 }
 
-// save stores a scan. For a previously loaded scan, it returns kind.Conflict if a rule change has
-// replaced the scan in the meantime.
+// save stores a scan. It returns kind.Conflict if a rule change has replaced the scan since it was
+// loaded.
 func (s *Scanner) save(ctx context.Context, scan *Scan) error {
 	value, err := json.Marshal(scan)
 	if err != nil {
@@ -200,7 +200,7 @@ func (s *Scanner) processScan(ctx context.Context, scan *Scan, outboxes []*metap
 		return err
 	}
 	changed := !slices.Equal(scan.Targets, stores)
-	// the scan started before its rules were stored, so restart it
+	// Restart the scan, because it began before the bucket's rules were stored.
 	if changed && len(scan.Targets) > 0 && scan.After+scan.Version != "" {
 		scan.After, scan.Version, scan.Enqueued, scan.Bytes, scan.Ended, scan.Delivered = "", "", 0, 0, time.Time{}, time.Time{}
 	}
@@ -220,8 +220,8 @@ func (s *Scanner) processScan(ctx context.Context, scan *Scan, outboxes []*metap
 // advance enqueues versions until the scan ends or about maxQueuedEvents have been added.
 func (s *Scanner) advance(ctx context.Context, scan *Scan) error {
 	switch age := s.cfg.Now().Sub(scan.Began); {
-	// End the scan but keep its record, so that pending versions are scanned if rules are added
-	// later. See Begin.
+	// End the scan but keep its record. If rules are added later, the record causes Begin to scan
+	// for pending versions.
 	case len(scan.Targets) == 0 && age > ruleGracePeriod:
 		scan.Ended = s.cfg.Now().UTC()
 		scan.Delivered = scan.Ended
@@ -229,8 +229,8 @@ func (s *Scanner) advance(ctx context.Context, scan *Scan) error {
 	case len(scan.Targets) == 0 || age < s.cfg.StartDelay:
 		return nil
 	}
-	// Pause the scan if a target has been removed. Its events would be dropped, which would trigger
-	// endless rescans.
+	// Pause the scan if a target has been removed. Events for that target would be dropped, and
+	// each drop would trigger another scan.
 	for _, store := range scan.Targets {
 		if s.cfg.Targets == nil {
 			break
@@ -282,8 +282,8 @@ func (s *Scanner) enqueuePage(ctx context.Context, scan *Scan) error {
 	return s.save(ctx, scan)
 }
 
-// nextPage returns all versions of the next keys after scan.After, and advances scan.After. The
-// versions of each key are ordered oldest first.
+// nextPage returns the next page of keys after scan.After, with all of their versions, and advances
+// scan.After. The versions of each key are ordered oldest first.
 func (s *Scanner) nextPage(ctx context.Context, scan *Scan) (entries []object.VersionEntry, more bool, err error) {
 	r := object.ListVersionsRequest{Bucket: scan.Bucket, KeyAfter: scan.After, Limit: scanPageSize}
 	for {
@@ -330,7 +330,8 @@ func (s *Scan) limitBatch(page []object.VersionEntry) []object.VersionEntry {
 	return page
 }
 
-// enabledTargets returns the targets of a bucket's enabled rules and whether any rule is enabled.
+// enabledTargets returns the targets of a bucket's enabled rules. It also reports whether the
+// bucket has any enabled rules.
 func enabledTargets(bucket *object.BucketInfo) (names []string, anyEnabled bool, err error) {
 	doc := bucket.Documents[object.DocumentReplication]
 	if len(doc) == 0 {

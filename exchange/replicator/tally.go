@@ -45,8 +45,9 @@ type TallyItem struct {
 	Reason    string `json:"reason"`
 }
 
-// Tally counts the versions of the keys that sort after the given key, for up to tallyTimeLimit.
-// The After field of the result is the key to resume from, or "" if the count is complete.
+// Tally counts a bucket's versions by replication status, starting at the first key that sorts
+// after the given key. It stops after tallyTimeLimit. The result's After field holds the key to
+// resume from, or "" if the count is complete.
 func (s *Scanner) Tally(ctx context.Context, bucket, after string) (*Tally, error) {
 	u, err := s.cfg.Store.Usage(ctx, bucket)
 	if err != nil {

@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	// maxPartsPerRequest limits the number of parts per request, because their sizes are sent in a
-	// header.
+	// maxPartsPerRequest is the maximum number of parts in one request. The limit is needed because
+	// all part sizes are sent in a header.
 	maxPartsPerRequest = 500
 	// maxBytesPerRequest limits the size of a request, because proxies may abort long requests. A
-	// single larger part is still sent in one request.
+	// part that exceeds the limit is not split.
 	maxBytesPerRequest = 1 << 30
 )
 
@@ -73,14 +73,13 @@ func (p *Peer) replicateMetadata(ctx context.Context, destBucket string, isHoldf
 		_, err := p.syncTagsIfPresent(ctx, destBucket, info)
 		return err
 	}
-	// The offer must not create the version at the destination. In every release, an offer without
-	// data creates the version only if its size is zero, so always report a nonzero size. Use the
-	// internal version ID, because the destination rejects null version IDs.
+	// Sending the descriptor must not create the version at the destination. In all releases, a
+	// descriptor without data creates a version only if its size is zero, so always report a
+	// nonzero size. Use the internal version ID, because the destination rejects null version IDs.
 	offer := *info
 	offer.VersionID, offer.Size = info.Identity.String(), max(1, info.Size)
-	// The change may have originated at the destination. If the timestamps are equal, the stricter
-	// lock wins, so backdate the change to avoid overriding the destination's lock with the local
-	// one.
+	// The change may have originated at the destination, so backdate it. With equal timestamps the
+	// stricter lock would win, and the local lock could override the destination's lock.
 	if event == eventExisting {
 		offer.Changed = offer.Changed.Add(-time.Millisecond)
 	}
@@ -89,7 +88,8 @@ func (p *Peer) replicateMetadata(ctx context.Context, destBucket string, isHoldf
 }
 
 // replicateParts sends the parts of an object in batches, starting with part number firstMissing.
-// After a failure, parts that the destination already has are not resent.
+// This allows a failed transfer to resume without resending the parts that the destination already
+// has.
 func (p *Peer) replicateParts(ctx context.Context, destBucket string, obj *object.Reader, version string, firstMissing int) error {
 	for firstMissing > 0 {
 		if firstMissing > len(obj.PartList) {

@@ -35,8 +35,9 @@ const (
 	actionSkipExpired            // the old version may have expired
 )
 
-// chooseAction compares the newest version of an object with the version that was current at the
-// restore time. It returns the index of the latter (or -1 if there is none) and the action to take.
+// chooseAction decides how to restore an object, by comparing its newest version with the version
+// that was current at the restore time. It returns the index of the version to restore, or -1 if
+// there is none, and the action to take.
 func (r *restorer) chooseAction(versions []client.Version) (index int, act action) {
 	now := &versions[0]
 	index = slices.IndexFunc(versions, func(v client.Version) bool { return !v.Modified.Truncate(time.Second).After(r.cfg.RestoreTime) })
@@ -65,9 +66,9 @@ func (r *restorer) chooseAction(versions []client.Version) (index int, act actio
 
 const olderVersionNote = "a lifecycle rule may have deleted the version from that time, so an earlier version was used"
 
-// mayHaveExpiredVersion reports whether a lifecycle rule with a tag or size filter may have deleted
-// a version between versions[index] and its successor. A rule without such a filter would have
-// deleted versions[index] as well.
+// mayHaveExpiredVersion reports whether a lifecycle rule may have deleted a version that was
+// written between versions[index] and the next newer version. Only rules with a tag or size filter
+// are considered, because any other rule would have deleted versions[index] as well.
 func (r *restorer) mayHaveExpiredVersion(versions []client.Version, index int) bool {
 	return index > 0 && r.minFilteredExpiry > 0 && versions[index-1].Modified.Add(r.minFilteredExpiry).Before(r.cfg.Now())
 }
@@ -121,8 +122,9 @@ func (r *restorer) restoreObject(ctx context.Context, versions []client.Version)
 	}
 }
 
-// restoreVersion makes the last element of versions, which is the oldest, the current version. It
-// does nothing if the current version is already identical. It returns the action taken.
+// restoreVersion restores the oldest of the given versions, which is the last element, and returns
+// the action that it took. It does nothing if the current version is already identical to that
+// version.
 func (r *restorer) restoreVersion(ctx context.Context, versions []client.Version, act action) (action, error) {
 	now, then := &versions[0], &versions[len(versions)-1]
 	source, err := r.describeVersion(ctx, then.Key, then.ID, act == actionCompare)
@@ -138,8 +140,8 @@ func (r *restorer) restoreVersion(ctx context.Context, versions []client.Version
 	if err == nil && !r.cfg.DryRun {
 		err = r.copyVersion(ctx, now, then, source)
 	}
-	// A version cannot be copied if its SSE-C key is missing or if it is too large. It can still be
-	// restored if all newer versions are delete markers.
+	// The version cannot be copied if its SSE-C key is missing or the object is too large. If all
+	// newer versions are delete markers, removing them still restores the version.
 	later := versions[:len(versions)-1]
 	if !errors.Is(err, errCustomerKeyRequired) && !client.IsCode(err, "EntityTooLarge") || slices.ContainsFunc(later, func(v client.Version) bool { return !v.Marker }) {
 		return actionCopy, err
@@ -163,9 +165,9 @@ const (
 	metadataPrefix = "X-Amz-Meta-"
 )
 
-// comparedHeaders lists the headers, other than user metadata, that distinguish versions with the
-// same data. Server-side encryption and storage class are excluded, because they may legitimately
-// differ between a version and its copy.
+// comparedHeaders lists the headers that are compared, along with user metadata, to decide whether
+// two versions with the same data are identical. Server-side encryption and storage class are
+// excluded, because they may legitimately differ between a version and its copy.
 var comparedHeaders = []string{
 	"Cache-Control", "Content-Disposition", "Content-Encoding", "Content-Language", "Content-Type", "Expires", headerSSE + "-Customer-Key-Md5",
 }
@@ -301,7 +303,7 @@ func (r *restorer) addDeleteMarker(ctx context.Context, latest *client.Version) 
 
 // removeDeleteMarkers permanently deletes the given delete markers.
 func (r *restorer) removeDeleteMarkers(ctx context.Context, markers []client.Version) error {
-	// remove the newest marker last, so that the object stays deleted until the end
+	// Remove the newest marker last, so that the object stays deleted until all markers are gone.
 	for _, m := range slices.Backward(markers) {
 		removed, err := r.deleteObject(ctx, m.Key, url.Values{"versionId": {m.ID}}, nil)
 		if err = r.checkNewVersion(removed, err); err != nil {

@@ -23,15 +23,15 @@ import (
 )
 
 const (
-	// retryTimeout is how long a request is retried while no node responds.
+	// retryTimeout is how long to keep retrying a request if none of the nodes respond.
 	retryTimeout = 2 * time.Minute
 	// minBackoff and maxBackoff limit the delay between retries.
 	minBackoff, maxBackoff = 100 * time.Millisecond, 10 * time.Second
-	// maxConsecutiveTimeouts is the number of objects in a row that may time out before the restore
-	// is aborted.
+	// maxConsecutiveTimeouts is the number of consecutive objects whose requests may time out
+	// before the restore is aborted.
 	maxConsecutiveTimeouts = 3
-	// maxProblems is the maximum number of failures, and of notes, that a Report lists. The
-	// Report's counters are not limited.
+	// maxProblems limits the length of the failure list and the note list in a Report. It does not
+	// affect the Report's counters.
 	maxProblems = 100
 )
 
@@ -179,8 +179,8 @@ func (r *restorer) checkBucket(ctx context.Context) error {
 
 var errSuspended = errors.New("bucket versioning is suspended, so a restore would permanently overwrite objects; enable versioning first")
 
-// loadLifecycleRules determines the shortest periods after which lifecycle rules delete noncurrent
-// versions.
+// loadLifecycleRules reads the bucket's lifecycle rules to determine how soon they can delete a
+// noncurrent version.
 func (r *restorer) loadLifecycleRules(ctx context.Context) error {
 	err := r.withFailover(ctx, func(c *client.Client) error {
 		text, err := c.DoDocument(ctx, http.MethodGet, r.cfg.Bucket, "", url.Values{"lifecycle": {""}}, nil)
@@ -246,8 +246,8 @@ func (r *restorer) withFailover(ctx context.Context, fn func(*client.Client) err
 	}
 }
 
-// checkNewVersion aborts the restore if a successful write did not create a new version. This
-// happens if versioning was suspended, in which case the write has overwritten an object.
+// checkNewVersion aborts the restore if a successful write did not create a new version. That means
+// that versioning has been suspended, and that the write has overwritten an object.
 func (r *restorer) checkNewVersion(version string, err error) error {
 	if err == nil && (version == "" || version == client.NullVersion) {
 		r.stop(errSuspended)

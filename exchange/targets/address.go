@@ -33,7 +33,7 @@ func (t *Target) parseURL() error {
 	}
 	u, err := url.Parse(text) // converts the scheme to lower case
 	switch {
-	// do not include err in the message, because it quotes the address
+	// Do not include err in the message. It contains the address, which may include a secret.
 	case err != nil || u.Host == "" || !slices.Contains(known, u.Scheme):
 		return invalidArgument("The address of a target of kind %s must start with %s:// (or %s:// for TLS) and include a host.", t.Kind, known[0], known[1])
 	case u.User != nil || strings.Contains(more, "@"):
@@ -61,8 +61,9 @@ func (t *Target) isInsecureRemote() bool {
 	return t.Kind == S3 && t.addr != nil && !t.addr.secure && !netutil.IsLoopbackHost(t.addr.url.Hostname())
 }
 
-// requireTLS rejects an S3 target that would send objects over the network unencrypted, unless
-// AllowHTTP is set or an existing S3 target has the same address.
+// requireTLS returns an error if an S3 target would send objects over the network unencrypted.
+// There are two exceptions: the target has AllowHTTP set, or an existing S3 target already uses the
+// same address.
 func (t *Targets) requireTLS(target Target) error {
 	if err := target.parseURL(); err != nil {
 		return err

@@ -58,9 +58,9 @@ func newAMQPSender(target *Target, creds *Credentials) (sender, error) {
 	return a, nil
 }
 
-// startWatchdog closes the socket after sendTimeout unless the returned function is called first.
-// When a broker is low on memory it stops reading, and without the watchdog the library would block
-// indefinitely, even in Close.
+// startWatchdog starts a timer that closes the socket after sendTimeout. The returned function
+// stops the timer. A broker that is low on memory stops reading from the socket, which would
+// otherwise block the AMQP library indefinitely, even in Close.
 func (a *amqpSender) startWatchdog() (stop func() bool) {
 	return time.AfterFunc(sendTimeout, func() {
 		if conn := a.socket.Load(); conn != nil {
@@ -129,8 +129,9 @@ func (a *amqpSender) failureCause(err error) error {
 	return err
 }
 
-// returnBufferSize is the capacity of the channel for returned messages. It must exceed the largest
-// outbox batch, because the library blocks when the channel is full.
+// returnBufferSize is the capacity of the Go channel that receives the messages that the broker
+// could not route. It must exceed the size of the largest outbox batch, because the AMQP library
+// blocks when the channel is full.
 const returnBufferSize = 1024
 
 func (a *amqpSender) disconnect() {

@@ -17,8 +17,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// maxGrants is the maximum number of accounts per target. It is also the maximum number of buckets
-// per grant.
+// maxGrants is the maximum number of accounts that can be granted access to one target. It is also
+// the maximum number of buckets per grant.
 const maxGrants = 1000
 
 // Accounts looks up accounts. It is implemented by *access.Store.
@@ -31,8 +31,8 @@ type Accounts interface {
 // Grant allows an account to use a target in the rules of its buckets.
 type Grant struct {
 	Account string `json:"account"` // 12-digit account ID
-	// Buckets lists the allowed destination buckets. If it is empty, all are allowed. It does not
-	// apply to event targets.
+	// Buckets lists the allowed destination buckets. An empty list allows all buckets. The field is
+	// ignored for event targets.
 	Buckets []string `json:"buckets,omitempty"`
 }
 
@@ -75,9 +75,9 @@ func denialMessage(target, account, bucket string) string {
 	return "Account " + account + " is not allowed to use the target " + target + " for this purpose. An operator can allow it with: " + command
 }
 
-// checkOwnerAccess is like Permit but runs at delivery time and takes the bucket owner's canonical
-// ID. Denied events stay queued. Targets stored by release 0.2.0 are not checked, because their
-// grants are inferred from existing rules.
+// checkOwnerAccess is like Permit, but runs at delivery time and takes the bucket owner's canonical
+// ID. If it denies access, the events stay queued. It does not check targets stored by release
+// 0.2.0, because their grants are inferred from existing rules.
 func (t *Targets) checkOwnerAccess(target *Target, owner, bucket string) error {
 	if len(target.Allow) == 0 {
 		return nil
@@ -89,9 +89,9 @@ func (t *Targets) checkOwnerAccess(target *Target, owner, bucket string) error {
 	return nil
 }
 
-// effectiveGrants returns the grants of a target. A target stored by release 0.2.0 has no explicit
-// grants. It is implicitly available to the first account and to all accounts whose buckets already
-// use it.
+// effectiveGrants returns the grants of a target. Release 0.2.0 stored targets without grants. For
+// such a target, effectiveGrants grants access to the first account and to every account whose
+// buckets already use the target.
 func (t *Targets) effectiveGrants(ctx context.Context, target *Target) ([]Grant, error) {
 	if len(target.Allow) > 0 {
 		return target.Allow, nil

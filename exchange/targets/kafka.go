@@ -21,7 +21,8 @@ type kafkaSender struct {
 }
 
 // kafkaClient is a Kafka client that is shared by concurrent deliveries. It is replaced after any
-// failure, because a client keeps using the old ID of a topic that has been deleted and recreated.
+// failure. Otherwise, if the topic had been deleted and recreated, the client would keep using the
+// old topic ID.
 type kafkaClient struct {
 	*kgo.Client
 	users sync.WaitGroup
@@ -86,8 +87,8 @@ func (k *kafkaSender) retireClient(c *kafkaClient) {
 	})
 }
 
-// send is used only for test events. It creates a separate client, because a record that times out
-// fails all other records queued for the same partition.
+// send sends a test event. It uses a separate client, because a timeout would otherwise also fail
+// all records that are queued for the same partition.
 func (k *kafkaSender) send(ctx context.Context, m *message) error {
 	client, err := kgo.NewClient(k.options...)
 	if err != nil {

@@ -8,10 +8,12 @@ import (
 	"holdfast/internal/kind"
 )
 
-// SendLines sends JSON lines to an event target in order, one per message. A webhook with batching
-// receives several newline-separated lines per request. The key parameter is the ordering key, for
-// receivers that preserve order per key. SendLines returns the number of lines that were delivered,
-// counting from the start of the slice.
+// SendLines sends JSON lines to an event target in order. It returns the number of lines that were
+// delivered, counting from the start of the slice.
+//
+// Each line is a separate message, except that a webhook with batching receives several lines per
+// request, separated by newlines. All messages carry the given key, because some receivers preserve
+// order only among messages with the same key.
 func (t *Targets) SendLines(ctx context.Context, name, key string, lines [][]byte) (int, error) {
 	target, s, err := t.lookup(ctx, name)
 	if err == outbox.ErrNoTarget { //nolint:errorlint // it comes as it is

@@ -93,8 +93,8 @@ func newEventRecord(e *metapb.Event) eventRecord {
 	r.S3.SchemaVersion, r.S3.ConfigurationID = "1.0", e.Rule
 	r.S3.Bucket.Name, r.S3.Bucket.OwnerIdentity.PrincipalID, r.S3.Bucket.ARN = src.GetBucket(), src.GetBucketOwner(), "arn:aws:s3:::"+src.GetBucket()
 	o := &r.S3.Object
-	// Consumers compare sequencers as strings to order the events of a key. An event keeps its
-	// sequencer when it is redelivered.
+	// Consumers order the events for an object by comparing their Sequencer fields as strings. The
+	// value does not change when an event is redelivered.
 	o.Key, o.Sequencer = strings.ReplaceAll(url.QueryEscape(e.Key), "%2F", "/"), fmt.Sprintf("%016X", e.Sequence)
 	if len(e.VersionId) > 0 {
 		o.VersionID = hex.EncodeToString(e.VersionId)

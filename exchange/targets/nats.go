@@ -25,8 +25,8 @@ type natsSender struct {
 type natsConn struct {
 	*nats.Conn
 	stream jetstream.JetStream
-	// denied is closed when the server denies a publish. NATS reports this asynchronously instead
-	// of replying to the request.
+	// denied is closed when the server denies permission to publish. NATS reports the denial
+	// asynchronously instead of replying to the request.
 	denied chan struct{}
 	once   sync.Once
 }
@@ -90,8 +90,8 @@ func (n *natsSender) send(ctx context.Context, m *message) error {
 	return err
 }
 
-// sendAll publishes messages. On failure it closes the connection, because the connection may be
-// dead and would keep reporting its last error.
+// sendAll publishes messages. It closes the connection after a failure, because the connection may
+// be broken and would keep reporting the same error.
 func (n *natsSender) sendAll(ctx context.Context, messages []message) (sent int, err error) {
 	l, err := n.connect()
 	if err != nil {
@@ -123,8 +123,9 @@ func (n *natsSender) sendAll(ctx context.Context, messages []message) (sent int,
 	return sent, err
 }
 
-// publishCore publishes messages without acknowledgments. The server reports any rejection before
-// it responds to the flush.
+// publishCore publishes messages with core NATS, which does not acknowledge them. Flushing the
+// connection detects rejected messages, because the server reports them before it responds to the
+// flush.
 func (n *natsSender) publishCore(ctx context.Context, conn *nats.Conn, messages []message) (sent int, err error) {
 	for i := range messages {
 		if err := conn.Publish(n.subject, messages[i].body); err != nil {

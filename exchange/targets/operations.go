@@ -105,8 +105,8 @@ func (t *Targets) newStatus(target Target) *Status {
 	return &Status{Target: target, ARN: arn, Buckets: []Backlog{}}
 }
 
-// Remove deletes a target. If events are queued for it, force must be set, and the events are
-// dropped.
+// Remove deletes a target. It fails if events are queued for the target, unless force is set. In
+// that case the events are dropped.
 func (t *Targets) Remove(ctx context.Context, name string, force bool) error {
 	all, err := t.Status(ctx)
 	if err != nil {
@@ -161,21 +161,23 @@ func (t *Targets) Status(ctx context.Context) ([]Status, error) {
 	return all, nil
 }
 
-// errorDisplayPeriod is how long an error stays in a target's status despite later successes,
-// provided that events from before the error are still queued. This is needed because a target may
-// reject some events and accept others. The period is longer than the retry interval.
+// errorDisplayPeriod is how long a target's status keeps showing an error even though later
+// deliveries succeed. A target may reject some events and accept others, so a success does not
+// prove that the problem is gone. The period applies only while events from before the error are
+// still queued. It is longer than the retry interval.
 const errorDisplayPeriod = time.Minute
 
-// denialDisplayPeriod is how long a permission error stays in a target's status despite later
-// successes. Denied events leave no backlog, so the successes of a busy bucket would otherwise hide
-// the denials of another bucket.
+// denialDisplayPeriod is how long a target's status keeps showing a permission error even though
+// later deliveries succeed. Denied events do not stay queued, so successful deliveries from a busy
+// bucket would otherwise hide the errors of another bucket.
 const denialDisplayPeriod = 15 * time.Minute
 
 // Denied reports whether LastError is about events that were discarded for lack of permission.
 func (s *Status) Denied() bool { return strings.HasPrefix(s.LastError, outbox.ErrDenied.Error()) }
 
-// aggregate fills in s from the target states and outboxes of all groups. A nonzero lagStart is the
-// time at which the target started to lag because of an unfinished scan.
+// aggregate fills in s from the target states and outboxes of all Raft groups. If the target is
+// lagging because of an unfinished replication scan, lagStart is the time at which the lag began.
+// Otherwise it is zero.
 func (s *Status) aggregate(states []*metapb.TargetState, outboxes []*metapb.Outbox, lagStart, now time.Time) {
 	var success, failed int64
 	for _, one := range states {

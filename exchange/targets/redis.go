@@ -37,15 +37,17 @@ func newRedisSender(target *Target, creds *Credentials) (sender, error) {
 	}
 	r := &redisSender{options: o, user: creds.User, password: creds.Password, tls: config, list: target.Topic}
 	// The pool needs no limit on active connections, because the callers limit their concurrency.
-	// Do not set Wait: a canceled waiter panics if the pool is closed at the same time.
+	// Do not set Wait, because a waiting goroutine panics if its context is canceled just as the
+	// pool is closed.
 	r.pool = &redis.Pool{
 		DialContext: r.dial, MaxIdle: maxIdleRedisConns, IdleTimeout: o.maxIdleTime, MaxConnLifetime: o.maxLifetime,
 	}
 	return r, nil
 }
 
-// dial opens a connection that is ready for RPUSH. It does not use redis.DialContext, which ignores
-// the context during the TLS handshake and cannot authenticate a user without a password.
+// dial opens a connection that is ready for RPUSH. It avoids redis.DialContext for two reasons:
+// that function ignores the context during the TLS handshake, and it does not support users who
+// have no password.
 func (r *redisSender) dial(ctx context.Context) (redis.Conn, error) {
 	dialer := &net.Dialer{Timeout: dialTimeout}
 	dial := dialer.DialContext
@@ -83,8 +85,8 @@ func (r *redisSender) authenticate(ctx context.Context, conn redis.Conn) error {
 		_, err = redis.DoContext(conn, ctx, "AUTH", r.password)
 	}
 	if errors.As(err, &rejected) {
-		// Truncate the reply, because the error for an unknown command quotes its arguments,
-		// including the password.
+		// Truncate the reply. If the server does not know the command, its error message repeats
+		// the arguments, which include the password.
 		reason, _, _ := strings.Cut(string(rejected), ", with args")
 		return fmt.Errorf("failed to authenticate: %s", reason)
 	}
@@ -104,8 +106,8 @@ func (r *redisSender) sendAll(ctx context.Context, messages []message) (int, err
 	}
 	err := rpush(ctx, r.pool.GetContext, args)
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) {
-		// The server may have closed the connection while it was idle, which is not a failure of
-		// the target. The outbox retries all other errors.
+		// Retry on a new connection, because the server may simply have closed the idle one. For
+		// all other errors, retrying is left to the outbox.
 		err = rpush(ctx, r.dial, args)
 	}
 	if err != nil {

@@ -13,8 +13,9 @@ import (
 // defaultRedisIdleTime is how long an unused connection stays eligible for reuse.
 const defaultRedisIdleTime = 30 * time.Minute
 
-// ignoredRedisOptions lists query options of go-redis, the client library used up to release 0.3.0.
-// The options have no effect, but are accepted because stored addresses may contain them.
+// ignoredRedisOptions lists URL query options that are accepted but have no effect. Stored
+// addresses may contain them, because releases up to 0.3.0 used the go-redis library, which
+// supports them.
 var ignoredRedisOptions = []string{
 	"conn_max_lifetime_jitter", "conn_max_lifetime_reap_interval", "context_timeout_enabled",
 	"dial_timeout", "dialer_retries", "dialer_retry_timeout", "disable_identity", "identity_suffix",
@@ -37,8 +38,8 @@ type redisOptions struct {
 // which may contain a secret.
 func parseRedisURL(addr *address) (*redisOptions, error) {
 	u, query := addr.url, addr.url.Query()
-	// take removes an option and its aliases from the query, and returns the option's value.
-	// Earlier names take precedence. If a name is repeated, its last value is used.
+	// take removes an option from the query and returns its value. The names are aliases for the
+	// option, in order of precedence. If the query repeats a name, the last value is used.
 	take := func(names ...string) (value string) {
 		for _, name := range slices.Backward(names) {
 			if values := query[name]; len(values) > 0 {

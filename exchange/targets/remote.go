@@ -28,9 +28,10 @@ type Remote struct {
 	Credentials
 }
 
-// Connect returns the name of the target for a remote bucket. If name is empty, it looks for a
-// target with the same address and access key. If there is none, it creates an implicit target,
-// which Release can remove later. If name is not empty, Connect updates the target with that name.
+// Connect sets up a target for a remote bucket and returns the target's name. If name is not empty,
+// Connect updates the target with that name. Otherwise it reuses a target with the same address and
+// access key, or creates a new target. A new target is marked Implicit, so that Release can remove
+// it later.
 func (t *Targets) Connect(ctx context.Context, name string, remote Remote) (string, error) {
 	if err := t.refresh(ctx, 0); err != nil {
 		return "", err
@@ -181,7 +182,8 @@ func (t *Targets) lookupSecretKey(accessKey string) string {
 	return ""
 }
 
-// Ping measures the response time of a store. An error response also counts as a response.
+// Ping measures how long a store takes to respond. It succeeds even if the store responds with an
+// error.
 func (t *Targets) Ping(ctx context.Context, name string) (time.Duration, error) {
 	_, s, err := t.lookup(ctx, name)
 	if err != nil {

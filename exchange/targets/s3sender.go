@@ -12,9 +12,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// maxS3Connections is the maximum number of concurrent connections to one S3 target. The outboxes
-// of all groups may have many more versions ready to send, but opening a connection costs more than
-// sending a small version.
+// maxS3Connections is the maximum number of concurrent connections to one S3 target. Many more
+// versions may be ready to send, but extra connections would not pay off: opening one costs more
+// than sending a small version.
 const maxS3Connections = 64
 
 // s3Sender replicates versions to an S3 target. It does not deliver messages.
@@ -37,7 +37,8 @@ func (t *Targets) newS3Sender(target *Target, creds *Credentials) (sender, error
 		CheckAuthor: t.cfg.CheckAuthor}, t.cfg.Logger)}, nil
 }
 
-// send only checks the connection, because the only messages sent to S3 targets are test events.
+// send checks the connection and ignores the message. Test events are the only messages that are
+// sent to S3 targets.
 func (s s3Sender) send(ctx context.Context, _ *message) error { return s.Test(ctx) }
 
 func (s s3Sender) sendEvents(ctx context.Context, events []*metapb.Event) (int, error) {
@@ -46,8 +47,8 @@ func (s s3Sender) sendEvents(ctx context.Context, events []*metapb.Event) (int, 
 
 func (s s3Sender) close() { s.Close() }
 
-// ReplicationStats returns this node's replication counters for each S3 target. The counters start
-// when the node connects to the target.
+// ReplicationStats returns this node's replication counters for each S3 target. The counters cover
+// the time since the node connected to the target.
 func (t *Targets) ReplicationStats() (counters []telemetry.ReplicationStats) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

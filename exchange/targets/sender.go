@@ -16,14 +16,15 @@ type sender interface {
 	close()
 }
 
-// bulkSender is a sender that can deliver a batch faster than individual messages.
+// bulkSender is a sender that can deliver messages faster in a batch than one at a time.
 type bulkSender interface {
 	// sendAll sends messages in order and returns the number that the target accepted before the
 	// first failure.
 	sendAll(ctx context.Context, messages []message) (int, error)
 }
 
-// eventSender is a sender that consumes events directly instead of encoded messages.
+// eventSender is a sender that takes events directly, without having them encoded as messages
+// first.
 type eventSender interface {
 	sendEvents(ctx context.Context, events []*metapb.Event) (int, error)
 }

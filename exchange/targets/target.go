@@ -54,8 +54,8 @@ type Target struct {
 	AllowHTTP bool `json:"allow_http,omitempty"`
 	// Region is the signing region of an S3 target. It defaults to the cluster's region.
 	Region string `json:"region,omitempty"`
-	// Implicit marks a target created by "mc replicate add". It is removed together with the last
-	// rule that refers to it.
+	// Implicit marks a target that was created by "mc replicate add". Such a target is removed when
+	// the last rule that refers to it is removed.
 	Implicit bool `json:"implicit,omitempty"`
 	// Allow lists the accounts that may use the target. It is empty only for targets stored by
 	// release 0.2.0; see effectiveGrants.

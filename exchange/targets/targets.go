@@ -24,7 +24,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// collection is the system group collection that stores targets.
+// collection is the name of the document collection in the system group that stores the targets.
 const collection = "event-targets"
 
 // Outboxes provides access to the event queues of all groups. It is implemented by *object.Engine.
@@ -56,11 +56,11 @@ type Config struct {
 	Buckets Buckets
 	// Accounts resolves bucket owners. Required.
 	Accounts Accounts
-	// CanDecrypt reports whether a principal, given by unique ID, may decrypt data keys with a
-	// master key. If it is nil, decryption is always denied.
+	// CanDecrypt reports whether a principal may use a master key to decrypt data keys. The
+	// principal is identified by its unique ID. If CanDecrypt is nil, decryption is always denied.
 	CanDecrypt func(ctx context.Context, principal, key string) (bool, error)
-	// CheckAuthor verifies that the author of a bucket's rules may replicate a version. If it is
-	// nil, all versions are allowed.
+	// CheckAuthor verifies that the user who set a bucket's replication rules may replicate a
+	// version. If it is nil, all versions are allowed.
 	CheckAuthor replicator.AuthorCheck
 	// Region is the region used in target ARNs.
 	Region string
@@ -209,8 +209,8 @@ func (t *Targets) replaceEntries(documents []*metapb.Document) error {
 	return nil
 }
 
-// lookup returns a target and its sender. On a cache miss it reloads the targets before returning
-// outbox.ErrNoTarget.
+// lookup returns a target and its sender. If the target is not cached, lookup reloads the targets.
+// It returns outbox.ErrNoTarget if the target is still not found.
 func (t *Targets) lookup(ctx context.Context, name string) (*Target, sender, error) {
 	if err := t.refresh(ctx, refreshInterval); err != nil {
 		return nil, nil, err
@@ -254,8 +254,8 @@ func (t *Targets) Names() []string {
 	return slices.Collect(maps.Keys(t.entries))
 }
 
-// FailureCount returns the number of versions that permanently failed to replicate to a target
-// since this node connected to it.
+// FailureCount returns the number of versions that permanently failed to replicate to a target. It
+// covers the time since this node connected to the target.
 func (t *Targets) FailureCount(name string) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -29,9 +29,9 @@ const (
 type webhook struct {
 	url    *url.URL
 	header http.Header // shared by all requests; read-only
-	// transport is used directly because an http.Client would follow redirects and start a
-	// goroutine per request. A redirect would send the event and the token to an address that no
-	// operator approved.
+	// transport is used without an http.Client, which would start a goroutine per request and
+	// follow redirects. Following a redirect would send the event and the token to an address that
+	// no operator has approved.
 	transport *http.Transport
 }
 

@@ -45,9 +45,9 @@ func (s *Store) FindAccount(ctx context.Context, name string) (Account, error) {
 	return Account{}, errNotFound("account", name)
 }
 
-// isFirstAccount reports whether name refers to the first account. It also accepts the root access
-// key, which earlier releases used as the account's name. An account created by an earlier release
-// may itself be named "root", so callers must search the other accounts first.
+// isFirstAccount reports whether name refers to the first account. For compatibility, name may also
+// be the root access key, which earlier releases used as the account's name. Callers must search
+// the other accounts first, because earlier releases allowed another account to be named "root".
 func (s *Store) isFirstAccount(name string) bool {
 	a := &s.root.Account
 	return strings.EqualFold(name, a.Name) || strings.EqualFold(name, s.cfg.Root.User) || name == a.ID || name == a.Canonical
@@ -133,8 +133,9 @@ func (c *changeSet) reserveEmail(email, account string) error {
 	return nil
 }
 
-// UpdateAccount sets an account's email address and whether it is disabled. Nil arguments leave the
-// setting unchanged. Disabling an account disables all its keys and sessions.
+// UpdateAccount changes an account's email address, its disabled status, or both. A nil argument
+// leaves the corresponding setting unchanged. Disabling an account disables all of its keys and
+// sessions.
 func (s *Store) UpdateAccount(ctx context.Context, name string, email *string, disabled *bool) error {
 	if email != nil && *email != "" {
 		if err := validateEmail(*email); err != nil {
@@ -166,8 +167,8 @@ func (s *Store) UpdateAccount(ctx context.Context, name string, email *string, d
 	})
 }
 
-// findAccountDoc finds an account by name or ID, and returns the name of its document and the
-// document itself. It returns an error for the first account, which has no document.
+// findAccountDoc returns the document name and document of the account with the given name or ID.
+// It returns an error for the first account, which has no document.
 func (s *Store) findAccountDoc(snap *snapshot, name string) (string, *accountDoc, error) {
 	for low, r := range snap.tables[tableAccounts].docs {
 		if d, ok := r.value.(*accountDoc); ok && (strings.EqualFold(d.Name, name) || d.ID == name || d.Canonical == name) {

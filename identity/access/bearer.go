@@ -60,9 +60,9 @@ func claimConditionKeys(provider string, claims map[string][]string) map[string]
 	return keys
 }
 
-// NewBearerRequest returns a policy request in which the bearer performs an action on a role. The
-// request has the bearer's condition keys plus extraKeys. On a conflict, the bearer's keys take
-// precedence.
+// NewBearerRequest returns the policy request for authorizing the bearer to perform an action on a
+// role. The request contains the bearer's condition keys and extraKeys. If a key is in both, the
+// bearer's value is used.
 func (s *Store) NewBearerRequest(bearer *Bearer, role *Entity, action string, extraKeys map[string][]string) *policy.Request {
 	all := bearer.ConditionKeys()
 	for k, v := range extraKeys {
@@ -76,7 +76,7 @@ func (s *Store) NewBearerRequest(bearer *Bearer, role *Entity, action string, ex
 	}
 }
 
-// webIdentity holds the parts of an identity provider's token that are stored in a session.
+// webIdentity holds the information that a session retains from an identity provider's token.
 type webIdentity struct {
 	Provider string              `json:"provider"`         // ARN of the provider
 	Claims   map[string][]string `json:"claims,omitempty"` // the claims that policies can use
@@ -88,8 +88,8 @@ type webIdentity struct {
 // roleSessionClaims lists the claims that a role's policies can use in conditions, as on AWS.
 var roleSessionClaims = []string{"sub", "aud", "azp", "amr"}
 
-// newWebIdentity returns the bearer's provider, session tags and the given claims, for storage in a
-// session token.
+// newWebIdentity returns the webIdentity to store in a session token. It contains the bearer's
+// provider, the session tags and the named claims.
 func (b *Bearer) newWebIdentity(claims []string) (*webIdentity, error) {
 	w := &webIdentity{Provider: b.Provider.ARN(), Claims: map[string][]string{}, Tags: b.Tags}
 	for _, name := range claims {

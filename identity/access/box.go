@@ -20,7 +20,8 @@ func NewBox(rootKey secret.Cluster, purpose string, rand io.Reader) (Box, error)
 	return Box{box{key: key, rand: rand}}, nil
 }
 
-// Seal encrypts a secret. The result can only be opened with the same name.
+// Seal encrypts a secret and binds it to name. Open must be called with the same name to decrypt
+// the result.
 func (b Box) Seal(plaintext []byte, name string) ([]byte, error) {
 	return b.sealed.seal(plaintext, name)
 }

@@ -16,7 +16,7 @@ import (
 const (
 	// pollInterval is how often a Store checks for changes.
 	pollInterval = time.Second
-	// maxSnapshotAge is the maximum age of a snapshot that is used for authorization.
+	// maxSnapshotAge is the maximum age of the cached IAM data that is used to authorize a request.
 	maxSnapshotAge = 2 * time.Second
 	// refreshTimeout limits how long a request waits for a snapshot refresh.
 	refreshTimeout = 5 * time.Second
@@ -31,14 +31,14 @@ type Config struct {
 	// Secret is the cluster's root key, which is used to encrypt secret access keys. Required.
 	Secret secret.Cluster
 	// Sessions returns the secrets that protect session tokens. New tokens are encrypted with the
-	// first secret, and all secrets are tried for decryption. Anyone who knows one of these secrets
-	// can forge tokens, so they are rotated with the cluster secret. By default, only Secret is
-	// used.
+	// first secret, and all secrets are tried for decryption. The secrets are rotated together with
+	// the cluster secret, because anyone who knows one of them can forge tokens. If Sessions is
+	// nil, only Secret is used.
 	Sessions func() []secret.Cluster
 	// Root holds the root credentials of the first account. Required.
 	Root secret.Root
-	// Tokens verifies the tokens of identity providers. The default trusts the system's certificate
-	// authorities.
+	// Tokens verifies the tokens issued by identity providers. The default verifier trusts the
+	// system's certificate authorities.
 	Tokens *oidc.Verifier
 	// SignIn is the identity provider that the operator configured. If its PolicyClaim is set,
 	// users can sign in without a role.

@@ -50,11 +50,11 @@ type Identity struct {
 	Session  []*policy.Policy    // session policies, which restrict Policies; nil if there are none
 	Tags     map[string][]string // the identity's condition keys in lower case, such as aws:principaltag/NAME
 	Expires  time.Time           // session expiry; zero means never
-	// Ends is the expiry time of the access key that the identity derives from, or zero if the key
+	// Ends is the time at which the identity's underlying access key expires, or zero if the key
 	// never expires. Credentials created by this identity cannot outlive that key.
 	Ends time.Time
-	// Temporary reports whether the credentials are session credentials of a role, a user or the
-	// root user.
+	// Temporary reports whether the caller uses session credentials. The session may belong to a
+	// role, a user or the root user.
 	Temporary bool
 	// Lineage records the origin of a session. It is zero for an access key.
 	Lineage Lineage
@@ -68,8 +68,9 @@ type Identity struct {
 	secretMAC []byte    // MAC of the secret key; stored in session tokens to detect a changed secret
 }
 
-// SameSecret reports whether two identities of the same access key were authenticated with the same
-// secret. It is always true for sessions, because their secret is part of the token.
+// SameSecret reports whether i and other, which must have the same access key, were authenticated
+// with the same secret. It always returns true for sessions, because a session's secret is part of
+// its token.
 func (i *Identity) SameSecret(other *Identity) bool { return bytes.Equal(i.secretMAC, other.secretMAC) }
 
 // anonymous is the shared empty Identity. It must not be modified.
@@ -84,10 +85,11 @@ type Directory interface {
 	Account(id string) (Account, bool)
 	// AccountByEmail returns the account with the given email address.
 	AccountByEmail(email string) (Account, bool)
-	// PrincipalID resolves a principal in a policy, and reports whether it exists. It returns the
-	// unique ID of a user, role or role session, and "" for an account.
+	// PrincipalID resolves a principal that is named in a policy, and reports whether the principal
+	// exists. For a user, role or role session, it returns the unique ID. For an account, it
+	// returns "".
 	PrincipalID(ctx context.Context, principal policy.PrincipalRef) (string, bool, error)
-	// PrincipalName returns the current ARN for a unique ID from PrincipalID. It returns false if
-	// the principal has been deleted.
+	// PrincipalName returns the current ARN of the principal with the given ID, as returned by
+	// PrincipalID. It returns false if the principal has been deleted.
 	PrincipalName(ctx context.Context, id string) (string, bool, error)
 }

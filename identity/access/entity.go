@@ -10,7 +10,7 @@ import (
 	"holdfast/identity/policy"
 )
 
-// Limits on a role's maximum session and sign-in durations, in seconds.
+// Limits, in seconds, for a role's maximum session duration and maximum sign-in duration.
 const (
 	minMaxSession     = 3600
 	maxMaxSession     = 12 * 3600
@@ -107,7 +107,8 @@ func (s *Store) FindByID(ctx context.Context, id string) (*Entity, bool, error) 
 	return e, ok, nil
 }
 
-// List returns the account's entities of kind k whose path starts with pathPrefix, sorted by name.
+// List returns the entities of kind k in an account, sorted by name. It includes only entities
+// whose path starts with pathPrefix.
 func (s *Store) List(ctx context.Context, account string, k Kind, pathPrefix string) ([]*Entity, error) {
 	n, err := s.currentSnapshot(ctx)
 	if err != nil {
@@ -257,7 +258,8 @@ func (s *Store) AddUserToGroup(ctx context.Context, account, group, user string)
 		if err != nil {
 			return err
 		}
-		// Drop deleted groups, so that they do not count toward the quota.
+		// Remove memberships in groups that no longer exist, so that they do not count toward the
+		// quota.
 		e.Groups = slices.DeleteFunc(e.Groups, func(id string) bool { return id == g.ID || n.byID[id] == nil })
 		e.Groups = append(e.Groups, g.ID)
 		if len(e.Groups) > maxUserGroups {

@@ -36,8 +36,8 @@ func IsNotFound(err error) bool {
 	return ok && e.Code == CodeNoSuchEntity
 }
 
-// AsError returns the Error in err's chain. It also converts the errors of packages policy and
-// oidc.
+// AsError returns the Error in err's chain. If the chain contains a *policy.Error or an *oidc.Error
+// instead, AsError converts it to an Error.
 func AsError(err error) (*Error, bool) {
 	var e *Error
 	if errors.As(err, &e) {
@@ -63,7 +63,7 @@ func errNotFound(resource, name string) error {
 	return newError(CodeNoSuchEntity, "The %s with name %s cannot be found.", resource, name)
 }
 
-// SecretsNeedTLS is the error message for a request whose response would send a new secret key in
-// plaintext.
+// SecretsNeedTLS is the error message for a request that is rejected because the response would
+// expose a new secret key on an unencrypted connection.
 const SecretsNeedTLS = "New secret keys are only returned over HTTPS. Use https://. If a proxy terminates TLS in front of this server, specify it with --trusted-proxy. " +
 	"To allow plain HTTP, start the server with --secrets-over-http."

@@ -23,8 +23,8 @@ const (
 	maxExportSize = 256 << 20
 )
 
-// Export holds all IAM data of a cluster, including secret keys. It is always encrypted for an
-// Importer before it leaves the cluster.
+// Export holds all IAM data of a cluster, including secret keys. Before it leaves the cluster, it
+// is always encrypted with an Importer's public key.
 type Export struct {
 	First     string           `json:"first"`     // ID of the first account, which differs in every cluster
 	Canonical string           `json:"canonical"` // canonical ID of the first account
@@ -150,8 +150,9 @@ func (i *Importer) decryptExport(sealed []byte, localAccount *Account) (*Export,
 	return &e, nil
 }
 
-// ReplaceAccount rewrites a policy, ACL or other document so that all references to one account
-// refer to another account. It also handles policies that are embedded in JSON strings.
+// ReplaceAccount rewrites a policy, ACL or other document for a different account. It replaces
+// every reference to "from" with a reference to "to", including references in policies that are
+// embedded in JSON strings.
 func ReplaceAccount(doc string, from, to Account) string {
 	if from.ID == "" || from.Canonical == "" {
 		return doc

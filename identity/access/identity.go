@@ -11,8 +11,10 @@ import (
 )
 
 // From returns the Identity that Store.Lookup attached to a verified request. It returns Anonymous
-// if the request is unsigned or was verified with a different lookup function. From is the only way
-// to get the identity of a session, because sessions cannot be looked up by access key alone.
+// if the request is unsigned or was verified with a different lookup function.
+//
+// The identity of a session can only be obtained in this way, because an access key is not enough
+// to look up a session.
 func From(id sigv4.Identity) *Identity {
 	if identity, ok := id.Who.(*Identity); ok && !id.Anonymous {
 		return identity

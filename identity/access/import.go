@@ -15,8 +15,8 @@ import (
 
 const (
 	// maxImportBatch is the number of document changes after which an import starts a new metadata
-	// command. The value leaves space in the command for an account's email record and for the
-	// change marker.
+	// command. It is low enough that the command can also hold an account's email record and the
+	// marker document that signals IAM changes.
 	maxImportBatch = 40
 	// maxImportBatchBytes is the size in bytes after which an import starts a new metadata command.
 	// Each command must fit in one message between nodes.
@@ -35,9 +35,9 @@ type ImportResult struct {
 type ImportOptions struct {
 	// Update overwrites previously imported records with their current state at the source.
 	Update bool
-	// RootUser is the unique ID of the local user who receives the access keys of the source
-	// cluster's root user. Importing them as root keys of this cluster would give them additional
-	// permissions. If RootUser is empty, these keys are not imported.
+	// RootUser is the unique ID of the local user who receives the source cluster's root access
+	// keys. The keys are not imported as root keys, because that would give them additional
+	// permissions. If RootUser is empty, they are not imported at all.
 	RootUser string
 }
 
@@ -51,8 +51,8 @@ type importJob struct {
 	result           *ImportResult
 }
 
-// importOutcome is the result of importing one record. It holds either the ImportResult counter to
-// increment or a note for the operator.
+// importOutcome is the result of importing one record. It holds either a pointer to the counter to
+// increment in the ImportResult, or a note for the operator.
 type importOutcome struct {
 	count *int
 	note  string
@@ -130,9 +130,9 @@ func totalValueSize(changes []*metapb.DocumentChange) (n int) {
 	return n
 }
 
-// putRecord writes an imported record unless a local record already exists. If the local record
-// differs, it is overwritten only if Update is set. The local parameter is nil if there is no local
-// record.
+// putRecord stores an imported record. The local argument is the existing local record, or nil if
+// there is none. An existing record is overwritten only if it differs from the imported record and
+// the Update option is set.
 func (j *importJob) putRecord(c *changeSet, table int, docName, label string, local, imported any, counter *int) importOutcome {
 	switch {
 	case local != nil && sameRecord(local, imported):
@@ -167,8 +167,8 @@ func (j *importJob) accountSteps() (steps []importStep) {
 			}
 			if have != nil {
 				d := *d
-				// keep the local email address, because the one from the source may belong to
-				// another account
+				// Keep the local email address, because another account may already use the
+				// source's address.
 				d.Email = have.Email
 				return j.putRecord(c, tableAccounts, at, what, have, &d, &j.result.Accounts), nil
 			}
@@ -186,7 +186,8 @@ func (j *importJob) accountSteps() (steps []importStep) {
 	return steps
 }
 
-// isAccountMissing reports whether the account was rejected or does not exist in this cluster.
+// isAccountMissing reports whether the account could not be imported or does not exist in this
+// cluster.
 func (j *importJob) isAccountMissing(c *changeSet, account string) bool {
 	_, exists := c.snap.accounts[account]
 	return j.rejectedAccounts[account] || !exists
@@ -224,7 +225,8 @@ func (j *importJob) policySteps() (steps []importStep) {
 	return steps
 }
 
-// nameConflict returns the outcome for a record whose name is used by an unrelated local record.
+// nameConflict returns the outcome for a record that cannot be imported because an unrelated local
+// record has the same name.
 func nameConflict(label string) importOutcome {
 	return importOutcome{note: label + " conflicts with an existing one, which was left unchanged: delete or rename one of them and try again"}
 }
@@ -302,8 +304,9 @@ func (e *Entity) isEquivalent(other *Entity) bool {
 	return sameRecord(&c, &o)
 }
 
-// withLocalIDs returns a copy of a source entity that references groups, policies and users by
-// their local IDs. It also reports whether all of the entity's policies and groups were imported.
+// withLocalIDs returns a copy of the source entity in which the IDs of groups, policies and users
+// are replaced by their local IDs. It also reports whether all of the entity's policies and groups
+// were imported.
 func (j *importJob) withLocalIDs(source *Entity) (e *Entity, complete bool) {
 	e = source.clone()
 	complete = true
@@ -318,8 +321,8 @@ func (j *importJob) withLocalIDs(source *Entity) (e *Entity, complete bool) {
 	if len(source.TrustIDs) > 0 {
 		e.TrustIDs = map[string]string{}
 		for arn, id := range source.TrustIDs {
-			// A skipped principal keeps its source ID, so that it cannot match a local principal
-			// with the same name.
+			// If the principal was not imported, keep its ID from the source, so that it cannot
+			// match a local principal with the same name.
 			e.TrustIDs[arn] = cmp.Or(j.localID(id), id)
 		}
 	}

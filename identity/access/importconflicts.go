@@ -9,8 +9,8 @@ import (
 	"holdfast/identity/policy"
 )
 
-// sharesKey reports whether a local user and a source user have an access key and secret in common.
-// A shared key proves that they are the same user, whereas names and policies can match by chance.
+// sharesKey reports whether a local user and a source user have the same access key with the same
+// secret. This proves that they are the same user, whereas names and policies can match by chance.
 func (e *Export) sharesKey(snap *snapshot, localID, sourceID string) bool {
 	own := collectRecords(snap, tableKeys, snap.tables[tableKeys].names, func(k *Key) bool { return k.User == localID })
 	return sourceID != "" && localID != "" && slices.ContainsFunc(e.Keys, func(x *exportedKey) bool {
@@ -18,9 +18,9 @@ func (e *Export) sharesKey(snap *snapshot, localID, sourceID string) bool {
 	})
 }
 
-// ConflictingPrincipals checks the principals of a policy from the source cluster, and returns the
-// names that refer to a different user or role in this cluster. The caller must already have
-// replaced the source's account IDs with local IDs.
+// ConflictingPrincipals takes the principals of a policy from the source cluster. It returns the
+// names of those principals that identify one user or role at the source and a different one in
+// this cluster. The caller must already have replaced the source's account IDs with local IDs.
 func (s *Store) ConflictingPrincipals(ctx context.Context, importer *Importer, sealed []byte, principals []policy.PrincipalRef) ([]string, error) {
 	from, err := importer.decryptExport(sealed, &s.root.Account)
 	if err != nil {
@@ -52,9 +52,9 @@ func (s *Store) ConflictingPrincipals(ctx context.Context, importer *Importer, s
 	return conflicts, nil
 }
 
-// reportExtraKeys adds a note for each local access key that belongs to an imported user but does
-// not exist at the source. Such keys are not deleted, because only an operator knows whether they
-// were deleted at the source or created locally.
+// reportExtraKeys adds a note for each access key of an imported user that exists locally but not
+// at the source. It does not delete these keys, because it cannot determine whether a key was
+// deleted at the source or created locally.
 func (j *importJob) reportExtraKeys(ctx context.Context) error {
 	n, err := j.store.freshSnapshot(ctx)
 	if err != nil {

@@ -2,8 +2,8 @@ package access
 
 import "strings"
 
-// IAM quotas. Where AWS has an equivalent quota, the value is either AWS's default or the maximum
-// that AWS grants on request. The quotas limit the size of the snapshot that every node caches.
+// IAM quotas. They limit the amount of IAM data that every node must cache. If AWS has an
+// equivalent quota, the value is either AWS's default or the maximum that AWS grants on request.
 const (
 	maxAccounts         = 1000
 	maxUsers            = 5000
@@ -23,8 +23,8 @@ const (
 	maxEmail       = 254
 	maxDocumentLen = 128 << 10 // bytes per policy document, including white space
 
-	// Length limits for credentials that an operator supplies, chosen for compatibility with other
-	// servers and clients.
+	// Length limits for credentials that an operator supplies. The limits are chosen for
+	// compatibility with other servers and clients.
 	minAccessKey, maxAccessKey = 3, 128
 	minSecret, maxSecret       = 8, 128
 )

@@ -7,7 +7,8 @@ import (
 )
 
 const (
-	// maxLineageKeys limits the length of Lineage.Keys, because roles can be chained indefinitely.
+	// maxLineageKeys is the maximum length of Lineage.Keys. A limit is needed because each role
+	// session can assume another role, without end.
 	maxLineageKeys = 8
 	// maxSubject is the longest subject that OpenID Connect allows, in bytes.
 	maxSubject = 255
@@ -16,16 +17,18 @@ const (
 // Lineage records where a session comes from. It is stored in the session token, so every node can
 // log it with every request. It has no effect on permissions.
 type Lineage struct {
-	// Keys are the IDs of the access keys and sessions that led to the session, oldest first. A chain
-	// longer than maxLineageKeys retains its first key and its newest keys.
+	// Keys lists the IDs of the access keys and sessions from which this session was derived,
+	// oldest first. If there are more than maxLineageKeys, only the first ID and the most recent
+	// IDs are kept.
 	Keys []string `json:"keys,omitempty"`
-	// Issuer and Subject identify the user of an identity provider who started the chain.
+	// Issuer and Subject identify the external user whose OpenID Connect token was used to create
+	// the first session.
 	Issuer  string `json:"issuer,omitempty"`
 	Subject string `json:"subject,omitempty"`
 }
 
-// Extend returns the lineage for a new session that is created with accessKey. The receiver is the
-// lineage of accessKey itself.
+// Extend returns the lineage of a new session that is created with accessKey. The receiver l must
+// be the lineage of accessKey.
 func (l Lineage) Extend(accessKey string) Lineage {
 	l.Keys = append(slices.Clone(l.Keys), accessKey)
 	if extra := len(l.Keys) - maxLineageKeys; extra > 0 {

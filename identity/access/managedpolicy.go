@@ -106,8 +106,8 @@ func (s *Store) Policies(ctx context.Context, account, pathPrefix string, includ
 	return out, nil
 }
 
-// comparePolicyNames orders policies by case-insensitive name, which is also the order of the
-// policy table in a snapshot.
+// comparePolicyNames compares policies by name, ignoring case. A snapshot's policy table uses the
+// same order.
 func comparePolicyNames(a, b *ManagedPolicy) int {
 	return cmp.Or(strings.Compare(strings.ToLower(a.Name), strings.ToLower(b.Name)), strings.Compare(a.Name, b.Name))
 }
@@ -130,8 +130,8 @@ func (s *snapshot) entitiesWithPolicy(account string, m *ManagedPolicy) (entitie
 	return entities
 }
 
-// AttachmentCounts returns, for each policy, the number of the account's entities to which it is
-// attached. The caller must not modify the map.
+// AttachmentCounts returns a map from each policy to the number of entities in the account that
+// have the policy attached. The caller must not modify the map.
 func (s *Store) AttachmentCounts(ctx context.Context, account string) (map[Attachment]int, error) {
 	n, err := s.currentSnapshot(ctx)
 	if err != nil {

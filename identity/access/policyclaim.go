@@ -11,11 +11,11 @@ import (
 )
 
 // As in MinIO, a token claim can list the policies of the user who signs in. The resulting session
-// has no role. It belongs to the first account, and its permissions are determined by the identity
-// provider that the operator configured.
+// has no role and belongs to the first account. The identity provider that the operator configured
+// therefore controls the session's permissions.
 
-// federatedSessionClaims lists the claims that the policies of a federated session can use as
-// jwt:NAME condition keys. These claims identify the user.
+// federatedSessionClaims lists the claims that identify the user of a federated session. The
+// session's policies can refer to them with condition keys of the form jwt:NAME.
 var federatedSessionClaims = []string{"sub", "aud", "azp", "iss", "preferred_username", "upn", "email", "name", "given_name", "family_name"}
 
 func jwtConditionKeys(claims map[string][]string) map[string][]string {
@@ -26,11 +26,12 @@ func jwtConditionKeys(claims map[string][]string) map[string][]string {
 	return keys
 }
 
-// HasPolicyClaim reports whether the operator has configured a claim that lists policies.
+// HasPolicyClaim reports whether the operator has configured a token claim from which to read a
+// user's policies.
 func (s *Store) HasPolicyClaim() bool { return s.cfg.SignIn.PolicyClaim != "" }
 
-// NewClaimSession creates a session with the policies listed in the token's policy claim. It skips
-// names that match no policy, because the claim may be a list of groups.
+// NewClaimSession creates a session with the policies listed in the token's policy claim. It
+// ignores names for which no policy exists, because the claim may be a list of the user's groups.
 func (s *Store) NewClaimSession(ctx context.Context, rawToken string, opts SessionOptions) (*Bearer, Session, error) {
 	b, policies, err := s.resolvePolicyClaim(ctx, rawToken)
 	if err != nil {
@@ -87,9 +88,9 @@ func (s *Store) resolvePolicyClaim(ctx context.Context, rawToken string) (*Beare
 	return &Bearer{token, p}, policies, nil
 }
 
-// federatedName converts a subject to a name that is valid in an ARN. A subject that is too long or
-// has invalid characters is replaced by "~" followed by its hash. The result cannot collide with a
-// valid subject, because valid names do not contain "~".
+// federatedName converts a token's subject to a name that is valid in an ARN. If the subject is too
+// long or has invalid characters, the name is "~" followed by a hash of the subject. Such a name
+// cannot collide with a valid subject, which never contains "~".
 func federatedName(subject string) string {
 	if isValidName(subject, namePunctuation, 128) {
 		return subject

@@ -63,8 +63,8 @@ func sessionARN(role *Entity, session string) string {
 	return "arn:aws:sts::" + role.Account + ":assumed-role/" + role.Name + "/" + session
 }
 
-// Principal returns the identity with the given unique ID (see Identity.ID) and its current
-// permissions. It returns nil if there is none.
+// Principal returns the identity with the given unique ID (see Identity.ID), or nil if it does not
+// exist. The identity has the principal's current permissions.
 func (s *Store) Principal(ctx context.Context, id string) (*Identity, error) {
 	n, err := s.currentSnapshot(ctx)
 	if err != nil {
@@ -84,8 +84,8 @@ func (s *Store) Principal(ctx context.Context, id string) (*Identity, error) {
 	return s.sessionIdentity(n, &claims{Account: e.Account, Entity: e.ID, Name: session}), nil
 }
 
-// IsSessionIndependent reports whether the identity's permissions can be reconstructed by
-// Store.Principal after its session has expired. They cannot if they depend on session policies or
+// IsSessionIndependent reports whether Store.Principal can reconstruct the identity's permissions
+// after the session has expired. It returns false if the permissions depend on session policies or
 // on the session's condition keys.
 func (i *Identity) IsSessionIndependent() bool {
 	return len(i.Session) == 0 && i.Type != policy.Federated && !slices.ContainsFunc(i.Policies, func(p *policy.Policy) bool {
@@ -93,7 +93,8 @@ func (i *Identity) IsSessionIndependent() bool {
 	})
 }
 
-// PrincipalID implements Directory. It also finds a principal that another node has just created.
+// PrincipalID implements Directory. It finds a principal even if another node has only just created
+// it.
 func (s *Store) PrincipalID(ctx context.Context, principal policy.PrincipalRef) (string, bool, error) {
 	n, err := s.currentSnapshot(ctx)
 	if err != nil {
@@ -119,8 +120,8 @@ func (s *Store) PrincipalName(ctx context.Context, id string) (string, bool, err
 	return name, known, nil
 }
 
-// resolveTrustPrincipals stores the unique IDs of the trust policy's principals in TrustIDs. It
-// fails if a principal does not exist.
+// resolveTrustPrincipals looks up the unique ID of each principal in the trust policy and stores it
+// in e.TrustIDs. It fails if a principal does not exist.
 func (e *Entity) resolveTrustPrincipals(snap *snapshot) error {
 	p, err := policy.Compile([]byte(e.Trust), policy.Rules{Kind: policy.Trust, Account: e.Account, Strict: true})
 	if err != nil {

@@ -83,8 +83,8 @@ func (s *Store) CreateProvider(ctx context.Context, p Provider) (*Provider, erro
 		if _, ok := c.snap.enabledAccount(p.Account); !ok {
 			return errNotFound("account", p.Account)
 		}
-		// Condition keys ignore case and a trailing slash, so treat issuers that differ only in
-		// those respects as duplicates. Policies could not distinguish them.
+		// Treat two issuers as duplicates if they differ only in case or in a trailing slash.
+		// Condition keys ignore these differences, so policies could not distinguish the two.
 		same := func(have *Provider) bool {
 			return strings.EqualFold(strings.TrimSuffix(have.Name(), "/"), strings.TrimSuffix(p.Name(), "/"))
 		}
@@ -135,8 +135,8 @@ func (s *Store) UpdateProvider(ctx context.Context, account, arn string, update 
 	})
 }
 
-// DeleteProvider deletes a provider, which prevents new sign-ins through it. Roles that reference
-// it are not changed.
+// DeleteProvider deletes an identity provider, so that its users can no longer sign in. Roles that
+// reference the provider are not changed.
 func (s *Store) DeleteProvider(ctx context.Context, account, arn string) error {
 	return s.transact(ctx, func(c *changeSet) error {
 		p, err := c.snap.provider(account, arn)

@@ -71,9 +71,9 @@ type keyDoc struct {
 	Policy   string    `json:"policy,omitempty"` // restricts the key to a subset of its user's permissions
 }
 
-// additionalData returns the AEAD additional data for the key's secret. It includes the key's
-// policy, so that a release that predates key policies cannot decrypt the secret. Such a release
-// would otherwise accept the key without its restrictions.
+// additionalData returns the AEAD additional data for encrypting the key's secret. The data
+// includes the key's policy, so that older releases without support for key policies cannot decrypt
+// the secret. They would otherwise accept the key and ignore its restrictions.
 func (d *keyDoc) additionalData(accessKey string) string {
 	if d.Policy == "" {
 		return accessKey
@@ -116,8 +116,8 @@ var traits = [...]kindTraits{
 // String returns "user", "group" or "role".
 func (k Kind) String() string { return traits[k].name }
 
-// Attachment references a managed policy. The ID distinguishes the policy from one that is created
-// later with the same ARN.
+// Attachment references a managed policy. It includes the policy's ID, so that it does not match a
+// policy that is later created with the same ARN.
 type Attachment struct {
 	ARN string `json:"arn"`
 	ID  string `json:"id"`
@@ -162,7 +162,8 @@ func (e *Entity) InlineNames() []string {
 	return names
 }
 
-// clone returns a copy of the entity for modification, without its compiled policies.
+// clone returns a copy of the entity that the caller can modify. The copy does not include the
+// compiled policies.
 func (e *Entity) clone() *Entity {
 	c := *e
 	c.inlinePolicies, c.trust = nil, nil

@@ -3,11 +3,11 @@ package access
 import "context"
 
 // A Reference identifies the credentials that were used to create a rule, such as a replication
-// rule, so that the rule can later run with their permissions. It contains no secrets and is stored
-// as JSON.
+// rule. It allows the rule to run later with the permissions of those credentials. A Reference
+// contains no secrets and is stored as JSON.
 //
-// A Reference stays valid after a session expires or an access key is rotated, because rules are
-// meant to outlive both. Any policies or tags that restricted the original credentials continue to
+// A Reference stays valid after a session expires or an access key is rotated, because the rule
+// must keep working. Any policies or tags that restricted the original credentials continue to
 // apply.
 type Reference struct {
 	Account string `json:"account"`
@@ -40,12 +40,15 @@ func (i *Identity) Reference() Reference {
 	return ref
 }
 
-// CheckAs resolves ref to an identity with its current permissions, passes the identity to the
-// check function, and returns the result. The identity is nil if the user, the role or an access
-// key with its own policy was deleted, or if the account is deleted or disabled.
+// CheckAs calls check with the identity that ref refers to, and returns the result. The identity
+// has its current permissions. It is nil in these cases:
 //
-// If the check fails, CheckAs repeats it with IAM data read from the system group, so that an
-// outdated cache on this node cannot cause a permanent failure.
+//   - The user or role was deleted.
+//   - The access key had its own policy and was deleted.
+//   - The account was deleted or disabled.
+//
+// If check fails, CheckAs reloads the IAM data from the system group and calls check again. This
+// prevents an outdated cache on this node from causing a permanent failure.
 func (s *Store) CheckAs(ctx context.Context, ref *Reference, check func(*Identity) error) error {
 	n, err := s.currentSnapshot(ctx)
 	if err != nil {

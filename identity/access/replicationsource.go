@@ -16,22 +16,23 @@ import (
 )
 
 const (
-	// prefixSource is the prefix of the access keys of replication sources.
+	// prefixSource is the prefix of every access key that is issued to a replication source.
 	prefixSource = "HFRS"
 	// maxSources is the maximum number of sources per cluster, and maxSourceBuckets the maximum
 	// number of buckets per source.
 	maxSources, maxSourceBuckets = 100, 1000
-	// rejectedCollection records recent attempts to replicate with a user's access key. It has at
-	// most rejectedSlots documents, and a hash of the bucket name selects the document.
+	// rejectedCollection records recent replication attempts that were rejected because they used a
+	// regular user's access key. The collection has at most rejectedSlots documents. Each bucket is
+	// mapped to a document by a hash of its name.
 	rejectedCollection, rejectedSlots = "replication-refused", 64
 	// rejectedWriteInterval is the minimum time between writes to one document in
 	// rejectedCollection. rejectedTTL is how long a rejected attempt is reported.
 	rejectedWriteInterval, rejectedTTL = 10 * time.Minute, time.Hour
 )
 
-// Source is another cluster that is allowed to replicate to specific buckets and has no other
-// permissions. A Source is not a principal, so Lookup, policies and sessions do not apply to it.
-// Only the S3 API authenticates sources, by calling LookupSource.
+// Source is another cluster that is allowed to replicate to specific buckets. It has no other
+// permissions. Because a Source is not a principal, Lookup does not find it, and it has no policies
+// or sessions. Only the S3 API authenticates sources, by calling LookupSource.
 type Source struct {
 	Name      string    `json:"name"`
 	AccessKey string    `json:"access_key"`
@@ -49,9 +50,9 @@ func (s Source) Format(f fmt.State, _ rune) {
 	_, _ = io.WriteString(f, "source "+s.Name+" (REDACTED)")
 }
 
-// CanReplicateTo reports whether the source may replicate to a bucket. The bucket's owner must be
-// the one recorded when access was granted, so access is lost if another account recreates the
-// bucket.
+// CanReplicateTo reports whether the source may replicate to a bucket. The bucket must still have
+// the same owner as when access was granted. The source therefore loses access if another account
+// recreates the bucket.
 func (s *Source) CanReplicateTo(bucket, owner string) bool {
 	own, ok := s.owners[bucket]
 	return ok && own == owner
@@ -101,7 +102,8 @@ func (s *Store) decryptSource(d *sourceDoc) (*Source, error) {
 	return one, nil
 }
 
-// sources returns the readable replication sources, sorted by name.
+// sources returns the replication sources, sorted by name. It omits sources whose documents cannot
+// be decoded.
 func (s *snapshot) sources() []*Source {
 	all := []*Source{}
 	for _, r := range s.tables[tableSources].docs {
@@ -113,14 +115,14 @@ func (s *snapshot) sources() []*Source {
 	return all
 }
 
-// LookupSource is a sigv4.Lookup that finds only replication sources. The resulting
-// sigv4.Identity.Who is a *Source.
+// LookupSource is a sigv4.Lookup that finds only replication sources. When a request is verified
+// with it, the Who field of the sigv4.Identity holds a *Source.
 func (s *Store) LookupSource(ctx context.Context, accessKey string) (sigv4.Credentials, bool, error) {
 	if !strings.HasPrefix(accessKey, prefixSource) {
 		return sigv4.Credentials{}, false, nil
 	}
-	// Operators test a source right after creating it, so refresh the snapshot on a miss. Refreshes
-	// are serialized.
+	// If the source is not cached, refresh the snapshot and try again, because operators test a
+	// source right after creating it. Only one refresh runs at a time.
 	for _, load := range []func(context.Context) (*snapshot, error){s.currentSnapshot, s.freshSnapshot} {
 		n, err := load(ctx)
 		if err != nil {

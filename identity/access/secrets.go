@@ -75,8 +75,8 @@ func (b box) open(sealed []byte, additionalData string) ([]byte, error) {
 	return plain, nil
 }
 
-// secretMAC returns an HMAC of secret. Comparing MACs detects a changed secret, and a MAC reveals
-// nothing about the secret without the box's key.
+// secretMAC returns an HMAC of secret, which callers compare to detect that the secret has changed.
+// The HMAC reveals nothing about the secret to anyone who lacks the box's key.
 func (b box) secretMAC(secret []byte) []byte {
 	h := hmac.New(sha256.New, b.key)
 	h.Write(secret)

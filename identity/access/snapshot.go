@@ -22,7 +22,8 @@ type table struct {
 	names    []string // sorted keys of docs
 }
 
-// withChanges returns a copy of the table at the given revision, with changes applied.
+// withChanges returns a copy of the table with the changes applied and its revision set to the
+// given value.
 func (t table) withChanges(changes []*metapb.DocumentChange, revision uint64, decode func(name string, value []byte) any) table {
 	next := table{revision: revision, docs: maps.Clone(t.docs), names: slices.Clone(t.names)}
 	for _, c := range changes {
@@ -169,8 +170,8 @@ func (s *snapshot) userIdentity(account *Account, user *Entity, usage *keyUsage)
 	}
 }
 
-// keyIdentity returns the identity of the key's owner, or nil if the owner is deleted or its
-// account is disabled.
+// keyIdentity returns the identity of the key's owner. It returns nil if the owner has been deleted
+// or the owner's account is disabled.
 func (s *snapshot) keyIdentity(k *Key) *Identity {
 	if i, ok := s.byKey.Load(k.AccessKey); ok {
 		return i.(*Identity)
@@ -199,8 +200,8 @@ func (s *snapshot) newIdentity(account, user string, usage *keyUsage) *Identity 
 	return s.userIdentity(a, e, usage)
 }
 
-// listInAccount returns the account's records in a table for which the match function returns true,
-// sorted by case-insensitive name.
+// listInAccount returns the records in a table that belong to the account and satisfy match. They
+// are sorted by name, ignoring case.
 func listInAccount[T any](snap *snapshot, table int, account string, match func(T) bool) []T {
 	return collectRecords(snap, table, snap.tables[table].namesInAccount(account), match)
 }

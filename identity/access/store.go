@@ -39,7 +39,7 @@ type Store struct {
 	rejectedAt [rejectedSlots]time.Time
 }
 
-// timedSnapshot is a snapshot and the time at which it was last known to be current.
+// timedSnapshot holds a snapshot together with the last time that it was known to be up to date.
 type timedSnapshot struct {
 	*snapshot
 	validAt time.Time
@@ -76,8 +76,8 @@ func New(cfg Config) (*Store, error) {
 	return s, nil
 }
 
-// firstAccountName is the name of the first account. The name appears in listings of public
-// buckets, so using the root access key here would disclose that key.
+// firstAccountName is the name of the first account. The root access key is not used as the name,
+// because the name appears in listings of public buckets.
 const firstAccountName = "root"
 
 // FirstAccount returns the account that belongs to the configured root credentials. Its IDs are
@@ -298,8 +298,8 @@ func (s *Store) transact(ctx context.Context, build func(e *changeSet) error) er
 			return e.err
 		}
 		marker := &metapb.DocumentChange{Collection: changesCollection, Name: changesName, Value: []byte{1}}
-		// The first attempt succeeds only if no other IAM data has changed. In that case the new
-		// snapshot can be computed without reading the tables again.
+		// Make the first attempt conditional on all IAM data being unchanged. If it succeeds, the
+		// new snapshot can be computed without reading the tables again.
 		optimistic := try == 0
 		if optimistic {
 			marker.IfRevision, marker.IfAbsent = n.changeRevision, n.changeRevision == 0
@@ -338,11 +338,12 @@ func (s *Store) AccountByEmail(email string) (Account, bool) {
 	return s.lookupAccount(func(n *snapshot) *Account { return n.emails[strings.ToLower(email)] })
 }
 
-// lookupAccount finds an account with the given lookup function. If the system group is
-// unavailable, it falls back to the last snapshot or, if there is none, to a snapshot with only the
-// first account. The fallback is safe because an account's IDs never change and grant no
-// permissions. Without it, a bucket owner would be denied access instead of getting a retryable
-// error.
+// lookupAccount finds an account by calling lookup on the current snapshot. If the system group is
+// unavailable, it uses the last known snapshot instead. If no snapshot has been loaded yet, only
+// the first account can be found.
+//
+// The fallback lets a bucket owner get a retryable error instead of being denied access. It is safe
+// because an account's IDs never change and grant no permissions.
 func (s *Store) lookupAccount(lookup func(*snapshot) *Account) (Account, bool) {
 	n, err := s.currentSnapshot(context.Background())
 	if last := s.state.Load(); err != nil && last != nil {

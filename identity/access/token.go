@@ -35,7 +35,8 @@ type claims struct {
 	Account   string `json:"account"`
 	Entity    string `json:"entity,omitempty"` // unique ID of the user or role; empty for the root user
 	ParentKey string `json:"of,omitempty"`     // access key that created the session; empty for role sessions
-	// MAC of the parent key's secret; must match for the session to be valid
+	// ParentMAC is a MAC of the secret of the access key that created the session. The session is
+	// valid only while that secret is unchanged.
 	ParentMAC  []byte       `json:"mark,omitempty"`
 	Name       string       `json:"name,omitempty"` // role session name
 	Policy     string       `json:"policy,omitempty"`
@@ -51,10 +52,10 @@ type claims struct {
 	outlivesKey bool // set for a Reference, which stays valid after the parent key is rotated
 }
 
-// additionalData returns the AEAD additional data for the claims. The data has a suffix if the Web
-// field is set, so that a release that predates the field cannot decrypt the token. Such a release
-// would miss Deny statements that depend on the field, and would mistake a session without a role
-// for a root session.
+// additionalData returns the AEAD additional data for encrypting the claims. If c.Web is set, it
+// appends a suffix, so that older releases without that field cannot decrypt the token. They would
+// miss Deny statements that depend on the field, and would treat a session that has no role as a
+// root session.
 func (c *claims) additionalData() string {
 	if c.Web == nil {
 		return c.Key
@@ -95,10 +96,11 @@ type SessionOptions struct {
 	KeyExpires  time.Time // Identity.Ends of the caller
 	NotAfter    time.Time // expiry of the caller's own session; zero if there is none
 	MinTokenLen int       // the session token is padded to this many bytes
-	// Bearer is the identity provider's user who assumes the role. It is nil if the caller signed
-	// the request.
+	// Bearer is the OpenID Connect user who assumes the role. It is nil if the request was
+	// authenticated with a signature instead of a token.
 	Bearer *Bearer
-	// Lineage records the origin of the session. It is taken from Bearer if that is set.
+	// Lineage records the origin of the session. If Bearer is not nil, the bearer's lineage is used
+	// instead.
 	Lineage Lineage
 
 	web *webIdentity
@@ -111,12 +113,12 @@ func isSessionKey(accessKey string) bool {
 // maxSessionPolicies is the maximum number of managed session policies.
 const maxSessionPolicies = 10
 
-// NewUserSession creates a session for the user or root user who signed with accessKey. Of the
-// options, only Duration, MinTokenLen, Policy and PolicyARNs are used. The policies restrict the
+// NewUserSession creates a session for the user or root user who owns accessKey. It ignores all
+// options except Duration, MinTokenLen, Policy and PolicyARNs. The policies in opts restrict the
 // session to a subset of the caller's permissions.
 func (s *Store) NewUserSession(ctx context.Context, identity *Identity, accessKey string, opts SessionOptions) (Session, error) {
-	// The key's own policy acts as a session policy, and session policies are additive. Adding
-	// another one could grant more than the key's policy allows.
+	// The key's own policy acts as a session policy. A request needs to be allowed by only one
+	// session policy, so a second policy could grant more than the key's policy allows.
 	if len(identity.Session) > 0 && (opts.Policy != "" || len(opts.PolicyARNs) > 0) {
 		return Session{}, newError(CodeValidation, "The access key has its own policy, so its sessions cannot have a session policy. Use a key without a policy.")
 	}
@@ -173,7 +175,7 @@ func (s *Store) newSession(ctx context.Context, c claims, opts SessionOptions) (
 }
 
 // issueSession generates credentials and a token for c. The session expires after the given
-// duration or at the earliest nonzero deadline, whichever comes first.
+// duration, but no later than any of the deadlines. Zero deadlines are ignored.
 func (s *Store) issueSession(c claims, duration time.Duration, minTokenLen int, deadlines ...time.Time) (session Session, err error) {
 	if c.Key, err = randomString(s.cfg.Rand, prefixSession, idAlphabet, idLen); err != nil {
 		return session, err
@@ -214,7 +216,8 @@ func (s *Store) issueSession(c claims, duration time.Duration, minTokenLen int, 
 	return session, nil
 }
 
-// decodeToken decrypts a session token and reports whether it is authentic for accessKey.
+// decodeToken decrypts a session token. It reports whether the token is authentic and was issued
+// for accessKey.
 func (s *Store) decodeToken(accessKey, token string) (c claims, ok bool) {
 	if len(token) > maxTokenLen {
 		return c, false
@@ -259,7 +262,7 @@ func (s *Store) tokenBoxes() (boxes []box, err error) {
 }
 
 // lookupSession returns the credentials and identity for a session token. If token is empty, it
-// returns empty credentials, which means that the access key is unknown.
+// returns empty credentials to indicate that the access key is unknown.
 func (s *Store) lookupSession(ctx context.Context, accessKey, token string) (sigv4.Credentials, error) {
 	if token == "" {
 		return sigv4.Credentials{}, nil
@@ -344,8 +347,8 @@ func (s *Store) sessionIdentity(snap *snapshot, c *claims) *Identity {
 		maps.Copy(identity.sessionTags, c.Web.conditionKeys())
 	}
 	maps.Copy(identity.Tags, identity.sessionTags)
-	// Policies revoke role sessions with a Deny statement on aws:TokenIssueTime. As on AWS, only
-	// sessions have these two condition keys.
+	// A policy can revoke role sessions with a Deny statement that tests aws:TokenIssueTime. As on
+	// AWS, the two condition keys below are set only for sessions.
 	identity.Tags["aws:tokenissuetime"] = []string{time.Unix(c.Issued, 0).UTC().Format(time.RFC3339)}
 	identity.Tags["aws:multifactorauthpresent"] = []string{"false"}
 	if c.Policy != "" {

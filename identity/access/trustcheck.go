@@ -17,9 +17,9 @@ type TrustCheck struct {
 	Reason string `json:"reason,omitempty"`
 }
 
-// CheckToken verifies a token and evaluates it against every role in the account whose trust policy
-// references the token's provider. Only the token's claims are available, so conditions on the
-// client's address fail.
+// CheckToken verifies a token and determines which of the account's roles it can assume. It
+// evaluates every trust policy that references the token's provider. Conditions on the client's
+// address always fail, because only the token's claims are available.
 func (s *Store) CheckToken(ctx context.Context, account, rawToken string) (*Bearer, []TrustCheck, error) {
 	b, err := s.VerifyBearer(ctx, account, rawToken)
 	if err != nil {
@@ -61,8 +61,8 @@ func (s *Store) checkRoleTrust(bearer *Bearer, role *Entity) (check TrustCheck, 
 	return check, referencesProvider
 }
 
-// ClaimedPolicies verifies a token and returns the names of the existing policies listed in its
-// policy claim. See NewClaimSession.
+// ClaimedPolicies verifies a token and returns the policy names in its policy claim. It omits names
+// for which no policy exists. See NewClaimSession.
 func (s *Store) ClaimedPolicies(ctx context.Context, rawToken string) (*Bearer, []string, error) {
 	b, policies, err := s.resolvePolicyClaim(ctx, rawToken)
 	names := make([]string, len(policies))

@@ -12,7 +12,8 @@ import (
 const (
 	// pollsPerUsageSave is the number of polls between calls to saveUsage.
 	pollsPerUsageSave = 60
-	// usageGranularity is the minimum interval between updates to a key's stored last-use time.
+	// usageGranularity is the minimum interval between updates to the stored time of a key's last
+	// use.
 	usageGranularity = 15 * time.Minute
 	// maxUsageBatch is the maximum number of documents that one call to saveUsage writes. The
 	// remaining documents are written by later calls.
@@ -45,8 +46,8 @@ func (u *keyUsage) lastUse() (LastUse, bool) {
 	return LastUse{time.Unix(at, 0).UTC(), *what}, true
 }
 
-// saveUsage stores the last use of the keys that were used on this node. It is best effort, and
-// errors are only logged.
+// saveUsage persists the time of last use for each access key that was used on this node. It logs
+// errors instead of returning them.
 func (s *Store) saveUsage(ctx context.Context) {
 	st := s.state.Load()
 	if st == nil {
@@ -79,8 +80,8 @@ func (s *Store) saveUsage(ctx context.Context) {
 	}
 }
 
-// LastUsed returns the last use of an access key. It is the later of the stored use and the last
-// use observed on this node.
+// LastUsed returns the most recent use of an access key. It considers both the stored record and
+// the requests that this node has served.
 func (s *Store) LastUsed(ctx context.Context, accessKey string) (LastUse, error) {
 	var found LastUse
 	if accessKey == "" {

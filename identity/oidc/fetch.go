@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	// fetchTimeout limits the combined duration of the discovery and key requests, because a
-	// sign-in waits for them.
+	// fetchTimeout limits the total time spent fetching a provider's discovery document and keys. A
+	// user who is signing in has to wait for both requests.
 	fetchTimeout = 5 * time.Second
 	// maxResponseSize is the maximum size of a provider's response in bytes.
 	maxResponseSize = 256 << 10
@@ -102,9 +102,9 @@ func (v *Verifier) fetchDocument(ctx context.Context, p *Provider, address strin
 }
 
 // certificateVerifier returns a function for tls.Config.VerifyConnection. The function accepts a
-// certificate that chains either to a trusted CA or to a presented certificate that matches one of
-// the thumbprints. The host is passed explicitly because the connection's ServerName is empty for
-// an IP address.
+// certificate that chains to a trusted CA. It also trusts any certificate that the server presents
+// if its hash is one of the thumbprints. The host is passed explicitly because the connection's
+// ServerName is empty for an IP address.
 func (v *Verifier) certificateVerifier(host string, thumbprints []string) func(tls.ConnectionState) error {
 	return func(c tls.ConnectionState) error {
 		if len(c.PeerCertificates) == 0 {

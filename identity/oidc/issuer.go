@@ -14,8 +14,8 @@ import (
 const maxIssuerLen = 255
 
 // reservedKeyPrefixes lists the prefixes of built-in condition keys, such as "aws" in aws:SourceIp.
-// An issuer's host and path form the prefix of its own condition keys, so they must not equal any
-// of these prefixes.
+// An issuer must not have one of these names, because its host and path are used as the prefix of
+// its own condition keys.
 var reservedKeyPrefixes = []string{"aws", "iam", "jwt", "kms", "s3", "sts"}
 
 // discoveryPath is appended to the issuer to form the URL of its discovery document.
@@ -23,7 +23,7 @@ const discoveryPath = "/.well-known/openid-configuration"
 
 // ParseIssuer validates and normalizes a provider URL. The https:// scheme may be omitted. For
 // compatibility with MinIO, the URL of the discovery document is also accepted. A trailing slash is
-// preserved, because it is part of some issuers.
+// preserved, because some providers include it in their issuer URL.
 func ParseIssuer(text string) (string, error) {
 	text = strings.TrimSpace(text)
 	for strings.HasSuffix(text, discoveryPath) {

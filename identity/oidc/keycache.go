@@ -23,11 +23,11 @@ const (
 	keyRefreshInterval = 5 * time.Minute
 	// maxKeyAge is how long cached keys remain valid while the provider is unreachable.
 	maxKeyAge = 24 * time.Hour
-	// minFetchInterval is the minimum time between fetches. It is needed because anyone can send
-	// tokens signed with unknown keys.
+	// minFetchInterval is the minimum time between fetches of a provider's keys. The limit is
+	// needed because anyone can trigger a fetch by sending a token signed with an unknown key.
 	minFetchInterval = 10 * time.Second
-	// staleRetryInterval is the time between attempts to refresh keys that are due for a refresh
-	// but still valid. It ensures that a hung provider delays at most one sign-in per minute.
+	// staleRetryInterval is the delay before a failed refresh is retried while the cached keys are
+	// still valid. It ensures that an unresponsive provider delays at most one sign-in per minute.
 	staleRetryInterval = time.Minute
 	// maxKeys is the maximum number of keys per provider. The number is limited because
 	// verification tries every key.
@@ -64,8 +64,8 @@ func (v *Verifier) keyCacheFor(p *Provider) *keyCache {
 	return s
 }
 
-// cachedKeys returns the keys that are still valid, whether a refresh is due, and the error from
-// the last fetch.
+// cachedKeys returns the cached keys that are still valid. It also reports whether a refresh is
+// due, and returns the error from the last fetch.
 func (c *keyCache) cachedKeys() (keys []crypto.PublicKey, refreshDue bool, lastErr error) {
 	now := c.verifier.cfg.Now()
 	c.mu.Lock()
@@ -77,8 +77,8 @@ func (c *keyCache) cachedKeys() (keys []crypto.PublicKey, refreshDue bool, lastE
 	return keys, age >= keyRefreshInterval && now.Sub(c.lastAttempt) >= retryInterval, c.lastErr
 }
 
-// fetch refreshes the keys, unless another fetch has finished after the given time. If a fetch is
-// already in progress, the wait parameter selects whether to wait for it or to return immediately.
+// fetch refreshes the keys, unless they were already fetched after the given time. If another fetch
+// is in progress, fetch waits for it if wait is true, and returns immediately otherwise.
 func (c *keyCache) fetch(ctx context.Context, since time.Time, wait bool) {
 	if wait {
 		select {
@@ -100,7 +100,8 @@ func (c *keyCache) fetch(ctx context.Context, since time.Time, wait bool) {
 	if attempted {
 		return
 	}
-	// Other requests need the result too, so do not cancel the fetch with this request.
+	// Do not cancel the fetch when this request is canceled, because other requests need the result
+	// too.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), fetchTimeout)
 	defer cancel()
 	keys, err := c.verifier.fetchKeys(ctx, &c.provider)
@@ -115,8 +116,8 @@ func (c *keyCache) fetch(ctx context.Context, since time.Time, wait bool) {
 	}
 }
 
-// keySet is an oidclib.KeySet that verifies a single token with the keys in a keyCache. It records
-// the outcome of the verification, because the library converts errors to plain strings.
+// keySet is an oidclib.KeySet that verifies a single token with the keys in a keyCache. It keeps
+// its own record of the result, because the OIDC library converts errors to plain strings.
 type keySet struct {
 	cache    *keyCache
 	verified bool

@@ -104,8 +104,9 @@ func parseClaims(payload []byte) (*Token, error) {
 	return t, nil
 }
 
-// addClaim adds a claim to t.Claims, flattening nested objects. If two names differ only in case,
-// the lower-case one wins, because standard claims are in lower case.
+// addClaim adds a claim to t.Claims, flattening nested objects. If two claim names differ only in
+// case, the claim with the lower-case name takes precedence, because standard claim names are in
+// lower case.
 func (t *Token) addClaim(name string, v any, depth int) {
 	if o, ok := v.(map[string]any); ok {
 		if depth < maxNesting {

@@ -22,14 +22,15 @@ type Provider struct {
 	Issuer string `json:"issuer"`
 	// ClientIDs lists the accepted token audiences.
 	ClientIDs []string `json:"client_ids,omitempty"`
-	// Thumbprints lists the hex SHA-1 hashes of certificates that are trusted for this provider, in
-	// addition to the trusted CAs.
+	// Thumbprints lists certificates to trust for this provider in addition to the trusted CAs.
+	// Each entry is the hex-encoded SHA-1 hash of a certificate.
 	Thumbprints []string `json:"thumbprints,omitempty"`
 }
 
 // Config configures a Verifier.
 type Config struct {
-	// CAFile is an optional PEM file with CA certificates to trust in addition to the system's.
+	// CAFile is the path of an optional PEM file. Its CA certificates are trusted in addition to
+	// the system roots.
 	CAFile string
 	// Now returns the current time. The default is time.Now.
 	Now func() time.Time

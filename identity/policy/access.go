@@ -13,9 +13,10 @@ type Access struct {
 	Write bool   `json:"write,omitempty"`
 }
 
-// ListAccess returns a principal's permissions in a bucket. It evaluates an example object key for
-// each resource pattern in the Allow statements, so it never reports access that would be denied.
-// Conditions are evaluated with the condition keys in r.
+// ListAccess returns a principal's permissions in a bucket. For each resource pattern in an Allow
+// statement, it generates an example object key and evaluates the policies for that key. It
+// therefore never reports access that would be denied. Conditions are evaluated with the condition
+// keys in r.
 func ListAccess(r *Request, p *Policies, bucket string) []Access {
 	q := *r
 	try := func(keys, key string) Access {
@@ -46,7 +47,8 @@ func ListAccess(r *Request, p *Policies, bucket string) []Access {
 	return slices.DeleteFunc(all, func(a Access) bool { return !a.Read && !a.Write })
 }
 
-// keyPattern returns the part of an object resource pattern that follows the bucket name.
+// keyPattern returns the part of a resource pattern that follows the bucket name and matches object
+// keys.
 func (p pattern) keyPattern(e *env) string {
 	tokens, _ := e.expandVariables(p.tokens, nil)
 	var text strings.Builder

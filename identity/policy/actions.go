@@ -47,8 +47,8 @@ const (
 	GetObjectVersionTagging          = "s3:GetObjectVersionTagging"
 	GetReplicationConfiguration      = "s3:GetReplicationConfiguration"
 	ListAllMyBuckets                 = "s3:ListAllMyBuckets"
-	// ListBucket also authorizes HeadBucket. Without it, a request for a missing key gets 403
-	// instead of 404.
+	// ListBucket also authorizes HeadBucket. A caller without this permission gets status 403
+	// instead of 404 for a missing key.
 	ListBucket                       = "s3:ListBucket"
 	ListBucketMultipartUploads       = "s3:ListBucketMultipartUploads"
 	ListBucketVersions               = "s3:ListBucketVersions"
@@ -72,7 +72,8 @@ const (
 	PutInventoryConfiguration        = "s3:PutInventoryConfiguration"
 	PutLifecycleConfiguration        = "s3:PutLifecycleConfiguration"
 	PutMetricsConfiguration          = "s3:PutMetricsConfiguration"
-	// also authorizes copy destinations, POST uploads and multipart uploads
+	// PutObject also authorizes POST uploads, multipart uploads and writing to the destination of a
+	// copy.
 	PutObject                   = "s3:PutObject"
 	PutObjectAcl                = "s3:PutObjectAcl"
 	PutObjectLegalHold          = "s3:PutObjectLegalHold"

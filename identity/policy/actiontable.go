@@ -86,8 +86,8 @@ var s3Actions = func() []s3Action {
 		"CreateBucketMetadataTableConfiguration", "GetBucketMetadataTableConfiguration",
 		"DeleteBucketMetadataTableConfiguration", "UpdateBucketMetadataInventoryTableConfiguration", "UpdateBucketMetadataJournalTableConfiguration",
 		"TagResource", "UntagResource", "ListTagsForResource")
-	// For this action, the retention condition keys hold the retention period in the new
-	// configuration.
+	// For this action, the condition keys for retention refer to the retention period in the
+	// submitted configuration.
 	add(onBucket, keysRetention|keysLock|keysBucketTag, PutBucketObjectLockConfiguration)
 
 	add(onAccount, 0, ListAllMyBuckets, "GetAccountPublicAccessBlock", "PutAccountPublicAccessBlock", "ListAccessPoints", "CreateAccessPoint",

@@ -7,9 +7,9 @@ import (
 
 const keySourceIP = "aws:sourceip"
 
-// UnknownAddress is the value of aws:SourceIp for a client whose address cannot be determined.
-// Omitting the key instead would let the client bypass a Deny statement with IpAddress, and satisfy
-// an Allow statement with NotIpAddress.
+// UnknownAddress is the value of aws:SourceIp for a client whose address cannot be determined. If
+// the key were omitted instead, the client would bypass Deny statements that use IpAddress, and
+// would satisfy Allow statements that use NotIpAddress.
 //
 // A condition or resource that depends on an unknown address always matches in a Deny statement and
 // never matches in an Allow statement. This holds for all operators and for policy variables. Any

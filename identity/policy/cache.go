@@ -2,14 +2,14 @@ package policy
 
 import "slices"
 
-// maxCachedResults is the maximum number of results that a Cache keeps per condition. A few are
-// needed because one request can require several actions, each with different inputs to the
-// condition. More would not help, because inputs such as s3:VersionId differ for every object.
+// maxCachedResults is the maximum number of results that a Cache keeps per condition. One result is
+// not enough, because a request can require several actions, each with different condition values.
+// A larger limit would not help, because values such as s3:VersionId differ for every object.
 const maxCachedResults = 4
 
-// A Cache holds the results of conditions while one HTTP request is authorized for many objects or
-// buckets. A result is reused only if all condition keys that the condition reads have the same
-// values, so a Cache never changes a decision.
+// A Cache holds the results of evaluated conditions. It speeds up the authorization of an HTTP
+// request that involves many objects or buckets. A result is reused only if the condition's inputs
+// are unchanged, so a Cache never affects a decision.
 //
 // The zero Cache is ready to use. It is not safe for concurrent use.
 type Cache struct {

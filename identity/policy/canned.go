@@ -9,9 +9,9 @@ type Canned struct {
 
 const awsManaged = "arn:aws:iam::aws:policy/"
 
-// cannedPolicies lists the built-in policies. The policies taken from MinIO grant the same
-// permissions as they do there; for example, "readonly" does not allow listing a bucket. Actions
-// with the prefix "admin:" apply to Holdfast's admin API.
+// cannedPolicies lists the built-in policies. Policies that MinIO also provides grant the same
+// permissions as in MinIO. For example, "readonly" does not allow listing a bucket. Actions with
+// the prefix "admin:" apply to Holdfast's admin API.
 var cannedPolicies = []Canned{
 	{"readonly", awsManaged + "readonly",
 		`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:GetBucketLocation","s3:GetObject"],"Resource":"arn:aws:s3:::*"}]}`},

@@ -99,7 +99,8 @@ func (v *conditionValue) matchesARN(e *env, requestValue string) bool {
 	return true
 }
 
-// equalFold reports whether text equals the pattern with its variables expanded, ignoring case.
+// equalFold expands the pattern's variables and reports whether the result equals text, ignoring
+// case.
 func (p pattern) equalFold(e *env, text string) bool {
 	if len(p.tokens) == 0 {
 		return text == ""

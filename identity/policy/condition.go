@@ -20,7 +20,8 @@ type condition struct {
 	operatorText, keyText string // as written in the document
 }
 
-// comparison describes a condition operator without its set prefix and IfExists suffix.
+// comparison describes a base condition operator, without the ForAllValues: or ForAnyValue: prefix
+// and the IfExists suffix.
 type comparison struct {
 	class  valueClass
 	order  ordering // for numbers and dates
@@ -111,7 +112,8 @@ var operators = map[string]comparison{
 	"Null":                      {class: classNull},
 }
 
-// conditionValue is one value of a condition. The condition's class determines which field is set.
+// conditionValue is one value of a condition. Only one of its fields is set, depending on the type
+// of value that the operator compares.
 type conditionValue struct {
 	text    string // as written in the document
 	pattern pattern

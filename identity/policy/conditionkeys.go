@@ -2,7 +2,8 @@ package policy
 
 import "strings"
 
-// keySet is a bit set of groups of S3 condition keys. Global (aws:) keys apply to every action.
+// keySet is a bit set in which each bit represents a group of S3 condition keys. Global keys, which
+// start with "aws:", are not included because they apply to every action.
 type keySet uint32
 
 const (
@@ -25,8 +26,8 @@ const (
 	keysOther // features that Holdfast lacks, such as access points and jobs
 )
 
-// s3Keys maps S3 condition keys, in lower case, to their groups. An entry that ends in a slash is a
-// prefix, which a policy completes with a tag key.
+// s3Keys maps lower-case S3 condition keys to their groups. An entry that ends in a slash is a
+// prefix, and is followed by a tag name in policies.
 var s3Keys = map[string]keySet{
 	"s3:authtype":             keysAll, // REST-HEADER, REST-QUERY-STRING or POST
 	"s3:resourceaccount":      keysAll,

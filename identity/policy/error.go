@@ -16,8 +16,9 @@ type Error struct {
 
 func (e *Error) Error() string { return "policy: " + e.Code + ": " + e.ClientMessage() }
 
-// ClientMessage returns the message for the client: AWS's message followed by the cause. AWS's
-// message comes first because client programs match on it.
+// ClientMessage returns the error message to send to the client. It consists of the standard AWS
+// message followed by the cause. The standard message comes first because client programs look for
+// it.
 func (e *Error) ClientMessage() string {
 	if e.Cause == "" {
 		return e.Message
@@ -143,7 +144,8 @@ func (r Rules) newError(f fault, subject, cause string) error {
 	return &Error{Code: code, Message: fillTemplate(message, subject), Cause: cause}
 }
 
-// withStatement prefixes the cause of an Error with the statement's 1-based number and its Sid.
+// withStatement adds the statement's number, counting from 1, and its Sid to the start of the
+// error's Cause field.
 func withStatement(err error, index int, sid string) error {
 	if e, ok := AsError(err); ok {
 		location := "statement " + strconv.Itoa(index+1)

@@ -5,7 +5,8 @@ import "strings"
 // Policies holds all policies that apply to a request. If a policy cannot be read, the caller must
 // substitute DenyAll instead of omitting it.
 type Policies struct {
-	// Identity holds the managed and inline policies of the user or role, and of the user's groups.
+	// Identity holds the managed and inline policies of the user or role. For a user, it includes
+	// the policies of the user's groups.
 	Identity []*Policy
 	// Session holds the session policies. If there are any, they restrict what other policies
 	// allow.
@@ -90,8 +91,8 @@ func implicitDecision(effect Effect, by string) Decision {
 }
 
 // findMatches searches the policy for statements that match the request. It stores the first
-// matching Deny statement in *deny. It updates *allow if an Allow statement matches the principal
-// more specifically than the current value.
+// matching Deny statement in *deny. It stores a matching Allow statement in *allow if that
+// statement names the principal more specifically than the statement already stored there.
 func (p *Policy) findMatches(e *env, deny, allow *statementMatch) {
 	for i := range p.statements {
 		s := &p.statements[i]
@@ -178,8 +179,8 @@ func canBucketPolicyAllow(r *Request, p *Policies) bool {
 	return ownAccount || r.Principal.Type == Service || !p.RestrictPublicBuckets || !p.Bucket.public
 }
 
-// decideWithoutAccount decides a request by an anonymous or service principal. Such principals have
-// no identity policies.
+// decideWithoutAccount returns the decision for an anonymous caller or a service principal. These
+// callers have no identity policies.
 func (s *matchSet) decideWithoutAccount(p *Policies) Decision {
 	switch {
 	case s.bucket.policy != nil:
@@ -190,7 +191,8 @@ func (s *matchSet) decideWithoutAccount(p *Policies) Decision {
 	return implicitDecision(ImplicitDeny, Bucket.String())
 }
 
-// decideSameAccount decides a request by a principal in the account that owns the resource.
+// decideSameAccount returns the decision for a principal that belongs to the same account as the
+// resource.
 func (s *matchSet) decideSameAccount(r *Request, p *Policies) Decision {
 	switch {
 	case s.bucket.grade == gradeSession:
@@ -207,8 +209,8 @@ func (s *matchSet) decideSameAccount(r *Request, p *Policies) Decision {
 	return implicitDecision(ImplicitDeny, Identity.String())
 }
 
-// decideCrossAccount decides a request by a principal outside the account that owns the resource.
-// Both accounts must allow the request.
+// decideCrossAccount returns the decision for a principal that belongs to a different account from
+// the resource. Both accounts must allow the request.
 func (s *matchSet) decideCrossAccount(r *Request, p *Policies) Decision {
 	switch {
 	case s.identity.policy == nil && r.Principal.Type != Root:

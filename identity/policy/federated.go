@@ -15,9 +15,10 @@ const (
 const providerARNMarker = ":oidc-provider/"
 
 // EvaluateWebIdentity decides whether a caller with an identity provider's token can assume a role
-// or tag its session. Only the role's trust policy applies. The policy must name the provider
-// explicitly, because "*" matches only principals with credentials. The caller must set
-// r.Principal.ARN to the provider's ARN and put the token's claims in r.Keys.
+// or set session tags. Only the role's trust policy applies. The policy must name the provider
+// explicitly, because the principal "*" matches only callers that have credentials.
+//
+// r.Principal.ARN must be the provider's ARN, and r.Keys must contain the token's claims.
 func EvaluateWebIdentity(r *Request, trust *Policy) Decision {
 	e := newEnv(r)
 	allowed := -1
@@ -37,9 +38,9 @@ func EvaluateWebIdentity(r *Request, trust *Policy) Decision {
 	return statementMatch{trust, allowed, gradeEntity}.decision(Allow)
 }
 
-// trustsProviderUser reports whether the statement names the token's provider and is restricted to
-// some of the provider's users. The restriction is checked at evaluation time because policies
-// stored by releases without OpenID Connect support may lack it.
+// trustsProviderUser reports whether the statement names the token's provider and applies to only
+// some of that provider's users. The second check is repeated at evaluation time, because releases
+// without OpenID Connect support may have stored policies that apply to all users.
 func (s *statement) trustsProviderUser(e *env) bool {
 	return s.principals.hasEntity(&e.Principal) && (e.Action != AssumeRoleWithWebIdentity || s.restrictsUsers(e.Principal.ARN))
 }
@@ -54,8 +55,9 @@ type FailedCondition struct {
 	Have      []string `json:"have"` // empty if the token lacks the claim
 }
 
-// FailedConditions returns the unmet conditions of the Allow statements that match the request's
-// action and name its provider. It also reports whether the policy has any such statement.
+// FailedConditions returns the conditions that the request does not meet. It considers only Allow
+// statements that match the request's action and name its identity provider. The found result
+// reports whether the policy has any such statement.
 func (p *Policy) FailedConditions(r *Request) (failed []FailedCondition, found bool) {
 	e := newEnv(r)
 	for i := range p.statements {
@@ -93,11 +95,11 @@ func (r Rules) validateFederated(s *statement) error {
 	return nil
 }
 
-// sharedClaims lists the claims that cannot distinguish between the users of an application.
+// sharedClaims lists the claims that do not identify a particular user of an application.
 var sharedClaims = []string{"aud", "iss", "exp", "iat", "nbf", "auth_time", "jti", "typ"}
 
-// restrictsUsers reports whether the statement has a condition on a claim that excludes some of the
-// provider's users.
+// restrictsUsers reports whether the statement excludes some of the provider's users by testing a
+// claim in a condition.
 func (s *statement) restrictsUsers(providerARN string) bool {
 	_, provider, _ := strings.Cut(providerARN, providerARNMarker)
 	provider = strings.ToLower(strings.TrimSuffix(provider, "/"))
@@ -110,8 +112,9 @@ func (s *statement) restrictsUsers(providerARN string) bool {
 	})
 }
 
-// isSelective reports whether the condition requires the key to be present and to match a specific
-// number or some literal text.
+// isSelective reports whether the condition is met only by specific values. Such a condition
+// requires its key to be present, and to equal a number or match a pattern that contains literal
+// text.
 func (c *condition) isSelective() bool {
 	if c.negate || c.ifExists || c.set == setAll || len(c.values) == 0 {
 		return false

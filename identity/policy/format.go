@@ -2,9 +2,9 @@ package policy
 
 import "strconv"
 
-// String formats the policy as one line of JSON, with elements in the order of AWS's grammar.
-// Compiling the result with the same rules yields an equivalent policy that formats to the same
-// string.
+// String formats the policy as one line of JSON, with the elements in the order of AWS's grammar.
+// Compiling the result with the same rules yields an equivalent policy, whose String method returns
+// the same text.
 func (p *Policy) String() string {
 	b := []byte{'{'}
 	if p.version != "" {
@@ -107,7 +107,8 @@ func appendName(b []byte, name string, negated bool) []byte {
 	return append(append(b, name...), `":`...)
 }
 
-// appendList appends a single value as a string, and any other number of values as an array.
+// appendList appends texts to b as JSON. It writes a string if there is exactly one value, and an
+// array otherwise.
 func appendList(b []byte, texts []string) []byte {
 	if len(texts) == 1 {
 		return appendString(b, texts[0])

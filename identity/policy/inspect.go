@@ -22,9 +22,10 @@ func (p *Policy) collectConditionKeys() []string {
 	return slices.Compact(sorted(all))
 }
 
-// countQuestionMarks returns the number of ? wildcards in the policy. Compile limits this number
-// because these wildcards are expensive: each may be tried at every position of an object key, and
-// a delete request can contain 1000 keys, each checked against every policy.
+// countQuestionMarks returns the number of "?" wildcards in the policy. Compile limits this number
+// because such wildcards are expensive to match. Each one may be tried at every position of an
+// object key. A single delete request can contain 1000 keys, and each key is checked against every
+// policy.
 func (p *Policy) countQuestionMarks() (n int) {
 	p.forEachToken(func(t *token) {
 		if t.kind == anyOne {

@@ -68,7 +68,7 @@ func parseJSON(doc []byte) (node, int, error) {
 	return n, int(d.InputOffset()), err
 }
 
-// skipValidUTF8 returns the rest of text, starting at its first invalid UTF-8 byte.
+// skipValidUTF8 returns the suffix of text that starts at the first byte that is not valid UTF-8.
 func skipValidUTF8(text []byte) []byte {
 	for len(text) > 0 {
 		r, size := utf8.DecodeRune(text)
@@ -193,8 +193,8 @@ func (n node) describe() string {
 	return "an object"
 }
 
-// describeStart returns an error detail that quotes the start of a document that is not a JSON
-// object.
+// describeStart returns the error detail for a document that is not a JSON object. The detail
+// quotes the beginning of the document.
 func describeStart(text []byte) string {
 	if len(text) == 0 {
 		return "the document is empty"

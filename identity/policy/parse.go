@@ -44,9 +44,9 @@ func Compile(doc []byte, rules Rules) (*Policy, error) {
 	return p, nil
 }
 
-// parseDocument parses the top-level elements and returns the statements unparsed. Statements are
-// parsed later because their meaning depends on the Version element, which may follow them in the
-// document.
+// parseDocument parses the top-level elements of a policy and returns its statements as raw JSON
+// nodes. The statements must be parsed afterward, because their meaning depends on the Version
+// element, which may come last in the document.
 func (r Rules) parseDocument(p *Policy, n node) ([]node, error) {
 	var statements *node
 	for i := range n.members {
@@ -207,9 +207,9 @@ func (r Rules) parseEffect(s *statement, n *node) error {
 	return nil
 }
 
-// parsePrincipalElement parses Principal or NotPrincipal. Bucket and trust policies require one of
-// them, and other policies must have neither. NotPrincipal is only valid with Deny, because with
-// Allow it would grant access to everyone who is not listed.
+// parsePrincipalElement parses Principal or NotPrincipal. Bucket and trust policies must have one
+// of these elements, and other policies must have neither. NotPrincipal is valid only in a Deny
+// statement. In an Allow statement it would grant access to everyone who is not listed.
 func (r Rules) parsePrincipalElement(s *statement, principal, notPrincipal *node) (err error) {
 	named := r.Kind == Bucket || r.Kind == Trust
 	switch {

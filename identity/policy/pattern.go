@@ -13,7 +13,7 @@ type token struct {
 	kind tokenKind
 	text string // the literal text, or a variable's default
 	key  string // a variable's condition key, in lower case
-	// hasDefault distinguishes an empty default from no default.
+	// hasDefault reports whether the variable has a default value, which may be the empty string.
 	hasDefault bool
 }
 
@@ -130,9 +130,8 @@ func (p pattern) isLiteral() bool {
 	return true
 }
 
-// matches reports whether the pattern matches the entire text, with variables taken from e. The
-// second result reports whether all variables could be resolved; if not, the pattern does not
-// match.
+// matches reports whether the pattern matches the entire text, using the variable values in e. If a
+// variable has no value, both match and resolved are false.
 func (p pattern) matches(e *env, text string) (match, resolved bool) {
 	if !p.dynamic {
 		return matchTokens(p.tokens, text), true
@@ -161,10 +160,10 @@ func (e *env) expandVariables(tokens, buf []token) ([]token, bool) {
 	return buf, true
 }
 
-// matchTokens reports whether the tokens match the entire text. The tokens before the first star
-// must match a prefix, and the tokens after the last star must match a suffix. Each run of tokens
-// between two stars is matched at its leftmost position. That leaves the most text for later runs,
-// so no backtracking is needed.
+// matchTokens reports whether the tokens match the entire text. The tokens before the first "*"
+// must match a prefix of text, and the tokens after the last "*" must match a suffix. Each sequence
+// of tokens between two stars is matched as early as possible. This leaves the most text for the
+// remaining tokens, so no backtracking is needed.
 func matchTokens(tokens []token, text string) bool {
 	first := indexStar(tokens)
 	if first < 0 {
@@ -197,8 +196,8 @@ func indexStar(tokens []token) int {
 	return -1
 }
 
-// matchPrefix matches a run of tokens without stars at the start of text, and returns the number of
-// bytes matched.
+// matchPrefix matches a sequence of tokens against the start of text, and returns the number of
+// bytes matched. The sequence must not contain a "*" wildcard.
 func matchPrefix(run []token, text string) (n int, ok bool) {
 	for i := range run {
 		if run[i].kind == literal {
@@ -217,7 +216,8 @@ func matchPrefix(run []token, text string) (n int, ok bool) {
 	return n, true
 }
 
-// matchSuffix reports whether a run of tokens without stars matches the end of text.
+// matchSuffix reports whether a sequence of tokens matches the end of text. The sequence must not
+// contain a "*" wildcard.
 func matchSuffix(run []token, text string) bool {
 	for i := len(run) - 1; i >= 0; i-- {
 		if run[i].kind == literal {
@@ -259,8 +259,8 @@ func findRun(run []token, text string) (n int, ok bool) {
 	return 0, false
 }
 
-// canMatchPrefix reports whether the pattern can match a string that starts with prefix, for some
-// values of its variables.
+// canMatchPrefix reports whether the pattern can match a string that starts with prefix, assuming
+// that its variables can have any value.
 func (p pattern) canMatchPrefix(prefix string) bool {
 	for _, t := range p.tokens {
 		switch t.kind {
@@ -285,7 +285,8 @@ func (p pattern) canMatchPrefix(prefix string) bool {
 	return prefix == ""
 }
 
-// canMatch reports whether the pattern can match text for some values of its variables.
+// canMatch reports whether the pattern can match text, assuming that its variables can have any
+// value.
 func (p pattern) canMatch(text string) bool {
 	if !p.dynamic {
 		return matchTokens(p.tokens, text)

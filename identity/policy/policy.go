@@ -16,7 +16,7 @@ const (
 	Trust                // specifies who can assume a role; has no resources
 )
 
-// String returns the name of the kind that is used in decisions and logs.
+// String returns the name of k as it appears in decisions and logs.
 func (k Kind) String() string {
 	switch k {
 	case Bucket:
@@ -55,17 +55,21 @@ type Rules struct {
 	// Bucket is the bucket that a bucket policy belongs to. All of the policy's resources must be
 	// in it.
 	Bucket string
-	// Account is the account ID to use for principal ARNs that omit it, such as Ceph's
+	// Account is the default account ID for principal ARNs that lack one, such as Ceph's
 	// arn:aws:iam:::user/NAME. If Account is empty, such ARNs are rejected, as on AWS.
 	Account string
 	// IDs maps the ARNs of users, roles and role sessions to the unique IDs that they had when the
 	// document was stored. These principals are matched by ID. A renamed principal therefore keeps
 	// its permissions, and a new principal that reuses the name does not inherit them.
 	IDs map[string]string
-	// Strict enables extra checks. As in S3, a bucket policy's actions must apply to its resources,
-	// and its condition keys must apply to its actions. A trust policy must not allow every user of
-	// an identity provider. Set Strict only for new documents, because stored documents may have
-	// been accepted by a release with different checks.
+	// Strict enables these additional checks:
+	//
+	//   - As in S3, a bucket policy's actions must apply to its resources, and its condition keys
+	//     must apply to its actions.
+	//   - A trust policy must not allow every user of an identity provider.
+	//
+	// Set Strict only for new documents, because stored documents may have been accepted by a
+	// release with different checks.
 	Strict bool
 	// MaxSize is the size limit in bytes. Zero selects the default limit for the Kind. The default
 	// for identity policies is MaxManaged.
@@ -129,8 +133,8 @@ type PrincipalRef struct {
 	sid            string
 }
 
-// Principals returns the AWS and CanonicalUser principals in the document, except for "*". Callers
-// use the result to check that each principal exists before they store the policy, as AWS does.
+// Principals returns the document's principals of type AWS and CanonicalUser, except for "*". As on
+// AWS, callers check that these principals exist before they store the policy.
 func (p *Policy) Principals() []PrincipalRef {
 	var all []PrincipalRef
 	for i := range p.statements {
@@ -228,7 +232,7 @@ func (s *statement) match(e *env) matchGrade {
 	return g
 }
 
-// isConditionMet reports whether the request meets one of the statement's conditions.
+// isConditionMet reports whether the request meets c, which is a condition of the statement.
 func (s *statement) isConditionMet(c *condition, e *env) bool {
 	if e.readsUnknownAddress(c.reads) {
 		return !s.allow
@@ -245,9 +249,10 @@ func (s *statement) matchesAction(lowerAction string) bool {
 	return false
 }
 
-// matchesResource evaluates Resource or NotResource. A resource with an unresolved variable matches
-// nothing. In an Allow statement with NotResource, this would grant more than intended, so such a
-// statement does not match at all.
+// matchesResource reports whether the request's resource satisfies the statement's Resource or
+// NotResource element. An entry with an unresolved variable matches nothing. In the NotResource
+// element of an Allow statement, such an entry would grant more than intended, so matchesResource
+// returns false in that case.
 func (s *statement) matchesResource(e *env) bool {
 	if s.anyResource {
 		return true

@@ -23,7 +23,7 @@ type principal struct {
 	name     string
 }
 
-// matchGrade ranks how specifically a statement matches the request's principal.
+// matchGrade indicates how specifically a statement names the request's principal.
 type matchGrade uint8
 
 const (
@@ -226,14 +226,15 @@ func splitPrincipalARN(arn string) (service, account, entity string, ok bool) {
 	return part[2], part[4], part[5], isAccountName(part[4])
 }
 
-// isAccountID reports whether s is a 12-digit AWS account ID. This is the only form of account name
-// that a principal may use outside an ARN.
+// isAccountID reports whether s is a 12-digit AWS account ID. A principal that is not an ARN can
+// name an account only in this form.
 func isAccountID(s string) bool {
 	return len(s) == 12 && strings.Trim(s, "0123456789") == ""
 }
 
-// isAccountName reports whether s is valid as the account in an ARN. It accepts the tenant names of
-// other S3 servers, so that their policies can be imported. Such principals match no caller.
+// isAccountName reports whether s is valid in the account field of an ARN. It also accepts the
+// tenant names that other S3 servers use, so that their policies can be imported. A principal with
+// a tenant name never matches a caller.
 func isAccountName(s string) bool {
 	return s != "" && len(s) <= 64 && strings.Trim(s, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-") == ""
 }

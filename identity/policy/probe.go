@@ -6,11 +6,14 @@ import (
 	"strings"
 )
 
-// IsBucketVisible reports whether the principal's own policies give it a reason to see a bucket.
-// That is the case if they allow listing the bucket or getting its location, or if they name the
-// bucket and allow access to an object in it. Access to the objects of all buckets does not
-// qualify, so that such a grant does not reveal bucket names. The principal, time and condition
-// keys are taken from r.
+// IsBucketVisible reports whether the principal should be able to see that a bucket exists. This is
+// the case if the principal's own policies do either of the following:
+//
+//   - They allow listing the bucket or getting its location.
+//   - They name the bucket and allow access to an object in it. Access to the objects of all
+//     buckets does not count, so that it does not reveal bucket names.
+//
+// The principal, time and condition keys are taken from r.
 //
 // IsBucketVisible evaluates example requests derived from the policies. It has no false positives,
 // but unusual patterns or conditions can cause false negatives.
@@ -104,9 +107,9 @@ func (p pattern) example(e *env) string {
 	return text.String()
 }
 
-// DeniedKeyCandidates returns example object keys under prefix that a Deny statement might match.
-// It returns one or two keys for each resource in a Deny statement. Use Evaluate to check whether a
-// key is actually denied.
+// DeniedKeyCandidates returns example object keys that start with prefix and might match a Deny
+// statement. It generates one or two keys for each resource of each Deny statement. Use Evaluate to
+// check whether a key is actually denied.
 func DeniedKeyCandidates(r *Request, p *Policies, bucket, prefix string) (keys []string) {
 	e := newEnv(r)
 	all := slices.Concat(p.Identity, p.Session)

@@ -5,11 +5,13 @@ import (
 	"strings"
 )
 
-// IsPublic reports whether a bucket policy is public, as defined in "The meaning of public" in the
-// S3 User Guide. A policy is public if any statement allows everyone without a restricting
-// condition. A restricting condition requires fixed values for one of the condition keys that AWS
-// lists. Values with wildcards or variables are not fixed, and a condition that is true when its
-// key is missing does not restrict access.
+// IsPublic reports whether a bucket policy is public, as defined under "The meaning of public" in
+// the S3 User Guide. A policy is public if one of its statements grants access to everyone and has
+// no restricting condition.
+//
+// A condition is restricting if it requires fixed values for one of the condition keys that AWS
+// lists. A value is not fixed if it contains wildcards or variables. A condition is never
+// restricting if a request without the key satisfies it.
 func (p *Policy) IsPublic() bool { return p.public }
 
 func (p *Policy) isPublic() bool {
@@ -33,8 +35,8 @@ func (s *statement) hasRestrictingCondition() bool {
 	return false
 }
 
-// restrictingKeys lists the keys whose fixed values make a policy non-public. aws:sourceip is
-// handled separately.
+// restrictingKeys lists the condition keys that make a policy non-public if the policy requires
+// fixed values for them. The key aws:SourceIp is handled separately.
 var restrictingKeys = map[string]bool{
 	"aws:principalaccount":      true,
 	"aws:principalarn":          true,
@@ -68,8 +70,8 @@ func (c *condition) restrictsPublicAccess() bool {
 	return true
 }
 
-// hasOnlyNarrowNetworks reports whether no network in the condition is broader than /8 (IPv4) or
-// /32 (IPv6).
+// hasOnlyNarrowNetworks reports whether every network in the condition has a prefix length of at
+// least 8 bits for IPv4 or 32 bits for IPv6.
 func (c *condition) hasOnlyNarrowNetworks() bool {
 	for i := range c.values {
 		if n := c.values[i].network; n.Bits() < minPrefixLen(n.Addr()) {
@@ -87,7 +89,7 @@ func minPrefixLen(a netip.Addr) int {
 }
 
 // isFixedValue reports whether v matches exactly one string. As an exception, an access point ARN
-// only needs a fixed account.
+// counts as fixed if its account field is fixed.
 func (c *condition) isFixedValue(v *conditionValue) bool {
 	switch c.class {
 	case classString, classFold, classLike:

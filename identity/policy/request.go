@@ -11,10 +11,10 @@ type Request struct {
 	Action    string // an action constant, such as GetObject
 	Resource  Resource
 	Principal Principal
-	// Keys maps the request's condition keys, in lower case, to their values. Examples are
-	// "aws:sourceip" and "s3:existingobjecttag/team". A key with no values counts as missing. Keys
-	// that can be derived from the other fields, such as "aws:username", are computed during
-	// evaluation, and entries for them in this map are ignored.
+	// Keys maps the request's condition keys to their values. The keys are in lower case, such as
+	// "aws:sourceip" and "s3:existingobjecttag/team". A key with no values counts as missing. Some
+	// keys, such as "aws:username", are derived from the other fields during evaluation. Any
+	// entries for those keys in this map are ignored.
 	Keys map[string][]string
 	Time time.Time // value of aws:CurrentTime and aws:EpochTime; if zero, both keys are missing
 	// Cache, if not nil, caches condition results across all authorization checks for one HTTP
@@ -30,9 +30,9 @@ type Resource struct {
 	// BucketOwner is the account that owns the bucket. If it is empty, the resource belongs to the
 	// principal's account, and a bucket policy cannot allow access.
 	BucketOwner string
-	// ObjectOwner is the account that owns the object, if that differs from BucketOwner. Leave it
-	// empty if the bucket owner controls access. This is the case for Put and Delete requests, and
-	// for all requests if object ownership is BucketOwnerEnforced.
+	// ObjectOwner is the account that owns the object, if it is not the bucket owner. It must be
+	// empty if the bucket owner controls access to the object. The bucket owner does so for Put and
+	// Delete requests, and for all requests if object ownership is BucketOwnerEnforced.
 	ObjectOwner string
 }
 

@@ -71,7 +71,7 @@ func (r Rules) parseResource(text string, allowVariables bool) (resource, error)
 		return s, r.newError(faultResource, text, r.resourceHint(text))
 	}
 	for i := range s.head {
-		// Variables are only allowed in the last part.
+		// Variables are allowed only in the last part of the ARN.
 		if s.head[i], err = parsePattern(part[i], true, allowVariables); err != nil || s.head[i].dynamic {
 			return s, r.newError(faultResource, text, "Resource "+quoted(text)+": variables are only allowed in the last part of an ARN")
 		}

@@ -2,8 +2,8 @@ package policy
 
 import "strings"
 
-// validateAction checks the syntax of an action. In bucket and trust policies, it also checks that
-// the action is allowed there.
+// validateAction checks the syntax of an action. For bucket and trust policies, it also checks that
+// the action is valid in that kind of policy.
 func (r Rules) validateAction(a action) error {
 	switch {
 	case r.Kind == Bucket:
@@ -82,7 +82,7 @@ func (r Rules) validateApplicability(s *statement) error {
 	return nil
 }
 
-// resourceLevelHint returns a message that names the resource an action requires.
+// resourceLevelHint returns a message that explains which type of resource the action requires.
 func (r Rules) resourceLevelHint(action string, required resourceLevel) string {
 	switch required {
 	case onBucket:

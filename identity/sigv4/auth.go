@@ -49,7 +49,8 @@ type auth struct {
 	token         string
 }
 
-// singletonHeaders lists the headers that would be ambiguous if repeated.
+// singletonHeaders lists the headers that must not be repeated, because the request would be
+// ambiguous.
 var singletonHeaders = [...]string{
 	"Authorization", "X-Amz-Date", "Date", "X-Amz-Content-Sha256", "X-Amz-Security-Token",
 	"X-Amz-Decoded-Content-Length", "Content-Length", "Content-Md5",
@@ -91,8 +92,8 @@ func parseAuth(r *http.Request, query []param) (auth, *Error) {
 // queryAuthParams holds the authentication parameters of a presigned URL.
 type queryAuthParams struct{ algorithm, credential, date, expires, headers, signature, token *string }
 
-// findAuthParams extracts the authentication parameters from a query. It rejects duplicates and
-// names in the wrong case.
+// findAuthParams extracts the authentication parameters from a query. It returns an error if a
+// parameter is repeated or if its name is capitalized incorrectly.
 func findAuthParams(query []param) (params queryAuthParams, found bool, _ *Error) {
 	for i := range query {
 		p := &query[i]

@@ -53,8 +53,8 @@ func (v *Verifier) Body(r *http.Request, id Identity, payload Payload) (body io.
 	return f, func() map[string]string { return nil }, nil
 }
 
-// plainReader reads a body that is not chunked. If the request signed the body's hash, plainReader
-// verifies it.
+// plainReader reads a body that is not chunked. If the signature covers a hash of the body,
+// plainReader verifies that hash.
 type plainReader struct {
 	src       io.Reader
 	remaining int64
@@ -105,8 +105,8 @@ func (r *plainReader) verifyHash() error {
 	return nil
 }
 
-// translateReadError converts an error from reading the body to an S3 error. An error that already
-// has a kind is returned unchanged.
+// translateReadError converts an error that occurred while reading the body to an S3 error. If
+// package kind has already classified the error, it is returned unchanged.
 func translateReadError(err error) error {
 	var timeout net.Error
 	switch {
