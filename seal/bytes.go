@@ -5,9 +5,9 @@ import (
 	"holdfast/internal/kind"
 )
 
-// SealBytes seals plaintext as a complete stream in one call. It is meant for small objects that
-// are stored inline in the manifest. The data key must be unused (see DataKey). plaintext is not
-// modified.
+// SealBytes encrypts plaintext as a complete stream in one call, without modifying plaintext. It is
+// meant for small objects that are stored inline in the manifest. The data key must not have been
+// used before (see DataKey).
 func SealBytes(k *DataKey, streamID [16]byte, plaintext []byte) ([]byte, error) {
 	size := int64(len(plaintext))
 	c, err := newChunkCipher(k, streamID, size)

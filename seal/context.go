@@ -43,8 +43,9 @@ func (c Context) Canonical() []byte {
 	return b
 }
 
-// DecodeContext decodes the output of Canonical. Empty input, which comes from records that have no
-// context field, yields an empty context. For any other input it returns a kind.Corrupt error.
+// DecodeContext decodes the output of Canonical. Some records have no context field, so empty input
+// is decoded as an empty context. Any other input that Canonical could not have produced results in
+// a kind.Corrupt error.
 func DecodeContext(b []byte) (Context, error) {
 	if len(b) == 0 {
 		return nil, nil
@@ -81,8 +82,8 @@ func DecodeContext(b []byte) (Context, error) {
 // returns kind.InvalidArgument with the AWS error message.
 func ParseContext(header string) (Context, error) {
 	errInvalid := kind.New(kind.InvalidArgument, msgContext)
-	// Allow twice the canonical limit, to leave room for JSON escapes. Reject line breaks
-	// explicitly, because the base64 decoder ignores them.
+	// Allow twice the size limit of the canonical encoding, to leave space for JSON escapes. Reject
+	// line breaks explicitly, because the base64 decoder ignores them.
 	if len(header) > base64.StdEncoding.EncodedLen(2*MaxContext) || strings.ContainsAny(header, "\r\n") {
 		return nil, errInvalid
 	}
@@ -97,8 +98,9 @@ func ParseContext(header string) (Context, error) {
 	return c, nil
 }
 
-// parsePairs parses a single flat JSON object with no trailing data. It reads tokens instead of
-// decoding into a map, so that it can detect duplicate names and needs no nesting limit.
+// parsePairs parses a single flat JSON object with no trailing data. It reads the JSON token by
+// token instead of decoding it into a map. This detects duplicate names and avoids the need for a
+// nesting limit.
 func parsePairs(d *json.Decoder) (Context, bool) {
 	if t, err := d.Token(); err != nil || t != json.Delim('{') {
 		return nil, false
@@ -127,9 +129,9 @@ func parsePairs(d *json.Decoder) (Context, bool) {
 	return c, err == io.EOF
 }
 
-// WithARN returns a copy of c with the aws:s3:arn pair added, as S3 does. The value is the ARN of
-// the object, or of the bucket if bucketKey is set. If the client already sent that pair with a
-// different value, it returns kind.InvalidArgument.
+// WithARN returns a copy of c with an aws:s3:arn entry added, as S3 does. The entry holds the ARN
+// of the object, or the ARN of the bucket if bucketKey is true. If c already has this entry with a
+// different value, WithARN returns kind.InvalidArgument.
 func (c Context) WithARN(bucket, key string, bucketKey bool) (Context, error) {
 	arn := "arn:aws:s3:::" + bucket
 	if !bucketKey {
@@ -152,8 +154,8 @@ func (c Context) encodedSize() int {
 	return n
 }
 
-// validate enforces the limits on a stored context. The result of WithARN may exceed them by one
-// pair.
+// validate checks that c is within the limits for a stored context. The limits do not apply to the
+// entry that WithARN adds.
 func (c Context) validate() error {
 	if len(c) > MaxContextPairs || c.encodedSize() > MaxContext {
 		return kind.New(kind.InvalidArgument, msgContext)

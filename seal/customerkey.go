@@ -27,13 +27,14 @@ const (
 // ErrWrongKey returns the error for a customer key that does not decrypt an object.
 func ErrWrongKey() error { return kind.New(kind.SSECWrongKey, msgWrongKey) }
 
-// CustomerKey is the SSE-C key that a client sends with a request. Every fmt verb and encoder
-// prints it as REDACTED. Copies of a CustomerKey share the key bytes, so Zero clears all of them.
+// CustomerKey is the SSE-C key that a client sends with a request. It is always formatted and
+// encoded as REDACTED. Copies of a CustomerKey share the same key bytes, so calling Zero on one
+// copy clears every copy.
 type CustomerKey struct{ redactedKey }
 
 // ParseCustomerKey parses the three SSE-C headers. Call it only if the request has at least one of
-// them. It validates the headers in the same order as AWS, and returns errors with a kind such as
-// kind.SSECKeyInvalid and the AWS error message.
+// them. It validates the headers in the same order as AWS. Its errors use the AWS error messages
+// and have kinds such as kind.SSECKeyInvalid.
 func ParseCustomerKey(algorithm, key, keyMD5 string) (*CustomerKey, error) {
 	switch {
 	case algorithm == "":
@@ -73,9 +74,9 @@ func decodeCustomerKey(text string) (*CustomerKey, bool) {
 	return c, true
 }
 
-// encodedKeyHint returns a hint for the error message if the invalid key was encoded twice, that
-// is, if it decodes to the base64 or hex text of a key. Otherwise it returns "". Double encoding
-// happens when a client sends the contents of a text key file without decoding them.
+// encodedKeyHint returns a hint for the error message if key was encoded twice, and "" otherwise. A
+// key was encoded twice if decoding it yields another base64 or hex key. This happens when a client
+// sends the contents of a text key file without decoding them first.
 func encodedKeyHint(key string) string {
 	var buf [72]byte
 	defer clear(buf[:])
@@ -142,9 +143,9 @@ func (c *CustomerKey) Clone() (*CustomerKey, error) {
 	return copied, nil
 }
 
-// ExportHeaders calls setHeaders with the values of the three SSE-C headers. The values contain the
-// key, so they may be sent only over TLS, and only to the store that holds the object, during an
-// import or a restore.
+// ExportHeaders calls setHeaders with the values of the three SSE-C headers. Use it only for an
+// import or a restore. The values contain the key, so they may be sent only over TLS, and only to
+// the store that holds the object.
 func (c *CustomerKey) ExportHeaders(setHeaders func(algorithm, key, keyMD5 string)) error {
 	s, err := c.material()
 	if err != nil {

@@ -20,14 +20,14 @@ const (
 // would reuse nonces.
 var ErrKeyUsed = errors.New("seal: data key is already used or is decrypt-only; create a new key")
 
-// DataKey encrypts one stream of chunks: a part, or an object uploaded in a single request. A key
-// from NewDataKey can seal only its own stream, and only once. A key from OpenDataKey cannot seal
-// at all. Callers therefore cannot cause nonce reuse. A DataKey prints as REDACTED.
+// DataKey encrypts one stream of chunks, which is either a part or an object uploaded in a single
+// request. To prevent nonce reuse, a key from NewDataKey can encrypt only the stream it was created
+// for, and only once. A key from OpenDataKey can only decrypt. A DataKey prints as REDACTED.
 type DataKey struct{ redactedKey }
 
-// NewDataKey generates the data key for one attempt to write a part. It returns the key and its
-// wrapped form, which is encrypted under k and bound to the part number and stream ID. Objects
-// without parts use part number 1.
+// NewDataKey generates the data key for one attempt to write a part. It returns the key in both
+// plain and wrapped form. The wrapped key is encrypted under k and bound to the part number and
+// stream ID. Objects without parts use part number 1.
 func (k *ObjectKey) NewDataKey(part uint32, streamID [16]byte, rand io.Reader) (*DataKey, []byte, error) {
 	object, err := k.keyBytes()
 	if err != nil {
@@ -51,9 +51,9 @@ func (k *ObjectKey) NewDataKey(part uint32, streamID [16]byte, rand io.Reader) (
 	return d, wrapped, nil
 }
 
-// OpenDataKey unwraps the data key of a stored part. The object key has already been verified, so a
-// failure is reported as kind.Corrupt: the wrapped key was modified, or belongs to another object,
-// part or attempt.
+// OpenDataKey unwraps the data key of a stored part. It returns kind.Corrupt on failure, because
+// the object key has already been verified. A failure means that the wrapped key was modified, or
+// that it belongs to another object, part or write attempt.
 func (k *ObjectKey) OpenDataKey(wrapped []byte, part uint32, streamID [16]byte) (*DataKey, error) {
 	object, err := k.keyBytes()
 	if err != nil {
@@ -84,7 +84,7 @@ func (d *DataKey) Zero() {
 	}
 }
 
-// newDataKey copies key into a new DataKey and zeroes key.
+// newDataKey returns a DataKey that holds a copy of the given bytes, and zeroes the original.
 func newDataKey(key []byte, streamID [16]byte) *DataKey {
 	d := &DataKey{newRedactedKey(key)}
 	(*d.p).stream = streamID

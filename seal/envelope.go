@@ -14,7 +14,7 @@ import (
 	"holdfast/internal/kind"
 )
 
-// Envelope format version, and field sizes in bytes.
+// The format version of an envelope, and the sizes of its fields in bytes.
 const (
 	EnvelopeVersion = 1
 	saltSize        = 32
@@ -23,8 +23,8 @@ const (
 	wrappedSize     = nonceSize + KeySize + Overhead
 )
 
-// HKDF domain labels. Each is the first field of an info string that binds a derivation to an
-// object version.
+// Domain separation labels for HKDF. Each label is the first field of an info string. The info
+// string binds the derived key to an object version.
 const (
 	domainCustomer = "holdfast/sse-c/v1"
 	domainHedge    = "holdfast/hedge/envelope/v1"
@@ -70,14 +70,14 @@ func (k *ObjectKey) Zero() {
 }
 
 // Wrap encrypts the object key under the customer key and binds the resulting envelope to b. To
-// rotate the customer key, unwrap the object key and wrap it under the new customer key; the object
+// rotate the customer key, unwrap the object key and wrap it under the new customer key. The object
 // data does not change.
 func (k *ObjectKey) Wrap(customerKey *CustomerKey, b Binding, rand io.Reader) (Envelope, error) {
 	object, err := k.keyBytes()
 	if err != nil {
 		return Envelope{}, err
 	}
-	// The salt and nonce also depend on the object key. See deriveHedged.
+	// Derive the salt and nonce from the object key as well as from random bytes. See deriveHedged.
 	fresh, err := deriveHedged(object, b.hkdfInfo(domainHedge), saltSize+nonceSize, rand)
 	if err != nil {
 		return Envelope{}, err
@@ -97,9 +97,9 @@ func (k *ObjectKey) Wrap(customerKey *CustomerKey, b Binding, rand io.Reader) (E
 	}, nil
 }
 
-// Unwrap decrypts the object key in an envelope. It checks the commitment first, and returns
-// kind.SSECWrongKey if the key or binding is wrong. If the commitment matches but the wrapped key
-// was modified, it returns kind.Corrupt.
+// Unwrap decrypts the object key in an envelope. It first checks the key commitment, and returns
+// kind.SSECWrongKey if the customer key or the binding is wrong. If the commitment matches but the
+// wrapped key was modified, it returns kind.Corrupt.
 func Unwrap(e Envelope, customerKey *CustomerKey, b Binding) (*ObjectKey, error) {
 	if e.Version != EnvelopeVersion {
 		return nil, fmt.Errorf("%w: envelope version %d", ErrFormat, e.Version)
@@ -122,8 +122,8 @@ func Unwrap(e Envelope, customerKey *CustomerKey, b Binding) (*ObjectKey, error)
 	return &ObjectKey{newRedactedKey(object)}, nil
 }
 
-// deriveWrappingKey derives the wrapping key and the commitment in a single HKDF call, so that a
-// matching commitment implies the correct wrapping key.
+// deriveWrappingKey derives the wrapping key and the key commitment. Both come from a single HKDF
+// call, so a matching commitment proves that the wrapping key is correct.
 func (c *CustomerKey) deriveWrappingKey(salt []byte, b Binding) (cipher.AEAD, []byte, error) {
 	s, err := c.material()
 	if err != nil {

@@ -21,8 +21,8 @@ const Redacted = "REDACTED"
 // ErrZeroed is returned by operations on a key that has been zeroed or was never set.
 var ErrZeroed = errors.New("seal: key is zeroed or uninitialized")
 
-// keyMaterial holds the bytes and state of one key. Always pass it by pointer, because stack traces
-// print arguments.
+// keyMaterial holds the bytes and state of one key. Always pass it by pointer, because a stack
+// trace could reveal a key that is passed by value.
 type keyMaterial struct {
 	b      [KeySize]byte
 	md5Sum [md5.Size]byte // CustomerKey only; echoed in responses
@@ -32,12 +32,12 @@ type keyMaterial struct {
 	unused atomic.Bool // DataKey only; true until it has sealed
 }
 
-// redactedKey is embedded in every key type. It holds the key material, and implements the
-// formatting and encoding interfaces so that they print Redacted instead of the key.
+// redactedKey is embedded in every key type. It holds the key material, and its formatting and
+// encoding methods print Redacted instead of the key.
 //
-// fmt cannot call those methods on a key in an unexported struct field, so the material is also
-// kept behind two pointers. When a verb does not match its operand, as with %s on a struct, fmt
-// follows one pointer but never two.
+// Package fmt cannot call those methods if the key is in an unexported struct field. The key
+// material is therefore also hidden behind two pointers. When a verb does not match its operand,
+// such as %s with a struct, fmt follows one pointer but never two.
 type redactedKey struct{ p **keyMaterial }
 
 // newRedactedKey copies b into a new key and zeroes b.
@@ -103,9 +103,9 @@ func hkdfExpand(key []byte, info string, n int) ([]byte, error) {
 	return out, nil
 }
 
-// deriveHedged derives n bytes from key, the info string and fresh random bytes. The output repeats
-// only if all three inputs do. A faulty random source therefore cannot give two keys the same salt
-// or nonce, or two parts the same data key.
+// deriveHedged derives n bytes from key, info and fresh random bytes. Two calls return the same
+// output only if all three inputs are the same. Even with a faulty random source, different keys
+// therefore get different salts and nonces, and different parts get different data keys.
 func deriveHedged(key []byte, info string, n int, rand io.Reader) ([]byte, error) {
 	var random [KeySize]byte
 	if _, err := io.ReadFull(rand, random[:]); err != nil {

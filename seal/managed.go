@@ -26,11 +26,11 @@ const (
 	domainHedgeManaged = "holdfast/hedge/managed/v1"
 )
 
-// Method is a server-side encryption method with server-managed keys. Its numeric values are
-// persisted.
+// Method identifies a type of encryption in which the server manages the keys. Its numeric values
+// are stored on disk.
 type Method uint32
 
-// Methods for managed envelopes. The zero Method means no managed encryption: the object is
+// The encryption methods with server-managed keys. The zero Method means that the object is
 // unencrypted or uses SSE-C.
 const (
 	SSES3  Method = 1 // the server's own master key
@@ -49,8 +49,8 @@ func (m Method) Header() string {
 	return ""
 }
 
-// domain returns the HKDF domain label for m. Separate labels ensure that an envelope cannot be
-// opened under the other method.
+// domain returns the HKDF domain label for m. Each method has its own label, so an SSE-S3 envelope
+// cannot be opened as SSE-KMS, or vice versa.
 func (m Method) domain() string {
 	switch m {
 	case SSES3:
@@ -76,8 +76,8 @@ func NewKMSKey(b []byte) (*KMSKey, error) {
 	return &KMSKey{newRedactedKey(b)}, nil
 }
 
-// Derive derives n bytes with HKDF-SHA256, using the length-prefixed domain and fields as the info
-// string. The key itself is never exposed.
+// Derive returns n bytes derived from the key with HKDF-SHA256, without exposing the key itself.
+// The info string consists of domain and fields, each prefixed with its length.
 func (k *KMSKey) Derive(salt []byte, n int, domain string, fields ...[]byte) ([]byte, error) {
 	key, err := k.keyBytes()
 	if err != nil {
@@ -117,8 +117,8 @@ func (k *KMSKey) keyBytes() ([]byte, error) {
 	return s.b[:], nil
 }
 
-// KeyRef holds the values needed to get a data key back from the KMS. An envelope is bound to all
-// of its fields.
+// KeyRef holds the values needed to retrieve a data key from the KMS. An envelope is bound to every
+// field of its KeyRef.
 type KeyRef struct {
 	Method    Method
 	KeyID     string  // name of the master key in the KMS
@@ -138,8 +138,8 @@ type ManagedEnvelope struct {
 }
 
 // WrapManaged encrypts the object key under kmsKey and binds the resulting envelope to b. ref
-// specifies how to get kmsKey from the KMS again. To rotate the KMS key, unwrap the object key and
-// wrap it again; the object data does not change.
+// specifies how to retrieve kmsKey from the KMS later. To rotate the KMS key, unwrap the object key
+// and wrap it again. The object data does not change.
 func (k *ObjectKey) WrapManaged(kmsKey *KMSKey, ref KeyRef, b Binding, rand io.Reader) (ManagedEnvelope, error) {
 	if err := ref.validate(); err != nil {
 		return ManagedEnvelope{}, err
@@ -217,8 +217,8 @@ func (r KeyRef) boundFields(b Binding) [][]byte {
 	return [][]byte{b.Bucket[:], []byte(b.Key), b.Version[:], []byte(r.KeyID), r.Blob, r.Context.Canonical(), bucketKey}
 }
 
-// deriveWrappingKey derives the wrapping key and the commitment in a single HKDF call, so that a
-// matching commitment implies the correct wrapping key.
+// deriveWrappingKey derives the wrapping key and the key commitment. Both come from a single HKDF
+// call, so a matching commitment proves that the wrapping key is correct.
 func (r KeyRef) deriveWrappingKey(kmsKey *KMSKey, salt []byte, b Binding) (cipher.AEAD, []byte, error) {
 	okm, err := kmsKey.Derive(salt, KeySize+commitmentSize, r.Method.domain(), r.boundFields(b)...)
 	if err != nil {

@@ -7,9 +7,10 @@ import (
 	"holdfast/internal/kind"
 )
 
-// Opener decrypts a range of a stream. It accepts the ciphertext identified by Locate, in order and
-// in pieces of any size, and writes the plaintext of the range. Each chunk is fully authenticated,
-// including its position and whether it is final, before any of its bytes are written.
+// Opener decrypts a range of a stream and writes the plaintext. The caller must supply the
+// ciphertext range that Locate returns, in order, but may split it into pieces of any size. Opener
+// authenticates each chunk before it writes any part of it. This also verifies the position of the
+// chunk and whether it is the last one.
 type Opener struct {
 	c         *chunkCipher
 	out       io.Writer
@@ -22,9 +23,9 @@ type Opener struct {
 	err       error
 }
 
-// NewOpener returns an Opener for the range [off, off+n) of a stream with size bytes of plaintext.
-// It writes the plaintext to out, at most ChunkSize bytes at a time. An invalid key or range is
-// reported by Write and Close.
+// NewOpener returns an Opener for the range [off, off+n) of a stream whose plaintext is size bytes
+// long. The Opener writes the plaintext to out, at most ChunkSize bytes at a time. If the key or
+// the range is invalid, Write and Close return an error.
 func NewOpener(k *DataKey, streamID [16]byte, size, off, n int64, out io.Writer) *Opener {
 	o := &Opener{out: out, remaining: n}
 	if !isValidRange(off, n, size) {
@@ -42,8 +43,8 @@ func NewOpener(k *DataKey, streamID [16]byte, size, off, n int64, out io.Writer)
 	return o
 }
 
-// Write consumes the next piece of ciphertext. It decrypts whole chunks in place, so it modifies b,
-// but it does not retain b. After an error, every call returns that error.
+// Write consumes the next piece of ciphertext. It modifies b, because whole chunks are decrypted in
+// place. It does not retain b. After an error, all later calls return the same error.
 func (o *Opener) Write(b []byte) error {
 	for len(b) > 0 && o.err == nil {
 		if o.next >= o.end {

@@ -7,7 +7,7 @@ import (
 	"sync"
 )
 
-// ErrRandom is returned by a guarded random source once it has repeated its output.
+// ErrRandom is returned by the reader from Guard after the random source has repeated its output.
 var ErrRandom = errors.New("seal: random source repeated its output; refusing to encrypt")
 
 const (
@@ -27,10 +27,10 @@ type guardedReader struct {
 	broken bool
 }
 
-// Guard wraps a random source to detect whether it is stuck or has a short cycle. If a read of at
-// least 12 bytes returns the same bytes as one of the last 1,024 reads, that read and all later
-// reads fail with ErrRandom. A false positive occurs about once in 10^16 reads. The returned reader
-// is safe for concurrent use if rand is.
+// Guard wraps a random source to detect whether it is stuck or has a short cycle. It compares each
+// read of 12 bytes or more with the last 1,024 reads. After a match, that read and all later reads
+// fail with ErrRandom. A false positive occurs about once in 10^16 reads. The returned reader is
+// safe for concurrent use if rand is.
 func Guard(rand io.Reader) io.Reader {
 	return &guardedReader{rand: rand, seed: maphash.MakeSeed(), seen: make(map[uint64]struct{}, guardWindow)}
 }

@@ -22,13 +22,14 @@ type sealReader struct {
 	err     error
 }
 
-// NewSealReader returns a reader that encrypts size bytes from src into SealedLen(size) bytes of
-// ciphertext. If the buffer passed to Read can hold whole chunks, plaintext is read directly into
-// it and sealed in place. The data key must be unused (see DataKey).
+// NewSealReader returns a reader that encrypts size bytes from src, producing SealedLen(size) bytes
+// of ciphertext. If the buffer passed to Read can hold whole chunks, the plaintext is read directly
+// into that buffer and encrypted in place. The data key must not have been used before (see
+// DataKey).
 //
-// The final chunk is sealed only after src returns io.EOF. Read returns io.ErrUnexpectedEOF if src
-// is too short and ErrSourceTooLong if it is too long, and it passes on errors from src. In each
-// case the stream is left incomplete.
+// The final chunk is encrypted only after src returns io.EOF. Read returns io.ErrUnexpectedEOF if
+// src is too short, and ErrSourceTooLong if src is too long. It also returns any error from src.
+// After any of these errors, the stream is incomplete.
 func NewSealReader(k *DataKey, streamID [16]byte, src io.Reader, size int64) io.Reader {
 	c, err := newChunkCipher(k, streamID, size)
 	if err == nil {

@@ -15,8 +15,8 @@ const domainSmall = "holdfast/small/v1"
 // MaxSmall is the maximum plaintext size in bytes for SealSmall.
 const MaxSmall = 4096
 
-// SealSmall encrypts a short value, such as a plaintext checksum, under a key derived from the
-// object key and label. The same label is required to decrypt it.
+// SealSmall encrypts a short value, such as a checksum of the plaintext. The encryption key is
+// derived from k and label, so the same label is required for decryption.
 func (k *ObjectKey) SealSmall(label string, plaintext []byte, rand io.Reader) ([]byte, error) {
 	key, err := k.keyBytes()
 	if err != nil {
@@ -65,9 +65,9 @@ func sealSmall(key []byte, label string, plaintext []byte, rand io.Reader) ([]by
 	if _, err := io.ReadFull(rand, random[:]); err != nil {
 		return nil, fmt.Errorf("seal: read random bytes: %w", err)
 	}
-	// Derive the nonce from the plaintext as well as the random bytes. The key for a label is used
-	// more than once, so two plaintexts must get different nonces even if the random source
-	// repeats.
+	// Derive the nonce from the plaintext as well as from random bytes. The same key encrypts
+	// several values, so different plaintexts must get different nonces even if the random source
+	// repeats its output.
 	mac := hmac.New(sha256.New, nonceKey)
 	mac.Write(random[:])
 	mac.Write(plaintext)
@@ -96,7 +96,8 @@ func openSmall(key []byte, label string, sealed []byte) ([]byte, error) {
 	return plain, nil
 }
 
-// deriveSmallKeys derives the AEAD for a label and the HMAC key used to generate its nonces.
+// deriveSmallKeys returns the AEAD for the given label, and the HMAC key that is used to generate
+// nonces for that AEAD.
 func deriveSmallKeys(key []byte, label string) (cipher.AEAD, []byte, error) {
 	okm, err := hkdfExpand(key, hkdfInfo(domainSmall, []byte(label)), 2*KeySize)
 	if err != nil {

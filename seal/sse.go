@@ -6,8 +6,8 @@ import (
 	"holdfast/internal/kind"
 )
 
-// Error messages for clients. The messages that AWS S3 also returns are copied verbatim, because
-// clients match on them.
+// Error messages for clients. Where AWS S3 has an equivalent message, it is copied verbatim,
+// because clients match on the text.
 const (
 	msgMethod            = "The encryption method specified is not supported"
 	msgNeedsKMS          = "Server Side Encryption with AWS KMS managed key requires HTTP header x-amz-server-side-encryption : aws:kms"
@@ -27,8 +27,8 @@ type SSEHeaders struct {
 	Customer  bool     // the request also has an SSE-C header
 }
 
-// SSE specifies how to encrypt an object with server-managed keys. The zero value means no managed
-// encryption.
+// SSE specifies how to encrypt an object with server-managed keys. The zero value means that
+// neither SSE-S3 nor SSE-KMS is used.
 type SSE struct {
 	Method    Method
 	KeyID     string // as given by the client or bucket configuration; empty for the default key
@@ -48,9 +48,9 @@ func (s SSEHeaders) isSet() bool {
 	return len(s.Method)+len(s.KeyID)+len(s.Context)+len(s.BucketKey) > 0
 }
 
-// Parse parses the headers of a request that creates an object or starts an upload. Errors are
-// kind.SSECIncompatible, kind.InvalidArgument with the AWS error message, or kind.NotImplemented
-// for aws:kms:dsse.
+// Parse parses the headers of a request that creates an object or starts an upload. Invalid headers
+// result in kind.SSECIncompatible, or in kind.InvalidArgument with the AWS error message. A request
+// for aws:kms:dsse results in kind.NotImplemented.
 func (s SSEHeaders) Parse() (SSERequest, error) {
 	switch {
 	case !s.isSet():
@@ -86,9 +86,9 @@ func (s SSEHeaders) Parse() (SSERequest, error) {
 	return r, nil
 }
 
-// CheckAbsent returns an error if any managed encryption header is present. It is for operations
-// such as Get and Head, which use the encryption settings of the stored object. The error is
-// kind.InvalidArgument or kind.SSECIncompatible.
+// CheckAbsent returns an error if any SSE-S3 or SSE-KMS header is present. Operations such as
+// GetObject and HeadObject call it, because they use the encryption settings of the stored object.
+// The error is kind.InvalidArgument or kind.SSECIncompatible.
 func (s SSEHeaders) CheckAbsent() error {
 	switch {
 	case !s.isSet():

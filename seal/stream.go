@@ -20,9 +20,9 @@ const (
 	Overhead = 16
 	// SealedChunkSize is the stored size in bytes of a full chunk.
 	SealedChunkSize = ChunkSize + Overhead
-	// MaxStream is the maximum plaintext size of a stream in bytes, equal to the size of the
-	// largest S3 object. Such a stream has about 80 million chunks, far below the chunk counter's
-	// limit of 2^88.
+	// MaxStream is the maximum plaintext size of a stream in bytes. It equals the maximum size of
+	// an S3 object. A stream of this size has about 80 million chunks, far below the chunk
+	// counter's limit of 2^88.
 	MaxStream = 5 << 40
 )
 
@@ -57,12 +57,12 @@ func isValidRange(off, n, size int64) bool {
 	return off >= 0 && n >= 0 && size >= 0 && size <= MaxStream && off <= size && n <= size-off
 }
 
-// Locate maps the plaintext range [off, off+n) of a stream of size bytes to its ciphertext. It
-// returns the ciphertext offset and length, the index of the first chunk, and the number of
-// plaintext bytes in that chunk that precede off.
+// Locate finds the ciphertext for the plaintext range [off, off+n). size is the plaintext length of
+// the stream. Locate returns the offset and length of the ciphertext, the index of the first chunk,
+// and the number of plaintext bytes to skip in that chunk.
 //
-// The range must lie within the stream. An empty range needs no ciphertext, except in an empty
-// stream, whose single chunk must still be authenticated.
+// The range must lie within the stream. An empty range normally needs no ciphertext. The exception
+// is an empty stream, whose only chunk must still be authenticated.
 func Locate(off, n, size int64) (cipherOff, cipherLen, firstChunk, skip int64) {
 	if !isValidRange(off, n, size) || (n == 0 && size > 0) {
 		return 0, 0, 0, 0
@@ -86,9 +86,10 @@ type chunkCipher struct {
 	tail  int             // plaintext size of the final chunk
 }
 
-// newChunkCipher returns the cipher for a stream with size bytes of plaintext. It derives the chunk
-// key from the data key and the stream ID, which is also part of the additional data. As a result,
-// no (key, nonce) pair would repeat even if one data key were used for two streams.
+// newChunkCipher returns the cipher for a stream with size bytes of plaintext. The chunk key is
+// derived from both the data key and the stream ID. As a result, no (key, nonce) pair would repeat
+// even if one data key were used for two streams. The stream ID is also included in the additional
+// data.
 func newChunkCipher(k *DataKey, streamID [16]byte, size int64) (*chunkCipher, error) {
 	if size < 0 || size > MaxStream {
 		return nil, fmt.Errorf("seal: invalid stream size %d", size)

@@ -27,9 +27,9 @@ func (s *server) addDrive(ctx context.Context, path string) (id.Drive, error) {
 	return d.ID(), err
 }
 
-// attachDrive opens the drive at path and starts its replicas, formatting the directory first if it
-// is empty. If the drive is already open, it is returned unchanged, so that a failed registration
-// can be retried.
+// attachDrive opens the drive at path and starts its replicas. If the directory is empty, it is
+// formatted first. If the drive is already open, attachDrive simply returns it, so that the caller
+// can retry a failed registration.
 func (s *storage) attachDrive(ctx context.Context, path string) (*drive.Drive, error) {
 	s.attachMu.Lock()
 	defer s.attachMu.Unlock()
@@ -75,8 +75,8 @@ func (s *storage) attachDrive(ctx context.Context, path string) (*drive.Drive, e
 		}
 	}
 	if d.IsRecoverable() || d.KV().CorruptionErr() != nil {
-		// an earlier corruption report from the drive was ignored, because the drive was not yet in
-		// s.drives
+		// Any earlier corruption report from this drive was ignored, because the drive was not yet
+		// in s.drives. Report the problem now.
 		s.opener.MarkSuspect(d.ID(), nil)
 	}
 	return d, nil

@@ -68,7 +68,7 @@ func (s *server) newImporter(engine *object.Engine, api *s3.Server, accessStore 
 	})
 }
 
-// newBootstrap creates the applier for the --bootstrap file.
+// newBootstrap creates the component that applies the --bootstrap file.
 func (s *server) newBootstrap(engine *object.Engine, api *s3.Server, accessStore *access.Store) *bootstrap.Applier {
 	a := &bootstrap.Applier{Source: s.cfg.Bootstrap, S3: client.NewLocal(api, s.rootCredentials(), s.cfg.Region), Users: accessStore, Quotas: engine, Explain: ExplainPermission, Logger: s.cfg.Logger}
 	s.bootstrap.Store(a)
@@ -80,6 +80,6 @@ func (s *server) rootCredentials() sigv4.Credentials {
 	return sigv4.Credentials{AccessKey: s.cfg.Root.User, SecretKey: s.cfg.Root.Password()}
 }
 
-// isOperator reports whether accessKey is the root key of the first account, which is the only
-// identity allowed to administer the cluster.
+// isOperator reports whether accessKey belongs to the root user of the first account. Only that
+// user may administer the cluster.
 func (s *server) isOperator(accessKey string) bool { return accessKey == s.cfg.Root.User }

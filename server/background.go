@@ -10,8 +10,8 @@ import (
 // needed because a system call on a hung disk never returns.
 const backgroundStopTimeout = 5 * time.Second
 
-// startBackground runs each function in its own goroutine. The returned function cancels their
-// context and waits for them to return.
+// startBackground runs each job in its own goroutine. The stop function cancels the jobs and waits
+// for them to return.
 func startBackground(jobs ...func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var all sync.WaitGroup

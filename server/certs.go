@@ -59,8 +59,8 @@ func (c *certificateFiles) load(modTimes [2]time.Time) error {
 	return nil
 }
 
-// warnUncoveredDomains logs a warning for each name that the certificate does not cover. It checks
-// every domain, and the wildcard name for the buckets under that domain.
+// warnUncoveredDomains logs a warning for each name that the certificate does not cover. For every
+// domain, it checks both the domain itself and the wildcard name used for buckets.
 func warnUncoveredDomains(leaf *x509.Certificate, domains []string, logger *slog.Logger) {
 	for _, d := range domains {
 		for _, name := range []string{d, "*." + d} {
@@ -92,8 +92,9 @@ func (c *certificateFiles) getCertificate(*tls.ClientHelloInfo) (*tls.Certificat
 // container host can have hundreds.
 const maxCertAddresses = 16
 
-// certificateHosts returns the names that a generated certificate must cover: the listen addresses,
-// the host name, and each domain with its wildcard for virtual-hosted buckets.
+// certificateHosts returns the names that a generated certificate must cover. These are the listen
+// addresses, the host name, the configured domains, and a wildcard under each domain for
+// virtual-hosted buckets.
 func certificateHosts(cfg *config) []string {
 	var hosts []string
 	host, _, err := net.SplitHostPort(cfg.Address)

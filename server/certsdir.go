@@ -14,10 +14,10 @@ import (
 // certsDir returns the directory for generated certificates and other state that is kept outside
 // the drives.
 //
-// Without --certs-dir, the directory is next to the first drive, as in release 0.1.0. If that
-// location is not writable, the user's state directory is used instead; an unprivileged user may
-// own the drives but not their parent directory. If an earlier start has used either location, that
-// location takes precedence.
+// Without --certs-dir, the directory is next to the first drive, as in release 0.1.0. That location
+// may not be writable, because an unprivileged user can own the drives but not their parent
+// directory. In that case, the user's state directory is used. If the server has already used one
+// of these two locations, it continues to use it.
 func (c *Config) certsDir() string {
 	switch {
 	case c.CertsDir != "":
@@ -59,8 +59,8 @@ func hasCertificates(dir string) bool {
 	})
 }
 
-// canWrite reports whether this process can create files in dir, or create dir if it does not
-// exist.
+// canWrite reports whether this process can create files in dir. If dir does not exist, it reports
+// whether the process can create dir.
 func canWrite(dir string) bool { return checkWritable(dir) == nil }
 
 func checkWritable(dir string) error {

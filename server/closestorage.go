@@ -14,11 +14,11 @@ import (
 	"holdfast/node/drive"
 )
 
-// Shutdown does not need to wait for a hung disk. Every acknowledged write is in the logs, which
-// the next start replays.
+// Shutdown timeouts. It is safe to stop waiting for a hung disk, because every acknowledged write
+// is in the logs, and the logs are replayed at the next start.
 const (
-	// replicaStopTimeout is how long shutdown waits for the group replicas to stop. Before that,
-	// shutdown waits up to the same time for a running drive repair to stop.
+	// replicaStopTimeout is how long shutdown waits for the metadata replicas to stop. The same
+	// timeout applies separately to stopping a drive repair, which happens first.
 	replicaStopTimeout = 5 * time.Second
 	// driveCloseTimeout is how long shutdown waits for all drives to flush their memtables and
 	// close. Flushing can take more than ten seconds on a busy machine. A drive that does not
@@ -44,9 +44,9 @@ func runWithTimeout(timeout time.Duration, fn func()) bool {
 	}
 }
 
-// closeShards closes the shard reader and writer, waiting briefly for drive operations that have
-// outlived their requests. If a disk hangs, closeShards abandons those operations, and the orphan
-// sweep later removes any shards they wrote.
+// closeShards closes the shard reader and writer. It waits briefly for drive operations that are
+// still running after their requests have finished. If a disk hangs, closeShards abandons those
+// operations. Any shards that they wrote are removed later by the orphan sweep.
 func closeShards(shards io.Closer, logger *slog.Logger) error {
 	closed := make(chan error, 1)
 	if !runWithTimeout(replicaStopTimeout, func() { closed <- shards.Close() }) {
@@ -57,8 +57,8 @@ func closeShards(shards io.Closer, logger *slog.Logger) error {
 }
 
 // close stops the replicas and then closes the drives. It uses timeouts, so it returns even if a
-// drive hangs. It does not set s.host to nil, because abandoned work may resume later and call it;
-// the stopped host rejects such calls.
+// drive hangs. It does not set s.host to nil, because abandoned operations may resume later and use
+// the host. The stopped host rejects their calls.
 func (s *storage) close() error {
 	if !runWithTimeout(replicaStopTimeout, s.opener.Stop) {
 		s.cfg.Logger.Warn("timed out waiting for a drive repair to stop; continuing shutdown", "after", replicaStopTimeout.String())
@@ -78,8 +78,8 @@ func (s *storage) close() error {
 }
 
 // closeDrives closes all drives except those in skip. It closes them in parallel, because each may
-// have to flush a memtable. If a drive had already failed or does not close in time, closeDrives
-// logs a warning instead of returning an error.
+// have to flush a memtable. A drive that had already failed or does not close in time causes a
+// warning in the log, not an error.
 func (s *storage) closeDrives(timeout time.Duration, skip ...id.Drive) error {
 	s.mu.Lock()
 	drives := slices.DeleteFunc(slices.Clone(s.drives), func(d *drive.Drive) bool { return slices.Contains(skip, d.ID()) })

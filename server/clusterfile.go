@@ -13,15 +13,16 @@ import (
 )
 
 // clusterFileName is the name of a file in the certificate directory, outside the drives. Its first
-// line is the cluster ID. The other lines are the mount points of the --data directories at the
-// last start, except for the root file system.
+// line is the cluster ID. The other lines list the mount points that the --data directories had at
+// the last start. The root file system is not listed.
 //
-// The file is needed to distinguish a new drive from an unmounted one, because both appear as an
-// empty directory. Data written to the mount point of an unmounted disk would be hidden once the
+// The server uses the file to distinguish a new drive from an unmounted one, because both appear as
+// an empty directory. Data written to the mount point of an unmounted disk would be hidden once the
 // disk is mounted.
 const clusterFileName = "cluster"
 
-// clusterFile holds the parsed cluster file. Only path is set if the file does not exist.
+// clusterFile holds the parsed cluster file. If the file does not exist, only the path field is
+// set.
 type clusterFile struct {
 	path, cluster string
 	mounts        []string
@@ -42,7 +43,7 @@ func readClusterFile(cfg *config) clusterFile {
 	return b
 }
 
-// writeClusterFile updates the cluster file. A failure is only logged.
+// writeClusterFile updates the cluster file. It logs errors instead of returning them.
 func (s *storage) writeClusterFile() {
 	before := readClusterFile(s.cfg)
 	lines := []string{s.cluster.String()}

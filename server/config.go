@@ -28,7 +28,8 @@ import (
 	"holdfast/seal/kms/vault"
 )
 
-// Config configures a server. Error messages refer to its fields by their flag names.
+// Config configures a server. Error messages identify its fields by the corresponding command-line
+// flags.
 type Config struct {
 	// Data lists the data directories, one per drive. A node without drives is a front node, which
 	// serves clients but stores no data.
@@ -40,17 +41,17 @@ type Config struct {
 	// TLSCert and TLSKey are the PEM files of a certificate that clients already trust. If they are
 	// empty, the server issues a certificate from the cluster's own CA.
 	TLSCert, TLSKey string
-	// CertsDir stores the certificates that the server issues. It is outside the drives, so that
-	// the certificates survive the loss of a drive. The default is "certs" next to the first data
-	// directory.
+	// CertsDir is the directory for the certificates that the server issues. It is outside the
+	// drives, so that the certificates survive the loss of a drive. The default is a directory
+	// named "certs" next to the first data directory.
 	CertsDir string
 	// Secret is the cluster secret, which all nodes share. It authenticates this node and decrypts
 	// the cluster's root key.
 	Secret secret.Cluster
 	// Root holds the operator's credentials, which have full access.
 	Root secret.Root
-	// Scheme is the erasure coding scheme for new data. It is fixed at the first start. If it is
-	// zero, it is derived from the number of drives.
+	// Scheme is the erasure coding scheme for new data. It cannot be changed after the first start.
+	// If it is zero, the server chooses a scheme based on the number of drives.
 	Scheme erasure.Scheme
 	// PostSignatureV2 allows browser uploads signed with HMAC-SHA1, for legacy web pages.
 	PostSignatureV2 bool
@@ -62,8 +63,8 @@ type Config struct {
 	Vault *Vault
 	// SignIn is the OpenID Connect provider for interactive sign-in. The zero value disables it.
 	SignIn oidc.SignIn
-	// OIDCCAFile is an optional PEM file of CA certificates that are trusted for all identity
-	// providers, in addition to the system roots.
+	// OIDCCAFile is the path of an optional PEM file with additional CA certificates. The server
+	// trusts these CAs and the system roots when it connects to any identity provider.
 	OIDCCAFile string
 	// BlockSSEC rejects SSE-C uploads, except to buckets that explicitly allow them.
 	BlockSSEC bool
@@ -75,37 +76,37 @@ type Config struct {
 	Domains []string
 	// Region is the region name that clients use in signatures.
 	Region string
-	// DefaultOwnership is the object ownership of buckets that are created without specifying one.
-	// The default is acl.Enforced, which disables ACLs.
+	// DefaultOwnership is the object ownership setting for a new bucket if the request does not
+	// specify one. The default is acl.Enforced, which disables ACLs.
 	DefaultOwnership acl.Ownership
 	// ReclaimAfter is the minimum time that deleted data stays on the drives, so that reads in
 	// progress can finish.
 	ReclaimAfter time.Duration
 	// ScrubInterval is how often each shard is verified. A negative value disables scrubbing.
 	ScrubInterval time.Duration
-	// LifecycleInterval is the time between runs of the lifecycle rules. The default is 24 hours,
-	// and a negative value disables them.
+	// LifecycleInterval is how often lifecycle rules are applied. The default is 24 hours. A
+	// negative value disables lifecycle rules.
 	LifecycleInterval time.Duration
 	// LifecycleDay is the length of a day in lifecycle rules. The default is 24 hours; tests
 	// shorten it.
 	LifecycleDay time.Duration
-	// ShutdownDelay is how long the server keeps serving after it is asked to stop, so that load
-	// balancers can take it out of rotation.
+	// ShutdownDelay is how long the server keeps serving after shutdown is requested. It gives load
+	// balancers time to stop sending requests to the server.
 	ShutdownDelay time.Duration
 	// DrainTimeout is how long shutdown waits for in-flight requests before it closes their
 	// connections.
 	DrainTimeout time.Duration
-	// ElectionTimeout is how long a starting server waits for the metadata groups to elect leaders.
-	// After that, it logs that too many drives are missing. The default of 30 seconds allows for
-	// several elections.
+	// ElectionTimeout is how long the server waits at startup for the metadata groups to elect
+	// leaders. When it expires, the server logs that too many drives are missing. The default of 30
+	// seconds is long enough for several elections.
 	ElectionTimeout time.Duration
 	// MemoryLimit is the soft heap limit in bytes. If it is 0, the limit grows with the live heap.
 	MemoryLimit int64
-	// MetricsToken is the bearer token that /-/metrics requires from all clients, including local
-	// ones. If it is empty, only local clients can read the metrics.
+	// MetricsToken is the bearer token for /-/metrics. If it is set, even local clients must
+	// present it. If it is empty, only local clients can read the metrics.
 	MetricsToken string
-	// Audit sets the location and size of the audit log. An empty Dir disables the log. The server
-	// fills in the remaining fields.
+	// Audit sets the location and size of the audit log. If Audit.Dir is empty, the log is
+	// disabled. The server sets the other fields of Audit itself.
 	Audit audit.Config
 	// Console enables the web console at /-/console/.
 	Console bool
@@ -117,23 +118,23 @@ type Config struct {
 	OnDriveAdded func(path string) error
 	// OneDisk suppresses the warnings about drives that share a disk. It is intended for testing.
 	OneDisk bool
-	// Version is the program version reported to peers, in metrics and in the status. It defaults
-	// to the version in package release.
+	// Version is the program version that is reported to peers and shown in the metrics and the
+	// status. It defaults to the version in package release.
 	Version string
 	// Logger receives the server's log. If it is nil, the log is discarded.
 	Logger *slog.Logger
-	// Drive is the base configuration for all drives, to which the server adds per-drive fields.
-	// Only tests set it.
+	// Drive is the base configuration for all drives. The server fills in the fields that differ
+	// between drives. Only tests set Drive.
 	Drive drive.Config
-	// Sockets replaces the operating system's network, for simulations.
+	// Sockets lets simulations replace the operating system's network.
 	Sockets Sockets
 	// Now is the clock for the object engine, repair and rebalancing. It defaults to time.Now;
 	// simulations use it to inject clock jumps.
 	Now func() time.Time
 }
 
-// Sockets provides the network that a server uses for clients and peers. Nil fields default to TCP,
-// and to UDP for gossip.
+// Sockets provides the network that a server uses for clients and peers. If a field is nil, the
+// server uses TCP, or UDP in the case of gossip.
 type Sockets struct {
 	Listen func(address string) (net.Listener, error)
 	Dial   func(ctx context.Context, address string) (net.Conn, error)
@@ -164,8 +165,8 @@ type Ready struct {
 // config extends Config with state that is determined during startup.
 type config struct {
 	Config
-	// keys manages the root key, from which all other keys are derived; see openKeyring. root holds
-	// the root key, and is zero until the key is known.
+	// keys manages the root key, from which all other keys are derived (see openKeyring). The root
+	// field holds the key itself, and is zero until the key is known.
 	keys       *keyring.Keeper
 	root       secret.Cluster
 	newCluster bool // no formatted drive was found at startup
@@ -203,9 +204,9 @@ func (c *Config) validate() error {
 type Network struct {
 	// Join lists the peer addresses (host:port) to contact to find the cluster.
 	Join []string
-	// Expect is the number of storage nodes that must be present to form a new cluster. Waiting for
-	// all of them prevents subsets of the nodes from forming separate clusters. If Expect is 0, the
-	// node can only join an existing cluster.
+	// Expect is the number of storage nodes required to form a new cluster. The nodes wait until
+	// that many are present, so that they cannot form separate clusters. If Expect is 0, the node
+	// can only join an existing cluster.
 	Expect int
 	// Zone is this node's failure domain, such as its rack. Data is spread across zones.
 	Zone string
@@ -221,8 +222,8 @@ type Network struct {
 	// ReadCache is the size in bytes of the cache for blocks that are read repeatedly from other
 	// nodes. Zero disables the cache.
 	ReadCache int64
-	// ReadCacheIsDefault reports that the operator did not set ReadCache. The server may then
-	// reduce ReadCache to fit the cgroup's memory limit.
+	// ReadCacheIsDefault is true if the operator did not set ReadCache. The server may then reduce
+	// ReadCache to fit the cgroup's memory limit.
 	ReadCacheIsDefault bool
 }
 

@@ -94,9 +94,10 @@ func (s *server) discoverCluster(ctx context.Context) (*discovery, error) {
 	return b, n.identity.SetRole(role)
 }
 
-// runFormation finds or forms the cluster and records its ID. If needsCluster is set, the node does
-// not belong to a cluster yet, and serves only formation RPCs until it does. A node that was
-// interrupted while formatting its drives resumes with the saved plan.
+// runFormation finds or forms the cluster and records its ID. unjoined is true if the node does not
+// belong to a cluster yet. Until it has joined one, such a node serves only the RPCs for cluster
+// formation. If the node was interrupted while formatting its drives, it resumes with the saved
+// plan.
 func (di *discovery) runFormation(ctx context.Context, n *network, needsCluster bool) (*formation.Plan, error) {
 	if needsCluster {
 		if err := n.startRPCServer(di.former.Register); err != nil {
@@ -154,21 +155,20 @@ func chooseClusterParams(drivesPerNode []int, scheme erasure.Scheme) (params for
 		return params, err
 	}
 	replicas := replica.ReplicationFactor(total, scheme.M)
-	// If one node has most of the drives, the replica count implied by the default scheme may put a
-	// quorum on that node. Use fewer replicas, so that the cluster can survive the loss of that
-	// node.
+	// If one node has most of the drives, the default number of replicas may put a quorum on that
+	// node. Use fewer replicas, so that the cluster can survive the loss of that node.
 	for isDefault && len(drivesPerNode) >= 3 && replicas > minReducedReplicas && quorumOnOneNode(drivesPerNode, replicas) {
 		replicas -= 2
 	}
 	return formation.ClusterParams{Scheme: scheme, Groups: int(meta.DefaultGroups), Replicas: replicas}, nil
 }
 
-// minReducedReplicas is the lower limit when chooseClusterParams reduces the number of replicas per
-// group.
+// minReducedReplicas is the minimum to which chooseClusterParams may reduce the number of replicas
+// per group.
 const minReducedReplicas = 5
 
-// quorumOnOneNode reports whether one node would hold a majority of a group's replicas, even if the
-// replicas were spread as evenly as the drives allow.
+// quorumOnOneNode reports whether one node would hold a majority of a group's replicas. It assumes
+// that the replicas are spread across the nodes as evenly as possible.
 func quorumOnOneNode(drivesPerNode []int, replicas int) bool {
 	fit := 0
 	for _, drives := range drivesPerNode {

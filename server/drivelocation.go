@@ -14,8 +14,8 @@ import (
 	"holdfast/node"
 )
 
-// mountsFile lists the mounted file systems on Linux. On other systems, the file system type is not
-// reported.
+// mountsFile is the file that lists the mounted file systems on Linux. On other operating systems,
+// the server does not report file system types.
 const mountsFile = "/proc/self/mountinfo"
 
 // checkNewDrivePath describes the file system on which a new drive at path would be created.
@@ -24,8 +24,8 @@ func (s *server) checkNewDrivePath(path string) (operations.Location, error) {
 }
 
 // describeLocation describes the file system that contains path. It adds a warning if the file
-// system is on the system disk, which often indicates a mistyped path, and another if an existing
-// drive already uses the file system. oneDisk suppresses both warnings.
+// system is on the system disk, which often indicates a mistyped path. It also adds a warning if an
+// existing drive already uses the file system. If oneDisk is true, both warnings are omitted.
 func describeLocation(path string, drives []node.Status, oneDisk bool) (operations.Location, error) {
 	existing := path
 	for !pathExists(existing) && existing != filepath.Dir(existing) {

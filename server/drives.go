@@ -36,12 +36,13 @@ type drivePlan struct {
 	skipped map[string]error // directories on failed or missing devices, with the reason
 }
 
-// planDrives decides what to do with each data directory, and returns an error if they cannot be
-// used together. It does not modify them.
+// planDrives decides what to do with each data directory, without modifying any of them. It returns
+// an error if the directories cannot be used together.
 //
-// An empty directory among formatted drives is treated as the replacement for a lost drive. It gets
-// a new ID, because a drive that has lost its data must never vote or serve under its old ID. A
-// directory on a failed device is skipped, so that the other drives can still start.
+// If other directories are already formatted, an empty directory is treated as the replacement for
+// a lost drive. It gets a new ID, because a drive that has lost its data must never vote or serve
+// requests under its old ID. A directory on a failed device is skipped, so that the server can
+// still start with the other drives.
 func planDrives(dirs []dirState, standalone bool) (drivePlan, error) {
 	p := drivePlan{skipped: map[string]error{}}
 	var problems []string

@@ -15,8 +15,8 @@ import (
 	"holdfast/seal/kms"
 )
 
-// newEventDelivery creates the event targets and returns them together with a background job. The
-// job delivers the events of the groups that this node leads.
+// newEventDelivery creates the event targets and a background job that delivers events to them. The
+// job handles only the groups for which this node is the leader.
 func (s *server) newEventDelivery(engine *object.Engine, accessStore *access.Store, names kms.Names) (eventTargets *targets.Targets, run func(context.Context), err error) {
 	c := s.core
 	checkAuthor := func(ctx context.Context, b *object.BucketInfo, i *object.Info, destination string) error {
@@ -40,9 +40,9 @@ func (s *server) newEventDelivery(engine *object.Engine, accessStore *access.Sto
 	}, nil
 }
 
-// newDecryptCheck returns a function that reports whether a principal is allowed to decrypt objects
-// with a master key. Replication uses this function to check the permissions of the principal who
-// created a rule.
+// newDecryptCheck returns a function that reports whether a principal may use a master key to
+// decrypt objects. Replication calls it to check the permissions of the principal that created a
+// replication rule.
 func newDecryptCheck(accessStore *access.Store, names kms.Names) func(ctx context.Context, principal, key string) (bool, error) {
 	return func(ctx context.Context, principal, key string) (bool, error) {
 		i, err := accessStore.Principal(ctx, principal)

@@ -7,14 +7,15 @@ import (
 	"holdfast/internal/listen"
 )
 
-// recommendedOpenFiles is the open file limit below which the server logs a warning. Each drive
-// needs several hundred descriptors, and each connection needs one.
+// recommendedOpenFiles is the recommended minimum for the limit on open files. The server logs a
+// warning if the limit is lower. Each drive needs several hundred descriptors, and each connection
+// needs one.
 const recommendedOpenFiles = 4096
 
-// maxClientConns returns the maximum number of concurrent client connections. Connections may use
-// at most half of the open file limit. The rest is reserved for the drives, because their databases
-// can crash the process if they cannot open a file. The Go runtime has already raised the soft
-// limit at startup.
+// maxClientConns returns the maximum number of concurrent client connections, which is at most half
+// of the limit on open files. The rest is reserved for the drives, because their databases can
+// crash the process if they cannot open a file. There is no need to raise the soft limit, because
+// the Go runtime does so at startup.
 func maxClientConns(log *slog.Logger) int {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {

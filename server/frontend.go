@@ -21,8 +21,8 @@ import (
 	"holdfast/internal/wait"
 )
 
-// HTTP server limits. S3 bodies have no total timeout; instead, api/s3 closes a connection that
-// transfers no data for a minute.
+// HTTP server limits. There is no limit on the total time to transfer the body of an S3 request or
+// response. Instead, package api/s3 closes a connection that transfers no data for a minute.
 const (
 	readHeaderTimeout = 10 * time.Second
 	// writeTimeout is the time allowed for writing each response. Package api/s3 extends the
@@ -30,21 +30,21 @@ const (
 	writeTimeout   = time.Minute
 	idleTimeout    = 2 * time.Minute
 	maxHeaderBytes = 32 << 10 // S3 allows 8 KiB of headers and a 1 KiB key; the rest is for proxies
-	// bodyTimeout is the time allowed for receiving a request body in all APIs except S3. Those
-	// bodies are at most 256 KiB.
+	// bodyTimeout is the time allowed for receiving a request body. It applies only to APIs other
+	// than S3, whose request bodies are at most 256 KiB.
 	bodyTimeout = 30 * time.Second
 )
 
-// frontend routes HTTP requests: paths under /-/ to the operational endpoints and the admin API,
-// form posts to IAM and STS, and everything else to S3.
+// frontend routes HTTP requests. Paths under /-/ go to the operational endpoints and the admin API.
+// Form POST requests go to IAM and STS, and all other requests go to S3.
 type frontend struct {
 	operations  *opsHandler
 	domains     []string                     // base domains of virtual-hosted buckets; see s3.ParseDomains
 	apis        atomic.Pointer[handlers]     // nil until the engine has started
 	earlyAdmin  atomic.Pointer[admin.Server] // admin calls that work without metadata; nil until the drives are open
 	bodyTimeout time.Duration                // 0 means the default
-	// audit records all requests except S3 requests, which api/s3 records itself. audit and client
-	// must be set before apis is stored.
+	// audit is the audit log for all APIs except S3, which writes its own entries. The audit and
+	// client fields must be set before the handlers are stored in apis.
 	audit  *audit.Log // nil if auditing is disabled
 	client func(*http.Request) (address string, secure bool)
 	former atomic.Pointer[formation.Participant] // reports which nodes startup is waiting for; nil if standalone
@@ -77,9 +77,9 @@ func (f *frontend) serveAudited(w http.ResponseWriter, r *http.Request, api http
 func (f *frontend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	f.requests.Add(1)
 	defer f.requests.Done()
-	// Escape semicolons, which clients and proxies may have unescaped in a presigned URL. RFC 3986
-	// does not treat a semicolon as a separator, but net/url would drop any parameter that contains
-	// one.
+	// Escape semicolons, because net/url would drop any parameter that contains one, although RFC
+	// 3986 does not treat them as separators. Clients and proxies may have unescaped the semicolons
+	// in a presigned URL.
 	r.URL.RawQuery = strings.ReplaceAll(r.URL.RawQuery, ";", "%3B")
 	hosted := s3.IsVirtualHosted(r.Host, f.domains)
 	if !hosted {
@@ -118,17 +118,17 @@ func isBrowserRootRequest(r *http.Request) bool {
 }
 
 // setBodyDeadline limits the time to receive the request body. The deadline is needed even if the
-// handler ignores the body, because net/http reads part of an unread body before it releases the
-// connection. Requests without a body get no deadline, because net/http clears the deadline only
-// when it reaches the end of a body.
+// handler ignores the body, because net/http reads some of the remaining body before it releases
+// the connection. No deadline is set if the request has no body. net/http clears the deadline only
+// at the end of a body, so it would never be cleared.
 func (f *frontend) setBodyDeadline(w http.ResponseWriter, r *http.Request) {
 	if r.Body != nil && r.Body != http.NoBody {
 		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(cmp.Or(f.bodyTimeout, bodyTimeout)))
 	}
 }
 
-// respondStarting responds with ServiceUnavailable while the server is starting. S3 clients retry
-// on this error code.
+// respondStarting sends the ServiceUnavailable error that clients receive while the server is
+// starting. S3 clients retry after this error.
 func respondStarting(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/xml")
 	w.Header().Set("Retry-After", "1")
@@ -139,8 +139,8 @@ func respondStarting(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// newHTTPServer returns an HTTP server for f. It supports only HTTP/1.1, because Go's HTTP/2 adds
-// overhead without any benefit for large bodies on few connections.
+// newHTTPServer returns an HTTP server for f. It supports only HTTP/1.1. When a few connections
+// carry large bodies, Go's HTTP/2 implementation adds overhead and has no benefit.
 func newHTTPServer(f *frontend, logger *slog.Logger) *http.Server {
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
@@ -168,8 +168,8 @@ func drainServer(srv *http.Server, timeout time.Duration, logger *slog.Logger) e
 	return err
 }
 
-// serveListeners serves srv on each listener in the background. The returned channel receives the
-// error of any listener that fails before shutdown.
+// serveListeners runs srv on each listener in the background. If a listener fails before shutdown,
+// its error is sent on the returned channel.
 func serveListeners(srv *http.Server, listeners ...net.Listener) <-chan error {
 	failed := make(chan error, len(listeners))
 	for _, l := range listeners {

@@ -16,8 +16,8 @@ const (
 	// maxBucketMetrics is the maximum number of buckets that have their own metrics. The largest
 	// buckets are chosen.
 	maxBucketMetrics = 100
-	// otherBuckets is the bucket label under which all remaining buckets are totaled. It cannot
-	// collide with a real bucket, because it is not a valid bucket name.
+	// otherBuckets is the metric label for the total of all buckets that do not have their own
+	// metrics. It is not a valid bucket name, so it cannot collide with a real bucket.
 	otherBuckets = "(others)"
 )
 

@@ -24,10 +24,10 @@ type opsHandler struct {
 	// signIn holds the OpenID Connect sign-in settings. They are served without authentication,
 	// because the console needs them before the user has signed in.
 	signIn oidc.SignIn
-	// checkReadiness returns the reasons why this server is not ready, if any, and the problems
+	// checkReadiness returns two lists: the reasons why this server is not ready, and the problems
 	// that affect the whole cluster.
 	checkReadiness func(r *http.Request) (reasons, degraded []string)
-	// stopping is set when the server begins to drain.
+	// stopping is set when the server starts to shut down.
 	stopping atomic.Bool
 }
 

@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// httpLogHandler receives the error log of net/http, which mostly reports failed TLS handshakes. If
-// a client rejected the server's certificate, the handler logs a warning, because that is the most
-// common setup mistake. It logs all other messages at debug level.
+// httpLogHandler receives the error log of net/http, which mostly reports failed TLS handshakes. It
+// logs a warning if a client rejected the server's certificate, because an untrusted certificate is
+// the most common setup mistake. It logs all other messages at debug level.
 type httpLogHandler struct {
 	slog.Handler
 	now func() time.Time
@@ -20,8 +20,8 @@ type httpLogHandler struct {
 	nextWarning time.Time // warnings are suppressed until this time
 }
 
-// certWarningInterval is the minimum time between two warnings, because a client that rejects the
-// certificate usually keeps retrying.
+// certWarningInterval is the minimum time between warnings about a rejected certificate. The limit
+// is needed because clients usually keep retrying.
 const certWarningInterval = time.Minute
 
 func newHTTPLogHandler(logger *slog.Logger) *httpLogHandler {

@@ -12,8 +12,8 @@ import (
 	"holdfast/seal/kms/vault"
 )
 
-// openKMS creates the built-in KMS and its admin interface. Its master keys are stored in the
-// metadata, wrapped with the cluster's root key. If --vault-address is set, new SSE-KMS objects use
+// openKMS creates the built-in KMS and its admin interface. The master keys are wrapped with the
+// cluster's root key and stored in the metadata. If --vault-address is set, new SSE-KMS objects use
 // master keys in Vault instead.
 func (s *server) openKMS(metadata object.Metadata) (*kms.Envelopes, admin.MasterKeys, error) {
 	guarded := seal.Guard(rand.Reader)
@@ -38,8 +38,8 @@ func (s *server) openKMS(metadata object.Metadata) (*kms.Envelopes, admin.Master
 	return &kms.Envelopes{S3: builtin, KMS: named, Buckets: buckets, Rand: guarded}, masterKeys{builtin, buckets}, nil
 }
 
-// masterKeys wraps the built-in KMS so that rotating or disabling a master key immediately evicts
-// its bucket keys from this node's cache.
+// masterKeys wraps the built-in KMS. When a master key is rotated or disabled, it immediately
+// evicts the corresponding bucket keys from this node's cache.
 type masterKeys struct {
 	*kms.Builtin
 	buckets *kms.BucketKeyCache

@@ -11,12 +11,12 @@ import (
 // mountPollInterval is the time between checks for drives that were missing at startup.
 const mountPollInterval = 5 * time.Second
 
-// awaitMounts puts drives into service when their disks are mounted after the server has started.
-// Disks can be late at boot, because systemd does not wait for "nofail" file systems and a file
-// system check can take minutes.
+// awaitMounts waits for disks that are mounted after the server has started, and puts their drives
+// into service. This can happen at boot, because systemd does not wait for "nofail" file systems,
+// and a file system check can take minutes.
 //
-// awaitMounts does not format empty directories, because the operator may be about to mount or copy
-// something there. They are formatted at the next start.
+// awaitMounts does not format empty directories, because the operator may be about to mount a disk
+// or copy data there. Empty directories are formatted at the next start.
 func (s *server) awaitMounts(ctx context.Context) {
 	missing, before := slices.Clone(s.core.storage.missingPaths), readClusterFile(&s.cfg)
 	for len(missing) > 0 {

@@ -7,8 +7,9 @@ import (
 	"holdfast/internal/telemetry"
 )
 
-// newLifecycleRunner creates the runner that applies lifecycle rules in the groups that this node
-// leads. It returns nil if lifecycle rules are disabled.
+// newLifecycleRunner creates the runner that applies lifecycle rules. The runner handles only the
+// groups for which this node is the leader. newLifecycleRunner returns nil if lifecycle rules are
+// disabled.
 func (s *server) newLifecycleRunner(c *core) (*lifecycle.Runner, error) {
 	if s.cfg.LifecycleInterval < 0 {
 		return nil, nil

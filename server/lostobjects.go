@@ -9,7 +9,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// lostObjects finds the versions that have too few available shards to be read.
+// lostObjects finds the object versions that cannot be read because too few of their shards are
+// available.
 type lostObjects struct{ s *server }
 
 // driveAvailability returns a function that reports whether a drive is available now and whether it
@@ -29,8 +30,8 @@ func (l lostObjects) driveAvailability() object.DriveStatusFunc {
 	}
 	return func(d id.Drive) (now, again bool) {
 		s, known := all[d]
-		// an unknown drive may return, because metadata recovered by revive may not list every
-		// drive
+		// Assume that an unknown drive may become available again. After recovery with the revive
+		// command, the metadata may not list every drive.
 		return s.now, s.again || !known
 	}
 }

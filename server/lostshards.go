@@ -12,29 +12,29 @@ import (
 )
 
 const (
-	// lostShardsPollInterval is how often all local drives, including reopened ones, are checked
-	// for lost shards.
+	// lostShardsPollInterval is the time between checks for lost shards. Each check covers all
+	// local drives, including drives that have been reopened.
 	lostShardsPollInterval = 10 * time.Second
 	// maxScrubBackoff is the maximum time between attempts to start a cluster-wide scrub.
 	maxScrubBackoff = time.Hour
 )
 
-// drivesWithLostShards returns the local drives that have lost shards but do not know which ones.
-// Only a scrub of all groups can identify those shards.
+// drivesWithLostShards returns the local drives that have lost an unknown set of shards. Only a
+// scrub of all groups can identify those shards.
 func (s *storage) drivesWithLostShards() []*drive.Drive {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(s.drives), func(d *drive.Drive) bool { return !d.HasLostShards() })
 }
 
-// hasLostShards reports whether a local drive has lost shards, which means that redundancy is
-// reduced. It always returns false during an upgrade. Older nodes cannot complete the scrub that
-// clears this state, so reporting it would block the upgrade.
+// hasLostShards reports whether redundancy is reduced because a local drive has lost shards. It
+// always returns false during an upgrade. Older nodes cannot complete the scrub that resolves the
+// problem, so reporting the problem would block the upgrade.
 func (s *server) hasLostShards(st *storage) bool {
 	return s.directory.View().Level >= release.Levels().Max && len(st.drivesWithLostShards()) > 0
 }
 
-// findLostShards starts a cluster-wide scrub when a local drive has lost shards, and retries until
+// findLostShards starts a cluster-wide scrub if a local drive has lost any shards. It retries until
 // every node has completed a scrub.
 func (s *server) findLostShards(ctx context.Context) {
 	st := s.currentCore().storage
@@ -71,14 +71,14 @@ func (s *server) findLostShards(ctx context.Context) {
 // lossSearch tracks the progress of a search for lost shards.
 type lossSearch struct {
 	drives []*drive.Drive // drives that had lost shards when the scrub was requested
-	// time of each node's last completed scrub when the scrub was requested; nil before the first
-	// request
+	// lastScrubs is a snapshot of the time at which each node last completed a scrub. It is taken
+	// when a new scrub is requested, and is nil until then.
 	lastScrubs  map[string]time.Time
 	nextAttempt time.Time // earliest time for another scrub request
 	attempts    int
 }
 
-// searchStep is the next action of a lossSearch.
+// searchStep is an action that a lossSearch can take.
 type searchStep int
 
 const (
@@ -87,12 +87,13 @@ const (
 	stepFinish
 )
 
-// nextStep returns the action to take. Each node scrubs only some of the groups, so the search ends
-// only when every node has completed a scrub since the request.
+// nextStep returns the next action of the search. Each node scrubs only some of the groups. The
+// search is therefore complete only when every node has finished a scrub since the scrub was
+// requested.
 func (l *lossSearch) nextStep(status *operations.Status, now time.Time) searchStep {
 	silent := slices.ContainsFunc(status.Nodes, func(n operations.NodeStatus) bool { return n.Drives > 0 && !n.Answered })
-	// A resumed scrub does not count. The node may have missed the request and resumed a scrub that
-	// started before it.
+	// Ignore resumed scrubs. The node may have missed the request and resumed a scrub that had
+	// started earlier.
 	owes := func(n operations.NodeScrub) bool { return n.Resumed || !n.Last.After(l.lastScrubs[n.Node]) }
 	switch {
 	case status.Scrub.Running: // the running scrub may have started before the shards were lost

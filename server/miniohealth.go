@@ -5,8 +5,8 @@ import (
 	"net/url"
 )
 
-// minioHealthPaths maps MinIO's health check paths, which mc and MinIO's Helm charts use, to their
-// Holdfast equivalents.
+// minioHealthPaths maps MinIO's health check paths to their Holdfast equivalents. The mc client and
+// MinIO's Helm charts use these paths.
 var minioHealthPaths = map[string]string{
 	"/minio/health/live":         OperationsPrefix + "live",
 	"/minio/health/ready":        OperationsPrefix + "ready",
@@ -14,9 +14,9 @@ var minioHealthPaths = map[string]string{
 	"/minio/health/cluster/read": OperationsPrefix + "ready",
 }
 
-// rewriteMinIOHealthCheck rewrites a MinIO health check to the equivalent Holdfast endpoint, and
-// returns other requests unchanged. A signed request is not a health check; it refers to an object
-// in a bucket named "minio".
+// rewriteMinIOHealthCheck rewrites a MinIO health check request to use the equivalent Holdfast
+// endpoint. It returns other requests unchanged. A signed request is never rewritten, because it
+// refers to an object in a bucket named "minio".
 func rewriteMinIOHealthCheck(r *http.Request) *http.Request {
 	path := minioHealthPaths[r.URL.Path]
 	if path == "" || r.Method != http.MethodGet && r.Method != http.MethodHead || isSigned(r) {

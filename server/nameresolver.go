@@ -17,12 +17,12 @@ import (
 // longer than 30 s, because Kubernetes caches the address of a replaced pod for that long.
 const staleDNSTimeout = 45 * time.Second
 
-// nameCheckInterval is how often a node resolves its own name again after it has assumed that it is
-// behind NAT.
+// nameCheckInterval is the time between DNS lookups of this node's own name. The lookups are
+// repeated only if the node appears to be behind NAT.
 const nameCheckInterval = 10 * time.Second
 
-// errStaleAddress is the error with which a node stops if it advertises an outdated address. The
-// node must be restarted, because a gossip member cannot change its address.
+// errStaleAddress indicates that this node advertises an outdated address. The node stops and must
+// be restarted, because the gossip protocol does not allow a member to change its address.
 var errStaleAddress = errors.New("this node advertises an outdated address and must be restarted")
 
 // nameResolver resolves the name that this node advertises.
@@ -33,8 +33,8 @@ type nameResolver struct {
 }
 
 // resolve returns the IP address of host, preferring IPv4. It retries failed lookups until ctx is
-// done. If host still resolves only to non-local addresses after staleDNSTimeout, resolve assumes
-// that the node is behind NAT and returns the first of them.
+// done. If none of the addresses belongs to this machine after staleDNSTimeout, resolve assumes
+// that the node is behind NAT and returns the first address.
 func (r nameResolver) resolve(ctx context.Context, host string) (string, error) {
 	if _, err := netip.ParseAddr(host); err == nil || host == "" {
 		return host, nil
@@ -63,8 +63,9 @@ func (r nameResolver) resolve(ctx context.Context, host string) (string, error) 
 	}
 }
 
-// lookupAddresses returns the addresses of host, with IPv4 addresses first. It also returns the
-// address to advertise if a suitable one belongs to this machine, or nil otherwise.
+// lookupAddresses returns the addresses of host, with IPv4 addresses first. If one of them belongs
+// to this machine and is suitable for advertising, it is also returned as local. Otherwise local is
+// nil.
 func (r nameResolver) lookupAddresses(ctx context.Context, host string) (ips []net.IP, local net.IP, err error) {
 	ctx, cancel := context.WithTimeout(ctx, dnsTimeout)
 	defer cancel()
@@ -78,10 +79,10 @@ func (r nameResolver) lookupAddresses(ctx context.Context, host string) (ips []n
 	return ips, local, err
 }
 
-// watch detects whether resolve was wrong to assume that the node is behind NAT. advertised is the
-// address that resolve returned for host. If host later resolves to a local address instead, watch
-// returns errStaleAddress. It returns nil when ctx is done, or immediately if advertised is local
-// or was configured explicitly.
+// watch keeps looking up host after resolve has assumed that the node is behind NAT. advertised is
+// the address that resolve returned. If host later resolves to a local address instead, the
+// assumption was wrong, and watch returns errStaleAddress. It returns nil when ctx is done. It also
+// returns nil immediately if advertised is local or was configured explicitly.
 func (r nameResolver) watch(ctx context.Context, host, advertised string) error {
 	ip := net.ParseIP(advertised)
 	if host == advertised || r.isLocal(ip) {

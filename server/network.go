@@ -55,20 +55,20 @@ type network struct {
 	leaderErr       error
 }
 
-// finishWritesTimeout is how long a stopping node waits for incoming shard writes to finish. It is
-// long enough for a slow client to send one or two more blocks.
+// finishWritesTimeout is how long shutdown waits for incoming shard writes to finish. It is long
+// enough for a slow client to send one or two more blocks.
 const finishWritesTimeout = 5 * time.Second
 
 // peerStopTimeout is how long shutdown waits for RPCs from peers. It is short because peers can
 // retry on another node.
 const peerStopTimeout = 2 * time.Second
 
-// resignTimeout is how long a stopping node waits for leadership transfers. Waiting longer would
-// not help, because the groups could hold two ordinary elections in that time.
+// resignTimeout is how long shutdown waits for leadership transfers. It is already long enough for
+// two ordinary elections, so waiting longer would not help.
 const resignTimeout = 3 * time.Second
 
-// newNetwork creates this node's peer certificate and opens the peer port, but does not start
-// serving it.
+// newNetwork creates this node's peer certificate and opens the peer port. It does not start
+// serving requests.
 func newNetwork(cfg *config, self id.Node, clusterID func() id.Cluster, role rpc.Role, s3Address string, onSecretReplaced func(error)) (_ *network, err error) {
 	n := &network{cfg: cfg, self: gossip.Node{
 		ID: self, Name: cfg.Network.Name, Zone: cfg.Network.Zone, S3Address: s3Address, Storage: len(cfg.Data) > 0, Version: cfg.Version, Levels: release.Levels(),
@@ -93,7 +93,7 @@ func newNetwork(cfg *config, self id.Node, clusterID func() id.Cluster, role rpc
 	return n, nil
 }
 
-// updateTrust applies the currently accepted cluster secrets to RPC and gossip.
+// updateTrust configures RPC and gossip to accept the given cluster secrets.
 func (n *network) updateTrust(peers rpc.Trust, secrets []secret.Cluster) error {
 	err := n.identity.SetTrust(peers)
 	if n.gossip == nil {
@@ -103,9 +103,9 @@ func (n *network) updateTrust(peers rpc.Trust, secrets []secret.Cluster) error {
 	return errors.Join(err, n.gossip.SetSecrets(secrets))
 }
 
-// startGossip starts the gossip protocol and creates the cluster directory, which keeps the drive
-// clients in routes up to date. It calls abort if the advertised address later turns out to be
-// outdated.
+// startGossip starts the gossip protocol and creates the cluster directory. As the cluster changes,
+// the directory updates the drive clients in the routes argument. If the advertised address later
+// turns out to be outdated, abort is called.
 func (n *network) startGossip(ctx context.Context, clusterID id.Cluster, routes *nodeclient.Drives, seeds func(context.Context) []string, abort func(error)) (err error) {
 	n.self.Cluster = clusterID
 	_, port, err := net.SplitHostPort(n.cfg.Network.Gossip)
@@ -200,13 +200,14 @@ func (n *network) startRPCServer(register func(*rpc.Server) error) (err error) {
 	return nil
 }
 
-// startLayoutWatch keeps the directory and the keyring up to date until the network is stopped.
+// startLayoutWatch watches the cluster layout in the background. It keeps the cluster directory and
+// the keyring up to date until the network is stopped.
 func (n *network) startLayoutWatch(metadata cluster.Metadata) {
 	n.stopWatch = startBackground(func(ctx context.Context) { n.directory.Run(ctx, metadata) }, n.cfg.keys.Run)
 }
 
-// trackFeatureLevel passes the cluster's active feature level to the RPC layer, which rejects peers
-// that do not support it.
+// trackFeatureLevel passes the cluster's active feature level to the RPC layer, so that peers
+// without support for that level are rejected.
 func (n *network) trackFeatureLevel(ctx context.Context) {
 	for {
 		changed := n.directory.Changed()
@@ -221,8 +222,8 @@ func (n *network) trackFeatureLevel(ctx context.Context) {
 	}
 }
 
-// reportUnreachableDrives notifies the replicas when a drive's node stops responding, so that they
-// elect new leaders without waiting for the Raft timeout.
+// reportUnreachableDrives notifies the local replicas when the node that holds a drive stops
+// responding. The replicas can then elect new leaders without waiting for the Raft timeout.
 func (n *network) reportUnreachableDrives(ctx context.Context, host *replica.Host) {
 	reported := map[id.Drive]bool{}
 	for {
@@ -247,15 +248,15 @@ func (n *network) reportUnreachableDrives(ctx context.Context, host *replica.Hos
 	}
 }
 
-// isDriveFull reports whether the drive is known to have reached its free space reserve.
+// isDriveFull reports whether the drive is known to have no free space left other than its reserve.
 func (n *network) isDriveFull(d id.Drive) bool {
 	drives := n.directory.View().Drives
 	i := slices.IndexFunc(drives, func(v cluster.DriveView) bool { return v.ID == d })
 	return i >= 0 && drives[i].Status.ReadOnly
 }
 
-// countLeaderless returns the number of groups that do not respond, and the error from one of them.
-// The result is cached for one second.
+// countLeaderless returns the number of groups that do not respond. It also returns the error from
+// one of those groups. The result is cached for one second.
 func (n *network) countLeaderless(ctx context.Context) (int, error) {
 	n.leaderCheckMu.Lock()
 	defer n.leaderCheckMu.Unlock()
@@ -278,8 +279,8 @@ func (n *network) driveStatuses() []node.Status {
 	return withoutLostDrives(all, v)
 }
 
-// groupMembers returns, for each group, the drives that hold its replicas. It includes groups that
-// other nodes lead.
+// groupMembers maps each group to the drives that hold its replicas. It includes groups whose
+// leader is on another node.
 func (n *network) groupMembers(ctx context.Context) map[uint32][]id.Drive {
 	return shardmove.MembersByGroup(n.router.Status(ctx).Groups)
 }
@@ -306,7 +307,7 @@ func (n *network) resign(host *replica.Host) {
 }
 
 // finishWrites waits for other nodes to finish writing shards to the local drives. Otherwise an
-// upload could lose all of this node's drives at the same time and fail.
+// upload could fail, because all of this node's drives would become unavailable at the same time.
 func (n *network) finishWrites() {
 	if n != nil && n.driveServer != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), finishWritesTimeout)

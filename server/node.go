@@ -16,8 +16,8 @@ import (
 	"holdfast/object"
 )
 
-// openNode finds or forms the cluster, opens the local drives, and serves them to peers. It is the
-// part of server.open that is specific to cluster nodes.
+// openNode implements server.open for a cluster node. It finds or forms the cluster, opens the
+// local drives, and makes them available to peers.
 func (s *server) openNode(ctx context.Context) error {
 	entry, err := s.discoverCluster(ctx)
 	if err != nil {
@@ -58,16 +58,16 @@ func (s *server) openNode(ctx context.Context) error {
 	return nil
 }
 
-// waitLogInterval is the time between log messages about what startup is waiting for.
-// startupRetryInterval is the time between attempts.
+// While startup is blocked, the node logs the reason every waitLogInterval and retries every
+// startupRetryInterval.
 const (
 	waitLogInterval      = 10 * time.Second
 	firstWaitLogDelay    = 3 * time.Second // short, because operators check the log right after starting
 	startupRetryInterval = 200 * time.Millisecond
 )
 
-// joinNode is the part of server.join that is specific to cluster nodes. It waits indefinitely for
-// the system group, because the other nodes may still be starting.
+// joinNode implements server.join for a cluster node. It waits indefinitely for the system group,
+// because the other nodes may still be starting.
 func (s *server) joinNode(ctx context.Context) error {
 	c, n := s.core, s.network
 	return s.registerAndStart(ctx, &cluster.Membership{
@@ -109,9 +109,10 @@ func (s *server) describeWait() string {
 	return withReviveHint(s.describeMissingMembers(), s.network != nil, time.Since(s.startTime))
 }
 
-// describeMissingMembers describes the --join nodes that are not responding. If all nodes respond,
-// it describes the missing drives instead, and returns "" if there are none. It does not state how
-// many nodes are needed for a quorum, because a starting node cannot know that yet.
+// describeMissingMembers describes the nodes listed in --join that are not responding. If all nodes
+// respond, it describes the missing drives instead. If nothing is missing, it returns "". The
+// description omits the number of nodes needed for a quorum, because that is not yet known during
+// startup.
 func (s *server) describeMissingMembers() string {
 	f := s.frontend.former.Load()
 	if f == nil { // standalone server

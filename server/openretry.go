@@ -9,10 +9,9 @@ import (
 	"holdfast/node/drive"
 )
 
-// awaitFirstDrive waits until at least one drive is open, by retrying the drives that were full or
-// had a transient error. It waits instead of failing because the server cannot work without a
-// drive, and exiting would only cause a restart loop. Any remaining drives with such errors are
-// retried later, in the background.
+// awaitFirstDrive waits until at least one drive is open. It keeps retrying the drives that were
+// full or had a transient error. The server cannot work without a drive, but exiting would only
+// cause a restart loop. Once a drive is open, the remaining drives are retried in the background.
 func (s *storage) awaitFirstDrive(ctx context.Context, configs []drive.Config, drives []*drive.Drive, errs []error) error {
 	var pending []int
 	opened := false
@@ -50,8 +49,8 @@ func (s *storage) awaitFirstDrive(ctx context.Context, configs []drive.Config, d
 	return nil
 }
 
-// isRetryable reports whether a drive that failed to open with err can be retried without a
-// restart.
+// isRetryable reports whether the server can try again to open a drive after the given error,
+// without being restarted.
 func isRetryable(err error) bool { return kind.Is(err, kind.Full) || drive.IsTemporary(err) }
 
 // openRetryInterval is the time between attempts to open the drives while none of them is open.

@@ -6,8 +6,8 @@ import (
 	"holdfast/cluster/operations"
 )
 
-// newOperator creates the backend of the admin API. The groups, repair and rebalancing must already
-// be running.
+// newOperator creates the backend of the admin API. The metadata groups and the repair and
+// rebalancing jobs must already be running.
 func (s *server) newOperator() (*operations.Operator, error) {
 	c, n := s.core, s.network
 	cfg := operations.Config{

@@ -7,9 +7,10 @@ import (
 	"strings"
 )
 
-// Patterns that detect a list of directories that was passed as a single path. pathListPattern is
-// always checked. suspiciousPathPattern is checked only at the first start. Later, a nonexistent
-// path with braces, wildcards, quotes or spaces may be the real name of a missing drive.
+// These patterns detect a list of directories that was mistakenly passed as a single path.
+// pathListPattern is checked at every start. suspiciousPathPattern matches braces, wildcards,
+// quotes and spaces, and is checked only at the first start. At later starts, a path with those
+// characters may belong to a real drive that is missing.
 const (
 	pathListPattern       = `,|[\s;:]+[/~]`
 	suspiciousPathPattern = `[\s{}*?"']`

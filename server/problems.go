@@ -13,7 +13,7 @@ import (
 	"holdfast/internal/pki"
 )
 
-// condition returns this node's problems for the cluster status.
+// condition returns this node's problems, which are shown in the cluster status.
 func (s *server) condition() operations.Condition {
 	now := time.Now()
 	c := operations.Condition{Started: s.startTime, Unopened: append(s.core.storage.unopened.list(), s.core.storage.outOfSpaceDrives()...), Corrupt: s.core.storage.corruptDrives()}
@@ -57,12 +57,13 @@ func (s *storage) corruptDrives() (corrupt []operations.CorruptDrive) {
 	return corrupt
 }
 
-// maxClockSkew is the largest clock difference between nodes that the status does not report as a
-// problem. It is well below the 15 minutes at which signature verification fails.
+// maxClockSkew is the largest acceptable difference between the clocks of two nodes. The status
+// reports a larger difference as a problem. The limit is well below the 15 minutes at which
+// signature verification fails.
 const maxClockSkew = time.Minute
 
-// clockProblem returns a warning if the local clock differs from most other nodes by more than
-// maxClockSkew, and "" otherwise.
+// clockProblem returns a warning if the local clock differs by more than maxClockSkew from the
+// clocks of most other nodes. Otherwise it returns "".
 func clockProblem(now time.Time, peerClocks []time.Time) string {
 	if len(peerClocks) == 0 {
 		return ""
@@ -83,9 +84,9 @@ func clockProblem(now time.Time, peerClocks []time.Time) string {
 	return fmt.Sprintf("its clock is %s %s the other nodes. Synchronize it, for example with chrony; at 15 minutes of skew, client requests are rejected", median.Abs(), side)
 }
 
-// maxExpiryWarning is how long before a certificate's expiry the status starts to show a warning.
-// The period is shorter for short-lived certificates, because they are renewed closer to their
-// expiry.
+// maxExpiryWarning is the length of the period before a certificate expires during which the status
+// shows a warning. The period is shorter for short-lived certificates, because they are renewed
+// closer to their expiry.
 const maxExpiryWarning = 14 * 24 * time.Hour
 
 // certificateProblem returns a warning if the certificate is not currently valid or expires soon,
@@ -110,8 +111,8 @@ func (s *server) certificateExpiry() float64 {
 	return float64(shown.Leaf.NotAfter.Unix())
 }
 
-// maxBootstrapProblems is the maximum number of bootstrap errors shown in the status. All of them
-// are logged.
+// maxBootstrapProblems is the maximum number of bootstrap errors shown in the status. The log
+// contains all errors.
 const maxBootstrapProblems = 5
 
 // bootstrapProblems describes the entries of the --bootstrap file that could not be applied.

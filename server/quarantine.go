@@ -15,8 +15,8 @@ const (
 	quarantineAdvice = "delete it once status shows full redundancy and no objects are missing; until then it may be the last copy of some metadata"
 )
 
-// watchQuarantine tracks the directories of corrupt metadata that drives have quarantined. It polls
-// in the background, so that a status request never waits for a disk.
+// watchQuarantine tracks the directories to which drives have moved their corrupt metadata. It
+// polls in the background, so that a status request never has to wait for a disk.
 func (s *storage) watchQuarantine(ctx context.Context) {
 	for {
 		s.scanQuarantine()

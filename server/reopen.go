@@ -18,9 +18,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// startReopener enables the automatic recovery of full and corrupt drives. The replicas must
-// already be running. serve puts a drive into service, and driveStatuses returns the status of all
-// drives in the cluster.
+// startReopener enables the automatic recovery of drives that are full or corrupt. The replicas
+// must already be running. The serve callback puts a drive into service. The driveStatuses callback
+// returns the status of all drives in the cluster.
 func (s *storage) startReopener(serve func(*drive.Drive), driveStatuses func() []node.Status) {
 	s.serve = serve
 	s.opener.Start(reopen.Config{Drives: s, Groups: s.host, DriveStatuses: driveStatuses, Serve: serve, Logger: s.cfg.Logger})
@@ -47,8 +47,8 @@ func (s *storage) localDriveStatuses() (statuses []node.Status) {
 	return statuses
 }
 
-// withoutLostDrives returns statuses without the drives that are permanently offline, so that the
-// repair of a corrupt drive does not wait for them.
+// withoutLostDrives filters out the drives that are permanently offline, so that the repair of a
+// corrupt drive does not wait for them.
 func withoutLostDrives(statuses []node.Status, view *cluster.View) []node.Status {
 	lost := map[id.Drive]bool{}
 	for i := range view.Drives {
@@ -85,8 +85,8 @@ func (s *storage) Reopen(ctx context.Context, old *drive.Drive) (*drive.Drive, e
 // available.
 func (s *storage) openAndStartReplicas(ctx context.Context, config drive.Config, wantID id.Drive) (*drive.Drive, error) {
 	path := filepath.Clean(config.Path)
-	// Close the drive if an earlier attempt left it open. Other close errors are ignored, because
-	// Open either recovers the drive or reports the problem.
+	// Close the drive if an earlier attempt left it open. An error from closing it matters only if
+	// the drive stays open. In other cases, Open either recovers the drive or reports the problem.
 	if before, ok := s.unclosed.LoadAndDelete(path); ok {
 		if err := s.closeUnusedDrive(path, before.(*drive.Drive)); errors.Is(err, drive.ErrStillOpen) {
 			return nil, err
@@ -107,8 +107,9 @@ func (s *storage) openAndStartReplicas(ctx context.Context, config drive.Config,
 	return d, nil
 }
 
-// closeUnusedDrive closes a drive that was never put into service. If the drive stays open and
-// locked, for example because its disk is full, the next openAndStartReplicas call closes it.
+// closeUnusedDrive closes a drive that was never put into service. Closing can fail and leave the
+// drive locked, for example if its disk is full. The next call to openAndStartReplicas then closes
+// the drive.
 func (s *storage) closeUnusedDrive(path string, d *drive.Drive) error {
 	err := d.Close()
 	if errors.Is(err, drive.ErrStillOpen) {

@@ -14,20 +14,20 @@ import (
 )
 
 const (
-	// restoreCheckTimeout is how long the check is retried after a start token mismatch before
-	// startup fails. A mismatch can be temporary, because revived metadata may accept a node before
-	// the start tokens have been reset.
+	// restoreCheckTimeout is how long startup waits for mismatched start tokens to agree before it
+	// fails. A mismatch can be temporary: after recovery with the revive command, a node may be
+	// able to join before the tokens have been reset.
 	restoreCheckTimeout = 15 * time.Second
-	// recordStartDelay is how long a node runs before it records its start tokens in the system
-	// group. Some disks ignore sync requests, so the delay must be longer than such a disk can keep
-	// a write in its cache.
+	// recordStartDelay is how long a node waits after startup before it records its start tokens in
+	// the system group. Some disks ignore sync requests, so the delay must be long enough for such
+	// a disk to flush its write cache.
 	recordStartDelay = 30 * time.Second
-	// recordStartRetryInterval is the time between attempts to record the start.
+	// recordStartRetryInterval is the time between attempts to record the start tokens.
 	recordStartRetryInterval = 10 * time.Second
 )
 
-// newRestoreGuard creates the checker that detects data directories restored from a different
-// backup than the metadata.
+// newRestoreGuard creates a RestoreGuard, which detects whether the data directories and the
+// metadata were restored from different backups.
 func (s *server) newRestoreGuard(members *cluster.Membership) *cluster.RestoreGuard {
 	return &cluster.RestoreGuard{Metadata: members.Metadata, FS: vfs.OS{}, Rand: rand.Reader, Logger: s.cfg.Logger, GracePeriod: restoreCheckTimeout}
 }
@@ -54,7 +54,8 @@ func (s *server) restoreCheck(guard *cluster.RestoreGuard, members *cluster.Memb
 	}
 }
 
-// recordStartJob returns a background job that records this start in the system group.
+// recordStartJob returns a background job that records this node's new start tokens in the system
+// group.
 func recordStartJob(guard *cluster.RestoreGuard) func(context.Context) {
 	return func(ctx context.Context) {
 		for pause := recordStartDelay; wait.Sleep(ctx, pause) == nil && guard.RecordTokens(ctx) != nil; {

@@ -10,9 +10,9 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// enableRevival enables the admin calls that recover metadata groups after a loss of quorum. These
-// calls must work without any metadata. Until the engine starts, they therefore accept only the
-// root credentials from this node's configuration.
+// enableRevival enables the admin endpoints that recover metadata groups after a loss of quorum.
+// These endpoints must work even if no metadata is available. Until the engine starts, they
+// therefore accept only the root credentials from this node's configuration.
 func (s *server) enableRevival(c *core) error {
 	groups := revive.Groups(c.storage.host)
 	if s.network != nil {
@@ -33,8 +33,8 @@ func (s *server) enableRevival(c *core) error {
 	return nil
 }
 
-// reviveHintDelay is how long a cluster node waits for a quorum before its messages suggest the
-// revive command. Until then, the other nodes are probably still opening their drives.
+// reviveHintDelay is how long a cluster node waits for a quorum before it suggests the revive
+// command. During this time, the other nodes are probably still opening their drives.
 const reviveHintDelay = 10 * time.Minute
 
 // withReviveHint appends a hint about the revive command to a message that lists missing nodes or

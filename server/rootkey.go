@@ -13,8 +13,8 @@ import (
 	"holdfast/node/drive"
 )
 
-// openKeyring loads the root key from the data directories. If none of them has it, a later step
-// generates it for a new cluster or fetches it from the other nodes.
+// openKeyring loads the root key from the data directories. If the key is not there, a later
+// startup step either generates it (for a new cluster) or fetches it from the other nodes.
 func openKeyring(cfg *config) (err error) {
 	if cfg.keys, err = keyring.Open(keyring.Config{Secret: cfg.Secret, Dirs: cfg.Data, Logger: cfg.Logger}); err != nil {
 		if drive.IsDeviceError(err) && cfg.Network.Enabled() { // the operator probably replaced the wrong disk
@@ -29,9 +29,9 @@ func openKeyring(cfg *config) (err error) {
 			continue
 		}
 		cfg.newCluster = false
-		// A drive from release 0.1.0 has no keyring, and its root key is the cluster secret.
-		// However, if the drive's key fingerprint does not match the secret, a cluster node fetches
-		// the root key from its peers instead.
+		// A drive from release 0.1.0 has no keyring, and uses the cluster secret as its root key.
+		// On a cluster node, the drive's key fingerprint may show that the secret is not the root
+		// key. The node then fetches the root key from its peers instead.
 		if cfg.keys.Record() == nil && (!cfg.Network.Enabled() || d.Mark == "" || d.Mark == rootKeyFingerprint(cfg.Secret)) {
 			cfg.keys.UseSecretAsRoot()
 		}
@@ -67,16 +67,18 @@ func (s *server) awaitRootKey(ctx context.Context, participant *formation.Partic
 	return err
 }
 
-// onSecretReplaced aborts the startup of a node whose cluster secret has been replaced by a
-// rotation. It does nothing once the node is ready; a running node only logs the problem.
+// onSecretReplaced is called when this node's cluster secret has been replaced by a rotation. If
+// the node is still starting, it aborts the startup. Otherwise it does nothing, because a running
+// node only logs the problem.
 func (s *server) onSecretReplaced(err error) {
 	if cancel := s.cancelStartup.Load(); cancel != nil {
 		(*cancel)(err)
 	}
 }
 
-// ignoreCancellation returns nil if startup failed because the server was asked to stop, and err
-// otherwise. If startup was aborted because the cluster secret was replaced, it returns that cause.
+// ignoreCancellation filters the error from a failed startup. It returns nil if the server was
+// asked to stop. If startup was aborted because the cluster secret was replaced, it returns the
+// cause of the abort. Otherwise it returns err.
 func ignoreCancellation(ctx context.Context, err error) error {
 	if cause := context.Cause(ctx); errors.Is(cause, rpc.ErrSecretReplaced) {
 		return cause

@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	// gcPercent is the default for GOGC. It lets the heap grow fivefold between collections, which
-	// saves CPU time and is affordable because the live heap is small compared with what requests
-	// allocate. In benchmarks with four processes, it sped up small writes more than any other
-	// setting.
+	// gcPercent is the default for GOGC. It saves CPU time by letting the heap grow fivefold
+	// between collections. The memory cost is acceptable, because the live heap is small compared
+	// with the memory that requests allocate. In benchmarks with four processes, this setting sped
+	// up small writes more than any other.
 	gcPercent = 400
 	// defaultMemoryLimit is the initial soft heap limit, in bytes. Without it, gcPercent would let
 	// the heap grow fivefold during a burst of uploads. Allocations above the limit do not fail.
@@ -28,10 +28,10 @@ const (
 	monitorSlack = 1_000_000
 )
 
-// throttleMonitorThread makes the Go runtime's monitor thread wake up at most once per millisecond,
-// by increasing its timer slack. By default the thread wakes every 70 µs while disk and socket
-// writes block. When four nodes share two cores, these wake-ups take a quarter of the CPU time of a
-// large PUT.
+// throttleMonitorThread increases the timer slack of the Go runtime's monitor thread, so that the
+// thread wakes up at most once per millisecond. By default, it wakes up every 70 µs while writes to
+// disks or sockets are blocked. With four nodes on two cores, these wake-ups account for a quarter
+// of the CPU time of a large PUT.
 //
 // Linux allows only root to set the slack of another thread.
 func throttleMonitorThread() error {
@@ -43,8 +43,8 @@ func throttleMonitorThread() error {
 }
 
 // monitorThreadID returns the ID of the runtime's monitor thread, which is the first thread created
-// after the main thread. If thread IDs have wrapped around, it may return the wrong thread. That is
-// harmless, because the only effect is that this thread wakes up slightly late.
+// after the main thread. If thread IDs have wrapped around, the result may identify a different
+// thread. That is harmless, because that thread will merely wake up slightly late.
 func monitorThreadID() (int, error) {
 	all, err := listThreadIDs()
 	if err != nil {
@@ -78,10 +78,9 @@ func writeThreadSlack(thread, slack int) error {
 
 func slackFile(thread int) string { return fmt.Sprintf("/proc/%d/timerslack_ns", thread) }
 
-// tuneMemory configures the garbage collector. It does not override GOGC. If limit
-// (Config.MemoryLimit) is positive, it becomes the soft heap limit. Otherwise, unless GOMEMLIMIT is
-// set, tuneMemory sets a default limit of at most maxHeap and adjusts it in the background until
-// ctx is done.
+// tuneMemory configures the garbage collector, but does not override GOGC. A positive limit
+// (Config.MemoryLimit) becomes the soft heap limit. If neither limit nor GOMEMLIMIT is set,
+// tuneMemory chooses a limit of at most maxHeap and adjusts it in the background until ctx is done.
 func tuneMemory(ctx context.Context, limit, maxHeap int64) {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
@@ -95,10 +94,10 @@ func tuneMemory(ctx context.Context, limit, maxHeap int64) {
 	}
 }
 
-// adjustMemoryLimit keeps the default memory limit at least 50% above the live heap, up to maxHeap.
-// A fixed limit would be too low with many drives and small writes, because the database tables
-// that are being built would exceed it. The garbage collector would then run continuously, which
-// used a third of the CPU in measurements.
+// adjustMemoryLimit keeps the default memory limit at least 50% above the size of the live heap,
+// but no higher than maxHeap. A fixed limit would not work for small writes on a node with many
+// drives, because building the database tables would exceed it. The garbage collector would then
+// run continuously. In measurements, this used a third of the CPU.
 func adjustMemoryLimit(ctx context.Context, maxHeap int64) {
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	for set := min(defaultMemoryLimit, maxHeap); ; {

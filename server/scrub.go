@@ -9,7 +9,7 @@ import (
 	"holdfast/internal/kind"
 )
 
-// verifyGroupObjects reads and verifies all objects in a group for a deep scrub.
+// verifyGroupObjects reads and verifies all objects in a group. It is called during a deep scrub.
 func (s *server) verifyGroupObjects(ctx context.Context, group uint32, sink io.Writer, reportProgress func(fraction float64)) (repair.ObjectCounts, error) {
 	e := s.engine.Load()
 	if e == nil {
@@ -19,8 +19,8 @@ func (s *server) verifyGroupObjects(ctx context.Context, group uint32, sink io.W
 	return repair.ObjectCounts{Read: x.Read, Damaged: x.Damaged, Closed: x.KeyUnavailable, Unread: x.Unreadable}, err
 }
 
-// onDataRebuilt is called after silently corrupted shards have been rebuilt. It evicts the cached
-// blocks of the given data and clears its suspect mark.
+// onDataRebuilt is called after shards with silent corruption have been rebuilt. It evicts the data
+// from the block cache and stops treating it as suspect.
 func (s *server) onDataRebuilt(dataIDs []id.Data) {
 	s.mu.Lock()
 	c := s.core
@@ -36,8 +36,8 @@ func (s *server) onDataRebuilt(dataIDs []id.Data) {
 	}
 }
 
-// markDataSuspect marks the given data as suspect. It is called when the shards are inconsistent
-// but the corrupt shard cannot be identified.
+// markDataSuspect records that the given data may be corrupt. It is called when the shards are
+// inconsistent but the corrupt shard cannot be identified.
 func (s *server) markDataSuspect(dataIDs []id.Data) {
 	if e := s.engine.Load(); e != nil {
 		e.MarkSuspect(dataIDs)

@@ -204,8 +204,8 @@ func (s *server) open(ctx context.Context) error {
 	return s.openStandalone(st)
 }
 
-// initCore creates the metadata client and the shard fan-out, and publishes c as the server's core.
-// It does not need other nodes to be reachable.
+// initCore creates the metadata client and the shard reader and writer, and then makes c the
+// server's core. It works even if the other nodes are unreachable.
 func (s *server) initCore(c *core, host client.Host) (err error) {
 	st := c.storage
 	if c.meta, err = client.New(client.Config{Host: host}); err != nil {
@@ -245,7 +245,8 @@ func (s *server) initCore(c *core, host client.Host) (err error) {
 	return nil
 }
 
-// reportCorruptShard passes a corrupt or missing shard to the repairer, if it has been started.
+// reportCorruptShard notifies the repairer of a corrupt or missing shard. It does nothing if the
+// repairer has not been started.
 func (s *server) reportCorruptShard(shard node.Shard, d id.Drive, err error) {
 	if c := s.currentCore(); c != nil && c.repair != nil {
 		c.repair.ReportDamage(shard, d, err)
@@ -283,9 +284,9 @@ func (s *server) join(ctx context.Context) error {
 	return s.joinStandalone(ctx, scheme)
 }
 
-// registerAndStart registers the local drives, waits for a layout that includes them, and starts
-// the maintenance jobs and the engine. Steps that need the system group are run through the retry
-// callback. extraJobs are started and stopped together with the maintenance jobs.
+// registerAndStart registers the local drives and waits until the cluster layout includes them. It
+// then starts the maintenance jobs and the engine. It uses the retry callback to run each step that
+// needs the system group. extraJobs are started and stopped together with the maintenance jobs.
 func (s *server) registerAndStart(
 	ctx context.Context, members *cluster.Membership,
 	retry func(ctx context.Context, waitingFor string, op func(context.Context) error) error, extraJobs ...func(context.Context),
@@ -305,8 +306,8 @@ func (s *server) registerAndStart(
 	if s.cfg.Scheme != (erasure.Scheme{}) && s.cfg.Scheme != state.Scheme {
 		return fmt.Errorf("--scheme %s: the cluster has scheme %s, which cannot change; remove --scheme", s.cfg.Scheme, state.Scheme)
 	}
-	// The plan cannot be discarded earlier, because it holds the only copy of the scheme until the
-	// cluster record exists.
+	// Discard the formation plan only now. Until the cluster record exists, the plan holds the only
+	// copy of the erasure coding scheme.
 	if s.discardFormationPlan != nil {
 		if err := s.discardFormationPlan(); err != nil {
 			return err

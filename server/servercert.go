@@ -17,8 +17,8 @@ import (
 // purposePKI is the label for deriving the CA key from the root key.
 const purposePKI = "pki"
 
-// servingCertificate is the TLS certificate presented to clients. A temporary certificate is
-// replaced once the root key is known.
+// servingCertificate is the TLS certificate presented to clients. It may be a temporary certificate
+// until the root key is known.
 type servingCertificate struct {
 	current atomic.Pointer[func(*tls.ClientHelloInfo) (*tls.Certificate, error)]
 	final   bool
@@ -31,8 +31,8 @@ func (c *servingCertificate) getCertificate(hello *tls.ClientHelloInfo) (*tls.Ce
 
 // selectCertificate installs the operator's certificate if one is configured. Otherwise it installs
 // a certificate issued by the cluster's CA, and returns the path of the CA file that clients must
-// trust. Issuing requires the root key, so until that key is known, selectCertificate installs a
-// temporary certificate that lets /-/live and /-/ready respond.
+// trust. The CA cannot issue certificates until the root key is known. Until then,
+// selectCertificate installs a temporary certificate, so that /-/live and /-/ready can respond.
 func (s *server) selectCertificate() (caPath string, err error) {
 	c := &s.certificate
 	if c.final {
@@ -102,8 +102,8 @@ func renameStaleCerts(cfg *config, files []string) error {
 	return nil
 }
 
-// temporaryCertificate returns the certificate from an earlier start if there is one, and otherwise
-// generates one in memory.
+// temporaryCertificate returns the certificate that was saved at an earlier start. If there is
+// none, it generates a certificate in memory.
 func temporaryCertificate(cfg *config) (func(*tls.ClientHelloInfo) (*tls.Certificate, error), error) {
 	dir := cfg.certsDir()
 	if pair, err := pki.LoadKeyPair(filepath.Join(dir, "public.crt"), filepath.Join(dir, "private.key")); err == nil {

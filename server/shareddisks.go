@@ -32,8 +32,8 @@ func (s *storage) warnSharedFileSystems() {
 	}
 }
 
-// warnSharedDisks warns about file systems that share a physical disk, such as partitions or
-// logical volumes. paths lists the drives on each file system.
+// warnSharedDisks logs a warning if several file systems are on the same physical disk, for example
+// on different partitions or logical volumes. paths lists the drives on each file system.
 func (s *storage) warnSharedDisks(paths map[uint64][]string) {
 	onDisk := map[string][]string{}
 	for _, drives := range paths {

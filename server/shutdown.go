@@ -9,7 +9,8 @@ import (
 // shutdownStage identifies a component that must be stopped when the server shuts down.
 type shutdownStage int
 
-// The shutdown stages, in order. Each component may depend on those that are stopped after it.
+// The shutdown stages, in the order in which they run. A component may depend only on components
+// that are stopped later.
 const (
 	stageClients     shutdownStage = iota // in-flight requests need all other components
 	stageAccessLogs                       // stores the log lines of the last requests as objects
@@ -41,8 +42,9 @@ func (h *shutdownHooks) stop() error {
 	return errors.Join(errs...)
 }
 
-// onShutdown registers stop as the hook for stage. Because stop may hang on a disk or a peer,
-// shutdown waits for it for at most backgroundStopTimeout.
+// onShutdown registers the function that stops the component of the given stage. The function may
+// block on a disk or a peer, so shutdown waits no longer than backgroundStopTimeout for it to
+// return.
 func (s *server) onShutdown(stage shutdownStage, stop func()) {
 	s.shutdown[stage] = func() error {
 		if !runWithTimeout(backgroundStopTimeout, stop) {
@@ -72,8 +74,8 @@ func (s *server) drainClients() error {
 	return err
 }
 
-// announceShutdown transfers the leadership of this node's groups and notifies the other nodes that
-// it is stopping.
+// announceShutdown transfers the leadership of this node's groups, and then notifies the other
+// nodes that this node is stopping.
 func (s *server) announceShutdown() error {
 	if c := s.currentCore(); c != nil {
 		s.network.resign(c.storage.host)
@@ -83,8 +85,8 @@ func (s *server) announceShutdown() error {
 	return nil
 }
 
-// deregisterTimeout is how long a stopping front node waits to be removed from the node list. If it
-// times out, the other nodes remove it later.
+// deregisterTimeout is how long a front node waits during shutdown to be removed from the node
+// list. If the timeout expires, the other nodes remove the entry later.
 const deregisterTimeout = 2 * time.Second
 
 func (s *server) deregisterFrontNode() {

@@ -22,8 +22,8 @@ import (
 // standaloneNodeID returns the node ID of a standalone server, which equals its cluster ID.
 func standaloneNodeID(c id.Cluster) id.Node { return id.Node(c) }
 
-// openStandalone creates the cluster directory and the core of a standalone server from its open
-// drives.
+// openStandalone creates the cluster directory and the core for a standalone server. The drives
+// must already be open.
 func (s *server) openStandalone(st *storage) (err error) {
 	name, _ := os.Hostname() // on error, the node is displayed by its ID
 	s.directory, err = cluster.NewDirectory(cluster.DirectoryConfig{
@@ -47,8 +47,8 @@ func (s *server) openStandalone(st *storage) (err error) {
 	return nil
 }
 
-// joinStandalone is the part of server.join that is specific to standalone servers. It does not
-// retry, because all replicas are local and the system group already has a leader.
+// joinStandalone implements server.join for a standalone server. It does not retry, because all
+// replicas are local and the system group already has a leader.
 func (s *server) joinStandalone(ctx context.Context, scheme erasure.Scheme) error {
 	once := func(ctx context.Context, _ string, try func(context.Context) error) error { return try(ctx) }
 	return s.registerAndStart(ctx, &cluster.Membership{

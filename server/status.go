@@ -22,20 +22,21 @@ const (
 	// readyTimeout is how long /-/ready waits for the groups. Most health probes time out after one
 	// second.
 	readyTimeout = 800 * time.Millisecond
-	// startupGracePeriod is the time after startup during which a node reports itself as not ready
-	// if there are cluster-wide problems. This makes a rolling restart wait for the cluster to
-	// recover before it moves to the next node.
+	// startupGracePeriod is the period after startup during which any cluster-wide problem causes
+	// the node to report that it is not ready. A rolling restart therefore waits for the cluster to
+	// recover before it restarts the next node.
 	startupGracePeriod = 2 * time.Minute
 )
 
-// checkReadiness returns the reasons why this node is not ready, and the problems that affect the
-// whole cluster. After startup, cluster-wide problems make the node unready only if most reads
-// fail. Sending clients to another node would not help, because it has the same problems.
+// checkReadiness returns two lists: the reasons why this node is not ready, and the problems that
+// affect the whole cluster. After startup, the node remains ready despite cluster-wide problems
+// unless most reads fail. Sending clients to another node would not help, because every node has
+// the same problems.
 func (s *server) checkReadiness(r *http.Request) (reasons, degraded []string) {
 	c := s.currentCore()
 	if peers := s.peers.Load(); peers != nil {
-		// Incompatible peers make this node unready only until it has seen a healthy cluster. After
-		// that, the peers are assumed to be at fault.
+		// Report incompatible peers as a readiness failure only if this node has never seen the
+		// cluster healthy. Otherwise assume that the peers are at fault.
 		if h := s.frontend.apis.Load(); h == nil || !h.seenHealthy.Load() {
 			reasons = peers.IncompatiblePeers()
 		}
@@ -78,8 +79,9 @@ func (s *server) checkReadiness(r *http.Request) (reasons, degraded []string) {
 	return nil, degraded
 }
 
-// isUnready reports whether cluster-wide problems make this node unready. It returns true if most
-// reads fail, or if the node started recently and has not yet seen a healthy cluster.
+// isUnready reports whether this node should fail its readiness check because of cluster-wide
+// problems. It returns true if most reads fail, or if the node started recently and has not yet
+// seen a healthy cluster.
 func (h *handlers) isUnready(problems []string, readsFailing bool, now time.Time) bool {
 	if len(problems) == 0 {
 		h.seenHealthy.Store(true)
@@ -87,7 +89,8 @@ func (h *handlers) isUnready(problems []string, readsFailing bool, now time.Time
 	return readsFailing || !h.seenHealthy.Load() && now.Sub(h.since) < startupGracePeriod
 }
 
-// countLeaderless returns the number of groups that do not respond, and the error from one of them.
+// countLeaderless returns the number of groups that do not respond. It also returns the error from
+// one of those groups.
 func (s *server) countLeaderless(ctx context.Context, c *core) (n int, err error) {
 	if s.network != nil {
 		return s.network.countLeaderless(ctx)
@@ -135,9 +138,10 @@ func (s *server) driveStats() []telemetry.Drive {
 	return append(all, unopenedDriveStats(s.cfg.Data, all)...)
 }
 
-// unopenedDriveStats returns an offline entry for each data directory without an open drive, for
-// example because its disk was missing at startup. These entries keep alerts firing even after the
-// drive's data has been rebuilt elsewhere. Only the path identifies each entry.
+// unopenedDriveStats returns metrics for the data directories that have no open drive, for example
+// because the disk was missing at startup. Each one is reported as an offline drive and identified
+// only by its path. This keeps alerts firing even after the drive's data has been rebuilt
+// elsewhere.
 func unopenedDriveStats(dirs []string, openDrives []telemetry.Drive) (offline []telemetry.Drive) {
 	for _, path := range dirs {
 		if !slices.ContainsFunc(openDrives, func(d telemetry.Drive) bool { return filepath.Clean(d.Path) == filepath.Clean(path) }) {
@@ -197,16 +201,16 @@ func (s *server) repairStats() telemetry.Repair {
 	}
 }
 
-// allDrivesUp reports whether all drives are up. A drive that is down reduces redundancy, because
-// its data is not rebuilt as long as the drive may still return.
+// allDrivesUp reports whether all drives are up. Redundancy is reduced while a drive is down,
+// because its data is not rebuilt as long as the drive may come back online.
 func (s *server) allDrivesUp() bool {
 	drives := s.directory.View().Drives
 	return !slices.ContainsFunc(drives, func(d cluster.DriveView) bool { return cluster.EffectiveDriveState(&d, false) == cluster.DriveDown })
 }
 
-// allGroupsRedundant reports whether, as far as this node knows, every group has a leader and all
-// of its voters are available. A group whose healthy replica is being moved still counts as
-// redundant.
+// allGroupsRedundant reports whether every group has a leader and all voters are available, as far
+// as this node knows. A group still counts as redundant while one of its healthy replicas is being
+// moved.
 func (s *server) allGroupsRedundant(c *core) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), statusTimeout)
 	defer cancel()
@@ -214,8 +218,8 @@ func (s *server) allGroupsRedundant(c *core) bool {
 }
 
 // waitForLeaders waits until every group has a leader. After ElectionTimeout, it logs an error and
-// waits only for the system group. The other groups can recover later, when missing drives return
-// or an operator revives them.
+// waits only for the system group. The other groups can recover later, when the missing drives come
+// back online or an operator runs the revive command.
 func (s *storage) waitForLeaders(ctx context.Context) error {
 	waiting, cancel := context.WithTimeout(ctx, s.cfg.ElectionTimeout)
 	defer cancel()
@@ -241,6 +245,6 @@ func (s *storage) waitForLeaders(ctx context.Context) error {
 	return nil
 }
 
-// noQuorumMessage is logged when too many drives are missing to elect a leader.
+// noQuorumMessage is logged when no leader can be elected because too many drives are missing.
 const noQuorumMessage = "the metadata has no quorum because too many drives are missing. Check that all drives are mounted and listed in --data. " +
 	"If they are permanently lost, see \"holdfast admin revive\""

@@ -14,9 +14,10 @@ import (
 	"holdfast/internal/wait"
 )
 
-// Timers wake an idle server hundreds of times per second. Most belong to Badger, which runs two
-// per drive that poll for compaction work every 50 ms. The wake-ups cost more than the work itself,
-// so an idle server increases its timer slack, which lets Linux coalesce them.
+// Timers wake an idle server hundreds of times per second. Most of them belong to Badger, which
+// uses two timers per drive to poll for compaction work every 50 ms. The wake-ups cost more than
+// the work itself. An idle server therefore increases its timer slack, so that Linux can coalesce
+// the wake-ups.
 //
 // A busy server must use the default slack. The Go scheduler sleeps for microseconds when threads
 // share work, and a large slack doubles the latency of a small PUT.
@@ -28,11 +29,11 @@ const (
 	defaultSlack = 50_000
 	// idleCheckInterval is how often the server checks whether it is idle.
 	idleCheckInterval = 250 * time.Millisecond
-	// minIdleChecks is the number of consecutive idle checks (ten seconds) after which the slack is
-	// increased.
+	// minIdleChecks is the number of consecutive checks that must find the server idle before the
+	// timer slack is increased. It corresponds to ten seconds.
 	minIdleChecks = 40
-	// maxIdleBytes is the maximum number of bytes that a server can write to drives and connections
-	// between two checks and still count as idle. It allows for heartbeats and other background
+	// maxIdleBytes is the maximum number of bytes that an idle server may write to drives and
+	// connections between two checks. It leaves a margin for heartbeats and other background
 	// traffic.
 	maxIdleBytes = 64 << 10
 )
@@ -62,7 +63,8 @@ func coalesceTimersWhenIdle(ctx context.Context, logger *slog.Logger) {
 	}
 }
 
-// idleDetector determines from the process's write volume whether the server is idle.
+// idleDetector determines whether the server is idle, based on the number of bytes that the process
+// writes.
 type idleDetector struct {
 	written    uint64 // total bytes written at the last check
 	idleChecks int    // number of consecutive idle checks
@@ -96,9 +98,10 @@ func writtenBytes() (uint64, error) {
 	return 0, fmt.Errorf("%s has no %q field", path, field)
 }
 
-// setTimerSlack sets the timer slack of the runtime's monitor thread to monitorThread nanoseconds,
-// and the slack of all other threads to otherThreads nanoseconds. A thread created in the meantime
-// may inherit the old slack, so setTimerSlack repeats until it finds no new thread.
+// setTimerSlack sets the timer slack of every thread. The runtime's monitor thread gets the value
+// monitorThread, and the remaining threads get otherThreads. Both values are in nanoseconds. A
+// thread that is created during the call may inherit the old slack, so setTimerSlack repeats the
+// update until it finds no new threads.
 func setTimerSlack(otherThreads, monitorThread int) error {
 	first, err := monitorThreadID()
 	if err != nil {

@@ -20,8 +20,8 @@ type unopenedDrives struct {
 }
 
 const (
-	// adviceAutomatic is the advice for a drive that the node opens automatically once the problem
-	// is fixed.
+	// adviceAutomatic is the advice shown if the node will open the drive automatically once the
+	// problem is fixed.
 	adviceAutomatic = "Once this is fixed, the node opens the drive automatically"
 	// adviceFreeSpace is the advice for a drive whose file system is full.
 	adviceFreeSpace = "Free up space on its file system; the node then opens the drive automatically"
@@ -31,8 +31,8 @@ const (
 	adviceRestart = "Restart the node to try again"
 )
 
-// retryAdvice returns the advice for a drive that failed to open with err, or "" if it is not
-// retried.
+// retryAdvice returns the advice to show for a drive that could not be opened because of err. It
+// returns "" if the node will not retry opening the drive.
 func retryAdvice(err error) string {
 	switch {
 	case kind.Is(err, kind.Full):

@@ -19,15 +19,15 @@ const (
 	// lifecycleIntervalEnv shortens the lifecycle interval, so that a scan begins soon after the
 	// server starts.
 	lifecycleIntervalEnv = "HOLDFAST_LIFECYCLE_INTERVAL=1m"
-	// lifecycleSampleSize is the number of objects that must be scanned before the cost is
-	// computed. Scans are rate-limited, so a full scan would take too long.
+	// lifecycleSampleSize is the number of objects over which the cost of a lifecycle scan is
+	// measured. Scans are rate-limited, so a full scan would take too long.
 	lifecycleSampleSize = 50_000
 	// deleteConcurrency is the number of clients that empty the bucket.
 	deleteConcurrency = 32
 )
 
-// measureLifecycle measures the CPU cost of scanning objects for a lifecycle rule that expires none
-// of them.
+// measureLifecycle measures the CPU cost of a lifecycle scan. It uses a rule that does not expire
+// any object.
 func (m *measurement) measureLifecycle(ctx context.Context) error {
 	m.Stop()
 	m.Env = []string{lifecycleIntervalEnv}
@@ -67,7 +67,7 @@ func (m *measurement) measureLifecycle(ctx context.Context) error {
 	}
 }
 
-// readMetric returns the value of a server metric that has no labels.
+// readMetric returns the value of the named server metric. The metric must have no labels.
 func (m *measurement) readMetric(ctx context.Context, name string) (float64, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, m.Client.EndpointURL().String()+"/-/metrics", nil)
 	if err != nil {

@@ -26,8 +26,8 @@ import (
 
 const (
 	bucket = "scale"
-	// minObjects is the smallest supported object count. It ensures that the listed folders are not
-	// empty.
+	// minObjects is the smallest supported object count. With fewer objects, the folders used to
+	// measure listings could be empty.
 	minObjects = 1000
 	// checkpointInterval is the number of objects written between updates of the progress file.
 	checkpointInterval = 50_000
@@ -145,7 +145,7 @@ func (f *filler) writeObjects(ctx context.Context, engine *object.Engine, start,
 	return context.Cause(ctx)
 }
 
-// objectBody returns the content of object n, which starts with its number.
+// objectBody returns the content of object n. The content starts with the number n.
 func (f *filler) objectBody(n int) []byte {
 	b := make([]byte, f.size)
 	copy(b, strconv.Itoa(n))

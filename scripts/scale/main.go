@@ -50,8 +50,8 @@ func main() {
 	}
 }
 
-// parseObjectCounts parses the --objects flag. It sorts the counts, so that each fill builds on the
-// previous one.
+// parseObjectCounts parses the --objects flag. It sorts the counts in ascending order, so that each
+// round can reuse the objects from the previous round.
 func parseObjectCounts(list string) (counts []int, err error) {
 	for text := range strings.SplitSeq(list, ",") {
 		n, err := strconv.Atoi(strings.TrimSpace(text))

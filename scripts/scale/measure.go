@@ -29,7 +29,8 @@ const (
 	repairTimeout = 6 * time.Hour
 )
 
-// step is one named measurement. It starts with the server running and must leave it running.
+// step is one named measurement. The server is running when a step starts, and must be running when
+// it ends.
 type step struct {
 	name string
 	do   func(m *measurement, ctx context.Context) error
@@ -88,7 +89,7 @@ func (m *measurement) recordResult(name, unit string, value float64) {
 	m.results = append(m.results, result{name, unit, value})
 }
 
-// waitIdle waits until the server has finished the background work from its startup or from the
+// waitIdle waits until the server has finished any background work caused by its startup or by the
 // previous step.
 func (m *measurement) waitIdle(ctx context.Context) error {
 	const pollInterval, idle, timeout = 2 * time.Second, 200 * time.Millisecond, 10 * time.Minute
@@ -193,7 +194,8 @@ func (m *measurement) put(ctx context.Context, key string) error {
 	return err
 }
 
-// extraKey returns a key that the filler does not write, but that sorts among the filler's keys.
+// extraKey returns a key that the filler never writes. It sorts immediately after the key of object
+// n.
 func extraKey(n int) string { return objectKey(n) + "+" }
 
 func (m *measurement) measurePut(ctx context.Context) error {
@@ -255,8 +257,8 @@ func (m *measurement) measureList(ctx context.Context) error {
 func (m *measurement) measureRestart(ctx context.Context) error {
 	m.Stop()
 	err := m.measureStartup(ctx, "start after a clean stop")
-	// Measure memory immediately after the start, before uncollected garbage hides how it grows
-	// with the object count.
+	// Measure memory immediately after startup. Later, uncollected garbage would hide the effect of
+	// the object count.
 	m.recordResult("memory after start", "MiB", float64(m.Memory())/(1<<20))
 	return err
 }

@@ -21,8 +21,8 @@ const (
 	copyTimeout    = 10 * time.Minute
 )
 
-// measureImport measures an import of the bucket by a second server. It stops after copySampleSize
-// objects.
+// measureImport measures the cost of importing the bucket into a second server. It stops after
+// copySampleSize objects.
 func (m *measurement) measureImport(ctx context.Context) error {
 	return m.withSecondServer(ctx, func(other *solo.Server) error {
 		root := filepath.Join(other.Dir, "root.env")

@@ -25,8 +25,8 @@ type filler struct {
 	account string // ID of the first account
 }
 
-// fill stores an example of every kind of data. Responses that depend on all of the data, such as
-// listings, are recorded after the last write.
+// fill stores an example of every kind of data. Listings and other responses that depend on all the
+// data are recorded after the last write.
 func fill(ctx context.Context, c *set.Client, s *set.Set) error {
 	f := &filler{ctx: ctx, c: c, s: s}
 	f.createIdentities()
@@ -129,8 +129,8 @@ func (f *filler) recordGet(target string, prefixes ...string) {
 	}
 }
 
-// recordRejection sends a request that must be rejected, and records the error code that later
-// releases must return for it. The error message is not recorded, so it may change.
+// recordRejection sends a request that the server must reject, and records the error code. Later
+// releases must return the same code. They may change the error message, which is not recorded.
 func (f *filler) recordRejection(r set.Request) {
 	f.recordResponse(r, "Error/Code=", "code=")
 	if n := len(f.s.Answers); f.err == nil && f.s.Answers[n-1].Status/100 != 4 {
@@ -150,7 +150,8 @@ func (f *filler) putObject(bucket, key string, length int, useSSEC bool, header 
 // volatileHeaders lists the headers that vary between responses and are not recorded.
 var volatileHeaders = []string{"Date", "X-Amz-Request-Id", "X-Amz-Id-2", "Server", "Connection"}
 
-// recordObject records an object whose content is generated test data of the given length.
+// recordObject adds an object to the manifest. The object must contain length bytes of generated
+// test data.
 func (f *filler) recordObject(bucket, key, version string, length int, useSSEC bool) {
 	f.recordObjectContent(bucket, key, version, set.Content(length), useSSEC)
 }
@@ -174,8 +175,8 @@ func (f *filler) recordObjectContent(bucket, key, version string, content []byte
 	f.s.Objects = append(f.s.Objects, o)
 }
 
-// startUpload creates a multipart upload and uploads parts with the given lengths, keyed by part
-// number. It returns the upload ID and the parts' ETags.
+// startUpload creates a multipart upload and uploads its parts. partLengths maps each part number
+// to the length of that part. startUpload returns the upload ID and the ETags of the parts.
 func (f *filler) startUpload(bucket, key string, useSSEC bool, partLengths map[int]int, header ...string) (id string, etags map[int]string) {
 	r := f.send(set.Request{Method: "POST", Target: set.ObjectTarget(bucket, key, "", "uploads="), CustomerKey: useSSEC, Header: pairsToMap(header)})
 	id, etags = xmlValue(r, "UploadId"), map[int]string{}

@@ -33,8 +33,8 @@ func allowPolicy(action, resource string) string {
 	return `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"` + action + `","Resource":"` + resource + `"}]}`
 }
 
-// createIdentities creates users, groups, roles and policies, and a second account that owns a
-// bucket.
+// createIdentities creates users, groups, roles and policies. It also creates a second account that
+// owns a bucket.
 func (f *filler) createIdentities() {
 	caller := f.send(queryRequest("sts", "GetCallerIdentity"))
 	f.account = xmlValue(caller, "Account")
@@ -96,7 +96,8 @@ func (f *filler) recordExport() {
 	f.s.Export = export.Sealed
 }
 
-// createAccessKey creates an access key for user and saves it in the set under name.
+// createAccessKey creates an access key for a user and saves it in the data set under the given
+// name.
 func (f *filler) createAccessKey(name, user string) {
 	r := f.callIAM("CreateAccessKey", "UserName", user)
 	f.s.Identities[name] = set.Identity{AccessKey: xmlValue(r, "AccessKeyId"), SecretKey: xmlValue(r, "SecretAccessKey")}

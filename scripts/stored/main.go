@@ -76,17 +76,17 @@ func makeSets(ctx context.Context, binary, dir, release string) error {
 	return nil
 }
 
-// setSpec describes the deployment that produces a data set. If stopSignal is SIGKILL, the last
-// commands exist only in the Raft log, and the release that opens the set must replay them. After a
-// clean shutdown, they have already been applied to the database.
+// setSpec describes the deployment that produces a data set. If stopSignal is SIGKILL, the most
+// recent commands exist only in the Raft log, and a server that opens the set must replay them. If
+// the deployment is shut down cleanly, all commands have already been applied to the database.
 type setSpec struct {
 	name          string
 	nodes, drives int
 	stopSignal    syscall.Signal
 }
 
-// makeSet populates a new server or cluster, stops it, archives its drives, and verifies the result
-// with the same binary.
+// makeSet creates a data set. It fills a new server or cluster with data, stops it, and archives
+// its drives. It then verifies the set with the same binary.
 func makeSet(ctx context.Context, binary, path, release string, spec setSpec) error {
 	dir, err := os.MkdirTemp("", "stored")
 	if err != nil {
@@ -108,9 +108,9 @@ func makeSet(ctx context.Context, binary, path, release string, spec setSpec) er
 	if err := newSecret(ctx, binary, filepath.Join(dir, set.SecretName)); err != nil {
 		return err
 	}
-	// Start the servers three times. The first run lasts until the system group has recorded its
-	// start token. The other two runs end before their tokens are recorded, so start.json ends up
-	// with both a recorded token and a list of pending tokens.
+	// Start the servers three times, so that start.json contains both a recorded token and a list
+	// of pending tokens. The first run lasts until the system group has recorded the start token.
+	// The other two runs stop before their tokens are recorded.
 	if err := withServers(ctx, binary, dir, s, syscall.SIGTERM, func(*set.Client) error { return awaitStartTokens(ctx, dir, s) }); err != nil {
 		return err
 	}

@@ -12,8 +12,8 @@ import (
 	"holdfast/scripts/stored/set"
 )
 
-// startTokenTimeout is the maximum time to wait for start tokens to be recorded. A node records
-// them 30 s after it starts.
+// startTokenTimeout is the maximum time to wait for the nodes to record their start tokens. Each
+// node does so 30 s after it starts.
 const startTokenTimeout = 2 * time.Minute
 
 // awaitStartTokens waits until the system group has recorded the start token of every drive.
@@ -55,7 +55,7 @@ func recordStarts(dir string, s *set.Set) error {
 	return nil
 }
 
-// countAuditLines records the length of each node's audit log in the manifest.
+// countAuditLines counts the lines in each node's audit log and stores the counts in the manifest.
 func countAuditLines(dir string, s *set.Set) error {
 	for n := range s.Nodes {
 		files, err := s.AuditFiles(dir, n)

@@ -11,7 +11,7 @@ import (
 // minPartSize is the minimum size of every part except the last.
 const minPartSize = 5 << 20
 
-// farFuture is a retention date that will not expire while these tests are in use.
+// farFuture is a retention date that will not be reached while these tests are in use.
 const farFuture = "2999-01-01T00:00:00Z"
 
 // storePlainObjects stores unencrypted objects: empty, inline, single-stripe and multi-stripe.
@@ -34,14 +34,14 @@ func (f *filler) storePlainObjects() {
 }
 
 // storeEncryptedObjects stores objects with each kind of encryption. SSE-C uses envelope version 1,
-// and the others use version 2.
+// and SSE-S3 and SSE-KMS use version 2.
 func (f *filler) storeEncryptedObjects() {
 	const sse, keyID = "X-Amz-Server-Side-Encryption", "X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id"
 	f.put("/sealed", "")
 	large := 70_000 // two chunks
 	if len(f.s.Nodes) > 1 {
-		// Two stripes. The three drives hold identical bytes, which compress to one copy in the
-		// archive.
+		// An object of this size spans two stripes. All three drives hold identical bytes, so the
+		// compressed archive needs space for only one copy.
 		large = 1_100_000
 	}
 	for _, length := range []int{0, 1000, large} {
@@ -62,8 +62,8 @@ func (f *filler) storeEncryptedObjects() {
 	f.recordRejection(set.Request{Method: "PUT", Target: "/sealed/no", Header: map[string]string{sse: "aws:kms", keyID: "disabled"}})
 }
 
-// storeMultipartObject creates and completes a multipart upload. Integers in args are part lengths,
-// and strings are alternating header names and values.
+// storeMultipartObject creates and completes a multipart upload. Each integer in args is the length
+// of a part. The strings in args are alternating header names and values.
 func (f *filler) storeMultipartObject(bucket, key string, useSSEC bool, args ...any) {
 	lengths, content := map[int]int{}, []byte(nil)
 	var header []string
@@ -88,9 +88,9 @@ func (f *filler) storeMultipartObject(bucket, key string, useSSEC bool, args ...
 	f.recordObjectContent(bucket, key, "", content, useSSEC)
 }
 
-// createOpenUploads creates multipart uploads and leaves them incomplete. To keep the archive
-// small, it uploads only the last part of each: all other parts must be large, and encrypted data
-// does not compress.
+// createOpenUploads creates multipart uploads and leaves them incomplete. It uploads only the last
+// part of each, to keep the archive small. All other parts would have to be large, and encrypted
+// data does not compress.
 func (f *filler) createOpenUploads() {
 	f.put("/open", "")
 	for _, u := range []struct {
@@ -111,8 +111,8 @@ func (f *filler) createOpenUploads() {
 	}
 }
 
-// storeVersions stores several versions of a key, delete markers, and null versions written before
-// versioning was enabled and after it was suspended.
+// storeVersions stores several versions of a key, as well as delete markers. It also writes null
+// versions, both before versioning is enabled and after it is suspended.
 func (f *filler) storeVersions() {
 	f.put("/versions", "")
 	f.putObject("versions", "key", 10, false) // the null version

@@ -10,7 +10,7 @@ import (
 )
 
 // storeReplicas adds a replication source, and uses its credentials to replicate a version and a
-// delete marker. Both keep the timestamps that the source sends, which requires protocol level 3.
+// delete marker. The server preserves their original timestamps, which requires protocol level 3.
 func (f *filler) storeReplicas() {
 	const (
 		version  = "0123456789abcdef0123456789abcdef"
@@ -37,8 +37,8 @@ func (f *filler) storeReplicas() {
 	f.recordGet("/replicas?versions=")
 	f.recordGet(adminPath("replication/sources"), "sources/")
 
-	// Replicating a version is idempotent, so the same request can be replayed later to verify the
-	// source's access key and its allowed buckets.
+	// Replication requests are idempotent, so this request can be replayed later. The replay
+	// verifies that the source's access key is still valid for the bucket.
 	f.recordResponse(put)
 	put.Target = "/versions/key"
 	f.recordRejection(put)

@@ -27,8 +27,9 @@ func newSecret(ctx context.Context, binary, path string) error {
 	return nil
 }
 
-// withServers starts a process for each node of the set, calls fn with a client for the first node,
-// and stops the nodes with stopSignal. It forms a new cluster if the set has no CA yet.
+// withServers starts a process for each node of the data set and calls fn with a client for the
+// first node. It then stops the nodes with stopSignal. If the set has no CA yet, the nodes form a
+// new cluster.
 func withServers(ctx context.Context, binary, dir string, s *set.Set, stopSignal syscall.Signal, fn func(*set.Client) error) (err error) {
 	var addresses []string
 	for range 3 * len(s.Nodes) {

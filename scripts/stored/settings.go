@@ -80,16 +80,16 @@ func (f *filler) enableAccessLog() {
 	f.s.AccessLog = &set.AccessLog{Bucket: "logged", Target: "logs", Prefix: "logged/"}
 }
 
-// recordUsageByWriter stores an object as an IAM user and records the per-user usage report, which
-// requires protocol level 3.
+// recordUsageByWriter stores an object as an IAM user and then records the report of usage per
+// user. The report requires protocol level 3.
 func (f *filler) recordUsageByWriter() {
 	f.send(set.Request{As: "bob", Method: "PUT", Target: "/plain/bob", Body: string(set.Content(77))})
 	f.recordObject("plain", "bob", "", 77, false)
 	f.recordGet(adminPath("usage?prefix=plain&users=true"), "buckets/users/")
 }
 
-// recordAuditSearches records the results of audit log searches. Each search ends at the current
-// time, so that entries added later do not change its result.
+// recordAuditSearches records the results of several audit log searches. Each search covers a
+// period that ends at the current time, so that later entries do not change its result.
 func (f *filler) recordAuditSearches() {
 	until := "&until=" + url.QueryEscape(time.Now().UTC().Format(time.RFC3339Nano))
 	for _, filter := range []string{"bucket=versions&key=deleted&changes=true", "user=bob", "operation=iam:PutUserPolicy"} {

@@ -13,8 +13,8 @@ import (
 	"holdfast/seal"
 )
 
-// maxSaveAttempts is the maximum number of attempts for an update that conflicts with concurrent
-// updates.
+// maxSaveAttempts is the maximum number of attempts to save a record when concurrent updates cause
+// conflicts.
 const maxSaveAttempts = 4
 
 // KeyInfo describes a master key.
@@ -27,7 +27,7 @@ type KeyInfo struct {
 	Versions int
 }
 
-// List reloads the store and returns all master keys, sorted by name.
+// List reloads the records from the store and returns all master keys, sorted by name.
 func (b *Builtin) List(ctx context.Context) ([]KeyInfo, error) {
 	if err := b.load(ctx, b.cfg.Now()); err != nil {
 		return nil, err
@@ -93,8 +93,8 @@ func (b *Builtin) Enable(ctx context.Context, name string) error {
 	return b.updateRecord(ctx, name, func(r *record) error { r.state = stateEnabled; return nil })
 }
 
-// updateRecord applies edit to the stored record of a key, and retries if a concurrent update
-// conflicts.
+// updateRecord calls edit to modify the stored record of a key. It retries if the change conflicts
+// with a concurrent update.
 func (b *Builtin) updateRecord(ctx context.Context, name string, edit func(*record) error) error {
 	for try := 1; ; try++ {
 		if err := b.load(ctx, b.cfg.Now()); err != nil {
@@ -147,8 +147,8 @@ func (b *Builtin) addVersion(r *record, now time.Time) error {
 	if _, err := io.ReadFull(b.cfg.Rand, key); err != nil {
 		return fmt.Errorf("kms: read random bytes: %w", err)
 	}
-	// Prevent Close from zeroing the wrapping key during the wrap. Otherwise the saved key could
-	// never be decrypted.
+	// Prevent Close from zeroing the wrapping key while it is in use. Otherwise the new version of
+	// the master key could never be decrypted.
 	b.mu.RLock()
 	wrapped, err := wrapParams{domain: domainMaster, name: r.name, version: number}.wrap(b.wrappingKey, key, b.cfg.Rand)
 	b.mu.RUnlock()

@@ -17,7 +17,8 @@ type BucketConfig struct {
 	// MaxAge is how long a generated or decrypted data key is cached. A cached key remains usable
 	// for up to this long after its master key is disabled. The default is 5 minutes.
 	MaxAge time.Duration
-	// MaxUses is the maximum number of objects wrapped under one bucket key. The default is 10,000.
+	// MaxUses is the maximum number of objects that may share one bucket key. The default is
+	// 10,000.
 	MaxUses int
 	// MaxKeys is the maximum number of cached keys; the least recently used key is evicted first.
 	// The default is 4,096, which takes about 1 MiB.
@@ -40,8 +41,8 @@ type BucketKeyCache struct {
 	lru     *list.List                    // most recently used first
 }
 
-// bucketKeyID is the cache key of an entry. The context includes the bucket's ARN, so buckets never
-// share an entry.
+// bucketKeyID identifies an entry in the cache. Its encryption context includes the bucket's ARN,
+// so two buckets never share an entry.
 type bucketKeyID struct {
 	keyID, context string
 	blob           string // empty for the key that wraps new objects
@@ -75,14 +76,14 @@ func NewBucketKeyCache(cfg BucketConfig) (*BucketKeyCache, error) {
 	return &BucketKeyCache{cfg: cfg, entries: map[bucketKeyID]*list.Element{}, lru: list.New()}, nil
 }
 
-// ForWrite returns a copy of the data key for wrapping new objects. The caller must zero it.
+// ForWrite returns a copy of the bucket key to use for new objects. The caller must zero the copy.
 func (b *BucketKeyCache) ForWrite(ctx context.Context, k KMS, keyID string, encContext seal.Context) (DataKey, error) {
 	id := bucketKeyID{keyID: keyID, context: string(encContext.Canonical())}
 	return b.getOrFetch(ctx, id, func() (DataKey, error) { return k.GenerateDataKey(ctx, keyID, encContext) })
 }
 
-// ForRead decrypts the bucket key in blob, or finds it in the cache, and returns a copy. The caller
-// must zero the copy.
+// ForRead returns a copy of the bucket key that is wrapped in blob. It decrypts the blob only if
+// the key is not cached. The caller must zero the copy.
 func (b *BucketKeyCache) ForRead(ctx context.Context, k KMS, keyID string, blob []byte, encContext seal.Context) (*seal.KMSKey, error) {
 	id := bucketKeyID{keyID: keyID, context: string(encContext.Canonical()), blob: string(blob)}
 	d, err := b.getOrFetch(ctx, id, func() (DataKey, error) {
@@ -93,7 +94,7 @@ func (b *BucketKeyCache) ForRead(ctx context.Context, k KMS, keyID string, blob 
 }
 
 // getOrFetch returns the cached key, or calls fetch to get it from the KMS. Concurrent callers
-// share one KMS call and its result, even an error. If each of them retried in turn, an
+// share the result of one KMS call, even if that call fails. If they retried one after another, an
 // unresponsive KMS would block the last caller for minutes.
 func (b *BucketKeyCache) getOrFetch(ctx context.Context, id bucketKeyID, fetch func() (DataKey, error)) (DataKey, error) {
 	for {
@@ -163,8 +164,8 @@ func (b *BucketKeyCache) fillEntry(ctx context.Context, e *bucketEntry, fetch fu
 	return fetched, nil
 }
 
-// copyKey returns a copy of the entry's key. If the key is missing, has expired or has reached
-// MaxUses, copyKey evicts the entry and returns false, in which case the caller should retry.
+// copyKey returns a copy of the entry's key. If the key is missing, has expired or has been used
+// MaxUses times, copyKey evicts the entry and returns false. The caller should then retry.
 func (b *BucketKeyCache) copyKey(e *bucketEntry) (DataKey, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -192,8 +193,8 @@ func (b *BucketKeyCache) evictLocked(e *bucketEntry) {
 	e.key = nil
 }
 
-// Invalidate evicts all keys under the given master key, or every key if keyID is empty. Call it
-// after a master key is disabled or rotated on this node.
+// Invalidate evicts all bucket keys that are wrapped under the given master key. If keyID is empty,
+// it clears the whole cache. Call it after a master key is disabled or rotated on this node.
 func (b *BucketKeyCache) Invalidate(keyID string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -18,8 +18,8 @@ import (
 type Store interface {
 	// Load returns all records.
 	Load(ctx context.Context) ([][]byte, error)
-	// Save writes the record for name if the stored record equals old, and returns kind.Conflict
-	// otherwise. A nil old means that the record must not exist yet.
+	// Save replaces the named record if its current value equals old, and returns kind.Conflict
+	// otherwise. If old is nil, the record must not exist yet.
 	Save(ctx context.Context, name string, old, record []byte) error
 }
 
@@ -140,7 +140,7 @@ func (b *Builtin) Decrypt(ctx context.Context, keyID string, blob []byte, encCon
 	if CodeOf(err) != Internal || b.hasVersion(keyID, version) {
 		return k, err
 	}
-	// The version is unknown, so another node may have rotated the key.
+	// This node does not know the key version. Another node may have rotated the key, so reload it.
 	if err := b.reloadRateLimited(ctx); err != nil {
 		return nil, err
 	}
@@ -186,7 +186,8 @@ func (b *Builtin) hasVersion(keyID string, version uint32) bool {
 	return m != nil && m.versionKeys[version] != nil
 }
 
-// refreshIfNeeded reloads the store if the cache is too old or does not contain keyID.
+// refreshIfNeeded reloads the records from the store if the cache is too old or does not contain
+// keyID.
 func (b *Builtin) refreshIfNeeded(ctx context.Context, keyID string) error {
 	now := b.cfg.Now()
 	b.mu.RLock()
@@ -212,7 +213,8 @@ func (b *Builtin) refreshIfNeeded(ctx context.Context, keyID string) error {
 	return b.reloadRateLimited(ctx)
 }
 
-// reloadRateLimited reloads the store unless the last attempt was within minReloadInterval.
+// reloadRateLimited reloads the records from the store, unless the last attempt was less than
+// minReloadInterval ago.
 func (b *Builtin) reloadRateLimited(ctx context.Context) error {
 	now := b.cfg.Now()
 	b.mu.RLock()
@@ -224,8 +226,8 @@ func (b *Builtin) reloadRateLimited(ctx context.Context) error {
 	return b.load(ctx, now)
 }
 
-// load reads the store, unless another goroutine has already loaded it more recently than the given
-// time.
+// load reads the records from the store. It does nothing if another goroutine has loaded them since
+// the given time.
 func (b *Builtin) load(ctx context.Context, since time.Time) error {
 	select {
 	case b.loading <- struct{}{}:
@@ -271,7 +273,8 @@ func (b *Builtin) readStore(ctx context.Context) error {
 	return nil
 }
 
-// openRecord decodes a record and unwraps its versions. A failure makes only this key unusable.
+// openRecord decodes the record of a master key and unwraps each version of the key. If this fails,
+// the key is unusable, but other keys are not affected.
 func (b *Builtin) openRecord(raw []byte) *masterKey {
 	m := &masterKey{record: bytes.Clone(raw), versionKeys: map[uint32]*seal.KMSKey{}}
 	if m.decoded, m.loadErr = decodeRecord(raw); m.loadErr != nil {

@@ -17,15 +17,15 @@ type Envelopes struct {
 	Rand    io.Reader       // source for salts and nonces
 }
 
-// ObjectLocation identifies an object version. The version's envelope is bound to the Binding, and
-// the ARN in its encryption context is built from BucketName and the object's key.
+// ObjectLocation identifies an object version. Binding ties the envelope to that version.
+// BucketName is used with the object's name to build the ARN in the encryption context.
 type ObjectLocation struct {
 	seal.Binding
 	BucketName string
 }
 
 // Wrap creates the envelope for an object key. sse.KeyID is the name of the master key (see
-// Names.ParseKeyID), and is ignored for SSE-S3, which always uses KeyS3.
+// Names.ParseKeyID). SSE-S3 ignores this field and always uses KeyS3.
 func (e *Envelopes) Wrap(ctx context.Context, key *seal.ObjectKey, sse seal.SSE, loc ObjectLocation) (seal.ManagedEnvelope, error) {
 	r := seal.KeyRef{Method: sse.Method, KeyID: sse.KeyID, Context: sse.Context, BucketKey: sse.BucketKey}
 	if sse.Method == seal.SSES3 {

@@ -24,15 +24,15 @@ const maxKeyIDLen = 2048 // bytes, as on AWS
 type Names struct {
 	Region  string // region in ARNs, such as "us-east-1"
 	Account string // twelve-digit account ID in ARNs
-	// key to use if the client specifies none; defaults to KeyDefault, a name that Vault does not
-	// accept
+	// Default is the key to use if the client does not specify one. If it is empty, KeyDefault is
+	// used, but Vault does not accept that name.
 	Default string
 }
 
-// ParseKeyID returns the master key name in a key ID sent by a client. It accepts NAME, key/NAME,
-// alias/NAME, and arn:aws:kms:REGION:ACCOUNT: followed by key/NAME or alias/NAME. An empty ID
-// selects the default key. It does not check that the key exists. Errors have the code NotFound and
-// the AWS error message.
+// ParseKeyID extracts the master key name from a key ID sent by a client. The ID may be NAME,
+// key/NAME or alias/NAME. The last two forms may have the prefix "arn:aws:kms:REGION:ACCOUNT:". An
+// empty ID selects the default key. ParseKeyID does not check that the key exists. Its errors have
+// the code NotFound and the AWS error message.
 func (n Names) ParseKeyID(keyID string) (string, error) {
 	if keyID == "" {
 		return cmp.Or(n.Default, KeyDefault), nil
@@ -69,14 +69,15 @@ func (n Names) ParseKeyID(keyID string) (string, error) {
 	return name, nil
 }
 
-// ARN returns the ARN that responses use for the named key.
+// ARN returns the ARN of the named key, as it appears in responses.
 func (n Names) ARN(name string) string {
 	return "arn:aws:kms:" + n.Region + ":" + n.Account + ":key/" + name
 }
 
-// IsValidName reports whether name is a valid master key name. A name consists of 1 to 128 letters,
-// digits, '-', '_', '.' and '/', and starts and ends with a letter or digit. '.' and '/' must not
-// follow a '.' or '/'. The prefixes "key/" and "alias/" are reserved for key IDs.
+// IsValidName reports whether name is a valid master key name. A name has 1 to 128 characters,
+// which may be letters, digits, '-', '_', '.' or '/'. It must start and end with a letter or digit.
+// Dots and slashes must not be adjacent to other dots or slashes. The prefixes "key/" and "alias/"
+// are reserved for key IDs.
 func IsValidName(name string) bool {
 	if name == "" || len(name) > MaxName || strings.HasPrefix(name, "key/") || strings.HasPrefix(name, "alias/") {
 		return false

@@ -9,11 +9,12 @@ import (
 	"holdfast/seal"
 )
 
-// KMS generates and decrypts data keys under master keys that it never exposes. Errors are of type
-// *Error. Implementations must be safe for concurrent use.
+// KMS is a key management service. It uses master keys to generate and decrypt data keys, and never
+// exposes the master keys. Errors are of type *Error. Implementations must be safe for concurrent
+// use.
 type KMS interface {
-	// GenerateDataKey generates a data key under a master key. Decrypting the key's blob requires
-	// the same encryption context.
+	// GenerateDataKey generates a data key and wraps it under a master key. The same encryption
+	// context is required to decrypt the wrapped key.
 	GenerateDataKey(ctx context.Context, keyID string, encContext seal.Context) (DataKey, error)
 	// Decrypt decrypts the blob of a data key. The caller must zero the returned key.
 	Decrypt(ctx context.Context, keyID string, blob []byte, encContext seal.Context) (*seal.KMSKey, error)
@@ -46,8 +47,9 @@ const (
 	Internal     Code = "InternalError" // a stored blob is corrupt or does not match the context
 )
 
-// Error is an error from a KMS. Message is sent to the client and follows the AWS wording; Err is
-// only logged. An Error unwraps to the kind (see internal/kind) that matches its HTTP status.
+// Error is an error from a KMS. Message follows the AWS wording and is sent to the client. Err is
+// only logged. Unwrapping an Error yields the error kind (see internal/kind) that matches its HTTP
+// status.
 type Error struct {
 	Code    Code
 	Message string
@@ -95,9 +97,9 @@ func decryptError(keyID, reason string) error {
 		Err: fmt.Errorf("cannot decrypt data key under master key %q: %s", keyID, reason)}
 }
 
-// Mux combines several KMS implementations. The KMS in the New field generates all new data keys,
-// and each blob is decrypted by the KMS that created it. A cluster that switches to a different KMS
-// can therefore still read older objects.
+// Mux combines several KMS implementations, so that a cluster can still read older objects after it
+// switches to a different KMS. The KMS in the New field generates all new data keys. Each existing
+// data key is decrypted by the KMS that created it.
 type Mux struct {
 	New  KMS
 	Open map[byte]KMS // keyed by the first byte of the blob

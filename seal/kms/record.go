@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// Limits of the built-in KMS. Every front node keeps all records in memory.
+// Limits of the built-in KMS. They are needed because every node that serves clients keeps all
+// records in memory.
 const (
 	MaxKeys     = 1024 // master keys
 	MaxVersions = 256  // per key; enough for monthly rotation over twenty years

@@ -37,9 +37,9 @@ type wrapParams struct {
 	aad     []byte
 }
 
-// wrap encrypts a 32-byte key under parent and returns salt | ciphertext | tag. Each call derives a
-// separate encryption key and nonce. The salt also depends on the key being wrapped, so a repeating
-// random source cannot give two keys the same salt.
+// wrap encrypts a 32-byte key under parent and returns the concatenated salt, ciphertext and tag.
+// Each call derives a separate encryption key and nonce. The salt depends on the key being wrapped,
+// so different keys get different salts even if the random source repeats its output.
 func (w wrapParams) wrap(parent *seal.KMSKey, key []byte, rand io.Reader) ([]byte, error) {
 	var random [saltSize]byte
 	if _, err := io.ReadFull(rand, random[:]); err != nil {

@@ -61,7 +61,7 @@ func (k *key) firstPossibleState() int {
 	return k.first
 }
 
-// statesSince returns the states that a read may have observed. The argument is the value that
+// statesSince returns the states that a read may have observed. The caller passes the index that
 // firstPossibleState returned when the read started.
 func (k *key) statesSince(first int) []*object {
 	k.mu.Lock()
@@ -78,8 +78,8 @@ func (k *key) definiteObject() *object {
 	return nil
 }
 
-// markInvalid retires the key after a violation, so that its object is preserved for inspection. It
-// reports whether this is the key's first violation.
+// markInvalid records a consistency violation and stops further writes to the key, so that its
+// object can be inspected. It reports whether this is the key's first violation.
 func (k *key) markInvalid() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -95,14 +95,16 @@ func (k *key) needsVerification() bool {
 	return !k.checked
 }
 
-// status reports whether the key is retired and whether it has had a violation.
+// status reports whether the key is retired (no longer written) and whether it has had a
+// consistency violation.
 func (k *key) status() (retired, invalid bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.retired, k.invalid
 }
 
-// setVerified records the object that Verify found as the key's only possible state.
+// setVerified marks the key as verified and makes o its only possible state. o is the object that
+// Verify read.
 func (k *key) setVerified(o *object) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

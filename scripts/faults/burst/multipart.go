@@ -14,8 +14,8 @@ const minPartSize = 5 << 20
 // errInBody represents an error that S3 sends in the body of a 200 response.
 var errInBody = errors.New("burst: 200 response has no ETag")
 
-// multipart performs a two-part upload. Each part is either uploaded or copied, and each request
-// picks its node independently.
+// uploadMultipart writes an object in two parts. Each part is either uploaded or copied. The node
+// is chosen separately for each request.
 func (c *client) multipart(ctx context.Context) {
 	k := c.pickWritableKey()
 	opts := minio.PutObjectOptions{ServerSideEncryption: k.kind.sse}
@@ -39,8 +39,8 @@ func (c *client) multipart(ctx context.Context) {
 	})
 }
 
-// findCopySource returns an object larger than minSize from which a part of k can be copied, or nil
-// if it finds none.
+// findCopySource looks for an object to copy into a part of k. The object must be larger than
+// minSize and have a different key. It returns the object and its key, or nil if it finds none.
 func (c *client) findCopySource(k *key, minSize int64) (*key, *object) {
 	for range keysPerClient {
 		if from := c.pickWritableKey(); from != k {
@@ -52,8 +52,8 @@ func (c *client) findCopySource(k *key, minSize int64) (*key, *object) {
 	return nil, nil
 }
 
-// uploadPart stores a part of at least minSize bytes. It copies a range of another object if one is
-// large enough, and uploads new content otherwise.
+// uploadPart stores a part of at least minSize bytes. If a large enough object exists, it copies a
+// range of that object. Otherwise it uploads new content.
 func (c *client) uploadPart(ctx context.Context, k *key, uploadID string, partNumber int, minSize int64, completed *minio.CompletePart) (content, error) {
 	core, customer := c.pickFront().Core(), k.kind.customerKey()
 	if source, o := c.findCopySource(k, minSize); o != nil {

@@ -7,8 +7,8 @@ import (
 	"holdfast/erasure"
 )
 
-// Size thresholds, in bytes, at which the server switches to a different code path. Package erasure
-// defines further ones.
+// Object sizes, in bytes, at which the server switches to a different code path. Package erasure
+// defines additional thresholds.
 const (
 	inlineLimit        = 8 << 10   // largest object stored inline in the metadata
 	maxCopiedBlockSize = 32 << 10  // largest block that is copied when sent to another node
@@ -17,8 +17,8 @@ const (
 	sealOverhead       = erasure.SealedChunk - sealedChunk
 )
 
-// sizeBoundaries returns, in ascending order, the object sizes at which the data path changes for a
-// scheme with k data shards.
+// sizeBoundaries returns the object sizes at which the server switches to a different code path, in
+// ascending order. k is the number of data shards.
 func sizeBoundaries(k int) []int64 {
 	stripe := k * erasure.BlockLen(k)
 	stored := []int{

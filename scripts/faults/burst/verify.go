@@ -77,11 +77,11 @@ func frontName(f *load.Front) string {
 	return f.Name
 }
 
-// Verify reads complete objects and compares every byte, using a different node from the one that
-// stored each object. It returns the number of objects read. If allObjects is false, it reads only
-// the objects written since the previous call. No writes may be in progress.
+// Verify reads objects in full, checks every byte, and returns the number of objects read. Each
+// object is read through a different node from the one that stored it. If allObjects is false,
+// Verify reads only the objects written since the previous call. No writes may be in progress.
 //
-// Use Err to retrieve the violations. Verify stops reading once maxViolations have been found.
+// Use Err to retrieve the violations. Verify stops once it has found maxViolations.
 func (l *Load) Verify(ctx context.Context, allObjects bool) (int, error) {
 	defer func(began time.Time) { l.verifyNanos.Add(int64(time.Since(began))) }(time.Now())
 	type task struct {
@@ -140,7 +140,7 @@ func (l *Load) verifyKey(ctx context.Context, r *rand.Rand, body *bytes.Buffer, 
 	}
 	k.setVerified(found)
 	if retired, _ := k.status(); retired {
-		// The object of a retired key only wastes space. Failing to delete it is harmless.
+		// The key is no longer used, so delete its object to free space. A failure is harmless.
 		_ = l.cfg.Fronts.Next().Core().RemoveObject(ctx, l.cfg.Bucket, k.name, minio.RemoveObjectOptions{})
 		c.dropKey(k)
 	}

@@ -34,7 +34,7 @@ type Config struct {
 // convergeTimeout is how long the groups may take to elect leaders and apply their logs.
 const convergeTimeout = time.Minute
 
-// census holds the state of a census in progress.
+// census holds the state of one call to Verify.
 type census struct {
 	drives map[id.Drive]*drive.Drive
 	host   *replica.Host
@@ -47,8 +47,8 @@ type census struct {
 	report     Report
 }
 
-// Take verifies the contents of all drives and returns a report. It returns an error only if the
-// verification could not be completed. Problems with the data are recorded in the report.
+// Verify checks the contents of all drives and returns a report. Problems with the data are
+// recorded in the report. Verify returns an error only if it could not complete the check.
 func Take(ctx context.Context, cfg Config) (_ *Report, err error) {
 	if cfg.Groups == 0 {
 		cfg.Groups = meta.DefaultGroups
@@ -77,7 +77,7 @@ func Take(ctx context.Context, cfg Config) (_ *Report, err error) {
 	return &c.report, nil
 }
 
-// open opens the drives concurrently, and then the replicas on them.
+// open opens the drives concurrently, and then opens the replicas on them.
 func (c *census) open(ctx context.Context, cfg Config) error {
 	all, errs := make([]*drive.Drive, len(cfg.Drives)), make([]error, len(cfg.Drives))
 	var wg sync.WaitGroup

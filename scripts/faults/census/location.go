@@ -22,7 +22,8 @@ type Location struct {
 	Parts          []Shards
 }
 
-// Shards describes the shards of a part that is not stored inline.
+// Shards describes the shards of one part of an object. Parts that are stored inline have no
+// shards.
 type Shards struct {
 	Needed int        // number of shards required to read the part
 	Drives []id.Drive // drive of each shard; zero if the shard is missing

@@ -12,8 +12,8 @@ import (
 )
 
 // verifyParity reads all shards of a data ID and checks that the stored parity matches the data
-// blocks. Checksums prove only that a shard is unchanged since it was written, whereas this check
-// proves that the correct bytes were written.
+// blocks. This proves that the correct bytes were written. A checksum proves only that a shard has
+// not changed since it was written.
 func (c *census) verifyParity(ctx context.Context, data id.Data, layout erasure.Layout, shardDrives []*drive.Drive) error {
 	codec, err := c.codecs.Get(layout.Scheme)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"holdfast/meta/replica"
 )
 
-// countReplicas counts the replicas of each group and checks that they are identical.
+// checkReplicas counts the replicas of each group and checks that they are identical.
 func (c *census) countReplicas(ctx context.Context) error {
 	want := 0
 	groups := c.host.Status(ctx).Groups

@@ -13,7 +13,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Report holds the results of a census.
+// Report holds the results of verifying the drives.
 type Report struct {
 	Scheme                    erasure.Scheme
 	ActiveNodes, ActiveDrives int
@@ -58,14 +58,15 @@ func (r *Report) addShards(shards int, bytes int64) {
 	r.Shards, r.Bytes = r.Shards+shards, r.Bytes+bytes
 }
 
-// addConsistent counts a data ID whose shards match their parity.
+// addConsistent increments the number of data IDs whose parity shards match their data shards.
 func (r *Report) addConsistent() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.Consistent++
 }
 
-// addRecord counts a data ID, given its number of missing shards and its distribution across nodes.
+// addRecord adds one data record to the totals. missing is the number of its shards that are
+// missing, and shardsPerNode is the number of its shards on each node.
 func (r *Report) addRecord(missing int, shardsPerNode map[string]int, parity int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -85,8 +86,9 @@ func (r *Report) addRecord(missing int, shardsPerNode map[string]int, parity int
 	}
 }
 
-// Err returns nil if redundancy is full, meaning that every shard of every record is intact and
-// every group has a full set of identical replicas. Otherwise it returns the findings.
+// Err returns an error that lists the findings, or nil if the cluster has full redundancy. Full
+// redundancy means that every shard is intact and that every group has a complete set of identical
+// replicas.
 func (r *Report) Err() error {
 	var all []string
 	for what, found := range r.findings {

@@ -19,7 +19,7 @@ const pageLen = 1000
 
 type shardKey = node.Shard
 
-// countShards reads and verifies the shards of every data record.
+// checkShards reads and verifies the shards of every data record.
 func (c *census) countShards(ctx context.Context) error {
 	if err := c.loadTopology(); err != nil {
 		return err
@@ -39,8 +39,8 @@ func (c *census) countShards(ctx context.Context) error {
 	return err
 }
 
-// loadTopology reads the erasure scheme and the drives from the layout, and computes the maximum
-// number of shards per node in an even distribution.
+// loadTopology reads the erasure scheme and the list of drives from the cluster layout. It also
+// computes the maximum number of shards that one node holds if the shards are spread evenly.
 func (c *census) loadTopology() error {
 	scheme := erasure.Scheme{K: int(c.layout.GetCluster().GetK()), M: int(c.layout.GetCluster().GetM())}
 	if err := scheme.Validate(); err != nil {
@@ -68,9 +68,9 @@ func (c *census) loadTopology() error {
 	return nil
 }
 
-// forEachRecord calls visit for each data record in every group. It also counts the queued repairs,
-// and marks the shards of data that is awaiting deletion as referenced, because those shards may
-// still be on disk.
+// forEachRecord calls visit for each data record in every group, and counts the queued repairs.
+// Data that is awaiting deletion may still have shards on disk, so forEachRecord marks those shards
+// as referenced.
 func (c *census) forEachRecord(ctx context.Context, visit func(*metapb.DataRecord)) error {
 	for group := uint32(1); group <= c.meta.Groups(); group++ {
 		err := c.scanPages(ctx, group, func(after []byte) *metapb.Query {
@@ -111,7 +111,8 @@ func (c *census) scanPages(ctx context.Context, group uint32, query func(after [
 	}
 }
 
-// recordGarbage counts data that is awaiting deletion and marks its shards as referenced.
+// recordGarbage adds r to the count of records that are awaiting deletion, and marks its shards as
+// referenced.
 func (c *census) recordGarbage(r *metapb.DataRecord) {
 	c.report.Garbage++
 	data, err := id.FromBytes[id.Data](r.DataId)
@@ -200,7 +201,7 @@ func (c *census) verifyShard(ctx context.Context, layout erasure.Layout, s shard
 	return int64(spec.Length), open.Verify(ctx, s, nil)
 }
 
-// countOrphans lists every drive and counts the shards that no record references.
+// countOrphans scans every drive and counts the shards that are not referenced by any record.
 func (c *census) countOrphans(ctx context.Context) error {
 	for d, open := range c.drives {
 		for after := (node.Shard{}); ; {

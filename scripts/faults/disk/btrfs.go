@@ -9,7 +9,7 @@ import (
 // parentGroup is the ID of the btrfs quota group that contains the subvolume's own quota group.
 const parentGroup = "1/1"
 
-// Btrfs is a btrfs file system with quotas enabled and one subvolume.
+// Btrfs is a btrfs file system that has one subvolume and has quotas enabled.
 type Btrfs struct {
 	*Disk
 	Subvolume string
@@ -41,7 +41,8 @@ func (b *Btrfs) SetQuota(limitBytes int64) error {
 	return run("btrfs", "qgroup", "limit", strconv.FormatInt(limitBytes, 10), b.Subvolume)
 }
 
-// SetHiddenQuota sets a quota on the subvolume's parent group, which the server cannot query.
+// SetHiddenQuota sets a quota on the subvolume's parent quota group. The server cannot query this
+// quota.
 func (b *Btrfs) SetHiddenQuota(limitBytes int64) error {
 	return run("btrfs", "qgroup", "limit", strconv.FormatInt(limitBytes, 10), parentGroup, b.Dir)
 }
@@ -49,7 +50,8 @@ func (b *Btrfs) SetHiddenQuota(limitBytes int64) error {
 // Unmount detaches the file system. Its loop device is freed when the last file is closed.
 func (d *Disk) Unmount() error { return run("umount", "--lazy", d.Dir) }
 
-// ProbeBtrfs returns an error if this machine cannot create and mount btrfs with quotas.
+// ProbeBtrfs returns an error if this machine cannot create and mount a btrfs file system with
+// quotas.
 func ProbeBtrfs() error {
 	const smallest = 128 << 20
 	dir, err := os.MkdirTemp("", "holdfast-disk-")

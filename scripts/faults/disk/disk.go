@@ -1,5 +1,5 @@
-// Package disk provides file systems on loop devices that can simulate power cuts, hangs and full
-// disks.
+// Package disk creates file systems on loop devices and uses them to simulate power cuts, hangs and
+// full disks.
 package disk
 
 import (
@@ -52,8 +52,8 @@ func run(name string, args ...string) error {
 	return nil
 }
 
-// EXT4_IOC_SHUTDOWN and EXT4_GOING_FLAGS_NOLOGFLUSH from the kernel's ext4.h, and FIFREEZE and
-// FITHAW from fs.h.
+// These constants correspond to EXT4_IOC_SHUTDOWN and EXT4_GOING_FLAGS_NOLOGFLUSH in the kernel's
+// ext4.h, and to FIFREEZE and FITHAW in fs.h.
 const (
 	shutdown   = 0x8004587d
 	noLogFlush = 2

@@ -11,8 +11,8 @@ import (
 // system with a journal.
 const probeBytes = 16 << 20
 
-// Probe returns an error if this machine cannot simulate power cuts. It cuts the power of a
-// temporary disk and checks that synced data survives and unsynced data does not.
+// Probe returns an error if this machine cannot simulate power cuts. It calls CutPower on a
+// temporary disk and checks that only the synced data survives.
 func Probe() error {
 	dir, err := os.MkdirTemp("", "holdfast-disk-")
 	if err != nil {

@@ -43,7 +43,7 @@ type Ledger struct {
 	acked map[string]int // number of acknowledged changes per key
 }
 
-// Start creates a bucket that sends its events to a new webhook, and starts the writers.
+// Start creates a webhook and a bucket that sends its events there. It then starts the writers.
 func Start(ctx context.Context, cfg Config) (*Ledger, error) {
 	r, err := newReceiver(cfg.Listen)
 	if err != nil {
@@ -89,7 +89,8 @@ func (l *Ledger) sendRequest(ctx context.Context, method, path string, body []by
 	return err
 }
 
-// write overwrites one key until ctx is done, retrying each write until it is acknowledged.
+// write repeatedly overwrites one key until ctx is done. Each write is retried until it is
+// acknowledged.
 func (l *Ledger) write(ctx context.Context, key string) {
 	for number := 1; ctx.Err() == nil; number++ {
 		for l.sendRequest(ctx, http.MethodPut, "/"+l.cfg.Bucket+"/"+sigv4.EscapePath(key), make([]byte, number)) != nil {

@@ -1,5 +1,5 @@
-// Package events checks that every event is delivered to a webhook in per-key order, even if the
-// webhook, one node or all nodes fail.
+// Package events checks that a webhook receives every event, and that the events for each key
+// arrive in order. This must hold even if the webhook, one node or all nodes fail.
 package events
 
 import (
@@ -12,7 +12,7 @@ import (
 )
 
 // receiver records the events that the webhook has received. The changes to each key are numbered
-// from 1, and each change writes an object whose size equals its number.
+// from 1. Change n writes an object of n bytes, so the size in an event identifies the change.
 type receiver struct {
 	*Webhook
 	mu         sync.Mutex
@@ -80,8 +80,8 @@ func (r *receiver) missingEvents(ledger map[string]int) (missing []string) {
 	return missing
 }
 
-// waitForEvents polls until all events in the ledger have been received or ctx is done, and returns
-// the missing ones.
+// waitForEvents polls until all events in the ledger have been received or ctx is done. It returns
+// the events that are still missing.
 func (r *receiver) waitForEvents(ctx context.Context, ledger map[string]int) []string {
 	for {
 		missing := r.missingEvents(ledger)

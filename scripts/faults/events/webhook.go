@@ -43,8 +43,8 @@ type Webhook struct {
 	changed chan struct{} // closed when the mode changes
 }
 
-// NewWebhook starts a healthy webhook. It passes each request body to handle before acknowledging
-// it.
+// NewWebhook starts a healthy webhook. The webhook calls handle with the body of each request
+// before it acknowledges the request.
 func NewWebhook(ip string, handle func(body []byte) error) (*Webhook, error) {
 	address, _, err := ports.Reserve(ip) // held until this process exits, because the webhook is restarted
 	if err != nil {
@@ -59,7 +59,8 @@ func NewWebhook(ip string, handle func(body []byte) error) (*Webhook, error) {
 	return h, nil
 }
 
-// serve starts an HTTP server on l. The caller must hold mu or have exclusive access to we.
+// serve starts an HTTP server on l. The caller must hold mu or have exclusive access to the
+// Webhook.
 func (we *Webhook) serve(l net.Listener) {
 	we.server = &http.Server{Handler: we, ReadHeaderTimeout: time.Minute}
 	s := we.server

@@ -28,7 +28,7 @@ const (
 	chunkSize, queueLen = 64 << 10, 256
 )
 
-// Serve accepts connections until ctx is done, and then closes them all.
+// Serve accepts connections until ctx is done, and then closes all open connections.
 func (p *Proxy) Serve(ctx context.Context, l net.Listener) error {
 	var all sync.WaitGroup
 	defer all.Wait()

@@ -79,8 +79,8 @@ func (c *client) runOperation(ctx context.Context) {
 	c.history.add(c.number, in, out, call)
 }
 
-// chooseOperation returns a random kind of operation. Some kinds are possible only if a version of
-// the key is known.
+// chooseOperation picks an operation type at random. Some types require a known version of the key,
+// and are picked only if hasVersions is true.
 func (c *client) chooseOperation(hasVersions bool) opKind {
 	n := c.rand.IntN(100)
 	switch {
@@ -146,7 +146,7 @@ func (c *client) putByCopy(ctx context.Context, core *minio.Core, in input) (ver
 	return version{in.value, up.VersionID, up.ETag}, err
 }
 
-// putMultipart creates a version with a single-part multipart upload.
+// putMultipart creates a version with a multipart upload that has only one part.
 func (c *client) putMultipart(ctx context.Context, core *minio.Core, in input) (version, error) {
 	id, err := core.NewMultipartUpload(ctx, c.cfg.Bucket, in.key, minio.PutObjectOptions{})
 	if err != nil {
@@ -162,7 +162,8 @@ func (c *client) putMultipart(ctx context.Context, core *minio.Core, in input) (
 }
 
 const (
-	// A smallBody is stored inline in the metadata, and a largeBody is stored as shards.
+	// Body sizes in bytes. An object of size smallBody is stored inline in the metadata, and an
+	// object of size largeBody is stored as shards.
 	smallBody, largeBody = 100, 20_000
 	largePercent         = 20
 )

@@ -42,9 +42,9 @@ func (h *History) add(client int, in input, out output, startTime int64) {
 	h.ops = append(h.ops, porcupine.Operation{ClientId: client, Input: in, Output: out, Call: startTime, Return: end})
 }
 
-// annotateAndPrune annotates each write with the final position of its version. It also drops
-// writes that cannot have been applied: a write is dropped if its outcome is unknown, no client
-// observed its version, and the version is not in the final listing.
+// annotateAndPrune annotates each write with the position of its version in the final listing. It
+// also drops the writes that cannot have been applied. Such a write has an unknown outcome, and its
+// version was neither observed by a client nor included in the final listing.
 func (h *History) annotateAndPrune() {
 	listed := map[uint32]finalPosition{}
 	for i := range h.ops {
@@ -80,8 +80,8 @@ type Result struct {
 // checkTimeout limits the search. A search that times out is inconclusive and counts as a failure.
 const checkTimeout = 10 * time.Minute
 
-// check searches for a valid linearization. If there is none, it writes an HTML visualization of
-// the counterexample to htmlPath.
+// check searches for a valid linearization of the history. If there is none, it writes an HTML
+// visualization of the counterexample to htmlPath.
 func (h *History) check(htmlPath string) (Result, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

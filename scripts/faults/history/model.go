@@ -26,7 +26,8 @@ func (k opKind) String() string {
 	return [...]string{"put", "put if absent", "put if match", "get", "get version", "delete", "delete version", "versions"}[k]
 }
 
-// deleteMarker is the value of a delete marker. Values of object bodies start at 1.
+// deleteMarker is the value that represents a delete marker in the model. The values that represent
+// object bodies start at 1.
 const deleteMarker = 0
 
 // input describes a request.
@@ -38,16 +39,16 @@ type input struct {
 	position finalPosition // position of value in the final listing
 }
 
-// finalPosition is the position of a version in the final listing. It is zero if the version was
-// deleted. Knowing the position of each write lets the checker reject a wrong order immediately.
-// Otherwise it would try every order of the writes before reaching the listing.
+// finalPosition is the position of a version in the final listing, or zero if the version was
+// deleted. It lets the checker reject an incorrect order of writes immediately. Without it, the
+// checker would try every order before it reached the listing.
 type finalPosition struct {
 	rank    uint32 // 1-based index from the bottom, not counting delete markers
 	markers uint32 // number of delete markers below the version
 }
 
-// state is the model state of one key. It holds the version stack and the rank of the most recently
-// applied write whose version appears in the final listing.
+// state is the model's state for one key. It holds the stack of versions. It also holds the rank in
+// the final listing of the last applied write, ignoring writes that are not in that listing.
 type state struct {
 	stack   string
 	rank    uint32

@@ -27,12 +27,13 @@ type Config struct {
 
 const (
 	hotKeys = 8
-	// maxOpsPerKey is the number of operations after which a key is replaced, because the cost of
-	// the search grows faster than the length of the history.
+	// maxOpsPerKey is the number of operations after which clients switch to a new key. Histories
+	// must stay short, because the cost of checking one grows faster than its length.
 	maxOpsPerKey = 300
 	// requestTimeout is the time after which a request's outcome is recorded as unknown.
 	requestTimeout = 5 * time.Second
-	// maxKnownVersions is the number of recent versions per key that clients choose from.
+	// maxKnownVersions is the number of recent versions that are tracked for each key. Clients
+	// choose from these versions.
 	maxKnownVersions = 6
 )
 
@@ -90,8 +91,8 @@ func Start(ctx context.Context, cfg Config) (*Recorder, error) {
 
 func (r *Recorder) keyName(slot, n int) string { return fmt.Sprintf("key%d/%d", slot, n) }
 
-// acquireKey returns the current key of a slot and its known versions. It replaces the key after
-// maxOpsPerKey uses.
+// acquireKey returns the name and the known versions of the key in the given slot. After
+// maxOpsPerKey uses, the slot gets a new key.
 func (r *Recorder) acquireKey(slot int) (name string, known []version) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -118,7 +119,7 @@ func (r *Recorder) recordVersion(slot int, name string, v version) {
 
 // Finish stops the clients, lists all versions and checks the history for linearizability. If the
 // check fails, it writes an HTML visualization of the counterexample to htmlPath. The caller must
-// first end all injected faults.
+// remove all injected faults before calling Finish.
 func (r *Recorder) Finish(ctx context.Context, htmlPath string) (Result, error) {
 	close(r.stop)
 	r.running.Wait()
@@ -158,9 +159,9 @@ func (r *Recorder) recordListing(ctx context.Context, c *minio.Core, name string
 	return nil
 }
 
-// Check is like Finish, but also returns an error if no operation had a definite outcome, because a
-// cluster that fails every request would otherwise pass. If the history has fewer than minOps
-// operations, Check calls limit.Missed.
+// Check is like Finish, but also returns an error if no operation had a definite outcome. Otherwise
+// a cluster could pass by failing every request. If the history has fewer than minOps operations,
+// Check reports this through limit.Missed.
 func (r *Recorder) Check(ctx context.Context, htmlPath string, minOps int) (Result, error) {
 	v, err := r.Finish(ctx, htmlPath)
 	switch {

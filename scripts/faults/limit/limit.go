@@ -1,8 +1,9 @@
-// Package limit decides whether the harness enforces limits on latency and throughput.
+// Package limit decides whether the fault tests enforce their limits on latency and throughput.
 //
-// A slow or busy machine misses such limits even though the server is correct, so by default a miss
-// is only reported. With TEST_LIMITS=1 in the environment it fails the run. Checks of correctness
-// (lost or corrupt data, errors, operations that never finish) do not belong here.
+// A correct server can violate these limits on a slow or busy machine, so by default a violation is
+// only reported. If TEST_LIMITS=1 is set in the environment, a violation fails the run. Do not use
+// this package for correctness checks, such as checks for lost or corrupt data, errors, or
+// operations that never finish.
 package limit
 
 import (
@@ -31,7 +32,7 @@ func Missed(format string, args ...any) error {
 	return nil
 }
 
-// Relaxed returns d if limits are enforced, and a generous multiple of d otherwise. Use it for a
+// Relaxed returns d if limits are enforced, and d multiplied by relaxFactor otherwise. Use it for a
 // timeout or tolerance that also serves as a performance requirement.
 func Relaxed(d time.Duration) time.Duration {
 	if isEnforced() {

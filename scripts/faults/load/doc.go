@@ -4,15 +4,16 @@
 //
 // # The ledger
 //
-// Each key belongs to one writer, which performs one operation at a time, so the order of
-// operations on a key is known. A request without a definite response (a broken connection, a
-// timeout or a 5xx) may still be applied at any later time, for example when a paused server
-// resumes. Its key is then retired: it is never written again, and both states are valid until the
-// new one has been read.
+// Each key belongs to one writer, which performs one operation at a time. The order of operations
+// on a key is therefore known. After a broken connection, a timeout or a 5xx response, the outcome
+// of a request is unknown. The request may still be applied at any later time, for example when a
+// paused server resumes. Its key is then retired, which means that it is never written again. Both
+// the old and the new state of the key are valid until a read returns the new state.
 //
 // # The load
 //
-// Writers rotate over all nodes and retry failed attempts on another node, like a client behind a
-// load balancer. A faulty node is avoided by all writers except one, which has its own keys. The
-// latency of an operation includes all of its attempts, as a user would experience it.
+// Writers send requests to the nodes in turn and retry a failed request on another node, like a
+// client behind a load balancer. Only one writer sends requests to a faulty node, and that writer
+// has its own keys. The latency of an operation includes all retries, because that is the delay a
+// user would see.
 package load

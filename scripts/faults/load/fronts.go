@@ -26,10 +26,10 @@ type Front struct {
 // Core returns an S3 client for the node. The client does not retry failed requests.
 func (f *Front) Core() *minio.Core { return f.core }
 
-// HTTP returns a client for the node's non-S3 endpoints.
+// HTTP returns a client for the node's endpoints outside the S3 API.
 func (f *Front) HTTP() *http.Client { return &http.Client{Transport: f.transport} }
 
-// Condition is the state of a node, as set by the code that injects faults.
+// Condition is the health of a node. The code that injects faults sets it.
 type Condition int
 
 // Node conditions.
@@ -49,7 +49,7 @@ type ClientConfig struct {
 	ServerName string
 }
 
-// Fronts tracks the nodes that clients can use and their conditions.
+// Fronts tracks the nodes that clients can use, and the condition of each node.
 type Fronts struct {
 	clientConfig ClientConfig
 	mu           sync.Mutex
@@ -104,8 +104,8 @@ func (f *Fronts) All() []*Front {
 	return slices.Clone(f.all)
 }
 
-// SetCondition records the condition of the named node. It closes idle connections to a node that
-// is unresponsive or absent.
+// SetCondition records the condition of the named node. If the node is unresponsive or absent,
+// SetCondition also closes the idle connections to it.
 func (f *Fronts) SetCondition(name string, condition Condition) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -122,8 +122,9 @@ func (f *Fronts) SetCondition(name string, condition Condition) {
 	}
 }
 
-// worstConditionSince returns the worst condition that a node has been in since begin. Callers use
-// it to decide whether a request that started at that time was allowed to fail.
+// worstConditionSince returns the worst condition that a node has been in since the given time.
+// Callers use it to decide whether the failure of a request that started at that time is
+// acceptable.
 func (f *Fronts) worstConditionSince(node *Front, begin time.Time) Condition {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -164,7 +165,8 @@ func (f *Fronts) healthy() []*Front {
 	return slices.DeleteFunc(slices.Clone(f.all), func(x *Front) bool { return f.conditions[x] != Healthy })
 }
 
-// RandomRunning returns a random node that is healthy or partitioned, or any node if there is none.
+// RandomRunning returns a random node that is healthy or partitioned. If there is no such node, it
+// returns an arbitrary node.
 func (f *Fronts) RandomRunning(r *rand.Rand) *Front {
 	f.mu.Lock()
 	defer f.mu.Unlock()

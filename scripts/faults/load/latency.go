@@ -73,8 +73,9 @@ func runReaders(fn func(reader int) error) error {
 	return errors.Join(errs...)
 }
 
-// Measure reads objects for the given duration and returns their latency. It continues for longer
-// if necessary to collect minSamples samples. It returns an error if any read fails.
+// Measure reads objects for the given duration and returns the read latency. If it has fewer than
+// minSamples samples by then, it continues until it has enough. It returns an error if any read
+// fails.
 func (p *LatencyProbe) Measure(ctx context.Context, duration time.Duration) (Latency, error) {
 	end := time.Now().Add(duration)
 	took := make([][]time.Duration, probeReaders)

@@ -15,8 +15,8 @@ import (
 	"github.com/minio/minio-go/v7/pkg/encrypt"
 )
 
-// state identifies the content of a key. It is either a hash of the content or the special value
-// absent.
+// state identifies the content of a key. It is a hash of the content, or a special value if the
+// object does not exist.
 type state [32]byte
 
 // absent is the state of a key that has no object. No content hashes to it.
@@ -38,8 +38,8 @@ type keyRecord struct {
 	verified  bool           // read since the last write
 }
 
-// observe reports whether s is a valid result of a read. If s comes from a write with an unknown
-// outcome, it becomes the acknowledged state.
+// observe reports whether a read may validly return s. If s was stored by a write with an unknown
+// outcome, observe also makes s the key's acknowledged state.
 func (r *keyRecord) observe(s state) bool {
 	if s == r.acked {
 		return true
@@ -88,8 +88,8 @@ func (l *Ledger) getOrCreateRecord(key string) *keyRecord {
 	return a
 }
 
-// recordWrite records the outcome of a write of state s, and reports whether the key may be written
-// again.
+// recordWrite records the outcome of an attempt to set a key to state s. It reports whether the key
+// may be written again.
 func (l *Ledger) recordWrite(key string, s state, encrypted bool, out outcome) (writable bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -151,7 +151,8 @@ func (l *Ledger) expectedState(key string) (s state, encrypted bool) {
 }
 
 // readState reads the state of a key from a node. It sends the SSE-C key only if the ledger expects
-// the object to be encrypted. If the request is rejected, it retries with the opposite choice.
+// the object to be encrypted. If the request is rejected, readState retries it with the SSE-C key
+// added or removed.
 func (l *Ledger) readState(ctx context.Context, c *minio.Core, key string) (state, error) {
 	_, sealed := l.expectedState(key)
 	s, err := l.getObjectState(ctx, c, key, sealed)
@@ -198,7 +199,7 @@ func (l *Ledger) listKeys(ctx context.Context, c *minio.Core, prefix string) (ma
 	return listed, nil
 }
 
-// keySummary is a snapshot of a key's expected state, used to check listings.
+// keySummary is a snapshot of a key's expected state. Listings are checked against these snapshots.
 type keySummary struct {
 	exists, uncertain bool
 	verified          bool // read since the last write
@@ -217,8 +218,8 @@ func (l *Ledger) summarizeKeys(match func(string) bool) map[string]keySummary {
 	return all
 }
 
-// checkListing records a violation for each listed key that should not exist and each existing key
-// that is not listed.
+// checkListing records a violation for each key that is listed but should not exist, and for each
+// key that should exist but is not listed.
 func (l *Ledger) checkListing(phase string, known map[string]keySummary, listed map[string]bool) {
 	for key := range listed {
 		if o := known[key]; !o.exists && !o.uncertain {

@@ -27,7 +27,7 @@ type Config struct {
 	// Gap is the mean delay between a writer's operations. Zero means no delay.
 	Gap time.Duration
 	// LargePercent is the percentage of object bodies that are between 1 and 10 MiB in size. It
-	// also sets the share of multipart uploads, which are about LargePercent/2 percent of all
+	// also controls multipart uploads, which make up about LargePercent/2 percent of all
 	// operations.
 	LargePercent int
 	// OnSlow, if set, is called when a request to a healthy node has been in flight for three
@@ -148,8 +148,9 @@ const verifyConcurrency = 8
 // must be stopped.
 func (l *Load) Verify(ctx context.Context, phase string) error { return l.verify(ctx, phase, 1) }
 
-// VerifyRecent is like Verify, but reads only a sample of the keys that are unchanged since they
-// were last read. Otherwise a long run would spend most of its time rereading old keys.
+// VerifyRecent is like Verify, but skips most keys that have not changed since they were last read.
+// It reads only a sample of those keys, because a long run would otherwise spend most of its time
+// rereading them.
 func (l *Load) VerifyRecent(ctx context.Context, phase string) error {
 	return l.verify(ctx, phase, resampleOneIn)
 }
@@ -221,8 +222,8 @@ func (l *Load) verifyKey(ctx context.Context, r *rand.Rand, phase, key string) e
 	return nil
 }
 
-// verifyListing lists the keys with the given prefix through every healthy node and checks that no
-// listing is stale.
+// verifyListing requests the keys with the given prefix from every healthy node, and checks that
+// each listing is up to date.
 func (l *Load) verifyListing(ctx context.Context, phase, prefix string, known map[string]keySummary) error {
 	r := rand.New(rand.NewPCG(l.cfg.Seed, uint64(len(known))))
 	for _, front := range l.fronts.healthy() {

@@ -19,10 +19,12 @@ const (
 	minBackoff, maxBackoff = 20 * time.Millisecond, 250 * time.Millisecond
 )
 
-// attemptTimeout returns how long one request may take before it counts as hung and fails the run.
+// attemptTimeout returns the time limit for one request. A request that exceeds it is considered
+// hung and fails the test run.
 func attemptTimeout() time.Duration { return limit.Relaxed(10 * time.Second) }
 
-// retryTimeout returns how long an operation is retried before it fails the run.
+// retryTimeout returns how long an operation is retried. If it has not succeeded by then, the test
+// run fails.
 func retryTimeout() time.Duration { return limit.Relaxed(30 * time.Second) }
 
 // attemptResult classifies the result of one request.
@@ -35,7 +37,7 @@ const (
 	overload                    // 503 SlowDown and similar; currently classified as indeterminate
 )
 
-// classifyError returns the result that an attempt's error represents.
+// classifyError converts the error from one request to an attemptResult.
 func classifyError(err error) attemptResult {
 	if err == nil {
 		return succeeded
@@ -98,7 +100,8 @@ func (l *Load) runWithRetry(ctx context.Context, op string, r *rand.Rand, pinned
 			l.stats.recordAttempt(op, took, out, front, condition)
 		}
 		if pinned == nil && (condition == Partitioned || condition == Unresponsive || condition == Absent) {
-			// The latency limit applies only to healthy nodes, so restart the clock.
+			// The latency limit applies only to healthy nodes, so do not count the time spent so
+			// far.
 			begin, attempts = time.Now(), nil
 		}
 		switch {
@@ -142,8 +145,8 @@ func formatAttempt(front *Front, took time.Duration, err error) string {
 	return text
 }
 
-// maxFaultyNodeAttempts is the maximum number of attempts for an operation that is pinned to one
-// node.
+// maxFaultyNodeAttempts is the maximum number of attempts for an operation that is always sent to
+// the same node.
 const maxFaultyNodeAttempts = 3
 
 // worseCondition returns the more severe of two conditions.

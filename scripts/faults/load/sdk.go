@@ -110,8 +110,8 @@ func (s *SDKClients) recordOperation(op string, err error) {
 	}
 }
 
-// newRoundRobinTransport returns a transport that rotates over the nodes and tries the next one if
-// a connection fails.
+// newRoundRobinTransport returns a transport that connects to the nodes in turn. If a connection
+// fails, the transport tries the next node.
 func (l *Load) newRoundRobinTransport() *http.Transport {
 	var next atomic.Int64
 	return &http.Transport{

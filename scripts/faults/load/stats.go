@@ -37,8 +37,8 @@ func newPhaseStats(name string) *phaseStats {
 
 func newStats() *stats { return &stats{current: newPhaseStats("set up")} }
 
-// recordAttempt records one request. The condition argument is the worst condition that the node
-// was in while the request was in flight.
+// recordAttempt records one request. The caller passes the worst condition that the node was in
+// during the request.
 func (s *stats) recordAttempt(op string, elapsed time.Duration, out outcome, front *Front, condition Condition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -77,13 +77,14 @@ func (w *writer) runOperation(ctx context.Context, pinned *Front) {
 	}
 }
 
-// hotKey returns the current key name for a slot. The name changes when the key is retired.
+// hotKey returns the name of the frequently written key in the given slot. The slot gets a new name
+// when its key is retired.
 func (w *writer) hotKey(slot int) string {
 	return fmt.Sprintf("%s%c/k%02d.%d", w.prefix, 'a'+slot%3, slot, w.versions[slot])
 }
 
-// randomBody returns random content. Most bodies are inline or small, and some span several
-// stripes.
+// randomBody returns a random object body. Most bodies are small, or even small enough to be stored
+// inline. Some span several stripes.
 func (w *writer) randomBody() []byte {
 	r := w.rand
 	size := r.IntN(6 << 10)
@@ -116,8 +117,9 @@ func (w *writer) randomEncryption() encrypt.ServerSide {
 	return w.l.ledger.key
 }
 
-// put writes a key. The condition is "", "absent" (If-None-Match: *) or "never" (an If-Match that
-// always fails). The slot is the index of a hot key, or -1.
+// put writes an object. condition is "" for an unconditional write, "absent" for If-None-Match: *,
+// or "never" for an If-Match header that never matches. slot is the index of the hot key, or -1 for
+// any other key.
 func (w *writer) put(ctx context.Context, pinned *Front, key string, slot int, body []byte, condition string) outcome {
 	sse := w.randomEncryption()
 	out := w.l.runWithRetry(ctx, "put", w.rand, pinned, func(ctx context.Context, c *minio.Core) error {
@@ -138,24 +140,23 @@ func (w *writer) put(ctx context.Context, pinned *Front, key string, slot int, b
 	return out
 }
 
-// checkNotRejected records a violation if a valid request was rejected. It ignores a rejection that
-// follows an attempt with an unknown outcome, because the earlier attempt may have caused the
-// rejection.
+// checkNotRejected records a violation if a valid request was rejected. The rejection is ignored if
+// an earlier attempt had an unknown outcome, because that attempt may have caused it.
 func (w *writer) checkNotRejected(op string, out outcome) {
 	if out.result == rejected && !out.mayStillApply {
 		w.l.ledger.recordViolation("valid request was rejected: %s: %v", op, out.err)
 	}
 }
 
-// recordWrite records an outcome in the ledger. If a hot key is retired, its slot gets a new key
-// name.
+// recordWrite records the outcome of a write in the ledger. If a hot key can no longer be written
+// as a result, recordWrite assigns a new key name to its slot.
 func (w *writer) recordWrite(key string, slot int, s state, encrypted bool, out outcome) {
 	if !w.l.ledger.recordWrite(key, s, encrypted, out) && slot >= 0 {
 		w.versions[slot]++
 	}
 }
 
-// putNewKey creates a new key with If-None-Match, which must succeed.
+// putNewKey creates a new key with an If-None-Match condition. The write must succeed.
 func (w *writer) putNewKey(ctx context.Context, pinned *Front) {
 	if w.once == onceKeys {
 		w.get(ctx, pinned)
@@ -223,7 +224,7 @@ func (w *writer) list(ctx context.Context, pinned *Front) {
 	}
 }
 
-// multipart uploads an object in two parts, sending each request to the next node.
+// putMultipart uploads an object in two parts, sending each request to the next node.
 func (w *writer) multipart(ctx context.Context, pinned *Front) {
 	slot := w.rand.IntN(hotKeys)
 	key, body, sse := w.hotKey(slot), w.randomBytes(partBytes+1+w.rand.IntN(1<<20)), w.randomEncryption()

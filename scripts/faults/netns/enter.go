@@ -13,8 +13,8 @@ import (
 // envInside is the environment variable that marks the child process started by Enter.
 const envInside = "HOLDFAST_FAULTS_INSIDE"
 
-// Enter re-executes this program in new namespaces, with the same arguments and the additional
-// environment variables, and waits for it to exit. In the child process, Enter returns true
+// Enter re-executes this program in new namespaces and waits for it to exit. The child process gets
+// the same arguments, and env is added to its environment. In the child process, Enter returns true
 // immediately.
 func Enter(env ...string) (entered bool, err error) {
 	if os.Getenv(envInside) != "" {
@@ -24,7 +24,8 @@ func Enter(env ...string) (entered bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("netns: locate executable: %w", err)
 	}
-	// The child and its descendants are killed when the thread that created it exits.
+	// Keep this thread alive, because the child and its descendants are killed when the thread that
+	// created the child exits.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	cmd := exec.Command(self, os.Args[1:]...)
@@ -88,7 +89,8 @@ func requiredPrograms() []string { return []string{"ip", "iptables"} }
 // reason.
 var ErrFailed = errors.New("failed")
 
-// setUpMounts isolates the mount namespace from the machine and mounts a private /proc and /run.
+// setUpMounts stops mounts from propagating to the rest of the machine, and mounts a private /proc
+// and /run.
 func setUpMounts() error {
 	for _, m := range []struct {
 		source, target, kind string

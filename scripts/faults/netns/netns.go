@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// These addresses cannot conflict with any others, because the network is isolated.
+// The virtual network is isolated, so its addresses cannot conflict with those of other networks.
 const (
 	subnet  = "10.77.0."
 	gateway = subnet + "254/24" // address of this process on the bridge
@@ -74,8 +74,8 @@ func (n *Net) DropTraffic(ctx context.Context, from, to *Host) error {
 	return run(ctx, fmt.Sprintf("ip netns exec %s iptables -w -A INPUT -s %s -j DROP", to.Name, from.IP))
 }
 
-// ResetConnections makes h reply with a TCP reset to all incoming packets to or from the given
-// port, until Heal is called.
+// ResetConnections makes h reply with a TCP reset to every incoming packet that has the given
+// source or destination port. The effect lasts until Heal is called.
 func (n *Net) ResetConnections(ctx context.Context, h *Host, port string) error {
 	reject := "ip netns exec " + h.Name + " iptables -w -A INPUT ! -i lo -p tcp --%s " + port + " -j REJECT --reject-with tcp-reset"
 	return run(ctx, fmt.Sprintf(reject, "dport"), fmt.Sprintf(reject, "sport"))
@@ -106,7 +106,7 @@ func (n *Net) ClearRules(ctx context.Context, h *Host) error {
 	return errors.Join(run(ctx, fmt.Sprintf("ip netns exec %s iptables -w -t nat -F PREROUTING", h.Name)), n.Heal(ctx, h))
 }
 
-// Dial connects from the host to an address.
+// Dial opens a connection to address from within the host's network namespace.
 func (h *Host) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	// Disable parallel dialing, so that the dial stays on this thread.
 	return runInHost(h, func() (net.Conn, error) { return (&net.Dialer{FallbackDelay: -1}).DialContext(ctx, network, address) })

@@ -21,12 +21,12 @@ func newEmulator(dir, address, subcommand string, args ...string) (emulator, err
 	return emulator{newProgram(dir, address, self, append([]string{subcommand, dir}, args...)...), dir}, err
 }
 
-// ackFile is the file in which an emulator acknowledges a mode switch, by writing the name of the
-// signal that requested it.
+// ackFile is the file that an emulator writes to acknowledge a change of mode. It contains the name
+// of the signal that requested the change.
 const ackFile = "told"
 
-// SetMode calls Program.SetMode. If the emulator is then reachable, SetMode also signals it to
-// switch modes and waits for its acknowledgment.
+// SetMode calls Program.SetMode. If the emulator is reachable in the new mode, SetMode also sends
+// it a signal to switch modes and waits for the acknowledgment.
 func (e *emulator) SetMode(ctx context.Context, mode Mode) error {
 	if err := e.Program.SetMode(ctx, mode); err != nil || mode.IsUnreachable() {
 		return err
@@ -51,11 +51,11 @@ func (e *emulator) SetMode(ctx context.Context, mode Mode) error {
 	})
 }
 
-// runEmulator starts an emulator's server and then switches it between the healthy, full and
-// rejecting modes in response to signals.
+// runEmulator starts an emulator's server and then handles signals. Each signal switches the server
+// to Healthy, Full or Rejecting mode.
 func runEmulator(dir string, start func() (setMode func(Mode), err error)) error {
 	signals := make(chan os.Signal, 1)
-	// Register the signals before the server becomes reachable.
+	// Start listening for signals before the server becomes reachable.
 	signal.Notify(signals, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2)
 	setMode, err := start()
 	if err != nil {

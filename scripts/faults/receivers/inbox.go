@@ -9,7 +9,7 @@ import (
 	"sync"
 )
 
-// Inbox records the events that a receiver has received. It is safe for concurrent use.
+// Inbox records the events that have been delivered to a receiver. It is safe for concurrent use.
 type Inbox struct {
 	mu         sync.Mutex
 	keys       map[string][]event // sorted by sequencer

@@ -20,8 +20,8 @@ type Kafka struct {
 	consumed int64 // number of messages read so far
 }
 
-// KafkaSubcommand is the first argument with which this program is re-executed as a Kafka emulator.
-// The main function must then call RunKafka.
+// KafkaSubcommand is the subcommand that runs this program as a Kafka emulator. If it is the first
+// argument, the main function must call RunKafka.
 const KafkaSubcommand = "kafka-imitation"
 
 // NewKafka returns a Kafka emulator that has not been started.

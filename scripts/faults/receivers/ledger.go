@@ -52,7 +52,8 @@ func (l *Ledger) begin(c Change) {
 	l.latest[c.Key] = c
 }
 
-// ChangesAfter returns the changes to the same key that follow c, including one that is in flight.
+// ChangesAfter returns the changes that were made to c.Key after c. The result includes any change
+// that has not been acknowledged yet.
 func (l *Ledger) ChangesAfter(c Change) []Change {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -101,11 +102,11 @@ func (m Mode) String() string {
 	return [...]string{"works", "gone", "hanging", "full", "refusing", "slow"}[m]
 }
 
-// IsUnreachable reports whether a receiver in this mode can neither receive changes nor be
-// inspected.
+// IsUnreachable reports whether a receiver in this mode does not respond. Such a receiver cannot
+// accept changes or be inspected.
 func (m Mode) IsUnreachable() bool { return m == Down || m == Hanging }
 
-// Receiver is a destination for changes that supports fault injection.
+// Receiver is a destination for events or replicated objects. Tests can inject faults into it.
 type Receiver interface {
 	// SetMode switches the receiver to the given mode.
 	SetMode(ctx context.Context, mode Mode) error

@@ -28,15 +28,17 @@ type Program struct {
 }
 
 const (
-	// A slow process alternates between being suspended for throttlePause and running for
-	// throttleRun.
+	// To slow a process down, Program repeatedly suspends it for throttlePause and then lets it run
+	// for throttleRun.
 	throttlePause, throttleRun = 150 * time.Millisecond, 50 * time.Millisecond
-	// startTimeout is generous because the machine may be busy with other work.
+	// startTimeout is how long a process may take to start. It is generous because the machine may
+	// be busy with other work.
 	startTimeout = 5 * time.Minute
 )
 
-// SetMode kills, suspends or throttles the process as the mode requires. For the other modes, which
-// the caller must configure in the server, it only ensures that the process is running.
+// SetMode kills, suspends or throttles the process if the mode requires it. For all other modes,
+// SetMode only ensures that the process is running, and the caller must configure the server
+// accordingly.
 func (p *Program) SetMode(ctx context.Context, mode Mode) error {
 	if p.stopThrottle != nil {
 		p.stopThrottle()
@@ -120,8 +122,8 @@ func (p *Program) Abort() {
 	}
 }
 
-// newProgram returns a Program that runs the named command in dir and logs to a file there. The
-// command must listen on address.
+// newProgram returns a Program that runs the named command in dir and writes its log to a file in
+// dir. The command must listen on address.
 func newProgram(dir, address, name string, args ...string) *Program {
 	var cmd *exec.Cmd
 	var ended chan struct{}

@@ -20,15 +20,15 @@ type RabbitMQ struct {
 	*Program
 	Inbox
 	dir, address string
-	// Erlang port mapper; started explicitly, because one that Erlang starts would outlive the
-	// server
+	// epmd is the Erlang port mapper. It is started explicitly, because it would outlive the server
+	// if Erlang started it.
 	epmd    *Program
 	control string // address at which the server accepts Erlang expressions
 	stopped bool
 }
 
-// rabbitServer is the path of the server on Debian. The script of the same name in PATH would
-// switch to another user.
+// rabbitServer is the path of the RabbitMQ server on Debian. The rabbitmq-server script in PATH is
+// not used, because it switches to another user.
 const rabbitServer = "/usr/lib/rabbitmq/bin/rabbitmq-server"
 
 // NewRabbitMQ returns a RabbitMQ server that has not been started. It reserves two additional
@@ -85,7 +85,7 @@ func (r *RabbitMQ) SetMode(ctx context.Context, mode Mode) error {
 	case Rejecting:
 		write = "^$"
 	}
-	// Close the connections if the permissions change, because channels cache permissions for a
+	// Close the connections if the permissions change, because RabbitMQ channels cache them for a
 	// minute.
 	if err := r.eval(ctx, `ok = vm_memory_monitor:set_vm_memory_high_watermark(`+memory+`),
 		[#{write := Was}] = [maps:from_list(P) || P <- rabbit_auth_backend_internal:list_user_permissions(<<"guest">>)],
@@ -103,7 +103,7 @@ func (r *RabbitMQ) SetMode(ctx context.Context, mode Mode) error {
 // Abort kills the server and its port mapper.
 func (r *RabbitMQ) Abort() { r.Program.Abort(); r.epmd.Abort() }
 
-// eval evaluates an Erlang expression on the server. The expression must return the atom done.
+// eval evaluates an Erlang expression on the server. The expression must return the atom 'done'.
 func (r *RabbitMQ) eval(ctx context.Context, expression string) error {
 	cmd := exec.CommandContext(ctx, "erl_call", "-address", r.control, "-timeout", fmt.Sprint(int(readTimeout.Seconds())), "-e")
 	cmd.Env, cmd.Stdin = append(os.Environ(), "HOME="+r.dir), strings.NewReader(expression+"\n")

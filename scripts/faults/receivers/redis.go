@@ -17,7 +17,8 @@ type Redis struct {
 	consumed int64 // number of messages read so far
 }
 
-// readTimeout is the timeout for querying a receiver. It allows for a receiver in Slow mode.
+// readTimeout is the timeout for querying a receiver. It is long enough for a receiver in Slow
+// mode.
 const readTimeout = 30 * time.Second
 
 // NewRedis returns a Redis server that has not been started.

@@ -22,8 +22,9 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// Store emulates a third-party S3 store by proxying requests to a Holdfast server and removing the
-// Holdfast replication header from them. A Store receives only the newest version of each key.
+// Store emulates a third-party S3 store. It removes the Holdfast replication header from each
+// request and forwards the request to a Holdfast server. A Store receives only the newest version
+// of each key.
 type Store struct {
 	emulator
 	backend    *minio.Core
@@ -34,8 +35,8 @@ type Store struct {
 }
 
 const (
-	// StoreSubcommand is the first argument with which this program is re-executed as a store
-	// emulator. The main function must then call RunStore.
+	// StoreSubcommand is the subcommand that runs this program as a store emulator. If it is the
+	// first argument, the main function must call RunStore.
 	StoreSubcommand = "store-imitation"
 	// StoreRegion is the region for which requests must be signed.
 	StoreRegion = "us-east-1"
@@ -88,8 +89,8 @@ func RunStore(args []string, creds sigv4.Credentials) error {
 	})
 }
 
-// injectedError returns the error response for a request, or status 0 if it should be forwarded. In
-// Rejecting mode, the error depends on the key.
+// injectedError returns the status and error code with which to fail a request. A status of 0 means
+// that the request should be forwarded. In Rejecting mode, the error depends on the object key.
 func injectedError(mode Mode, r *http.Request) (status int, code string) {
 	_, key, _ := strings.Cut(strings.Trim(r.URL.Path, "/"), "/")
 	switch {
@@ -137,8 +138,8 @@ func (s *Store) maybeDeletedAfter(change Change) bool {
 	return false
 }
 
-// storedChangeNumber returns the number of the change that the store holds for a key, or 0 if the
-// key does not exist.
+// storedChangeNumber returns the sequence number of the change that produced the key's current
+// object in the store. It returns 0 if the key does not exist.
 func (s *Store) storedChangeNumber(ctx context.Context, key string) (int, error) {
 	set, err := s.backend.GetObjectTagging(ctx, s.bucket, key, minio.GetObjectTaggingOptions{})
 	if minio.ToErrorResponse(err).StatusCode == http.StatusNotFound {

@@ -60,7 +60,8 @@ func (w *Writer) Run(ctx context.Context, seed uint64, stop <-chan struct{}) err
 	}
 }
 
-// NumberTag is the object tag that holds the number of a version's latest change.
+// NumberTag is the name of the object tag that holds the sequence number of the latest change to a
+// version.
 const NumberTag = "number"
 
 func (c *Change) tags() map[string]string { return map[string]string{NumberTag: fmt.Sprint(c.Number)} }

@@ -74,11 +74,11 @@ func (r *Report) RecordFault(kind string) {
 	r.faults[kind]++
 }
 
-// FailedPrefix is the prefix of the verdict line of a failed run.
+// FailedPrefix starts the line that reports the result of a failed run.
 const FailedPrefix = "FAILED:"
 
-// EnvMustRun is an environment variable that turns skipped tests into failures when it is set to 1,
-// as in CI.
+// EnvMustRun is the name of an environment variable. If it is set to 1, as it is in CI, skipped
+// tests count as failures.
 const EnvMustRun = "CI_MUST_RUN"
 
 // Skip records that a fault was not tested because this machine does not support it.
@@ -120,8 +120,8 @@ func (r *Report) SetStats(stats Stats) {
 	r.stats = stats
 }
 
-// Close prints the report and, if summaryFile is not empty, appends the report to that file. It
-// returns an error if err is not nil, if a failure was recorded, or if too few writes were
+// Close prints the report. If summaryFile is not empty, Close also appends the report to that file.
+// It returns an error if err is not nil, if a failure was recorded, or if too few writes were
 // acknowledged.
 func (r *Report) Close(summaryFile string, err error) error {
 	r.mu.Lock()

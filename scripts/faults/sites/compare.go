@@ -16,9 +16,9 @@ import (
 // readConcurrency is the number of versions that are read concurrently from a site.
 const readConcurrency = 8
 
-// Compare waits until both sites have every acknowledged version and agree on the order, tags and
-// locks of all versions. It returns the number of versions, and an error if the sites still differ
-// after timeout.
+// Compare waits until both sites have every acknowledged version, with the same order, tags and
+// locks. It returns the number of versions. If the sites still differ after timeout, it returns an
+// error.
 func Compare(ctx context.Context, a, b *Site, timeout time.Duration) (int, error) {
 	end := time.Now().Add(timeout)
 	for {
@@ -42,8 +42,8 @@ func Compare(ctx context.Context, a, b *Site, timeout time.Duration) (int, error
 	}
 }
 
-// diffSites returns an error with the number of differences between the sites and one example, or
-// nil if they match.
+// diffSites returns nil if the sites match. Otherwise it returns an error that gives the number of
+// differences and one example.
 func diffSites(a, b *Site, versionsA, versionsB map[string]string) error {
 	var all []string
 	for name, text := range versionsA {
@@ -125,8 +125,8 @@ func (s *Site) describeVersions(ctx context.Context) (map[string]string, error) 
 	return all, failed
 }
 
-// describeAttributes returns a description of a version's headers and tags, which listings do not
-// include.
+// describeAttributes returns a description of a version's headers and tags. These are not included
+// in listings.
 func (s *Site) describeAttributes(ctx context.Context, r *rand.Rand, o *minio.ObjectInfo) (text string, err error) {
 	err = s.sendWithRetry(ctx, r, func(ctx context.Context, c *minio.Core) error {
 		info, err := c.StatObject(ctx, s.Bucket, o.Key, minio.StatObjectOptions{VersionID: o.VersionID, Checksum: true})

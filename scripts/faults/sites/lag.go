@@ -11,14 +11,14 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// LagMonitor checks that the replication lag reported by the site From matches how far the site To
-// is actually behind.
+// LagMonitor checks that the source site (From) correctly reports the replication lag of the
+// destination site (To).
 type LagMonitor struct {
 	From, To *Site
-	// Reported returns the lag of To, as reported by From.
+	// Reported returns the replication lag that the source site reports.
 	Reported func(ctx context.Context) (time.Duration, error)
-	// UnderTolerance and OverTolerance are how far the reported lag may be below or above the
-	// actual lag.
+	// The reported lag may be up to UnderTolerance below the actual lag, and up to OverTolerance
+	// above it.
 	UnderTolerance, OverTolerance time.Duration
 
 	replicated int // index of the first version in From's ledger that To is not known to have
@@ -28,8 +28,9 @@ type LagMonitor struct {
 	mismatches []string
 }
 
-// minBadStreak is the number of consecutive incorrect samples that counts as a failure. Brief
-// errors are expected, because a group's backlog is not reported during a leader election.
+// minBadStreak is the number of consecutive incorrect samples after which the check fails. A few
+// incorrect samples are expected, because a group does not report its backlog during a leader
+// election.
 const minBadStreak = 3
 
 // Run samples the lag every second until stop is closed.
@@ -48,8 +49,8 @@ func (m *LagMonitor) Run(ctx context.Context, stop <-chan struct{}) error {
 	}
 }
 
-// sample fetches the reported lag, and measures the actual lag before and after doing so. The
-// sample is correct if the reported lag lies between the two measurements, within the tolerances.
+// sample measures the actual lag, fetches the reported lag, and then measures the actual lag again.
+// The reported lag is correct if it lies between the two measurements, within the tolerances.
 func (m *LagMonitor) sample(ctx context.Context) error {
 	most, err := m.actualLag(ctx)
 	if err != nil {

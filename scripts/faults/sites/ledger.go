@@ -69,7 +69,7 @@ func (l *Ledger) versionAt(n int) (version, bool) {
 	return l.all[n], true
 }
 
-// randomRecent returns one of the 50 newest versions at random.
+// randomRecent picks a version at random from the 50 newest.
 func (l *Ledger) randomRecent(r *rand.Rand) (version, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -79,11 +79,12 @@ func (l *Ledger) randomRecent(r *rand.Rand) (version, bool) {
 	return l.all[len(l.all)-1-r.IntN(min(len(l.all), 50))], true
 }
 
-// maxAttempts is the number of times a request is sent before the run fails.
+// maxAttempts is the maximum number of times a request is sent. If all attempts fail, the test run
+// fails.
 const maxAttempts = 60
 
-// sendWithRetry sends a request to random running nodes until it succeeds or fails with a 4xx
-// status.
+// sendWithRetry retries a request until it succeeds or fails with a 4xx status. Each attempt uses a
+// running node chosen at random.
 func (s *Site) sendWithRetry(ctx context.Context, r *rand.Rand, send func(context.Context, *minio.Core) error) error {
 	var err error
 	for range maxAttempts {

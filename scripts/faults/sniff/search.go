@@ -10,15 +10,15 @@ import (
 	"strings"
 )
 
-// windowLen is the number of bytes of a file that are searched at a time.
+// windowLen is the size in bytes of the pieces in which a file is searched.
 const windowLen = 4 << 20
 
 // ImageSuffix is the file name suffix of mounted file system images. Search skips these images,
-// because they are mostly empty and it reads the files in them through their mount points.
+// because they are mostly empty. It reads their contents through their mount points instead.
 const ImageSuffix = ".image"
 
-// Search searches every file under dir for the named patterns. It returns the files that contain
-// each pattern, and the number of bytes read.
+// Search looks for the given byte patterns in every file under dir. The patterns are keyed by name.
+// It returns the files that contain each pattern, and the number of bytes read.
 func Search(dir string, patterns map[string][]byte) (hits map[string][]string, size int64, err error) {
 	hits = map[string][]string{}
 	longest := 0

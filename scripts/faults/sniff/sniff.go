@@ -20,8 +20,8 @@ type Report struct {
 	// Dropped is the number of packets that were not inspected. If it is not zero, the capture is
 	// inconclusive.
 	Dropped int64
-	// Found counts the packets that contained each pattern, and First holds the endpoints of the
-	// first such packet.
+	// For each pattern, Found holds the number of packets that contained it, and First holds the
+	// source and destination of the first such packet.
 	Found map[string]int
 	First map[string]string
 }
@@ -41,14 +41,14 @@ const (
 	// snapLen is the maximum number of bytes captured per packet. It is large because virtual
 	// interfaces forward packets without segmenting them.
 	snapLen = 128 << 10
-	// bufferBytes is the size of the socket buffer, which absorbs packets while this process is not
-	// scheduled.
+	// bufferBytes is the size of the socket buffer, which holds the packets that arrive while this
+	// process is waiting for the CPU.
 	bufferBytes = 128 << 20
 )
 
 // Start starts capturing all IPv4 packets between the given hosts. The patterns are keyed by name.
-// Packets are searched individually, so each pattern should occur often enough in the traffic that
-// at least one packet contains all of it.
+// A pattern that is split across packets is not detected, so each pattern should occur many times
+// in the traffic.
 func Start(hosts []netip.Addr, patterns map[string][]byte) (*Sniffer, error) {
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, int(htons(unix.ETH_P_ALL)))
 	if err != nil {
@@ -58,7 +58,7 @@ func Start(hosts []netip.Addr, patterns map[string][]byte) (*Sniffer, error) {
 	for _, a := range hosts {
 		s.hosts[a] = true
 	}
-	// Forcing the buffer size requires privileges. Otherwise use the largest size allowed.
+	// SO_RCVBUFFORCE requires privileges. Without them, use the largest buffer size allowed.
 	if unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, bufferBytes) != nil {
 		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, bufferBytes)
 	}
@@ -90,7 +90,7 @@ func (s *Sniffer) Run(ctx context.Context) error {
 	return nil
 }
 
-// scanPacket searches one packet, which starts with its IP header.
+// scanPacket searches one packet for the patterns. The packet must start with its IP header.
 func (s *Sniffer) scanPacket(packet []byte) {
 	if len(packet) < 20 || packet[0]>>4 != 4 {
 		return

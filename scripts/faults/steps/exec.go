@@ -10,15 +10,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Subcommand is the first argument with which Start re-executes this program. The main function
-// must then call Exec.
+// Subcommand is the first argument that Start passes when it re-executes this program. If the main
+// function receives it, it must call Exec.
 const Subcommand = "under-watch"
 
 // socketFD is the descriptor of the socket over which the child sends the seccomp listener to its
 // parent.
 const socketFD = 3
 
-// stepSyscalls maps the system calls that count as steps to their names.
+// stepSyscalls maps the number of each intercepted system call to its name.
 var stepSyscalls = map[uint32]string{
 	unix.SYS_PWRITE64: "pwrite", unix.SYS_PWRITEV: "pwritev", unix.SYS_PWRITEV2: "pwritev2", unix.SYS_FSYNC: "fsync", unix.SYS_FDATASYNC: "fdatasync", unix.SYS_MSYNC: "msync",
 	unix.SYS_SYNC_FILE_RANGE: "sync_file_range", unix.SYS_FTRUNCATE: "ftruncate", unix.SYS_FALLOCATE: "fallocate",
@@ -44,8 +44,8 @@ func Exec(args []string) error {
 	return fmt.Errorf("steps: run %s: %w", args[0], syscall.Exec(args[0], args, os.Environ()))
 }
 
-// installFilter installs a seccomp filter on this thread that reports stepSyscalls to the returned
-// listener and allows all other calls.
+// installFilter installs a seccomp filter on the current thread and returns its listener. The
+// filter reports the calls in stepSyscalls to the listener and allows all other calls.
 func installFilter() (listener int, err error) {
 	code := []unix.SockFilter{load(0)} // the first field of struct seccomp_data is the system call number
 	for nr := range stepSyscalls {
@@ -64,8 +64,8 @@ func installFilter() (listener int, err error) {
 	return int(fd), nil
 }
 
-// syscallRule returns the BPF instructions that decide whether a call of system call nr is reported
-// to the listener.
+// syscallRule returns the BPF instructions that decide whether to report system call number nr to
+// the listener.
 func syscallRule(nr uint32) []unix.SockFilter {
 	notify, allow := ret(unix.SECCOMP_RET_USER_NOTIF), ret(unix.SECCOMP_RET_ALLOW)
 	switch nr {
@@ -73,9 +73,9 @@ func syscallRule(nr uint32) []unix.SockFilter {
 		const creates = unix.O_CREAT | unix.O_TMPFILE&^unix.O_DIRECTORY
 		return []unix.SockFilter{loadArg(2), jump(unix.BPF_JSET, creates, 0, 1), notify, allow}
 	case unix.SYS_WRITE:
-		// Allow two kinds of writes that must not block before the parent has received the
-		// listener: error messages on stderr, and the 8-byte write with which the Go runtime wakes
-		// its poller.
+		// Let two kinds of writes through: error messages on stderr, and the 8-byte write that
+		// wakes the Go runtime's poller. They must not block while the parent has yet to receive
+		// the listener.
 		const stderr, wakeUpBytes = 2, 8
 		return []unix.SockFilter{
 			loadArg(0), jump(unix.BPF_JGT, stderr, 0, 3),

@@ -12,19 +12,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Failure makes one step return an error instead of being executed. The program continues.
+// Failure selects one step that returns an error instead of being executed. The program keeps
+// running.
 //
-// The step is selected by its kind and not by its overall position, which varies between runs
-// because threads interleave. The zero Failure selects no step.
+// The step is selected by its kind, because its position among all steps varies with thread
+// scheduling. The zero Failure selects no step.
 type Failure struct {
 	Kind  string // a key in the map returned by Kinds
 	N     int    // 1-based index among the steps of that kind
 	Errno unix.Errno
-	// Before, if set, runs while the step is blocked. Other steps continue meanwhile.
+	// Before, if set, is called while the selected step is blocked. Other steps can continue during
+	// the call.
 	Before func()
 }
 
-// StartFailing is like Start, but fails a step instead of killing the program.
+// StartFailing is like Start, but makes one step return an error instead of killing the program.
 func StartFailing(cmd *exec.Cmd, f Failure) (*Tracer, error) {
 	return start(&Tracer{cmd: cmd, failure: f})
 }
@@ -51,8 +53,8 @@ func (t *Tracer) Kinds() map[string]int {
 	return maps.Clone(t.kinds)
 }
 
-// maybeFailStep counts a step by its kind, and makes the step fail if it matches the scheduled
-// Failure. It reports whether the step matched. The caller must hold mu.
+// maybeFailStep increments the counter for the step's kind. If the step matches the scheduled
+// Failure, it makes the step fail and returns true. The caller must hold mu.
 func (t *Tracer) maybeFailStep(id uint64, call, path string) bool {
 	kind := stepKind(call, path)
 	if t.kinds == nil {
@@ -84,8 +86,8 @@ func stepKind(call, path string) string {
 	return call + " " + numbers.ReplaceAllString(name, "N")
 }
 
-// syscallPath returns the file that a system call operates on, or "" if it operates on something
-// else, such as a memory address.
+// syscallPath returns the path of the file that a system call operates on. It returns "" if the
+// call operates on something else, such as a memory address.
 func syscallPath(n *notification) string {
 	switch n.nr {
 	case unix.SYS_MSYNC:

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Tracer intercepts the steps of one process.
+// Tracer intercepts the disk operations (steps) of one process.
 type Tracer struct {
 	cmd      *exec.Cmd
 	listener int
@@ -30,8 +30,8 @@ type Tracer struct {
 	failing sync.WaitGroup // done once the program has received the error
 }
 
-// Start starts cmd under a Tracer and kills it before its n-th step. If n is 0, the program is not
-// killed. cmd must not have ExtraFiles.
+// Start runs cmd under a Tracer, which kills the program before its n-th step. If n is 0, the
+// program is not killed. cmd must not have ExtraFiles.
 func Start(cmd *exec.Cmd, n int) (*Tracer, error) { return start(&Tracer{cmd: cmd, killAt: n}) }
 
 func start(tracer *Tracer) (*Tracer, error) {
@@ -126,9 +126,9 @@ func (t *Tracer) respond(r response) {
 	_, _, _ = unix.Syscall(unix.SYS_IOCTL, uintptr(t.listener), unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&r)))
 }
 
-// handleStep counts a step and reports whether it may proceed. When the count reaches killAt, it
-// kills the program. As in a real crash, this may also interrupt steps that other threads have just
-// started.
+// handleStep counts a step and reports whether it may proceed. When the count reaches killAt,
+// handleStep kills the program. As in a real crash, this may also interrupt steps that other
+// threads have just started.
 func (t *Tracer) handleStep(n *notification) bool {
 	call, path := stepSyscalls[uint32(n.nr)], syscallPath(n)
 	if n.nr == unix.SYS_WRITE && path == "" { // not a file
@@ -150,8 +150,8 @@ func (t *Tracer) handleStep(n *notification) bool {
 	return false
 }
 
-// Arm resets the step counter and kills the program before the n-th step from now. If n is 0, the
-// program is not killed.
+// Arm resets the step counter and schedules the program to be killed before the n-th step from now.
+// If n is 0, the program is not killed.
 func (t *Tracer) Arm(n int) { t.arm(n, Failure{}) }
 
 func (t *Tracer) arm(n int, f Failure) {
@@ -161,15 +161,15 @@ func (t *Tracer) arm(n int, f Failure) {
 	t.kinds, t.failure = nil, f
 }
 
-// Count returns the number of steps since Arm and the time since the last one.
+// Count returns the number of steps since Arm was called, and the time since the most recent step.
 func (t *Tracer) Count() (steps int, idle time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.count, time.Since(t.last)
 }
 
-// KilledAt describes the step before which the program was killed, or returns "" if it was not
-// killed.
+// KilledAt describes the step that the program was about to execute when it was killed. It returns
+// "" if the program was not killed.
 func (t *Tracer) KilledAt() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()

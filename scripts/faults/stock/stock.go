@@ -68,8 +68,9 @@ func New(ctx context.Context, core *minio.Core, seed uint64, customerKey []byte)
 // Versions returns all existing versions, including delete markers.
 func (d *Dataset) Versions() []*Version { return d.versions }
 
-// testSizes returns object sizes around the thresholds of the data path: the 8 KiB inline limit,
-// the 64 KiB encryption chunk, and stripes whose blocks hold 4 or 8 chunks.
+// testSizes returns object sizes near the thresholds at which the server changes its behavior.
+// These are the 8 KiB inline limit, the 64 KiB encryption chunk size, and the sizes of stripes with
+// 4 or 8 chunks per block.
 func testSizes() []int {
 	all := []int{0, 1, 100, 300_000, 5_000_000}
 	for _, edge := range []int{8 << 10, 64 << 10, 4 * 4 * 65552, 4 * 8 * 65552, 8 * 8 * 65536} {

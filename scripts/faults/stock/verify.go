@@ -10,8 +10,8 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// VerifyVersion reads a version and returns an error if it cannot be read or has the wrong content.
-// corrupt is true only if the content is wrong.
+// VerifyVersion returns an error if a version cannot be read or has unexpected content. The corrupt
+// result is true only in the second case.
 func (d *Dataset) VerifyVersion(ctx context.Context, core *minio.Core, v *Version) (corrupt bool, err error) {
 	if v.DeleteMarker {
 		return false, nil

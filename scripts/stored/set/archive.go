@@ -18,15 +18,16 @@ import (
 // archiveSuffix is appended to the path of a set to form the name of its archive.
 const archiveSuffix = ".tar.zst"
 
-// fullSizeRecord is the PAX record that holds a file's original size. The archive omits trailing
-// zeros, because databases preallocate their files.
+// fullSizeRecord is the name of the PAX record that holds a file's original size. Databases
+// preallocate their files, so the archive omits the trailing zeros of each file.
 const fullSizeRecord = "HOLDFAST.size"
 
-// zstdWindowSize is large enough for the compressor to match identical shards on different drives.
+// zstdWindowSize is the size of the compression window. It is large enough to deduplicate identical
+// shards on different drives.
 const zstdWindowSize = 64 << 20
 
-// pack archives the named files and directories in dir, recursively, to the file
-// path+archiveSuffix.
+// pack writes the named files and directories under dir to an archive, including subdirectories.
+// The name of the archive is path followed by archiveSuffix.
 func pack(path, dir string, names []string) (err error) {
 	f, err := os.Create(path + archiveSuffix)
 	if err != nil {

@@ -31,7 +31,7 @@ func ObjectTarget(bucket, key, version string, query ...string) string {
 	return target
 }
 
-// Check verifies all objects and recorded responses of the set against a server.
+// Check verifies that a server returns all the objects and responses recorded in the set.
 func (s *Set) Check(ctx context.Context, c *Client) error {
 	var errs []error
 	for _, o := range s.Objects {
@@ -93,7 +93,8 @@ func (a *Answer) check(ctx context.Context, c *Client) error {
 	return errors.Join(errs...)
 }
 
-// Finish uploads the missing part, completes the upload, and returns the expected object.
+// Finish uploads the missing part and completes the upload. It returns a description of the object
+// that should result.
 func (u *Upload) Finish(ctx context.Context, c *Client) (*Object, error) {
 	query := "uploadId=" + url.QueryEscape(u.ID)
 	part := Request{
@@ -145,7 +146,8 @@ func (c *Client) Level(ctx context.Context) (int, error) {
 	return upgrade.Level, err
 }
 
-// responseError returns err if it is not nil, or an error if r reports a failure.
+// responseError returns err if it is not nil. Otherwise it returns an error if the response
+// indicates a failure.
 func responseError(r *Response, err error) error {
 	// CompleteMultipartUpload can fail with status 200.
 	if err == nil && (r.Status != http.StatusOK || strings.Contains(string(r.Body), "<Error>")) {

@@ -29,7 +29,7 @@ type Request struct {
 	Method  string            `json:"method"`
 	Target  string            `json:"target"` // escaped path and query
 	Header  map[string]string `json:"header,omitempty"`
-	// whether to send SSE-C headers with the key that the CustomerKey function returns
+	// CustomerKey adds SSE-C headers to the request. The key comes from the CustomerKey function.
 	CustomerKey bool   `json:"customer_key,omitempty"`
 	Body        string `json:"body,omitempty"`
 }
@@ -59,8 +59,8 @@ func (s *Set) Client(address string) *Client {
 // Close closes the client's idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
-// maxReadAttempts is the maximum number of attempts for a read that fails with status 503, as reads
-// can during a leader election.
+// maxReadAttempts is the maximum number of attempts for a read that fails with status 503. Such
+// failures can occur during a leader election.
 const maxReadAttempts = 5
 
 // Do signs and sends a request.

@@ -27,15 +27,15 @@ const (
 	RootPassword = "tester-password"
 )
 
-// Files that an archive contains in addition to the drives. Access keys are kept out of the
-// manifest, because secret scanners would report them.
+// The names of the files that an archive contains in addition to the drives. Access keys are stored
+// in the archive because secret scanners would flag them in the manifest.
 const (
 	SecretName     = "cluster.secret"
 	identitiesName = "identities.json"
 )
 
-// CustomerKey returns the key of all SSE-C objects in a set. It consists of the bytes 0 to 31, so
-// that it cannot be mistaken for a real key.
+// CustomerKey returns the encryption key for all SSE-C objects in a set. It consists of the byte
+// values 0 to 31, so that it cannot be mistaken for a real key.
 func CustomerKey() []byte {
 	key := make([]byte, 32)
 	for i := range key {
@@ -44,7 +44,8 @@ func CustomerKey() []byte {
 	return key
 }
 
-// ExportKey returns the private X25519 key that decrypts Set.Export. It consists of the bytes 32 to 63.
+// ExportKey returns the private X25519 key that decrypts Set.Export. It consists of the byte values
+// 32 to 63.
 func ExportKey() []byte {
 	key := CustomerKey()
 	for i := range key {
@@ -69,14 +70,14 @@ type Set struct {
 	Level int `json:"level,omitempty"`
 	// Killed reports whether the nodes were killed instead of being stopped cleanly.
 	Killed bool `json:"killed,omitempty"`
-	// Starts holds the content of start.json by drive directory.
+	// Starts maps each drive directory to the contents of its start.json file.
 	Starts map[string]Start `json:"starts,omitempty"`
 	// AuditLines holds the number of lines in the audit log of each node.
 	AuditLines []int `json:"audit_lines,omitempty"`
 	// AccessLog identifies a bucket that has access logging enabled, and the bucket that receives
 	// its logs.
 	AccessLog *AccessLog `json:"access_log,omitempty"`
-	// Export is an export of all accounts, encrypted to ExportKey.
+	// Export is an encrypted export of all accounts. ExportKey decrypts it.
 	Export []byte `json:"export,omitempty"`
 
 	// Identities maps the identity names used in requests to their access keys.
@@ -122,7 +123,7 @@ type Object struct {
 	Header      map[string]string `json:"header"` // headers of the GET response
 }
 
-// Upload is a multipart upload that the release left incomplete.
+// Upload is a multipart upload that was left incomplete when the set was created.
 type Upload struct {
 	Bucket      string         `json:"bucket"`
 	Key         string         `json:"key"`
@@ -135,15 +136,15 @@ type Upload struct {
 	SHA256      string         `json:"sha256"`
 }
 
-// Answer holds a request and the release's response to it.
+// Answer holds a request and the response that was recorded when the set was created.
 type Answer struct {
 	Request
 	Status int      `json:"status"`
 	Fields []string `json:"fields,omitempty"` // see Response.Fields
 }
 
-// Content returns n bytes of test data. The data compresses well, but varies enough that swapping
-// blocks changes its hash.
+// Content returns n bytes of test data. The data compresses well, but its blocks differ, so the
+// hash changes if blocks are swapped.
 func Content(n int) []byte {
 	b := make([]byte, n)
 	for i := range b {
@@ -214,8 +215,8 @@ func (s *Set) Save(path, dir string) error {
 	return s.saveManifest(path + ".json")
 }
 
-// saveManifest writes the manifest with one object, upload or response per line, to keep diffs
-// readable.
+// saveManifest writes the manifest. Each object, upload and response is on its own line, to keep
+// diffs readable.
 func (s *Set) saveManifest(path string) error {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)

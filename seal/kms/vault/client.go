@@ -64,8 +64,8 @@ type statusError struct {
 
 func (e *statusError) Error() string { return fmt.Sprintf("vault: status %d: %s", e.status, e.message) }
 
-// callWithRetry sends an authenticated request. It retries with backoff after transient failures
-// and overload, and retries once with a new token if the token is rejected.
+// callWithRetry sends an authenticated request. It retries with backoff after a transient failure
+// or if Vault is overloaded. If Vault rejects the token, it retries once with a new token.
 func (c *Client) callWithRetry(ctx context.Context, method, path string, in, out any) error {
 	renewed := false
 	for try := 1; ; try++ {
@@ -162,10 +162,10 @@ func (c *Client) doRequest(ctx context.Context, method, path string, token secre
 	return resp.StatusCode, nil
 }
 
-// handleStandby handles a redirect from a Vault standby node, by closing idle connections and
-// returning a retryable error. A standby redirects if it does not forward requests or has just lost
-// contact with the active node. A retry may reach the active node, either after a failover or
-// because a load balancer routes the new connection differently.
+// handleStandby handles a redirect from a Vault standby node. It closes the idle connections and
+// returns a retryable error. A standby sends a redirect if it does not forward requests, or if it
+// has just lost contact with the active node. A retry may reach the active node after a failover,
+// or if a load balancer routes the new connection differently.
 //
 // The redirect is not followed, because that would send the token to a host that the operator did
 // not configure.
@@ -201,9 +201,10 @@ func extractErrorMessage(body []byte) string {
 	return text
 }
 
-// getToken returns a token from the configuration, the token file or an AppRole login. It replaces
-// the cached token if that token has expired or is the one that Vault rejected, which the caller
-// passes as rejected. Concurrent callers that need a new token share one login and its result.
+// getToken returns a token from the configuration, the token file or an AppRole login. If Vault has
+// rejected a token, the caller passes it in the rejected argument. getToken replaces the cached
+// token if it has expired or was rejected. Concurrent callers that need a new token share a single
+// login.
 func (c *Client) getToken(ctx context.Context, rejected secret.Text) (secret.Text, error) {
 	if !c.cfg.Token.IsZero() {
 		return c.cfg.Token, nil
@@ -222,8 +223,8 @@ func (c *Client) getToken(ctx context.Context, rejected secret.Text) (secret.Tex
 	c.mu.Unlock()
 	now := c.cfg.Now()
 	expired := !until.IsZero() && !now.Before(until)
-	// If a token is rejected soon after it was obtained, the policy probably forbids the request.
-	// Keep the token, so that requests for forbidden keys do not each trigger a login.
+	// If a token is rejected soon after it was obtained, the Vault policy probably forbids the
+	// request. Keep the token, to avoid a new login for every forbidden request.
 	reusable := token.Reveal() != rejected.Reveal() || now.Sub(since) < minLoginInterval
 	if !token.IsZero() && !expired && reusable {
 		return token, nil

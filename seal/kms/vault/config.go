@@ -51,7 +51,7 @@ const (
 
 func (c *Config) validate() error {
 	c.Address = strings.TrimSpace(c.Address)
-	// Do not include an address with "@" in the error, because it may contain a password.
+	// An address that contains "@" may include a password, so keep it out of the error message.
 	if c.Address != "" && !strings.Contains(c.Address, "://") && !strings.Contains(c.Address, "@") {
 		return fmt.Errorf("vault: --vault-address %q has no scheme; use https://%s", c.Address, c.Address)
 	}
@@ -100,8 +100,8 @@ func isValidMount(mount string) bool {
 	return true
 }
 
-// isValidSegment reports whether s is safe to use as one URL path segment, so that it cannot
-// address a different Vault path.
+// isValidSegment reports whether s is safe to use as a single segment of a URL path. An unsafe
+// segment could be used to reach a different Vault endpoint.
 func isValidSegment(s string) bool {
 	return s != "" && s[0] != '.' && !strings.ContainsFunc(s, func(r rune) bool {
 		return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && !strings.ContainsRune("-_.", r)
@@ -121,8 +121,8 @@ func (c *Config) newHTTPClient() (*http.Client, error) {
 	return &http.Client{
 		Timeout:       c.Timeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-		// Leave ForceAttemptHTTP2 unset to use HTTP/1.1, which closes a connection after a timeout.
-		// HTTP/2 would keep sending requests on a connection that has silently died.
+		// Leave ForceAttemptHTTP2 unset, so that the client uses HTTP/1.1 and closes a connection
+		// after a timeout. With HTTP/2, it would keep sending requests on a dead connection.
 		Transport: &http.Transport{
 			TLSClientConfig:        conf,
 			MaxConnsPerHost:        maxConns,

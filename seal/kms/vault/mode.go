@@ -10,9 +10,9 @@ import (
 	"holdfast/seal/kms"
 )
 
-// Limits of the key mode cache. A key's type never changes, but cached modes expire because the key
-// may be deleted and recreated. Rejections are cached only briefly, which limits the load on Vault
-// but lets a corrected key work soon.
+// Limits for the cache of key modes. A key's type never changes, but entries must expire because a
+// key can be deleted and recreated. If a key is rejected, that result is cached only briefly. This
+// limits the load on Vault, yet the key becomes usable soon after it is fixed.
 const (
 	modeCacheTTL      = 5 * time.Minute
 	rejectionCacheTTL = 10 * time.Second
@@ -34,7 +34,8 @@ type modeLookup struct {
 	err  error
 }
 
-// getMode returns the context binding mode of a master key, from the cache if possible.
+// getMode returns the mode in which a master key binds data keys to their encryption context. It
+// uses the cached mode if possible.
 func (c *Client) getMode(ctx context.Context, keyID string) (byte, error) {
 	c.mu.Lock()
 	known := c.modes[keyID]
@@ -46,8 +47,8 @@ func (c *Client) getMode(ctx context.Context, keyID string) (byte, error) {
 	if q == nil {
 		q = &modeLookup{done: make(chan struct{})}
 		c.modeLookups[keyID] = q
-		// Detach the lookup from ctx, so that canceling the first caller does not fail the others.
-		// Each request has its own timeout.
+		// Detach the lookup from ctx, so that other callers are not affected if the first caller is
+		// canceled. Each request to Vault has its own timeout.
 		go c.runModeLookup(context.WithoutCancel(ctx), keyID, known.aadVerified, q)
 	}
 	c.mu.Unlock()
@@ -78,8 +79,8 @@ func (c *Client) runModeLookup(ctx context.Context, keyID string, aadVerified bo
 	c.modes[keyID] = m
 }
 
-// fetchKeyMode reads a key's type from Vault and determines its mode. If aadVerified is set, an
-// earlier probe succeeded and is not repeated.
+// fetchKeyMode reads a key's type from Vault and determines its mode. If aadVerified is true, Vault
+// is already known to enforce associated data, so that check is skipped.
 func (c *Client) fetchKeyMode(ctx context.Context, keyID string, aadVerified bool) (keyMode, error) {
 	var out struct {
 		Data struct {
@@ -109,9 +110,10 @@ func (c *Client) fetchKeyMode(ctx context.Context, keyID string, aadVerified boo
 	return m, nil
 }
 
-// probeAssociatedData checks whether Vault enforces associated data. Vault before 1.13 silently
-// ignores it, so its ciphertexts would decrypt under any context. If the token may encrypt but not
-// decrypt, the check is impossible, and the key is accepted unverified.
+// probeAssociatedData checks whether Vault enforces associated data. Versions before 1.13 silently
+// ignore associated data, so their ciphertexts would decrypt under any context. The check is
+// impossible if the token has permission to encrypt but not to decrypt. In that case, the key is
+// accepted without verification.
 func (c *Client) probeAssociatedData(ctx context.Context, keyID string) (verified bool, err error) {
 	const text = "holdfast probe"
 	ciphertext, err := c.transitEncrypt(ctx, keyID, []byte(text), []byte("one context"))

@@ -13,7 +13,8 @@ import (
 	"holdfast/seal/kms"
 )
 
-// Modes for binding a data key to its context, stored in the second byte of a blob.
+// The modes in which a data key can be bound to its encryption context. The mode is stored in the
+// second byte of a blob.
 const (
 	modeDerived    = 1
 	modeAssociated = 2
@@ -36,8 +37,8 @@ func (c *Client) GenerateDataKey(ctx context.Context, keyID string, encContext s
 	return c.generateLocally(ctx, keyID, encContext)
 }
 
-// generateInVault has Vault generate a data key under a derived master key. Vault's key derivation
-// binds the data key to the encryption context.
+// generateInVault requests a new data key from Vault. The master key must have key derivation
+// enabled, which binds the data key to the encryption context.
 func (c *Client) generateInVault(ctx context.Context, keyID string, encContext seal.Context) (kms.DataKey, error) {
 	in := struct {
 		Bits    int    `json:"bits"`
@@ -55,8 +56,8 @@ func (c *Client) generateInVault(ctx context.Context, keyID string, encContext s
 	return newDataKey(out.Data.Plaintext, modeDerived, out.Data.Ciphertext)
 }
 
-// generateLocally generates a data key and has Vault encrypt it, with the context as associated
-// data.
+// generateLocally generates a data key on this node and sends it to Vault for encryption. The
+// encryption context is passed as associated data.
 func (c *Client) generateLocally(ctx context.Context, keyID string, encContext seal.Context) (kms.DataKey, error) {
 	key := make([]byte, seal.KeySize)
 	defer clear(key)
@@ -86,7 +87,8 @@ func (c *Client) transitEncrypt(ctx context.Context, keyID string, plaintext, as
 	return out.Data.Ciphertext, nil
 }
 
-// newDataKey builds a kms.DataKey from a key and its Vault ciphertext, and zeroes key.
+// newDataKey builds a kms.DataKey from a plaintext key and its Vault ciphertext. It zeroes the key
+// argument.
 func newDataKey(key []byte, mode byte, ciphertext string) (kms.DataKey, error) {
 	defer clear(key)
 	if !isValidCiphertext(ciphertext) || len(key) != seal.KeySize {
@@ -115,9 +117,9 @@ func (c *Client) Decrypt(ctx context.Context, keyID string, blob []byte, encCont
 	}
 	key, err := c.transitDecrypt(ctx, keyID, in)
 	if in.AAD != nil && kms.CodeOf(err) == kms.Internal {
-		// The blob may come from an older Vault that ignored associated data, so retry without it.
-		// This is safe, because a ciphertext created with associated data does not decrypt without
-		// it.
+		// The blob may come from an older Vault version that ignored associated data, so retry with
+		// none. This is safe, because decryption will still fail if the ciphertext was created with
+		// associated data.
 		in.AAD = nil
 		if unbound, retryErr := c.transitDecrypt(ctx, keyID, in); retryErr == nil {
 			key, err = unbound, nil
