@@ -22,18 +22,18 @@ import (
 const (
 	// MaxShards is the maximum number of shards (k+m) per data ID.
 	MaxShards = 32
-	// MaxBlockLen is the maximum block size in bytes. A block of this size can hold 16 encrypted
-	// chunks with space to spare.
+	// MaxBlockLen is the maximum block size in bytes. It is slightly more than is needed for 16
+	// encrypted chunks.
 	MaxBlockLen = 2 << 20
-	// BlockAlign is the alignment in bytes that a buffer's address and capacity must have for the
-	// buffer to be written with O_DIRECT without being copied.
+	// BlockAlign is the buffer alignment, in bytes, that O_DIRECT requires. A buffer is written
+	// without a copy only if its address and capacity are multiples of this value.
 	BlockAlign = buffer.Align
 	// BlockTrailer is the number of bytes reserved after a block's payload. The drive fills them
 	// with the block number, the shard ID and the payload checksum.
 	BlockTrailer = 64
 )
 
-// Shard identifies one of the k+m erasure-coded pieces of a data ID.
+// Shard identifies one of the k+m pieces into which erasure coding splits data.
 type Shard struct {
 	Data  id.Data
 	Index uint8
@@ -76,9 +76,10 @@ type Writer interface {
 	// The caller must not access block during the call. If block has enough spare capacity, the
 	// BlockTrailer bytes after its end are overwritten.
 	WriteBlock(ctx context.Context, block []byte, sum uint64) error
-	// Commit makes the shard durable, including its directory entry, and then visible. It replaces
-	// any existing shard with the same ID. If ctx is done first, the shard may still be committed.
-	// An unreferenced shard is later removed by Delete or by the orphan sweep.
+	// Commit makes the shard and its directory entry durable, and then makes the shard visible. It
+	// replaces any existing shard with the same ID. If ctx is done before Commit finishes, the
+	// shard may still be committed. If no record references the shard, Delete or the orphan sweep
+	// removes it later.
 	Commit(ctx context.Context) error
 	// Abort discards the blocks written so far.
 	Abort()
@@ -93,11 +94,11 @@ type Writer interface {
 type Drive interface {
 	Create(ctx context.Context, spec Spec) (Writer, error)
 	// ReadBlock reads bytes [off, off+len(dst)) of block n into dst, after verifying the checksum
-	// of the entire block. It returns kind.Corrupt if the stored spec differs from want, which
-	// detects stale or swapped shards.
+	// of the entire block. To detect stale or swapped shards, it returns kind.Corrupt if the stored
+	// spec differs from want.
 	//
-	// The result is the checksum of dst. For a full block, that is the checksum that was passed to
-	// WriteBlock.
+	// It returns the checksum of dst. If the entire block was read, this equals the checksum that
+	// was passed to WriteBlock.
 	ReadBlock(ctx context.Context, want Spec, n, off int, dst []byte) (sum uint64, err error)
 	Stat(ctx context.Context, s Shard) (Spec, error)
 	// Verify reads the entire shard and verifies all of its checksums. If digest is not nil, the
@@ -120,13 +121,13 @@ type Status struct {
 	TotalBytes int64
 	FreeBytes  int64
 	FileSystem uint64 // identifies the file system, to find drives that share free space; 0 if unknown
-	// ReserveBytes is the part of FreeBytes that shards may not use; 0 if it is unknown.
+	// ReserveBytes is the part of FreeBytes that shards may not use. It is 0 if unknown.
 	ReserveBytes int64
 	Shards       int64 // approximate number of shards in the index
 }
 
-// Checksum returns the end-to-end checksum of a block, which accompanies it from the encoder to the
-// drive and back to the reader.
+// Checksum returns the end-to-end checksum of a block. The checksum is sent with the block from the
+// encoder to the drive, and from the drive to the reader.
 func Checksum(block []byte) uint64 {
 	buffer.RaceRead(block)
 	return xxh3.Hash(block)

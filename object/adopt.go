@@ -25,15 +25,15 @@ type Adoption struct {
 	Bucket, Key string
 	ID          id.Version
 	Null        bool // the version is addressed by the ID "null"
-	// After is the version that must currently be the newest one for the key, or zero if the key
-	// must have no versions. Otherwise the adoption fails with kind.Conflict. This keeps versions
-	// in order when several callers adopt them concurrently.
+	// After is the version that the caller expects to be the key's newest, or zero if it expects
+	// the key to have no versions. If the expectation is wrong, Adopt fails with kind.Conflict.
+	// This keeps versions in order when several callers copy them concurrently.
 	After        id.Version
 	DeleteMarker bool // if set, Modified is the only field below that is used
 	Modified     time.Time
 	ETag         string
-	// VerifyETag indicates that ETag is the MD5 of the data, or of the parts' MD5s. Data that does
-	// not match is rejected.
+	// VerifyETag makes Adopt reject data that does not match ETag. It requires that ETag is the MD5
+	// of the data, or the MD5 of the parts' MD5s.
 	VerifyETag bool
 	Checksum   *ChecksumValue // source checksum to verify the data against; may be nil
 	SSE        seal.SSE
@@ -48,7 +48,8 @@ type Adoption struct {
 	Events EventsFunc // nil to generate no events
 
 	fill bool
-	// replica marks a version replicated from another cluster. It is ordered by modification time.
+	// replica is set if the version was replicated from another cluster. Such versions are ordered
+	// by modification time.
 	replica bool
 }
 
@@ -65,14 +66,13 @@ type AdoptedPart struct {
 // maxConcurrentAdoptedParts is the number of parts of one object that are copied in parallel.
 const maxConcurrentAdoptedParts = 4
 
-// AdoptionInitiator is the Initiator recorded on the temporary uploads that Adopt creates for
-// multipart objects. Such an upload is normally left behind only if the process that created it
-// crashes.
+// AdoptionInitiator is the Initiator of the temporary uploads that Adopt creates for multipart
+// objects. Such an upload normally outlives the call only if the process crashes.
 const AdoptionInitiator = "adoption"
 
-// Adopt stores a version from another store. The version becomes visible once all of its data is
-// stored and verified, or immediately if a.Origin is set. If the version already exists, Adopt does
-// nothing.
+// Adopt copies a version from another store into this cluster. The version becomes visible once all
+// of its data is stored and verified. If a.Origin is set, it becomes visible immediately. Adopt
+// does nothing if the version already exists.
 func (e *Engine) Adopt(ctx context.Context, a *Adoption) error {
 	t, err := e.resolveTarget(ctx, a.Bucket, a.Key)
 	if err != nil {
@@ -112,8 +112,8 @@ func (a *Adoption) configureOrdering(t *target) *metapb.Condition {
 		t.versioning = metapb.Versioning_SUSPENDED
 	}
 	t.order = metapb.Order_COMMIT
-	// Order null replicas by time as well. A newer delete marker may have arrived first, and the
-	// condition below would not detect it.
+	// A replicated version with the null version ID is also ordered by modification time. A newer
+	// delete marker may have arrived first, and the condition below would not detect it.
 	if a.replica {
 		t.order = metapb.Order_TIME
 	}
@@ -127,11 +127,11 @@ func (a *Adoption) configureOrdering(t *target) *metapb.Condition {
 }
 
 // newBackdatedCommand creates a command for a version that keeps its original modification time. It
-// also returns the modification time to set in the command's operation.
+// also returns that time as modifiedMs, which the caller must set in the command's operation.
 //
-// Older nodes use the command's timestamp as the modification time, so until the cluster is
-// upgraded the command itself is backdated and modifiedMs is 0. The command is never dated in the
-// future, because object locks are evaluated against its timestamp.
+// Older nodes use the command's timestamp as the modification time. Until all nodes are upgraded,
+// the timestamp is therefore set to the original time, and modifiedMs is 0. The timestamp is never
+// in the future, because object locks are evaluated against it.
 func (e *Engine) newBackdatedCommand(t target, a *Adoption) (cmd *metapb.Command, modifiedMs int64) {
 	cmd, modifiedMs = e.newCommand(t), a.Modified.UnixMilli()
 	if e.protocolLevel() < release.Replication {
@@ -307,7 +307,8 @@ func (e *Engine) completeAdoptionUpload(ctx context.Context, t target, a *Adopti
 	complete.ModifiedMs = modifiedMs
 	cmd.Op = &metapb.Command_CompleteUpload{CompleteUpload: complete}
 	var size uint64
-	// the parts of all other uploads were counted toward the quota when they were stored
+	// Only this kind of upload needs a quota check here. For other uploads, each part was counted
+	// when it was stored.
 	if u.Initiator == AdoptionInitiator {
 		size = bytesAdded(cmd)
 	}

@@ -36,8 +36,8 @@ type Attributes struct {
 	Protection
 	Owner string // canonical account ID; empty means the bucket owner
 	ACL   []byte // encoded by package bucket/acl; nil means private
-	// Writer is the unique ID of the user, role or account that stores the object, for per-user
-	// usage accounting. It is empty if unknown.
+	// Writer is the unique ID of the user, role or account that wrote the object, or empty if
+	// unknown. It is used to report usage per user.
 	Writer string
 }
 
@@ -64,8 +64,8 @@ type Condition struct {
 	IfNoneMatch    string
 	IfLastModified time.Time // Delete only
 	IfSize         *int64    // Delete only
-	// IfIdentity is the internal ID of the version that the request was authorized against. If that
-	// version has been replaced, the write fails with kind.Conflict.
+	// IfIdentity is the internal ID of the version for which the caller's permissions were checked.
+	// If that version has been replaced, the write fails with kind.Conflict.
 	IfIdentity id.Version
 }
 
@@ -75,9 +75,9 @@ type ReadCondition struct {
 	IfModifiedSince, IfUnmodifiedSince time.Time
 }
 
-// Checksum specifies an additional S3 checksum to compute for a body. Want is called after the
-// whole body has been read. It returns the base64 value that the client sent in a header or
-// trailer, or "" if there is none.
+// Checksum specifies an additional S3 checksum to compute for a body. The Want function is called
+// after the whole body has been read. It returns the base64 value that the client sent in a header
+// or trailer, or "" if the client sent none.
 type Checksum struct {
 	Algorithm metapb.Checksum_Algorithm
 	Type      metapb.Checksum_Type
@@ -163,8 +163,8 @@ type GetRequest struct {
 	Range                  *Range
 	PartNumber             int  // 0 for the whole object; mutually exclusive with Range
 	WithParts              bool // if set, Head fills in Reader.PartList
-	// if set, Head also returns checksums that are encrypted with a server-managed key; this
-	// requires a KMS call
+	// Checksums makes Head also return checksums that are encrypted with a server-managed key.
+	// Decrypting them requires a KMS call.
 	Checksums bool
 	Customer  *seal.CustomerKey
 	Condition ReadCondition
@@ -224,8 +224,9 @@ type CopySource struct {
 	Customer               *seal.CustomerKey
 	Condition              ReadCondition
 	Range                  *Range // UploadPartCopy only; First and Last must both be set
-	// Authorize, if not nil, checks access to the version that was actually opened. The object may
-	// have been replaced since the request was first authorized.
+	// Authorize, if not nil, checks that the caller may read the version that was actually opened.
+	// This second check is needed because the object may have been replaced since the request was
+	// first authorized.
 	Authorize func(*Info) error
 }
 
@@ -327,8 +328,8 @@ type ListPartsRequest struct {
 	Customer              *seal.CustomerKey // required to return the checksums of an SSE-C upload
 }
 
-// ListRequest selects a page of keys. The page starts after the key in After. If AfterPrefix is
-// set, After is a common prefix, and all keys under it are skipped.
+// ListRequest selects a page of keys that sort later than the After field. If AfterPrefix is set,
+// After is a common prefix, and all keys with that prefix are skipped.
 type ListRequest struct {
 	Bucket, Prefix, Delimiter, After string
 	AfterPrefix                      bool
@@ -355,9 +356,10 @@ type ListPage struct {
 	More    bool
 }
 
-// ListVersionsRequest selects a page of versions. If VersionAfter is set, the page starts after
-// that version of KeyAfter; the value is a version ID or a NextVersion marker. Otherwise the page
-// starts after all versions of KeyAfter. If AfterPrefix is set, KeyAfter is a common prefix.
+// ListVersionsRequest selects a page of versions. By default, the page starts after all versions of
+// the key KeyAfter. If VersionAfter is set, the page starts after that version of the key.
+// VersionAfter is either a version ID or the NextVersion of the previous page. If AfterPrefix is
+// set, KeyAfter is a common prefix instead of a key.
 type ListVersionsRequest struct {
 	Bucket, Prefix, Delimiter, KeyAfter, VersionAfter string
 	AfterPrefix                                       bool
@@ -376,8 +378,8 @@ type VersionEntry struct {
 	Customer     bool // the data at the import source is encrypted with SSE-C
 }
 
-// VersionsPage is a page of versions, sorted by key and then newest first. NextVersion marks where
-// the next page resumes among the versions of the last key.
+// VersionsPage is a page of versions, sorted by key and then from newest to oldest. NextVersion
+// identifies the position within the last key's versions at which the next page starts.
 type VersionsPage struct {
 	Entries     []VersionEntry
 	More        bool

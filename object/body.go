@@ -43,14 +43,14 @@ type storedPart struct {
 // maxCommitDelay is the longest time allowed between reading the last byte of a body and proposing
 // the record that references its shards.
 //
-// The orphan sweep deletes shards that it finds unreferenced in two checks 15 minutes apart
-// (repair.Config.SweepInterval). Nothing would stop a later commit from referencing the deleted
-// shards, so a write that was delayed by slow drives or a paused process must fail. The rest of the
-// 15 minutes is reserved for the proposal.
+// The orphan sweep deletes shards that are unreferenced in two checks 15 minutes apart
+// (repair.Config.SweepInterval). A commit after that would reference deleted shards. A write must
+// therefore fail if slow drives or a paused process delay it for too long. The limit leaves the
+// rest of the 15 minutes for the proposal to complete.
 const maxCommitDelay = 5 * time.Minute
 
-// checkCommitDeadline checks that the stored part can still be committed before the orphan sweep
-// might delete its shards. If not, it deletes the shards and returns an error.
+// checkCommitDeadline returns an error if it is too late to commit the part, because the orphan
+// sweep might delete its shards first. In that case it also deletes the shards.
 func (e *Engine) checkCommitDeadline(ctx context.Context, stored storedPart) error {
 	now := time.Now()
 	// Check both clocks. The monotonic clock stops while a virtual machine is paused, and the wall
@@ -173,14 +173,15 @@ func (e *Engine) writeShards(ctx context.Context, w *partWriter, data id.Data) e
 	var src io.Reader = w.src
 	switch {
 	case w.dataKey != nil:
-		// In-place encryption overwrites the plaintext, so compute the digests as it is read.
+		// Compute the digests while reading the plaintext, because encryption overwrites it in
+		// place.
 		if w.digests != nil {
 			w.src.onRead = w.digests.write
 		}
 		src = seal.NewSealReader(w.dataKey, data, w.src, w.size)
 	case w.digests != nil:
-		// Unencrypted blocks are not modified, so MD5, the slowest step, can run in parallel with
-		// encoding and writing.
+		// Unencrypted blocks are never modified, so they can be hashed while they are encoded and
+		// written. This helps because MD5 is the slowest step.
 		spec.Inspect = w.digests.write
 	}
 	drives, err := e.cfg.Shards.Put(ctx, spec, src)
@@ -201,9 +202,10 @@ func (e *Engine) writeShards(ctx context.Context, w *partWriter, data id.Data) e
 	return e.dropRemovedDrives(w.part.Placement, drives, scheme.M-spec.Margin)
 }
 
-// dropRemovedDrives clears the placement entries of drives that left the cluster during the write,
-// which may have taken hours. The drain of such a drive has already finished its scan, and the
-// drive may have been unplugged. Committing the record queues the missing shards for repair.
+// dropRemovedDrives removes drives from p that left the cluster during the write, which may have
+// taken hours. Such a drive has already been drained, so the new shards would not be moved off it,
+// and it may have been unplugged. The missing shards are queued for repair when the record is
+// committed.
 func (e *Engine) dropRemovedDrives(p *metapb.Placement, drives []id.Drive, maxMissing int) error {
 	var removed []int
 	for i, d := range drives {
@@ -307,9 +309,9 @@ func classifyBodyError(err error) error {
 }
 
 // exactReader reads a fixed number of bytes from src. Before it returns the last bytes, it reads
-// src to EOF, because readers that verify signatures and digests report failures only at EOF. A
-// caller that knows the length would otherwise stop too early to see them. After an error, every
-// Read returns that error.
+// src to EOF. This is needed because readers that verify signatures and digests report failures
+// only at EOF, and a caller that knows the length would stop before that. After an error, every
+// Read returns the same error.
 type exactReader struct {
 	src       io.Reader
 	remaining int64

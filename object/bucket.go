@@ -11,8 +11,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// maxCachedBuckets is the capacity of the bucket cache. A full cache is cleared, which costs one
-// extra query per bucket.
+// maxCachedBuckets is the capacity of the bucket cache. When the cache is full, it is cleared, and
+// each bucket has to be queried again.
 const maxCachedBuckets = 10_000
 
 type bucketRecord struct {
@@ -21,8 +21,9 @@ type bucketRecord struct {
 	fetchedAt time.Time
 }
 
-// bucketCache caches bucket records for a short time. Writing with the stale record of a deleted
-// bucket is safe, because the groups reject commands for that bucket's ID.
+// bucketCache caches bucket records for a short time. A write may therefore use the record of a
+// bucket that has been deleted. This is safe, because the groups reject commands that carry a
+// deleted bucket's ID.
 type bucketCache struct {
 	mu sync.RWMutex
 	m  map[string]bucketRecord
@@ -60,7 +61,8 @@ func (c *bucketCache) invalidate(name string, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.m, name)
-	// Most of these entries are old, and the queries they guard against returned long ago.
+	// Limit the size of the map. Most entries are no longer needed, because the queries that
+	// started before them have long since returned.
 	if len(c.invalidatedAt) >= maxCachedBuckets {
 		clear(c.invalidatedAt)
 		clear(c.m)
@@ -85,8 +87,8 @@ func bucketInfoFromProto(b *metapb.Bucket) BucketInfo {
 		Versioning: b.Versioning, ObjectLock: b.ObjectLock, Documents: b.Documents, Revision: b.Revision}
 }
 
-// lookupBucket returns a bucket's record from the cache, or fetches it with a linearizable query of
-// the system group.
+// lookupBucket returns a bucket's record. On a cache miss, it fetches the record from the system
+// group with a linearizable query.
 func (e *Engine) lookupBucket(ctx context.Context, name string) (bucketRecord, error) {
 	now := e.cfg.Now()
 	if b, ok := e.buckets.get(name); ok && now.Sub(b.fetchedAt) < BucketCacheAge {

@@ -56,7 +56,8 @@ func (e *Engine) DeleteBucket(ctx context.Context, name string) error {
 	return e.finishBucketDeletion(ctx, b)
 }
 
-// isDeletionCommitted reports whether the deletion of b has passed the point of no return.
+// isDeletionCommitted reports whether the deletion of b has been committed and can no longer be
+// undone.
 func isDeletionCommitted(b *metapb.Bucket) bool { return b.State == metapb.Bucket_DELETING }
 
 // acquireDeletionTurn obtains a new fencing token for a bucket, which invalidates all earlier ones.
@@ -157,8 +158,9 @@ func (e *Engine) resolvePendingDeletion(ctx context.Context, name string, bucket
 	return e.finishBucketDeletion(ctx, b)
 }
 
-// cancelStalledDeletion fences off a slow or crashed deletion and reopens the bucket in the group
-// of t, so that a blocked write can proceed.
+// cancelStalledDeletion cancels a bucket deletion that is slow or has crashed. It invalidates the
+// deletion's fencing token and reopens the bucket in t's group, so that a blocked write can
+// proceed.
 func (e *Engine) cancelStalledDeletion(ctx context.Context, t target) error {
 	b, err := e.acquireDeletionTurn(ctx, t.bucketName, t.bucket[:])
 	switch {

@@ -32,18 +32,18 @@ func (c *bucketPinContext) Value(key any) any {
 	return c.Context.Value(key)
 }
 
-// WithPinnedBuckets returns a request context that binds each bucket name to the first bucket it
-// resolves to. If that bucket is deleted and recreated, operations that use the context fail with
-// kind.NoSuchBucket. This prevents permissions checked for one bucket from being applied to
-// another.
+// WithPinnedBuckets returns a request context that records which bucket each name refers to when
+// the name is first used. If that bucket is then deleted and recreated, operations that use the
+// context fail with kind.NoSuchBucket. This ensures that permissions checked for the old bucket are
+// not applied to the new one.
 func WithPinnedBuckets(ctx context.Context) context.Context {
 	m := &bucketPinContext{Context: ctx}
 	m.pinned = m.initial[:0]
 	return m
 }
 
-// checkPinnedBucket pins name to the given bucket ID. It returns kind.NoSuchBucket if ctx has
-// already pinned name to a different bucket.
+// checkPinnedBucket records in ctx that name refers to the given bucket ID. It returns
+// kind.NoSuchBucket if ctx already has a different ID for that name.
 func checkPinnedBucket(ctx context.Context, name string, bucket id.Bucket) error {
 	m, ok := ctx.Value(bucketPinKey{}).(*bucketPinContext)
 	if !ok {

@@ -16,9 +16,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// digests computes the hashes of a plaintext body. It computes the requested checksum, and also the
-// MD5 if that is needed for the ETag or to verify Content-MD5. A nil *digests has nothing to
-// compute.
+// digests computes the hashes of a plaintext body. These are the requested checksum and, if needed
+// for the ETag or for Content-MD5, the MD5. A nil *digests computes nothing.
 type digests struct {
 	md5 hash.Hash
 	sum hash.Hash

@@ -143,8 +143,8 @@ func toCompleteParts(chosen []*metapb.Part) []*metapb.CompletePart {
 	return out
 }
 
-// multipartETag returns the ETag of a multipart object: the MD5 of the parts' MD5s, or a random
-// value if sealed is set. The ETag ends with the number of parts, as clients expect.
+// multipartETag returns the ETag of a multipart object. This is the MD5 of the parts' MD5s, or a
+// random value if sealed is true. The ETag ends with the number of parts, as clients expect.
 func multipartETag(parts []*metapb.Part, sealed bool, rand io.Reader) (string, error) {
 	if sealed {
 		etag, err := randomETag(rand)

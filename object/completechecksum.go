@@ -11,7 +11,8 @@ import (
 	"holdfast/seal"
 )
 
-// checkChecksumType rejects a checksum type that differs from the one the upload was created with.
+// checkChecksumType returns an error if the requested checksum type differs from the type that was
+// specified when the upload was created.
 func checkChecksumType(u *metapb.Upload, requested metapb.Checksum_Type) error {
 	if requested == metapb.Checksum_UNSET || requested == u.ChecksumType {
 		return nil
@@ -23,8 +24,8 @@ func checkChecksumType(u *metapb.Upload, requested metapb.Checksum_Type) error {
 	return kind.New(kind.InvalidRequest, "The upload was created using the %s checksum mode. The complete request must use the same checksum mode.", mode)
 }
 
-// keyForCompletion unwraps the upload's object key if it is needed for a checksum, and otherwise
-// returns nil. An SSE-C key in the request is always verified.
+// keyForCompletion returns the upload's unwrapped object key, or nil if no checksum requires the
+// key. If the request includes an SSE-C key, that key is verified in both cases.
 func (e *Engine) keyForCompletion(ctx context.Context, t target, u *metapb.Upload, chosen []*metapb.Part, r *CompleteRequest) (*seal.ObjectKey, error) {
 	claimed := slices.ContainsFunc(r.Parts, func(p CompletePart) bool { return p.Checksum != "" })
 	needed := u.ChecksumAlgorithm != metapb.Checksum_NONE || claimed
@@ -48,9 +49,9 @@ func errUploadKeyRequired() error {
 	return kind.New(kind.SSECPartRequired, "The multipart upload initiate requested encryption. Subsequent part requests must include the appropriate encryption parameters.")
 }
 
-// computeUploadChecksum derives the object checksum from the part checksums and verifies the values
-// sent by the client. It returns the checksum record and the raw value, both nil if the object has
-// no checksum.
+// computeUploadChecksum derives the object's checksum from the checksums of its parts, and verifies
+// the values sent by the client. It returns the checksum both as a record and as raw bytes. Both
+// are nil if the object has no checksum.
 func (e *Engine) computeUploadChecksum(u *metapb.Upload, chosen []*metapb.Part, r *CompleteRequest, key *seal.ObjectKey) (*metapb.Checksum, []byte, error) {
 	for i, p := range chosen {
 		if err := verifyPartChecksum(u, p, &r.Parts[i], key); err != nil {
@@ -104,9 +105,10 @@ func verifyPartChecksum(u *metapb.Upload, p *metapb.Part, requested *CompletePar
 	return nil
 }
 
-// combinePartChecksums computes the object checksum from the part checksums, without reading any
-// data. It uses the upload's algorithm, or CRC64NVME if the upload has none. The raw value is nil
-// if a part has no checksum, or if the checksums are encrypted and key is nil.
+// combinePartChecksums computes the object's checksum from the checksums of its parts, without
+// reading any data. It uses the upload's algorithm, which defaults to CRC64NVME. The raw checksum
+// that it returns is nil if any part lacks a checksum. It is also nil if the checksums are
+// encrypted and key is nil.
 func combinePartChecksums(u *metapb.Upload, chosen []*metapb.Part, key *seal.ObjectKey) (*metapb.Checksum, []byte, error) {
 	c, open := &metapb.Checksum{Algorithm: u.ChecksumAlgorithm, Type: u.ChecksumType}, decodePartChecksum
 	if c.Algorithm == metapb.Checksum_NONE {
@@ -128,9 +130,9 @@ func combinePartChecksums(u *metapb.Upload, chosen []*metapb.Part, key *seal.Obj
 	return c, sum, err
 }
 
-// verifyObjectChecksum compares the object checksum sent by the client with the computed one. A
-// checksum that cannot be verified is rejected, because the client would take success to mean that
-// it matched.
+// verifyObjectChecksum compares the client's checksum of the object with the computed checksum. It
+// returns an error if the checksum cannot be verified, because the client would interpret success
+// as a match.
 func verifyObjectChecksum(u *metapb.Upload, want *ChecksumValue, c *metapb.Checksum, sum []byte) error {
 	if want == nil {
 		return nil

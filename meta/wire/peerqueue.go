@@ -29,7 +29,7 @@ type peerQueue struct {
 	wake       chan struct{} // signals that messages were queued; buffered with capacity 1
 }
 
-// frameStream is a stream of frames to a node. Send does not retain the slice.
+// frameStream sends frames to a node. Its Send method does not retain the frame.
 type frameStream interface {
 	Send(frame []byte) error
 	Close()
@@ -85,8 +85,8 @@ func (q *peerQueue) enqueue(msgs []replica.Message) {
 	wait.Signal(q.wake)
 }
 
-// dropOldest shrinks the queue to three quarters of its limits, so that a full queue is not shifted
-// for every new message.
+// dropOldest drops the oldest messages until the queue is three-quarters full. Dropping many at
+// once avoids shifting a full queue for every new message.
 func (q *peerQueue) dropOldest() {
 	n := 0
 	for n < len(q.queue) && (len(q.queue)-n > q.limits.messages*3/4 || q.bytes > q.limits.bytes/4*3) {
@@ -157,7 +157,8 @@ type sender struct {
 	failures   int // consecutive failed or short-lived streams
 }
 
-// closeStream closes the current stream, and resets the backoff unless the stream was short-lived.
+// closeStream closes the current stream. It also resets the backoff, unless the stream was
+// short-lived.
 func (s *sender) closeStream() {
 	if s.stream != nil {
 		s.stream.Close()
@@ -223,8 +224,8 @@ func (s *sender) write() error {
 	return err
 }
 
-// connect opens a stream and reports whether it succeeded. It sleeps for the backoff delay after a
-// failed attempt, and also before the attempt if the previous stream was short-lived. The delay is
+// connect opens a stream and reports whether it succeeded. If it fails, it sleeps for the backoff
+// delay. If the previous stream was short-lived, it also sleeps before connecting. The delay is
 // acceptable because messages for a failing node are of little value.
 func (s *sender) connect(ctx context.Context) bool {
 	if s.shortLived {

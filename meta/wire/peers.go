@@ -8,16 +8,16 @@ import (
 type Node struct {
 	ID      id.Node
 	Address string // host:port of its gRPC server
-	// Alive reports whether the node is believed to be running. It is only a hint: among the nodes
-	// that might lead a group, live ones are tried first.
+	// Alive reports whether the node appears to be running. It is only a hint, used to try live
+	// nodes first when searching for a group's leader.
 	Alive bool
 	// Removed is set if an operator has removed the node. Its replicas may still be needed until
 	// they have been rebuilt elsewhere.
 	Removed bool
 }
 
-// Peers maps drives to nodes. The cluster directory implements it. Its methods are called for every
-// batch of messages and must be cheap.
+// Peers maps drives to nodes. It is implemented by the cluster directory. Its methods must be
+// cheap, because they are called for every batch of messages.
 type Peers interface {
 	// NodeAddress returns the address of the node that holds a drive.
 	NodeAddress(drive id.Drive) (address string, ok bool)

@@ -41,8 +41,8 @@ func (s *Service) startRequest(ctx context.Context, w *responder, req request) {
 	w.workers.Go(func() { w.finish(ctx, s.serve(ctx, &req)) })
 }
 
-// responder writes responses to one peer. The first goroutine to find the stream idle writes all
-// queued responses.
+// responder writes responses to one peer. Goroutines add their responses to a queue. A goroutine
+// that finds no write in progress then writes all queued responses.
 type responder struct {
 	out          interface{ Send(frame []byte) error }
 	cancel       context.CancelFunc
@@ -83,8 +83,8 @@ func (r *responder) admit() bool {
 	return true
 }
 
-// sendKeepalive sends a keepalive that acknowledges the last request received, unless a frame was
-// written recently.
+// sendKeepalive sends a keepalive, unless a frame was written recently. The keepalive acknowledges
+// the most recent request.
 func (r *responder) sendKeepalive() {
 	defer r.workers.Done()
 	r.mu.Lock()
@@ -103,8 +103,8 @@ func (r *responder) sendKeepalive() {
 	}
 }
 
-// finish sends the response to an admitted request. If the channel is closing, no response is sent,
-// because the peer would mistake the cancellation error for the outcome of its command.
+// finish sends the response to a request that admit accepted. It sends nothing if the channel is
+// closing, because the peer would mistake the cancellation error for the outcome of its command.
 func (r *responder) finish(ctx context.Context, resp response) {
 	if ctx.Err() != nil {
 		r.shutdown()
@@ -113,7 +113,7 @@ func (r *responder) finish(ctx context.Context, resp response) {
 	r.enqueue(queuedResponse{resp, true})
 }
 
-// reject sends the response to a request that was not admitted.
+// reject sends the response to a request that exceeded the limit on requests in flight.
 func (r *responder) reject(resp response) { r.enqueue(queuedResponse{resp, false}) }
 
 func (r *responder) enqueue(resp queuedResponse) {
@@ -155,8 +155,8 @@ func (r *responder) write(keepalive bool) {
 	}
 }
 
-// nextBatch dequeues up to one frame of responses. If there is nothing to send, it clears r.writing
-// and returns false.
+// nextBatch dequeues as many responses as fit in one frame. If there is nothing to send, it clears
+// r.writing and returns false.
 func (r *responder) nextBatch(keepalive bool) (responses []queuedResponse, more bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

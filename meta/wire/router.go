@@ -38,8 +38,8 @@ type Router struct {
 // groupRoute caches the state of a group whose leader is on another node.
 type groupRoute struct {
 	leader atomic.Pointer[leader]
-	// committed is the highest committed index seen in the latest term. After a forced quorum
-	// recovery, a later term may start at a lower index.
+	// committed is the highest commit index seen in the latest term. Earlier terms are ignored,
+	// because the index can decrease after a forced quorum recovery.
 	committed atomic.Pointer[leaderState]
 	// fullUntil is the time until which the group is considered full, or nil.
 	fullUntil atomic.Pointer[time.Time]
@@ -55,7 +55,8 @@ const (
 	// maxHops is the maximum number of nodes that the Router tries for one request. Further retries
 	// are left to client.Client.
 	maxHops = 4
-	// fullStatusTTL is how long a group is considered full before commands are tried again.
+	// fullStatusTTL is how long the Router treats a group as full before it sends commands to the
+	// group again.
 	fullStatusTTL = 2 * time.Second
 )
 
@@ -89,8 +90,8 @@ func (r *Router) Close() {
 	}
 }
 
-// watchChanges forwards change notifications from the host and the peers, and prunes nodes that
-// have left.
+// watchChanges forwards change notifications from the Host and from Peers. It also discards the
+// state of nodes that have left the cluster.
 func (r *Router) watchChanges() {
 	for {
 		host, peers := r.host.LeaderChanged(), r.cfg.Peers.Changed()
@@ -120,8 +121,8 @@ func (r *Router) LeaderChanged() <-chan struct{} {
 	return r.changed
 }
 
-// pruneRemovedNodes invalidates cached leaders on dead or unknown nodes, and closes the idle
-// clients of unknown nodes.
+// pruneRemovedNodes removes a leader from the cache if its node is dead or unknown. It also closes
+// idle clients for unknown nodes.
 func (r *Router) pruneRemovedNodes() {
 	known, alive := map[string]bool{}, map[string]bool{}
 	for _, n := range r.cfg.Peers.Nodes() {
@@ -159,8 +160,8 @@ func (r *Router) clientFor(address string) *peerClient {
 // Groups returns the number of object groups.
 func (r *Router) Groups() uint32 { return r.host.Groups() }
 
-// IsFull reports whether the group's leader recently reported that the group's drives have only
-// reserved space left.
+// IsFull reports whether the group's drives have only reserved space left, according to a recent
+// response from its leader.
 func (r *Router) IsFull(group uint32) bool {
 	if r.host.IsFull(group) {
 		return true
@@ -276,9 +277,9 @@ func (r *Router) callLeader(ctx context.Context, req request) (response, error) 
 	return response{}, replica.ErrNotLeader
 }
 
-// bindToTerm returns req restricted to the leader's current term, if req is a command and the term
-// is known. This lets another node determine the outcome if the response is lost. The second result
-// is the error to report for a lost response.
+// bindToTerm restricts a command to the leader's current term, so that another node can determine
+// the outcome if the response is lost. It returns req unchanged if req is not a command or the term
+// is unknown. The second result is the error to report if the response is lost.
 func (r *Router) bindToTerm(peer *peerClient, req request) (request, *replica.UnknownError) {
 	s := &r.routes[req.group]
 	lost := &replica.UnknownError{Group: req.group}
@@ -293,8 +294,8 @@ func (r *Router) bindToTerm(peer *peerClient, req request) (request, *replica.Un
 	return req, lost
 }
 
-// handleNoResponse returns the error for a request that got no response, or nil if it can be
-// retried on another node.
+// handleNoResponse returns the error to report for a request that got no response. It returns nil
+// if the request can be retried on another node.
 func (r *Router) handleNoResponse(ctx context.Context, peer *peerClient, req *request, unknownErr *replica.UnknownError, err error) error {
 	switch {
 	case errors.Is(err, replica.ErrOverloaded):
@@ -342,8 +343,8 @@ func (r *Router) updateRoute(group uint32, address string, resp *response) {
 	}
 }
 
-// recordLeader caches a node's claim to be the leader, unless a leader with a higher term is known.
-// It reports whether the leader's address changed.
+// recordLeader caches the node at address as the group's leader, unless a leader with a higher term
+// is already known. It reports whether the cached address changed.
 func (r *groupRoute) recordLeader(address string, state leaderState) (changed bool) {
 	for old := r.committed.Load(); old == nil || old.term < state.term || old.term == state.term && old.committed < state.committed; old = r.committed.Load() {
 		now := state // copy, so that p does not escape to the heap on every call
@@ -368,14 +369,15 @@ func (r *Router) hintedAddress(resp *response) (address string, ok bool) {
 }
 
 // claimsLeadership reports whether a node that rejected a request still claims to be the leader.
-// Such a node was either just elected or cannot confirm its leadership, so no other node is a
-// better choice.
+// This happens if the node was just elected or cannot confirm its leadership. In both cases, trying
+// another node would not help.
 func (r *Router) claimsLeadership(address string, resp *response) bool {
 	hinted, ok := r.hintedAddress(resp)
 	return resp.leaderState.term != 0 || ok && hinted == address
 }
 
-// invalidateLeader clears the group's cached leader if it is at address.
+// invalidateLeader removes the group's leader from the cache if the cached leader has the given
+// address.
 func (r *Router) invalidateLeader(group uint32, address string) {
 	s := &r.routes[group]
 	if l := s.leader.Load(); l != nil && l.address == address {

@@ -124,7 +124,7 @@ func (s *Service) serve(ctx context.Context, r *request) response {
 	return s.buildResponse(ctx, r, func(ctx context.Context) ([]byte, error) { return s.dispatch(ctx, r) })
 }
 
-// buildResponse calls the execute function with the request's timeout, and converts the result to a
+// buildResponse calls execute, applying the request's timeout, and converts the result to a
 // response.
 func (s *Service) buildResponse(ctx context.Context, r *request, execute func(context.Context) ([]byte, error)) response {
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
@@ -234,7 +234,7 @@ func (s *Service) setError(resp *response, err error) {
 	}
 }
 
-// encodeOutcome encodes an outcome byte, followed by the result if there is one.
+// encodeOutcome encodes the outcome of a proposal as one byte, followed by res if it is not nil.
 func encodeOutcome(res *metapb.Result, known bool) ([]byte, error) {
 	switch {
 	case !known:

@@ -3,8 +3,8 @@ package wire
 // TransportStats holds the cumulative counters of a Transport.
 type TransportStats struct {
 	Messages, Frames uint64 // number of messages and frames sent
-	// Dropped counts messages lost to a full queue or an unreachable node. Unroutable counts
-	// messages for drives whose node is unknown.
+	// Dropped counts the messages that were lost because a queue was full or a node was
+	// unreachable. Unroutable counts the messages addressed to a drive whose node is unknown.
 	Dropped, Unroutable uint64
 }
 

@@ -81,8 +81,8 @@ func mergeGroupStatus(a, b replica.GroupStatus) replica.GroupStatus {
 }
 
 // callAllNodes sends a request to every node that is not hung, and calls visit for each successful
-// response. Hung nodes are probed with a hint request instead, because without any traffic they
-// would be considered hung forever.
+// response. A hung node is instead sent a request for leader hints, as a probe. Without such
+// traffic, its recovery would never be noticed.
 func (r *Router) callAllNodes(ctx context.Context, requestOp op, visit func(payload []byte)) {
 	var wg sync.WaitGroup
 	for _, n := range r.cfg.Peers.Nodes() {

@@ -17,7 +17,7 @@ const (
 	methodSnapshot  = "Send"
 )
 
-// frameChannel is an rpc.Channel that limits received frames to maxFrame.
+// frameChannel is an rpc.Channel that rejects incoming frames larger than maxFrame.
 type frameChannel struct{ *rpc.Channel }
 
 // Recv returns the next frame, which is valid until the next call to Recv.

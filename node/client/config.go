@@ -18,7 +18,7 @@ type Config struct {
 	// BlockTimeout is the timeout for reading or writing one block. The default is 5s.
 	BlockTimeout time.Duration
 	// CallTimeout is the timeout for Commit, Stat, and each page of Delete and List. The default is
-	// 6s, which gives a healthy disk time to sync and keeps a request from hanging for as long as
+	// 6s. This gives a healthy disk time to sync, but ensures that a request waits for less than
 	// 10s.
 	CallTimeout time.Duration
 	// VerifyTimeout is the timeout for verifying an entire shard. The default is 10 minutes.

@@ -53,7 +53,8 @@ func (r *Remote) SetStatus(s node.Status) {
 	r.hasStatus.Store(true)
 }
 
-// checkOnline returns an error if the drive is known to be offline, so that calls fail fast.
+// checkOnline returns an error if the drive is known to be offline. This lets calls fail without
+// waiting for a timeout.
 func (r *Remote) checkOnline() error {
 	if s := r.status.Load(); s.Out && r.hasStatus.Load() {
 		return kind.New(kind.Unavailable, "client: drive %s at %s is offline: %s", r.cfg.Drive, r.cfg.Address, s.Reason)
@@ -211,7 +212,8 @@ func contextError(ctx context.Context, format string, args ...any) error {
 	return kind.Wrap(k, ctx.Err(), format, args...)
 }
 
-// Report holds the drive statuses and current time reported by a node.
+// Report is a node's response to FetchReport. It holds the status of each drive and the node's
+// current time.
 type Report struct {
 	Drives []node.Status
 	Clock  time.Time // the node's current time; zero if its version does not report it

@@ -26,23 +26,26 @@ const (
 	// defaultMemTable and minMemTable are memtable sizes in bytes. A transaction is limited to 15%
 	// of a memtable.
 	defaultMemTable, minMemTable = 16 << 20, 2 << 20
-	// Each drive enlarges its memtables by n/memTableStepDivisor of their size, where n is derived
-	// from the drive ID and is less than memTableSteps. The drives of a group fill their memtables
-	// at the same rate. With equal sizes they would all flush together, which would double memory
-	// use and stall every replica.
+	// memTableSteps and memTableStepDivisor give drives slightly different memtable sizes. A drive
+	// adds n/memTableStepDivisor of the base size, where n is derived from its ID and is less than
+	// memTableSteps.
+	//
+	// The drives of a group fill their memtables at the same rate. With equal sizes they would all
+	// flush together, which would double memory use and stall every replica.
 	memTableSteps, memTableStepDivisor = 8, 32
 	// tableBytes is the size of a table in Badger's base level, and levelBytes is the size of that
 	// level.
 	//
-	// Badger builds a table in a buffer of twice the table size, rounded up to a power of two. It
-	// adds larger buffers as needed, and retains up to eight such sets of buffers per drive. With
-	// this table size, the first two levels use buffers of 8 and 16 MiB, and a memtable flush fits
-	// in those two buffers (24 MiB).
+	// tableBytes is chosen to limit memory use. Badger builds a table in a buffer of twice the
+	// table size, rounded up to a power of two, and adds larger buffers as needed. It retains up to
+	// eight such sets of buffers per drive. With this table size, the first two levels use buffers
+	// of 8 and 16 MiB. Together, those two buffers are also large enough for a memtable flush.
 	tableBytes = 2560 << 10
 	levelBytes = 64 << 20
-	// tableGrowth is the factor by which the table size grows per level. Each table uses a file
-	// descriptor and two memory mappings, and Linux may limit a process to 65,530 mappings. With
-	// this factor, 600 GB takes about 4,000 tables.
+	// tableGrowth is the factor by which the table size grows from one level to the next. It keeps
+	// the number of tables low: 600 GB takes about 4,000 tables. This matters because each table
+	// uses a file descriptor and two memory mappings, and Linux may limit a process to 65,530
+	// mappings.
 	tableGrowth = 3
 	// blockBytes is the table block size, chosen to fit a record with 8 KiB of inline data. If a
 	// record does not fit, Badger allocates a second block of twice the size and retains both.
@@ -172,9 +175,10 @@ func (d *Drive) onCorruption(err error) {
 	}
 }
 
-// dropMemtables deletes Badger's memtable logs before the database is opened. They are never
-// synced, so after a power failure they may contain a transaction while missing an earlier one.
-// Their contents are replayed from the drive's own logs instead. A clean shutdown leaves none.
+// dropMemtables deletes Badger's memtable logs before the database is opened. These logs are never
+// synced, so after a power failure they may contain a transaction but lack an earlier one. The
+// deleted transactions are recovered from the shard log and the Raft log. After a clean shutdown,
+// there are no memtable logs.
 func dropMemtables(dir string) error {
 	names, err := os.ReadDir(dir)
 	if err != nil {
@@ -194,8 +198,9 @@ func dropMemtables(dir string) error {
 // isSystemError reports whether err was caused by the operating system rather than by corruption.
 // After a system error, the database may still be intact.
 //
-// Badger flattens wrapped errors to strings, so the error text is checked too. ENOENT and EINVAL in
-// the text do not count, because a missing or truncated file produces them.
+// Badger converts wrapped errors to strings, so the error text is checked too. The messages for
+// ENOENT and EINVAL are ignored there, because a missing or truncated file also causes those
+// errors.
 func isSystemError(err error) bool {
 	var errno syscall.Errno
 	if errors.As(err, &errno) {
@@ -204,9 +209,9 @@ func isSystemError(err error) bool {
 	return err != nil && !kind.Is(err, kind.Corrupt) && mentionsErrno(err.Error(), func(e syscall.Errno) bool { return e != syscall.ENOENT && e != syscall.EINVAL })
 }
 
-// replaceBadger quarantines a database that failed to open, and creates an empty one. The
-// quarantined database replaces any earlier one. If the failed database has no tables it is deleted
-// instead, because an earlier quarantined database may hold the last copy of some metadata.
+// replaceBadger moves aside a database that failed to open, and creates an empty database. Any
+// database that was moved aside earlier is overwritten. As an exception, a failed database without
+// tables is simply deleted, because the earlier database may hold the last copy of some metadata.
 func (d *Drive) replaceBadger(ctx context.Context, dir string, cause error) (*kv.DB, error) {
 	names, err := os.ReadDir(dir)
 	if err != nil {
@@ -236,8 +241,8 @@ func (d *Drive) replaceBadger(ctx context.Context, dir string, cause error) (*kv
 // are only useful to developers.
 type badgerLogger struct {
 	log *slog.Logger
-	// fail takes the drive offline. The logger needs it because Badger reports a failed fsync only
-	// by logging it, and then retries forever.
+	// fail takes the drive offline. The logger needs this callback because Badger does not return
+	// the error from a failed fsync. It only logs the error and retries forever.
 	fail    func(error)
 	limiter *logLimiter
 }
@@ -295,19 +300,20 @@ func (l badgerLogger) failOnDeviceError(args []any) {
 func (l badgerLogger) Infof(string, ...any)  {}
 func (l badgerLogger) Debugf(string, ...any) {}
 
-// KV returns the database shared by the shard index (keys starting with 's') and the group replicas
-// ('g' and 'r'). The package comment lists the rules for writers.
+// KV returns the database that the shard index and the group replicas share. Index keys start with
+// 's', and replica keys start with 'g' or 'r'. The package comment lists the rules for writers.
 func (d *Drive) KV() *kv.DB { return d.db }
 
-// Version returns a version at least as high as that of any transaction committed before the call.
+// Version returns the current database version. No transaction that committed before the call has a
+// higher version.
 func (d *Drive) Version() uint64 {
 	txn := d.db.Badger().NewTransaction(false)
 	defer txn.Discard()
 	return txn.ReadTs()
 }
 
-// flushedVersionTTL is how long the result of FlushedVersion is cached. It is called often, and
-// computing it inspects every table.
+// flushedVersionTTL is how long the result of FlushedVersion is cached. The method is called often,
+// and has to inspect every table to compute its result.
 const flushedVersionTTL = 20 * time.Millisecond
 
 // FlushedVersion returns the version up to which all transactions are durable in Badger's tables.

@@ -18,8 +18,9 @@ import (
 // log statistics.
 const discardName, discardBytes = "DISCARD", 1 << 20
 
-// prepareBadgerFiles repairs or creates files in dir before Badger opens it. Otherwise a single
-// failed system call, now or in an earlier run, could lose the database or crash the process.
+// prepareBadgerFiles repairs or creates files in dir before Badger opens the database. Without this
+// step, a single failed system call in this run or an earlier one could make the database unusable
+// or crash the process.
 func prepareBadgerFiles(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
@@ -33,9 +34,9 @@ func prepareBadgerFiles(dir string) error {
 	return createDiscardFile(dir)
 }
 
-// removeEmptyValueLogs removes empty value log files, which Badger leaves behind if it is
-// interrupted while creating or deleting one. Badger cannot open a database that contains such a
-// file.
+// removeEmptyValueLogs removes empty value log files, because they prevent Badger from opening the
+// database. Badger leaves such a file behind if it is interrupted while creating or deleting a
+// value log.
 func removeEmptyValueLogs(dir string) error {
 	files, err := os.ReadDir(dir)
 	if err != nil {

@@ -41,23 +41,22 @@ func btrfsIoctl(path string, request uintptr, arg unsafe.Pointer) error {
 	return nil
 }
 
-// startBtrfsCommit starts a commit of the running Btrfs transaction, if there is one. Btrfs counts
-// the space of deleted files as used until the next commit, which by default can be up to 30
-// seconds away.
+// startBtrfsCommit starts committing the current Btrfs transaction, if there is one. Btrfs frees
+// the space of deleted files only when it commits, which by default happens every 30 seconds.
 func startBtrfsCommit(path string) {
 	var transaction uint64
 	// on failure, the periodic commit still happens
 	_ = btrfsIoctl(path, btrfsStartSync, unsafe.Pointer(&transaction))
 }
 
-// commitBtrfsQuota commits the running Btrfs transaction and waits for the commit, because freed
-// space counts against the quota until then. It does nothing if quotas are known to be disabled.
+// commitBtrfsQuota commits the current Btrfs transaction and waits for it to finish. Until then,
+// deleted files still count against the quota. It does nothing if quotas are known to be disabled.
 //
-// Btrfs also waits for a commit when an allocation exceeds the quota. That is not sufficient,
-// because that commit may have started before the space was freed.
+// Btrfs itself waits for a commit when an allocation exceeds the quota. That is not sufficient,
+// because that commit may have started before the files were deleted.
 func commitBtrfsQuota(path, qgroup string) {
 	if _, err := os.Stat(qgroup); errors.Is(err, os.ErrNotExist) {
-		// sysfs is mounted, so quotas are disabled
+		// If sysfs is mounted but the quota group is missing, quotas are disabled.
 		if _, err := os.Stat(filepath.Dir(filepath.Dir(qgroup))); err == nil {
 			return
 		}
@@ -69,8 +68,8 @@ func commitBtrfsQuota(path, qgroup string) {
 	}
 }
 
-// btrfsQgroup returns the sysfs directory of the quota group of the subvolume that contains path.
-// The directory exists only while quotas are enabled.
+// btrfsQgroup finds the subvolume that contains path, and returns the sysfs directory of its quota
+// group. The directory exists only while quotas are enabled.
 func btrfsQgroup(path string) (string, error) {
 	lookup := struct {
 		tree, object uint64
@@ -87,8 +86,8 @@ func btrfsQgroup(path string) (string, error) {
 	return fmt.Sprintf("/sys/fs/btrfs/%x-%x-%x-%x-%x/qgroups/0_%d", id[:4], id[4:6], id[6:8], id[8:10], id[10:], lookup.tree), err
 }
 
-// limitByQgroup returns space, reduced to the limits of a Btrfs quota group. statfs does not take
-// those limits into account.
+// limitByQgroup caps the total and free space at the limits of a Btrfs quota group, which statfs
+// ignores.
 func limitByQgroup(space vfs.Space, qgroup string) (vfs.Space, error) {
 	var failed error
 	read := func(name string) int64 {
@@ -101,8 +100,8 @@ func limitByQgroup(space vfs.Space, qgroup string) (vfs.Space, error) {
 	}
 	for _, counter := range []string{"referenced", "exclusive"} {
 		if limit := read("max_" + counter); limit > 0 {
-			// Read the reservations before the counter, because a commit moves bytes from the
-			// former to the latter.
+			// Read the reserved bytes first, because a concurrent commit moves them into the usage
+			// counter.
 			used := read("rsv_data") + read("rsv_meta_pertrans") + read("rsv_meta_prealloc")
 			used += read(counter)
 			space.Total, space.Free = min(space.Total, limit), min(space.Free, max(0, limit-used))

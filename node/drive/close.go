@@ -9,15 +9,17 @@ import (
 	"holdfast/node/drive/kv"
 )
 
-// offlineCloseTimeout is how long Close waits for an offline drive. Without a limit Close could
-// hang, because Badger retries flushes to a dead disk forever and blocks its writers meanwhile. The
+// offlineCloseTimeout is how long Close waits for an offline drive. Badger retries a flush to a
+// failed disk forever and blocks its writers in the meantime, so Close could otherwise hang. The
 // unflushed data is not needed.
 const offlineCloseTimeout = 2 * time.Second
 
 // Close finishes pending writes, flushes Badger's memtables and writes the clean shutdown marker.
-// If the drive is or goes offline, Close waits only a few seconds, unless the cause is corruption
-// or a lack of space. After ErrStillOpen, call Close again to finish. Any other result is final and
-// is also returned by later calls.
+// If the drive is offline, or goes offline during the call, Close waits only a few seconds. This
+// limit does not apply if the drive went offline because of corruption or a lack of space.
+//
+// If Close returns ErrStillOpen, the caller must call it again. Any other result is final, and
+// later calls return the same result.
 func (d *Drive) Close() error {
 	select {
 	case d.closing <- struct{}{}:
@@ -92,8 +94,8 @@ func (d *Drive) close() error {
 	return errors.Join(append(errs, d.lock.Close())...)
 }
 
-// persistCorruptionMarker marks the database as corrupt for the next Open if VerifyTables found
-// corruption that no read has encountered yet.
+// persistCorruptionMarker marks the database as corrupt, so that the next Open replaces it. It does
+// so only if VerifyTables found corruption that no read has encountered yet.
 func (d *Drive) persistCorruptionMarker() error {
 	if err := d.verifyErr.Load(); err != nil && d.db.CorruptionErr() == nil {
 		return kv.MarkCorrupt(d.path(badgerName), *err)
@@ -101,8 +103,8 @@ func (d *Drive) persistCorruptionMarker() error {
 	return nil
 }
 
-// closeComponents closes the open logs, index, blob store and database. Each is closed before the
-// components it writes to.
+// closeComponents closes the logs, the index, the blob store and the database, if they are open.
+// Each component is closed before the components that it writes to.
 func (d *Drive) closeComponents() []error {
 	var errs []error
 	add := func(err error) {

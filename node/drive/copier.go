@@ -60,9 +60,9 @@ func (c *segmentCopier) copyDeletions(deletions []index.Deletion) error {
 	return c.append(kindDelete, encodeDeletions(deletions), func(o *index.Op) { o.Kind, o.Deleted = index.Delete, deletions }, func() {})
 }
 
-// append submits a record to the shard log, first waiting if too many bytes are in flight. The
-// fillOp callback completes the index operation, and releasePayload is called once the payload is
-// no longer needed.
+// append submits a record to the shard log. It first waits if too many bytes are in flight. It
+// calls fillOp to fill in the record's index operation, and releasePayload once the payload is no
+// longer needed.
 func (c *segmentCopier) append(recordKind uint8, payload []byte, fillOp func(*index.Op), releasePayload func()) error {
 	size := log.RecordSize(len(payload))
 	c.mu.Lock()

@@ -14,7 +14,7 @@ import (
 // with the data until the drive is serving requests.
 const (
 	// startupVerifyRate is the rate, in bytes per second, at which tables are verified after
-	// startup. Verifying 50 GiB takes half an hour and barely affects requests.
+	// startup. At this rate, verifying 50 GiB takes half an hour and barely affects requests.
 	startupVerifyRate = 32 << 20
 	// scrubVerifyRate is the rate, in bytes per second, at which tables are verified during a scrub
 	// or when corruption is suspected. It is higher than startupVerifyRate because a repair may be
@@ -62,8 +62,8 @@ func (d *Drive) stopDeferredWork() {
 	}
 }
 
-// verifyTablesAfterOpen verifies the existing tables, some of which might otherwise not be read for
-// years. Corruption is handled as if a read had detected it.
+// verifyTablesAfterOpen verifies the database's tables, because some of them might otherwise not be
+// read for years. It handles corruption in the same way as a read does.
 func (d *Drive) verifyTablesAfterOpen(ctx context.Context) {
 	err := verifyTables(ctx, d.path(badgerName), startupVerifyRate)
 	if kind.Is(err, kind.Corrupt) { // confirm with a second pass before discarding replicas
@@ -86,9 +86,9 @@ func sleep(ctx context.Context, duration time.Duration) error {
 	return nil
 }
 
-// sweepOrphanBlobs removes the files left by unfinished uploads, and indexes those that are intact
-// (see reconcileBlobs). It can run in the background, because every acknowledged shard is already
-// in the log and the index.
+// sweepOrphanBlobs cleans up the blob files left by unfinished uploads. It adds intact files to the
+// index and removes the rest (see reconcileBlobs). This can safely run in the background, because
+// every acknowledged shard is already in the log and the index.
 func (d *Drive) sweepOrphanBlobs(ctx context.Context) {
 	err := d.reconcileBlobs(ctx, d.deferred.orphanLimit, sweepPageDelay)
 	switch {

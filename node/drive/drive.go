@@ -33,13 +33,14 @@ var (
 	// ErrLocked means that another process is using the drive.
 	ErrLocked = errors.New("drive: in use by another process")
 	// ErrNotFormatted means that the directory has not been formatted as a drive. If Config.Create
-	// is set, it means that the directory cannot be formatted because it is not empty.
+	// is set, the error is returned only for a directory that is not empty and therefore cannot be
+	// formatted.
 	ErrNotFormatted = errors.New("drive: not a drive")
 )
 
-// ErrStillOpen is returned by Close if a component of an offline drive has not stopped yet. If the
-// error is also of kind Full, there is no space for the tables that Badger writes when it closes.
-// In both cases the drive keeps its lock and rejects all operations.
+// ErrStillOpen is returned by Close if a component of an offline drive has not stopped yet. It is
+// also returned, with kind.Full, if there is no space for the tables that Badger writes when it
+// closes. In both cases the drive keeps its lock and rejects all operations.
 var ErrStillOpen = errors.New("drive: not closed yet")
 
 // Names of the files and directories in a drive's directory.
@@ -61,8 +62,8 @@ type Config struct {
 	// Cluster is the cluster that the drive must belong to. The zero value accepts any cluster,
 	// which is useful for inspection tools.
 	Cluster id.Cluster
-	// Create enables formatting an empty directory as a drive with the given ID. If ID is zero, a
-	// random one is generated.
+	// Create allows Open to format an empty directory. The new drive gets the ID in the ID field,
+	// or a random ID if that field is zero.
 	Create bool
 	ID     id.Drive
 	// Mark is a fingerprint of the root key. It is stored when the drive is formatted, and returned
@@ -72,8 +73,8 @@ type Config struct {
 	// reserve keeps Badger, which writes through mmap, from running out of space. The default is 1%
 	// of the file system, but at least 256 MiB and at most 4 GiB.
 	ReserveBytes int64
-	// BlobBytes is the minimum size of a shard that is stored in its own file. The default is 256
-	// KiB.
+	// BlobBytes is the size at or above which a shard is stored in a separate file instead of the
+	// shard log. The default is 256 KiB.
 	BlobBytes int64
 	// SegmentBytes is the size of a log segment. The default is 64 MiB for the shard log and 16 MiB
 	// for the Raft log.
@@ -84,25 +85,25 @@ type Config struct {
 	// FS is the file system used for everything except Badger. The default is vfs.OS.
 	FS vfs.FS
 	// OnReopenNeeded, if set, is called on a background goroutine when the drive needs to be
-	// reopened: the database or the Raft log is corrupt, or the drive went offline for a
-	// recoverable reason (see IsRecoverable). It may be called more than once. A corrupt database
-	// rejects reads and writes until the drive is reopened.
+	// reopened. This happens if the database or the Raft log is corrupt, or if the drive went
+	// offline for a recoverable reason (see IsRecoverable). The function may be called more than
+	// once. A corrupt database rejects reads and writes until the drive is reopened.
 	OnReopenNeeded func(id.Drive, error)
 	// Logger receives messages for operators. By default, nothing is logged.
 	Logger *slog.Logger
 
 	hangTimeout       time.Duration // how long a disk call may block before the drive is reported offline
 	deferredWorkDelay time.Duration // delay between Open and the start of the deferred work
-	// allocate, if set, is used instead of fallocate to allocate the files of the kv.Ballast. It is
-	// for tests.
+	// allocate, if set, replaces fallocate when kv.Ballast reserves disk space. Only tests set it.
 	allocate func(f *os.File, n int64) error
 }
 
 const (
-	// defaultBlobBytes is the shard size below which the log is faster than separate files. With 16
-	// writers, the log is 3 times as fast at 64 KiB, 1.3 times as fast at 256 KiB, and equally fast
-	// at 512 KiB (see BenchmarkThreshold). Each file costs an fdatasync, an inode and part of a
-	// directory sync, whereas the log costs a copy and zero-filling.
+	// defaultBlobBytes is the default for Config.BlobBytes. Smaller shards are written faster to
+	// the log than to separate files. With 16 writers, the log is 3 times as fast at 64 KiB, 1.3
+	// times as fast at 256 KiB, and equally fast at 512 KiB (see BenchmarkThreshold). A separate
+	// file needs an fdatasync, an inode and a shared directory sync. The log instead needs to copy
+	// the data and to fill its segments with zeros in advance.
 	defaultBlobBytes = 256 << 10
 	// maxBlobBytes is the upper limit for Config.BlobBytes. It ensures that a shard stored in the
 	// log fits in one record.
@@ -198,7 +199,7 @@ func Open(ctx context.Context, cfg Config) (*Drive, error) {
 	}
 	d, err := tryOpen(ctx, cfg)
 	if kind.Is(err, kind.Corrupt) {
-		// A read found the database corrupt and marked it, so the second attempt replaces it.
+		// A read has marked the database as corrupt. Try again, which replaces the database.
 		d, err = tryOpen(ctx, cfg)
 	}
 	if err != nil && kind.Of(err) == kind.Unknown && mentionsErrno(err.Error(), func(e syscall.Errno) bool { return vfs.IsFull(e) }) {
@@ -275,8 +276,8 @@ func (d *Drive) acquireLock() error {
 	return nil
 }
 
-// consumeShutdownMarker reads and durably removes the clean shutdown marker, so that the next
-// shutdown counts as unclean unless Close writes a new marker.
+// consumeShutdownMarker reads the clean shutdown marker and durably removes it. The next shutdown
+// then counts as clean only if Close writes a new marker.
 func (d *Drive) consumeShutdownMarker() error {
 	path := filepath.Join(d.cfg.Path, cleanName)
 	b, err := vfs.ReadFile(d.cfg.FS, path, int64(markerHeaderLen+maxSummaryBytes+8))
@@ -312,8 +313,9 @@ func (d *Drive) WasCleanShutdown() bool { return d.clean }
 // is lost.
 func (d *Drive) Fresh() bool { return d.fresh }
 
-// The Raft log is truncated after every memtable flush, so it shrinks as fast as it grows. Small
-// segments can be freed sooner, and a few recycled segments are enough to sustain writes.
+// Segment settings for the Raft log. That log is truncated after every memtable flush, so it
+// shrinks as fast as it grows. Its segments are small so that they can be freed sooner, and reusing
+// a few of them is enough to keep up with writes.
 const (
 	raftSegmentBytes = 16 << 20
 	raftSpares       = 2
@@ -343,8 +345,9 @@ func (d *Drive) raftConfig() log.Config {
 	return cfg
 }
 
-// ResetRaftLog quarantines a Raft log that failed to open, replacing any previously quarantined
-// log. The next OpenRaftLog starts an empty log, and the replicas must use new Raft IDs.
+// ResetRaftLog moves aside a Raft log that failed to open, overwriting any log that was moved aside
+// earlier. The next call to OpenRaftLog creates an empty log, and the replicas must then use new
+// Raft IDs.
 func (d *Drive) ResetRaftLog() error {
 	d.raftMu.Lock()
 	defer d.raftMu.Unlock()

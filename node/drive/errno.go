@@ -25,8 +25,8 @@ func isDeviceErrno(e syscall.Errno) bool {
 // transientErrnos are temporary errors caused by the process or the host, not by the device.
 var transientErrnos = []syscall.Errno{syscall.EINTR, syscall.EAGAIN, syscall.ENOMEM, syscall.EMFILE, syscall.ENFILE, syscall.EBUSY, syscall.ECANCELED}
 
-// requestErrnos are errors caused by the request itself: a bad name, permission or argument, or an
-// operation that the file system does not support.
+// requestErrnos are errors caused by the request itself, such as an invalid name or argument, a
+// missing permission, or an operation that the file system does not support.
 var requestErrnos = []syscall.Errno{
 	syscall.EPERM, syscall.ENOENT, syscall.EACCES, syscall.EEXIST, syscall.ENOTDIR, syscall.EISDIR, syscall.ENOTEMPTY, syscall.EXDEV,
 	syscall.EMLINK, syscall.ELOOP, syscall.ENAMETOOLONG, syscall.EINVAL, syscall.EFAULT, syscall.E2BIG, syscall.EFBIG, syscall.ESPIPE, syscall.ETXTBSY,
@@ -57,7 +57,7 @@ func collectErrnos(err error) (errnos []syscall.Errno) {
 // maxErrno is an upper bound on the errno values that system calls return.
 const maxErrno = 256
 
-// mentionsDeviceError is like IsDeviceError, but for an error that has been flattened to a string.
+// mentionsDeviceError is like IsDeviceError, but takes the text of an error.
 func mentionsDeviceError(text string) bool { return mentionsErrno(text, isDeviceErrno) }
 
 // mentionsErrno reports whether text contains the message of any errno for which match returns

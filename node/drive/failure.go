@@ -13,9 +13,9 @@ import (
 	"holdfast/node/drive/shard"
 )
 
-// Fail takes the drive offline, so that all further operations are rejected. Only the first error
-// is recorded. The drive stays offline until the process restarts or, if the cause is recoverable
-// (see IsRecoverable), until it is reopened.
+// Fail takes the drive offline, so that it rejects all further operations. Only the first error is
+// recorded. If the cause is recoverable (see IsRecoverable), the drive stays offline until it is
+// reopened. Otherwise it stays offline until the process restarts.
 func (d *Drive) Fail(err error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		if gone := d.checkDirIdentity(); gone != nil {
@@ -43,8 +43,8 @@ func (d *Drive) IsRecoverable() bool {
 	return IsTemporary(err)
 }
 
-// IsTemporary reports whether a drive that failed with err is worth reopening, because err
-// indicates a shortage of space, file descriptors or memory and not a device failure.
+// IsTemporary reports whether err indicates a shortage of space, file descriptors or memory, rather
+// than a device failure. A drive that failed with such an error is worth reopening.
 func IsTemporary(err error) bool {
 	if err == nil || errors.Is(err, ErrLocked) {
 		return false
@@ -66,9 +66,9 @@ func (d *Drive) Failed() error {
 	return nil
 }
 
-// defaultHangTimeout is how long a disk call may block before the disk is considered hung. It
-// exceeds both the internal retry time of most disks and the latency of a disk that is merely
-// overloaded.
+// defaultHangTimeout is how long a system call may block before the disk is considered hung. It is
+// longer than most disks spend on internal retries, and longer than an overloaded disk takes to
+// respond.
 const defaultHangTimeout = 30 * time.Second
 
 // checkHung returns an error if a disk call has been blocked for longer than the hang timeout.
@@ -114,8 +114,8 @@ func (d *Drive) checkOnline() error {
 	return nil
 }
 
-// classifyError assigns an error kind to an error from one of the drive's components. A device or
-// sync error also takes the drive offline.
+// classifyError assigns a kind to an error returned by one of the drive's components. For a device
+// error or a failed sync, it also takes the drive offline.
 func (d *Drive) classifyError(err error) error {
 	if err == nil || kind.Of(err) != kind.Unknown {
 		return err

@@ -4,8 +4,8 @@ import (
 	"holdfast/node/drive/log"
 )
 
-// flushTracker tracks the shard log position up to which the index has been flushed to Badger's
-// tables.
+// flushTracker tracks how much of the shard log is covered by index entries that have been flushed
+// to Badger's tables.
 type flushTracker struct {
 	pos       log.Pos // position known to be flushed
 	bytes     int64   // number of log bytes up to pos
@@ -29,22 +29,22 @@ const (
 	// maxReplayBytes is the approximate limit on how much of the shard log must be replayed after a
 	// crash. At 500 MB/s, that takes a few seconds.
 	maxReplayBytes = 1 << 30
-	// replayCheckInterval is the number of bytes written to the log between two checks against
-	// maxReplayBytes.
+	// replayCheckInterval is how often maxReplayBytes is checked, measured in bytes written to the
+	// log.
 	replayCheckInterval = 128 << 20
 )
 
-// recordApplied counts n bytes of records applied to the index, and wakes the collector every
-// replayCheckInterval bytes.
+// recordApplied records that n more bytes of the log have been applied to the index. It wakes the
+// collector after every replayCheckInterval bytes.
 func (c *collector) recordApplied(n int64) {
 	if now := c.written.Add(n); now/replayCheckInterval != (now-n)/replayCheckInterval {
 		c.wake()
 	}
 }
 
-// limitReplaySize forces a memtable flush if a crash would require replaying more than
-// maxReplayBytes of the log. This can happen because one memtable can index many gigabytes of
-// shards. Badger flushes only full memtables, so the memtable is padded until it is full.
+// limitReplaySize forces a memtable flush if more than maxReplayBytes of the log would have to be
+// replayed after a crash. The limit is needed because one memtable can index many gigabytes of
+// shards. Badger flushes only full memtables, so this method fills the memtable with padding.
 func (d *Drive) limitReplaySize() error {
 	if err := d.Failed(); err != nil {
 		return nil

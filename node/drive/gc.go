@@ -11,13 +11,14 @@ import (
 )
 
 const (
-	// maxLivePercent is the highest percentage of live data at which a sealed segment is collected.
-	// It limits the bytes rewritten per byte reclaimed.
+	// maxLivePercent is the threshold for garbage collection. A sealed segment is collected if at
+	// most this percentage of its data is live. This limits how much data is rewritten to reclaim
+	// each byte.
 	maxLivePercent = 50
 	// maxLivePercentLowSpace replaces maxLivePercent when free space is low.
 	maxLivePercentLowSpace = 90
-	// maxDeletionPercent is the percentage of the log that deletion records may occupy. Above it,
-	// the oldest segment is collected, which allows deletion records to be dropped.
+	// maxDeletionPercent is the percentage of the log that deletion records may occupy. If they
+	// exceed it, the oldest segment is garbage collected so that deletion records can be dropped.
 	maxDeletionPercent = 25
 	// Free space is considered low when it is less than lowSpaceFactor times the reserve.
 	lowSpaceFactor = 2
@@ -127,13 +128,13 @@ func (d *Drive) pickGCCandidate() (best gcCandidate, ok bool) {
 	deletions := excessDeletionBytes(segments, stats)
 	for i, s := range segments {
 		c := gcCandidate{SegmentInfo: s, stats: stats[s.ID]}
-		// A deletion record must be kept as long as the deleted shard could reappear. That is
-		// possible if the shard's record is in an older segment, or if a replay would start before
-		// the deletion.
+		// A deletion record must be kept as long as the deleted shard could reappear. The shard can
+		// reappear if its record is in an older segment, or if a replay after a crash would start
+		// before the deletion record.
 		c.keepDeletions = i > 0 || flushedPos.Segment <= s.ID
-		// One long-lived shard in the oldest segment would keep all deletion records from ever
-		// being dropped. If they take up too much space, collect that segment no matter how much of
-		// it is live.
+		// A single long-lived shard in the oldest segment could prevent any deletion record from
+		// being dropped. If the deletion records take up too much space, collect that segment even
+		// if most of it is live.
 		forced := !c.keepDeletions && deletions > s.Bytes
 		if !s.Sealed || !forced && c.liveBytes()*100 > s.Bytes*limit {
 			continue
@@ -148,8 +149,8 @@ func (d *Drive) pickGCCandidate() (best gcCandidate, ok bool) {
 	return best, ok
 }
 
-// excessDeletionBytes returns the total size of the deletion records in the log, or 0 if they
-// occupy no more than maxDeletionPercent of it.
+// excessDeletionBytes returns the total size of the deletion records if they occupy more than
+// maxDeletionPercent of the log. Otherwise it returns 0.
 func excessDeletionBytes(segments []log.SegmentInfo, stats map[uint64]index.SegmentStats) int64 {
 	var all, deletions int64
 	for _, s := range segments {

@@ -13,8 +13,8 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// FormatVersion is the drive format version that this program writes, and the highest that it
-// reads.
+// FormatVersion is the version of the drive format that this program writes. The program cannot
+// read newer versions.
 const FormatVersion = 1
 
 // Identity holds the contents of drive.json.
@@ -26,8 +26,8 @@ type Identity struct {
 	Mark    string // see Config.Mark
 }
 
-// identityFile is the JSON encoding of drive.json. Unknown fields are ignored, so a change that
-// older releases must not ignore requires a new format version.
+// identityFile is the JSON encoding of drive.json. Unknown fields are ignored. If a new field is
+// not safe for older releases to ignore, the format version must be increased.
 type identityFile struct {
 	Format  int       `json:"format"`
 	Cluster string    `json:"cluster"`
@@ -68,8 +68,8 @@ func ReadIdentity(fsys vfs.FS, path string) (Identity, error) {
 	return Identity{Format: f.Format, Cluster: cluster, Drive: drive, Created: f.Created, Mark: f.Mark}, nil
 }
 
-// loadOrCreateIdentity reads the drive's identity. If Config.Create is set, it formats an empty
-// directory first.
+// loadOrCreateIdentity reads the drive's identity. If the directory is empty and Config.Create is
+// set, it formats the directory first.
 func (d *Drive) loadOrCreateIdentity() error {
 	got, err := ReadIdentity(d.cfg.FS, d.cfg.Path)
 	if errors.Is(err, ErrNotFormatted) && d.cfg.Create {
@@ -88,8 +88,8 @@ func (d *Drive) loadOrCreateIdentity() error {
 // startName is the name of the file that the server writes to this drive each time it starts.
 const startName = "start.json"
 
-// IsAllowedBeforeFormat reports whether a directory that contains a file with this name still
-// counts as empty, and can be formatted as a drive.
+// IsAllowedBeforeFormat reports whether a file with this name may be present in a directory that is
+// about to be formatted as a drive.
 func IsAllowedBeforeFormat(name string) bool {
 	switch name {
 	// These files are left by an interrupted first start, or created by the file system.
@@ -117,9 +117,8 @@ func (d *Drive) format() (Identity, error) {
 			return Identity{}, fmt.Errorf("%w: %s is not empty (%s)", ErrNotFormatted, d.cfg.Path, n.Name())
 		}
 	}
-	// Remove any start file left by an earlier drive, which would make the new drive look as if it
-	// had been restored from a backup. The removal becomes durable when the identity file is
-	// written.
+	// Remove any start.json left by an earlier drive. It would make the new drive look as if it had
+	// been restored from a backup. Writing drive.json also makes the removal durable.
 	if err := d.cfg.FS.Remove(filepath.Join(d.cfg.Path, startName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return Identity{}, fmt.Errorf("drive: format %s: %w", d.cfg.Path, err)
 	}

@@ -9,20 +9,21 @@ import (
 )
 
 const (
-	// bytesPerInode is the number of bytes of the drive's reserve for which one inode is reserved.
-	// It equals the size of the smallest shard that has its own file.
+	// bytesPerInode determines how many inodes are reserved: one for every bytesPerInode bytes of
+	// reserved space. It equals the size of the smallest shard that is stored in a separate file.
 	bytesPerInode = defaultBlobBytes
 	// inodeReserveDivisor limits the reserved inodes to a quarter of all inodes. The limit matters
 	// on file systems with few inodes.
 	inodeReserveDivisor = 4
 )
 
-// limitByInodes returns the number of free bytes, reduced if inodes are nearly exhausted. It also
-// returns the number of free inodes if they are the limiting resource, and 0 otherwise.
+// limitByInodes returns freeBytes, or a lower value if inodes are nearly exhausted. It also returns
+// the number of free inodes if they are the limiting resource, and 0 otherwise.
 //
-// Free inodes are scaled so that the inode reserve corresponds to the byte reserve. As inodes run
-// out, the drive therefore first rejects shards while still accepting deletions. It then goes
-// offline before Badger fails to create a file, which would kill the process.
+// Free inodes are converted to bytes, such that the reserved inodes correspond to the reserved
+// space. As inodes run out, the drive therefore first rejects shards but still accepts deletions.
+// Later it goes offline, before Badger can fail to create a file. Such a failure would kill the
+// process.
 func (s *spaceTracker) limitByInodes(freeBytes int64) (limitedBytes int64, freeInodes uint64) {
 	var st unix.Statfs_t
 	// Files is 0 if the file system allocates inodes on demand

@@ -10,16 +10,19 @@ import (
 )
 
 // A drive that has lost part of its shard log does not know which shards were affected. Finding out
-// requires a scrub of all groups, which takes hours. Open detects most losses only once, because
-// the index then advances past them. A loss in the last segment, however, is detected on every
-// start. The lost-shards file therefore records which losses still need a scrub.
+// requires a scrub of all groups, which takes hours. The lost-shards file therefore records which
+// losses still need a scrub.
+//
+// Open alone cannot provide this information. It detects most losses only once, because the index
+// then advances past them. It detects a loss in the last segment on every start, even after a
+// scrub.
 
 // HasLostShards reports whether files or records of the shard log have been lost since the last
 // call to ClearLostShards.
 func (d *Drive) HasLostShards() bool { return d.lost.Load() }
 
-// ClearLostShards records that all groups have been scrubbed since the loss, which means that the
-// missing shards have been identified.
+// ClearLostShards records that the lost shards have been identified. Call it once all groups have
+// been scrubbed after the loss.
 func (d *Drive) ClearLostShards() {
 	d.lost.Store(false)
 	if d.beginOp() != nil {
@@ -34,8 +37,8 @@ func (d *Drive) ClearLostShards() {
 	}
 }
 
-// loadLossMarker reads the lost-shards file. It sets d.lost if a scrub is still needed, and
-// otherwise returns the log position up to which losses have been scrubbed.
+// loadLossMarker reads the lost-shards file. If a scrub is still needed, it sets d.lost. Otherwise
+// it returns the end of the last lost range that a scrub has covered.
 func (d *Drive) loadLossMarker() (scrubbedUpTo log.Pos, err error) {
 	text, err := vfs.ReadFile(d.cfg.FS, d.path(lostName), 64)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -51,8 +54,8 @@ func (d *Drive) loadLossMarker() (scrubbedUpTo log.Pos, err error) {
 	return scrubbedUpTo, nil
 }
 
-// recordShardLoss persists the fact that Open detected lost shards. If that fails, the drive is
-// taken offline.
+// recordShardLoss records on disk that Open detected lost shards. It takes the drive offline if the
+// write fails.
 func (d *Drive) recordShardLoss() {
 	d.shardLogCorrupt.Store(true)
 	if d.lost.Swap(true) {

@@ -8,8 +8,9 @@ import (
 	"holdfast/node"
 )
 
-// pendingCommits tracks the shards that are being committed. Deletions must wait for these commits,
-// because a writer may time out and delete its shard before the shard is in the index.
+// pendingCommits tracks the shards that are being committed. A deletion must wait for these
+// commits. Otherwise a writer that times out could delete its shard before the commit has added it
+// to the index.
 type pendingCommits struct {
 	mu        sync.Mutex
 	shards    map[node.Shard]int

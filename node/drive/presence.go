@@ -16,15 +16,16 @@ import (
 // presenceCheckInterval is how often a drive checks that its directory is still in place.
 const presenceCheckInterval = 2 * time.Second
 
-// dirIdentity identifies the directory of an open drive, so that a replacement at the same path can
-// be detected. Open files remain writable after their directory is deleted, replaced or unmounted.
-// Without this check, the drive would accept shards that are gone after a restart.
+// dirIdentity identifies the directory of an open drive. It is used to detect that the directory
+// has been deleted, replaced or unmounted. Open files remain writable in those cases, so the drive
+// would otherwise accept shards that are gone after a restart.
 type dirIdentity struct {
 	device uint64      // device ID of the directory; 0 if unavailable
 	lock   fs.FileInfo // the lock file, which is held open so that its inode number cannot be reused
 }
 
-// recordDirIdentity records the directory's device and lock file for checkDirIdentity.
+// recordDirIdentity records the directory's device and lock file, which checkDirIdentity later
+// compares against.
 func (d *Drive) recordDirIdentity() error {
 	info, err := d.cfg.FS.Stat(d.cfg.Path)
 	if err == nil {
@@ -68,8 +69,8 @@ func (d *Drive) checkPresence() {
 	}
 }
 
-// checkRaftLog reports the Raft log as corrupt if its files were deleted, because the votes and
-// entries in it would be lost in the next crash. It reports this at most once.
+// checkRaftLog reports the Raft log as corrupt if its files were deleted, because a crash would
+// then lose its votes and entries. The corruption is reported at most once.
 func (d *Drive) checkRaftLog() {
 	d.raftMu.Lock()
 	l := d.raft

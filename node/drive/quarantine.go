@@ -8,9 +8,9 @@ import (
 // quarantineSuffix is appended to the name of a corrupt database or Raft log that is moved aside.
 const quarantineSuffix = ".damaged"
 
-// Quarantined returns the paths of any corrupt database or Raft log that was moved aside and still
-// exists. These may hold the last copy of some metadata, so only the operator can decide to delete
-// them.
+// Quarantined returns the paths of the corrupt databases and Raft logs that were moved aside and
+// have not been deleted. They may hold the last copy of some metadata, so deleting them is left to
+// the operator.
 func (d *Drive) Quarantined() (paths []string) {
 	if d.Failed() != nil || d.checkHung() != nil {
 		return nil

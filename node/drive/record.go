@@ -20,8 +20,8 @@ const (
 // deletionLen is the encoded size of one deletion in bytes.
 const deletionLen = 40
 
-// encodeDeletions returns the payload of a deletion record. A zero At field means that this record
-// is the original deletion and not a copy.
+// encodeDeletions returns the payload of a deletion record. The At field is zero for a new
+// deletion, and is set for a deletion copied by garbage collection.
 func encodeDeletions(deletions []index.Deletion) []byte {
 	b := make([]byte, len(deletions)*deletionLen)
 	for i, d := range deletions {
@@ -80,7 +80,7 @@ func decodeDeletions(pos log.Pos, payload []byte) []index.Deletion {
 	return list
 }
 
-// logPayloadSize returns the record payload size of a shard that is stored in the log.
+// logPayloadSize returns the size of the record payload needed to store a shard in the log.
 func logPayloadSize(s node.Spec) int {
 	return shard.HeaderLen + int(s.Length) + s.Blocks()*shard.TrailerLen
 }

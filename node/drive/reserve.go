@@ -11,24 +11,25 @@ import (
 )
 
 // New shards may not use the reserve, but deletions and essential metadata writes may. The reserve
-// can still run out, usually because of other users of the file system, and Badger must never run
-// out of space (see package kv). The drive therefore goes offline while there is still space for
-// the tables that Badger may be writing, and is reopened once the reserve is free again.
+// can still be used up, usually by other users of the file system. Badger must never run out of
+// space (see package kv), so the drive goes offline while there is still space for the tables that
+// Badger may be writing. The drive is reopened once the reserve is free again.
 
 const (
-	// tablesReserveDivisor sets aside half of the reserve for Badger's tables.
+	// minFreeDivisor requires half of the reserve to stay free, so that Badger can write its
+	// tables.
 	tablesReserveDivisor = 2
 	// compactionReserveDivisor makes compactions leave a quarter of the reserve free.
 	compactionReserveDivisor = 4
-	// compactingTablesReserveDivisor replaces tablesReserveDivisor during a compaction, so that
-	// only an eighth of the reserve must be free. The drive must not go offline for lack of space
-	// that the compaction is about to free.
+	// compactingMinFreeDivisor replaces minFreeDivisor during a compaction, when only an eighth of
+	// the reserve must stay free. This keeps the drive from going offline just before the
+	// compaction frees space.
 	compactingTablesReserveDivisor = 8
-	// blocksReserveDivisor lets shard writes in progress use a quarter of the reserve. They need it
-	// if the space set aside for them was taken by growing logs or by other drives on the same file
-	// system.
+	// writeOverdraftDivisor lets shard writes that have already started use a quarter of the
+	// reserve. This is needed because a growing log, or another drive on the same file system, can
+	// take the space that was set aside for them.
 	blocksReserveDivisor = 4
-	// spaceCheckMaxAge is how long the space checks may reuse a measurement of the free space.
+	// spaceCheckMaxAge is how long a measurement of the free space may be reused.
 	spaceCheckMaxAge = 20 * time.Millisecond
 	// spacePollInterval is how often WaitForSpace checks the free space.
 	spacePollInterval = 500 * time.Millisecond
@@ -42,9 +43,9 @@ func (d *Drive) checkSpace() error {
 	return d.requireFreeBytes(d.space.reserve / tablesReserveDivisor)
 }
 
-// checkSpaceForOpen is like checkSpace, but deletes unused tables if space is short. The output of
-// an interrupted compaction may have used up the space, and Badger deletes that output only after
-// it has opened the database.
+// checkSpaceForOpen is like checkSpace, but deletes unused tables if free space is low. An
+// interrupted compaction may have left tables that fill the disk, and Badger deletes them only
+// after it has opened the database.
 func (d *Drive) checkSpaceForOpen() error {
 	err := d.checkSpace()
 	if kind.Is(err, kind.Full) && removeUnusedTables(d.path(badgerName)) {
@@ -60,9 +61,10 @@ func (d *Drive) checkSpaceForCompaction(n int64) error {
 	return d.requireFreeBytes(d.space.reserve/compactionReserveDivisor + n)
 }
 
-// ballastFits implements kv.BallastConfig.Fits. New ballast may be allocated only if the drive
-// remains writable afterwards. Ballast that was temporarily released may be refilled from the part
-// of the reserve that is available to shard writes in progress.
+// ballastFits implements kv.BallastConfig.Fits. It reports whether n more bytes may be preallocated
+// for Badger's tables. A new allocation must leave the drive writable. A refill, which replaces
+// space that was temporarily released, may also use as much of the reserve as a shard write in
+// progress may use.
 func (d *Drive) ballastFits(n int64, refill bool) bool {
 	free, _ := d.space.freeBytes(0) // on error, free is the last known value
 	if refill {
@@ -87,7 +89,7 @@ func (d *Drive) spareSpace() (bytes int64, lowOnSpace bool) {
 	return free - d.space.reserve/compactionReserveDivisor, true
 }
 
-// checkSpaceForBlock returns an error if a shard write in progress must stop for lack of space.
+// checkSpaceForBlock returns an error if there is too little space to continue writing a shard.
 // Shard writes alone must never take the drive offline, because an offline drive cannot process the
 // deletions that would free space.
 func (d *Drive) checkSpaceForBlock() error {
@@ -132,8 +134,8 @@ func (d *Drive) IsOutOfSpace() bool { return isOutOfSpace(d.Failed()) }
 
 func isOutOfSpace(err error) bool { return kind.Is(err, kind.Full) || vfs.IsFull(err) }
 
-// CheckSpace returns a kind.Full error if a drive has less free space than its reserve. A nil
-// result means that the drive can be opened.
+// CheckSpace returns a kind.Full error if a drive has less free space than its reserve. If it
+// returns nil, there is enough space to open the drive.
 func CheckSpace(cfg Config) error {
 	if err := cfg.validate(); err != nil {
 		return err
@@ -149,8 +151,8 @@ func CheckSpace(cfg Config) error {
 func (d *Drive) WaitForSpace(ctx context.Context) error { return WaitForSpace(ctx, d.cfg) }
 
 // WaitForSpace blocks until CheckSpace no longer returns kind.Full. It always waits for at least
-// spacePollInterval. Otherwise the caller would retry in a busy loop when a quota or the inodes are
-// exhausted, because the file system then appears to have free space.
+// spacePollInterval, because a file system that is out of quota or inodes can appear to have free
+// space. The caller would otherwise retry in a busy loop.
 func WaitForSpace(ctx context.Context, cfg Config) error {
 	tick := time.NewTicker(spacePollInterval)
 	defer tick.Stop()

@@ -45,7 +45,7 @@ func (d *Drive) openShards(ctx context.Context) error {
 	cfg := d.logConfig(shardsName)
 	cfg.AllowGaps = true
 	cfg.Salvage = func(from, to log.Pos, err error) {
-		// Ignore a range that was already scrubbed after an earlier start.
+		// Ignore the corrupt range if a scrub has already covered it in an earlier run.
 		if d.corruptEnd = to; !d.fresh && !searched.Less(to) {
 			return
 		}
@@ -75,8 +75,8 @@ func (d *Drive) openShards(ctx context.Context) error {
 	return nil
 }
 
-// deleteStaleCopy asynchronously deletes a copy of a shard that garbage collection wrote after the
-// shard had been deleted. Otherwise the copy could outlive the original deletion record.
+// deleteStaleCopy asynchronously deletes a shard again, because garbage collection copied it after
+// it had been deleted. Without a second deletion record, the copy could outlive the first one.
 func (d *Drive) deleteStaleCopy(deletion index.Deletion) {
 	list := []index.Deletion{deletion}
 	payload := encodeDeletions(list)
@@ -137,8 +137,8 @@ func (d *Drive) ReadBlock(ctx context.Context, want node.Spec, n, off int, dst [
 	return sum, err
 }
 
-// maxReadAttempts limits how often a read is attempted for a shard that is concurrently replaced or
-// moved.
+// maxReadAttempts is the maximum number of attempts to read a shard that keeps being replaced or
+// moved during the read.
 const maxReadAttempts = 4
 
 // withEntry looks up a shard and passes its index entry to the read callback. It retries if the
@@ -253,8 +253,8 @@ func (d *Drive) delete(ctx context.Context, shards []node.Shard) error {
 }
 
 // append writes a record to the shard log, submits it to the index, and waits until it is durable.
-// The fillOp callback runs on the log's goroutine to complete the index operation. If
-// releasePayload is not nil, it is called once the payload is no longer needed.
+// It calls fillOp on the log's goroutine to fill in the record's index operation. If releasePayload
+// is not nil, it is called once the payload is no longer needed.
 func (d *Drive) append(ctx context.Context, recordKind uint8, payload [][]byte, fillOp func(*index.Op), releasePayload func()) error {
 	size := 0
 	for _, p := range payload {

@@ -92,9 +92,9 @@ func (d *Drive) SetRaftSummary(summary []byte) {
 	d.summary = summary
 }
 
-// ResumeRaftLog opens the Raft log without replaying it. This requires that the last shutdown was
-// clean and that the acceptSummary callback returns nil for the saved summary. Otherwise
-// ResumeRaftLog returns nil, and the caller must use OpenRaftLog.
+// ResumeRaftLog opens the Raft log without replaying it. It first passes the summary saved by
+// SetRaftSummary to acceptSummary. If the last shutdown was not clean, or if acceptSummary returns
+// an error, ResumeRaftLog returns nil and the caller must use OpenRaftLog.
 func (d *Drive) ResumeRaftLog(acceptSummary func(summary []byte) error) *log.Log {
 	d.raftMu.Lock()
 	defer d.raftMu.Unlock()
@@ -116,8 +116,8 @@ func (d *Drive) ResumeRaftLog(acceptSummary func(summary []byte) error) *log.Log
 	return d.raft
 }
 
-// reportRaftLogCorruption logs err and calls Config.OnReopenNeeded if err indicates that the Raft
-// log is corrupt.
+// reportRaftLogCorruption checks whether err indicates a corrupt Raft log. If so, it logs the error
+// and calls Config.OnReopenNeeded.
 func (d *Drive) reportRaftLogCorruption(err error) {
 	if kind.Is(err, kind.Corrupt) {
 		d.log.Error("the raft log is corrupt; rebuilding it", "error", err)

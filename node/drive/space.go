@@ -20,8 +20,8 @@ const (
 	// statfsTimeout is how long callers wait for statfs. The limit is needed because statfs may
 	// never return on a hung disk, and shard placement queries every drive.
 	statfsTimeout = 100 * time.Millisecond
-	// hysteresisReserveDivisor sets how much space must be free, in addition to the reserve, before
-	// a full drive accepts shards again: a quarter of the reserve.
+	// resumeMarginDivisor sets the margin above the reserve to a quarter of the reserve. A full
+	// drive accepts shards again only when both the reserve and this margin are free.
 	hysteresisReserveDivisor = 4
 )
 
@@ -78,8 +78,8 @@ func (s *spaceTracker) statfs() (vfs.Space, error) {
 	return limitByQgroup(now, s.qgroup)
 }
 
-// commitIfLowSpace starts a Btrfs commit if free space is low, so that the space of deleted files
-// is counted as free promptly.
+// commitIfLowSpace starts a Btrfs commit if free space is low, so that Btrfs promptly frees the
+// space of deleted files.
 func (s *spaceTracker) commitIfLowSpace(free int64) {
 	if s.qgroup == "" || free >= lowSpaceFactor*s.reserve {
 		return
@@ -109,8 +109,8 @@ func (s *spaceTracker) usage() vfs.Space {
 	return vfs.Space{Total: s.last.Total, Free: max(0, s.last.Free-s.written), Device: s.last.Device}
 }
 
-// freeBytes returns the free space from a measurement that is at most maxAge old. If statfs does
-// not return in time, it returns the last known value.
+// freeBytes returns the free space, reusing a cached measurement if it is no older than maxAge. If
+// statfs does not return in time, freeBytes returns the last known value.
 func (s *spaceTracker) freeBytes(maxAge time.Duration) (int64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -119,7 +119,7 @@ func (s *spaceTracker) freeBytes(maxAge time.Duration) (int64, error) {
 }
 
 // refresh queries the file system if the cached result is older than maxAge. The caller must hold
-// s.mu, which is released while waiting.
+// s.mu. The lock is released while refresh waits for the result.
 func (s *spaceTracker) refresh(maxAge time.Duration) {
 	if time.Since(s.refreshedAt) < maxAge {
 		return
@@ -176,9 +176,9 @@ func (s *spaceTracker) readOnly() bool {
 	return s.full
 }
 
-// ReadOnly reports whether only reserved space is left. Other writers, such as group replicas, must
-// then accept only operations that free space. The call is cheap, and the result may be up to a
-// second old.
+// ReadOnly reports whether only reserved space is left. If so, the drive's other users, such as
+// group replicas, must accept only operations that free space. The call is cheap, but its result
+// may be up to a second old.
 func (d *Drive) ReadOnly() bool { return d.space.readOnly() || d.ballast.Limited() != nil }
 
 // allocate sets aside n bytes for a shard until they are written or released. It returns kind.Full

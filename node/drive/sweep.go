@@ -20,12 +20,12 @@ func (d *Drive) path(name string) string { return filepath.Join(d.cfg.Path, name
 // sweepPageSize is the number of index entries read at a time.
 const sweepPageSize = 4096
 
-// reconcileBlobs recovers or removes the blob files that are numbered below limit and are not in
-// the index. It runs after a crash or an index rebuild.
+// reconcileBlobs recovers or removes the blob files that are missing from the index. It considers
+// only files numbered below limit, and runs after a crash or an index rebuild.
 //
-// An intact file is added to the index unless its shard already exists. Either the file's log
-// record was lost, or the file was about to be committed, in which case the cluster later removes
-// it as an orphan. All other files are incomplete or obsolete, and are removed.
+// An intact file is added to the index, unless the index already has its shard. Such a file may
+// have lost its log record. It may also have been about to be committed, in which case the cluster
+// later removes it as an orphan. All other files are incomplete or obsolete, and are removed.
 func (d *Drive) reconcileBlobs(ctx context.Context, limit uint64, pageDelay time.Duration) error {
 	known, err := d.indexedBlobs(ctx, pageDelay)
 	if err != nil {
@@ -119,7 +119,7 @@ func (d *Drive) adoptOrRemoveBlob(ctx context.Context, number uint64, counts *sw
 	return nil
 }
 
-// adoptBlob writes a shard record for an intact blob file.
+// adoptBlob adds an intact blob file to the drive by writing its record to the shard log.
 func (d *Drive) adoptBlob(ctx context.Context, number uint64, spec node.Spec) error {
 	h := shard.Header{Spec: spec, Blob: number}
 	payload := make([]byte, shard.HeaderLen)

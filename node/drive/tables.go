@@ -60,8 +60,8 @@ func (d *Drive) VerifyTables(ctx context.Context) error {
 	return err
 }
 
-// openTables opens and checks the tables listed in the manifest, so that Badger never opens a table
-// with a corrupt index.
+// openTables opens and checks the tables listed in the manifest. It runs before Badger starts, so
+// that Badger never opens a table whose index is corrupt.
 func openTables(ctx context.Context, dir string) (*kv.Tables, error) {
 	tables, err := manifestTables(dir)
 	if err != nil {
@@ -70,10 +70,10 @@ func openTables(ctx context.Context, dir string) (*kv.Tables, error) {
 	return kv.OpenTables(ctx, dir, slices.Collect(maps.Keys(tables)))
 }
 
-// verifyTables verifies the tables listed in the manifest, reading at most bytesPerSecond.
+// verifyTables verifies the tables listed in the manifest, limiting reads to bytesPerSecond.
 //
-// Other table files are not part of the database. They are being written or deleted, or were left
-// by a power failure, and Badger removes them.
+// It ignores other table files, which are not part of the database. Those files are being written
+// or deleted, or were left by a power failure. Badger removes the leftovers.
 func verifyTables(ctx context.Context, dir string, bytesPerSecond int64) error {
 	tables, err := manifestTables(dir)
 	for number := range tables {
@@ -88,7 +88,8 @@ func verifyTables(ctx context.Context, dir string, bytesPerSecond int64) error {
 			}
 			verifyErr = kv.VerifyTable(path)
 		}
-		// Badger opened successfully, so a table that is now missing must have been compacted.
+		// Badger found all tables when it opened, so a table that is missing now was deleted by a
+		// compaction.
 		if verifyErr == nil || errors.Is(verifyErr, fs.ErrNotExist) {
 			continue
 		}

@@ -57,7 +57,8 @@ type writer struct {
 	allocated int64 // bytes set aside by spaceTracker.allocate that have not been written yet
 }
 
-// recordWritten records that up to n of the allocated bytes have been written.
+// recordWritten records that n bytes have been written, counting no more than were set aside for
+// the shard.
 func (w *writer) recordWritten(n int64) {
 	n = min(n, w.allocated)
 	w.allocated -= n

@@ -71,8 +71,8 @@ func ToSpec(m *nodepb.Spec) (node.Spec, error) {
 	return s, ValidateSpec(s)
 }
 
-// ValidateSpec returns an error if the geometry in s is invalid. It applies to both reads and
-// writes.
+// ValidateSpec returns an error if the geometry in s is invalid. The same check is used for reads
+// and writes.
 func ValidateSpec(s node.Spec) error {
 	switch {
 	case s.Data.IsZero():

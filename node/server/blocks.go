@@ -35,8 +35,8 @@ type writeMessage struct {
 	block *[]byte // nil if the message carries no block
 }
 
-// receiveMessage receives one message, reading its block into an aligned buffer that the drive can
-// write directly.
+// receiveMessage receives one message. It reads the message's block into an aligned buffer, so that
+// the drive can write the block without copying it.
 func (s *Server) receiveMessage(receive func(any) error, maxBlockLen int) (*writeMessage, error) {
 	m := &writeMessage{}
 	err := receive(&rpc.Bulk{Message: &m.WriteRequest, Room: func(n int) ([]byte, error) {
@@ -101,8 +101,8 @@ func (s *Server) writeShard(ctx context.Context, stream *rpc.Stream, m *writeMes
 	}
 }
 
-// writeBlock writes the block in m to the drive. It does nothing for a commit message without a
-// block.
+// writeBlock writes the block in m to the drive. It does nothing if m is a commit message that
+// carries no block.
 func (s *Server) writeBlock(ctx context.Context, g *driveGate, w node.Writer, m *writeMessage) error {
 	if m.block == nil {
 		if !m.Commit {

@@ -153,8 +153,8 @@ func (s *Server) lookupGate(encodedID []byte) (*driveGate, error) {
 	return s.gateForLocked(want, drive), nil
 }
 
-// gateForLocked returns the gate of a drive, creating a new one if the drive is new or was
-// replaced. s.mu must be held.
+// gateForLocked returns the driveGate for a drive. It creates one if the drive is new or was
+// replaced. The caller must hold s.mu.
 func (s *Server) gateForLocked(driveID id.Drive, drive node.Drive) *driveGate {
 	l := s.gates[driveID]
 	if l == nil || l.drive != drive {

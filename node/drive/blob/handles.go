@@ -69,8 +69,8 @@ func (c *handleCache) retain(h *handle) {
 	h.refs++
 }
 
-// evict closes the least recently used half of the handles once there are too many. Evicting in
-// bulk amortizes the cost of the scan.
+// evict closes half of the handles if too many are open, starting with the least recently used.
+// Closing many at once amortizes the cost of finding them.
 func (c *handleCache) evict() {
 	if len(c.byNum) <= maxHandles {
 		return

@@ -45,7 +45,7 @@ func (idx *Index) applyPending() error {
 	}
 }
 
-// Submit queues the op for a log record to be applied, and makes its effect visible to lookups
+// Submit queues the op for a log record. The op is applied later, but lookups see its effect
 // immediately. Ops must be submitted in log order.
 func (idx *Index) Submit(op Op) {
 	idx.mu.Lock()
@@ -166,7 +166,8 @@ func (idx *Index) nextBatch() ([]Op, bool) {
 	return batch, true
 }
 
-// batchChanges accumulates the effects of one transaction on the index's state and statistics.
+// batchChanges accumulates the changes that one transaction makes to the index's state and
+// statistics.
 type batchChanges struct {
 	txn             *kv.Txn
 	state           state
@@ -308,8 +309,8 @@ func (idx *Index) applyOp(c *batchChanges, op *Op) error {
 	return nil
 }
 
-// isValidCopy reports whether a copy made by garbage collection should be applied, given the
-// shard's existing entry, which may be nil. See "Copies and deletions" in the package comment.
+// isValidCopy reports whether to apply a record that garbage collection has copied. The existing
+// argument is the shard's current entry, or nil. See "Copies and deletions" in the package comment.
 func (idx *Index) isValidCopy(copied, existing *Entry) bool {
 	r := idx.replaying
 	if r == nil || !r.from.Less(copied.Origin) {
@@ -333,8 +334,8 @@ func (idx *Index) applyDeletion(c *batchChanges, d Deletion) error {
 	return nil
 }
 
-// removeEntry subtracts an entry from the statistics. It also schedules the entry's blob for
-// removal, unless the blob's number is keepBlob.
+// removeEntry subtracts e from the statistics. It also schedules the removal of e's blob file,
+// unless the file's number is keepBlob.
 func (c *batchChanges) removeEntry(e *Entry, keepBlob uint64) {
 	c.addStats(e.Location.Segment, SegmentStats{Shards: -int64(e.Bytes)})
 	c.hasGarbage = true

@@ -13,15 +13,15 @@ type entryCache struct {
 // concurrently.
 const maxCachedEntries = 1024
 
-// invalidate clears the cache. This happens after every transaction: about ten times per second on
-// a drive that is receiving writes (see maxApplyDelay), and more often under heavy load.
+// invalidate clears the cache. It is called after every transaction. On a drive that is receiving
+// writes, that is about ten times per second (see maxApplyDelay), or more under heavy load.
 func (c *entryCache) invalidate() {
 	clear(c.entries)
 	c.generation++
 }
 
-// add caches the entry of a multi-block shard. generation is the cache's generation at the time the
-// entry was read. If the cache has been invalidated since, the entry is ignored.
+// add caches the entry of a multi-block shard. The caller passes the generation that the cache had
+// when the entry was read. If the cache has been invalidated since then, add does nothing.
 func (c *entryCache) add(e *Entry, generation uint64) {
 	if generation != c.generation || e.Spec.Blocks() < 2 {
 		return

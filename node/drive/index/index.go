@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// applyThreshold is the number of pending ops at which a batch is applied without waiting for
-	// maxApplyDelay.
+	// applyThreshold is the number of pending ops that causes a batch to be applied immediately,
+	// rather than after maxApplyDelay.
 	applyThreshold = 256
 	// maxApplyDelay is how long an op may wait to be batched with others. A waiting op is already
 	// visible and durable, so the only cost of the delay is a slightly longer replay after a crash.
@@ -38,12 +38,12 @@ type Config struct {
 	FreeBlob func(number uint64) error
 	// OnGarbage, if set, is called by the apply goroutine after log records have become garbage.
 	OnGarbage func()
-	// OnApplied, if set, is called by the apply goroutine with the total size of the records
-	// applied.
+	// OnApplied, if set, is called on the apply goroutine with the total size of the records that
+	// were just applied.
 	OnApplied func(bytes int64)
-	// OnStaleCopy, if set, is called by the apply goroutine when a shard was deleted before its
-	// garbage collection copy was applied. The callback must append the given deletion to the log,
-	// so that it follows the copy.
+	// OnStaleCopy, if set, is called on the apply goroutine when garbage collection has copied a
+	// shard that has since been deleted. It must append the given deletion to the log, so that the
+	// copy is followed by a deletion record.
 	OnStaleCopy func(Deletion)
 	// OnFailure is called when Badger or FreeBlob fails. The index then stops applying ops.
 	OnFailure func(error)
@@ -75,8 +75,8 @@ type Index struct {
 	done      chan struct{}
 }
 
-// overlayEntry is the effect on a shard of an op that has not been applied yet. pos is the op's log
-// position, and entry is nil if the op deletes the shard.
+// overlayEntry describes how a pending op will change a shard. The pos field is the op's position
+// in the log. The entry field is nil if the op deletes the shard.
 type overlayEntry struct {
 	pos   log.Pos
 	entry *Entry
@@ -154,18 +154,18 @@ func (idx *Index) NextBlob() uint64 {
 	return idx.state.nextBlob
 }
 
-// SegmentStats returns the live record sizes by segment. Segments without live records may be
-// absent.
+// SegmentStats returns the total size of the live records in each segment. Segments without live
+// records may be omitted.
 func (idx *Index) SegmentStats() map[uint64]SegmentStats {
 	idx.mu.RLock()
 	defer idx.mu.RUnlock()
 	return maps.Clone(idx.stats)
 }
 
-// RetainSegments drops the statistics of the segments for which the exists callback returns false.
-// The exceptions are missing segments that still had live shards, which it returns. Their
-// statistics are kept until those shards are rewritten or deleted, so that the loss is detected
-// again after a restart.
+// RetainSegments drops the statistics of segments that no longer exist, as reported by the exists
+// callback. It returns the missing segments that still had live shards. It keeps the statistics of
+// those segments until their shards are rewritten or deleted, so that the loss is detected again
+// after a restart.
 func (idx *Index) RetainSegments(exists func(segment uint64) bool) (lost []uint64) {
 	idx.mu.Lock()
 	defer idx.mu.Unlock()
@@ -176,7 +176,8 @@ func (idx *Index) RetainSegments(exists func(segment uint64) bool) (lost []uint6
 				continue
 			}
 			delete(idx.stats, segment)
-			// the next transaction deletes the stored stats; it is harmless if none follows
+			// The next transaction deletes the stored statistics. If there is no such transaction,
+			// leaving them is harmless.
 			idx.removedSegments = append(idx.removedSegments, segment)
 		}
 	}

@@ -18,14 +18,14 @@ import (
 // file, so that it can be freed by closing it, which cannot fail. Truncating a single file would
 // not work, because btrfs rejects even a truncation when the quota is exhausted.
 const (
-	// flushPieces is the number of ballast pieces that compactions may not borrow. They are kept
-	// for the next memtable flush and the drive's other writes.
+	// flushPieces is the number of ballast pieces that are kept for the next memtable flush and for
+	// the drive's other writes. Compactions may not use them.
 	flushPieces = 6
-	// ballastPieces is the number of pieces in a full ballast: enough for one flush, and as many
-	// again for compactions.
+	// ballastPieces is the number of pieces in a full ballast. Half of them are for one memtable
+	// flush, and half are for compactions.
 	ballastPieces = 2 * flushPieces
-	// marginBytes is added to the size of each table to cover the manifest and file system
-	// metadata.
+	// marginBytes is extra space reserved with each table, to cover the manifest update and file
+	// system metadata.
 	marginBytes = 1 << 20
 	// probeInterval is the delay before a failed allocation is retried. Retries are limited because
 	// each failure forces a btrfs commit.
@@ -36,8 +36,9 @@ const (
 type BallastConfig struct {
 	Dir           string // directory that holds the tables
 	MemTableBytes int64
-	// Fits reports whether statfs shows enough free space for n more bytes of ballast. The refill
-	// argument is true if the ballast is reallocating space that it released for a table.
+	// Fits reports whether there is enough free space, according to statfs, to grow the ballast by
+	// n bytes. The refill argument is true if the ballast is only replacing space that it released
+	// for a table.
 	Fits func(n int64, refill bool) bool
 	// Sync, if set, blocks until recently freed space can be allocated again.
 	Sync func()
@@ -46,15 +47,17 @@ type BallastConfig struct {
 }
 
 // Ballast is disk space that is allocated in advance for the tables that Badger will write next.
+// Some limits, such as quotas, are not reported by statfs. With a ballast, reaching such a hidden
+// limit causes an allocation error instead of a SIGBUS.
 //
 // Badger creates each table as a sparse file with O_EXCL, so the table itself cannot be
-// preallocated. Unnamed files hold the space instead. Just before Badger writes a table, some of
-// them are closed to free their space, which is called a loan (see loan.go). A limit that statfs
-// does not show, such as a quota, then causes an allocation error instead of a SIGBUS.
+// preallocated. Unnamed files hold the space instead. Just before Badger writes a table, the
+// ballast closes some of these files to free their space. This is called a loan (see loan.go).
 //
-// Near such a limit, the ballast holds only enough space for the current contents of the memtable,
-// and leaves the rest for deletions (see Limited). While statfs shows low free space, the ballast
-// stays partial or empty, and only the caller's free space checks protect the tables.
+// Near a hidden limit, the ballast holds only enough space for the current contents of the
+// memtable, and leaves the rest for deletions (see Limited). While statfs reports low free space,
+// the ballast stays partly or completely empty. The tables are then protected only by the caller's
+// checks of the free space.
 //
 // The exported methods are no-ops on a nil Ballast.
 type Ballast struct {
@@ -76,10 +79,10 @@ type Ballast struct {
 }
 
 // NewBallast returns the ballast for a database, or nil if the file system does not support
-// preallocation. It returns a kind.Full error if a limit that statfs does not show leaves no space
+// preallocation. It returns a kind.Full error if a hidden limit, such as a quota, leaves no space
 // for the files that Badger maps on startup.
 //
-// The ballast starts empty, to leave the space free for those files. New fills it later.
+// The ballast starts empty, so that those files can use the space. The New function fills it later.
 func NewBallast(cfg BallastConfig) (*Ballast, error) {
 	const blockBytes = 64 << 10 // a multiple of the block size of every file system
 	if cfg.Allocate == nil {
@@ -90,7 +93,7 @@ func NewBallast(cfg BallastConfig) (*Ballast, error) {
 	}
 	b := &Ballast{cfg: cfg, piece: (cfg.MemTableBytes*5/16/blockBytes + 1) * blockBytes}
 	b.keep = b.piecesFor(marginBytes)
-	// detects missing support for unnamed files, even if there is no space for a piece
+	// Check that unnamed files are supported. An empty file allows this check even on a full disk.
 	f, err := createUnnamed(filepath.Dir(cfg.Dir))
 	if err != nil {
 		err = b.wrapAllocError(err, b.keep)
@@ -129,9 +132,9 @@ func (b *Ballast) Close() {
 	}
 }
 
-// Limited returns an error if the full ballast could not be allocated. It keeps returning the error
-// until twice that much space is available. Meanwhile the drive should accept only writes that free
-// space.
+// Limited returns an error if the ballast could not be allocated in full. The error persists until
+// there is space for twice the full ballast. Until then, the drive should accept only writes that
+// free space.
 func (b *Ballast) Limited() error {
 	if b == nil {
 		return nil
@@ -165,9 +168,9 @@ func (b *Ballast) refill() {
 	_ = b.reserve(b.keep) // a failure is reported by the next commit that needs more space
 }
 
-// reserve refills the ballast, and returns an error if it cannot allocate at least the given number
-// of pieces. While tables are being written it returns errOnLoan, because refilling would take the
-// space released for them.
+// reserve refills the ballast. It returns an error if it cannot allocate at least the given number
+// of pieces. It returns errOnLoan while Badger is writing tables, because refilling would take back
+// the space that they need.
 func (b *Ballast) reserve(pieces int64) error {
 	if !b.tryEndLoan() {
 		return errOnLoan
@@ -199,9 +202,9 @@ func (b *Ballast) setLimited(err error) {
 	b.failedAt = time.Now()
 }
 
-// probe tests whether the ballast could grow to the given number of pieces, or to as many as statfs
-// allows, and returns an error if not. It tests with a single allocation, because btrfs rejects one
-// that is too large without taking the remaining space from other writers.
+// probe returns an error if the ballast could not grow to the given number of pieces. That number
+// is capped by the free space that statfs reports. The test uses a single large allocation, because
+// Btrfs rejects an oversized allocation without taking the remaining space from other writers.
 func (b *Ballast) probe(pieces int64) error {
 	missing := pieces - b.pieces()
 	for missing > 0 && !b.cfg.Fits(missing*b.piece, false) {
@@ -210,8 +213,8 @@ func (b *Ballast) probe(pieces int64) error {
 	if missing <= 0 {
 		return nil
 	}
-	// Outside btrfs, a failed allocation does take the remaining space, so make new writes wait for
-	// b.mu.
+	// On file systems other than Btrfs, a failed allocation takes all the remaining space. Make new
+	// writes wait for b.mu in the meantime.
 	if !b.lending.Swap(true) {
 		defer b.lending.Store(false)
 	}

@@ -29,12 +29,13 @@ type memtable struct {
 	version uint64 // version of the newest entry, or 0 if empty
 }
 
-// readMemtable returns the state of Badger's current memtable. No commit may be in progress.
+// readMemtable returns the state of Badger's current memtable. It must not be called during a
+// commit.
 //
-// Badger does not export this state, and logs a flush only after starting it. With an estimate, the
-// space for the table would have to be released long before the flush. This function therefore uses
-// reflection to read the same fields as Badger's memTable.isFull. TestDependencyAssumptionsHold
-// fails if that method changes.
+// Badger does not export this state, and logs a flush only after starting it. An estimate would be
+// too imprecise: the space for the table would have to be released long before the flush. This
+// function therefore uses reflection to read the same fields as Badger's memTable.isFull.
+// TestDependencyAssumptionsHold fails if that method changes.
 func readMemtable(db *badger.DB) memtable {
 	mt := nestedField(reflect.ValueOf(db), "mt")
 	if mt.IsNil() { // Badger failed to create the memtable
@@ -51,11 +52,11 @@ func nestedField(v reflect.Value, path ...string) reflect.Value {
 	return v
 }
 
-// commit commits a transaction if there is enough disk space for it. n is an upper bound on the
-// size of its entries in bytes. All writes to Badger must go through this method.
+// commit commits a transaction if there is enough disk space for it. The argument n is an upper
+// bound on the size of its entries in bytes. All writes to Badger must go through this method.
 //
-// If there is a ballast, commits run one at a time, so that each one knows whether it will rotate
-// the memtable. Badger applies them one at a time anyway.
+// If a Ballast is in use, commits are serialized, so that each commit can predict whether it will
+// cause a memtable flush. Badger applies commits one at a time anyway.
 func (d *DB) commit(txn *badger.Txn, n int64) error {
 	if err := d.CheckSpace(); err != nil {
 		return err
@@ -80,8 +81,8 @@ func (d *DB) commit(txn *badger.Txn, n int64) error {
 	return err
 }
 
-// waitForSpace blocks until the ballast can cover a commit of n bytes, and returns the state of the
-// memtable.
+// waitForSpace blocks until enough space is preallocated for a commit of n bytes. It returns the
+// state of the memtable.
 func (d *DB) waitForSpace(n int64) (memtable, error) {
 	for {
 		select {
@@ -108,9 +109,9 @@ func (d *DB) claimSpace(mt memtable, n int64) error {
 	if !mt.full {
 		return d.ballast.reserveForMemtable(flushBytes(mt.bytes + n))
 	}
-	// If level 0 is full, stall the commit rather than the flush. A stalled flush would hold on to
-	// its loan, and so block the compaction that it is waiting for. The +1 allows for a table from
-	// the previous flush.
+	// If level 0 is full, stall the commit rather than the flush. A stalled flush would keep the
+	// space that it borrowed from the ballast, which would block the compaction that the flush is
+	// waiting for. The +1 accounts for a table from the previous flush.
 	if d.cfg.Badger.Levels()[0].NumTables+1 >= d.cfg.Badger.Opts().NumLevelZeroTablesStall {
 		if err := d.ballast.Blocked(); err != nil {
 			return err
@@ -120,7 +121,7 @@ func (d *DB) claimSpace(mt memtable, n int64) error {
 	return d.ballast.lendToFlush(flushBytes(mt.bytes)+n, flushBytes(n), func() bool { return d.isFlushed(mt.version) })
 }
 
-// prepareLastFlush releases ballast to make space for the table that Badger writes when it closes.
+// prepareLastFlush releases preallocated space for the table that Badger writes when it closes.
 func (d *DB) prepareLastFlush() {
 	if d.ballast == nil {
 		return

@@ -50,8 +50,8 @@ const (
 	logFormatTable  = "[%d] LOG Compact. Added %d keys. Skipped %d keys. Iteration took: %v"
 	logFormatDone   = "[Compactor: %d] Compaction for level: %d DONE"
 	logFormatFailed = "[Compactor: %d] LOG Compact FAILED with error: %+v: %+v"
-	// logFormatFlush is logged before Badger opens the log of the next memtable. If that open
-	// fails, the next commit crashes the process.
+	// logFormatFlush is the message that Badger logs just before it opens the next memtable's log
+	// file. If the file cannot be opened, the next commit crashes the process.
 	logFormatFlush = "Flushing memtable, mt.size=%d size of flushChan: %d\n"
 )
 
@@ -59,8 +59,8 @@ const (
 const logFormatMerge = "Attempting to compact with %+v\n"
 
 // NewCompactions returns a Compactions for one Badger instance. It forwards all messages to logger.
-// The checkSpace function must return an error if a table of the given size cannot be written now.
-// The ballast may be nil; if it is not, DB closes it.
+// The checkSpace function must return an error if there is currently no space for a table of the
+// given size. The ballast is optional, and is closed when the DB is closed.
 func NewCompactions(logger badger.Logger, checkSpace func(tableBytes int64) error, ballast *Ballast) *Compactions {
 	return &Compactions{Logger: logger, checkSpace: checkSpace, ballast: ballast, rotated: make(chan struct{}, 1), inProgress: map[int]int{}}
 }
@@ -73,8 +73,8 @@ const spacePollInterval = 100 * time.Millisecond
 // diskspace.go).
 func (c *Compactions) waitForResources(keyCount uint64) {
 	waitForFileDescriptor()
-	// Wait for Badger to finish opening, because the table size is unknown until then. The wait
-	// needs a deadline, because if Badger's Open fails, it waits for this compaction.
+	// Wait for Badger to finish opening, because the table size is unknown until then. Use a
+	// deadline to avoid a deadlock: if Badger's Open fails, it waits for this compaction to finish.
 	for deadline := time.Now().Add(loanTimeout); c.ballast != nil && c.db.Load() == nil && time.Now().Before(deadline); {
 		time.Sleep(loanPollInterval)
 	}
@@ -167,12 +167,12 @@ func (c *Compactions) recordEnd(args []any, succeeded bool) {
 	c.lastEnd = time.Now()
 }
 
-// releaseDelay is how long the file system may still count a compaction's input tables as used
-// space after the compaction ends.
+// releaseDelay is how long the file system may take to free the space of a compaction's input
+// tables after the compaction ends.
 const releaseDelay = 3 * time.Second
 
-// Active reports whether a compaction is running or has just ended, so that both its input and its
-// output may occupy disk space.
+// Active reports whether a compaction is running or has just ended. In that case, both its input
+// and its output may occupy disk space.
 func (c *Compactions) Active() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -180,7 +180,7 @@ func (c *Compactions) Active() bool {
 }
 
 // tableCounts returns the number of tables that finished compactions should have written, and the
-// number that running compactions have started.
+// number of tables that running compactions have started to write.
 func (c *Compactions) tableCounts() (completed, inProgress int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -190,8 +190,8 @@ func (c *Compactions) tableCounts() (completed, inProgress int) {
 	return c.completed, inProgress
 }
 
-// manifestReader incrementally reads Badger's manifest, to which each compaction appends the tables
-// that it created and deleted.
+// manifestReader reads Badger's manifest incrementally. Each compaction appends a record to the
+// manifest that lists the tables it created and deleted.
 type manifestReader struct {
 	path    string
 	file    fs.FileInfo // the file that offset refers to
@@ -205,7 +205,7 @@ const (
 )
 
 // readNewRecords reads the records appended since the last call. It reports whether Badger has
-// rewritten the manifest, in which case the compaction history is gone.
+// rewritten the manifest, which discards the records of earlier compactions.
 func (m *manifestReader) readNewRecords() (rewritten bool, err error) {
 	f, err := os.Open(m.path)
 	if err != nil {

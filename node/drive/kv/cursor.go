@@ -30,8 +30,8 @@ type entrySource interface {
 	close()
 }
 
-// badgerSource iterates over the entries that are newer than a tableSet. These are in Badger's
-// memtables, or in tables written after the set was created.
+// badgerSource iterates over the entries that were written after a tableSet's entries. They are in
+// Badger's memtables, or in tables that are not part of the set.
 type badgerSource struct {
 	cursorHead
 	it     *badger.Iterator
@@ -132,9 +132,9 @@ func (c *tableCursor) step() {
 	}
 }
 
-// advanceToVisible moves to the next entry that has the prefix and is visible at readTs. If the
-// table iterator becomes invalid, a block must be corrupt, because the cursor never steps past a
-// table's last key.
+// advanceToVisible moves to the next entry that has the cursor's prefix and is visible at readTs.
+// The cursor never steps past the last key of a table, so an invalid table iterator indicates a
+// corrupt block.
 func (c *tableCursor) advanceToVisible() error {
 	for c.it != nil {
 		if !c.it.Valid() {

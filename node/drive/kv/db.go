@@ -46,8 +46,9 @@ type Config struct {
 	CheckSpace func() error
 	// OnNoSpace, if set, is called when a commit fails because the ballast cannot be allocated.
 	OnNoSpace func(error)
-	// SpareSpace, if set, returns the number of bytes that a compaction may write, and whether
-	// space is so low that deleted data should be compacted away. Compactions must be set too.
+	// SpareSpace, if set, returns the number of bytes that a compaction may write. It also reports
+	// whether space is so low that compactions should be run to drop deleted data. It requires the
+	// Compactions field to be set.
 	SpareSpace func() (bytes int64, short bool)
 	// Compactions, if set, must be the logger that Badger was opened with.
 	Compactions *Compactions
@@ -105,7 +106,8 @@ func New(cfg Config) (*DB, error) {
 		cfg.Compactions.db.Store(d)
 	}
 	d.addVersionHold()
-	// Open the handles right away, because a table that is compacted before then is never verified.
+	// Open the handles right away. If Badger compacts a table before it has a handle, the table is
+	// never verified.
 	if err := errors.Join(d.refresh(), d.checkCompactionOutputs()); err != nil {
 		d.releaseVersionHolds()
 		d.releaseTableSet(d.swapTableSet(&tableSet{refs: 1}, nil, nil))
@@ -160,11 +162,11 @@ func (d *DB) refreshIfChanged() {
 	}
 }
 
-// dirChangedRecently reports whether the directory changed after, or shortly before, the last
+// dirChangedRecently reports whether the directory has changed since shortly before the last
 // refresh. This check is much cheaper than listing the tables.
 //
-// It does not miss new tables. Badger registers a table shortly after creating its file, and then
-// deletes a memtable log or the compacted tables, which changes the directory again.
+// The check cannot miss a new table. Badger registers a table shortly after creating its file. It
+// then deletes a memtable log or the compacted tables, which changes the directory again.
 func (d *DB) dirChangedRecently(now time.Time) bool {
 	info, err := os.Stat(d.cfg.Dir)
 	if err != nil {
@@ -203,8 +205,8 @@ func (d *DB) recordCorruption(err error) error {
 	if !d.corruption.CompareAndSwap(nil, &err) {
 		return d.CorruptionErr()
 	}
-	// Failing to write the marker is harmless: either the corrupt table is detected again, or this
-	// process rebuilds the replicas.
+	// The error can be ignored. Without the marker, either the corrupt table is detected again or
+	// this process rebuilds the replicas.
 	_ = MarkCorrupt(d.cfg.Dir, err)
 	if d.cfg.OnCorruption != nil {
 		go d.cfg.OnCorruption(err)
@@ -212,11 +214,12 @@ func (d *DB) recordCorruption(err error) error {
 	return err
 }
 
-// maxRefreshAttempts limits the attempts to get a stable view of the tables during a refresh.
+// maxRefreshAttempts is the maximum number of times that a refresh tries to get a consistent list
+// of the tables.
 const maxRefreshAttempts = 5
 
-// refresh updates the handles to match Badger's current tables, and verifies the tables that were
-// compacted away.
+// refresh updates the handles to match Badger's current tables. It also verifies the tables that
+// compactions have removed since the last refresh.
 func (d *DB) refresh() error {
 	d.refreshing.Lock()
 	defer d.refreshing.Unlock()
@@ -246,8 +249,9 @@ func (d *DB) tableLayout() []tableLevel {
 	return shape
 }
 
-// pinTables prevents Badger from deleting its current tables until unpin is called. Badger
-// truncates a file before deleting it, which would invalidate its mapping.
+// pinTables prevents Badger from deleting its current tables until unpin is called. This is needed
+// because Badger truncates a file before deleting it, which would invalidate the file's memory
+// mapping.
 func (d *DB) pinTables() (unpin func()) {
 	txn := d.cfg.Badger.NewTransaction(false)
 	it := txn.NewIterator(badger.IteratorOptions{})
@@ -257,8 +261,8 @@ func (d *DB) pinTables() (unpin func()) {
 	}
 }
 
-// installTableSet makes the given pinned tables the current set, and verifies the tables that are
-// no longer in it.
+// installTableSet replaces the current table set with the tables in layout, which must be pinned.
+// It then verifies the old tables that are not in the new set.
 func (d *DB) installTableSet(layout []tableLevel, unpin func()) error {
 	next, tables := &tableSet{refs: 1, unpin: unpin}, make(map[uint64]*tableHandle, len(layout))
 	for _, p := range layout {
@@ -299,7 +303,8 @@ func (d *DB) installTableSet(layout []tableLevel, unpin func()) error {
 	return d.verifyCompacted(gone, func(id uint64) bool { return tables[id] == nil })
 }
 
-// discardTableSet closes the new handles of a partially built set and unpins its tables.
+// discardTableSet cleans up a partially built table set. It closes the newly opened handles and
+// unpins the tables.
 func (d *DB) discardTableSet(s *tableSet, tables map[uint64]*tableHandle) {
 	for id, h := range tables {
 		if d.tables[id] == nil {
@@ -324,8 +329,8 @@ func (d *DB) verifyCompacted(s *tableSet, wasCompacted func(id uint64) bool) err
 	return nil
 }
 
-// handleOpenError records a missing or corrupt table as corruption, and returns other errors
-// unchanged.
+// handleOpenError handles an error from opening a table. If the table is missing or corrupt, it
+// marks the database as corrupt. Other errors are returned unchanged.
 func (d *DB) handleOpenError(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		err = kind.Wrap(kind.Corrupt, err, "kv: a table is missing")

@@ -30,8 +30,8 @@ func (d *DB) CheckSpace() error {
 	return d.cfg.CheckSpace()
 }
 
-// logLimitChange logs a message if the ballast has entered or left its limited state, given the
-// previous state wasLimited. It returns the current state.
+// logLimitChange logs a message if Ballast.Limited has started or stopped returning an error. It
+// takes the previous state and returns the current one.
 func (d *DB) logLimitChange(wasLimited bool) bool {
 	err := d.ballast.Limited()
 	if err != nil && !wasLimited {
@@ -42,8 +42,8 @@ func (d *DB) logLimitChange(wasLimited bool) bool {
 	return err != nil
 }
 
-// redirectLogsLoop redirects the log of each new memtable to memory. It is woken by Compactions
-// just before Badger creates the log.
+// redirectLogsLoop redirects the log of each new memtable to memory. The Compactions logger wakes
+// it just before Badger creates such a log.
 func (d *DB) redirectLogsLoop() {
 	if d.cfg.Compactions == nil {
 		return
@@ -59,7 +59,7 @@ func (d *DB) redirectLogsLoop() {
 	}
 }
 
-// redirectNewestLog redirects writes to the newest memtable's log to memory.
+// redirectNewestLog calls redirectToMemory for the log of the newest memtable.
 func (d *DB) redirectNewestLog() {
 	err := vfs.RetryOpen(func() error {
 		newest, err := d.newestLogNumber()

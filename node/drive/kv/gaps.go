@@ -8,17 +8,17 @@ import (
 	"sync/atomic"
 )
 
-// gapCache caches key ranges known to be empty, so that a long run of tombstones is scanned only
-// once. Badger keeps a tombstone until a compaction merges it with the deleted value, which may
-// never happen.
+// gapCache caches key ranges that are known to be empty, so that a long run of tombstones is
+// scanned only once. Badger keeps a tombstone until a compaction merges it with the deleted value,
+// which may never happen.
 //
-// An Iterator records a range after scanning it, tagged with its read version. The range stays
-// valid until a key in it is set, and writers report their keys before committing. A reader may
-// therefore skip any range recorded at or below its own version, because any key visible to it
-// would already have been removed from the range.
+// After an Iterator has scanned an empty range, it records the range along with its read version.
+// The range stays valid until a key in it is set. Writers remove their keys from the cached ranges
+// before they commit. A reader can therefore safely skip any range whose version is no newer than
+// the reader's.
 //
-// A second list holds ranges that callers have marked as containing no relevant keys. It follows
-// the same rules.
+// A second list holds ranges in which callers found no relevant keys (see Txn.MarkSkippable). It
+// follows the same rules.
 type gapCache struct {
 	mu sync.Mutex
 	// ranges holds two lists, indexed by emptyRanges and skippableRanges. Each list is sorted, and
@@ -26,8 +26,8 @@ type gapCache struct {
 	ranges [2][]*gap
 
 	// writes is the sequence number of the next key to be written. A scan may miss keys that are
-	// committed after it started. Such keys are found in the latest array, or in the iterator's
-	// writeWatch.
+	// committed after it starts. The cache looks up such keys in the latest field or in the
+	// iterator's writeWatch.
 	writes         uint64
 	latest         [maxRecentWrites]recentWrite
 	watches        []*writeWatch
@@ -61,8 +61,8 @@ const (
 	// minGapTombstones is the minimum number of tombstones that a range must contain to be cached.
 	// Stepping over that many costs about as much as a seek.
 	minGapTombstones = 32
-	// maxGaps is the maximum number of ranges in each list. For scale, a listing that returns 1,000
-	// common prefixes creates 1,000 ranges in every group.
+	// maxGaps is the maximum number of ranges in each list. For comparison, an S3 listing that
+	// returns 1,000 common prefixes creates 1,000 ranges in every group.
 	maxGaps = 32 << 10
 	// maxRecentWrites is the number of recently written keys that the cache keeps, so that it can
 	// exclude them from a new range.
@@ -89,7 +89,8 @@ func (g *gapCache) beginCommit(setKeys [][]byte, deletedKeys map[string]struct{}
 	return ticket
 }
 
-// recordWrite adds a key to the ring of recent writes and returns the stored copy.
+// recordWrite adds a key to the ring buffer of recent writes. It returns the buffer's copy of the
+// key.
 func recordWrite[K string | []byte](g *gapCache, key K, deleted bool) []byte {
 	w := &g.latest[g.writes%maxRecentWrites]
 	if g.writes >= maxRecentWrites && !w.deleted {
@@ -126,8 +127,8 @@ func (g *gapCache) find(kind int, key []byte) int {
 	return sort.Search(len(g.ranges[kind]), func(n int) bool { return bytes.Compare(g.ranges[kind][n].to, key) > 0 })
 }
 
-// clearRelevantEnd clears endIsRelevant on the range that ends at key, if any. It returns the same
-// index as find.
+// clearRelevantEnd clears the endIsRelevant flag of the range that ends at key, if there is one. It
+// returns the index of the first range that ends after key.
 func (g *gapCache) clearRelevantEnd(kind int, key []byte) (next int) {
 	next = g.find(kind, key)
 	if next == 0 {
@@ -170,9 +171,9 @@ func (g *gapCache) lookup(kind int, key []byte, readTs uint64) *gap {
 	return nil
 }
 
-// add records a scanned range. All writes with a sequence number below committedBelow were visible
-// to the scan. Keys that were set later are excluded from the range. If the cache no longer knows
-// all of those keys, nothing is recorded.
+// add records a range that a scan has covered. The scan must have seen all writes with a sequence
+// number below committedBelow. Keys that were set later are excluded from the range. If the cache
+// has already dropped some of those keys, add does nothing.
 func (g *gapCache) add(kind int, r gap, committedBelow uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -230,8 +231,8 @@ func (g *gapCache) insert(kind int, r gap) {
 	}
 }
 
-// evictHalf drops every second range in a list, but always keeps the range that was just added.
-// Dropped ranges that are still needed are soon recorded again.
+// evictHalf drops every other range in a list, but always keeps newest. If a dropped range is still
+// needed, a scan will soon record it again.
 func (g *gapCache) evictHalf(kind int, newest *gap) {
 	n := 0
 	g.ranges[kind] = slices.DeleteFunc(g.ranges[kind], func(r *gap) bool { n++; return n%2 == 0 && r != newest })
@@ -264,9 +265,9 @@ func (i *Iterator) recordGap(end []byte) {
 	i.t.db.gaps.add(emptyRanges, gap{from: bytes.Clone(i.gapStart), to: bytes.Clone(end), version: i.t.ReadTs()}, i.t.committedBelow)
 }
 
-// SkippableUntil returns the end of the range marked by MarkSkippable that contains key, or nil if
-// there is no such range. endIsRelevant reports whether the end key is itself relevant. The
-// transaction must not have written anything.
+// SkippableUntil looks for a range that contains key and was passed to MarkSkippable. It returns
+// the end of that range, or nil if there is none. The endIsRelevant result is the flag that was
+// stored with the range. The transaction must not have written anything.
 func (t *Txn) SkippableUntil(key []byte) (end []byte, endIsRelevant bool) {
 	r := t.db.gaps.lookup(skippableRanges, key, t.ReadTs())
 	if r == nil {
@@ -275,9 +276,10 @@ func (t *Txn) SkippableUntil(key []byte) (end []byte, endIsRelevant bool) {
 	return r.to, r.endIsRelevant
 }
 
-// MarkSkippable records that the range [start, end) contains no keys relevant to the caller, so
-// that later readers with the same criteria can skip it. Setting a key removes that key from the
-// range. endIsRelevant specifies whether the end key is itself relevant.
+// MarkSkippable records that the caller found no relevant keys in the range [start, end). Later
+// readers that use the same definition of relevance can skip the range. A key that is set later is
+// removed from the range. The endIsRelevant argument specifies whether end itself is a relevant
+// key.
 func (t *Txn) MarkSkippable(start, end []byte, endIsRelevant bool) {
 	if t.err == nil && !t.hasWrites() {
 		t.db.gaps.add(skippableRanges, gap{bytes.Clone(start), bytes.Clone(end), t.ReadTs(), endIsRelevant}, t.committedBelow)

@@ -43,8 +43,8 @@ func (s *tableSet) estimateBytes(predicate entryPredicate) (int64, error) {
 	return int64(sum), nil
 }
 
-// sampleFraction samples about the given number of blocks, and returns the fraction of their bytes
-// that belong to entries satisfying the predicate.
+// sampleFraction estimates the fraction of the table's bytes that belong to entries matching
+// predicate. It samples approximately the given number of blocks.
 func (h *tableHandle) sampleFraction(blocks int, predicate entryPredicate) (fraction float64, err error) {
 	it := h.t.NewIterator(table.NOCACHE)
 	defer it.Close()
@@ -71,8 +71,9 @@ func (h *tableHandle) sampleFraction(blocks int, predicate entryPredicate) (frac
 	return fraction, nil
 }
 
-// isDroppable reports whether merging all tables of s would drop the given version of key. That is
-// the case if the tables hold a newer version that is visible to the set's version hold.
+// isDroppable reports whether merging all tables of s would drop the given version of key. A
+// version is dropped if the tables contain a newer version that the set's versionHold transaction
+// can see.
 func (s *tableSet) isDroppable(key []byte, version uint64) (bool, error) {
 	limit := s.maxVersion
 	if s.hold != nil {
@@ -82,9 +83,9 @@ func (s *tableSet) isDroppable(key []byte, version uint64) (bool, error) {
 	return newer.ts > 0, err
 }
 
-// nextMerge returns the tables that the next compaction of Badger's Flatten will merge. It starts
-// with all of level 0 or, if that is empty, with the oldest table of the first nonempty level. It
-// then adds the overlapping tables of the next level.
+// nextMerge predicts which tables Badger's Flatten method will compact next. The result includes
+// all tables of level 0. If level 0 is empty, it instead includes the oldest table of the first
+// nonempty level. It also includes the overlapping tables of the next level.
 func (s *tableSet) nextMerge(baseLevel int) *tableSet {
 	merge := &tableSet{levels: make([][]*tableHandle, 2), maxVersion: s.maxVersion, hold: s.hold}
 	first := slices.IndexFunc(s.levels, func(tables []*tableHandle) bool { return len(tables) > 0 })

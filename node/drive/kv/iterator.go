@@ -2,8 +2,9 @@ package kv
 
 import "bytes"
 
-// Iterator iterates over the keys with a prefix in ascending order. It reads the tables directly,
-// verifying each block, and takes only newer entries from Badger.
+// Iterator iterates in ascending order over the keys that have a given prefix. It reads the tables
+// directly and verifies each block. It relies on Badger only for entries that are newer than those
+// tables.
 type Iterator struct {
 	t       *Txn
 	prefix  []byte
@@ -42,9 +43,9 @@ func (i *Item) ValueCopy(dst []byte) ([]byte, error) { return append(dst[:0], i.
 // UserMeta returns the metadata byte that was stored with the value.
 func (i *Item) UserMeta() byte { return i.userMeta }
 
-// Iterate returns an unpositioned iterator over the keys with the given prefix. A write transaction
-// may have only one iterator at a time, and must not write while it is open. Check the
-// transaction's Err after iterating.
+// Iterate returns an iterator over the keys with the given prefix. The caller must call Seek before
+// using it, and check t.Err afterward. A write transaction may have only one open iterator, and
+// must not write while the iterator is open.
 func (t *Txn) Iterate(prefix []byte) *Iterator {
 	i := &Iterator{t: t, prefix: prefix, set: t.db.acquireTableSet()}
 	if !t.write { // a write transaction needs no watch: it is short, and records no gaps after its first write
@@ -125,9 +126,9 @@ func (i *Iterator) Next() {
 	})
 }
 
-// FirstKeyOrTombstone returns the first key that is greater than or equal to key, even if that key
-// has been deleted. It returns nil if there is none. Unlike Seek, it never scans over tombstones,
-// and it leaves the iterator unpositioned.
+// FirstKeyOrTombstone returns the first key that is greater than or equal to key, including deleted
+// keys. It returns nil if there is none. Unlike Seek, it never has to scan past tombstones. The
+// caller must call Seek before using the iterator again.
 func (i *Iterator) FirstKeyOrTombstone(key []byte) (first []byte) {
 	i.guardedMove(func() error {
 		if err := i.seek(key); err != nil {
@@ -201,8 +202,8 @@ func (i *Iterator) minSource() int {
 	return best
 }
 
-// maxVersionSteps is the number of versions of one key that an iterator steps over before it seeks
-// past the key instead. That many steps cost about as much as a seek.
+// maxVersionSteps is the maximum number of versions of a key that an iterator skips one by one. If
+// there are more, it seeks to the next key. A seek costs about as much as this many steps.
 const maxVersionSteps = 8
 
 // skipKey advances all sources past key, which must be the smallest current key.

@@ -10,22 +10,25 @@ import (
 	"github.com/dgraph-io/badger/v4/table"
 )
 
-// A loan starts when the ballast releases space for a table, and ends when all tables that received
-// space are written. Three rules keep that space available:
+// A loan starts when the ballast releases space for a table. It ends when Badger has written all
+// the tables for which space was released. Three rules ensure that the space is available to those
+// tables:
 //
-//  1. It is released before Badger can start the table: before the commit that rotates the memtable
-//     (commit.go), and before the logger returns to a compaction (compactions.go).
+//  1. The space is released before Badger can start the table. For a flush, this is before the
+//     commit that rotates the memtable (commit.go). For a compaction, it is before the logger
+//     returns (compactions.go).
 //  2. The ballast does not grow during a loan.
-//  3. The drive's other writes release their own space from the ballast, or wait (writes.go).
+//  3. Any other write to the drive must first release space for itself from the ballast, or wait
+//     (writes.go).
 
 const (
-	// loanTimeout is how long a loan waits for a compaction to write its table. A timeout is needed
-	// because Badger does not report a failure to create a table.
+	// loanTimeout is how long space stays lent to a compaction that has not written its table. The
+	// timeout is needed because Badger does not report a failure to create a table.
 	loanTimeout = 30 * time.Second
 	// loanPollInterval is how often a waiter checks whether a loan has ended.
 	loanPollInterval = 5 * time.Millisecond
-	// compactionBackoff is how long compactions must wait before borrowing space, after a commit or
-	// another write was blocked by a loan.
+	// compactionBackoff is how long compactions are kept from borrowing space after a loan has
+	// blocked a commit or another write.
 	compactionBackoff = 4 * loanPollInterval
 )
 
@@ -60,11 +63,12 @@ func (b *Ballast) reserveForMemtable(n int64) error {
 	return nil
 }
 
-// lendToFlush releases flushSize bytes for flushing the current memtable, and keeps nextSize bytes
-// for the following one. If it fails, the memtable must not be rotated.
+// lendToFlush releases flushSize bytes so that Badger can flush the current memtable. It keeps
+// nextSize bytes for the next memtable. If it returns an error, the caller must not let Badger
+// rotate the memtable.
 //
-// The isFlushed callback must report whether the new table is in the manifest. The loan lasts until
-// then, because Badger rewrites the table after an error.
+// The isFlushed callback must report whether the new table is in the manifest. The space stays lent
+// until then, because Badger writes the table again after an error.
 func (b *Ballast) lendToFlush(flushSize, nextSize int64, isFlushed func() bool) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -81,8 +85,8 @@ func (b *Ballast) lendToFlush(flushSize, nextSize int64, isFlushed func() bool) 
 	return nil
 }
 
-// cancelFlush undoes lendToFlush after a commit failed without rotating the memtable. n is the size
-// in bytes of the table that this memtable will produce.
+// cancelFlush undoes lendToFlush. It is called if the commit failed and Badger did not rotate the
+// memtable. The argument n is the size in bytes of the table that the memtable will produce.
 func (b *Ballast) cancelFlush(n int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -93,7 +97,8 @@ func (b *Ballast) cancelFlush(n int64) {
 	_ = b.reserve(b.keep) // on failure, the periodic call to refill tries again
 }
 
-// lendToClose releases the space reserved for the memtable, for the final flush when Badger closes.
+// lendToClose releases the space reserved for the memtable, so that Badger can flush the memtable
+// when it closes.
 func (b *Ballast) lendToClose(isFlushed func() bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -168,7 +173,7 @@ func (b *Ballast) extendLoan(n, minPieces int64) bool {
 	return true
 }
 
-// freePieces returns up to the given number of pieces to the file system.
+// freePieces releases up to the given number of ballast pieces, freeing their disk space.
 func (b *Ballast) freePieces(pieces int64) {
 	if b.pieces() > 0 {
 		b.shrink(max(0, b.pieces()-pieces))
@@ -176,8 +181,9 @@ func (b *Ballast) freePieces(pieces int64) {
 	}
 }
 
-// checkLoan records which of the loan's tables have been completely written. It is called for every
-// compaction, because a compaction may delete tables before they have been recorded.
+// checkLoan records which of the tables that borrowed space have been completely written. It is
+// called for every compaction, because the compaction could otherwise delete a table before it is
+// recorded.
 func (b *Ballast) checkLoan() {
 	if b != nil {
 		b.mu.Lock()
@@ -217,7 +223,8 @@ func (b *Ballast) endLoan() {
 }
 
 // maxTableID returns the highest ID of any table in the directory. If the directory cannot be read,
-// it returns math.MaxUint64, so that the loan can only end by timing out.
+// it returns math.MaxUint64. No table will then appear to be new, so the loan lasts until it times
+// out.
 func (b *Ballast) maxTableID() uint64 {
 	ids := tableIDs(b.cfg.Dir)
 	if ids == nil {

@@ -20,8 +20,8 @@ import (
 
 // If Badger cannot write or sync a manifest record, it deletes the new tables and retries the flush
 // or compaction. No data is lost, but the full or partial record stays in the file and prevents the
-// database from opening again. A table that was really lost looks the same, so such records are
-// removed only if the failure was observed and marked.
+// database from opening again. Such a record is indistinguishable from the record of a table that
+// was really lost. It is therefore removed only if a marker file shows that an update failed.
 
 // manifestFailedMarkerName is the name of the empty file that marks a failed manifest update.
 const manifestFailedMarkerName = "MANIFEST-FAILED"
@@ -34,8 +34,8 @@ func MarkManifestFailed(dir string) error {
 	return vfs.OS{}.SyncDir(dir)
 }
 
-// RepairManifest removes the records of failed updates from the manifest in dir, if
-// MarkManifestFailed was called. The database must be closed.
+// RepairManifest removes the records of failed updates from the manifest in dir. It does nothing
+// unless MarkManifestFailed was called. The database must be closed.
 func RepairManifest(dir string) error {
 	mark := filepath.Join(dir, manifestFailedMarkerName)
 	if _, err := os.Stat(mark); errors.Is(err, fs.ErrNotExist) {
@@ -58,16 +58,17 @@ func RepairManifest(dir string) error {
 	return vfs.OS{}.SyncDir(dir)
 }
 
-// dropFailedRecords returns the manifest without the records of failed updates. A record has failed
-// if it is incomplete, or if all the tables that it creates are missing and no later record deletes
-// them.
+// dropFailedRecords returns the manifest without the records of failed updates. An incomplete
+// record always counts as failed. A complete record counts as failed if all the tables that it
+// creates are missing, and no later record deletes them.
 func dropFailedRecords(dir string, manifest []byte) ([]byte, error) {
 	type record struct {
 		raw     []byte
 		created []uint64
 	}
 	var records []record
-	// index of the last record that deletes each table; Badger reuses IDs after a restart
+	// deletedBy maps a table ID to the last record that deletes it. There can be several such
+	// records, because Badger reuses IDs after a restart.
 	deletedBy := map[uint64]int{}
 	for b := manifest[manifestHeaderLen:]; ; {
 		set, start, end := nextRecord(b)

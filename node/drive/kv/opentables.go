@@ -11,13 +11,13 @@ import (
 	"holdfast/internal/kind"
 )
 
-// Badger 4.9.6 reads the index and the last block of each table when it opens. If either is
-// corrupt, it silently skips the table or dereferences a nil pointer on its own goroutine, which
-// crashes the process. The tables are therefore opened here first, with the same checks. Other
-// blocks are verified when they are read, so startup stays fast regardless of the table sizes.
+// Badger 4.9.6 reads the index and the last block of each table on startup. If one of them is
+// corrupt, Badger either silently skips the table or crashes the process with a nil dereference on
+// a background goroutine. This package therefore opens the tables first and performs the same
+// checks. Other blocks are verified when they are read, so startup stays fast regardless of the
+// table sizes.
 
-// openConcurrency is the number of tables opened in parallel, to overlap the waits for uncached
-// disk reads.
+// openConcurrency is the number of tables that are opened in parallel to hide disk latency.
 const openConcurrency = 4
 
 // Tables holds the handles of tables that were opened before Badger was started. Pass it to New in

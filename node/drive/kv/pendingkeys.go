@@ -73,8 +73,8 @@ func (k *pendingKeys) ceiling(key []byte) []byte {
 	return k.chunks[n][at]
 }
 
-// pendingSource iterates over a transaction's uncommitted writes. They have the transaction's
-// ReadTs as their version, and take precedence over committed entries with the same version.
+// pendingSource iterates over a transaction's uncommitted writes. Their version is the
+// transaction's ReadTs, and they take precedence over committed entries with the same version.
 type pendingSource struct {
 	cursorHead
 	t            *Txn

@@ -19,8 +19,8 @@ import (
 const (
 	// reclaimInterval is the delay between garbage estimates while space is short.
 	reclaimInterval = 3 * time.Second
-	// minGarbageDivisor sets the threshold for rewriting the tables: at least 1/32 of their size
-	// must be garbage. The garbage must also amount to at least half a memtable.
+	// minGarbageDivisor sets the threshold for rewriting the tables. They are rewritten only if
+	// garbage makes up at least 1/32 of their size, and is at least half the size of a memtable.
 	minGarbageDivisor = 32
 	// mergeMarginDivisor adds a safety margin of 1/10 to the estimated output size of a compaction.
 	mergeMarginDivisor = 10
@@ -33,7 +33,8 @@ const (
 	flushPollInterval = 20 * time.Millisecond
 )
 
-// errReclaimDone stops reclaiming early because there is enough space or the database is closing.
+// errReclaimDone signals that reclaiming space should stop, because enough space is free or the
+// database is closing.
 var errReclaimDone = errors.New("kv: no need to reclaim space")
 
 // triggerReclaim wakes reclaimLoop if space is short and there may be new garbage.
@@ -101,12 +102,14 @@ func (d *DB) reclaim() error {
 	return d.rewriteLastLevel()
 }
 
-// rewriteLastLevel drops deleted values that reached the last level together with their tombstones.
-// That happens if a version hold or a reader still needed them at the time.
+// rewriteLastLevel drops deleted values that were moved to the last level along with their
+// tombstones. A compaction keeps both if an open transaction, such as a versionHold, still needs
+// them.
 //
-// Badger rewrites a last-level table only when a newer table overlaps it. This method therefore
-// deletes lowestKey and highestKey, which creates a table that overlaps all others. That table can
-// only be merged with the entire level, so it is created only if there is space for the result.
+// Badger rewrites a table in the last level only when a newer table overlaps it. This method
+// therefore deletes lowestKey and highestKey, which creates a table that overlaps all others.
+// Badger has to merge that table with the entire level at once, so the method first checks that
+// there is space for the result.
 func (d *DB) rewriteLastLevel() error {
 	s := d.acquireTableSet()
 	n, err := s.mergedBytes()
@@ -144,8 +147,8 @@ func (d *DB) fillLevel0() error {
 	return d.waitFor("compact level 0", d.hasLowerLevel)
 }
 
-// waitFor polls until the done callback returns true, and then refreshes the table handles. After a
-// minute it returns a timeout error that names the given action.
+// waitFor polls until done returns true, and then refreshes the table handles. It times out after a
+// minute. The action string is used in the error message.
 func (d *DB) waitFor(action string, done func() bool) error {
 	for deadline := time.Now().Add(time.Minute); !done(); {
 		if time.Now().After(deadline) {
@@ -160,9 +163,9 @@ func (d *DB) waitFor(action string, done func() bool) error {
 	return d.refresh()
 }
 
-// estimateGarbage returns the total size of the tables, and estimates how many of those bytes are
-// deleted or overwritten. flushedGarbage is the amount that a compaction can drop now.
-// unflushedGarbage is the amount made obsolete by newer writes, which must be flushed first.
+// estimateGarbage returns the total size of the tables, and estimates how many of those bytes
+// belong to deleted or overwritten values. A compaction can drop flushedGarbage bytes now. It can
+// drop another unflushedGarbage bytes once the memtable has been flushed.
 func (d *DB) estimateGarbage() (size, flushedGarbage, unflushedGarbage int64, err error) {
 	s := d.acquireTableSet()
 	defer d.releaseTableSet(s)
@@ -181,8 +184,9 @@ func (d *DB) estimateGarbage() (size, flushedGarbage, unflushedGarbage int64, er
 	return totalBytes(slices.Concat(s.levels...)), flushedGarbage, unflushedGarbage, err
 }
 
-// FillMemtable forces a memtable flush by filling the memtable with dummy values, which the next
-// compaction drops. Badger offers no way to flush other than Close.
+// FillMemtable forces a flush by filling the memtable with dummy values, which the next compaction
+// drops. This workaround is needed because Badger can otherwise be made to flush only by closing
+// it.
 func (d *DB) FillMemtable() error {
 	opts := d.cfg.Badger.Opts()
 	filler := make([]byte, opts.ValueThreshold/2)
@@ -204,8 +208,9 @@ func (d *DB) FillMemtable() error {
 	return nil
 }
 
-// writeFiller commits a transaction of about n bytes, whose entries are added by the write callback
-// and are never read. Unlike Txn.Commit, it does not trigger another garbage estimate.
+// writeFiller commits a transaction of about n bytes. The write callback adds its entries, which
+// are never read. Unlike Txn.Commit, writeFiller does not cause the amount of garbage to be
+// estimated again.
 func (d *DB) writeFiller(n int64, write func(*badger.Txn) error) error {
 	txn := d.cfg.Badger.NewTransaction(true)
 	defer txn.Discard()
@@ -232,8 +237,8 @@ func (d *DB) flush() error {
 	return d.waitFor("flush the memtable", func() bool { return d.isFlushed(version) })
 }
 
-// checkSpareSpace returns errReclaimDone if reclaiming should stop, and another error if there is
-// no space for a step that writes n bytes.
+// checkSpareSpace checks that there is space to write n bytes, and returns an error if not. It
+// returns errReclaimDone if no more space needs to be reclaimed or the database is closing.
 func (d *DB) checkSpareSpace(n int64) error {
 	spare, short := d.cfg.SpareSpace()
 	switch {
@@ -249,13 +254,13 @@ func (d *DB) checkSpareSpace(n int64) error {
 // abortFlatten is the panic value used to stop Flatten between two compactions.
 type abortFlatten struct{ err error }
 
-// flatten merges the levels, one compaction at a time, for as long as space is short. A compaction
-// starts only if there is space for its output, because it cannot be canceled and frees its input
-// only when it ends.
+// flatten merges the levels, one compaction at a time, for as long as free space is low. It starts
+// a compaction only if there is space for the output, because a compaction cannot be canceled and
+// frees its input only when it ends.
 //
-// Badger's Flatten cannot be canceled either, so it is stopped with a panic from the logger. That
-// is safe because Flatten logs a line before each compaction, on the caller's goroutine and without
-// holding a lock, and restarts its compactors in a deferred call.
+// Badger's Flatten method cannot be canceled either, so the logger stops it by panicking. Flatten
+// logs a line before each compaction, on the caller's goroutine. Panicking there is safe, because
+// Flatten holds no lock at that point and restarts its compactors in a deferred call.
 func (d *DB) flatten() (err error) {
 	if err := d.checkNextMerge(); err != nil {
 		return err
@@ -291,9 +296,9 @@ func (d *DB) checkNextMerge() error {
 	return d.checkSpareSpace(n + n/mergeMarginDivisor + d.maxTableBytes(0))
 }
 
-// maxTableBytes estimates the maximum size of a table with the given number of keys, if a
-// compaction wrote it now. An estimate is needed because Badger reports neither the size nor the
-// level of the table.
+// maxTableBytes estimates the maximum size of a table with keyCount keys that a compaction is about
+// to write. An estimate is needed because Badger reports neither the size nor the level of the
+// table.
 func (d *DB) maxTableBytes(keyCount uint64) int64 {
 	levels := d.cfg.Badger.Levels()
 	n := levels[len(levels)-1].TargetFileSize

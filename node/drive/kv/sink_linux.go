@@ -11,15 +11,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// sinkBytes is the size of the memory region that absorbs Badger's memtable log writes.
+// sinkBytes is the size of the memory region to which writes to a memtable log are redirected.
 const sinkBytes = 1 << 20
 
-// redirectToMemory discards what Badger writes to a memtable log, by mapping one small memory
-// region repeatedly over the log's address range. The log is never read, because the drive's own
-// logs hold the same data.
+// redirectToMemory discards everything that Badger writes to a memtable log. It does so by mapping
+// one small memory region repeatedly over the log's address range. The memtable log is never read,
+// because the shard log and the Raft log hold the same data.
 //
-// This avoids writing to a mapping on a hung disk. The Go runtime cannot preempt a thread in a page
-// fault, so the next garbage collection would stall the whole process.
+// The purpose is to avoid page faults on a hung disk. The Go runtime cannot preempt a thread in a
+// page fault, so the next garbage collection would stall the whole process.
 //
 // The log must belong to the newest memtable and be pinned. Otherwise its address range may have
 // been reused.
@@ -61,8 +61,9 @@ func releasePages(tablePath string) error {
 	return nil
 }
 
-// findMapping returns the address range at which Badger has mapped a file, or zeros if it has not.
-// It recognizes Badger's mappings because they are shared, whereas this package's are private.
+// findMapping returns the address range at which Badger has mapped a file, or zeros if the file is
+// not mapped. It considers only shared mappings, because the private mappings belong to this
+// package.
 func findMapping(path string) (start, end uintptr, err error) {
 	dir, err := filepath.EvalSymlinks(filepath.Dir(path))
 	if err != nil {

@@ -74,9 +74,9 @@ func openTable(path string) (h *tableHandle, err error) {
 	return h, err
 }
 
-// copyIndexToMemory copies a table's index, and everything after it, from the file into the private
-// mapping, so that later changes to the file cannot affect the index. A table ends with the index,
-// the index length, the checksum and the checksum length.
+// copyIndexToMemory copies a table's index and footer from the file into the private mapping, so
+// that later changes to the file cannot affect the index. The footer consists of the index length,
+// the checksum and the checksum length.
 func copyIndexToMemory(f *os.File, data []byte) error {
 	end := len(data) - 4
 	sum := int(binary.BigEndian.Uint32(data[end:]))
@@ -90,7 +90,8 @@ func copyIndexToMemory(f *os.File, data []byte) error {
 	}
 	// writing to a private mapping creates private copies of its pages
 	if _, err := f.ReadAt(data[end-index:], int64(end-index)); err != nil {
-		// Do not wrap err, so that it counts as corruption and not as a system error.
+		// Include only the text of err. If it were wrapped, it would be classified as a system
+		// error instead of as corruption.
 		return fmt.Errorf("%w: %s", errUnreadableBlock, err.Error())
 	}
 	return nil
@@ -100,8 +101,8 @@ func corruptTableError(path string, err error) error {
 	return kind.Wrap(kind.Corrupt, err, "kv: %s", path)
 }
 
-// catchFaults calls f, converting a panic in Badger's reader or a memory fault into a corruption
-// error.
+// catchFaults calls f. If Badger's table reader panics or a memory fault occurs, it returns a
+// corruption error.
 func catchFaults(path string, f func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
@@ -140,9 +141,9 @@ func VerifyTable(path string) error {
 // prefetchBufferBytes is the size of each read in prefetch.
 const prefetchBufferBytes = 256 << 10
 
-// prefetch reads a file into the page cache, so that a hung disk blocks in a system call instead of
-// in a page fault. The Go runtime cannot preempt a thread in a page fault, so the next garbage
-// collection would stall the whole process.
+// prefetch reads a file into the page cache. If the disk is hung, the thread then blocks in a
+// system call instead of in a page fault. This matters because the Go runtime cannot preempt a
+// thread in a page fault, so the next garbage collection would stall the whole process.
 func prefetch(path string) error {
 	f, err := os.Open(path)
 	if err != nil {

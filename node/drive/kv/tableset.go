@@ -14,8 +14,8 @@ type tableSet struct {
 	refs   int    // guarded by DB.mu; the current set has one extra reference
 	unpin  func() // allows Badger to delete the files
 
-	// The tables contain every transaction up to maxVersion. The version hold keeps Badger from
-	// dropping newer versions.
+	// maxVersion is the version up to which the tables contain every transaction. The set's
+	// versionHold keeps Badger from dropping newer versions.
 	maxVersion uint64
 	hold       *versionHold
 }
@@ -65,8 +65,8 @@ func tablesWithPrefix(prefix []byte, tables []*tableHandle) (matching []*tableHa
 	return matching
 }
 
-// comparePrefix returns 0 if key starts with prefix. Otherwise it returns -1 or +1 if key sorts
-// before or after all such keys.
+// comparePrefix returns 0 if key starts with prefix, -1 if it sorts before all keys with that
+// prefix, and +1 if it sorts after them.
 func comparePrefix(key, prefix []byte) int {
 	return bytes.Compare(key[:min(len(key), len(prefix))], prefix)
 }

@@ -65,9 +65,10 @@ func (t *Txn) Discard() {
 	}
 }
 
-// iteratorTxn returns the Badger transaction in which to open iterators. After the first write, it
-// returns a separate read transaction, because Badger would otherwise sort all pending writes for
-// each iterator. That transaction may see newer versions, which the caller must skip.
+// iteratorTxn returns the Badger transaction in which to open iterators. Once t has written a key,
+// this is a separate read transaction, because Badger would otherwise sort all pending writes for
+// each iterator. The separate transaction may see versions newer than t.ReadTs, which the caller
+// must skip.
 func (t *Txn) iteratorTxn() *badger.Txn {
 	if !t.hasWrites() {
 		return t.txn
@@ -167,10 +168,12 @@ func (t *Txn) failCorrupt(err error) error {
 // maxResolveAttempts limits how often resolveMismatch retries while the tables are changing.
 const maxResolveAttempts = 5
 
-// resolveMismatch determines why the tables hold a newer version of key than foundVersion, the
-// version that Badger returned (0 if none). It returns nil if the key was deleted in a memtable or
-// in a table that had no handle yet. Otherwise Badger is unable to read the newer version, which is
-// reported as corruption.
+// resolveMismatch is called when the tables hold a newer version of key than Badger returned. The
+// foundVersion argument is Badger's version, or 0 if it found none.
+//
+// The mismatch is harmless if the key was deleted in a memtable or in a table that had no handle
+// yet, and resolveMismatch then returns nil. Otherwise Badger cannot read the newer version, and
+// resolveMismatch reports corruption.
 func (t *Txn) resolveMismatch(key []byte, foundVersion uint64, tableVersion keyVersion) error {
 	for range maxResolveAttempts {
 		shown, err := t.newestInBadger(key)

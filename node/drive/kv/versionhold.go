@@ -2,14 +2,14 @@ package kv
 
 import "github.com/dgraph-io/badger/v4"
 
-// An Iterator reads versions up to a set's maxVersion from that set's tables, and newer versions
-// from Badger. A compaction may drop a tombstone together with the deleted value once no older
-// transaction is open. The set would then still hold the value while Badger has lost the tombstone,
-// and the deleted key would reappear. To prevent this, each set keeps a transaction open that
-// started at or below its maxVersion.
+// An Iterator reads versions up to a table set's maxVersion from the set's tables, and newer
+// versions from Badger. Once no older transaction is open, a compaction may drop a tombstone
+// together with the deleted value. The set would then still contain the value, but Badger would no
+// longer have the tombstone, so the deleted key would reappear. To prevent this, each set keeps a
+// transaction open that started at or below its maxVersion.
 //
-// That version is only known once the tables exist, so candidate transactions are opened
-// periodically and kept until a set takes one.
+// A set's maxVersion is not known until its tables exist. DB therefore opens transactions
+// periodically, and keeps them until a new set needs one.
 
 // versionHold is an open read transaction that keeps Badger from dropping newer versions. Several
 // table sets may share one.
@@ -21,8 +21,8 @@ type versionHold struct {
 // maxHolds is the maximum number of version holds kept open for future table sets.
 const maxHolds = 16
 
-// addVersionHold opens a version hold for a future table set. If there are more than maxHolds,
-// every second one is discarded. d.refreshing must be held.
+// addVersionHold opens a versionHold for a future table set. If there are then more than maxHolds,
+// it discards half of them, alternating through the list. The caller must have locked d.refreshing.
 func (d *DB) addVersionHold() {
 	txn := d.cfg.Badger.NewTransaction(false)
 	if n := len(d.holds); n > 0 && d.holds[n-1].txn.ReadTs() == txn.ReadTs() {
@@ -44,9 +44,10 @@ func (d *DB) addVersionHold() {
 	d.holds = kept
 }
 
-// takeVersionHold returns the newest hold at or below maxVersion, which may be the hold of the
-// current table set, and discards older unused holds. It returns nil if no hold is old enough,
-// which happens if Badger was opened with existing memtables. d.refreshing must be held.
+// takeVersionHold returns the newest versionHold at or below maxVersion, and discards older ones
+// that are unused. The result may be shared with the current table set. It is nil if no versionHold
+// is old enough, which happens if Badger was opened with existing memtables. The caller must have
+// locked d.refreshing.
 func (d *DB) takeVersionHold(maxVersion uint64) *versionHold {
 	newest, taken := d.current.hold, 0
 	for ; taken < len(d.holds) && d.holds[taken].txn.ReadTs() <= maxVersion; taken++ {
@@ -59,7 +60,7 @@ func (d *DB) takeVersionHold(maxVersion uint64) *versionHold {
 	return newest
 }
 
-// releaseVersionHolds discards all version holds that no table set has taken.
+// releaseVersionHolds discards every versionHold that is not used by a table set.
 func (d *DB) releaseVersionHolds() {
 	for _, h := range d.holds {
 		h.txn.Discard()

@@ -5,12 +5,12 @@ import (
 	"slices"
 )
 
-// writeWatch lets an Iterator record gaps no matter how long it runs. It tracks the keys with the
-// iterator's prefix that were set after the transaction started and are no longer among the
-// gapCache's recent writes.
+// writeWatch tracks the keys under an Iterator's prefix that were set after its transaction
+// started. The gapCache keeps only the most recent writes, so the watch keeps the older ones. This
+// lets the iterator record empty ranges no matter how long it runs.
 //
-// To stay small, a watch may also cover keys that were not set. That shrinks the recorded gaps but
-// never hides a key. A watch is guarded by gapCache.mu.
+// To save memory, a watch may also cover keys that were not set. This makes the recorded ranges
+// smaller, but never hides a key. A watch is guarded by gapCache.mu.
 type writeWatch struct {
 	prefix         []byte
 	committedBelow uint64 // copied from the iterator's transaction
@@ -21,8 +21,8 @@ type writeWatch struct {
 type span struct{ from, to []byte }
 
 // maxSpans is the maximum number of spans in a writeWatch. It is large enough that coarsenSpans
-// never merges the neighbors with the shortest common prefix. There are at most 256 such pairs,
-// which is less than half of the pairs that coarsenSpans considers.
+// never merges the adjacent spans that have the shortest common prefix. There are at most 256 such
+// pairs of spans, which is less than half of all the pairs that coarsenSpans considers.
 const maxSpans = 1024
 
 func singleKeySpan(key []byte) span {
@@ -30,8 +30,8 @@ func singleKeySpan(key []byte) span {
 	return span{to[:len(key):len(key)], to}
 }
 
-// startWatch registers w to be notified of writes, unless a write that w needs has already dropped
-// out of the recent writes.
+// startWatch registers w to be notified of writes. It does nothing if the cache has already dropped
+// a write that w needs.
 func (g *gapCache) startWatch(w *writeWatch) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -59,8 +59,9 @@ func (g *gapCache) findWatch(r *gap, committedBelow uint64) *writeWatch {
 	return nil
 }
 
-// recordSet records that the write with sequence number seq set key. It is called just before that
-// write drops out of the gapCache's recent writes.
+// recordSet adds key to the watch. The argument seq is the sequence number of the write that set
+// the key. The gapCache calls this method just before it drops that write from its list of recent
+// writes.
 func (w *writeWatch) recordSet(seq uint64, key []byte) {
 	if seq < w.committedBelow || !bytes.HasPrefix(key, w.prefix) {
 		return
@@ -76,9 +77,9 @@ func mergeOverlapping(spans []span) []span {
 	return mergeSpans(spans, func(a, b span) bool { return bytes.Compare(a.to, b.from) >= 0 })
 }
 
-// coarsenSpans halves a long list of sorted, disjoint spans. It merges the neighbors with the
-// longest common prefixes, such as keys in a busy directory. Those are the least likely to have a
-// run of tombstones between them.
+// coarsenSpans halves the length of a list of sorted, disjoint spans. It merges the adjacent spans
+// that have the longest common prefixes, such as keys in a busy directory. Such spans are the least
+// likely to have a run of tombstones between them.
 func coarsenSpans(spans []span) []span {
 	if len(spans) <= maxSpans*3/4 {
 		return spans

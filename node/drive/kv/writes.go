@@ -53,8 +53,9 @@ func (f guardedFile) WriteVec(bufs [][]byte, off int64) (int64, error) {
 	return f.File.WriteVec(bufs, off)
 }
 
-// startWrite registers a write of n bytes as in progress. During a loan, it first releases that
-// much ballast. If it cannot, it waits up to loanTimeout for the loan to end.
+// startWrite registers a write of n bytes as in progress. If space is currently lent to a table, it
+// first releases n more bytes from the ballast. If that is not possible, it waits up to loanTimeout
+// for the loan to end.
 func (b *Ballast) startWrite(n int64) {
 	if b.writing.Add(n); !b.lending.Load() {
 		return
@@ -66,8 +67,8 @@ func (b *Ballast) startWrite(n int64) {
 	}
 }
 
-// chargeWrite tries to release ballast for a write of n bytes, if a loan is active, and reports
-// whether the write may start.
+// chargeWrite reports whether a write of n bytes may start. If space is currently lent to a table,
+// it first tries to release space for the write from the ballast.
 func (b *Ballast) chargeWrite(n int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -170,7 +170,8 @@ func (ss *segmentSet) removeFirst(shouldRemove func(id uint64) bool) (bool, erro
 	return true, nil
 }
 
-// deleteUnused deletes a segment that holds no acknowledged records. Its number will be reused.
+// deleteUnused deletes a segment that holds no acknowledged records. The log will reuse the
+// segment's number.
 func (ss *segmentSet) deleteUnused(id uint64) error {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()

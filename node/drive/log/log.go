@@ -60,13 +60,13 @@ type Config struct {
 	Spares int
 	// QueueBytes is the amount of queued data above which Append blocks. The default is 64 MiB.
 	QueueBytes int64
-	// AllowGaps permits missing segments, for a log whose segments are removed in any order.
-	// Otherwise a missing segment is treated as corruption.
+	// AllowGaps allows segments to be missing. Set it if the caller removes segments out of order.
+	// If it is not set, a missing segment is treated as corruption.
 	AllowGaps bool
-	// Contiguous must be set if each record depends on the previous ones. After a record is
-	// rejected for any reason, including a full file system, the log then fails and rejects all
-	// later records until it is reopened. The stored records are therefore always a prefix of the
-	// appended ones.
+	// Contiguous guarantees that the stored records are always a prefix of the appended records. It
+	// must be set if each record depends on the previous ones. Once the log has rejected a record
+	// for any reason, including a full file system, it rejects all later records until it is
+	// reopened.
 	Contiguous bool
 	// Salvage, if set, is called for each corrupt range [from, to) that Open finds, including a
 	// lost range at the end of the log. Open then continues after the range. If Salvage is nil, a
@@ -126,12 +126,12 @@ type Log struct {
 }
 
 // Open opens or creates the log in cfg.Dir. It calls replay, in order, for every record at or after
-// the start position. If start is the zero Pos, the entire log is replayed. The payload is valid
-// only during the call.
+// start. If start is the zero Pos, the entire log is replayed. The payload is valid only until
+// replay returns.
 //
-// Segments before start.Segment are not read, and that segment must exist unless Config.AllowGaps
-// is set. A torn tail is discarded. On corruption, Open replays the preceding records and then
-// returns an error that wraps ErrCorrupt.
+// Open does not read the segments before start.Segment. That segment itself must exist, unless
+// Config.AllowGaps is set. An incomplete write at the end of the log is discarded. If Open finds
+// corruption, it replays the preceding records and then returns an error that wraps ErrCorrupt.
 func Open(cfg Config, start Pos, replay func(p Pos, kind uint8, payload []byte) error) (*Log, error) {
 	return openLog(cfg, func(l *Log) error { return l.recover(start, replay) })
 }
@@ -161,9 +161,10 @@ func openLog(cfg Config, findEnd func(*Log) error) (*Log, error) {
 	return l, nil
 }
 
-// Append queues a record whose payload is the concatenation of the given slices. The done callback
-// receives the record's position once the record is durable, or an error. The slices must not be
-// modified until then. Callbacks run in Append order on the writer goroutine, and must not block.
+// Append queues a record whose payload is the concatenation of the given slices. It calls done with
+// the record's position once the record is durable, or with an error if the write fails. The slices
+// must not be modified until then. Callbacks run on the writer goroutine in the order of the Append
+// calls, and must not block.
 //
 // Append blocks while more than Config.QueueBytes are queued. After Close, it calls done
 // immediately with ErrClosed.

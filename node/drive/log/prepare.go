@@ -7,15 +7,15 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// zeroSyncBytes is the number of zero bytes written between syncs while a segment is being
-// prepared. It is kept small because an fdatasync of another file may have to wait for the same
-// journal commit.
+// zeroSyncBytes is the number of bytes written between syncs while a new segment is filled with
+// zeros. It is kept small because an fdatasync of another file may have to wait for the same commit
+// of the file system's journal.
 const zeroSyncBytes = 1 << 20
 
-// zeroWriteBytes is the number of zero bytes per write while a segment is being prepared. It is
-// kept small because the page cache uses folios as large as the writes that created them (ext4
-// since Linux 6.16), and writing to a larger folio costs more CPU. In measurements, writing and
-// syncing 8 KiB cost 40% more after 1 MiB writes.
+// zeroWriteBytes is the size of each write while a new segment is filled with zeros. It is kept
+// small because large writes make later writes slower. On ext4 since Linux 6.16, the page cache
+// allocates folios (groups of pages) as large as the write, and writing to a larger folio takes
+// more CPU time. In measurements, writing and syncing 8 KiB cost 40% more after 1 MiB writes.
 const zeroWriteBytes = 64 << 10
 
 // preparedSegment is a segment that is ready for use, or the error from preparing it.

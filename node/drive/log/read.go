@@ -54,9 +54,9 @@ func (l *Log) Read(p Pos, dst []byte) (kind uint8, payload []byte, err error) {
 	return h.kind, dst, nil
 }
 
-// ReadPart reads part of the payload of the record at p into bufs, starting at offset off within
-// the payload. It verifies no checksums, so it is only suitable for payloads that contain their
-// own.
+// ReadPart fills bufs from the payload of the record at p, starting at offset off within the
+// payload. It does not verify checksums, so use it only for payloads that contain their own
+// checksums.
 func (l *Log) ReadPart(p Pos, off int64, bufs ...[]byte) error {
 	s, err := l.files.acquire(p.Segment)
 	if err != nil {
@@ -94,9 +94,9 @@ func (l *Log) Remove(segment uint64) error {
 	return l.remove(func(id uint64) bool { return id == segment })
 }
 
-// remove deletes the sealed segments for which shouldRemove returns true, oldest first, and syncs
-// the directory after each one. Otherwise a segment could survive a power failure while its
-// successor does not, which would look like corruption.
+// remove deletes the sealed segments for which shouldRemove returns true, oldest first. It syncs
+// the directory after each deletion. Without these syncs, a power failure could restore a segment
+// but not its successor, which would look like corruption.
 func (l *Log) remove(shouldRemove func(uint64) bool) error {
 	for {
 		removed, err := l.files.removeFirst(shouldRemove)

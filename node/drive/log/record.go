@@ -12,8 +12,8 @@ import (
 const (
 	// headerLen is the length of a record's header in bytes.
 	headerLen = 40
-	// recordAlign is the alignment of records in bytes. A search for a header needs to check only
-	// offsets that are multiples of it.
+	// recordAlign is the alignment of records in bytes. A search for a header can therefore skip
+	// unaligned offsets.
 	recordAlign = 8
 	// magic is the first field of every header: "HFL1" in little-endian order.
 	magic = 0x314c4648
@@ -22,7 +22,8 @@ const (
 	MaxPayload = 8 << 20
 )
 
-// Record forms, which distinguish the caller's data from the log's own records.
+// Values of a header's form field. The form distinguishes the caller's records from the log's
+// internal records.
 const (
 	formData = 0 // a record appended by the caller
 	formHead = 1 // the first record of a segment

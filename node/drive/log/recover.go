@@ -56,8 +56,8 @@ func (l *Log) recover(startPos Pos, replay func(Pos, uint8, []byte) error) error
 }
 
 // ensureAppendsAfter ensures that new records are written after pos, the last position that the
-// caller has seen. If the end of the log was lost, so that it no longer reaches pos, the writer is
-// made to start a new segment.
+// caller has seen. The log may end before pos if its last records were lost. In that case, the
+// writer starts a new segment.
 func (r *recovery) ensureAppendsAfter(pos Pos) {
 	w := &r.w
 	if w.seg == nil || pos.IsZero() {
@@ -75,7 +75,8 @@ func (r *recovery) ensureAppendsAfter(pos Pos) {
 	}
 }
 
-// listSegments finds the segment files and deletes trailing ones that were prepared but never used.
+// listSegments finds the segment files. It deletes any segments at the end of the log that were
+// created in advance but never used.
 func (r *recovery) listSegments() error {
 	names, err := r.cfg.FS.ReadDir(r.cfg.Dir)
 	if err != nil {
@@ -115,8 +116,8 @@ func (r *recovery) listSegments() error {
 	return nil
 }
 
-// isUnused reports whether no record in a segment was ever acknowledged. That is the case if it has
-// no head record, and no other record proves that it once had one.
+// isUnused reports whether a segment never held an acknowledged record. A segment is unused if its
+// head record is missing and none of its other records proves that the head was written.
 func (r *recovery) isUnused(id uint64) (bool, error) {
 	s, done, err := r.openScanner(id)
 	if err != nil {
@@ -205,8 +206,8 @@ func (r *recovery) replaySegment(id uint64, isLast bool) error {
 	}
 }
 
-// checkSequence verifies that an intact record follows the previous one, and that a head record
-// appears only at the start of a segment.
+// checkSequence verifies that an intact record is the successor of the previous record. It also
+// verifies that a head record appears only at the start of a segment.
 func (r *recovery) checkSequence(h header, payload []byte, p Pos) error {
 	if r.chain.known && h.prevSum != r.chain.sum {
 		return fmt.Errorf("%w: checksum chain broken at %s", ErrCorrupt, p)
@@ -221,8 +222,9 @@ func (r *recovery) checkSequence(h header, payload []byte, p Pos) error {
 	return err
 }
 
-// handleInvalidRecord determines whether an invalid record is the end of the log, a torn tail, or
-// corruption. It returns the offset at which to continue, or -1 if the segment has no more records.
+// handleInvalidRecord determines whether an invalid record indicates the end of the log, an
+// incomplete write, or corruption. It returns the offset at which to continue, or -1 if the segment
+// has no more records.
 func (r *recovery) handleInvalidRecord(s *scanner, off int64, h header, inLastSegment bool, cause error) (int64, error) {
 	if inLastSegment {
 		witness, err := s.findHeader(off, s.size, func(h header) bool { return int64(h.synced) > off })
@@ -285,9 +287,9 @@ func (r *recovery) truncateTail(s *scanner, off int64, mark header, inLastSegmen
 	return r.rewriteLastBatch(s, off)
 }
 
-// rewriteLastBatch rewrites and syncs the batch that ends at the given offset. If no mark follows
-// the batch, it may exist only in the page cache. A sync alone is not enough, because after a
-// failed fdatasync Linux marks the pages clean without having written them.
+// rewriteLastBatch rewrites and syncs the batch that ends at the given offset. A batch that is not
+// followed by a mark record may exist only in the page cache. Syncing it is not enough, because
+// after a failed fdatasync Linux treats the pages as clean even though they were not written.
 func (r *recovery) rewriteLastBatch(s *scanner, end int64) error {
 	if r.synced >= end {
 		return nil

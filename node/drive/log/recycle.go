@@ -9,22 +9,23 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// A log that is truncated as fast as it grows would write as many zeros as data. To avoid that, a
-// removed segment is renamed to a spare and later overwritten as a new segment. This is safe
-// because each header checksum covers the segment number, so old records are never valid in the new
-// segment.
+// A log that is truncated as fast as it grows would write as many zeros as data, because each new
+// segment is first filled with zeros. To avoid this, the file of a removed segment is kept as a
+// spare and later reused for a new segment. Its old records are never valid in the new segment,
+// because each header checksum covers the segment number.
 //
-// A segment may only become a spare if its number will never be reused. Recovery does reuse the
-// numbers of segments without acknowledged records, so it deletes those.
+// A segment may therefore become a spare only if its number will never be reused. Recovery reuses
+// the numbers of segments that have no acknowledged records, so it deletes their files instead.
 
 // sparePrefix is the file name prefix of spare segments.
 const sparePrefix = "spare-"
 
 func (ss *segmentSet) sparePath(name string) string { return filepath.Join(ss.dir, name) }
 
-// adoptSpare keeps or removes a spare file left by an earlier run. A power failure during a rename
-// can leave a file under both its segment name and its spare name. Such a file is still a live
-// segment and must not be overwritten, so only the spare name is removed.
+// adoptSpare handles a spare file left by an earlier run, and either keeps it for reuse or removes
+// it. A power failure during a rename can leave a file with both its segment name and its spare
+// name. Such a file is still a live segment and must not be overwritten, so only the spare name is
+// removed.
 func (ss *segmentSet) adoptSpare(name string, size int64) error {
 	_, err := ss.fs.Stat(ss.sparePath(strings.TrimPrefix(name, sparePrefix) + ".log"))
 	if alsoSegment := err == nil; !alsoSegment && len(ss.spares) < ss.maxSpares && size == ss.spareSize {
@@ -39,8 +40,8 @@ func (ss *segmentSet) adoptSpare(name string, size int64) error {
 
 func isSpare(name string) bool { return strings.HasPrefix(name, sparePrefix) }
 
-// recycleOrDelete turns a removed segment into a spare, or deletes its file. The caller must hold
-// ss.mu and sync the directory.
+// recycleOrDelete keeps the file of a removed segment for reuse, or deletes it. The caller must
+// hold ss.mu, and must sync the directory afterward.
 func (ss *segmentSet) recycleOrDelete(s *segment) error {
 	path := ss.path(s.id)
 	if len(ss.spares) < ss.maxSpares && s.refs == 0 {

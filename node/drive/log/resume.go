@@ -10,7 +10,7 @@ var ErrTailMismatch = errors.New("log: does not end at the expected position")
 
 // Tail identifies the end of a closed log.
 type Tail struct {
-	// At is the position of the mark after the last record.
+	// At is the position of the mark record that ends the log.
 	At Pos
 	// Sum is the header checksum of the last record.
 	Sum uint64
@@ -26,9 +26,10 @@ func (l *Log) Tail() (Tail, bool) {
 	return Tail{Pos{w.seg.id, w.pos}, w.prevSum}, true
 }
 
-// Resume opens a log whose end is known, without replaying it. The caller must therefore have saved
-// any state that it needs along with the Tail. The mark record at the end proves that nothing has
-// been appended since. If the log ends elsewhere, the error wraps ErrTailMismatch.
+// Resume opens a log whose end is known, without replaying it. Because there is no replay, the
+// caller must have saved its own state along with the Tail. The mark record at the end of the log
+// proves that nothing has been appended since then. If the log ends elsewhere, Resume returns an
+// error that wraps ErrTailMismatch.
 func Resume(cfg Config, end Tail) (*Log, error) {
 	return openLog(cfg, func(l *Log) error { return l.resumeAt(end) })
 }

@@ -49,8 +49,8 @@ func (s *scanner) peek(off int64, n int) ([]byte, error) {
 	return s.buf[:min(n, got)], nil
 }
 
-// readRecord reads the record at off. For a corrupt record it returns an error that wraps
-// ErrCorrupt, along with the header if that is intact.
+// readRecord reads the record at off. If the record is corrupt, it returns an error that wraps
+// ErrCorrupt. It still returns the header if the header is intact.
 func (s *scanner) readRecord(off int64) (h header, payload []byte, err error) {
 	b, err := s.peek(off, headerLen)
 	if err != nil {

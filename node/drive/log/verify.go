@@ -7,9 +7,9 @@ import (
 	"io/fs"
 )
 
-// Verify reads all durable records and checks them as Open would. On corruption, it returns an
-// error that wraps ErrCorrupt. The log remains usable, and records appended or removed during the
-// call may be skipped.
+// Verify reads all durable records and checks them as Open would. If it finds corruption, it
+// returns an error that wraps ErrCorrupt. The log remains usable. Verify may skip records that are
+// appended or removed during the call.
 func (l *Log) Verify(ctx context.Context) error {
 	if err := l.CheckFilesExist(); err != nil {
 		return err

@@ -9,12 +9,12 @@ import (
 )
 
 const (
-	// maxBatchBytes is the maximum amount of data covered by one write and fdatasync. The limit
-	// keeps the first record of a burst from waiting for all the others, and bounds the size of a
-	// torn tail.
+	// maxBatchBytes is the maximum amount of data in one write and fdatasync. In a burst of
+	// records, the limit keeps the first record from waiting for all the others. It also limits how
+	// much incomplete data a crash can leave at the end of the log.
 	maxBatchBytes = 4 << 20
-	// copyThreshold is the size below which a payload part is copied to the staging buffer instead
-	// of getting its own entry in the write vector.
+	// copyThreshold is the size below which a slice of a payload is copied to the staging buffer.
+	// Larger slices are passed directly to the vectored write.
 	copyThreshold = 16 << 10
 	// pageBytes is the page size of the operating system's file cache.
 	pageBytes = 4096
@@ -62,7 +62,8 @@ func (l *Log) run() {
 // commit writes and syncs as many entries of batch as fit in one write, and returns the rest.
 func (l *Log) commit(batch []entry) []entry {
 	w := &l.w
-	// an oversized record is always first, because planBatch ends a batch before it
+	// Only the first record needs to be checked, because planBatch ends a batch before an oversized
+	// record.
 	if size := batch[0].size; size > MaxPayload {
 		failEntries(batch[:1], l.reject(fmt.Errorf("log: record of %d bytes exceeds the limit of %d", size, MaxPayload)))
 		return batch[1:]
@@ -103,8 +104,8 @@ func failEntries(batch []entry, err error) []entry {
 	return nil
 }
 
-// reject returns the error to report for records that are not written. With Config.Contiguous it
-// also fails the log, because accepting a later record would leave a gap.
+// reject returns the error to report for records that cannot be written. If Config.Contiguous is
+// set, it also marks the log as failed, because accepting a later record would leave a gap.
 func (l *Log) reject(err error) error {
 	if l.cfg.Contiguous && l.w.failed == nil {
 		l.w.failed = l.fail(err)
@@ -113,9 +114,9 @@ func (l *Log) reject(err error) error {
 	return err
 }
 
-// handleWriteError handles a failed write and returns the entries that remain to be written. A full
-// file system is not fatal unless Config.Contiguous is set: the batch is rejected, its first header
-// is erased, and the next batch overwrites it.
+// handleWriteError handles a failed write and returns the entries that remain to be written. If the
+// file system is full and Config.Contiguous is not set, the log remains usable. The batch is then
+// rejected and its first header is erased, and the next batch overwrites it.
 func (l *Log) handleWriteError(batch []entry, encoded encodedBatch, err error) []entry {
 	w := &l.w
 	if vfs.IsFull(err) && !l.cfg.Contiguous {
@@ -127,15 +128,16 @@ func (l *Log) handleWriteError(batch []entry, encoded encodedBatch, err error) [
 	return failEntries(batch, w.failed)
 }
 
-// failEncodedBatch fails the entries of batch that were encoded for the failed write, and returns
-// the remaining entries.
+// failEncodedBatch reports err to the entries of batch that were part of the failed write. It
+// returns the remaining entries.
 func failEncodedBatch(batch []entry, encoded encodedBatch, err error) []entry {
 	n := max(encoded.entries, 1)
 	failEntries(batch[:n], fmt.Errorf("log: write: %w", err))
 	return batch[n:]
 }
 
-// ensureActiveSegment switches to the next segment if there is no current one or it is sealed.
+// ensureActiveSegment switches to the next segment if the current segment is sealed or there is
+// none.
 func (l *Log) ensureActiveSegment() error {
 	w := &l.w
 	if w.seg != nil && !w.sealed {
@@ -184,8 +186,9 @@ type encodedBatch struct {
 	sealed  bool
 }
 
-// encodeBatch encodes the first entries of batch into w.vec and w.positions. It takes as many as
-// fit in the segment and in maxBatchBytes, and at least one if the segment is empty.
+// encodeBatch encodes the leading entries of batch into w.vec and w.positions. It stops before an
+// entry that would exceed the segment size or maxBatchBytes. If the segment is empty, it always
+// encodes at least one entry.
 func (l *Log) encodeBatch(batch []entry) encodedBatch {
 	w := &l.w
 	b := encodedBatch{end: w.pos, prevSum: w.prevSum}
@@ -289,8 +292,9 @@ func (w *writer) flushStage() {
 	}
 }
 
-// writeMark writes a mark record, which proves that all earlier records were synced. The mark
-// itself is not synced here. It only helps to detect later corruption, and a later sync flushes it.
+// writeMark writes a mark record, which proves that all earlier records were synced. It does not
+// sync the mark, because the mark is needed only to detect later corruption. The next sync makes it
+// durable.
 func (l *Log) writeMark() {
 	w := &l.w
 	if w.failed != nil || w.seg == nil || w.needsHead || w.sealed || w.marked {
