@@ -30,8 +30,8 @@ type RemoteDrive interface {
 type Gossip interface {
 	// Members returns one entry for each known node, including dead nodes.
 	Members() []gossip.Member
-	// Changed returns a channel that is closed when Members changes or another node announces a
-	// layout change.
+	// Changed returns a channel that is closed when the result of Members changes, or when another
+	// node announces a change to the layout.
 	Changed() <-chan struct{}
 	// NotifyLayoutChanged announces a layout change to the other nodes.
 	NotifyLayoutChanged()
@@ -45,7 +45,8 @@ type DirectoryConfig struct {
 	// directly. For each drive on another node, the Directory adds a client created by the Remote
 	// function.
 	Routes *client.Drives
-	// Gossip is nil in single-process mode, where Poll and Remote are not used.
+	// Gossip reports which nodes are alive. It is nil in single-process mode, in which case Poll
+	// and Remote are not used.
 	Gossip Gossip
 	// Poll fetches the status of the node at the given address, including its drives.
 	Poll func(ctx context.Context, address string) (client.Report, error)
@@ -57,20 +58,21 @@ type DirectoryConfig struct {
 }
 
 const (
-	// watchInterval is the time between reads of the layout. It limits how long a node that missed
-	// a change notification uses a stale layout. Each read costs one round of Raft heartbeats.
+	// watchInterval is the time between reads of the layout. If a node misses a change
+	// notification, this interval limits how long its layout stays stale. Each read costs one round
+	// of Raft heartbeats.
 	watchInterval = 5 * time.Second
 	// pollInterval is the time between polls of a node. It is longer in clusters of more than 100
 	// nodes; see maxPollsPerSecond.
 	pollInterval = 2 * time.Second
 	// pollTimeout is the timeout for one poll. It is halved if gossip has declared the node dead,
-	// so a hung node is marked dead 0.5 s after that report. Without a report from gossip,
-	// detection takes two failed polls, or 2.5 s.
+	// so a hung node is marked dead 0.5 s after gossip reports it. If gossip does not report the
+	// node, two polls must fail, which takes 2.5 s.
 	pollTimeout = time.Second
 	// pollRetryDelay is the delay before a failed poll is retried.
 	pollRetryDelay = 500 * time.Millisecond
-	// deadPollInterval is the time between polls of a node that responds to neither polls nor
-	// gossip.
+	// deadPollInterval is the time between polls of a node that failed its last poll and that
+	// gossip also considers dead.
 	deadPollInterval = 10 * time.Second
 	// maxConcurrentPolls is the maximum number of nodes polled concurrently.
 	maxConcurrentPolls = 32
@@ -130,7 +132,8 @@ type snapshot struct {
 	changed     chan struct{} // closed when a later snapshot differs in more than free space
 }
 
-// clockSample pairs a reading of another node's clock with the local time at which it was received.
+// clockSample holds a time reported by another node, and the local time at which the report was
+// received.
 type clockSample struct{ remoteTime, localTime time.Time }
 
 // localCandidate is a local drive that is a candidate for shard placement.
@@ -140,8 +143,8 @@ type localCandidate struct {
 	healthy bool // according to the drive's status when the snapshot was built
 }
 
-// NewDirectory returns a Directory for the given local drives. It knows no other drives until Run
-// is called.
+// NewDirectory returns a Directory for the given local drives. The Directory does not discover
+// drives on other nodes until Run is called.
 func NewDirectory(cfg DirectoryConfig, localDrives ...node.Drive) (*Directory, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -175,8 +178,8 @@ func (d *Directory) localDrives() []node.Drive {
 // View returns the current view of the cluster. The caller must not modify it.
 func (d *Directory) View() *View { return d.latest.Load().view }
 
-// Changed returns a channel that is closed when the View changes in anything other than the free
-// space of drives.
+// Changed returns a channel that is closed when the View changes. Changes that affect only the free
+// space of drives are ignored.
 func (d *Directory) Changed() <-chan struct{} { return d.latest.Load().changed }
 
 // NodeAddress returns the address of the remote node to which the drive is attached.
@@ -198,8 +201,8 @@ func (d *Directory) Clocks() []time.Time {
 	return all
 }
 
-// remoteOwner returns the ID of the live remote node that reports having the drive, if there is
-// one.
+// remoteOwner returns the ID of the remote node that reports the drive as attached. The result is
+// false if no live node does so.
 func (d *Directory) remoteOwner(drive id.Drive) (id.Node, bool) {
 	n, ok := d.latest.Load().remoteOwner[drive]
 	return n, ok
@@ -213,7 +216,7 @@ func (d *Directory) NotifyLayoutChanged() {
 	}
 }
 
-// WaitLayout blocks until the View contains the cluster record and a layout of at least the given
+// WaitLayout blocks until the View contains the cluster record and its layout has reached the given
 // version.
 func (d *Directory) WaitLayout(ctx context.Context, version uint64) error {
 	for {

@@ -16,16 +16,16 @@ const (
 	DriveUnknown DriveState = iota
 	// DriveActive means that the drive accepts new shards and replicas.
 	DriveActive
-	// DriveFull means that only the drive's reserved space is left. It serves reads and deletes but
-	// accepts no new data.
+	// DriveFull means that the drive has no free space except for its reserve. The drive serves
+	// reads and deletes but accepts no new data.
 	DriveFull
 	// DriveDown means that the drive is offline (see DriveView.Status for the reason) or its node
 	// is unreachable. Its data is not considered lost.
 	DriveDown
-	// DriveDraining means that the drive or its node is being drained. It serves reads while its
-	// data moves to other drives.
+	// DriveDraining means that the drive or its node is being drained. The drive serves reads while
+	// its data is moved to other drives.
 	DriveDraining
-	// DriveLost means that the drive was marked as lost, replaced or removed. Its data is rebuilt
+	// DriveLost means that the drive was replaced, removed or marked as lost. Its data is rebuilt
 	// on other drives.
 	DriveLost
 	// DriveRetired means that the drive holds no data that is still needed.
@@ -84,8 +84,8 @@ func DriveTransitions() []DriveTransition {
 	}
 }
 
-// CheckDriveTransition returns an error unless DriveTransitions allows the given change of a
-// drive's stored state. Writing the same state again is always allowed.
+// CheckDriveTransition returns an error unless DriveTransitions allows a drive's stored state to
+// change as given. A transition from a state to itself is always allowed.
 func CheckDriveTransition(from, to metapb.Drive_State) error {
 	for _, c := range DriveTransitions() {
 		leads := func(s DriveState) bool { return slices.Contains(s.storedStates(), from) }

@@ -25,14 +25,15 @@ type Metadata interface {
 	Groups() uint32
 }
 
-// Membership keeps the nodes and drives recorded in the system group in sync with those that are
-// actually present.
+// Membership updates the node and drive records in the system group to match the nodes and drives
+// that are actually present.
 type Membership struct {
 	Metadata Metadata
 	// Drives provides the local drives.
 	Drives  Drives
 	Cluster id.Cluster
-	// Node is the local node. It is zero in single-process mode, where only drives are registered.
+	// Node is the local node. In single-process mode it is the zero value, and only the drives are
+	// registered.
 	Node gossip.Node
 	// Directory is used to detect local drives that are also in use on another node. It is nil in
 	// single-process mode.
@@ -46,8 +47,8 @@ type Membership struct {
 // JoinResult describes the cluster and this node's drives after Join.
 type JoinResult struct {
 	Scheme erasure.Scheme
-	// Version is the layout version that includes this node and its drives. It is 0 if the layout
-	// was written by a release without layout versions.
+	// Version is the version of the layout that includes this node and its drives. It is 0 if the
+	// layout was written by an older release that did not assign versions.
 	Version uint64
 	Lost    []id.Drive // permanently lost; metadata may still reference them
 	Absent  []id.Drive // expected on this node, but neither present nor replaced
@@ -55,13 +56,15 @@ type JoinResult struct {
 	Removed []id.Drive
 }
 
-// maxJoinAttempts is the maximum number of attempts that Join makes when it conflicts with
-// concurrent updates.
+// maxJoinAttempts limits the number of attempts that Join makes if its updates conflict with
+// concurrent ones.
 const maxJoinAttempts = 5
 
-// Join registers this node and any of its drives that are new or were moved here. On the first
-// start it also creates the cluster record. A missing drive is marked as lost if another drive now
-// uses its path. Otherwise its state is unchanged, because it may return. Join is idempotent.
+// Join registers this node, along with any local drives that are new or were moved from another
+// node. On the first start it also creates the cluster record. Join is idempotent.
+//
+// If a registered drive is missing and another drive now uses its path, Join marks the missing
+// drive as lost. Any other missing drive keeps its state, because it may come back.
 func (m Membership) Join(ctx context.Context) (JoinResult, error) {
 	scheme, err := m.ensureClusterRecord(ctx)
 	if err != nil {
@@ -138,8 +141,8 @@ func (m Membership) registerNode(ctx context.Context, result *JoinResult, nodes 
 }
 
 // removeStaleFrontNodes deletes the node records left by earlier runs of this front node. A front
-// node has no drive on which to store its ID and gets a new one on every start, so the old records
-// are identified by address.
+// node has no drive on which to store its ID, so it gets a new ID on every start. The old records
+// are therefore identified by their address.
 func (m Membership) removeStaleFrontNodes(ctx context.Context, result *JoinResult, nodes []*metapb.Node) error {
 	for _, old := range nodes {
 		if m.Node.Storage || old.Storage || old.Removed || old.PeerAddress != m.Node.PeerAddress || string(old.Id) == string(m.Node.ID[:]) {
@@ -157,8 +160,8 @@ func RemoveFrontNodeCommand(nodeID []byte) *metapb.Command {
 	return &metapb.Command{Op: &metapb.Command_PutNode{PutNode: &metapb.PutNode{Node: &metapb.Node{Id: nodeID}, Forget: true}}}
 }
 
-// Leave removes this node from the layout if it is a front node, so that other nodes do not wait
-// for it after it shuts down. It does nothing on a storage node.
+// Leave removes this node from the layout if it is a front node. This keeps other nodes from
+// waiting for a front node that has shut down. On a storage node, Leave does nothing.
 func (m Membership) Leave(ctx context.Context) error {
 	if m.Node.Storage || m.Node.ID == (id.Node{}) {
 		return nil
@@ -202,7 +205,8 @@ func (m Membership) registerDrive(ctx context.Context, result *JoinResult, statu
 }
 
 // classifyMissingDrives finds the drives that are in the layout but not present locally, and adds
-// them to result.Absent or result.Lost. It marks drives that were replaced as lost in the layout.
+// each to result.Absent or result.Lost. If a drive was replaced, it is also marked as lost in the
+// layout.
 func (m Membership) classifyMissingDrives(ctx context.Context, result *JoinResult, known map[id.Drive]*metapb.Drive, present map[id.Drive]bool, usedPaths map[string]bool) error {
 	for drive, old := range known {
 		if present[drive] || old.State == metapb.Drive_RETIRED {
@@ -246,9 +250,9 @@ func (m Membership) apply(ctx context.Context, result *JoinResult, cmd *metapb.C
 	return err
 }
 
-// KeepRegistered runs until ctx is done and re-registers local drives that were marked as lost
-// while this node was unreachable. This lets a node recover from a hang or a network partition
-// without a restart.
+// KeepRegistered re-registers any local drive that was marked as lost while this node was
+// unreachable. This lets a node recover from a hang or a network partition without a restart.
+// KeepRegistered runs until ctx is done.
 func (m Membership) KeepRegistered(ctx context.Context) {
 	for {
 		changed := m.Directory.Changed()

@@ -23,8 +23,9 @@ type Placer struct {
 	Directory *Directory
 }
 
-// Place returns n drives for the data ID, in shard order, and a list of spare drives. If fewer than
-// n drives are writable, the remaining entries are zero.
+// Place chooses n drives for the shards of the given data and returns them in shard order. It also
+// returns a list of spare drives. If fewer than n drives are writable, the remaining entries of
+// chosen are zero.
 func (p Placer) Place(data id.Data, n int) (chosen, spares []id.Drive) {
 	if p.Directory != nil {
 		return placement.Choose(p.Directory.candidates(), data, n, p.Directory.View().Scheme.M)
@@ -39,10 +40,12 @@ func (p Placer) Place(data id.Data, n int) (chosen, spares []id.Drive) {
 	return placement.Choose(candidates, data, n, 0) // all drives are on one node
 }
 
-// Full reports whether any drive has only its reserved space left. New shards can be placed on
-// other drives, but metadata is always written to the drives that hold the group's replicas, so
-// inline objects would use up the reserve. That must be avoided because Badger writes through a
-// memory mapping and crashes if the file system fills up.
+// Full reports whether any drive has no free space except for its reserve.
+//
+// New shards can be placed on other drives, but inline objects cannot. They are part of the
+// metadata, which is always written to the drives that hold the group's replicas. Inline objects
+// must not use up the reserve, because Badger writes through a memory mapping and crashes if the
+// file system fills up.
 func (p Placer) Full() bool {
 	if p.Directory != nil {
 		s := p.Directory.latest.Load()

@@ -95,15 +95,15 @@ func (s *directoryState) run(ctx context.Context, metadata Metadata) {
 	}
 }
 
-// currentPollInterval returns the time between polls of a node, which grows with the number of
-// nodes.
+// currentPollInterval returns the time between polls of a node. The interval grows with the number
+// of nodes.
 func (s *directoryState) currentPollInterval() time.Duration {
 	return max(pollInterval, time.Duration(len(s.nodes))*time.Second/maxPollsPerSecond)
 }
 
-// pollNodes polls every storage node that is due and has no poll in flight. If gossip has just
-// declared a node dead, that node is polled immediately for confirmation, because the network may
-// be dropping only gossip packets.
+// pollNodes polls every storage node that is due for a poll and is not already being polled. If
+// gossip has just declared a node dead, pollNodes polls that node immediately to confirm the
+// failure. The node may still be alive if the network is dropping only gossip packets.
 func (s *directoryState) pollNodes(ctx context.Context) {
 	now := s.d.cfg.Now()
 	targets := s.pollTargets()
@@ -152,7 +152,7 @@ type pollTarget struct {
 }
 
 // pollTargets returns the storage nodes known from gossip or the layout. It excludes nodes that
-// recently announced their shutdown. Such nodes may still respond, but must not be used.
+// recently announced their shutdown, because they must not be used even if they still respond.
 func (s *directoryState) pollTargets() map[id.Node]pollTarget {
 	all := map[id.Node]pollTarget{}
 	if s.d.cfg.Poll == nil { // single-process mode; the layout may still list former nodes
@@ -178,9 +178,9 @@ func (s *directoryState) pollTargets() map[id.Node]pollTarget {
 	return all
 }
 
-// dropReplacedNodes removes the poll targets whose address now belongs to another node. A node
-// whose drives were wiped restarts with a new ID, and its responses must not be attributed to its
-// old ID.
+// dropReplacedNodes removes the poll targets whose address now belongs to another node. This
+// happens when a node's drives are wiped, because the node then restarts with a new ID. Its
+// responses must not be attributed to the old ID.
 func (s *directoryState) dropReplacedNodes(targets map[id.Node]pollTarget) {
 	now, here := map[string]bool{}, s.d.cfg.Self.PeerAddress
 	for _, t := range targets {
@@ -239,8 +239,8 @@ func (s *directoryState) handlePollResult(result pollResult) {
 			p.nextPoll = now.Add(deadPollInterval)
 		}
 	}
-	// Ignore a stale result: the node was removed, changed its address or recovered during the
-	// poll.
+	// Ignore the result if it is stale. That is the case if, during the poll, the node was removed,
+	// changed its address or recovered.
 	if p.removed || p.address != result.address || result.err != nil && result.urgent && p.gossipAlive {
 		return
 	}
@@ -281,8 +281,8 @@ func sameDrives(a, b []node.Status) bool {
 	return true
 }
 
-// watchLayout reads the layout every watchInterval and after each change notification, and sends it
-// on the layouts channel.
+// watchLayout reads the layout and sends it on the layouts channel. It does so every watchInterval
+// and after each change notification.
 func (d *Directory) watchLayout(ctx context.Context, metadata Metadata, layouts chan<- *metapb.ClusterLayout) {
 	var known uint64
 	timer := time.NewTimer(0)

@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	// startsCollection is the document collection that holds the most recently recorded start token
-	// of each drive.
+	// startsCollection is the name of the document collection that holds the last token recorded
+	// for each drive (see RestoreGuard).
 	startsCollection = "drive-starts"
 	// startFile is the file in each data directory that stores the drive's copy of the token.
 	startFile       = "start.json"
@@ -42,8 +42,9 @@ type RestoreGuard struct {
 	FS       vfs.FS
 	Rand     io.Reader
 	Logger   *slog.Logger
-	// GracePeriod is how long a token mismatch is treated as a temporary error. After a forced
-	// quorum recovery, nodes may reach the system group before ResetStartTokens has been called.
+	// GracePeriod is how long a token mismatch is treated as a temporary error. It is needed after
+	// a forced quorum recovery, when a node may reach the system group before ResetStartTokens has
+	// been called.
 	GracePeriod time.Duration
 
 	firstMismatch time.Time         // when a mismatch was first detected
@@ -51,13 +52,14 @@ type RestoreGuard struct {
 	driveByPath   map[string]id.Drive
 }
 
-// tokenResetDocument is the name of the document that ResetStartTokens writes. Tokens recorded
-// before this document are not checked. The name cannot collide with a drive ID.
+// tokenResetDocument is the name of the document that ResetStartTokens writes. Tokens that were
+// recorded before this document was written are not checked. The name cannot collide with a drive
+// ID.
 const tokenResetDocument = "forgiven"
 
-// ResetStartTokens disables the token check for the next start of every drive. It is needed after a
-// forced quorum recovery, which may lose recently recorded tokens and so make drives appear newer
-// than the metadata.
+// ResetStartTokens makes every drive skip the token check on its next start. This is needed after a
+// forced quorum recovery, which may lose recently recorded tokens. The drives would then appear to
+// be newer than the metadata.
 func ResetStartTokens(ctx context.Context, m Metadata) error {
 	_, err := documents.ApplyChanges(ctx, m, &metapb.DocumentChange{Collection: startsCollection, Name: tokenResetDocument, Value: []byte("by revive")})
 	return err
@@ -67,17 +69,17 @@ func ResetStartTokens(ctx context.Context, m Metadata) error {
 type startTokens struct {
 	Format int    `json:"format"`
 	Last   string `json:"last,omitempty"` // newest token confirmed in the system group
-	// Next lists the tokens generated after Last, oldest first. The system group may have any one
-	// of them.
+	// Next lists the tokens generated after Last, oldest first. Any one of them may have been
+	// recorded in the system group.
 	Next []string `json:"next"`
 }
 
 // maxPendingTokens is the maximum number of unconfirmed tokens kept in startFile.
 const maxPendingTokens = 100
 
-// matches reports whether the token recorded in the system group is valid for this drive. If s is
-// empty, any token matches. That happens if the start file was lost or the drive was last used by
-// an older release.
+// matches reports whether the given token, which comes from the system group, is valid for this
+// drive. Any token matches if s is empty. s is empty if the start file was lost or the drive was
+// last used by an older release.
 func (s *startTokens) matches(token string) bool {
 	return s.Last == "" && len(s.Next) == 0 || token == s.Last || slices.Contains(s.Next, token)
 }
@@ -102,9 +104,11 @@ func (e *MixedBackupsError) Error() string {
 		strings.Join(e.Paths, ", "))
 }
 
-// Verify checks the tokens on this node's drives against the system group and generates new ones.
-// It may be retried after an error. On a mismatch it changes nothing and returns a
-// *MixedBackupsError. Until GracePeriod has passed, that error is wrapped as kind.Unavailable.
+// Verify compares the tokens on this node's drives with the tokens in the system group, and then
+// generates a new token for each drive. It may be called again after an error.
+//
+// If the tokens do not match, Verify changes nothing and returns a *MixedBackupsError. Until
+// GracePeriod has passed, that error is wrapped as kind.Unavailable.
 func (g *RestoreGuard) Verify(ctx context.Context, drives []node.Status) error {
 	known, err := g.loadRecordedTokens(ctx)
 	if err != nil {
@@ -147,7 +151,8 @@ func (g *RestoreGuard) loadRecordedTokens(ctx context.Context) (map[string]*meta
 	return known, err
 }
 
-// generateToken appends a new token to the drive's start file, once per process start.
+// generateToken appends a new token to the drive's start file. It generates only one token per
+// drive during the lifetime of the process.
 func (g *RestoreGuard) generateToken(dir string, tokens startTokens) error {
 	if g.newTokens[dir] != "" {
 		return nil
@@ -168,7 +173,7 @@ func (g *RestoreGuard) generateToken(dir string, tokens startTokens) error {
 	return nil
 }
 
-// RecordTokens stores the tokens generated by Verify in the system group.
+// RecordTokens writes to the system group the tokens that Verify generated.
 func (g *RestoreGuard) RecordTokens(ctx context.Context) error {
 	known, err := g.loadRecordedTokens(ctx)
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// driveClaim records that a node reported a drive as attached to it.
+// driveClaim records a node's report that it has a particular drive.
 type driveClaim struct {
 	node   id.Node
 	status node.Status
@@ -72,7 +72,7 @@ func (s *directoryState) buildSnapshot() *snapshot {
 	return next
 }
 
-// nodeViews merges the nodes in the layout with the gossip members and returns them sorted by ID.
+// nodeViews returns a view of each node that is known from the layout or from gossip, sorted by ID.
 func (s *directoryState) nodeViews() []NodeView {
 	self := s.d.cfg.Self
 	all := map[id.Node]NodeView{self.ID: nodeViewFromGossip(self)}
@@ -155,9 +155,13 @@ func (s *directoryState) setLivenessTimes(views []NodeView) {
 	}
 }
 
-// resolveClaims maps each drive to the node that has it. If several nodes claim a drive, it prefers
-// the local node, then a live node, then the node recorded in the layout, then the node with the
-// most recent report.
+// resolveClaims maps each drive to the node that it is attached to. If several nodes report the
+// same drive, the order of preference is:
+//
+//  1. the local node;
+//  2. a live node;
+//  3. the node recorded in the layout;
+//  4. the node with the most recent report.
 func (s *directoryState) resolveClaims(nodes map[id.Node]*NodeView) map[id.Drive]driveClaim {
 	layoutOwner := map[id.Drive]id.Node{}
 	if s.layout != nil {
@@ -267,8 +271,8 @@ func (s *directoryState) setAddresses(next *snapshot, nodes map[id.Node]*NodeVie
 	for i := range next.view.Nodes {
 		n := &next.view.Nodes[i]
 		removed := n.State == metapb.Node_GONE
-		// Keep a removed node as a peer while it is still needed, because it may hold the last
-		// replica of a group.
+		// A removed node remains a peer as long as StillNeeded reports true, because the node may
+		// hold the last replica of a group.
 		if n.Storage && !n.Local && n.PeerAddress != "" && (!removed || next.view.StillNeeded(n)) {
 			next.peers = append(next.peers, wire.Node{ID: n.ID, Address: n.PeerAddress, Alive: n.Alive, Removed: removed})
 		}

@@ -12,8 +12,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// View is an immutable snapshot of the cluster. It combines the layout from the system group, which
-// is authoritative, with liveness information from gossip and polling, which is advisory.
+// View is an immutable snapshot of the cluster. It combines the layout from the system group with
+// liveness information from gossip and polling. The layout is authoritative, while the liveness
+// information is only advisory.
 type View struct {
 	// Version is the layout version, which is the log index of the last command that changed the
 	// layout.
@@ -40,8 +41,8 @@ type NodeView struct {
 	Local       bool
 	Alive       bool
 	Since       time.Time // when this node last saw Alive change
-	// Program is the software that the node runs or last ran. It is zero for release 0.1.0, which
-	// does not report a version.
+	// Program describes the software that the node is running or last ran. It is the zero value if
+	// that is release 0.1.0, which does not report its version.
 	Program Program
 }
 

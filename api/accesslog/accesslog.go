@@ -35,14 +35,14 @@ const (
 	// maxChunkSize is the maximum size of one chunk of a batch, in bytes. A longer line gets a
 	// chunk of its own.
 	maxChunkSize = 64 << 10
-	// maxAge is how long a batch is retried before it is dropped.
+	// maxAge is how long delivery of a batch is retried before the batch is dropped.
 	maxAge = 24 * time.Hour
 	// storeTimeout limits one attempt to store a batch. shutdownTimeout limits the final flush of
 	// all batches.
 	storeTimeout    = 30 * time.Second
 	shutdownTimeout = 4 * time.Second
-	// maxConcurrentTargets is the number of targets written in parallel, so that a hung target does
-	// not block the others.
+	// maxConcurrentTargets is the maximum number of target buckets that are written to in parallel.
+	// Parallel writes keep a hung target from blocking the others.
 	maxConcurrentTargets = 16
 	// batchOverhead is the memory used by a batch in addition to its lines, in bytes.
 	batchOverhead = 2 << 10
@@ -60,8 +60,8 @@ type Batch struct {
 	Key string
 
 	batchKey
-	// chunks holds the lines. A single buffer would have to be copied as it grows, which would
-	// block requests.
+	// chunks holds the lines, split across several buffers. A single buffer would have to be copied
+	// whenever it grows, and the copy would block requests.
 	chunks       [][]byte
 	size         int    // total bytes in chunks
 	count        uint64 // number of lines
@@ -141,7 +141,7 @@ func (l *Log) wakeUp() {
 }
 
 // evictLines drops the oldest batches of the buckets with the largest backlog. It frees an eighth
-// of the buffer so that it rarely needs to run.
+// of the buffer at once, so that evictions are rare.
 func (l *Log) evictLines() {
 	sizes := map[string]int{}
 	for _, b := range l.pending {
@@ -246,8 +246,8 @@ func (l *Log) flushOnShutdown(ctx context.Context, store func(context.Context, *
 	}
 }
 
-// deliver stores the batches that are due by the given time. If a batch fails, later batches with
-// the same source bucket and target are postponed.
+// deliver stores the batches that are due at or before dueBy. If a batch cannot be stored, later
+// batches with the same source bucket and target are postponed.
 func (l *Log) deliver(ctx context.Context, store func(context.Context, *Batch) error, dueBy time.Time) {
 	lanes := map[batchKey][]*Batch{}
 	for _, b := range l.takeDueBatches(dueBy) {
@@ -279,7 +279,8 @@ func (l *Log) deliver(ctx context.Context, store func(context.Context, *Batch) e
 	_ = all.Wait()
 }
 
-// takeDueBatches returns the batches that are due by the given time and closes them to new lines.
+// takeDueBatches returns the batches that are due at or before dueBy. No more lines are added to
+// these batches.
 func (l *Log) takeDueBatches(dueBy time.Time) (batches []*Batch) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

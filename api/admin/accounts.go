@@ -54,8 +54,8 @@ func toAccount(a access.Account) Account {
 	return Account{ID: a.ID, Canonical: a.Canonical, Name: a.Name, Email: a.Email, Created: a.Created, Disabled: a.Disabled}
 }
 
-// accountCalls returns the account management calls. ownsBuckets reports whether the account with
-// the given canonical ID owns any buckets.
+// accountCalls returns the endpoints that manage accounts. The ownsBuckets callback reports whether
+// the account with the given canonical ID owns any buckets.
 func accountCalls(accounts Accounts, ownsBuckets func(ctx context.Context, account string) (bool, error)) map[string]call {
 	return map[string]call{
 		"GET accounts": {handle: func(ctx context.Context, _ url.Values) (any, error) {
@@ -71,9 +71,9 @@ func accountCalls(accounts Accounts, ownsBuckets func(ctx context.Context, accou
 			auditing.EntryFromContext(ctx).NewAccessKey = createdKeyID(key, err)
 			return NewAccount{toAccount(a), key.AccessKey, key.SecretKey}, err
 		})),
-		// The export contains all current secret keys, for import into another cluster. This is the
-		// only call that reveals existing secret keys. Other calls only let the root user create
-		// new ones.
+		// The export contains all current secret keys, so that another cluster can import them.
+		// This is the only endpoint that reveals existing secret keys. The other endpoints only let
+		// the root user create new keys.
 		"POST accounts/export": withSecretResponse(mutatingCall([]string{"to"}, func(ctx context.Context, q url.Values) (any, error) {
 			to, err := base64.RawURLEncoding.DecodeString(q.Get("to"))
 			if err != nil {
@@ -82,7 +82,8 @@ func accountCalls(accounts Accounts, ownsBuckets func(ctx context.Context, accou
 			sealed, err := accounts.Export(ctx, to)
 			return Exported{sealed}, err
 		})),
-		// Creates an additional root key, for an account that has lost its credentials.
+		// This endpoint creates an additional root key for an account that has lost its
+		// credentials.
 		"POST accounts/key": withSecretResponse(mutatingCall([]string{"name"}, func(ctx context.Context, q url.Values) (any, error) {
 			a, err := accounts.FindAccount(ctx, q.Get("name"))
 			if err != nil {

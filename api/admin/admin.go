@@ -29,10 +29,11 @@ const (
 	// long a request waits for memory to become available.
 	bodyMemory        = 8 << 20
 	bodyMemoryTimeout = 10 * time.Second
-	// maxQuery is the maximum length of the query string in bytes, enough for a path and a name.
+	// maxQuery is the maximum length of the query string in bytes. It is large enough for a
+	// directory path and a name.
 	maxQuery = 8 << 10
-	// callTimeout limits the duration of a call. The slowest call is adding a drive, which formats
-	// it and opens a database.
+	// callTimeout limits the duration of a request. The slowest operation is adding a drive,
+	// because it formats the drive and opens a database.
 	callTimeout = time.Minute
 )
 
@@ -47,55 +48,57 @@ type Config struct {
 	// Region is the signing region. The default is us-east-1.
 	Region string
 	// Operator executes the cluster operations. It is required unless the server offers only the
-	// Revival calls.
+	// quorum recovery endpoints (see Revival).
 	Operator Operator
-	// Revival recovers metadata groups that have lost their quorum. If nil, the recovery calls are
-	// disabled.
+	// Revival recovers metadata groups that have lost their quorum. If nil, the recovery endpoints
+	// are disabled.
 	Revival Revival
-	// Lost finds unreadable object versions. If nil, the calls for lost versions are disabled.
+	// Lost finds unreadable object versions. If nil, the endpoints for lost versions are disabled.
 	Lost LostVersionFinder
-	// Activity reports client activity in the last hour. If nil, the activity call is disabled.
+	// Activity reports client activity in the last hour. If nil, the activity endpoint is disabled.
 	Activity Activity
-	// Accounts manages the cluster's accounts. If nil, the account calls are disabled.
+	// Accounts manages the cluster's accounts. If nil, the endpoints for accounts are disabled.
 	Accounts Accounts
 	// Buckets gives access to the buckets of all accounts. It is required if Accounts is set. If
-	// nil, the bucket calls are disabled.
+	// nil, the endpoints for buckets are disabled.
 	Buckets Buckets
-	// Growth provides the storage usage history. If nil, the usage/days call is disabled.
+	// Growth provides the history of storage usage. If nil, the usage/days endpoint is disabled.
 	Growth Growth
 	// ListBucketUsers lists the principals that can access a bucket. If nil, the buckets/access
-	// call is disabled.
+	// endpoint is disabled.
 	ListBucketUsers func(ctx context.Context, bucket string) (permissions.BucketUsers, error)
-	// MasterKeys manages the keys of the built-in KMS. If nil, the master key calls are disabled.
+	// MasterKeys manages the keys of the built-in KMS. If nil, the endpoints for master keys are
+	// disabled.
 	MasterKeys MasterKeys
-	// Secrets rotates the cluster secret. If nil, the secret rotation calls are disabled.
+	// Secrets rotates the cluster secret. If nil, the endpoints for secret rotation are disabled.
 	Secrets Secrets
-	// Tokens verifies identity provider tokens. If nil, the oidc/test call is disabled.
+	// Tokens verifies tokens issued by identity providers. If nil, the oidc/test endpoint is
+	// disabled.
 	Tokens Tokens
-	// Imports copies buckets from other stores. If nil, the import calls are disabled.
+	// Imports copies buckets from other stores. If nil, the endpoints for imports are disabled.
 	Imports Imports
-	// Targets manages event targets. If nil, the target calls are disabled.
+	// Targets manages event targets. If nil, the endpoints for targets are disabled.
 	Targets Targets
-	// Replication reports the progress of bucket replication. If nil, the replication progress
-	// calls are disabled.
+	// Replication reports the progress of bucket replication. If nil, the corresponding endpoints
+	// are disabled.
 	Replication Replication
-	// Sources manages the clusters that may replicate to this cluster. It requires Buckets. If nil,
-	// the replication/sources calls are disabled.
+	// Sources manages the clusters that may replicate to this cluster. It requires Buckets to be
+	// set. If nil, the replication/sources endpoints are disabled.
 	Sources Sources
-	// IsSecure reports whether a request arrived over TLS, which is required for requests that
-	// contain secrets. The default checks the connection.
+	// IsSecure reports whether a request arrived over TLS. Requests that contain secrets must use
+	// TLS. By default, only the request's own connection is checked.
 	IsSecure func(*http.Request) bool
 	// CanSendSecrets reports whether the response to a request may contain a new secret key. The
 	// default is IsSecure.
 	CanSendSecrets func(*http.Request) bool
-	// AuditLogs searches the audit logs of all nodes. If nil, the audit call is disabled.
+	// AuditLogs searches the audit logs of all nodes. If nil, the audit endpoint is disabled.
 	AuditLogs Audit
-	// Audit is the node's audit log, or nil. If audit logging is required, mutating calls are
-	// rejected while the log cannot be written.
+	// Audit is the node's audit log, or nil. If audit logging is required and the log cannot be
+	// written, mutating requests are rejected.
 	Audit *audit.Log
 	// Now returns the current time. The default is time.Now.
 	Now func() time.Time
-	// Logger receives one entry per mutating call.
+	// Logger receives one entry for each mutating request.
 	Logger *slog.Logger
 }
 
@@ -133,7 +136,7 @@ func New(cfg Config) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{cfg: cfg, calls: map[string]call{}}
-	// The factor of 3 in MemoryFor covers the raw body and its parsed form.
+	// Reserve three times the body's length, to hold both the raw body and its parsed form.
 	s.bodies = intake.New(intake.Config{TotalBytes: bodyMemory, MaxBodySize: maxBody, MemoryFor: func(n int64) int64 { return 3 * n }, MaxWait: bodyMemoryTimeout})
 	if cfg.Operator != nil {
 		maps.Copy(s.calls, operatorCalls(cfg.Operator))

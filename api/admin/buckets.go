@@ -16,7 +16,8 @@ type Buckets interface {
 	HeadBucket(ctx context.Context, name string) (object.BucketInfo, error)
 	ListBuckets(ctx context.Context, prefix, after string, limit int) (page []object.BucketInfo, more bool, err error)
 	Usage(ctx context.Context, bucket string) (object.Usage, error)
-	// UsageByWriter returns a bucket's total usage and its usage per user, keyed by unique ID.
+	// UsageByWriter returns a bucket's total usage and its usage per user. The map is keyed by the
+	// user's unique ID.
 	UsageByWriter(ctx context.Context, bucket string) (object.Usage, map[string]object.Usage, error)
 	SetQuota(ctx context.Context, bucket string, bytes int64) error
 }
@@ -50,7 +51,7 @@ func newBucketUsage(name string, u object.Usage) BucketUsage {
 	return BucketUsage{name, u.Objects, u.Versions, u.DeleteMarkers, u.Bytes, u.Quota, u.UploadBytes}
 }
 
-// bucketPageSize is the maximum number of buckets returned per call.
+// bucketPageSize is the maximum number of buckets in one response.
 const bucketPageSize = 1000
 
 func accessCalls(listUsers func(ctx context.Context, bucket string) (permissions.BucketUsers, error)) map[string]call {

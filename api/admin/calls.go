@@ -24,15 +24,15 @@ type call struct {
 	// parameter is not silently ignored.
 	params  []string
 	mutates bool // mutating calls are logged
-	// parseBody parses the request body. It is nil if the call takes no body. Secrets are sent in
-	// the body because query parameters are logged, so the errors that parseBody returns must not
-	// quote the body.
+	// parseBody parses the request body. It is nil if the endpoint takes no body. Its errors must
+	// not quote the body, which can contain secrets. (Secrets are sent in the body because query
+	// parameters are logged.)
 	parseBody     func(text []byte) (any, error)
 	status        int  // HTTP status on success; 0 means 200
 	returnsSecret bool // the response contains a new secret key
 }
 
-// operatorCalls returns the calls that operate on drives, nodes and background tasks.
+// operatorCalls returns the endpoints that manage drives, nodes and background tasks.
 func operatorCalls(o Operator) map[string]call {
 	return map[string]call{
 		"GET status": {handle: func(ctx context.Context, _ url.Values) (any, error) { return o.Status(ctx), nil }},
@@ -42,7 +42,7 @@ func operatorCalls(o Operator) map[string]call {
 			return o.FinishUpgrade(ctx)
 		}),
 
-		// The GET variants preview the effect of the corresponding POST calls.
+		// Each GET endpoint previews the effect of the POST endpoint with the same path.
 		"GET drives/add": {params: []string{"node", "path"}, handle: func(ctx context.Context, q url.Values) (any, error) {
 			return o.Locate(ctx, q.Get("node"), q.Get("path"))
 		}},
@@ -86,15 +86,15 @@ func operatorCalls(o Operator) map[string]call {
 	}
 }
 
-// maxSeconds is the upper limit for parameters in seconds. It prevents overflow in the conversion
-// to time.Duration.
+// maxSeconds is the upper limit for parameters that hold a number of seconds. It prevents overflow
+// in the conversion to time.Duration.
 const maxSeconds = 1 << 33
 
 func mutatingCall(params []string, handle func(context.Context, url.Values) (any, error)) call {
 	return call{handle: handle, params: params, mutates: true}
 }
 
-// withSecretResponse marks c as returning a new secret key.
+// withSecretResponse marks c as an endpoint whose response contains a new secret key.
 func withSecretResponse(c call) call {
 	c.returnsSecret = true
 	return c
@@ -120,8 +120,8 @@ func dataLossCall(param string, remove func(ctx context.Context, name, cluster s
 	})
 }
 
-// scrubCall returns the call that starts a scrub. It responds with 202 without waiting for the
-// scrub to finish.
+// scrubCall returns the endpoint that starts a scrub. The endpoint responds with 202 without
+// waiting for the scrub to finish.
 func scrubCall(startScrub func(ctx context.Context, deep bool) (operations.StartResult, error)) call {
 	c := mutatingCall([]string{"deep"}, func(ctx context.Context, q url.Values) (any, error) {
 		deep, err := boolParam(q, "deep")
@@ -157,7 +157,7 @@ func boolParam(q url.Values, name string) (bool, error) {
 	return b, nil
 }
 
-// serve looks up the requested call and executes it on behalf of an authenticated user.
+// serve looks up the requested endpoint and runs its handler on behalf of an authenticated user.
 func (s *Server) serve(w http.ResponseWriter, r *http.Request, user string) {
 	route := strings.TrimPrefix(r.URL.Path, Prefix)
 	method := r.Method
@@ -234,8 +234,8 @@ func checkParams(q url.Values, allowed []string) error {
 	return nil
 }
 
-// loggableParams returns the query parameters other than the X-Amz-* signature parameters. They are
-// safe to log because secrets are sent only in the body.
+// loggableParams returns the query parameters without the X-Amz-* signature parameters. The result
+// is safe to log, because secrets are sent only in the body.
 func loggableParams(q url.Values) map[string]string {
 	all := map[string]string{}
 	for name, values := range q {

@@ -12,9 +12,11 @@ import (
 
 // LostVersionFinder finds unreadable object versions.
 type LostVersionFinder interface {
-	// FindLostVersions scans the next page of versions in bucket, or in all buckets if bucket is
-	// empty. If confirmClusterID is the cluster's ID, it also marks unrecoverable versions as lost,
-	// which removes their references to permanently missing drives.
+	// FindLostVersions scans the next page of object versions for unreadable ones. It scans the
+	// given bucket, or all buckets if bucket is empty.
+	//
+	// If confirmClusterID is the cluster's ID, it also marks unrecoverable versions as lost. A
+	// marked version no longer references the drives that are permanently missing.
 	FindLostVersions(ctx context.Context, bucket string, cursor *object.LostCursor, confirmClusterID string) (*object.LostPage, error)
 }
 

@@ -10,8 +10,8 @@ import (
 	"holdfast/seal/kms"
 )
 
-// MasterKeys manages the keys of the built-in KMS. It is implemented by *kms.Builtin. Changes take
-// effect on other nodes when they next refresh their keys (see kms.Config).
+// MasterKeys manages the keys of the built-in KMS. It is implemented by *kms.Builtin. Another node
+// sees a change the next time it refreshes its keys (see kms.Config).
 type MasterKeys interface {
 	List(ctx context.Context) ([]kms.KeyInfo, error)
 	Create(ctx context.Context, name string) error
@@ -65,8 +65,8 @@ func masterKeyCalls(keys MasterKeys) map[string]call {
 	}
 }
 
-// kmsErrorResponse maps a KMS error to an HTTP status, error code and message. ok is false for
-// other errors.
+// kmsErrorResponse maps a KMS error to an HTTP status, error code and message. ok is false if err
+// is not a KMS error.
 func kmsErrorResponse(err error) (status int, code, message string, ok bool) {
 	switch code := kms.CodeOf(err); code {
 	case "":

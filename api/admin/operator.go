@@ -61,7 +61,7 @@ type TaskStarter interface {
 	StartScrub(ctx context.Context, deep bool) (operations.StartResult, error)
 }
 
-// Upgrader reports the progress of an upgrade and finalizes it.
+// Upgrader reports the progress of an upgrade and finalizes the upgrade.
 type Upgrader interface {
 	Upgrade(ctx context.Context) operations.Upgrade
 	FinishUpgrade(ctx context.Context) (operations.FinishResult, error)

@@ -30,8 +30,8 @@ const (
 	reviveCall   = "metadata/revive"
 )
 
-// IsRecoveryRequest reports whether r is for one of the calls that work while the metadata is
-// unavailable.
+// IsRecoveryRequest reports whether r is addressed to an endpoint that works even while the
+// metadata is unavailable.
 func IsRecoveryRequest(r *http.Request) bool {
 	route := strings.TrimPrefix(r.URL.Path, Prefix)
 	return route == metadataCall || route == reviveCall

@@ -23,8 +23,8 @@ type Sources interface {
 // SourceList is the response to GET replication/sources.
 type SourceList struct {
 	Sources []*access.Source `json:"sources"`
-	// Refused lists the clusters whose replication requests were rejected in the last hour because
-	// they were signed with an ordinary user's key.
+	// Refused lists the clusters that had a replication request rejected in the last hour because
+	// the request was signed with an ordinary user's key.
 	Refused []access.RejectedSource `json:"refused"`
 }
 

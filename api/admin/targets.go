@@ -32,8 +32,8 @@ func replicationScansCall(r Replication) call {
 	return call{handle: func(ctx context.Context, _ url.Values) (any, error) { return r.Report(ctx) }}
 }
 
-// replicationTallyCall returns the call that counts versions by replication status. Each request
-// scans for a limited time and returns a cursor.
+// replicationTallyCall returns the endpoint that counts object versions by replication status. Each
+// request scans for a limited time and returns a cursor from which the next request can resume.
 func replicationTallyCall(r Replication) call {
 	return call{params: []string{"bucket", "after"}, handle: func(ctx context.Context, q url.Values) (any, error) {
 		return r.Tally(ctx, q.Get("bucket"), q.Get("after"))

@@ -21,7 +21,8 @@ type Tokens interface {
 
 var _ Tokens = (*access.Store)(nil)
 
-// TokenTest describes a token and the access that it grants.
+// TokenTest is the response to oidc/test. It describes a token and the access that the token
+// grants.
 type TokenTest struct {
 	Issuer   string              `json:"issuer"`
 	Subject  string              `json:"subject"`

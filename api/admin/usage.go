@@ -16,7 +16,7 @@ import (
 	"holdfast/object"
 )
 
-// OwnedUsage is the usage of a bucket together with its owner.
+// OwnedUsage holds a bucket's usage and the bucket's owner.
 type OwnedUsage struct {
 	BucketUsage
 	Owner string      `json:"owner"`           // canonical ID of an account
@@ -32,8 +32,8 @@ type UserUsage struct {
 	Bytes    int64  `json:"bytes"`
 }
 
-// UsagePage is one page of bucket usage, sorted by name. After is the cursor for the next page, and
-// is empty on the last page.
+// UsagePage holds the usage of one page of buckets, sorted by bucket name. After is the cursor for
+// the next page, and is empty on the last page.
 type UsagePage struct {
 	Buckets []OwnedUsage `json:"buckets"`
 	After   string       `json:"after,omitempty"`
@@ -57,8 +57,8 @@ func growthCalls(g Growth) map[string]call {
 }
 
 const (
-	// usagePageSize is the number of buckets per usage call. Each bucket requires a query to every
-	// metadata group.
+	// usagePageSize is the maximum number of buckets in one usage response. Computing a bucket's
+	// usage requires a query to every metadata group.
 	usagePageSize = 200
 	// maxConcurrentUsage is the number of buckets queried in parallel.
 	maxConcurrentUsage = 8
@@ -99,8 +99,8 @@ func writerARN(ctx context.Context, accounts Accounts, id string) (string, error
 	return arn, err
 }
 
-// listUsage returns the usage of the next page of buckets, broken down by user if accounts is not
-// nil. It omits buckets that are deleted concurrently.
+// listUsage returns the usage of the next page of buckets. If accounts is not nil, the usage is
+// broken down by user. Buckets that are deleted during the listing are omitted.
 func listUsage(ctx context.Context, buckets Buckets, accounts Accounts, prefix, after string) (*UsagePage, error) {
 	length := usagePageSize
 	if accounts != nil {

@@ -13,7 +13,7 @@ import (
 type contextKey struct{}
 
 // EntryFromContext returns the audit entry that Serve attached to ctx, so that a handler can fill
-// in the details. If ctx has no entry, it returns a new one that is never logged.
+// in the details. If ctx has no entry, it returns an empty entry that is never logged.
 func EntryFromContext(ctx context.Context) *audit.Entry {
 	if e, ok := ctx.Value(contextKey{}).(*audit.Entry); ok {
 		return e
@@ -46,7 +46,7 @@ func (r *responseRecorder) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// Serve passes a request to h and writes an audit entry for it.
+// Serve passes r to h and writes an audit entry for the request.
 func Serve(l *audit.Log, w http.ResponseWriter, r *http.Request, clientAddr string, h http.Handler) {
 	if !l.Enabled() {
 		h.ServeHTTP(w, r)

@@ -14,15 +14,18 @@ import (
 )
 
 const (
-	// lookupTimeout limits how long a failed request spends checking whether an access key exists.
+	// lookupTimeout limits the time spent checking whether the access key in a failed request
+	// exists.
 	lookupTimeout = 200 * time.Millisecond
-	// maxCallName is the longest call name that is logged, in bytes. Real names are shorter.
+	// maxCallName is the maximum length in bytes of an operation name in the audit log. All valid
+	// names are shorter.
 	maxCallName = 64
-	// redacted replaces text that may be a secret key.
+	// redacted is logged in place of text that may be a secret key.
 	redacted = "REDACTED"
 )
 
-// SetCaller records a caller whose signature was verified. It ignores anonymous callers.
+// SetCaller records in e the identity of a caller whose signature has been verified. It does
+// nothing if the caller is anonymous.
 func SetCaller(e *audit.Entry, accessKey string, caller *access.Identity) {
 	if caller.Type == policy.Anonymous {
 		return
@@ -31,13 +34,15 @@ func SetCaller(e *audit.Entry, accessKey string, caller *access.Identity) {
 	e.ParentKeys, e.Issuer, e.Subject = caller.Lineage.Keys, caller.Lineage.Issuer, caller.Lineage.Subject
 }
 
-// SetClaimedKey records the access key specified in a request whose signature was not verified.
+// SetClaimedKey records in e the access key that r claims to be signed with. It is used for
+// requests whose signature has not been verified.
 func SetClaimedKey(e *audit.Entry, r *http.Request, lookup sigv4.Lookup) {
 	e.ClaimedAccessKey = redactKeyID(r.Context(), lookup, sigv4.ClaimedKey(r))
 }
 
-// SetAdminCall records the call name and the caller in the audit entry of an admin API request,
-// even if the request will be rejected. id is the zero value if authentication failed.
+// SetAdminCall records the operation name and the caller in the audit entry of an admin API
+// request. It does so even if the request will be rejected. If authentication failed, id is the
+// zero value.
 func SetAdminCall(r *http.Request, name string, id sigv4.Identity, isOperator bool, lookup sigv4.Lookup) {
 	e, on := r.Context().Value(contextKey{}).(*audit.Entry)
 	if !on {
@@ -54,8 +59,8 @@ func SetAdminCall(r *http.Request, name string, id sigv4.Identity, isOperator bo
 	}
 }
 
-// redactKeyID returns text if it is empty or recognized as an access key ID, and "REDACTED"
-// otherwise. This protects clients that send their secret key in place of the ID by mistake.
+// redactKeyID returns text if it is empty or is recognized as an access key ID. Otherwise it
+// returns "REDACTED", because a client may have sent its secret key in place of the ID by mistake.
 func redactKeyID(ctx context.Context, lookup sigv4.Lookup, text string) string {
 	if text == "" {
 		return ""
@@ -68,9 +73,9 @@ func redactKeyID(ctx context.Context, lookup sigv4.Lookup, text string) string {
 	return redacted
 }
 
-// RedactKeyArgument prepares the access key argument of a failed call for logging. It returns text
-// and err unchanged if text is recognized as an access key ID. Otherwise text may be a secret key,
-// and it is redacted in both results.
+// RedactKeyArgument makes the access key argument of a failed request safe to log. If text is
+// recognized as an access key ID, it returns text and err unchanged. Otherwise text may be a secret
+// key, so it is redacted from both the returned string and the returned error.
 func RedactKeyArgument(ctx context.Context, lookup sigv4.Lookup, text string, err error) (string, error) {
 	id := redactKeyID(ctx, lookup, text)
 	if id != text {
@@ -79,8 +84,8 @@ func RedactKeyArgument(ctx context.Context, lookup sigv4.Lookup, text string, er
 	return id, err
 }
 
-// CallName returns the name of a call for the audit log, in the form "api:call". Because the call
-// argument comes from the client, an invalid value is replaced by "Unknown".
+// CallName returns the name of an operation for the audit log, in the form "api:call". The value of
+// call comes from the client, so it is replaced with "Unknown" if it is invalid.
 func CallName(api, call string) string {
 	const allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/-_?"
 	if call == "" || len(call) > maxCallName || strings.Trim(call, allowed) != "" {
@@ -89,8 +94,8 @@ func CallName(api, call string) string {
 	return api + ":" + call
 }
 
-// SetError records the error code of a response in its audit entry. It does nothing unless w is the
-// writer that Serve passed to the handler.
+// SetError records a response's error code in the request's audit entry. It does nothing unless w
+// is the writer that Serve passed to the handler.
 func SetError(w http.ResponseWriter, code string) {
 	if out, ok := w.(*responseRecorder); ok {
 		out.entry.Error = code

@@ -41,7 +41,7 @@ type Settings struct {
 	Version string `json:"version"`
 }
 
-// file is a static file with its precomputed ETag and gzip encoding.
+// file holds a static file, together with its precomputed ETag and gzip-compressed content.
 type file struct {
 	contentType string
 	etag        string
@@ -54,7 +54,8 @@ type Handler struct {
 	provider string
 }
 
-// New returns a Handler with all files loaded and compressed, which takes a few milliseconds.
+// New loads and compresses all of the console's files, and returns a Handler that serves them. This
+// takes a few milliseconds.
 func New(cfg Config) (*Handler, error) {
 	h := &Handler{files: map[string]*file{}, provider: cfg.Provider}
 	err := fs.WalkDir(web, "web", func(name string, d fs.DirEntry, err error) error {

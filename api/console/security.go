@@ -7,10 +7,13 @@ import (
 )
 
 // contentSecurityPolicy allows the page to load only its own files and to connect only to its own
-// server. OWN is a placeholder for the console's path, because 'self' would also match stored
-// objects. Downloads start in a hidden frame. Previews are blobs with non-executable content types,
-// and they inherit this policy. Trusted Types prevents strings from being used as markup or script
-// URLs, except in the modules that own the two named policies.
+// server. OWN is a placeholder for the console's path. The source 'self' would be too broad,
+// because it also matches stored objects.
+//
+// Frames are allowed because downloads start in a hidden frame. Previews are blobs with
+// non-executable content types, and they inherit this policy. Trusted Types prevents strings from
+// being used as markup or script URLs. The only exceptions are the modules that own the two Trusted
+// Types policies listed here.
 const contentSecurityPolicy = "default-src 'none'; script-src OWN; style-src OWN; img-src OWN blob:; worker-src OWN; frame-src 'self' blob:; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types holdfast-xml holdfast-worker; " +
 	"connect-src 'self'"
@@ -33,7 +36,7 @@ func setSecurityHeaders(h http.Header, host, provider string) {
 	h.Set("Content-Security-Policy", strings.TrimSpace(strings.ReplaceAll(contentSecurityPolicy, "OWN", consoleSource(host))+" "+provider))
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "no-referrer")
-	// If another page on the same host opens the console, that page must not be able to script it.
+	// Prevent another page on the same host from opening the console and then scripting it.
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
 	h.Set("Permissions-Policy", "camera=(), geolocation=(), microphone=()")

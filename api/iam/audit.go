@@ -57,12 +57,12 @@ var auditedParams = []string{
 	"RoleArn", "RoleSessionName", "DurationSeconds", parameterProvider, "Url", "ClientID",
 }
 
-// parameterKey is the name of the parameter that holds an access key ID. If a call fails, the
-// client may have sent a secret key in it by mistake.
+// parameterKey is the name of the parameter that holds an access key ID. In a failed request, the
+// parameter may hold a secret key that the client sent by mistake.
 const parameterKey = "AccessKeyId"
 
-// maxAuditParamLen is the length in bytes to which audited parameters are truncated, so that an
-// oversized value cannot cause the entry to be dropped.
+// maxAuditParamLen is the maximum length in bytes of a parameter in an audit entry. Longer values
+// are truncated, so that they cannot cause the entry to be dropped.
 const maxAuditParamLen = 1024
 
 // fillAuditEntry adds the operation, caller and parameters to the request's audit entry.
@@ -93,8 +93,8 @@ func (c *call) fillAuditEntry(err error) {
 	}
 }
 
-// recordBearer adds the issuer and subject of a verified identity provider token to the audit
-// entry.
+// recordBearer records in the audit entry the issuer and subject of a verified token from an
+// identity provider.
 func (c *call) recordBearer(b *access.Bearer) {
 	e, from := auditing.EntryFromContext(c.ctx), b.Lineage()
 	e.Issuer, e.Subject = from.Issuer, from.Subject

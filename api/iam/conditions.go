@@ -10,9 +10,9 @@ import (
 	"holdfast/identity/policy"
 )
 
-// conditionKeys returns the policy condition keys for a request on a resource with the given tags.
-// The result must include every key that applies to the operation, because a Deny statement that
-// tests a missing key has no effect.
+// conditionKeys returns the condition keys used to evaluate policies for the request. tags holds
+// the tags of the target resource. The result must include every key that applies to the operation,
+// because a Deny statement has no effect if the key that it tests is missing.
 func (c *call) conditionKeys(tags []access.Tag) map[string][]string {
 	address, secure := c.s.cfg.ClientInfo(c.r)
 	keys := map[string][]string{"aws:securetransport": {strconv.FormatBool(secure)}}
@@ -32,8 +32,8 @@ func (c *call) conditionKeys(tags []access.Tag) map[string][]string {
 	return keys
 }
 
-// addRequestTagKeys adds the condition keys for tags that the request sets or removes. It ignores
-// the error for an oversized tag list, because the handler rejects such a request later.
+// addRequestTagKeys adds the condition keys for the tags that the request sets or removes. It does
+// not fail if the tag list is too long, because the handler rejects such a request later.
 func (c *call) addRequestTagKeys(keys map[string][]string) {
 	set, _ := c.tagsParam()
 	for _, t := range set {
@@ -46,8 +46,9 @@ func (c *call) addRequestTagKeys(keys map[string][]string) {
 	}
 }
 
-// unsupportedParams lists unimplemented parameters that would restrict permissions, require a
-// second factor or refer to another AWS service.
+// unsupportedParams lists parameters that are not implemented and cannot safely be ignored. Each of
+// them restricts permissions, requires a second authentication factor or refers to another AWS
+// service.
 var unsupportedParams = [...]string{"ContextProvider", "IdentityCenterInstanceArn", "PermissionsBoundary", "ProvidedContexts", "SerialNumber", "SourceIdentity", "TokenCode", "TransitiveTagKeys"}
 
 // rejectUnsupportedParams returns an error if the request has a parameter that would be unsafe to

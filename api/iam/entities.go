@@ -149,8 +149,8 @@ func (c *call) listTags(k access.Kind) error {
 	return writePage(c, "Tags", e.Tags, tagName, c.writeTag)
 }
 
-// getUser implements GetUser. If the request has no UserName, it describes the caller, who may be
-// the root user.
+// getUser implements GetUser. If the request has no UserName, the response describes the caller,
+// who may be the root user.
 func (c *call) getUser() error {
 	if c.param("UserName") == "" {
 		switch {
@@ -247,7 +247,7 @@ func (c *call) getRole() error {
 	return err
 }
 
-// modifyRole updates the role specified in the request by passing it to the modify function.
+// modifyRole applies modify to the role specified in the request and stores the result.
 func (c *call) modifyRole(modify func(e *access.Entity)) error {
 	e, err := c.requestedEntity(access.Role)
 	if err != nil {

@@ -15,8 +15,8 @@ import (
 const (
 	defaultItems = 100
 	maxItems     = 1000
-	// maxMembers is the maximum length of a list parameter. It is higher than any valid request
-	// needs.
+	// maxMembers is the maximum number of members in a list parameter. No valid request reaches
+	// this limit.
 	maxMembers = 100
 )
 
@@ -45,7 +45,8 @@ func (c *call) requiredParam(name string) (string, error) {
 	return v, nil
 }
 
-// policyParam returns a required policy document, converted to UTF-8 without a byte order mark.
+// policyParam returns the policy document in a required parameter. The document is converted to
+// UTF-8, and any byte order mark is removed.
 func (c *call) policyParam(name string) (string, error) {
 	v, err := c.requiredParam(name)
 	if err != nil {
@@ -104,7 +105,7 @@ func (c *call) tagUpdater() (func(have []access.Tag) []access.Tag, error) {
 	return func(have []access.Tag) []access.Tag { return edit(have, tags) }, err
 }
 
-// writePage writes the requested page of a list, sorted case-insensitively by name, followed by the
+// writePage sorts items by name, ignoring case, and writes the requested page. It then writes the
 // marker for the next page.
 func writePage[T any](c *call, element string, items []T, nameOf func(T) string, writeItem func(T)) error {
 	part, next, err := c.paginate(len(items), func(i int) string { return nameOf(items[i]) })
@@ -120,9 +121,9 @@ func writePage[T any](c *call, element string, items []T, nameOf func(T) string,
 	return nil
 }
 
-// paginate sorts n items case-insensitively by name and returns the indexes of the items on the
-// page selected by the Marker and MaxItems parameters. nextMarker identifies the following page,
-// and is empty on the last page.
+// paginate sorts n items by name, ignoring case, and returns the indexes of the items on the
+// requested page. The Marker and MaxItems parameters select the page. nextMarker identifies the
+// following page, and is empty on the last page.
 func (c *call) paginate(n int, nameAt func(i int) string) (indexes []int, nextMarker string, err error) {
 	limit := defaultItems
 	if v := c.param("MaxItems"); v != "" {

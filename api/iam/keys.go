@@ -8,8 +8,8 @@ import (
 	"holdfast/identity/access"
 )
 
-// keyOwner returns the name of the user whose keys the request refers to, or "" for the account's
-// root user.
+// keyOwner returns the name of the user whose access keys the request operates on. It returns ""
+// for the account's root user.
 func (c *call) keyOwner() (string, error) {
 	switch name := c.param("UserName"); {
 	case name != "":
@@ -26,8 +26,8 @@ func (c *call) keyOwner() (string, error) {
 	return c.caller.Name, nil
 }
 
-// parameterExpiration is a Holdfast extension that sets the expiry of an access key. Without it, a
-// key is valid until deleted.
+// parameterExpiration is the name of the parameter that sets the expiry time of an access key. It
+// is a Holdfast extension. A key created without this parameter is valid until it is deleted.
 const parameterExpiration = "Expiration"
 
 func (c *call) createAccessKey() error {
@@ -147,9 +147,9 @@ func (c *call) requestedKey() (*access.Key, *access.Entity, error) {
 	return k, owner, err
 }
 
-// keyOwnerResource returns the owner of the requested access key as the resource to authorize. This
-// lets users who manage their own keys look up when a key was last used. An AccessDenied error does
-// not reveal the owner.
+// keyOwnerResource returns the owner of the requested access key, as the resource against which the
+// request is authorized. A user who is allowed to manage their own keys can therefore look up when
+// one of them was last used. If access is denied, the error does not reveal the owner.
 func keyOwnerResource(c *call) (resource, error) {
 	k, owner, err := c.requestedKey()
 	// If the key is invalid or unknown, authorize against "*". The handler then reports the error,

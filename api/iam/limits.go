@@ -8,18 +8,20 @@ import (
 	"holdfast/identity/policy"
 )
 
-// Credentials must not create credentials with more permissions or a longer life. The checks in
-// this file enforce that, whatever the caller's policies allow:
+// Credentials must not create credentials that have more permissions or a longer lifetime than
+// their own. The checks in this file enforce the following rules, regardless of the caller's
+// policies:
 //
-//   - A session of a user or of a root cannot call IAM. AWS requires MFA for that, which Holdfast
-//     does not have.
-//   - A key or session that has its own policy cannot assume a role or change IAM data, because
-//     the policy would not apply to the keys, roles and identity providers that result.
-//   - Credentials pass their expiry on to the sessions and keys that they create.
+//   - A session that a user or root user created for itself cannot call IAM. AWS allows this only
+//     with MFA, which Holdfast does not support.
+//   - A key or session that has its own policy cannot assume a role or change IAM data. That policy
+//     would not apply to the resulting keys, roles and identity providers.
+//   - New sessions and keys expire no later than the credentials that created them.
 //
-// As on AWS, a role session without a session policy can administer IAM if the role allows it. The
-// keys that it creates expire with the credentials that assumed the role, not with the session.
-// Otherwise an administrator who signs in with OpenID Connect could not give a user a lasting key.
+// As on AWS, a role session without a session policy can administer IAM if the role allows it. Keys
+// created by such a session expire with the credentials that assumed the role, not with the
+// session. Otherwise an administrator who signs in with OpenID Connect could not give a user a
+// long-lived key.
 
 // checkIAMCaller returns an error if op is not allowed with the type of credentials that signed the
 // request.
@@ -56,8 +58,8 @@ func (c *call) restrictedCredentialsError() error {
 		"be limited by that policy. Use a user or role with the required permissions instead.", c.action)
 }
 
-// maxKeyExpiry returns the latest expiry time allowed for access keys that the caller creates,
-// directly or through a role. It returns the zero time if there is no limit.
+// maxKeyExpiry returns the latest expiry time that the caller may give to a new access key, whether
+// it creates the key directly or through a role. It returns the zero time if there is no limit.
 func (c *call) maxKeyExpiry() time.Time {
 	if who := c.caller; isOwnSession(who) && (who.Ends.IsZero() || who.Expires.Before(who.Ends)) {
 		return who.Expires

@@ -19,8 +19,8 @@ func operationTable() map[string]operation {
 
 		"iam GetAccountSummary":  {handle: (*call).getAccountSummary},
 		"iam ListAccountAliases": {handle: (*call).listAccountAliases},
-		// Holdfast does not support these resources, but tools query them before deleting a user or
-		// role.
+		// Holdfast does not support these kinds of resources, but client tools list them before
+		// deleting a user or role.
 		"iam ListInstanceProfilesForRole":    {handle: emptyListHandler(access.Role, "InstanceProfiles"), resource: entityResource(access.Role)},
 		"iam ListMFADevices":                 {handle: emptyListHandler(access.User, "MFADevices"), resource: userOrCallerResource},
 		"iam ListVirtualMFADevices":          {handle: emptyListHandler(access.User, "VirtualMFADevices")},
@@ -117,7 +117,7 @@ func addEntityOperations(ops map[string]operation, k access.Kind) {
 	add("List"+name+"Tags", (*call).listTags, one, false)
 }
 
-// resource is the target of an operation, for policy evaluation.
+// resource describes the target of an operation. Policies are evaluated against it.
 type resource struct {
 	arn        string
 	tags       []access.Tag
@@ -127,8 +127,9 @@ type resource struct {
 // anyResource is the ARN used to authorize operations that have no specific resource.
 const anyResource = "*"
 
-// entityResource returns a resolver for the user, group or role specified in the request. If the
-// entity does not exist, the resolver returns the ARN that it would be created with.
+// entityResource returns a function that resolves the user, group or role specified in the request.
+// If the entity does not exist, the function returns the ARN that the entity would have if it were
+// created.
 func entityResource(k access.Kind) func(*call) (resource, error) {
 	return func(c *call) (resource, error) { return c.resolveEntityResource(k, c.param(kindTitle(k)+"Name")) }
 }
@@ -154,15 +155,16 @@ func userOrCallerResource(c *call) (resource, error) {
 	return c.resolveEntityResource(access.User, name)
 }
 
-// pathPrefixResource returns a resolver for all resources of a kind under the request's PathPrefix.
+// pathPrefixResource returns a function that resolves a request to all resources of the given kind
+// under the request's PathPrefix.
 func pathPrefixResource(kind string) func(*call) (resource, error) {
 	return func(c *call) (resource, error) {
 		return resource{arn: access.ARN(c.account, kind, pathOrRoot(c.param("PathPrefix")), "")}, nil
 	}
 }
 
-// policyResource returns the managed policy specified in the request. An invalid or unknown ARN is
-// left for the handler to reject.
+// policyResource returns the resource for the managed policy specified in the request. It does not
+// reject an invalid or unknown ARN, because the handler does so.
 func policyResource(c *call) (resource, error) {
 	r := resource{arn: c.param("PolicyArn")}
 	m, err := c.s.cfg.Store.Policy(c.ctx, c.account, r.arn)

@@ -10,20 +10,21 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// maxOwnSessionDuration is the maximum duration of a session created by AssumeRole without a role.
-// It matches MinIO. The store applies a shorter limit to root sessions.
+// maxOwnSessionDuration is the maximum duration of a session created by an AssumeRole request that
+// specifies no role. The value is the same as in MinIO. Package access applies a shorter limit to
+// sessions of the root user.
 const maxOwnSessionDuration = 7 * 24 * time.Hour
 
-// assumeWithoutRole implements AssumeRole without a RoleArn, as sent by MinIO clients. It creates a
-// session for the caller, optionally restricted by a policy. The session is valid only as long as
-// the caller's access key.
+// assumeWithoutRole handles an AssumeRole request that has no RoleArn. MinIO clients send such
+// requests. It creates a session for the caller, optionally restricted by a policy. The session is
+// valid only while the caller's access key is valid.
 func (c *call) assumeWithoutRole() error {
 	if c.caller.Temporary {
 		return apiError(codeAccessDenied, "Cannot call AssumeRole without RoleArn with session credentials")
 	}
 	for name := range c.form.Values {
-		// Session tags affect authorization. They require permission from a trust policy, which
-		// only roles have.
+		// Session tags affect authorization, so a trust policy must allow them. Only roles have
+		// trust policies.
 		if strings.HasPrefix(name, "Tags.") {
 			return apiError(codeInvalidParameter, "Only role sessions can have tags. Remove the parameter %.40s.", name)
 		}

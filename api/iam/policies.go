@@ -11,8 +11,8 @@ import (
 	"holdfast/identity/access"
 )
 
-// entityAndPolicyParam returns the entity specified in the request and the value of the required
-// parameter that identifies a policy.
+// entityAndPolicyParam returns the entity specified in the request and the value of the named
+// parameter. The parameter identifies a policy and is required.
 func (c *call) entityAndPolicyParam(k access.Kind, parameter string) (*access.Entity, string, error) {
 	p, err := c.requiredParam(parameter)
 	if err != nil {
@@ -82,7 +82,8 @@ func (c *call) detachPolicy(k access.Kind) error {
 	return c.s.cfg.Store.Detach(c.ctx, c.account, k, e.Name, arn)
 }
 
-// listAttachedPolicies lists the managed policies attached to an entity, omitting deleted ones.
+// listAttachedPolicies lists the managed policies attached to an entity. It omits policies that
+// have been deleted.
 func (c *call) listAttachedPolicies(k access.Kind) error {
 	e, err := c.requestedEntity(k)
 	if err != nil {
@@ -168,8 +169,9 @@ func (c *call) getPolicy() error {
 	return err
 }
 
-// filtersForBoundaries reports whether the request lists only policies used as permissions
-// boundaries. Holdfast does not support permissions boundaries, so such a list is always empty.
+// filtersForBoundaries reports whether the request asks only for policies that are used as
+// permissions boundaries. Holdfast does not support permissions boundaries, so the result of such a
+// request is always empty.
 func (c *call) filtersForBoundaries() (bool, error) {
 	switch v := c.param("PolicyUsageFilter"); v {
 	case "", "PermissionsPolicy":
@@ -181,7 +183,8 @@ func (c *call) filtersForBoundaries() (bool, error) {
 	}
 }
 
-// listPolicies implements ListPolicies. Scope is All, AWS (the built-in policies) or Local.
+// listPolicies implements ListPolicies. The Scope parameter is "All", "AWS" (the built-in policies)
+// or "Local".
 func (c *call) listPolicies() error {
 	scope := c.param("Scope")
 	if scope != "" && scope != "All" && scope != "AWS" && scope != "Local" {

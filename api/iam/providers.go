@@ -10,7 +10,7 @@ import (
 
 const parameterProvider = "OpenIDConnectProviderArn"
 
-// addProviderOperations adds the operations on OpenID Connect providers.
+// addProviderOperations adds to ops the operations that manage OpenID Connect providers.
 func addProviderOperations(ops map[string]operation) {
 	add := func(action string, do func(*call) error, changes bool) {
 		ops["iam "+action] = operation{handle: do, resource: providerResource, mutates: changes}
@@ -27,8 +27,8 @@ func addProviderOperations(ops map[string]operation) {
 	add("ListOpenIDConnectProviderTags", (*call).listProviderTags, false)
 }
 
-// providerResource returns the provider specified in the request. An invalid or unknown ARN is left
-// for the handler to reject.
+// providerResource returns the resource for the provider specified in the request. It does not
+// reject an invalid or unknown ARN, because the handler does so.
 func providerResource(c *call) (resource, error) {
 	r := resource{arn: c.param(parameterProvider)}
 	p, err := c.s.cfg.Store.Provider(c.ctx, c.account, r.arn)
@@ -54,8 +54,8 @@ func (c *call) issuerParam() (string, error) {
 	return issuer, nil
 }
 
-// newProviderResource returns the provider that the request would create. An invalid URL is left
-// for the handler to reject.
+// newProviderResource returns the resource for the provider that the request would create. It does
+// not reject an invalid URL, because the handler does so.
 func newProviderResource(c *call) (resource, error) {
 	issuer, err := c.issuerParam()
 	if err != nil {

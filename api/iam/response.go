@@ -92,7 +92,7 @@ func (r *response) writeElement(name string, writeContent func()) {
 	r.Close(name)
 }
 
-// writeDate writes t with a precision of one second, as IAM does. It omits a zero time.
+// writeDate writes t with a precision of one second, as IAM does. It writes nothing if t is zero.
 func (r *response) writeDate(name string, t time.Time) {
 	if !t.IsZero() {
 		r.Elem(name, t.UTC().Format("2006-01-02T15:04:05Z"))

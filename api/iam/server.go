@@ -29,14 +29,14 @@ const (
 )
 
 const (
-	// maxBody is the maximum size of a form in bytes. It leaves space for a 6 KiB managed policy,
-	// which URL encoding can triple in size, and for the ten tags and policies of a session
-	// request.
+	// maxBody is the maximum size of a form in bytes. It is large enough for a 6 KiB managed
+	// policy, even if URL encoding triples the size. It is also large enough for a session request
+	// with ten tags and policies.
 	maxBody = 256 << 10
 	// callTimeout limits the duration of an operation.
 	callTimeout = 30 * time.Second
-	// maxParameters is the maximum number of parameters in a form. A request with 50 tags needs
-	// about 100.
+	// maxParameters is the maximum number of parameters in a form. A request with 50 tags has about
+	// 100 parameters.
 	maxParameters = 1000
 	// parameterOverhead is the memory used by a parsed parameter in addition to its text, in bytes.
 	parameterOverhead = 256
@@ -59,8 +59,8 @@ type Config struct {
 	// CanSendSecrets reports whether the response to a request may contain a new secret key. The
 	// default allows TLS and loopback connections.
 	CanSendSecrets func(r *http.Request) bool
-	// Audit is the node's audit log, or nil. If audit logging is required, mutating operations are
-	// rejected while the log cannot be written.
+	// Audit is the node's audit log, or nil. If audit logging is required and the log cannot be
+	// written, mutating operations are rejected.
 	Audit *audit.Log
 	// Logger receives an entry for each change and each internal error.
 	Logger *slog.Logger
@@ -111,8 +111,8 @@ func New(cfg Config) (*Server, error) {
 	}, nil
 }
 
-// formMemorySize returns the memory needed for a form of the given length. It covers the raw body,
-// a string copy and the decoded parameters.
+// formMemorySize returns the memory needed to process a form of the given length. This includes the
+// raw body, a copy of the body as a string, and the decoded parameters.
 func formMemorySize(length int64) int64 {
 	return 3*length + min(length, maxParameters)*parameterOverhead
 }
@@ -126,8 +126,8 @@ func IsSignedRequest(r *http.Request) bool {
 
 // operation describes one IAM or STS action.
 type operation struct {
-	// resource resolves the resource to authorize. If it is nil, "*" is used. It must not reveal
-	// whether the resource exists.
+	// resource returns the resource against which the request is authorized. If the function is
+	// nil, the resource is "*". The function must not reveal whether the resource exists.
 	resource func(c *call) (resource, error)
 	handle   func(c *call) error
 	// skipAuthorization is set if any authenticated caller is allowed (GetCallerIdentity), or if
@@ -239,7 +239,8 @@ func (c *call) authenticate(body []byte) error {
 }
 
 // parseForm parses the parameters from the body of a POST or the query string of a GET. For an
-// unsigned POST it reads both, because MinIO clients put parameters in the query string.
+// unsigned POST it reads both the body and the query string, because MinIO clients put parameters
+// in the query string.
 func (c *call) parseForm(body []byte) error {
 	text := string(body)
 	if c.r.Method == http.MethodGet {

@@ -13,11 +13,12 @@ import (
 // maxSimulatedPairs is the maximum number of (action, resource) pairs evaluated per request.
 const maxSimulatedPairs = 1000
 
-// unsupportedSimulationParams lists unimplemented parameters that would affect the result.
+// unsupportedSimulationParams lists parameters that would affect the result of a simulation but are
+// not implemented.
 var unsupportedSimulationParams = []string{"CallerArn", "OrderedOrganizationPolicyInputList", "PermissionsBoundaryPolicyInputList", "ResourceHandlingOption", "ResourceOwner"}
 
-// simulateCustomPolicy evaluates policies without storing them. Policy editors use it to validate a
-// document as it is typed.
+// simulateCustomPolicy evaluates policies without storing them. Policy editors use this operation
+// to validate a document while the user types.
 func (c *call) simulateCustomPolicy() error {
 	for name := range c.form.Values {
 		first, _, _ := strings.Cut(name, ".")

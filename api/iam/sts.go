@@ -45,7 +45,7 @@ func (c *call) getAccountSummary() error {
 	return nil
 }
 
-// listAccountAliases returns the account's name as its only alias.
+// listAccountAliases implements ListAccountAliases. An account's only alias is its name.
 func (c *call) listAccountAliases() error {
 	return writePage(c, "AccountAliases", []string{c.caller.Account.Name}, func(s string) string { return s }, func(s string) { c.out.Elem("member", s) })
 }
@@ -117,8 +117,9 @@ func (c *call) getSessionToken() error {
 	return err
 }
 
-// assumeRole creates a role session if the role's trust policy and the caller's policies allow it.
-// A nonexistent role results in the same AccessDenied error as a forbidden one.
+// assumeRole creates a role session if both the role's trust policy and the caller's policies allow
+// it. If the role does not exist, the caller gets the same AccessDenied error as for a role that it
+// may not assume.
 func (c *call) assumeRole() error {
 	if !c.form.Has("RoleArn") {
 		return c.assumeWithoutRole()
@@ -153,8 +154,8 @@ func (c *call) assumeRole() error {
 	terms.KeyExpires, terms.NotAfter = c.maxKeyExpiry(), c.caller.Expires
 	terms.Lineage = c.caller.Lineage.Extend(c.accessKey)
 	s, err := c.s.cfg.Store.NewRoleSession(c.ctx, role, terms)
-	// The store reports an invalid tag with IAM's error code. Translate it to the code that STS
-	// uses.
+	// The store reports an invalid tag using an IAM error code. Translate that code to its STS
+	// equivalent.
 	if e, refused := access.AsError(err); refused && e.Code == access.CodeInvalidInput {
 		return apiError(codeInvalidParameter, "%s", e.Message)
 	}

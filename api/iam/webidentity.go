@@ -13,14 +13,14 @@ import (
 const (
 	actionWebIdentity = "AssumeRoleWithWebIdentity"
 	parameterToken    = "WebIdentityToken"
-	// maxClaimSessionDuration is the maximum duration of a web identity session without a role. It
-	// matches MinIO.
+	// maxClaimSessionDuration is the maximum duration of a web identity session that has no role.
+	// The value is the same as in MinIO.
 	maxClaimSessionDuration = 7 * 24 * time.Hour
 )
 
-// IsUnsignedSTSRequest reports whether r is unsigned and looks like an STS request. It matches a
-// POST of a URL-encoded form, which S3 does not use, and a request whose query string has
-// Action=AssumeRoleWithWebIdentity.
+// IsUnsignedSTSRequest reports whether r is unsigned and looks like an STS request. A request looks
+// like one if its query string has Action=AssumeRoleWithWebIdentity, or if it is a POST of a
+// URL-encoded form. S3 does not use such forms.
 func IsUnsignedSTSRequest(r *http.Request) bool {
 	if r.Header.Get("Authorization") != "" {
 		return false
@@ -34,7 +34,8 @@ func IsUnsignedSTSRequest(r *http.Request) bool {
 	return (r.Method == http.MethodPost || r.Method == http.MethodGet) && strings.Contains(r.URL.RawQuery, "Action="+actionWebIdentity)
 }
 
-// assumeRoleWithWebIdentity creates a session for the bearer of an identity provider token.
+// assumeRoleWithWebIdentity creates a session for a caller who presents a token from an identity
+// provider.
 func (c *call) assumeRoleWithWebIdentity() error {
 	raw, err := c.requiredParam(parameterToken)
 	if err != nil {
@@ -88,7 +89,8 @@ func (c *call) assumeRoleWithWebIdentity() error {
 	return nil
 }
 
-// trustsBearer reports whether the role's trust policy allows the bearer to assume it.
+// trustsBearer reports whether the role's trust policy allows the token's bearer to assume the
+// role.
 func (c *call) trustsBearer(role *access.Entity, b *access.Bearer) bool {
 	keys := c.conditionKeys(role.Tags)
 	keys["sts:rolesessionname"] = []string{c.param("RoleSessionName")}

@@ -1,6 +1,6 @@
 // Package intake limits the memory used by small request bodies that are read in full. A request
-// reserves its memory before reading the first byte. While other requests are waiting for memory,
-// clients that send too slowly are disconnected.
+// reserves memory for its body before the first byte is read. If other requests are waiting for
+// memory, clients that send their bodies too slowly are disconnected.
 package intake
 
 import (
@@ -86,7 +86,8 @@ func (b *Body) Read(p []byte) (int, error) {
 	return b.Measure(b.ReadCloser, p, time.Now())
 }
 
-// Abort interrupts reading the body. budget.Senders calls it to disconnect a slow client.
+// Abort interrupts any read of the body. It is called by budget.Senders to disconnect a slow
+// client.
 func (b *Body) Abort() {
 	b.Aborted.Store(true)
 	_ = b.control.SetReadDeadline(time.Unix(1, 0))

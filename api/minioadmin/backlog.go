@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// backlogLimit is the maximum number of pending versions listed per target and metadata group.
-	// mc shows at most 10,000 in total.
+	// backlogLimit is the maximum number of pending versions that one metadata group lists for one
+	// target. The mc client shows at most 10,000 versions in total.
 	backlogLimit = 1000
 	// diffPageSize is the number of versions per listing page. diffConcurrency is the number of
 	// versions looked up in parallel.
@@ -23,8 +23,8 @@ const (
 
 // pendingVersion is a version that has not yet been replicated to a remote bucket.
 type pendingVersion struct {
-	// Node holds the name of the target instead of a node name, because the backlog covers the
-	// whole cluster.
+	// Node holds the target's name, although MinIO puts a node name here. Holdfast's backlog covers
+	// the whole cluster rather than one node.
 	Node    string `json:"nodeName"`
 	Bucket  string `json:"bucket"`
 	Object  string `json:"object"`
@@ -72,7 +72,8 @@ type targetStatus struct {
 }
 
 // replicationDiff scans a bucket and streams the versions whose replication is pending or has
-// failed. With verbose=true it also includes completed versions.
+// failed. If the request has verbose=true, it also includes versions that were replicated
+// successfully.
 func (s *Server) replicationDiff(ctx context.Context, r *request, emit func(any) error) error {
 	to, err := s.requestedDestinations(ctx, r)
 	if err != nil {
@@ -109,8 +110,8 @@ func (s *Server) replicationDiff(ctx context.Context, r *request, emit func(any)
 	}
 }
 
-// replicationStatuses looks up the replication status of each version, which listings do not
-// include.
+// replicationStatuses looks up the replication status of each version. The lookup is needed because
+// listings do not include the status.
 func (s *Server) replicationStatuses(ctx context.Context, bucket string, versions []object.VersionEntry) ([]string, error) {
 	states, errs := make([]string, len(versions)), make([]error, len(versions))
 	var g errgroup.Group

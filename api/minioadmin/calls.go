@@ -11,7 +11,7 @@ import (
 	"holdfast/cluster/operations"
 )
 
-// callTable returns all calls, keyed by method and path relative to v3/.
+// callTable returns all endpoints. Each key consists of an HTTP method and a path relative to v3/.
 func (s *Server) callTable() map[string]call {
 	return map[string]call{
 		"GET info": {handle: s.clusterInfo},
@@ -48,7 +48,7 @@ func (s *Server) callTable() map[string]call {
 		"GET replication/mrf":         {stream: s.listBacklog},
 		"POST replication/diff":       {stream: s.replicationDiff},
 
-		// These calls are sent to a bucket's S3 URL.
+		// Clients send these requests to a bucket's S3 URL.
 		"GET ?replication-metrics":      {handle: s.replicationMetrics},
 		"PUT ?replication-reset":        {handle: s.startResync, mutates: true},
 		"GET ?replication-reset-status": {handle: s.resyncStatus},

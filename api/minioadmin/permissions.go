@@ -8,7 +8,7 @@ import (
 	"holdfast/api/permissions"
 )
 
-// Permissions lists the permission required by each call.
+// Permissions lists the permission that each endpoint requires.
 func (s *Server) Permissions() []permissions.Row {
 	var rows []permissions.Row
 	for _, name := range slices.Sorted(maps.Keys(s.calls)) {

@@ -72,7 +72,8 @@ type association struct {
 	Group    string   `json:"group"`
 }
 
-// applyAssociation attaches or detaches policies, and returns the ones whose state changed.
+// applyAssociation attaches or detaches policies. It returns the policies that it actually attached
+// or detached.
 func (s *Server) applyAssociation(ctx context.Context, a association, attach bool) (changed []string, err error) {
 	k, name := access.User, a.User
 	if a.Group != "" {
@@ -102,7 +103,8 @@ func (s *Server) applyAssociation(ctx context.Context, a association, attach boo
 	return changed, nil
 }
 
-// associationHandler returns the handler for the attach or detach call.
+// associationHandler returns the handler that attaches policies or, if attach is false, detaches
+// them.
 func (s *Server) associationHandler(attach bool) func(context.Context, *request) (any, error) {
 	return func(ctx context.Context, r *request) (any, error) {
 		var a association
@@ -124,7 +126,8 @@ func (s *Server) associationHandler(attach bool) func(context.Context, *request)
 	}
 }
 
-// setPolicies replaces the policies attached to a user or group. Older mc releases use this call.
+// setPolicies replaces the policies attached to a user or group. Older releases of mc use this
+// endpoint.
 func (s *Server) setPolicies(ctx context.Context, r *request) (any, error) {
 	a := association{User: r.Get("userOrGroup")}
 	k := access.User

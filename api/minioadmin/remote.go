@@ -16,7 +16,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Stores manages the remote stores that buckets replicate to. It is implemented by
+// Stores manages the remote stores to which buckets are replicated. It is implemented by
 // *targets.Targets.
 type Stores interface {
 	Connect(ctx context.Context, name string, r targets.Remote) (string, error)
@@ -64,7 +64,7 @@ type remoteCredentials struct {
 }
 
 // rejectUnsupportedOptions returns an error if the request uses an mc option that Holdfast does not
-// support. It accepts the defaults that mc always sends.
+// support. Default values are accepted, because mc always sends them.
 func (t *remoteTarget) rejectUnsupportedOptions(r *request) error {
 	update := r.Get("update") == "true"
 	for _, o := range []struct {
@@ -84,8 +84,9 @@ func (t *remoteTarget) rejectUnsupportedOptions(r *request) error {
 	return nil
 }
 
-// setRemote registers the store of a remote bucket, or updates its address and credentials. It
-// returns the ARN to use in replication rules.
+// setRemote registers the store that holds a remote bucket. If the store is already registered,
+// setRemote updates the store's address and credentials. It returns the ARN to use in replication
+// rules.
 func (s *Server) setRemote(ctx context.Context, r *request) (any, error) {
 	var b remoteTarget
 	if err := r.decode(&b); err != nil {
@@ -138,8 +139,8 @@ func remoteNotFoundError(arn string) error {
 	return newAPIError(http.StatusNotFound, "XMinioAdminRemoteTargetNotFoundError", "The bucket has no replication rule for remote target %q. Run \"mc replicate ls\" to list the ARNs.", arn)
 }
 
-// removeRemote removes a remote store if no replication rule references it. Stores that the
-// operator registered explicitly are kept.
+// removeRemote removes a remote store unless a replication rule references it. It never removes a
+// store that the operator registered explicitly.
 func (s *Server) removeRemote(ctx context.Context, r *request) (any, error) {
 	return nil, s.cfg.Stores.Release(ctx, targetNameFromARN(r.Get("arn")))
 }
@@ -164,7 +165,7 @@ func (s *Server) listRemotes(ctx context.Context, r *request) (any, error) {
 		if at := slices.IndexFunc(known, func(t targets.Status) bool { return t.Name == d.store }); at >= 0 {
 			scheme, host, _ := strings.Cut(known[at].URL, "://")
 			one.Endpoint, one.Secure, one.Region = host, scheme == "https", known[at].Region
-			// Estimate when the store was last online from the age of the oldest pending version.
+			// Use the age of the oldest pending version to estimate when the store was last online.
 			one.LastOnline = s.cfg.Now().Add(-time.Duration(known[at].BacklogSeconds) * time.Second)
 		}
 		all = append(all, one)

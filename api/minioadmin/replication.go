@@ -34,8 +34,8 @@ type failureStats struct {
 	All    versionCount `json:"totals"`
 }
 
-// replicationStats counts the versions replicated since the nodes started, either to one remote
-// bucket or to all of them.
+// replicationStats counts the versions that have been replicated since the nodes started. It covers
+// either one remote bucket or all remote buckets.
 type replicationStats struct {
 	Count  uint64       `json:"replicationCount"`
 	Bytes  uint64       `json:"completedReplicationSize"`
@@ -136,8 +136,8 @@ type resyncList struct {
 	Targets []resyncInfo `json:"target"`
 }
 
-// requestedDestinations returns the destination that matches the request's ARN, or all destinations
-// if it has no ARN.
+// requestedDestinations returns the destination that matches the ARN in the request. If the request
+// has no ARN, it returns all destinations.
 func (s *Server) requestedDestinations(ctx context.Context, r *request) ([]destination, error) {
 	to, err := s.listDestinations(ctx, r.Get("bucket"))
 	if err != nil {
@@ -156,8 +156,8 @@ func (s *Server) requestedDestinations(ctx context.Context, r *request) ([]desti
 	return to, nil
 }
 
-// startResync starts replicating all versions of a bucket again. If the destination is a Holdfast
-// cluster, it stores only the versions that it does not have yet.
+// startResync starts replicating all versions of a bucket again. A destination that runs Holdfast
+// stores only the versions that it is missing.
 func (s *Server) startResync(ctx context.Context, r *request) (any, error) {
 	to, err := s.requestedDestinations(ctx, r)
 	if err != nil {

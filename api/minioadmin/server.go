@@ -30,8 +30,9 @@ import (
 // Prefix is the URL path prefix of the API.
 const Prefix = "/minio/admin/"
 
-// Names of path values (see http.Request.PathValue). Some MinIO admin calls are sent to a bucket's
-// S3 URL instead of a path under Prefix. Package s3 sets these values when it forwards such a call.
+// Names of path values (see http.Request.PathValue). Some MinIO admin requests are sent to a
+// bucket's S3 URL instead of a path under Prefix. Package s3 sets these path values when it
+// forwards such a request to this package.
 const (
 	PathBucket = "bucket"
 	PathCall   = "call" // the query parameter that selects the call
@@ -107,10 +108,10 @@ type Config struct {
 	Rand io.Reader
 	// Now returns the current time.
 	Now func() time.Time
-	// Audit is the node's audit log, or nil. If audit logging is required, mutating calls are
-	// rejected while the log cannot be written.
+	// Audit is the node's audit log, or nil. If audit logging is required and the log cannot be
+	// written, mutating requests are rejected.
 	Audit *audit.Log
-	// Logger receives one entry per mutating call.
+	// Logger receives one entry for each mutating request.
 	Logger *slog.Logger
 }
 
@@ -130,7 +131,7 @@ func New(cfg Config) (*Server, error) {
 	}
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	s := &Server{cfg: cfg, deriving: make(chan struct{}, 1), verifier: sigv4.New(sigv4.Config{Lookup: cfg.Credentials, Now: cfg.Now})}
-	// The factor of 4 in MemoryFor covers the encrypted, decrypted and parsed forms of the body.
+	// Reserve four times the body's length, to hold its encrypted, decrypted and parsed forms.
 	s.bodies = intake.New(intake.Config{TotalBytes: bodyMemory, MaxBodySize: maxBody, MemoryFor: func(n int64) int64 { return 4 * n }, MaxWait: bodyMemoryTimeout})
 	s.calls = s.callTable()
 	return s, nil
@@ -139,7 +140,7 @@ func New(cfg Config) (*Server, error) {
 // call describes one endpoint of the API.
 type call struct {
 	handle func(ctx context.Context, r *request) (any, error)
-	// stream is set instead of handle for calls that respond with a stream of JSON values.
+	// stream is set instead of handle if the endpoint responds with a stream of JSON values.
 	stream            func(ctx context.Context, r *request, emit func(any) error) error
 	hasBody           bool // the request has a plaintext body
 	encryptedRequest  bool // the request has an encrypted body
@@ -156,8 +157,8 @@ type request struct {
 	host          string // Host header of the request
 }
 
-// maxAuditParamLen is the length in bytes to which audited parameters are truncated, so that an
-// oversized value cannot cause the entry to be dropped.
+// maxAuditParamLen is the maximum length in bytes of a parameter in an audit entry. Longer values
+// are truncated, so that they cannot cause the entry to be dropped.
 const maxAuditParamLen = 1024
 
 // auditParams returns the non-secret parameters of the request, for the audit log.
@@ -265,8 +266,8 @@ func (s *Server) serve(ctx context.Context, w http.ResponseWriter, r *http.Reque
 	if c.stream != nil {
 		return nil, 0, s.streamResponse(r.Context(), w, c, q)
 	}
-	// Read the body only if the call has one. For other calls, clients send an empty body without a
-	// Content-Length.
+	// Read the body only if the endpoint expects one. For other endpoints, clients send an empty
+	// body without a Content-Length header.
 	if c.hasBody || c.encryptedRequest {
 		reserved, err := s.bodies.Reserve(ctx, w, r)
 		if err != nil {
@@ -320,9 +321,9 @@ func (s *Server) serve(ctx context.Context, w http.ResponseWriter, r *http.Reque
 	return text, status, err
 }
 
-// streamResponse runs a streaming call and writes each value as it is produced. An error that
-// occurs after the first value cannot be sent to the client, so it is logged and the response is
-// truncated.
+// streamResponse runs a streaming handler and writes each value as it is produced. Once the first
+// value has been written, an error can no longer be sent to the client. Such an error is logged,
+// and the response is truncated.
 func (s *Server) streamResponse(ctx context.Context, w http.ResponseWriter, c call, req *request) error {
 	out, started := json.NewEncoder(w), false
 	err := c.stream(ctx, req, func(v any) error {
@@ -336,7 +337,7 @@ func (s *Server) streamResponse(ctx context.Context, w http.ResponseWriter, c ca
 	return err
 }
 
-// withDerivationLock runs fn while no other key derivation is in progress.
+// withDerivationLock calls fn with a lock held, so that only one key derivation runs at a time.
 func (s *Server) withDerivationLock(ctx context.Context, fn func() error) error {
 	select {
 	case s.deriving <- struct{}{}:

@@ -38,8 +38,8 @@ func attachedPolicyNames(e *access.Entity) string {
 	return strings.Join(names, ",")
 }
 
-// groupInfo returns a group in MinIO's format. When mc displays a user, it makes this call for each
-// of the user's groups.
+// groupInfo returns a group in MinIO's format. When mc displays a user, it calls this endpoint for
+// each of the user's groups.
 func (s *Server) groupInfo(ctx context.Context, r *request) (any, error) {
 	g, err := s.cfg.Users.Get(ctx, s.operatorAccountID(), access.Group, r.Get("group"))
 	if err != nil {
@@ -92,8 +92,8 @@ func (s *Server) userInfo(ctx context.Context, r *request) (any, error) {
 	return s.describeUser(ctx, u)
 }
 
-// addUser creates a user and an access key whose ID is the user name. If the user exists, it
-// replaces the secret key.
+// addUser creates a user, together with an access key whose ID is the user name. If the user
+// already exists, addUser replaces the secret key.
 func (s *Server) addUser(ctx context.Context, r *request) (any, error) {
 	var body struct {
 		SecretKey string `json:"secretKey"`
@@ -121,7 +121,7 @@ func (s *Server) addUser(ctx context.Context, r *request) (any, error) {
 	return nil, err
 }
 
-// checkNameCase returns an error if name differs from the name of an existing user only in case.
+// checkNameCase returns an error if name matches an existing user's name except for letter case.
 // MinIO treats such names as different users, but Holdfast does not.
 func (s *Server) checkNameCase(ctx context.Context, name string) error {
 	u, err := s.cfg.Users.Get(ctx, s.operatorAccountID(), access.User, name)

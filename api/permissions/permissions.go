@@ -1,17 +1,18 @@
-// Package permissions describes the permissions that API routes require. Each API generates its
-// rows from its routing and authorization tables.
+// Package permissions describes the permissions that API routes require. Each API generates a list
+// of Row values from its routing and authorization tables.
 package permissions
 
 import "holdfast/identity/policy"
 
-// Row is one permission that a route requires. A route that requires several has several rows.
+// Row describes one permission that a route requires. A route that requires several permissions has
+// one Row for each.
 type Row struct {
 	API        string // name used in the manual, such as S3 or IAM
 	Route      string // operation name, or method and path
 	Permission string // policy action, or a description of the allowed callers
 	Resource   string // resource that the permission applies to
-	// Headers lists the request headers that make the permission necessary. If it is nil, the
-	// permission is always required.
+	// Headers lists the request headers that cause the permission to be required. If Headers is
+	// nil, the permission is always required.
 	Headers []string
 }
 
@@ -34,7 +35,7 @@ type BucketUsers struct {
 	// Everyone is the access granted to anonymous callers.
 	Everyone []policy.Access `json:"everyone,omitempty"`
 	Users    []BucketUser    `json:"users"`
-	// Others is true if the bucket has a policy or ACL, which may also grant access to other
-	// accounts.
+	// Others is true if the bucket has a policy or an ACL. In that case, other accounts may also
+	// have access.
 	Others bool `json:"others,omitempty"`
 }

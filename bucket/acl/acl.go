@@ -52,21 +52,23 @@ type Directory interface {
 	ByEmail(email string) (User, bool)
 }
 
-// Grant gives a permission to a user or, if Group is set, to the group with that URI.
+// Grant gives a permission to a user or a group. If Group is set, it holds the URI of the group
+// that receives the permission.
 type Grant struct {
 	User       User
 	Group      string
 	Permission Permission
 }
 
-// List is the access control list of a bucket or object. Group grants come first; otherwise grants
-// keep their original order.
+// List is the access control list of a bucket or object. Grants to groups come before grants to
+// users. Apart from that, grants keep their original order.
 type List struct {
 	Owner  User
 	Grants []Grant
 }
 
-// sortGroupsFirst moves group grants before user grants, which is the order that s3-tests expects.
+// sortGroupsFirst moves grants to groups ahead of grants to users. The s3-tests suite expects this
+// order.
 func sortGroupsFirst(grants []Grant) []Grant {
 	slices.SortStableFunc(grants, func(a, b Grant) int {
 		switch {
@@ -152,11 +154,11 @@ func ParseGrant(e xmlio.Element, dir Directory) (g Grant, err error) {
 	return g, err
 }
 
-// elementID is the argument name reported in errors about a user ID in a document.
+// elementID is the ArgumentName that an error reports when a document has an invalid user ID.
 const elementID = "CanonicalUser/ID"
 
-// resolveID looks up u.ID in dir and returns the user found there, ignoring the display name that
-// the client sent. If dir is nil, it returns u. argumentName is reported in errors.
+// resolveID returns the user that dir lists under u.ID. The display name that the client sent is
+// ignored. If dir is nil, resolveID returns u unchanged. Any error includes argumentName.
 func resolveID(u User, dir Directory, argumentName string) (User, error) {
 	if u.ID == "" {
 		return User{}, invalidArgumentError(argumentName, u.ID, "Invalid id")

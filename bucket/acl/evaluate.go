@@ -8,8 +8,10 @@ import (
 )
 
 // Allows reports whether the ACL grants p to the user with the given canonical ID. An empty ID
-// means an anonymous user. If ignorePublic is set (IgnorePublicAcls in a PublicAccessBlock), public
-// grants are ignored. The owner can always read and write the ACL itself.
+// means an anonymous user. The owner can always read and write the ACL itself.
+//
+// If ignorePublic is true, public grants are ignored. It corresponds to the IgnorePublicAcls
+// setting of a PublicAccessBlock.
 func (l *List) Allows(id string, p Permission, ignorePublic bool) bool {
 	if l == nil || !p.isValid() {
 		return false
@@ -48,13 +50,14 @@ func (l *List) IsPublic() bool {
 	return l != nil && slices.ContainsFunc(l.Grants, func(g Grant) bool { return g.Group == AllUsers || g.Group == AuthenticatedUsers })
 }
 
-// grantsOnlyOwner reports whether the owner is the only grantee, which is required when ACLs are
-// disabled.
+// grantsOnlyOwner reports whether the owner is the only grantee. This must be the case when ACLs
+// are disabled.
 func (l *List) grantsOnlyOwner() bool {
 	return !slices.ContainsFunc(l.Grants, func(g Grant) bool { return g.Group != "" || g.User.ID != l.Owner.ID })
 }
 
-// PublicAccessBlock restricts public access, overriding ACLs and bucket policies.
+// PublicAccessBlock holds settings that restrict public access. They override ACLs and bucket
+// policies.
 type PublicAccessBlock struct {
 	BlockPublicACLs       bool // reject requests that set a public ACL
 	IgnorePublicACLs      bool // ignore public grants

@@ -27,8 +27,9 @@ func (h Headers) IsSet() bool { return h != Headers{} }
 
 func (h Headers) hasGrants() bool { return h.IsSet() && h != (Headers{Canned: h.Canned}) }
 
-// ToACL builds the ACL that the headers specify, or the private ACL if no header is present. owner
-// is the user who will own the bucket or object. bucketOwner is used only for objects.
+// ToACL builds the ACL that the headers specify. If no header is present, it returns the canned ACL
+// "private". owner is the user who will own the bucket or object. bucketOwner is used only if the
+// target is an object.
 func (h Headers) ToACL(target Target, owner, bucketOwner User, dir Directory) (*List, error) {
 	if !h.hasGrants() {
 		canned := h.Canned
@@ -62,7 +63,8 @@ func (h Headers) ToACL(target Target, owner, bucketOwner User, dir Directory) (*
 	return l, nil
 }
 
-// parseGrantee parses id="…", uri="…" or emailAddress="…". The quotes are optional.
+// parseGrantee parses a grantee of the form id="…", uri="…" or emailAddress="…". The quotes are
+// optional.
 func parseGrantee(header, entry string, dir Directory) (g Grant, err error) {
 	key, value, ok := strings.Cut(entry, "=")
 	value = strings.TrimSpace(value)
@@ -91,8 +93,8 @@ func invalidGranteeError(header, entry string) error {
 	return invalidArgumentError(header, entry, "Argument format not recognized")
 }
 
-// Canned returns the canned ACL with the given name. aws-exec-read is equivalent to private,
-// because there is no Amazon EC2 grantee.
+// Canned returns the canned ACL with the given name. The ACL "aws-exec-read" is the same as
+// "private", because Holdfast has no Amazon EC2 service to grant access to.
 func Canned(name string, target Target, owner, bucketOwner User) (*List, error) {
 	l := &List{Owner: owner}
 	group := func(uri string, all ...Permission) {
@@ -101,7 +103,8 @@ func Canned(name string, target Target, owner, bucketOwner User) (*List, error) 
 		}
 	}
 	userGrants := []Grant{{User: owner, Permission: FullControl}}
-	// has no effect for a bucket, or if the bucket owner also owns the object
+	// grantBucketOwner does nothing if the target is a bucket, or if the bucket owner also owns the
+	// object.
 	grantBucketOwner := func(p Permission) {
 		if target == Object && bucketOwner.ID != owner.ID {
 			userGrants = append(userGrants, Grant{User: bucketOwner, Permission: p})

@@ -11,7 +11,8 @@ type Ownership string
 // Object ownership settings.
 const (
 	Enforced Ownership = "BucketOwnerEnforced" // the bucket owner owns all objects; ACLs are disabled
-	// the bucket owner owns objects uploaded with bucket-owner-full-control
+	// With Preferred, the bucket owner owns objects that are uploaded with the canned ACL
+	// bucket-owner-full-control.
 	Preferred Ownership = "BucketOwnerPreferred"
 	Writer    Ownership = "ObjectWriter" // the uploader owns the object
 )
@@ -70,7 +71,8 @@ func (o Ownership) CheckBucketACL(l *List) error {
 	return nil
 }
 
-// CheckACLsEnabled returns an error if ACLs are disabled. It guards PutBucketAcl and PutObjectAcl.
+// CheckACLsEnabled returns an error if ACLs are disabled. PutBucketAcl and PutObjectAcl must pass
+// this check.
 func (o Ownership) CheckACLsEnabled() error {
 	if o == Enforced {
 		return kind.New(kind.ACLNotSupported, "The bucket does not allow ACLs")
@@ -78,13 +80,15 @@ func (o Ownership) CheckACLsEnabled() error {
 	return nil
 }
 
-// AnonymousID is the owner of objects written by anonymous requests, as on AWS. No request is ever
-// authenticated as this ID.
+// AnonymousID is the canonical ID that owns objects uploaded anonymously, as on AWS. No caller can
+// authenticate with this ID.
 const AnonymousID = "65a011a29cdf8ec533ec3d1ccaae921c"
 
-// NewObjectACL returns the ACL, including the owner, for an object that is about to be written. An
-// empty Ownership is treated as Enforced, so a caller that wants another default must substitute it
-// first. If writer.ID is empty, the upload is anonymous.
+// NewObjectACL returns the ACL for an object that is about to be written. The ACL includes the
+// object's owner. If writer.ID is empty, the upload is anonymous.
+//
+// An empty Ownership is treated as Enforced. A caller that wants a different default must apply
+// that default before calling NewObjectACL.
 func (o Ownership) NewObjectACL(h Headers, writer, bucketOwner User, dir Directory) (*List, error) {
 	if o == Enforced || o == "" {
 		l, err := h.ToACL(Object, bucketOwner, bucketOwner, dir)

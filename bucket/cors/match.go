@@ -18,8 +18,10 @@ const (
 type Header struct{ Name, Value string }
 
 // ResponseHeaders returns the CORS headers for a request that is not a preflight, or nil if no rule
-// matches. To match AWS, the caller should pass the value of Access-Control-Request-Method as the
-// method if that header is present. A nil Config has no rules.
+// matches. A nil Config has no rules.
+//
+// If the request has an Access-Control-Request-Method header, the caller should pass that header's
+// value as method, to match the behavior of AWS.
 func (c *Config) ResponseHeaders(origin, method string) []Header {
 	r, allowed := c.match(origin, method, nil)
 	if r == nil {
@@ -28,9 +30,9 @@ func (c *Config) ResponseHeaders(origin, method string) []Header {
 	return r.responseHeaders(allowed, nil)
 }
 
-// Preflight returns the response headers for an OPTIONS request, given its Origin,
-// Access-Control-Request-Method and comma-separated Access-Control-Request-Headers values. Errors
-// are of kind.BadRequest or kind.PreflightForbidden.
+// Preflight returns the response headers for an OPTIONS request. The arguments are the values of
+// the Origin, Access-Control-Request-Method and Access-Control-Request-Headers headers. The last is
+// a comma-separated list. Any error has kind.BadRequest or kind.PreflightForbidden.
 func (c *Config) Preflight(origin, requestMethod, requestHeaders string) ([]Header, error) {
 	switch {
 	case origin == "":

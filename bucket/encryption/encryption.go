@@ -125,8 +125,8 @@ func (c *Config) BlocksSSEC(clusterDefault bool) bool {
 	return c.Blocked == BlockSSEC
 }
 
-// InheritBlocking copies the SSE-C setting from the previous configuration if c has none. A bucket
-// that blocks SSE-C therefore continues to do so until a configuration explicitly specifies NONE.
+// InheritBlocking copies the SSE-C setting from the previous configuration if c does not specify
+// one. As a result, SSE-C stays blocked until a new configuration explicitly specifies NONE.
 func (c *Config) InheritBlocking(previous *Config) {
 	if c.Blocked == BlockUnset && previous != nil {
 		c.Blocked = previous.Blocked
@@ -134,7 +134,7 @@ func (c *Config) InheritBlocking(previous *Config) {
 }
 
 // AfterDelete returns the configuration that remains after the bucket's encryption settings are
-// deleted. If c blocks SSE-C, the result contains only that setting. Otherwise it is nil.
+// deleted. If c blocks SSE-C, the result contains only that setting. Otherwise the result is nil.
 func (c *Config) AfterDelete() *Config {
 	if c == nil || c.Blocked != BlockSSEC {
 		return nil

@@ -1,5 +1,5 @@
-// Package filter selects the objects that a lifecycle or replication rule applies to, by prefix,
-// tags and size.
+// Package filter matches objects by key prefix, tags and size. Lifecycle and replication rules use
+// filters to select the objects that they apply to.
 package filter
 
 import (
@@ -140,7 +140,8 @@ func (fl *Filter) HasSizeLimit() bool { return fl.Greater != NoSize || fl.Less !
 // MatchesKey reports whether key starts with the filter's prefix.
 func (fl *Filter) MatchesKey(key string) bool { return strings.HasPrefix(key, fl.Prefix) }
 
-// Matches reports whether an object with the given key, size in bytes and tags matches the filter.
+// Matches reports whether the filter matches an object with the given key, size and tags. The size
+// is in bytes.
 func (fl *Filter) Matches(key string, size int64, tags tagging.Set) bool {
 	return fl.MatchesKey(key) && tags.Contains(fl.Tags) && (fl.Greater == NoSize || size > fl.Greater) && (fl.Less == NoSize || size < fl.Less)
 }

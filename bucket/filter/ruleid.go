@@ -8,8 +8,8 @@ import (
 	"holdfast/internal/xmlio"
 )
 
-// RuleID generates an ID for a rule that has none, and adds it to usedIDs. The ID is derived from
-// the rule's content, so the same document always gets the same IDs.
+// RuleID generates an ID for a rule that has none, and adds the ID to usedIDs. The ID is derived
+// from the rule's content, so the same document always gets the same IDs.
 func RuleID(rule xmlio.Writable, usedIDs map[string]bool) string {
 	x := xmlio.New(0)
 	defer x.Free()

@@ -21,7 +21,8 @@ const (
 // Config holds the lifecycle rules of a bucket in document order.
 type Config struct{ Rules []Rule }
 
-// Rule specifies the actions for the objects that match its filter. A day count of 0 means unset.
+// Rule specifies the actions to take on objects that match its filter. A field that holds a number
+// of days is unset if it is 0.
 type Rule struct {
 	ID      string // unique, never empty
 	Enabled bool

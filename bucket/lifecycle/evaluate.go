@@ -39,8 +39,8 @@ const (
 	AbortUpload
 )
 
-// Decision is the earliest action for a version or upload, with its due time and the rule that
-// triggers it. Action is NoAction if no rule applies.
+// Decision describes the first action that is due for a version or upload. It includes the due time
+// and the rule that triggers the action. Action is NoAction if no rule applies.
 type Decision struct {
 	Action Action
 	Due    time.Time // UTC
@@ -50,15 +50,16 @@ type Decision struct {
 // IsDue reports whether d has an action whose due time has been reached.
 func (d Decision) IsDue(now time.Time) bool { return d.Action != NoAction && !now.Before(d.Due) }
 
-// keepEarliest sets d to the given action if d has no action yet or the new action is due earlier.
-// On a tie, d is unchanged.
+// keepEarliest stores the given action in d if it is due earlier than d's current action, or if d
+// has no action yet. If both are due at the same time, d is unchanged.
 func (d *Decision) keepEarliest(a Action, due time.Time, rule *Rule) {
 	if d.Action == NoAction || due.Before(d.Due) {
 		*d = Decision{a, due, rule.ID}
 	}
 }
 
-// Evaluate returns the earliest action for a version. Its cost is linear in the number of rules.
+// Evaluate returns the action that is due first for a version. It takes time linear in the number
+// of rules.
 func (c *Config) Evaluate(v *Version, dayLength time.Duration) Decision {
 	var d Decision
 	for i := range c.Rules {
@@ -104,8 +105,8 @@ func (c *Config) EvaluateUpload(key string, initiated time.Time, dayLength time.
 	return d
 }
 
-// HasActiveRules reports whether any enabled rule can trigger an action. If not, the bucket does
-// not need to be scanned.
+// HasActiveRules reports whether any enabled rule can trigger an action. A bucket without such a
+// rule does not need to be scanned.
 func (c *Config) HasActiveRules() bool {
 	for i := range c.Rules {
 		r := &c.Rules[i]

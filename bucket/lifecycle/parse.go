@@ -10,8 +10,8 @@ import (
 	"holdfast/internal/xmlio"
 )
 
-// Parse parses and validates a LifecycleConfiguration document. A rule without an ID gets one
-// derived from its content, so the same input always produces the same output.
+// Parse parses and validates a LifecycleConfiguration document. If a rule has no ID, Parse derives
+// one from the rule's content, so the same input always produces the same output.
 func Parse(doc string) (*Config, error) {
 	root, err := xmlio.Decode(doc, "LifecycleConfiguration", MaxBytes)
 	if err != nil {
@@ -200,8 +200,8 @@ func invalidDateError(s string) error {
 	return xmlio.Invalid("Date is %.64q, must be a date such as 2030-01-31", s)
 }
 
-// checkTransition validates a Transition element. Transitions are not supported, but an invalid
-// element must be reported as invalid instead of NotImplemented.
+// checkTransition validates a Transition element. Although transitions are not supported, an
+// invalid element must produce a validation error rather than NotImplemented.
 func checkTransition(e xmlio.Element) error {
 	f, err := e.Fields("Days?", "Date?", "StorageClass")
 	if err != nil {

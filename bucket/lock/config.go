@@ -18,10 +18,10 @@ const (
 	msgTooLong = "Default retention period is too large."
 )
 
-// Mode determines whether a retention can be removed before it expires.
+// Mode determines whether a retention setting can be removed before it expires.
 type Mode string
 
-// Retention modes. A retention with an unknown mode can never be removed.
+// Retention modes. A retention setting with an unknown mode can never be removed.
 const (
 	NoMode     Mode = ""
 	Governance Mode = "GOVERNANCE" // removable with the bypass permission
@@ -44,7 +44,7 @@ type Config struct {
 	Default Default // retention for new versions; zero if none
 }
 
-// Default is the retention applied to new versions that do not specify one.
+// Default is the retention setting for new versions that are uploaded without their own.
 type Default struct {
 	Mode        Mode
 	Days, Years int64 // exactly one is positive
@@ -121,8 +121,8 @@ func (c *Config) WriteXML(x *xmlio.Writer) {
 }
 
 // Retention returns the retention for a new version, or the zero Retention if no default is
-// configured. The period starts at the current time or at latestObserved, whichever is later.
-// latestObserved is the highest clock reading seen so far.
+// configured. The retention period starts at the later of now and latestObserved, which is the
+// highest clock reading seen so far.
 func (d Default) Retention(now, latestObserved time.Time) Retention {
 	if d.Mode == NoMode {
 		return Retention{}

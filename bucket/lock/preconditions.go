@@ -5,8 +5,8 @@ import (
 	"holdfast/internal/kind"
 )
 
-// CheckBucket returns an error if object lock is not enabled on the bucket, in which case its
-// versions cannot be locked.
+// CheckBucket returns an error if object lock is not enabled on the bucket. Versions in such a
+// bucket cannot be locked.
 func CheckBucket(lockEnabled bool) error {
 	if !lockEnabled {
 		return kind.New(kind.InvalidRequest, "Bucket is missing Object Lock Configuration")
@@ -14,7 +14,8 @@ func CheckBucket(lockEnabled bool) error {
 	return nil
 }
 
-// CheckCanEnable returns an error unless versioning is enabled, which object lock requires.
+// CheckCanEnable returns an error if object lock cannot be enabled because versioning is not
+// enabled.
 func CheckCanEnable(v versioning.State) error {
 	if v != versioning.Enabled {
 		return kind.New(kind.InvalidBucketState, "Versioning must be 'Enabled' on the bucket to apply a Object Lock configuration")

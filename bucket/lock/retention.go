@@ -38,8 +38,8 @@ func ParseRetention(doc string, now time.Time) (Retention, error) {
 	return r, r.checkInFuture(now, "RetainUntilDate")
 }
 
-// checkInFuture returns an error if the retention has already expired. argumentName is the element
-// or header that supplied the date.
+// checkInFuture returns an error if the retention period has already ended. argumentName is the
+// name of the element or header that supplied the date.
 func (r Retention) checkInFuture(now time.Time, argumentName string) error {
 	if !r.Until.After(now) {
 		return invalidArgumentError(argumentName, r.Date(), "The retain until date must be in the future!")
@@ -119,8 +119,9 @@ const (
 	headerUntil = "x-amz-object-lock-retain-until-date"
 )
 
-// Headers holds the object lock headers of an upload: x-amz-object-lock-mode, -retain-until-date
-// and -legal-hold. An absent header is an empty string.
+// Headers holds the object lock headers of an upload: x-amz-object-lock-mode,
+// x-amz-object-lock-retain-until-date and x-amz-object-lock-legal-hold. An absent header is an
+// empty string.
 type Headers struct{ Mode, Until, Hold string }
 
 // IsSet reports whether any lock header is present. If so, the bucket must have object lock enabled

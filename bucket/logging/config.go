@@ -1,6 +1,6 @@
-// Package logging parses a bucket's BucketLoggingStatus, which specifies the target bucket for its
-// access logs. It also builds the keys of log objects, and formats log lines like AWS server access
-// logs so that existing tools can read them.
+// Package logging parses a bucket's BucketLoggingStatus, which specifies the bucket that receives
+// the access logs. It also builds the keys of log objects and formats log lines. The lines use the
+// format of AWS server access logs, so that existing tools can read them.
 package logging
 
 import (
@@ -17,8 +17,8 @@ const (
 	// MaxPrefix is the maximum length in bytes of the log object prefix. The prefix and the
 	// generated name must together fit in an object key.
 	MaxPrefix = 800
-	// maxGrants is the maximum number of target grants. It is one less than the ACL limit, because
-	// the ACL of a log object also has a grant for the bucket owner.
+	// maxGrants is the maximum number of grants in TargetGrants. It is one less than acl.MaxGrants,
+	// because the ACL of a log object also has a grant for the bucket owner.
 	maxGrants = acl.MaxGrants - 1
 )
 

@@ -14,7 +14,8 @@ import (
 const Unknown = -1
 
 // Record holds the fields of one access log line. Strings may come from clients, so they are
-// escaped: no value can add a line or change the number of fields.
+// escaped when the line is written. A value therefore cannot add a line or change the number of
+// fields.
 type Record struct {
 	Owner, Bucket string // Owner is a canonical ID
 	Time          time.Time
@@ -42,7 +43,8 @@ type Record struct {
 	ByACL             bool // the request was allowed by an ACL, not by a policy
 }
 
-// Append appends the log line to b. The access point and source region fields are always "-".
+// Append appends the log line to b. The fields for the access point and the source region are
+// always "-".
 func (r *Record) Append(b []byte) []byte {
 	b = appendField(b, r.Owner)
 	b = appendField(b, r.Bucket)
@@ -117,8 +119,8 @@ func appendQuoted(b []byte, s string) []byte {
 	return append(appendEscaped(b, s, false), `" `...)
 }
 
-// appendEscaped appends s, percent-encoding characters that would end the field or line.
-// Backslashes are also encoded, because some parsers treat \" as an escape sequence.
+// appendEscaped appends s to b, percent-encoding any character that would terminate the field or
+// the line. Backslashes are also encoded, because some parsers treat \" as an escape sequence.
 func appendEscaped(b []byte, s string, escapeSpaces bool) []byte {
 	const hex = "0123456789ABCDEF"
 	for i := range len(s) {

@@ -56,14 +56,15 @@ func (k Kind) elementNames() elementNames {
 // Filter is one FilterRule.
 type Filter struct {
 	Suffix bool
-	// Name keeps the client's spelling. AWS normalizes it, but MinIO clients look up rules by the
-	// name that they sent.
+	// Name is stored exactly as the client spelled it. AWS normalizes the name, but MinIO clients
+	// look up rules using the spelling that they sent.
 	Name  string
 	Value string
 }
 
-// valueVariants returns the filter value and, if different, its URL-decoded form. AWS expects
-// special characters to be URL-encoded, while other servers take them literally.
+// valueVariants returns the filter's value, and also the URL-decoded value if that is different.
+// Both are needed because AWS expects special characters to be URL-encoded, while other servers
+// take them literally.
 func (f *Filter) valueVariants() []string {
 	if plain, err := url.QueryUnescape(f.Value); err == nil && plain != f.Value {
 		return []string{f.Value, plain}
@@ -80,8 +81,8 @@ func (f *Filter) matches(key string) bool {
 	})
 }
 
-// Match returns the rule that matches the event and key, or nil. At most one rule can match. The
-// event name has no "s3:" prefix.
+// Match returns the rule that matches the event and key, or nil if there is none. At most one rule
+// can match. The event name must be given without the "s3:" prefix.
 func (c *Config) Match(event, key string) *Rule {
 	if c == nil || event == "" {
 		return nil

@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// eventPrefix is the prefix of event names in a configuration document. Emitted events omit it.
+// eventPrefix is the prefix that event names have in a configuration document. The names in
+// delivered events do not have it.
 const eventPrefix = "s3:"
 
 // Event names, without the "s3:" prefix.
@@ -46,15 +47,15 @@ var unsupportedEvents = map[string]string{
 	"ObjectAnnotation:":           "object annotations are not supported",
 }
 
-// parseWildcard returns the event name prefix that a pattern such as "ObjectCreated:*" matches. ok
-// is false if pattern is not a valid S3 wildcard.
+// parseWildcard returns the prefix shared by all event names that match a pattern such as
+// "ObjectCreated:*". ok is false if pattern is not a valid S3 wildcard.
 func parseWildcard(pattern string) (prefix string, ok bool) {
 	prefix, all := strings.CutSuffix(pattern, "*")
 	return prefix, all && strings.HasSuffix(prefix, ":") && prefix != eventPrefix
 }
 
-// expandEvent returns the supported events that match name, which is an event name or wildcard from
-// a configuration document. The result is empty for an unknown name.
+// expandEvent returns the supported events that match name. The name comes from a configuration
+// document and may be a wildcard. If the name is unknown, the result is empty.
 func expandEvent(name string) []string {
 	event, ok := strings.CutPrefix(name, eventPrefix)
 	if !ok {
@@ -69,8 +70,8 @@ func expandEvent(name string) []string {
 	return nil
 }
 
-// unsupportedReason returns the reason why an AWS event is not supported, or "" if name is not such
-// an event.
+// unsupportedReason returns the reason why Holdfast does not support the named AWS event. It
+// returns "" if name is not an unsupported AWS event.
 func unsupportedReason(name string) string {
 	for prefix, reason := range unsupportedEvents {
 		if strings.HasPrefix(name, eventPrefix+prefix) {

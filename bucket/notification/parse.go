@@ -24,8 +24,8 @@ const (
 	msgOverlap = "Configuration is ambiguously defined. Cannot have overlapping suffixes in two rules if the prefixes are overlapping for the same event type."
 )
 
-// Parse parses and validates a NotificationConfiguration document. A rule without an ID gets one
-// derived from its content.
+// Parse parses and validates a NotificationConfiguration document. If a rule has no ID, Parse
+// derives one from the rule's content.
 func Parse(doc string) (*Config, error) {
 	root, err := xmlio.Decode(doc, "NotificationConfiguration", MaxBytes)
 	if err != nil {
@@ -175,7 +175,8 @@ func parseFilter(e xmlio.Element) (filters []Filter, err error) {
 	return filters, nil
 }
 
-// validate rejects duplicate IDs and overlapping rules, and generates missing IDs.
+// validate rejects duplicate IDs and overlapping rules. It also generates an ID for each rule that
+// has none.
 func (c *Config) validate() error {
 	ids := map[string]bool{}
 	for i := range c.Rules {

@@ -1,5 +1,6 @@
-// Package payer parses a bucket's RequestPaymentConfiguration. Holdfast does no billing. As on AWS,
-// however, requests from other accounts to a Requester Pays bucket must acknowledge the charge.
+// Package payer parses a bucket's RequestPaymentConfiguration. Holdfast does no billing. However,
+// as on AWS, another account that accesses a Requester Pays bucket must acknowledge the charge in
+// each request.
 package payer
 
 import (

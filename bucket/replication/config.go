@@ -58,7 +58,7 @@ type Destination struct {
 	Metrics      TimeThreshold
 }
 
-// TimeThreshold is a Status with an optional threshold in minutes.
+// TimeThreshold holds a Status element and an optional threshold in minutes.
 type TimeThreshold struct {
 	Status  Switch
 	Minutes int64 // 0 if unset

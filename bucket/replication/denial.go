@@ -1,7 +1,7 @@
 package replication
 
-// Failure codes for a Denial. Each identifies the permission that the author of the replication
-// rules lacks.
+// Failure codes for a Denial. Each code identifies a permission that is not granted to the author
+// of the replication rules.
 const (
 	ReadDenied   = "SrcGetObjectNotPermitted"
 	WriteDenied  = "DstPutObjectNotPermitted"

@@ -24,8 +24,8 @@ func invalidRoleError() error {
 	return kind.New(kind.InvalidArgument, "Invalid Role specified in replication configuration")
 }
 
-// Parse parses and validates a ReplicationConfiguration document. A rule without an ID gets one
-// derived from its content.
+// Parse parses and validates a ReplicationConfiguration document. If a rule has no ID, Parse
+// derives one from the rule's content.
 func Parse(doc string) (*Config, error) {
 	root, err := xmlio.Decode(doc, "ReplicationConfiguration", MaxBytes)
 	if err != nil {
@@ -55,7 +55,8 @@ func Parse(doc string) (*Config, error) {
 	return c, c.validate()
 }
 
-// validate checks the rules for conflicts with each other, and generates missing IDs.
+// validate checks that the rules do not conflict with each other. It also generates an ID for each
+// rule that has none.
 func (c *Config) validate() error {
 	ids, priorities := make(map[string]bool), make(map[int64]bool)
 	for i := range c.Rules {
@@ -83,8 +84,9 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// checkOverlappingPrefixes rejects legacy rules if one prefix starts with another, because legacy
-// rules have no priority to resolve the conflict. After sorting, it is enough to compare neighbors.
+// checkOverlappingPrefixes returns an error if the prefix of one legacy rule starts with the prefix
+// of another. Legacy rules have no priority that could resolve such a conflict. The prefixes are
+// sorted first, so only adjacent ones need to be compared.
 func (c *Config) checkOverlappingPrefixes() error {
 	if !c.Rules[0].Legacy {
 		return nil
@@ -123,8 +125,8 @@ func parseRule(e xmlio.Element) (r Rule, err error) {
 	if r.DeleteMarkers, err = parseStatus(f, "DeleteMarkerReplication"); err != nil {
 		return r, err
 	}
-	// "mc replicate add" enables DeleteReplication by default. Deletions of specific versions are
-	// never replicated, so the element is validated and then dropped.
+	// "mc replicate add" enables DeleteReplication by default. Holdfast never replicates the
+	// deletion of a specific version, so it validates the element and then ignores it.
 	if _, err := parseStatus(f, "DeleteReplication"); err != nil {
 		return r, err
 	}

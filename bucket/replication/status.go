@@ -9,8 +9,9 @@ const (
 	Completed = "COMPLETED"
 	Failed    = "FAILED"
 	Replica   = "REPLICA"
-	// Expired marks a delete marker created by a lifecycle rule. It is not replicated, because each
-	// cluster applies its own lifecycle rules. Clients never see this status.
+	// Expired is the status of a delete marker created by a lifecycle rule. Such a marker is not
+	// replicated, because each cluster applies its own lifecycle rules. Clients never see this
+	// status.
 	Expired = "EXPIRED"
 )
 

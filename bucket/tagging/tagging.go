@@ -20,8 +20,9 @@ const (
 	MaxKey        = 128
 	MaxValue      = 256
 
-	// MaxBytes is the maximum size of a document. The worst case is 192 kB: 50 tags of four-byte
-	// characters, each written as a ten-byte character reference.
+	// MaxBytes is the maximum size of a document. The largest valid set of tags takes 192 kB. It
+	// has 50 tags in which every character is a four-byte character written as a ten-byte XML
+	// character reference.
 	MaxBytes = 256 << 10
 )
 
@@ -85,7 +86,7 @@ func ParseTag(e xmlio.Element) (Tag, error) {
 	return Tag{f.Text("Key"), f.Text("Value")}, nil
 }
 
-// Validate returns an error if t is not a tag that a client may set on an object.
+// Validate returns an error unless a client is allowed to set t on an object.
 func (t Tag) Validate() error { return t.validate("Your TagKey cannot be prefixed with aws:") }
 
 func (t Tag) validate(reservedKeyMsg string) error {

@@ -22,8 +22,9 @@ const (
 // Config is the versioning configuration of a bucket.
 type Config struct {
 	State State
-	// NoMFADelete is set if the document explicitly disabled MFA delete. MFA delete is always off,
-	// but tools that send the MfaDelete element expect to read it back.
+	// NoMFADelete is set if the document explicitly disabled MFA Delete. The feature is always off,
+	// but tools that send the MfaDelete element expect it to be returned when they read the
+	// configuration.
 	NoMFADelete bool
 }
 
@@ -57,7 +58,8 @@ func Parse(doc string) (Config, error) {
 
 const mfaDisabled = "Disabled"
 
-// CheckAllowedWithLock returns an error if a bucket with object lock cannot be set to state s.
+// CheckAllowedWithLock returns an error if s is not an allowed state for a bucket that has object
+// lock enabled.
 func (s State) CheckAllowedWithLock() error {
 	if s != Enabled {
 		return kind.New(kind.InvalidBucketState, "An Object Lock configuration is present on this bucket, so the versioning state cannot be changed.")

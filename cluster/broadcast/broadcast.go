@@ -2,9 +2,9 @@
 // reads in progress.
 //
 // Every node caches bucket records for a short time. A node that deletes a bucket notifies all
-// others. It responds to its client only when every node has dropped the record or, for nodes that
-// did not respond, when their cached copy has expired. A deleted bucket is therefore gone on all
-// nodes, even during a network partition.
+// other nodes, and waits until they have dropped the record before it responds to the client. If a
+// node does not respond, the wait lasts until that node's cached copy has expired. A deleted bucket
+// is therefore gone on all nodes, even during a network partition.
 //
 // A download runs to completion even if the object is deleted in the meantime. To allow this, all
 // nodes are checked for active reads before shards are deleted.
@@ -31,8 +31,8 @@ import (
 
 const service = "holdfast.Notice"
 
-// callTimeout is the timeout for one RPC. If an invalidation times out, the caller waits for that
-// node's cache to expire.
+// callTimeout is the timeout for one RPC. If a node does not acknowledge an invalidation in time,
+// the caller waits for that node's cache entry to expire.
 const callTimeout = time.Second
 
 // Config configures a Broadcaster. All fields are required.
@@ -45,20 +45,20 @@ type Config struct {
 	View func() *cluster.View
 	// InvalidateBucket is called when another node has changed or deleted a bucket.
 	InvalidateBucket func(bucket string)
-	// InvalidateData is called with the IDs of data whose silently corrupted shards have been
-	// rebuilt.
+	// InvalidateData is called after silently corrupted shards have been rebuilt. It receives the
+	// IDs of the affected data.
 	InvalidateData func(data []id.Data)
-	// MarkSuspect is called with the IDs of data whose shards are inconsistent but whose corrupt
-	// shard could not be identified.
+	// MarkSuspect is called when shards are inconsistent with each other and the corrupt shard
+	// cannot be identified. It receives the IDs of the affected data.
 	MarkSuspect func(data []id.Data)
-	// ActiveReads returns those of the given data IDs that requests in this process are currently
-	// reading.
+	// ActiveReads returns the subset of the given data IDs that are being read by requests in this
+	// process.
 	ActiveReads func(data []id.Data) []id.Data
 	// BucketCacheTTL is the longest time for which a node caches a bucket record.
 	BucketCacheTTL time.Duration
 }
 
-// Broadcaster sends broadcasts to other nodes and handles those it receives. It is safe for
+// Broadcaster sends broadcasts to other nodes and handles broadcasts from them. It is safe for
 // concurrent use.
 type Broadcaster struct {
 	cfg               Config
@@ -91,8 +91,8 @@ func (b *Broadcaster) handleBucketChanged(_ context.Context, name *wrapperspb.St
 	return &emptypb.Empty{}, nil
 }
 
-// BucketChanged invalidates the bucket on all other nodes, and returns once none of them can have a
-// stale cached record.
+// BucketChanged notifies all other nodes that they must drop their cached record of the bucket. It
+// returns only when no node can still have a stale record.
 func (b *Broadcaster) BucketChanged(ctx context.Context, bucket string) error {
 	until := time.NewTimer(b.cfg.BucketCacheTTL)
 	defer until.Stop()
@@ -112,9 +112,9 @@ func (b *Broadcaster) BucketChanged(ctx context.Context, bucket string) error {
 	}
 }
 
-// DataChanged notifies all other nodes to drop their cached blocks for the given data IDs, after
-// corrupt shards were repaired. Nodes that run an older release ignore the call and keep the blocks
-// until normal eviction.
+// DataChanged notifies all other nodes that they must drop their cached blocks for the given data
+// IDs. It is called after corrupt shards have been repaired. Nodes that run an older release ignore
+// the notification and keep the blocks until they are evicted normally.
 func (b *Broadcaster) DataChanged(ctx context.Context, ids []id.Data) error {
 	return b.broadcastIDs(ctx, "DataChanged", ids)
 }
@@ -156,8 +156,8 @@ func handleDataIDs(req *wrapperspb.BytesValue, handle func([]id.Data)) (*emptypb
 	return &emptypb.Empty{}, err
 }
 
-// ActiveReads returns those of the given data IDs that any node is currently reading for a client.
-// It fails if a live node does not respond.
+// ActiveReads returns the subset of the given data IDs that are being read for a client on any
+// node. It fails if a live node does not respond.
 func (b *Broadcaster) ActiveReads(ctx context.Context, ids []id.Data) ([]id.Data, error) {
 	read := b.cfg.ActiveReads(ids)
 	question := wrapperspb.Bytes(encodeIDs(ids))
@@ -214,7 +214,7 @@ func (b *Broadcaster) otherNodes() (nodes []cluster.NodeView) {
 	return nodes
 }
 
-// callAll calls all other live nodes concurrently and returns their joined errors.
+// callAll runs call concurrently for every other live node and returns the joined errors.
 func (b *Broadcaster) callAll(ctx context.Context, call func(context.Context, grpc.ClientConnInterface) error) error {
 	nodes := b.otherNodes()
 	errs := make([]error, len(nodes))

@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	// A failed broadcast is retried every retryInterval, up to maxAttempts times, which adds up to
+	// A failed broadcast is retried every retryInterval, up to maxAttempts times. The retries span
 	// one hour. A node that is unreachable for longer may keep stale data.
 	retryInterval = 10 * time.Second
 	maxAttempts   = 360
-	// maxPendingIDs is the maximum number of data IDs that are retried. Further IDs are sent only
-	// once.
+	// maxPendingIDs is the maximum number of data IDs that can be waiting for a retry. Any further
+	// IDs are sent only once.
 	maxPendingIDs = 10_000
 	// maxIDsPerCall is the maximum number of data IDs in one message.
 	maxIDsPerCall = 1000

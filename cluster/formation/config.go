@@ -20,12 +20,13 @@ type Self struct {
 	// PeerAddress, GossipAddress and S3Address are the host:port addresses advertised to other
 	// nodes.
 	PeerAddress, GossipAddress, S3Address string
-	// Paths lists the node's data directories. It is empty for a front node, which can join a
-	// cluster but not form one.
+	// Paths lists the node's data directories. It is empty for a front node. A front node can join
+	// a cluster, but cannot help to form one.
 	Paths []string
 }
 
-// Caller sends formation requests to other nodes. NewCaller returns an RPC implementation.
+// Caller sends formation requests to other nodes. NewCaller returns an implementation that uses
+// RPCs.
 type Caller interface {
 	Hello(ctx context.Context, address string, h *formpb.Hello) (*formpb.Hello, error)
 	Accept(ctx context.Context, address string, p *formpb.Plan) (*formpb.Outcome, error)
@@ -38,7 +39,7 @@ type Store interface {
 	Save(*formpb.Saved) error
 }
 
-// ClusterParams holds the parameters of a new cluster that depend on the number of drives.
+// ClusterParams holds the parameters of a new cluster whose values depend on the number of drives.
 type ClusterParams struct {
 	Scheme           erasure.Scheme
 	Groups, Replicas int // number of groups for object keys, and replicas per group
@@ -50,17 +51,17 @@ type Config struct {
 	// Expect is the number of storage nodes required to form the cluster. If it is 0, the node only
 	// joins an existing cluster.
 	Expect int
-	// PreviousClusterFile is the path of a file that shows that this node once belonged to a
-	// cluster. It is set only if the node's drives are now empty. In that case Expect is 0.
+	// PreviousClusterFile is set if this node's drives are empty, but a file shows that the node
+	// once belonged to a cluster. It holds the path of that file. If it is set, Expect is 0.
 	PreviousClusterFile string
-	// Scheme is the requested erasure scheme, or zero to choose one from the number of drives. It
-	// must be the same on all nodes.
+	// Scheme is the requested erasure scheme. If it is zero, a scheme is chosen based on the number
+	// of drives. Scheme must be the same on all nodes.
 	Scheme erasure.Scheme
 	// Join lists the gRPC addresses (host:port) of other nodes. It may include this node's own
 	// address.
 	Join []string
-	// Resolve expands an entry of Join into host:port addresses, because one name may resolve to
-	// many nodes. If it is nil, each entry is treated as one node.
+	// Resolve expands an entry of Join into host:port addresses. One host name may resolve to many
+	// nodes. If Resolve is nil, each entry is treated as one node.
 	Resolve func(ctx context.Context, address string) []string
 	// Cluster is the ID of the cluster that this node already belongs to, if any. If it is set, the
 	// node does not form or join a cluster, but still responds to requests from other nodes.
@@ -73,8 +74,8 @@ type Config struct {
 	// GenerateKeyring creates the sealed root key for a new cluster. If it is nil, the plan for the
 	// cluster has no root key.
 	GenerateKeyring func(cluster id.Cluster) ([]byte, error)
-	// Keyring returns the cluster's sealed root key, which is sent to joining nodes. It returns nil
-	// if the key is not known yet. The field is optional.
+	// Keyring, if not nil, returns the cluster's sealed root key so that it can be sent to joining
+	// nodes. It returns nil if the key is not known yet.
 	Keyring func() []byte
 	// Rand is the source of random IDs. It defaults to crypto/rand.
 	Rand   io.Reader
@@ -92,8 +93,8 @@ const (
 	// acceptTimeout is how long the coordinator waits for unresponsive nodes before it aborts a
 	// plan.
 	acceptTimeout = 20 * time.Second
-	// commitTimeout is how long the coordinator retries commit notifications. Nodes that miss the
-	// notification learn the outcome by polling.
+	// commitTimeout is how long the coordinator keeps trying to notify the other nodes of a commit.
+	// Nodes that miss the notification learn the outcome by polling.
 	commitTimeout = 5 * time.Second
 	// maxBackoff is the maximum delay after an aborted plan. The delay is random so that two
 	// coordinators do not collide repeatedly.
@@ -105,9 +106,11 @@ const (
 	repeatLogInterval = time.Minute
 	// maxConcurrentCalls is the maximum number of concurrent RPCs.
 	maxConcurrentCalls = 16
-	// maxAddresses limits the number of addresses that peers can make this node contact.
+	// maxAddresses limits the number of addresses that this node contacts, because peers can report
+	// any number of them.
 	maxAddresses = 1024
-	// maxExpect and maxPaths limit the number of nodes in a plan and of drives per node.
+	// maxExpect is the maximum number of nodes in a plan. maxPaths is the maximum number of drives
+	// per node.
 	maxExpect = 1024
 	maxPaths  = 256
 )

@@ -16,17 +16,18 @@ import (
 	"holdfast/proto/formpb"
 )
 
-// File names in a data directory, and their format version.
+// Names and format version of the files that this package keeps in each data directory.
 const (
 	nodeFileName  = "node.json"
 	stateFileName = "forming.json"
 	formatVersion = 1
-	// maxFileSize is the maximum size of either file, which is enough for a plan with 1,000 nodes.
+	// maxFileSize is the maximum size of each file in bytes. It is large enough for a plan with
+	// 1,000 nodes.
 	maxFileSize = 16 << 20
 )
 
-// errUnreadable is wrapped by errors from reading a file, to distinguish them from errors about
-// invalid content.
+// errUnreadable is wrapped by the errors returned when a file cannot be read. It distinguishes
+// these errors from errors about invalid content.
 var errUnreadable = errors.New("formation: read")
 
 type nodeFile struct {
@@ -34,9 +35,12 @@ type nodeFile struct {
 	Node   string `json:"node"`
 }
 
-// LoadOrCreateNodeID returns this node's ID. Among the data directories that contain an ID, it
-// chooses the ID that a majority agree on, and generates a new one if there is no majority. It
-// writes the result to all directories, so a directory moved here from another node is adopted.
+// LoadOrCreateNodeID returns this node's ID. It reads the ID from each data directory that has one,
+// and chooses the ID found in a majority of those directories. If there is no majority, it
+// generates a new ID.
+//
+// It then writes the ID to all directories, so a directory that was moved here from another node
+// becomes part of this node.
 func LoadOrCreateNodeID(fsys vfs.FS, dirs []string, rand io.Reader) (id.Node, error) {
 	named := make([]id.Node, len(dirs))
 	votes := map[id.Node]int{}
@@ -109,8 +113,8 @@ func readNodeID(fsys vfs.FS, dir string) (id.Node, error) {
 	return n, nil
 }
 
-// FileStore is a Store that keeps a copy of the state in every data directory, so that any
-// surviving directory is enough.
+// FileStore is a Store that keeps a copy of the state in every data directory. The state can be
+// recovered as long as one directory survives.
 type FileStore struct {
 	FS   vfs.FS
 	Dirs []string
@@ -119,8 +123,8 @@ type FileStore struct {
 var _ Store = FileStore{}
 
 // Load returns the newest copy of the state, and overwrites any older copies left by an interrupted
-// Save. It treats an unreadable directory as a failed drive and skips it. It returns an error if
-// all directories are unreadable.
+// Save. An unreadable directory is assumed to be on a failed drive and is skipped. Load returns an
+// error if all directories are unreadable.
 func (f FileStore) Load() (*formpb.Saved, error) {
 	copies := make([]*formpb.Saved, len(f.Dirs))
 	var newest *formpb.Saved

@@ -12,9 +12,9 @@ import (
 	"holdfast/internal/rpc"
 )
 
-// maxRejectedRounds is the number of consecutive rounds in which all reachable nodes must reject
-// this node's secret before AwaitKeyring fails. A single rejection is not enough, because the other
-// nodes may not have learned of a secret rotation yet.
+// maxRejectedRounds limits how long AwaitKeyring keeps trying. It fails if all reachable nodes
+// reject this node's secret in this many consecutive rounds. One round is not enough, because the
+// other nodes may not have learned of a secret rotation yet.
 const maxRejectedRounds = 10
 
 // AwaitKeyring requests the sealed root key from the cluster's nodes until the accept callback
@@ -52,8 +52,12 @@ func (pa *Participant) FetchKeyring(ctx context.Context, cluster id.Cluster, acc
 }
 
 // fetchKeyring requests the sealed root key once from every known address, and reports whether a
-// key was accepted. If several requests fail, it returns the most relevant error, in this order: a
-// node does not have a usable key yet, a node rejected the cluster secret, a node is unreachable.
+// key was accepted. If several requests fail, it returns the most relevant error. In order of
+// relevance, the errors are:
+//
+//  1. A node does not have a usable key yet.
+//  2. A node rejected the cluster secret.
+//  3. A node is unreachable.
 func (pa *Participant) fetchKeyring(ctx context.Context, cluster id.Cluster, accept func([]byte) error) (found bool, err error) {
 	pa.resolveJoinAddresses(ctx)
 	pa.mu.Lock()

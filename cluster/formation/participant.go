@@ -15,8 +15,8 @@ import (
 	"holdfast/proto/formpb"
 )
 
-// Participant runs the formation protocol on one node. Once the cluster exists, it reports the
-// cluster ID to joining nodes. It is safe for concurrent use.
+// Participant runs the formation protocol on one node. Once the cluster exists, the Participant
+// reports the cluster ID to joining nodes. It is safe for concurrent use.
 type Participant struct {
 	cfg  Config
 	wake chan struct{} // capacity 1; signals a phase change
@@ -28,8 +28,8 @@ type Participant struct {
 	addresses     map[string]*addressState
 	joinAddresses []string  // the --join addresses and the addresses they resolve to
 	resolvedAt    time.Time // when joinAddresses was last resolved
-	// verdicts holds the peers' reports on the accepted plan. It includes only reports received
-	// after this node accepted the plan.
+	// verdicts holds the status of the accepted plan as reported by each peer. It includes only
+	// reports that were received after this node accepted the plan.
 	verdicts     map[id.Node]formpb.Hello_Verdict
 	acceptedAt   time.Time // when the plan was accepted
 	notBefore    time.Time // earliest time at which this node may propose a plan
@@ -49,8 +49,8 @@ type addressState struct {
 	err  error
 	self bool // the address belongs to this node
 	node id.Node
-	// gossipAddress is the node's gossip address. nextRefresh is the time at which to request it
-	// again.
+	// gossipAddress is the node's gossip address. nextRefresh is the time at which the address
+	// should be requested again.
 	gossipAddress string
 	nextRefresh   time.Time
 }
@@ -97,7 +97,8 @@ func (pa *Participant) resume() error {
 	return nil
 }
 
-// addAddress adds an address to contact. pa.mu must be held, except during construction.
+// addAddress adds an address to the set of addresses that this node contacts. pa.mu must be held,
+// except during construction.
 func (pa *Participant) addAddress(address string) {
 	if address == "" || address == pa.cfg.Self.PeerAddress || len(pa.addresses) >= maxAddresses || len(address) > 261 {
 		return
@@ -107,8 +108,8 @@ func (pa *Participant) addAddress(address string) {
 	}
 }
 
-// resolveJoinAddresses resolves the host names in --join again, unless that was done recently. The
-// rate limit is needed because gossip calls Seeds frequently.
+// resolveJoinAddresses resolves the host names in --join again, unless they were resolved recently.
+// The lookups are rate-limited because package gossip calls Seeds frequently.
 func (pa *Participant) resolveJoinAddresses(ctx context.Context) {
 	pa.mu.Lock()
 	recent := time.Since(pa.resolvedAt) < seedRetryInterval
@@ -144,7 +145,8 @@ func (pa *Participant) setJoinAddresses(addresses []string) {
 	pa.joinAddresses = addresses
 }
 
-// unreachableAddresses returns the --join addresses whose last call failed. pa.mu must be held.
+// unreachableAddresses returns the --join addresses for which the most recent RPC failed. pa.mu
+// must be held.
 func (pa *Participant) unreachableAddresses() (addresses []string) {
 	for _, a := range pa.joinAddresses {
 		if t := pa.addresses[a]; t != nil && t.err != nil {
@@ -185,8 +187,8 @@ func (pa *Participant) buildHello() *formpb.Hello {
 	return h
 }
 
-// planVerdict reports the status of a peer's accepted plan as this node sees it: committed, pending
-// or unknown. pa.mu must be held.
+// planVerdict returns this node's view of a plan that a peer has accepted. The result is committed,
+// pending or unknown. pa.mu must be held.
 func (pa *Participant) planVerdict(planID, cluster []byte) formpb.Hello_Verdict {
 	phase := pa.phase()
 	switch {
@@ -240,9 +242,9 @@ func (pa *Participant) savePhase(phase formpb.Phase, plan *formpb.Plan) error {
 	return nil
 }
 
-// MarkJoined records that this node belongs to the cluster. Call it once the drives are formatted
-// and their Raft groups have started. The node then reports the cluster ID to joining nodes, and
-// skips formation on later starts.
+// MarkJoined records that this node belongs to the cluster. It should be called once the drives are
+// formatted and their Raft groups have started. From then on, the node reports the cluster ID to
+// joining nodes, and skips formation when it restarts.
 func (pa *Participant) MarkJoined(cluster id.Cluster) error {
 	pa.mu.Lock()
 	defer pa.mu.Unlock()

@@ -20,15 +20,15 @@ import (
 // Result is the outcome of Run.
 type Result struct {
 	Cluster id.Cluster
-	// Plan is set if this node helped to form the cluster, and nil if it joined an existing one. If
-	// the node restarts before MarkJoined is called, Run returns the same plan again, even if the
-	// Raft groups had already started.
+	// Plan is set if this node helped to form the cluster. It is nil if the node joined an existing
+	// cluster. If the node restarts before MarkJoined is called, Run returns the same plan again,
+	// even if the Raft groups had already started.
 	Plan *Plan
 }
 
-// Run blocks until this node has formed a new cluster or found an existing one. It fails if its
-// peers belong to different clusters, if the state cannot be persisted, or if no erasure scheme
-// fits the drives.
+// Run blocks until this node has formed a new cluster or found an existing one. It returns an error
+// if the node's peers belong to different clusters, if the state cannot be persisted, or if no
+// erasure scheme fits the drives.
 func (pa *Participant) Run(ctx context.Context) (Result, error) {
 	for {
 		if r, done, err := pa.checkResult(ctx); done || err != nil {
@@ -168,8 +168,8 @@ func (pa *Participant) joinOrPropose() error {
 	return pa.savePhase(formpb.Phase_ACCEPTED, p)
 }
 
-// joinExistingCluster joins the cluster that the reachable peers belong to, if any, and reports
-// whether it did so.
+// joinExistingCluster checks whether the reachable peers already belong to a cluster, and joins
+// that cluster if they do. It reports whether this node joined.
 func (pa *Participant) joinExistingCluster() (bool, error) {
 	now := time.Now()
 	var found id.Cluster
@@ -211,8 +211,8 @@ func (pa *Participant) eligibleNodes(now time.Time) []*formpb.Info {
 	return in
 }
 
-// configMismatch describes how a peer's settings conflict with this node's, or returns "" if they
-// agree.
+// configMismatch returns a description of the conflict between a peer's settings and this node's
+// settings, or "" if there is no conflict.
 func (pa *Participant) configMismatch(h *formpb.Hello) string {
 	switch {
 	case int(h.Expect) != pa.cfg.Expect:
@@ -223,8 +223,8 @@ func (pa *Participant) configMismatch(h *formpb.Hello) string {
 	return ""
 }
 
-// resolveAcceptedPlan commits or abandons the accepted plan according to the peers' verdicts. pa.mu
-// must be held.
+// resolveAcceptedPlan commits or abandons the accepted plan, depending on the status that the peers
+// report for it. pa.mu must be held.
 func (pa *Participant) resolveAcceptedPlan(p *formpb.Plan) error {
 	for _, v := range pa.verdicts {
 		if v == formpb.Hello_HOLDS {
@@ -238,8 +238,8 @@ func (pa *Participant) resolveAcceptedPlan(p *formpb.Plan) error {
 	return nil
 }
 
-// coordinate sends the plan to the other nodes, and commits or aborts it according to their
-// responses.
+// coordinate sends the plan to the other nodes. It then commits or aborts the plan, depending on
+// their responses.
 func (pa *Participant) coordinate(ctx context.Context, p *formpb.Plan) error {
 	var mu sync.Mutex
 	waiting, refused := 0, ""

@@ -34,8 +34,8 @@ func (c caller) Decide(ctx context.Context, address string, d *formpb.Decision) 
 	return rpc.Call[formpb.Outcome](ctx, c.dialer.Conn(address), "/"+service+"/Decide", d)
 }
 
-// Register adds the formation service to s. Nodes that already belong to a cluster also register
-// it, so that joining nodes can learn the cluster ID.
+// Register adds the formation service to s. A node registers the service even if it already belongs
+// to a cluster, so that joining nodes can learn the cluster ID.
 func (pa *Participant) Register(s *rpc.Server) error {
 	desc := &grpc.ServiceDesc{ServiceName: service, HandlerType: (*any)(nil), Methods: []grpc.MethodDesc{
 		rpc.Unary("Hello", (*Participant).serveHello), rpc.Unary("Accept", (*Participant).serveAccept), rpc.Unary("Decide", (*Participant).serveDecide),

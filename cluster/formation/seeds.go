@@ -14,9 +14,9 @@ const (
 	seedRetryInterval   = 3 * time.Second
 )
 
-// Seeds returns the gossip addresses of other cluster members: those that respond at the --join
-// addresses, and those that formed the cluster together with this node. Seeds limits the rate of
-// its own requests, so it may be called frequently.
+// Seeds returns the gossip addresses of other cluster members. It includes the nodes that respond
+// at the --join addresses, and the nodes that formed the cluster together with this node. Seeds
+// limits the rate of its own requests, so it may be called frequently.
 func (pa *Participant) Seeds(ctx context.Context) []string {
 	pa.resolveJoinAddresses(ctx)
 	now := time.Now()

@@ -34,7 +34,8 @@ func reject(format string, args ...any) (*formpb.Outcome, error) {
 	return &formpb.Outcome{Reason: fmt.Sprintf(format, args...)}, nil
 }
 
-// onAccept durably accepts a plan, or returns the reason for rejecting it.
+// onAccept accepts a plan and persists the acceptance, or returns the reason for rejecting the
+// plan.
 func (pa *Participant) onAccept(peer id.Node, p *formpb.Plan) (*formpb.Outcome, error) {
 	plan, err := parsePlan(p)
 	if err != nil {

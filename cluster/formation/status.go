@@ -15,7 +15,7 @@ import (
 	"holdfast/proto/formpb"
 )
 
-// logWaitReason logs what formation is waiting for, at most once per logInterval.
+// logWaitReason logs why the cluster has not formed yet. It logs at most once per logInterval.
 func (pa *Participant) logWaitReason() {
 	pa.mu.Lock()
 	defer pa.mu.Unlock()
@@ -36,8 +36,8 @@ func (pa *Participant) hasCluster() bool {
 	return pa.phase() == formpb.Phase_MEMBER || pa.phase() == formpb.Phase_COMMITTED
 }
 
-// WaitReason describes which nodes formation is waiting for and what an operator can do. It returns
-// "" once this node has a cluster.
+// WaitReason describes the nodes that this node is waiting for, and suggests what an operator can
+// do. It returns "" once this node has formed or joined a cluster.
 func (pa *Participant) WaitReason() string {
 	pa.mu.Lock()
 	defer pa.mu.Unlock()
@@ -47,8 +47,8 @@ func (pa *Participant) WaitReason() string {
 	return pa.waitReason(time.Now())
 }
 
-// UnreachableNodes returns the --join addresses whose last call failed. Ports are omitted if the
-// host names are unique.
+// UnreachableNodes returns the --join addresses for which the most recent RPC failed. Ports are
+// omitted if the host names are unique.
 func (pa *Participant) UnreachableNodes() []string {
 	pa.mu.Lock()
 	defer pa.mu.Unlock()
@@ -85,8 +85,8 @@ func (pa *Participant) waitReason(now time.Time) string {
 	return text
 }
 
-// FormatMissing describes n missing items out of the given candidates, for example "2 of node3,
-// node4, node5". If there are no candidates, it uses the given noun, as in "2 more nodes".
+// FormatMissing returns a phrase stating that n of the candidates are missing, such as "2 of node3,
+// node4, node5". If candidates is empty, the phrase uses noun instead, as in "2 more nodes".
 func FormatMissing(n int, candidates []string, noun string) string {
 	list := strings.Join(candidates, ", ")
 	switch more := n - len(candidates); {
@@ -102,7 +102,7 @@ func FormatMissing(n int, candidates []string, noun string) string {
 	return fmt.Sprintf("%d of %s", n, list)
 }
 
-// shortNames strips the ports from addresses if the hosts alone are unique.
+// shortNames returns the addresses without their ports, provided that the hosts are all different.
 func shortNames(addresses []string) (hosts []string) {
 	for _, a := range addresses {
 		host, _, err := net.SplitHostPort(a)
@@ -154,8 +154,8 @@ func (pa *Participant) listProblems(now time.Time) (problems []string) {
 	return problems
 }
 
-// secretMismatchAdvice returns instructions for fixing a cluster secret mismatch between this node
-// and the given nodes. It recommends changing the secret on whichever side has fewer nodes.
+// secretMismatchAdvice returns instructions for the operator when the given nodes have a different
+// cluster secret from this node. It recommends changing the secret on the smaller set of nodes.
 // numMatching is the number of other nodes that share this node's secret.
 func secretMismatchAdvice(mismatched []string, numMatching int) string {
 	names := strings.Join(mismatched, ", ")
@@ -168,8 +168,8 @@ func secretMismatchAdvice(mismatched []string, numMatching int) string {
 	return fmt.Sprintf("this node has a different cluster secret from %s: copy %s from a node of the cluster to the nodes that differ, and restart the server there", names, rpc.SecretFiles)
 }
 
-// failureReason returns a short description of a failed call. It returns "" for a refused
-// connection, which is normal before a node has started.
+// failureReason returns a short description of why an RPC failed. It returns "" if the connection
+// was refused, because that is normal for a node that has not started yet.
 func failureReason(err error, address string) string {
 	text := err.Error()
 	if strings.HasSuffix(text, "connection refused") {

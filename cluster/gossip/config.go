@@ -20,7 +20,7 @@ type Config struct {
 	// derived from them; see SetSecrets.
 	Secrets []secret.Cluster
 	// Listen is the host:port to bind for TCP and UDP. Advertise is the host:port that other nodes
-	// connect to, and defaults to Listen. If Listen has no host, the default uses a private IP
+	// connect to, and defaults to Listen. If Listen has no host, Advertise defaults to a private IP
 	// address of this machine.
 	Listen, Advertise string
 	// Seeds returns the gossip addresses (host:port) of other nodes. It is called repeatedly and
@@ -49,11 +49,11 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// Failure detection settings. Every probeInterval, each node probes one other node in random order,
-// so each node is probed about once per interval. If there is no response within probeTimeout,
-// indirect and TCP probes are tried for the rest of the interval. The node is then suspected, and
-// has suspicionMult intervals to refute the suspicion (scaled by log10 of the node count above ten
-// nodes).
+// Failure detection settings. Every probeInterval, each node probes one other node, taking the
+// nodes in random order. Each node is therefore probed about once per interval. If a node does not
+// respond within probeTimeout, indirect and TCP probes are tried for the rest of the interval. If
+// those also fail, the node becomes a suspect and has suspicionMult intervals to prove that it is
+// alive. In clusters of more than ten nodes, that period is scaled by log10 of the node count.
 //
 // With six nodes, detection takes 1.2 to 2.4 s, and 1.6 s on average. Shorter settings cause
 // flapping on a busy two-core machine, where a process may wait several hundred milliseconds to be
@@ -62,8 +62,8 @@ const (
 	probeInterval = 400 * time.Millisecond
 	probeTimeout  = 250 * time.Millisecond
 	suspicionMult = 2
-	// indirectChecks is the number of nodes that probe indirectly, so that one bad link does not
-	// mark a node dead.
+	// indirectChecks is the number of other nodes that are asked to probe an unresponsive node.
+	// Indirect probes keep one bad link from causing a node to be marked dead.
 	indirectChecks = 3
 	// maxAwareness is the maximum factor by which an overloaded node lengthens its probe interval.
 	// A higher factor would make failure detection too slow.
@@ -71,17 +71,17 @@ const (
 	// gossipInterval is the time between rounds of updates. Each round goes to gossipNodes nodes.
 	gossipInterval = 100 * time.Millisecond
 	gossipNodes    = 3
-	// gossipToDeadTime is how long updates are still sent to a node after it was declared dead.
-	// This lets a node that was only paused announce that it is alive, without rejoining.
+	// gossipToDeadTime is how long a node continues to receive updates after it was declared dead.
+	// A node that was only paused can then announce that it is alive, without having to rejoin.
 	gossipToDeadTime = 30 * time.Second
-	// retransmitMult, multiplied by log10 of the node count, is the number of times an update is
-	// retransmitted. With memberlist's default of 4, updates sometimes miss a node when five nodes
-	// start together.
+	// retransmitMult determines how many times an update is retransmitted. The count is this value
+	// multiplied by log10 of the number of nodes. With memberlist's default of 4, updates sometimes
+	// miss a node when five nodes start together.
 	retransmitMult = 8
-	// pushPullInterval is the time between full state syncs with one other node. These syncs
-	// recover missed updates. memberlist lengthens the interval in clusters of more than 32 nodes.
+	// pushPullInterval is how often a node exchanges its full state with one other node, to recover
+	// missed updates. In clusters of more than 32 nodes, memberlist lengthens the interval.
 	pushPullInterval = 5 * time.Second
-	// streamTimeout is the timeout for connecting to, reading from and writing to a stream.
+	// streamTimeout is the timeout for opening a stream and for reading from or writing to it.
 	streamTimeout = 3 * time.Second
 )
 
@@ -95,8 +95,9 @@ const (
 	maxJoins = 16
 	// resolveTimeout is the timeout for one DNS lookup.
 	resolveTimeout = 2 * time.Second
-	// maxSeeds is the maximum number of seeds, and maxKnown the maximum number of tracked members.
-	// The members that have been dead the longest are evicted first.
+	// maxSeeds is the maximum number of seeds. maxKnown is the maximum number of members that are
+	// tracked. When maxKnown is exceeded, the members that have been dead the longest are evicted
+	// first.
 	maxSeeds = 256
 	maxKnown = 4096
 	// logInterval is the minimum time between log messages with the same peer and cause.

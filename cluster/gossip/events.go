@@ -10,8 +10,8 @@ import (
 	"holdfast/internal/id"
 )
 
-// events implements memberlist.EventDelegate. memberlist holds its lock during these calls, so they
-// must not block or call back into it.
+// events implements memberlist.EventDelegate. Its methods are called with memberlist's lock held,
+// so they must not block or call back into memberlist.
 type events Gossip
 
 func (e *events) NotifyJoin(n *memberlist.Node)   { (*Gossip)(e).updateMember(n, true) }
@@ -55,8 +55,8 @@ func (g *Gossip) logMemberChange(m *memberlist.Node, n Node, alive, left bool) {
 	}
 }
 
-// pruneDeadMembers removes the entries for earlier runs of nodes that are alive again. If more than
-// maxKnown entries remain, it also removes the entry that has been dead the longest.
+// pruneDeadMembers removes the entries left by a node's earlier runs once that node is alive again.
+// If more than maxKnown entries remain, it also removes the member that has been dead the longest.
 func (g *Gossip) pruneDeadMembers() {
 	living := map[id.Node]bool{}
 	for _, s := range g.incarnations {
@@ -102,7 +102,8 @@ func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 	return (*Gossip)(d).validateMember(n)
 }
 
-// NotifyMerge rejects a join, in either direction, with members of another cluster.
+// NotifyMerge rejects a join that involves members of another cluster, regardless of which side
+// initiated it.
 func (d *delegate) NotifyMerge(peers []*memberlist.Node) error {
 	for _, n := range peers {
 		if err := (*Gossip)(d).validateMember(n); err != nil {
@@ -155,8 +156,8 @@ func (g *Gossip) NotifyLayoutChanged() {
 	text = binary.BigEndian.AppendUint64(text, g.layoutSeq)
 	g.relayOnce(text)
 	g.mu.Unlock()
-	// Gossip occasionally misses a node in a small cluster, so also send the message directly. This
-	// is cheap when there are few nodes.
+	// In a small cluster, gossip occasionally misses a node, so also send the message to each node
+	// directly. This is cheap when there are few nodes.
 	members := g.list.Members()
 	for _, n := range members[:min(len(members), maxDirectSends)] {
 		if n.Name != g.name {
@@ -168,8 +169,8 @@ func (g *Gossip) NotifyLayoutChanged() {
 // maxDirectSends is the maximum number of nodes that are notified of a layout change directly.
 const maxDirectSends = 64
 
-// relayOnce queues msg for broadcast unless it was seen recently, and reports whether it was new.
-// g.mu must be held.
+// relayOnce queues msg for broadcast unless the same message was seen recently. It reports whether
+// msg was new. g.mu must be held.
 func (g *Gossip) relayOnce(msg []byte) bool {
 	for _, h := range g.recentMessages {
 		if h == string(msg) {

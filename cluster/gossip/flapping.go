@@ -6,18 +6,19 @@ import (
 	"holdfast/internal/id"
 )
 
-// maxLoggedChanges is the number of rapid state changes of a node that are logged individually.
-// Further changes are summarized.
+// maxLoggedChanges limits how many of a node's state changes are logged individually when they
+// occur in quick succession. Further changes are summarized.
 const maxLoggedChanges = 4
 
-// streak counts consecutive state changes of a node that were less than logInterval apart.
+// streak counts a node's consecutive state changes, as long as they are less than logInterval
+// apart.
 type streak struct {
 	changes int
 	last    time.Time
 }
 
-// recordStateChange counts a state change of a node and reports whether the node is flapping.
-// Changes of a flapping node should not be logged. g.mu must be held.
+// recordStateChange records that a node's state has changed, and reports whether the node is
+// flapping. If it is, the caller should not log the change. g.mu must be held.
 func (g *Gossip) recordStateChange(node id.Node, now time.Time) bool {
 	changes := g.streaks[node].changes + 1
 	g.streaks[node] = streak{changes, now}
@@ -27,8 +28,8 @@ func (g *Gossip) recordStateChange(node id.Node, now time.Time) bool {
 	return changes > maxLoggedChanges
 }
 
-// logFlappingSummaries logs a summary for each flapping node whose state has stopped changing, and
-// discards the change counts of all stable nodes.
+// logFlappingSummaries logs a summary for each node that has stopped flapping. It also discards the
+// streaks of all nodes that are now stable.
 func (g *Gossip) logFlappingSummaries(now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -46,7 +46,8 @@ type Gossip struct {
 // incarnation is one run of a node's process.
 type incarnation struct{ Member }
 
-// maxRecentMessages is the number of layout notifications cached so that each is relayed only once.
+// maxRecentMessages is the number of recent layout notifications to cache. The cache prevents a
+// notification from being relayed twice.
 const maxRecentMessages = 64
 
 // Start starts gossiping. It joins the seeds in the background.
@@ -119,7 +120,7 @@ func configureAddresses(cfg *memberlist.Config, listen, advertise string) error 
 	return err
 }
 
-// resolveHost returns an IP address for a host name of this machine.
+// resolveHost resolves host, which must be a name of this machine, to an IP address.
 func resolveHost(host string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), resolveTimeout)
 	defer cancel()
@@ -155,8 +156,8 @@ func (g *Gossip) Members() []Member {
 	return all
 }
 
-// Changed returns a channel that is closed when Members changes or a node announces a layout
-// change.
+// Changed returns a channel that is closed when the result of Members changes, or when a node
+// announces a change to the layout.
 func (g *Gossip) Changed() <-chan struct{} {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -186,8 +187,8 @@ func (g *Gossip) Update(self Node) error {
 	return nil
 }
 
-// leaveTimeout is how long Leave waits for each of its two broadcasts. It allows five transmissions
-// to a single peer.
+// leaveTimeout is how long Leave waits for each of its two broadcasts. It is long enough to send a
+// message to a single peer five times.
 const leaveTimeout = 500 * time.Millisecond
 
 // Leave announces that this node is shutting down, so that peers do not have to detect its failure.

@@ -17,8 +17,9 @@ type joinBackoff struct {
 	failures int
 }
 
-// joinLoop retries seeds and dead nodes until ctx is done. memberlist eventually discards dead
-// members and never contacts them again, so a long network partition would otherwise never heal.
+// joinLoop keeps trying to contact seeds and dead nodes until ctx is done. Without it, the cluster
+// would never recover from a long network partition, because memberlist eventually discards dead
+// members and never contacts them again.
 func (g *Gossip) joinLoop(ctx context.Context) {
 	defer close(g.done)
 	attempts := map[string]*joinBackoff{}
@@ -80,8 +81,9 @@ func (g *Gossip) resolveSeeds(ctx context.Context, seeds []string) (addresses []
 	return addresses[:min(len(addresses), maxSeeds)]
 }
 
-// joinTargets returns up to maxJoins addresses to join, chosen from the seeds and known nodes that
-// are not currently alive. The map value is true if the node at that address left gracefully.
+// joinTargets returns up to maxJoins addresses to join. It chooses among the seeds and known nodes,
+// skipping any that are currently alive. Each address maps to true if the node at that address left
+// gracefully.
 func (g *Gossip) joinTargets(seeds []string) map[string]bool {
 	self := g.Address()
 	g.mu.Lock()

@@ -12,8 +12,8 @@ import (
 )
 
 // keyGracePeriod is how long a key is still accepted after it was removed. Other nodes learn of a
-// rotation slightly later than this node, and would appear dead in the meantime if their key were
-// rejected.
+// rotation slightly later than this node does. If their key were rejected in the meantime, they
+// would appear to be dead.
 const keyGracePeriod = 30 * time.Second
 
 func deriveKeys(secrets []secret.Cluster) (keys [][]byte, err error) {
@@ -31,7 +31,7 @@ func deriveKeys(secrets []secret.Cluster) (keys [][]byte, err error) {
 }
 
 // SetSecrets replaces Config.Secrets during a secret rotation. The first secret is used for
-// encryption, and all are accepted for decryption.
+// encryption. All of the secrets are accepted for decryption.
 func (g *Gossip) SetSecrets(secrets []secret.Cluster) error {
 	keys, err := deriveKeys(secrets)
 	if err != nil {

@@ -39,8 +39,8 @@ type logAdapter struct{ g *Gossip }
 // unknown key.
 const decryptErrorText = "o installed keys could decrypt the message"
 
-// routineWarnings lists prefixes of memberlist warnings that are logged at debug level, because
-// they are harmless or this package reports them in more detail.
+// routineWarnings lists the prefixes of memberlist warnings that are downgraded to debug level.
+// These warnings are either harmless or already reported in more detail by this package.
 var routineWarnings = []string{
 	"Failed fallback TCP ping", "Push/Pull with", "Failed to send", "Refuting", "Got ping for unexpected node",
 	"failed to receive", "Failed push/pull merge", "Ignoring", "ignoring", "Failed to resolve", "Failed to forward",

@@ -24,14 +24,15 @@ const (
 	// maxStreams is the maximum number of open streams. Each peer opens a stream briefly every few
 	// seconds, so the limit is reached only during a flood or when a very large cluster starts.
 	maxStreams = 256
-	// maxRead is the maximum size of one read. Bytes are counted only after a read returns, so this
-	// bounds how far a stream can exceed the limits.
+	// maxRead is the maximum size of one read. Bytes are counted only after a read returns, so a
+	// stream can exceed the other limits by up to this amount.
 	maxRead = 32 << 10
 
-	// Rate limit for large messages. Even a rejected message allocates buffers that must be garbage
-	// collected. The first unmeteredBytes of each stream are exempt. Beyond that, a host may send
-	// one byte per timePerByte, in bursts of up to maxBufferedBytes. This rate allows the largest
-	// member list to be sent once per pushPullInterval.
+	// Rate limit for large messages. It is needed because even a rejected message allocates buffers
+	// that must be garbage collected. The first unmeteredBytes of each stream are exempt from the
+	// limit. After that, a host may send one byte per timePerByte, in bursts of up to
+	// maxBufferedBytes. This rate is enough to send the largest member list once per
+	// pushPullInterval.
 	unmeteredBytes = 32 << 10
 	timePerByte    = pushPullInterval / maxStreamBytes
 	// maxMeteredHosts is the maximum number of hosts that are rate-limited individually. Any
@@ -53,20 +54,21 @@ var errStreamTooLarge = fmt.Errorf("gossip: the message exceeds %d bytes", maxSt
 // streamLimiter enforces the limits on a set of streams. It is safe for concurrent use.
 //
 // It never rejects a new stream, because an attacker could then lock out peers by holding idle
-// connections open. Instead, it closes a stream from the host with the highest usage. Legitimate
-// peers send little data and finish quickly, so their streams are closed last.
+// connections open. When a limit is reached, it instead closes a stream from the host that uses the
+// most resources. Legitimate peers send little data and finish quickly, so their streams are closed
+// last.
 type streamLimiter struct {
 	onDrop func(host string) // called after a stream was closed to enforce a limit
 
 	mu       sync.Mutex
 	streams  []*stream // oldest first
 	buffered int       // the sum of stream.received
-	// refilledAt holds the time at which each host may send a full burst again.
+	// refilledAt maps each host to the time at which its rate limit allows a full burst again.
 	refilledAt map[string]time.Time
 }
 
-// stream is a connection whose reads count against the limits of a streamLimiter until it is
-// closed.
+// stream is a connection that counts against the limits of a streamLimiter for as long as it is
+// open.
 type stream struct {
 	net.Conn
 	limiter *streamLimiter
@@ -95,9 +97,9 @@ func (l *streamLimiter) add(conn net.Conn) net.Conn {
 	return s
 }
 
-// evict finds the host whose streams have the highest total cost, and removes and returns that
-// host's most costly stream. Ties are broken in favor of evicting the oldest stream. l.mu must be
-// held.
+// evict chooses a stream to close, removes it from l and returns it. It selects the host whose
+// streams have the highest total cost, and then that host's most costly stream. In a tie, the
+// oldest stream is chosen. l.mu must be held.
 func (l *streamLimiter) evict(cost func(*stream) int) *stream {
 	byHost := map[string]int{}
 	for _, s := range l.streams {
@@ -128,8 +130,8 @@ func (l *streamLimiter) closeStreams(streams []*stream) {
 	}
 }
 
-// allow reports whether the host may send n more bytes under its rate limit, and if so counts them
-// against the limit. l.mu must be held.
+// allow reports whether the host's rate limit permits n more bytes. If it does, the bytes are
+// counted against the limit. l.mu must be held.
 func (l *streamLimiter) allow(host string, n int) bool {
 	now := time.Now()
 	if l.refilledAt == nil {
@@ -149,16 +151,16 @@ func (l *streamLimiter) allow(host string, n int) bool {
 	return true
 }
 
-// isOversized reports whether the message on s exceeds maxStreamBytes, according to either its
-// header or the bytes received so far.
+// isOversized reports whether the message on s is larger than maxStreamBytes. It checks both the
+// length in the message header and the number of bytes received so far.
 func (s *stream) isOversized() bool {
 	return s.received > maxStreamBytes ||
 		s.header[0] == encryptedType && binary.BigEndian.Uint32(s.header[1:]) > maxStreamBytes-headerBytes
 }
 
-// charge counts the data that s has received against the limits. It returns the streams that were
-// evicted as a result, which the caller must close. It returns an error if s itself was evicted or
-// closed, in which case the data must be discarded.
+// charge adds data, which s has just received, to the usage that the limits apply to. It returns
+// the streams that were evicted as a result, and the caller must close them. If s itself was
+// evicted or closed, charge returns an error and the data must be discarded.
 func (l *streamLimiter) charge(s *stream, data []byte) (evicted []*stream, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

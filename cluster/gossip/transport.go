@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// maxBindAttempts is the number of random ports to try, because a free TCP port may be in use for
-// UDP.
+// maxBindAttempts is the number of random ports to try. Several attempts may be needed, because a
+// port that is free for TCP may be in use for UDP.
 const maxBindAttempts = 10
 
 // listen opens the TCP and UDP sockets for the given configuration. If the configured port is 0, it
@@ -30,8 +30,9 @@ func listen(o *memberlist.Config) (memberlist.Transport, error) {
 	return t, nil
 }
 
-// limitedTransport applies the stream limits to a transport. Outgoing streams are limited
-// separately, so that a flood of incoming streams cannot stop this node from reaching its peers.
+// limitedTransport applies the stream limits to a transport. Outgoing and incoming streams have
+// separate limits, so that a flood of incoming streams cannot stop this node from reaching its
+// peers.
 type limitedTransport struct {
 	memberlist.Transport
 	incoming, outgoing streamLimiter
@@ -52,9 +53,9 @@ func newLimitedTransport(inner memberlist.Transport, onDrop func(host string)) *
 	return t
 }
 
-// forwardStreams passes incoming streams to memberlist until shutdown is complete. While shutdown
-// is in progress, it accepts and closes new streams, because the inner transport cannot shut down
-// while it is blocked delivering one.
+// forwardStreams passes incoming streams to memberlist, and returns when shutdown is complete.
+// During shutdown, it keeps receiving new streams and closes them immediately. Otherwise the inner
+// transport could block while delivering a stream, and would be unable to shut down.
 func (t *limitedTransport) forwardStreams(closing, closed <-chan struct{}) {
 	for {
 		select {

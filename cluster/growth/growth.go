@@ -22,16 +22,17 @@ import (
 )
 
 const (
-	// collection is the name of the document collection that holds the history. It has one document
-	// per day, named by its date.
+	// collection is the name of the document collection that holds the history. There is one
+	// document per day, and its name is the date.
 	collection = "growth"
 	// retentionDays is the number of days of history to keep.
 	retentionDays = 31
-	// maxBuckets is the maximum number of buckets recorded individually per day. The largest are
-	// kept.
+	// maxBuckets is the maximum number of buckets whose usage is recorded individually each day. If
+	// there are more buckets, the largest are recorded.
 	maxBuckets = 500
-	// sampleInterval is the minimum time between samples. To limit the cost when there are many
-	// buckets, the recorder also waits at least idleFactor times as long as the last sample took.
+	// sampleInterval is the minimum time between samples. A sample is expensive when there are many
+	// buckets, so the recorder also waits at least idleFactor times the duration of the previous
+	// sample.
 	sampleInterval = 10 * time.Minute
 	idleFactor     = 100
 	// sampleTimeout is the timeout for one sample.
@@ -154,7 +155,7 @@ func (r *Recorder) sample(ctx context.Context) error {
 	return nil
 }
 
-// storeDay stores d unless a record for that day exists, and deletes expired records.
+// storeDay stores d unless that day already has a record. It also deletes expired records.
 func (r *Recorder) storeDay(ctx context.Context, date string, d *Day) error {
 	text, err := json.Marshal(d)
 	if err != nil {
@@ -185,9 +186,9 @@ func (r *Recorder) Days(ctx context.Context) ([]Day, error) {
 	return documents.Read[Day](ctx, r.cfg.Metadata, collection)
 }
 
-// Rate returns the growth between two samples in bytes per day, and the time at which the cluster
-// will be full at that rate. The time is zero if the cluster is not growing or no estimate is
-// possible.
+// Rate returns the growth rate between two samples, in bytes per day. It also returns the time at
+// which the cluster will be full at that rate. fullAt is the zero time if the cluster is not
+// growing or no estimate is possible.
 func Rate(earlier, later *Day) (bytesPerDay int64, fullAt time.Time) {
 	days := later.At.Sub(earlier.At).Hours() / 24
 	if days <= 0 {
@@ -216,7 +217,8 @@ func SplitLargest(buckets []Bucket, n int) (largest []Bucket, others Bucket) {
 	return largest, others
 }
 
-// BucketBytes returns the size of a bucket on that day, and whether the size is known.
+// BucketBytes returns the size that the bucket had on day d, and reports whether that size is
+// known.
 func (d *Day) BucketBytes(bucket string) (bytes int64, known bool) {
 	bytes, known = d.Buckets[bucket]
 	// if the map is at its size limit, small buckets may have been omitted

@@ -11,13 +11,13 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// FileName is the name of the record file in a data directory. The temporary file used to write it
-// has the suffix ".new".
+// FileName is the name of the file that holds the record in each data directory. The record is
+// first written to a temporary file with the suffix ".new".
 const FileName = "keyring.json"
 
 // loadRecord returns the newest copy of the record in dirs, or nil if there is none. A copy that
-// cannot be read is assumed to be on a failed drive, and is an error only if no other copy is
-// readable.
+// cannot be read is assumed to be on a failed drive. loadRecord returns the read error only if no
+// other copy is readable.
 func loadRecord(fsys vfs.FS, dirs []string) (newest *Record, raw []byte, err error) {
 	var readErrs []error
 	for _, dir := range dirs {
@@ -43,12 +43,12 @@ func loadRecord(fsys vfs.FS, dirs []string) (newest *Record, raw []byte, err err
 	return newest, raw, nil
 }
 
-// writeTimeout is how long saveRecord waits for each copy. A write to a hung disk continues in the
-// background.
+// writeTimeout is how long saveRecord waits for each copy to be written. If a disk hangs, the write
+// continues in the background.
 const writeTimeout = 5 * time.Second
 
-// saveRecord writes the record to every directory that does not have it yet. If only some writes
-// fail, it returns their errors in dirErrs. If all fail, it returns err.
+// saveRecord writes the record to every directory that does not have it yet. If only some of the
+// writes fail, their errors are returned in dirErrs. If all of them fail, err is not nil.
 func saveRecord(fsys vfs.FS, dirs []string, raw []byte) (dirErrs []error, err error) {
 	type result struct {
 		dir string

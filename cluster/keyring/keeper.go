@@ -57,8 +57,8 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// Keeper maintains the record and holds the root key once it has been unsealed. It is safe for
-// concurrent use.
+// Keeper maintains this node's copy of the Record. It also holds the root key, once the key has
+// been unsealed. It is safe for concurrent use.
 type Keeper struct {
 	cfg Config
 
@@ -98,8 +98,8 @@ func (k *Keeper) Root() secret.Cluster {
 	return k.keys.root
 }
 
-// SessionSecrets returns the secrets for client session tokens. The first is used to seal new
-// tokens, and all are accepted when opening them.
+// SessionSecrets returns the secrets that protect clients' session tokens. New tokens are sealed
+// with the first secret. A token sealed with any of the secrets is accepted.
 func (k *Keeper) SessionSecrets() []secret.Cluster {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -110,7 +110,7 @@ func (k *Keeper) SessionSecrets() []secret.Cluster {
 }
 
 // UnsealError returns the reason why the stored record cannot be unsealed. It returns nil if the
-// record was unsealed or there is none.
+// record was unsealed or if no record is stored.
 func (k *Keeper) UnsealError() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -128,8 +128,8 @@ func (k *Keeper) Record() []byte {
 	return k.raw
 }
 
-// UseSecretAsRoot uses the cluster secret as the root key if there is no record, as clusters
-// created by release 0.1.0 do.
+// UseSecretAsRoot makes the cluster secret the root key if there is no record. Clusters created by
+// release 0.1.0 use their secret in this way.
 func (k *Keeper) UseSecretAsRoot() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -138,7 +138,8 @@ func (k *Keeper) UseSecretAsRoot() {
 	}
 }
 
-// GenerateRecord creates the record for a new cluster. Every node must pass it to AdoptRecord.
+// GenerateRecord creates the record for a new cluster. Every node must pass this record to
+// AdoptRecord.
 func (k *Keeper) GenerateRecord(cluster id.Cluster) ([]byte, error) {
 	root, err := secret.Generate(k.cfg.Rand)
 	if err != nil {
@@ -163,8 +164,8 @@ func (k *Keeper) Cluster() id.Cluster {
 	return c
 }
 
-// EnsureRecord ensures that a record for the cluster exists and is persisted, and returns the root
-// key. If newCluster is set and there is no root key yet, it generates one.
+// EnsureRecord makes sure that the cluster has a persisted record, and returns the root key. If
+// newCluster is true and there is no root key yet, it generates a root key.
 func (k *Keeper) EnsureRecord(cluster id.Cluster, newCluster bool) (secret.Cluster, error) {
 	k.mu.Lock()
 	root, record, raw := k.keys.root, k.record, k.raw
@@ -217,8 +218,8 @@ func (k *Keeper) hasStaleSecret() bool {
 // errRootMismatch indicates that a record belongs to another cluster or was forged.
 var errRootMismatch = errors.New("keyring: record rejected because its root key differs from this node's")
 
-// AdoptRecord persists an encoded record and then makes it current. It ignores a record that is
-// older than the current one.
+// AdoptRecord persists an encoded record and then starts using it. A record that is older than the
+// current one is ignored.
 func (k *Keeper) AdoptRecord(raw []byte) error {
 	r, err := parseRecord(raw)
 	if err != nil {

@@ -30,8 +30,8 @@ type Record struct {
 	Current  Sealed `json:"current"`
 	// Next describes the new secret during a rotation.
 	Next *Next `json:"next,omitempty"`
-	// Successor is a voucher signed with the previous secret. It proves to nodes that still use the
-	// previous secret that it has been replaced.
+	// Successor is a voucher signed with the previous secret (see package pki). If a node still
+	// uses the previous secret, the voucher proves to that node that the secret has been replaced.
 	Successor []byte    `json:"successor,omitempty"`
 	Changed   time.Time `json:"changed,omitzero"` // when the last rotation finished
 	// Former is the previous secret, sealed under the current one. Session tokens that were issued
@@ -39,7 +39,8 @@ type Record struct {
 	Former []byte `json:"former,omitempty"`
 }
 
-// SessionLifetime is how long sessions stay valid after the secret that sealed them was dropped.
+// SessionLifetime is how long a session token stays valid after the secret used to seal it has been
+// dropped.
 const SessionLifetime = 36 * time.Hour
 
 // Sealed is the root key, encrypted under a cluster secret.
@@ -48,7 +49,8 @@ type Sealed struct {
 	Root   []byte `json:"root"`
 }
 
-// Next holds the information about a new secret that is safe to share with all nodes.
+// Next describes the new secret during a rotation. It holds only information that is safe to share
+// with all nodes.
 type Next struct {
 	Sealed
 	Former    []byte    `json:"former"`    // the current secret, sealed under the new one
@@ -77,7 +79,7 @@ func (r *Record) seal(s, root secret.Cluster, rand io.Reader) (Sealed, error) {
 	return Sealed{Secret: s.Fingerprint(), Root: box}, err
 }
 
-// parseRecord decodes and validates a record, which may come from any peer.
+// parseRecord decodes and validates a record. The input may come from any peer.
 func parseRecord(b []byte) (*Record, error) {
 	r := &Record{}
 	if len(b) > maxRecordSize {
@@ -127,8 +129,8 @@ func (r *Record) open(s secret.Cluster) (keys unsealedKeys, err error) {
 	return keys, err
 }
 
-// sessionSecrets returns the secrets that are valid for session tokens. New tokens are sealed with
-// the first secret, because every node knows it.
+// sessionSecrets returns the secrets that are valid for session tokens. The first is a secret that
+// every node knows, so it is used to seal new tokens.
 func (r *Record) sessionSecrets(s secret.Cluster, keys unsealedKeys, now time.Time) (secrets []secret.Cluster) {
 	if !keys.former.IsZero() {
 		secrets = append(secrets, keys.former)
@@ -149,8 +151,8 @@ func (r *Record) formatFingerprints() string {
 	return r.Current.Secret
 }
 
-// rotate returns a copy of r to which the secret next has been added. If r already contains next,
-// the copy has renewed vouchers.
+// rotate returns a copy of r that also accepts the new secret, next. If r already accepts that
+// secret, the copy contains renewed vouchers.
 func (r *Record) rotate(current, next, root secret.Cluster, now time.Time, rand io.Reader) (*Record, error) {
 	n := &Next{Since: now.UTC().Truncate(time.Second)}
 	if r.Next != nil {
@@ -205,8 +207,8 @@ func (r *Record) cancel() *Record {
 	return &changed
 }
 
-// trustedSecrets returns the RPC trust settings and the gossip secrets for a node that has secret
-// s. The first gossip secret is used for encryption.
+// trustedSecrets returns the RPC trust settings and the gossip secrets for a node that is
+// configured with s. The first gossip secret is used for encryption.
 func (r *Record) trustedSecrets(s secret.Cluster, keys unsealedKeys) (rpc.Trust, []secret.Cluster) {
 	vouchers := func(all ...[]byte) (some [][]byte) {
 		for _, v := range all {

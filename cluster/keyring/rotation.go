@@ -20,13 +20,13 @@ const (
 )
 
 const (
-	// refreshInterval is the time between background reads of the record. Operator commands do not
-	// depend on it, because they always reread the record.
+	// refreshInterval is the time between background reads of the record. It does not delay
+	// operator commands, because they always reread the record.
 	refreshInterval = 5 * time.Second
 	// refreshTimeout is the timeout for one background read.
 	refreshTimeout = 10 * time.Second
-	// maxAttempts is the maximum number of attempts for an update that conflicts with concurrent
-	// updates.
+	// maxAttempts limits the number of times that an update is attempted if it conflicts with
+	// concurrent updates.
 	maxAttempts = 5
 )
 
@@ -59,8 +59,8 @@ func (k *Keeper) Attach(m Metadata) {
 }
 
 // SetPeerFetcher sets a function that fetches the record directly from other nodes during a
-// rotation. A node that was down when the rotation ended has no other way to get the record: its
-// peers no longer accept its gossip key, so it cannot find the system group.
+// rotation. It is needed by a node that was down when the rotation ended. The other nodes no longer
+// accept that node's gossip key, so it cannot find the system group to read the record.
 func (k *Keeper) SetPeerFetcher(fetch func(ctx context.Context) error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -112,8 +112,8 @@ func (k *Keeper) State(ctx context.Context) (State, error) {
 	return s, nil
 }
 
-// refresh adopts the record from the system group and returns its revision. If the group has no
-// record yet, refresh first stores the local one.
+// refresh reads the record from the system group, adopts it and returns its revision. If the group
+// has no record yet, refresh first stores the local record there.
 func (k *Keeper) refresh(ctx context.Context) (revision uint64, err error) {
 	for range 2 {
 		d, err := k.readDocument(ctx)
@@ -162,8 +162,8 @@ func (k *Keeper) writeDocument(ctx context.Context, d *metapb.DocumentChange) er
 	return err
 }
 
-// updateRecord replaces the record with the one that the edit function returns, retrying on
-// conflicts. If edit returns nil, the record is left unchanged.
+// updateRecord calls edit and stores the record that it returns. If edit returns nil, the record is
+// left unchanged. The update is retried if it conflicts with another update.
 func (k *Keeper) updateRecord(ctx context.Context, edit func(*Record, unsealedKeys) (*Record, error)) error {
 	for try := 1; ; try++ {
 		revision, err := k.refresh(ctx)
@@ -192,8 +192,9 @@ func (k *Keeper) updateRecord(ctx context.Context, edit func(*Record, unsealedKe
 	}
 }
 
-// Rotate starts a rotation, after which the secret next is accepted in addition to the current
-// secret. Vouchers expire, and calling Rotate again with the same secret renews them.
+// Rotate starts a rotation to a new secret, next. During the rotation, both the current and the new
+// secret are accepted. The vouchers that Rotate creates eventually expire. Calling Rotate again
+// with the same secret renews them.
 func (k *Keeper) Rotate(ctx context.Context, next secret.Cluster) error {
 	return k.updateRecord(ctx, func(r *Record, o unsealedKeys) (*Record, error) {
 		current := k.cfg.Secret

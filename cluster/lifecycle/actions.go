@@ -11,9 +11,10 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// actionCost is the number of scanned versions that one command counts as for rate limiting.
-// Commands are expensive because they are written to the log of every replica. An overdue scan does
-// not count its commands, or it would never catch up with new writes.
+// actionCost is the weight of one command in the rate limit, where a scanned version has a weight
+// of 1. Commands are expensive because they are written to the log of every replica. The commands
+// of an overdue scan are not counted, because the scan would otherwise never catch up with new
+// writes.
 const actionCost = 10
 
 // queryBucket runs q against bucket b in the scan's group.
@@ -31,8 +32,8 @@ func (g *groupScan) countScanned(a *metapb.Answer) {
 	g.updateStats(func(s *Stats) { s.Scanned += int64(len(a.Entries)) })
 }
 
-// throttle is called after each page. It saves the scan's progress and sleeps as long as the rate
-// limit requires.
+// throttle saves the scan's progress and then sleeps for as long as the rate limit requires. It is
+// called after each page.
 func (g *groupScan) throttle(ctx context.Context, entries int) error {
 	if !g.isLeader(g.group) {
 		return errNotLeader
@@ -51,9 +52,10 @@ func (g *groupScan) throttle(ctx context.Context, entries int) error {
 }
 
 // applyAction applies cmd to a key and reports whether the version or upload is now deleted. On
-// success it adds delta to the stats. cmd.NowMs must be the time at which the rule was evaluated. A
-// command that is rejected because of a concurrent change or object lock is counted, but is not an
-// error.
+// success it adds delta to the stats. cmd.NowMs must be the time at which the rule was evaluated.
+//
+// If the command is rejected because of a concurrent change or an object lock, applyAction counts
+// the rejection but does not return an error.
 func (g *groupScan) applyAction(ctx context.Context, b *bucket, key string, cmd *metapb.Command, delta *Stats) (deleted bool, err error) {
 	if !g.isLeader(g.group) {
 		return false, errNotLeader

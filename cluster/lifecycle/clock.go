@@ -7,19 +7,19 @@ import (
 )
 
 const (
-	// maxSkew is the maximum clock error at which rules may still delete data. It equals the skew
-	// allowed for request signatures.
+	// maxSkew is the largest clock error that is tolerated. If the error is larger, rules do not
+	// delete data. The same skew is allowed for request signatures.
 	maxSkew = 15 * time.Minute
 	// clockWarningInterval is the minimum time between warnings about the clock.
 	clockWarningInterval = time.Hour
 )
 
-// errUntrustedClock suspends a scan while the clock is unreliable. The error is transient, so the
-// scan later resumes from its cursor.
+// errUntrustedClock is returned to suspend a scan while the clock is unreliable. The error is
+// transient, so the scan later resumes from its cursor.
 var errUntrustedClock error = kind.New(kind.Unavailable, "lifecycle: this node's clock is not trusted")
 
-// clockGuard detects jumps of the wall clock. A clock that is far ahead would make every rule due
-// and every retention period appear expired.
+// clockGuard detects jumps in the wall clock. If the clock were far ahead, every rule would appear
+// to be due and every retention period would appear to have expired.
 type clockGuard struct {
 	wallStart      time.Time // wall clock time at startup
 	monotonicStart time.Time // monotonic time at startup, unaffected by clock changes
@@ -30,8 +30,8 @@ func newClockGuard(now time.Time) clockGuard {
 	return clockGuard{wallStart: now.Round(0), monotonicStart: time.Now()}
 }
 
-// checkClock returns errUntrustedClock if the system clock, whose reading is now, has jumped or
-// disagrees with most other nodes. No data may be deleted in that case.
+// checkClock returns errUntrustedClock if the system clock has jumped or disagrees with most other
+// nodes. No data may be deleted in that case. now is the current reading of the system clock.
 func (r *Runner) checkClock(now time.Time) error {
 	moved := now.Sub(r.clock.wallStart) - time.Since(r.clock.monotonicStart)
 	alone := r.disagreesWithMajority(now)
@@ -53,9 +53,8 @@ func (r *Runner) checkClock(now time.Time) error {
 	return errUntrustedClock
 }
 
-// disagreesWithMajority reports whether the local time, now, lacks the support of a majority of the
-// reachable nodes. A node supports it if the node's clock is within maxSkew. The local node counts
-// as a supporter.
+// disagreesWithMajority reports whether the local clock fails to agree with a majority of the
+// reachable nodes, including the local node. A node agrees if its clock is within maxSkew of now.
 func (r *Runner) disagreesWithMajority(now time.Time) bool {
 	if r.cfg.Clocks == nil {
 		return false

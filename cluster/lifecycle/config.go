@@ -30,23 +30,24 @@ type Config struct {
 	// Clocks returns the current time on each of the other nodes. It is nil if there are no other
 	// nodes.
 	Clocks func() []time.Time
-	// Interval is the time between the starts of two scans. Start times are aligned to the Unix
-	// epoch, so with the default of 24 h, scans start at midnight UTC, when rules become due. If a
-	// scan takes longer than Interval, the next one starts immediately.
+	// Interval is the time from the start of one scan to the start of the next. Start times are
+	// aligned to the Unix epoch. With the default of 24 h, scans therefore start at midnight UTC,
+	// which is when rules become due. If a scan takes longer than Interval, the next one starts
+	// immediately.
 	Interval time.Duration
 	// Day is the duration that counts as one day in lifecycle rules. It defaults to 24 h and should
 	// be changed only in tests.
 	Day time.Duration
 	// scanRate is the maximum number of versions and uploads that this node scans per second
-	// (default 5000). A command counts as actionCost entries unless the scan is overdue.
+	// (default 5000). Unless the scan is overdue, each command counts as actionCost versions.
 	scanRate int
 	// concurrency is the number of groups scanned concurrently (default 4).
 	concurrency int
 	// pageSize is the number of versions or uploads per query. The default of 500 keeps a response
-	// with tags under 1 MiB.
+	// below 1 MiB, even if it includes tags.
 	pageSize int
-	// pollInterval is the time between checks for leadership and due scans. It defaults to 1 s or a
-	// tenth of Interval, whichever is less.
+	// pollInterval is how often the Runner checks which groups this node leads and whether a scan
+	// is due. It defaults to 1 s or a tenth of Interval, whichever is less.
 	pollInterval time.Duration
 	// saveInterval is the time between saves of a scan's progress (default 1 min).
 	saveInterval time.Duration

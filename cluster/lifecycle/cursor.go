@@ -38,8 +38,8 @@ func intervalIndex(t time.Time, interval time.Duration) int64 {
 	return t.UnixNano() / int64(interval)
 }
 
-// isDue reports whether a scan should start or continue now. A start time in the future, which an
-// incorrect clock may have recorded, does not prevent a new scan.
+// isDue reports whether a scan should start or continue now. An incorrect clock may have recorded a
+// start time in the future. Such a start time does not prevent a new scan.
 func (c *cursor) isDue(now time.Time, interval time.Duration) bool {
 	return !c.Done || intervalIndex(now, interval) != intervalIndex(time.UnixMilli(c.BeganMs), interval)
 }
@@ -47,7 +47,8 @@ func (c *cursor) isDue(now time.Time, interval time.Duration) bool {
 // cursorDocumentName returns the name of the document that stores a group's cursor.
 func cursorDocumentName(group uint32) string { return fmt.Sprintf("group-%05d", group) }
 
-// loadCursor reads the group's saved cursor. If it is missing or invalid, a new scan starts.
+// loadCursor reads the group's saved cursor. If the cursor is missing or invalid, a new scan
+// starts.
 func (g *groupScan) loadCursor(ctx context.Context) error {
 	g.cursor, g.saved, g.savedAt, g.revision = cursor{}, "", g.cfg.Now(), 0
 	all, _, err := documents.List(ctx, g.cfg.Metadata, collection, 0)
@@ -75,7 +76,7 @@ func (c cursor) encode() string {
 }
 
 // saveCursor stores the cursor if it has changed, at most once per saveInterval. It returns
-// errNotLeader on a conflict, which means that another leader has saved its own cursor.
+// errNotLeader if another leader has saved a cursor in the meantime.
 func (g *groupScan) saveCursor(ctx context.Context) error {
 	now := g.cfg.Now()
 	text := g.cursor.encode()

@@ -69,8 +69,9 @@ type keyScan struct {
 	newerNoncurrent int64           // number of newer noncurrent versions that still exist
 }
 
-// processPending evaluates the pending versions. After the key's last version, it also evaluates
-// the current delete marker if no other version remains.
+// processPending evaluates the rules for the key's pending versions. After the last version, if the
+// current delete marker is all that remains of the key, it also evaluates the rules for that
+// marker.
 func (k *keyScan) processPending(ctx context.Context, truncated bool) error {
 	for _, e := range k.pending {
 		if err := k.processVersion(ctx, e); err != nil {
@@ -168,14 +169,14 @@ func (k *keyScan) applyRules(ctx context.Context, e *metapb.Entry, v *lifecycle.
 	return k.applyAction(ctx, k.bucket, e.Key, cmd, tally)
 }
 
-// isReplicated reports whether an enabled replication rule covers v. Without this check, a version
-// whose replication is still pending would be kept forever after its rule was removed.
+// isReplicated reports whether an enabled replication rule covers v. Versions are kept while their
+// replication is pending, so without this check, a pending version would be kept forever if its
+// replication rule were removed.
 func (b *bucket) isReplicated(v *lifecycle.Version) bool {
 	return slices.ContainsFunc(b.replicationRules, func(r replication.Rule) bool { return r.Enabled && r.Matches(v.Key, v.Size, v.Tags, v.DeleteMarker) })
 }
 
-// expirationEvents returns the event subscribers for the expiration of key, or nil if there are
-// none.
+// expirationEvents returns the targets to notify when key expires, or nil if there are none.
 func (b *bucket) expirationEvents(key string) *metapb.Outgoing {
 	o := outbox.MatchSubscribers(b.events, key, notification.LifecycleExpired, notification.LifecycleMarker)
 	if o != nil {
@@ -185,8 +186,8 @@ func (b *bucket) expirationEvents(key string) *metapb.Outgoing {
 	return o
 }
 
-// isLocked reports whether object lock is certain to prevent deleting the version. The state
-// machine makes the final check.
+// isLocked reports whether object lock will definitely prevent the version from being deleted. The
+// authoritative check is made by the state machine.
 func isLocked(m *metapb.Manifest, now time.Time) bool {
 	return m.GetLegalHold() || m.GetRetention().GetMode() != metapb.Retention_NONE && now.UnixMilli() < m.GetRetention().GetUntilMs()
 }

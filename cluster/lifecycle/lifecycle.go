@@ -23,8 +23,8 @@ type Runner struct {
 	activeGroups map[uint32]bool
 }
 
-// maxRuleless is the maximum number of entries in the cache of buckets that have no rules. A cache
-// miss costs one query.
+// maxRuleless limits the size of the cache that lists buckets without lifecycle rules. A cache miss
+// costs one query.
 const maxRuleless = 10_000
 
 var (
@@ -99,7 +99,7 @@ const (
 	maxBackoff = time.Minute
 )
 
-// runGroup scans a group whenever a scan is due, for as long as this node is its leader.
+// runGroup scans a group whenever a scan is due, for as long as this node is the group's leader.
 func (r *Runner) runGroup(ctx context.Context, group uint32) {
 	w := &groupScan{Runner: r, group: group}
 	failures := 0
@@ -120,7 +120,8 @@ func (r *Runner) runGroup(ctx context.Context, group uint32) {
 	}
 }
 
-// scanIfDue starts or resumes the group's scan if one is due, after waiting for a free slot.
+// scanIfDue starts or resumes the group's scan if it is due. If the maximum number of scans is
+// already running, it first waits for one to finish.
 func (g *groupScan) scanIfDue(ctx context.Context) error {
 	if !g.isLeader(g.group) {
 		return errNotLeader

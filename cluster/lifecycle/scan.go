@@ -36,8 +36,8 @@ const (
 	maxBucketAttempts = 5
 )
 
-// groupScan holds the state of one group's scan. It is owned by one goroutine and shared only with
-// that goroutine's key workers.
+// groupScan holds the state of one group's scan. It is owned by one goroutine, which shares it only
+// with the workers that it starts to process keys.
 type groupScan struct {
 	*Runner
 	group   uint32
@@ -91,8 +91,8 @@ func (g *groupScan) scanBuckets(ctx context.Context) error {
 	return g.saveCursor(ctx)
 }
 
-// nextBucket returns the unfinished bucket at the cursor, or else the next bucket with rules. It
-// returns nil when no buckets remain.
+// nextBucket returns the bucket to scan next, or nil if none remain. If the bucket at the cursor is
+// unfinished, it returns that bucket. Otherwise it returns the next bucket that has rules.
 func (g *groupScan) nextBucket(ctx context.Context) (*bucket, error) {
 	if g.cursor.Phase != phaseDone {
 		b, err := g.loadBucket(ctx, g.cursor.Bucket)
@@ -147,7 +147,7 @@ func (g *groupScan) finishBucket(name string) {
 }
 
 // scanBucket scans the rest of a bucket. It returns early if the bucket's settings change, so that
-// nextBucket reloads them.
+// nextBucket can reload the settings.
 func (g *groupScan) scanBucket(ctx context.Context, b *bucket) error {
 	for g.cursor.Phase != phaseDone {
 		var err error
@@ -168,9 +168,9 @@ func (g *groupScan) scanBucket(ctx context.Context, b *bucket) error {
 	return nil
 }
 
-// handleScanError decides how to continue after an error in a bucket's scan. It returns the error
-// if the scan should be retried from the cursor. After repeated non-transient failures it skips the
-// bucket, so that one unreadable bucket cannot block the others.
+// handleScanError decides how to continue after scanning a bucket has failed. It returns the error
+// if the scan should be retried from the cursor. After repeated non-transient failures, it skips
+// the bucket, so that one unreadable bucket cannot block the others.
 func (g *groupScan) handleScanError(ctx context.Context, b *bucket, err error) error {
 	switch {
 	case errors.Is(err, errBucketChanged):

@@ -49,8 +49,8 @@ func (g *groupScan) scanVersions(ctx context.Context, b *bucket) error {
 	}
 }
 
-// commonRulePrefix returns the longest common key prefix of the enabled rules for which match
-// returns true. It also reports whether there are any such rules.
+// commonRulePrefix returns the longest key prefix that a set of rules has in common. It considers
+// only the enabled rules for which match returns true. found is false if there are no such rules.
 func commonRulePrefix(c *lifecycle.Config, match func(*lifecycle.Rule) bool) (prefix string, found bool) {
 	for i := range c.Rules {
 		r := &c.Rules[i]

@@ -13,7 +13,8 @@ import (
 // Activity summarizes the client requests of the last hour across all nodes.
 type Activity struct {
 	IntervalSeconds int `json:"interval_seconds"`
-	// Points is ordered oldest first. It has no entries for the time before the nodes started.
+	// Points lists the intervals, oldest first. It does not cover the time before the nodes
+	// started.
 	Points  []ActivityPoint `json:"points"`
 	Missing []string        `json:"missing,omitempty"` // names of nodes that did not respond
 }

@@ -21,10 +21,11 @@ const auditTimeout = 50 * time.Second
 // AuditPage is a page of audit log entries from all nodes, newest first.
 type AuditPage struct {
 	Lines []json.RawMessage `json:"lines"`
-	// More is set if there are older matching entries. To fetch them, repeat the search with the
-	// time of the last entry as "until".
+	// More is set if there are older matching entries. To fetch them, repeat the search with
+	// "until" set to the time of the last entry.
 	More bool `json:"more"`
-	// Complete is the time since which none of the searched logs has discarded an entry.
+	// Complete is the time from which the searched logs are complete. Entries before that time may
+	// have been discarded.
 	Complete time.Time `json:"complete_since"`
 	// ChangesComplete is like Complete, but considers only the entries that record changes.
 	ChangesComplete time.Time `json:"changes_since,omitzero"`
@@ -87,8 +88,9 @@ func (o *Operator) searchLocalAudit(filter *audit.Filter) (audit.SearchResult, e
 	return o.cfg.Audit.Search(*filter)
 }
 
-// mergeAuditResults merges the nodes' entries, newest first. If a node's result was truncated,
-// entries older than its last one are deferred to the next page so that none are skipped.
+// mergeAuditResults merges the entries from all nodes, newest first. If a node's result was
+// truncated, all entries older than that node's last entry are left for the next page. This ensures
+// that no entry is skipped.
 func mergeAuditResults(results []audit.SearchResult, limit int) AuditPage {
 	type line struct {
 		at   time.Time

@@ -12,12 +12,13 @@ import (
 const (
 	// largeWrite is the size in bytes of an object or part that the cluster should be able to store.
 	largeWrite = 64 << 20
-	// largeWriteDivisor limits the size of a large write in a very small cluster to the total
-	// capacity divided by this value.
+	// largeWriteDivisor scales down largeWrite for very small clusters. The size used is at most
+	// the total capacity divided by largeWriteDivisor.
 	largeWriteDivisor = 100
 )
 
-// Capacity returns the capacity of the cluster from this node's view, without querying other nodes.
+// Capacity returns the capacity of the cluster according to this node's View. It does not query
+// other nodes.
 func (o *Operator) Capacity() Capacity {
 	p := clusterState{DriveSet: shardmove.NewDriveSet(withStandaloneNode(o.cfg.Layout.View()))}
 	return p.capacity()
@@ -50,7 +51,7 @@ func (cs *clusterState) capacity() (c Capacity) {
 	return c
 }
 
-// availableBytes returns the free space of a drive above its reserve.
+// availableBytes returns a drive's free space, excluding its reserve.
 func availableBytes(d *cluster.DriveView) int64 {
 	if d.Status.ReadOnly {
 		return 0
@@ -58,9 +59,9 @@ func availableBytes(d *cluster.DriveView) int64 {
 	return max(0, d.Status.FreeBytes-d.Status.ReserveBytes)
 }
 
-// placementPools groups the online, non-draining drives by file system. It also returns the width,
-// which is the number of shards that a write stores as long as no drive is full. The width is less
-// than the scheme's shard count if too many drives are offline.
+// placementPools groups the drives by file system, skipping those that are offline or draining.
+// width is the number of shards that each write stores, assuming that no drive is full. If too many
+// drives are offline, width is less than the scheme's shard count.
 func (cs *clusterState) placementPools() (pools []placement.Pool, width int) {
 	index := map[fileSystem]int{}
 	for _, c := range cs.candidates(nil) {
@@ -88,8 +89,8 @@ func (cs *clusterState) objectBytes(pools []placement.Pool, width int) int64 {
 }
 
 // spaceProblems returns a message if there is too little free space to store all shards of a large
-// write. This can happen before any drive is marked as full, because a drive rejects a shard that
-// would use its reserved space.
+// write. This can happen before any drive is marked as full, because a drive rejects any shard that
+// does not fit without using the reserve.
 func (cs *clusterState) spaceProblems(c Capacity) []string {
 	s, large := cs.View.Scheme, min(largeWrite, c.Total/largeWriteDivisor)
 	// Unavailable drives are reported by listProblems.

@@ -35,8 +35,8 @@ func (cs *clusterState) newNodeChange(n *cluster.NodeView, changed bool, state, 
 	return Change{Changed: changed, What: "node", ID: n.ID.String(), State: state, Message: "node " + cs.nodeName(n.ID) + " " + fmt.Sprintf(format, args...)}
 }
 
-// applyChange calls the decide function with the latest cluster state. It retries the call if the
-// change conflicts with a concurrent one.
+// applyChange calls decide with the latest cluster state. If the resulting change conflicts with a
+// concurrent change, it calls decide again.
 func (o *Operator) applyChange(ctx context.Context, decide func(p *clusterState) (Change, error)) (Change, error) {
 	for try := 1; ; try++ {
 		p, err := o.latestState(ctx)
@@ -54,8 +54,8 @@ func (o *Operator) applyChange(ctx context.Context, decide func(p *clusterState)
 	}
 }
 
-// awaitLayoutChange announces a layout change to all nodes and waits until this node's View
-// includes it, so that the caller can read its own write.
+// awaitLayoutChange announces a layout change to all nodes, and waits until the change appears in
+// this node's View. This lets the caller read its own write.
 func (o *Operator) awaitLayoutChange(ctx context.Context) {
 	o.cfg.Layout.NotifyLayoutChanged()
 	ctx, cancel := context.WithTimeout(ctx, layoutWaitTimeout)
@@ -78,8 +78,8 @@ func (o *Operator) checkCanMoveData() error {
 	return nil
 }
 
-// checkEnoughDrives returns an error if removing the leaving drives would leave too few drives for
-// the erasure scheme or for a group's replicas.
+// checkEnoughDrives checks the drives that would remain without those in leaving. It returns an
+// error if they are too few for the erasure scheme or for a group's replicas.
 func (cs *clusterState) checkEnoughDrives(leaving map[id.Drive]bool) error {
 	before := len(cs.filterDrives(func(d *cluster.DriveView) bool { return cs.Disposition(d.ID) == shardmove.Staying }))
 	after := len(cs.filterDrives(func(d *cluster.DriveView) bool { return cs.Disposition(d.ID) == shardmove.Staying && !leaving[d.ID] }))
@@ -140,8 +140,9 @@ func (o *Operator) setNodeState(ctx context.Context, n id.Node, removed bool, ne
 	return err
 }
 
-// recheckEnoughDrives repeats checkEnoughDrives after a drain was recorded, and calls the undo
-// function if the check fails. If two drains run concurrently, the later recheck sees both of them.
+// recheckEnoughDrives repeats checkEnoughDrives after a drain has been recorded, and calls undo if
+// the check fails. This guards against two concurrent drains, because whichever recheck runs later
+// sees both drains.
 func (o *Operator) recheckEnoughDrives(ctx context.Context, undo func() error) error {
 	p, err := o.latestState(ctx)
 	if err != nil {

@@ -23,8 +23,8 @@ type clusterState struct {
 	advice map[id.Drive]string // operator advice for drives that failed to open
 }
 
-// latestState reads the current layout from the system group and combines it with the liveness
-// information in the View.
+// latestState reads the current layout from the system group, and combines the layout with the
+// liveness information in the View.
 func (o *Operator) latestState(ctx context.Context) (*clusterState, error) {
 	a, err := o.cfg.Metadata.Query(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetLayout{GetLayout: &metapb.GetLayout{}}})
 	if err != nil {
@@ -43,8 +43,8 @@ func (o *Operator) cachedState(ctx context.Context) *clusterState {
 	return &clusterState{DriveSet: shardmove.NewDriveSet(withStandaloneNode(o.cfg.Layout.View())), groups: o.cfg.Groups.Status(ctx).Groups}
 }
 
-// withStandaloneNode returns a view in which drives without a node belong to the only node in v.
-// This is needed because a standalone server does not record its node in the layout.
+// withStandaloneNode returns a view in which every drive that has no node is assigned to the only
+// node in v. This is needed because a standalone server does not record its node in the layout.
 func withStandaloneNode(v *cluster.View) *cluster.View {
 	hasNoNode := func(d cluster.DriveView) bool { return d.Node == id.Node{} }
 	if len(v.Nodes) != 1 || !slices.ContainsFunc(v.Drives, hasNoNode) {
@@ -60,7 +60,8 @@ func withStandaloneNode(v *cluster.View) *cluster.View {
 	return &c
 }
 
-// mergeLayout returns a copy of v, updated with a layout that may be newer.
+// mergeLayout returns a copy of v that is updated with the given layout. The layout may be newer
+// than v.
 func mergeLayout(v cluster.View, layout *metapb.ClusterLayout) *cluster.View {
 	v.Version, v.Level = layout.Version, fsm.ClusterLevel(layout.Cluster)
 	v.Scheme = erasure.Scheme{K: int(layout.Cluster.K), M: int(layout.Cluster.M)}

@@ -89,7 +89,7 @@ func (cs *clusterState) nodeStatus(reports []nodeReport, groups []GroupStatus) [
 	all := make([]NodeStatus, 0, len(cs.View.Nodes))
 	for i := range cs.View.Nodes {
 		n := &cs.View.Nodes[i]
-		// a front node that was removed, or a stale record from before it restarted
+		// Skip a front node that was removed, or the stale record of one that has restarted.
 		if !n.Storage && n.State == metapb.Node_GONE {
 			continue
 		}
@@ -264,8 +264,8 @@ func (o *Operator) repairStatus(p *clusterState, reports []nodeReport) RepairSta
 	return s
 }
 
-// hasSurveyed reports whether the node that sent r has finished counting the data to be moved in
-// the groups that it leads.
+// hasSurveyed reports whether the node that sent r has finished counting the data that needs to be
+// moved. Each node counts only the groups that it leads.
 func (cs *clusterState) hasSurveyed(r *nodeReport) bool {
 	if r.err != nil {
 		return false

@@ -59,8 +59,8 @@ type Config struct {
 	// Repair and Rebalance are nil on a node that does not run them, such as a front node.
 	Repair    Repair
 	Rebalance Rebalance
-	// AddDrive opens a local directory as a drive, formats it if it is empty, and registers it. It
-	// is nil on a front node.
+	// AddDrive opens a local directory as a drive, formats it if it is empty, and registers it.
+	// AddDrive is nil on a front node.
 	AddDrive func(ctx context.Context, path string) (id.Drive, error)
 	// Locate describes the file system that contains a local directory. It is nil on a front node.
 	Locate func(path string) (Location, error)
@@ -69,8 +69,8 @@ type Config struct {
 	Dial func(address string) grpc.ClientConnInterface
 	// Secrets rotates the cluster secret. It is nil if this node does not support rotation.
 	Secrets Secrets
-	// Healed, if not nil, returns the number of local drives whose metadata tables or Raft log were
-	// replaced.
+	// Healed, if not nil, returns the number of local drives that have had their metadata tables or
+	// Raft log replaced.
 	Healed func() int64
 	// Condition, if not nil, returns this node's health details.
 	Condition func() Condition
@@ -83,8 +83,8 @@ type Config struct {
 	// RepairAfter is how long a drive may be offline before it is marked as lost, unless the
 	// cluster settings override it. It defaults to 15 minutes.
 	RepairAfter time.Duration
-	// Version is the software version, and Levels is the range of protocol levels it supports.
-	// Levels defaults to release.Levels.
+	// Version is the software version. Levels is the range of protocol levels that the software
+	// supports, and defaults to release.Levels.
 	Version string
 	Levels  release.Range
 	Now     func() time.Time
@@ -99,8 +99,8 @@ const (
 	layoutWaitTimeout = 3 * time.Second
 	// maxConcurrentCalls is the maximum number of nodes queried concurrently.
 	maxConcurrentCalls = 32
-	// maxAttempts is the maximum number of attempts for a change that conflicts with concurrent
-	// changes.
+	// maxAttempts limits the number of times that a change is attempted if it conflicts with
+	// concurrent changes.
 	maxAttempts = 5
 )
 
@@ -126,8 +126,8 @@ func (c *Config) validate() error {
 // Operator inspects and changes a cluster. It is safe for concurrent use.
 type Operator struct {
 	cfg Config
-	// standaloneUpgradedMs is when a standalone server's version last changed, in Unix
-	// milliseconds, or 0 if it never has.
+	// standaloneUpgradedMs is the time at which a standalone server's software version last
+	// changed, in Unix milliseconds. It is 0 if the version has never changed.
 	standaloneUpgradedMs atomic.Int64
 	hasLostShards        atomic.Pointer[func() bool]
 }
@@ -140,7 +140,7 @@ func New(cfg Config) (*Operator, error) {
 	return &Operator{cfg: cfg}, nil
 }
 
-// SetLostShardsCheck sets a function that reports whether local drives are missing shards that no
-// scrub has identified yet. As long as the function returns true, redundancy is not reported as
-// full.
+// SetLostShardsCheck sets a function that reports whether local drives have lost shards that a
+// scrub has yet to identify. While the function returns true, Status does not report full
+// redundancy.
 func (o *Operator) SetLostShardsCheck(check func() bool) { o.hasLostShards.Store(&check) }

@@ -7,11 +7,11 @@ import (
 )
 
 // removalCheck decides whether drives may be marked as lost. It returns an error to reject the
-// removal, and otherwise any warnings for the operator.
+// removal. Otherwise it returns any warnings for the operator.
 type removalCheck func(ctx context.Context, p *clusterState, drives []*cluster.DriveView) (warnings []string, err error)
 
-// RemoveDriveWithDataLoss removes a permanently failed drive even if that loses data. The operator
-// must confirm by supplying the cluster ID.
+// RemoveDriveWithDataLoss removes a drive that has failed permanently, even if data is lost as a
+// result. The operator must confirm the removal by supplying the cluster ID.
 func (o *Operator) RemoveDriveWithDataLoss(ctx context.Context, name, clusterID string) (Change, error) {
 	return o.removeDrive(ctx, name, true, o.requireConfirmation(clusterID))
 }

@@ -13,7 +13,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// DrainDrive starts moving all data off a drive, and stops placing new data on it.
+// DrainDrive starts moving all data off a drive. No new data is placed on the drive.
 func (o *Operator) DrainDrive(ctx context.Context, name string) (Change, error) {
 	if err := o.checkCanMoveData(); err != nil {
 		return Change{}, err
@@ -68,15 +68,16 @@ func (o *Operator) UndrainDrive(ctx context.Context, name string) (Change, error
 	})
 }
 
-// isNodeDraining reports whether the drive's node is being drained, which overrides the drive's own
-// state.
+// isNodeDraining reports whether the drive's node is being drained. A node's drain takes precedence
+// over the state of its individual drives.
 func (cs *clusterState) isNodeDraining(d *cluster.DriveView) bool {
 	n := cs.nodeByID(d.Node)
 	return n != nil && n.State == metapb.Node_DRAINING
 }
 
 // RemoveDrive permanently removes a drive from the cluster. A drive that still holds data is
-// removed only if force is set. It is then marked as lost, and its data is rebuilt on other drives.
+// removed only if force is set. In that case the drive is marked as lost, and its data is rebuilt
+// on other drives.
 func (o *Operator) RemoveDrive(ctx context.Context, name string, force bool) (Change, error) {
 	return o.removeDrive(ctx, name, force, o.checkSafeToLose)
 }
@@ -133,8 +134,8 @@ func (cs *clusterState) notEmptyError(d *cluster.DriveView, checkErr error) erro
 // drives are retired in the background.
 const metadataScanTimeout = 10 * time.Second
 
-// isDriveEmpty reports whether no data record references the drive and no group has a replica on
-// it.
+// isDriveEmpty reports whether the drive is unused. It is unused if no data record references it
+// and it holds no replica of any group.
 func (o *Operator) isDriveEmpty(ctx context.Context, p *clusterState, d *cluster.DriveView) (bool, error) {
 	for i := range p.groups {
 		if len(p.groups[i].Members) == 0 {
@@ -150,8 +151,8 @@ func (o *Operator) isDriveEmpty(ctx context.Context, p *clusterState, d *cluster
 	return !referenced && err == nil, err
 }
 
-// checkSafeToLose returns an error if the data on the drives could not be rebuilt after they are
-// marked as lost.
+// checkSafeToLose returns an error if marking the drives as lost would make their data impossible
+// to rebuild.
 func (o *Operator) checkSafeToLose(ctx context.Context, p *clusterState, drives []*cluster.DriveView) (warnings []string, err error) {
 	lost := map[id.Drive]bool{}
 	for _, d := range drives {
@@ -186,7 +187,8 @@ func (o *Operator) markDrivesLost(ctx context.Context, p *clusterState, drives [
 	return nil
 }
 
-// AddDrive adds a directory on the named node as a drive. An empty node name means this node.
+// AddDrive adds a drive to the named node, using the directory at path. An empty node name means
+// this node.
 func (o *Operator) AddDrive(ctx context.Context, node, path string) (Change, error) {
 	n, p, path, err := o.resolveNodePath(ctx, node, path)
 	if err != nil {
@@ -222,7 +224,7 @@ func (o *Operator) AddDrive(ctx context.Context, node, path string) (Change, err
 	return c, nil
 }
 
-// addLocalDrive adds a directory on this node as a drive.
+// addLocalDrive adds a drive to this node, using the directory at path.
 func (o *Operator) addLocalDrive(ctx context.Context, path string) (id.Drive, error) {
 	if o.cfg.AddDrive == nil {
 		return id.Drive{}, reject(CodeUnsupported, "this is a front node and has no drives: set --node to the node that has the directory, or restart this node with --data %s", path)

@@ -58,8 +58,8 @@ func reject(code, format string, args ...any) error {
 	return &RejectedError{Code: code, Reason: fmt.Sprintf(format, args...)}
 }
 
-// asRejection converts err to a *RejectedError if its kind indicates a rejection. Errors from other
-// nodes carry only a kind, not a code.
+// asRejection converts err to a *RejectedError if the error's kind indicates a rejection. This is
+// needed because errors from other nodes carry a kind but no code.
 func asRejection(err error) error {
 	var r *RejectedError
 	if err == nil || errors.As(err, &r) {
@@ -77,7 +77,7 @@ func asRejection(err error) error {
 }
 
 // toWireError converts a *RejectedError to an error with a kind, so that the calling node can
-// distinguish it from a failure.
+// distinguish a rejection from other failures.
 func toWireError(err error) error {
 	var r *RejectedError
 	if !errors.As(err, &r) || kind.Of(err) != kind.Unknown {

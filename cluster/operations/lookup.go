@@ -11,26 +11,27 @@ import (
 )
 
 const (
-	// shortIDLen is the number of hex digits of an ID shown in messages.
+	// shortIDLen is the number of hex digits to which IDs are shortened in messages.
 	shortIDLen = 8
 	// minIDPrefixLen is the minimum number of hex digits accepted as an ID prefix.
 	minIDPrefixLen = 4
 )
 
 // lookupDrive finds a drive by ID, ID prefix or NODE:PATH. If a drive and its replacement have the
-// same path, it returns the one that is in use.
+// same path, lookupDrive returns the drive that is in use.
 func (cs *clusterState) lookupDrive(name string) (*cluster.DriveView, error) {
 	return cs.findDrive(name, isInUse)
 }
 
-// lookupDriveForRemoval is like lookupDrive, but treats a path shared by a failed drive and its
-// replacement as ambiguous, because removal is irreversible.
+// lookupDriveForRemoval is like lookupDrive, but stricter, because a removal cannot be undone. If a
+// failed drive and its replacement have the same path, it rejects the path as ambiguous.
 func (cs *clusterState) lookupDriveForRemoval(name string) (*cluster.DriveView, error) {
 	return cs.findDrive(name, func(d *cluster.DriveView) bool { return d.State != metapb.Drive_RETIRED || !d.Removed })
 }
 
-// findDrive returns the only drive that matches name. If several drives have the same path, the
-// prefer function selects among them. It is ignored if it selects none.
+// findDrive returns the only drive that matches name. If several drives have the same path, it
+// considers only those for which prefer returns true. If prefer returns false for all of them, it
+// considers them all.
 func (cs *clusterState) findDrive(name string, prefer func(*cluster.DriveView) bool) (*cluster.DriveView, error) {
 	name = strings.TrimSpace(name)
 	if name == "" {
@@ -59,14 +60,14 @@ func (cs *clusterState) findDrive(name string, prefer func(*cluster.DriveView) b
 	return nil, reject(CodeAmbiguous, "%d drives match %q: specify one by ID, either %s", len(found), name, strings.Join(all, " or "))
 }
 
-// lookupNode finds a node by name, ID or ID prefix. If a node that lost all its drives has the same
-// name as its replacement, lookupNode returns the replacement.
+// lookupNode finds a node by name, ID or ID prefix. A node that lost all its drives may have been
+// replaced by a node with the same name. In that case lookupNode returns the replacement.
 func (cs *clusterState) lookupNode(name string) (*cluster.NodeView, error) {
 	return cs.findNode(name, cs.isNodeInUse)
 }
 
-// lookupNodeForRemoval is like lookupNode, but treats a name shared by a dead node and its
-// replacement as ambiguous, because removal is irreversible.
+// lookupNodeForRemoval is like lookupNode, but stricter, because a removal cannot be undone. If a
+// dead node and its replacement have the same name, it rejects the name as ambiguous.
 func (cs *clusterState) lookupNodeForRemoval(name string) (*cluster.NodeView, error) {
 	// A front node gets a new record each time it starts, so skip its old records.
 	return cs.findNode(name, func(n *cluster.NodeView) bool { return n.Storage || n.State != metapb.Node_GONE })
@@ -111,7 +112,7 @@ func (cs *clusterState) findNode(name string, prefer func(*cluster.NodeView) boo
 	return nil, reject(CodeAmbiguous, "%d nodes match %q: specify one by ID, either %s", len(found), name, strings.Join(all, " or "))
 }
 
-// filterOrAll returns the items for which keep returns true, or all items if there are no such
+// filterOrAll returns the items for which keep returns true. If there are none, it returns all
 // items.
 func filterOrAll[T any](items []*T, keep func(*T) bool) []*T {
 	if some := slices.DeleteFunc(slices.Clone(items), func(one *T) bool { return !keep(one) }); len(some) > 0 {
@@ -120,7 +121,7 @@ func filterOrAll[T any](items []*T, keep func(*T) bool) []*T {
 	return items
 }
 
-// formatCandidate describes one of the matches of an ambiguous name.
+// formatCandidate describes one of several drives or nodes that match an ambiguous name.
 func formatCandidate(id fmt.Stringer, state string, alive bool) string {
 	if !alive {
 		state += ", unreachable"

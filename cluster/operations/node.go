@@ -132,9 +132,9 @@ func (o *Operator) removeNode(ctx context.Context, name string, force bool, chec
 	})
 }
 
-// removalAdvice returns instructions for the operator about a removed node. numUnretired is the
-// number of the node's drives that are not retired. numUnchecked is the number of drives that were
-// marked as lost without a safety check.
+// removalAdvice returns instructions for the operator after a node has been removed. numUnretired
+// is the number of the node's drives that are not retired. numUnchecked is the number of drives
+// that were marked as lost without a safety check.
 func removalAdvice(n *cluster.NodeView, numUnretired, numUnchecked int) []string {
 	const again = "To use the machine again, delete the contents of the data directories and start it; it will join as a new node"
 	switch {

@@ -14,10 +14,11 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// applyNodeConditions copies the reasons why drives are not open from the node reports into cs. Only
-// a drive's own node knows the reason, because status polls do not include unopened drives. It
-// returns messages about unopened directories that are not in the layout, and about the nodes'
-// other problems.
+// applyNodeConditions records in cs why each unopened drive is not open. The reasons come from the
+// nodes' reports, because status polls do not include unopened drives.
+//
+// It returns a message for each unopened directory that is not in the layout, and for each other
+// problem that a node reported.
 func (cs *clusterState) applyNodeConditions(reports []nodeReport) (problems []string) {
 	v := *cs.View // copy, because the View is shared
 	v.Drives = slices.Clone(v.Drives)
@@ -41,8 +42,8 @@ func (cs *clusterState) applyNodeConditions(reports []nodeReport) (problems []st
 	return problems
 }
 
-// findOfflineDrive returns the offline, non-retired drive at path on node n, or nil if there is
-// none.
+// findOfflineDrive returns the drive at path on node n if that drive is offline and not retired.
+// Otherwise it returns nil.
 func findOfflineDrive(drives []cluster.DriveView, n id.Node, path string) (found *cluster.DriveView) {
 	for i := range drives {
 		d := &drives[i]
@@ -56,7 +57,8 @@ func findOfflineDrive(drives []cluster.DriveView, n id.Node, path string) (found
 	return found
 }
 
-// versionMismatchProblems returns a message listing each node's version if the versions differ.
+// versionMismatchProblems checks whether the nodes run different software versions. If they do, it
+// returns a message that lists each node's version.
 func versionMismatchProblems(p *clusterState, reports []nodeReport) []string {
 	names := map[string][]string{}
 	for i := range reports {

@@ -20,8 +20,9 @@ import (
 	"holdfast/internal/telemetry"
 )
 
-// service is the gRPC service name. Requests and responses are JSON wrapped in a BytesValue,
-// because they are rare and small, and their fields change often.
+// service is the name of the gRPC service. Its requests and responses are JSON wrapped in a
+// BytesValue. JSON is used because the messages are small and infrequent, and their fields change
+// often.
 const service = "holdfast.Operate"
 
 // RPC method names.
@@ -50,16 +51,16 @@ type addResponse struct {
 // emptyMessage is a request or response with no fields.
 type emptyMessage struct{}
 
-// Service handles administrative requests from other nodes. It is separate from Operator because it
-// must be registered before the RPC server starts. An Operator cannot exist that early, since the
-// groups need the RPC server to elect their leaders.
+// Service handles administrative requests from other nodes. It is separate from Operator because a
+// service must be registered before the RPC server starts. The Operator can be created only later,
+// because the groups need the RPC server to elect their leaders.
 type Service struct{ operator atomic.Pointer[Operator] }
 
-// Attach sets the Operator that handles requests. Until it is called, requests fail with kind
-// Unavailable.
+// Attach sets the Operator that handles requests. Until Attach is called, requests fail with
+// kind.Unavailable.
 func (s *Service) Attach(o *Operator) { s.operator.Store(o) }
 
-// Register adds the service to a server. Any node of the cluster may call it.
+// Register adds the service to a server. Any node of the cluster may call the service.
 func (s *Service) Register(server *rpc.Server) error {
 	desc := &grpc.ServiceDesc{
 		ServiceName: service,
@@ -157,7 +158,7 @@ func forEachNodeWithTimeout(ctx context.Context, nodes []*cluster.NodeView, time
 	_ = g.Wait()
 }
 
-// nodeReport holds a node's Progress, or the error that prevented fetching it.
+// nodeReport holds a node's Progress, or an error if the Progress could not be fetched.
 type nodeReport struct {
 	node *cluster.NodeView
 	Progress

@@ -12,8 +12,8 @@ import (
 // Location describes the file system of a directory. The directory does not have to exist yet.
 type Location struct {
 	Path string `json:"path"`
-	// Mount is the mount point. FileSystem is the file system's type and device, if the operating
-	// system reports them.
+	// Mount is the mount point. FileSystem holds the file system's type and device, if the
+	// operating system reports them.
 	Mount      string `json:"mount_point"`
 	FileSystem string `json:"file_system,omitempty"`
 	Total      int64  `json:"total_bytes"`
@@ -22,8 +22,8 @@ type Location struct {
 	Doubts []string `json:"doubts,omitempty"`
 }
 
-// Locate describes a directory on the named node before it is added as a drive. An empty node name
-// means this node.
+// Locate describes the file system that contains a directory on the named node. It is used before
+// the directory is added as a drive. An empty node name means this node.
 func (o *Operator) Locate(ctx context.Context, node, path string) (Location, error) {
 	n, _, path, err := o.resolveNodePath(ctx, node, path)
 	if err != nil {
@@ -43,8 +43,8 @@ func (o *Operator) locateLocal(path string) (Location, error) {
 	return o.cfg.Locate(filepath.Clean(path))
 }
 
-// resolveNodePath looks up the named node, or this node if the name is empty. It also returns the
-// cluster state and the cleaned path, which must be absolute.
+// resolveNodePath looks up the named node, or this node if the name is empty. It returns the node,
+// the cluster state and the cleaned path. The path must be absolute.
 func (o *Operator) resolveNodePath(ctx context.Context, node, path string) (*cluster.NodeView, *clusterState, string, error) {
 	path = filepath.Clean(path)
 	if !filepath.IsAbs(path) {
@@ -68,8 +68,8 @@ func (o *Operator) resolveNodePath(ctx context.Context, node, path string) (*clu
 
 // DrainPlan estimates the cost of draining a drive or node.
 type DrainPlan struct {
-	// Bytes is an upper bound on the data to move, taken from the used space of the file systems.
-	// Free is the space available on the target drives.
+	// Bytes is an upper bound on the amount of data to move, based on the used space of the file
+	// systems. Free is the space available on the drives that would receive the data.
 	Bytes    int64    `json:"bytes"`
 	Free     int64    `json:"free_bytes"`
 	Warnings []string `json:"warnings,omitempty"`
@@ -106,7 +106,7 @@ func (o *Operator) PlanDrain(ctx context.Context, drive, node string) (DrainPlan
 	return DrainPlan{Bytes: used, Free: free, Warnings: p.drainWarnings(leaving)}, nil
 }
 
-// drainableDrives returns the drives that draining the node would empty.
+// drainableDrives returns the drives that would be emptied if the node were drained.
 func (cs *clusterState) drainableDrives(n *cluster.NodeView) map[id.Drive]bool {
 	all := map[id.Drive]bool{}
 	for _, d := range cs.nodeDrives(n.ID) {
@@ -117,8 +117,9 @@ func (cs *clusterState) drainableDrives(n *cluster.NodeView) map[id.Drive]bool {
 	return all
 }
 
-// drainSpace returns the number of target drives that could receive data from the leaving drives,
-// the free space on the targets, and the used space on the leaving drives.
+// drainSpace computes the space involved in draining the drives in leaving. targets is the number
+// of drives that could receive their data, and free is the free space on those targets. used is the
+// space in use on the drives being drained.
 func (cs *clusterState) drainSpace(leaving map[id.Drive]bool) (targets int, free, used int64) {
 	emptied, filled := fileSystemSet{}, fileSystemSet{}
 	for i := range cs.View.Drives {

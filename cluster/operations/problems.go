@@ -48,8 +48,8 @@ func (cs *clusterState) groupProblems(g *replica.GroupStatus) (problems []string
 	return problems
 }
 
-// groupsWithoutQuorum counts the leaderless groups that have too few voters on online drives to
-// elect a leader.
+// groupsWithoutQuorum returns the number of groups that have no leader and cannot elect one,
+// because too few of their voters are on online drives.
 func (cs *clusterState) groupsWithoutQuorum() (n int) {
 	var online []id.Drive
 	for _, d := range cs.filterDrives(func(d *cluster.DriveView) bool { return cs.Alive(d.ID) }) {
@@ -67,12 +67,12 @@ func (cs *clusterState) groupsWithoutQuorum() (n int) {
 	return n
 }
 
-// maxGroupLines limits the number of per-group messages, because one cause usually affects many
-// groups.
+// maxGroupLines limits the number of messages about individual groups, because a single failure
+// usually affects many groups.
 const maxGroupLines = 6
 
-// summarizeGroupProblems describes the problems of all groups. Replicas on offline drives are only
-// counted, because those drives are reported separately.
+// summarizeGroupProblems describes the problems of all groups. Replicas on offline drives are
+// counted rather than listed, because those drives are reported separately.
 func (cs *clusterState) summarizeGroupProblems() (lines []string) {
 	short, more := 0, 0
 	for i := range cs.groups {

@@ -13,10 +13,10 @@ type Progress struct {
 	Healed  int64  `json:"healed"`
 	Works   bool   `json:"works"` // the node runs repair, so it is not a front node
 	Moves   bool   `json:"moves"` // the node runs rebalancing
-	// Idle is set if the node has no pending repairs, no unidentified lost shards and no corrupt
-	// drives.
+	// Idle is set if the node has no pending repairs, no corrupt drives, and no lost shards that a
+	// scrub has yet to identify.
 	Idle bool `json:"idle"`
-	// Losses is set if the node's drives are missing shards that no scrub has identified yet.
+	// Losses is set if the node's drives have lost shards that a scrub has yet to identify.
 	Losses bool `json:"losses,omitempty"`
 	// number of drives in use that this node cannot reach
 	Unreached int                       `json:"unreached,omitempty"`
@@ -28,13 +28,13 @@ type Progress struct {
 	Condition
 }
 
-// Condition holds health information about a node, in addition to the status of its open drives and
-// its background work.
+// Condition holds the information about a node's health that is not covered by the status of its
+// open drives or of its background work.
 type Condition struct {
 	// Started is when the process started. It is zero for releases that do not report it.
 	Started time.Time `json:"started,omitzero"`
-	// Unopened lists the data directories that could not be opened, or were closed for lack of
-	// space.
+	// Unopened lists the data directories that could not be opened, or that were closed because
+	// they ran out of space.
 	Unopened []UnopenedDrive `json:"unopened,omitempty"`
 	// Corrupt lists the drives whose metadata is corrupt and awaiting repair.
 	Corrupt []CorruptDrive `json:"corrupt,omitempty"`
@@ -59,8 +59,8 @@ type CorruptDrive struct {
 	Reason string `json:"reason"` // why the repair has not happened yet
 }
 
-// DrainRemainder counts the shards, bytes and replicas that still have to move off a drive. It
-// covers only the groups that one node leads.
+// DrainRemainder counts the shards, bytes and replicas that still have to be moved off a drive. It
+// covers only the groups that the reporting node leads.
 type DrainRemainder struct {
 	Shards   int64 `json:"shards"`
 	Bytes    int64 `json:"bytes"`
@@ -112,8 +112,8 @@ func countUnreachableDrives(v *cluster.View) (drives int) {
 	return drives
 }
 
-// localScrubStatus returns the state of this node's scrub. It uses the number of shards on the
-// local drives as an estimate of the number of shards that the node has to scrub.
+// localScrubStatus returns the state of this node's scrub. The total amount of work is estimated
+// from the number of shards on the local drives.
 func (o *Operator) localScrubStatus(stats repair.Stats) NodeScrub {
 	now := o.cfg.Repair.ScrubProgress()
 	s := NodeScrub{Node: o.cfg.Node.String(), Running: now.Running, Deep: now.Deep, Began: now.Began, Complete: stats.Scrubs, Last: stats.LastScrub, Resumed: stats.Resumed, Incomplete: stats.Incomplete,

@@ -14,9 +14,9 @@ const (
 	recheckDelay = 250 * time.Millisecond
 )
 
-// Status queries all nodes and combines their reports. Moving a replica can transfer leadership,
-// after which the redundancy is briefly unknown. In that case Status retries up to maxRechecks
-// times.
+// Status queries all nodes and combines their reports. When a replica is moved, its group may get a
+// new leader, and the redundancy is then briefly unknown. In that case Status retries up to
+// maxRechecks times.
 func (o *Operator) Status(ctx context.Context) Status {
 	s := o.collectStatus(ctx)
 	for range maxRechecks {

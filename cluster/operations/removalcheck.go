@@ -13,14 +13,18 @@ import (
 
 var errDrivesNeeded = errors.New("operations: data cannot be read without these drives")
 
-// checkNoDataDependsOn returns an error if any data would become unreadable without the unreachable
-// drives in the lost set. It complements checkLossTolerance, which assumes that shards are spread
-// evenly. That is not true of data that was written while other drives were offline.
+// checkNoDataDependsOn returns an error if any data would become unreadable if the unreachable
+// drives in lost were removed. It complements checkLossTolerance, which assumes that shards are
+// spread evenly. That assumption does not hold for data that was written while other drives were
+// offline.
 //
-// A large cluster has too many records to check before the timeout. The removal is then allowed
-// with a warning, provided that the scheme is designed to survive the loss and that no node knows
-// of data that is missing shards or is concentrated on one node. Otherwise the operator must
-// confirm the risk.
+// In a large cluster, the check times out before all records have been scanned. The removal is then
+// allowed with a warning if both of these conditions hold:
+//
+//   - The scheme is designed to survive the loss.
+//   - No node knows of data that is missing shards or is concentrated on one node.
+//
+// Otherwise the operator must confirm that the risk is acceptable.
 func (o *Operator) checkNoDataDependsOn(ctx context.Context, p *clusterState, lost map[id.Drive]bool, reports []nodeReport) (warnings []string, err error) {
 	scheme := p.View.Scheme
 	drives, nodes := p.countUnavailable(lost)
@@ -46,8 +50,8 @@ func (o *Operator) checkNoDataDependsOn(ctx context.Context, p *clusterState, lo
 		"Keep the disks until `holdfast admin status` shows full redundancy"}, nil
 }
 
-// countUnavailable counts the non-retired drives that are unreachable or in the lost set, and the
-// nodes that those drives belong to.
+// countUnavailable counts the drives that are unreachable or listed in lost, ignoring retired
+// drives. It also counts the nodes that those drives belong to.
 func (cs *clusterState) countUnavailable(lost map[id.Drive]bool) (drives, nodes int) {
 	on := map[id.Node]bool{}
 	for i := range cs.View.Drives {
@@ -59,8 +63,8 @@ func (cs *clusterState) countUnavailable(lost map[id.Drive]bool) (drives, nodes 
 	return drives, len(on)
 }
 
-// dataLossRisk returns a reason why unchecked data might depend on the unavailable drives, or "" if
-// there is none.
+// dataLossRisk returns a reason why data that has not been checked might depend on the unavailable
+// drives. It returns "" if there is no such reason.
 func (cs *clusterState) dataLossRisk(drives, nodes int, reports []nodeReport) string {
 	beyond := drives > cs.View.Scheme.M
 	if beyond && nodes > 1 {
@@ -79,9 +83,9 @@ func (cs *clusterState) dataLossRisk(drives, nodes int, reports []nodeReport) st
 	return ""
 }
 
-// scanForDependentData scans the data records that reference an unreachable drive in the lost set.
-// It returns errDrivesNeeded at the first record that depends on those drives. It returns nil only
-// after a complete scan.
+// scanForDependentData looks for data that depends on the unreachable drives in lost, by scanning
+// the data records that reference those drives. It returns errDrivesNeeded as soon as it finds such
+// data. It returns nil only after a complete scan.
 func (o *Operator) scanForDependentData(ctx context.Context, p *clusterState, lost map[id.Drive]bool) error {
 	checkPage := func(page []*metapb.DataRecord) error {
 		for _, d := range page {
@@ -101,9 +105,9 @@ func (o *Operator) scanForDependentData(ctx context.Context, p *clusterState, lo
 	return nil
 }
 
-// dependsOn reports whether the data of ref would be unreadable without the unreachable drives and
-// the drives in the lost set. It returns false if the data is already unreadable because of drives
-// that were marked as lost earlier.
+// dependsOn reports whether the data of ref would become unreadable if both the unreachable drives
+// and the drives in lost were gone. It returns false if the data is already unreadable because
+// other drives were marked as lost earlier.
 func (cs *clusterState) dependsOn(ref fanout.Ref, lost map[id.Drive]bool) bool {
 	gone, missing := 0, 0
 	for _, d := range ref.Drives {

@@ -8,8 +8,8 @@ import (
 	"holdfast/internal/telemetry"
 )
 
-// ReplicationStats returns the bucket replication counters of all nodes that respond. The counters
-// start at each node's startup.
+// ReplicationStats returns the bucket replication counters of all nodes that respond. A node's
+// counters are reset when it restarts.
 func (o *Operator) ReplicationStats(ctx context.Context) []telemetry.ReplicationStats {
 	all := o.localReplicationStats()
 	var mu sync.Mutex

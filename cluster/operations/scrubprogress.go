@@ -2,9 +2,9 @@ package operations
 
 import "slices"
 
-// scrubProgress returns the combined progress of the running scrubs. It includes scrubs that
-// finished while others were still running, so that the progress does not drop when a node
-// finishes.
+// scrubProgress returns the combined progress of the running scrubs. It also includes scrubs that
+// finished while others were still running. Otherwise the reported progress would drop whenever a
+// node finished.
 func scrubProgress(nodes []NodeScrub) (done, total int64) {
 	for _, n := range nodes {
 		switch {

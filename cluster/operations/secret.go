@@ -27,7 +27,8 @@ type Secrets interface {
 // SecretStatus reports which cluster secret each node has. Secrets are identified by their
 // fingerprints.
 type SecretStatus struct {
-	// Changing is set during a rotation, when both the current and the new secret are accepted.
+	// Changing is set while a rotation is in progress. During a rotation, both the current and the
+	// new secret are accepted.
 	Changing bool   `json:"changing"`
 	Current  string `json:"current"`
 	New      string `json:"new,omitempty"`
@@ -56,7 +57,8 @@ type SecretNode struct {
 	Error       string `json:"error,omitempty"`
 }
 
-// SecretStatus queries the secret of every node. Each node first refreshes its keyring record.
+// SecretStatus queries every node to find out which secret it is configured with. Each node
+// refreshes its keyring record before it responds.
 func (o *Operator) SecretStatus(ctx context.Context) (SecretStatus, error) {
 	s, _, err := o.secretStatus(ctx)
 	return s, asRejection(err)
@@ -138,8 +140,8 @@ func (s *SecretStatus) nextStep() string {
 	}
 }
 
-// RotateSecret starts a rotation, after which the secret next is accepted in addition to the
-// current secret. It is idempotent.
+// RotateSecret starts a rotation to a new secret, next. During the rotation, both the current and
+// the new secret are accepted. RotateSecret is idempotent.
 func (o *Operator) RotateSecret(ctx context.Context, next secret.Cluster) (SecretStatus, error) {
 	if _, err := o.localSecretState(ctx); err != nil {
 		return SecretStatus{}, asRejection(err)

@@ -16,8 +16,8 @@ import (
 type Settings struct {
 	Changed bool `json:"changed"`
 	Paused  bool `json:"rebalance_paused"`
-	// RebalanceRate is the limit per node in bytes per second. If it is 0, each node uses its
-	// default.
+	// RebalanceRate limits the rate at which each node moves data, in bytes per second. If it is 0,
+	// each node uses its default.
 	RebalanceRate int64 `json:"rebalance_bytes_per_second"`
 	// RepairAfterSeconds is how long a drive may be offline before it is marked as lost. If it is
 	// 0, each node uses its default.
@@ -25,10 +25,12 @@ type Settings struct {
 }
 
 const (
-	// minRate is the lowest allowed rate limit, in bytes per second. It prevents a mistyped unit
-	// from stalling all data movement. Use PauseRebalance to stop data movement deliberately.
+	// minRate is the lowest allowed rate limit, in bytes per second. It keeps an operator from
+	// stalling all data movement by mistyping the unit. To stop data movement deliberately, use
+	// PauseRebalance.
 	minRate = 64 << 10
-	// maxRate is the highest allowed rate limit, in bytes per second. No node can reach it.
+	// maxRate is the highest allowed rate limit, in bytes per second. It is far more than any node
+	// can achieve.
 	maxRate = 1 << 40
 	// minRepairAfter is the shortest allowed repair delay. It gives a node enough time to restart.
 	minRepairAfter = 10 * time.Second
@@ -99,7 +101,7 @@ func (o *Operator) updateSettings(ctx context.Context, edit func(*metapb.Setting
 	}
 }
 
-// KickRebalance makes all nodes rescan for data to move immediately.
+// KickRebalance makes all nodes immediately scan for data that needs to be moved.
 func (o *Operator) KickRebalance(ctx context.Context) error {
 	_, err := o.runOnStorageNodes(ctx, methodKick, emptyMessage{}, o.kickLocalRebalance)
 	return err
@@ -112,7 +114,7 @@ func (o *Operator) kickLocalRebalance() error {
 	return nil
 }
 
-// StartResult lists the nodes on which a task was started and those on which it failed.
+// StartResult lists the nodes that started a task and the nodes that failed to start it.
 type StartResult struct {
 	Nodes  []string `json:"nodes"`            // node names
 	Failed []string `json:"failed,omitempty"` // node names, each with its error
@@ -124,8 +126,9 @@ type scrubRequest struct {
 	Deep bool `json:"deep,omitempty"`
 }
 
-// StartScrub makes all nodes read, verify and cross-check every shard. A deep scrub also reads
-// every object that does not require a client's key.
+// StartScrub makes all nodes read and verify every shard, and check that the shards are consistent
+// with each other. A deep scrub also reads every object, except those that are encrypted with a
+// client's key.
 func (o *Operator) StartScrub(ctx context.Context, deep bool) (StartResult, error) {
 	request := scrubRequest{Deep: deep}
 	return o.runOnStorageNodes(ctx, methodScrub, request, func() error { return o.startLocalScrub(request) })
@@ -138,8 +141,8 @@ func (o *Operator) startLocalScrub(request scrubRequest) error {
 	return nil
 }
 
-// runOnStorageNodes invokes an RPC method on every node that has drives in use. For this node it
-// calls runLocal instead. It returns an error only if all nodes fail.
+// runOnStorageNodes invokes an RPC method on every node that has drives in use. On the local node,
+// it calls runLocal instead. It returns an error only if the call fails on all nodes.
 func (o *Operator) runOnStorageNodes(ctx context.Context, method string, request any, runLocal func() error) (StartResult, error) {
 	p := o.cachedState(ctx)
 	nodes := p.activeStorageNodes()
