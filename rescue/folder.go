@@ -146,8 +146,8 @@ func isValidFilePath(key string) bool {
 	return len(key) <= maxPathLen
 }
 
-// linkNoReplace links the file src to the path dst. It fails if dst already exists and has
-// different content.
+// linkNoReplace makes the file src available at the path dst, using a hard link if possible and a
+// rename otherwise. It fails if dst already exists and has different content.
 func (f *Folder) linkNoReplace(src, dst string) error {
 	if err := f.root.MkdirAll(path.Dir(dst), privateDirMode); err != nil {
 		return err

@@ -54,9 +54,9 @@ type targetBucket struct {
 }
 
 // NewStore returns a Store that uploads with the given client. If bucket is empty, each version is
-// uploaded to a bucket with the same name as its source bucket. Missing buckets are created.
-// Otherwise all versions are uploaded to the given bucket, and prefix and the source bucket's name
-// are prepended to each key. The Store records the keys that it has sent in scratchDir.
+// uploaded to a bucket that has the name of its source bucket and is created if necessary. If
+// bucket is not empty, all versions are uploaded to that bucket, and prefix and the source bucket's
+// name are prepended to each key. The Store uses scratchDir to record the keys that it has sent.
 func NewStore(c *client.Client, region, bucket, prefix, scratchDir string) *Store {
 	return &Store{client: c, region: region, bucket: bucket, prefix: prefix, scratch: scratchDir, sent: sentKeys{dir: scratchDir}, buckets: map[string]*targetBucket{}}
 }

@@ -154,8 +154,8 @@ func (c Context) encodedSize() int {
 	return n
 }
 
-// validate checks that c is within the limits for a stored context. The limits do not apply to the
-// entry that WithARN adds.
+// validate checks that c is within the limits for a stored context. The result of WithARN may
+// exceed these limits by one entry.
 func (c Context) validate() error {
 	if len(c) > MaxContextPairs || c.encodedSize() > MaxContext {
 		return kind.New(kind.InvalidArgument, msgContext)

@@ -168,7 +168,7 @@ func chooseClusterParams(drivesPerNode []int, scheme erasure.Scheme) (params for
 const minReducedReplicas = 5
 
 // quorumOnOneNode reports whether one node would hold a majority of a group's replicas. It assumes
-// that the replicas are spread across the nodes as evenly as possible.
+// that the replicas are spread as evenly as the number of drives on each node allows.
 func quorumOnOneNode(drivesPerNode []int, replicas int) bool {
 	fit := 0
 	for _, drives := range drivesPerNode {

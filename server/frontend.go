@@ -30,8 +30,8 @@ const (
 	writeTimeout   = time.Minute
 	idleTimeout    = 2 * time.Minute
 	maxHeaderBytes = 32 << 10 // S3 allows 8 KiB of headers and a 1 KiB key; the rest is for proxies
-	// bodyTimeout is the time allowed for receiving a request body. It applies only to APIs other
-	// than S3, whose request bodies are at most 256 KiB.
+	// bodyTimeout is the time allowed for receiving a request body in all APIs except S3. The
+	// bodies that it applies to are at most 256 KiB.
 	bodyTimeout = 30 * time.Second
 )
 

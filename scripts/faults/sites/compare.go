@@ -16,9 +16,9 @@ import (
 // readConcurrency is the number of versions that are read concurrently from a site.
 const readConcurrency = 8
 
-// Compare waits until both sites have every acknowledged version, with the same order, tags and
-// locks. It returns the number of versions. If the sites still differ after timeout, it returns an
-// error.
+// Compare waits until both sites have every acknowledged version and agree on the order, tags and
+// locks of all versions. It returns the number of versions. If the sites still differ after
+// timeout, it returns an error.
 func Compare(ctx context.Context, a, b *Site, timeout time.Duration) (int, error) {
 	end := time.Now().Add(timeout)
 	for {

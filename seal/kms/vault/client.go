@@ -204,7 +204,7 @@ func extractErrorMessage(body []byte) string {
 // getToken returns a token from the configuration, the token file or an AppRole login. If Vault has
 // rejected a token, the caller passes it in the rejected argument. getToken replaces the cached
 // token if it has expired or was rejected. Concurrent callers that need a new token share a single
-// login.
+// login and its result.
 func (c *Client) getToken(ctx context.Context, rejected secret.Text) (secret.Text, error) {
 	if !c.cfg.Token.IsZero() {
 		return c.cfg.Token, nil
