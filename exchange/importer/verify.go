@@ -16,8 +16,8 @@ import (
 // versions created within the same second.
 const timeTolerance = time.Second
 
-// verifyKey compares the local and source copies of each version of a key. Until clients have
-// switched to this cluster, it also updates the local tags and locks. This is needed because
+// verifyKey compares the versions of a key that exist both locally and at the source. Until clients
+// have switched to this cluster, it also updates the local tags and locks. This is needed because
 // changing tags or locks at the source does not create a new version.
 func (c *copier) verifyKey(ctx context.Context, history keyHistory, local []object.VersionEntry, result *keyResult) error {
 	last := -1

@@ -36,8 +36,8 @@ const (
 )
 
 // chooseAction decides how to restore an object, by comparing its newest version with the version
-// that was current at the restore time. It returns the index of the version to restore, or -1 if
-// there is none, and the action to take.
+// that was current at the restore time. It returns the index of the version that was current then,
+// or -1 if there is none, and the action to take.
 func (r *restorer) chooseAction(versions []client.Version) (index int, act action) {
 	now := &versions[0]
 	index = slices.IndexFunc(versions, func(v client.Version) bool { return !v.Modified.Truncate(time.Second).After(r.cfg.RestoreTime) })

@@ -182,8 +182,8 @@ func (t *Targets) lookupSecretKey(accessKey string) string {
 	return ""
 }
 
-// Ping measures how long a store takes to respond. It succeeds even if the store responds with an
-// error.
+// Ping measures how long a store takes to respond. An error response also counts as a response,
+// unless it indicates that the store is unavailable.
 func (t *Targets) Ping(ctx context.Context, name string) (time.Duration, error) {
 	_, s, err := t.lookup(ctx, name)
 	if err != nil {

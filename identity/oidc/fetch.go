@@ -102,9 +102,9 @@ func (v *Verifier) fetchDocument(ctx context.Context, p *Provider, address strin
 }
 
 // certificateVerifier returns a function for tls.Config.VerifyConnection. The function accepts a
-// certificate that chains to a trusted CA. It also trusts any certificate that the server presents
-// if its hash is one of the thumbprints. The host is passed explicitly because the connection's
-// ServerName is empty for an IP address.
+// certificate that chains to a trusted CA. Any presented certificate that matches one of the
+// thumbprints can also serve as the root of the chain. The host is passed explicitly because the
+// connection's ServerName is empty for an IP address.
 func (v *Verifier) certificateVerifier(host string, thumbprints []string) func(tls.ConnectionState) error {
 	return func(c tls.ConnectionState) error {
 		if len(c.PeerCertificates) == 0 {

@@ -77,8 +77,9 @@ func (c *keyCache) cachedKeys() (keys []crypto.PublicKey, refreshDue bool, lastE
 	return keys, age >= keyRefreshInterval && now.Sub(c.lastAttempt) >= retryInterval, c.lastErr
 }
 
-// fetch refreshes the keys, unless they were already fetched after the given time. If another fetch
-// is in progress, fetch waits for it if wait is true, and returns immediately otherwise.
+// fetch refreshes the keys, unless another attempt has finished after the given time, successfully
+// or not. If another fetch is in progress, fetch waits for it if wait is true, and returns
+// immediately otherwise.
 func (c *keyCache) fetch(ctx context.Context, since time.Time, wait bool) {
 	if wait {
 		select {

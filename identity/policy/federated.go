@@ -95,7 +95,7 @@ func (r Rules) validateFederated(s *statement) error {
 	return nil
 }
 
-// sharedClaims lists the claims that do not identify a particular user of an application.
+// sharedClaims lists the claims that cannot distinguish one user of an application from another.
 var sharedClaims = []string{"aud", "iss", "exp", "iat", "nbf", "auth_time", "jti", "typ"}
 
 // restrictsUsers reports whether the statement excludes some of the provider's users by testing a

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// ArchiveDir is the subdirectory of the archive. Before a log file is deleted, its protected
-	// lines (see Entry.isProtected) are copied there.
+	// ArchiveDir is the subdirectory that holds the archive. Before a log file is deleted, its
+	// protected lines (see Entry.isProtected) are copied there.
 	ArchiveDir = "changes"
 	// originalKey is the JSON key under which an archived line stores the trailer that it had in
 	// the main log.

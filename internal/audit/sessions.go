@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	// SessionDir is the subdirectory of the session archive. Before a log file is deleted, the
-	// lines that record new sessions are copied there.
+	// SessionDir is the subdirectory that holds the session archive. Before a log file is deleted,
+	// the lines that record new sessions are copied there.
 	SessionDir = "sessions"
 	// sessionArchiveDivisor limits the session archive to Config.TotalBytes/sessionArchiveDivisor.
 	sessionArchiveDivisor = 8

@@ -77,8 +77,9 @@ func Verify(paths []string) ([]*Report, error) {
 	return append(slices.DeleteFunc(c.reports, func(r *Report) bool { return r.Archive }), archives...), nil
 }
 
-// hasRotatedCopy reports whether paths includes a rotated copy of the file at path, such as
-// audit-N.log.1 for audit-N.log. If so, it is not an error for the file to be empty.
+// hasRotatedCopy reports whether paths includes another generation of the same rotated file as
+// path, such as audit-N.log.1 for audit-N.log. If so, it is not an error for the file at path to be
+// empty.
 func hasRotatedCopy(path string, paths []string) bool {
 	stem, _, ok := strings.Cut(filepath.Base(path), suffix)
 	return ok && slices.ContainsFunc(paths, func(other string) bool {
