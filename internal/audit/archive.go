@@ -204,7 +204,8 @@ func trailerOffset(line []byte) int {
 	return seq
 }
 
-// parseTrailer parses only the trailer of line: the log ID, sequence number and chain hash.
+// parseTrailer parses only the trailer of line, which consists of the fields that the writer
+// appended.
 func parseTrailer(line []byte) (t trailer, ok bool) {
 	cut := trailerOffset(line)
 	if cut < 0 || !bytes.Contains(line[cut:], []byte(chainKey)) {
