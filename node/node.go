@@ -22,8 +22,8 @@ import (
 const (
 	// MaxShards is the maximum number of shards (k+m) per data ID.
 	MaxShards = 32
-	// MaxBlockLen is the maximum block size in bytes. It is slightly more than is needed for 16
-	// encrypted chunks.
+	// MaxBlockLen is the maximum block size in bytes. A block of this size can hold 16 encrypted
+	// chunks with space to spare.
 	MaxBlockLen = 2 << 20
 	// BlockAlign is the buffer alignment, in bytes, that O_DIRECT requires. A buffer is written
 	// without a copy only if its address and capacity are multiples of this value.

@@ -44,9 +44,9 @@ type storedPart struct {
 // the record that references its shards.
 //
 // The orphan sweep deletes shards that are unreferenced in two checks 15 minutes apart
-// (repair.Config.SweepInterval). A commit after that would reference deleted shards. A write must
-// therefore fail if slow drives or a paused process delay it for too long. The limit leaves the
-// rest of the 15 minutes for the proposal to complete.
+// (sweepInterval in package repair). A commit after that would reference deleted shards. A write
+// must therefore fail if slow drives or a paused process delay it for too long. The limit leaves
+// the rest of the 15 minutes for the proposal to complete.
 const maxCommitDelay = 5 * time.Minute
 
 // checkCommitDeadline returns an error if it is too late to commit the part, because the orphan

@@ -51,7 +51,7 @@ func (a *applier) closeBucket(c *metapb.CloseBucket) (*metapb.Result, error) {
 		return nil, err
 	}
 	if len(uploads) > closeBatch {
-		// Unlike a normal rejection, this result commits the changes made so far.
+		// This result is not a rejection, so the changes made so far are committed.
 		return &metapb.Result{Kind: uint32(kind.Unavailable), Message: "the bucket has more incomplete uploads to abort; retry the command"}, nil
 	}
 	return &metapb.Result{}, nil

@@ -10,9 +10,9 @@ import (
 )
 
 // getUploadUsage returns a bucket's usage record. It also scans one page of the bucket's incomplete
-// uploads and returns the total size of their parts. A page ends after defaultScanLimit uploads or
-// maxPage parts. The size is computed on demand, so it is also correct for uploads that an older
-// release created.
+// uploads and returns the total size of their parts. A page ends after defaultScanLimit uploads, or
+// once its uploads have at least maxPage parts in total. The size is computed on demand, so it
+// includes uploads created by any release.
 func getUploadUsage(r Reader, bucket []byte, q *metapb.UploadScan) (*metapb.Answer, error) {
 	usage, err := loadUsage(r, bucket)
 	if err != nil {

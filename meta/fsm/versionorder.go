@@ -16,7 +16,7 @@ const (
 	maxNewerVersions = 10_000
 	// maxRewriteBytes limits the total bytes that one command moves and stores, so that the command
 	// fits in one transaction. If a single version exceeds the limit, it is moved or stored by a
-	// separate command.
+	// command that does nothing else.
 	maxRewriteBytes = 1 << 20
 )
 

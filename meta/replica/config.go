@@ -37,11 +37,11 @@ type DriveHandle struct {
 	// IsFull, if set, reports whether the drive has only its reserved space left. It is called
 	// about once per second.
 	IsFull func() bool
-	// CatchUpLogBytes is the maximum size of the log while a member catches up from a snapshot.
-	// During that time, the log retains the entries that follow the snapshot. The limit rises as
-	// the snapshot is copied (see loop.logSizeLimit). If the log exceeds the limit, the snapshot
-	// becomes useless and a new snapshot is started. The minimum and default value is four times
-	// LogBytes.
+	// CatchUpLogBytes is the size to which the log may grow to retain the entries that a member
+	// needs after its snapshot. The limit rises above this value as the snapshot is copied (see
+	// loop.logSizeLimit). If the log exceeds the limit, the snapshot becomes useless and a new
+	// snapshot is started. Values below four times LogBytes, including zero, are raised to four
+	// times LogBytes.
 	CatchUpLogBytes int64
 	// Crashed is true if the drive was not closed cleanly. Its replicas then do not vote for a
 	// short time (see votedelay.go).

@@ -10,8 +10,8 @@ import (
 	"holdfast/internal/id"
 )
 
-// resignTicks is how long the removal of a drive waits for the drive's replicas to transfer
-// leadership. A transfer takes one message and one election.
+// resignTicks is the maximum time that the removal of a drive waits for the leaders on that drive
+// to transfer leadership. A transfer takes one message and one election.
 const resignTicks = 5
 
 // AddDrive replays the log of a drive and starts its replicas. An empty drive has no replicas until

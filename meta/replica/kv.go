@@ -13,8 +13,8 @@ var ErrTxnTooBig = errors.New("replica: transaction too big")
 
 // KV is the ordered key-value store that holds the state of a drive's replicas. It is implemented
 // by Badger (package store), and by a map in tests. A committed transaction is not durable until
-// Flushed has reached its version. A crash may lose the most recent transactions, but never leaves
-// a transaction partially applied.
+// Flushed has reached its version. After a crash, the store holds all transactions up to some point
+// in commit order, and no later ones. A transaction is never partially applied.
 type KV interface {
 	// Begin starts a transaction. A write transaction sees its own writes. Conflicts are not
 	// detected, so concurrent writers must use disjoint keys.

@@ -133,8 +133,8 @@ func (d *Drive) pickGCCandidate() (best gcCandidate, ok bool) {
 		// before the deletion record.
 		c.keepDeletions = i > 0 || flushedPos.Segment <= s.ID
 		// A single long-lived shard in the oldest segment could prevent any deletion record from
-		// being dropped. If the deletion records take up too much space, collect that segment even
-		// if most of it is live.
+		// being dropped. If the deletion records take up too much space, collect that segment no
+		// matter how much of it is live.
 		forced := !c.keepDeletions && deletions > s.Bytes
 		if !s.Sealed || !forced && c.liveBytes()*100 > s.Bytes*limit {
 			continue

@@ -26,8 +26,8 @@ type Identity struct {
 	Mark    string // see Config.Mark
 }
 
-// identityFile is the JSON encoding of drive.json. Unknown fields are ignored. If a new field is
-// not safe for older releases to ignore, the format version must be increased.
+// identityFile is the JSON encoding of drive.json. Unknown fields are ignored. If a change is not
+// safe for older releases to ignore, the format version must be increased.
 type identityFile struct {
 	Format  int       `json:"format"`
 	Cluster string    `json:"cluster"`

@@ -265,9 +265,9 @@ func (i *Iterator) recordGap(end []byte) {
 	i.t.db.gaps.add(emptyRanges, gap{from: bytes.Clone(i.gapStart), to: bytes.Clone(end), version: i.t.ReadTs()}, i.t.committedBelow)
 }
 
-// SkippableUntil looks for a range that contains key and was passed to MarkSkippable. It returns
-// the end of that range, or nil if there is none. The endIsRelevant result is the flag that was
-// stored with the range. The transaction must not have written anything.
+// SkippableUntil returns the end of the skippable range that contains key, or nil if there is no
+// such range (see MarkSkippable). The endIsRelevant result reports whether the end key is itself
+// relevant. The transaction must not have written anything.
 func (t *Txn) SkippableUntil(key []byte) (end []byte, endIsRelevant bool) {
 	r := t.db.gaps.lookup(skippableRanges, key, t.ReadTs())
 	if r == nil {

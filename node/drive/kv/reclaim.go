@@ -237,8 +237,8 @@ func (d *DB) flush() error {
 	return d.waitFor("flush the memtable", func() bool { return d.isFlushed(version) })
 }
 
-// checkSpareSpace checks that there is space to write n bytes, and returns an error if not. It
-// returns errReclaimDone if no more space needs to be reclaimed or the database is closing.
+// checkSpareSpace returns errReclaimDone if no more space needs to be reclaimed, or if the database
+// is closing or corrupt. Otherwise it returns an error if there is no space to write n bytes.
 func (d *DB) checkSpareSpace(n int64) error {
 	spare, short := d.cfg.SpareSpace()
 	switch {
