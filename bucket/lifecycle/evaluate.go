@@ -39,8 +39,8 @@ const (
 	AbortUpload
 )
 
-// Decision describes the first action that is due for a version or upload. It includes the due time
-// and the rule that triggers the action. Action is NoAction if no rule applies.
+// Decision describes the action with the earliest due time for a version or upload. It includes
+// that time and the rule that triggers the action. Action is NoAction if no rule applies.
 type Decision struct {
 	Action Action
 	Due    time.Time // UTC

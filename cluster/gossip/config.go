@@ -71,8 +71,8 @@ const (
 	// gossipInterval is the time between rounds of updates. Each round goes to gossipNodes nodes.
 	gossipInterval = 100 * time.Millisecond
 	gossipNodes    = 3
-	// gossipToDeadTime is how long a node continues to receive updates after it was declared dead.
-	// A node that was only paused can then announce that it is alive, without having to rejoin.
+	// gossipToDeadTime is how long updates are still sent to a node after it was declared dead. A
+	// node that was only paused can then announce that it is alive, without having to rejoin.
 	gossipToDeadTime = 30 * time.Second
 	// retransmitMult determines how many times an update is retransmitted. The count is this value
 	// multiplied by log10 of the number of nodes. With memberlist's default of 4, updates sometimes

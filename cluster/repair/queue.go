@@ -46,8 +46,8 @@ type postponement struct {
 }
 
 type overflow struct {
-	// since is when the rebuild started waiting for the extra shard needed to verify it. It is zero
-	// if the rebuild is not waiting for one.
+	// since is the earliest time at which a rebuild started waiting for an extra shard to verify
+	// against. It is zero if no rebuild is waiting.
 	since time.Time
 	lost  int64
 	bytes int64 // bytes read in this batch

@@ -15,7 +15,8 @@ import (
 
 // maxSuspects is the maximum number of suspected orphans that can be waiting for their second
 // check. At this limit, the scan pauses until the next round. A local drive that was marked as lost
-// has the higher limit maxSuspectsOnLostDrive, because all of its shards will become orphans.
+// has the higher limit maxSuspectsOnLostDrive, because all of its shards are orphans or soon will
+// be.
 const (
 	maxSuspects            = 100_000
 	maxSuspectsOnLostDrive = 1_000_000

@@ -79,8 +79,8 @@ func (s *session) summarizeLostVersions(versions []object.LostVersion, markLost 
 }
 
 // fetchLostVersions scans for unreadable versions and returns the results of all pages. If
-// clusterID is not empty, versions that were stored on removed drives are also marked as
-// permanently lost.
+// clusterID is not empty, an unreadable version is also marked as permanently lost if its drives
+// were removed.
 func (s *session) fetchLostVersions(ctx context.Context, bucket, clusterID string) (*admin.LostPage, error) {
 	all := &admin.LostPage{Versions: []object.LostVersion{}}
 	line := &progressLine{s: s}

@@ -31,7 +31,7 @@ type stripeFetch struct {
 	// decodeSpan is the smallest span that covers all wanted spans. To decode, this span must be
 	// read from K blocks.
 	hull        span
-	quota       int // if nonzero, the number of shards from which to read the hull span
+	quota       int // if nonzero, the number of shards from which to read decodeSpan
 	reads       []*blockRead
 	readsBuf    [8]*blockRead // backing array for reads
 	unusedGrant int64         // bytes reserved for this stripe that have not been allocated yet
@@ -239,8 +239,8 @@ func (st *stripeFetch) countShards(state readState) int {
 	return n
 }
 
-// allWantedSpansInFlight reports whether every wanted span has either arrived or is being read
-// without delay. If so, no further reads are needed.
+// allWantedSpansInFlight reports whether every wanted span either has arrived or has a pending read
+// that is not slow. If so, no further reads are needed.
 func (st *stripeFetch) allWantedSpansInFlight() bool {
 	if st.quota > 0 {
 		return false
@@ -284,8 +284,8 @@ func (st *stripeFetch) issueReads() {
 	}
 }
 
-// nextCandidate returns the best shard from which to read st.decodeSpan, excluding the shards that
-// have already been tried. It returns -1 if there is none.
+// nextCandidate returns the best-ranked shard from which st.decodeSpan has not been requested yet.
+// It returns -1 if there is none.
 func (st *stripeFetch) nextCandidate() int {
 	best, bestRank := -1, rankNever
 	for i := range st.g.shards {

@@ -68,8 +68,8 @@ func (p *putOp) remainingGrace(currentWait time.Duration) time.Duration {
 	return slowDriveGrace + time.Duration(slowDriveGraceFraction*float64(worked)) - waited
 }
 
-// waitForCommits blocks until every shard is either durable or lost. Once a quorum of shards is
-// durable, the remaining shards have a grace period to finish, after which they are abandoned.
+// waitForCommits blocks until every shard is either durable or lost. If a quorum of shards is
+// durable and the grace period has expired, it abandons the remaining shards.
 func (p *putOp) waitForCommits(ctx context.Context) error {
 	var lag lagTimer
 	defer lag.stop()
