@@ -23,7 +23,7 @@ const resolveOutcomeTimeout = 5 * time.Second
 // retry succeeds. Otherwise it returns the original error. Not finding the change proves nothing,
 // because the command may still be in flight or the change may have been overwritten.
 func (e *Engine) resolveOutcome(ctx context.Context, t target, cmd *metapb.Command, err error) (*metapb.Result, error) {
-	var u *replica.UnknownError
+	var u *replica.UnknownOutcomeError
 	if !errors.As(err, &u) || ctx.Err() != nil {
 		return nil, err
 	}

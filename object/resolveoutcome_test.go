@@ -29,7 +29,7 @@ func (l *lossyMetadata) Apply(ctx context.Context, group uint32, cmd *metapb.Com
 			return nil, err
 		}
 	}
-	return nil, &replica.UnknownError{Group: group}
+	return nil, &replica.UnknownOutcomeError{Group: group}
 }
 
 func TestRepeatedCompletionReturnsSameResult(t *testing.T) {

@@ -98,8 +98,8 @@ func (s *server) discoverCluster(ctx context.Context) (*discovery, error) {
 // belong to a cluster yet. Until it has joined one, such a node serves only the RPCs for cluster
 // formation. If the node was interrupted while formatting its drives, it resumes with the saved
 // plan.
-func (di *discovery) runFormation(ctx context.Context, n *network, needsCluster bool) (*formation.Plan, error) {
-	if needsCluster {
+func (di *discovery) runFormation(ctx context.Context, n *network, unjoined bool) (*formation.Plan, error) {
+	if unjoined {
 		if err := n.startRPCServer(di.former.Register); err != nil {
 			return nil, err
 		}

@@ -74,7 +74,7 @@ func (s *server) newReplicationService(engine *object.Engine, eventTargets *targ
 // until the runner has been created.
 func (s *storage) forwardEvents(group uint32, events []fsm.EventRecord) {
 	if d := s.events.Load(); d != nil {
-		d.runner.Posted(group, events)
+		d.runner.NotifyApplied(group, events)
 	}
 }
 

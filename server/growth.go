@@ -33,7 +33,7 @@ func (s *server) newGrowthRecorder(engine *object.Engine, operator *operations.O
 		},
 		Capacity: func(ctx context.Context) (growth.Capacity, error) {
 			st := operator.Status(ctx)
-			if st.Capacity.Away > 0 {
+			if st.Capacity.Offline > 0 {
 				return growth.Capacity{}, nil
 			}
 			return growth.Capacity{Usable: st.Capacity.Usable, Free: st.Capacity.UsableFree}, nil

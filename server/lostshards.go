@@ -91,7 +91,7 @@ const (
 // search is therefore complete only when every node has finished a scrub since the scrub was
 // requested.
 func (l *lossSearch) nextStep(status *operations.Status, now time.Time) searchStep {
-	silent := slices.ContainsFunc(status.Nodes, func(n operations.NodeStatus) bool { return n.Drives > 0 && !n.Answered })
+	silent := slices.ContainsFunc(status.Nodes, func(n operations.NodeStatus) bool { return n.Drives > 0 && !n.Responded })
 	// Ignore resumed scrubs. The node may have missed the request and resumed a scrub that had
 	// started earlier.
 	owes := func(n operations.NodeScrub) bool { return n.Resumed || !n.Last.After(l.lastScrubs[n.Node]) }

@@ -14,7 +14,7 @@ func TestLostShardSearchWaitsForAllNodes(t *testing.T) {
 	at := func(minutes int) time.Time { return start.Add(time.Duration(minutes) * time.Minute) }
 	status := func(answered bool, running bool, a, b time.Time) *operations.Status {
 		return &operations.Status{
-			Nodes: []operations.NodeStatus{{Name: "a", Drives: 2, Answered: true}, {Name: "b", Drives: 2, Answered: answered}, {Name: "front"}},
+			Nodes: []operations.NodeStatus{{Name: "a", Drives: 2, Responded: true}, {Name: "b", Drives: 2, Responded: answered}, {Name: "front"}},
 			Scrub: operations.ScrubStatus{Running: running, Nodes: []operations.NodeScrub{{Node: "a", Last: a}, {Node: "b", Last: b}}},
 		}
 	}

@@ -257,7 +257,7 @@ func (s *server) reportCorruptShard(shard node.Shard, d id.Drive, err error) {
 // uploads are waiting for buffers.
 func (s *server) abortSlowUploads() {
 	if api := s.api.Load(); api != nil {
-		api.EndSlowest()
+		api.AbortSlowUploads()
 	}
 }
 

@@ -40,7 +40,7 @@ func (f *fakeOperator) recordSetting(format string, args ...any) (operations.Set
 }
 
 func (f *fakeOperator) Status(context.Context) operations.Status {
-	return operations.Status{Scheme: "4+2", Healed: 2}
+	return operations.Status{Scheme: "4+2", RepairedDrives: 2}
 }
 func (f *fakeOperator) AddDrive(_ context.Context, node, path string) (operations.Change, error) {
 	return f.recordChange("add %s on %q", path, node)

@@ -103,7 +103,7 @@ func (c *call) logAccess(b *object.BucketInfo, e *audit.Entry) {
 	c.s.cfg.AccessLogs.Add(config, document, r)
 	for i := range c.deletes {
 		d := &c.deletes[i]
-		one := subRecord(r, "BATCH.DELETE.OBJECT", d.Key, d.VersionID)
+		one := newSubRecord(r, "BATCH.DELETE.OBJECT", d.Key, d.VersionID)
 		if one.Status = http.StatusNoContent; d.err != nil {
 			refused := toAPIError(d.err)
 			one.Status, one.Error = refused.status, refused.code
@@ -118,13 +118,13 @@ func (c *call) logCopySource(b *object.BucketInfo, e *audit.Entry) {
 	if config == nil || e.API.Source == nil {
 		return
 	}
-	r := subRecord(c.newLogRecord(b, e), logOperationName(c)+"_GET", e.API.Source.Object, e.API.Source.VersionID)
+	r := newSubRecord(c.newLogRecord(b, e), logOperationName(c)+"_GET", e.API.Source.Object, e.API.Source.VersionID)
 	c.s.cfg.AccessLogs.Add(config, string(b.Documents[settingLogging]), r)
 }
 
-// subRecord returns the log record for one sub-operation of a request. As on AWS, it omits the
+// newSubRecord returns the log record for one sub-operation of a request. As on AWS, it omits the
 // fields that describe the request as a whole.
-func subRecord(parent *logging.Record, operation, key, version string) *logging.Record {
+func newSubRecord(parent *logging.Record, operation, key, version string) *logging.Record {
 	r := *parent
 	r.Operation, r.Key, r.VersionID = operation, kind.TruncateMessage(key, object.MaxKeyLen), kind.TruncateMessage(version, maxVersionID)
 	r.URI, r.Referer, r.UserAgent = "", "", ""

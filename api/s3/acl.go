@@ -86,7 +86,7 @@ func (c *call) grantsToOthers() bool {
 
 // applyObjectACL sets the ACL and the owner in the attributes of a new object. Default values are
 // not stored.
-func (c *call) applyObjectACL(a *object.Attributes) error {
+func (c *call) applyObjectACL(attrs *object.Attributes) error {
 	l, err := c.newObjectACL()
 	if err != nil {
 		return err
@@ -96,10 +96,10 @@ func (c *call) applyObjectACL(a *object.Attributes) error {
 		return err
 	}
 	if l.Owner.ID != b.Owner {
-		a.Owner = l.Owner.ID
+		attrs.Owner = l.Owner.ID
 	}
 	if c.hasACLHeaders() && c.s.rulesFor(b).aclsEnabled() {
-		a.ACL = []byte(xmlio.Marshal(l))
+		attrs.ACL = []byte(xmlio.Marshal(l))
 	}
 	return nil
 }
@@ -132,8 +132,8 @@ func (c *call) applyBucketACL(req *object.CreateBucketRequest) error {
 
 // checkOwnership returns an error if the new ownership setting would disable ACLs while the bucket
 // ACL grants access to other accounts.
-func checkOwnership(c *call, b *object.BucketInfo, w xmlio.Writable, _ *object.BucketChange) error {
-	return w.(acl.Ownership).CheckBucketACL(c.s.rulesFor(b).acl)
+func checkOwnership(c *call, b *object.BucketInfo, setting xmlio.Writable, _ *object.BucketChange) error {
+	return setting.(acl.Ownership).CheckBucketACL(c.s.rulesFor(b).acl)
 }
 
 // getBucketACL implements GetBucketAcl. If ACLs are disabled, it returns the private ACL.
@@ -178,17 +178,17 @@ func (c *call) putBucketACL() error {
 }
 
 // parseRequestACL parses and validates the ACL in the request's headers or body.
-func (c *call) parseRequestACL(text string, target acl.Target, b *object.BucketInfo, owner acl.User) (l *acl.List, err error) {
+func (c *call) parseRequestACL(body string, target acl.Target, b *object.BucketInfo, owner acl.User) (list *acl.List, err error) {
 	r, h := c.s.rulesFor(b), c.aclHeaders()
-	if err := h.CheckHeadersOrBody(text != ""); err != nil {
+	if err := h.CheckHeadersOrBody(body != ""); err != nil {
 		return nil, err
 	}
-	if text != "" {
-		if l, err = acl.Parse(text, grantees{c.s}); err == nil {
-			err = l.CheckOwner(owner)
+	if body != "" {
+		if list, err = acl.Parse(body, grantees{c.s}); err == nil {
+			err = list.CheckOwner(owner)
 		}
 	} else {
-		l, err = h.ToACL(target, owner, c.s.aclUser(b.Owner), grantees{c.s})
+		list, err = h.ToACL(target, owner, c.s.aclUser(b.Owner), grantees{c.s})
 	}
 	if err != nil {
 		return nil, err
@@ -196,7 +196,7 @@ func (c *call) parseRequestACL(text string, target acl.Target, b *object.BucketI
 	if err := r.ownership.CheckACLsEnabled(); err != nil { // AWS reports errors in the ACL itself first
 		return nil, err
 	}
-	return l, r.block.CheckACL(l)
+	return list, r.block.CheckACL(list)
 }
 
 // getObjectACL implements GetObjectAcl.
@@ -241,7 +241,7 @@ func (c *call) putObjectACL() error {
 	if err != nil {
 		return err
 	}
-	if err := c.updateObject(object.UpdateRequest{ACL: []byte(xmlio.Marshal(l)), EventsFunc: c.announceFunc(c.key, notification.ObjectACLPut, "")}); err != nil {
+	if err := c.updateObject(object.UpdateRequest{ACL: []byte(xmlio.Marshal(l)), EventsFunc: c.eventsFunc(c.key, notification.ObjectACLPut, "")}); err != nil {
 		return err
 	}
 	c.sendEmpty(http.StatusOK)

@@ -53,7 +53,7 @@ func (c *call) setAllowedActionsHeader() {
 // folderFilter returns the filter that determines which prefixes ListBuckets reports in its Folder
 // elements. These elements are an extension that the console requests. It returns nil for other
 // clients.
-func (c *call) folderAccess() *authz.BucketFilter {
+func (c *call) folderFilter() *authz.BucketFilter {
 	switch {
 	case c.header(headerAllowedActions) == "" || c.identity.Presigned || c.principal.IsRoot():
 		return nil
@@ -66,10 +66,10 @@ func (c *call) folderAccess() *authz.BucketFilter {
 // isActionAllowed reports whether the caller meets the requirement for a sample key under the
 // request's prefix. An account-level action is allowed if the policies permit it for at least one
 // bucket name.
-func (c *call) isActionAllowed(n *authz.Requirement, b *object.BucketInfo) bool {
-	if n.Scope != authz.ScopeAccount {
-		return b != nil && c.authorizeKeyAction(n.Action, n.Scope, c.query.get("prefix")+"x") == nil
+func (c *call) isActionAllowed(requirement *authz.Requirement, b *object.BucketInfo) bool {
+	if requirement.Scope != authz.ScopeAccount {
+		return b != nil && c.authorizeKeyAction(requirement.Action, requirement.Scope, c.query.get("prefix")+"x") == nil
 	}
-	own := c.s.authorizer.NewBucketFilter(c.authzRequest(), n.Action)
-	return c.authorizeResource(n.Action, policy.Resource{}, nil, false) == nil || own.AllowsAnyBucket()
+	own := c.s.authorizer.NewBucketFilter(c.authzRequest(), requirement.Action)
+	return c.authorizeResource(requirement.Action, policy.Resource{}, nil, false) == nil || own.AllowsAnyBucket()
 }

@@ -18,16 +18,16 @@ const maxReplacedAttempts = 5
 
 // restrictCondition modifies cond so that a delete succeeds only if the object has not changed
 // since it was looked up for authorization.
-func restrictCondition(c *object.Condition, l *authz.Lookup) {
-	c.IfNoneMatch, c.IfIdentity = "", l.Info.Identity
-	if l.Err != nil {
-		c.IfNoneMatch, c.IfIdentity = "*", id.Version{}
+func restrictCondition(cond *object.Condition, lookup *authz.Lookup) {
+	cond.IfNoneMatch, cond.IfIdentity = "", lookup.Info.Identity
+	if lookup.Err != nil {
+		cond.IfNoneMatch, cond.IfIdentity = "*", id.Version{}
 	}
 }
 
 // wasReplaced reports whether a delete failed because of a condition set by restrictCondition.
-func wasReplaced(c *object.Condition, err error) bool {
-	return !c.IfIdentity.IsZero() && kind.Is(err, kind.Conflict) || c.IfNoneMatch != "" && kind.Is(err, kind.PreconditionFailed)
+func wasReplaced(cond *object.Condition, err error) bool {
+	return !cond.IfIdentity.IsZero() && kind.Is(err, kind.Conflict) || cond.IfNoneMatch != "" && kind.Is(err, kind.PreconditionFailed)
 }
 
 // run calls the route's handler. If the object was replaced after authorization, it authorizes the
@@ -84,8 +84,8 @@ func (c *call) authorizeKeyAction(action string, scope authz.Scope, key string) 
 }
 
 // authorizeResource checks one action on a resource other than the request's own.
-func (c *call) authorizeResource(action string, res policy.Resource, b *authz.Bucket, granted bool) error {
-	return c.applyDecision(c.s.authorizer.AuthorizeResource(c.ctx, c.authzRequest(), action, res, b, granted))
+func (c *call) authorizeResource(action string, res policy.Resource, b *authz.Bucket, grantedByACL bool) error {
+	return c.applyDecision(c.s.authorizer.AuthorizeResource(c.ctx, c.authzRequest(), action, res, b, grantedByACL))
 }
 
 // authorizeMasterKey checks an action on the master key of an SSE-KMS object.
@@ -100,22 +100,22 @@ func (c *call) copiesTags() bool {
 
 // reauthorizeObject authorizes the request again if the opened object differs from the one that was
 // authorized. A concurrent write may have replaced it.
-func (c *call) reauthorizeObject(i *object.Info) error {
-	return c.reauthorizeIfChanged(&c.objectLookup, i)
+func (c *call) reauthorizeObject(info *object.Info) error {
+	return c.reauthorizeIfChanged(&c.objectLookup, info)
 }
 
 // reauthorizeSource is like reauthorizeObject, but for the source of a copy.
-func (c *call) reauthorizeSource(i *object.Info) error {
-	return c.reauthorizeIfChanged(&c.sourceLookup, i)
+func (c *call) reauthorizeSource(info *object.Info) error {
+	return c.reauthorizeIfChanged(&c.sourceLookup, info)
 }
 
-func (c *call) reauthorizeIfChanged(lookup *authz.Lookup, i *object.Info) error {
+func (c *call) reauthorizeIfChanged(lookup *authz.Lookup, info *object.Info) error {
 	previous := &lookup.Info
-	if !lookup.Done || lookup.Err == nil && previous.Owner == i.Owner && previous.Tags == i.Tags && string(previous.ACL) == string(i.ACL) &&
-		previous.SSE.Method == i.SSE.Method && previous.SSE.KeyID == i.SSE.KeyID {
+	if !lookup.Done || lookup.Err == nil && previous.Owner == info.Owner && previous.Tags == info.Tags && string(previous.ACL) == string(info.ACL) &&
+		previous.SSE.Method == info.SSE.Method && previous.SSE.KeyID == info.SSE.KeyID {
 		return nil
 	}
-	*lookup = authz.Lookup{Done: true, Info: *i}
+	*lookup = authz.Lookup{Done: true, Info: *info}
 	return c.authorize()
 }
 
@@ -156,10 +156,10 @@ func (c *call) canBypassGovernance(key string) bool {
 }
 
 // authorizeDeleteEntry authorizes one entry of a DeleteObjects request.
-func (c *call) authorizeDeleteEntry(d *deleteEntry) error {
+func (c *call) authorizeDeleteEntry(entry *deleteEntry) error {
 	r := c.authzRequest()
-	r.Key, r.Version = d.Key, d.VersionID
-	err := c.applyDecision(c.s.authorizer.AuthorizeDeleteEntry(c.ctx, r, d.etag, comparesContent(&d.Condition)))
+	r.Key, r.Version = entry.Key, entry.VersionID
+	err := c.applyDecision(c.s.authorizer.AuthorizeDeleteEntry(c.ctx, r, entry.etag, comparesContent(&entry.Condition)))
 	if authz.IsObjectMissing(err) { // the caller may know that the object is missing, so report a failed condition
 		return standardError(kind.NoSuchKeyCondition)
 	}

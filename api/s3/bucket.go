@@ -46,7 +46,7 @@ func (c *call) listBuckets() error {
 	h := newHeaders(c.w.Header())
 	c.setReplicaSupportHeader(&h)
 	doc := s3xml.ListBuckets{Buckets: make([]s3xml.Bucket, len(list)), Prefix: prefix, Owner: c.s.aclUser(c.principal.Account.Canonical)}
-	folders := c.folderAccess()
+	folders := c.folderFilter()
 	for i := range list {
 		b := &list[i]
 		doc.Buckets[i] = s3xml.Bucket{Name: b.Name, Region: b.Region, ARN: bucketARN(b.Name), Created: b.Created, Folders: folders.ListableFolders(b.Name)}
@@ -59,7 +59,7 @@ func (c *call) listBuckets() error {
 }
 
 // listVisibleBuckets returns one page of the buckets that the caller can see.
-func (c *call) listVisibleBuckets(prefix, after string, limit int) (own []object.BucketInfo, more bool, err error) {
+func (c *call) listVisibleBuckets(prefix, after string, limit int) (buckets []object.BucketInfo, more bool, err error) {
 	// Fetch one extra bucket to detect truncation. Filtering out other accounts' buckets may
 	// require more batches.
 	for batch := limit + 1; ; batch *= 2 {
@@ -70,14 +70,14 @@ func (c *call) listVisibleBuckets(prefix, after string, limit int) (own []object
 		for i := range page {
 			switch {
 			case !c.isBucketVisible(&page[i]) || !c.bucketFilter.Includes(page[i].Name):
-			case len(own) == limit:
-				return own, true, nil
+			case len(buckets) == limit:
+				return buckets, true, nil
 			default:
-				own = append(own, page[i])
+				buckets = append(buckets, page[i])
 			}
 		}
 		if !rest || len(page) == 0 {
-			return own, false, nil
+			return buckets, false, nil
 		}
 		after = page[len(page)-1].Name
 	}
@@ -87,14 +87,14 @@ func invalidTokenError() error { return badArgument("The continuation token prov
 
 // parsePageSize parses a page size query parameter. The result defaults to maxSize and is capped at
 // maxSize.
-func (c *call) parsePageSize(argument string, maxSize int) (n int, given bool, err error) {
-	v := c.query.get(argument)
+func (c *call) parsePageSize(paramName string, maxSize int) (n int, present bool, err error) {
+	v := c.query.get(paramName)
 	if v == "" {
 		return maxSize, false, nil
 	}
 	n64, err := strconv.ParseInt(v, 10, 32)
 	if err != nil || n64 < 0 {
-		return 0, true, badArgument("Argument %s must be an integer between 0 and 2147483647", argument)
+		return 0, true, badArgument("Argument %s must be an integer between 0 and 2147483647", paramName)
 	}
 	return min(int(n64), maxSize), true, nil
 }

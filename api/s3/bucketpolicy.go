@@ -133,11 +133,11 @@ func (c *call) putBucketPolicy() error {
 	if err := c.s.rulesFor(b).block.CheckPolicy(p.IsPublic()); err != nil {
 		return err
 	}
-	to := map[string][]byte{settingPolicy: text, settingPolicyIDs: ids, settingPolicyBindsRoot: nil}
+	documents := map[string][]byte{settingPolicy: text, settingPolicyIDs: ids, settingPolicyBindsRoot: nil}
 	if c.isHeaderTrue(headerConfirmSelf) && c.principal.IsRoot() {
-		to[settingPolicyBindsRoot] = []byte("true")
+		documents[settingPolicyBindsRoot] = []byte("true")
 	}
-	if _, err := c.s.cfg.Engine.UpdateBucket(c.ctx, c.bucket, object.BucketChange{Documents: to}); err != nil {
+	if _, err := c.s.cfg.Engine.UpdateBucket(c.ctx, c.bucket, object.BucketChange{Documents: documents}); err != nil {
 		return err
 	}
 	c.sendEmpty(http.StatusNoContent)
@@ -177,8 +177,8 @@ func malformedPolicy(err error) error {
 
 // deleteBucketPolicy implements DeleteBucketPolicy.
 func (c *call) deleteBucketPolicy() error {
-	to := map[string][]byte{settingPolicy: nil, settingPolicyIDs: nil, settingPolicyBindsRoot: nil}
-	if _, err := c.s.cfg.Engine.UpdateBucket(c.ctx, c.bucket, object.BucketChange{Documents: to}); err != nil {
+	documents := map[string][]byte{settingPolicy: nil, settingPolicyIDs: nil, settingPolicyBindsRoot: nil}
+	if _, err := c.s.cfg.Engine.UpdateBucket(c.ctx, c.bucket, object.BucketChange{Documents: documents}); err != nil {
 		return err
 	}
 	c.sendEmpty(http.StatusNoContent)
@@ -194,11 +194,11 @@ func (c *call) getBucketPolicyStatus() error {
 		return err
 	}
 	r := c.s.rulesFor(b)
-	byList := r.aclsEnabled() && r.acl.IsPublic() && !r.block.IgnorePublicACLs
-	if r.policy == nil && !byList {
+	publicByACL := r.aclsEnabled() && r.acl.IsPublic() && !r.block.IgnorePublicACLs
+	if r.policy == nil && !publicByACL {
 		return standardError(kind.NoBucketPolicy)
 	}
-	doc := s3xml.PolicyStatus{Public: byList || r.policy != nil && r.policy.IsPublic() && !r.block.RestrictPublicBuckets}
+	doc := s3xml.PolicyStatus{Public: publicByACL || r.policy != nil && r.policy.IsPublic() && !r.block.RestrictPublicBuckets}
 	c.sendEncoded(http.StatusOK, doc.Encode())
 	return nil
 }

@@ -150,7 +150,7 @@ func (s *Server) compileRules(b *object.BucketInfo, account string) *bucketRules
 
 // parseStoredACL parses a stored ACL and fills in the current account names. If doc is empty, it
 // returns a private ACL for the account with the canonical ID ownerID.
-func (s *Server) parseStoredACL(doc []byte, owner string) (*acl.List, error) {
+func (s *Server) parseStoredACL(doc []byte, ownerID string) (*acl.List, error) {
 	if len(doc) > 0 {
 		l, err := acl.Parse(string(doc), nil)
 		if err != nil {
@@ -164,25 +164,25 @@ func (s *Server) parseStoredACL(doc []byte, owner string) (*acl.List, error) {
 		}
 		return l, nil
 	}
-	user := s.aclUser(owner)
+	user := s.aclUser(ownerID)
 	return acl.Canned("private", acl.Object, user, user)
 }
 
 // aclUser returns the ACL user for a canonical ID.
-func (s *Server) aclUser(canonical string) acl.User {
-	if a, ok := s.cfg.Directory.Account(canonical); ok {
+func (s *Server) aclUser(canonicalID string) acl.User {
+	if a, ok := s.cfg.Directory.Account(canonicalID); ok {
 		return acl.User{ID: a.Canonical, Name: a.Name}
 	}
-	return acl.User{ID: canonical, Name: canonical}
+	return acl.User{ID: canonicalID, Name: canonicalID}
 }
 
 // accountID returns the account ID for a canonical ID. For an unknown account it returns a
 // placeholder that matches no account, because "" would mean the caller's own account.
-func (s *Server) accountID(canonical string) string {
-	if a, ok := s.cfg.Directory.Account(canonical); ok {
+func (s *Server) accountID(canonicalID string) string {
+	if a, ok := s.cfg.Directory.Account(canonicalID); ok {
 		return a.ID
 	}
-	return "unknown:" + canonical
+	return "unknown:" + canonicalID
 }
 
 // grantees adapts the account directory to the lookup interface of package acl.

@@ -22,18 +22,18 @@ const (
 
 // algorithmByName returns the algorithm with the given name. If the name is invalid, the error
 // refers to headerName.
-func algorithmByName(name, header string) (*checksums.Algorithm, error) {
+func algorithmByName(name, headerName string) (*checksums.Algorithm, error) {
 	for i := range checksums.All {
 		if strings.EqualFold(checksums.All[i].Name, name) {
 			return checksums.All[i], nil
 		}
 	}
-	for _, later := range unsupportedAlgorithms {
-		if strings.EqualFold(later, name) {
-			return nil, notImplemented("The checksum algorithm " + later)
+	for _, unsupported := range unsupportedAlgorithms {
+		if strings.EqualFold(unsupported, name) {
+			return nil, notImplemented("The checksum algorithm " + unsupported)
 		}
 	}
-	return nil, badRequest("Value for %s header is invalid.", header)
+	return nil, badRequest("Value for %s header is invalid.", headerName)
 }
 
 // parseChecksumAlgorithm parses the value of x-amz-checksum-algorithm.
@@ -48,9 +48,9 @@ func parseChecksumAlgorithm(name string) (*checksums.Algorithm, error) {
 // rejectUnsupportedChecksums returns an error if the request has a checksum that the server cannot
 // verify.
 func (c *call) rejectUnsupportedChecksums() error {
-	for _, later := range unsupportedAlgorithms {
-		if _, ok := c.r.Header["X-Amz-Checksum-"+later[:1]+strings.ToLower(later[1:])]; ok {
-			return notImplemented("The checksum algorithm " + later)
+	for _, unsupported := range unsupportedAlgorithms {
+		if _, ok := c.r.Header["X-Amz-Checksum-"+unsupported[:1]+strings.ToLower(unsupported[1:])]; ok {
+			return notImplemented("The checksum algorithm " + unsupported)
 		}
 	}
 	return nil
@@ -59,38 +59,38 @@ func (c *call) rejectUnsupportedChecksums() error {
 // declaredChecksum returns the checksum algorithm that the request specifies in a header, in a
 // trailer declaration, or in both. It also returns the header's value, if any. A request may
 // specify at most one algorithm.
-func (c *call) declaredChecksum() (a *checksums.Algorithm, value string, trailer bool, err error) {
+func (c *call) declaredChecksum() (alg *checksums.Algorithm, value string, inTrailer bool, err error) {
 	n := 0
 	for i := range checksums.All {
 		if v, ok := c.r.Header[checksums.All[i].Header]; ok {
-			a, value, n = checksums.All[i], firstValue(v), n+len(v)
+			alg, value, n = checksums.All[i], firstValue(v), n+len(v)
 		}
 	}
-	inHeader := a
+	inHeader := alg
 	if err := c.rejectUnsupportedChecksums(); err != nil {
 		return nil, "", false, err
 	}
 	for _, t := range c.payload.Trailers {
-		trailer = true
-		if a, err = algorithmByName(strings.TrimPrefix(t, "x-amz-checksum-"), "x-amz-trailer"); err != nil {
+		inTrailer = true
+		if alg, err = algorithmByName(strings.TrimPrefix(t, "x-amz-checksum-"), "x-amz-trailer"); err != nil {
 			return nil, "", false, err
 		}
-		if a != inHeader {
+		if alg != inHeader {
 			n++
 		}
 	}
 	if n > 1 {
 		return nil, "", false, badRequest("Expecting a single x-amz-checksum- header. Multiple checksum Types are not allowed.")
 	}
-	if inHeader != nil && !a.Valid(value) {
-		return nil, "", false, badRequest("Value for %s header is invalid.", a.WireName)
+	if inHeader != nil && !alg.Valid(value) {
+		return nil, "", false, badRequest("Value for %s header is invalid.", alg.WireName)
 	}
-	return a, value, trailer, nil
+	return alg, value, inTrailer, nil
 }
 
 // bodyChecksum validates the checksum headers. The returned function takes the trailers from
 // openBody and returns the expected checksum of the body, or nil if there is none.
-func (c *call) bodyChecksum() (want func(trailers func() map[string]string) *object.Checksum, err error) {
+func (c *call) bodyChecksum() (expectedChecksum func(trailers func() map[string]string) *object.Checksum, err error) {
 	a, value, trailer, err := c.declaredChecksum()
 	if err != nil {
 		return nil, err
@@ -142,14 +142,14 @@ func (c *call) contentMD5() ([]byte, error) {
 }
 
 // setChecksumHeaders adds a stored checksum to the response headers.
-func setChecksumHeaders(h *headers, v *object.ChecksumValue) {
-	if v == nil {
+func setChecksumHeaders(h *headers, checksum *object.ChecksumValue) {
+	if checksum == nil {
 		return
 	}
-	if a := checksums.ByID(v.Algorithm); a != nil {
-		h.set(a.WireName, v.Value)
-		if v.Type != metapb.Checksum_UNSET {
-			h.set("x-amz-checksum-type", v.Type.String())
+	if a := checksums.ByID(checksum.Algorithm); a != nil {
+		h.set(a.WireName, checksum.Value)
+		if checksum.Type != metapb.Checksum_UNSET {
+			h.set("x-amz-checksum-type", checksum.Type.String())
 		}
 	}
 }

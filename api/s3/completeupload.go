@@ -43,7 +43,7 @@ func (c *call) completeUpload() error {
 
 // parseCompleteRequest builds the engine request from the headers and the query.
 func (c *call) parseCompleteRequest() (object.CompleteRequest, error) {
-	req := object.CompleteRequest{Bucket: c.bucket, Key: c.key, Events: c.announceFunc(c.key, notification.ObjectCreatedMultipart, "")}
+	req := object.CompleteRequest{Bucket: c.bucket, Key: c.key, Events: c.eventsFunc(c.key, notification.ObjectCreatedMultipart, "")}
 	var err error
 	if req.UploadID, err = c.uploadID(); err != nil {
 		return req, err

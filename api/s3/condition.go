@@ -52,13 +52,13 @@ func parseHTTPTime(s string) time.Time {
 // parseETagList splits If-Match or If-None-Match values into unquoted ETags. Like S3, it also
 // accepts ETags without quotes. If allowWeak is set, as it is for If-None-Match, the W/ prefix of a
 // weak ETag is removed. Otherwise the prefix is kept, so that a weak ETag matches no object.
-func parseETagList(values []string, weak bool) []string {
+func parseETagList(values []string, allowWeak bool) []string {
 	var list []string
 	for _, v := range values {
 		for v = strings.TrimSpace(v); v != ""; v = strings.TrimLeft(v, " \t,") {
 			var tag string
 			tag, v = nextETag(v)
-			if rest, isWeak := strings.CutPrefix(tag, "W/"); isWeak && weak {
+			if rest, isWeak := strings.CutPrefix(tag, "W/"); isWeak && allowWeak {
 				tag = rest
 			}
 			if tag = strings.TrimSpace(tag); tag != "" {

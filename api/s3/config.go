@@ -34,7 +34,7 @@ const (
 // no route matched), the status (499 if the client disconnected), the duration, and the sizes of
 // the request and response bodies.
 type Observer interface {
-	Observe(op string, code int, seconds float64, in, out int64)
+	Observe(op string, code int, seconds float64, bytesIn, bytesOut int64)
 }
 
 // Config holds the settings and dependencies of a Server.

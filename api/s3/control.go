@@ -110,18 +110,18 @@ func bucketFromARN(arn string) (string, error) {
 
 // authorizeTagging authorizes an S3 Control operation on the bucket. The tags being set or removed
 // are provided as condition keys.
-func (c *call) authorizeTagging(set tagging.Set, names []string) error {
+func (c *call) authorizeTagging(tags tagging.Set, tagKeys []string) error {
 	who := *c.principal
 	who.Tags = maps.Clone(who.Tags)
 	if who.Tags == nil {
 		who.Tags = map[string][]string{}
 	}
-	for _, t := range set {
+	for _, t := range tags {
 		who.Tags["aws:requesttag/"+strings.ToLower(t.Key)] = []string{t.Value}
-		names = append(names, t.Key)
+		tagKeys = append(tagKeys, t.Key)
 	}
-	if len(names) > 0 {
-		who.Tags["aws:tagkeys"] = names
+	if len(tagKeys) > 0 {
+		who.Tags["aws:tagkeys"] = tagKeys
 	}
 	c.principal = &who
 	return c.authorizeKeyAction(controlAction(c.route), authz.ScopeBucket, "")
@@ -180,7 +180,7 @@ func (c *call) untagResource() error {
 
 // updateBucketTags replaces the bucket's tags with the result of the update callback. It retries on
 // conflict, so concurrent updates are not lost.
-func (c *call) updateBucketTags(change func(tagging.Set) tagging.Set) error {
+func (c *call) updateBucketTags(update func(tagging.Set) tagging.Set) error {
 	c.authorized = true
 	for attempt := 1; ; attempt++ {
 		b, err := c.s.cfg.Engine.HeadBucket(c.ctx, c.bucket)
@@ -191,7 +191,7 @@ func (c *call) updateBucketTags(change func(tagging.Set) tagging.Set) error {
 		if err != nil {
 			return err
 		}
-		set, err := tagging.ParseBucket(xmlio.Marshal(change(old))) // enforces the limit on the number of tags
+		set, err := tagging.ParseBucket(xmlio.Marshal(update(old))) // enforces the limit on the number of tags
 		if err != nil {
 			return err
 		}

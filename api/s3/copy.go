@@ -50,7 +50,7 @@ func (c *call) copyModifiesObject(req *object.CopyRequest) bool {
 }
 
 func (c *call) parseCopyRequest() (object.CopyRequest, error) {
-	req := object.CopyRequest{Bucket: c.bucket, Key: c.key, Events: c.announceFunc(c.key, notification.ObjectCreatedCopy, "")}
+	req := object.CopyRequest{Bucket: c.bucket, Key: c.key, Events: c.eventsFunc(c.key, notification.ObjectCreatedCopy, "")}
 	var err error
 	if req.Attributes, err = c.parseAttributes(); err != nil {
 		return req, err
@@ -83,12 +83,12 @@ func (c *call) parseCopyRequest() (object.CopyRequest, error) {
 
 // parseDirective reports whether a directive header has the value REPLACE rather than COPY. For any
 // other value it returns an error with the message errorMessage.
-func (c *call) parseDirective(header, unknown string) (replace bool, err error) {
+func (c *call) parseDirective(header, errorMessage string) (replace bool, err error) {
 	switch c.header(header) {
 	case "", "COPY":
 		return false, nil
 	case "REPLACE":
 		return true, nil
 	}
-	return false, badArgument("%s", unknown)
+	return false, badArgument("%s", errorMessage)
 }

@@ -23,7 +23,7 @@ func (c *call) deleteObject() error {
 	}
 	restrictCondition(&cond, &c.objectLookup)
 	res, err := c.s.cfg.Engine.Delete(c.ctx, object.DeleteRequest{Bucket: c.bucket, Key: c.key, VersionID: version, Condition: cond,
-		BypassGovernance: c.canBypassGovernance(c.key), Owner: c.ownerID(), Events: c.announceFunc(c.key, notification.ObjectRemovedDelete, notification.ObjectRemovedMarker)})
+		BypassGovernance: c.canBypassGovernance(c.key), Owner: c.ownerID(), Events: c.eventsFunc(c.key, notification.ObjectRemovedDelete, notification.ObjectRemovedMarker)})
 	switch {
 	case wasReplaced(&cond, err):
 		return errReplaced

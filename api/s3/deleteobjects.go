@@ -67,7 +67,7 @@ func (c *call) authorizeDeletes(list []deleteEntry) {
 			d.err = c.authorizeDeleteEntry(d)
 			restrictCondition(&d.Condition, &c.objectLookup)
 			d.BypassGovernance = c.canBypassGovernance(d.Key)
-			d.Events = c.announceFunc(d.Key, notification.ObjectRemovedDelete, notification.ObjectRemovedMarker)
+			d.Events = c.eventsFunc(d.Key, notification.ObjectRemovedDelete, notification.ObjectRemovedMarker)
 		}
 	}
 }

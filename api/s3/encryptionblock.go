@@ -24,8 +24,8 @@ func storedEncryption(b *object.BucketInfo) (*encryption.Config, error) {
 // preserveSSECBlock keeps SSE-C blocked if the bucket already blocks it and the new encryption
 // settings do not mention it. AWS does the same. Most tools are unaware of this setting and would
 // otherwise clear it whenever they change the default encryption.
-func preserveSSECBlock(_ *call, b *object.BucketInfo, w xmlio.Writable, to *object.BucketChange) error {
-	c := w.(*encryption.Config)
+func preserveSSECBlock(_ *call, b *object.BucketInfo, setting xmlio.Writable, change *object.BucketChange) error {
+	c := setting.(*encryption.Config)
 	if c.Blocked != encryption.BlockUnset {
 		return nil
 	}
@@ -34,7 +34,7 @@ func preserveSSECBlock(_ *call, b *object.BucketInfo, w xmlio.Writable, to *obje
 		return err
 	}
 	c.InheritBlocking(former)
-	to.Documents[settingEncryption] = []byte(xmlio.Marshal(c))
+	change.Documents[settingEncryption] = []byte(xmlio.Marshal(c))
 	return nil
 }
 
@@ -49,11 +49,11 @@ func (c *call) deleteBucketEncryption() error {
 	if err != nil {
 		return err
 	}
-	to := map[string][]byte{settingEncryption: nil}
+	documents := map[string][]byte{settingEncryption: nil}
 	if left := former.AfterDelete(); left != nil {
-		to[settingEncryption] = []byte(xmlio.Marshal(left))
+		documents[settingEncryption] = []byte(xmlio.Marshal(left))
 	}
-	if _, err := c.s.cfg.Engine.UpdateBucket(c.ctx, c.bucket, object.BucketChange{Documents: to}); err != nil {
+	if _, err := c.s.cfg.Engine.UpdateBucket(c.ctx, c.bucket, object.BucketChange{Documents: documents}); err != nil {
 		return err
 	}
 	c.sendEmpty(http.StatusNoContent)

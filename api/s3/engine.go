@@ -29,7 +29,7 @@ type replicaReceiver interface {
 
 // accessNotifier publishes events for reads. Events for writes are part of the write request.
 type accessNotifier interface {
-	QueueReadEvent(ctx context.Context, i *object.Info, o *metapb.Outgoing)
+	QueueReadEvent(ctx context.Context, info *object.Info, events *metapb.Outgoing)
 }
 
 type bucketStore interface {

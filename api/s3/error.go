@@ -220,13 +220,13 @@ func (c *call) sendError(err error) {
 }
 
 // encodeError returns the XML body of an error response.
-func (c *call) encodeError(r apiError, err error) *xmlio.Writer {
-	doc := c.errorDocument(r, err)
+func (c *call) encodeError(apiErr apiError, err error) *xmlio.Writer {
+	doc := c.errorDocument(apiErr, err)
 	return doc.Encode(func(x *xmlio.Writer) { c.writeErrorDetails(x, err) })
 }
 
-func (c *call) errorDocument(r apiError, err error) s3xml.Error {
-	doc := s3xml.Error{Code: r.code, Message: r.message, Resource: c.r.URL.Path, RequestID: c.id, HostID: hostID}
+func (c *call) errorDocument(apiErr apiError, err error) s3xml.Error {
+	doc := s3xml.Error{Code: apiErr.code, Message: apiErr.message, Resource: c.r.URL.Path, RequestID: c.id, HostID: hostID}
 	if e := (*sigv4.Error)(nil); errors.As(err, &e) {
 		doc.Region = e.Region
 	}
@@ -243,11 +243,11 @@ func (c *call) allowHeader() string {
 }
 
 // abortedStatus returns the status to log for an aborted response.
-func abortedStatus(w *response, r apiError) int {
+func abortedStatus(w *response, apiErr apiError) int {
 	if w.started {
 		return w.status
 	}
-	return r.status
+	return apiErr.status
 }
 
 // notImplemented returns the error for a documented S3 feature that is not supported.

@@ -32,17 +32,17 @@ const headerSkipValidation = "X-Amz-Skip-Destination-Validation"
 // eventsFunc returns a callback that the engine calls to find the event subscribers when it
 // modifies key. If the operation creates a delete marker, markerEvent is published instead of
 // event.
-func (c *call) announceFunc(key, event, marker string) object.EventsFunc {
-	return func(b *object.BucketInfo) *metapb.Outgoing { return c.eventSubscribers(b, key, event, marker) }
+func (c *call) eventsFunc(key, event, markerEvent string) object.EventsFunc {
+	return func(b *object.BucketInfo) *metapb.Outgoing { return c.eventSubscribers(b, key, event, markerEvent) }
 }
 
-func (c *call) eventSubscribers(b *object.BucketInfo, key, event, marker string) *metapb.Outgoing {
-	o := c.notificationSubscribers(b, key, event, marker)
+func (c *call) eventSubscribers(b *object.BucketInfo, key, event, markerEvent string) *metapb.Outgoing {
+	o := c.notificationSubscribers(b, key, event, markerEvent)
 	if len(b.Documents[settingReplication]) == 0 {
 		return o
 	}
 	switch {
-	case marker != "": // only deletes that create a marker are replicated
+	case markerEvent != "": // only deletes that create a marker are replicated
 		o = c.addReplicationSubscribers(o, b, key, replicaMarker, true)
 	case strings.HasPrefix(event, "ObjectCreated:"):
 		o = c.addReplicationSubscribers(o, b, key, replicaPut, false)
@@ -56,11 +56,11 @@ func (c *call) eventSubscribers(b *object.BucketInfo, key, event, marker string)
 }
 
 // notificationSubscribers returns the notification subscribers of an event, excluding replication.
-func (c *call) notificationSubscribers(b *object.BucketInfo, key, event, marker string) *metapb.Outgoing {
+func (c *call) notificationSubscribers(b *object.BucketInfo, key, event, markerEvent string) *metapb.Outgoing {
 	if len(b.Documents[settingNotification]) == 0 {
 		return nil
 	}
-	o := object.MatchEventRules(c.s.rulesFor(b).events, key, event, marker)
+	o := object.MatchEventRules(c.s.rulesFor(b).events, key, event, markerEvent)
 	if o != nil {
 		o.Source = c.eventSource(b)
 	}
@@ -85,14 +85,14 @@ func (c *call) eventSource(b *object.BucketInfo) *metapb.EventSource {
 }
 
 // publishAccessEvent publishes an event for an object read if a notification rule matches.
-func (c *call) publishAccessEvent(i *object.Info, event string) {
+func (c *call) publishAccessEvent(info *object.Info, event string) {
 	b, err := c.bucketInfo()
 	if err != nil {
 		return
 	}
 	if o := c.eventSubscribers(b, c.key, event, ""); o != nil {
-		i.Bucket, i.Key = c.bucket, c.key
-		c.s.cfg.Engine.QueueReadEvent(c.ctx, i, o)
+		info.Bucket, info.Key = c.bucket, c.key
+		c.s.cfg.Engine.QueueReadEvent(c.ctx, info, o)
 	}
 }
 
@@ -110,15 +110,15 @@ func defaultNotification(*object.BucketInfo) (xmlio.Writable, error) {
 
 // onPutNotification validates the targets of a new notification configuration. As on AWS, each
 // target receives a test event.
-func onPutNotification(c *call, b *object.BucketInfo, w xmlio.Writable, to *object.BucketChange) error {
-	config := w.(*notification.Config)
+func onPutNotification(c *call, b *object.BucketInfo, setting xmlio.Writable, change *object.BucketChange) error {
+	config := setting.(*notification.Config)
 	if len(config.Rules) == 0 {
-		to.Documents[settingNotification] = nil
+		change.Documents[settingNotification] = nil
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, targetTestTimeout)
 	defer cancel()
-	tested, wrong := map[string]bool{}, []string(nil)
+	tested, failures := map[string]bool{}, []string(nil)
 	for i := range config.Rules {
 		r := &config.Rules[i]
 		if region := r.Region(); region != "" && region != b.Region {
@@ -134,37 +134,37 @@ func onPutNotification(c *call, b *object.BucketInfo, w xmlio.Writable, to *obje
 			return err
 		}
 		if reason != "" {
-			number := strconv.Itoa(len(wrong)/4 + 1)
-			wrong = append(wrong, "ArgumentName"+number, r.ARN, "ArgumentValue"+number, reason)
+			number := strconv.Itoa(len(failures)/4 + 1)
+			failures = append(failures, "ArgumentName"+number, r.ARN, "ArgumentValue"+number, reason)
 			if ctx.Err() != nil { // the remaining tests would time out
 				break
 			}
 		}
 	}
-	if len(wrong) > 0 {
-		return kind.WithDetails(kind.New(kind.InvalidArgument, "Unable to validate the following destination configurations"), wrong...)
+	if len(failures) > 0 {
+		return kind.WithDetails(kind.New(kind.InvalidArgument, "Unable to validate the following destination configurations"), failures...)
 	}
 	return nil
 }
 
 // testTarget returns the reason why the rule's target cannot be used, or "" if it can.
-func (c *call) testTarget(ctx context.Context, b *object.BucketInfo, r *notification.Rule) (reason string, err error) {
+func (c *call) testTarget(ctx context.Context, b *object.BucketInfo, rule *notification.Rule) (reason string, err error) {
 	known := false
 	if c.s.cfg.Targets != nil {
-		if known, err = c.s.cfg.Targets.Known(ctx, r.Target); err != nil {
+		if known, err = c.s.cfg.Targets.Known(ctx, rule.Target); err != nil {
 			return "", err
 		}
 	}
 	if !known {
-		return `There is no target "` + r.Target + `" on this server. An operator can define it with: holdfast admin target add`, nil
+		return `There is no target "` + rule.Target + `" on this server. An operator can define it with: holdfast admin target add`, nil
 	}
-	if err := c.authorizeTarget(c.s.cfg.Targets, b, r.Target, ""); kind.Is(err, kind.AccessDenied) {
+	if err := c.authorizeTarget(c.s.cfg.Targets, b, rule.Target, ""); kind.Is(err, kind.AccessDenied) {
 		return err.Error(), nil
 	} else if err != nil {
 		return "", err
 	}
 	if !c.isHeaderTrue(headerSkipValidation) {
-		if err := c.s.cfg.Targets.Test(ctx, r.Target, c.eventSource(b)); err != nil {
+		if err := c.s.cfg.Targets.Test(ctx, rule.Target, c.eventSource(b)); err != nil {
 			return err.Error(), nil
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 // setExpirationHeader sets x-amz-expiration if a lifecycle rule will expire the given version,
 // which must be the current one.
-func (c *call) setExpirationHeader(h *headers, v *object.PutResult) {
+func (c *call) setExpirationHeader(h *headers, version *object.PutResult) {
 	b, err := c.bucketInfo()
 	if err != nil || len(b.Documents[settingLifecycle]) == 0 {
 		return
@@ -19,11 +19,11 @@ func (c *call) setExpirationHeader(h *headers, v *object.PutResult) {
 	if config == nil {
 		return
 	}
-	set, err := tagging.ParseHeader(v.Tags)
+	set, err := tagging.ParseHeader(version.Tags)
 	if err != nil {
 		return
 	}
-	if text := config.ExpirationHeader(&lifecycle.Version{Key: c.key, Size: v.Size, Tags: set, Modified: v.Modified, Current: true}); text != "" {
+	if text := config.ExpirationHeader(&lifecycle.Version{Key: c.key, Size: version.Size, Tags: set, Modified: version.Modified, Current: true}); text != "" {
 		h.set("x-amz-expiration", text)
 	}
 }

@@ -191,13 +191,13 @@ func (c *call) wantsChecksum() bool {
 
 // setValidatorHeaders sets the headers that identify a version, such as ETag and Last-Modified.
 // They are also sent with a 304 response.
-func (c *call) setValidatorHeaders(h *headers, i *object.Info) {
-	h.set("ETag", quoteETag(i.ETag))
-	h.set("Last-Modified", i.Modified.UTC().Format(http.TimeFormat))
-	if i.VersionID != "" {
-		h.set("x-amz-version-id", i.VersionID)
+func (c *call) setValidatorHeaders(h *headers, info *object.Info) {
+	h.set("ETag", quoteETag(info.ETag))
+	h.set("Last-Modified", info.Modified.UTC().Format(http.TimeFormat))
+	if info.VersionID != "" {
+		h.set("x-amz-version-id", info.VersionID)
 	}
-	if i.DeleteMarker {
+	if info.DeleteMarker {
 		h.set("x-amz-delete-marker", "true")
 	}
 }
@@ -241,9 +241,9 @@ func (c *call) openRange(open openFunc, req object.GetRequest) (*object.Reader, 
 
 // ifRangeMatches reports whether an If-Range value matches the object (RFC 9110, section 13.1.5).
 // The value is either a strong ETag or the exact modification time.
-func ifRangeMatches(v string, i *object.Info) bool {
-	if t, err := http.ParseTime(v); err == nil {
-		return i.Modified.Unix() == t.Unix()
+func ifRangeMatches(value string, info *object.Info) bool {
+	if t, err := http.ParseTime(value); err == nil {
+		return info.Modified.Unix() == t.Unix()
 	}
-	return s3xml.UnquoteETag(v) == i.ETag
+	return s3xml.UnquoteETag(value) == info.ETag
 }

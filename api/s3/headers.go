@@ -162,7 +162,7 @@ func (c *call) parseAttributes() (object.Attributes, error) {
 
 // parseObjectHeaders parses the standard headers, user metadata and tags into attrs. It does not
 // handle encryption, object lock or ACLs.
-func parseObjectHeaders(a *object.Attributes, h http.Header) (err error) {
+func parseObjectHeaders(attrs *object.Attributes, h http.Header) (err error) {
 	if !slices.Contains(storageClasses, firstValue(h[headerStorageClass])) {
 		return standardError(kind.InvalidStorageClass)
 	}
@@ -177,15 +177,15 @@ func parseObjectHeaders(a *object.Attributes, h http.Header) (err error) {
 		if !validHeaderValue(v) {
 			return badArgument("The header %s contains invalid characters.", name)
 		}
-		if a.Headers == nil {
-			a.Headers = make(map[string]string, len(storedHeaders))
+		if attrs.Headers == nil {
+			attrs.Headers = make(map[string]string, len(storedHeaders))
 		}
-		a.Headers[name] = v
+		attrs.Headers[name] = v
 	}
-	if a.Metadata, err = userMetadata(h); err != nil {
+	if attrs.Metadata, err = userMetadata(h); err != nil {
 		return err
 	}
-	a.Tags, err = parseTaggingHeader(h)
+	attrs.Tags, err = parseTaggingHeader(h)
 	return err
 }
 

@@ -16,8 +16,8 @@ import (
 // Once the response has started, headers set by buildResponse have no effect. An early response
 // therefore takes its headers from the preview that op reports, and is delayed until a preview is
 // available.
-func (c *call) respondWithKeepAlive(do func(object.PreviewFunc) error, result func() *xmlio.Writer) error {
-	err := c.runWithKeepAlive(do)
+func (c *call) respondWithKeepAlive(op func(object.PreviewFunc) error, buildResponse func() *xmlio.Writer) error {
+	err := c.runWithKeepAlive(op)
 	if err != nil && (!c.w.started || c.w.writeErr != nil) {
 		return err
 	}
@@ -26,7 +26,7 @@ func (c *call) respondWithKeepAlive(do func(object.PreviewFunc) error, result fu
 		c.err = c.hideNotFound(err)
 		x = c.encodeError(toAPIError(c.err), c.err)
 	} else {
-		x = result()
+		x = buildResponse()
 	}
 	defer x.Free()
 	if c.w.started {
@@ -38,7 +38,7 @@ func (c *call) respondWithKeepAlive(do func(object.PreviewFunc) error, result fu
 }
 
 // runWithKeepAlive runs op and periodically sends white space to the client until op returns.
-func (c *call) runWithKeepAlive(do func(object.PreviewFunc) error) (err error) {
+func (c *call) runWithKeepAlive(op func(object.PreviewFunc) error) (err error) {
 	var early earlyHeaders
 	done := make(chan struct{})
 	go func() {
@@ -48,7 +48,7 @@ func (c *call) runWithKeepAlive(do func(object.PreviewFunc) error) (err error) {
 				err = c.s.logPanic(c, v)
 			}
 		}()
-		err = do(early.update)
+		err = op(early.update)
 	}()
 	tick := time.NewTicker(c.s.cfg.keepAlive)
 	defer tick.Stop()

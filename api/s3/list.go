@@ -50,8 +50,8 @@ func (c *call) listObjects() error {
 	}
 	l.Owners = c.displayOwner
 	marker := c.query.get("marker")
-	after, rolled := positionAfterMarker(marker, l.Prefix, l.Delimiter)
-	if err := c.fetchPage(&l, after, rolled); err != nil {
+	after, isPrefix := positionAfterMarker(marker, l.Prefix, l.Delimiter)
+	if err := c.fetchPage(&l, after, isPrefix); err != nil {
 		return err
 	}
 	doc := s3xml.ListObjects{Listing: l, Marker: marker}
@@ -105,11 +105,11 @@ func positionAfterMarker(marker, prefix, delimiter string) (after string, isPref
 // formatToken returns the continuation token for e: the base64url encoding of a type byte ('k' for
 // a key, 'p' for a common prefix) followed by the key.
 func formatToken(e *object.ListEntry) string {
-	kindOf := "k"
+	entryType := "k"
 	if e.CommonPrefix {
-		kindOf = "p"
+		entryType = "p"
 	}
-	return base64.RawURLEncoding.EncodeToString([]byte(kindOf + e.Key))
+	return base64.RawURLEncoding.EncodeToString([]byte(entryType + e.Key))
 }
 
 func parseToken(s string) (after string, afterPrefix bool, err error) {

@@ -31,8 +31,8 @@ func defaultLockConfig(b *object.BucketInfo) (xmlio.Writable, error) {
 
 // onPutLockConfig enables object lock. An existing bucket must have versioning enabled. AWS has
 // allowed enabling object lock on such buckets since 2023.
-func onPutLockConfig(_ *call, b *object.BucketInfo, _ xmlio.Writable, to *object.BucketChange) error {
-	to.ObjectLock = true
+func onPutLockConfig(_ *call, b *object.BucketInfo, _ xmlio.Writable, change *object.BucketChange) error {
+	change.ObjectLock = true
 	if b.ObjectLock {
 		return nil
 	}
@@ -79,7 +79,7 @@ func (c *call) putObjectRetention() error {
 	if err := c.requireObjectLock(); err != nil {
 		return err
 	}
-	if err := c.updateObject(object.UpdateRequest{Retention: toStoredRetention(r), BypassGovernance: c.canBypassGovernance(c.key), EventsFunc: c.announceFunc(c.key, eventLock, "")}); err != nil {
+	if err := c.updateObject(object.UpdateRequest{Retention: toStoredRetention(r), BypassGovernance: c.canBypassGovernance(c.key), EventsFunc: c.eventsFunc(c.key, eventLock, "")}); err != nil {
 		return err
 	}
 	c.sendEmpty(http.StatusOK)
@@ -117,7 +117,7 @@ func (c *call) putObjectLegalHold() error {
 		return err
 	}
 	on := bool(hold)
-	if err := c.updateObject(object.UpdateRequest{LegalHold: &on, EventsFunc: c.announceFunc(c.key, eventLock, "")}); err != nil {
+	if err := c.updateObject(object.UpdateRequest{LegalHold: &on, EventsFunc: c.eventsFunc(c.key, eventLock, "")}); err != nil {
 		return err
 	}
 	c.sendEmpty(http.StatusOK)
@@ -172,8 +172,8 @@ func defaultRetention(b *object.BucketInfo, c *call) (lock.Retention, error) {
 
 // requireChecksumForLock rejects an upload that is protected by object lock but has neither
 // Content-MD5 nor a checksum. AWS does the same.
-func requireChecksumForLock(a *object.Attributes, u *uploadBody) error {
-	if (toLockRetention(a.Retention).Mode != lock.NoMode || a.LegalHold) && u.md5 == nil && u.checksum == nil {
+func requireChecksumForLock(attrs *object.Attributes, body *uploadBody) error {
+	if (toLockRetention(attrs.Retention).Mode != lock.NoMode || attrs.LegalHold) && body.md5 == nil && body.checksum == nil {
 		return badRequest("Content-MD5 OR x-amz-checksum- HTTP header is required for Put Object requests with Object Lock parameters")
 	}
 	return nil
@@ -206,14 +206,14 @@ func toLockRetention(r *object.Retention) lock.Retention {
 }
 
 func toStoredRetention(r lock.Retention) *object.Retention {
-	to := &object.Retention{Until: r.Until}
+	stored := &object.Retention{Until: r.Until}
 	switch r.Mode {
 	case lock.Governance:
-		to.Mode = metapb.Retention_GOVERNANCE
+		stored.Mode = metapb.Retention_GOVERNANCE
 	case lock.Compliance:
-		to.Mode = metapb.Retention_COMPLIANCE
+		stored.Mode = metapb.Retention_COMPLIANCE
 	}
-	return to
+	return stored
 }
 
 // lockConditionKey returns the value of an s3:object-lock-* condition key from the request's

@@ -85,8 +85,8 @@ type failureKey struct{ operation, message string }
 
 // failureLogLimiter rate-limits log lines per failureKey. It is safe for concurrent use.
 type failureLogLimiter struct {
-	mu  sync.Mutex
-	all map[failureKey]*failureCount
+	mu     sync.Mutex
+	counts map[failureKey]*failureCount
 }
 
 type failureCount struct {
@@ -96,13 +96,13 @@ type failureCount struct {
 
 // allow reports whether a failure may be logged. If so, it also returns the number of failures with
 // the same key that were suppressed since the previous log line.
-func (f *failureLogLimiter) allow(key failureKey, now time.Time) (write bool, suppressed int) {
+func (f *failureLogLimiter) allow(key failureKey, now time.Time) (allowed bool, suppressed int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	c := f.all[key]
+	c := f.counts[key]
 	if c == nil {
 		c = &failureCount{}
-		f.all[key] = c
+		f.counts[key] = c
 	}
 	if second := now.Unix(); c.second != second {
 		c.second, c.written = second, 0

@@ -7,7 +7,7 @@ import (
 
 // Repeated failures are counted instead of logged, so that the log cannot fill the disk.
 func TestFailureLogIsRateLimited(t *testing.T) {
-	f := failureLogLimiter{all: map[failureKey]*failureCount{}}
+	f := failureLogLimiter{counts: map[failureKey]*failureCount{}}
 	now := time.Unix(1000, 0)
 	put, get := failureKey{"PutObject", "full"}, failureKey{"GetObject", "full"}
 	written := 0

@@ -24,10 +24,10 @@ func defaultLogging(*object.BucketInfo) (xmlio.Writable, error) { return &loggin
 
 // onPutLogging checks that logs can be delivered to the target bucket of a new logging
 // configuration.
-func onPutLogging(c *call, b *object.BucketInfo, w xmlio.Writable, to *object.BucketChange) error {
-	config := w.(*logging.Config)
+func onPutLogging(c *call, b *object.BucketInfo, setting xmlio.Writable, change *object.BucketChange) error {
+	config := setting.(*logging.Config)
 	if config.Bucket == "" {
-		to.Documents[settingLogging] = nil
+		change.Documents[settingLogging] = nil
 		return nil
 	}
 	source := c.s.logSource(b.Name, b.Owner)
@@ -44,7 +44,7 @@ func onPutLogging(c *call, b *object.BucketInfo, w xmlio.Writable, to *object.Bu
 			*u = known
 		}
 	}
-	to.Documents[settingLogging] = []byte(xmlio.Marshal(config))
+	change.Documents[settingLogging] = []byte(xmlio.Marshal(config))
 	r, target := c.s.rulesFor(d.cachedBucket), c.s.authzBucket(d.cachedBucket)
 	// Any upload that sets ACL grants requires s3:PutObjectAcl.
 	if err := c.authorizeResource(policy.PutObjectAcl, policy.Resource{Bucket: config.Bucket, Key: d.key, BucketOwner: r.account}, &target, false); err != nil {
@@ -92,12 +92,12 @@ func (s *Server) newLogDeliveryCall(ctx context.Context, config *logging.Config,
 // StoreLog writes a batch of access log records as an object. The target bucket's default
 // encryption, retention, quota, events and replication apply as for any upload. The write itself is
 // not logged, so a bucket can be its own log target.
-func (s *Server) StoreLog(ctx context.Context, b *accesslog.Batch) error {
-	source := s.logSource(b.Bucket, b.Owner)
-	if b.Key == "" {
-		b.Key = b.Config.Key(source, b.Day, s.cfg.Now(), newRequestID())
+func (s *Server) StoreLog(ctx context.Context, batch *accesslog.Batch) error {
+	source := s.logSource(batch.Bucket, batch.Owner)
+	if batch.Key == "" {
+		batch.Key = batch.Config.Key(source, batch.Day, s.cfg.Now(), newRequestID())
 	}
-	c, err := s.newLogDeliveryCall(ctx, b.Config, source, b.Owner, b.Key)
+	c, err := s.newLogDeliveryCall(ctx, batch.Config, source, batch.Owner, batch.Key)
 	if err != nil {
 		return err
 	}
@@ -108,7 +108,7 @@ func (s *Server) StoreLog(ctx context.Context, b *accesslog.Batch) error {
 	if err != nil {
 		return err
 	}
-	if a.ACL, err = c.logObjectACL(b.Config.Grants); err != nil {
+	if a.ACL, err = c.logObjectACL(batch.Config.Grants); err != nil {
 		return err
 	}
 	conf, err := c.bucketEncryption()
@@ -121,10 +121,10 @@ func (s *Server) StoreLog(ctx context.Context, b *accesslog.Batch) error {
 			return err
 		}
 	}
-	text := b.Bytes()
+	text := batch.Bytes()
 	_, err = s.cfg.Engine.Put(ctx, object.PutRequest{
 		Bucket: c.bucket, Key: c.key, Body: bytes.NewReader(text), Size: int64(len(text)), SSE: sse, Condition: object.Condition{IfNoneMatch: "*"}, Attributes: a,
-		Events: c.announceFunc(c.key, notification.ObjectCreatedPut, ""),
+		Events: c.eventsFunc(c.key, notification.ObjectCreatedPut, ""),
 	})
 	if kind.Is(err, kind.PreconditionFailed) { // an earlier attempt succeeded, but its response was lost
 		return nil

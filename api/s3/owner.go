@@ -11,11 +11,11 @@ import (
 
 // displayOwner returns the user to show in a listing for the given canonical ID. It returns the
 // bucket owner if the ID is empty or ACLs are disabled.
-func (c *call) displayOwner(canonical string) acl.User {
-	if b, err := c.bucketInfo(); err == nil && (canonical == "" || !c.s.rulesFor(b).aclsEnabled()) {
-		canonical = b.Owner
+func (c *call) displayOwner(canonicalID string) acl.User {
+	if b, err := c.bucketInfo(); err == nil && (canonicalID == "" || !c.s.rulesFor(b).aclsEnabled()) {
+		canonicalID = b.Owner
 	}
-	return c.s.aclUser(canonical)
+	return c.s.aclUser(canonicalID)
 }
 
 // ownerID returns the ID to store when the caller becomes the owner of an object or the initiator
@@ -49,11 +49,11 @@ const (
 
 // matchExpectedOwner returns an error unless the header values equal the owner's canonical ID or
 // account ID.
-func (s *Server) matchExpectedOwner(values []string, canonical string) error {
+func (s *Server) matchExpectedOwner(values []string, canonicalID string) error {
 	switch text := strings.Join(values, ","); {
-	case text == canonical || text == s.accountID(canonical):
+	case text == canonicalID || text == s.accountID(canonicalID):
 		return nil
-	case isHex(text, len(canonical)) || isHex(text, accountDigits) && strings.Trim(text, "0123456789") == "":
+	case isHex(text, len(canonicalID)) || isHex(text, accountDigits) && strings.Trim(text, "0123456789") == "":
 		return standardError(kind.AccessDenied)
 	default:
 		return kind.New(kind.InvalidBucketOwner, "The value of the expected bucket owner parameter must be an AWS Account ID... [%s]", text)

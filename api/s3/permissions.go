@@ -37,12 +37,12 @@ func (s *Server) Permissions() []permissions.Row {
 
 var scopeNames = map[authz.Scope]string{authz.ScopeAccount: "own account", authz.ScopeBucket: "bucket", authz.ScopeObject: "object", authz.ScopeKey: "object", authz.ScopeCopySource: "copy source"}
 
-func permissionRow(n *authz.Requirement, op string) permissions.Row {
-	row := permissions.Row{API: apiS3, Route: op, Permission: n.Action, Resource: scopeNames[n.Scope], Headers: n.Headers}
-	if n.VersionAction != "" && n.VersionAction != n.Action {
-		row.Permission += ", or " + n.VersionAction + " with a version ID"
+func permissionRow(requirement *authz.Requirement, op string) permissions.Row {
+	row := permissions.Row{API: apiS3, Route: op, Permission: requirement.Action, Resource: scopeNames[requirement.Scope], Headers: requirement.Headers}
+	if requirement.VersionAction != "" && requirement.VersionAction != requirement.Action {
+		row.Permission += ", or " + requirement.VersionAction + " with a version ID"
 	}
-	if n.OwnerOnly {
+	if requirement.OwnerOnly {
 		row.Resource += " in the caller's account"
 	}
 	return row

@@ -91,9 +91,9 @@ func sliceIfNotEmpty(v string) []string {
 
 // queryConditionKey returns the value of a condition key that comes from a query parameter. If
 // prefixOverride is not empty, it is used in place of the "prefix" parameter.
-func (c *call) queryConditionKey(name, prefix string) []string {
-	if name == "prefix" && prefix != "" {
-		return []string{prefix}
+func (c *call) queryConditionKey(name, prefixOverride string) []string {
+	if name == "prefix" && prefixOverride != "" {
+		return []string{prefixOverride}
 	}
 	if !c.query.has(name) {
 		return nil
@@ -191,8 +191,8 @@ func (c *call) bucketTag(name string) []string {
 
 // findStoredTag returns the value of a tag in a stored tag set. Tag keys are case-sensitive but
 // condition keys are not, so the match ignores case.
-func findStoredTag(stored, name string) []string {
-	set, err := tagging.ParseHeader(stored)
+func findStoredTag(encodedTags, name string) []string {
+	set, err := tagging.ParseHeader(encodedTags)
 	if err != nil {
 		return nil
 	}
@@ -208,8 +208,8 @@ func findTag(set tagging.Set, name string) []string {
 	return nil
 }
 
-func tagNames(stored string) (names []string) {
-	set, _ := tagging.ParseHeader(stored)
+func tagNames(encodedTags string) (names []string) {
+	set, _ := tagging.ParseHeader(encodedTags)
 	for _, t := range set {
 		names = append(names, t.Key)
 	}

@@ -31,13 +31,13 @@ func (c *call) postObject() error {
 		return err
 	}
 	c.body.setTimeLimit(0) // no time limit for the file
-	if _, there := f.fields["key"]; !there {
+	if _, ok := f.fields["key"]; !ok {
 		return missingField("key")
 	}
 	if err := f.expandFilename(); err != nil {
 		return err
 	}
-	if b, there := f.fields["bucket"]; there && b != c.bucket {
+	if b, ok := f.fields["bucket"]; ok && b != c.bucket {
 		return policyViolation("Bucket name does not match.")
 	}
 	// Always set the bucket field, so that a policy without a bucket condition fails instead of
@@ -223,7 +223,7 @@ func (c *call) storeForm(f *postForm, p *postPolicy) error {
 		return err
 	}
 	req := object.PutRequest{Bucket: c.bucket, Key: c.key, Body: u.body, Size: u.size, ContentMD5: u.md5,
-		Checksum: u.checksum, Customer: c.customer, SSE: c.sse, Attributes: a, Events: c.announceFunc(c.key, notification.ObjectCreatedPost, "")}
+		Checksum: u.checksum, Customer: c.customer, SSE: c.sse, Attributes: a, Events: c.eventsFunc(c.key, notification.ObjectCreatedPost, "")}
 	var res object.PutResult
 	if complete {
 		if err = c.onBodyReceived(); err == nil {
@@ -281,8 +281,8 @@ func (c *call) sendFormResponse(f *postForm, res object.PutResult) error {
 
 // redirectURL returns baseURL with the bucket, key and ETag appended to its query. It returns "" if
 // baseURL is not an absolute HTTP or HTTPS URL.
-func redirectURL(page, bucket, key, etag string) string {
-	u, err := url.Parse(page)
+func redirectURL(baseURL, bucket, key, etag string) string {
+	u, err := url.Parse(baseURL)
 	if err != nil || !u.IsAbs() || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
 		return ""
 	}

@@ -313,7 +313,7 @@ func (f *postForm) expandFilename() error {
 // missingFields returns those of the given field names that are absent from the form.
 func (f *postForm) missingFields(names ...string) []string {
 	return slices.DeleteFunc(names, func(name string) bool {
-		_, there := f.fields[strings.ToLower(name)]
-		return there
+		_, ok := f.fields[strings.ToLower(name)]
+		return ok
 	})
 }

@@ -62,8 +62,8 @@ func parsePostPolicy(text string) (*postPolicy, error) {
 	if p.expires, err = parsePolicyExpiry(doc["expiration"]); err != nil {
 		return nil, err
 	}
-	list, there := doc["conditions"]
-	if !there {
+	list, ok := doc["conditions"]
+	if !ok {
 		return nil, invalidPolicy("Policy missing conditions.")
 	}
 	var conditions []json.RawMessage
@@ -95,7 +95,7 @@ func parsePolicyExpiry(raw json.RawMessage) (time.Time, error) {
 func (p *postPolicy) addCondition(raw json.RawMessage) error {
 	var simple map[string]json.RawMessage
 	if json.Unmarshal(raw, &simple) == nil {
-		return p.addSimple(simple)
+		return p.addSimpleCondition(simple)
 	}
 	var list []json.RawMessage
 	if json.Unmarshal(raw, &list) != nil {
@@ -140,7 +140,7 @@ func (p *postPolicy) addUnsatisfiable(words ...string) {
 	p.conditions = append(p.conditions, postCondition{unsatisfiable: words})
 }
 
-func (p *postPolicy) addSimple(simple map[string]json.RawMessage) error {
+func (p *postPolicy) addSimpleCondition(simple map[string]json.RawMessage) error {
 	if len(simple) != 1 {
 		return invalidPolicy("Invalid Simple-Condition: Simple-Conditions must have exactly one property specified.")
 	}
@@ -237,16 +237,16 @@ func isExemptField(name string) bool {
 
 // checkSize checks the size of the file against content-length-range and the maximum upload size.
 // If complete is false, more data may follow, so the minimum size is not enforced.
-func (p *postPolicy) checkSize(n int64, complete bool) error {
+func (p *postPolicy) checkSize(size int64, complete bool) error {
 	least, most := int64(0), int64(object.MaxPutSize)
 	if p != nil && p.hasLengthRange {
 		least, most = p.min, min(p.max, most)
 	}
 	switch {
-	case n > most:
-		return kind.WithDetails(standardError(kind.EntityTooLarge), "ProposedSize", itoa(n), "MaxSizeAllowed", itoa(most))
-	case n < least && complete:
-		return kind.WithDetails(standardError(kind.EntityTooSmall), "ProposedSize", itoa(n), "MinSizeAllowed", itoa(least))
+	case size > most:
+		return kind.WithDetails(standardError(kind.EntityTooLarge), "ProposedSize", itoa(size), "MaxSizeAllowed", itoa(most))
+	case size < least && complete:
+		return kind.WithDetails(standardError(kind.EntityTooSmall), "ProposedSize", itoa(size), "MinSizeAllowed", itoa(least))
 	}
 	return nil
 }

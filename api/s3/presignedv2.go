@@ -23,8 +23,8 @@ func (s *Server) queryV2() *sigv4.QueryV2 {
 }
 
 // isSubresource reports whether a query parameter selects an operation, a version or a part.
-func (rt router) isSubresource(argument string) bool {
-	return argument == "versionId" || argument == "partNumber" || slices.ContainsFunc(rt.subresources[:], func(names map[string]bool) bool { return names[argument] })
+func (rt router) isSubresource(paramName string) bool {
+	return paramName == "versionId" || paramName == "partNumber" || slices.ContainsFunc(rt.subresources[:], func(names map[string]bool) bool { return names[paramName] })
 }
 
 // hasSignatureV2 reports whether the query has any Signature Version 2 credentials.

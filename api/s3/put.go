@@ -35,7 +35,7 @@ func (c *call) putObject() error {
 	res, err := c.s.cfg.Engine.Put(c.ctx, object.PutRequest{
 		Bucket: c.bucket, Key: c.key, Body: u.body, Size: u.size, ContentMD5: u.md5, Checksum: u.checksum,
 		Customer: c.customer, SSE: c.sse, Condition: cond, Attributes: a,
-		Events: c.announceFunc(c.key, notification.ObjectCreatedPut, ""),
+		Events: c.eventsFunc(c.key, notification.ObjectCreatedPut, ""),
 	})
 	if err != nil {
 		return err

@@ -121,12 +121,12 @@ func (c *call) applyUploadRulesToReplica(r *object.Replica) error {
 
 // uploadHeaders returns the request headers that an upload would need in order to produce the given
 // attributes.
-func uploadHeaders(a *object.Attributes) http.Header {
-	h := http.Header{headerStorageClass: {a.StorageClass}, headerTagging: {a.Tags}}
+func uploadHeaders(attrs *object.Attributes) http.Header {
+	h := http.Header{headerStorageClass: {attrs.StorageClass}, headerTagging: {attrs.Tags}}
 	for _, name := range storedHeaders {
-		h[name] = []string{a.Headers[name]}
+		h[name] = []string{attrs.Headers[name]}
 	}
-	for name, v := range a.Metadata {
+	for name, v := range attrs.Metadata {
 		h[prefixMeta+name] = []string{v}
 	}
 	return h
@@ -144,20 +144,20 @@ const (
 
 // addReplicationSubscribers adds a subscriber to events for the target of each replication rule
 // that matches key. The replicator checks the rule's other conditions when it sends the version.
-func (c *call) addReplicationSubscribers(o *metapb.Outgoing, b *object.BucketInfo, key, name string, marker bool) *metapb.Outgoing {
+func (c *call) addReplicationSubscribers(events *metapb.Outgoing, b *object.BucketInfo, key, eventName string, isDeleteMarker bool) *metapb.Outgoing {
 	config := c.s.rulesFor(b).replicas
 	if config == nil {
-		return o
+		return events
 	}
 	seen := map[string]bool{}
 	for i := range config.Rules {
 		r := &config.Rules[i]
 		if store := replicationTarget(b, r); r.Enabled && r.Filter.MatchesKey(key) && store != "" && !seen[store] {
 			seen[store] = true
-			o = object.AddSubscriber(o, &metapb.Subscriber{Target: store, Rule: r.ID, Name: name, Marker: marker})
+			events = object.AddSubscriber(events, &metapb.Subscriber{Target: store, Rule: r.ID, Name: eventName, Marker: isDeleteMarker})
 		}
 	}
-	return o
+	return events
 }
 
 func replicationTarget(b *object.BucketInfo, r *replication.Rule) string {
@@ -171,7 +171,7 @@ type Replicas interface {
 	Find(ctx context.Context, name string) (string, error)
 	// Begin is called when a bucket gets new replication rules. If includeExisting is set, it
 	// starts replicating the objects that are already in the bucket.
-	Begin(ctx context.Context, bucket string, existing bool) error
+	Begin(ctx context.Context, bucket string, includeExisting bool) error
 	// Permit returns an error if the account with the given ID is not allowed to replicate to the
 	// given bucket on the named target.
 	Permit(ctx context.Context, name, account, bucket string) error
@@ -181,12 +181,12 @@ type Replicas interface {
 }
 
 // onPutReplication validates and authorizes new replication rules and records their author.
-func onPutReplication(c *call, b *object.BucketInfo, w xmlio.Writable, to *object.BucketChange) error {
+func onPutReplication(c *call, b *object.BucketInfo, setting xmlio.Writable, change *object.BucketChange) error {
 	if versioningState(b) != versioning.Enabled {
 		return badRequest("Versioning must be 'Enabled' on the bucket to apply a replication configuration")
 	}
-	to.IfRevision = b.Revision // fail if versioning changes concurrently
-	config, used, existing, encrypted := w.(*replication.Config), false, false, false
+	change.IfRevision = b.Revision // fail if versioning changes concurrently
+	config, used, existing, encrypted := setting.(*replication.Config), false, false, false
 	for i := range config.Rules {
 		if !config.Rules[i].Enabled {
 			continue
@@ -206,7 +206,7 @@ func onPutReplication(c *call, b *object.BucketInfo, w xmlio.Writable, to *objec
 		case found == "":
 			return badRequest("Destination bucket must exist. This server has no target %q for replication. An operator can define it with: holdfast admin target add %s --kind s3", name, plaintext.ShellWord(name, "NAME"))
 		case name == "":
-			to.Documents[object.DocumentReplicaStore] = []byte(found)
+			change.Documents[object.DocumentReplicaStore] = []byte(found)
 		}
 		if err := c.authorizeTarget(c.s.cfg.Replicas, b, found, config.Rules[i].Destination.BucketName()); err != nil {
 			return err
@@ -215,12 +215,12 @@ func onPutReplication(c *call, b *object.BucketInfo, w xmlio.Writable, to *objec
 			return err
 		}
 	}
-	if err := c.recordAuthor(to); err != nil {
+	if err := c.recordAuthor(change); err != nil {
 		return err
 	}
-	to.Documents[object.DocumentReplicaBy] = nil
+	change.Documents[object.DocumentReplicaBy] = nil
 	if encrypted {
-		if err := c.recordKMSPrincipal(b, to); err != nil {
+		if err := c.recordKMSPrincipal(b, change); err != nil {
 			return err
 		}
 	}
@@ -233,13 +233,13 @@ func onPutReplication(c *call, b *object.BucketInfo, w xmlio.Writable, to *objec
 // authorizeTarget checks that both the caller's account and the bucket owner may use a target. The
 // check is needed because rules run with the target's credentials. For replication, destBucket is
 // the destination bucket. For events, it is empty.
-func (c *call) authorizeTarget(t interface {
-	Permit(ctx context.Context, name, account, bucket string) error
-}, b *object.BucketInfo, target, bucket string) error {
-	if err := t.Permit(c.ctx, target, c.principal.Account.ID, bucket); err != nil {
+func (c *call) authorizeTarget(targets interface {
+	Permit(ctx context.Context, name, account, destBucket string) error
+}, b *object.BucketInfo, target, destBucket string) error {
+	if err := targets.Permit(c.ctx, target, c.principal.Account.ID, destBucket); err != nil {
 		return err
 	}
-	return t.Permit(c.ctx, target, c.s.accountID(b.Owner), bucket)
+	return targets.Permit(c.ctx, target, c.s.accountID(b.Owner), destBucket)
 }
 
 // authorizeReplicationRule checks that the author of a rule can read the source objects and write
@@ -275,7 +275,7 @@ func (c *call) authorizeReplicationKey(r *replication.Rule, key string) error {
 // recordKMSPrincipal stores the caller as the principal that replicates SSE-KMS objects. The
 // principal's kms:Decrypt permission is checked for each master key at replication time. The caller
 // is therefore rejected if its permissions cannot be looked up later.
-func (c *call) recordKMSPrincipal(b *object.BucketInfo, to *object.BucketChange) error {
+func (c *call) recordKMSPrincipal(b *object.BucketInfo, change *object.BucketChange) error {
 	if !c.principal.IsSessionIndependent() {
 		return kind.New(kind.AccessDenied, "Replication rules for SSE-KMS objects cannot be set by a session or an access key that has its own policies or tags. Use the credentials of a user.")
 	}
@@ -287,7 +287,7 @@ func (c *call) recordKMSPrincipal(b *object.BucketInfo, to *object.BucketChange)
 	if sse.KeyID, err = c.s.cfg.KMSNames.ParseKeyID(sse.KeyID); err != nil {
 		return err
 	}
-	to.Documents[object.DocumentReplicaBy] = []byte(c.principal.ID)
+	change.Documents[object.DocumentReplicaBy] = []byte(c.principal.ID)
 	return c.authorizeMasterKey(policy.KMSDecrypt, sse)
 }
 

@@ -44,16 +44,16 @@ func rulesDigest(rules []byte) string { return fmt.Sprintf("%x", sha256.Sum256(r
 
 // recordAuthor adds a document to change that identifies the caller as the author of the new
 // replication rules.
-func (c *call) recordAuthor(to *object.BucketChange) (err error) {
+func (c *call) recordAuthor(change *object.BucketChange) (err error) {
 	author := replicationAuthor{
-		RulesDigest: rulesDigest(to.Documents[settingReplication]),
+		RulesDigest: rulesDigest(change.Documents[settingReplication]),
 		Caller:      c.principal.Reference(),
 		Request:     map[string][]string{},
 	}
 	for _, key := range authorRequestKeys {
 		author.Request[key] = c.conditionKey(key, authz.ConditionInput{})
 	}
-	to.Documents[settingReplicationAuthor], err = json.Marshal(author)
+	change.Documents[settingReplicationAuthor], err = json.Marshal(author)
 	return err
 }
 
@@ -82,7 +82,7 @@ func (s *Server) loadReplicationAuthor(b *object.BucketInfo) *replicationAuthor 
 // read the given version and to replicate it to the destination bucket. If not, it returns a
 // *replication.Denial. Any other error is temporary. If the rules have no recorded author, every
 // version is allowed.
-func (s *Server) CheckReplication(ctx context.Context, iam *access.Store, b *object.BucketInfo, i *object.Info, destination string) error {
+func (s *Server) CheckReplication(ctx context.Context, iam *access.Store, b *object.BucketInfo, version *object.Info, destination string) error {
 	r := s.rulesFor(b)
 	if r.author == nil {
 		return nil
@@ -94,19 +94,19 @@ func (s *Server) CheckReplication(ctx context.Context, iam *access.Store, b *obj
 		}
 		c := &call{
 			s: s, ctx: ctx, r: &http.Request{Method: get, URL: &url.URL{}}, route: &route{op: "GetObject"},
-			target: target{levelObject, b.Name, i.Key}, cachedBucket: b, principal: who, recordedKeys: r.author.Request,
+			target: target{levelObject, b.Name, version.Key}, cachedBucket: b, principal: who, recordedKeys: r.author.Request,
 		}
-		c.objectLookup = authz.Lookup{Done: true, Info: *i}
+		c.objectLookup = authz.Lookup{Done: true, Info: *version}
 		read := c.authzRequest()
-		read.Version = cmp.Or(i.VersionID, "null")
+		read.Version = cmp.Or(version.VersionID, "null")
 		if s.authorizer.Authorize(ctx, read).Err != nil {
 			return newAuthorDenial(replication.ReadDenied, policy.GetObjectVersion, "this version")
 		}
 		action, code := policy.ReplicateObject, replication.WriteDenied
-		if i.DeleteMarker {
+		if version.DeleteMarker {
 			action, code = policy.ReplicateDelete, replication.DeleteDenied
 		}
-		replica := policy.Resource{Bucket: destination, Key: i.Key, BucketOwner: who.Account.ID}
+		replica := policy.Resource{Bucket: destination, Key: version.Key, BucketOwner: who.Account.ID}
 		if c.authorizeResource(action, replica, nil, false) != nil {
 			return newAuthorDenial(code, action, "this key in the destination bucket")
 		}

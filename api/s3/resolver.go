@@ -59,8 +59,8 @@ func (r resolver) Stat(bucket, key, version string) (object.Info, error) {
 	return r.c.s.cfg.Engine.Stat(r.c.ctx, bucket, key, version)
 }
 
-func (r resolver) ObjectACL(bucketOwner string, i *object.Info) *acl.List {
-	return r.c.objectACL(bucketOwner, i)
+func (r resolver) ObjectACL(bucketOwner string, info *object.Info) *acl.List {
+	return r.c.objectACL(bucketOwner, info)
 }
 
 func (r resolver) ConditionKey(key string, input authz.ConditionInput) []string {
@@ -74,8 +74,8 @@ func (r resolver) GrantsToOthers() bool              { return r.c.grantsToOthers
 
 // objectACL returns the ACL of an object. If the ACL is corrupt, it returns nil, which grants
 // nothing.
-func (c *call) objectACL(bucketOwner string, i *object.Info) *acl.List {
-	l, err := c.s.parseStoredACL(i.ACL, cmp.Or(i.Owner, bucketOwner))
+func (c *call) objectACL(bucketOwner string, info *object.Info) *acl.List {
+	l, err := c.s.parseStoredACL(info.ACL, cmp.Or(info.Owner, bucketOwner))
 	if err != nil {
 		c.s.cfg.Logger.LogAttrs(c.ctx, slog.LevelError, "object ACL is corrupt and grants no access; set it again",
 			slog.String("bucket", c.bucket), slog.String("error", err.Error()))

@@ -41,7 +41,7 @@ func New(cfg Config) (*Server, error) {
 		cfg:        cfg,
 		router:     newRouter(routes()),
 		authorizer: authz.New(cfg.Logger, cfg.KMSNames, cfg.Now),
-		failures:   failureLogLimiter{all: map[failureKey]*failureCount{}},
+		failures:   failureLogLimiter{counts: map[failureKey]*failureCount{}},
 	}
 	s.documents = budget.New(budget.Config{Bytes: documentMemory, MaxWait: documentWaitTimeout, OnContention: func() { s.senders.AbortSlowest(time.Now()) }})
 	s.verifier = sigv4.New(sigv4.Config{Lookup: cfg.Credentials, Regions: []string{cfg.Region}, Now: cfg.Now, QueryV2: s.queryV2()})
@@ -53,7 +53,7 @@ func New(cfg Config) (*Server, error) {
 
 // AbortSlowUploads aborts uploads that are too slow. Call it when other requests are waiting for
 // memory.
-func (s *Server) EndSlowest() { s.largeBodies.AbortSlowest(time.Now()) }
+func (s *Server) AbortSlowUploads() { s.largeBodies.AbortSlowest(time.Now()) }
 
 // ServeHTTP implements http.Handler.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -152,14 +152,14 @@ func (c *call) serve() error {
 	if err := c.copyQueryToHeaders(); err != nil {
 		return err
 	}
-	built := c.route.run != nil
-	if err := c.target.validate(); err != nil && built {
+	implemented := c.route.run != nil
+	if err := c.target.validate(); err != nil && implemented {
 		return err
 	}
 	if err := c.authorize(); err != nil {
 		return err
 	}
-	if !built {
+	if !implemented {
 		return notImplemented(c.route.op)
 	}
 	if err := c.checkHeaders(); err != nil {
@@ -200,8 +200,8 @@ func (s *Server) finishCall(c *call) {
 
 // respondAfterPanic sends a 500 response if that is still possible. It returns true if the
 // connection must be aborted instead.
-func (s *Server) respondAfterPanic(c *call, v any) (abort bool) {
-	c.err = s.logPanic(c, v)
+func (s *Server) respondAfterPanic(c *call, panicValue any) (abort bool) {
+	c.err = s.logPanic(c, panicValue)
 	defer func() { abort = recover() != nil }()
 	c.w.Header()["Connection"] = []string{"close"}
 	c.sendError(c.err)
@@ -209,10 +209,10 @@ func (s *Server) respondAfterPanic(c *call, v any) (abort bool) {
 }
 
 // logPanic logs a panic with its stack trace and returns it as an error.
-func (s *Server) logPanic(c *call, v any) error {
+func (s *Server) logPanic(c *call, panicValue any) error {
 	s.cfg.Logger.LogAttrs(c.ctx, slog.LevelError, "request panicked: this is a bug, please report it with this log line",
-		slog.String("operation", c.route.op), slog.Any("panic", v), slog.String("stack", string(debug.Stack())))
-	return fmt.Errorf("s3: panic: %v", v)
+		slog.String("operation", c.route.op), slog.Any("panic", panicValue), slog.String("stack", string(debug.Stack())))
+	return fmt.Errorf("s3: panic: %v", panicValue)
 }
 
 func parseRemoteAddr(remote string) (netip.Addr, bool) {

@@ -34,7 +34,7 @@ type setting struct {
 	// defaultValue returns the response to GET if nothing is stored.
 	defaultValue func(b *object.BucketInfo) (xmlio.Writable, error)
 	// onPut validates a new document against the bucket, and may add further changes to the update.
-	onPut func(c *call, b *object.BucketInfo, w xmlio.Writable, to *object.BucketChange) error
+	onPut func(c *call, b *object.BucketInfo, value xmlio.Writable, change *object.BucketChange) error
 }
 
 // Setting names, which are used for both the sub-resource and the stored document.
@@ -121,17 +121,17 @@ func putSetting(name string) func(*call) error {
 		if err != nil {
 			return err
 		}
-		to := object.BucketChange{Documents: map[string][]byte{name: []byte(xmlio.Marshal(w))}}
+		change := object.BucketChange{Documents: map[string][]byte{name: []byte(xmlio.Marshal(w))}}
 		if s.onPut != nil {
 			b, err := c.bucketInfo()
 			if err != nil {
 				return err
 			}
-			if err := s.onPut(c, b, w, &to); err != nil {
+			if err := s.onPut(c, b, w, &change); err != nil {
 				return err
 			}
 		}
-		if _, err := c.s.cfg.Engine.UpdateBucket(c.ctx, c.bucket, to); err != nil {
+		if _, err := c.s.cfg.Engine.UpdateBucket(c.ctx, c.bucket, change); err != nil {
 			return err
 		}
 		c.sendEmpty(max(s.status, http.StatusOK))
@@ -150,9 +150,9 @@ func deleteSetting(name string) func(*call) error {
 }
 
 // removeEmptyTagSet deletes the tagging document if the new tag set is empty.
-func removeEmptyTagSet(_ *call, _ *object.BucketInfo, w xmlio.Writable, to *object.BucketChange) error {
-	if len(w.(tagging.Set)) == 0 {
-		to.Documents[settingTagging] = nil
+func removeEmptyTagSet(_ *call, _ *object.BucketInfo, value xmlio.Writable, change *object.BucketChange) error {
+	if len(value.(tagging.Set)) == 0 {
+		change.Documents[settingTagging] = nil
 	}
 	return nil
 }

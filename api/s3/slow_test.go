@@ -197,7 +197,7 @@ func TestAttack_A18_SlowestUploadAbortedUnderMemoryPressure(t *testing.T) {
 		}()
 		idle := &requestBody{} // an upload that is waiting for memory and not reading
 		b.server.largeBodies.Add(idle)
-		b.server.EndSlowest() // no measurements yet
+		b.server.AbortSlowUploads() // no measurements yet
 		slow := b.sendRawHeader(b.request("PUT", "/docs/slow", ""), 1<<20)
 		_, _ = io.WriteString(slow, "a few bytes")
 		ended := func() bool {
@@ -215,14 +215,14 @@ func TestAttack_A18_SlowestUploadAbortedUnderMemoryPressure(t *testing.T) {
 			if time.Now().After(end) {
 				t.Fatal("the slow upload was not ended")
 			}
-			b.server.EndSlowest()
+			b.server.AbortSlowUploads()
 		}
 		resp, err := http.ReadResponse(bufio.NewReader(slow), nil)
 		if err != nil || resp.StatusCode != 400 {
 			t.Errorf("got %v %v", resp, err)
 		}
 		for range 100 {
-			b.server.EndSlowest()
+			b.server.AbortSlowUploads()
 		}
 		if ended() || idle.Aborted.Load() {
 			t.Error("a fast or waiting upload was aborted")

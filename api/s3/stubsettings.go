@@ -9,12 +9,12 @@ import (
 // getEmptySetting returns a GET handler for an unimplemented setting. The handler responds with an
 // empty document, as AWS does if the setting is not configured. Returning an error would break
 // bucket management tools, which read every setting.
-func getEmptySetting(root string) func(*call) error {
+func getEmptySetting(rootElement string) func(*call) error {
 	return func(c *call) error {
 		if _, err := c.bucketInfo(); err != nil {
 			return err
 		}
-		c.sendDocument([]byte(xmlio.Marshal(s3xml.Empty(root))))
+		c.sendDocument([]byte(xmlio.Marshal(s3xml.Empty(rootElement))))
 		return nil
 	}
 }

@@ -40,7 +40,7 @@ func (c *call) putObjectTagging() error {
 		return err
 	}
 	tags := set.Header()
-	if err := c.updateObject(object.UpdateRequest{Tags: &tags, EventsFunc: c.announceFunc(c.key, notification.ObjectTaggingPut, "")}); err != nil {
+	if err := c.updateObject(object.UpdateRequest{Tags: &tags, EventsFunc: c.eventsFunc(c.key, notification.ObjectTaggingPut, "")}); err != nil {
 		return c.mapDeleteMarkerError(err)
 	}
 	c.sendEmpty(http.StatusOK)
@@ -50,7 +50,7 @@ func (c *call) putObjectTagging() error {
 // deleteObjectTagging implements DeleteObjectTagging.
 func (c *call) deleteObjectTagging() error {
 	none := ""
-	if err := c.updateObject(object.UpdateRequest{Tags: &none, EventsFunc: c.announceFunc(c.key, notification.ObjectTaggingDelete, "")}); err != nil {
+	if err := c.updateObject(object.UpdateRequest{Tags: &none, EventsFunc: c.eventsFunc(c.key, notification.ObjectTaggingDelete, "")}); err != nil {
 		return c.mapDeleteMarkerError(err)
 	}
 	c.sendEmpty(http.StatusNoContent)

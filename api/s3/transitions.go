@@ -34,7 +34,7 @@ func (c *call) setMinTransitionSizeHeader(stored []byte) {
 }
 
 // onPutLifecycle stores the value of headerMinTransitionSize together with the lifecycle rules.
-func onPutLifecycle(c *call, _ *object.BucketInfo, _ xmlio.Writable, to *object.BucketChange) error {
+func onPutLifecycle(c *call, _ *object.BucketInfo, _ xmlio.Writable, change *object.BucketChange) error {
 	var keep []byte
 	switch v := c.header(headerMinTransitionSize); v {
 	case "", transitions128K:
@@ -43,7 +43,7 @@ func onPutLifecycle(c *call, _ *object.BucketInfo, _ xmlio.Writable, to *object.
 	default:
 		return badRequest("Invalid TransitionDefaultMinimumObjectSize found: %s", v)
 	}
-	to.Documents[settingMinTransitionSize] = keep
+	change.Documents[settingMinTransitionSize] = keep
 	c.setMinTransitionSizeHeader(keep)
 	return nil
 }

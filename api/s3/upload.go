@@ -46,9 +46,9 @@ func (c *call) createUpload() error {
 // CRC64NVME supports only FULL_OBJECT, the SHA algorithms support only COMPOSITE, and the other CRC
 // algorithms support both types.
 func (c *call) parseUploadChecksum() (metapb.Checksum_Algorithm, metapb.Checksum_Type, error) {
-	name, kindOf := c.header(headerChecksumAlgorithm), c.header(headerChecksumType)
+	name, typeName := c.header(headerChecksumAlgorithm), c.header(headerChecksumType)
 	if name == "" {
-		if kindOf != "" {
+		if typeName != "" {
 			return 0, 0, badRequest("The x-amz-checksum-type header can only be used with the x-amz-checksum-algorithm header.")
 		}
 		return 0, 0, nil
@@ -57,7 +57,7 @@ func (c *call) parseUploadChecksum() (metapb.Checksum_Algorithm, metapb.Checksum
 	if err != nil {
 		return 0, 0, err
 	}
-	typ, err := parseChecksumType(kindOf)
+	typ, err := parseChecksumType(typeName)
 	if err != nil {
 		return 0, 0, err
 	}

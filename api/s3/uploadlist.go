@@ -76,7 +76,7 @@ func (c *call) listUploads() error {
 	return nil
 }
 
-func (c *call) parseListUploadsRequest() (req object.ListUploadsRequest, encode bool, limit int, err error) {
+func (c *call) parseListUploadsRequest() (req object.ListUploadsRequest, encodeKeys bool, limit int, err error) {
 	q := c.query
 	req = object.ListUploadsRequest{Bucket: c.bucket, Prefix: q.get("prefix"), Delimiter: q.get("delimiter"), KeyAfter: q.get("key-marker")}
 	if req.KeyAfter != "" { // upload-id-marker is ignored without key-marker
@@ -86,13 +86,13 @@ func (c *call) parseListUploadsRequest() (req object.ListUploadsRequest, encode 
 		}
 	}
 	// skip all uploads under the common prefix
-	if after, rolled := positionAfterMarker(req.KeyAfter, req.Prefix, req.Delimiter); rolled {
+	if after, isPrefix := positionAfterMarker(req.KeyAfter, req.Prefix, req.Delimiter); isPrefix {
 		req.KeyAfter, req.UploadAfter, req.AfterPrefix = after, "", true
 	}
 	if limit, _, err = c.parsePageSize("max-uploads", object.MaxListKeys); err != nil {
 		return req, false, 0, err
 	}
 	req.Limit = limit
-	encode, err = c.parseEncodingType()
-	return req, encode, limit, err
+	encodeKeys, err = c.parseEncodingType()
+	return req, encodeKeys, limit, err
 }

@@ -28,8 +28,8 @@ func currentVersioning(b *object.BucketInfo) (xmlio.Writable, error) {
 	return versioning.Config{State: versioningState(b), NoMFADelete: len(b.Documents[settingNoMFADelete]) > 0}, nil
 }
 
-func onPutVersioning(c *call, b *object.BucketInfo, w xmlio.Writable, to *object.BucketChange) error {
-	requested, state := w.(versioning.Config), metapb.Versioning_SUSPENDED
+func onPutVersioning(c *call, b *object.BucketInfo, setting xmlio.Writable, change *object.BucketChange) error {
+	requested, state := setting.(versioning.Config), metapb.Versioning_SUSPENDED
 	// A client that sends x-amz-mfa expects MFA delete to be enforced, unless the request disables
 	// it.
 	if len(c.r.Header["X-Amz-Mfa"]) > 0 && !requested.NoMFADelete {
@@ -38,14 +38,14 @@ func onPutVersioning(c *call, b *object.BucketInfo, w xmlio.Writable, to *object
 	if requested.State == versioning.Enabled {
 		state = metapb.Versioning_ENABLED
 	}
-	to.Documents, to.Versioning = map[string][]byte{settingNoMFADelete: nil}, &state
+	change.Documents, change.Versioning = map[string][]byte{settingNoMFADelete: nil}, &state
 	if requested.NoMFADelete {
-		to.Documents[settingNoMFADelete] = []byte("true")
+		change.Documents[settingNoMFADelete] = []byte("true")
 	}
 	if state != metapb.Versioning_ENABLED && len(b.Documents[settingReplication]) > 0 {
 		return kind.New(kind.InvalidBucketState, "A replication configuration is present on this bucket, so you cannot change the versioning state. To change the versioning state, first delete the replication configuration.")
 	}
-	to.IfRevision = b.Revision
+	change.IfRevision = b.Revision
 	if b.ObjectLock { // the system group also enforces this, in case b is stale
 		return requested.State.CheckAllowedWithLock()
 	}
@@ -55,16 +55,16 @@ func onPutVersioning(c *call, b *object.BucketInfo, w xmlio.Writable, to *object
 // addDeleteMarkerHeaders adds headers to the error response if info describes a delete marker. If
 // the request addressed the marker by version ID, the response is a 405 and also includes the
 // marker's creation time.
-func (c *call) addDeleteMarkerHeaders(i *object.Info) {
-	if !i.DeleteMarker {
+func (c *call) addDeleteMarkerHeaders(info *object.Info) {
+	if !info.DeleteMarker {
 		return
 	}
 	c.errorHeaders = append(c.errorHeaders, headerOverride{"x-amz-delete-marker", "true"})
-	if i.VersionID != "" {
-		c.errorHeaders = append(c.errorHeaders, headerOverride{"x-amz-version-id", i.VersionID})
+	if info.VersionID != "" {
+		c.errorHeaders = append(c.errorHeaders, headerOverride{"x-amz-version-id", info.VersionID})
 	}
 	if c.query.has("versionId") {
-		c.errorHeaders = append(c.errorHeaders, headerOverride{"Last-Modified", i.Modified.UTC().Format(http.TimeFormat)})
+		c.errorHeaders = append(c.errorHeaders, headerOverride{"Last-Modified", info.Modified.UTC().Format(http.TimeFormat)})
 	}
 }
 
@@ -139,7 +139,7 @@ func (c *call) listVersions() error {
 	return nil
 }
 
-func (c *call) parseListVersionsRequest() (req object.ListVersionsRequest, encode bool, err error) {
+func (c *call) parseListVersionsRequest() (req object.ListVersionsRequest, encodeKeys bool, err error) {
 	q := c.query
 	req = object.ListVersionsRequest{Bucket: c.bucket, Prefix: q.get("prefix"), Delimiter: q.get("delimiter"),
 		KeyAfter: q.get("key-marker"), VersionAfter: q.get("version-id-marker")}
@@ -152,12 +152,12 @@ func (c *call) parseListVersionsRequest() (req object.ListVersionsRequest, encod
 		return req, false, invalidArgumentValue("version-id-marker", req.VersionAfter, "Invalid version id specified")
 	}
 	// skip all versions under the common prefix
-	if after, rolled := positionAfterMarker(req.KeyAfter, req.Prefix, req.Delimiter); rolled {
+	if after, isPrefix := positionAfterMarker(req.KeyAfter, req.Prefix, req.Delimiter); isPrefix {
 		req.KeyAfter, req.VersionAfter, req.AfterPrefix = after, "", true
 	}
 	if req.Limit, _, err = c.parsePageSize("max-keys", object.MaxListKeys); err != nil {
 		return req, false, err
 	}
-	encode, err = c.parseEncodingType()
-	return req, encode, err
+	encodeKeys, err = c.parseEncodingType()
+	return req, encodeKeys, err
 }

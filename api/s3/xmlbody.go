@@ -23,12 +23,12 @@ const (
 )
 
 // readXML reads the request body with readBody and parses it. It returns nil for an empty body.
-func (c *call) readXML(root string, limit int64, mode checksumMode) (xmlio.Doc, error) {
+func (c *call) readXML(rootElement string, limit int64, mode checksumMode) (xmlio.Doc, error) {
 	text, err := c.readBody(limit, mode)
 	if err != nil || text == "" {
 		return nil, err
 	}
-	return xmlio.Parse(text, root)
+	return xmlio.Parse(text, rootElement)
 }
 
 const (
@@ -79,9 +79,9 @@ func (c *call) reserveMemory(bytes int64) error {
 
 // releaseExcessMemory shrinks the request's memory reservation to the amount needed to hold and
 // parse the received body.
-func (c *call) releaseExcessMemory(text string) {
+func (c *call) releaseExcessMemory(body string) {
 	c.s.senders.Remove(&c.body)
-	rest := c.reservedBytes - 2*int64(len(text)) - xmlio.Footprint(text)
+	rest := c.reservedBytes - 2*int64(len(body)) - xmlio.Footprint(body)
 	c.reservedBytes -= rest
 	c.s.documents.Release(rest)
 }
@@ -139,9 +139,9 @@ func (c *call) receiveBody(limit int64, mode checksumMode) (string, error) {
 	return text, nil
 }
 
-func verifyBody(b, md5sum []byte, expected *object.Checksum) error {
+func verifyBody(body, md5sum []byte, expected *object.Checksum) error {
 	if md5sum != nil {
-		if got := md5.Sum(b); !bytes.Equal(got[:], md5sum) { //nolint:gosec // see above
+		if got := md5.Sum(body); !bytes.Equal(got[:], md5sum) { //nolint:gosec // see above
 			return kind.New(kind.BadDigest, "The Content-MD5 you specified did not match what we received.")
 		}
 	}
@@ -154,7 +154,7 @@ func verifyBody(b, md5sum []byte, expected *object.Checksum) error {
 	}
 	a := checksums.ByID(expected.Algorithm)
 	h := a.ID.NewHash()
-	h.Write(b)
+	h.Write(body)
 	if base64.StdEncoding.EncodeToString(h.Sum(nil)) != want {
 		return kind.New(kind.BadDigest, "The %s you specified did not match the calculated checksum.", a.Name)
 	}

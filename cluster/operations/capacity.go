@@ -40,7 +40,7 @@ func (cs *clusterState) capacity() (c Capacity) {
 			online += d.Status.TotalBytes
 		}
 	}
-	c.Away = c.Total - online
+	c.Offline = c.Total - online
 	if s := cs.View.Scheme; s.K > 0 {
 		pools, width := cs.placementPools()
 		c.UsableFree = cs.objectBytes(pools, width)

@@ -32,7 +32,7 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 	s.Rebalance = p.rebalanceStatus(reports, s.Drives)
 	s.Scrub = p.scrubStatus(reports)
 	for i := range reports {
-		s.Healed += reports[i].Healed
+		s.RepairedDrives += reports[i].Healed
 		for _, note := range reports[i].Notes {
 			s.Notes = append(s.Notes, "node "+p.nodeName(reports[i].node.ID)+": "+note)
 		}
@@ -47,13 +47,13 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 		s.Placement = append(p.placementProblems(nil), p.strandedSpaceProblems(s.Capacity)...)
 	}
 	s.dataProblems = o.listProblems(p, reports, &s)
-	s.Trouble = slices.Concat(s.dataProblems, p.spaceProblems(s.Capacity), unplaced, versionMismatchProblems(p, reports))
+	s.Problems = slices.Concat(s.dataProblems, p.spaceProblems(s.Capacity), unplaced, versionMismatchProblems(p, reports))
 	redundant := isFullyRedundant(p, reports, &s)
-	s.moving = redundant && slices.ContainsFunc(p.groups, func(g replica.GroupStatus) bool {
+	s.movingReplica = redundant && slices.ContainsFunc(p.groups, func(g replica.GroupStatus) bool {
 		_, learner := shardmove.Learner(&g)
 		return learner || !g.Stable()
 	})
-	s.repaired = redundant && !s.moving
+	s.repaired = redundant && !s.movingReplica
 	s.Redundancy.Full = redundant && s.Scrub.Undecided+s.Scrub.DamagedObjects+s.Repair.LostData == 0
 	s.Repair.FullRedundancy = s.Redundancy.Full
 	return s
@@ -72,7 +72,7 @@ func isFullyRedundant(p *clusterState, reports []nodeReport, s *Status) bool {
 			return false
 		}
 	}
-	return len(s.Groups) > 0 && len(p.View.Drives) > 0 && s.Repair.Queued == 0 && s.Redundancy.AwayDrives == 0 && s.Redundancy.LostDrives == 0
+	return len(s.Groups) > 0 && len(p.View.Drives) > 0 && s.Repair.Queued == 0 && s.Redundancy.OfflineDrives == 0 && s.Redundancy.LostDrives == 0
 }
 
 func (cs *clusterState) nodeStatus(reports []nodeReport, groups []GroupStatus) []NodeStatus {
@@ -105,7 +105,7 @@ func (cs *clusterState) nodeStatus(reports []nodeReport, groups []GroupStatus) [
 			}
 		}
 		if r := at[n.ID]; r != nil && r.err == nil {
-			s.Version, s.Started, s.Answered = r.Version, r.Started.UTC(), true
+			s.Version, s.Started, s.Responded = r.Version, r.Started.UTC(), true
 		}
 		all = append(all, s)
 	}
@@ -215,15 +215,15 @@ func (cs *clusterState) groupStatus() []GroupStatus {
 }
 
 func (cs *clusterState) redundancy(queued int64) Redundancy {
-	r := Redundancy{Below: queued, MayFail: cs.faultTolerance(queued > 0)}
+	r := Redundancy{AwaitingRepair: queued, MayFail: cs.faultTolerance(queued > 0)}
 	for i := range cs.View.Drives {
 		d := &cs.View.Drives[i]
 		switch {
 		case d.State == metapb.Drive_GONE:
 			r.LostDrives++
 		case isInUse(d) && !cs.Alive(d.ID):
-			r.AwayDrives++
-			r.AwayShards += d.Status.Shards
+			r.OfflineDrives++
+			r.OfflineShards += d.Status.Shards
 		}
 	}
 	return r
@@ -258,7 +258,7 @@ func (o *Operator) repairStatus(p *clusterState, reports []nodeReport) RepairSta
 			s.Lost = append(s.Lost, LostDrive{Drive: d.ID.String(), Node: p.nodeName(d.Node), Path: d.Status.Path, Removed: d.Removed})
 		case isInUse(d) && !p.Alive(d.ID):
 			s.Waiting = append(s.Waiting, OfflineDrive{Drive: d.ID.String(), Node: p.nodeName(d.Node), Path: d.Status.Path, Since: d.Since.UTC(),
-				GivenUp: d.Since.Add(after).UTC(), Stays: !p.CanRebuild(d.ID), Shards: d.Status.Shards, Error: d.Status.Reason})
+				GivenUp: d.Since.Add(after).UTC(), TooFewDrives: !p.CanRebuild(d.ID), Shards: d.Status.Shards, Error: d.Status.Reason})
 		}
 	}
 	return s
@@ -316,7 +316,7 @@ func (cs *clusterState) rebalanceStatus(reports []nodeReport, drives []DriveStat
 func (f *ScrubFindings) add(o *ScrubFindings) {
 	f.Verified += o.Verified
 	f.Damaged += o.Damaged
-	f.Wrong += o.Wrong
+	f.SilentlyCorrupt += o.SilentlyCorrupt
 	f.Undecided += o.Undecided
 	f.Unread += o.Unread
 	f.ReadObjects += o.ReadObjects

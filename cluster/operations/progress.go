@@ -117,7 +117,7 @@ func countUnreachableDrives(v *cluster.View) (drives int) {
 func (o *Operator) localScrubStatus(stats repair.Stats) NodeScrub {
 	now := o.cfg.Repair.ScrubProgress()
 	s := NodeScrub{Node: o.cfg.Node.String(), Running: now.Running, Deep: now.Deep, Began: now.Began, Complete: stats.Scrubs, Last: stats.LastScrub, Resumed: stats.Resumed, Incomplete: stats.Incomplete,
-		ScrubFindings: ScrubFindings{Verified: stats.Verified, Damaged: stats.Damaged, Wrong: stats.Inconsistent, Undecided: stats.Undecided, Unread: stats.Unread,
+		ScrubFindings: ScrubFindings{Verified: stats.Verified, Damaged: stats.Damaged, SilentlyCorrupt: stats.Inconsistent, Undecided: stats.Undecided, Unread: stats.Unread,
 			ReadObjects: stats.Objects.Read, DamagedObjects: stats.Objects.Damaged, ClosedObjects: stats.Objects.Closed, UnreadObjects: stats.Objects.Unread}}
 	v := o.cfg.Layout.View()
 	for i := range v.Drives {

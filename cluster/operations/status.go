@@ -26,15 +26,15 @@ type Status struct {
 	Notes []string `json:"notes,omitempty"`
 	// RepairedDrives is the number of drives whose metadata tables or Raft log were replaced. Each
 	// node counts from the time it started.
-	Healed int64 `json:"healed"`
+	RepairedDrives int64 `json:"healed"`
 	// Problems holds human-readable descriptions of the cluster's problems and how to fix them.
-	Trouble []string `json:"trouble,omitempty"`
+	Problems []string `json:"trouble,omitempty"`
 	// dataProblems holds the entries of Problems that affect stored data.
 	dataProblems []string
 	// repaired is set if no automatic repairs remain. Some objects may still be corrupt.
 	repaired bool
 	// movingReplica is set if the only unfinished repair work is the move of a metadata replica.
-	moving bool
+	movingReplica bool
 }
 
 // States of nodes and drives.
@@ -65,7 +65,7 @@ type NodeStatus struct {
 	// release does not report it.
 	Started time.Time `json:"started,omitzero"`
 	// Responded is set if the node responded. The cluster-wide stats include only such nodes.
-	Answered bool `json:"answered"`
+	Responded bool `json:"answered"`
 }
 
 // DriveStatus describes one drive.
@@ -111,11 +111,11 @@ type Redundancy struct {
 	// Full is set if all nodes responded and none of them reported missing or corrupt data.
 	Full bool `json:"full"`
 	// AwaitingRepair is the number of objects or parts that are waiting for repair.
-	Below int64 `json:"below"`
+	AwaitingRepair int64 `json:"below"`
 	// OfflineDrives is the number of drives that are unreachable but not yet marked as lost.
 	// OfflineShards is the number of shards on those drives.
-	AwayDrives int   `json:"away_drives"`
-	AwayShards int64 `json:"away_shards"`
+	OfflineDrives int   `json:"away_drives"`
+	OfflineShards int64 `json:"away_shards"`
 	// LostDrives is the number of lost drives whose data has not been fully rebuilt yet.
 	LostDrives int     `json:"lost_drives"`
 	MayFail    MayFail `json:"may_fail"`
@@ -162,11 +162,11 @@ type OfflineDrive struct {
 	GivenUp time.Time `json:"given_up_at"` // when the drive will be marked as lost, by the reporting node's clock
 	// TooFewDrives is set if the drive will not be marked as lost, because too few other drives
 	// remain.
-	Stays  bool   `json:"too_few_drives,omitempty"`
-	Shards int64  `json:"shards"`         // last known shard count
-	Node   string `json:"node,omitempty"` // node name
-	Path   string `json:"path,omitempty"`
-	Error  string `json:"error,omitempty"` // the error that took it offline
+	TooFewDrives bool   `json:"too_few_drives,omitempty"`
+	Shards       int64  `json:"shards"`         // last known shard count
+	Node         string `json:"node,omitempty"` // node name
+	Path         string `json:"path,omitempty"`
+	Error        string `json:"error,omitempty"` // the error that took it offline
 }
 
 // LostDrive describes a drive that was marked as lost.
@@ -228,7 +228,7 @@ type ScrubFindings struct {
 	Damaged  int64 `json:"damaged_shards"`
 	// SilentlyCorrupt counts the corrupt shards that were detected by comparison with the other
 	// shards. Damaged includes this count.
-	Wrong int64 `json:"wrong_shards,omitempty"`
+	SilentlyCorrupt int64 `json:"wrong_shards,omitempty"`
 	// Undecided counts the objects or parts whose shards are inconsistent and whose corrupt shard
 	// cannot be identified.
 	Undecided int64 `json:"undecided_data,omitempty"`
@@ -266,7 +266,7 @@ type Capacity struct {
 	Total int64 `json:"total_bytes"`
 	Free  int64 `json:"free_bytes"`
 	// Offline is the total size of the unreachable drives. Their free space is unknown.
-	Away int64 `json:"away_bytes"`
+	Offline int64 `json:"away_bytes"`
 	// UsableFree estimates how many more bytes of object data can be stored at full redundancy,
 	// taking placement and reserved space into account. Usable adds the space that is not free
 	// (Total - Free), after subtracting its parity overhead.

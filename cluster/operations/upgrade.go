@@ -140,11 +140,11 @@ func (u *Upgrade) setMayStop(s *Status) {
 	switch {
 	case nodes == nil:
 		u.Wait = []string{"there is only one node with drives, so the cluster is unavailable while it is stopped"}
-	case s.moving:
+	case s.movingReplica:
 		u.Wait = []string{"a metadata replica is being moved"}
 	case !s.repaired: // data corrupted by 0.2.0 can be repaired only after the upgrade
 		u.Wait = append(s.dataProblems, "redundancy is not full yet: data written while a node was down is still being repaired")
-		if r := s.Redundancy; r.Below > 0 && r.AwayDrives == 0 && u.anyNodeRuns("0.2.0") {
+		if r := s.Redundancy; r.AwaitingRepair > 0 && r.OfflineDrives == 0 && u.anyNodeRuns("0.2.0") {
 			u.Wait = append(u.Wait, "0.2.0 may have written corrupt shards that it cannot repair. If the count in `holdfast admin repair status` does not fall for 15 minutes, continue with the upgrade; `holdfast admin scrub --deep` repairs them afterwards")
 		}
 	case !s.Rebalance.Surveyed:

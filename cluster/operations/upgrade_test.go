@@ -93,7 +93,7 @@ func TestMayStopRequiresHealthyCluster(t *testing.T) {
 func TestUpgradeAdviceForUnrepairableShards(t *testing.T) {
 	for version, says := range map[string]bool{"0.2.0": true, "0.3.0": false} {
 		u := Upgrade{Nodes: []ProgramStatus{{Version: "0.3.0"}, {Version: version}}}
-		s := Status{Redundancy: Redundancy{Below: 1, MayFail: MayFail{Nodes: new(newTolerance(1, 1))}}}
+		s := Status{Redundancy: Redundancy{AwaitingRepair: 1, MayFail: MayFail{Nodes: new(newTolerance(1, 1))}}}
 		u.setMayStop(&s)
 		if got := strings.Contains(strings.Join(u.Wait, "\n"), "continue with the upgrade"); u.MayStop || got != says {
 			t.Errorf("beside %s: %+v", version, u)

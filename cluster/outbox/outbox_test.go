@@ -103,7 +103,7 @@ func newTestCluster(t *testing.T, nodes int) *testCluster {
 		w.mu.Lock()
 		leader := w.nodes[w.leader]
 		w.mu.Unlock()
-		leader.runner.Posted(group, events)
+		leader.runner.NotifyApplied(group, events)
 	})
 	for i := range nodes {
 		w.nodes = append(w.nodes, &testNode{w: w, n: i})

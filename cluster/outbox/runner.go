@@ -29,7 +29,7 @@ func New(cfg Config) (*Runner, error) {
 
 // NotifyApplied schedules the delivery of events that a group has just applied. It is called on the
 // group's leader and does not block.
-func (r *Runner) Posted(groupNum uint32, events []fsm.EventRecord) {
+func (r *Runner) NotifyApplied(groupNum uint32, events []fsm.EventRecord) {
 	r.mu.RLock()
 	g := r.groups[groupNum]
 	r.mu.RUnlock()

@@ -73,7 +73,7 @@ const (
 	// surveyBatchSeconds is how long the rebalancer surveys groups before it starts moving their
 	// shards. A small cluster is fully surveyed within this time, so the total work is known from
 	// the start. In a large cluster, each batch consists of a single group.
-	batchSeconds = 60
+	surveyBatchSeconds = 60
 	// maxRetryInterval is the maximum delay before failed work is retried.
 	maxRetryInterval = 10 * time.Minute
 	// surveyInterval is how often the records are scanned for misplaced shards while the cluster is

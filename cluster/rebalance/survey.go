@@ -42,7 +42,9 @@ func (r *Rebalancer) survey(ctx context.Context, groups []uint32, key fingerprin
 
 // isLongBatch reports whether the current batch has scanned so many records that restarting it
 // would be too expensive.
-func (r *Rebalancer) isLongBatch() bool { return r.batchRecords >= batchSeconds*r.cfg.recordsPerSecond }
+func (r *Rebalancer) isLongBatch() bool {
+	return r.batchRecords >= surveyBatchSeconds*r.cfg.recordsPerSecond
+}
 
 // scanGroup calls fn for each data record of a group, with a planner for the current cluster state.
 // It returns the fingerprint for which the scan is valid. This is the key argument, or the zero

@@ -135,7 +135,7 @@ func (r *Repairer) rebuild(ctx context.Context, ref fanout.Ref, missing []int, t
 func (r *Repairer) rebuildWithTimeout(ctx context.Context, ref fanout.Ref, missing []int, targets []id.Drive, suspects ...id.Drive) error {
 	ctx, cancel := context.WithTimeout(ctx, shardmove.TransferTimeout(ref.Layout.ShardLen()))
 	defer cancel()
-	return r.hung.Do(ctx, shardmove.FixedDrives(suspects...), func(ctx context.Context) error {
+	return r.hung.Do(ctx, shardmove.BlockedOn(suspects...), func(ctx context.Context) error {
 		return r.cfg.Shards.Rebuild(ctx, r.hung.ExcludeHung(ref), missing, targets)
 	})
 }

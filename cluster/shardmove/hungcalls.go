@@ -98,7 +98,7 @@ func (h *HungCalls) Call(ctx context.Context, d id.Drive, timeout time.Duration,
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return h.Do(ctx, FixedDrives(d), fn)
+	return h.Do(ctx, BlockedOn(d), fn)
 }
 
 // Wait blocks until all operations have returned, including abandoned ones.
@@ -118,7 +118,7 @@ func (h *HungCalls) ExcludeHung(ref fanout.Ref) fanout.Ref {
 
 // BlockedOn returns a function that always returns the given drives. It is meant to be passed to
 // Do.
-func FixedDrives(drives ...id.Drive) func() []id.Drive { return func() []id.Drive { return drives } }
+func BlockedOn(drives ...id.Drive) func() []id.Drive { return func() []id.Drive { return drives } }
 
 // DeleteShards deletes shards from several drives concurrently, skipping unreachable drives. The
 // error lists the drives that failed or are hung. The orphan sweep deletes any shards that remain.

@@ -61,7 +61,7 @@ func healthyStatus() *operations.Status {
 	for n := 1; n <= 5; n++ {
 		node := operations.NodeStatus{
 			ID: fmt.Sprintf("%d%031x", n, 0xabc), Name: fmt.Sprintf("node%d", n), Zone: fmt.Sprintf("rack%d", n), S3: fmt.Sprintf("10.0.0.%d:9000", n), Peer: fmt.Sprintf("10.0.0.%d:9001", n),
-			State: operations.StateActive, Alive: true, Storage: n < 5, Since: testTime.Add(-time.Hour), Version: "0.3.0", Answered: true,
+			State: operations.StateActive, Alive: true, Storage: n < 5, Since: testTime.Add(-time.Hour), Version: "0.3.0", Responded: true,
 		}
 		if n == 5 {
 			node.Name = "front1"
@@ -92,9 +92,9 @@ func healthyStatus() *operations.Status {
 // and draining drives.
 func degradedStatus() *operations.Status {
 	s := healthyStatus()
-	s.Redundancy = operations.Redundancy{Below: 1_234, AwayDrives: 2, AwayShards: 24_000, LostDrives: 1,
+	s.Redundancy = operations.Redundancy{AwaitingRepair: 1_234, OfflineDrives: 2, OfflineShards: 24_000, LostDrives: 1,
 		MayFail: operations.MayFail{Drives: operations.Tolerance{Reads: 1, Writes: 0}, Nodes: &operations.Tolerance{Reads: 0, Writes: 0}, Zones: &operations.Tolerance{Reads: -1, Writes: -1}}}
-	s.Nodes[3].Alive, s.Nodes[3].Answered, s.Nodes[3].Since, s.Nodes[3].Version = false, false, testTime.Add(-95*time.Second), ""
+	s.Nodes[3].Alive, s.Nodes[3].Responded, s.Nodes[3].Since, s.Nodes[3].Version = false, false, testTime.Add(-95*time.Second), ""
 	for i := 6; i < 8; i++ {
 		s.Drives[i].Alive, s.Drives[i].Since = false, testTime.Add(-95*time.Second)
 		s.Repair.Waiting = append(s.Repair.Waiting, operations.OfflineDrive{Drive: s.Drives[i].ID, Node: "node4", Path: s.Drives[i].Path, Since: testTime.Add(-95 * time.Second), GivenUp: testTime.Add(805 * time.Second), Shards: 12_000})
@@ -114,7 +114,7 @@ func degradedStatus() *operations.Status {
 	s.Scrub.Nodes[1].Last = time.Time{}
 	s.Groups[4].Healthy, s.Groups[4].Trouble = 4, []string{"the replica on drive 41000000 (node4:/mnt/b) is not responding"}
 	s.Groups[5].Leader, s.Groups[5].LeaderNode, s.Groups[5].Healthy, s.Groups[5].Trouble = "", "", 0, []string{"no leader"}
-	s.Trouble = []string{"node node4 is unreachable: start it, or check its log and its network. The figures here do not include it", "metadata group 5: no leader"}
+	s.Problems = []string{"node node4 is unreachable: start it, or check its log and its network. The figures here do not include it", "metadata group 5: no leader"}
 	s.Placement = []string{"losing node node1 would stop writes, but not reads: it has 3 of 8 shards. Add nodes, or more drives to the other nodes"}
 	return s
 }
@@ -734,7 +734,7 @@ func TestScrubWaitFailsOnUnrepairedCorruption(t *testing.T) {
 		{"--deep", operations.ScrubFindings{DamagedObjects: 2}, 1, "found 2 corrupt objects (listed in the node logs): restore them"},
 		{"--deep", operations.ScrubFindings{Undecided: 1, ClosedObjects: 1}, 1, "read the SSE-C objects with their keys"},
 		{"start", operations.ScrubFindings{Undecided: 1}, 1, `run "holdfast admin scrub --deep --wait"`},
-		{"--deep", operations.ScrubFindings{Damaged: 3, Wrong: 3, ClosedObjects: 5}, 0, ""},
+		{"--deep", operations.ScrubFindings{Damaged: 3, SilentlyCorrupt: 3, ClosedObjects: 5}, 0, ""},
 	} {
 		startFakeAdminServer(t, &fakeCluster{allNodesUp: true, status: func(int) *operations.Status {
 			s := healthyStatus()
@@ -796,7 +796,7 @@ func TestDrainProgressReportsBlockers(t *testing.T) {
 		"some blocked shards may be on other drives": {left: 100, waiting: 50, all: 140, want: "no drive can accept 10 of the shards"},
 	} {
 		s := drainingStatusFunc(1, c.left)(1)
-		s.Nodes[3].Answered = !c.silent
+		s.Nodes[3].Responded = !c.silent
 		s.Rebalance.WaitingShards, s.Rebalance.LeftShards = c.waiting, c.all
 		d := &drainTracker{kind: "drive", id: s.Drives[1].ID}
 		if text, done, err := d.update(s); err != nil || done || !strings.Contains(text, c.want) || strings.Contains(text, "no drive") != strings.Contains(c.want, "no drive") {

@@ -55,7 +55,7 @@ type settingDiffCounts struct{ lost, targets, quotas, extra int }
 func (c *settingDiffCounts) add(differences []string) {
 	for _, d := range differences {
 		switch {
-		case importer.IsLocalOnly(d):
+		case importer.IsLocalOnlyDifference(d):
 			c.extra++
 		case importer.IsTargetDifference(d):
 			c.targets++

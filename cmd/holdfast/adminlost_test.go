@@ -18,7 +18,7 @@ func TestLostGiveUpExitStatus(t *testing.T) {
 }
 
 func TestStatusOmitsUnknownShardCount(t *testing.T) {
-	s := &operations.Status{Redundancy: operations.Redundancy{AwayDrives: 2}}
+	s := &operations.Status{Redundancy: operations.Redundancy{OfflineDrives: 2}}
 	if got, want := formatRedundancy(s), "NOT full: 2 drives offline"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

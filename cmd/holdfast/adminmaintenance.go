@@ -232,7 +232,7 @@ func printRepair(w io.Writer, s *operations.Status) error {
 		t := newTable("DRIVE", "NODE", "PATH", "UNREACHABLE FOR", "REBUILD IN", ">SHARDS")
 		for _, d := range r.Waiting {
 			begins := formatDuration(d.GivenUp.Sub(s.At))
-			if d.Stays {
+			if d.TooFewDrives {
 				begins = "too few drives"
 			}
 			shards := "-" // the drive has not reported a shard count since the node started
@@ -392,8 +392,8 @@ func formatScrubSummary(status *operations.ScrubStatus) string {
 	if status.Damaged > 0 {
 		findings = "; " + pluralize(status.Damaged, "shard") + " found corrupt or missing since the nodes started"
 	}
-	if status.Wrong > 0 {
-		findings += fmt.Sprintf(" (%s with silent corruption)", formatCount(status.Wrong))
+	if status.SilentlyCorrupt > 0 {
+		findings += fmt.Sprintf(" (%s with silent corruption)", formatCount(status.SilentlyCorrupt))
 	}
 	if status.Undecided > 0 {
 		findings += "; " + pluralize(status.Undecided, "object") + " with inconsistent shards"

@@ -46,14 +46,14 @@ Exit status: 0 if the cluster has full redundancy; 1 if it does not, or if no no
 			err := s.showStatus(ctx, watch, func(w io.Writer, st *operations.Status) error {
 				full = st.Redundancy.Full
 				if !watch {
-					st.Trouble = append(st.Trouble, s.replicationProblems(ctx)...)
+					st.Problems = append(st.Problems, s.replicationProblems(ctx)...)
 				}
 				// Check the credentials only if the cluster's CA file exists. Without it, the nodes
 				// use custom certificates. The check connects by IP address, which those
 				// certificates do not cover.
 				if !watch && s.usesPackageCredentials && fileExists(s.installed.ca) {
 					if text := s.client.checkNodeCredentials(ctx, st.Nodes); text != "" {
-						st.Trouble = append(st.Trouble, text)
+						st.Problems = append(st.Problems, text)
 					}
 				}
 				return printStatus(w, st, l)
@@ -93,7 +93,7 @@ func printStatus(w io.Writer, s *operations.Status, opts statusOptions) error {
 	}
 	fmt.Fprintf(w, ", %s, scheme %s, %s, version %s\n\n", pluralize(drives, "drive"), s.Scheme, pluralize(len(s.Groups), "metadata group"), s.Version)
 	printHealthSummary(w, s)
-	printList(w, "Problems", s.Trouble)
+	printList(w, "Problems", s.Problems)
 	printList(w, "Placement limits", s.Placement)
 	printList(w, "Notes", s.Notes)
 	fmt.Fprintln(w)
@@ -126,10 +126,10 @@ func printHealthSummary(w io.Writer, s *operations.Status) {
 	}
 	c := s.Capacity
 	away := ""
-	if c.Away > 0 {
-		away = fmt.Sprintf(", %s unreachable", formatBytes(c.Away))
+	if c.Offline > 0 {
+		away = fmt.Sprintf(", %s unreachable", formatBytes(c.Offline))
 	}
-	line("Capacity", fmt.Sprintf("%s of %s used%s; room for about %s of objects", formatBytes(c.Total-c.Away-c.Free), formatBytes(c.Total), away, formatBytes(c.UsableFree)))
+	line("Capacity", fmt.Sprintf("%s of %s used%s; room for about %s of objects", formatBytes(c.Total-c.Offline-c.Free), formatBytes(c.Total), away, formatBytes(c.UsableFree)))
 	line("Rebalance", formatRebalanceSummary(&s.Rebalance))
 	line("Scrub", formatScrubSummary(&s.Scrub))
 	line("Leaders", formatLeaders(s.Groups))
@@ -141,16 +141,16 @@ func formatRedundancy(s *operations.Status) string {
 		return "full"
 	}
 	var reasons []string
-	if r.Below > 0 {
-		reasons = append(reasons, pluralize(r.Below, "object")+" to repair")
+	if r.AwaitingRepair > 0 {
+		reasons = append(reasons, pluralize(r.AwaitingRepair, "object")+" to repair")
 	}
 	if s.Scrub.Undecided+s.Scrub.DamagedObjects > 0 {
 		reasons = append(reasons, "corrupt objects")
 	}
-	if r.AwayDrives > 0 {
-		text := pluralize(r.AwayDrives, "drive") + " offline"
-		if r.AwayShards > 0 { // 0 means that the drives have not reported a shard count since the node started
-			text += " with " + pluralize(r.AwayShards, "shard")
+	if r.OfflineDrives > 0 {
+		text := pluralize(r.OfflineDrives, "drive") + " offline"
+		if r.OfflineShards > 0 { // 0 means that the drives have not reported a shard count since the node started
+			text += " with " + pluralize(r.OfflineShards, "shard")
 		}
 		reasons = append(reasons, text)
 	}
@@ -179,7 +179,7 @@ func formatRedundancy(s *operations.Status) string {
 // request.
 func unresponsiveNodes(s *operations.Status) (names []string) {
 	for i := range s.Nodes {
-		if n := &s.Nodes[i]; n.Drives > 0 && !n.Answered {
+		if n := &s.Nodes[i]; n.Drives > 0 && !n.Responded {
 			names = append(names, cmp.Or(n.Name, shortID(n.ID)))
 		}
 	}
@@ -247,7 +247,7 @@ func nodeTable(s *operations.Status, opts statusOptions) *table {
 			health = "UNREACHABLE" + formatElapsed(s.At, n.Since)
 		case n.Empty:
 			health = "safe to stop"
-		case n.Drives > 0 && !n.Answered:
+		case n.Drives > 0 && !n.Responded:
 			health = "slow"
 		}
 		t.addRow(orDash(n.Name), shortID(n.ID), orDash(n.Zone), formatState(n.State, n.Removed), health, drives, strconv.Itoa(n.Leads), orDash(n.S3), orDash(n.Peer), orDash(n.Version))

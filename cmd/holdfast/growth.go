@@ -58,7 +58,7 @@ func (s *session) fetchGrowth(ctx context.Context, rows []usageRow, prefix strin
 	if err != nil {
 		return nil, err
 	}
-	if status.Capacity.Away == 0 {
+	if status.Capacity.Offline == 0 {
 		now.Capacity = growth.Capacity{Usable: status.Capacity.Usable, Free: status.Capacity.UsableFree}
 	}
 	g := &usageGrowth{Since: oldest.At, Bytes: now.Bytes - oldest.Bytes, Days: history.Days}

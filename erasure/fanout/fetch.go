@@ -30,7 +30,7 @@ type stripeFetch struct {
 	want [node.MaxShards]span // wanted span of each data block; empty if none
 	// decodeSpan is the smallest span that covers all wanted spans. To decode, this span must be
 	// read from K blocks.
-	hull        span
+	decodeSpan  span
 	quota       int // if nonzero, the number of shards from which to read decodeSpan
 	reads       []*blockRead
 	readsBuf    [8]*blockRead // backing array for reads
@@ -170,7 +170,7 @@ func (st *stripeFetch) start() {
 	direct := st.quota == 0
 	for i := range st.want {
 		if !st.want[i].empty() {
-			st.hull = st.hull.hull(st.want[i])
+			st.decodeSpan = st.decodeSpan.hull(st.want[i])
 			direct = direct && st.g.shards[i].isPreferred()
 		}
 	}
@@ -181,13 +181,13 @@ func (st *stripeFetch) start() {
 		if direct {
 			st.startRead(i, st.want[i])
 		} else {
-			st.startRead(i, st.hull) // decoding needs the same span of every block
+			st.startRead(i, st.decodeSpan) // decoding needs the same span of every block
 		}
 	}
 	for i := range st.g.shards {
 		if s := &st.g.shards[i]; s.probe && !st.want[i].empty() {
 			s.probe = false
-			st.startRead(i, st.hull).slow = true
+			st.startRead(i, st.decodeSpan).slow = true
 		}
 	}
 	st.issueReads()
@@ -232,7 +232,7 @@ func (st *stripeFetch) findRead(shard int, sp span, state readState) *blockRead 
 func (st *stripeFetch) countShards(state readState) int {
 	n := 0
 	for i := range st.g.shards {
-		if r := st.findRead(i, st.hull, state); r != nil && !(state == readPending && r.slow) {
+		if r := st.findRead(i, st.decodeSpan, state); r != nil && !(state == readPending && r.slow) {
 			n++
 		}
 	}
@@ -268,7 +268,7 @@ func (st *stripeFetch) issueReads() {
 		if shard < 0 {
 			break
 		}
-		st.startRead(shard, st.hull)
+		st.startRead(shard, st.decodeSpan)
 	}
 	for _, r := range st.reads {
 		if r.state == readPending {
@@ -316,7 +316,7 @@ func (st *stripeFetch) hasLateRead(shard int) bool {
 
 func (st *stripeFetch) alreadyTried(shard int) bool {
 	for _, r := range st.reads {
-		if r.shard == shard && (r.state == readFailed || r.span.covers(st.hull)) {
+		if r.shard == shard && (r.state == readFailed || r.span.covers(st.decodeSpan)) {
 			return true
 		}
 	}
@@ -337,7 +337,7 @@ func (st *stripeFetch) assemble() error {
 	var missing [node.MaxShards]bool
 	decode := st.quota > 0
 	for i := range g.shards {
-		if r := st.findRead(i, st.hull, readArrived); r != nil {
+		if r := st.findRead(i, st.decodeSpan, readArrived); r != nil {
 			blocks[i] = r.bytes()
 		}
 		if st.want[i].empty() {
@@ -363,7 +363,7 @@ func (st *stripeFetch) assemble() error {
 // decode reconstructs the byte range st.decodeSpan of each missing data block.
 func (st *stripeFetch) decode(blocks [][]byte, missing []bool) error {
 	g := st.g
-	size := st.hull.to - st.hull.from
+	size := st.decodeSpan.to - st.decodeSpan.from
 	for i := range missing {
 		if missing[i] {
 			st.decoded[i] = st.allocBuffer(size)
@@ -375,7 +375,7 @@ func (st *stripeFetch) decode(blocks [][]byte, missing []bool) error {
 	}
 	for i := range missing {
 		if missing[i] {
-			st.out[i] = blocks[i][st.want[i].from-st.hull.from : st.want[i].to-st.hull.from]
+			st.out[i] = blocks[i][st.want[i].from-st.decodeSpan.from : st.want[i].to-st.decodeSpan.from]
 		}
 	}
 	return nil

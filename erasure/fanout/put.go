@@ -53,7 +53,7 @@ func (s *PutSpec) validate() (erasure.Layout, error) {
 // each write uses less memory under high concurrency.
 func (f *Fanout) BlockLen(s erasure.Scheme) int {
 	long := erasure.LongBlockLen(s.K)
-	if f.putBudget.CanAcquire(int64(stripesInFlight*s.Shards()) * blockBytes(long)) {
+	if f.putBudget.CanTryAcquire(int64(stripesInFlight*s.Shards()) * blockBytes(long)) {
 		return long
 	}
 	return erasure.BlockLen(s.K)

@@ -109,7 +109,7 @@ func (o *rebuildOp) abort() {
 // planStripe requests K whole blocks, plus one for verification if available.
 func (o *rebuildOp) planStripe(st *stripeFetch) {
 	st.quota = min(o.g.layout.K+1, o.g.layout.Shards()-len(o.missing))
-	st.hull = span{0, st.size}
+	st.decodeSpan = span{0, st.size}
 }
 
 // rebuildStripe decodes and writes the missing blocks of one stripe.
@@ -120,7 +120,7 @@ func (o *rebuildOp) rebuildStripe(ctx context.Context, st *stripeFetch) error {
 	check, checkBlock, have := -1, []byte(nil), 0
 	g.mu.Lock()
 	for i := range g.shards {
-		r := st.findRead(i, st.hull, readArrived)
+		r := st.findRead(i, st.decodeSpan, readArrived)
 		switch {
 		case r == nil:
 		case have < g.layout.K:
@@ -183,7 +183,7 @@ func (o *rebuildOp) decodeInconsistentStripe(ctx context.Context, n int, rebuilt
 	g := o.g
 	st := g.newFetch(n, func(st *stripeFetch) {
 		st.quota = len(g.shards) - len(o.missing)
-		st.hull = span{0, st.size}
+		st.decodeSpan = span{0, st.size}
 	})
 	g.startFetch(st)
 	defer st.release()
@@ -196,7 +196,7 @@ func (o *rebuildOp) decodeInconsistentStripe(ctx context.Context, n int, rebuilt
 	blocks, have := make([][]byte, len(g.shards)), 0
 	g.mu.Lock()
 	for i := range blocks {
-		if r := st.findRead(i, st.hull, readArrived); r != nil {
+		if r := st.findRead(i, st.decodeSpan, readArrived); r != nil {
 			blocks[i] = r.bytes()
 			have++
 		}

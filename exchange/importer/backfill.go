@@ -16,7 +16,7 @@ import (
 
 // recountDelayFactor limits the time spent counting the versions whose data is still at the source.
 // If a count takes time t, the next count starts at least recountDelayFactor*t later.
-const countPauseFactor = 20
+const recountDelayFactor = 20
 
 // backfillBucket finishes the import of a bucket after clients have switched to this cluster. It
 // runs a verification if one was requested, and copies the data that is still at the source.
@@ -81,7 +81,7 @@ func (r *Remaining) IsEmpty() bool { return r != nil && r.Versions+r.Customer ==
 // waitForNextBackfill returns true if all data has been copied. Otherwise it waits until the next
 // backfill round is due and returns false.
 func (r *jobRunner) waitForNextBackfill(ctx context.Context, source string) (done bool) {
-	pause := max(r.i.cfg.PassInterval, countPauseFactor*r.countDuration)
+	pause := max(r.i.cfg.PassInterval, recountDelayFactor*r.countDuration)
 	r.countDuration = 0
 	moved, err := r.i.loadBucketStates(ctx, source)
 	if err != nil {

@@ -199,7 +199,7 @@ func TestSettingsRemovedAtSourceAreRemoved(t *testing.T) {
 	must(t, err)
 	for _, m := range waitForStatus(t, i, "the comparison", allVerified).BucketStates {
 		want := map[string]string{"plain": "tagging: the source has none"}[m.Bucket]
-		if got := strings.Join(m.DifferingSettings, ","); got != want || want != "" && !importer.IsLocalOnly(got) {
+		if got := strings.Join(m.DifferingSettings, ","); got != want || want != "" && !importer.IsLocalOnlyDifference(got) {
 			t.Errorf("%s differs in %q", m.Bucket, got)
 		}
 	}

@@ -195,7 +195,9 @@ func IsTargetDifference(difference string) bool {
 
 // IsLocalOnlyDifference reports whether an entry of BucketState.DifferingSettings describes a
 // setting that exists only in this cluster.
-func IsLocalOnly(difference string) bool { return strings.HasSuffix(difference, localOnlySuffix) }
+func IsLocalOnlyDifference(difference string) bool {
+	return strings.HasSuffix(difference, localOnlySuffix)
+}
 
 // IsQuotaDifference reports whether an entry of BucketState.DifferingSettings concerns the bucket
 // quota, which is managed by operators.

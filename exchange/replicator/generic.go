@@ -20,7 +20,7 @@ import (
 
 // headerSourceVersion is a user metadata header that holds the original version ID. It is set on
 // objects that are replicated to a store other than Holdfast.
-const headerVersion = "X-Amz-Meta-Holdfast-Version"
+const headerSourceVersion = "X-Amz-Meta-Holdfast-Version"
 
 // errNotNewest indicates that a version was skipped because the destination receives only the
 // newest version of each key.
@@ -96,7 +96,7 @@ func (p *Peer) syncTagsIfPresent(ctx context.Context, destBucket string, info *o
 
 // objectHeaders returns the headers that carry an object's attributes to a non-Holdfast store.
 func objectHeaders(info *object.Info) http.Header {
-	h, size := http.Header{}, len(headerVersion)+2*len(info.Identity)
+	h, size := http.Header{}, len(headerSourceVersion)+2*len(info.Identity)
 	for name, v := range info.Headers {
 		h.Set(name, v)
 	}
@@ -105,7 +105,7 @@ func objectHeaders(info *object.Info) http.Header {
 		size += len(name) + len(v)
 	}
 	if size <= object.MaxMetadata {
-		h.Set(headerVersion, info.Identity.String())
+		h.Set(headerSourceVersion, info.Identity.String())
 	}
 	if info.Tags != "" {
 		h.Set("X-Amz-Tagging", info.Tags)
@@ -133,7 +133,7 @@ func (p *Peer) destinationHasVersion(ctx context.Context, destBucket string, inf
 		return false, err
 	}
 	res.Body.Close()
-	if id := res.Header.Get(headerVersion); id != "" || info.DeleteMarker {
+	if id := res.Header.Get(headerSourceVersion); id != "" || info.DeleteMarker {
 		return id == info.Identity.String() && !info.DeleteMarker, nil
 	}
 	at, err := http.ParseTime(res.Header.Get("Last-Modified"))

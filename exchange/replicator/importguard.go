@@ -42,7 +42,7 @@ func (p *Peer) protectImportSource(ctx context.Context, destBucket string, info 
 	switch {
 	case err == nil:
 		res.Body.Close()
-		if res.Header.Get("Etag") != `"`+stub.ETag+`"` || res.Header.Get(headerVersion) == null.Identity.String() {
+		if res.Header.Get("Etag") != `"`+stub.ETag+`"` || res.Header.Get(headerSourceVersion) == null.Identity.String() {
 			return nil // the destination holds a different object, or a replica of the local version
 		}
 	case !errors.As(err, &s3Err) || errors.Is(err, client.ErrUnavailable):

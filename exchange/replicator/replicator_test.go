@@ -133,7 +133,7 @@ func newSitePair(t *testing.T, bidirectional bool) (a, b *site) {
 		runner, err := outbox.New(outbox.Config{Logger: log, Metadata: s.Meta, Groups: s, Receiver: s, AckInterval: 10 * time.Millisecond, MinBackoff: 10 * time.Millisecond, MaxBackoff: 50 * time.Millisecond})
 		must(t, err)
 		ctx, cancel := context.WithCancel(context.Background())
-		s.Meta.OnEvents(runner.Posted)
+		s.Meta.OnEvents(runner.NotifyApplied)
 		var work sync.WaitGroup
 		work.Go(func() { runner.Run(ctx) })
 		work.Go(func() { s.scanner.Run(ctx) })

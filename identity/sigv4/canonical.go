@@ -270,7 +270,7 @@ func dropUnsignedHash(h http.Header, a *auth) *Error {
 
 // listValuedHeaders contains the x-amz-* headers whose value is a list. Clients may repeat such a
 // header for each element of the list.
-var listHeaders = [...]string{"X-Amz-Trailer", "X-Amz-Object-Attributes", "X-Amz-Optional-Object-Attributes"}
+var listValuedHeaders = [...]string{"X-Amz-Trailer", "X-Amz-Object-Attributes", "X-Amz-Optional-Object-Attributes"}
 
 // checkRepeatedAmzHeaders rejects repeated x-amz-* headers. One header with the value "a,b" has the
 // same signature as two headers with the values "a" and "b". An intermediary could therefore
@@ -280,7 +280,7 @@ var listHeaders = [...]string{"X-Amz-Trailer", "X-Amz-Object-Attributes", "X-Amz
 // because the code that parses them rejects duplicates.
 func checkRepeatedAmzHeaders(h http.Header) *Error {
 	for name, values := range h {
-		if len(values) < 2 || !strings.HasPrefix(name, "X-Amz-") || slices.Contains(listHeaders[:], name) ||
+		if len(values) < 2 || !strings.HasPrefix(name, "X-Amz-") || slices.Contains(listValuedHeaders[:], name) ||
 			strings.HasPrefix(name, "X-Amz-Meta-") || strings.HasPrefix(name, "X-Amz-Checksum-") {
 			continue
 		}

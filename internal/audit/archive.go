@@ -76,7 +76,7 @@ func archiveFile(cfg Config, kind archiveKind, logID, path, nextPath string) (*E
 // copyLines appends the selected lines of the file at path to the archive. first is the file's
 // first line, and following is the first line of the next file.
 func (a *archive) copyLines(path string, first, following storedLine) (*Entry, error) {
-	skip, err := a.countCopiedLines(path, first)
+	skip, err := a.countProcessedLines(path, first)
 	if err != nil {
 		return nil, err
 	}
@@ -115,7 +115,7 @@ func (a *archive) copyLines(path string, first, following storedLine) (*Entry, e
 
 // countProcessedLines returns how many lines at the start of the file have already been processed.
 // The count is nonzero if an earlier attempt to archive the file was interrupted.
-func (a *archive) countCopiedLines(path string, first storedLine) (n int, err error) {
+func (a *archive) countProcessedLines(path string, first storedLine) (n int, err error) {
 	all, err := listLogFiles(a.cfg.Dir)
 	if err != nil {
 		return 0, err

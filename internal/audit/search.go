@@ -220,11 +220,11 @@ func (f *Filter) match(e *Entry) bool {
 	if f.Operation != "" && !strings.EqualFold(e.API.Name, f.Operation) || f.Changes && !e.Changes {
 		return false
 	}
-	return (f.User == "" || e.matchesUser(f.User)) && (f.matchTarget(e.API) || f.matchSource(e.API))
+	return (f.User == "" || e.matchesUser(f.User)) && (f.matchesTarget(e.API) || f.matchesSource(e.API))
 }
 
 // matchesTarget reports whether the request was addressed to the filter's bucket and key.
-func (f *Filter) matchTarget(api *API) bool {
+func (f *Filter) matchesTarget(api *API) bool {
 	if f.Bucket != "" && api.Bucket != f.Bucket {
 		return false
 	}
@@ -234,7 +234,7 @@ func (f *Filter) matchTarget(api *API) bool {
 // matchesSource reports whether the request was a copy from the filter's bucket and key. The
 // operation must be checked too, because release 0.3.0 also recorded a source for other requests if
 // they specified one.
-func (f *Filter) matchSource(api *API) bool {
+func (f *Filter) matchesSource(api *API) bool {
 	if api.Source == nil || api.Name != "CopyObject" && api.Name != "UploadPartCopy" {
 		return false
 	}

@@ -129,7 +129,7 @@ func (b *Budget) TryAcquire(n int64) bool {
 }
 
 // CanTryAcquire reports whether TryAcquire(n) would currently succeed.
-func (b *Budget) CanAcquire(n int64) bool {
+func (b *Budget) CanTryAcquire(n int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.hasSpare(n)

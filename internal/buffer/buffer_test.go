@@ -118,7 +118,7 @@ func misuseCases() map[string]struct {
 			firstOwner(b)
 			(*b)[5] = 1
 			var others []*[]byte
-			for range maxReturns {
+			for range maxQuarantineLen {
 				others = append(others, &[]byte{})
 				*others[len(others)-1] = New(Size(2 << 20))
 			}

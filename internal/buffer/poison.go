@@ -15,8 +15,8 @@ const (
 	// maxQuarantineLen and minQuarantineLen are the upper and lower limits on the number of freed
 	// buffers that are tracked per size class. maxQuarantineBytes limits the total size of the
 	// tracked buffers.
-	maxReturns, minReturns = 64, 4
-	maxQuarantineBytes     = 8 << 20
+	maxQuarantineLen, minQuarantineLen = 64, 4
+	maxQuarantineBytes                 = 8 << 20
 
 	stackDepth = 24
 )
@@ -175,12 +175,14 @@ func (b *freedBuffer) formatStack() string {
 // pool, and mask races that exist in production.
 type quarantine struct {
 	mu   sync.Mutex
-	ring [maxReturns]freedBuffer
+	ring [maxQuarantineLen]freedBuffer
 	last int // index of the most recent entry
 }
 
 // quarantineLen returns how many freed buffers of the given size are tracked.
-func quarantineLen(size int) int { return max(minReturns, min(maxReturns, maxQuarantineBytes/size)) }
+func quarantineLen(size int) int {
+	return max(minQuarantineLen, min(maxQuarantineLen, maxQuarantineBytes/size))
+}
 
 // push poisons a buffer and adds it to the quarantine. The oldest entry is removed and returned in
 // the evicted result. If the buffer is already in the quarantine, push leaves it untouched and
@@ -218,7 +220,7 @@ func (q *quarantine) pop() freedBuffer {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for i := range q.ring {
-		r := &q.ring[(q.last-i+maxReturns)%maxReturns]
+		r := &q.ring[(q.last-i+maxQuarantineLen)%maxQuarantineLen]
 		if r.isFree {
 			taken := *r
 			r.full, r.isFree = nil, false

@@ -79,8 +79,8 @@ const (
 	channelProtocol = "holdfast-channel/1"
 	// oldProtocol and oldTransferProtocol are the ALPN names of release 0.1.0. Clients offer
 	// oldProtocol so that the handshake can identify a peer that runs that release.
-	oldProtocol  = "h2"
-	oldTransfers = "holdfast-transfer/3"
+	oldProtocol         = "h2"
+	oldTransferProtocol = "holdfast-transfer/3"
 )
 
 // ClientHandshake implements credentials.TransportCredentials.
@@ -136,7 +136,7 @@ func (c *creds) handshake(ctx context.Context, raw net.Conn, newTLSConn func(net
 	)
 	cfg := c.identity.tlsConfig(func(n pki.PeerName) { name = n }, protocols)
 	cfg.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		old = slices.Equal(hello.SupportedProtos, []string{oldProtocol}) || slices.Equal(hello.SupportedProtos, []string{oldTransfers})
+		old = slices.Equal(hello.SupportedProtos, []string{oldProtocol}) || slices.Equal(hello.SupportedProtos, []string{oldTransferProtocol})
 		return nil, nil // Let crypto/tls reject the client, with an alert that the old release understands.
 	}
 	conn := newTLSConn(&handshakeConn{Conn: raw}, cfg)

@@ -35,7 +35,7 @@ func (c *cluster) describeProblems() string {
 		}
 	}
 	if s := c.status(); s != nil {
-		all = append(all, s.Trouble...)
+		all = append(all, s.Problems...)
 		for _, g := range s.Groups {
 			if len(g.Trouble) > 0 || g.Leader == "" {
 				all = append(all, fmt.Sprintf("group %d: %+v", g.Number, g))
@@ -89,7 +89,7 @@ func (c *cluster) verify() {
 		drives = append(drives, n.drives()...)
 	}
 	c.shutdown()
-	report, err := census.Take(context.Background(), census.Config{Drives: drives})
+	report, err := census.Verify(context.Background(), census.Config{Drives: drives})
 	if err != nil {
 		c.t.Error(err)
 		return

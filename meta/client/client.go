@@ -30,7 +30,7 @@ type Host interface {
 	Propose(ctx context.Context, group uint32, command []byte) (*metapb.Result, error)
 	Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error)
 	// ResolveOutcome determines the outcome of a proposal that failed with an UnknownOutcomeError.
-	ResolveOutcome(ctx context.Context, unknown *replica.UnknownError) (result *metapb.Result, known bool, err error)
+	ResolveOutcome(ctx context.Context, unknown *replica.UnknownOutcomeError) (result *metapb.Result, known bool, err error)
 	// IsFull reports whether the group's drives are too full to accept commands that add data.
 	IsFull(group uint32) bool
 	// LeaderChanged returns a channel that is closed the next time any leader changes.
@@ -148,7 +148,7 @@ func (c *Client) encode(p *proposal, newID bool) (err error) {
 // the outcome before it returns.
 func (c *Client) proposeOnce(ctx context.Context, p *proposal) (*metapb.Result, error) {
 	res, err := c.cfg.Host.Propose(ctx, p.group, p.data)
-	var u *replica.UnknownError
+	var u *replica.UnknownOutcomeError
 	if !errors.As(err, &u) {
 		return res, err
 	}

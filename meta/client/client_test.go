@@ -19,7 +19,7 @@ import (
 type fakeHost struct {
 	mu       sync.Mutex
 	propose  func(n int, command []byte) (*metapb.Result, error)
-	outcome  func(u *replica.UnknownError) (*metapb.Result, bool, error)
+	outcome  func(u *replica.UnknownOutcomeError) (*metapb.Result, bool, error)
 	query    func(n int, group uint32) (*metapb.Answer, error)
 	proposed [][]byte
 	queries  int
@@ -53,7 +53,7 @@ func (f *fakeHost) Query(ctx context.Context, group uint32, _ *metapb.Query) (*m
 	return f.query(n, group)
 }
 
-func (f *fakeHost) ResolveOutcome(_ context.Context, u *replica.UnknownError) (*metapb.Result, bool, error) {
+func (f *fakeHost) ResolveOutcome(_ context.Context, u *replica.UnknownOutcomeError) (*metapb.Result, bool, error) {
 	return f.outcome(u)
 }
 
@@ -96,17 +96,21 @@ func TestRejectedCommandIsRetriedUnchanged(t *testing.T) {
 }
 
 func TestUnknownOutcomeResolution(t *testing.T) {
-	lost := &replica.UnknownError{Group: 1, Index: 7, Term: 2}
+	lost := &replica.UnknownOutcomeError{Group: 1, Index: 7, Term: 2}
 	for name, c := range map[string]struct {
-		outcome  func(u *replica.UnknownError) (*metapb.Result, bool, error)
+		outcome  func(u *replica.UnknownOutcomeError) (*metapb.Result, bool, error)
 		attempts int
 		want     kind.Kind
 	}{
-		"applied":     {func(*replica.UnknownError) (*metapb.Result, bool, error) { return &metapb.Result{}, true, nil }, 1, 0},
-		"not applied": {func(*replica.UnknownError) (*metapb.Result, bool, error) { return nil, true, nil }, 2, 0},
-		"unknown":     {func(*replica.UnknownError) (*metapb.Result, bool, error) { return nil, false, nil }, 1, kind.Unavailable},
-		"no leader":   {func(*replica.UnknownError) (*metapb.Result, bool, error) { return nil, false, replica.ErrNotLeader }, 1, kind.Unavailable},
-		"overloaded":  {func(*replica.UnknownError) (*metapb.Result, bool, error) { return nil, false, replica.ErrOverloaded }, 1, kind.Unavailable},
+		"applied":     {func(*replica.UnknownOutcomeError) (*metapb.Result, bool, error) { return &metapb.Result{}, true, nil }, 1, 0},
+		"not applied": {func(*replica.UnknownOutcomeError) (*metapb.Result, bool, error) { return nil, true, nil }, 2, 0},
+		"unknown":     {func(*replica.UnknownOutcomeError) (*metapb.Result, bool, error) { return nil, false, nil }, 1, kind.Unavailable},
+		"no leader": {func(*replica.UnknownOutcomeError) (*metapb.Result, bool, error) {
+			return nil, false, replica.ErrNotLeader
+		}, 1, kind.Unavailable},
+		"overloaded": {func(*replica.UnknownOutcomeError) (*metapb.Result, bool, error) {
+			return nil, false, replica.ErrOverloaded
+		}, 1, kind.Unavailable},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -154,11 +154,11 @@ func (a *applier) removeVersion(cur, target *metapb.Current) error {
 		return err
 	}
 	if next == nil {
-		a.countCurrentChange(cur, nil)
+		a.updateObjectCount(cur, nil)
 		return a.s.Delete(a.current)
 	}
 	c := currentFromManifest(next, more)
-	a.countCurrentChange(cur, c)
+	a.updateObjectCount(cur, c)
 	if err := a.unindexNoncurrent(next); err != nil {
 		return err
 	}

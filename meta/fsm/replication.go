@@ -13,7 +13,7 @@ import (
 const (
 	// maxReplicationTargets is the maximum number of replication targets per version. It equals the
 	// maximum number of rules per bucket.
-	maxStores = 1000
+	maxReplicationTargets = 1000
 	// replicationCompleted is the S3 replication status of a version that has been replicated.
 	replicationCompleted = "COMPLETED"
 )

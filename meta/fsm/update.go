@@ -88,7 +88,7 @@ func checkUpdate(c *metapb.UpdateVersion) error {
 	if n := len(c.VersionId); n != 0 && (n != id.Size || c.NullVersion) {
 		return reject(kind.InvalidArgument, "specify either a 16-byte version ID or the null version")
 	}
-	if len(c.GetReplication()) > maxNameLen || len(c.Store) > maxNameLen || len(c.ReplicationError) > maxNameLen || len(c.Stores) > maxStores {
+	if len(c.GetReplication()) > maxNameLen || len(c.Store) > maxNameLen || len(c.ReplicationError) > maxNameLen || len(c.Stores) > maxReplicationTargets {
 		return reject(kind.InvalidArgument, "the replication status is too long")
 	}
 	return checkRetention(c.Retention)

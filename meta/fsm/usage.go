@@ -39,7 +39,7 @@ func (a *applier) countVersion(c *metapb.Current, sign int64) {
 
 // updateObjectCount adjusts the object count when next replaces cur as a key's current version.
 // Either argument may be nil.
-func (a *applier) countCurrentChange(cur, next *metapb.Current) {
+func (a *applier) updateObjectCount(cur, next *metapb.Current) {
 	if cur != nil && !cur.DeleteMarker {
 		a.updateUsage(cur, func(d *usageDelta) { d.objects-- })
 	}

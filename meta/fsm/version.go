@@ -179,7 +179,7 @@ func (a *applier) putCurrent(cur *metapb.Current, write *versionWrite, versionin
 	}
 	c := currentFromManifest(m, older)
 	a.countVersion(c, 1)
-	a.countCurrentChange(cur, c)
+	a.updateObjectCount(cur, c)
 	if err := a.writeVersionRecords(a.index, values); err != nil {
 		return err
 	}

@@ -176,7 +176,7 @@ func TestRemoveDriveCompletesPendingRequests(t *testing.T) {
 		for i := range 50 {
 			wg.Go(func() {
 				_, err := h.Propose(t.Context(), 1, mustMarshal(putCommand(fmt.Sprint(i), "v")))
-				var u *replica.UnknownError
+				var u *replica.UnknownOutcomeError
 				if err != nil && !errors.As(err, &u) && !kind.Is(err, kind.NotLeader) {
 					t.Errorf("propose: %v", err)
 				}

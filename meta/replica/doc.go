@@ -37,7 +37,7 @@
 //  7. Every request completes exactly once. If the leader steps down, the term changes, the loop or
 //     the host stops, or a queue is full, the caller gets an error that indicates whether the
 //     request can still take effect. Host.ResolveOutcome resolves the uncertain cases (see
-//     UnknownError).
+//     UnknownOutcomeError).
 //  8. Every queue is bounded: the inbox (maxPending, maxQueuedBytes), the uncommitted tail,
 //     messages and bytes in flight, cached entries (CacheBytes) and entries in the log
 //     (KeepEntries, LogBytes).

@@ -350,7 +350,7 @@ func TestRequestsFailWithoutQuorum(t *testing.T) {
 		s.isolate(at)
 		start := time.Now()
 		_, err := lead.Propose(t.Context(), 1, mustMarshal(putCommand("k", "v")))
-		var u *replica.UnknownError
+		var u *replica.UnknownOutcomeError
 		if !errors.As(err, &u) {
 			t.Errorf("a proposal without a quorum: %v", err)
 		}

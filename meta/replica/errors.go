@@ -26,7 +26,7 @@ var (
 // UnknownOutcomeError indicates that a proposal may or may not have been committed, because the
 // leader changed or its drive failed while the proposal was in flight. Host.ResolveOutcome can look
 // up the proposal by its log index, or by its request ID if Index is 0.
-type UnknownError struct {
+type UnknownOutcomeError struct {
 	Group uint32
 	// Index is the log index of the proposal, or 0 if unknown.
 	Index uint64
@@ -40,15 +40,15 @@ type UnknownError struct {
 }
 
 // isTraceable reports whether e has enough information to look up the command.
-func (e *UnknownError) isTraceable() bool {
+func (e *UnknownOutcomeError) isTraceable() bool {
 	return e.Index != 0 || e.Term != 0 && len(e.Request) == id.Size
 }
 
-func (e *UnknownError) Error() string {
+func (e *UnknownOutcomeError) Error() string {
 	return fmt.Sprintf("the outcome of a change to group %d is unknown", e.Group)
 }
 
 // Unwrap returns an error of kind Unavailable.
-func (e *UnknownError) Unwrap() error {
+func (e *UnknownOutcomeError) Unwrap() error {
 	return &kind.Error{Kind: kind.Unavailable, Message: "leader changed"}
 }

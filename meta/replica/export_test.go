@@ -94,7 +94,7 @@ func (h *Host) PendingRemovalChecks(group uint32, drive id.Drive) int {
 }
 
 // PrescanSampleRate is the number of deletions per prescan.
-const PrescanSampleRate = prescanSampleRate
+const PrescanSampleRate = deletionsPerPrescan
 
 // CheckSummary verifies that a raft log summary matches the result of replaying the log.
 func CheckSummary(summary []byte, replay func(Replay) error) error {

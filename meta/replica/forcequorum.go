@@ -97,7 +97,7 @@ func (l *loop) forceQuorum(group uint32, lost []id.Drive, flushed chan<- error) 
 
 // votesOnBehalfOf reports whether r votes on behalf of raftID, that is, whether raftID is a lost
 // member or the placeholder for one.
-func (r *replica) votesOnBehalfOf(raftID uint64) bool { _, yes := r.lostMembers[raftID]; return yes }
+func (r *replica) votesOnBehalfOf(raftID uint64) bool { _, ok := r.lostMembers[raftID]; return ok }
 
 // replayAsLostMembers duplicates the replica's own vote or acknowledgment for each lost member. It
 // passes each copy to Raft as if that member had sent it.

@@ -54,7 +54,7 @@ func TestHaltedReplicaFailsPendingProposals(t *testing.T) {
 		close(goOn)
 		for range 4 {
 			err := <-answers
-			if u := (*replica.UnknownError)(nil); !errors.As(err, &u) || u.Index == 0 {
+			if u := (*replica.UnknownOutcomeError)(nil); !errors.As(err, &u) || u.Index == 0 {
 				t.Errorf("got %v, want an UnknownError with an index", err)
 			}
 		}

@@ -18,7 +18,7 @@ import (
 const (
 	// deletionsPerPrescan is the number of deletions in a group that trigger one prescan. A prescan
 	// costs a few short listings.
-	prescanSampleRate = 16
+	deletionsPerPrescan = 16
 	// prescanIdleFactor sets the pause after each scan, as a multiple of the time that the scan
 	// took. The pause limits the cost of long scans, which occur when clients delete keys in many
 	// parts of a bucket concurrently.
@@ -28,7 +28,7 @@ const (
 	maxQueuedPrescans = 64
 	// maxRunsPerBucket limits how many runs of consecutive deleted keys are tracked in one bucket.
 	// There is about one run for each client that is deleting objects.
-	maxScanStarts = 64
+	maxRunsPerBucket = 64
 	// maxTrackedBuckets is the maximum number of buckets whose deletions are tracked. A bucket
 	// counts once for each group.
 	maxTrackedBuckets = 128
@@ -65,7 +65,7 @@ func (a *applier) sampleDeletion(r *replica, cmd *metapb.Command) {
 	if d := &r.firstDeleted; d.bucket != string(cmd.Bucket) || cmd.Key < d.key {
 		*d, r.firstIsNew = deletion{r.group, string(cmd.Bucket), cmd.Key}, true
 	}
-	if r.deletions++; r.deletions%prescanSampleRate != 0 {
+	if r.deletions++; r.deletions%deletionsPerPrescan != 0 {
 		return
 	}
 	if lead := a.l.host.localLeader(r.group); lead != nil && lead.r == r {
@@ -129,7 +129,7 @@ func (h *Host) prescanDeletion(d deletion) {
 		}
 	}
 	if !found {
-		if len(t.starts) >= maxScanStarts { // a scan from the first run rediscovers the others
+		if len(t.starts) >= maxRunsPerBucket { // a scan from the first run rediscovers the others
 			t.starts = t.starts[:1]
 			n = min(n, 1)
 		}

@@ -165,7 +165,7 @@ func (l *loop) viewRange(r *replica, f func(fsm.Reader) error) error {
 // ResolveOutcome determines the outcome of a proposal that failed with an UnknownOutcomeError. If
 // the command was applied, ResolveOutcome returns its result. If the command can never take effect,
 // known is true and the result is nil. If the proposal is too old to trace, known is false.
-func (h *Host) ResolveOutcome(ctx context.Context, unknown *UnknownError) (result *metapb.Result, known bool, err error) {
+func (h *Host) ResolveOutcome(ctx context.Context, unknown *UnknownOutcomeError) (result *metapb.Result, known bool, err error) {
 	if !unknown.isTraceable() {
 		return nil, false, nil
 	}

@@ -39,7 +39,7 @@ func (p *proposal) fail(err error) { p.finish(proposalResult{err: err}) }
 
 // failUnknown fails the proposal with an UnknownOutcomeError.
 func (p *proposal) failUnknown() {
-	u := &UnknownError{Group: p.group, Index: p.at.index, Term: p.at.term, After: p.after}
+	u := &UnknownOutcomeError{Group: p.group, Index: p.at.index, Term: p.at.term, After: p.after}
 	if u.Index == 0 {
 		u.Term = p.term
 	}

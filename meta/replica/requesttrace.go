@@ -48,7 +48,7 @@ func (r fencedRequests) containsCommand(command []byte) bool {
 }
 
 // resolveByRequestID implements ResolveOutcome for a command whose log index is unknown.
-func (h *Host) resolveByRequestID(ctx context.Context, u *UnknownError) (result *metapb.Result, known bool, err error) {
+func (h *Host) resolveByRequestID(ctx context.Context, u *UnknownOutcomeError) (result *metapb.Result, known bool, err error) {
 	request := requestID(u.Request)
 	if lead := h.localLeader(u.Group); lead != nil && lead.term == u.Term {
 		fenced, _ := runOnLoop(ctx, lead.l, func(*loop) bool { return lead.r.fenceRequest(lead.term, request) })

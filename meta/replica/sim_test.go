@@ -299,7 +299,7 @@ func (r simRouter) Query(ctx context.Context, group uint32, q *metapb.Query) (a 
 	return a, err
 }
 
-func (r simRouter) ResolveOutcome(ctx context.Context, u *replica.UnknownError) (res *metapb.Result, known bool, err error) {
+func (r simRouter) ResolveOutcome(ctx context.Context, u *replica.UnknownOutcomeError) (res *metapb.Result, known bool, err error) {
 	err = r.tryHosts(func(h *replica.Host) (err error) {
 		res, known, err = h.ResolveOutcome(ctx, u)
 		return err

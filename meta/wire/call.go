@@ -91,7 +91,7 @@ const (
 	statusOK         status = 0
 	statusNotLeader  status = 1 // The request had no effect. The payload is the leader's drive ID, if known.
 	statusOverloaded status = 2 // The request had no effect.
-	statusUnknown    status = 3 // The request may have taken effect. See encodeUnknownError for the payload.
+	statusUnknown    status = 3 // The request may have taken effect. See encodeUnknownOutcomeError for the payload.
 	statusError      status = 4 // The payload is the error kind (u16) and the error message.
 	statusKeepalive  status = 5 // A keepalive that acknowledges all requests up to the given request number.
 )
@@ -171,7 +171,7 @@ func (r *response) err() error {
 		return replica.ErrOverloaded
 	case statusUnknown:
 		d := newDecoder(r.payload)
-		return &replica.UnknownError{Group: r.group, Index: d.Uint64(), Term: d.Uint64(), After: d.Uint64()}
+		return &replica.UnknownOutcomeError{Group: r.group, Index: d.Uint64(), Term: d.Uint64(), After: d.Uint64()}
 	case statusError:
 		d := newDecoder(r.payload)
 		k := kind.Kind(d.Uint16())
@@ -192,7 +192,7 @@ func encodeError(err error) []byte {
 }
 
 // encodeUnknownOutcomeError encodes the fields needed to look up a command with an unknown outcome.
-func encodeUnknownError(unknown *replica.UnknownError) []byte {
+func encodeUnknownOutcomeError(unknown *replica.UnknownOutcomeError) []byte {
 	buf := make([]byte, 0, 3*8+len(unknown.Request))
 	for _, v := range [...]uint64{unknown.Index, unknown.Term, unknown.After} {
 		buf = binary.LittleEndian.AppendUint64(buf, v)
@@ -200,9 +200,9 @@ func encodeUnknownError(unknown *replica.UnknownError) []byte {
 	return append(buf, unknown.Request...)
 }
 
-func decodeUnknownError(group uint32, payload []byte) *replica.UnknownError {
+func decodeUnknownOutcomeError(group uint32, payload []byte) *replica.UnknownOutcomeError {
 	d := newDecoder(payload)
-	u := &replica.UnknownError{Group: group, Index: d.Uint64(), Term: d.Uint64(), After: d.Uint64()}
+	u := &replica.UnknownOutcomeError{Group: group, Index: d.Uint64(), Term: d.Uint64(), After: d.Uint64()}
 	if !d.Bad {
 		u.Request = bytes.Clone(payload[d.Off:])
 	}

@@ -17,7 +17,7 @@
 //  1. Transport.Send never blocks and may drop messages. Each peerQueue has a size limit and drops
 //     its oldest messages first. One goroutine per queue sends everything that is waiting.
 //  2. A request may have taken effect once it is in a frame, but not before. A command without a
-//     response has an unknown outcome (*replica.UnknownError), and this package does not resend it.
+//     response has an unknown outcome (*replica.UnknownOutcomeError), and this package does not resend it.
 //     Queries are retried on another node. If the leader's term is known, a command is bound to
 //     that term, so that the next leader can determine its outcome.
 //  3. Requests and responses have no dedicated writer goroutine. A goroutine with something to send

@@ -257,7 +257,7 @@ func TestLeaderRejectsCommandReportedAsNotApplied(t *testing.T) {
 		term, committed := c.nodes[c.waitForLeader(1)].host.LeaderState(1)
 		late := putCommand("a", "late")
 		late.RequestId = []byte("0123456789abcdef")
-		u := &replica.UnknownError{Group: 1, Term: term, After: committed, Request: late.RequestId}
+		u := &replica.UnknownOutcomeError{Group: 1, Term: term, After: committed, Request: late.RequestId}
 		if res, known, err := front.router.ResolveOutcome(t.Context(), u); err != nil || !known || res != nil {
 			t.Fatalf("outcome before the command arrives: %v, %v, %v", res, known, err)
 		}
@@ -342,17 +342,17 @@ func TestOutcomeIsResolvedAfterTermEnds(t *testing.T) {
 		// Look up an unused index, first in the current term and then in an earlier one.
 		lead := c.nodes[c.waitForLeader(1)]
 		term := lead.host.Status(t.Context()).Groups[1].Term
-		if _, known, err := front.router.ResolveOutcome(t.Context(), &replica.UnknownError{Group: 1, Index: 1 << 40, Term: term}); !kind.Is(err, kind.NotLeader) {
+		if _, known, err := front.router.ResolveOutcome(t.Context(), &replica.UnknownOutcomeError{Group: 1, Index: 1 << 40, Term: term}); !kind.Is(err, kind.NotLeader) {
 			t.Errorf("the term is not over: %v, %v", known, err)
 		}
 		eventually(t, "outcome", func() error {
-			res, known, err := front.router.ResolveOutcome(t.Context(), &replica.UnknownError{Group: 1, Index: 1 << 40, Term: term - 1})
+			res, known, err := front.router.ResolveOutcome(t.Context(), &replica.UnknownOutcomeError{Group: 1, Index: 1 << 40, Term: term - 1})
 			if err == nil && (!known || res != nil) {
 				t.Errorf("%v, %v", res, known)
 			}
 			return err
 		})
-		if _, known, err := front.router.ResolveOutcome(t.Context(), &replica.UnknownError{Group: 1}); err != nil || known {
+		if _, known, err := front.router.ResolveOutcome(t.Context(), &replica.UnknownOutcomeError{Group: 1}); err != nil || known {
 			t.Errorf("outcome without an index or term: %v, %v", known, err)
 		}
 	})

@@ -130,7 +130,7 @@ func TestRequestResponseRoundTrip(t *testing.T) {
 	if err := decodeRequests(frame, func(r request) { got = append(got, r) }); err != nil || !reflect.DeepEqual(got, requests) {
 		t.Errorf("%+v, %v", got, err)
 	}
-	answers := []response{{number: 1, status: statusUnknown, full: true, group: 3, payload: encodeUnknownError(&replica.UnknownError{Index: 5, Term: 6, After: 4})}, {number: 2, leaderState: leaderState{7, 8}, payload: []byte{}}}
+	answers := []response{{number: 1, status: statusUnknown, full: true, group: 3, payload: encodeUnknownOutcomeError(&replica.UnknownOutcomeError{Index: 5, Term: 6, After: 4})}, {number: 2, leaderState: leaderState{7, 8}, payload: []byte{}}}
 	frame = []byte{frameVersion}
 	for _, a := range answers {
 		frame = a.append(frame)
@@ -145,7 +145,7 @@ func TestRequestResponseRoundTrip(t *testing.T) {
 }
 
 func TestResponseStatusToError(t *testing.T) {
-	if err := (&response{status: statusUnknown, group: 4, payload: encodeUnknownError(&replica.UnknownError{Index: 5, Term: 6, After: 4})}).err(); !reflect.DeepEqual(err, &replica.UnknownError{Group: 4, Index: 5, Term: 6, After: 4}) {
+	if err := (&response{status: statusUnknown, group: 4, payload: encodeUnknownOutcomeError(&replica.UnknownOutcomeError{Index: 5, Term: 6, After: 4})}).err(); !reflect.DeepEqual(err, &replica.UnknownOutcomeError{Group: 4, Index: 5, Term: 6, After: 4}) {
 		t.Error(err)
 	}
 	if err := (&response{status: statusOverloaded}).err(); err != replica.ErrOverloaded {

@@ -175,7 +175,7 @@ func (r *Router) IsFull(group uint32) bool {
 
 // Propose makes one attempt to propose a command to the group's leader. If the error is
 // replica.ErrOverloaded or of kind NotLeader, the command had no effect. If it is a
-// *replica.UnknownError or a context error, the command may have been applied.
+// *replica.UnknownOutcomeError or a context error, the command may have been applied.
 func (r *Router) Propose(ctx context.Context, group uint32, command []byte) (*metapb.Result, error) {
 	res, err := r.host.Propose(ctx, group, command)
 	if !kind.Is(err, kind.NotLeader) {
@@ -190,7 +190,7 @@ func (r *Router) Propose(ctx context.Context, group uint32, command []byte) (*me
 	}
 	res = &metapb.Result{}
 	if err := proto.Unmarshal(a.payload, res); err != nil { // the command was applied, but its result is lost
-		return nil, &replica.UnknownError{Group: group}
+		return nil, &replica.UnknownOutcomeError{Group: group}
 	}
 	return res, nil
 }
@@ -221,12 +221,12 @@ func decodeAnswer(payload []byte) (*metapb.Answer, error) {
 }
 
 // ResolveOutcome asks the current leader for the outcome of a proposal.
-func (r *Router) ResolveOutcome(ctx context.Context, unknown *replica.UnknownError) (result *metapb.Result, known bool, err error) {
+func (r *Router) ResolveOutcome(ctx context.Context, unknown *replica.UnknownOutcomeError) (result *metapb.Result, known bool, err error) {
 	result, known, err = r.host.ResolveOutcome(ctx, unknown)
 	if !kind.Is(err, kind.NotLeader) {
 		return result, known, err
 	}
-	a, err := r.callLeader(ctx, request{op: opOutcome, group: unknown.Group, payload: encodeUnknownError(unknown)})
+	a, err := r.callLeader(ctx, request{op: opOutcome, group: unknown.Group, payload: encodeUnknownOutcomeError(unknown)})
 	if err != nil {
 		return nil, false, err
 	}
@@ -280,9 +280,9 @@ func (r *Router) callLeader(ctx context.Context, req request) (response, error) 
 // bindToTerm restricts a command to the leader's current term, so that another node can determine
 // the outcome if the response is lost. It returns req unchanged if req is not a command or the term
 // is unknown. The second result is the error to report if the response is lost.
-func (r *Router) bindToTerm(peer *peerClient, req request) (request, *replica.UnknownError) {
+func (r *Router) bindToTerm(peer *peerClient, req request) (request, *replica.UnknownOutcomeError) {
 	s := &r.routes[req.group]
-	lost := &replica.UnknownError{Group: req.group}
+	lost := &replica.UnknownOutcomeError{Group: req.group}
 	if l := s.leader.Load(); req.op == opPropose && l != nil && l.address == peer.address && l.term != 0 {
 		lost.Term = l.term
 		if p := s.committed.Load(); p != nil {
@@ -296,7 +296,7 @@ func (r *Router) bindToTerm(peer *peerClient, req request) (request, *replica.Un
 
 // handleNoResponse returns the error to report for a request that got no response. It returns nil
 // if the request can be retried on another node.
-func (r *Router) handleNoResponse(ctx context.Context, peer *peerClient, req *request, unknownErr *replica.UnknownError, err error) error {
+func (r *Router) handleNoResponse(ctx context.Context, peer *peerClient, req *request, unknownErr *replica.UnknownOutcomeError, err error) error {
 	switch {
 	case errors.Is(err, replica.ErrOverloaded):
 		return replica.ErrOverloaded

@@ -25,7 +25,7 @@ type Host interface {
 	ProposeInTerm(ctx context.Context, group uint32, term uint64, command []byte) (*metapb.Result, error)
 	LeaderState(group uint32) (term, committed uint64)
 	Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error)
-	ResolveOutcome(ctx context.Context, unknown *replica.UnknownError) (result *metapb.Result, known bool, err error)
+	ResolveOutcome(ctx context.Context, unknown *replica.UnknownOutcomeError) (result *metapb.Result, known bool, err error)
 	IsFull(group uint32) bool
 	LeaderChanged() <-chan struct{}
 	IsLeader(group uint32) bool
@@ -172,7 +172,7 @@ func (s *Service) dispatch(ctx context.Context, r *request) ([]byte, error) {
 		}
 		return s.runQuery(ctx, r.group, q)
 	case opOutcome:
-		res, known, err := h.ResolveOutcome(ctx, decodeUnknownError(r.group, r.payload))
+		res, known, err := h.ResolveOutcome(ctx, decodeUnknownOutcomeError(r.group, r.payload))
 		if err != nil {
 			return nil, err
 		}
@@ -216,10 +216,10 @@ func (s *Service) runQuery(ctx context.Context, group uint32, q *metapb.Query) (
 
 // setError sets the status and payload of a response from err.
 func (s *Service) setError(resp *response, err error) {
-	var u *replica.UnknownError
+	var u *replica.UnknownOutcomeError
 	switch {
 	case errors.As(err, &u):
-		resp.status, resp.payload = statusUnknown, encodeUnknownError(u)
+		resp.status, resp.payload = statusUnknown, encodeUnknownOutcomeError(u)
 	case kind.Is(err, kind.NotLeader):
 		resp.status = statusNotLeader
 		if drive, ok := s.cfg.Host.LeaderHint(resp.group); ok {

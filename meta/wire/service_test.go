@@ -79,7 +79,7 @@ func TestReplicaErrorToStatus(t *testing.T) {
 	}
 	for want, in := range map[status]error{
 		statusNotLeader: replica.ErrReadLost, statusOverloaded: replica.ErrOverloaded,
-		statusUnknown: &replica.UnknownError{Index: 1, Term: 2}, statusError: context.DeadlineExceeded,
+		statusUnknown: &replica.UnknownOutcomeError{Index: 1, Term: 2}, statusError: context.DeadlineExceeded,
 	} {
 		var a response
 		if s.setError(&a, in); a.status != want {

@@ -39,7 +39,7 @@ const unreachableIndex = 1 << 62
 func (r *Router) waitForLeader(ctx context.Context, group uint32) error {
 	for {
 		changed := r.LeaderChanged()
-		_, _, err := r.ResolveOutcome(ctx, &replica.UnknownError{Group: group, Index: unreachableIndex})
+		_, _, err := r.ResolveOutcome(ctx, &replica.UnknownOutcomeError{Group: group, Index: unreachableIndex})
 		if err == nil || !kind.Is(err, kind.NotLeader) && !kind.Is(err, kind.Unavailable) {
 			return err
 		}

@@ -60,7 +60,7 @@ func (s *sharedSpace) statfs(call vfs.Call) vfs.Fault {
 // Releases up to 0.3.0 had no ballast, and served reads and deletions down to half the reserve.
 func TestFullDrivesWorkWithoutBallast(t *testing.T) {
 	t.Parallel()
-	for _, free := range []int64{minReserve, minReserve/tablesReserveDivisor + 1<<20} {
+	for _, free := range []int64{minReserve, minReserve/minFreeDivisor + 1<<20} {
 		t.Run(fmt.Sprint(free>>20, "MiB"), func(t *testing.T) {
 			t.Parallel()
 			var space sharedSpace

@@ -91,7 +91,7 @@
 // use the reserve. Space for an accepted shard is set aside until it is written, but the write
 // fails with kind.Full if other writers have used a quarter of the reserve. Once half of the
 // reserve is used, for example by another process, the drive goes offline so that Badger never runs
-// out of space (reserve.go), and calls Config.OnCorruption. The same happens if the Raft log cannot
+// out of space (reserve.go), and calls Config.OnReopenNeeded. The same happens if the Raft log cannot
 // store a record for lack of space. The drive can be reopened without data loss when space is
 // available.
 //

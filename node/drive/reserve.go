@@ -18,17 +18,17 @@ import (
 const (
 	// minFreeDivisor requires half of the reserve to stay free, so that Badger can write its
 	// tables.
-	tablesReserveDivisor = 2
+	minFreeDivisor = 2
 	// compactionReserveDivisor makes compactions leave a quarter of the reserve free.
 	compactionReserveDivisor = 4
 	// compactingMinFreeDivisor replaces minFreeDivisor during a compaction, when only an eighth of
 	// the reserve must stay free. This keeps the drive from going offline just before the
 	// compaction frees space.
-	compactingTablesReserveDivisor = 8
+	compactingMinFreeDivisor = 8
 	// writeOverdraftDivisor lets shard writes that have already started use a quarter of the
 	// reserve. This is needed because a growing log, or another drive on the same file system, can
 	// take the space that was set aside for them.
-	blocksReserveDivisor = 4
+	writeOverdraftDivisor = 4
 	// spaceCheckMaxAge is how long a measurement of the free space may be reused.
 	spaceCheckMaxAge = 20 * time.Millisecond
 	// spacePollInterval is how often WaitForSpace checks the free space.
@@ -38,9 +38,9 @@ const (
 // checkSpace returns an error if there is not enough free space for Badger's tables.
 func (d *Drive) checkSpace() error {
 	if d.compactions != nil && d.compactions.Active() {
-		return d.requireFreeBytes(d.space.reserve / compactingTablesReserveDivisor)
+		return d.requireFreeBytes(d.space.reserve / compactingMinFreeDivisor)
 	}
-	return d.requireFreeBytes(d.space.reserve / tablesReserveDivisor)
+	return d.requireFreeBytes(d.space.reserve / minFreeDivisor)
 }
 
 // checkSpaceForOpen is like checkSpace, but deletes unused tables if free space is low. An
@@ -68,7 +68,7 @@ func (d *Drive) checkSpaceForCompaction(n int64) error {
 func (d *Drive) ballastFits(n int64, refill bool) bool {
 	free, _ := d.space.freeBytes(0) // on error, free is the last known value
 	if refill {
-		return free-n >= d.space.reserve-d.space.reserve/blocksReserveDivisor
+		return free-n >= d.space.reserve-d.space.reserve/writeOverdraftDivisor
 	}
 	return free-n >= d.space.resumeThreshold()
 }
@@ -93,7 +93,7 @@ func (d *Drive) spareSpace() (bytes int64, lowOnSpace bool) {
 // Shard writes alone must never take the drive offline, because an offline drive cannot process the
 // deletions that would free space.
 func (d *Drive) checkSpaceForBlock() error {
-	return d.requireFreeBytes(d.space.reserve - d.space.reserve/blocksReserveDivisor)
+	return d.requireFreeBytes(d.space.reserve - d.space.reserve/writeOverdraftDivisor)
 }
 
 // requireFreeBytes returns a kind.Full error if fewer than minFree bytes are free.
@@ -121,7 +121,7 @@ func (d *Drive) failIfLowOnSpace() error {
 // failIfNoSpaceToClose is like failIfLowOnSpace, but does not lower the threshold for a running
 // compaction. Once the database is closing, compactions no longer wait for space.
 func (d *Drive) failIfNoSpaceToClose() error {
-	if err := d.requireFreeBytes(d.space.reserve / tablesReserveDivisor); err != nil {
+	if err := d.requireFreeBytes(d.space.reserve / minFreeDivisor); err != nil {
 		d.Fail(err)
 		return err
 	}

@@ -22,7 +22,7 @@ const (
 	statfsTimeout = 100 * time.Millisecond
 	// resumeMarginDivisor sets the margin above the reserve to a quarter of the reserve. A full
 	// drive accepts shards again only when both the reserve and this margin are free.
-	hysteresisReserveDivisor = 4
+	resumeMarginDivisor = 4
 )
 
 // spaceTracker tracks the free space of a drive's file system.
@@ -163,7 +163,7 @@ func (s *spaceTracker) invalidate() {
 }
 
 // resumeThreshold returns the free space at which a full drive accepts shards again.
-func (s *spaceTracker) resumeThreshold() int64 { return s.reserve + s.reserve/hysteresisReserveDivisor }
+func (s *spaceTracker) resumeThreshold() int64 { return s.reserve + s.reserve/resumeMarginDivisor }
 
 // readOnly reports whether free space has fallen below the reserve and has not yet recovered to
 // resumeThreshold. The gap between the two thresholds keeps the state from flapping with each write

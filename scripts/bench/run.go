@@ -32,7 +32,7 @@ type bench struct {
 
 // setupConnections is the number of connections used to create and delete objects between
 // measurements.
-const loaders = 8
+const setupConnections = 8
 
 // The servers are considered idle when their total CPU usage is below idleCores cores.
 const idleCores = 0.15
@@ -120,7 +120,7 @@ func (b *bench) populateBucket(ctx context.Context, t *target) error {
 		}
 		done[k.keyPrefix()] = true
 		var next atomic.Int64
-		err := b.runParallel(t, loaders, func(c *conn) error {
+		err := b.runParallel(t, setupConnections, func(c *conn) error {
 			w := b.newWorker(k, c, "")
 			for ctx.Err() == nil {
 				n := int(next.Add(1)) - 1
@@ -333,7 +333,7 @@ func (b *bench) deletePuts(t *target, workers []*worker) error {
 func (b *bench) deleteKeys(t *target, keys []string) error {
 	const batch = 1000
 	var next atomic.Int64
-	return b.runParallel(t, min(loaders, len(keys)/batch+1), func(c *conn) error {
+	return b.runParallel(t, min(setupConnections, len(keys)/batch+1), func(c *conn) error {
 		for {
 			at := int(next.Add(1)-1) * batch
 			if at >= len(keys) {

@@ -17,7 +17,7 @@ func censusMain(drives []string) error {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	report, err := census.Take(ctx, census.Config{Drives: drives})
+	report, err := census.Verify(ctx, census.Config{Drives: drives})
 	if err != nil {
 		return err
 	}

@@ -229,14 +229,14 @@ func (s *scenarioRunner) runFinalChecks(ctx context.Context) error {
 
 // checkDrives is like inspectDrives, but returns only the error.
 func (s *scenarioRunner) checkDrives(ctx context.Context) error {
-	_, err := s.takeCensus(ctx)
+	_, err := s.inspectDrives(ctx)
 	return err
 }
 
 // inspectDrives verifies the contents of all drives. The nodes must be stopped. The error describes
 // any missing or corrupt data.
-func (s *scenarioRunner) takeCensus(ctx context.Context) (*census.Report, error) {
-	report, err := census.Take(ctx, census.Config{Drives: s.fleet.drivePaths()})
+func (s *scenarioRunner) inspectDrives(ctx context.Context) (*census.Report, error) {
+	report, err := census.Verify(ctx, census.Config{Drives: s.fleet.drivePaths()})
 	if err != nil {
 		return nil, err
 	}

@@ -80,7 +80,7 @@ func (s *scenarioRunner) corruptAndHeal(ctx context.Context, title string, m *me
 			return err
 		}
 		begin, process := time.Now(), m.cmd.Process.Pid
-		found, err := s.scrubUntilHealed(ctx, m, before.Healed, path)
+		found, err := s.scrubUntilHealed(ctx, m, before.RepairedDrives, path)
 		if err != nil {
 			return err
 		}
@@ -145,10 +145,10 @@ func (s *scenarioRunner) scrubUntilHealed(ctx context.Context, m *member, healed
 		}
 		now, err := s.fleet.status(ctx)
 		switch {
-		case err == nil && now.Healed == healedBefore+1:
+		case err == nil && now.RepairedDrives == healedBefore+1:
 			return true, nil
-		case err == nil && now.Healed > healedBefore:
-			return false, fmt.Errorf("%d drives were healed after corrupting %s, want 1", now.Healed-healedBefore, path)
+		case err == nil && now.RepairedDrives > healedBefore:
+			return false, fmt.Errorf("%d drives were healed after corrupting %s, want 1", now.RepairedDrives-healedBefore, path)
 		}
 		if waited := time.Since(start); waited > healTimeout {
 			if _, errStat := os.Stat(path); err == nil && errors.Is(errStat, os.ErrNotExist) {

@@ -23,13 +23,13 @@ var corruptionMessages = []string{
 }
 
 // legacyCorruptionMessages is the equivalent of corruptionMessages for releases up to 0.3.0.
-var releasedCorruptionMessages = []string{"wrong bytes", "another checksum than it was stored with"}
+var legacyCorruptionMessages = []string{"wrong bytes", "another checksum than it was stored with"}
 
 // checkCorruptionLogs returns an error if any node has logged silent corruption. Once the data has
 // been repaired, the drives look correct, so the logs are the only evidence.
 func (f *fleet) checkCorruptionLogs() (err error) {
 	for _, m := range f.allNodes() {
-		line, readErr := firstMatchingLine(m.logPath(), slices.Concat(corruptionMessages, releasedCorruptionMessages))
+		line, readErr := firstMatchingLine(m.logPath(), slices.Concat(corruptionMessages, legacyCorruptionMessages))
 		if line != "" {
 			readErr = fmt.Errorf("%s detected corrupt data: %s", m.host.Name, line)
 		}

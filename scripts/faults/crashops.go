@@ -38,39 +38,39 @@ const smallBody, mediumBody, largeBody = 3 << 10, 200 << 10, 3<<20 + 17
 // before any fault is injected.
 type operation struct {
 	name    string
-	prepare func(context.Context, *crashWalk) (*keyOperation, error)
+	prepare func(context.Context, *crashTest) (*keyOperation, error)
 }
 
 // crashOperations lists the operations during which "faults walk" injects faults.
 var crashOperations = []operation{
-	{"put small", func(ctx context.Context, w *crashWalk) (*keyOperation, error) {
+	{"put small", func(ctx context.Context, w *crashTest) (*keyOperation, error) {
 		return w.preparePut(ctx, versionedBucket, nil, smallBody)
 	}},
-	{"put large", func(ctx context.Context, w *crashWalk) (*keyOperation, error) {
+	{"put large", func(ctx context.Context, w *crashTest) (*keyOperation, error) {
 		return w.preparePut(ctx, plainBucket, nil, largeBody)
 	}},
-	{"overwrite", func(ctx context.Context, w *crashWalk) (*keyOperation, error) {
+	{"overwrite", func(ctx context.Context, w *crashTest) (*keyOperation, error) {
 		return w.preparePut(ctx, plainBucket, []int{largeBody}, mediumBody)
 	}},
-	{"new version", func(ctx context.Context, w *crashWalk) (*keyOperation, error) {
+	{"new version", func(ctx context.Context, w *crashTest) (*keyOperation, error) {
 		return w.preparePut(ctx, versionedBucket, []int{mediumBody, smallBody}, mediumBody)
 	}},
 	{"complete", prepareComplete},
 	{"copy", prepareCopy},
-	{"delete", func(ctx context.Context, w *crashWalk) (*keyOperation, error) {
+	{"delete", func(ctx context.Context, w *crashTest) (*keyOperation, error) {
 		return w.prepareDelete(ctx, plainBucket, false)
 	}},
-	{"delete marker", func(ctx context.Context, w *crashWalk) (*keyOperation, error) {
+	{"delete marker", func(ctx context.Context, w *crashTest) (*keyOperation, error) {
 		return w.prepareDelete(ctx, versionedBucket, false)
 	}},
-	{"delete version", func(ctx context.Context, w *crashWalk) (*keyOperation, error) {
+	{"delete version", func(ctx context.Context, w *crashTest) (*keyOperation, error) {
 		return w.prepareDelete(ctx, versionedBucket, true)
 	}},
 }
 
 // newKeyOperation returns an operation on a new key, after writing one version for each of the
 // given sizes. Half of the keys use SSE-C.
-func (w *crashWalk) newKeyOperation(ctx context.Context, bucket string, sizes ...int) (op *keyOperation, err error) {
+func (w *crashTest) newKeyOperation(ctx context.Context, bucket string, sizes ...int) (op *keyOperation, err error) {
 	op = &keyOperation{bucket: bucket, key: fmt.Sprintf("k%06d", len(w.completed))}
 	if w.rand.IntN(2) == 0 {
 		if op.sse, err = encrypt.NewSSEC(load.CustomerKey(0)); err != nil {
@@ -87,7 +87,7 @@ func (w *crashWalk) newKeyOperation(ctx context.Context, bucket string, sizes ..
 	return op, nil
 }
 
-func (w *crashWalk) randomBody(size int) []byte {
+func (w *crashTest) randomBody(size int) []byte {
 	b := make([]byte, size)
 	for i := 0; i < len(b); i += 8 {
 		x := w.rand.Uint64()
@@ -123,7 +123,7 @@ func (o *keyOperation) setAction(wantVersions []string, request func(context.Con
 	return o
 }
 
-func (w *crashWalk) put(ctx context.Context, op *keyOperation, body []byte) error {
+func (w *crashTest) put(ctx context.Context, op *keyOperation, body []byte) error {
 	_, err := w.core.PutObject(ctx, op.bucket, op.key, bytes.NewReader(body), int64(len(body)), "", "", minio.PutObjectOptions{ServerSideEncryption: op.sse, DisableContentSha256: true})
 	if err == nil {
 		w.stats.Writes++
@@ -132,7 +132,7 @@ func (w *crashWalk) put(ctx context.Context, op *keyOperation, body []byte) erro
 }
 
 // preparePut prepares a PutObject on a key that already has versions of the given sizes.
-func (w *crashWalk) preparePut(ctx context.Context, bucket string, existingSizes []int, size int) (*keyOperation, error) {
+func (w *crashTest) preparePut(ctx context.Context, bucket string, existingSizes []int, size int) (*keyOperation, error) {
 	d, err := w.newKeyOperation(ctx, bucket, existingSizes...)
 	if err != nil {
 		return nil, err
@@ -142,7 +142,7 @@ func (w *crashWalk) preparePut(ctx context.Context, bucket string, existingSizes
 }
 
 // prepareComplete prepares the completion of a two-part upload.
-func prepareComplete(ctx context.Context, walk *crashWalk) (*keyOperation, error) {
+func prepareComplete(ctx context.Context, walk *crashTest) (*keyOperation, error) {
 	d, err := walk.newKeyOperation(ctx, versionedBucket, smallBody)
 	if err != nil {
 		return nil, err
@@ -171,7 +171,7 @@ func prepareComplete(ctx context.Context, walk *crashWalk) (*keyOperation, error
 const partBytes = 5 << 20
 
 // prepareCopy prepares a copy that overwrites a small object with a large one.
-func prepareCopy(ctx context.Context, walk *crashWalk) (*keyOperation, error) {
+func prepareCopy(ctx context.Context, walk *crashTest) (*keyOperation, error) {
 	source, err := walk.newKeyOperation(ctx, versionedBucket, largeBody)
 	if err != nil {
 		return nil, err
@@ -194,7 +194,7 @@ func prepareCopy(ctx context.Context, walk *crashWalk) (*keyOperation, error) {
 
 // prepareDelete prepares a DeleteObject request. If byVersionID is true, the request deletes only
 // the newer of the object's two versions.
-func (w *crashWalk) prepareDelete(ctx context.Context, bucket string, byVersionID bool) (*keyOperation, error) {
+func (w *crashTest) prepareDelete(ctx context.Context, bucket string, byVersionID bool) (*keyOperation, error) {
 	d, err := w.newKeyOperation(ctx, bucket, largeBody, mediumBody)
 	if err != nil {
 		return nil, err
@@ -217,7 +217,7 @@ func (w *crashWalk) prepareDelete(ctx context.Context, bucket string, byVersionI
 // readVersions returns the digests of all versions of the operation's key, newest first. It
 // cross-checks the listings, the sizes, the ETags and the result of a read without a version ID,
 // and returns an error if they are inconsistent.
-func (w *crashWalk) readVersions(ctx context.Context, op *keyOperation) ([]string, error) {
+func (w *crashTest) readVersions(ctx context.Context, op *keyOperation) ([]string, error) {
 	defer func(began time.Time) { w.stats.VerifyTime += time.Since(began) }(time.Now())
 	all := []string{}
 	var newest minio.ObjectInfo
@@ -263,7 +263,7 @@ func (w *crashWalk) readVersions(ctx context.Context, op *keyOperation) ([]strin
 
 // readVersion reads one version of the operation's key and returns its digest. An empty versionID
 // selects the newest version. The size and ETag must match the listed values.
-func (w *crashWalk) readVersion(ctx context.Context, op *keyOperation, listed minio.ObjectInfo, versionID string) (string, error) {
+func (w *crashTest) readVersion(ctx context.Context, op *keyOperation, listed minio.ObjectInfo, versionID string) (string, error) {
 	body, info, _, err := w.core.GetObject(ctx, op.bucket, op.key, minio.GetObjectOptions{ServerSideEncryption: op.sse, VersionID: versionID})
 	if err != nil {
 		return "", fmt.Errorf("read version %q of %s/%s: %w", versionID, op.bucket, op.key, err)
@@ -281,12 +281,12 @@ func (w *crashWalk) readVersion(ctx context.Context, op *keyOperation, listed mi
 }
 
 // checkDrives verifies the contents of the drives with package census. The server must be stopped.
-func (w *crashWalk) checkDrives(ctx context.Context) error {
+func (w *crashTest) checkDrives(ctx context.Context) error {
 	var drives []string
 	for _, d := range w.disks {
 		drives = append(drives, d.Dir)
 	}
-	found, err := census.Take(ctx, census.Config{Drives: drives})
+	found, err := census.Verify(ctx, census.Config{Drives: drives})
 	if err != nil {
 		return err
 	}

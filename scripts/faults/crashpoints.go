@@ -28,10 +28,10 @@ const (
 	walkDrives    = 4
 	walkDiskBytes = 1 << 30
 	// shortCrashTestDuration is how long crash points are tested with --short.
-	shortWalkDuration = 45 * time.Second
+	shortCrashTestDuration = 45 * time.Second
 	// minCrashTestWriteRate is the minimum number of acknowledged writes per second, averaged over
 	// a run that includes restarts. A two-core machine achieves more than ten times this rate.
-	minWalkWriteRate = 0.2
+	minCrashTestWriteRate = 0.2
 	// The server is considered idle once it has made no traced system call for idleThreshold.
 	// idleTimeout is the maximum time to wait for the server to become idle.
 	idleThreshold, idleTimeout = 40 * time.Millisecond, 90 * time.Second
@@ -41,7 +41,7 @@ const (
 // operation. A step is a system call that modifies a drive. The first phase kills the server before
 // each step and cuts the power to its drives. The second phase makes individual steps fail with
 // out-of-space errors; see enospc.go.
-type crashWalk struct {
+type crashTest struct {
 	short     bool
 	only      string
 	fault     string // "power", "enospc", or "" for both
@@ -62,7 +62,7 @@ type crashWalk struct {
 
 // walkMain implements the "faults walk" command, which runs in isolated namespaces.
 func walkMain(args []string) error {
-	var w crashWalk
+	var w crashTest
 	e := &isolationConfig{kind: "walk", requirements: walkRequirements()}
 	fs := flag.NewFlagSet("walk", flag.ExitOnError)
 	fs.BoolVar(&w.short, "short", false, "test random crash points for about a minute instead of all of them")
@@ -79,7 +79,7 @@ func walkMain(args []string) error {
 		return fmt.Errorf("--fault must be power or enospc, got %q", w.fault)
 	}
 	return runIsolated("walk: inject a power cut or an out-of-space error at each step of an operation", e, func(ctx context.Context, dir string) error {
-		w.page = report.New(e.kind, e.seed, minWalkWriteRate)
+		w.page = report.New(e.kind, e.seed, minCrashTestWriteRate)
 		w.rand = rand.New(rand.NewPCG(e.seed, 0))
 		begin := time.Now()
 		err := w.execute(ctx, dir, e.binary)
@@ -94,7 +94,7 @@ func walkMain(args []string) error {
 
 func walkRequirements() []requirement { return []requirement{needNamespaces, needPowerCuts, needSteps} }
 
-func (w *crashWalk) execute(ctx context.Context, dir, binary string) error {
+func (w *crashTest) execute(ctx context.Context, dir, binary string) error {
 	if _, err := netns.New(ctx); err != nil {
 		return err
 	}
@@ -119,7 +119,7 @@ func (w *crashWalk) execute(ctx context.Context, dir, binary string) error {
 }
 
 // withServer starts a server on new drives, calls inject, and verifies all data.
-func (w *crashWalk) withServer(ctx context.Context, dir, binary string, numDrives int, inject func(context.Context) error) error {
+func (w *crashTest) withServer(ctx context.Context, dir, binary string, numDrives int, inject func(context.Context) error) error {
 	w.disks, w.completed, w.startupCrashStep = nil, nil, 0
 	var err error
 	if w.srv, err = newServer(ctx, dir, binary); err != nil {
@@ -157,7 +157,7 @@ func (w *crashWalk) withServer(ctx context.Context, dir, binary string, numDrive
 	return w.runFinalChecks(ctx)
 }
 
-func (w *crashWalk) testPowerCuts(ctx context.Context) error {
+func (w *crashTest) testPowerCuts(ctx context.Context) error {
 	points, err := w.findCrashPoints(ctx)
 	if err != nil {
 		return err
@@ -166,14 +166,14 @@ func (w *crashWalk) testPowerCuts(ctx context.Context) error {
 }
 
 // isSelected reports whether --only includes the named operation.
-func (w *crashWalk) isSelected(name string) bool {
+func (w *crashTest) isSelected(name string) bool {
 	return w.only == "" || containsAny(name, strings.Split(w.only, ","))
 }
 
 // The names of the unversioned and versioned test buckets.
 const plainBucket, versionedBucket = "plain", "versioned"
 
-func (w *crashWalk) createBuckets(ctx context.Context) error {
+func (w *crashTest) createBuckets(ctx context.Context) error {
 	c, err := minio.New(w.srv.address, &minio.Options{
 		Creds: credentials.NewStaticV4(accessKey, secretKey, ""), Secure: true, Transport: w.srv.http.Transport, MaxRetries: 1, Region: "us-east-1",
 	})
@@ -195,7 +195,7 @@ type crashPoint struct {
 
 // findCrashPoints runs each operation once without faults to count its steps. It returns the crash
 // points in random order, interleaved across operations.
-func (w *crashWalk) findCrashPoints(ctx context.Context) ([]crashPoint, error) {
+func (w *crashTest) findCrashPoints(ctx context.Context) ([]crashPoint, error) {
 	var of [][]crashPoint
 	total, most := 0, 0
 	for _, o := range crashOperations {
@@ -240,7 +240,7 @@ func (w *crashWalk) findCrashPoints(ctx context.Context) ([]crashPoint, error) {
 }
 
 // waitIdle waits until the server has stopped making traced system calls.
-func (w *crashWalk) waitIdle(ctx context.Context) error {
+func (w *crashTest) waitIdle(ctx context.Context) error {
 	return w.srv.waitUntil(ctx, "quiet", idleTimeout, func() bool {
 		_, since := w.tracer.Count()
 		return since > idleThreshold
@@ -249,11 +249,11 @@ func (w *crashWalk) waitIdle(ctx context.Context) error {
 
 // testCrashPoints tests each crash point in turn. With --short it stops after
 // shortCrashTestDuration.
-func (w *crashWalk) testCrashPoints(ctx context.Context, points []crashPoint) error {
+func (w *crashTest) testCrashPoints(ctx context.Context, points []crashPoint) error {
 	begin, tried := time.Now(), map[string]int{}
 	outcomes := map[string]int{}
 	for _, p := range points {
-		if w.short && time.Since(begin) > shortWalkDuration {
+		if w.short && time.Since(begin) > shortCrashTestDuration {
 			break
 		}
 		became, where, err := w.crashAt(ctx, p)
@@ -278,7 +278,7 @@ func (w *crashWalk) testCrashPoints(ctx context.Context, points []crashPoint) er
 
 // crashAt runs an operation, kills the server before the given step, cuts the power of all drives,
 // and checks the state after a restart.
-func (w *crashWalk) crashAt(ctx context.Context, p crashPoint) (outcome, step string, err error) {
+func (w *crashTest) crashAt(ctx context.Context, p crashPoint) (outcome, step string, err error) {
 	d, err := p.operation.prepare(ctx, w)
 	if err != nil {
 		return "", "", fmt.Errorf("prepare: %w", err)
@@ -308,7 +308,7 @@ func (w *crashWalk) crashAt(ctx context.Context, p crashPoint) (outcome, step st
 
 // powerCycle cuts the power and restarts the server. Half of the time it cuts the power again
 // during startup.
-func (w *crashWalk) powerCycle(ctx context.Context) error {
+func (w *crashTest) powerCycle(ctx context.Context) error {
 	w.startupCrashStep = 0
 	if w.startupSteps > 0 && w.rand.IntN(2) == 0 {
 		w.startupCrashStep = 1 + w.rand.IntN(w.startupSteps)
@@ -334,7 +334,7 @@ func (w *crashWalk) powerCycle(ctx context.Context) error {
 // cutPower simulates a power failure on all drives. Half of the time, all unsynced data is lost.
 // Otherwise, randomly chosen drives keep their unsynced data, because a real disk may persist data
 // before it is synced.
-func (w *crashWalk) cutPower() error {
+func (w *crashTest) cutPower() error {
 	lucky := w.rand.IntN(2) == 0
 	errs := make([]error, len(w.disks))
 	for i, d := range w.disks {
@@ -355,7 +355,7 @@ func (w *crashWalk) cutPower() error {
 // operation was acknowledged, it must have been fully applied. Otherwise it must have been applied
 // either fully or not at all. An operation that was not applied is retried, as a client would do,
 // and the retry must succeed.
-func (w *crashWalk) checkAtomicity(ctx context.Context, op *keyOperation, acknowledged bool) (outcome string, err error) {
+func (w *crashTest) checkAtomicity(ctx context.Context, op *keyOperation, acknowledged bool) (outcome string, err error) {
 	got, err := w.readVersions(ctx, op)
 	if err != nil {
 		return "", err
@@ -382,7 +382,7 @@ func (w *crashWalk) checkAtomicity(ctx context.Context, op *keyOperation, acknow
 }
 
 // runFinalChecks verifies all keys again, stops the server, and checks the contents of the drives.
-func (w *crashWalk) runFinalChecks(ctx context.Context) error {
+func (w *crashTest) runFinalChecks(ctx context.Context) error {
 	for _, d := range w.completed {
 		got, err := w.readVersions(ctx, d)
 		if err != nil {

@@ -70,7 +70,7 @@ type failurePoint struct {
 	n        int
 }
 
-func (w *crashWalk) activities() (activities []activity) {
+func (w *crashTest) activities() (activities []activity) {
 	for _, o := range crashOperations {
 		activities = append(activities, activity{name: o.name, serves: true, run: func(ctx context.Context, f steps.Failure) (*keyOperation, error) {
 			d, err := o.prepare(ctx, w)
@@ -103,7 +103,7 @@ func (w *crashWalk) activities() (activities []activity) {
 }
 
 // writeTestObject writes an object and returns the acknowledged operation.
-func (w *crashWalk) writeTestObject(ctx context.Context) (*keyOperation, error) {
+func (w *crashTest) writeTestObject(ctx context.Context) (*keyOperation, error) {
 	d, err := w.preparePut(ctx, plainBucket, nil, mediumBody)
 	if err != nil {
 		return nil, err
@@ -113,7 +113,7 @@ func (w *crashWalk) writeTestObject(ctx context.Context) (*keyOperation, error) 
 
 // failDuringShutdown injects the failure while the server shuts down, and leaves the server
 // stopped. The server may report the error, but must not crash.
-func (w *crashWalk) failDuringShutdown(ctx context.Context, failure steps.Failure) (*keyOperation, error) {
+func (w *crashTest) failDuringShutdown(ctx context.Context, failure steps.Failure) (*keyOperation, error) {
 	d, err := w.writeTestObject(ctx)
 	if err != nil {
 		return nil, err
@@ -125,7 +125,7 @@ func (w *crashWalk) failDuringShutdown(ctx context.Context, failure steps.Failur
 	return d, nil
 }
 
-func (w *crashWalk) failDuringStartup(ctx context.Context, failure steps.Failure, stop func() error) (*keyOperation, error) {
+func (w *crashTest) failDuringStartup(ctx context.Context, failure steps.Failure, stop func() error) (*keyOperation, error) {
 	d, err := w.writeTestObject(ctx)
 	if err != nil {
 		return nil, err
@@ -141,7 +141,7 @@ func (w *crashWalk) failDuringStartup(ctx context.Context, failure steps.Failure
 	return d, w.waitIdle(ctx)
 }
 
-func (w *crashWalk) powerOff() error {
+func (w *crashTest) powerOff() error {
 	w.srv.kill()
 	return w.cutPower()
 }
@@ -159,7 +159,7 @@ func (s *server) isRunning() bool {
 // findFailurePoints performs each activity once and returns the steps at which an error can be
 // injected. The first step is a write to the Raft log. The rest are in random order, except that
 // every kind of step appears once before any kind is repeated.
-func (w *crashWalk) findFailurePoints(ctx context.Context) ([]failurePoint, error) {
+func (w *crashTest) findFailurePoints(ctx context.Context) ([]failurePoint, error) {
 	byKind := map[string][]failurePoint{}
 	activities := w.activities()
 	for _, a := range activities {
@@ -204,7 +204,7 @@ func (w *crashWalk) findFailurePoints(ctx context.Context) ([]failurePoint, erro
 }
 
 // failSteps injects an error at each failure point in turn. With --short it stops at the deadline.
-func (w *crashWalk) failSteps(ctx context.Context, deadline time.Time) error {
+func (w *crashTest) failSteps(ctx context.Context, deadline time.Time) error {
 	points, err := w.findFailurePoints(ctx)
 	if err != nil {
 		return err
@@ -235,7 +235,7 @@ func (w *crashWalk) failSteps(ctx context.Context, deadline time.Time) error {
 // failStep injects errno at one step and checks that the server becomes writable again without a
 // restart. It then cuts the power and checks that the drives open and still hold all acknowledged
 // data.
-func (w *crashWalk) failStep(ctx context.Context, p failurePoint, errno syscall.Errno) (occurred bool, err error) {
+func (w *crashTest) failStep(ctx context.Context, p failurePoint, errno syscall.Errno) (occurred bool, err error) {
 	f := steps.Failure{Kind: p.kind, N: p.n, Errno: errno}
 	b := &writeBurst{core: w.core, prefix: fmt.Sprintf("burst%06d/", len(w.completed)), body: w.randomBody(smallBody)}
 	if p.activity.serves {
@@ -276,7 +276,7 @@ func (w *crashWalk) failStep(ctx context.Context, p failurePoint, errno syscall.
 }
 
 // checkLog returns an error if the server has logged corruption that is invisible to clients.
-func (w *crashWalk) checkLog() error {
+func (w *crashTest) checkLog() error {
 	log, err := os.ReadFile(filepath.Join(w.srv.dir, "holdfast.log"))
 	for line := range strings.Lines(string(log)) {
 		// A --short run injects no errors into database writes, so this check does not apply.
@@ -290,7 +290,7 @@ func (w *crashWalk) checkLog() error {
 
 // awaitWritable waits until the server is ready, has all drives online, accepts a write, and can
 // read the key that op modified.
-func (w *crashWalk) awaitWritable(ctx context.Context, op *keyOperation) error {
+func (w *crashTest) awaitWritable(ctx context.Context, op *keyOperation) error {
 	probe, body := &keyOperation{bucket: plainBucket, key: "probe"}, w.randomBody(mediumBody)
 	var got []string
 	var last error

@@ -222,7 +222,7 @@ func (t *integrityTest) compareShards(ctx context.Context) error {
 	for _, m := range t.fleet.allNodes() {
 		errs = append(errs, m.stop())
 	}
-	report, err := t.takeCensus(ctx)
+	report, err := t.inspectDrives(ctx)
 	errs = append(errs, err)
 	const compared = "%d objects and the shards of %d records were compared; the minimum is %d"
 	switch {

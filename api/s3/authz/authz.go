@@ -172,9 +172,9 @@ func (a *Authorizer) AuthorizeDeleteEntry(ctx context.Context, r Request, etag s
 // AuthorizeResource checks an action on a resource other than the request's own, such as the
 // destination of a replication rule. The bucket b is nil if the resource is not in a local bucket.
 // The caller sets grantedByACL if an ACL grants the action.
-func (a *Authorizer) AuthorizeResource(ctx context.Context, r Request, action string, res policy.Resource, b *Bucket, granted bool) Decision {
+func (a *Authorizer) AuthorizeResource(ctx context.Context, r Request, action string, res policy.Resource, b *Bucket, grantedByACL bool) Decision {
 	e := evaluation{Authorizer: a, Request: r}
-	return e.decide(e.evaluatePolicies(ctx, action, res, b, granted, ConditionInput{}))
+	return e.decide(e.evaluatePolicies(ctx, action, res, b, grantedByACL, ConditionInput{}))
 }
 
 // AuthorizeNotFound checks that the caller may learn that key does not exist in b.

@@ -49,28 +49,28 @@ func (r *BucketFilter) Includes(bucket string) bool {
 
 // ListableFolders returns the prefixes in a bucket that the caller can list, so that the console
 // can offer them as folders. It returns nil if the caller can list the whole bucket.
-func (r *BucketFilter) ListableFolders(bucket string) (all []string) {
+func (r *BucketFilter) ListableFolders(bucket string) (folders []string) {
 	if r == nil {
 		return nil
 	}
 	q := r.request
 	q.Action, q.Resource = policy.ListBucket, policy.Resource{Bucket: bucket, BucketOwner: q.Principal.Account}
-	lists := func(prefix string) bool {
+	canList := func(prefix string) bool {
 		q.Keys = map[string][]string{"s3:prefix": {prefix}}
 		maps.Copy(q.Keys, r.request.Keys)
 		return policy.Evaluate(&q, &r.policies).Allowed()
 	}
-	if lists("") {
+	if canList("") {
 		return nil
 	}
 	for _, a := range policy.ListAccess(&r.request, &r.policies, bucket) {
 		begin, _, _ := strings.Cut(a.Keys, "*")
 		folder := begin[:strings.LastIndexByte(begin, '/')+1]
-		if folder != "" && !slices.Contains(all, folder) && lists(folder) {
-			all = append(all, folder)
+		if folder != "" && !slices.Contains(folders, folder) && canList(folder) {
+			folders = append(folders, folder)
 		}
 	}
-	return all
+	return folders
 }
 
 // AllowsAnyBucket reports whether the policies allow the action for at least one bucket name.

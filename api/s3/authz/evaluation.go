@@ -51,12 +51,12 @@ func (e *evaluation) checkOperation(ctx context.Context) error {
 }
 
 // applies reports whether the requirement applies to the request.
-func (e *evaluation) applies(n *Requirement) bool {
+func (e *evaluation) applies(requirement *Requirement) bool {
 	present := func(header string) bool { v := e.Header[header]; return len(v) > 0 && v[0] != "" }
-	if n.Headers != nil && !slices.ContainsFunc(n.Headers, present) {
+	if requirement.Headers != nil && !slices.ContainsFunc(requirement.Headers, present) {
 		return false
 	}
-	switch n.when {
+	switch requirement.when {
 	case whenComparingContent:
 		return e.Resolver.ComparesContent()
 	case whenGrantingToOthers:
@@ -80,43 +80,43 @@ func (e *evaluation) isAnonymousWithoutPolicy() bool {
 }
 
 // checkRequirement returns nil if the caller meets the requirement.
-func (e *evaluation) checkRequirement(ctx context.Context, n *Requirement) error {
-	switch n.Scope {
+func (e *evaluation) checkRequirement(ctx context.Context, requirement *Requirement) error {
+	switch requirement.Scope {
 	case ScopeAccount:
-		return e.evaluatePolicies(ctx, n.Action, policy.Resource{Bucket: e.Bucket}, nil, false, ConditionInput{})
+		return e.evaluatePolicies(ctx, requirement.Action, policy.Resource{Bucket: e.Bucket}, nil, false, ConditionInput{})
 	case ScopeCopySource:
-		return e.checkCopySource(ctx, n)
+		return e.checkCopySource(ctx, requirement)
 	}
 	b, err := e.Resolver.Bucket()
 	if err != nil {
 		return err
 	}
-	if n.Scope == ScopeObject {
-		return e.checkObject(ctx, n, &b, e.Key, ConditionInput{Version: e.Version}, e.Object)
+	if requirement.Scope == ScopeObject {
+		return e.checkObject(ctx, requirement, &b, e.Key, ConditionInput{Version: e.Version}, e.Object)
 	}
-	return e.checkKey(ctx, n, &b, e.Key, ConditionInput{Version: e.Version})
+	return e.checkKey(ctx, requirement, &b, e.Key, ConditionInput{Version: e.Version})
 }
 
 // checkKey authorizes an action on a bucket or on a key in it. It uses the bucket's ACL, not the
 // ACL of an object.
-func (e *evaluation) checkKey(ctx context.Context, n *Requirement, b *Bucket, key string, input ConditionInput) error {
-	action, grant := n.Action, n.grant
-	if input.Version != "" && n.VersionAction != "" {
-		action = n.VersionAction
-		if n.Scope == ScopeKey {
+func (e *evaluation) checkKey(ctx context.Context, requirement *Requirement, b *Bucket, key string, input ConditionInput) error {
+	action, grant := requirement.Action, requirement.grant
+	if input.Version != "" && requirement.VersionAction != "" {
+		action = requirement.VersionAction
+		if requirement.Scope == ScopeKey {
 			grant = "" // WRITE permission does not allow deleting specific versions
 		}
 	}
 	res := policy.Resource{Bucket: b.Name, BucketOwner: b.Account}
-	if n.Scope == ScopeKey {
+	if requirement.Scope == ScopeKey {
 		res.Key = key
 	}
 	granted := e.aclAllows(b, b.ACL, grant)
-	if granted && n.Action == policy.DeleteObject && key != "" {
+	if granted && requirement.Action == policy.DeleteObject && key != "" {
 		granted = e.ownsObject(b, key)
 	}
 	err := e.evaluatePolicies(ctx, action, res, b, granted, input)
-	if err == nil && n.OwnerOnly && e.Principal.Account.Canonical != b.Owner {
+	if err == nil && requirement.OwnerOnly && e.Principal.Account.Canonical != b.Owner {
 		err = kind.New(kind.MethodNotAllowed, "The specified method is not allowed against this resource.")
 		return kind.WithDetails(err, "ResourceType", "BUCKETPOLICY")
 	}
@@ -126,14 +126,14 @@ func (e *evaluation) checkKey(ctx context.Context, n *Requirement, b *Bucket, ke
 // checkObject authorizes an action on an existing object. If ACLs are enabled, the object and the
 // bucket may belong to different accounts. A missing object is reported only to callers who can
 // list the bucket.
-func (e *evaluation) checkObject(ctx context.Context, n *Requirement, b *Bucket, key string, input ConditionInput, lookup *Lookup) error {
+func (e *evaluation) checkObject(ctx context.Context, requirement *Requirement, b *Bucket, key string, input ConditionInput, lookup *Lookup) error {
 	if !lookup.Done && (b.ACLsEnabled || e.policiesUseObjectTags(b)) {
 		lookup.Load(e.Resolver, b.Name, key, input.Version)
 		if lookup.Err != nil && !IsObjectMissing(lookup.Err) {
 			return lookup.Err
 		}
 	}
-	err := e.checkObjectInfo(ctx, n, b, key, input, lookup)
+	err := e.checkObjectInfo(ctx, requirement, b, key, input, lookup)
 	if err != nil && lookup.Err != nil && e.checkNotFound(ctx, b, key) == nil {
 		e.decision.Missing = &lookup.Info
 		return lookup.Err
@@ -142,10 +142,10 @@ func (e *evaluation) checkObject(ctx context.Context, n *Requirement, b *Bucket,
 }
 
 // checkObjectInfo authorizes an action on an object, using the metadata in lookup if there is any.
-func (e *evaluation) checkObjectInfo(ctx context.Context, n *Requirement, b *Bucket, key string, input ConditionInput, lookup *Lookup) error {
-	action := n.Action
-	if input.Version != "" && n.VersionAction != "" {
-		action = n.VersionAction
+func (e *evaluation) checkObjectInfo(ctx context.Context, requirement *Requirement, b *Bucket, key string, input ConditionInput, lookup *Lookup) error {
+	action := requirement.Action
+	if input.Version != "" && requirement.VersionAction != "" {
+		action = requirement.VersionAction
 	}
 	res := policy.Resource{Bucket: b.Name, Key: key, BucketOwner: b.Account}
 	granted := false
@@ -154,24 +154,24 @@ func (e *evaluation) checkObjectInfo(ctx context.Context, n *Requirement, b *Buc
 		input.Object = info
 		// The bucket owner controls the actions that ACLs cannot grant (tags and locks), regardless
 		// of who owns the object.
-		if b.ACLsEnabled && n.grant != "" {
+		if b.ACLsEnabled && requirement.grant != "" {
 			if info.Owner != "" && info.Owner != b.Owner {
 				res.ObjectOwner = e.Resolver.AccountID(info.Owner)
 			}
-			granted = e.aclAllows(b, e.Resolver.ObjectACL(b.Owner, info), n.grant)
+			granted = e.aclAllows(b, e.Resolver.ObjectACL(b.Owner, info), requirement.grant)
 		}
 	}
 	return e.evaluatePolicies(ctx, action, res, b, granted, input)
 }
 
 // checkCopySource authorizes reading the source of a copy, and copying its tags.
-func (e *evaluation) checkCopySource(ctx context.Context, n *Requirement) error {
+func (e *evaluation) checkCopySource(ctx context.Context, requirement *Requirement) error {
 	src, err := e.Resolver.CopySource()
 	if err != nil {
 		return err
 	}
 	input := ConditionInput{Version: src.Version}
-	if err := e.checkObject(ctx, n, &src.Bucket, src.Key, input, e.Source); err != nil {
+	if err := e.checkObject(ctx, requirement, &src.Bucket, src.Key, input, e.Source); err != nil {
 		return err
 	}
 	if err := e.checkSourceMasterKey(&src); err != nil || !e.CopiesTags {
@@ -201,8 +201,8 @@ func (e *evaluation) checkNotFound(ctx context.Context, b *Bucket, key string) e
 }
 
 // aclAllows reports whether the ACL grants the given permission to the caller's account.
-func (e *evaluation) aclAllows(b *Bucket, l *acl.List, p acl.Permission) bool {
-	return p != "" && b.ACLsEnabled && l.Allows(e.Principal.CanonicalID, p, b.Block.IgnorePublicACLs)
+func (e *evaluation) aclAllows(b *Bucket, list *acl.List, perm acl.Permission) bool {
+	return perm != "" && b.ACLsEnabled && list.Allows(e.Principal.CanonicalID, perm, b.Block.IgnorePublicACLs)
 }
 
 // ownsObject reports whether the object belongs to the caller's account or does not exist. As on
@@ -223,8 +223,8 @@ func (e *evaluation) ownsObject(b *Bucket, key string) bool {
 
 // evaluatePolicies returns AccessDenied unless the policies or an ACL grant allow the action on
 // res. The bucket b is nil if the action does not involve an existing bucket.
-func (e *evaluation) evaluatePolicies(ctx context.Context, action string, res policy.Resource, b *Bucket, granted bool, input ConditionInput) error {
-	p := policy.Policies{Identity: e.Principal.Policies, Session: e.Principal.Session, ACL: granted}
+func (e *evaluation) evaluatePolicies(ctx context.Context, action string, res policy.Resource, b *Bucket, grantedByACL bool, input ConditionInput) error {
+	p := policy.Policies{Identity: e.Principal.Policies, Session: e.Principal.Session, ACL: grantedByACL}
 	if b != nil {
 		p.Bucket, p.RestrictPublicBuckets, p.RootAccessRemoved = b.Policy, b.Block.RestrictPublicBuckets, b.BindsRoot
 	}
@@ -259,8 +259,8 @@ func (e *evaluation) policiesUseObjectTags(b *Bucket) bool {
 // omits s3: keys that the action does not support.
 func collectConditionKeys(r Resolver, action string, p *policy.Policies, input ConditionInput) map[string][]string {
 	var keys map[string][]string
-	gather := func(of *policy.Policy) {
-		for _, key := range of.ConditionKeys() {
+	gather := func(pol *policy.Policy) {
+		for _, key := range pol.ConditionKeys() {
 			if _, done := keys[key]; done || strings.HasPrefix(key, "s3:") && !policy.SupportsConditionKey(action, key) {
 				continue
 			}

@@ -18,10 +18,10 @@ const (
 
 // listBufferSize returns the initial buffer size for a listing, given the estimated size of its
 // entries.
-func listSize(entryBytes int) int { return min(smallSize+entryBytes, maxListSize) }
+func listBufferSize(entryBytes int) int { return min(smallSize+entryBytes, maxListSize) }
 
 // An OwnerFunc returns the user to display for a stored owner or initiator ID.
-type OwnerFunc func(stored string) acl.User
+type OwnerFunc func(storedID string) acl.User
 
 func writeUser(x *xmlio.Writer, element string, u acl.User) {
 	x.Open(element)

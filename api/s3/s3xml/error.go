@@ -11,10 +11,10 @@ type Error struct {
 
 // Encode returns the error as XML. It calls writeDetails to add the elements that are specific to
 // the error.
-func (d *Error) Encode(details func(*xmlio.Writer)) *xmlio.Writer {
+func (d *Error) Encode(writeDetails func(*xmlio.Writer)) *xmlio.Writer {
 	x := xmlio.New(smallSize)
 	d.open(x)
-	details(x)
+	writeDetails(x)
 	x.Elem("Resource", d.Resource)
 	x.Elem("RequestId", d.RequestID)
 	x.Elem("HostId", d.HostID)

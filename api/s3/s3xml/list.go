@@ -60,7 +60,7 @@ func (d *ListObjectsV2) Encode() *xmlio.Writer {
 
 // start returns a writer that holds the first elements of the listing.
 func (l *Listing) start() *xmlio.Writer {
-	x := xmlio.New(listSize(400 * len(l.Page.Entries)))
+	x := xmlio.New(listBufferSize(400 * len(l.Page.Entries)))
 	x.Root("ListBucketResult")
 	x.Elem("Name", l.Bucket)
 	x.Key("Prefix", l.Prefix, l.EncodeKeys)
@@ -73,11 +73,11 @@ func (l *Listing) writePaging(x *xmlio.Writer) {
 	x.Boolean("IsTruncated", l.Page.More)
 }
 
-func writeDelimiter(x *xmlio.Writer, delimiter string, encode bool) {
+func writeDelimiter(x *xmlio.Writer, delimiter string, encodeKeys bool) {
 	if delimiter != "" {
-		x.Key("Delimiter", delimiter, encode)
+		x.Key("Delimiter", delimiter, encodeKeys)
 	}
-	if encode {
+	if encodeKeys {
 		x.Elem("EncodingType", "url")
 	}
 }
@@ -127,7 +127,7 @@ type ListVersions struct {
 
 // Encode returns the response as XML.
 func (d *ListVersions) Encode() *xmlio.Writer {
-	x := xmlio.New(listSize(450 * len(d.Page.Entries)))
+	x := xmlio.New(listBufferSize(450 * len(d.Page.Entries)))
 	x.Root("ListVersionsResult")
 	x.Elem("Name", d.Bucket)
 	x.Key("Prefix", d.Prefix, d.EncodeKeys)

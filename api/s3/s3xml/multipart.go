@@ -131,7 +131,7 @@ type ListParts struct {
 
 // Encode returns the response as XML.
 func (d *ListParts) Encode() *xmlio.Writer {
-	x := xmlio.New(listSize(256 * len(d.Page.Parts)))
+	x := xmlio.New(listBufferSize(256 * len(d.Page.Parts)))
 	x.Root("ListPartsResult")
 	x.Elem("Bucket", d.Bucket)
 	x.Elem("Key", d.Key)
@@ -177,7 +177,7 @@ type ListUploads struct {
 
 // Encode returns the response as XML.
 func (d *ListUploads) Encode() *xmlio.Writer {
-	x := xmlio.New(listSize(400 * len(d.Page.Entries)))
+	x := xmlio.New(listBufferSize(400 * len(d.Page.Entries)))
 	x.Root("ListMultipartUploadsResult")
 	x.Elem("Bucket", d.Bucket)
 	x.Key("KeyMarker", d.KeyMarker, d.EncodeKeys)

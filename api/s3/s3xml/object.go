@@ -55,7 +55,7 @@ type ObjectAttributes struct {
 
 // Encode returns the response as XML.
 func (d *ObjectAttributes) Encode() *xmlio.Writer {
-	x := xmlio.New(listSize(256 * min(d.MaxParts, len(d.Parts))))
+	x := xmlio.New(listBufferSize(256 * min(d.MaxParts, len(d.Parts))))
 	x.Root("GetObjectAttributesResponse")
 	if d.Wanted["ETag"] {
 		x.Elem("ETag", d.Object.ETag) // unquoted, unlike in other responses

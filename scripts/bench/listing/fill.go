@@ -32,12 +32,12 @@ func (m *measurement) put(ctx context.Context, bucket, key string) error {
 }
 
 // deleteConcurrency is the number of clients that delete objects concurrently.
-const deleters = 6
+const deleteConcurrency = 6
 
 // deleteObjects deletes the generated objects in batches of 1,000.
 func (m *measurement) deleteObjects(ctx context.Context, bucket string, key func(n int) string) error {
 	const each = 1000
-	return forEachParallel(deleters, (m.objects+each-1)/each, func(part int) (err error) {
+	return forEachParallel(deleteConcurrency, (m.objects+each-1)/each, func(part int) (err error) {
 		for range maxDeleteAttempts {
 			objects := make(chan minio.ObjectInfo, each)
 			for n := part * each; n < min((part+1)*each, m.objects); n++ {

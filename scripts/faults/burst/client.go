@@ -65,7 +65,7 @@ func (c *client) runOperation(ctx context.Context, n int) {
 	if c.rand.IntN(8) == 0 {
 		defer time.AfterFunc(time.Duration(c.rand.Int64N(int64(maxCancelDelay))), cancel).Stop()
 	}
-	others := []func(context.Context){c.multipart, c.copy, c.get, c.remove}
+	others := []func(context.Context){c.uploadMultipart, c.copy, c.get, c.remove}
 	switch choice := c.rand.IntN(100); {
 	case n < initialUploads && c.n%4 > 0:
 		c.put(ctx)
@@ -76,7 +76,7 @@ func (c *client) runOperation(ctx context.Context, n int) {
 	case choice < 58:
 		c.copy(ctx)
 	case choice < 60:
-		c.multipart(ctx)
+		c.uploadMultipart(ctx)
 	case choice < 62:
 		c.remove(ctx)
 	default:

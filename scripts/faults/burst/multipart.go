@@ -16,7 +16,7 @@ var errInBody = errors.New("burst: 200 response has no ETag")
 
 // uploadMultipart writes an object in two parts. Each part is either uploaded or copied. The node
 // is chosen separately for each request.
-func (c *client) multipart(ctx context.Context) {
+func (c *client) uploadMultipart(ctx context.Context) {
 	k := c.pickWritableKey()
 	opts := minio.PutObjectOptions{ServerSideEncryption: k.kind.sse}
 	id, err := c.pickFront().Core().NewMultipartUpload(ctx, c.l.cfg.Bucket, k.name, opts)

@@ -49,7 +49,7 @@ type census struct {
 
 // Verify checks the contents of all drives and returns a report. Problems with the data are
 // recorded in the report. Verify returns an error only if it could not complete the check.
-func Take(ctx context.Context, cfg Config) (_ *Report, err error) {
+func Verify(ctx context.Context, cfg Config) (_ *Report, err error) {
 	if cfg.Groups == 0 {
 		cfg.Groups = meta.DefaultGroups
 	}
@@ -68,7 +68,7 @@ func Take(ctx context.Context, cfg Config) (_ *Report, err error) {
 	if err := c.readLayout(ctx); err != nil {
 		return nil, err
 	}
-	for _, count := range []func(context.Context) error{c.countReplicas, c.countShards, c.countOrphans} {
+	for _, count := range []func(context.Context) error{c.checkReplicas, c.checkShards, c.countOrphans} {
 		if err := count(ctx); err != nil {
 			return nil, err
 		}

@@ -8,7 +8,7 @@ import (
 )
 
 // checkReplicas counts the replicas of each group and checks that they are identical.
-func (c *census) countReplicas(ctx context.Context) error {
+func (c *census) checkReplicas(ctx context.Context) error {
 	want := 0
 	groups := c.host.Status(ctx).Groups
 	for _, g := range groups {

@@ -20,7 +20,7 @@ const pageLen = 1000
 type shardKey = node.Shard
 
 // checkShards reads and verifies the shards of every data record.
-func (c *census) countShards(ctx context.Context) error {
+func (c *census) checkShards(ctx context.Context) error {
 	if err := c.loadTopology(); err != nil {
 		return err
 	}

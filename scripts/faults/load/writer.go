@@ -71,7 +71,7 @@ func (w *writer) runOperation(ctx context.Context, pinned *Front) {
 	case n < 92:
 		w.list(ctx, pinned)
 	case n < 92+(w.l.cfg.LargePercent+1)/2:
-		w.multipart(ctx, pinned)
+		w.putMultipart(ctx, pinned)
 	default:
 		w.get(ctx, pinned)
 	}
@@ -225,7 +225,7 @@ func (w *writer) list(ctx context.Context, pinned *Front) {
 }
 
 // putMultipart uploads an object in two parts, sending each request to the next node.
-func (w *writer) multipart(ctx context.Context, pinned *Front) {
+func (w *writer) putMultipart(ctx context.Context, pinned *Front) {
 	slot := w.rand.IntN(hotKeys)
 	key, body, sse := w.hotKey(slot), w.randomBytes(partBytes+1+w.rand.IntN(1<<20)), w.randomEncryption()
 	l, opts := w.l, minio.PutObjectOptions{ServerSideEncryption: sse}
