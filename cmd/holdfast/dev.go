@@ -103,7 +103,7 @@ func (f *devFlags) config(drivesSet bool) (cfg server.Config, fromEnvironment bo
 	return cfg, fromEnvironment, err
 }
 
-// syncDriveCount saves the number of drives on the first start and loads it on later starts.
+// loadOrSaveDriveCount saves the number of drives on the first start and loads it on later starts.
 // Because the number is saved, a drive directory that was deleted is recreated.
 func (f *devFlags) syncDriveCount(drivesSet bool) error {
 	path := filepath.Join(f.dir, "drives")

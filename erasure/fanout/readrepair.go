@@ -138,9 +138,9 @@ func (f *Fanout) rewriteShard(ctx context.Context, ref Ref, i int, verdicts map[
 	return w.Commit(ctx)
 }
 
-// reconstructBlock decodes block i of stripe n from the shards listed in intact. It returns an
-// error if too few of them are readable. If the list is nil, it uses all readable shards, provided
-// that they are consistent.
+// reconstructBlock decodes one shard's block of a stripe from the shards listed in intact. It
+// returns an error if too few of them are readable. If the list is nil, it uses all readable
+// shards, provided that they are consistent.
 func (f *Fanout) reconstructBlock(ctx context.Context, ref Ref, n, i int, intact []int) ([]byte, error) {
 	s, err := f.ReadStripe(ctx, ref, n)
 	if err != nil {

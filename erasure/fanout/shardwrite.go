@@ -128,9 +128,9 @@ func (p *putOp) writeToDrive(i int, drive node.Drive) error {
 // the caller.
 var errWriteFinished = fmt.Errorf("fanout: write has already finished")
 
-// borrowBlock waits until stripe n is encoded, and returns the block for shard i together with the
-// block's checksum. It returns nil if the shard should no longer be written. It does not return the
-// whole stripe, because the stripe may be reused as soon as the lock is released.
+// borrowBlock waits until the given stripe is encoded, and returns the shard's block together with
+// the block's checksum. It returns nil if the shard should no longer be written. It does not return
+// the whole stripe, because the stripe may be reused as soon as the lock is released.
 func (p *putOp) borrowBlock(i, n int) (block []byte, sum uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

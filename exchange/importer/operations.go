@@ -307,9 +307,9 @@ func (i *Importer) Verify(ctx context.Context, source string) (*Job, error) {
 	})
 }
 
-// requestTime returns a timestamp for an operator's request. The timestamp is later than the start
-// of every previous pass, even if the nodes' clocks differ. This ensures that an earlier pass is
-// never mistaken for the requested one.
+// newRequestTimestamp returns a timestamp for an operator's request. The timestamp is later than
+// the start of every previous pass, even if the nodes' clocks differ. This ensures that an earlier
+// pass is never mistaken for the requested one.
 func (i *Importer) requestTime(ctx context.Context, source string) (time.Time, error) {
 	now := time.Now().UTC()
 	moved, err := i.loadBucketStates(ctx, source)

@@ -12,9 +12,9 @@ import (
 // the same bucket.
 const maxFutureWait = time.Hour
 
-// failIfFarFuture handles a version that the destination rejected for having a future timestamp. If
-// the timestamp is more than maxFutureWait away, it returns a permanent error. In all other cases
-// it returns err unchanged.
+// classifyFutureDateError handles a version that the destination rejected for having a future
+// timestamp. If the timestamp is more than maxFutureWait away, it returns a permanent error. In all
+// other cases it returns err unchanged.
 func failIfFarFuture(err error, info *object.Info) error {
 	date := info.ExactModified
 	if info.Changed.After(date) {
