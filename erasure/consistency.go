@@ -23,7 +23,7 @@ const maxCandidateSets = 20_000
 // nothing can be compared, and the result is empty.
 func (c *Codec) FindCorruptBlocks(blocks [][]byte) (corrupt []int, err error) {
 	if len(blocks) != c.scheme.Shards() {
-		return nil, fmt.Errorf("erasure: check consistency %s: got %d blocks", c.scheme, len(blocks))
+		return nil, fmt.Errorf("erasure: check consistency of scheme %s: wrong number of blocks: %d", c.scheme, len(blocks))
 	}
 	var present uint32
 	for i, b := range blocks {

@@ -87,7 +87,7 @@ func readToken(path string, stdin io.Reader) (string, error) {
 	case err != nil && parseErr == nil: // The argument is itself a token, and err would leak it.
 		return "", errors.New("expected a file name, got a token; use - as the file name and pass the token on standard input")
 	case err != nil:
-		return "", fmt.Errorf("read the token: %w", err)
+		return "", fmt.Errorf("reading the token: %w", err)
 	case token == "":
 		return "", fmt.Errorf("%s has no token", path)
 	}

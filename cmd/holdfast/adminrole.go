@@ -105,7 +105,7 @@ func (s *session) fetchRole(ctx context.Context, name string) (*roleDetails, err
 	}
 	trust, err := url.PathUnescape(attrs["AssumeRolePolicyDocument"])
 	if err != nil {
-		return nil, fmt.Errorf("read the trust policy of role %s: %w", name, err)
+		return nil, fmt.Errorf("reading the trust policy of role %s: %w", name, err)
 	}
 	r := &roleDetails{Name: attrs["RoleName"], ARN: attrs["Arn"], Created: attrs["CreateDate"], MaxSession: json.Number(attrs["MaxSessionDuration"]), Trust: json.RawMessage(trust), Policies: []string{}, Inline: []string{}}
 	for _, one := range []struct {

@@ -63,7 +63,7 @@ func expandDataDirs(paths []string) (expanded []string, err error) {
 func warnAboutJoinedPaths(dirs []string, log *slog.Logger) {
 	for _, d := range dirs {
 		if regexp.MustCompile(`[\s,;:]+[/~]`).MatchString(d) {
-			log.Warn("drive path looks like several directories, but it is a single path that is used as one drive without redundancy; create a new cluster with one --data flag per drive and copy the data to it", "path", d)
+			log.Warn("drive path looks like several directories but is used as one drive, without redundancy; to use several drives, create a new cluster with one --data flag per drive and copy the data to it", "path", d)
 		}
 	}
 }

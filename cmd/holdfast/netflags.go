@@ -118,7 +118,7 @@ func resolveAdvertiseHost(advertise, listenAddr string, peers []string) (string,
 	}
 	addresses, err := net.InterfaceAddrs()
 	if err != nil {
-		return "", fmt.Errorf("list local network addresses: %w", err)
+		return "", fmt.Errorf("listing local network addresses: %w", err)
 	}
 	var own []string
 	for _, a := range addresses {

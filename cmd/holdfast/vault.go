@@ -49,7 +49,7 @@ func (v *vaultFlags) config() (*server.Vault, error) {
 		RoleID: v.roleID, SecretIDFile: v.secretIDFile, Rand: seal.Guard(rand.Reader), Now: time.Now,
 	}
 	if err := c.CheckFiles(); err != nil {
-		return nil, fmt.Errorf("read the Vault credentials: %w", err)
+		return nil, fmt.Errorf("cannot read the Vault credentials: %w", err)
 	}
 	client, err := vault.New(c) // validates the settings but makes no requests
 	if err != nil {

@@ -40,7 +40,7 @@ func (s *PutSpec) validate() (erasure.Layout, error) {
 		return l, fmt.Errorf("fanout: put: %w", err)
 	}
 	if len(s.Drives) != s.Scheme.Shards() {
-		return l, fmt.Errorf("fanout: put: %d drives do not match scheme %s", len(s.Drives), s.Scheme)
+		return l, fmt.Errorf("fanout: put: drive count %d does not match scheme %s", len(s.Drives), s.Scheme)
 	}
 	if s.Margin < min(1, s.Scheme.M) || s.Margin > s.Scheme.M {
 		return l, fmt.Errorf("fanout: put: invalid margin %d for scheme %s", s.Margin, s.Scheme)

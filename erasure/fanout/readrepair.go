@@ -96,7 +96,7 @@ func (f *Fanout) repairShard(ref Ref, i int, verdicts map[int]Verdict) error {
 	stuck.Add(1)
 	f.background.Go(func() {
 		if err := <-done; err != nil {
-			f.cfg.Logger.Debug("read repair failed on a drive that was hung", "data", ref.Data, "shard", i, "error", err)
+			f.cfg.Logger.Debug("read repair failed after the drive stopped responding", "data", ref.Data, "shard", i, "error", err)
 		}
 		stuck.Add(-1)
 	})
@@ -192,6 +192,6 @@ func (f *Fanout) WaitForReadRepair(ctx context.Context, data id.Data) error {
 	case <-done.(chan struct{}):
 		return nil
 	case <-ctx.Done():
-		return kind.Wrap(kind.Canceled, ctx.Err(), "fanout: wait for the rebuild of %s", data)
+		return kind.Wrap(kind.Canceled, ctx.Err(), "fanout: waiting for read repair of %s", data)
 	}
 }

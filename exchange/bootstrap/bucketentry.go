@@ -102,7 +102,7 @@ func parseExpiration(v yamlfile.Value) (e Expiration, err error) {
 		"days":   days(&e.Days), "noncurrent_days": days(&e.Noncurrent), "unfinished_upload_days": days(&e.Uploads),
 	})
 	if err == nil && e.Days+e.Noncurrent+e.Uploads == 0 {
-		err = fmt.Errorf("line %d: a rule needs days, noncurrent_days or unfinished_upload_days", v.Line())
+		err = fmt.Errorf("line %d: an expiration rule must set days, noncurrent_days or unfinished_upload_days", v.Line())
 	}
 	return e, err
 }

@@ -126,7 +126,7 @@ func (c *Client) ListVersions(ctx context.Context, bucket string, q url.Values) 
 	}
 	page, err := parseVersionsPage(text)
 	if err != nil {
-		return nil, fmt.Errorf("parse version listing: %w", err)
+		return nil, fmt.Errorf("parsing the version listing: %w", err)
 	}
 	return page, nil
 }

@@ -27,13 +27,13 @@ func (r *jobRunner) claimBucket(ctx context.Context, state *BucketState) error {
 		header := http.Header{}
 		lock := objectLockSetting()
 		if f, err := r.from.fetchSetting(ctx, state.Bucket, &lock); err != nil {
-			return fmt.Errorf("read %s setting from the source: %w", lock.name, err)
+			return fmt.Errorf("reading the %s setting from the source: %w", lock.name, err)
 		} else if f.text != nil {
 			header.Set("X-Amz-Bucket-Object-Lock-Enabled", "true")
 		}
 		res, err := r.local.Do(ctx, http.MethodPut, state.Bucket, "", nil, header, nil)
 		if err != nil {
-			return fmt.Errorf("create bucket: %w", err)
+			return fmt.Errorf("creating the bucket: %w", err)
 		}
 		res.Body.Close()
 	}

@@ -86,7 +86,7 @@ func (r *remote) exportUsers(ctx context.Context) (*access.Importer, []byte, err
 		Sealed []byte `json:"sealed"`
 	}
 	if err := json.Unmarshal(text, &answer); err != nil {
-		return nil, nil, fmt.Errorf("parse the source's user export: %w", err)
+		return nil, nil, fmt.Errorf("parsing the users exported by the source: %w", err)
 	}
 	return key, answer.Sealed, nil
 }

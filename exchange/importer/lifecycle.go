@@ -24,7 +24,7 @@ func convertLifecycle(_ context.Context, _ *remote, doc []byte) (convertedSettin
 		} `xml:"Rule"`
 	}
 	if err := xml.Unmarshal(doc, &c); err != nil {
-		return convertedSetting{}, fmt.Errorf("parse lifecycle rules: %w", err)
+		return convertedSetting{}, fmt.Errorf("parsing lifecycle rules: %w", err)
 	}
 	const begin, end = "<LifecycleConfiguration>", "</LifecycleConfiguration>"
 	f, left := convertedSetting{}, ""

@@ -80,7 +80,7 @@ func (r *remote) listBuckets(ctx context.Context) (list bucketList, err error) {
 		return list, err
 	}
 	if err := xml.Unmarshal(text, &list); err != nil {
-		return list, fmt.Errorf("the response is not from an S3 store: %w", err)
+		return list, fmt.Errorf("the source did not return a valid S3 bucket list: %w", err)
 	}
 	return list, nil
 }

@@ -32,7 +32,7 @@ func (r *remote) fetchQuota(ctx context.Context, bucket string) (int64, error) {
 		Quota int64 `json:"quota"` // used by older releases
 	}
 	if err := json.Unmarshal(text, &q); err != nil {
-		return 0, fmt.Errorf("parse quota: %w", err)
+		return 0, fmt.Errorf("parsing the bucket quota: %w", err)
 	}
 	return cmp.Or(q.Size, q.Quota), nil
 }

@@ -92,7 +92,7 @@ func (r *jobRunner) beginRound(ctx context.Context) (Job, context.Context, conte
 func (r *jobRunner) loop(ctx context.Context) {
 	defer close(r.done)
 	log := r.i.cfg.Logger.With("source", r.name)
-	log.Info("import running on this node")
+	log.Info("running the import on this node")
 	for ctx.Err() == nil {
 		job, round, cancel, ok := r.beginRound(ctx)
 		if !ok {

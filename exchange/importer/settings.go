@@ -182,7 +182,7 @@ func (r *remote) previewSettings(ctx context.Context, bucket string) (*BucketSta
 	for _, s := range bucketSettings() {
 		f, err := r.fetchSetting(ctx, bucket, &s)
 		if err != nil && (s.required || errors.Is(err, client.ErrUnavailable)) {
-			return m, fmt.Errorf("read %s setting: %w", s.name, err)
+			return m, fmt.Errorf("reading the %s setting: %w", s.name, err)
 		}
 		if err == nil && f.text != nil && s.validate != nil {
 			err = s.validate(bucket, string(f.text))
@@ -205,7 +205,7 @@ func (r *remote) checkRequiredSettings(ctx context.Context, bucket string) error
 			continue
 		}
 		if _, err := r.fetchSetting(ctx, bucket, &s); err != nil {
-			return fmt.Errorf("read %s setting from the source: %w", s.name, err)
+			return fmt.Errorf("reading the %s setting from the source: %w", s.name, err)
 		}
 	}
 	return nil

@@ -54,7 +54,7 @@ func (r *jobRunner) importSettings(ctx context.Context, state *BucketState, sett
 	for n := range settings {
 		s, err := &settings[n], error(nil)
 		if found[n], err = r.from.fetchSetting(ctx, state.Bucket, s); err != nil && s.required {
-			return fmt.Errorf("read %s setting from the source: %w", s.name, err)
+			return fmt.Errorf("reading the %s setting from the source: %w", s.name, err)
 		}
 		// Remove obsolete settings first, because they may prevent the new settings from being
 		// applied.

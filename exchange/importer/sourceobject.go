@@ -206,7 +206,7 @@ func (r *remote) fetchTags(ctx context.Context, bucket string, v *version) (stri
 	}
 	set, err := tagging.ParseObject(string(text))
 	if err != nil {
-		return "", fmt.Errorf("parse tags: %w", err)
+		return "", fmt.Errorf("parsing object tags: %w", err)
 	}
 	return set.Header(), nil
 }

@@ -112,7 +112,7 @@ func (r *remote) checkTagAndLockAccess(ctx context.Context, bucket string) (warn
 	}
 	err = r.fetchLockHeaders(ctx, bucket, v, http.Header{})
 	if refused := permissionError(err, policy.GetObjectRetention+" or "+policy.GetObjectLegalHold); refused != nil {
-		return warnings, fmt.Errorf("read object lock: %w", refused)
+		return warnings, fmt.Errorf("reading Object Lock settings: %w", refused)
 	}
 	if errors.Is(err, client.ErrUnavailable) {
 		return warnings, err

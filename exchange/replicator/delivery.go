@@ -161,7 +161,7 @@ func (p *Peer) authorize(ctx context.Context, rules *bucketRules, info *object.I
 	}
 	allowed, err := p.permissions.CanDecrypt(ctx, rules.kmsPrincipal, info.SSE.KeyID)
 	if err == nil && !allowed {
-		err = &replication.Denial{Code: replication.ReadDenied, Reason: "the user that set the replication rules may not decrypt it (kms:Decrypt)"}
+		err = &replication.Denial{Code: replication.ReadDenied, Reason: "the user who set the replication rules is not allowed to decrypt the object (kms:Decrypt)"}
 	}
 	return err
 }

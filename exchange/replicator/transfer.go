@@ -93,7 +93,7 @@ func (p *Peer) replicateMetadata(ctx context.Context, destBucket string, isHoldf
 func (p *Peer) replicateParts(ctx context.Context, destBucket string, obj *object.Reader, version string, firstMissing int) error {
 	for firstMissing > 0 {
 		if firstMissing > len(obj.PartList) {
-			return fmt.Errorf("the target requested part %d of %d", firstMissing, len(obj.PartList))
+			return fmt.Errorf("the target requested part %d, but the object has %d parts", firstMissing, len(obj.PartList))
 		}
 		first, length, parts := int64(0), int64(0), obj.PartList[firstMissing-1:]
 		for _, part := range obj.PartList[:firstMissing-1] {

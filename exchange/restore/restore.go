@@ -168,7 +168,7 @@ func (r *restorer) checkBucket(ctx context.Context) error {
 	})
 	switch {
 	case err != nil:
-		return fmt.Errorf("read versioning status of bucket %s: %w", r.cfg.Bucket, err)
+		return fmt.Errorf("reading the versioning status of bucket %s: %w", r.cfg.Bucket, err)
 	case v.Status == "":
 		return fmt.Errorf("bucket %s is not versioned, so it has no earlier versions", r.cfg.Bucket)
 	case v.Status != "Enabled":
@@ -193,7 +193,7 @@ func (r *restorer) loadLifecycleRules(ctx context.Context) error {
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("read lifecycle rules of bucket %s: %w", r.cfg.Bucket, err)
+		return fmt.Errorf("reading the lifecycle rules of bucket %s: %w", r.cfg.Bucket, err)
 	}
 	return nil
 }
