@@ -60,8 +60,8 @@ func (e *Engine) DeleteBucket(ctx context.Context, name string) error {
 // undone.
 func isDeletionCommitted(b *metapb.Bucket) bool { return b.State == metapb.Bucket_DELETING }
 
-// acquireDeletionTurn obtains a new fencing token for a bucket, which invalidates all earlier ones.
-// It has no effect if the deletion is already committed.
+// acquireFencingToken obtains a new fencing token for the deletion of a bucket, which invalidates
+// all earlier ones. It has no effect if the deletion is already committed.
 func (e *Engine) acquireDeletionTurn(ctx context.Context, name string, bucketID []byte) (*metapb.Bucket, error) {
 	b, err := e.markBucket(ctx, &metapb.MarkBucket{Name: name, Id: bucketID, State: metapb.Bucket_ACTIVE})
 	if err == nil && b.Turn == 0 {

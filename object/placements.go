@@ -12,7 +12,7 @@ import (
 // 10,000 parts would not fit in a message between nodes.
 const maxPlacementsPerQuery = 4000
 
-// clampPlacementRange returns a new end offset for the byte range [from, to), so that the range
+// placementRangeEnd returns a new end offset for the byte range [from, to), so that the range
 // covers no more than roughly maxPlacementsPerQuery parts. It assumes that every part except the
 // last has at least MinPartSize bytes. If to is 0, the original range extends to the end of the
 // object.

@@ -132,7 +132,7 @@ func openDrives(paths []string, scratch string) (drives []*disk.Drive, err error
 	return drives, nil
 }
 
-// reportMissing adds corrupt drives, missing drives and lost groups to the report.
+// reportDamage adds corrupt drives, missing drives and lost groups to the report.
 func (r *run) reportMissing(drives []*disk.Drive) {
 	for _, d := range drives {
 		if d.Corruption != nil {

@@ -33,7 +33,7 @@ type spaceTracker struct {
 	pool    uint64 // identifies the storage pool; see sysinfo.DiskLocation
 
 	qgroup       string                    // Btrfs quota group directory; empty on other file systems
-	lastCommitAt atomic.Pointer[time.Time] // when commitIfLowSpace last started a commit
+	lastCommitAt atomic.Pointer[time.Time] // when commitBtrfsIfLowOnSpace last started a commit
 
 	mu             sync.Mutex
 	last           vfs.Space
@@ -78,8 +78,8 @@ func (s *spaceTracker) statfs() (vfs.Space, error) {
 	return limitByQgroup(now, s.qgroup)
 }
 
-// commitIfLowSpace starts a Btrfs commit if free space is low, so that Btrfs promptly frees the
-// space of deleted files.
+// commitBtrfsIfLowOnSpace starts a Btrfs commit if free space is low, so that Btrfs promptly frees
+// the space of deleted files.
 func (s *spaceTracker) commitIfLowSpace(free int64) {
 	if s.qgroup == "" || free >= lowSpaceFactor*s.reserve {
 		return

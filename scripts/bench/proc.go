@@ -70,7 +70,7 @@ func (t *target) cpuPerNode() []float64 {
 	return all
 }
 
-// machineCPU returns the total busy time of all cores since boot, in seconds.
+// machineCPUSeconds returns the total busy time of all cores since boot, in seconds.
 func machineCPU() float64 {
 	b, err := os.ReadFile("/proc/stat")
 	if err != nil {

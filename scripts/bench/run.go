@@ -318,7 +318,7 @@ func waitOrFail(ctx context.Context, done <-chan struct{}, failed <-chan error) 
 	}
 }
 
-// deletePuts deletes the objects written by the workers of a Put case.
+// deleteUploadedObjects deletes the objects written by the workers of a Put case.
 func (b *bench) deletePuts(t *target, workers []*worker) error {
 	var keys []string
 	for _, w := range workers {

@@ -129,7 +129,7 @@ func (t *serverTest) flipRandomBit(dir string) (location string, undo func() err
 // so if it is corrupt, the server exits and the operator must intervene.
 const identityFile = "drive.json"
 
-// rejectedDrive reports whether the server failed to start because the given drive is unusable,
+// hasRejectedDrive reports whether the server failed to start because the given drive is unusable,
 // according to the end of its log.
 func (s *server) rejectedDrive(drive string) bool {
 	last := tailFile(filepath.Join(s.dir, "holdfast.log"), 1000)

@@ -203,7 +203,8 @@ func (w *crashTest) findFailurePoints(ctx context.Context) ([]failurePoint, erro
 	return points, nil
 }
 
-// failSteps injects an error at each failure point in turn. With --short it stops at the deadline.
+// testFailurePoints injects an error at each failure point in turn. With --short it stops at the
+// deadline.
 func (w *crashTest) failSteps(ctx context.Context, deadline time.Time) error {
 	points, err := w.findFailurePoints(ctx)
 	if err != nil {

@@ -58,7 +58,8 @@ func (r *Report) addShards(shards int, bytes int64) {
 	r.Shards, r.Bytes = r.Shards+shards, r.Bytes+bytes
 }
 
-// addConsistent increments the number of data IDs whose parity shards match their data shards.
+// incrementConsistent increments the number of data IDs whose parity shards match their data
+// shards.
 func (r *Report) addConsistent() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -67,7 +67,7 @@ func (we *Webhook) serve(l net.Listener) {
 	go func() { _ = s.Serve(l) }() // returns when the server is closed
 }
 
-// Set switches the webhook to mode m.
+// SetMode switches the webhook to mode m.
 func (we *Webhook) Set(m Mode) error {
 	we.mu.Lock()
 	defer we.mu.Unlock()
