@@ -276,7 +276,7 @@ func (e *Engine) discardShards(ctx context.Context, p *metapb.Part) {
 	}
 	ref, err := shardRefForPart(p)
 	if err != nil {
-		e.cfg.Logger.Warn("cannot delete shards of failed write; leaving them to the orphan sweep", "data", fmt.Sprintf("%x", p.DataId), "error", err)
+		e.cfg.Logger.Warn("cannot delete the shards of a failed write; leaving them to the orphan sweep", "data", fmt.Sprintf("%x", p.DataId), "error", err)
 		return
 	}
 	e.cfg.Shards.Discard(ctx, ref.Data, ref.Drives)
@@ -305,7 +305,7 @@ func classifyBodyError(err error) error {
 	case errors.Is(err, context.Canceled):
 		return kind.Wrap(kind.Canceled, err, "client disconnected")
 	}
-	return kind.Wrap(kind.IncompleteBody, err, "The request body could not be read to its end")
+	return kind.Wrap(kind.IncompleteBody, err, "The request body could not be read completely")
 }
 
 // exactReader reads a fixed number of bytes from src. Before it returns the last bytes, it reads

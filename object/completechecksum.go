@@ -39,7 +39,7 @@ func (e *Engine) keyForCompletion(ctx context.Context, t target, u *metapb.Uploa
 	}
 	key, err := e.unwrapUploadKey(ctx, u, nil, t)
 	if err != nil { // The client did not request a checksum, so do not fail an upload that may have taken days.
-		e.cfg.Logger.Warn("cannot unwrap upload key; completing upload without a checksum", "bucket", r.Bucket, "error", err)
+		e.cfg.Logger.Warn("cannot unwrap the upload's key; completing the upload without a checksum", "bucket", r.Bucket, "error", err)
 		return nil, nil
 	}
 	return key, nil

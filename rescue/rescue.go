@@ -136,7 +136,7 @@ func openDrives(paths []string, scratch string) (drives []*disk.Drive, err error
 func (r *run) reportMissing(drives []*disk.Drive) {
 	for _, d := range drives {
 		if d.Corruption != nil {
-			r.report.Notes = append(r.report.Notes, fmt.Sprintf("%s: the metadata is corrupt, so other drives are preferred: %v", d.Path, d.Corruption))
+			r.report.Notes = append(r.report.Notes, fmt.Sprintf("%s: the metadata is corrupt, so the copies on other drives take precedence: %v", d.Path, d.Corruption))
 		}
 	}
 	for id, d := range r.metadata.system.Drives {

@@ -145,7 +145,7 @@ func (r *run) resend(ctx context.Context, s *savedDir, entries []Entry) error {
 	return nil
 }
 
-var errNeedSingleKey = errors.New("the object used SSE-C: specify exactly one --sse-c-key to encrypt it with")
+var errNeedSingleKey = errors.New("the object used SSE-C: specify exactly one --sse-c-key to re-encrypt it")
 
 // newItem returns an Item that reads the saved file of e.
 func (s *savedDir) newItem(ctx context.Context, e *Entry) (*Item, error) {

@@ -100,7 +100,7 @@ func (d *Drive) checkSpaceForBlock() error {
 func (d *Drive) requireFreeBytes(minFree int64) error {
 	free, err := d.space.freeBytes(spaceCheckMaxAge)
 	if err != nil {
-		return fmt.Errorf("drive: get free space of %s: %w", d.cfg.Path, err)
+		return fmt.Errorf("drive: checking free space on %s: %w", d.cfg.Path, err)
 	}
 	if free < minFree {
 		return kind.New(kind.Full, "drive: %s: %s; at least %s are needed", d.cfg.Path, d.space.formatFree(), quantity.FormatBytes(minFree))

@@ -58,7 +58,7 @@ func (s *spaceTracker) init(cfg Config) error {
 		s.last, err = s.statfs()
 	}
 	if err != nil {
-		return fmt.Errorf("drive: get free space of %s: %w", s.path, err)
+		return fmt.Errorf("drive: checking free space on %s: %w", s.path, err)
 	}
 	if s.reserve == 0 {
 		s.reserve = min(max(s.last.Total/100, minReserve), maxReserve)

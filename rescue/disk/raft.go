@@ -53,7 +53,7 @@ func (d *Drive) readRaftLog() (map[uint32]*raftLog, error) {
 		}
 	})
 	if err != nil {
-		return nil, fmt.Errorf("read the raft log: %w", err)
+		return nil, fmt.Errorf("reading the raft log: %w", err)
 	}
 	return groups, nil
 }

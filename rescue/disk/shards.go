@@ -104,7 +104,7 @@ func (d *Drive) readShardLog() error {
 		}
 	})
 	if err != nil {
-		return fmt.Errorf("read the shard log: %w", err)
+		return fmt.Errorf("reading the shard log: %w", err)
 	}
 	if d.Corruption == nil && d.shards.corruptRegions == 0 {
 		return nil

@@ -153,7 +153,7 @@ func downloadModules(ctx context.Context, tempDir, commit string) error {
 	}
 	download := exec.CommandContext(ctx, "go", "mod", "download", "-modfile="+filepath.Join(tempDir, "go.mod"))
 	if out, err := download.CombinedOutput(); err != nil {
-		return fmt.Errorf("download the modules of %s: %w\n%s", commit, err, out)
+		return fmt.Errorf("downloading the modules of commit %s: %w\n%s", commit, err, out)
 	}
 	return nil
 }

@@ -106,7 +106,7 @@ func buildWithAdjustableClock(ctx context.Context, dir string) (string, error) {
 		return "", err
 	}
 	if out, err := exec.CommandContext(ctx, "go", "build", "-overlay", overlayPath, "-o", binary, "./cmd/holdfast").CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build holdfast with an adjustable clock: %w\n%s", err, out)
+		return "", fmt.Errorf("building holdfast with an adjustable clock: %w\n%s", err, out)
 	}
 	return binary, nil
 }

@@ -99,7 +99,7 @@ func newComposeCluster(nodeAddresses, containerIDs, caFile string) (*composeClus
 	for text := range strings.SplitSeq(nodeAddresses, ",") {
 		service, address, ok := strings.Cut(text, "=")
 		if !ok || c.ids[service] == "" {
-			return nil, fmt.Errorf("--fronts %q: no such container", text)
+			return nil, fmt.Errorf("invalid --fronts entry %q: must be service=host:port for a service listed in --containers", text)
 		}
 		f, err := c.fronts.Add(service, address)
 		if err != nil {

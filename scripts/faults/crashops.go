@@ -224,7 +224,7 @@ func (w *crashTest) readVersions(ctx context.Context, op *keyOperation) ([]strin
 	for o := range w.core.Client.ListObjects(ctx, op.bucket, minio.ListObjectsOptions{Prefix: op.key, WithVersions: true, Recursive: true}) {
 		switch {
 		case o.Err != nil:
-			return nil, fmt.Errorf("list the versions of %s/%s: %w", op.bucket, op.key, o.Err)
+			return nil, fmt.Errorf("listing the versions of %s/%s: %w", op.bucket, op.key, o.Err)
 		case o.IsLatest != (len(all) == 0):
 			return nil, fmt.Errorf("inconsistent state: version %d of %s/%s has an incorrect IsLatest value: %v", len(all)+1, op.bucket, op.key, o.IsLatest)
 		case o.IsDeleteMarker:

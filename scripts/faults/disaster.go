@@ -229,7 +229,7 @@ func (d *disasterTest) reviveMetadata(ctx context.Context, missingDrives int) (s
 	end := time.Now().Add(startTimeout)
 	for err := runRevive(); err != nil || len(l.Missing) != missingDrives; err = runRevive() {
 		if time.Now().After(end) {
-			return "", fmt.Errorf("revive reported %+v: %w", l, err)
+			return "", fmt.Errorf("timed out waiting for revive to list the missing drives (last report: %+v): %w", l, err)
 		}
 		if err := sleep(ctx, time.Second); err != nil {
 			return "", err

@@ -226,7 +226,7 @@ func (w *crashTest) failSteps(ctx context.Context, deadline time.Time) error {
 		}
 	}
 	if failed == 0 && len(points) > 0 {
-		return errors.New("no step could be made to fail")
+		return errors.New("no error was injected at any step")
 	}
 	w.page.RecordCheck("the server recovered from ENOSPC or EDQUOT at %d of %d steps; %d steps were not reached; drives: %d",
 		failed, len(points), tried-failed, len(w.disks))
@@ -345,11 +345,11 @@ func (b *writeBurst) verify(ctx context.Context) error {
 		key := fmt.Sprint(b.prefix, i)
 		r, _, _, err := b.core.GetObject(ctx, plainBucket, key, minio.GetObjectOptions{})
 		if err != nil {
-			return fmt.Errorf("read the acknowledged object %s: %w", key, err)
+			return fmt.Errorf("reading acknowledged object %s: %w", key, err)
 		}
 		got, err := io.ReadAll(r)
 		if err := errors.Join(err, r.Close()); err != nil {
-			return fmt.Errorf("read the acknowledged object %s: %w", key, err)
+			return fmt.Errorf("reading acknowledged object %s: %w", key, err)
 		}
 		if !bytes.Equal(got, b.body) {
 			return fmt.Errorf("data lost or corrupt: the content of %s differs from the upload", key)

@@ -177,7 +177,7 @@ func (m *measurement) measureAfterDeletion(ctx context.Context, bucket string, v
 		}
 	}
 	a, b := objectsPage(bucket, "queue/", "", 1, 1), objectsPage(fresh, "queue/", "", 1, 1)
-	if err := m.compareLatencyDuring(fmt.Sprintf("while %d clients delete, %s", deleteConcurrency, bucket), a, b, func() error { return m.deleteObjects(ctx, bucket, key) }); err != nil {
+	if err := m.compareLatencyDuring(fmt.Sprintf("while %d clients delete from bucket %s", deleteConcurrency, bucket), a, b, func() error { return m.deleteObjects(ctx, bucket, key) }); err != nil {
 		return err
 	}
 	for _, p := range []pageRequest{a, b} {

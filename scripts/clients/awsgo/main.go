@@ -193,10 +193,10 @@ func (c *client) head(ctx context.Context) error {
 		return err
 	}
 	if *h.ContentLength != 300_007 || h.Metadata["colour"] != "green" || h.ChecksumCRC64NVME == nil {
-		return fmt.Errorf("head: length %d, metadata %v, CRC64NVME %v", *h.ContentLength, h.Metadata, h.ChecksumCRC64NVME)
+		return fmt.Errorf("head: unexpected response: length %d, metadata %v, CRC64NVME %v", *h.ContentLength, h.Metadata, h.ChecksumCRC64NVME)
 	}
 	if h.ServerSideEncryption != c.encryption.algorithm || !strings.HasSuffix(aws.ToString(h.SSEKMSKeyId), aws.ToString(c.encryption.master)) {
-		return fmt.Errorf("head: encryption %q with master key %q", h.ServerSideEncryption, aws.ToString(h.SSEKMSKeyId))
+		return fmt.Errorf("head: unexpected encryption %q with master key %q", h.ServerSideEncryption, aws.ToString(h.SSEKMSKeyId))
 	}
 	return nil
 }

@@ -110,7 +110,7 @@ func (t *transferClient) head(ctx context.Context) error {
 		return err
 	}
 	if aws.ToInt64(r.ContentLength) != 300_007 || r.Metadata["colour"] != "green" {
-		return fmt.Errorf("head: length %d, metadata %v", aws.ToInt64(r.ContentLength), r.Metadata)
+		return fmt.Errorf("head: unexpected response: length %d, metadata %v", aws.ToInt64(r.ContentLength), r.Metadata)
 	}
 	return nil
 }
@@ -132,14 +132,14 @@ func (t *transferClient) multipart(ctx context.Context) error {
 	r, err := t.manager.GetObject(ctx, &tm.GetObjectInput{Bucket: t.bucket, Key: aws.String("big"),
 		SSECustomerAlgorithm: t.key.algorithm, SSECustomerKey: t.key.key, SSECustomerKeyMD5: t.key.md5})
 	if err != nil {
-		return fmt.Errorf("get big: %w", err)
+		return fmt.Errorf("getting object \"big\": %w", err)
 	}
 	sum := sha256.New()
 	if _, err := io.Copy(sum, r.Body); err != nil {
-		return fmt.Errorf("read big: %w", err)
+		return fmt.Errorf("reading object \"big\": %w", err)
 	}
 	if want := sha256.Sum256(big); !bytes.Equal(sum.Sum(nil), want[:]) {
-		return errors.New("streaming read of big: content mismatch")
+		return errors.New("streaming read of object \"big\": content mismatch")
 	}
 	got, err := t.download(ctx, "big", tmtypes.GetObjectRanges, aws.String("bytes=5000000-24999999"))
 	if err == nil && !bytes.Equal(got, big[5_000_000:25_000_000]) {
@@ -175,7 +175,7 @@ func (t *transferClient) list(ctx context.Context) error {
 		return err
 	})
 	if err == nil && (out.ObjectsDownloaded != 99 || len(found) != 99) {
-		err = fmt.Errorf("%d objects downloaded, files %v, want 99", out.ObjectsDownloaded, slices.Sorted(maps.Keys(found)))
+		err = fmt.Errorf("downloaded %d objects, want 99; found files %v", out.ObjectsDownloaded, slices.Sorted(maps.Keys(found)))
 	}
 	return err
 }

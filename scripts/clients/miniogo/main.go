@@ -187,11 +187,11 @@ func (c *client) head(ctx context.Context) error {
 		return err
 	}
 	if info.Size != 300_007 || info.UserMetadata["Colour"] != "green" || info.ContentType != "text/x-test" {
-		return fmt.Errorf("head: size %d, metadata %v, type %s", info.Size, info.UserMetadata, info.ContentType)
+		return fmt.Errorf("head: unexpected response: size %d, metadata %v, content type %s", info.Size, info.UserMetadata, info.ContentType)
 	}
 	algorithm, master := info.Metadata.Get("x-amz-server-side-encryption"), info.Metadata.Get("x-amz-server-side-encryption-aws-kms-key-id")
 	if algorithm != os.Getenv("HF_ENCRYPTION") || !strings.HasSuffix(master, os.Getenv("HF_MASTER")) {
-		return fmt.Errorf("head: encryption %q with master key %q", algorithm, master)
+		return fmt.Errorf("head: unexpected encryption %q with master key %q", algorithm, master)
 	}
 	return nil
 }

@@ -137,7 +137,7 @@ func (g generator) identifySource(b []byte, keyOfWrite func(write uint64) string
 		g.cell.Decrypt(cell[:], b[i:])
 		write, at := binary.BigEndian.Uint64(cell[:]), binary.BigEndian.Uint64(cell[8:])
 		if name := keyOfWrite(write); name != "" && at < 1<<32 {
-			return fmt.Sprintf("they belong to write %d, %s, from %d", write, name, int64(at)*cellLen-int64(i))
+			return fmt.Sprintf("the bytes belong to write %d of key %s, at offset %d", write, name, int64(at)*cellLen-int64(i))
 		}
 	}
 	if head := b[:min(len(b), 4*cellLen)]; bytes.Count(head, head[:1]) == len(head) {

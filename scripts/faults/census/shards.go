@@ -99,7 +99,7 @@ func (c *census) scanPages(ctx context.Context, group uint32, query func(after [
 	for after := []byte(nil); ; {
 		a, err := c.meta.Query(ctx, group, query(after))
 		if err != nil {
-			return fmt.Errorf("census: read the records of group %d: %w", group, err)
+			return fmt.Errorf("census: reading the records of group %d: %w", group, err)
 		}
 		for _, r := range a.Data {
 			visit(r)
@@ -189,7 +189,7 @@ func (c *census) verifyShard(ctx context.Context, layout erasure.Layout, s shard
 	case !known:
 		return 0, errors.New("the drive is not in the layout")
 	case state != metapb.Drive_ACTIVE:
-		return 0, fmt.Errorf("the drive is %s", state)
+		return 0, fmt.Errorf("the drive is in state %s, want ACTIVE", state)
 	}
 	spec, err := open.Stat(ctx, s)
 	if err != nil {
