@@ -169,7 +169,7 @@ func (c *call) getPolicy() error {
 	return err
 }
 
-// filtersForBoundaries reports whether the request asks only for policies that are used as
+// wantsOnlyBoundaries reports whether the request asks only for policies that are used as
 // permissions boundaries. Holdfast does not support permissions boundaries, so the result of such a
 // request is always empty.
 func (c *call) filtersForBoundaries() (bool, error) {

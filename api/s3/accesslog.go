@@ -60,7 +60,7 @@ func (c *call) loggedBucket() *object.BucketInfo {
 	return bucketIfLogged(b)
 }
 
-// loggedSource returns the source bucket of a copy if it has access logging enabled, and nil
+// loggedSourceBucket returns the source bucket of a copy if it has access logging enabled, and nil
 // otherwise.
 func (c *call) loggedSource() *object.BucketInfo {
 	if c.s.cfg.AccessLogs == nil || !c.isCopy() || c.principal == nil {

@@ -38,8 +38,9 @@ var controlRoutes = map[string]*route{
 
 func controlAction(r *route) string { return "s3:" + r.op }
 
-// isControl reports whether r is an S3 Control request. S3 Control clients send the account ID both
-// in a header and as a prefix of the host name. That prefix must not be mistaken for a bucket name.
+// isControlRequest reports whether r is an S3 Control request. S3 Control clients send the account
+// ID both in a header and as a prefix of the host name. That prefix must not be mistaken for a
+// bucket name.
 func isControl(r *http.Request) bool {
 	return strings.HasPrefix(r.URL.Path, controlPrefix) && len(r.Header[headerAccountID]) > 0
 }

@@ -40,8 +40,8 @@ func (c *call) deleteObject() error {
 	return nil
 }
 
-// checkMFA rejects requests with x-amz-mfa. MFA delete is not implemented, and ignoring the header
-// would silently drop a safeguard.
+// rejectMFAHeader rejects requests with x-amz-mfa. MFA delete is not implemented, and ignoring the
+// header would silently drop a safeguard.
 func (c *call) checkMFA() error {
 	if _, ok := c.r.Header["X-Amz-Mfa"]; ok {
 		return notImplemented("MFA delete (x-amz-mfa)")

@@ -218,7 +218,7 @@ func userMetadata(h http.Header) (map[string]string, error) {
 	return m, nil
 }
 
-// withoutChunked removes aws-chunked from a Content-Encoding value, because it describes the
+// stripAWSChunked removes aws-chunked from a Content-Encoding value, because it describes the
 // request framing and not the object.
 func withoutChunked(v string) string {
 	if !strings.Contains(v, "aws-chunked") {

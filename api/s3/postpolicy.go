@@ -134,8 +134,8 @@ func (p *postPolicy) addCondition(raw json.RawMessage) error {
 	return nil
 }
 
-// addUnsatisfiable adds a malformed condition that never matches. As on AWS, it is reported as a
-// failed condition and not as a parse error.
+// addMalformedCondition adds a condition that never matches. As on AWS, it is reported as a failed
+// condition and not as a parse error.
 func (p *postPolicy) addUnsatisfiable(words ...string) {
 	p.conditions = append(p.conditions, postCondition{unsatisfiable: words})
 }
