@@ -313,7 +313,7 @@ func (l *Log) recordResult(b *Batch, err error) {
 	}
 	if !l.failing[b.Bucket] {
 		l.failing[b.Bucket] = true
-		l.logger.Warn("cannot deliver bucket access log; lines are buffered in memory for up to a day; check that the target bucket exists and grants write access to logging.s3.amazonaws.com",
+		l.logger.Warn("cannot deliver bucket access log, retrying for up to a day: check that the target bucket exists and grants write access to logging.s3.amazonaws.com",
 			"bucket", b.Bucket, "target", b.Config.Bucket, "error", err)
 	}
 	l.discardIf(func(one *Batch) bool { return one == b && time.Since(b.created) > maxAge })

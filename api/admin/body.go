@@ -15,7 +15,7 @@ type bodyKey struct{}
 // carries the result. On failure it writes an error response and returns false.
 func (s *Server) readSecretBody(w http.ResponseWriter, r *http.Request, identity sigv4.Identity, payload sigv4.Payload, parse func([]byte) (any, error)) (context.Context, bool) {
 	if !s.cfg.IsSecure(r) {
-		writeError(w, http.StatusBadRequest, "InvalidRequest", "Secrets are accepted over HTTPS only. This secret was sent unencrypted, so replace it.")
+		writeError(w, http.StatusBadRequest, "InvalidRequest", "Secrets are accepted over HTTPS only. This secret was sent unencrypted and may have been exposed. Replace it with a new one.")
 		return nil, false
 	}
 	reserved, err := s.bodies.Reserve(r.Context(), w, r)

@@ -69,11 +69,11 @@ func New(cfg Config) (*Handler, error) {
 		return h.addFile(strings.TrimPrefix(name, "web/"), text)
 	})
 	if err != nil {
-		return nil, fmt.Errorf("console: load static files: %w", err)
+		return nil, fmt.Errorf("console: loading static files: %w", err)
 	}
 	settings, err := json.Marshal(Settings{Region: cmp.Or(cfg.Region, "us-east-1"), Version: cfg.Version})
 	if err != nil {
-		return nil, fmt.Errorf("console: encode settings: %w", err)
+		return nil, fmt.Errorf("console: encoding settings: %w", err)
 	}
 	return h, errors.Join(h.addFile("config.json", settings), h.addPreloadLinks())
 }

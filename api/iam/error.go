@@ -52,7 +52,7 @@ func (s *Server) writeError(w http.ResponseWriter, c *call, err error) {
 		case kind.Unavailable, kind.NotLeader, kind.Timeout, kind.Canceled, kind.Full:
 			code, message = codeUnavailable, "The request has failed due to a temporary failure of the server. It may be sent again."
 		}
-		s.cfg.Logger.LogAttrs(c.ctx, slog.LevelError, "IAM request failed: cannot read or update metadata; check the groups with holdfast admin status",
+		s.cfg.Logger.LogAttrs(c.ctx, slog.LevelError, "IAM request failed on a metadata read or update: check the metadata groups with \"holdfast admin status\"",
 			slog.String("action", c.action), slog.String("request", c.out.requestID), slog.Any("error", err))
 	}
 	auditing.EntryFromContext(c.ctx).Error = code

@@ -20,7 +20,7 @@ const maxOwnSessionDuration = 7 * 24 * time.Hour
 // valid only while the caller's access key is valid.
 func (c *call) assumeWithoutRole() error {
 	if c.caller.Temporary {
-		return apiError(codeAccessDenied, "Cannot call AssumeRole without RoleArn with session credentials")
+		return apiError(codeAccessDenied, "RoleArn is required when AssumeRole is called with session credentials.")
 	}
 	for name := range c.form.Values {
 		// Session tags affect authorization, so a trust policy must allow them. Only roles have

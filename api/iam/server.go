@@ -246,7 +246,7 @@ func (c *call) parseForm(body []byte) error {
 	if c.r.Method == http.MethodGet {
 		text = c.r.URL.RawQuery
 	} else if c.r.Method != http.MethodPost {
-		return apiError(codeInvalidAction, "The request must be a form sent with POST.")
+		return apiError(codeInvalidAction, "The request must be a form-encoded POST.")
 	} else if c.accessKey == "" && c.r.URL.RawQuery != "" {
 		text = strings.Trim(c.r.URL.RawQuery+"&"+text, "&")
 	}
@@ -274,7 +274,7 @@ func (c *call) unknownActionError() error {
 			return apiError(codeNotImplemented, "%s is not implemented.", c.action)
 		}
 	}
-	return apiError(codeInvalidAction, "Could not find that operation.")
+	return apiError(codeInvalidAction, "The requested operation does not exist.")
 }
 
 // actionVerbs lists the verbs that AWS operation names start with.

@@ -54,7 +54,7 @@ func deriveCipher(algorithm byte, secret string, salt []byte) (cipher.AEAD, erro
 	case pbkdf2AES:
 		key, err := pbkdf2.Key(sha256.New, secret, salt, pbkdf2Rounds, 32)
 		if err != nil {
-			return nil, fmt.Errorf("minioadmin: derive key: %w", err)
+			return nil, fmt.Errorf("minioadmin: deriving key: %w", err)
 		}
 		return newGCM(key)
 	}
@@ -119,7 +119,7 @@ func openBody(secret string, body []byte) ([]byte, error) {
 func sealBody(algorithm byte, secret string, plaintext []byte, rand io.Reader) ([]byte, error) {
 	out := make([]byte, headerLen, headerLen+len(plaintext)+(len(plaintext)/chunkLen+1)*tagLen)
 	if _, err := io.ReadFull(rand, out); err != nil {
-		return nil, fmt.Errorf("minioadmin: read random bytes: %w", err)
+		return nil, fmt.Errorf("minioadmin: reading random bytes: %w", err)
 	}
 	out[saltLen] = algorithm
 	aead, err := deriveCipher(algorithm, secret, out[:saltLen])

@@ -124,20 +124,20 @@ func (s *Server) compileRules(b *object.BucketInfo, account string) *bucketRules
 	}
 	if doc := b.Documents[settingLogging]; len(doc) > 0 {
 		if r.logging, err = logging.Parse(string(doc)); err != nil {
-			s.cfg.Logger.LogAttrs(nil, slog.LevelError, "bucket logging configuration is unreadable, requests are not logged; set it again", //nolint:staticcheck // no request's: it concerns all
+			s.cfg.Logger.LogAttrs(nil, slog.LevelError, "requests are not logged because the bucket logging configuration is unreadable; set it again", //nolint:staticcheck // no request's: it concerns all
 				slog.String("bucket", b.Name), slog.String("error", err.Error()))
 		}
 	}
 	if doc := b.Documents[settingReplication]; len(doc) > 0 {
 		if r.replicas, err = replication.Parse(string(doc)); err != nil {
-			s.cfg.Logger.LogAttrs(nil, slog.LevelError, "bucket replication rules are unreadable, nothing is replicated; set them again", //nolint:staticcheck // no request's: it concerns all
+			s.cfg.Logger.LogAttrs(nil, slog.LevelError, "nothing is replicated because the bucket replication rules are unreadable; set them again", //nolint:staticcheck // no request's: it concerns all
 				slog.String("bucket", b.Name), slog.String("error", err.Error()))
 		}
 	}
 	r.author = s.loadReplicationAuthor(b)
 	if doc := b.Documents[settingNotification]; len(doc) > 0 {
 		if r.events, err = notification.Parse(string(doc)); err != nil {
-			s.cfg.Logger.LogAttrs(nil, slog.LevelError, "bucket notification configuration is unreadable, no events are sent; set it again", //nolint:staticcheck // no request's: it concerns all
+			s.cfg.Logger.LogAttrs(nil, slog.LevelError, "no events are sent because the bucket notification configuration is unreadable; set it again", //nolint:staticcheck // no request's: it concerns all
 				slog.String("bucket", b.Name), slog.String("error", err.Error()))
 		}
 	}

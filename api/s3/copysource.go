@@ -23,7 +23,7 @@ func parseCopySource(v string) (object.CopySource, error) {
 		if id, err := url.PathUnescape(id); ok && err == nil && id != "" && len(id) <= maxVersionID {
 			src.VersionID = id
 		} else {
-			return src, invalidCopySource("Copy Source must mention the source bucket and key: sourcebucket/sourcekey, and nothing after it but ?versionId=id")
+			return src, invalidCopySource("Copy Source must mention the source bucket and key: sourcebucket/sourcekey, optionally followed by ?versionId=id")
 		}
 	}
 	path, err := url.QueryUnescape(path)

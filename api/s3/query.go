@@ -33,7 +33,7 @@ func parseQuery(dst query, raw string) (query, error) {
 			return nil, standardError(kind.InvalidURI)
 		}
 		if dst.has(name) {
-			return nil, badArgument("The query argument %q was given more than once.", name)
+			return nil, badArgument("The query parameter %q was given more than once.", name)
 		}
 		dst = append(dst, param{name, value})
 	}

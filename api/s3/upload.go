@@ -173,7 +173,7 @@ func (c *call) abortUpload() error {
 		return err
 	}
 	if _, ok := c.r.Header["X-Amz-If-Match-Initiated-Time"]; ok {
-		return notImplemented("A condition on aborting an upload (x-amz-if-match-initiated-time)")
+		return notImplemented("Conditional abort of an upload (x-amz-if-match-initiated-time)")
 	}
 	if err := c.s.cfg.Engine.AbortUpload(c.ctx, c.bucket, c.key, id); err != nil {
 		return err
