@@ -84,8 +84,8 @@ func (t *Targets) grantBucketOwner(ctx context.Context, name string, remote *Rem
 	return err
 }
 
-// matchTarget returns the existing target for a remote bucket, or prepares a new one. It also
-// reports whether the stored target is already up to date.
+// findOrPrepareTarget returns the existing target for a remote bucket, or prepares a new one. It
+// also reports whether the stored target is already up to date.
 func (t *Targets) matchTarget(name string, remote *Remote) (target Target, upToDate bool, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

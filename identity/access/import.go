@@ -225,8 +225,8 @@ func (j *importJob) policySteps() (steps []importStep) {
 	return steps
 }
 
-// nameConflict returns the outcome for a record that cannot be imported because an unrelated local
-// record has the same name.
+// nameConflictOutcome returns the outcome for a record that cannot be imported because an unrelated
+// local record has the same name.
 func nameConflict(label string) importOutcome {
 	return importOutcome{note: label + " conflicts with an existing one, which was left unchanged: delete or rename one of them and try again"}
 }

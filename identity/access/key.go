@@ -122,8 +122,8 @@ func (s *Store) newKey(spec *KeySpec, expires time.Time) (KeySpec, keyDoc, error
 	return g, d, err
 }
 
-// validateKeyLimits validates a key's policy. If checkExpiry is set, it also rejects an expiry in
-// the past.
+// validateKeyRestrictions validates a key's policy. If checkExpiry is set, it also rejects an
+// expiry in the past.
 func (s *Store) validateKeyLimits(doc *keyDoc, checkExpiry bool) error {
 	if checkExpiry && !doc.Expires.IsZero() && !doc.Expires.After(s.cfg.Now()) {
 		return newError(CodeInvalidInput, "The expiration time of the key must be in the future.")

@@ -249,8 +249,8 @@ func (w *writer) writeHeader() error {
 	return w.writeEvent(&Entry{Event: EventFile, Chain: w.chain, Complete: w.complete && w.seq == 0})
 }
 
-// checkSize detects whether another program has changed the size of the current file. If the file
-// was emptied, for example by logrotate's copytruncate, checkSize writes a new header. After any
+// handleExternalChange detects whether another program has changed the size of the current file. If
+// the file was emptied, for example by logrotate's copytruncate, it writes a new header. After any
 // other change, it leaves the file untouched and starts a new one.
 //
 // It is harmless if the file is emptied right after the check. Because the file is opened with

@@ -43,13 +43,13 @@ func NewNetwork(r *rand.Rand) *Network {
 	}
 }
 
-// Cut cuts or restores the link from one host to another. Data in flight is delivered once the link
-// is restored, as if TCP had retransmitted it.
+// SetLinkCut cuts or restores the link from one host to another. Data in flight is delivered once
+// the link is restored, as if TCP had retransmitted it.
 func (n *Network) Cut(from, to string, cut bool) {
 	n.updateLinks(func() { n.cut[link{from, to}] = cut })
 }
 
-// Delay sets the extra delay for all traffic from one host to another.
+// SetDelay sets the extra delay for all traffic from one host to another.
 func (n *Network) Delay(from, to string, d time.Duration) {
 	n.updateLinks(func() { n.delay[link{from, to}] = d })
 }
@@ -60,7 +60,7 @@ func (n *Network) SetPacketLoss(rate float64) {
 	n.updateLinks(func() { n.loss = rate })
 }
 
-// Writes returns the number of stream writes from one host to another.
+// WriteCount returns the number of stream writes from one host to another.
 func (n *Network) Writes(from, to string) int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
