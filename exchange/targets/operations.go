@@ -88,7 +88,7 @@ func (t *Targets) Add(ctx context.Context, target Target, creds Credentials) (*S
 	target.Added = t.cfg.Now().UTC()
 	value, err := json.Marshal(target)
 	if err != nil {
-		return nil, fmt.Errorf("targets: encode: %w", err)
+		return nil, fmt.Errorf("targets: encode target: %w", err)
 	}
 	if err := t.putDocument(ctx, target.Name, value); err != nil {
 		return nil, err

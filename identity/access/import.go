@@ -367,7 +367,7 @@ func (j *importJob) keySteps() (steps []importStep) {
 			what, user := "access key "+x.AccessKey, j.localID(x.User)
 			if x.User == "" && x.Account == j.store.root.Account.ID {
 				if user = j.RootUser; user == "" {
-					return importOutcome{note: what + " belongs to the root of the source cluster: to import it, specify a user to receive it"}, nil
+					return importOutcome{note: what + " belongs to the root user of the source cluster; to import it, specify a user to own it"}, nil
 				}
 			} else if x.User != "" && c.snap.byID[user] == nil || j.isAccountMissing(c, x.Account) {
 				return importOutcome{note: what + " was not imported because its owner was not imported"}, nil

@@ -134,7 +134,7 @@ func (r Rules) parseConditions(n node, allowVariables bool) ([]condition, error)
 	for _, m := range n.members {
 		c, ok := parseOperator(m.name)
 		if !ok {
-			return nil, r.newError(faultOperator, m.name, "Condition has "+quoted(m.name)+", which is not a valid operator; names are case-sensitive, as in StringEquals")
+			return nil, r.newError(faultOperator, m.name, "Condition contains "+quoted(m.name)+", which is not a valid operator; names are case-sensitive, as in StringEquals")
 		}
 		if m.value.typ != jsonObject {
 			return nil, r.newError(faultSyntax, m.name, "Condition, "+truncate(m.name)+": the value must be an object whose keys are condition keys")

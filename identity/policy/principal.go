@@ -138,7 +138,7 @@ func principalHint(provider, name string) string {
 	case "Service":
 		allowed = "a name without wildcards"
 	default:
-		return "Principal has " + quoted(provider) + "; the allowed keys are AWS, CanonicalUser, Federated and Service"
+		return "Principal has the unknown key " + quoted(provider) + "; the allowed keys are AWS, CanonicalUser, Federated and Service"
 	}
 	return "Principal, " + provider + ": " + quoted(name) + " must be " + allowed
 }

@@ -152,7 +152,7 @@ func signedHeadersV2(h http.Header, query []param) ([]param, *Error) {
 		case !isLowerHeaderName(name) || strings.ContainsFunc(p.value, func(c rune) bool { return c < ' ' && c != '\t' || c == 0x7f }):
 			return nil, invalidArgument("A header in the query contains invalid characters.", "")
 		case slices.ContainsFunc(all[sent:], same):
-			return nil, invalidRequest("The query has " + name + " more than once.")
+			return nil, invalidRequest("The query specifies " + name + " more than once.")
 		case !slices.ContainsFunc(all[:sent], same):
 			all = append(all, param{name, strings.Trim(p.value, " \t")})
 		}

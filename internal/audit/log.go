@@ -11,7 +11,7 @@ import (
 )
 
 // ErrNotWritten is returned if Config.Required is set and a change could not be logged durably.
-var ErrNotWritten = errors.New("audit: the audit log cannot be written")
+var ErrNotWritten = errors.New("audit: log cannot be written")
 
 var errWriteTimeout = errors.New("disk write timed out")
 

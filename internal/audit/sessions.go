@@ -45,7 +45,7 @@ func (l *Log) archiveSessions(logID, path, nextPath string) uint64 {
 		e, err = archiveFile(l.cfg, sessionArchive, logID, path, nextPath)
 	}
 	if err != nil {
-		l.cfg.Logger.Error("cannot archive the session creations of an audit log file; repair the directory",
+		l.cfg.Logger.Error("cannot archive the session records of an audit log file; check the archive directory",
 			"file", path, "directory", filepath.Join(l.cfg.Dir, SessionDir), "error", err)
 		return 0
 	}

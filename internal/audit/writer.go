@@ -265,7 +265,7 @@ func (w *writer) checkSize() error {
 		w.size = 0
 		return w.writeHeader()
 	}
-	w.cfg.Logger.Warn("another program has changed the current file of the audit log; starting a new file", "file", w.file.Name())
+	w.cfg.Logger.Warn("the current audit log file was modified by another program; starting a new file", "file", w.file.Name())
 	return w.startFile()
 }
 

@@ -41,7 +41,7 @@ func deriveAuthorityKey(secret []byte) (*ecdsa.PrivateKey, error) {
 	for n := range 16 {
 		scalar, err := hkdf.Key(sha256.New, secret, nil, fmt.Sprintf("%s/%d", caInfo, n), 32)
 		if err != nil {
-			return nil, fmt.Errorf("pki: derive: %w", err)
+			return nil, fmt.Errorf("pki: derive CA key: %w", err)
 		}
 		key, err := ecdsa.ParseRawPrivateKey(elliptic.P256(), scalar)
 		clear(scalar)
@@ -64,7 +64,7 @@ func openAuthority(path string, secret []byte, now time.Time, rand io.Reader) (*
 	case err == nil:
 		return a, a.loadCert(path, b, now)
 	case !errors.Is(err, os.ErrNotExist):
-		return nil, fmt.Errorf("pki: read authority: %w", err)
+		return nil, fmt.Errorf("pki: read CA certificate: %w", err)
 	}
 	return a, a.createCert(path, now, rand)
 }
@@ -87,7 +87,7 @@ func (a *authority) createCert(path string, now time.Time, rand io.Reader) error
 		return err
 	}
 	if err := keyfile.Replace(path, certPEM(a.cert.Raw), keyfile.Public); err != nil {
-		return fmt.Errorf("pki: write authority: %w", err)
+		return fmt.Errorf("pki: write CA certificate: %w", err)
 	}
 	return nil
 }
@@ -110,10 +110,10 @@ func (a *authority) selfSign(commonName string, now time.Time, rand io.Reader) e
 	}
 	der, err := x509.CreateCertificate(rand, template, template, &a.key.PublicKey, a.key)
 	if err != nil {
-		return fmt.Errorf("pki: create authority: %w", err)
+		return fmt.Errorf("pki: create CA certificate: %w", err)
 	}
 	if a.cert, err = x509.ParseCertificate(der); err != nil {
-		return fmt.Errorf("pki: create authority: %w", err)
+		return fmt.Errorf("pki: create CA certificate: %w", err)
 	}
 	return nil
 }

@@ -34,7 +34,7 @@ func newHosts(extra []string) (hosts, error) {
 			continue
 		}
 		if len(host) > 253 || !pattern.MatchString(host) {
-			return h, fmt.Errorf("pki: %q is neither a host name nor an address", host)
+			return h, fmt.Errorf("pki: %q is not a valid host name or IP address", host)
 		}
 		if !slices.Contains(h.names, host) {
 			h.names = append(h.names, host)

@@ -38,7 +38,7 @@ var (
 	ErrNotPeer = errors.New("pki: not a node certificate")
 	// ErrSecretReplaced means that the cluster secret was rotated and this node still has the
 	// previous one.
-	ErrSecretReplaced = errors.New("pki: the cluster secret was changed, and this node was started with the former one")
+	ErrSecretReplaced = errors.New("pki: the cluster secret was changed, and this node was started with the previous one")
 	// ErrFormerSecret means that the peer still has the previous cluster secret.
 	ErrFormerSecret = fmt.Errorf("%w: the peer was started with the former cluster secret, which is no longer accepted", ErrSecretMismatch)
 )

@@ -99,7 +99,7 @@ func parseKeyPair(chain, key []byte) (tls.Certificate, error) {
 	block := findKeyBlock(key)
 	switch {
 	case block == nil:
-		return tls.Certificate{}, errors.New("the key file contains no private key in PEM form")
+		return tls.Certificate{}, errors.New("the key file contains no private key in PEM format")
 	case block.Type == "ENCRYPTED PRIVATE KEY" || block.Headers["DEK-Info"] != "":
 		return tls.Certificate{}, errors.New("the private key is encrypted with a passphrase; decrypt it with: openssl pkey -in KEY -out NEW")
 	}
@@ -155,12 +155,12 @@ func parseCerts(text []byte) ([]*x509.Certificate, error) {
 // describes what the text contains instead.
 func noCertificateError(text []byte) error {
 	if block, _ := pem.Decode(text); block != nil {
-		return fmt.Errorf("expected a certificate in PEM form, found a %s", strings.ToLower(block.Type))
+		return fmt.Errorf("expected a certificate in PEM format, found a %s", strings.ToLower(block.Type))
 	}
 	if bytes.HasPrefix(text, []byte{0x30, 0x82}) { // an ASN.1 sequence
-		return errors.New("no certificate in PEM form; this is a binary file (DER or PKCS #12): convert it with openssl x509 -inform der, or openssl pkcs12")
+		return errors.New("no certificate in PEM format; the file is binary (DER or PKCS #12), so convert it with openssl x509 -inform der, or openssl pkcs12")
 	}
-	return errors.New("no certificate in PEM form")
+	return errors.New("no certificate in PEM format")
 }
 
 // ValidityProblem returns a message if c has expired or is not yet valid at the given time.

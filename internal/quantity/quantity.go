@@ -99,11 +99,11 @@ func ParseDuration(text string) (time.Duration, error) {
 		scale := timeUnit(unit)
 		switch {
 		case ok && unit == "" && remainder == "":
-			return 0, fmt.Errorf("%q has no unit; use for example 30s, 15m, 12h or 7d", text)
+			return 0, fmt.Errorf("%q has no unit; use a value such as 30s, 15m, 12h or 7d", text)
 		case ok && unit == "M":
 			return 0, fmt.Errorf("%q is ambiguous: use m for minutes, and days for months", text)
 		case !ok || scale == 0:
-			return 0, fmt.Errorf("%q is not a valid duration; use for example 30s, 15m, 12h or 7d", text)
+			return 0, fmt.Errorf("%q is not a valid duration; use a value such as 30s, 15m, 12h or 7d", text)
 		}
 		total.Add(total, mulFloor(n, int64(scale)))
 		if rest = remainder; rest == "" {

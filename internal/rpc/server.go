@@ -77,7 +77,7 @@ func (s *Server) Handle(desc *grpc.ServiceDesc, impl any, roles map[string]Roles
 	}
 	for _, name := range names {
 		if roles[name]&Anyone == 0 {
-			return fmt.Errorf("rpc: no role may call %s of %s", name, desc.ServiceName)
+			return fmt.Errorf("rpc: method %s of %s has no permitted role", name, desc.ServiceName)
 		}
 	}
 	if len(roles) != len(names) {

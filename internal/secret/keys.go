@@ -41,7 +41,7 @@ func LoadKeys(path string) (accessKey, secretKey string, err error) {
 				continue
 			}
 			if found[i] != "" && found[i] != value {
-				return "", "", fmt.Errorf("secret: %s line %d: a second %s; the file must contain only one key pair", path, n, name)
+				return "", "", fmt.Errorf("secret: %s line %d: conflicting value for %s; the file must contain only one key pair", path, n, name)
 			}
 			found[i] = value
 		}

@@ -40,13 +40,13 @@ func NewRoot(user, password string) (Root, error) {
 	case user == "" || password == "":
 		return Root{}, fmt.Errorf("secret: the root credentials are incomplete: set both %s and %s", EnvUser, EnvPassword)
 	case !regexp.MustCompile(userPattern).MatchString(user):
-		return Root{}, errors.New("secret: the root user's name must have 3 to 128 letters, digits or . _ @ + - and begin with a letter or digit")
+		return Root{}, errors.New("secret: the root user name must have 3 to 128 letters, digits or . _ @ + - and begin with a letter or digit")
 	case len(password) < minPassword || len(password) > maxPassword:
 		return Root{}, fmt.Errorf("secret: the root password must have %d to %d characters", minPassword, maxPassword)
 	case strings.ContainsFunc(password, func(r rune) bool { return r <= ' ' || r > '~' }):
 		return Root{}, errors.New("secret: the root password must be printable ASCII without spaces")
 	case strings.EqualFold(user, password):
-		return Root{}, errors.New("secret: the root password must differ from the user's name")
+		return Root{}, errors.New("secret: the root password must differ from the user name")
 	}
 	return Root{User: user, password: newRedactedBytes([]byte(password))}, nil
 }
@@ -57,7 +57,7 @@ func GenerateRoot(rand io.Reader) (Root, error) {
 	var one [1]byte
 	for tries := 0; len(password) < passwordLength; tries++ {
 		if tries > 100*passwordLength {
-			return Root{}, errors.New("secret: the random source returns no usable bytes")
+			return Root{}, errors.New("secret: the random source returned no usable bytes")
 		}
 		if _, err := io.ReadFull(rand, one[:]); err != nil {
 			return Root{}, fmt.Errorf("secret: read random bytes: %w", err)
@@ -93,7 +93,7 @@ func LoadRoot(path string) (Root, error) {
 		case err != nil:
 			return Root{}, fmt.Errorf("secret: %s line %d: %w", path, n, err)
 		case name != EnvUser && name != EnvPassword && strings.Contains(name, "ROOT"):
-			return Root{}, fmt.Errorf("secret: %s line %d: unknown name; the file can have %s=… and %s=… only", path, n, EnvUser, EnvPassword)
+			return Root{}, fmt.Errorf("secret: %s line %d: unknown name; only %s=… and %s=… are allowed", path, n, EnvUser, EnvPassword)
 		// Skip unrelated settings, such as those in a docker-compose .env file.
 		case name == "", name != EnvUser && name != EnvPassword:
 		case values[name] != "":

@@ -29,7 +29,7 @@ func LoadValues(path string, names ...string) (map[string]string, error) {
 			return nil, fmt.Errorf("secret: %s line %d: %w", path, n, err)
 		case name == "": // blank line or comment
 		case !slices.Contains(names, name):
-			return nil, fmt.Errorf("secret: %s line %d: the name is not one of %s", path, n, strings.Join(names, ", "))
+			return nil, fmt.Errorf("secret: %s line %d: the name must be one of %s", path, n, strings.Join(names, ", "))
 		case twice:
 			return nil, fmt.Errorf("secret: %s line %d: %s is set twice", path, n, name)
 		default:
