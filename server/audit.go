@@ -41,7 +41,7 @@ func (s *server) openAudit() (err error) {
 	return s.exportAuditRetention()
 }
 
-// exportAuditRetention registers metrics for the time span covered by the audit log.
+// registerAuditRetentionMetrics registers metrics for the time span covered by the audit log.
 func (s *server) exportAuditRetention() error {
 	return errors.Join(
 		s.metrics.RegisterCounter("holdfast_audit_dropped_total",

@@ -13,9 +13,9 @@ import (
 // memory that it needs per drive.
 const baseMemory, driveMemory = 150 << 20, 150 << 20
 
-// fitMemory adjusts the default memory settings to fit the cgroup's memory limit, and logs a
-// warning if they still do not fit. limit is in bytes, and 0 means unlimited. fitMemory returns an
-// upper bound for the default heap limit.
+// fitToMemoryLimit adjusts the default memory settings to fit the cgroup's memory limit, and logs a
+// warning if they still do not fit. limit is in bytes, and 0 means unlimited. It returns an upper
+// bound for the default heap limit.
 func (c *config) fitMemory(limit int64) (maxHeap int64) {
 	if limit == 0 {
 		return math.MaxInt64

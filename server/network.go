@@ -299,15 +299,16 @@ func (n *network) nodeSummary() string {
 	return fmt.Sprintf("reachable: %s; unreachable: %s", strings.Join(here, ", "), cmp.Or(strings.Join(away, ", "), "none known"))
 }
 
-// resign transfers the leadership of this node's groups to other nodes.
+// transferLeadership transfers the leadership of this node's groups to other nodes.
 func (n *network) resign(host *replica.Host) {
 	ctx, cancel := context.WithTimeout(context.Background(), resignTimeout)
 	defer cancel()
 	host.Resign(ctx)
 }
 
-// finishWrites waits for other nodes to finish writing shards to the local drives. Otherwise an
-// upload could fail, because all of this node's drives would become unavailable at the same time.
+// waitForPeerWrites waits for other nodes to finish writing shards to the local drives. Otherwise
+// an upload could fail, because all of this node's drives would become unavailable at the same
+// time.
 func (n *network) finishWrites() {
 	if n != nil && n.driveServer != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), finishWritesTimeout)

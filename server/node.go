@@ -136,7 +136,7 @@ func (s *server) invalidateBucket(name string) {
 	}
 }
 
-// dataBeingRead returns the subset of dataIDs that requests on this node are currently reading.
+// filterInUse returns the subset of dataIDs that requests on this node are currently reading.
 func (s *server) dataBeingRead(dataIDs []id.Data) []id.Data {
 	if e := s.engine.Load(); e != nil {
 		return e.FilterInUse(dataIDs)

@@ -32,8 +32,8 @@ func (s *server) newRestoreGuard(members *cluster.Membership) *cluster.RestoreGu
 	return &cluster.RestoreGuard{Metadata: members.Metadata, FS: vfs.OS{}, Rand: rand.Reader, Logger: s.cfg.Logger, GracePeriod: restoreCheckTimeout}
 }
 
-// restoreCheck returns a startup step that fails if the drives and the metadata were restored from
-// different backups.
+// newRestoreCheck returns a startup step that fails if the drives and the metadata were restored
+// from different backups.
 func (s *server) restoreCheck(guard *cluster.RestoreGuard, members *cluster.Membership) func(context.Context) error {
 	return func(ctx context.Context) error {
 		for {
@@ -54,8 +54,8 @@ func (s *server) restoreCheck(guard *cluster.RestoreGuard, members *cluster.Memb
 	}
 }
 
-// recordStartJob returns a background job that records this node's new start tokens in the system
-// group.
+// newTokenRecordingJob returns a background job that records this node's new start tokens in the
+// system group.
 func recordStartJob(guard *cluster.RestoreGuard) func(context.Context) {
 	return func(ctx context.Context) {
 		for pause := recordStartDelay; wait.Sleep(ctx, pause) == nil && guard.RecordTokens(ctx) != nil; {

@@ -211,7 +211,7 @@ func (t *integrityTest) runFault(ctx context.Context, fault burstFault, betweenB
 	return err
 }
 
-// compareShards reports the client statistics, stops the nodes, and cross-checks all shards on
+// stopAndCheckShards reports the client statistics, stops the nodes, and cross-checks all shards on
 // their drives.
 func (t *integrityTest) compareShards(ctx context.Context) error {
 	objects, bytes := t.burst.VerifiedTotals()

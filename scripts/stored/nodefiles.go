@@ -39,7 +39,7 @@ func awaitStartTokens(ctx context.Context, dir string, s *set.Set) error {
 	return nil
 }
 
-// recordStarts copies the start tokens of all drives into the manifest.
+// recordStartTokens copies the start tokens of all drives into the manifest.
 func recordStarts(dir string, s *set.Set) error {
 	s.Starts = map[string]set.Start{}
 	for _, drive := range slices.Concat(s.Nodes...) {
@@ -55,7 +55,8 @@ func recordStarts(dir string, s *set.Set) error {
 	return nil
 }
 
-// countAuditLines counts the lines in each node's audit log and stores the counts in the manifest.
+// recordAuditLineCounts counts the lines in each node's audit log and stores the counts in the
+// manifest.
 func countAuditLines(dir string, s *set.Set) error {
 	for n := range s.Nodes {
 		files, err := s.AuditFiles(dir, n)

@@ -213,7 +213,7 @@ func (b *Builtin) refreshIfNeeded(ctx context.Context, keyID string) error {
 	return b.reloadRateLimited(ctx)
 }
 
-// reloadRateLimited reloads the records from the store, unless the last attempt was less than
+// maybeReload reloads the records from the store, unless the last attempt was less than
 // minReloadInterval ago.
 func (b *Builtin) reloadRateLimited(ctx context.Context) error {
 	now := b.cfg.Now()

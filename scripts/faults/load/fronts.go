@@ -26,7 +26,7 @@ type Front struct {
 // Core returns an S3 client for the node. The client does not retry failed requests.
 func (f *Front) Core() *minio.Core { return f.core }
 
-// HTTP returns a client for the node's endpoints outside the S3 API.
+// HTTPClient returns a client for the node's endpoints outside the S3 API.
 func (f *Front) HTTP() *http.Client { return &http.Client{Transport: f.transport} }
 
 // Condition is the health of a node. The code that injects faults sets it.

@@ -31,7 +31,7 @@ func StartFailing(cmd *exec.Cmd, f Failure) (*Tracer, error) {
 	return start(&Tracer{cmd: cmd, failure: f})
 }
 
-// Fail resets the step counters and schedules the failure f.
+// ScheduleFailure resets the step counters and schedules the failure f.
 func (t *Tracer) Fail(f Failure) { t.arm(0, f) }
 
 // Disarm cancels the scheduled failure if it has not occurred yet. If it has occurred, Disarm waits

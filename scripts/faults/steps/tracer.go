@@ -24,7 +24,7 @@ type Tracer struct {
 	killAt   int // step before which to kill the process; 0 for none
 	killedAt string
 
-	kinds   map[string]int // steps per kind since Arm or Fail
+	kinds   map[string]int // steps per kind since Arm or ScheduleFailure
 	failure Failure
 	failed  string         // the step that failed
 	failing sync.WaitGroup // done once the program has received the error
@@ -161,7 +161,8 @@ func (t *Tracer) arm(n int, f Failure) {
 	t.kinds, t.failure = nil, f
 }
 
-// Count returns the number of steps since Arm was called, and the time since the most recent step.
+// Progress returns the number of steps since Arm was called, and the time since the most recent
+// step.
 func (t *Tracer) Count() (steps int, idle time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

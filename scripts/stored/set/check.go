@@ -133,7 +133,7 @@ func Put(ctx context.Context, c *Client, bucket, key string, length int) (*Objec
 	return &Object{Bucket: bucket, Key: key, CustomerKey: true, Size: length, SHA256: hex.EncodeToString(sum[:])}, nil
 }
 
-// Level returns the active protocol level of the cluster.
+// ProtocolLevel returns the active protocol level of the cluster.
 func (c *Client) Level(ctx context.Context) (int, error) {
 	r, err := c.Do(ctx, Request{As: Root, Method: "GET", Target: "/-/admin/v1/upgrade"})
 	if err := responseError(r, err); err != nil {
