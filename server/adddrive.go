@@ -19,10 +19,10 @@ func (s *server) addDrive(ctx context.Context, path string) (id.Drive, error) {
 		return id.Drive{}, err
 	}
 	st.serve(d)
-	s.cfg.Logger.Info("drive added; add it to --data as well, or it will be missing after a restart", "drive", d.ID(), "path", path)
+	s.cfg.Logger.Info("drive added; also list it in --data, or it will be missing after a restart", "drive", d.ID(), "path", path)
 	state, err := s.register(ctx)
 	if err == nil && slices.Contains(state.Removed, d.ID()) {
-		err = kind.New(kind.InvalidArgument, "the drive in %s was removed from the cluster: to reuse it, wait until it is retired, then stop the node, empty the directory and start the node again", path)
+		err = kind.New(kind.InvalidArgument, "the drive in %s was removed from the cluster; to reuse it, wait until it is retired, then empty the directory while the node is stopped", path)
 	}
 	return d.ID(), err
 }

@@ -79,7 +79,7 @@ func (c *certificateFiles) getCertificate(*tls.ClientHelloInfo) (*tls.Certificat
 		c.nextCheck = now.Add(certCheckInterval)
 		if times := c.readModTimes(); times != c.modTimes {
 			if err := c.load(times); err != nil {
-				c.logger.Warn("cannot load the changed certificate; still using the old one", "error", err)
+				c.logger.Warn("cannot reload the certificate; still using the old one", "error", err)
 			} else {
 				c.logger.Info("reloaded the certificate", "expires", c.current.Leaf.NotAfter)
 			}

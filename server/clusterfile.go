@@ -61,7 +61,7 @@ func (s *storage) writeClusterFile() {
 		err = keyfile.Replace(before.path, []byte(strings.Join(lines, "\n")+"\n"), keyfile.Public)
 	}
 	if err != nil {
-		s.cfg.Logger.Warn("cannot write to --certs-dir, so a later start cannot detect drives that are not mounted", "error", err)
+		s.cfg.Logger.Warn("cannot write to --certs-dir; unmounted drives will not be detected at the next start", "error", err)
 	}
 }
 

@@ -182,7 +182,7 @@ func (c *Config) validate() error {
 	case c.Address == "":
 		return errors.New("--address is empty: use HOST:PORT or :PORT")
 	case c.Root.IsZero() || c.Secret.IsZero():
-		return errors.New("the root credentials or the cluster secret are missing")
+		return errors.New("root credentials and a cluster secret are required")
 	case c.DrainTimeout <= 0:
 		return errors.New("--drain-timeout must be positive")
 	case c.ShutdownDelay < 0:

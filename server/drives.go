@@ -57,7 +57,7 @@ func planDrives(dirs []dirState, standalone bool) (drivePlan, error) {
 		case d.empty:
 			p.format = append(p.format, d.path)
 		case seen[d.drive] != "":
-			problems = append(problems, fmt.Sprintf("%s and %s both contain drive %s: one is a copy of the other; remove the copy", seen[d.drive], d.path, d.drive))
+			problems = append(problems, fmt.Sprintf("%s and %s both contain drive %s; remove the one that is a copy", seen[d.drive], d.path, d.drive))
 		case !p.cluster.IsZero() && d.cluster != p.cluster:
 			problems = append(problems, fmt.Sprintf("%s belongs to cluster %s, but %s belongs to cluster %s: all drives must belong to the same cluster", d.path, d.cluster, p.open[0], p.cluster))
 		case d.secretMismatch:

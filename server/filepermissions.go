@@ -43,11 +43,11 @@ func permissionHelp(path string) string {
 	info, err := os.Stat(path)
 	switch {
 	case err == nil && !info.IsDir():
-		return fmt.Sprintf("the server runs as user %s, who must be able to read the file: chown %s %s", username, plaintext.ShellWord(username, "USER"), plaintext.ShellWord(path, "PATH"))
+		return fmt.Sprintf("the server runs as user %s and needs read access to the file: chown %s %s", username, plaintext.ShellWord(username, "USER"), plaintext.ShellWord(path, "PATH"))
 	case err == nil:
-		return fmt.Sprintf("the server runs as user %s, who must own the directory: chown -R %s %s", username, plaintext.ShellWord(username, "USER"), plaintext.ShellWord(path, "PATH"))
+		return fmt.Sprintf("the server runs as user %s and must own the directory: chown -R %s %s", username, plaintext.ShellWord(username, "USER"), plaintext.ShellWord(path, "PATH"))
 	}
-	return fmt.Sprintf("the server runs as user %s, who must own the directory: install -d -o %s %s", username, plaintext.ShellWord(username, "USER"), plaintext.ShellWord(path, "PATH"))
+	return fmt.Sprintf("the server runs as user %s and must own the directory: install -d -o %s %s", username, plaintext.ShellWord(username, "USER"), plaintext.ShellWord(path, "PATH"))
 }
 
 func isWithinDir(path, dir string) bool {

@@ -79,7 +79,7 @@ func (o *opsHandler) endpoints() map[string]endpoint {
 func (o *opsHandler) serveMetrics(w http.ResponseWriter, r *http.Request) {
 	if !o.canReadMetrics(r) {
 		w.Header().Set("WWW-Authenticate", `Bearer realm="metrics"`)
-		writeJSON(w, http.StatusUnauthorized, map[string]string{"error": "metrics require the metrics token, or a local client if no token is set"})
+		writeJSON(w, http.StatusUnauthorized, map[string]string{"error": "a valid metrics token is required; if none is configured, only local clients can read metrics"})
 		return
 	}
 	o.metrics.ServeHTTP(w, r)

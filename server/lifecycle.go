@@ -15,7 +15,7 @@ func (s *server) newLifecycleRunner(c *core) (*lifecycle.Runner, error) {
 		return nil, nil
 	}
 	if day := s.cfg.LifecycleDay; day != 0 && day != rules.Day {
-		s.cfg.Logger.Warn("--lifecycle-debug-interval is set: lifecycle rules delete objects far too early; use it for tests only", "day", day.String())
+		s.cfg.Logger.Warn("--lifecycle-debug-interval is for tests only: lifecycle rules will delete objects early", "day", day.String())
 	}
 	return lifecycle.New(lifecycle.Config{
 		Metadata: c.meta, Groups: c.storage.host, Clocks: s.directory.Clocks,

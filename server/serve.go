@@ -304,7 +304,7 @@ func (s *server) registerAndStart(
 		return err
 	}
 	if s.cfg.Scheme != (erasure.Scheme{}) && s.cfg.Scheme != state.Scheme {
-		return fmt.Errorf("--scheme %s: the cluster has scheme %s, which cannot change; remove --scheme", s.cfg.Scheme, state.Scheme)
+		return fmt.Errorf("--scheme %s: the cluster has scheme %s, which cannot be changed; remove --scheme", s.cfg.Scheme, state.Scheme)
 	}
 	// Discard the formation plan only now. Until the cluster record exists, the plan holds the only
 	// copy of the erasure coding scheme.

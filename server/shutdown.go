@@ -69,7 +69,7 @@ func (s *server) drainClients() error {
 	}
 	err := drainServer(s.http, s.cfg.DrainTimeout, s.cfg.Logger)
 	if !runWithTimeout(abortedRequestTimeout, s.frontend.requests.Wait) {
-		s.cfg.Logger.Warn("timed out waiting for requests to finish; continuing shutdown. Their changes may be missing from the audit log", "after", abortedRequestTimeout.String())
+		s.cfg.Logger.Warn("timed out waiting for requests to finish; their changes may be missing from the audit log", "after", abortedRequestTimeout.String())
 	}
 	return err
 }

@@ -57,7 +57,7 @@ func (s *server) checkReadiness(r *http.Request) (reasons, degraded []string) {
 	leaderless, err := s.countLeaderless(ctx, c)
 	groups := int(c.meta.Groups()) + 1
 	if leaderless > 0 {
-		degraded = append(degraded, fmt.Sprintf("%d of %d metadata groups do not respond: %v", leaderless, groups, err))
+		degraded = append(degraded, fmt.Sprintf("%d of %d metadata groups are not responding: %v", leaderless, groups, err))
 	}
 	h := s.frontend.apis.Load()
 	if h == nil {

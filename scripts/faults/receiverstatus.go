@@ -153,7 +153,7 @@ func (t *deliveryTest) startTargetTests(ctx context.Context) (finish func() erro
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			wrong = errors.Join(wrong, fmt.Errorf("%s %s, but its test returned: %v", p.name, p.describeMode(), err))
+			wrong = errors.Join(wrong, fmt.Errorf("target %s %s, but testing it returned %v", p.name, p.describeMode(), err))
 		})
 	}
 	return func() error { cancel(); all.Wait(); return wrong }

@@ -315,7 +315,7 @@ func expectedState(v *stock.Version, loc census.Location, survives func(id.Drive
 // compareVersion checks that a recovered version matches the version that the test wrote.
 func compareVersion(dir string, v *stock.Version, entry *rescue.Entry) error {
 	if entry.DeleteMarker != v.DeleteMarker || entry.Newest != v.Newest {
-		return fmt.Errorf("flags differ from the ledger: delete marker %v, newest %v", entry.DeleteMarker, entry.Newest)
+		return fmt.Errorf("version flags differ from the ledger: recovered with delete marker = %v, newest = %v", entry.DeleteMarker, entry.Newest)
 	}
 	if v.DeleteMarker {
 		return nil

@@ -82,7 +82,7 @@ func RunStore(args []string, creds sigv4.Credentials) error {
 				return
 			}
 			w.WriteHeader(status)
-			_, _ = io.WriteString(w, "<Error><Code>"+code+"</Code><Message>as the test asks</Message></Error>")
+			_, _ = io.WriteString(w, "<Error><Code>"+code+"</Code><Message>error injected by the test</Message></Error>")
 		})}
 		go func() { _ = s.Serve(l) }() // runs until the process is killed
 		return func(w Mode) { way.Store(int32(w)) }, nil

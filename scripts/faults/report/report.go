@@ -157,7 +157,7 @@ func (r *Report) checkStats() {
 	switch rate := r.stats.writeRate(); {
 	case rate >= r.minRate:
 	case r.stats.Writes == 0:
-		r.failures = append(r.failures, "no write was acknowledged; at least one is required for the run to pass")
+		r.failures = append(r.failures, "no write was acknowledged; a run needs at least one to pass")
 	default:
 		if err := limit.Missed("%.1f writes per second were acknowledged; the minimum is %g", rate, r.minRate); err != nil {
 			r.failures = append(r.failures, err.Error())
