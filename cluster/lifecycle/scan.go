@@ -267,7 +267,7 @@ func (g *groupScan) checkBucketUnchanged(ctx context.Context, b *bucket) error {
 	return nil
 }
 
-// markRuleless records in the cache that the bucket has no rules at its current revision.
+// cacheNoRules records in the cache that the bucket has no rules at its current revision.
 func (r *Runner) markRuleless(rec *metapb.Bucket) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -158,16 +158,16 @@ func (o *Operator) RotateSecret(ctx context.Context, next secret.Cluster) (Secre
 	return o.SecretStatus(ctx)
 }
 
-// FinishSecret completes a rotation by dropping the old secret. Unless force is set, it fails if
-// any node lacks the new secret, because that node would be locked out. If endSessions is set,
-// existing client sessions are revoked. Otherwise they remain valid until they expire.
+// FinishSecretRotation completes a rotation by dropping the old secret. Unless force is set, it
+// fails if any node lacks the new secret, because that node would be locked out. If endSessions is
+// set, existing client sessions are revoked. Otherwise they remain valid until they expire.
 func (o *Operator) FinishSecret(ctx context.Context, force, endSessions bool) (SecretStatus, error) {
 	return o.endRotation(ctx, force, SecretNew, "holdfast admin secret finish", func(ctx context.Context, sequence uint64) error {
 		return o.cfg.Secrets.Finish(ctx, sequence, endSessions)
 	})
 }
 
-// CancelSecret aborts a rotation by dropping the new secret.
+// CancelSecretRotation aborts a rotation by dropping the new secret.
 func (o *Operator) CancelSecret(ctx context.Context, force bool) (SecretStatus, error) {
 	return o.endRotation(ctx, force, SecretOld, "holdfast admin secret cancel", func(ctx context.Context, sequence uint64) error {
 		return o.cfg.Secrets.Cancel(ctx, sequence)

@@ -101,7 +101,7 @@ func (o *Operator) updateSettings(ctx context.Context, edit func(*metapb.Setting
 	}
 }
 
-// KickRebalance makes all nodes immediately scan for data that needs to be moved.
+// TriggerRebalance makes all nodes immediately scan for data that needs to be moved.
 func (o *Operator) KickRebalance(ctx context.Context) error {
 	_, err := o.runOnStorageNodes(ctx, methodKick, emptyMessage{}, o.kickLocalRebalance)
 	return err

@@ -101,7 +101,7 @@ func (r *Rebalancer) Run(ctx context.Context) {
 	r.hung.Wait()
 }
 
-// Kick triggers an immediate survey of all groups that this node leads.
+// Wake triggers an immediate survey of all groups that this node leads.
 func (r *Rebalancer) Kick() {
 	wait.Signal(r.kick)
 }

@@ -116,7 +116,7 @@ func (c *Config) validate() error {
 
 const (
 	// pollInterval is the time between polls of the repair queues. It is also the minimum time
-	// between polls of the garbage lists. A damage report or a call to Kick causes the queues to be
+	// between polls of the garbage lists. A damage report or a call to Wake causes the queues to be
 	// polled immediately.
 	pollInterval = 2 * time.Second
 	// sweepInterval is the pause between rounds of the orphan sweep. A shard is checked in two
@@ -250,7 +250,7 @@ func (r *Repairer) ReportDamage(s node.Shard, d id.Drive, err error) {
 	}
 }
 
-// Kick wakes the worker immediately.
+// Wake wakes the worker immediately.
 func (r *Repairer) Kick() { wait.Signal(r.kick) }
 
 // Stats returns a snapshot of the counters.

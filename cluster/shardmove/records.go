@@ -38,7 +38,7 @@ const (
 // holds at most PageSize data records.
 type Scan func(after []byte) *metapb.Query
 
-// ScanData returns a Scan over the data records of a group. If onDrive is not zero, the scan is
+// NewDataScan returns a Scan over the data records of a group. If onDrive is not zero, the scan is
 // limited to records that reference that drive.
 func ScanData(onDrive id.Drive) Scan {
 	var on []byte
@@ -50,12 +50,12 @@ func ScanData(onDrive id.Drive) Scan {
 	}
 }
 
-// ScanGarbage is a Scan over the data that is no longer in use.
+// GarbageQuery is a Scan over the data that is no longer in use.
 func ScanGarbage(after []byte) *metapb.Query {
 	return &metapb.Query{Op: &metapb.Query_ScanGarbage{ScanGarbage: &metapb.ScanGarbage{After: after, Limit: PageSize}}}
 }
 
-// ScanRepair is a Scan over the repair queue.
+// RepairQueueQuery is a Scan over the repair queue.
 func ScanRepair(after []byte) *metapb.Query {
 	return &metapb.Query{Op: &metapb.Query_ScanRepair{ScanRepair: &metapb.ScanRepair{After: after, Limit: PageSize}}}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// adminFlags holds the flags shared by all "holdfast admin" commands.
+// adminCLI builds the "holdfast admin" commands and holds the flags that they share.
 type adminFlags struct {
 	endpoints              []string
 	ca                     string
