@@ -187,9 +187,9 @@ func (m Membership) registerDrive(ctx context.Context, result *JoinResult, statu
 		switch {
 		case record.Removed:
 			removed = true
-			m.Logger.Warn("an operator removed this drive from the cluster; it is not used", "drive", status.ID, "path", status.Path)
+			m.Logger.Warn("an operator removed this drive from the cluster, so it will not be used", "drive", status.ID, "path", status.Path)
 		case record.State == metapb.Drive_GONE || record.State == metapb.Drive_RETIRED:
-			m.Logger.Info("a drive that was declared lost is back", "drive", status.ID, "path", status.Path)
+			m.Logger.Info("a drive that was declared lost is back online", "drive", status.ID, "path", status.Path)
 			want.Drive.State = metapb.Drive_ACTIVE
 		case len(record.Node) > 0 && string(record.Node) != string(want.Drive.Node):
 			m.Logger.Info("a drive was moved here from another node", "drive", status.ID, "path", status.Path, "from", fmt.Sprintf("%x", record.Node))

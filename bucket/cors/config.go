@@ -70,7 +70,7 @@ func parseRule(e xmlio.Element) (Rule, error) {
 			return Rule{}, err
 		}
 		if r.MaxAgeSeconds < 0 || r.MaxAgeSeconds > math.MaxInt32 {
-			return Rule{}, xmlio.Invalid("MaxAgeSeconds is %d, must be between 0 and %d", r.MaxAgeSeconds, math.MaxInt32)
+			return Rule{}, xmlio.Invalid("MaxAgeSeconds must be between 0 and %[2]d, got %[1]d", r.MaxAgeSeconds, math.MaxInt32)
 		}
 	}
 	return r, r.validate()

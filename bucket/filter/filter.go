@@ -64,7 +64,7 @@ func Parse(e xmlio.Element, allowSizes bool) (Filter, error) {
 			return fl, err
 		}
 		if len(f) == 0 || len(f) == 1 && len(f["Tag"]) < 2 {
-			return fl, xmlio.Invalid("And must contain at least two conditions; specify a single condition without And")
+			return fl, xmlio.Invalid("the And element must contain at least two conditions; specify a single condition without And")
 		}
 		if err := fl.addConditions(f); err != nil {
 			return fl, err

@@ -157,7 +157,7 @@ func (r *Rule) parseFilter(f xmlio.Fields) (err error) {
 		return err
 	}
 	if r.Priority, err = f.Int("Priority"); err == nil && (r.Priority < 0 || r.Priority > math.MaxInt32) {
-		err = xmlio.Invalid("Priority is %d, must be between 0 and %d", r.Priority, math.MaxInt32)
+		err = xmlio.Invalid("Priority must be between 0 and %[2]d, got %[1]d", r.Priority, math.MaxInt32)
 	}
 	return err
 }

@@ -108,7 +108,7 @@ func readNodeID(fsys vfs.FS, dir string) (id.Node, error) {
 		err = id.ErrInvalid
 	}
 	if err != nil {
-		return id.Node{}, fmt.Errorf("formation: invalid node ID in %s in %s: %w", nodeFileName, dir, err)
+		return id.Node{}, fmt.Errorf("formation: %s in %s has an invalid node ID: %w", nodeFileName, dir, err)
 	}
 	return n, nil
 }

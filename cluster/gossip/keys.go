@@ -45,7 +45,7 @@ func (g *Gossip) SetSecrets(secrets []secret.Cluster) error {
 		}
 	}
 	if err := g.keys.UseKey(keys[0]); err != nil {
-		return fmt.Errorf("gossip: use key: %w", err)
+		return fmt.Errorf("gossip: set primary key: %w", err)
 	}
 	retired := map[string]time.Time{}
 	for _, k := range g.keys.GetKeys() {

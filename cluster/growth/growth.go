@@ -86,7 +86,7 @@ type Recorder struct {
 // New returns a Recorder.
 func New(cfg Config) (*Recorder, error) {
 	if cfg.Metadata == nil || cfg.Groups == nil || cfg.BucketUsage == nil || cfg.Capacity == nil || cfg.Now == nil || cfg.Logger == nil {
-		return nil, errors.New("growth: Config is incomplete")
+		return nil, errors.New("growth: Config is missing a required field")
 	}
 	return &Recorder{cfg: cfg}, nil
 }

@@ -128,7 +128,7 @@ func (k *Keeper) refresh(ctx context.Context) (revision uint64, err error) {
 			return 0, err
 		}
 	}
-	return 0, kind.New(kind.Unavailable, "keyring: the record was deleted")
+	return 0, kind.New(kind.Unavailable, "keyring: the root key record was deleted")
 }
 
 func (k *Keeper) metadataClient() (Metadata, error) {
@@ -233,7 +233,7 @@ func (k *Keeper) endRotation(ctx context.Context, sequence uint64, edit func(*Re
 		case r.Next == nil:
 			return nil, ErrNoRotation
 		case r.Sequence != sequence:
-			return nil, kind.New(kind.Conflict, "keyring: the record has changed")
+			return nil, kind.New(kind.Conflict, "keyring: the root key record has changed since it was read")
 		}
 		return edit(r), nil
 	})

@@ -67,7 +67,7 @@ func asRejection(err error) error {
 	}
 	switch kind.Of(err) {
 	case kind.Conflict:
-		return reject(CodeConflict, "another change happened at the same time; check `holdfast admin status`, and try again (%v)", err)
+		return reject(CodeConflict, "the request conflicts with a concurrent change; check `holdfast admin status` and try again (%v)", err)
 	case kind.InvalidArgument:
 		return reject(CodeInvalid, "%v", err)
 	case kind.NotImplemented:

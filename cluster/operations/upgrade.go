@@ -106,7 +106,7 @@ func (u *Upgrade) setNextStep(newest cluster.Program, lastChange time.Time) {
 	switch {
 	case slices.ContainsFunc(u.Nodes, func(n ProgramStatus) bool { return n.MaxLevel == 0 }):
 		u.Step = StepStopAll
-		u.Advice = "a node runs 0.1.0, which cannot run together with later versions: stop all nodes, then start them all with " + target
+		u.Advice = "a node runs 0.1.0, which is incompatible with later versions: stop all nodes, then start them all with " + target
 	case old >= 0:
 		u.Step = StepReplace
 		u.Advice = "stop " + u.Nodes[old].Name + " (" + u.Nodes[old].Version + "), start it with " + target + "; run this command again before the next node"

@@ -70,7 +70,7 @@ func (r *Rebalancer) moveData(ctx context.Context, p *planner, ref fanout.Ref, m
 			r.mu.Lock()
 			r.fullAt[m.to] = r.cfg.Now()
 			r.mu.Unlock()
-			r.cfg.Logger.Warn("a drive is full; its shards stay on other drives", "drive", m.to)
+			r.cfg.Logger.Warn("a drive is full; the shards assigned to it remain on other drives", "drive", m.to)
 			return moved
 		default:
 			r.cfg.Logger.Warn("cannot move a shard yet; retrying", "shard", relocatedShard(ref, m), "from", m.from, "to", m.to, "error", err)

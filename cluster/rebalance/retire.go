@@ -106,7 +106,7 @@ func (r *Rebalancer) retireEmptyDrives(ctx context.Context, lastGroup map[id.Dri
 		case lost:
 			err = shardmove.SetDriveState(ctx, r.cfg.Metadata, r.cfg.Now().UnixMilli(), d.ID, r.driveSets.Current().Removed(d.ID), metapb.Drive_RETIRED, metapb.Drive_GONE)
 			if err == nil {
-				r.cfg.Logger.Info("all data of a lost drive is rebuilt", "drive", d.ID)
+				r.cfg.Logger.Info("all data of a lost drive has been rebuilt", "drive", d.ID)
 				return // the layout has changed, so the remaining checks would be stale
 			}
 		default: // mark the drive as removed, or it would register again

@@ -328,7 +328,7 @@ func (r *Repairer) repairData(ctx context.Context, rec *metapb.DataRecord) (inta
 		return false, errDataLost
 	}
 	if r.outvotedByUnverified(ref.Data, found.inconsistent) {
-		return false, fmt.Errorf("repair: %s has unverified rebuilt shards that are inconsistent with shards that were offline: %w", ref.Data, erasure.ErrInconsistentShards)
+		return false, fmt.Errorf("repair: shards of %s that were rebuilt without verification are inconsistent with shards that were offline at the time: %w", ref.Data, erasure.ErrInconsistentShards)
 	}
 	missing, to := r.chooseTargets(ref, r.selectShardsToRebuild(ctx, ref, found.bad, len(found.unreachable)))
 	if len(missing) == 0 {

@@ -77,7 +77,7 @@ func (c Coordinator) Stat(ctx context.Context, d id.Drive, s node.Shard) (node.S
 // the shards to be unreferenced.
 func (c Coordinator) Delete(ctx context.Context, group uint32, queriedAt time.Time, shards map[id.Drive][]node.Shard) error {
 	if c.Now().Sub(queriedAt) > maxResponseAge {
-		return kind.New(kind.Timeout, "shardmove: response from group %d is too old to delete shards safely", group)
+		return kind.New(kind.Timeout, "shardmove: cannot delete shards safely because the response from group %d is stale", group)
 	}
 	err := c.HungCalls.DeleteShards(ctx, c.Drives, shards)
 	for on, deleted := range shards {

@@ -380,7 +380,7 @@ func checkScrubCorruption(findings *operations.ScrubFindings, deep bool) error {
 		advice := `run "holdfast admin scrub --deep --wait" to identify the corrupt shards using object checksums`
 		if deep {
 			advice = "read the SSE-C objects with their keys (they are listed in the node logs), enable disabled KMS keys, " +
-				"and complete or abort unfinished uploads, then run the scrub again"
+				"and complete or abort incomplete multipart uploads, then run the scrub again"
 		}
 		undecided = fmt.Errorf("the shards of %s are still inconsistent; %s", pluralize(findings.Undecided, "object"), advice)
 	}
