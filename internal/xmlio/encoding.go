@@ -36,7 +36,7 @@ func toUTF8(s string) (string, error) {
 	// updating it.
 	case "", "utf-8", "utf8", "us-ascii", "ascii", "utf-16":
 		if !valid {
-			return "", Invalid("")
+			return "", Invalid("the document is not UTF-8, and does not declare another encoding; save it as UTF-8")
 		}
 		return s, nil
 	case "iso-8859-1", "iso8859-1", "latin1", "latin-1", "windows-1252", "cp1252":
