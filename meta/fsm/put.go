@@ -108,7 +108,7 @@ func checkManifest(m *metapb.Manifest) error {
 	case len(m.Parts) > maxParts:
 		return bad("too many parts")
 	case len(m.Etag) > maxNameLen || len(m.StorageClass) > maxNameLen || len(m.Writer) > maxNameLen:
-		return bad("ETag, storage class or writer too long")
+		return bad("ETag, storage class or writer ID is too long")
 	}
 	size, last := uint64(0), uint32(0)
 	for _, p := range m.Parts {

@@ -136,7 +136,7 @@ func (l *loop) checkLogGaps() (keepLog bool) {
 			r.gap.ledSince = 0
 			if l.trim.overLimit && !r.gap.warned {
 				r.gap.warned = true
-				l.cfg.Logger.Warn("cannot truncate the raft log of a drive, which keeps growing: a metadata replica has a gap "+
+				l.cfg.Logger.Warn("cannot truncate the raft log of a drive because a metadata replica has a gap "+
 					"and its group has no leader; bring the other replicas of the group online", "drive", l.drive.ID, "group", r.group)
 			}
 		case r.gap.ledSince == 0:

@@ -25,7 +25,7 @@ func (h *Host) Propose(ctx context.Context, group uint32, data []byte) (*metapb.
 // result with ResolveOutcome.
 func (h *Host) ProposeInTerm(ctx context.Context, group uint32, term uint64, data []byte) (*metapb.Result, error) {
 	if len(data) == 0 || len(data) > MaxCommand {
-		return nil, fmt.Errorf("replica: invalid command size of %d bytes", len(data))
+		return nil, fmt.Errorf("replica: invalid command size: %d bytes", len(data))
 	}
 	lead := h.localLeader(group)
 	if lead == nil || lead.term != term {

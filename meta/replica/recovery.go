@@ -147,7 +147,7 @@ func (r *recoveredReplica) reconcile(kv *kvState) (*kvState, error) {
 	if st == nil || st.raftID != r.raftID {
 		switch {
 		case r.baseTruncated && len(r.st.refs) == 0: // the end of the log is unknown too
-			return nil, fmt.Errorf("%w: the log was truncated and the KV has no state", errReplicaLost)
+			return nil, fmt.Errorf("%w: the log was truncated and the database has no state for the replica", errReplicaLost)
 		case r.baseTruncated, r.st.base.index > 1:
 			return r.reconcileStateless(kv)
 		}
@@ -191,7 +191,7 @@ func (r *recoveredReplica) reconcileStateless(old *kvState) (*kvState, error) {
 	st := &kvState{raftID: r.raftID, config: emptyConfig()}
 	if old != nil {
 		if old.raftID > r.raftID {
-			return nil, fmt.Errorf("%w: the KV holds the state of newer replica %d", errReplicaLost, old.raftID)
+			return nil, fmt.Errorf("%w: the database holds the state of a newer replica (raft ID %d)", errReplicaLost, old.raftID)
 		}
 		st.rangeID = old.rangeID
 	}

@@ -59,7 +59,7 @@ func (s *storage) firstCachedIndex() uint64 { return s.last() + 1 - uint64(len(s
 func (s *storage) append(entries []*pb.Entry) error {
 	first := entries[0].GetIndex()
 	if first > s.last()+1 || first <= s.base.index {
-		return fmt.Errorf("replica: entry %d does not follow %d (base %d)", first, s.last(), s.base.index)
+		return fmt.Errorf("replica: entry %d does not follow the last entry %d (base index %d)", first, s.last(), s.base.index)
 	}
 	s.truncate(first)
 	for _, e := range entries {

@@ -182,7 +182,7 @@ func (r *Router) Propose(ctx context.Context, group uint32, command []byte) (*me
 		return res, err
 	}
 	if len(command) == 0 || len(command) > replica.MaxCommand {
-		return nil, fmt.Errorf("wire: invalid command size of %d bytes", len(command))
+		return nil, fmt.Errorf("wire: invalid command size: %d bytes", len(command))
 	}
 	a, err := r.callLeader(ctx, request{op: opPropose, group: group, payload: command})
 	if err != nil {

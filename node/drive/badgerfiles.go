@@ -95,7 +95,7 @@ func (d *Drive) markManifestIfFailed() error {
 		return nil
 	}
 	if err := kv.MarkManifestFailed(d.path(badgerName)); err != nil {
-		return fmt.Errorf("drive: mark the manifest for repair: %w", err)
+		return fmt.Errorf("drive: marking the manifest for repair: %w", err)
 	}
 	return nil
 }

@@ -81,7 +81,7 @@ func (d *Drive) verifyTablesAfterOpen(ctx context.Context) {
 // sleep waits for the given duration. It returns a kind.Canceled error if ctx is done first.
 func sleep(ctx context.Context, duration time.Duration) error {
 	if err := wait.Sleep(ctx, duration); err != nil {
-		return kind.Wrap(kind.Canceled, err, "drive: background work")
+		return kind.Wrap(kind.Canceled, err, "drive: background work interrupted")
 	}
 	return nil
 }
@@ -95,6 +95,6 @@ func (d *Drive) sweepOrphanBlobs(ctx context.Context) {
 	case err == nil:
 		d.deferred.sweepPending.Store(false)
 	case ctx.Err() == nil:
-		d.log.Warn("failed to remove files of unfinished uploads; will retry at the next start", "error", d.classifyError(err))
+		d.log.Warn("failed to remove files of incomplete uploads; will retry at the next start", "error", d.classifyError(err))
 	}
 }

@@ -41,7 +41,7 @@ var (
 // ErrStillOpen is returned by Close if a component of an offline drive has not stopped yet. It is
 // also returned, with kind.Full, if there is no space for the tables that Badger writes when it
 // closes. In both cases the drive keeps its lock and rejects all operations.
-var ErrStillOpen = errors.New("drive: not closed yet")
+var ErrStillOpen = errors.New("drive: still open")
 
 // Names of the files and directories in a drive's directory.
 const (

@@ -114,7 +114,7 @@ func (d *Drive) format() (Identity, error) {
 	}
 	for _, n := range names {
 		if !IsAllowedBeforeFormat(n.Name()) {
-			return Identity{}, fmt.Errorf("%w: %s is not empty (%s)", ErrNotFormatted, d.cfg.Path, n.Name())
+			return Identity{}, fmt.Errorf("%w: %s is not empty (found %s)", ErrNotFormatted, d.cfg.Path, n.Name())
 		}
 	}
 	// Remove any start.json left by an earlier drive. It would make the new drive look as if it had

@@ -169,7 +169,7 @@ func testRanges(t *testing.T, d node.Drive) {
 			for _, r := range [][2]int{{0, 1}, {0, size}, {1, size - 1}, {size - 1, 1}, {size / 2, size / 3}, {4000, 200}, {size, 0}} {
 				dst := make([]byte, r[1])
 				if sum, err := d.ReadBlock(ctx, spec, b, r[0], dst); err != nil || !bytes.Equal(dst, whole[r[0]:r[0]+r[1]]) || sum != node.Checksum(dst) {
-					t.Fatalf("block %d of %d bytes, range %v: wrong data or checksum, or error %v", b, size, r, err)
+					t.Fatalf("block %d of %d bytes, range %v: wrong data or checksum (error: %v)", b, size, r, err)
 				}
 			}
 			for _, r := range [][2]int{{0, size + 1}, {size, 1}, {-1, 1}} {

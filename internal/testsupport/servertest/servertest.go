@@ -131,7 +131,7 @@ func (p *Process) WaitReady(t *testing.T) *Server {
 	case <-p.exited: // the test has already failed
 		t.FailNow()
 	case <-time.After(Timeout):
-		t.Fatal("the server was not ready in time")
+		t.Fatal("timed out waiting for the server to become ready")
 	}
 	return nil
 }

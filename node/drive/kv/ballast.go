@@ -117,7 +117,7 @@ func NewBallast(cfg BallastConfig) (*Ballast, error) {
 func (b *Ballast) wrapAllocError(err error, pieces int64) error {
 	what := fmt.Sprintf("kv: cannot allocate %s for tables in %s", quantity.FormatBytes(pieces*b.piece), b.cfg.Dir)
 	if vfs.IsFull(err) {
-		return kind.Wrap(kind.Full, err, "%s; free space or raise the quota", what)
+		return kind.Wrap(kind.Full, err, "%s; free up disk space or raise the quota", what)
 	}
 	return fmt.Errorf("%s: %w", what, err)
 }

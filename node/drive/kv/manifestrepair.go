@@ -50,7 +50,7 @@ func RepairManifest(dir string) error {
 		}
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("kv: repair the manifest in %s: %w", dir, err)
+		return fmt.Errorf("kv: repairing the manifest in %s: %w", dir, err)
 	}
 	if err := os.Remove(mark); err != nil {
 		return err

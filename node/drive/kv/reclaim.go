@@ -124,7 +124,7 @@ func (d *DB) rewriteLastLevel() error {
 		return errors.Join(txn.Delete([]byte(lowestKey)), txn.Delete([]byte(highestKey)))
 	})
 	if err != nil {
-		return fmt.Errorf("kv: create a table that overlaps the last level: %w", err)
+		return fmt.Errorf("kv: creating a table that overlaps the last level: %w", err)
 	}
 	if err := d.flush(); err != nil {
 		return err
@@ -245,7 +245,7 @@ func (d *DB) checkSpareSpace(n int64) error {
 	case !short || d.cfg.Compactions.closing.Load() || d.CorruptionErr() != nil:
 		return errReclaimDone
 	case n > spare:
-		return fmt.Errorf("kv: compacting %s needs %s, but only %s can be used; delete more objects or add space",
+		return fmt.Errorf("kv: compacting %s needs %s, but only %s is available; delete more objects or add space",
 			d.cfg.Dir, quantity.FormatBytes(n), quantity.FormatBytes(max(0, spare)))
 	}
 	return nil

@@ -304,7 +304,7 @@ func (r *recovery) rewriteLastBatch(s *scanner, end int64) error {
 		err = s.file.Sync()
 	}
 	if err != nil {
-		return fmt.Errorf("log: rewrite the last batch of segment %d: %w", s.id, err)
+		return fmt.Errorf("log: rewriting the last batch of segment %d: %w", s.id, err)
 	}
 	return nil
 }
@@ -313,11 +313,11 @@ func zeroRange(s *scanner, start, end int64) error {
 	zeros := make([]byte, min(scanBufferBytes, end-start))
 	for off := start; off < end; off += scanBufferBytes {
 		if _, err := s.file.WriteAt(zeros[:min(scanBufferBytes, end-off)], off); err != nil {
-			return fmt.Errorf("log: zero the torn tail of segment %d: %w", s.id, err)
+			return fmt.Errorf("log: zeroing the torn tail of segment %d: %w", s.id, err)
 		}
 	}
 	if err := s.file.Sync(); err != nil {
-		return fmt.Errorf("log: sync the zeroed tail of segment %d: %w", s.id, err)
+		return fmt.Errorf("log: syncing the zeroed tail of segment %d: %w", s.id, err)
 	}
 	return nil
 }

@@ -75,7 +75,7 @@ func (l *Log) verifySegment(ctx context.Context, info SegmentInfo, chain checksu
 			return chain, fmt.Errorf("%w: checksum chain broken at %s", ErrCorrupt, p)
 		}
 		if (h.form == formHead) != (off == 0) || h.form == formMark {
-			return chain, fmt.Errorf("%w: unexpected record of form %d at %s", ErrCorrupt, h.form, p)
+			return chain, fmt.Errorf("%w: unexpected record type %d at %s", ErrCorrupt, h.form, p)
 		}
 		if h.form == formHead {
 			if _, err := decodeHeadInfo(payload); err != nil {
