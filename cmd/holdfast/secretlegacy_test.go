@@ -100,7 +100,7 @@ func TestSecretRotationOnLegacyDrives(t *testing.T) {
 			next := f.Config.Secret
 			if name == "alone" {
 				f.Config.Secret = oldSecret
-				f.CheckStartFails(t, "set the correct one with --cluster-secret-file")
+				f.CheckStartFails(t, "set the correct secret with --cluster-secret-file")
 				f.Config.Secret = next
 			}
 			r = f.Start(t)

@@ -27,7 +27,7 @@ type SignIn struct {
 func (s *SignIn) Validate() (err error) {
 	if s.Issuer == "" {
 		if s.ClientID != "" || s.Role != "" || s.PolicyClaim != "" || len(s.Scopes) > 0 {
-			return errors.New("")
+			return errors.New("--oidc-issuer is missing: it is required by --oidc-client-id, --oidc-role, --oidc-policy-claim and --oidc-scope")
 		}
 		return nil
 	}

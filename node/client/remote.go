@@ -39,7 +39,7 @@ func NewRemote(cfg Config) (*Remote, error) {
 		cfg: cfg, conn: cfg.Pool.Conn(cfg.Address),
 		reads: make(chan struct{}, cfg.MaxReads), writes: make(chan struct{}, cfg.MaxWrites),
 	}
-	r.status.Store(&node.Status{ID: cfg.Drive, Out: true, Reason: ""})
+	r.status.Store(&node.Status{ID: cfg.Drive, Out: true, Reason: "no status received from its node yet"})
 	return r, nil
 }
 

@@ -20,14 +20,14 @@ func TestReportVerdict(t *testing.T) {
 		fails bool
 	}{
 		{name: "success", run: func(p *Report) { p.RecordFault("kill"); p.RecordFault("kill"); p.SetStats(busy) }, wants: "2: 2 × kill"},
-		{name: "all writes rejected", run: func(p *Report) { p.SetStats(Stats{Rejected: 1000, WriteTime: time.Second}) }, wants: "not correct", fails: true},
-		{name: "load never started", run: func(*Report) {}, wants: "not correct", fails: true},
+		{name: "all writes rejected", run: func(p *Report) { p.SetStats(Stats{Rejected: 1000, WriteTime: time.Second}) }, wants: "no write was acknowledged", fails: true},
+		{name: "load never started", run: func(*Report) {}, wants: "no write was acknowledged", fails: true},
 		{name: "lost key", run: func(p *Report) { d := busy; d.Violations = 1; p.SetStats(d) }, wants: "1 lost or corrupt", fails: true},
 		{name: "recorded failure", run: func(p *Report) { p.SetStats(busy); p.Fail("kill", "too slow") }, wants: "FAILED: kill: too slow", fails: true},
 		{name: "final error", run: func(p *Report) { p.SetStats(busy) }, err: errors.New("it broke"), wants: "it broke", fails: true},
 		{name: "entire run skipped", run: func(p *Report) { p.Skip("all of it", "no loop devices") }, wants: "all of it: no loop devices"},
 		{name: "one fault skipped", run: func(p *Report) { p.Skip("clocks", "none"); p.SetStats(busy) }, wants: "clocks: none"},
-		{name: "one fault skipped and no writes", run: func(p *Report) { p.Skip("clocks", "none"); p.SetStats(Stats{WriteTime: time.Second}) }, wants: "not correct", fails: true},
+		{name: "one fault skipped and no writes", run: func(p *Report) { p.Skip("clocks", "none"); p.SetStats(Stats{WriteTime: time.Second}) }, wants: "no write was acknowledged", fails: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Setenv(EnvMustRun, "")
