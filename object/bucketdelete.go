@@ -44,7 +44,7 @@ func (e *Engine) DeleteBucket(ctx context.Context, name string) error {
 	if len(page.Entries) > 0 {
 		return kind.New(kind.BucketNotEmpty, "The bucket you tried to delete is not empty")
 	}
-	b, err := e.acquireDeletionTurn(ctx, name, pb.Id)
+	b, err := e.acquireFencingToken(ctx, name, pb.Id)
 	if err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func isDeletionCommitted(b *metapb.Bucket) bool { return b.State == metapb.Bucke
 
 // acquireFencingToken obtains a new fencing token for the deletion of a bucket, which invalidates
 // all earlier ones. It has no effect if the deletion is already committed.
-func (e *Engine) acquireDeletionTurn(ctx context.Context, name string, bucketID []byte) (*metapb.Bucket, error) {
+func (e *Engine) acquireFencingToken(ctx context.Context, name string, bucketID []byte) (*metapb.Bucket, error) {
 	b, err := e.markBucket(ctx, &metapb.MarkBucket{Name: name, Id: bucketID, State: metapb.Bucket_ACTIVE})
 	if err == nil && b.Turn == 0 {
 		return nil, kind.New(kind.Unavailable, "object: cannot delete bucket: the leader of the system group runs an older, incompatible release")
@@ -148,7 +148,7 @@ func (e *Engine) finishBucketDeletion(ctx context.Context, b *metapb.Bucket) err
 // resolvePendingDeletion finishes or cancels a deletion that blocks the creation of a bucket with
 // the same name.
 func (e *Engine) resolvePendingDeletion(ctx context.Context, name string, bucketID []byte) error {
-	b, err := e.acquireDeletionTurn(ctx, name, bucketID)
+	b, err := e.acquireFencingToken(ctx, name, bucketID)
 	switch {
 	case kind.Is(err, kind.NoSuchBucket):
 		return nil
@@ -162,7 +162,7 @@ func (e *Engine) resolvePendingDeletion(ctx context.Context, name string, bucket
 // deletion's fencing token and reopens the bucket in t's group, so that a blocked write can
 // proceed.
 func (e *Engine) cancelStalledDeletion(ctx context.Context, t target) error {
-	b, err := e.acquireDeletionTurn(ctx, t.bucketName, t.bucket[:])
+	b, err := e.acquireFencingToken(ctx, t.bucketName, t.bucket[:])
 	switch {
 	case err != nil:
 		return err

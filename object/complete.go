@@ -135,9 +135,9 @@ func totalPartSize(parts []*metapb.Part) (size int64) {
 	return size
 }
 
-func toCompleteParts(chosen []*metapb.Part) []*metapb.CompletePart {
-	out := make([]*metapb.CompletePart, len(chosen))
-	for i, p := range chosen {
+func toCompleteParts(parts []*metapb.Part) []*metapb.CompletePart {
+	out := make([]*metapb.CompletePart, len(parts))
+	for i, p := range parts {
 		out[i] = &metapb.CompletePart{Number: p.Number, Etag: p.Etag, StreamId: p.StreamId}
 	}
 	return out

@@ -51,8 +51,8 @@ func (e *Engine) Get(ctx context.Context, r GetRequest) (*Reader, error) {
 
 // openReader looks up a version and selects the requested bytes. It calls the KMS only if
 // needPlaintext is set.
-func (e *Engine) openReader(ctx context.Context, r GetRequest, q *metapb.GetVersion, needPlaintext bool) (*Reader, error) {
-	f, err := e.findVersion(ctx, r.Bucket, r.Key, r.VersionID, r.Customer, q, r.PartNumber > 0 || r.WithParts)
+func (e *Engine) openReader(ctx context.Context, r GetRequest, query *metapb.GetVersion, needPlaintext bool) (*Reader, error) {
+	f, err := e.findVersion(ctx, r.Bucket, r.Key, r.VersionID, r.Customer, query, r.PartNumber > 0 || r.WithParts)
 	if err != nil && f.DeleteMarker {
 		return &Reader{Info: f.Info}, err
 	}
@@ -189,13 +189,13 @@ func (r *Range) resolve(size int64) (first, length int64, err error) {
 //
 // Callers that need the version's parts must set requireLocal. If the object is still being
 // imported, findVersion then copies it to this cluster first.
-func (e *Engine) findVersion(ctx context.Context, bucket, key, version string, customerKey *seal.CustomerKey, q *metapb.GetVersion, requireLocal bool) (resolvedVersion, error) {
+func (e *Engine) findVersion(ctx context.Context, bucket, key, version string, customerKey *seal.CustomerKey, query *metapb.GetVersion, requireLocal bool) (resolvedVersion, error) {
 	t, err := e.resolveTarget(ctx, bucket, key)
 	if err != nil {
 		return resolvedVersion{}, err
 	}
-	from, to := q.PlaceFrom, q.PlaceTo
-	m, err := e.queryVersion(ctx, t, version, q)
+	from, to := query.PlaceFrom, query.PlaceTo
+	m, err := e.queryVersion(ctx, t, version, query)
 	if err != nil {
 		if m != nil {
 			return resolvedVersion{Info: infoFromManifest(t, m)}, err
@@ -203,8 +203,8 @@ func (e *Engine) findVersion(ctx context.Context, bucket, key, version string, c
 		return resolvedVersion{}, err
 	}
 	if m.Origin != nil {
-		q.PlaceFrom, q.PlaceTo = from, to // restore the range for the second query
-		return e.resolveRemoteVersion(ctx, t, m, customerKey, q, requireLocal)
+		query.PlaceFrom, query.PlaceTo = from, to // restore the range for the second query
+		return e.resolveRemoteVersion(ctx, t, m, customerKey, query, requireLocal)
 	}
 	return e.resolveLocalVersion(ctx, t, m, customerKey)
 }

@@ -98,7 +98,7 @@ func newRemoteVersion(t target, m *metapb.Manifest) (*RemoteVersion, error) {
 
 // resolveRemoteVersion prepares to read a version whose data is in another store. If the data could
 // be fetched, the result refers to the local copy. Otherwise it refers to the other store.
-func (e *Engine) resolveRemoteVersion(ctx context.Context, t target, m *metapb.Manifest, customerKey *seal.CustomerKey, q *metapb.GetVersion, requireLocal bool) (resolvedVersion, error) {
+func (e *Engine) resolveRemoteVersion(ctx context.Context, t target, m *metapb.Manifest, customerKey *seal.CustomerKey, query *metapb.GetVersion, requireLocal bool) (resolvedVersion, error) {
 	switch {
 	case m.Origin.Customer && customerKey == nil:
 		return resolvedVersion{}, errSSECRequired()
@@ -118,7 +118,7 @@ func (e *Engine) resolveRemoteVersion(ctx context.Context, t target, m *metapb.M
 		return resolvedVersion{}, err
 	}
 	if remote == nil {
-		local, err := e.queryVersion(ctx, t, v.ID.String(), q)
+		local, err := e.queryVersion(ctx, t, v.ID.String(), query)
 		switch {
 		case err != nil:
 			return resolvedVersion{}, err

@@ -16,7 +16,7 @@ const maxPlacementsPerQuery = 4000
 // covers no more than roughly maxPlacementsPerQuery parts. It assumes that every part except the
 // last has at least MinPartSize bytes. If to is 0, the original range extends to the end of the
 // object.
-func clampPlacementRange(from, to uint64) uint64 {
+func placementRangeEnd(from, to uint64) uint64 {
 	limit := from + maxPlacementsPerQuery*MinPartSize
 	if to == 0 {
 		return limit

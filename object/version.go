@@ -222,7 +222,7 @@ func (e *Engine) queryVersion(ctx context.Context, t target, version string, q *
 		}
 	}
 	from, to := q.PlaceFrom, q.PlaceTo
-	q.PlaceTo = clampPlacementRange(from, to)
+	q.PlaceTo = placementRangeEnd(from, to)
 	a, err := e.queryKey(ctx, t, &metapb.Query{Op: &metapb.Query_GetVersion{GetVersion: q}})
 	if err == nil {
 		err = e.loadMissingPlacements(ctx, t, a.Manifest, from, to)

@@ -104,7 +104,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	if r.keys, err = newKeyUnwrapper(root, r.metadata.system.MasterKeys(), cfg.Vault, cfg.CustomerKeys); err != nil {
 		return nil, err
 	}
-	r.reportMissing(drives)
+	r.reportDamage(drives)
 	err = r.rescueAll(ctx)
 	sortProblems(r.report.Problems)
 	return r.report, err
@@ -133,7 +133,7 @@ func openDrives(paths []string, scratch string) (drives []*disk.Drive, err error
 }
 
 // reportDamage adds corrupt drives, missing drives and lost groups to the report.
-func (r *run) reportMissing(drives []*disk.Drive) {
+func (r *run) reportDamage(drives []*disk.Drive) {
 	for _, d := range drives {
 		if d.Corruption != nil {
 			r.report.Notes = append(r.report.Notes, fmt.Sprintf("%s: the metadata is corrupt, so the copies on other drives take precedence: %v", d.Path, d.Corruption))

@@ -40,7 +40,7 @@ func (s *storage) attachDrive(ctx context.Context, path string) (*drive.Drive, e
 		return nil, kind.New(kind.InvalidArgument, "%s is not a directory: add one drive at a time", path)
 	}
 	mark := rootKeyFingerprint(s.cfg.root)
-	found := inspectDrive(path, mark).requireWritable()
+	found := inspectDrive(path, mark).markFailedIfUnwritable()
 	open := s.Find(found.drive)
 	switch {
 	case found.err != nil:

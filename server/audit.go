@@ -38,11 +38,11 @@ func (s *server) openAudit() (err error) {
 			return err
 		}
 	}
-	return s.exportAuditRetention()
+	return s.registerAuditRetentionMetrics()
 }
 
 // registerAuditRetentionMetrics registers metrics for the time span covered by the audit log.
-func (s *server) exportAuditRetention() error {
+func (s *server) registerAuditRetentionMetrics() error {
 	return errors.Join(
 		s.metrics.RegisterCounter("holdfast_audit_dropped_total",
 			"Audit log entries for reads and for failed or anonymous requests that were deleted to free space.",

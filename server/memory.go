@@ -16,7 +16,7 @@ const baseMemory, driveMemory = 150 << 20, 150 << 20
 // fitToMemoryLimit adjusts the default memory settings to fit the cgroup's memory limit, and logs a
 // warning if they still do not fit. limit is in bytes, and 0 means unlimited. It returns an upper
 // bound for the default heap limit.
-func (c *config) fitMemory(limit int64) (maxHeap int64) {
+func (c *config) fitToMemoryLimit(limit int64) (maxHeap int64) {
 	if limit == 0 {
 		return math.MaxInt64
 	}

@@ -300,7 +300,7 @@ func (n *network) nodeSummary() string {
 }
 
 // transferLeadership transfers the leadership of this node's groups to other nodes.
-func (n *network) resign(host *replica.Host) {
+func (n *network) transferLeadership(host *replica.Host) {
 	ctx, cancel := context.WithTimeout(context.Background(), resignTimeout)
 	defer cancel()
 	host.Resign(ctx)
@@ -309,7 +309,7 @@ func (n *network) resign(host *replica.Host) {
 // waitForPeerWrites waits for other nodes to finish writing shards to the local drives. Otherwise
 // an upload could fail, because all of this node's drives would become unavailable at the same
 // time.
-func (n *network) finishWrites() {
+func (n *network) waitForPeerWrites() {
 	if n != nil && n.driveServer != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), finishWritesTimeout)
 		defer cancel()

@@ -42,7 +42,7 @@ func (s *server) openNode(ctx context.Context) error {
 		n.directory.AddLocal(d)
 	}, n.driveStatuses)
 	if n.broadcaster, err = broadcast.New(broadcast.Config{
-		Dialer: n.pool, View: n.directory.View, InvalidateBucket: s.invalidateBucket, InvalidateData: s.onDataRebuilt, MarkSuspect: s.markDataSuspect, ActiveReads: s.dataBeingRead, BucketCacheTTL: object.BucketCacheAge,
+		Dialer: n.pool, View: n.directory.View, InvalidateBucket: s.invalidateBucket, InvalidateData: s.onDataRebuilt, MarkSuspect: s.markDataSuspect, ActiveReads: s.filterInUse, BucketCacheTTL: object.BucketCacheAge,
 	}); err != nil {
 		return errors.Join(err, st.close())
 	}
@@ -137,7 +137,7 @@ func (s *server) invalidateBucket(name string) {
 }
 
 // filterInUse returns the subset of dataIDs that requests on this node are currently reading.
-func (s *server) dataBeingRead(dataIDs []id.Data) []id.Data {
+func (s *server) filterInUse(dataIDs []id.Data) []id.Data {
 	if e := s.engine.Load(); e != nil {
 		return e.FilterInUse(dataIDs)
 	}

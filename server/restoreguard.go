@@ -34,7 +34,7 @@ func (s *server) newRestoreGuard(members *cluster.Membership) *cluster.RestoreGu
 
 // newRestoreCheck returns a startup step that fails if the drives and the metadata were restored
 // from different backups.
-func (s *server) restoreCheck(guard *cluster.RestoreGuard, members *cluster.Membership) func(context.Context) error {
+func (s *server) newRestoreCheck(guard *cluster.RestoreGuard, members *cluster.Membership) func(context.Context) error {
 	return func(ctx context.Context) error {
 		for {
 			var drives []node.Status
@@ -56,7 +56,7 @@ func (s *server) restoreCheck(guard *cluster.RestoreGuard, members *cluster.Memb
 
 // newTokenRecordingJob returns a background job that records this node's new start tokens in the
 // system group.
-func recordStartJob(guard *cluster.RestoreGuard) func(context.Context) {
+func newTokenRecordingJob(guard *cluster.RestoreGuard) func(context.Context) {
 	return func(ctx context.Context) {
 		for pause := recordStartDelay; wait.Sleep(ctx, pause) == nil && guard.RecordTokens(ctx) != nil; {
 			pause = recordStartRetryInterval

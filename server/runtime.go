@@ -73,10 +73,10 @@ func listThreadIDs() ([]int, error) {
 }
 
 func writeThreadSlack(thread, slack int) error {
-	return os.WriteFile(slackFile(thread), []byte(strconv.Itoa(slack)), 0)
+	return os.WriteFile(timerSlackPath(thread), []byte(strconv.Itoa(slack)), 0)
 }
 
-func slackFile(thread int) string { return fmt.Sprintf("/proc/%d/timerslack_ns", thread) }
+func timerSlackPath(thread int) string { return fmt.Sprintf("/proc/%d/timerslack_ns", thread) }
 
 // tuneMemory configures the garbage collector, but does not override GOGC. A positive limit
 // (Config.MemoryLimit) becomes the soft heap limit. If neither limit nor GOMEMLIMIT is set,

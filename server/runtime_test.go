@@ -29,7 +29,7 @@ func TestThrottleMonitorThread(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if slack, err := os.ReadFile(slackFile(monitor)); err != nil || strings.TrimSpace(string(slack)) != strconv.Itoa(monitorSlack) {
+	if slack, err := os.ReadFile(timerSlackPath(monitor)); err != nil || strings.TrimSpace(string(slack)) != strconv.Itoa(monitorSlack) {
 		t.Errorf("timer slack is %s, %v", slack, err)
 	}
 }

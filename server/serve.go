@@ -99,7 +99,7 @@ func Run(ctx context.Context, serverConfig Config, ready func(Ready) error) (err
 	if cfg.Domains, err = s3.ParseDomains(cfg.Domains); err != nil {
 		return fmt.Errorf("--domain: %w", err)
 	}
-	tuneMemory(ctx, cfg.MemoryLimit, cfg.fitMemory(sysinfo.MemoryLimit(os.DirFS("/"))))
+	tuneMemory(ctx, cfg.MemoryLimit, cfg.fitToMemoryLimit(sysinfo.MemoryLimit(os.DirFS("/"))))
 	if err := throttleMonitorThread(); err != nil {
 		cfg.Logger.Debug("cannot throttle the runtime's monitor thread", "reason", err)
 	} else {
@@ -238,7 +238,7 @@ func (s *server) initCore(c *core, host client.Host) (err error) {
 	s.core = c
 	s.mu.Unlock()
 	s.shutdown[stageShards] = func() error {
-		s.network.finishWrites()
+		s.network.waitForPeerWrites()
 		return closeShards(c.fanout, s.cfg.Logger)
 	}
 	s.shutdown[stageDrives] = st.close
@@ -300,7 +300,7 @@ func (s *server) registerAndStart(
 		return err
 	}
 	copies := s.newRestoreGuard(members)
-	if err := retry(ctx, "a metadata quorum", s.restoreCheck(copies, members)); err != nil {
+	if err := retry(ctx, "a metadata quorum", s.newRestoreCheck(copies, members)); err != nil {
 		return err
 	}
 	if s.cfg.Scheme != (erasure.Scheme{}) && s.cfg.Scheme != state.Scheme {
@@ -317,7 +317,7 @@ func (s *server) registerAndStart(
 	if err := retry(ctx, "the cluster layout", func(ctx context.Context) error { return s.directory.WaitLayout(ctx, state.Version) }); err != nil {
 		return err
 	}
-	if err := s.startMaintenance(state, members, append(extraJobs, recordStartJob(copies))...); err != nil {
+	if err := s.startMaintenance(state, members, append(extraJobs, newTokenRecordingJob(copies))...); err != nil {
 		return err
 	}
 	return s.startEngine(state.Scheme)
@@ -333,7 +333,7 @@ func (s *server) startMaintenance(state cluster.JoinResult, members *cluster.Mem
 	groupMembers := func(ctx context.Context) map[uint32][]id.Drive {
 		return shardmove.MembersByGroup(c.storage.host.Status(ctx).Groups)
 	} // a standalone server leads all groups
-	reading := func(_ context.Context, data []id.Data) ([]id.Data, error) { return s.dataBeingRead(data), nil }
+	reading := func(_ context.Context, data []id.Data) ([]id.Data, error) { return s.filterInUse(data), nil }
 	if s.network != nil {
 		groupMembers, reading = s.network.groupMembers, s.network.broadcaster.ActiveReads
 	}

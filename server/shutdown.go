@@ -78,7 +78,7 @@ func (s *server) drainClients() error {
 // nodes that this node is stopping.
 func (s *server) announceShutdown() error {
 	if c := s.currentCore(); c != nil {
-		s.network.resign(c.storage.host)
+		s.network.transferLeadership(c.storage.host)
 	}
 	s.deregisterFrontNode()
 	s.network.leaveGossip()

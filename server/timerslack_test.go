@@ -72,7 +72,7 @@ func checkSlack(t *testing.T, others, monitor int) {
 		if i == 1 {
 			want = monitor
 		}
-		text, err := os.ReadFile(slackFile(thread))
+		text, err := os.ReadFile(timerSlackPath(thread))
 		if err != nil {
 			continue // the thread has exited
 		}

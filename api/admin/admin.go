@@ -157,7 +157,7 @@ func New(cfg Config) (*Server, error) {
 		maps.Copy(s.calls, growthCalls(cfg.Growth))
 	}
 	if cfg.ListBucketUsers != nil {
-		maps.Copy(s.calls, accessCalls(cfg.ListBucketUsers))
+		maps.Copy(s.calls, bucketAccessCalls(cfg.ListBucketUsers))
 	}
 	if cfg.MasterKeys != nil {
 		maps.Copy(s.calls, masterKeyCalls(cfg.MasterKeys))

@@ -81,7 +81,7 @@ func (f *fakeOperator) SetRebalanceRate(_ context.Context, n int64) (operations.
 func (f *fakeOperator) SetRepairAfter(_ context.Context, d time.Duration) (operations.Settings, error) {
 	return f.recordSetting("after %s", d)
 }
-func (f *fakeOperator) KickRebalance(context.Context) error { return f.recordCall("kick") }
+func (f *fakeOperator) TriggerRebalance(context.Context) error { return f.recordCall("kick") }
 func (f *fakeOperator) StartScrub(_ context.Context, deep bool) (operations.StartResult, error) {
 	return operations.StartResult{Nodes: []string{"node1"}}, f.recordCall("scrub deep=%t", deep)
 }

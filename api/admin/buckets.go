@@ -54,7 +54,7 @@ func newBucketUsage(name string, u object.Usage) BucketUsage {
 // bucketPageSize is the maximum number of buckets in one response.
 const bucketPageSize = 1000
 
-func accessCalls(listUsers func(ctx context.Context, bucket string) (permissions.BucketUsers, error)) map[string]call {
+func bucketAccessCalls(listUsers func(ctx context.Context, bucket string) (permissions.BucketUsers, error)) map[string]call {
 	return map[string]call{
 		"GET buckets/access": {params: []string{"name"}, handle: func(ctx context.Context, q url.Values) (any, error) { return listUsers(ctx, q.Get("name")) }},
 	}

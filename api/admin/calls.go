@@ -55,18 +55,18 @@ func operatorCalls(o Operator) map[string]call {
 		"POST drives/drain":   namedTargetCall("drive", o.DrainDrive),
 		"POST drives/undrain": namedTargetCall("drive", o.UndrainDrive),
 		"POST drives/remove":  removeCall("drive", o.RemoveDrive),
-		"POST drives/lose":    dataLossCall("drive", o.RemoveDriveWithDataLoss),
+		"POST drives/lose":    removeWithDataLossCall("drive", o.RemoveDriveWithDataLoss),
 		"POST nodes/drain":    namedTargetCall("node", o.DrainNode),
 		"POST nodes/undrain":  namedTargetCall("node", o.UndrainNode),
 		"POST nodes/remove":   removeCall("node", o.RemoveNode),
-		"POST nodes/lose":     dataLossCall("node", o.RemoveNodeWithDataLoss),
+		"POST nodes/lose":     removeWithDataLossCall("node", o.RemoveNodeWithDataLoss),
 
 		"POST rebalance/pause": mutatingCall(nil, func(ctx context.Context, _ url.Values) (any, error) { return o.PauseRebalance(ctx) }),
 		"POST rebalance/resume": mutatingCall(nil, func(ctx context.Context, _ url.Values) (any, error) {
 			return o.ResumeRebalance(ctx)
 		}),
 		"POST rebalance/kick": mutatingCall(nil, func(ctx context.Context, _ url.Values) (any, error) {
-			return map[string]bool{"kicked": true}, o.KickRebalance(ctx)
+			return map[string]bool{"kicked": true}, o.TriggerRebalance(ctx)
 		}),
 		"POST rebalance/rate": mutatingCall([]string{"bytes_per_second"}, func(ctx context.Context, q url.Values) (any, error) {
 			n, err := nonNegativeParam(q, "bytes_per_second")
@@ -114,7 +114,7 @@ func removeCall(param string, remove func(context.Context, string, bool) (operat
 	})
 }
 
-func dataLossCall(param string, remove func(ctx context.Context, name, cluster string) (operations.Change, error)) call {
+func removeWithDataLossCall(param string, remove func(ctx context.Context, name, cluster string) (operations.Change, error)) call {
 	return mutatingCall([]string{param, "cluster"}, func(ctx context.Context, q url.Values) (any, error) {
 		return remove(ctx, q.Get(param), q.Get("cluster"))
 	})

@@ -57,7 +57,7 @@ type SettingsUpdater interface {
 
 // TaskStarter starts background tasks on demand.
 type TaskStarter interface {
-	KickRebalance(ctx context.Context) error
+	TriggerRebalance(ctx context.Context) error
 	StartScrub(ctx context.Context, deep bool) (operations.StartResult, error)
 }
 

@@ -12,8 +12,8 @@ import (
 type Secrets interface {
 	SecretStatus(ctx context.Context) (operations.SecretStatus, error)
 	RotateSecret(ctx context.Context, newSecret secret.Cluster) (operations.SecretStatus, error)
-	FinishSecret(ctx context.Context, force, endSessions bool) (operations.SecretStatus, error)
-	CancelSecret(ctx context.Context, force bool) (operations.SecretStatus, error)
+	FinishSecretRotation(ctx context.Context, force, endSessions bool) (operations.SecretStatus, error)
+	CancelSecretRotation(ctx context.Context, force bool) (operations.SecretStatus, error)
 }
 
 var _ Secrets = (*operations.Operator)(nil)
@@ -36,14 +36,14 @@ func secretCalls(s Secrets) map[string]call {
 			if err != nil {
 				return nil, err
 			}
-			return s.FinishSecret(ctx, force, end)
+			return s.FinishSecretRotation(ctx, force, end)
 		}),
 		"POST secret/cancel": mutatingCall([]string{"force"}, func(ctx context.Context, q url.Values) (any, error) {
 			force, err := boolParam(q, "force")
 			if err != nil {
 				return nil, err
 			}
-			return s.CancelSecret(ctx, force)
+			return s.CancelSecretRotation(ctx, force)
 		}),
 	}
 }

@@ -26,12 +26,12 @@ func (s *fakeSecrets) RotateSecret(_ context.Context, next secret.Cluster) (oper
 	return operations.SecretStatus{New: next.Fingerprint()}, nil
 }
 
-func (s *fakeSecrets) FinishSecret(_ context.Context, force, endSessions bool) (operations.SecretStatus, error) {
+func (s *fakeSecrets) FinishSecretRotation(_ context.Context, force, endSessions bool) (operations.SecretStatus, error) {
 	s.calls = append(s.calls, fmt.Sprint("finish ", force, endSessions))
 	return operations.SecretStatus{}, nil
 }
 
-func (s *fakeSecrets) CancelSecret(_ context.Context, force bool) (operations.SecretStatus, error) {
+func (s *fakeSecrets) CancelSecretRotation(_ context.Context, force bool) (operations.SecretStatus, error) {
 	s.calls = append(s.calls, fmt.Sprint("cancel ", force))
 	return operations.SecretStatus{}, nil
 }

@@ -172,7 +172,7 @@ func (c *call) getPolicy() error {
 // wantsOnlyBoundaries reports whether the request asks only for policies that are used as
 // permissions boundaries. Holdfast does not support permissions boundaries, so the result of such a
 // request is always empty.
-func (c *call) filtersForBoundaries() (bool, error) {
+func (c *call) wantsOnlyBoundaries() (bool, error) {
 	switch v := c.param("PolicyUsageFilter"); v {
 	case "", "PermissionsPolicy":
 		return false, nil
@@ -190,7 +190,7 @@ func (c *call) listPolicies() error {
 	if scope != "" && scope != "All" && scope != "AWS" && scope != "Local" {
 		return apiError(access.CodeValidation, "Value '%s' at 'scope' failed to satisfy constraint: Member must satisfy enum value set: [All, AWS, Local]", scope)
 	}
-	none, err := c.filtersForBoundaries()
+	none, err := c.wantsOnlyBoundaries()
 	if err != nil {
 		return err
 	}
@@ -317,7 +317,7 @@ func (c *call) listEntitiesForPolicy() error {
 	if err != nil {
 		return err
 	}
-	if none, err := c.filtersForBoundaries(); err != nil {
+	if none, err := c.wantsOnlyBoundaries(); err != nil {
 		return err
 	} else if none {
 		holders = nil

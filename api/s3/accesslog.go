@@ -30,7 +30,7 @@ const (
 // If it returns an error, the client must not receive a success response.
 func (s *Server) recordRequest(c *call) error {
 	audits := s.cfg.Audit.Enabled() && !c.delegated
-	bucket, source := c.loggedBucket(), c.loggedSource()
+	bucket, source := c.loggedBucket(), c.loggedSourceBucket()
 	if !audits && bucket == nil && source == nil {
 		return nil
 	}
@@ -62,7 +62,7 @@ func (c *call) loggedBucket() *object.BucketInfo {
 
 // loggedSourceBucket returns the source bucket of a copy if it has access logging enabled, and nil
 // otherwise.
-func (c *call) loggedSource() *object.BucketInfo {
+func (c *call) loggedSourceBucket() *object.BucketInfo {
 	if c.s.cfg.AccessLogs == nil || !c.isCopy() || c.principal == nil {
 		return nil
 	}

@@ -41,7 +41,7 @@ func controlAction(r *route) string { return "s3:" + r.op }
 // isControlRequest reports whether r is an S3 Control request. S3 Control clients send the account
 // ID both in a header and as a prefix of the host name. That prefix must not be mistaken for a
 // bucket name.
-func isControl(r *http.Request) bool {
+func isControlRequest(r *http.Request) bool {
 	return strings.HasPrefix(r.URL.Path, controlPrefix) && len(r.Header[headerAccountID]) > 0
 }
 

@@ -10,7 +10,7 @@ import (
 
 // deleteObject implements DeleteObject. Deleting a missing key succeeds.
 func (c *call) deleteObject() error {
-	if err := c.checkMFA(); err != nil {
+	if err := c.rejectMFAHeader(); err != nil {
 		return err
 	}
 	version, err := c.versionID()
@@ -42,7 +42,7 @@ func (c *call) deleteObject() error {
 
 // rejectMFAHeader rejects requests with x-amz-mfa. MFA delete is not implemented, and ignoring the
 // header would silently drop a safeguard.
-func (c *call) checkMFA() error {
+func (c *call) rejectMFAHeader() error {
 	if _, ok := c.r.Header["X-Amz-Mfa"]; ok {
 		return notImplemented("MFA delete (x-amz-mfa)")
 	}

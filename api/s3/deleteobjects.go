@@ -25,7 +25,7 @@ type deleteEntry struct {
 // deleteObjects implements DeleteObjects for up to 1,000 objects. Entries succeed or fail
 // independently, and the 200 response lists an error for each failed entry.
 func (c *call) deleteObjects() error {
-	if err := c.checkMFA(); err != nil {
+	if err := c.rejectMFAHeader(); err != nil {
 		return err
 	}
 	doc, err := c.readXML("Delete", maxLongXML, checksumRequired)

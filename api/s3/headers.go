@@ -169,7 +169,7 @@ func parseObjectHeaders(attrs *object.Attributes, h http.Header) (err error) {
 	for _, name := range storedHeaders {
 		v := firstValue(h[name])
 		if name == "Content-Encoding" {
-			v = withoutChunked(v)
+			v = stripAWSChunked(v)
 		}
 		if v == "" {
 			continue
@@ -220,7 +220,7 @@ func userMetadata(h http.Header) (map[string]string, error) {
 
 // stripAWSChunked removes aws-chunked from a Content-Encoding value, because it describes the
 // request framing and not the object.
-func withoutChunked(v string) string {
+func stripAWSChunked(v string) string {
 	if !strings.Contains(v, "aws-chunked") {
 		return v
 	}

@@ -113,7 +113,7 @@ func (p *postPolicy) addCondition(raw json.RawMessage) error {
 		}
 		name, ok := strings.CutPrefix(field, "$")
 		if !ok {
-			p.addUnsatisfiable(operator, field, value)
+			p.addMalformedCondition(operator, field, value)
 			return nil
 		}
 		p.conditions = append(p.conditions, postCondition{field: strings.ToLower(name), value: value, prefix: operator == "starts-with"})
@@ -121,7 +121,7 @@ func (p *postPolicy) addCondition(raw json.RawMessage) error {
 		low, ok1 := parsePolicyNumber(list[1])
 		high, ok2 := parsePolicyNumber(list[2])
 		if !ok1 || !ok2 {
-			p.addUnsatisfiable(operator, strings.Trim(string(list[1]), `"`), strings.Trim(string(list[2]), `"`))
+			p.addMalformedCondition(operator, strings.Trim(string(list[1]), `"`), strings.Trim(string(list[2]), `"`))
 			return nil
 		}
 		if p.hasLengthRange { // multiple ranges are intersected
@@ -136,7 +136,7 @@ func (p *postPolicy) addCondition(raw json.RawMessage) error {
 
 // addMalformedCondition adds a condition that never matches. As on AWS, it is reported as a failed
 // condition and not as a parse error.
-func (p *postPolicy) addUnsatisfiable(words ...string) {
+func (p *postPolicy) addMalformedCondition(words ...string) {
 	p.conditions = append(p.conditions, postCondition{unsatisfiable: words})
 }
 

@@ -120,7 +120,7 @@ func newRequestID() string {
 
 // serve routes, authenticates and authorizes the request, and then runs its handler.
 func (c *call) serve() error {
-	if isControl(c.r) {
+	if isControlRequest(c.r) {
 		return c.serveControl()
 	}
 	t, err := parseTarget(c.r, c.s.cfg.Domains)

@@ -111,7 +111,7 @@ func (g *groupScan) nextBucket(ctx context.Context) (*bucket, error) {
 		for len(g.upcoming) > 0 {
 			known := g.upcoming[0]
 			g.upcoming = g.upcoming[1:]
-			if g.isRuleless(known) {
+			if g.hasCachedNoRules(known) {
 				g.finishBucket(known.Name)
 				continue
 			}
@@ -211,7 +211,7 @@ func (g *groupScan) loadBucket(ctx context.Context, name string) (*bucket, error
 		}
 	}
 	if rules == nil || !rules.HasActiveRules() {
-		g.markRuleless(rec)
+		g.cacheNoRules(rec)
 		return nil, nil
 	}
 	byTags := slices.ContainsFunc(rules.Rules, func(r lifecycle.Rule) bool { return r.Enabled && len(r.Filter.Tags) > 0 })
@@ -268,7 +268,7 @@ func (g *groupScan) checkBucketUnchanged(ctx context.Context, b *bucket) error {
 }
 
 // cacheNoRules records in the cache that the bucket has no rules at its current revision.
-func (r *Runner) markRuleless(rec *metapb.Bucket) {
+func (r *Runner) cacheNoRules(rec *metapb.Bucket) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.ruleless) >= maxRuleless {
@@ -277,7 +277,7 @@ func (r *Runner) markRuleless(rec *metapb.Bucket) {
 	r.ruleless[string(rec.Id)] = rec.Revision
 }
 
-func (r *Runner) isRuleless(rec *metapb.Bucket) bool {
+func (r *Runner) hasCachedNoRules(rec *metapb.Bucket) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	revision, ok := r.ruleless[string(rec.Id)]

@@ -46,7 +46,7 @@ type Repair interface {
 // Rebalance controls this node's rebalancing. It is implemented by *rebalance.Rebalancer.
 type Rebalance interface {
 	Progress() rebalance.Progress
-	Kick()
+	Wake()
 }
 
 // Config configures an Operator.

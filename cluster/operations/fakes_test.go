@@ -294,7 +294,7 @@ func (w *fakeWorker) ScrubProgress() repair.ScrubProgress {
 	return w.scrub
 }
 
-func (w *fakeWorker) Kick() {
+func (w *fakeWorker) Wake() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.kicks++

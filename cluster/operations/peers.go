@@ -71,7 +71,7 @@ func (s *Service) Register(server *rpc.Server) error {
 				return emptyMessage{}, o.startLocalScrub(*q)
 			}),
 			jsonMethod(methodKick, func(o *Operator, _ context.Context, _ *emptyMessage) (emptyMessage, error) {
-				return emptyMessage{}, o.kickLocalRebalance()
+				return emptyMessage{}, o.triggerLocalRebalance()
 			}),
 			jsonMethod(methodAddDrive, func(o *Operator, ctx context.Context, q *addRequest) (addResponse, error) {
 				d, err := o.addLocalDrive(ctx, q.Path)

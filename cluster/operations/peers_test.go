@@ -148,7 +148,7 @@ func TestScrubStartsOnAllNodes(t *testing.T) {
 	if got, err = v.operators[0].StartScrub(t.Context(), true); err != nil || len(got.Nodes) != 2 || len(got.Failed) != 1 {
 		t.Errorf("%+v, %v", got, err)
 	}
-	if err := v.operators[0].KickRebalance(t.Context()); err != nil || v.workers[1].kicks != 1 {
+	if err := v.operators[0].TriggerRebalance(t.Context()); err != nil || v.workers[1].kicks != 1 {
 		t.Errorf("%d kicks, %v", v.workers[1].kicks, err)
 	}
 }

@@ -97,7 +97,7 @@ func (o *Operator) scanForDependentData(ctx context.Context, p *clusterState, lo
 	}
 	for d := range lost {
 		for group := uint32(1); group <= o.cfg.Metadata.Groups() && !p.Alive(d); group++ {
-			if err := shardmove.EachPage(ctx, o.cfg.Metadata, group, shardmove.ScanData(d), checkPage); err != nil {
+			if err := shardmove.EachPage(ctx, o.cfg.Metadata, group, shardmove.NewDataScan(d), checkPage); err != nil {
 				return err
 			}
 		}

@@ -224,14 +224,14 @@ func TestRemovedNodeIsIncludedUntilRetired(t *testing.T) {
 	for _, n := range []int{1, 2, 4, 0} {
 		restart(n, next)
 	}
-	_, err := o.FinishSecret(t.Context(), false, false)
+	_, err := o.FinishSecretRotation(t.Context(), false, false)
 	wantRejection(t, err, CodeSecretInUse)
 	v.kill(d, driveID(3, 1))
 	listed("while it is dead", false)
 	clear(v.dead)
 	setAll(metapb.Drive_RETIRED, metapb.Drive_GONE)
 	listed("when its drives are retired", false)
-	if _, err := o.FinishSecret(t.Context(), false, false); err != nil {
+	if _, err := o.FinishSecretRotation(t.Context(), false, false); err != nil {
 		t.Errorf("all others have the new secret: %v", err)
 	}
 }

@@ -161,14 +161,14 @@ func (o *Operator) RotateSecret(ctx context.Context, next secret.Cluster) (Secre
 // FinishSecretRotation completes a rotation by dropping the old secret. Unless force is set, it
 // fails if any node lacks the new secret, because that node would be locked out. If endSessions is
 // set, existing client sessions are revoked. Otherwise they remain valid until they expire.
-func (o *Operator) FinishSecret(ctx context.Context, force, endSessions bool) (SecretStatus, error) {
+func (o *Operator) FinishSecretRotation(ctx context.Context, force, endSessions bool) (SecretStatus, error) {
 	return o.endRotation(ctx, force, SecretNew, "holdfast admin secret finish", func(ctx context.Context, sequence uint64) error {
 		return o.cfg.Secrets.Finish(ctx, sequence, endSessions)
 	})
 }
 
 // CancelSecretRotation aborts a rotation by dropping the new secret.
-func (o *Operator) CancelSecret(ctx context.Context, force bool) (SecretStatus, error) {
+func (o *Operator) CancelSecretRotation(ctx context.Context, force bool) (SecretStatus, error) {
 	return o.endRotation(ctx, force, SecretOld, "holdfast admin secret cancel", func(ctx context.Context, sequence uint64) error {
 		return o.cfg.Secrets.Cancel(ctx, sequence)
 	})

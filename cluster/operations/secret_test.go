@@ -67,7 +67,7 @@ func TestSecretIsDroppedOnlyWhenUnused(t *testing.T) {
 		}
 	}
 	check("at first", "new new new new", true)
-	_, err := o.FinishSecret(t.Context(), true, false)
+	_, err := o.FinishSecretRotation(t.Context(), true, false)
 	wantRejection(t, err, CodeNotChanging)
 	_, err = o.RotateSecret(t.Context(), former)
 	wantRejection(t, err, CodeInvalid)
@@ -77,12 +77,12 @@ func TestSecretIsDroppedOnlyWhenUnused(t *testing.T) {
 	check("after rotate", "old old old old", false)
 	restart(1, next)
 	check("after a restart", "old new old old", false)
-	_, err = o.FinishSecret(t.Context(), false, false)
+	_, err = o.FinishSecretRotation(t.Context(), false, false)
 	wantRejection(t, err, CodeSecretInUse)
-	_, err = o.CancelSecret(t.Context(), false)
+	_, err = o.CancelSecretRotation(t.Context(), false)
 	wantRejection(t, err, CodeSecretInUse)
 	restart(1, former)
-	if _, err := o.CancelSecret(t.Context(), false); err != nil {
+	if _, err := o.CancelSecretRotation(t.Context(), false); err != nil {
 		t.Fatal(err)
 	}
 	check("after it was cancelled", "new new new new", true)
@@ -94,12 +94,12 @@ func TestSecretIsDroppedOnlyWhenUnused(t *testing.T) {
 	}
 	v.kill(driveID(2, 0), driveID(2, 1))
 	check("with a node away", "new new unknown new", false)
-	_, err = o.FinishSecret(t.Context(), false, false)
+	_, err = o.FinishSecretRotation(t.Context(), false, false)
 	wantRejection(t, err, CodeSecretInUse)
 	if err == nil || !strings.Contains(err.Error(), "node2 (unknown)") || !strings.Contains(err.Error(), "--force") {
 		t.Errorf("got %v", err)
 	}
-	s, err := o.FinishSecret(t.Context(), true, false)
+	s, err := o.FinishSecretRotation(t.Context(), true, false)
 	if err != nil || s.Changing || s.Current != next.Fingerprint() {
 		t.Errorf("by force: %+v, %v", s, err)
 	}

@@ -48,7 +48,7 @@ func (o *Operator) PauseRebalance(ctx context.Context) (Settings, error) {
 func (o *Operator) ResumeRebalance(ctx context.Context) (Settings, error) {
 	s, err := o.updateSettings(ctx, func(s *metapb.Settings) { s.RebalancePaused = false })
 	if err == nil {
-		_ = o.KickRebalance(ctx) // best effort; nodes also poll the setting
+		_ = o.TriggerRebalance(ctx) // best effort; nodes also poll the setting
 	}
 	return s, err
 }
@@ -102,14 +102,14 @@ func (o *Operator) updateSettings(ctx context.Context, edit func(*metapb.Setting
 }
 
 // TriggerRebalance makes all nodes immediately scan for data that needs to be moved.
-func (o *Operator) KickRebalance(ctx context.Context) error {
-	_, err := o.runOnStorageNodes(ctx, methodKick, emptyMessage{}, o.kickLocalRebalance)
+func (o *Operator) TriggerRebalance(ctx context.Context) error {
+	_, err := o.runOnStorageNodes(ctx, methodKick, emptyMessage{}, o.triggerLocalRebalance)
 	return err
 }
 
-func (o *Operator) kickLocalRebalance() error {
+func (o *Operator) triggerLocalRebalance() error {
 	if o.cfg.Rebalance != nil {
-		o.cfg.Rebalance.Kick()
+		o.cfg.Rebalance.Wake()
 	}
 	return nil
 }

@@ -200,7 +200,7 @@ func (e *testEnv) readAll() {
 func (e *testEnv) refs() (refs []fanout.Ref) {
 	e.t.Helper()
 	for g := uint32(1); g <= testGroups; g++ {
-		_, err := shardmove.EachRecord(e.t.Context(), e.meta, g, shardmove.ScanData(id.Drive{}), func(d *metapb.DataRecord) error {
+		_, err := shardmove.EachRecord(e.t.Context(), e.meta, g, shardmove.NewDataScan(id.Drive{}), func(d *metapb.DataRecord) error {
 			ref, err := shardmove.RefFromRecord(d)
 			refs = append(refs, ref)
 			return err

@@ -72,7 +72,7 @@ func TestShardMovedBackDuringDeletionIsQueuedForRepair(t *testing.T) {
 			t.Fatal("the shard was not deleted")
 		}
 		queued := 0
-		_, err = shardmove.EachRecord(t.Context(), w.meta, ref.Data.Group(), shardmove.ScanRepair, func(d *metapb.DataRecord) error {
+		_, err = shardmove.EachRecord(t.Context(), w.meta, ref.Data.Group(), shardmove.RepairQueueQuery, func(d *metapb.DataRecord) error {
 			queued++
 			return nil
 		})

@@ -102,7 +102,7 @@ func (r *Rebalancer) Run(ctx context.Context) {
 }
 
 // Wake triggers an immediate survey of all groups that this node leads.
-func (r *Rebalancer) Kick() {
+func (r *Rebalancer) Wake() {
 	wait.Signal(r.kick)
 }
 
@@ -194,8 +194,8 @@ type debouncer struct {
 	deadline time.Time // end of the wait regardless of further changes; zero while stable
 }
 
-func (d *debouncer) poll(b *Rebalancer) (fingerprint, bool) {
-	p, now := b.snapshotDrives(), b.cfg.Now()
+func (d *debouncer) poll(r *Rebalancer) (fingerprint, bool) {
+	p, now := r.snapshotDrives(), r.cfg.Now()
 	switch {
 	case d.base == nil || p.key != d.key && !p.isSupersetOf(d.base):
 		d.base, d.until, d.changed = p.drives, now.Add(debounceDelay), true

@@ -63,7 +63,7 @@ func TestCorruptShardOnDrainingDriveIsQueuedForRepair(t *testing.T) {
 		_, stop := w.start(w.config())
 		defer stop()
 		time.Sleep(30 * time.Second)
-		if a, err := w.meta.Query(t.Context(), ref.Data.Group(), shardmove.ScanRepair(nil)); err != nil || len(a.Data) != 1 {
+		if a, err := w.meta.Query(t.Context(), ref.Data.Group(), shardmove.RepairQueueQuery(nil)); err != nil || len(a.Data) != 1 {
 			t.Errorf("on the repair queue: %v, %v", a, err)
 		}
 	})

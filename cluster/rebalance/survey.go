@@ -54,7 +54,7 @@ func (r *Rebalancer) isLongBatch() bool {
 // because a drive fills up or regains free space, since that can happen repeatedly.
 func (r *Rebalancer) scanGroup(ctx context.Context, group uint32, key fingerprint, fn func(*planner, fanout.Ref) error) (validFor fingerprint, err error) {
 	validFor = key
-	err = shardmove.EachPage(ctx, r.cfg.Metadata, group, shardmove.ScanData(id.Drive{}), func(page []*metapb.DataRecord) error {
+	err = shardmove.EachPage(ctx, r.cfg.Metadata, group, shardmove.NewDataScan(id.Drive{}), func(page []*metapb.DataRecord) error {
 		now := r.currentFingerprint()
 		switch {
 		case !r.leads(group):

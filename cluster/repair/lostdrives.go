@@ -113,7 +113,7 @@ func (r *Repairer) currentScan(key driveGroup) *lostDriveScan {
 // still report them.
 func (r *Repairer) advanceScan(ctx context.Context, d id.Drive, group uint32, s *lostDriveScan) error {
 	for n := 0; n < maxPagesPerIteration && s.finishedAt.IsZero(); n++ {
-		a, err := r.cfg.Metadata.Query(ctx, group, shardmove.ScanData(d)(s.after))
+		a, err := r.cfg.Metadata.Query(ctx, group, shardmove.NewDataScan(d)(s.after))
 		if err != nil {
 			return err
 		}

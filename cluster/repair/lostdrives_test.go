@@ -19,7 +19,7 @@ import (
 func (e *testEnv) refs() (refs []fanout.Ref) {
 	e.t.Helper()
 	for g := uint32(1); g <= e.meta.Groups(); g++ {
-		_, err := shardmove.EachRecord(e.t.Context(), e.meta, g, shardmove.ScanData(id.Drive{}), func(d *metapb.DataRecord) error {
+		_, err := shardmove.EachRecord(e.t.Context(), e.meta, g, shardmove.NewDataScan(id.Drive{}), func(d *metapb.DataRecord) error {
 			ref, err := shardmove.RefFromRecord(d)
 			refs = append(refs, ref)
 			return err

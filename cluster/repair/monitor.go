@@ -123,7 +123,7 @@ func (r *Repairer) markLost(ctx context.Context, drives *shardmove.DriveSet, d i
 	case err == nil:
 		r.cfg.Logger.Warn("a drive was unreachable for too long; rebuilding its data on other drives", "drive", d, "path", drives.Drive(d).Status.Path,
 			"for", r.downtime(d).Round(time.Second).String())
-		r.Kick()
+		r.Wake()
 	case ctx.Err() == nil && !kind.Is(err, kind.Conflict):
 		r.cfg.Logger.Debug("cannot mark an offline drive as lost; retrying", "drive", d, "error", err)
 	}

@@ -53,7 +53,7 @@ const maxReadDuration = 24 * time.Hour
 func (r *Repairer) reapGroup(ctx context.Context, group uint32) (remaining int64, err error) {
 	limit := r.cfg.Now().Add(-r.cfg.ReclaimAfter).UnixMilli()
 	reaped := 0
-	err = shardmove.EachPage(ctx, r.cfg.Metadata, group, shardmove.ScanGarbage, func(page []*metapb.DataRecord) error {
+	err = shardmove.EachPage(ctx, r.cfg.Metadata, group, shardmove.GarbageQuery, func(page []*metapb.DataRecord) error {
 		remaining += int64(len(page))
 		ids, err := r.deleteGarbagePage(ctx, page, limit)
 		if err != nil || len(ids) == 0 {

@@ -246,12 +246,12 @@ func (r *Repairer) ReportDamage(s node.Shard, d id.Drive, err error) {
 	r.mu.Unlock()
 	if !known {
 		r.cfg.Logger.Warn("a shard is damaged or missing; rebuilding it", "shard", s, "drive", d, "error", err)
-		r.Kick()
+		r.Wake()
 	}
 }
 
 // Wake wakes the worker immediately.
-func (r *Repairer) Kick() { wait.Signal(r.kick) }
+func (r *Repairer) Wake() { wait.Signal(r.kick) }
 
 // Stats returns a snapshot of the counters.
 func (r *Repairer) Stats() Stats {
@@ -274,7 +274,7 @@ func (r *Repairer) Idle() bool {
 	defer r.mu.Unlock()
 	unseen := slices.ContainsFunc(led, func(g uint32) bool { return !slices.Contains(r.checkedGroups, g) })
 	if unseen { // this node has just become the leader
-		r.Kick()
+		r.Wake()
 	}
 	return !unseen && r.stats.Queued == 0 && len(r.reported) == 0 && r.idle && !r.cfg.Now().Before(r.idleFrom)
 }

@@ -82,7 +82,7 @@ func (r *Repairer) markAbandonedDrives(ctx context.Context, missing []missingRep
 		err := shardmove.SetDriveState(ctx, r.cfg.Metadata, r.cfg.Now().UnixMilli(), d.ID, d.State == metapb.Drive_DRAINING, metapb.Drive_GONE, d.State)
 		if err == nil {
 			r.cfg.Logger.Warn("an operator declared a drive lost; rebuilding its data on other drives", "drive", d.ID, "path", d.Status.Path)
-			r.Kick()
+			r.Wake()
 		} else if !kind.Is(err, kind.Conflict) {
 			r.cfg.Logger.Debug("cannot mark a drive as lost; retrying", "drive", d.ID, "error", err)
 			return

@@ -45,7 +45,7 @@ func newLargeGroup(t *testing.T, n int) (*testEnv, *largeGroup) {
 	c := &largeGroup{Metadata: w.meta, Shards: w.repair.cfg.Shards, groups: 3, reads: map[id.Data]int{}}
 	placement := &metapb.Placement{}
 	for g := range w.meta.Groups() {
-		_, err := shardmove.EachRecord(t.Context(), w.meta, g+1, shardmove.ScanData(id.Drive{}), func(d *metapb.DataRecord) error {
+		_, err := shardmove.EachRecord(t.Context(), w.meta, g+1, shardmove.NewDataScan(id.Drive{}), func(d *metapb.DataRecord) error {
 			placement = proto.CloneOf(d.Placement)
 			return nil
 		})

@@ -229,7 +229,7 @@ func (r *Repairer) scrubFrom(ctx context.Context, pos *scrubPosition) bool {
 	}
 	st := r.Stats()
 	took := r.cfg.Now().Sub(begin).Round(time.Millisecond).String()
-	r.Kick()
+	r.Wake()
 	complete := !pos.Failed && st.Unread == 0 && st.Objects.Unread == 0
 	r.updateStats(func(s *Stats) { s.Incomplete = !complete })
 	if !complete {
@@ -302,7 +302,7 @@ func (r *Repairer) scrubGroup(ctx context.Context, pos *scrubPosition, reportPro
 		_ = tasks.Wait()
 		return r.queueReports(ctx, group)
 	}
-	_, err := shardmove.EachRecord(ctx, r.cfg.Metadata, group, scanStartingAfter(pos.After, shardmove.ScanData(id.Drive{})), func(d *metapb.DataRecord) error {
+	_, err := shardmove.EachRecord(ctx, r.cfg.Metadata, group, scanStartingAfter(pos.After, shardmove.NewDataScan(id.Drive{})), func(d *metapb.DataRecord) error {
 		tasks.Go(func() error {
 			intact, decided := r.scrubData(ctx, d)
 			r.mu.Lock()

@@ -116,7 +116,7 @@ func (r *Repairer) processQueue(ctx context.Context, group uint32) (int64, error
 	q.after, q.remaining = after, q.remaining+visited-acked
 	useful := max(acked, r.stats.Rebuilt-rebuilt)
 	if q.busy = useful >= pageSize || useful > 0 && r.cfg.Now().Sub(began) >= batchDuration; q.busy {
-		r.Kick()
+		r.Wake()
 	}
 	// Data IDs that did not fit into the postponed map are read in every pass, so limit those reads
 	// to the scrub rate.
@@ -152,7 +152,7 @@ func (r *Repairer) runBatch(ctx context.Context, group uint32, startAfter []byte
 	var skipped atomic.Int64
 	last, end := startAfter, r.cfg.Now().Add(batchDuration)
 	var retained int64
-	visited, err = shardmove.EachRecord(ctx, r.cfg.Metadata, group, scanStartingAfter(startAfter, shardmove.ScanRepair), func(d *metapb.DataRecord) error {
+	visited, err = shardmove.EachRecord(ctx, r.cfg.Metadata, group, scanStartingAfter(startAfter, shardmove.RepairQueueQuery), func(d *metapb.DataRecord) error {
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()

@@ -40,7 +40,7 @@ type Scan func(after []byte) *metapb.Query
 
 // NewDataScan returns a Scan over the data records of a group. If onDrive is not zero, the scan is
 // limited to records that reference that drive.
-func ScanData(onDrive id.Drive) Scan {
+func NewDataScan(onDrive id.Drive) Scan {
 	var on []byte
 	if !onDrive.IsZero() {
 		on = onDrive[:]
@@ -51,12 +51,12 @@ func ScanData(onDrive id.Drive) Scan {
 }
 
 // GarbageQuery is a Scan over the data that is no longer in use.
-func ScanGarbage(after []byte) *metapb.Query {
+func GarbageQuery(after []byte) *metapb.Query {
 	return &metapb.Query{Op: &metapb.Query_ScanGarbage{ScanGarbage: &metapb.ScanGarbage{After: after, Limit: PageSize}}}
 }
 
 // RepairQueueQuery is a Scan over the repair queue.
-func ScanRepair(after []byte) *metapb.Query {
+func RepairQueueQuery(after []byte) *metapb.Query {
 	return &metapb.Query{Op: &metapb.Query_ScanRepair{ScanRepair: &metapb.ScanRepair{After: after, Limit: PageSize}}}
 }
 
@@ -131,7 +131,7 @@ func RefFromRecord(rec *metapb.DataRecord) (fanout.Ref, error) {
 // GroupReferencesDrive reports whether any record in the group references drive d.
 func GroupReferencesDrive(ctx context.Context, m Metadata, group uint32, d id.Drive) (bool, error) {
 	one := func(after []byte) *metapb.Query {
-		q := ScanData(d)(after)
+		q := NewDataScan(d)(after)
 		q.GetScanData().Limit = 1
 		return q
 	}

@@ -64,7 +64,7 @@ func TestSingleReferenceIsFoundInLargeGroup(t *testing.T) {
 			t.Errorf("drive %s, old leader %v: referenced = %v after %d queries, err = %v", row.drive, row.old, named, m.n, err)
 		}
 	}
-	n, err := EachRecord(t.Context(), &queryCounter{Metadata: groups}, 2, ScanData(last), func(*metapb.DataRecord) error { return nil })
+	n, err := EachRecord(t.Context(), &queryCounter{Metadata: groups}, 2, NewDataScan(last), func(*metapb.DataRecord) error { return nil })
 	if n != 1 || err != nil {
 		t.Errorf("scan found %d records for the drive, want 1; err = %v", n, err)
 	}

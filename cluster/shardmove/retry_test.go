@@ -46,7 +46,7 @@ func TestScanRetriesFailedPages(t *testing.T) {
 				ctx, cancel = context.WithTimeout(ctx, time.Minute)
 				defer cancel()
 			}
-			n, err := EachRecord(ctx, &row.flakyMetadata, 1, ScanRepair, func(*metapb.DataRecord) error { return nil })
+			n, err := EachRecord(ctx, &row.flakyMetadata, 1, RepairQueueQuery, func(*metapb.DataRecord) error { return nil })
 			if n != row.records || (err == nil) != (n == 5) || (time.Since(begin) > 0) != row.waits {
 				t.Errorf("%s: %d records after %s, %v", name, n, time.Since(begin), err)
 			}

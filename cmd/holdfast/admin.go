@@ -12,7 +12,7 @@ import (
 )
 
 // adminCLI builds the "holdfast admin" commands and holds the flags that they share.
-type adminFlags struct {
+type adminCLI struct {
 	endpoints              []string
 	ca                     string
 	accessKey              string
@@ -29,7 +29,7 @@ type adminFlags struct {
 const minInterval = 200 * time.Millisecond
 
 func newAdminCmd() *cobra.Command {
-	f := &adminFlags{installed: packagePaths()}
+	f := &adminCLI{installed: packagePaths()}
 	cmd := &cobra.Command{
 		Use:   "admin",
 		Short: "Administer a cluster: status, nodes, drives, users and settings",
@@ -74,14 +74,14 @@ Specify a drive by its ID, a prefix of its ID, or NODE:PATH. Specify a node by i
 
 // session holds the state of a single admin command invocation.
 type session struct {
-	*adminFlags
+	*adminCLI
 	client *adminClient
 	out    *screen
 	prompt prompter
 }
 
 // withSession returns a cobra RunE function that sets up a session and calls fn with it.
-func (f *adminFlags) withSession(fn func(ctx context.Context, s *session, args []string) error) func(*cobra.Command, []string) error {
+func (f *adminCLI) withSession(fn func(ctx context.Context, s *session, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		// Read only the shared flags from the environment. Flags such as --force must be given on
 		// the command line.
@@ -102,7 +102,7 @@ func (f *adminFlags) withSession(fn func(ctx context.Context, s *session, args [
 			return err
 		}
 		defer client.close()
-		s := &session{adminFlags: f, client: client, out: newScreen(cmd.OutOrStdout()), prompt: prompter{cmd.InOrStdin(), cmd.ErrOrStderr()}}
+		s := &session{adminCLI: f, client: client, out: newScreen(cmd.OutOrStdout()), prompt: prompter{cmd.InOrStdin(), cmd.ErrOrStderr()}}
 		err = fn(cmd.Context(), s, args)
 		var apiErr *apiError
 		if f.json && errors.As(err, &apiErr) { // Scripts read the error code from stdout.

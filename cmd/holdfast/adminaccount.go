@@ -14,7 +14,7 @@ import (
 	"holdfast/api/admin"
 )
 
-func (f *adminFlags) newAccountCmd() *cobra.Command {
+func (f *adminCLI) newAccountCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "account",
 		Short: "Manage accounts, which isolate buckets, users and policies",
@@ -34,7 +34,7 @@ other account has its own root user, who has full access within that account and
 	return cmd
 }
 
-func (f *adminFlags) newAccountListCmd() *cobra.Command {
+func (f *adminCLI) newAccountListCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the accounts", Long: "Lists all accounts. The first account is listed first; the others are sorted by name.",
 		Example: "  holdfast admin account list\n  holdfast admin account list --json | jq -r .accounts[].name",
@@ -66,7 +66,7 @@ func (f *adminFlags) newAccountListCmd() *cobra.Command {
 	}
 }
 
-func (f *adminFlags) newAccountCreateCmd() *cobra.Command {
+func (f *adminCLI) newAccountCreateCmd() *cobra.Command {
 	var email, id string
 	cmd := &cobra.Command{
 		Use:   "create NAME",
@@ -86,7 +86,7 @@ lose it, create a new key with "holdfast admin account new-key".`,
 	return cmd
 }
 
-func (f *adminFlags) newAccountNewKeyCmd() *cobra.Command {
+func (f *adminCLI) newAccountNewKeyCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "new-key ACCOUNT", Short: "Create and print a new access key for an account's root user",
 		Long:    `Creates an access key for the root user of an account. Existing keys stay valid. The secret key is shown only once.`,
@@ -113,7 +113,7 @@ func (s *session) createRootKey(ctx context.Context, path string, args url.Value
 	return nil
 }
 
-func (f *adminFlags) newAccountEmailCmd() *cobra.Command {
+func (f *adminCLI) newAccountEmailCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "email ACCOUNT ADDRESS", Short: "Set an account's e-mail address", Args: cobra.ExactArgs(2),
 		Long:    `Sets the e-mail address that ACLs can use to refer to the account. Use "" to remove it.`,
@@ -124,7 +124,7 @@ func (f *adminFlags) newAccountEmailCmd() *cobra.Command {
 	}
 }
 
-func (f *adminFlags) newAccountToggleCmd(use, short string, disabled bool) *cobra.Command {
+func (f *adminCLI) newAccountToggleCmd(use, short string, disabled bool) *cobra.Command {
 	return &cobra.Command{
 		Use: use + " ACCOUNT", Short: short, Long: short + ". Takes effect on all nodes within 2 seconds. The account's buckets are not affected.",
 		Example: "  holdfast admin account " + use + " research", Args: cobra.ExactArgs(1),
@@ -150,7 +150,7 @@ func (s *session) updateAccount(ctx context.Context, args url.Values) error {
 	return nil
 }
 
-func (f *adminFlags) newAccountDeleteCmd() *cobra.Command {
+func (f *adminCLI) newAccountDeleteCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "delete ACCOUNT", Short: "Delete an empty account", Args: cobra.ExactArgs(1),
 		Long:    "Deletes an account and its root user's keys. Fails if the account still has buckets, users, groups, roles or policies.",

@@ -18,7 +18,7 @@ import (
 	"holdfast/internal/audit"
 )
 
-func (f *adminFlags) newAuditCmd() *cobra.Command {
+func (f *adminCLI) newAuditCmd() *cobra.Command {
 	cmd := &cobra.Command{Use: "audit", Short: "Search the audit logs", Example: "  holdfast admin audit search --bucket photos --changes", Args: cobra.NoArgs}
 	cmd.AddCommand(f.newAuditSearchCmd())
 	return cmd
@@ -31,7 +31,7 @@ type auditQuery struct {
 	limit                                      int
 }
 
-func (f *adminFlags) newAuditSearchCmd() *cobra.Command {
+func (f *adminCLI) newAuditSearchCmd() *cobra.Command {
 	var q auditQuery
 	cmd := &cobra.Command{
 		Use:   "search",

@@ -15,7 +15,7 @@ import (
 	"holdfast/internal/quantity"
 )
 
-func (f *adminFlags) newBucketCmd() *cobra.Command {
+func (f *adminCLI) newBucketCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "bucket",
 		Short: "List buckets, show their size, set quotas and restore objects",
@@ -31,7 +31,7 @@ to an earlier point in time. For all other bucket settings, use the S3 API.`,
 	return cmd
 }
 
-func (f *adminFlags) newBucketListCmd() *cobra.Command {
+func (f *adminCLI) newBucketListCmd() *cobra.Command {
 	var prefix string
 	cmd := &cobra.Command{
 		Use: "list", Short: "List the buckets of all accounts",
@@ -68,7 +68,7 @@ func (f *adminFlags) newBucketListCmd() *cobra.Command {
 	return cmd
 }
 
-func (f *adminFlags) newBucketUsageCmd() *cobra.Command {
+func (f *adminCLI) newBucketUsageCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "usage BUCKET", Short: "Show the number of objects in a bucket and their size",
 		Long: `Shows the number of objects and versions in a bucket, and their size before encryption and erasure
@@ -86,7 +86,7 @@ multipart uploads are shown separately.`,
 	}
 }
 
-func (f *adminFlags) newBucketQuotaCmd() *cobra.Command {
+func (f *adminCLI) newBucketQuotaCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "quota BUCKET SIZE|none", Short: "Limit the size of a bucket",
 		Long: `Limits the total size of all versions and incomplete multipart uploads in a bucket, measured before

@@ -12,7 +12,7 @@ import (
 
 // newCACmd returns the command that prints the CA certificates for clients to trust. The command is
 // needed because the container image has no shell for printing the certificate file.
-func (f *adminFlags) newCACmd() *cobra.Command {
+func (f *adminCLI) newCACmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "ca",
 		Short: "Print the CA certificates that clients need",

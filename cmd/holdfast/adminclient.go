@@ -65,7 +65,7 @@ func (e *apiError) Error() string {
 // isPermanent reports whether retrying the request cannot help.
 func (e *apiError) isPermanent() bool { return e.Status < 500 }
 
-func (f *adminFlags) connect() (*adminClient, error) {
+func (f *adminCLI) connect() (*adminClient, error) {
 	c := &adminClient{region: f.region}
 	for _, text := range splitHosts(f.endpoints) {
 		u, err := parseEndpoint(text)

@@ -43,7 +43,7 @@ func TestCheckNodeCredentialsReportsMismatch(t *testing.T) {
 			return operations.NodeStatus{Name: name, Alive: true, S3: address}
 		}
 		node1, node2 := node("node1", "127.0.0.1:9001", same.Config.Handler), node("node2", "127.0.0.1:9002", api)
-		flags := &adminFlags{endpoints: []string{same.URL}, region: "us-east-1", ca: os.Getenv("HOLDFAST_CA")}
+		flags := &adminCLI{endpoints: []string{same.URL}, region: "us-east-1", ca: os.Getenv("HOLDFAST_CA")}
 		c, err := flags.connect()
 		if err != nil {
 			t.Fatal(err)

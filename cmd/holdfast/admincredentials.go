@@ -39,7 +39,7 @@ func packagePaths() installedPaths {
 // loadCredentials returns the credentials for signing requests. It tries the flags first, and then
 // the environment. Next it tries the files of a server that was started in the current directory,
 // and finally the files of the installed OS package.
-func (f *adminFlags) loadCredentials() (sigv4.Credentials, error) {
+func (f *adminCLI) loadCredentials() (sigv4.Credentials, error) {
 	if f.accessKey != "" || f.secretKeyFile != "" {
 		if f.accessKey == "" || f.secretKeyFile == "" {
 			return sigv4.Credentials{}, errors.New("--access-key and --secret-key-file must be set together")
@@ -87,7 +87,7 @@ func fileExists(path string) bool {
 // rootCAs returns the CA certificates to trust, or nil to use the system pool. If --ca is set, only
 // that file is trusted. Otherwise, any readable CA files in the default locations are added to the
 // system pool.
-func (f *adminFlags) rootCAs() (*x509.CertPool, error) {
+func (f *adminCLI) rootCAs() (*x509.CertPool, error) {
 	if f.ca != "" {
 		pool := x509.NewCertPool()
 		if err := pki.AddCertificates(pool, f.ca); err != nil {

@@ -22,7 +22,7 @@ func TestAdminUsesInstalledServerFiles(t *testing.T) {
 	srv := httptest.NewTLSServer(http.NotFoundHandler())
 	defer srv.Close()
 	dir := t.TempDir()
-	f := &adminFlags{endpoints: []string{srv.URL}, installed: installedPaths{ca: filepath.Join(dir, "ca.pem"), credentials: filepath.Join(dir, "credentials")}}
+	f := &adminCLI{endpoints: []string{srv.URL}, installed: installedPaths{ca: filepath.Join(dir, "ca.pem"), credentials: filepath.Join(dir, "credentials")}}
 	if _, err := f.connect(); err == nil || strings.Contains(err.Error(), "openssl") || !strings.Contains(err.Error(), "--credentials-file") {
 		// The error must not suggest generating new credentials, which would not work.
 		t.Errorf("with no local server: %v", err)

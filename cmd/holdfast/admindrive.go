@@ -13,7 +13,7 @@ import (
 	"holdfast/cluster/operations"
 )
 
-func (f *adminFlags) newDriveCmd() *cobra.Command {
+func (f *adminCLI) newDriveCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "drive",
 		Short: "Add, drain and remove drives",
@@ -34,7 +34,7 @@ To replace a failed drive, mount an empty drive at the same path and restart the
 	return cmd
 }
 
-func (f *adminFlags) newNodeCmd() *cobra.Command {
+func (f *adminCLI) newNodeCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "node",
 		Short: "Drain and remove nodes",
@@ -52,7 +52,7 @@ To add a node, start it with --join.`,
 
 // newStatusListCmd returns a "list" command that prints only the node table or the drive table of
 // "admin status".
-func (f *adminFlags) newStatusListCmd(kind string, buildTable func(*operations.Status, statusOptions) *table, jsonValue func(*operations.Status) any) *cobra.Command {
+func (f *adminCLI) newStatusListCmd(kind string, buildTable func(*operations.Status, statusOptions) *table, jsonValue func(*operations.Status) any) *cobra.Command {
 	var l statusOptions
 	cmd := &cobra.Command{
 		Use:   "list",
@@ -73,7 +73,7 @@ func (f *adminFlags) newStatusListCmd(kind string, buildTable func(*operations.S
 	return cmd
 }
 
-func (f *adminFlags) newDriveAddCmd() *cobra.Command {
+func (f *adminCLI) newDriveAddCmd() *cobra.Command {
 	var node string
 	var skipConfirm bool
 	cmd := &cobra.Command{
@@ -114,7 +114,7 @@ Also add the directory to the node's --data setting, so that the node finds it a
 }
 
 // newDrainCmd returns the "drive drain" or "node drain" command, depending on kind.
-func (f *adminFlags) newDrainCmd(kind string) *cobra.Command {
+func (f *adminCLI) newDrainCmd(kind string) *cobra.Command {
 	var wait bool
 	cmd := &cobra.Command{
 		Use:   "drain " + argPlaceholder(kind),
@@ -140,7 +140,7 @@ If you interrupt the command, the drain continues; run the command again to foll
 	return cmd
 }
 
-func (f *adminFlags) newUndrainCmd(kind string) *cobra.Command {
+func (f *adminCLI) newUndrainCmd(kind string) *cobra.Command {
 	return &cobra.Command{
 		Use:     "undrain " + argPlaceholder(kind),
 		Short:   "Cancel the drain of a " + kind,
@@ -154,7 +154,7 @@ func (f *adminFlags) newUndrainCmd(kind string) *cobra.Command {
 	}
 }
 
-func (f *adminFlags) newRemoveCmd(kind string) *cobra.Command {
+func (f *adminCLI) newRemoveCmd(kind string) *cobra.Command {
 	var force bool
 	var cluster string
 	cmd := &cobra.Command{

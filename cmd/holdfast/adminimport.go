@@ -17,7 +17,7 @@ import (
 	"holdfast/internal/secret"
 )
 
-func (f *adminFlags) newImportCmd() *cobra.Command {
+func (f *adminCLI) newImportCmd() *cobra.Command {
 	return newCommandGroup("import", "Import buckets from Holdfast, MinIO or another S3 store", `Copies buckets from another store, including all versions, while clients continue to use that store:
 
   1. Add the old store as a source: "holdfast admin import source add".
@@ -43,12 +43,12 @@ The old store is never modified. The imported buckets are read-only for clients 
 		f.newImportSkipCmd(), f.newImportSwitchCmd(), f.newImportVerifyCmd(), f.newImportFinishCmd())
 }
 
-func (f *adminFlags) newImportSourceCmd() *cobra.Command {
+func (f *adminCLI) newImportSourceCmd() *cobra.Command {
 	return newCommandGroup("source", "Add and list import sources", "Adds and lists the stores from which buckets are imported. Their secret keys are stored encrypted.",
 		"  holdfast admin import source list", f.newImportSourceAddCmd(), f.newImportSourceListCmd())
 }
 
-func (f *adminFlags) newImportSourceAddCmd() *cobra.Command {
+func (f *adminCLI) newImportSourceAddCmd() *cobra.Command {
 	var address, credentials, ca, region string
 	cmd := &cobra.Command{
 		Use: "add NAME", Short: "Add a store to import from",
@@ -109,7 +109,7 @@ func loadSourceKeys(credentialsFile, caFile string) (keys admin.SourceKeys, err 
 	return keys, nil
 }
 
-func (f *adminFlags) newImportSourceListCmd() *cobra.Command {
+func (f *adminCLI) newImportSourceListCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the import sources", Long: "Lists the import sources with their URLs and access keys.", Example: "  holdfast admin import source list", Args: cobra.NoArgs,
 		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
@@ -129,7 +129,7 @@ func (f *adminFlags) newImportSourceListCmd() *cobra.Command {
 	}
 }
 
-func (f *adminFlags) newImportPlanCmd() *cobra.Command {
+func (f *adminCLI) newImportPlanCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "plan SOURCE [BUCKET...]", Short: "Show what an import would copy",
 		Long:    "Counts the keys, versions and bytes in the source's buckets for up to 40 seconds, and lists anything\nthat cannot be imported. Makes no changes.",
@@ -180,7 +180,7 @@ func importQuery(args []string) url.Values {
 	return q
 }
 
-func (f *adminFlags) newImportUsersCmd() *cobra.Command {
+func (f *adminCLI) newImportUsersCmd() *cobra.Command {
 	var root string
 	cmd := &cobra.Command{
 		Use: "users SOURCE", Short: "Copy users, groups, policies and access keys from Holdfast or MinIO",
@@ -248,7 +248,7 @@ func formatPolicyCount(n int) string {
 	return strconv.Itoa(n) + " policies"
 }
 
-func (f *adminFlags) newImportStartCmd() *cobra.Command {
+func (f *adminCLI) newImportStartCmd() *cobra.Command {
 	var parallel int
 	var rate string
 	cmd := &cobra.Command{
@@ -285,7 +285,7 @@ them.`,
 
 // newImportActionCmd returns a command that performs an action on an import and prints the
 // resulting state. verb is the name of the action.
-func (f *adminFlags) newImportActionCmd(verb, short, long string) *cobra.Command {
+func (f *adminCLI) newImportActionCmd(verb, short, long string) *cobra.Command {
 	return &cobra.Command{
 		Use: verb + " SOURCE", Short: short, Long: long, Example: "  holdfast admin import " + verb + " old", Args: cobra.ExactArgs(1),
 		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
@@ -298,7 +298,7 @@ func (f *adminFlags) newImportActionCmd(verb, short, long string) *cobra.Command
 	}
 }
 
-func (f *adminFlags) newImportSkipCmd() *cobra.Command {
+func (f *adminCLI) newImportSkipCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "skip SOURCE BUCKET...", Short: "Exclude buckets from an import",
 		Long: `Excludes buckets from an import, for example because a bucket with the same name already exists in
@@ -315,7 +315,7 @@ include them again, pass them to "holdfast admin import start".`,
 	}
 }
 
-func (f *adminFlags) newImportSwitchCmd() *cobra.Command {
+func (f *adminCLI) newImportSwitchCmd() *cobra.Command {
 	var force, compare bool
 	cmd := &cobra.Command{
 		Use: "switch SOURCE", Short: "Run a final pass and enable writes to the imported buckets",
@@ -355,7 +355,7 @@ If some keys cannot be copied, the command lists them and waits while further pa
 	return cmd
 }
 
-func (f *adminFlags) newImportFinishCmd() *cobra.Command {
+func (f *adminCLI) newImportFinishCmd() *cobra.Command {
 	var abandon bool
 	cmd := &cobra.Command{
 		Use: "finish SOURCE", Short: "Remove an import and its source after the switch",

@@ -14,7 +14,7 @@ import (
 	"holdfast/internal/wait"
 )
 
-func (f *adminFlags) newImportStatusCmd() *cobra.Command {
+func (f *adminCLI) newImportStatusCmd() *cobra.Command {
 	var watch bool
 	cmd := &cobra.Command{
 		Use: "status [SOURCE]", Short: "Show the progress of imports",

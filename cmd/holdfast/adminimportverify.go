@@ -12,7 +12,7 @@ import (
 	"holdfast/exchange/importer"
 )
 
-func (f *adminFlags) newImportVerifyCmd() *cobra.Command {
+func (f *adminCLI) newImportVerifyCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "verify SOURCE", Short: "Compare the imported buckets with the source",
 		Long: `Compares every version in the imported buckets with the source: ID, order, size, ETag, timestamp,

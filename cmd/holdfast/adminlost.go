@@ -18,7 +18,7 @@ import (
 // with a non-zero status.
 var errUnreadable = errors.New("some versions cannot be read")
 
-func (f *adminFlags) newLostCmd() *cobra.Command {
+func (f *adminCLI) newLostCmd() *cobra.Command {
 	var bucket, cluster string
 	cmd := &cobra.Command{
 		Use:   "lost",

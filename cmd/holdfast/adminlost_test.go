@@ -9,7 +9,7 @@ import (
 
 func TestLostGiveUpExitStatus(t *testing.T) {
 	for _, c := range []struct{ giveUp, away, fails bool }{{true, false, false}, {true, true, true}, {false, false, true}} {
-		s := &session{adminFlags: &adminFlags{}}
+		s := &session{adminCLI: &adminCLI{}}
 		s.json = true // suppress the summary
 		if err := s.summarizeLostVersions([]object.LostVersion{{}, {Away: c.away}}, c.giveUp); (err != nil) != c.fails {
 			t.Errorf("%+v: %v", c, err)

@@ -17,7 +17,7 @@ import (
 	"holdfast/internal/quantity"
 )
 
-func (f *adminFlags) newRebalanceCmd() *cobra.Command {
+func (f *adminCLI) newRebalanceCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rebalance",
 		Short: "Monitor, pause and throttle data movement between drives",
@@ -39,7 +39,7 @@ limit the rate. The limit does not apply to repairs.`,
 
 // newTaskStatusCmd returns the "status" subcommand for a background task (rebalance, repair or
 // scrub). The subcommand prints its output with printFn and supports --watch.
-func (f *adminFlags) newTaskStatusCmd(task, short string, printFn func(io.Writer, *operations.Status) error) *cobra.Command {
+func (f *adminCLI) newTaskStatusCmd(task, short string, printFn func(io.Writer, *operations.Status) error) *cobra.Command {
 	var watch bool
 	cmd := &cobra.Command{
 		Use:     "status",
@@ -56,14 +56,14 @@ func (f *adminFlags) newTaskStatusCmd(task, short string, printFn func(io.Writer
 }
 
 // newSettingCmd returns a command that takes no arguments and changes a cluster setting.
-func (f *adminFlags) newSettingCmd(use, short, example, path, long string) *cobra.Command {
+func (f *adminCLI) newSettingCmd(use, short, example, path, long string) *cobra.Command {
 	return &cobra.Command{
 		Use: use, Short: short, Long: long, Example: "  holdfast admin " + example, Args: cobra.NoArgs,
 		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error { return s.updateSetting(ctx, path, nil) }),
 	}
 }
 
-func (f *adminFlags) newRebalanceRateCmd() *cobra.Command {
+func (f *adminCLI) newRebalanceRateCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "rate BYTES-PER-SECOND",
 		Short: "Limit the rate at which each node moves data",
@@ -178,7 +178,7 @@ func printRebalance(w io.Writer, s *operations.Status) error {
 	return t.write(w)
 }
 
-func (f *adminFlags) newRepairCmd() *cobra.Command {
+func (f *adminCLI) newRepairCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "repair",
 		Short: "Monitor repairs and configure when they start",
@@ -260,7 +260,7 @@ func printRepair(w io.Writer, s *operations.Status) error {
 	return t.write(w)
 }
 
-func (f *adminFlags) newScrubCmd() *cobra.Command {
+func (f *adminCLI) newScrubCmd() *cobra.Command {
 	var wait, deep bool
 	run := f.withSession(func(ctx context.Context, s *session, _ []string) error { return s.startScrub(ctx, deep, wait) })
 	flags := func(c *cobra.Command) {

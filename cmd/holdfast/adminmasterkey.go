@@ -12,7 +12,7 @@ import (
 	"holdfast/api/admin"
 )
 
-func (f *adminFlags) newMasterKeyCmd() *cobra.Command {
+func (f *adminCLI) newMasterKeyCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "master-key",
 		Short: "Manage master keys for SSE-S3 and SSE-KMS",
@@ -45,7 +45,7 @@ on all nodes within 5 seconds, or within 5 minutes for buckets that use bucket k
 	return cmd
 }
 
-func (f *adminFlags) newMasterKeyListCmd() *cobra.Command {
+func (f *adminCLI) newMasterKeyListCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the master keys", Long: "Lists the master keys, sorted by name. The keys sse-s3 and aws/s3 are created on first use.",
 		Example: "  holdfast admin master-key list\n  holdfast admin master-key list --json | jq -r .master_keys[].name",
@@ -80,7 +80,7 @@ func formatMasterKeyState(k *admin.MasterKey) string {
 	return "enabled"
 }
 
-func (f *adminFlags) newMasterKeyActionCmd(verb, short, long string) *cobra.Command {
+func (f *adminCLI) newMasterKeyActionCmd(verb, short, long string) *cobra.Command {
 	return &cobra.Command{
 		Use: verb + " NAME", Short: short, Long: long, Example: "  holdfast admin master-key " + verb + " payroll", Args: cobra.ExactArgs(1),
 		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {

@@ -20,7 +20,7 @@ import (
 // 20,000 bytes.
 const maxTokenFileSize = 64 << 10
 
-func (f *adminFlags) newOIDCCmd() *cobra.Command {
+func (f *adminCLI) newOIDCCmd() *cobra.Command {
 	return newCommandGroup("oidc", "Manage OpenID Connect identity providers and test their tokens", `Manages the identity providers whose users can sign in. A role's trust policy determines which of
 these users can assume the role. Create roles with "holdfast admin role". See docs/oidc.md for a
 step-by-step guide.`, `  holdfast admin oidc create https://id.example.com/realms/staff holdfast
@@ -33,7 +33,7 @@ step-by-step guide.`, `  holdfast admin oidc create https://id.example.com/realm
 		f.newOIDCTestCmd())
 }
 
-func (f *adminFlags) newOIDCTestCmd() *cobra.Command {
+func (f *adminCLI) newOIDCTestCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "test TOKEN-FILE", Short: "Show which roles a token can assume, and why others are denied",
 		Long: `Verifies a token and checks it against every role that trusts its provider. For each role that the

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func (f *adminFlags) newAccessKeyCmd() *cobra.Command {
+func (f *adminCLI) newAccessKeyCmd() *cobra.Command {
 	return newCommandGroup("key", "Manage users' access keys", "Manages the access keys that users sign requests with. A user can have two keys, so that you can\nrotate them without downtime.",
 		`  holdfast admin key create ann
   holdfast admin key disable ann AKIA…`,
@@ -24,7 +24,7 @@ func (f *adminFlags) newAccessKeyCmd() *cobra.Command {
 		f.withRootFlag(f.newKeyDeleteCmd()))
 }
 
-func (f *adminFlags) newKeyDeleteCmd() *cobra.Command {
+func (f *adminCLI) newKeyDeleteCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "delete USER KEY", Short: "Delete a key", Long: "Deletes an access key. This cannot be undone.",
 		Example: "  holdfast admin key delete ann AKIA…", Args: cobra.ExactArgs(2),
@@ -41,7 +41,7 @@ func (f *adminFlags) newKeyDeleteCmd() *cobra.Command {
 	}
 }
 
-func (f *adminFlags) newKeyCreateCmd() *cobra.Command {
+func (f *adminCLI) newKeyCreateCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "create USER", Short: "Create and print an access key for a user", Example: "  holdfast admin key create ann", Args: cobra.ExactArgs(1),
 		Long: "Creates an access key. The secret key is shown only once.",
@@ -56,7 +56,7 @@ func (f *adminFlags) newKeyCreateCmd() *cobra.Command {
 	}
 }
 
-func (f *adminFlags) newKeyToggleCmd(verb, status, short string) *cobra.Command {
+func (f *adminCLI) newKeyToggleCmd(verb, status, short string) *cobra.Command {
 	return &cobra.Command{
 		Use: verb + " USER KEY", Short: short, Long: short + ". Takes effect on all nodes within 2 seconds.", Example: "  holdfast admin key " + verb + " ann AKIA…", Args: cobra.ExactArgs(2),
 		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
@@ -68,7 +68,7 @@ func (f *adminFlags) newKeyToggleCmd(verb, status, short string) *cobra.Command 
 	}
 }
 
-func (f *adminFlags) newPolicyCmd() *cobra.Command {
+func (f *adminCLI) newPolicyCmd() *cobra.Command {
 	return newCommandGroup("policy", "Manage policies, which grant permissions to users, groups and roles", `Creates policies from JSON documents in the AWS policy format, and attaches them to users, groups
 and roles. Several policies are built in, such as AmazonS3FullAccess and AmazonS3ReadOnlyAccess.`, `  holdfast admin policy create photos photos.json
   holdfast admin policy attach photos --user ann
@@ -96,7 +96,7 @@ and roles. Several policies are built in, such as AmazonS3FullAccess and AmazonS
 		})
 }
 
-func (f *adminFlags) newPolicyCreateCmd() *cobra.Command {
+func (f *adminCLI) newPolicyCreateCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "create NAME FILE", Short: "Create or update a policy from a JSON file", Example: "  holdfast admin policy create photos photos.json", Args: cobra.ExactArgs(2),
 		Long: "Creates a policy from a JSON file. If the policy already exists, the file becomes its new default\nversion. Takes effect on all nodes within 2 seconds.",
@@ -125,7 +125,7 @@ func (f *adminFlags) newPolicyCreateCmd() *cobra.Command {
 	}
 }
 
-func (f *adminFlags) newPolicyAttachmentCmd(verb, short, action, resultPhrase string) *cobra.Command {
+func (f *adminCLI) newPolicyAttachmentCmd(verb, short, action, resultPhrase string) *cobra.Command {
 	var user, group, role string
 	cmd := &cobra.Command{
 		Use: verb + " NAME --user USER|--group GROUP|--role ROLE", Short: short, Long: short + ". Takes effect on all nodes within 2 seconds.",

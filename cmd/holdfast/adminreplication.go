@@ -10,7 +10,7 @@ import (
 	"holdfast/internal/plaintext"
 )
 
-func (f *adminFlags) newReplicationCmd() *cobra.Command {
+func (f *adminCLI) newReplicationCmd() *cobra.Command {
 	return newCommandGroup("replication", "Replicate buckets to another store", `Replicates buckets to another Holdfast cluster or any other S3 store:
 
   1. If the destination is a Holdfast cluster, register this cluster there:
@@ -27,12 +27,12 @@ there is only one target, you can also use arn:aws:s3:::BUCKET.`,
 		f.newReplicationSourceCmd(), f.newReplicationTargetCmd(), f.newReplicationStatusCmd())
 }
 
-func (f *adminFlags) newReplicationTargetCmd() *cobra.Command {
+func (f *adminCLI) newReplicationTargetCmd() *cobra.Command {
 	return newCommandGroup("target", "Add, test and remove replication targets", "Adds, tests and removes the stores that buckets are replicated to.",
 		"  holdfast admin replication target test dr", f.newReplicationTargetAddCmd(), f.newTargetTestCmd(), f.newTargetAllowCmd(), f.newTargetDenyCmd(), f.newTargetRemoveCmd())
 }
 
-func (f *adminFlags) newReplicationTargetAddCmd() *cobra.Command {
+func (f *adminCLI) newReplicationTargetAddCmd() *cobra.Command {
 	t := targets.Target{Kind: targets.S3}
 	var files targetFiles
 	cmd := &cobra.Command{

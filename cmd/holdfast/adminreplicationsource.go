@@ -16,7 +16,7 @@ import (
 	"holdfast/internal/release"
 )
 
-func (f *adminFlags) newReplicationSourceCmd() *cobra.Command {
+func (f *adminCLI) newReplicationSourceCmd() *cobra.Command {
 	return newCommandGroup("source", "Manage the clusters that can replicate to this cluster", `Registers the clusters that can replicate to buckets in this cluster, and generates their
 credentials. Ordinary users cannot write replicas, regardless of their policies.`,
 		`  holdfast admin replication source add home --buckets photos > home.env
@@ -24,7 +24,7 @@ credentials. Ordinary users cannot write replicas, regardless of their policies.
 		f.newReplicationSourceAddCmd(), f.newReplicationSourceListCmd(), f.newReplicationSourceRemoveCmd())
 }
 
-func (f *adminFlags) newReplicationSourceAddCmd() *cobra.Command {
+func (f *adminCLI) newReplicationSourceAddCmd() *cobra.Command {
 	var buckets []string
 	var lift bool
 	cmd := &cobra.Command{
@@ -63,7 +63,7 @@ retention is then replicated too. Compliance retention is never shortened.`,
 	return cmd
 }
 
-func (f *adminFlags) newReplicationSourceListCmd() *cobra.Command {
+func (f *adminCLI) newReplicationSourceListCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the clusters that can replicate to this cluster", Long: "Lists the sources and their buckets, and any clusters that were rejected in the last hour.",
 		Example: "  holdfast admin replication source list", Args: cobra.NoArgs,
@@ -88,7 +88,7 @@ func (f *adminFlags) newReplicationSourceListCmd() *cobra.Command {
 	}
 }
 
-func (f *adminFlags) newReplicationSourceRemoveCmd() *cobra.Command {
+func (f *adminCLI) newReplicationSourceRemoveCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "remove NAME", Short: "Stop accepting replicas from a cluster", Long: "Deletes a source and its credentials. Objects that it has already replicated are kept.",
 		Example: "  holdfast admin replication source remove home", Args: cobra.ExactArgs(1),

@@ -19,7 +19,7 @@ type replicationStatus struct {
 	Versions []*replicator.Tally `json:"versions,omitempty"` // set only with --count
 }
 
-func (f *adminFlags) newReplicationStatusCmd() *cobra.Command {
+func (f *adminCLI) newReplicationStatusCmd() *cobra.Command {
 	var count bool
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show the replication lag of each target",

@@ -24,7 +24,7 @@ type restoreFlags struct {
 	parallel        int
 }
 
-func (f *adminFlags) newBucketRestoreCmd() *cobra.Command {
+func (f *adminCLI) newBucketRestoreCmd() *cobra.Command {
 	q := &restoreFlags{}
 	cmd := &cobra.Command{
 		Use:   "restore BUCKET --to TIME",

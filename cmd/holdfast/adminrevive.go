@@ -20,7 +20,7 @@ import (
 // metadata groups that have no leader.
 var errLeaderlessGroups = errors.New("some metadata groups have no leader")
 
-func (f *adminFlags) newReviveCmd() *cobra.Command {
+func (f *adminCLI) newReviveCmd() *cobra.Command {
 	var code string
 	cmd := &cobra.Command{
 		Use:   "revive",

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func (f *adminFlags) newRoleCmd() *cobra.Command {
+func (f *adminCLI) newRoleCmd() *cobra.Command {
 	return newCommandGroup("role", "Manage roles, which users and applications assume temporarily", `Manages the roles of the account that your credentials belong to. A role's trust policy specifies
 who can assume the role, and its other policies specify what the temporary credentials can do.
 
@@ -27,7 +27,7 @@ with a token from an identity provider; see "holdfast admin oidc --help".`, `  h
 			"remove the role's policies first", roleDependencies))
 }
 
-func (f *adminFlags) newRoleCreateCmd() *cobra.Command {
+func (f *adminCLI) newRoleCreateCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "create NAME TRUST-FILE", Short: "Create a role or update its trust policy", Args: cobra.ExactArgs(2),
 		Long: `Creates a role with no permissions. TRUST-FILE contains its trust policy in the AWS JSON format. If
@@ -72,7 +72,7 @@ type roleDetails struct {
 	Trust      json.RawMessage `json:"AssumeRolePolicyDocument"`
 }
 
-func (f *adminFlags) newRoleShowCmd() *cobra.Command {
+func (f *adminCLI) newRoleShowCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "show NAME", Short: "Show a role and its policies", Long: "Shows a role's ARN, its policies, and the trust policy that specifies who can assume it.",
 		Example: "  holdfast admin role show backup", Args: cobra.ExactArgs(1),

@@ -11,7 +11,7 @@ import (
 // withRootFlag adds the --root flag to an access key command whose first argument is USER. If the
 // flag is set, the argument is omitted and the command sends an empty user name. IAM interprets an
 // empty name as the calling user.
-func (f *adminFlags) withRootFlag(cmd *cobra.Command) *cobra.Command {
+func (f *adminCLI) withRootFlag(cmd *cobra.Command) *cobra.Command {
 	root := cmd.Flags().Bool("root", false, "manage the keys of the account's root user; omit USER")
 	checkArgs, run := cmd.Args, cmd.RunE
 	cmd.Args = func(cmd *cobra.Command, args []string) error {

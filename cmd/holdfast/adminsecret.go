@@ -22,7 +22,7 @@ const (
 	exitRestartNeeded exitStatus = 3 // some nodes still need the new secret
 )
 
-func (f *adminFlags) newSecretCmd() *cobra.Command {
+func (f *adminCLI) newSecretCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "secret",
 		Short: "Rotate the cluster secret",
@@ -55,7 +55,7 @@ any node is unreachable or is already configured with the new secret.`,
 	return cmd
 }
 
-func (f *adminFlags) newSecretStatusCmd() *cobra.Command {
+func (f *adminCLI) newSecretStatusCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "status", Short: "Show which secret each node has",
 		Long: `Shows the fingerprint of the secret that each node is configured with, and the next step.
@@ -86,7 +86,7 @@ Exit status:
 	}
 }
 
-func (f *adminFlags) newSecretRotateCmd() *cobra.Command {
+func (f *adminCLI) newSecretRotateCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "rotate FILE", Short: "Accept a new secret in addition to the current one",
 		Long: `Reads the new secret from FILE. If FILE does not exist, it is created with a random secret and mode
@@ -119,7 +119,7 @@ If restarting all nodes takes longer than a week, run the command again. It is s
 	}
 }
 
-func (f *adminFlags) newSecretEndRotationCmd(verb, short, long, forceHelp string) *cobra.Command {
+func (f *adminCLI) newSecretEndRotationCmd(verb, short, long, forceHelp string) *cobra.Command {
 	var force, endSessions bool
 	cmd := &cobra.Command{
 		Use: verb, Short: short, Long: long, Example: "  holdfast admin secret " + verb, Args: cobra.NoArgs,

@@ -25,7 +25,7 @@ var errReducedRedundancy = errors.New("redundancy is not full")
 // statusOptions selects the optional parts of the status output.
 type statusOptions struct{ all, groups bool }
 
-func (f *adminFlags) newStatusCmd() *cobra.Command {
+func (f *adminCLI) newStatusCmd() *cobra.Command {
 	var l statusOptions
 	var watch bool
 	cmd := &cobra.Command{

@@ -18,7 +18,7 @@ import (
 	"holdfast/internal/secret"
 )
 
-func (f *adminFlags) newTargetCmd() *cobra.Command {
+func (f *adminCLI) newTargetCmd() *cobra.Command {
 	return newCommandGroup("target", "Send bucket events to webhooks and message queues", `Manages the targets that receive bucket events: webhooks, Kafka, NATS, AMQP (RabbitMQ) and Redis.
 
 To use a target, a bucket owner adds its ARN, arn:aws:sqs:REGION::NAME, to the bucket's notification
@@ -35,7 +35,7 @@ use a target, unless you grant access to other accounts with "holdfast admin tar
 // targetFiles holds the paths of a target's credentials and TLS files.
 type targetFiles struct{ credentials, ca, cert, key string }
 
-func (f *adminFlags) newTargetAddCmd() *cobra.Command {
+func (f *adminCLI) newTargetAddCmd() *cobra.Command {
 	var t targets.Target
 	var files targetFiles
 	cmd := &cobra.Command{
@@ -160,7 +160,7 @@ func (s *session) fetchTargets(ctx context.Context, name string) ([]targets.Stat
 	return nil, fmt.Errorf("target %q does not exist; run \"holdfast admin target list\" to see all targets", name)
 }
 
-func (f *adminFlags) newTargetListCmd() *cobra.Command {
+func (f *adminCLI) newTargetListCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the targets and their ARNs", Long: "Lists the targets and the ARNs to use for them in notification configurations.",
 		Example: "  holdfast admin target list", Args: cobra.NoArgs,
@@ -185,7 +185,7 @@ func (f *adminFlags) newTargetListCmd() *cobra.Command {
 	}
 }
 
-func (f *adminFlags) newTargetStatusCmd() *cobra.Command {
+func (f *adminCLI) newTargetStatusCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "status [NAME]", Short: "Show the delivery status and backlog of targets",
 		Long: `Shows, for each target, the time of the last delivery, the number of pending events and the age of
@@ -230,7 +230,7 @@ Events are dropped if a target does not accept them for so long that a bucket's 
 	}
 }
 
-func (f *adminFlags) newTargetTestCmd() *cobra.Command {
+func (f *adminCLI) newTargetTestCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "test NAME", Short: "Send a test event to a target", Long: `Sends an s3:TestEvent to a target and reports whether it was delivered.`,
 		Example: "  holdfast admin target test orders", Args: cobra.ExactArgs(1),
@@ -244,7 +244,7 @@ func (f *adminFlags) newTargetTestCmd() *cobra.Command {
 	}
 }
 
-func (f *adminFlags) newTargetAllowCmd() *cobra.Command {
+func (f *adminCLI) newTargetAllowCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "allow NAME ACCOUNT [BUCKET...]", Short: "Allow an account's buckets to use a target",
 		Long: `Allows an account to use the target in the notification and replication rules of its buckets.
@@ -263,7 +263,7 @@ plus any that you allowed earlier.`,
 	}
 }
 
-func (f *adminFlags) newTargetDenyCmd() *cobra.Command {
+func (f *adminCLI) newTargetDenyCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "deny NAME ACCOUNT", Short: "Revoke an account's access to a target",
 		Long:    "Revokes the access granted by \"holdfast admin target allow\". The account's rules are kept, and their\nevents are queued but not delivered.",
@@ -274,9 +274,9 @@ func (f *adminFlags) newTargetDenyCmd() *cobra.Command {
 	}
 }
 
-func (s *session) updateGrants(ctx context.Context, path string, q url.Values) error {
+func (s *session) updateGrants(ctx context.Context, path string, query url.Values) error {
 	var updated targets.Status
-	if err := s.client.post(ctx, path, q, &updated); err != nil {
+	if err := s.client.post(ctx, path, query, &updated); err != nil {
 		return err
 	}
 	return s.printResult(&updated, "Target %s can be used by %s.", updated.Name, formatGrants(updated.Allow))
@@ -298,7 +298,7 @@ func formatGrants(grants []targets.Grant) string {
 	return strings.Join(texts, ", ")
 }
 
-func (f *adminFlags) newTargetRemoveCmd() *cobra.Command {
+func (f *adminCLI) newTargetRemoveCmd() *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use: "remove NAME", Short: "Remove a target",

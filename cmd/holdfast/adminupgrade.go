@@ -17,7 +17,7 @@ import (
 // the command exits with a non-zero status.
 var errUnsafeToStop = errors.New("it is not safe to stop a node now")
 
-func (f *adminFlags) newUpgradeCmd() *cobra.Command {
+func (f *adminCLI) newUpgradeCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "upgrade",
 		Short: "Upgrade the nodes one by one, without downtime",

@@ -32,7 +32,7 @@ type usageRow struct {
 	Growth *int64 `json:"grown_bytes,omitempty"`
 }
 
-func (f *adminFlags) newUsageCmd() *cobra.Command {
+func (f *adminCLI) newUsageCmd() *cobra.Command {
 	var prefix string
 	var byAccount, byUser, asCSV bool
 	cmd := &cobra.Command{

@@ -19,7 +19,7 @@ func newCommandGroup(use, short, long, example string, subcommands ...*cobra.Com
 // newIAMActionCmd returns a command that calls one IAM action. Each positional argument is sent as
 // the corresponding IAM parameter in paramNames. On success, the command formats successFormat with
 // the same arguments and prints the result.
-func (f *adminFlags) newIAMActionCmd(use, short, long, example, action, successFormat string, paramNames ...string) *cobra.Command {
+func (f *adminCLI) newIAMActionCmd(use, short, long, example, action, successFormat string, paramNames ...string) *cobra.Command {
 	return &cobra.Command{
 		Use: use, Short: short, Long: long, Example: "  holdfast admin " + example, Args: cobra.ExactArgs(len(paramNames)),
 		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
@@ -47,7 +47,7 @@ func (s *session) printResult(result any, format string, args ...any) error {
 
 // newIAMListCmd returns a command that calls an IAM list action and prints one table row per
 // result. Each element of columns has the form "HEADER=XMLElement".
-func (f *adminFlags) newIAMListCmd(use, short, long, example, action string, paramNames, columns []string) *cobra.Command {
+func (f *adminCLI) newIAMListCmd(use, short, long, example, action string, paramNames, columns []string) *cobra.Command {
 	return &cobra.Command{
 		Use: use, Short: short, Long: long, Example: "  holdfast admin " + example, Args: cobra.ExactArgs(len(paramNames)),
 		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
@@ -79,7 +79,7 @@ func (f *adminFlags) newIAMListCmd(use, short, long, example, action string, par
 	}
 }
 
-func (f *adminFlags) newUserCmd() *cobra.Command {
+func (f *adminCLI) newUserCmd() *cobra.Command {
 	return newCommandGroup("user", "Manage users", `Manages the users of the account that your credentials belong to. A new user has no permissions
 until you attach a policy or add the user to a group. You can also manage users with AWS tools,
 through the IAM API on the S3 endpoint.`, `  holdfast admin user create ann
@@ -92,7 +92,7 @@ use --force to remove them first. Objects that the user uploaded are kept.`, "re
 }
 
 // newIAMDeleteCmd returns a command that deletes a user or a role.
-func (f *adminFlags) newIAMDeleteCmd(noun, example, kind, long, forceHelp string, deps []iamDependency) *cobra.Command {
+func (f *adminCLI) newIAMDeleteCmd(noun, example, kind, long, forceHelp string, deps []iamDependency) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use: "delete NAME", Short: "Delete a " + noun, Long: long, Example: "  holdfast admin " + noun + " delete " + example + " --force", Args: cobra.ExactArgs(1),
@@ -148,7 +148,7 @@ func (s *session) removeDependencies(ctx context.Context, nameParam, name string
 	return nil
 }
 
-func (f *adminFlags) newGroupCmd() *cobra.Command {
+func (f *adminCLI) newGroupCmd() *cobra.Command {
 	return newCommandGroup("group", "Manage groups of users", "Manages groups and their members. Users inherit the permissions of their groups.", `  holdfast admin group create staff
   holdfast admin group add staff ann
   holdfast admin policy attach AmazonS3FullAccess --group staff`,

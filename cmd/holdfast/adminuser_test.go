@@ -93,13 +93,13 @@ func TestUserGroupAndPolicyCommands(t *testing.T) {
 // policyVersions returns the version IDs of a policy, newest first, separated by spaces.
 func policyVersions(t *testing.T, r *servertest.Server, name string) string {
 	t.Helper()
-	f := &adminFlags{endpoints: []string{"https://" + r.Address}, ca: r.CA, region: "us-east-1"}
+	f := &adminCLI{endpoints: []string{"https://" + r.Address}, ca: r.CA, region: "us-east-1"}
 	c, err := f.connect()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.close()
-	s := &session{adminFlags: f, client: c}
+	s := &session{adminCLI: f, client: c}
 	arn, err := s.resolvePolicyARN(t.Context(), name)
 	if err != nil {
 		t.Fatal(err)

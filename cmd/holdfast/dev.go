@@ -88,7 +88,7 @@ func (f *devFlags) config(drivesSet bool) (cfg server.Config, fromEnvironment bo
 	if err = os.MkdirAll(f.dir, 0o700); err != nil {
 		return server.Config{}, false, err
 	}
-	if err = f.syncDriveCount(drivesSet); err != nil {
+	if err = f.loadOrSaveDriveCount(drivesSet); err != nil {
 		return server.Config{}, false, err
 	}
 	for n := 1; n <= f.drives; n++ {
@@ -105,7 +105,7 @@ func (f *devFlags) config(drivesSet bool) (cfg server.Config, fromEnvironment bo
 
 // loadOrSaveDriveCount saves the number of drives on the first start and loads it on later starts.
 // Because the number is saved, a drive directory that was deleted is recreated.
-func (f *devFlags) syncDriveCount(drivesSet bool) error {
+func (f *devFlags) loadOrSaveDriveCount(drivesSet bool) error {
 	path := filepath.Join(f.dir, "drives")
 	text, err := os.ReadFile(path)
 	// Also save the count if no drive has been formatted yet, because an earlier start may have

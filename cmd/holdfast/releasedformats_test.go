@@ -22,7 +22,7 @@ import (
 
 // checkReleasedLevel verifies that the cluster has not fallen below the release's protocol level.
 func checkReleasedLevel(ctx context.Context, s *set.Set, c *set.Client) error {
-	level, err := c.Level(ctx)
+	level, err := c.ProtocolLevel(ctx)
 	if err == nil && level < s.Level {
 		err = fmt.Errorf("protocol level is %d, want at least %d", level, s.Level)
 	}

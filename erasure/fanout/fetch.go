@@ -79,7 +79,7 @@ func (st *stripeFetch) startRead(shard int, sp span) *blockRead {
 // budget, but allocBuffer does not wait for them.
 func (st *stripeFetch) allocBuffer(size int) lease {
 	b := lease{block: st.g.f.blocks.get(size)}
-	if st.unusedGrant -= b.bytes(); st.unusedGrant < 0 {
+	if st.unusedGrant -= b.size(); st.unusedGrant < 0 {
 		b.charge(st.g.budget)
 	}
 	return b
@@ -92,18 +92,18 @@ type lease struct {
 	charged *budget.Budget
 }
 
-func (l *lease) bytes() int64 { return int64(cap(*l.block)) }
+func (l *lease) size() int64 { return int64(cap(*l.block)) }
 
 func (l *lease) charge(account *budget.Budget) {
 	if l.charged == nil {
 		l.charged = account
-		account.ForceAcquire(l.bytes())
+		account.ForceAcquire(l.size())
 	}
 }
 
 func (l *lease) free(g *getOp) {
 	if l.charged != nil {
-		l.charged.Release(l.bytes())
+		l.charged.Release(l.size())
 	}
 	g.f.blocks.put(l.block)
 	*l = lease{}

@@ -189,12 +189,12 @@ func (g *getOp) releaseMemory() {
 	g.granted = 0
 }
 
-func (g *getOp) newFetch(n int, configure func(*stripeFetch)) *stripeFetch {
+func (g *getOp) newFetch(stripeIndex int, configure func(*stripeFetch)) *stripeFetch {
 	st := g.reusable
 	if g.reusable = nil; st == nil {
 		st = new(stripeFetch)
 	}
-	*st = stripeFetch{g: g, n: n, size: g.layout.BlockSize(n)}
+	*st = stripeFetch{g: g, n: stripeIndex, size: g.layout.BlockSize(stripeIndex)}
 	st.reads = st.readsBuf[:0]
 	configure(st)
 	return st

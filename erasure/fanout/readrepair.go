@@ -141,8 +141,8 @@ func (f *Fanout) rewriteShard(ctx context.Context, ref Ref, i int, verdicts map[
 // reconstructBlock decodes one shard's block of a stripe from the shards listed in intact. It
 // returns an error if too few of them are readable. If the list is nil, it uses all readable
 // shards, provided that they are consistent.
-func (f *Fanout) reconstructBlock(ctx context.Context, ref Ref, n, i int, intact []int) ([]byte, error) {
-	s, err := f.ReadStripe(ctx, ref, n)
+func (f *Fanout) reconstructBlock(ctx context.Context, ref Ref, stripeIndex, shardIndex int, intact []int) ([]byte, error) {
+	s, err := f.ReadStripe(ctx, ref, stripeIndex)
 	if err != nil {
 		return nil, err
 	}
@@ -152,17 +152,17 @@ func (f *Fanout) reconstructBlock(ctx context.Context, ref Ref, n, i int, intact
 			intact = v.Intact
 		}
 	}
-	for i := range s.blocks {
-		if !slices.Contains(intact, i) {
-			s.blocks[i] = nil
+	for shardIndex := range s.blocks {
+		if !slices.Contains(intact, shardIndex) {
+			s.blocks[shardIndex] = nil
 		}
 	}
 	want := make([]bool, len(s.blocks))
-	want[i] = true
+	want[shardIndex] = true
 	if err := s.codec.Reconstruct(s.blocks, want); err != nil {
-		return nil, kind.Wrap(kind.Unavailable, err, "fanout: decode stripe %d of %s", n, ref.Data)
+		return nil, kind.Wrap(kind.Unavailable, err, "fanout: decode stripe %d of %s", stripeIndex, ref.Data)
 	}
-	return append(node.AllocBlock(0), s.blocks[i]...), nil
+	return append(node.AllocBlock(0), s.blocks[shardIndex]...), nil
 }
 
 // InvalidateCaches evicts the cached blocks of a data ID on all nodes. It must be called after

@@ -131,18 +131,18 @@ var errWriteFinished = fmt.Errorf("fanout: write has already finished")
 // borrowBlock waits until the given stripe is encoded, and returns the shard's block together with
 // the block's checksum. It returns nil if the shard should no longer be written. It does not return
 // the whole stripe, because the stripe may be reused as soon as the lock is released.
-func (p *putOp) borrowBlock(i, n int) (block []byte, sum uint64) {
+func (p *putOp) borrowBlock(shardIndex, stripeIndex int) (block []byte, sum uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for p.encoded <= n && !p.finished && p.shards[i].state == shardWriting {
+	for p.encoded <= stripeIndex && !p.finished && p.shards[shardIndex].state == shardWriting {
 		p.writeCond.Wait()
 	}
-	if p.finished || p.shards[i].state != shardWriting {
+	if p.finished || p.shards[shardIndex].state != shardWriting {
 		return nil, 0
 	}
-	st := p.findStripe(n)
-	p.shards[i].busy = st
-	return st.slices[i], st.sums[i]
+	st := p.findStripe(stripeIndex)
+	p.shards[shardIndex].busy = st
+	return st.slices[shardIndex], st.sums[shardIndex]
 }
 
 // returnBlock ends the use of a block obtained from borrowBlock. It returns false if the shard was

@@ -19,11 +19,11 @@ type stripe struct {
 }
 
 // newStripe allocates a stripe with the given number of blocks and maximum block size.
-func (f *Fanout) newStripe(count, size int) *stripe {
+func (f *Fanout) newStripe(numBlocks, blockSize int) *stripe {
 	s := f.stripePool.Get().(*stripe)
-	s.count = count
-	for i := range count {
-		s.bufs[i] = f.blocks.get(size)
+	s.count = numBlocks
+	for i := range numBlocks {
+		s.bufs[i] = f.blocks.get(blockSize)
 	}
 	return s
 }
@@ -37,10 +37,10 @@ func (f *Fanout) freeStripe(s *stripe) {
 }
 
 // reset prepares the buffers to hold stripe n.
-func (s *stripe) reset(n, dataLen, size int) {
-	s.n, s.dataLen, s.size = n, dataLen, size
+func (s *stripe) reset(n, dataLen, blockSize int) {
+	s.n, s.dataLen, s.size = n, dataLen, blockSize
 	for i := range s.count {
-		s.slices[i] = (*s.bufs[i])[:size]
+		s.slices[i] = (*s.bufs[i])[:blockSize]
 	}
 }
 

@@ -271,7 +271,7 @@ func (i *Importer) Switch(ctx context.Context, source string, force, verify bool
 			if err := i.checkAllBucketsSelected(ctx, j); err != nil {
 				return err
 			}
-			now, err := i.requestTime(ctx, source)
+			now, err := i.newRequestTimestamp(ctx, source)
 			if err != nil {
 				return err
 			}
@@ -302,7 +302,7 @@ func (i *Importer) Verify(ctx context.Context, source string) (*Job, error) {
 		if j.Unselected, err = i.unselectedBuckets(ctx, j); err != nil {
 			return err
 		}
-		j.VerifyRequestedAt, err = i.requestTime(ctx, source)
+		j.VerifyRequestedAt, err = i.newRequestTimestamp(ctx, source)
 		return err
 	})
 }
@@ -310,7 +310,7 @@ func (i *Importer) Verify(ctx context.Context, source string) (*Job, error) {
 // newRequestTimestamp returns a timestamp for an operator's request. The timestamp is later than
 // the start of every previous pass, even if the nodes' clocks differ. This ensures that an earlier
 // pass is never mistaken for the requested one.
-func (i *Importer) requestTime(ctx context.Context, source string) (time.Time, error) {
+func (i *Importer) newRequestTimestamp(ctx context.Context, source string) (time.Time, error) {
 	now := time.Now().UTC()
 	moved, err := i.loadBucketStates(ctx, source)
 	for _, m := range moved {

@@ -110,7 +110,7 @@ func (p *Peer) replicateEvent(ctx context.Context, event *metapb.Event, out *out
 			err = p.replicateVersion(ctx, r.Destination.BucketName(), isHoldfast, &info, version, event.Name)
 			p.recordReplicated(&info, event.Name, err)
 		}
-		err = failIfFarFuture(err, &info)
+		err = classifyFutureDateError(err, &info)
 		code := failureCode(err)
 		denial := new(replication.Denial)
 		denied := errors.As(err, &denial)

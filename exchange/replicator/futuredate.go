@@ -15,7 +15,7 @@ const maxFutureWait = time.Hour
 // classifyFutureDateError handles a version that the destination rejected for having a future
 // timestamp. If the timestamp is more than maxFutureWait away, it returns a permanent error. In all
 // other cases it returns err unchanged.
-func failIfFarFuture(err error, info *object.Info) error {
+func classifyFutureDateError(err error, info *object.Info) error {
 	date := info.ExactModified
 	if info.Changed.After(date) {
 		date = info.Changed

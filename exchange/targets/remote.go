@@ -37,7 +37,7 @@ func (t *Targets) Connect(ctx context.Context, name string, remote Remote) (stri
 		return "", err
 	}
 	remote.URL = normalizeAddress(remote.URL)
-	target, unchanged, err := t.matchTarget(name, &remote)
+	target, unchanged, err := t.findOrPrepareTarget(name, &remote)
 	if err != nil {
 		return "", err
 	}
@@ -56,7 +56,7 @@ func (t *Targets) Connect(ctx context.Context, name string, remote Remote) (stri
 		return "", err
 	}
 	if name == "" && remote.User != given {
-		if target, unchanged, err = t.matchTarget("", &remote); err != nil {
+		if target, unchanged, err = t.findOrPrepareTarget("", &remote); err != nil {
 			return "", err
 		}
 		target.Kind, target.URL, target.Region = S3, remote.URL, cmp.Or(remote.Region, target.Region)
@@ -86,7 +86,7 @@ func (t *Targets) grantBucketOwner(ctx context.Context, name string, remote *Rem
 
 // findOrPrepareTarget returns the existing target for a remote bucket, or prepares a new one. It
 // also reports whether the stored target is already up to date.
-func (t *Targets) matchTarget(name string, remote *Remote) (target Target, upToDate bool, err error) {
+func (t *Targets) findOrPrepareTarget(name string, remote *Remote) (target Target, upToDate bool, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if name != "" {

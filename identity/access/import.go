@@ -219,7 +219,7 @@ func (j *importJob) policySteps() (steps []importStep) {
 				}
 			}
 			j.ids[m.ID] = ""
-			return nameConflict(what), nil
+			return nameConflictOutcome(what), nil
 		})
 	}
 	return steps
@@ -227,7 +227,7 @@ func (j *importJob) policySteps() (steps []importStep) {
 
 // nameConflictOutcome returns the outcome for a record that cannot be imported because an unrelated
 // local record has the same name.
-func nameConflict(label string) importOutcome {
+func nameConflictOutcome(label string) importOutcome {
 	return importOutcome{note: label + " conflicts with an existing one, which was left unchanged: delete or rename one of them and try again"}
 }
 
@@ -266,7 +266,7 @@ func (j *importJob) entitySteps(k Kind) (steps []importStep) {
 				return importOutcome{count: &j.result.Same}, nil
 			case exists:
 				j.ids[e.ID] = ""
-				return nameConflict(what), nil
+				return nameConflictOutcome(what), nil
 			}
 			if existing := c.snap.byID[e.ID]; existing != nil { // the entity was renamed at the source
 				if !j.Update || existing.Kind != k {
@@ -350,7 +350,7 @@ func (j *importJob) providerSteps() (steps []importStep) {
 			old, exists := c.snap.tables[tableProviders].docs[at]
 			have, _ := old.value.(*Provider)
 			if exists && (have == nil || !have.Created.Equal(p.Created)) {
-				return nameConflict(what), nil
+				return nameConflictOutcome(what), nil
 			}
 			if have == nil {
 				return j.putRecord(c, tableProviders, at, what, nil, p, &j.result.Providers), nil
@@ -376,9 +376,9 @@ func (j *importJob) keySteps() (steps []importStep) {
 			old, exists := c.snap.tables[tableKeys].docs[x.AccessKey]
 			have, _ := old.value.(*Key)
 			if x.AccessKey == j.store.cfg.Root.User || exists && (have == nil || have.Account != x.Account || have.User != user) {
-				return nameConflict(what), nil
+				return nameConflictOutcome(what), nil
 			}
-			if err := errors.Join(j.store.validateKeySpec(KeySpec{AccessKey: x.AccessKey, SecretKey: x.SecretKey}), j.store.validateKeyLimits(&d, false)); err != nil {
+			if err := errors.Join(j.store.validateKeySpec(KeySpec{AccessKey: x.AccessKey, SecretKey: x.SecretKey}), j.store.validateKeyRestrictions(&d, false)); err != nil {
 				return importOutcome{note: what}, err
 			}
 			if have != nil && have.HasSecret(x.SecretKey) && have.Active != x.Off && have.Expires.Equal(x.Expires) && have.Policy == x.Policy {

@@ -115,7 +115,7 @@ func (s *Store) newKey(spec *KeySpec, expires time.Time) (KeySpec, keyDoc, error
 		return g, keyDoc{}, err
 	}
 	d := keyDoc{Created: s.cfg.Now().UTC(), Expires: expires, Policy: g.Policy, Disabled: g.Disabled}
-	if err := s.validateKeyLimits(&d, true); err != nil {
+	if err := s.validateKeyRestrictions(&d, true); err != nil {
 		return g, d, err
 	}
 	d.Secret, err = s.secrets.seal([]byte(g.SecretKey), d.additionalData(g.AccessKey))
@@ -124,7 +124,7 @@ func (s *Store) newKey(spec *KeySpec, expires time.Time) (KeySpec, keyDoc, error
 
 // validateKeyRestrictions validates a key's policy. If checkExpiry is set, it also rejects an
 // expiry in the past.
-func (s *Store) validateKeyLimits(doc *keyDoc, checkExpiry bool) error {
+func (s *Store) validateKeyRestrictions(doc *keyDoc, checkExpiry bool) error {
 	if checkExpiry && !doc.Expires.IsZero() && !doc.Expires.After(s.cfg.Now()) {
 		return newError(CodeInvalidInput, "The expiration time of the key must be in the future.")
 	}
@@ -272,7 +272,7 @@ func (s *Store) ChangeKey(ctx context.Context, account, user, accessKey string, 
 				return err
 			}
 		}
-		if err := s.validateKeyLimits(d, change.Expires != nil); err != nil {
+		if err := s.validateKeyRestrictions(d, change.Expires != nil); err != nil {
 			return err
 		}
 		if d.Secret, err = s.secrets.seal([]byte(given.SecretKey), d.additionalData(accessKey)); err != nil {

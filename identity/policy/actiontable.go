@@ -23,7 +23,7 @@ type s3Action struct {
 	keys      keySet
 }
 
-func sorted(s []string) []string {
+func sortInPlace(s []string) []string {
 	slices.Sort(s)
 	return s
 }

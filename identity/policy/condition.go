@@ -189,7 +189,7 @@ func (r Rules) parseValues(c *condition, n node, allowVariables bool) error {
 		c.reads = append(c.reads, variableKeys(v.pattern)...)
 		c.reads = append(c.reads, variableKeys(v.arn...)...)
 	}
-	c.reads = slices.Compact(sorted(append(c.reads, c.key)))
+	c.reads = slices.Compact(sortInPlace(append(c.reads, c.key)))
 	return nil
 }
 

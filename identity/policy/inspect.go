@@ -19,7 +19,7 @@ func (p *Policy) collectConditionKeys() []string {
 			all = append(all, c.key)
 		}
 	}
-	return slices.Compact(sorted(all))
+	return slices.Compact(sortInPlace(all))
 }
 
 // countQuestionMarks returns the number of "?" wildcards in the policy. Compile limits this number

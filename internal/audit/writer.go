@@ -256,7 +256,7 @@ func (w *writer) writeHeader() error {
 // It is harmless if the file is emptied right after the check. Because the file is opened with
 // O_APPEND, the next lines are written at the start of the file. The next check then starts a new
 // file.
-func (w *writer) checkSize() error {
+func (w *writer) handleExternalChange() error {
 	info, err := w.file.Stat()
 	switch {
 	case err != nil || info.Size() == w.size:
@@ -276,7 +276,7 @@ func (w *writer) write(lines []byte) error {
 			return err
 		}
 	}
-	if err := w.checkSize(); err != nil {
+	if err := w.handleExternalChange(); err != nil {
 		return err
 	}
 	if w.size >= w.cfg.fileBytes {

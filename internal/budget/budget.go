@@ -121,7 +121,7 @@ func (b *Budget) wait(ctx context.Context, w *waiter) error {
 func (b *Budget) TryAcquire(n int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if !b.hasSpare(n) {
+	if !b.hasSpareCapacity(n) {
 		return false
 	}
 	b.used += n
@@ -132,10 +132,10 @@ func (b *Budget) TryAcquire(n int64) bool {
 func (b *Budget) CanTryAcquire(n int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.hasSpare(n)
+	return b.hasSpareCapacity(n)
 }
 
-func (b *Budget) hasSpare(n int64) bool {
+func (b *Budget) hasSpareCapacity(n int64) bool {
 	return b.queue.Len() == 0 && b.used+n <= min(b.cfg.TryLimit, b.cfg.Bytes)
 }
 

@@ -227,7 +227,7 @@ func (s *Server) issue() (*activeCert, error) {
 		SerialNumber: serial,
 		Subject:      pkix.Name{Organization: []string{organization}, CommonName: s.hosts.names[0]},
 		NotBefore:    now.Add(-clockSkewAllowance),
-		NotAfter:     earlier(now.Add(Lifetime), s.ca.cert.NotAfter),
+		NotAfter:     minTime(now.Add(Lifetime), s.ca.cert.NotAfter),
 		KeyUsage:     x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 		DNSNames:     s.hosts.names,
@@ -261,7 +261,7 @@ func (s *Server) issue() (*activeCert, error) {
 	return &activeCert{tls: &pair, selfIssued: true}, nil
 }
 
-func earlier(a, b time.Time) time.Time {
+func minTime(a, b time.Time) time.Time {
 	if a.Before(b) {
 		return a
 	}

@@ -186,9 +186,9 @@ func (m *costMeter) totalCost() (c cost) {
 		c.wakeUps += float64(n * wakeUpSampleRate)
 	}
 	for _, from := range m.c.nodes {
-		c.clientWrites += float64(m.c.net.Writes(from.ip, clientIP))
+		c.clientWrites += float64(m.c.net.WriteCount(from.ip, clientIP))
 		for _, to := range m.c.nodes {
-			c.messages += float64(m.c.net.Writes(from.ip, to.ip))
+			c.messages += float64(m.c.net.WriteCount(from.ip, to.ip))
 		}
 		c.syncs += float64(from.proc.disk.syncs.Load())
 	}

@@ -150,8 +150,8 @@ func partition(c *cluster, n *node) bool {
 	cut := func(yes bool) {
 		for _, o := range c.nodes {
 			if o != n {
-				c.net.Cut(o.ip, n.ip, yes && in)
-				c.net.Cut(n.ip, o.ip, yes && out)
+				c.net.SetLinkCut(o.ip, n.ip, yes && in)
+				c.net.SetLinkCut(n.ip, o.ip, yes && out)
 			}
 		}
 	}
@@ -172,7 +172,7 @@ func slowNetwork(c *cluster, n *node) bool {
 	delay := func(by time.Duration) {
 		for _, o := range c.nodes {
 			if o != n {
-				c.net.Delay(o.ip, n.ip, by)
+				c.net.SetDelay(o.ip, n.ip, by)
 			}
 		}
 	}

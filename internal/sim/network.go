@@ -45,12 +45,12 @@ func NewNetwork(r *rand.Rand) *Network {
 
 // SetLinkCut cuts or restores the link from one host to another. Data in flight is delivered once
 // the link is restored, as if TCP had retransmitted it.
-func (n *Network) Cut(from, to string, cut bool) {
+func (n *Network) SetLinkCut(from, to string, cut bool) {
 	n.updateLinks(func() { n.cut[link{from, to}] = cut })
 }
 
 // SetDelay sets the extra delay for all traffic from one host to another.
-func (n *Network) Delay(from, to string, d time.Duration) {
+func (n *Network) SetDelay(from, to string, d time.Duration) {
 	n.updateLinks(func() { n.delay[link{from, to}] = d })
 }
 
@@ -61,7 +61,7 @@ func (n *Network) SetPacketLoss(rate float64) {
 }
 
 // WriteCount returns the number of stream writes from one host to another.
-func (n *Network) Writes(from, to string) int {
+func (n *Network) WriteCount(from, to string) int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.writes[link{from, to}]

@@ -17,7 +17,7 @@ import (
 // than afterKey. Keys are passed without the table byte. visit reports whether it accepts the
 // record. After limit records have been accepted, scanTable calls visit with fits set to false.
 // These calls only determine whether there are more matching records.
-func scanTable(r Reader, table byte, prefix, afterKey []byte, limit uint32, visit func(key, value []byte, fits bool) (took bool, err error)) (more bool, err error) {
+func scanTable(r Reader, table byte, prefix, afterKey []byte, limit uint32, visit func(key, value []byte, fits bool) (accepted bool, err error)) (more bool, err error) {
 	if limit == 0 {
 		limit = defaultScanLimit
 	}
@@ -35,11 +35,11 @@ func scanTable(r Reader, table byte, prefix, afterKey []byte, limit uint32, visi
 		if err != nil {
 			return false, fmt.Errorf("fsm: scan: %w", err)
 		}
-		took, err := visit(it.Key()[1:], value, limit > 0)
+		accepted, err := visit(it.Key()[1:], value, limit > 0)
 		if err != nil {
 			return false, err
 		}
-		if !took {
+		if !accepted {
 			continue
 		}
 		if limit == 0 {

@@ -158,7 +158,7 @@ func (l *loop) sendDelayedAppends(match func(*replica) bool) {
 	b.messages = rest
 }
 
-func everyReplica(*replica) bool { return true }
+func matchAllReplicas(*replica) bool { return true }
 
 // holdCommitUpdate delays an append message that has no entries and only updates the commit index.
 // The next append usually supersedes such a message, so the delay halves the number of messages per

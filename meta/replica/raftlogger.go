@@ -14,20 +14,20 @@ type raftLogger struct {
 	id    uint64
 }
 
-func (l raftLogger) format(level slog.Level, format string, v []any) {
+func (l raftLogger) logf(level slog.Level, format string, v []any) {
 	if l.log.Enabled(context.Background(), level) {
 		l.log.Log(context.Background(), level, "raft: "+fmt.Sprintf(format, v...), "group", l.group, "raft_id", l.id)
 	}
 }
 
 func (l raftLogger) Debug(v ...any)              { l.Debugf("%s", fmt.Sprint(v...)) }
-func (l raftLogger) Debugf(f string, v ...any)   { l.format(slog.LevelDebug, f, v) }
+func (l raftLogger) Debugf(f string, v ...any)   { l.logf(slog.LevelDebug, f, v) }
 func (l raftLogger) Info(v ...any)               { l.Infof("%s", fmt.Sprint(v...)) }
-func (l raftLogger) Infof(f string, v ...any)    { l.format(slog.LevelDebug, f, v) }
+func (l raftLogger) Infof(f string, v ...any)    { l.logf(slog.LevelDebug, f, v) }
 func (l raftLogger) Warning(v ...any)            { l.Warningf("%s", fmt.Sprint(v...)) }
-func (l raftLogger) Warningf(f string, v ...any) { l.format(slog.LevelDebug, f, v) }
+func (l raftLogger) Warningf(f string, v ...any) { l.logf(slog.LevelDebug, f, v) }
 func (l raftLogger) Error(v ...any)              { l.Errorf("%s", fmt.Sprint(v...)) }
-func (l raftLogger) Errorf(f string, v ...any)   { l.format(slog.LevelWarn, f, v) }
+func (l raftLogger) Errorf(f string, v ...any)   { l.logf(slog.LevelWarn, f, v) }
 
 // Fatal panics, like Panic. The loop recovers and takes the drive offline.
 func (l raftLogger) Fatal(v ...any)            { l.Panic(v...) }

@@ -63,7 +63,7 @@ func (s *spaceTracker) init(cfg Config) error {
 	if s.reserve == 0 {
 		s.reserve = min(max(s.last.Total/100, minReserve), maxReserve)
 	}
-	s.commitIfLowSpace(s.last.Free)
+	s.commitBtrfsIfLowOnSpace(s.last.Free)
 	s.last.Free, s.inodes = s.limitByInodes(s.last.Free)
 	s.refreshedAt = time.Now()
 	return nil
@@ -80,7 +80,7 @@ func (s *spaceTracker) statfs() (vfs.Space, error) {
 
 // commitBtrfsIfLowOnSpace starts a Btrfs commit if free space is low, so that Btrfs promptly frees
 // the space of deleted files.
-func (s *spaceTracker) commitIfLowSpace(free int64) {
+func (s *spaceTracker) commitBtrfsIfLowOnSpace(free int64) {
 	if s.qgroup == "" || free >= lowSpaceFactor*s.reserve {
 		return
 	}
@@ -96,7 +96,7 @@ func (s *spaceTracker) queryUsage() (space vfs.Space, inodes uint64, err error) 
 	if space, err = s.statfs(); err != nil {
 		return space, 0, err
 	}
-	s.commitIfLowSpace(space.Free)
+	s.commitBtrfsIfLowOnSpace(space.Free)
 	space.Free, inodes = s.limitByInodes(space.Free)
 	return space, inodes, nil
 }

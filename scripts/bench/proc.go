@@ -71,7 +71,7 @@ func (t *target) cpuPerNode() []float64 {
 }
 
 // machineCPUSeconds returns the total busy time of all cores since boot, in seconds.
-func machineCPU() float64 {
+func machineCPUSeconds() float64 {
 	b, err := os.ReadFile("/proc/stat")
 	if err != nil {
 		return 0

@@ -237,14 +237,14 @@ func (b *bench) measure(ctx context.Context, t *target, bc benchCase, putPrefix 
 	if err == nil {
 		pids := processTree(t.pids)
 		memory := watchMemory(pids)
-		begin, server, client, machine := time.Now(), cpuSeconds(pids), selfCPU(), machineCPU()
+		begin, server, client, machine := time.Now(), cpuSeconds(pids), selfCPU(), machineCPUSeconds()
 		phase.Store(phaseCount)
 		if err = sleepOrFail(ctx, b.duration, failed); err == nil {
 			err = waitOrFail(ctx, enough.reached, failed)
 		}
 		phase.Store(phaseOver)
 		s.Seconds, s.ServerCPU, s.ClientCPU = time.Since(begin).Seconds(), cpuSeconds(pids)-server, selfCPU()-client
-		s.OtherCPU = max(0, machineCPU()-machine-s.ServerCPU-s.ClientCPU)
+		s.OtherCPU = max(0, machineCPUSeconds()-machine-s.ServerCPU-s.ClientCPU)
 		s.ResidentMiB, s.AnonymousMiB = memory.stop()
 	}
 	phase.Store(phaseOver)
@@ -265,7 +265,7 @@ func (b *bench) measure(ctx context.Context, t *target, bc benchCase, putPrefix 
 		s.Bytes += bytes[i]
 		s.Entries += entries[i]
 	}
-	return s, b.deletePuts(t, workers)
+	return s, b.deleteUploadedObjects(t, workers)
 }
 
 func ms(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
@@ -319,7 +319,7 @@ func waitOrFail(ctx context.Context, done <-chan struct{}, failed <-chan error) 
 }
 
 // deleteUploadedObjects deletes the objects written by the workers of a Put case.
-func (b *bench) deletePuts(t *target, workers []*worker) error {
+func (b *bench) deleteUploadedObjects(t *target, workers []*worker) error {
 	var keys []string
 	for _, w := range workers {
 		for n := 1; n <= w.putCount; n++ {

@@ -29,7 +29,7 @@ func testBitFlips(ctx context.Context, st *serverTest) error {
 		}
 		st.page.RecordFault("bit flipped at rest")
 		err = st.srv.start(ctx)
-		if err != nil && strings.Contains(what, identityFile) && st.srv.rejectedDrive(st.srv.drivePath(drive)) {
+		if err != nil && strings.Contains(what, identityFile) && st.srv.hasRejectedDrive(st.srv.drivePath(drive)) {
 			st.page.Logf("with a bit flipped in %s, the server refuses to start and identifies the drive; it starts once the bit is restored", what)
 			if err = undo(); err == nil {
 				err = st.srv.start(ctx)
@@ -131,7 +131,7 @@ const identityFile = "drive.json"
 
 // hasRejectedDrive reports whether the server failed to start because the given drive is unusable,
 // according to the end of its log.
-func (s *server) rejectedDrive(drive string) bool {
+func (s *server) hasRejectedDrive(drive string) bool {
 	last := tailFile(filepath.Join(s.dir, "holdfast.log"), 1000)
 	_, why, found := strings.Cut(last, "the data directories cannot be used")
 	return found && strings.Contains(why, drive)

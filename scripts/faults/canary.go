@@ -112,7 +112,7 @@ func (s *scenarioRunner) transferCanaries(ctx context.Context) error {
 	all := s.fleet.allNodes()
 	clients := make([]*minio.Client, len(all))
 	for i, m := range all {
-		if clients[i], err = s.newClient(m, true, m.front.HTTP().Transport); err != nil {
+		if clients[i], err = s.newClient(m, true, m.front.HTTPClient().Transport); err != nil {
 			return err
 		}
 	}

@@ -114,7 +114,7 @@ func newComposeCluster(nodeAddresses, containerIDs, caFile string) (*composeClus
 func (c *composeCluster) waitReady(ctx context.Context) error {
 	for _, f := range c.all {
 		err := poll(ctx, startTimeout, f.Name+" is not ready", func() error {
-			hc := f.HTTP()
+			hc := f.HTTPClient()
 			hc.Timeout = fetchTimeout
 			resp, err := hc.Get("https://" + f.Address + "/-/ready")
 			if err != nil {
@@ -137,7 +137,7 @@ func (c *composeCluster) waitReady(ctx context.Context) error {
 // waitFullRedundancy waits until the cluster reports full redundancy.
 func (c *composeCluster) waitFullRedundancy(ctx context.Context) error {
 	return poll(ctx, redundancyTimeout, "redundancy was not restored", func() error {
-		body, err := callAdminAPI(ctx, c.all[0].HTTP(), sigv4.Credentials{AccessKey: c.user, SecretKey: c.secret}, http.MethodGet, c.all[0].Address, "status")
+		body, err := callAdminAPI(ctx, c.all[0].HTTPClient(), sigv4.Credentials{AccessKey: c.user, SecretKey: c.secret}, http.MethodGet, c.all[0].Address, "status")
 		if err != nil {
 			return err
 		}

@@ -88,7 +88,7 @@ func (c *composeCluster) checkSameVersion(ctx context.Context) error {
 func (c *composeCluster) upgradeState(ctx context.Context) (state operations.Upgrade, err error) {
 	for _, f := range c.all {
 		var body []byte
-		if body, err = callAdminAPI(ctx, f.HTTP(), sigv4.Credentials{AccessKey: c.user, SecretKey: c.secret}, http.MethodGet, f.Address, "upgrade"); err == nil {
+		if body, err = callAdminAPI(ctx, f.HTTPClient(), sigv4.Credentials{AccessKey: c.user, SecretKey: c.secret}, http.MethodGet, f.Address, "upgrade"); err == nil {
 			return state, json.Unmarshal(body, &state)
 		}
 	}

@@ -140,7 +140,7 @@ func (s *scenarioRunner) flipMetadataBit(drive, dir string) (path string, err er
 func (s *scenarioRunner) scrubUntilHealed(ctx context.Context, m *member, healedBefore int64, path string) (bool, error) {
 	start, timeout := time.Now(), limit.Relaxed(healTimeout)
 	for {
-		if _, err := callAdminAPI(ctx, m.front.HTTP(), rootCredentials(), http.MethodPost, m.address(), "scrub"); err != nil {
+		if _, err := callAdminAPI(ctx, m.front.HTTPClient(), rootCredentials(), http.MethodPost, m.address(), "scrub"); err != nil {
 			return false, err
 		}
 		now, err := s.fleet.status(ctx)

@@ -70,16 +70,16 @@ var crashOperations = []operation{
 
 // newKeyOperation returns an operation on a new key, after writing one version for each of the
 // given sizes. Half of the keys use SSE-C.
-func (w *crashTest) newKeyOperation(ctx context.Context, bucket string, sizes ...int) (op *keyOperation, err error) {
-	op = &keyOperation{bucket: bucket, key: fmt.Sprintf("k%06d", len(w.completed))}
-	if w.rand.IntN(2) == 0 {
+func (t *crashTest) newKeyOperation(ctx context.Context, bucket string, sizes ...int) (op *keyOperation, err error) {
+	op = &keyOperation{bucket: bucket, key: fmt.Sprintf("k%06d", len(t.completed))}
+	if t.rand.IntN(2) == 0 {
 		if op.sse, err = encrypt.NewSSEC(load.CustomerKey(0)); err != nil {
 			return nil, err
 		}
 	}
 	for _, size := range sizes {
-		body := w.randomBody(size)
-		if err := w.put(ctx, op, body); err != nil {
+		body := t.randomBody(size)
+		if err := t.put(ctx, op, body); err != nil {
 			return nil, err
 		}
 		op.before = op.versionsAfterPut(digest(body))
@@ -87,10 +87,10 @@ func (w *crashTest) newKeyOperation(ctx context.Context, bucket string, sizes ..
 	return op, nil
 }
 
-func (w *crashTest) randomBody(size int) []byte {
+func (t *crashTest) randomBody(size int) []byte {
 	b := make([]byte, size)
 	for i := 0; i < len(b); i += 8 {
-		x := w.rand.Uint64()
+		x := t.rand.Uint64()
 		for j := i; j < min(i+8, len(b)); j++ {
 			b[j], x = byte(x), x>>8
 		}
@@ -123,22 +123,22 @@ func (o *keyOperation) setAction(wantVersions []string, request func(context.Con
 	return o
 }
 
-func (w *crashTest) put(ctx context.Context, op *keyOperation, body []byte) error {
-	_, err := w.core.PutObject(ctx, op.bucket, op.key, bytes.NewReader(body), int64(len(body)), "", "", minio.PutObjectOptions{ServerSideEncryption: op.sse, DisableContentSha256: true})
+func (t *crashTest) put(ctx context.Context, op *keyOperation, body []byte) error {
+	_, err := t.core.PutObject(ctx, op.bucket, op.key, bytes.NewReader(body), int64(len(body)), "", "", minio.PutObjectOptions{ServerSideEncryption: op.sse, DisableContentSha256: true})
 	if err == nil {
-		w.stats.Writes++
+		t.stats.Writes++
 	}
 	return err
 }
 
 // preparePut prepares a PutObject on a key that already has versions of the given sizes.
-func (w *crashTest) preparePut(ctx context.Context, bucket string, existingSizes []int, size int) (*keyOperation, error) {
-	d, err := w.newKeyOperation(ctx, bucket, existingSizes...)
+func (t *crashTest) preparePut(ctx context.Context, bucket string, existingSizes []int, size int) (*keyOperation, error) {
+	d, err := t.newKeyOperation(ctx, bucket, existingSizes...)
 	if err != nil {
 		return nil, err
 	}
-	body := w.randomBody(size)
-	return d.setAction(d.versionsAfterPut(digest(body)), func(ctx context.Context) error { return w.put(ctx, d, body) }), nil
+	body := t.randomBody(size)
+	return d.setAction(d.versionsAfterPut(digest(body)), func(ctx context.Context) error { return t.put(ctx, d, body) }), nil
 }
 
 // prepareComplete prepares the completion of a two-part upload.
@@ -194,8 +194,8 @@ func prepareCopy(ctx context.Context, walk *crashTest) (*keyOperation, error) {
 
 // prepareDelete prepares a DeleteObject request. If byVersionID is true, the request deletes only
 // the newer of the object's two versions.
-func (w *crashTest) prepareDelete(ctx context.Context, bucket string, byVersionID bool) (*keyOperation, error) {
-	d, err := w.newKeyOperation(ctx, bucket, largeBody, mediumBody)
+func (t *crashTest) prepareDelete(ctx context.Context, bucket string, byVersionID bool) (*keyOperation, error) {
+	d, err := t.newKeyOperation(ctx, bucket, largeBody, mediumBody)
 	if err != nil {
 		return nil, err
 	}
@@ -203,7 +203,7 @@ func (w *crashTest) prepareDelete(ctx context.Context, bucket string, byVersionI
 	after := []string{}
 	switch {
 	case byVersionID:
-		info, err := w.core.StatObject(ctx, d.bucket, d.key, minio.StatObjectOptions{ServerSideEncryption: d.sse})
+		info, err := t.core.StatObject(ctx, d.bucket, d.key, minio.StatObjectOptions{ServerSideEncryption: d.sse})
 		if err != nil {
 			return nil, err
 		}
@@ -211,17 +211,17 @@ func (w *crashTest) prepareDelete(ctx context.Context, bucket string, byVersionI
 	case bucket == versionedBucket:
 		after = d.versionsAfterPut(deleteMarker)
 	}
-	return d.setAction(after, func(ctx context.Context) error { return w.core.RemoveObject(ctx, d.bucket, d.key, opts) }), nil
+	return d.setAction(after, func(ctx context.Context) error { return t.core.RemoveObject(ctx, d.bucket, d.key, opts) }), nil
 }
 
 // readVersions returns the digests of all versions of the operation's key, newest first. It
 // cross-checks the listings, the sizes, the ETags and the result of a read without a version ID,
 // and returns an error if they are inconsistent.
-func (w *crashTest) readVersions(ctx context.Context, op *keyOperation) ([]string, error) {
-	defer func(began time.Time) { w.stats.VerifyTime += time.Since(began) }(time.Now())
+func (t *crashTest) readVersions(ctx context.Context, op *keyOperation) ([]string, error) {
+	defer func(began time.Time) { t.stats.VerifyTime += time.Since(began) }(time.Now())
 	all := []string{}
 	var newest minio.ObjectInfo
-	for o := range w.core.Client.ListObjects(ctx, op.bucket, minio.ListObjectsOptions{Prefix: op.key, WithVersions: true, Recursive: true}) {
+	for o := range t.core.Client.ListObjects(ctx, op.bucket, minio.ListObjectsOptions{Prefix: op.key, WithVersions: true, Recursive: true}) {
 		switch {
 		case o.Err != nil:
 			return nil, fmt.Errorf("listing the versions of %s/%s: %w", op.bucket, op.key, o.Err)
@@ -231,7 +231,7 @@ func (w *crashTest) readVersions(ctx context.Context, op *keyOperation) ([]strin
 			all = append(all, deleteMarker)
 			continue
 		}
-		sum, err := w.readVersion(ctx, op, o, o.VersionID)
+		sum, err := t.readVersion(ctx, op, o, o.VersionID)
 		if err != nil {
 			return nil, err
 		}
@@ -241,7 +241,7 @@ func (w *crashTest) readVersions(ctx context.Context, op *keyOperation) ([]strin
 		all = append(all, sum)
 	}
 	listed := minio.ObjectInfo{}
-	for o := range w.core.Client.ListObjects(ctx, op.bucket, minio.ListObjectsOptions{Prefix: op.key, Recursive: true}) {
+	for o := range t.core.Client.ListObjects(ctx, op.bucket, minio.ListObjectsOptions{Prefix: op.key, Recursive: true}) {
 		if o.Err != nil {
 			return nil, fmt.Errorf("list %s/%s: %w", op.bucket, op.key, o.Err)
 		}
@@ -250,7 +250,7 @@ func (w *crashTest) readVersions(ctx context.Context, op *keyOperation) ([]strin
 	if listed.ETag != newest.ETag || listed.Size != newest.Size {
 		return nil, fmt.Errorf("inconsistent state: %s/%s is listed with %d bytes and ETag %q, but its newest version has %d bytes and ETag %q", op.bucket, op.key, listed.Size, listed.ETag, newest.Size, newest.ETag)
 	}
-	sum, err := w.readVersion(ctx, op, newest, "")
+	sum, err := t.readVersion(ctx, op, newest, "")
 	var gone minio.ErrorResponse
 	if errors.As(err, &gone) && gone.Code == minio.NoSuchKey && newest.ETag == "" {
 		return all, nil
@@ -263,8 +263,8 @@ func (w *crashTest) readVersions(ctx context.Context, op *keyOperation) ([]strin
 
 // readVersion reads one version of the operation's key and returns its digest. An empty versionID
 // selects the newest version. The size and ETag must match the listed values.
-func (w *crashTest) readVersion(ctx context.Context, op *keyOperation, listed minio.ObjectInfo, versionID string) (string, error) {
-	body, info, _, err := w.core.GetObject(ctx, op.bucket, op.key, minio.GetObjectOptions{ServerSideEncryption: op.sse, VersionID: versionID})
+func (t *crashTest) readVersion(ctx context.Context, op *keyOperation, listed minio.ObjectInfo, versionID string) (string, error) {
+	body, info, _, err := t.core.GetObject(ctx, op.bucket, op.key, minio.GetObjectOptions{ServerSideEncryption: op.sse, VersionID: versionID})
 	if err != nil {
 		return "", fmt.Errorf("read version %q of %s/%s: %w", versionID, op.bucket, op.key, err)
 	}
@@ -276,20 +276,20 @@ func (w *crashTest) readVersion(ctx context.Context, op *keyOperation, listed mi
 	if err != nil {
 		return "", fmt.Errorf("inconsistent state: read version %q of %s/%s: %w", versionID, op.bucket, op.key, err)
 	}
-	w.stats.Reads++
+	t.stats.Reads++
 	return digest(content), nil
 }
 
 // checkDrives verifies the contents of the drives with package census. The server must be stopped.
-func (w *crashTest) checkDrives(ctx context.Context) error {
+func (t *crashTest) checkDrives(ctx context.Context) error {
 	var drives []string
-	for _, d := range w.disks {
+	for _, d := range t.disks {
 		drives = append(drives, d.Dir)
 	}
 	found, err := census.Verify(ctx, census.Config{Drives: drives})
 	if err != nil {
 		return err
 	}
-	w.page.Logf("%s", found)
+	t.page.Logf("%s", found)
 	return found.Err()
 }

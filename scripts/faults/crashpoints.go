@@ -94,24 +94,24 @@ func walkMain(args []string) error {
 
 func walkRequirements() []requirement { return []requirement{needNamespaces, needPowerCuts, needSteps} }
 
-func (w *crashTest) execute(ctx context.Context, dir, binary string) error {
+func (t *crashTest) execute(ctx context.Context, dir, binary string) error {
 	if _, err := netns.New(ctx); err != nil {
 		return err
 	}
-	if w.fault != "enospc" {
-		if err := w.withServer(ctx, filepath.Join(dir, "power"), binary, walkDrives, w.testPowerCuts); err != nil {
+	if t.fault != "enospc" {
+		if err := t.withServer(ctx, filepath.Join(dir, "power"), binary, walkDrives, t.testPowerCuts); err != nil {
 			return err
 		}
 	}
-	if w.fault == "power" {
+	if t.fault == "power" {
 		return nil
 	}
 	// A single drive is the hardest case, because writes cannot fall back to another drive.
 	for _, drives := range []int{1, walkDrives} {
 		deadline := time.Now().Add(shortENOSPCDuration)
-		err := w.withServer(ctx, filepath.Join(dir, fmt.Sprint("enospc", drives)), binary, drives,
-			func(ctx context.Context) error { return w.failSteps(ctx, deadline) })
-		if err != nil || w.short {
+		err := t.withServer(ctx, filepath.Join(dir, fmt.Sprint("enospc", drives)), binary, drives,
+			func(ctx context.Context) error { return t.testFailurePoints(ctx, deadline) })
+		if err != nil || t.short {
 			return err
 		}
 	}
@@ -119,68 +119,68 @@ func (w *crashTest) execute(ctx context.Context, dir, binary string) error {
 }
 
 // withServer starts a server on new drives, calls inject, and verifies all data.
-func (w *crashTest) withServer(ctx context.Context, dir, binary string, numDrives int, inject func(context.Context) error) error {
-	w.disks, w.completed, w.startupCrashStep = nil, nil, 0
+func (t *crashTest) withServer(ctx context.Context, dir, binary string, numDrives int, inject func(context.Context) error) error {
+	t.disks, t.completed, t.startupCrashStep = nil, nil, 0
 	var err error
-	if w.srv, err = newServer(ctx, dir, binary); err != nil {
+	if t.srv, err = newServer(ctx, dir, binary); err != nil {
 		return err
 	}
 	for n := range numDrives {
-		d, err := disk.Make(w.srv.drivePath(n+1), walkDiskBytes)
+		d, err := disk.Make(t.srv.drivePath(n+1), walkDiskBytes)
 		if err != nil {
 			return err
 		}
-		w.disks = append(w.disks, d)
+		t.disks = append(t.disks, d)
 		if err := os.Remove(filepath.Join(d.Dir, "lost+found")); err != nil { // a new drive must be empty
 			return err
 		}
 	}
-	w.srv.args = []string{"--drives", fmt.Sprint(numDrives)}
-	w.srv.run = func(cmd *exec.Cmd) (err error) {
-		if w.startFailure.Kind != "" {
-			w.tracer, err = steps.StartFailing(cmd, w.startFailure)
+	t.srv.args = []string{"--drives", fmt.Sprint(numDrives)}
+	t.srv.run = func(cmd *exec.Cmd) (err error) {
+		if t.startFailure.Kind != "" {
+			t.tracer, err = steps.StartFailing(cmd, t.startFailure)
 		} else {
-			w.tracer, err = steps.Start(cmd, w.startupCrashStep)
+			t.tracer, err = steps.Start(cmd, t.startupCrashStep)
 		}
 		return err
 	}
-	defer w.srv.kill()
-	if err := w.srv.start(ctx); err != nil {
+	defer t.srv.kill()
+	if err := t.srv.start(ctx); err != nil {
 		return err
 	}
-	if err := w.createBuckets(ctx); err != nil {
+	if err := t.createBuckets(ctx); err != nil {
 		return err
 	}
 	if err := inject(ctx); err != nil {
 		return err
 	}
-	return w.runFinalChecks(ctx)
+	return t.runFinalChecks(ctx)
 }
 
-func (w *crashTest) testPowerCuts(ctx context.Context) error {
-	points, err := w.findCrashPoints(ctx)
+func (t *crashTest) testPowerCuts(ctx context.Context) error {
+	points, err := t.findCrashPoints(ctx)
 	if err != nil {
 		return err
 	}
-	return w.testCrashPoints(ctx, points)
+	return t.testCrashPoints(ctx, points)
 }
 
 // isSelected reports whether --only includes the named operation.
-func (w *crashTest) isSelected(name string) bool {
-	return w.only == "" || containsAny(name, strings.Split(w.only, ","))
+func (t *crashTest) isSelected(name string) bool {
+	return t.only == "" || containsAny(name, strings.Split(t.only, ","))
 }
 
 // The names of the unversioned and versioned test buckets.
 const plainBucket, versionedBucket = "plain", "versioned"
 
-func (w *crashTest) createBuckets(ctx context.Context) error {
-	c, err := minio.New(w.srv.address, &minio.Options{
-		Creds: credentials.NewStaticV4(accessKey, secretKey, ""), Secure: true, Transport: w.srv.http.Transport, MaxRetries: 1, Region: "us-east-1",
+func (t *crashTest) createBuckets(ctx context.Context) error {
+	c, err := minio.New(t.srv.address, &minio.Options{
+		Creds: credentials.NewStaticV4(accessKey, secretKey, ""), Secure: true, Transport: t.srv.http.Transport, MaxRetries: 1, Region: "us-east-1",
 	})
 	if err != nil {
 		return err
 	}
-	w.core = &minio.Core{Client: c}
+	t.core = &minio.Core{Client: c}
 	return errors.Join(
 		c.MakeBucket(ctx, plainBucket, minio.MakeBucketOptions{}),
 		c.MakeBucket(ctx, versionedBucket, minio.MakeBucketOptions{}),
@@ -195,36 +195,36 @@ type crashPoint struct {
 
 // findCrashPoints runs each operation once without faults to count its steps. It returns the crash
 // points in random order, interleaved across operations.
-func (w *crashTest) findCrashPoints(ctx context.Context) ([]crashPoint, error) {
+func (t *crashTest) findCrashPoints(ctx context.Context) ([]crashPoint, error) {
 	var of [][]crashPoint
 	total, most := 0, 0
 	for _, o := range crashOperations {
-		if !w.isSelected(o.name) {
+		if !t.isSelected(o.name) {
 			continue
 		}
-		d, err := o.prepare(ctx, w)
+		d, err := o.prepare(ctx, t)
 		if err != nil {
 			return nil, fmt.Errorf("%s: prepare: %w", o.name, err)
 		}
-		if err := w.waitIdle(ctx); err != nil {
+		if err := t.waitIdle(ctx); err != nil {
 			return nil, err
 		}
-		w.tracer.Arm(0)
+		t.tracer.Arm(0)
 		if err := d.do(ctx); err != nil {
 			return nil, fmt.Errorf("%s: %w", o.name, err)
 		}
-		if err := w.waitIdle(ctx); err != nil {
+		if err := t.waitIdle(ctx); err != nil {
 			return nil, err
 		}
-		n, _ := w.tracer.Count()
-		if _, err := w.checkAtomicity(ctx, d, true); err != nil {
+		n, _ := t.tracer.Progress()
+		if _, err := t.checkAtomicity(ctx, d, true); err != nil {
 			return nil, fmt.Errorf("%s: %w", o.name, err)
 		}
 		var all []crashPoint
 		for step := range n + 1 { // include a point after the last step
 			all = append(all, crashPoint{o, step + 1})
 		}
-		w.rand.Shuffle(n+1, func(i, j int) { all[i], all[j] = all[j], all[i] })
+		t.rand.Shuffle(n+1, func(i, j int) { all[i], all[j] = all[j], all[i] })
 		of, total, most = append(of, all), total+len(all), max(most, len(all))
 	}
 	var turns []crashPoint
@@ -235,28 +235,28 @@ func (w *crashTest) findCrashPoints(ctx context.Context) ([]crashPoint, error) {
 			}
 		}
 	}
-	w.page.Logf("%d operations have %d crash points", len(of), total)
+	t.page.Logf("%d operations have %d crash points", len(of), total)
 	return turns, nil
 }
 
 // waitIdle waits until the server has stopped making traced system calls.
-func (w *crashTest) waitIdle(ctx context.Context) error {
-	return w.srv.waitUntil(ctx, "quiet", idleTimeout, func() bool {
-		_, since := w.tracer.Count()
+func (t *crashTest) waitIdle(ctx context.Context) error {
+	return t.srv.waitUntil(ctx, "quiet", idleTimeout, func() bool {
+		_, since := t.tracer.Progress()
 		return since > idleThreshold
 	})
 }
 
 // testCrashPoints tests each crash point in turn. With --short it stops after
 // shortCrashTestDuration.
-func (w *crashTest) testCrashPoints(ctx context.Context, points []crashPoint) error {
+func (t *crashTest) testCrashPoints(ctx context.Context, points []crashPoint) error {
 	begin, tried := time.Now(), map[string]int{}
 	outcomes := map[string]int{}
 	for _, p := range points {
-		if w.short && time.Since(begin) > shortCrashTestDuration {
+		if t.short && time.Since(begin) > shortCrashTestDuration {
 			break
 		}
-		became, where, err := w.crashAt(ctx, p)
+		became, where, err := t.crashAt(ctx, p)
 		if err != nil {
 			if where == "" {
 				where = "the operation finished before this step"
@@ -265,86 +265,86 @@ func (w *crashTest) testCrashPoints(ctx context.Context, points []crashPoint) er
 		}
 		tried[p.operation.name]++
 		outcomes[became]++
-		w.page.RecordFault("power cut in " + p.operation.name)
+		t.page.RecordFault("power cut in " + p.operation.name)
 	}
 	n := 0
 	for _, of := range tried {
 		n += of
 	}
-	w.page.RecordCheck("tested %d of %d crash points: %d not applied, %d fully applied, %d acknowledged; %s per point",
+	t.page.RecordCheck("tested %d of %d crash points: %d not applied, %d fully applied, %d acknowledged; %s per point",
 		n, len(points), outcomes["old"], outcomes["new"], outcomes["acknowledged"], (time.Since(begin) / time.Duration(max(n, 1))).Round(time.Millisecond))
 	return nil
 }
 
 // crashAt runs an operation, kills the server before the given step, cuts the power of all drives,
 // and checks the state after a restart.
-func (w *crashTest) crashAt(ctx context.Context, p crashPoint) (outcome, step string, err error) {
-	d, err := p.operation.prepare(ctx, w)
+func (t *crashTest) crashAt(ctx context.Context, p crashPoint) (outcome, step string, err error) {
+	d, err := p.operation.prepare(ctx, t)
 	if err != nil {
 		return "", "", fmt.Errorf("prepare: %w", err)
 	}
-	if err := w.waitIdle(ctx); err != nil {
+	if err := t.waitIdle(ctx); err != nil {
 		return "", "", err
 	}
-	w.tracer.Arm(p.step)
+	t.tracer.Arm(p.step)
 	err = d.do(ctx)
 	if err == nil {
-		w.stats.Writes++
-		err = w.waitIdle(ctx)
+		t.stats.Writes++
+		err = t.waitIdle(ctx)
 	} else {
-		w.stats.Unknown++
+		t.stats.Unknown++
 	}
-	step = w.tracer.KilledAt()
+	step = t.tracer.KilledAt()
 	if err != nil && step == "" {
 		return "", "", err // the operation failed without an injected fault
 	}
 	acknowledged := d.acknowledged
-	if err := w.powerCycle(ctx); err != nil {
+	if err := t.powerCycle(ctx); err != nil {
 		return "", step, err
 	}
-	outcome, err = w.checkAtomicity(ctx, d, acknowledged)
+	outcome, err = t.checkAtomicity(ctx, d, acknowledged)
 	return outcome, step, err
 }
 
 // powerCycle cuts the power and restarts the server. Half of the time it cuts the power again
 // during startup.
-func (w *crashTest) powerCycle(ctx context.Context) error {
-	w.startupCrashStep = 0
-	if w.startupSteps > 0 && w.rand.IntN(2) == 0 {
-		w.startupCrashStep = 1 + w.rand.IntN(w.startupSteps)
+func (t *crashTest) powerCycle(ctx context.Context) error {
+	t.startupCrashStep = 0
+	if t.startupSteps > 0 && t.rand.IntN(2) == 0 {
+		t.startupCrashStep = 1 + t.rand.IntN(t.startupSteps)
 	}
 	for {
-		if err := w.powerOff(); err != nil {
+		if err := t.powerOff(); err != nil {
 			return err
 		}
-		err := w.srv.start(ctx)
+		err := t.srv.start(ctx)
 		if err == nil {
-			w.startupSteps, _ = w.tracer.Count()
-			w.tracer.Arm(0)
+			t.startupSteps, _ = t.tracer.Progress()
+			t.tracer.Arm(0)
 			return nil
 		}
-		if at := w.tracer.KilledAt(); at == "" {
-			return fmt.Errorf("restart after a power cut (startup crash step %d): %w", w.startupCrashStep, err)
+		if at := t.tracer.KilledAt(); at == "" {
+			return fmt.Errorf("restart after a power cut (startup crash step %d): %w", t.startupCrashStep, err)
 		}
-		w.page.RecordFault("power cut during startup")
-		w.startupCrashStep = 0
+		t.page.RecordFault("power cut during startup")
+		t.startupCrashStep = 0
 	}
 }
 
 // cutPower simulates a power failure on all drives. Half of the time, all unsynced data is lost.
 // Otherwise, randomly chosen drives keep their unsynced data, because a real disk may persist data
 // before it is synced.
-func (w *crashTest) cutPower() error {
-	lucky := w.rand.IntN(2) == 0
-	errs := make([]error, len(w.disks))
-	for i, d := range w.disks {
-		if lucky && w.rand.IntN(2) == 0 {
+func (t *crashTest) cutPower() error {
+	lucky := t.rand.IntN(2) == 0
+	errs := make([]error, len(t.disks))
+	for i, d := range t.disks {
+		if lucky && t.rand.IntN(2) == 0 {
 			errs[i] = d.Flush()
 		}
 		errs[i] = errors.Join(errs[i], d.CutPower())
 	}
 	var wg sync.WaitGroup
-	for i, d := range w.disks {
+	for i, d := range t.disks {
 		wg.Go(func() { errs[i] = errors.Join(errs[i], d.Remount()) })
 	}
 	wg.Wait()
@@ -355,50 +355,50 @@ func (w *crashTest) cutPower() error {
 // operation was acknowledged, it must have been fully applied. Otherwise it must have been applied
 // either fully or not at all. An operation that was not applied is retried, as a client would do,
 // and the retry must succeed.
-func (w *crashTest) checkAtomicity(ctx context.Context, op *keyOperation, acknowledged bool) (outcome string, err error) {
-	got, err := w.readVersions(ctx, op)
+func (t *crashTest) checkAtomicity(ctx context.Context, op *keyOperation, acknowledged bool) (outcome string, err error) {
+	got, err := t.readVersions(ctx, op)
 	if err != nil {
 		return "", err
 	}
-	w.completed = append(w.completed, op)
+	t.completed = append(t.completed, op)
 	switch {
 	case slices.Equal(got, op.after) && acknowledged:
 		return "acknowledged", nil
 	case slices.Equal(got, op.after):
 		return "new", nil
 	case acknowledged || !slices.Equal(got, op.before):
-		w.stats.Violations++
+		t.stats.Violations++
 		return "", fmt.Errorf("data lost or corrupt: %s/%s has versions %v; want %v (before) or %v (after), acknowledged: %v", op.bucket, op.key, got, op.before, op.after, acknowledged)
 	}
 	if err := op.do(ctx); err != nil {
 		return "", fmt.Errorf("retry of the interrupted operation failed: %w", err)
 	}
-	w.stats.Writes++
-	if got, err = w.readVersions(ctx, op); err == nil && !slices.Equal(got, op.after) {
-		w.stats.Violations++
+	t.stats.Writes++
+	if got, err = t.readVersions(ctx, op); err == nil && !slices.Equal(got, op.after) {
+		t.stats.Violations++
 		err = fmt.Errorf("data lost or corrupt after retry: %s/%s has versions %v, want %v", op.bucket, op.key, got, op.after)
 	}
 	return "old", err
 }
 
 // runFinalChecks verifies all keys again, stops the server, and checks the contents of the drives.
-func (w *crashTest) runFinalChecks(ctx context.Context) error {
-	for _, d := range w.completed {
-		got, err := w.readVersions(ctx, d)
+func (t *crashTest) runFinalChecks(ctx context.Context) error {
+	for _, d := range t.completed {
+		got, err := t.readVersions(ctx, d)
 		if err != nil {
 			return err
 		}
 		if !slices.Equal(got, d.after) {
-			w.stats.Violations++
+			t.stats.Violations++
 			return fmt.Errorf("data lost or corrupt in the final check: %s/%s has versions %v, want %v", d.bucket, d.key, got, d.after)
 		}
 	}
-	if err := w.srv.waitFullRedundancy(ctx); err != nil {
+	if err := t.srv.waitFullRedundancy(ctx); err != nil {
 		return err
 	}
-	w.srv.setCondition(load.Absent)
-	if err := w.srv.stop(); err != nil {
+	t.srv.setCondition(load.Absent)
+	if err := t.srv.stop(); err != nil {
 		return err
 	}
-	return w.checkDrives(ctx)
+	return t.checkDrives(ctx)
 }

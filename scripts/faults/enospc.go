@@ -70,41 +70,41 @@ type failurePoint struct {
 	n        int
 }
 
-func (w *crashTest) activities() (activities []activity) {
+func (t *crashTest) activities() (activities []activity) {
 	for _, o := range crashOperations {
 		activities = append(activities, activity{name: o.name, serves: true, run: func(ctx context.Context, f steps.Failure) (*keyOperation, error) {
-			d, err := o.prepare(ctx, w)
+			d, err := o.prepare(ctx, t)
 			if err != nil {
 				return nil, fmt.Errorf("prepare: %w", err)
 			}
-			if err := w.waitIdle(ctx); err != nil {
+			if err := t.waitIdle(ctx); err != nil {
 				return nil, err
 			}
-			w.tracer.Fail(f)
+			t.tracer.ScheduleFailure(f)
 			if err := d.do(ctx); err != nil && f.Kind == "" {
 				return nil, err
 			}
-			return d, w.waitIdle(ctx)
+			return d, t.waitIdle(ctx)
 		}})
 	}
-	if w.short && w.only == "" { // shutdown and startup have too many kinds of steps to sample
-		w.rand.Shuffle(len(activities), func(i, j int) { activities[i], activities[j] = activities[j], activities[i] })
+	if t.short && t.only == "" { // shutdown and startup have too many kinds of steps to sample
+		t.rand.Shuffle(len(activities), func(i, j int) { activities[i], activities[j] = activities[j], activities[i] })
 		return activities[:shortENOSPCOperations]
 	}
 	activities = append(activities,
-		activity{name: "stop", run: w.failDuringShutdown},
+		activity{name: "stop", run: t.failDuringShutdown},
 		activity{name: "start", run: func(ctx context.Context, f steps.Failure) (*keyOperation, error) {
-			return w.failDuringStartup(ctx, f, w.srv.stop)
+			return t.failDuringStartup(ctx, f, t.srv.stop)
 		}},
 		activity{name: "start after a power cut", run: func(ctx context.Context, f steps.Failure) (*keyOperation, error) {
-			return w.failDuringStartup(ctx, f, w.powerOff)
+			return t.failDuringStartup(ctx, f, t.powerOff)
 		}})
-	return slices.DeleteFunc(activities, func(a activity) bool { return !w.isSelected(a.name) })
+	return slices.DeleteFunc(activities, func(a activity) bool { return !t.isSelected(a.name) })
 }
 
 // writeTestObject writes an object and returns the acknowledged operation.
-func (w *crashTest) writeTestObject(ctx context.Context) (*keyOperation, error) {
-	d, err := w.preparePut(ctx, plainBucket, nil, mediumBody)
+func (t *crashTest) writeTestObject(ctx context.Context) (*keyOperation, error) {
+	d, err := t.preparePut(ctx, plainBucket, nil, mediumBody)
 	if err != nil {
 		return nil, err
 	}
@@ -113,37 +113,37 @@ func (w *crashTest) writeTestObject(ctx context.Context) (*keyOperation, error) 
 
 // failDuringShutdown injects the failure while the server shuts down, and leaves the server
 // stopped. The server may report the error, but must not crash.
-func (w *crashTest) failDuringShutdown(ctx context.Context, failure steps.Failure) (*keyOperation, error) {
-	d, err := w.writeTestObject(ctx)
+func (t *crashTest) failDuringShutdown(ctx context.Context, failure steps.Failure) (*keyOperation, error) {
+	d, err := t.writeTestObject(ctx)
 	if err != nil {
 		return nil, err
 	}
-	w.tracer.Fail(failure)
-	if err := w.srv.stop(); err != nil && (failure.Kind == "" || w.srv.cmd.ProcessState.ExitCode() != 1) {
+	t.tracer.ScheduleFailure(failure)
+	if err := t.srv.stop(); err != nil && (failure.Kind == "" || t.srv.cmd.ProcessState.ExitCode() != 1) {
 		return nil, err
 	}
 	return d, nil
 }
 
-func (w *crashTest) failDuringStartup(ctx context.Context, failure steps.Failure, stop func() error) (*keyOperation, error) {
-	d, err := w.writeTestObject(ctx)
+func (t *crashTest) failDuringStartup(ctx context.Context, failure steps.Failure, stop func() error) (*keyOperation, error) {
+	d, err := t.writeTestObject(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if err := stop(); err != nil {
 		return nil, err
 	}
-	w.startFailure = failure
-	defer func() { w.startFailure = steps.Failure{} }()
-	if err := w.srv.start(ctx); err != nil {
+	t.startFailure = failure
+	defer func() { t.startFailure = steps.Failure{} }()
+	if err := t.srv.start(ctx); err != nil {
 		return nil, err
 	}
-	return d, w.waitIdle(ctx)
+	return d, t.waitIdle(ctx)
 }
 
-func (w *crashTest) powerOff() error {
-	w.srv.kill()
-	return w.cutPower()
+func (t *crashTest) powerOff() error {
+	t.srv.kill()
+	return t.cutPower()
 }
 
 // isRunning reports whether the server process has not yet exited.
@@ -159,17 +159,17 @@ func (s *server) isRunning() bool {
 // findFailurePoints performs each activity once and returns the steps at which an error can be
 // injected. The first step is a write to the Raft log. The rest are in random order, except that
 // every kind of step appears once before any kind is repeated.
-func (w *crashTest) findFailurePoints(ctx context.Context) ([]failurePoint, error) {
+func (t *crashTest) findFailurePoints(ctx context.Context) ([]failurePoint, error) {
 	byKind := map[string][]failurePoint{}
-	activities := w.activities()
+	activities := t.activities()
 	for _, a := range activities {
 		d, err := a.run(ctx, steps.Failure{})
-		kinds := w.tracer.Kinds()
-		if err == nil && !w.srv.isRunning() {
-			err = w.srv.start(ctx)
+		kinds := t.tracer.Kinds()
+		if err == nil && !t.srv.isRunning() {
+			err = t.srv.start(ctx)
 		}
 		if err == nil {
-			_, err = w.checkAtomicity(ctx, d, true)
+			_, err = t.checkAtomicity(ctx, d, true)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", a.name, err)
@@ -184,12 +184,12 @@ func (w *crashTest) findFailurePoints(ctx context.Context) ([]failurePoint, erro
 		}
 	}
 	kinds := slices.Sorted(maps.Keys(byKind))
-	w.rand.Shuffle(len(kinds), func(i, j int) { kinds[i], kinds[j] = kinds[j], kinds[i] })
+	t.rand.Shuffle(len(kinds), func(i, j int) { kinds[i], kinds[j] = kinds[j], kinds[i] })
 	var points []failurePoint
 	for len(byKind) > 0 {
 		for _, kind := range kinds {
 			if left := byKind[kind]; len(left) > 0 {
-				i := w.rand.IntN(len(left))
+				i := t.rand.IntN(len(left))
 				points, byKind[kind] = append(points, left[i]), slices.Concat(left[:i], left[i+1:])
 			} else {
 				delete(byKind, kind)
@@ -199,51 +199,51 @@ func (w *crashTest) findFailurePoints(ctx context.Context) ([]failurePoint, erro
 	if i := slices.IndexFunc(points, func(p failurePoint) bool { return p.activity.serves && p.kind == raftWrite && p.n == 1 }); i > 0 {
 		points[0], points[i] = points[i], points[0]
 	}
-	w.page.Logf("%d activities have %d steps of %d kinds that can fail", len(activities), len(points), len(kinds))
+	t.page.Logf("%d activities have %d steps of %d kinds that can fail", len(activities), len(points), len(kinds))
 	return points, nil
 }
 
 // testFailurePoints injects an error at each failure point in turn. With --short it stops at the
 // deadline.
-func (w *crashTest) failSteps(ctx context.Context, deadline time.Time) error {
-	points, err := w.findFailurePoints(ctx)
+func (t *crashTest) testFailurePoints(ctx context.Context, deadline time.Time) error {
+	points, err := t.findFailurePoints(ctx)
 	if err != nil {
 		return err
 	}
 	tried, failed := 0, 0
 	for _, p := range points {
-		if w.short && failed > 0 && time.Now().After(deadline) {
+		if t.short && failed > 0 && time.Now().After(deadline) {
 			break
 		}
-		errno := []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT}[w.rand.IntN(2)]
-		occurred, err := w.failStep(ctx, p, errno)
+		errno := []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT}[t.rand.IntN(2)]
+		occurred, err := t.failStep(ctx, p, errno)
 		if err != nil {
 			return fmt.Errorf("%s: injected %q at step %d of kind %q: %w", p.activity.name, errno, p.n, p.kind, err)
 		}
 		if tried++; occurred {
 			failed++
-			w.page.RecordFault("no space in " + p.activity.name)
+			t.page.RecordFault("no space in " + p.activity.name)
 		}
 	}
 	if failed == 0 && len(points) > 0 {
 		return errors.New("no error was injected at any step")
 	}
-	w.page.RecordCheck("the server recovered from ENOSPC or EDQUOT at %d of %d steps; %d steps were not reached; drives: %d",
-		failed, len(points), tried-failed, len(w.disks))
+	t.page.RecordCheck("the server recovered from ENOSPC or EDQUOT at %d of %d steps; %d steps were not reached; drives: %d",
+		failed, len(points), tried-failed, len(t.disks))
 	return nil
 }
 
 // failStep injects errno at one step and checks that the server becomes writable again without a
 // restart. It then cuts the power and checks that the drives open and still hold all acknowledged
 // data.
-func (w *crashTest) failStep(ctx context.Context, p failurePoint, errno syscall.Errno) (occurred bool, err error) {
+func (t *crashTest) failStep(ctx context.Context, p failurePoint, errno syscall.Errno) (occurred bool, err error) {
 	f := steps.Failure{Kind: p.kind, N: p.n, Errno: errno}
-	b := &writeBurst{core: w.core, prefix: fmt.Sprintf("burst%06d/", len(w.completed)), body: w.randomBody(smallBody)}
+	b := &writeBurst{core: t.core, prefix: fmt.Sprintf("burst%06d/", len(t.completed)), body: t.randomBody(smallBody)}
 	if p.activity.serves {
 		f.Before = func() { b.start(ctx) }
 	}
 	d, err := p.activity.run(ctx, f)
-	occurred = w.tracer.Disarm() != ""
+	occurred = t.tracer.Disarm() != ""
 	b.wg.Wait()
 	switch {
 	case err != nil:
@@ -251,37 +251,37 @@ func (w *crashTest) failStep(ctx context.Context, p failurePoint, errno syscall.
 	case !d.acknowledged && !occurred:
 		return false, errors.New("the operation failed although no error was injected")
 	case !d.acknowledged:
-		w.stats.Unknown++
+		t.stats.Unknown++
 	}
-	if w.srv.isRunning() {
-		if err := w.awaitWritable(ctx, d); err != nil {
+	if t.srv.isRunning() {
+		if err := t.awaitWritable(ctx, d); err != nil {
 			return occurred, fmt.Errorf("without a restart: %w", err)
 		}
 	}
-	if err := w.powerOff(); err != nil {
+	if err := t.powerOff(); err != nil {
 		return occurred, err
 	}
-	if err := w.srv.start(ctx); err != nil {
+	if err := t.srv.start(ctx); err != nil {
 		return occurred, fmt.Errorf("after a restart: %w", err)
 	}
-	if err := w.awaitWritable(ctx, d); err != nil {
+	if err := t.awaitWritable(ctx, d); err != nil {
 		return occurred, fmt.Errorf("after a restart: %w", err)
 	}
-	if _, err := w.checkAtomicity(ctx, d, d.acknowledged); err != nil {
+	if _, err := t.checkAtomicity(ctx, d, d.acknowledged); err != nil {
 		return occurred, err
 	}
 	if err := b.verify(ctx); err != nil {
 		return occurred, err
 	}
-	return occurred, w.checkLog()
+	return occurred, t.checkLog()
 }
 
 // checkLog returns an error if the server has logged corruption that is invisible to clients.
-func (w *crashTest) checkLog() error {
-	log, err := os.ReadFile(filepath.Join(w.srv.dir, "holdfast.log"))
+func (t *crashTest) checkLog() error {
+	log, err := os.ReadFile(filepath.Join(t.srv.dir, "holdfast.log"))
 	for line := range strings.Lines(string(log)) {
 		// A --short run injects no errors into database writes, so this check does not apply.
-		replaced := !w.short && strings.Contains(line, replacedMessage) && !strings.Contains(line, lostTableMessage)
+		replaced := !t.short && strings.Contains(line, replacedMessage) && !strings.Contains(line, lostTableMessage)
 		if replaced || strings.Contains(line, gapMessage) {
 			return fmt.Errorf("the injected error caused corruption: %s", strings.TrimSpace(line))
 		}
@@ -291,17 +291,17 @@ func (w *crashTest) checkLog() error {
 
 // awaitWritable waits until the server is ready, has all drives online, accepts a write, and can
 // read the key that op modified.
-func (w *crashTest) awaitWritable(ctx context.Context, op *keyOperation) error {
-	probe, body := &keyOperation{bucket: plainBucket, key: "probe"}, w.randomBody(mediumBody)
+func (t *crashTest) awaitWritable(ctx context.Context, op *keyOperation) error {
+	probe, body := &keyOperation{bucket: plainBucket, key: "probe"}, t.randomBody(mediumBody)
 	var got []string
 	var last error
-	err := w.srv.waitUntil(ctx, "writable", readyTimeout, func() bool {
-		if w.srv.statusCode("/-/ready") != http.StatusOK {
+	err := t.srv.waitUntil(ctx, "writable", readyTimeout, func() bool {
+		if t.srv.statusCode("/-/ready") != http.StatusOK {
 			last = errors.New("the server is not ready")
-		} else if up := w.srv.metric("holdfast_drive_up"); int(up) != len(w.disks) {
-			last = fmt.Errorf("%g of %d drives are online", up, len(w.disks))
-		} else if last = w.put(ctx, probe, body); last == nil {
-			got, last = w.readVersions(ctx, op)
+		} else if up := t.srv.metric("holdfast_drive_up"); int(up) != len(t.disks) {
+			last = fmt.Errorf("%g of %d drives are online", up, len(t.disks))
+		} else if last = t.put(ctx, probe, body); last == nil {
+			got, last = t.readVersions(ctx, op)
 		}
 		return last == nil
 	})
@@ -309,7 +309,7 @@ func (w *crashTest) awaitWritable(ctx context.Context, op *keyOperation) error {
 		return errors.Join(err, last)
 	}
 	if op.acknowledged && !slices.Equal(got, op.after) {
-		w.stats.Violations++
+		t.stats.Violations++
 		return fmt.Errorf("data lost or corrupt: %s/%s has versions %v, want %v", op.bucket, op.key, got, op.after)
 	}
 	return nil

@@ -257,7 +257,7 @@ func (f *fleet) redundancyProblem() string {
 
 // describeProblems returns the repair backlog and the problems listed in the node's status.
 func (m *member) describeProblems() string {
-	body, err := callAdminAPI(context.Background(), m.front.HTTP(), rootCredentials(), http.MethodGet, m.address(), "status")
+	body, err := callAdminAPI(context.Background(), m.front.HTTPClient(), rootCredentials(), http.MethodGet, m.address(), "status")
 	var s operations.Status
 	if err == nil {
 		err = json.Unmarshal(body, &s)

@@ -124,7 +124,7 @@ func (t *integrityTest) execute(ctx context.Context, dir string) (err error) {
 	if err == nil {
 		_, err = t.verify(ctx, true)
 	}
-	return errors.Join(err, t.compareShards(ctx)) // the drive contents may explain a failure
+	return errors.Join(err, t.stopAndCheckShards(ctx)) // the drive contents may explain a failure
 }
 
 // verify reads objects in full and checks their contents. It aborts if a node crashes, because read
@@ -213,7 +213,7 @@ func (t *integrityTest) runFault(ctx context.Context, fault burstFault, betweenB
 
 // stopAndCheckShards reports the client statistics, stops the nodes, and cross-checks all shards on
 // their drives.
-func (t *integrityTest) compareShards(ctx context.Context) error {
+func (t *integrityTest) stopAndCheckShards(ctx context.Context) error {
 	objects, bytes := t.burst.VerifiedTotals()
 	t.page.RecordCheck("verified %d complete objects (%.1f MB), each through a different node from the one that stored it", objects, float64(bytes)/1e6)
 	operations, err := t.burst.OperationSummary()

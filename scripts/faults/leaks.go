@@ -132,7 +132,7 @@ func (s *scenarioRunner) checkLeaks(ctx context.Context) error {
 	return s.fleet.forEachNode(func(m *member) error {
 		measure := func() (resourceUsage, error) {
 			for _, f := range s.fleet.fronts.All() {
-				f.HTTP().CloseIdleConnections()
+				f.HTTPClient().CloseIdleConnections()
 			}
 			_, body := m.fetch("/-/metrics")
 			return measureUsage(m.cmd.Process.Pid, body)
@@ -157,7 +157,7 @@ func (s *scenarioRunner) checkLeaks(ctx context.Context) error {
 func (t *serverTest) checkLeaks(ctx context.Context) error {
 	measure := func() (resourceUsage, error) {
 		for _, f := range t.srv.fronts.All() {
-			f.HTTP().CloseIdleConnections()
+			f.HTTPClient().CloseIdleConnections()
 		}
 		_, body := t.srv.fetch("/-/metrics")
 		return measureUsage(t.srv.cmd.Process.Pid, body)

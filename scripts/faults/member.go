@@ -145,7 +145,7 @@ const fetchTimeout = 30 * time.Second
 // fetch sends a GET request for a non-S3 path and returns the status code and body. The code is 0
 // if the request failed.
 func (m *member) fetch(path string) (int, []byte) {
-	c := m.front.HTTP()
+	c := m.front.HTTPClient()
 	c.Timeout = fetchTimeout
 	req, err := http.NewRequest(http.MethodGet, "https://"+m.address()+path, http.NoBody)
 	if err != nil {

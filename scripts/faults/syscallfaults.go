@@ -163,7 +163,7 @@ func (m *member) scrub(ctx context.Context) error {
 		return sumMetric(body, "holdfast_scrubs_total")
 	}
 	before := scrubs()
-	if _, err := callAdminAPI(ctx, m.front.HTTP(), rootCredentials(), http.MethodPost, m.address(), "scrub"); err != nil {
+	if _, err := callAdminAPI(ctx, m.front.HTTPClient(), rootCredentials(), http.MethodPost, m.address(), "scrub"); err != nil {
 		return err
 	}
 	return m.waitUntil(ctx, "scrubbed", limit.Relaxed(healTimeout), func() bool { return scrubs() > before })

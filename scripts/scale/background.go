@@ -28,7 +28,7 @@ const (
 
 // measureLifecycle measures the CPU cost of a lifecycle scan. It uses a rule that does not expire
 // any object.
-func (m *measurement) measureLifecycle(ctx context.Context) error {
+func (m *benchmark) measureLifecycle(ctx context.Context) error {
 	m.Stop()
 	m.Env = []string{lifecycleIntervalEnv}
 	defer func() { m.Env = nil }()
@@ -68,7 +68,7 @@ func (m *measurement) measureLifecycle(ctx context.Context) error {
 }
 
 // readMetric returns the value of the named server metric. The metric must have no labels.
-func (m *measurement) readMetric(ctx context.Context, name string) (float64, error) {
+func (m *benchmark) readMetric(ctx context.Context, name string) (float64, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, m.Client.EndpointURL().String()+"/-/metrics", nil)
 	if err != nil {
 		return 0, err
@@ -88,7 +88,7 @@ func (m *measurement) readMetric(ctx context.Context, name string) (float64, err
 }
 
 // measureBucketDeletion measures how long a client takes to delete all objects and then the bucket.
-func (m *measurement) measureBucketDeletion(ctx context.Context) error {
+func (m *benchmark) measureBucketDeletion(ctx context.Context) error {
 	began, cpu := time.Now(), m.CPU()
 	err := forEachParallel(ctx, deleteConcurrency, folders, func(n int) error { return m.deleteFolder(ctx, folderPrefix(n)) })
 	if err == nil {
@@ -113,7 +113,7 @@ func (m *measurement) measureBucketDeletion(ctx context.Context) error {
 
 // deleteFolder deletes all object versions under prefix. The bucket may be versioned, because the
 // replication step enables versioning.
-func (m *measurement) deleteFolder(ctx context.Context, prefix string) error {
+func (m *benchmark) deleteFolder(ctx context.Context, prefix string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var pending []minio.ObjectInfo
@@ -132,7 +132,7 @@ func (m *measurement) deleteFolder(ctx context.Context, prefix string) error {
 }
 
 // deleteObjects deletes objects with a single request.
-func (m *measurement) deleteObjects(ctx context.Context, objects []minio.ObjectInfo) error {
+func (m *benchmark) deleteObjects(ctx context.Context, objects []minio.ObjectInfo) error {
 	all := make(chan minio.ObjectInfo, len(objects))
 	for _, o := range objects {
 		all <- minio.ObjectInfo{Key: o.Key, VersionID: o.VersionID}

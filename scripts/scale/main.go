@@ -75,9 +75,9 @@ func run(ctx context.Context, f *filler, objectCounts []int, skip []string, meas
 		if err != nil {
 			return err
 		}
-		m := newMeasurement(f, objects)
+		m := newBenchmark(f, objects)
 		if measureDeletion && i == len(objectCounts)-1 {
-			todo = append(todo, step{"empty", (*measurement).measureBucketDeletion})
+			todo = append(todo, step{"empty", (*benchmark).measureBucketDeletion})
 		}
 		err = m.runSteps(ctx, todo)
 		t.addColumn(objects, filled, m.results)

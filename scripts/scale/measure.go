@@ -33,14 +33,14 @@ const (
 // it ends.
 type step struct {
 	name string
-	do   func(m *measurement, ctx context.Context) error
+	do   func(m *benchmark, ctx context.Context) error
 }
 
 func steps() []step {
 	return []step{
-		{"get", (*measurement).measureGet}, {"stat", (*measurement).measureStat}, {"put", (*measurement).measurePut}, {"list", (*measurement).measureList},
-		{"delete", (*measurement).measureDelete}, {"start", (*measurement).measureRestart}, {"crash", (*measurement).measureCrashRecovery}, {"repair", (*measurement).measureRepair},
-		{"walk", (*measurement).measureLifecycle}, {"import", (*measurement).measureImport}, {"replicate", (*measurement).measureReplication}, {"room", (*measurement).measureSpace},
+		{"get", (*benchmark).measureGet}, {"stat", (*benchmark).measureStat}, {"put", (*benchmark).measurePut}, {"list", (*benchmark).measureList},
+		{"delete", (*benchmark).measureDelete}, {"start", (*benchmark).measureRestart}, {"crash", (*benchmark).measureCrashRecovery}, {"repair", (*benchmark).measureRepair},
+		{"walk", (*benchmark).measureLifecycle}, {"import", (*benchmark).measureImport}, {"replicate", (*benchmark).measureReplication}, {"room", (*benchmark).measureSpace},
 	}
 }
 
@@ -57,18 +57,18 @@ type result struct {
 	value      float64
 }
 
-type measurement struct {
+type benchmark struct {
 	*solo.Server
 	filler  *filler
 	objects int
 	results []result
 }
 
-func newMeasurement(f *filler, objects int) *measurement {
-	return &measurement{Server: &solo.Server{Binary: f.binary, Dir: f.dir}, filler: f, objects: objects}
+func newBenchmark(f *filler, objects int) *benchmark {
+	return &benchmark{Server: &solo.Server{Binary: f.binary, Dir: f.dir}, filler: f, objects: objects}
 }
 
-func (m *measurement) runSteps(ctx context.Context, steps []step) error {
+func (m *benchmark) runSteps(ctx context.Context, steps []step) error {
 	if _, err := m.Start(ctx); err != nil {
 		return err
 	}
@@ -85,13 +85,13 @@ func (m *measurement) runSteps(ctx context.Context, steps []step) error {
 	return nil
 }
 
-func (m *measurement) recordResult(name, unit string, value float64) {
+func (m *benchmark) recordResult(name, unit string, value float64) {
 	m.results = append(m.results, result{name, unit, value})
 }
 
 // waitIdle waits until the server has finished any background work caused by its startup or by the
 // previous step.
-func (m *measurement) waitIdle(ctx context.Context) error {
+func (m *benchmark) waitIdle(ctx context.Context) error {
 	const pollInterval, idle, timeout = 2 * time.Second, 200 * time.Millisecond, 10 * time.Minute
 	for end := time.Now().Add(timeout); time.Now().Before(end); {
 		before := m.CPU()
@@ -109,7 +109,7 @@ func (m *measurement) waitIdle(ctx context.Context) error {
 
 // measureOperation calls op repeatedly, and records the server's CPU time per call and the median
 // latency.
-func (m *measurement) measureOperation(ctx context.Context, name string, clients, operations int, op func(n int) error) error {
+func (m *benchmark) measureOperation(ctx context.Context, name string, clients, operations int, op func(n int) error) error {
 	var mu sync.Mutex
 	var took []time.Duration
 	before := m.CPU()
@@ -157,9 +157,9 @@ func forEachParallel(ctx context.Context, workers, n int, fn func(n int) error) 
 }
 
 // randomObject returns the number of a random existing object.
-func (m *measurement) randomObject() int { return rand.IntN(m.objects) }
+func (m *benchmark) randomObject() int { return rand.IntN(m.objects) }
 
-func (m *measurement) measureGet(ctx context.Context) error {
+func (m *benchmark) measureGet(ctx context.Context) error {
 	return m.measureOperation(ctx, "Get", clients, smallOpCount, func(int) error {
 		n := m.randomObject()
 		body, _, _, err := m.Client.GetObject(ctx, bucket, objectKey(n), minio.GetObjectOptions{})
@@ -181,14 +181,14 @@ func (m *measurement) measureGet(ctx context.Context) error {
 	})
 }
 
-func (m *measurement) measureStat(ctx context.Context) error {
+func (m *benchmark) measureStat(ctx context.Context) error {
 	return m.measureOperation(ctx, "Stat", clients, smallOpCount, func(int) error {
 		_, err := m.Client.StatObject(ctx, bucket, objectKey(m.randomObject()), minio.StatObjectOptions{})
 		return err
 	})
 }
 
-func (m *measurement) put(ctx context.Context, key string) error {
+func (m *benchmark) put(ctx context.Context, key string) error {
 	body := strings.Repeat("x", m.filler.size)
 	_, err := m.Client.Client.PutObject(ctx, bucket, key, strings.NewReader(body), int64(len(body)), minio.PutObjectOptions{DisableContentSha256: true})
 	return err
@@ -198,11 +198,11 @@ func (m *measurement) put(ctx context.Context, key string) error {
 // n.
 func extraKey(n int) string { return objectKey(n) + "+" }
 
-func (m *measurement) measurePut(ctx context.Context) error {
+func (m *benchmark) measurePut(ctx context.Context) error {
 	return m.measureOperation(ctx, "Put", clients, smallOpCount, func(n int) error { return m.put(ctx, extraKey(n)) })
 }
 
-func (m *measurement) measureDelete(ctx context.Context) error {
+func (m *benchmark) measureDelete(ctx context.Context) error {
 	return m.measureOperation(ctx, fmt.Sprintf("DeleteObjects, %d keys", deleteBatchSize), 1, smallOpCount/deleteBatchSize, func(part int) error {
 		objects := make([]minio.ObjectInfo, deleteBatchSize)
 		for n := range objects {
@@ -212,7 +212,7 @@ func (m *measurement) measureDelete(ctx context.Context) error {
 	})
 }
 
-func (m *measurement) measureList(ctx context.Context) error {
+func (m *benchmark) measureList(ctx context.Context) error {
 	const page = 1000
 	list := func(prefix, delimiter string, after func() string, least int) func(int) error {
 		return func(int) error {
@@ -254,7 +254,7 @@ func (m *measurement) measureList(ctx context.Context) error {
 	return nil
 }
 
-func (m *measurement) measureRestart(ctx context.Context) error {
+func (m *benchmark) measureRestart(ctx context.Context) error {
 	m.Stop()
 	err := m.measureStartup(ctx, "start after a clean stop")
 	// Measure memory immediately after startup. Later, uncollected garbage would hide the effect of
@@ -263,7 +263,7 @@ func (m *measurement) measureRestart(ctx context.Context) error {
 	return err
 }
 
-func (m *measurement) measureCrashRecovery(ctx context.Context) error {
+func (m *benchmark) measureCrashRecovery(ctx context.Context) error {
 	if err := forEachParallel(ctx, clients, smallOpCount, func(n int) error { return m.put(ctx, extraKey(n)) }); err != nil {
 		return err
 	}
@@ -271,7 +271,7 @@ func (m *measurement) measureCrashRecovery(ctx context.Context) error {
 	return m.measureStartup(ctx, "start after a crash")
 }
 
-func (m *measurement) measureStartup(ctx context.Context, name string) error {
+func (m *benchmark) measureStartup(ctx context.Context, name string) error {
 	took, err := m.Start(ctx)
 	if err != nil {
 		return err
@@ -283,7 +283,7 @@ func (m *measurement) measureStartup(ctx context.Context, name string) error {
 }
 
 // measureRepair deletes a drive and measures the time until full redundancy is restored.
-func (m *measurement) measureRepair(ctx context.Context) error {
+func (m *benchmark) measureRepair(ctx context.Context) error {
 	m.Stop()
 	if err := os.RemoveAll(filepath.Join(m.filler.dataDir(), "drive3")); err != nil {
 		return err
@@ -313,7 +313,7 @@ func (m *measurement) measureRepair(ctx context.Context) error {
 }
 
 // measureSpace records the server's disk usage per object and its memory usage.
-func (m *measurement) measureSpace(context.Context) error {
+func (m *benchmark) measureSpace(context.Context) error {
 	var bytes int64
 	err := filepath.WalkDir(m.filler.dataDir(), func(_ string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {

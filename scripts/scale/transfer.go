@@ -23,7 +23,7 @@ const (
 
 // measureImport measures the cost of importing the bucket into a second server. It stops after
 // copySampleSize objects.
-func (m *measurement) measureImport(ctx context.Context) error {
+func (m *benchmark) measureImport(ctx context.Context) error {
 	return m.withSecondServer(ctx, func(other *solo.Server) error {
 		root := filepath.Join(other.Dir, "root.env")
 		if err := os.WriteFile(root, []byte("AWS_ACCESS_KEY_ID="+solo.User+"\nAWS_SECRET_ACCESS_KEY="+solo.Password+"\n"), 0o600); err != nil {
@@ -40,7 +40,7 @@ func (m *measurement) measureImport(ctx context.Context) error {
 }
 
 // measureReplication measures the replication of existing objects to a second server.
-func (m *measurement) measureReplication(ctx context.Context) error {
+func (m *benchmark) measureReplication(ctx context.Context) error {
 	err := m.withSecondServer(ctx, func(other *solo.Server) error {
 		if err := errors.Join(other.Client.MakeBucket(ctx, bucket, minio.MakeBucketOptions{}), other.Client.EnableVersioning(ctx, bucket)); err != nil {
 			return err
@@ -84,7 +84,7 @@ func (m *measurement) measureReplication(ctx context.Context) error {
 
 // withSecondServer starts a temporary second server, calls fn, and then stops the server and
 // deletes its data.
-func (m *measurement) withSecondServer(ctx context.Context, fn func(other *solo.Server) error) error {
+func (m *benchmark) withSecondServer(ctx context.Context, fn func(other *solo.Server) error) error {
 	other := &solo.Server{Binary: m.Binary, Dir: filepath.Join(m.Dir, "other")}
 	if err := os.MkdirAll(other.Dir, 0o700); err != nil {
 		return err
@@ -99,7 +99,7 @@ func (m *measurement) withSecondServer(ctx context.Context, fn func(other *solo.
 
 // measureCopyProgress waits until the second server has copySampleSize objects, and records the
 // rate and CPU cost.
-func (m *measurement) measureCopyProgress(ctx context.Context, other *solo.Server, name string) error {
+func (m *benchmark) measureCopyProgress(ctx context.Context, other *solo.Server, name string) error {
 	began, cpu, want := time.Now(), m.CPU(), min(copySampleSize, m.objects)
 	for have := 0; have < want; {
 		select {

@@ -47,7 +47,7 @@ func fill(ctx context.Context, c *set.Client, s *set.Set) error {
 	f.recordExport()
 	f.recordAuditSearches()
 	if f.err == nil {
-		s.Level, f.err = c.Level(ctx)
+		s.Level, f.err = c.ProtocolLevel(ctx)
 	}
 	return f.err
 }

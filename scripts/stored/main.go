@@ -105,7 +105,7 @@ func makeSet(ctx context.Context, binary, path, release string, spec setSpec) er
 		}
 		s.Nodes = append(s.Nodes, node)
 	}
-	if err := newSecret(ctx, binary, filepath.Join(dir, set.SecretName)); err != nil {
+	if err := createSecretFile(ctx, binary, filepath.Join(dir, set.SecretName)); err != nil {
 		return err
 	}
 	// Start the servers three times, so that start.json contains both a recorded token and a list
@@ -120,7 +120,7 @@ func makeSet(ctx context.Context, binary, path, release string, spec setSpec) er
 	if err := withServers(ctx, binary, dir, s, spec.stopSignal, func(c *set.Client) error { return fill(ctx, c, s) }); err != nil {
 		return err
 	}
-	if err := errors.Join(recordStarts(dir, s), countAuditLines(dir, s)); err != nil {
+	if err := errors.Join(recordStartTokens(dir, s), recordAuditLineCounts(dir, s)); err != nil {
 		return err
 	}
 	if err := s.Save(path, dir); err != nil {

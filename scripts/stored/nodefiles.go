@@ -40,7 +40,7 @@ func awaitStartTokens(ctx context.Context, dir string, s *set.Set) error {
 }
 
 // recordStartTokens copies the start tokens of all drives into the manifest.
-func recordStarts(dir string, s *set.Set) error {
+func recordStartTokens(dir string, s *set.Set) error {
 	s.Starts = map[string]set.Start{}
 	for _, drive := range slices.Concat(s.Nodes...) {
 		start, err := set.ReadStart(filepath.Join(dir, drive))
@@ -57,7 +57,7 @@ func recordStarts(dir string, s *set.Set) error {
 
 // recordAuditLineCounts counts the lines in each node's audit log and stores the counts in the
 // manifest.
-func countAuditLines(dir string, s *set.Set) error {
+func recordAuditLineCounts(dir string, s *set.Set) error {
 	for n := range s.Nodes {
 		files, err := s.AuditFiles(dir, n)
 		if err != nil {

@@ -19,7 +19,7 @@ import (
 // readyTimeout is the maximum time to wait for a server to become ready.
 const readyTimeout = time.Minute
 
-func newSecret(ctx context.Context, binary, path string) error {
+func createSecretFile(ctx context.Context, binary, path string) error {
 	out, err := exec.CommandContext(ctx, binary, "secret", "new", "--file", path).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("secret new: %w: %s", err, out)

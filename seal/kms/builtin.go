@@ -141,7 +141,7 @@ func (b *Builtin) Decrypt(ctx context.Context, keyID string, blob []byte, encCon
 		return k, err
 	}
 	// This node does not know the key version. Another node may have rotated the key, so reload it.
-	if err := b.reloadRateLimited(ctx); err != nil {
+	if err := b.maybeReload(ctx); err != nil {
 		return nil, err
 	}
 	return b.decryptWithCachedKey(keyID, version, wrapped, encContext)
@@ -210,12 +210,12 @@ func (b *Builtin) refreshIfNeeded(ctx context.Context, keyID string) error {
 	if known {
 		return nil
 	}
-	return b.reloadRateLimited(ctx)
+	return b.maybeReload(ctx)
 }
 
 // maybeReload reloads the records from the store, unless the last attempt was less than
 // minReloadInterval ago.
-func (b *Builtin) reloadRateLimited(ctx context.Context) error {
+func (b *Builtin) maybeReload(ctx context.Context) error {
 	now := b.cfg.Now()
 	b.mu.RLock()
 	since := now.Sub(b.lastAttempt)

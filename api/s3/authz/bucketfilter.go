@@ -43,27 +43,27 @@ func (a *Authorizer) NewBucketFilter(req Request, action string) *BucketFilter {
 
 // Includes reports whether ListBuckets should include a bucket. A nil receiver includes every
 // bucket.
-func (r *BucketFilter) Includes(bucket string) bool {
-	return r == nil || policy.IsBucketVisible(&r.request, &r.policies, bucket)
+func (f *BucketFilter) Includes(bucket string) bool {
+	return f == nil || policy.IsBucketVisible(&f.request, &f.policies, bucket)
 }
 
 // ListableFolders returns the prefixes in a bucket that the caller can list, so that the console
 // can offer them as folders. It returns nil if the caller can list the whole bucket.
-func (r *BucketFilter) ListableFolders(bucket string) (folders []string) {
-	if r == nil {
+func (f *BucketFilter) ListableFolders(bucket string) (folders []string) {
+	if f == nil {
 		return nil
 	}
-	q := r.request
+	q := f.request
 	q.Action, q.Resource = policy.ListBucket, policy.Resource{Bucket: bucket, BucketOwner: q.Principal.Account}
 	canList := func(prefix string) bool {
 		q.Keys = map[string][]string{"s3:prefix": {prefix}}
-		maps.Copy(q.Keys, r.request.Keys)
-		return policy.Evaluate(&q, &r.policies).Allowed()
+		maps.Copy(q.Keys, f.request.Keys)
+		return policy.Evaluate(&q, &f.policies).Allowed()
 	}
 	if canList("") {
 		return nil
 	}
-	for _, a := range policy.ListAccess(&r.request, &r.policies, bucket) {
+	for _, a := range policy.ListAccess(&f.request, &f.policies, bucket) {
 		begin, _, _ := strings.Cut(a.Keys, "*")
 		folder := begin[:strings.LastIndexByte(begin, '/')+1]
 		if folder != "" && !slices.Contains(folders, folder) && canList(folder) {
@@ -74,6 +74,6 @@ func (r *BucketFilter) ListableFolders(bucket string) (folders []string) {
 }
 
 // AllowsAnyBucket reports whether the policies allow the action for at least one bucket name.
-func (r *BucketFilter) AllowsAnyBucket() bool {
-	return policy.IsAllowedOnAnyBucket(&r.request, &r.policies)
+func (f *BucketFilter) AllowsAnyBucket() bool {
+	return policy.IsAllowedOnAnyBucket(&f.request, &f.policies)
 }

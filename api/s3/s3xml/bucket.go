@@ -27,12 +27,12 @@ type ListBuckets struct {
 }
 
 // Encode returns the response as XML.
-func (d *ListBuckets) Encode() *xmlio.Writer {
+func (l *ListBuckets) Encode() *xmlio.Writer {
 	x := xmlio.New(smallSize)
 	x.Root("ListAllMyBucketsResult")
 	x.Open("Buckets")
-	for i := range d.Buckets {
-		b := &d.Buckets[i]
+	for i := range l.Buckets {
+		b := &l.Buckets[i]
 		x.Open("Bucket")
 		x.Elem("Name", b.Name)
 		x.Time("CreationDate", b.Created)
@@ -44,9 +44,9 @@ func (d *ListBuckets) Encode() *xmlio.Writer {
 		x.Close("Bucket")
 	}
 	x.Close("Buckets")
-	writeUser(x, "Owner", d.Owner)
-	x.ElemIfNotEmpty("ContinuationToken", d.NextToken)
-	x.ElemIfNotEmpty("Prefix", d.Prefix)
+	writeUser(x, "Owner", l.Owner)
+	x.ElemIfNotEmpty("ContinuationToken", l.NextToken)
+	x.ElemIfNotEmpty("Prefix", l.Prefix)
 	x.Close("ListAllMyBucketsResult")
 	return x
 }
@@ -57,10 +57,10 @@ type BucketLocation struct {
 }
 
 // Encode returns the response as XML.
-func (d *BucketLocation) Encode() *xmlio.Writer {
+func (l *BucketLocation) Encode() *xmlio.Writer {
 	x := xmlio.New(smallSize)
 	x.Root("LocationConstraint")
-	x.Text(d.Region)
+	x.Text(l.Region)
 	x.Close("LocationConstraint")
 	return x
 }
@@ -71,10 +71,10 @@ type PolicyStatus struct {
 }
 
 // Encode returns the response as XML.
-func (d *PolicyStatus) Encode() *xmlio.Writer {
+func (s *PolicyStatus) Encode() *xmlio.Writer {
 	x := xmlio.New(smallSize)
 	x.Root("PolicyStatus")
-	x.Boolean("IsPublic", d.Public)
+	x.Boolean("IsPublic", s.Public)
 	x.Close("PolicyStatus")
 	return x
 }
@@ -87,11 +87,11 @@ type ResourceTags struct {
 }
 
 // Encode returns the response as XML.
-func (d *ResourceTags) Encode() *xmlio.Writer {
+func (r *ResourceTags) Encode() *xmlio.Writer {
 	x := xmlio.New(smallSize)
 	x.Open("ListTagsForResourceResult" + controlNamespace)
 	x.Open("Tags")
-	for _, t := range d.Tags {
+	for _, t := range r.Tags {
 		t.WriteXML(x)
 	}
 	x.Close("Tags")

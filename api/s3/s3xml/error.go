@@ -11,32 +11,32 @@ type Error struct {
 
 // Encode returns the error as XML. It calls writeDetails to add the elements that are specific to
 // the error.
-func (d *Error) Encode(writeDetails func(*xmlio.Writer)) *xmlio.Writer {
+func (e *Error) Encode(writeDetails func(*xmlio.Writer)) *xmlio.Writer {
 	x := xmlio.New(smallSize)
-	d.open(x)
+	e.open(x)
 	writeDetails(x)
-	x.Elem("Resource", d.Resource)
-	x.Elem("RequestId", d.RequestID)
-	x.Elem("HostId", d.HostID)
+	x.Elem("Resource", e.Resource)
+	x.Elem("RequestId", e.RequestID)
+	x.Elem("HostId", e.HostID)
 	x.Close("Error")
 	return x
 }
 
 // EncodeControl returns the error in the XML format of S3 Control, which has no Resource element.
-func (d *Error) EncodeControl() *xmlio.Writer {
+func (e *Error) EncodeControl() *xmlio.Writer {
 	x := xmlio.New(smallSize)
 	x.Open("ErrorResponse")
-	d.open(x)
+	e.open(x)
 	x.Close("Error")
-	x.Elem("RequestId", d.RequestID)
-	x.Elem("HostId", d.HostID)
+	x.Elem("RequestId", e.RequestID)
+	x.Elem("HostId", e.HostID)
 	x.Close("ErrorResponse")
 	return x
 }
 
-func (d *Error) open(x *xmlio.Writer) {
+func (e *Error) open(x *xmlio.Writer) {
 	x.Open("Error")
-	x.Elem("Code", d.Code)
-	x.Elem("Message", d.Message)
-	x.ElemIfNotEmpty("Region", d.Region)
+	x.Elem("Code", e.Code)
+	x.Elem("Message", e.Message)
+	x.ElemIfNotEmpty("Region", e.Region)
 }

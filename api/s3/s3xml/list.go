@@ -21,14 +21,14 @@ type ListObjects struct {
 }
 
 // Encode returns the response as XML.
-func (d *ListObjects) Encode() *xmlio.Writer {
-	x := d.start()
-	x.Key("Marker", d.Marker, d.EncodeKeys)
-	d.writePaging(x)
-	if n := len(d.Page.Entries); d.Page.More && d.Delimiter != "" && n > 0 {
-		x.Key("NextMarker", d.Page.Entries[n-1].Key, d.EncodeKeys)
+func (o *ListObjects) Encode() *xmlio.Writer {
+	x := o.start()
+	x.Key("Marker", o.Marker, o.EncodeKeys)
+	o.writePaging(x)
+	if n := len(o.Page.Entries); o.Page.More && o.Delimiter != "" && n > 0 {
+		x.Key("NextMarker", o.Page.Entries[n-1].Key, o.EncodeKeys)
 	}
-	d.writeEntries(x)
+	o.writeEntries(x)
 	x.Close("ListBucketResult")
 	return x
 }
@@ -42,18 +42,18 @@ type ListObjectsV2 struct {
 }
 
 // Encode returns the response as XML.
-func (d *ListObjectsV2) Encode() *xmlio.Writer {
-	x := d.start()
+func (v *ListObjectsV2) Encode() *xmlio.Writer {
+	x := v.start()
 	switch {
-	case d.Token != "":
-		x.Elem("ContinuationToken", d.Token)
-	case d.StartAfter != "":
-		x.Key("StartAfter", d.StartAfter, d.EncodeKeys)
+	case v.Token != "":
+		x.Elem("ContinuationToken", v.Token)
+	case v.StartAfter != "":
+		x.Key("StartAfter", v.StartAfter, v.EncodeKeys)
 	}
-	x.Number("KeyCount", int64(len(d.Page.Entries)))
-	d.writePaging(x)
-	x.ElemIfNotEmpty("NextContinuationToken", d.NextToken)
-	d.writeEntries(x)
+	x.Number("KeyCount", int64(len(v.Page.Entries)))
+	v.writePaging(x)
+	x.ElemIfNotEmpty("NextContinuationToken", v.NextToken)
+	v.writeEntries(x)
 	x.Close("ListBucketResult")
 	return x
 }
@@ -126,27 +126,27 @@ type ListVersions struct {
 }
 
 // Encode returns the response as XML.
-func (d *ListVersions) Encode() *xmlio.Writer {
-	x := xmlio.New(listBufferSize(450 * len(d.Page.Entries)))
+func (v *ListVersions) Encode() *xmlio.Writer {
+	x := xmlio.New(listBufferSize(450 * len(v.Page.Entries)))
 	x.Root("ListVersionsResult")
-	x.Elem("Name", d.Bucket)
-	x.Key("Prefix", d.Prefix, d.EncodeKeys)
-	x.Key("KeyMarker", d.KeyMarker, d.EncodeKeys)
-	x.Elem("VersionIdMarker", d.VersionMarker)
-	if n := len(d.Page.Entries); d.Page.More && n > 0 {
-		x.Key("NextKeyMarker", d.Page.Entries[n-1].Key, d.EncodeKeys)
-		x.ElemIfNotEmpty("NextVersionIdMarker", d.Page.NextVersion)
+	x.Elem("Name", v.Bucket)
+	x.Key("Prefix", v.Prefix, v.EncodeKeys)
+	x.Key("KeyMarker", v.KeyMarker, v.EncodeKeys)
+	x.Elem("VersionIdMarker", v.VersionMarker)
+	if n := len(v.Page.Entries); v.Page.More && n > 0 {
+		x.Key("NextKeyMarker", v.Page.Entries[n-1].Key, v.EncodeKeys)
+		x.ElemIfNotEmpty("NextVersionIdMarker", v.Page.NextVersion)
 	}
-	x.Number("MaxKeys", int64(d.MaxKeys))
-	writeDelimiter(x, d.Delimiter, d.EncodeKeys)
-	x.Boolean("IsTruncated", d.Page.More)
-	d.writeEntries(x)
+	x.Number("MaxKeys", int64(v.MaxKeys))
+	writeDelimiter(x, v.Delimiter, v.EncodeKeys)
+	x.Boolean("IsTruncated", v.Page.More)
+	v.writeEntries(x)
 	x.Close("ListVersionsResult")
 	return x
 }
 
-func (d *ListVersions) writeEntries(x *xmlio.Writer) {
-	entries := d.Page.Entries
+func (v *ListVersions) writeEntries(x *xmlio.Writer) {
+	entries := v.Page.Entries
 	for i := range entries {
 		e := &entries[i]
 		if e.CommonPrefix {
@@ -157,7 +157,7 @@ func (d *ListVersions) writeEntries(x *xmlio.Writer) {
 			element = "DeleteMarker"
 		}
 		x.Open(element)
-		x.Key("Key", e.Key, d.EncodeKeys)
+		x.Key("Key", e.Key, v.EncodeKeys)
 		x.Elem("VersionId", e.VersionID)
 		x.Boolean("IsLatest", e.Latest)
 		x.Time("LastModified", e.Modified)
@@ -167,13 +167,13 @@ func (d *ListVersions) writeEntries(x *xmlio.Writer) {
 			x.Number("Size", e.Size)
 			x.Elem("StorageClass", storageClass(e.StorageClass))
 		}
-		writeUser(x, "Owner", d.Owners(e.Owner))
+		writeUser(x, "Owner", v.Owners(e.Owner))
 		x.Close(element)
 	}
 	for i := range entries {
 		if entries[i].CommonPrefix {
 			x.Open("CommonPrefixes")
-			x.Key("Prefix", entries[i].Key, d.EncodeKeys)
+			x.Key("Prefix", entries[i].Key, v.EncodeKeys)
 			x.Close("CommonPrefixes")
 		}
 	}

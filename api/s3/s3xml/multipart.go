@@ -17,12 +17,12 @@ type InitiateUpload struct {
 }
 
 // Encode returns the response as XML.
-func (d *InitiateUpload) Encode() *xmlio.Writer {
+func (u *InitiateUpload) Encode() *xmlio.Writer {
 	x := xmlio.New(smallSize)
 	x.Root("InitiateMultipartUploadResult")
-	x.Elem("Bucket", d.Bucket)
-	x.Elem("Key", d.Key)
-	x.Elem("UploadId", d.UploadID)
+	x.Elem("Bucket", u.Bucket)
+	x.Elem("Key", u.Key)
+	x.Elem("UploadId", u.UploadID)
 	x.Close("InitiateMultipartUploadResult")
 	return x
 }
@@ -35,12 +35,12 @@ type CopyPart struct {
 }
 
 // Encode returns the response as XML.
-func (d *CopyPart) Encode() *xmlio.Writer {
+func (p *CopyPart) Encode() *xmlio.Writer {
 	x := xmlio.New(smallSize)
 	x.Root("CopyPartResult")
-	x.Time("LastModified", d.Modified)
-	x.ETag(d.ETag)
-	writePartChecksum(x, d.Checksum)
+	x.Time("LastModified", p.Modified)
+	x.ETag(p.ETag)
+	writePartChecksum(x, p.Checksum)
 	x.Close("CopyPartResult")
 	return x
 }
@@ -52,14 +52,14 @@ type CompleteUpload struct {
 }
 
 // Encode returns the response as XML.
-func (d *CompleteUpload) Encode() *xmlio.Writer {
+func (u *CompleteUpload) Encode() *xmlio.Writer {
 	x := xmlio.New(smallSize)
 	x.Root("CompleteMultipartUploadResult")
-	x.Elem("Location", d.Location)
-	x.Elem("Bucket", d.Bucket)
-	x.Elem("Key", d.Key)
-	x.ETag(d.ETag)
-	writeChecksum(x, d.Checksum)
+	x.Elem("Location", u.Location)
+	x.Elem("Bucket", u.Bucket)
+	x.Elem("Key", u.Key)
+	x.ETag(u.ETag)
+	writeChecksum(x, u.Checksum)
 	x.Close("CompleteMultipartUploadResult")
 	return x
 }
@@ -130,26 +130,26 @@ type ListParts struct {
 }
 
 // Encode returns the response as XML.
-func (d *ListParts) Encode() *xmlio.Writer {
-	x := xmlio.New(listBufferSize(256 * len(d.Page.Parts)))
+func (p *ListParts) Encode() *xmlio.Writer {
+	x := xmlio.New(listBufferSize(256 * len(p.Page.Parts)))
 	x.Root("ListPartsResult")
-	x.Elem("Bucket", d.Bucket)
-	x.Elem("Key", d.Key)
-	x.Elem("UploadId", d.UploadID)
-	writeUser(x, "Initiator", d.Owners(d.Page.Initiator))
-	writeUser(x, "Owner", d.Owners(d.Page.Owner))
-	x.Elem("StorageClass", storageClass(d.Page.StorageClass))
-	x.Number("PartNumberMarker", int64(d.Marker))
+	x.Elem("Bucket", p.Bucket)
+	x.Elem("Key", p.Key)
+	x.Elem("UploadId", p.UploadID)
+	writeUser(x, "Initiator", p.Owners(p.Page.Initiator))
+	writeUser(x, "Owner", p.Owners(p.Page.Owner))
+	x.Elem("StorageClass", storageClass(p.Page.StorageClass))
+	x.Number("PartNumberMarker", int64(p.Marker))
 	next := 0 // AWS returns this marker even on the last page
-	if n := len(d.Page.Parts); n > 0 {
-		next = d.Page.Parts[n-1].Number
+	if n := len(p.Page.Parts); n > 0 {
+		next = p.Page.Parts[n-1].Number
 	}
 	x.Number("NextPartNumberMarker", int64(next))
-	x.Number("MaxParts", int64(d.MaxParts))
-	x.Boolean("IsTruncated", d.Page.More)
-	writeUploadChecksum(x, &d.Page.UploadInfo)
-	for i := range d.Page.Parts {
-		writePart(x, &d.Page.Parts[i])
+	x.Number("MaxParts", int64(p.MaxParts))
+	x.Boolean("IsTruncated", p.Page.More)
+	writeUploadChecksum(x, &p.Page.UploadInfo)
+	for i := range p.Page.Parts {
+		writePart(x, &p.Page.Parts[i])
 	}
 	x.Close("ListPartsResult")
 	return x
@@ -176,41 +176,41 @@ type ListUploads struct {
 }
 
 // Encode returns the response as XML.
-func (d *ListUploads) Encode() *xmlio.Writer {
-	x := xmlio.New(listBufferSize(400 * len(d.Page.Entries)))
+func (u *ListUploads) Encode() *xmlio.Writer {
+	x := xmlio.New(listBufferSize(400 * len(u.Page.Entries)))
 	x.Root("ListMultipartUploadsResult")
-	x.Elem("Bucket", d.Bucket)
-	x.Key("KeyMarker", d.KeyMarker, d.EncodeKeys)
-	x.Elem("UploadIdMarker", d.UploadMarker)
+	x.Elem("Bucket", u.Bucket)
+	x.Key("KeyMarker", u.KeyMarker, u.EncodeKeys)
+	x.Elem("UploadIdMarker", u.UploadMarker)
 	var last object.UploadEntry // AWS returns the next markers even on the last page
-	if n := len(d.Page.Entries); n > 0 {
-		last = d.Page.Entries[n-1]
+	if n := len(u.Page.Entries); n > 0 {
+		last = u.Page.Entries[n-1]
 	}
-	x.Key("NextKeyMarker", last.Key, d.EncodeKeys)
+	x.Key("NextKeyMarker", last.Key, u.EncodeKeys)
 	x.Elem("NextUploadIdMarker", last.UploadID)
-	if d.Prefix != "" {
-		x.Key("Prefix", d.Prefix, d.EncodeKeys)
+	if u.Prefix != "" {
+		x.Key("Prefix", u.Prefix, u.EncodeKeys)
 	}
-	writeDelimiter(x, d.Delimiter, d.EncodeKeys)
-	x.Number("MaxUploads", int64(d.MaxUploads))
-	x.Boolean("IsTruncated", d.Page.More)
-	d.writeEntries(x)
+	writeDelimiter(x, u.Delimiter, u.EncodeKeys)
+	x.Number("MaxUploads", int64(u.MaxUploads))
+	x.Boolean("IsTruncated", u.Page.More)
+	u.writeEntries(x)
 	x.Close("ListMultipartUploadsResult")
 	return x
 }
 
-func (d *ListUploads) writeEntries(x *xmlio.Writer) {
-	entries := d.Page.Entries
+func (u *ListUploads) writeEntries(x *xmlio.Writer) {
+	entries := u.Page.Entries
 	for i := range entries {
 		e := &entries[i]
 		if e.CommonPrefix {
 			continue
 		}
 		x.Open("Upload")
-		x.Key("Key", e.Key, d.EncodeKeys)
+		x.Key("Key", e.Key, u.EncodeKeys)
 		x.Elem("UploadId", e.UploadID)
-		writeUser(x, "Initiator", d.Owners(e.Initiator))
-		writeUser(x, "Owner", d.Owners(e.Owner))
+		writeUser(x, "Initiator", u.Owners(e.Initiator))
+		writeUser(x, "Owner", u.Owners(e.Owner))
 		x.Elem("StorageClass", storageClass(e.StorageClass))
 		x.Time("Initiated", e.Initiated)
 		writeUploadChecksum(x, &e.UploadInfo)
@@ -219,7 +219,7 @@ func (d *ListUploads) writeEntries(x *xmlio.Writer) {
 	for i := range entries {
 		if entries[i].CommonPrefix {
 			x.Open("CommonPrefixes")
-			x.Key("Prefix", entries[i].Key, d.EncodeKeys)
+			x.Key("Prefix", entries[i].Key, u.EncodeKeys)
 			x.Close("CommonPrefixes")
 		}
 	}

@@ -17,12 +17,12 @@ type CopyObject struct {
 }
 
 // Encode returns the response as XML.
-func (d *CopyObject) Encode() *xmlio.Writer {
+func (o *CopyObject) Encode() *xmlio.Writer {
 	x := xmlio.New(smallSize)
 	x.Root("CopyObjectResult")
-	x.Time("LastModified", d.Modified)
-	x.ETag(d.ETag)
-	writeChecksum(x, d.Checksum)
+	x.Time("LastModified", o.Modified)
+	x.ETag(o.ETag)
+	writeChecksum(x, o.Checksum)
 	x.Close("CopyObjectResult")
 	return x
 }
@@ -33,13 +33,13 @@ type PostObject struct {
 }
 
 // Encode returns the response as XML.
-func (d *PostObject) Encode() *xmlio.Writer {
+func (o *PostObject) Encode() *xmlio.Writer {
 	x := xmlio.New(smallSize)
 	x.Open("PostResponse")
-	x.Elem("Location", d.Location)
-	x.Elem("Bucket", d.Bucket)
-	x.Elem("Key", d.Key)
-	x.Elem("ETag", d.QuotedETag)
+	x.Elem("Location", o.Location)
+	x.Elem("Bucket", o.Bucket)
+	x.Elem("Key", o.Key)
+	x.Elem("ETag", o.QuotedETag)
 	x.Close("PostResponse")
 	return x
 }
@@ -54,27 +54,27 @@ type ObjectAttributes struct {
 }
 
 // Encode returns the response as XML.
-func (d *ObjectAttributes) Encode() *xmlio.Writer {
-	x := xmlio.New(listBufferSize(256 * min(d.MaxParts, len(d.Parts))))
+func (a *ObjectAttributes) Encode() *xmlio.Writer {
+	x := xmlio.New(listBufferSize(256 * min(a.MaxParts, len(a.Parts))))
 	x.Root("GetObjectAttributesResponse")
-	if d.Wanted["ETag"] {
-		x.Elem("ETag", d.Object.ETag) // unquoted, unlike in other responses
+	if a.Wanted["ETag"] {
+		x.Elem("ETag", a.Object.ETag) // unquoted, unlike in other responses
 	}
-	if d.Wanted["Checksum"] && d.Checksum != nil {
+	if a.Wanted["Checksum"] && a.Checksum != nil {
 		x.Open("Checksum")
-		sum := *d.Checksum
+		sum := *a.Checksum
 		sum.Value, _, _ = strings.Cut(sum.Value, "-") // unlike other responses, omit the part count
 		writeChecksum(x, &sum)
 		x.Close("Checksum")
 	}
-	if len(d.Parts) > 0 {
-		writeParts(x, d.Parts, d.MaxParts, d.Marker)
+	if len(a.Parts) > 0 {
+		writeParts(x, a.Parts, a.MaxParts, a.Marker)
 	}
-	if d.Wanted["StorageClass"] {
-		x.Elem("StorageClass", storageClass(d.Object.StorageClass))
+	if a.Wanted["StorageClass"] {
+		x.Elem("StorageClass", storageClass(a.Object.StorageClass))
 	}
-	if d.Wanted["ObjectSize"] {
-		x.Number("ObjectSize", d.Object.Size)
+	if a.Wanted["ObjectSize"] {
+		x.Number("ObjectSize", a.Object.Size)
 	}
 	x.Close("GetObjectAttributesResponse")
 	return x

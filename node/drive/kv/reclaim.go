@@ -82,7 +82,7 @@ func (d *DB) reclaim() error {
 	if err != nil || flushed+unflushed < least {
 		return err
 	}
-	if !d.hasLowerLevel() || unflushed >= least/2 {
+	if !d.hasTablesBelowLevel0() || unflushed >= least/2 {
 		if err := d.fillLevel0(); err != nil {
 			return err
 		}
@@ -132,19 +132,19 @@ func (d *DB) rewriteLastLevel() error {
 	return d.flatten()
 }
 
-func (d *DB) hasLowerLevel() bool {
+func (d *DB) hasTablesBelowLevel0() bool {
 	return slices.ContainsFunc(d.tableLayout(), func(p tableLevel) bool { return p.level > 0 })
 }
 
 // fillLevel0 adds tables to a new database until Badger compacts level 0. This is needed because
 // Badger's Flatten does nothing while only one level has tables.
 func (d *DB) fillLevel0() error {
-	for !d.hasLowerLevel() && len(d.tableLayout()) < d.cfg.Badger.Opts().NumLevelZeroTables {
+	for !d.hasTablesBelowLevel0() && len(d.tableLayout()) < d.cfg.Badger.Opts().NumLevelZeroTables {
 		if err := d.flush(); err != nil {
 			return err
 		}
 	}
-	return d.waitFor("compact level 0", d.hasLowerLevel)
+	return d.waitFor("compact level 0", d.hasTablesBelowLevel0)
 }
 
 // waitFor polls until done returns true, and then refreshes the table handles. It times out after a

@@ -35,7 +35,7 @@ func (c *census) verifyParity(ctx context.Context, data id.Data, layout erasure.
 			return fmt.Errorf("block %d of %d: %s", n, layout.Stripes(), c.describeInconsistency(codec, layout.Scheme, stored, shardDrives))
 		}
 	}
-	c.report.addConsistent()
+	c.report.incrementConsistent()
 	return nil
 }
 

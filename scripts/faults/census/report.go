@@ -60,7 +60,7 @@ func (r *Report) addShards(shards int, bytes int64) {
 
 // incrementConsistent increments the number of data IDs whose parity shards match their data
 // shards.
-func (r *Report) addConsistent() {
+func (r *Report) incrementConsistent() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.Consistent++

@@ -57,7 +57,7 @@ func Start(ctx context.Context, cfg Config) (*Ledger, error) {
 		{http.MethodPut, "/" + cfg.Bucket + "?notification=", rule},
 	} {
 		if err := l.sendRequest(ctx, step.method, step.path, []byte(step.body)); err != nil {
-			return nil, errors.Join(err, r.Set(Down))
+			return nil, errors.Join(err, r.SetMode(Down))
 		}
 	}
 	ctx, l.cancel = context.WithCancel(ctx)
@@ -110,16 +110,16 @@ func (l *Ledger) write(ctx context.Context, key string) {
 // cycle through the modes.
 func (l *Ledger) CycleMode(round int) (Mode, error) {
 	m := Mode(round % int(numLedgerModes))
-	return m, l.receiver.Set(m)
+	return m, l.receiver.SetMode(m)
 }
 
 // Check stops the writers and waits until all events have been delivered. It returns a summary of
 // the counts, and an error if events are missing or out of order.
 func (l *Ledger) Check(ctx context.Context, timeout time.Duration) (string, error) {
-	defer func() { _ = l.receiver.Set(Down) }()
+	defer func() { _ = l.receiver.SetMode(Down) }()
 	l.cancel()
 	l.wg.Wait()
-	if err := l.receiver.Set(Healthy); err != nil {
+	if err := l.receiver.SetMode(Healthy); err != nil {
 		return "", err
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)

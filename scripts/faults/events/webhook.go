@@ -68,7 +68,7 @@ func (we *Webhook) serve(l net.Listener) {
 }
 
 // SetMode switches the webhook to mode m.
-func (we *Webhook) Set(m Mode) error {
+func (we *Webhook) SetMode(m Mode) error {
 	we.mu.Lock()
 	defer we.mu.Unlock()
 	close(we.changed)

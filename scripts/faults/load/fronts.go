@@ -27,7 +27,7 @@ type Front struct {
 func (f *Front) Core() *minio.Core { return f.core }
 
 // HTTPClient returns a client for the node's endpoints outside the S3 API.
-func (f *Front) HTTP() *http.Client { return &http.Client{Transport: f.transport} }
+func (f *Front) HTTPClient() *http.Client { return &http.Client{Transport: f.transport} }
 
 // Condition is the health of a node. The code that injects faults sets it.
 type Condition int

@@ -32,7 +32,7 @@ func StartFailing(cmd *exec.Cmd, f Failure) (*Tracer, error) {
 }
 
 // ScheduleFailure resets the step counters and schedules the failure f.
-func (t *Tracer) Fail(f Failure) { t.arm(0, f) }
+func (t *Tracer) ScheduleFailure(f Failure) { t.arm(0, f) }
 
 // Disarm cancels the scheduled failure if it has not occurred yet. If it has occurred, Disarm waits
 // until the program has received the error and returns a description of the failed step.

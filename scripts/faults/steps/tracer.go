@@ -163,7 +163,7 @@ func (t *Tracer) arm(n int, f Failure) {
 
 // Progress returns the number of steps since Arm was called, and the time since the most recent
 // step.
-func (t *Tracer) Count() (steps int, idle time.Duration) {
+func (t *Tracer) Progress() (steps int, idle time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.count, time.Since(t.last)

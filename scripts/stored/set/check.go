@@ -134,7 +134,7 @@ func Put(ctx context.Context, c *Client, bucket, key string, length int) (*Objec
 }
 
 // ProtocolLevel returns the active protocol level of the cluster.
-func (c *Client) Level(ctx context.Context) (int, error) {
+func (c *Client) ProtocolLevel(ctx context.Context) (int, error) {
 	r, err := c.Do(ctx, Request{As: Root, Method: "GET", Target: "/-/admin/v1/upgrade"})
 	if err := responseError(r, err); err != nil {
 		return 0, fmt.Errorf("read the protocol level: %w", err)
