@@ -21,7 +21,7 @@ func NewWebhook() (w *Webhook, err error) {
 
 // SetMode implements Receiver.
 func (w *Webhook) SetMode(_ context.Context, mode Mode) error {
-	return w.SetMode(map[Mode]events.Mode{Healthy: events.Healthy, Down: events.Down, Hanging: events.Hanging, Full: events.Full, Rejecting: events.Rejecting, Slow: events.Slow}[mode])
+	return w.Webhook.SetMode(map[Mode]events.Mode{Healthy: events.Healthy, Down: events.Down, Hanging: events.Hanging, Full: events.Full, Rejecting: events.Rejecting, Slow: events.Slow}[mode])
 }
 
 // Missing implements Receiver.
