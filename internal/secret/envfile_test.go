@@ -61,7 +61,7 @@ func TestRootFileErrorsIncludeLine(t *testing.T) {
 		`HOLDFAST_ROOT_PASSWORD: canary-canary`:      "the line has no =",
 		`=canary-canary`:                             "the name before = is missing",
 		`HOLDFAST_ROOT_USER=canary`:                  "line 2: HOLDFAST_ROOT_USER is set twice",
-		`HOLDFAST_ROOT_PASWORD=canary-canary`:        "can have HOLDFAST_ROOT_USER=… and HOLDFAST_ROOT_PASSWORD=… only",
+		`HOLDFAST_ROOT_PASWORD=canary-canary`:        "only HOLDFAST_ROOT_USER=… and HOLDFAST_ROOT_PASSWORD=… are allowed",
 		`exportHOLDFAST_ROOT_PASSWORD=canary-canary`: "unknown name",
 	} {
 		_, err := loadText(t, "HOLDFAST_ROOT_USER=admin\n"+text+"\n")
