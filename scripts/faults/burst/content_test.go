@@ -40,7 +40,7 @@ func TestMismatchIdentifiesSourceWrite(t *testing.T) {
 		if g.equal(b, mine, true) {
 			t.Fatal("corrupt bytes were not detected")
 		}
-		if got := g.describeMismatch(b, mine, owner); !strings.Contains(got, "write 2, other, from 2000") && !strings.Contains(got, "write 2, other, from 2001") {
+		if got := g.describeMismatch(b, mine, owner); !strings.Contains(got, "write 2 of key other, at offset 2000") && !strings.Contains(got, "write 2 of key other, at offset 2001") {
 			t.Errorf("shift %d: %s", shift, got)
 		}
 	}
