@@ -66,6 +66,10 @@ func (c *cluster) awaitRecovery() {
 	c.logEvent("healthy after %s", time.Since(began))
 }
 
+// moveGracePeriod is the simulated time that replica moves get to finish. A move takes about a
+// second.
+const moveGracePeriod = 10 * time.Second
+
 // verify reads back every written object, then stops the cluster and checks the drives.
 func (c *cluster) verify() {
 	if c.t.Failed() {
@@ -81,6 +85,8 @@ func (c *cluster) verify() {
 	if _, err := c.anyServer().Operator.PauseRebalance(c.t.Context()); err != nil {
 		c.t.Error(err)
 	}
+	// A move that has already started continues, and the cluster counts as healthy meanwhile.
+	time.Sleep(moveGracePeriod)
 	if !c.await(recoveryTimeout, c.isHealthy) {
 		c.t.Errorf("no longer healthy: %s", c.describeProblems())
 	}
