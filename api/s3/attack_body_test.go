@@ -130,7 +130,7 @@ func malformedBodies(payload string) []malformedBody {
 	return all
 }
 
-// malformedRequest builds the request for l. Its headers are validly signed.
+// malformedRequest returns a request with the malformed body l and correctly signed headers.
 func (ts *testServer) malformedRequest(payload, target string, l malformedBody) *http.Request {
 	ts.t.Helper()
 	r := ts.request("PUT", target, "")

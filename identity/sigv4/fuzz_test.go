@@ -13,7 +13,8 @@ import (
 	"testing"
 )
 
-// A query must be parsed as by net/url or rejected, and its canonical form must round-trip.
+// FuzzQuery checks that each query is either rejected or parsed the same way as net/url parses it,
+// and that its canonical form round-trips.
 func FuzzQuery(f *testing.F) {
 	for _, s := range []string{"", "acl", "a=b&a=a", "a=%2F+%20", "&&=&=v", "a;b", "%zz=1", "prefix=%C3%A9&delimiter=/", "X-Amz-Signature=0"} {
 		f.Add(s)
