@@ -28,10 +28,10 @@ func (s *storage) drivesWithLostShards() []*drive.Drive {
 }
 
 // hasLostShards reports whether redundancy is reduced because a local drive has lost shards. It
-// always returns false during an upgrade. Older nodes cannot complete the scrub that resolves the
-// problem, so reporting the problem would block the upgrade.
+// always returns false during an upgrade from 0.2.0. Nodes of that release cannot complete the
+// scrub that resolves the problem, so reporting the problem would block the upgrade.
 func (s *server) hasLostShards(st *storage) bool {
-	return s.directory.View().Level >= release.Levels().Max && len(st.drivesWithLostShards()) > 0
+	return s.directory.View().Level >= release.LostShardScrubs && len(st.drivesWithLostShards()) > 0
 }
 
 // findLostShards starts a cluster-wide scrub if a local drive has lost any shards. It retries until

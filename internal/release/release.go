@@ -80,12 +80,18 @@ const (
 	// AccessLogs is the level at which every node logs requests for the buckets that have access
 	// logging enabled.
 	AccessLogs Level = 3
+	// LostShardScrubs is the level at which every node can complete the scrub that identifies the
+	// shards lost by a drive.
+	LostShardScrubs Level = 3
+	// ExtendedChecksums is the level at which objects and uploads can have MD5, SHA-512 and XXHash
+	// checksums.
+	ExtendedChecksums Level = 4
 )
 
 // The range of levels that this program supports.
 const (
 	minLevel = Base
-	maxLevel = Replication
+	maxLevel = ExtendedChecksums
 )
 
 // Range is an inclusive range of protocol levels.
