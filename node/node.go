@@ -124,6 +124,7 @@ type Status struct {
 	// ReserveBytes is the part of FreeBytes that shards may not use. It is 0 if unknown.
 	ReserveBytes int64
 	Shards       int64 // approximate number of shards in the index
+	Rotational   bool  // whether the drive is known to be on a hard disk
 }
 
 // Checksum returns the end-to-end checksum of a block. The checksum is sent with the block from the

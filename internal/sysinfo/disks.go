@@ -5,6 +5,7 @@ import (
 	"hash/fnv"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -17,6 +18,9 @@ type DiskLocation struct {
 	// Disks lists the names of the underlying disks (not partitions), such as sda. For a pool whose
 	// disks are unknown, it holds the name of the pool instead.
 	Disks []string
+	// Rotational is true if at least one of the underlying disks is a hard disk. It is false for
+	// virtual disks and ZFS pools, whose media are unknown.
+	Rotational bool
 }
 
 // LocateDisk returns the location of an existing directory.
@@ -59,7 +63,11 @@ func locateMount(line, sysfsDir string) (loc DiskLocation) {
 		name, _, _ := strings.Cut(system[1], "/")
 		pool = "zfs " + name
 	default:
-		return DiskLocation{Disks: wholeDisks(filepath.Join(sysfsDir, "dev/block", mount[2]))}
+		loc.Disks = wholeDisks(filepath.Join(sysfsDir, "dev/block", mount[2]))
+	}
+	loc.Rotational = slices.ContainsFunc(loc.Disks, func(name string) bool { return isRotational(sysfsDir, name) })
+	if pool == "" {
+		return loc
 	}
 	if len(loc.Disks) == 0 {
 		loc.Disks = []string{pool}
@@ -89,4 +97,27 @@ func wholeDisks(device string) (names []string) {
 		names = append(names, wholeDisks(filepath.Join(device, "slaves", e.Name()))...)
 	}
 	return names
+}
+
+// isRotational reports whether the named disk is a hard disk. The kernel marks a disk as rotational
+// unless the device reports otherwise, which virtual disks rarely do. Their flag is therefore
+// ignored.
+func isRotational(sysfsDir, name string) bool {
+	read := func(attribute string) string {
+		b, _ := os.ReadFile(filepath.Join(sysfsDir, "block", name, attribute)) // Not every disk has a vendor.
+		return strings.TrimSpace(string(b))
+	}
+	for _, prefix := range []string{"vd", "xvd", "rbd", "nbd"} { // virtio, Xen, Ceph, network block device
+		if strings.HasPrefix(name, prefix) {
+			return false
+		}
+	}
+	// An emulated SATA disk has the vendor "ATA", and names its hypervisor in the model.
+	product := read("device/vendor") + " " + read("device/model")
+	for _, hypervisor := range []string{"QEMU", "VMware", "VBOX", "Msft", "Google", "Virtual"} {
+		if strings.Contains(product, hypervisor) {
+			return false
+		}
+	}
+	return read("queue/rotational") == "1"
 }

@@ -29,3 +29,31 @@ func TestSubvolumesAndDatasetsSharePool(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyPhysicalHardDisksAreRotational(t *testing.T) {
+	for _, c := range []struct {
+		name, flag, vendor, model string
+		want                      bool
+	}{
+		{"sda", "1", "ATA     ", "ST16000NM001G-2K", true},
+		{"sdb", "0", "ATA     ", "Samsung SSD 870", false},
+		{"sdc", "1", "ATA     ", "QEMU HARDDISK", false},
+		{"sdd", "1", "Msft    ", "Virtual Disk", false},
+		{"vda", "1", "0x1af4", "", false},
+	} {
+		sys := t.TempDir()
+		disk := sys + "/block/" + c.name
+		if err := errors.Join(
+			os.MkdirAll(disk+"/queue", 0o700), os.MkdirAll(disk+"/device", 0o700), os.MkdirAll(sys+"/dev/block", 0o700),
+			os.WriteFile(disk+"/queue/rotational", []byte(c.flag+"\n"), 0o600),
+			os.WriteFile(disk+"/device/vendor", []byte(c.vendor+"\n"), 0o600),
+			os.WriteFile(disk+"/device/model", []byte(c.model+"\n"), 0o600),
+			os.Symlink(disk, sys+"/dev/block/8:0"),
+		); err != nil {
+			t.Fatal(err)
+		}
+		if got := locateMount("1 1 8:0 / /a rw - xfs /dev/"+c.name+" rw", sys).Rotational; got != c.want {
+			t.Errorf("%s: Rotational = %t, want %t", c.name, got, c.want)
+		}
+	}
+}

@@ -16,6 +16,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/sysinfo"
 	"holdfast/internal/vfs"
 	"holdfast/node"
 	"holdfast/node/drive/blob"
@@ -82,6 +83,8 @@ type Config struct {
 	// MemTableBytes is the minimum size of Badger's memtables. A memtable is only flushed once it
 	// is full. The default is 16 MiB.
 	MemTableBytes int64
+	// Rotational treats the drive as a hard disk even if the operating system does not report one.
+	Rotational bool
 	// FS is the file system used for everything except Badger. The default is vfs.OS.
 	FS vfs.FS
 	// OnReopenNeeded, if set, is called on a background goroutine when the drive needs to be
@@ -240,6 +243,7 @@ func (d *Drive) open(ctx context.Context) error {
 	if err := d.recordDirIdentity(); err != nil {
 		return err
 	}
+	d.cfg.Rotational = d.cfg.Rotational || sysinfo.LocateDisk(d.cfg.Path).Rotational
 	if err := d.space.init(d.cfg); err != nil {
 		return err
 	}
@@ -304,6 +308,9 @@ func (d *Drive) ID() id.Drive { return d.identity.Drive }
 
 // Cluster returns the ID of the cluster that the drive belongs to.
 func (d *Drive) Cluster() id.Cluster { return d.identity.Cluster }
+
+// Rotational reports whether the drive is known to be on a hard disk.
+func (d *Drive) Rotational() bool { return d.cfg.Rotational }
 
 // WasCleanShutdown reports whether the drive was closed cleanly before this Open.
 func (d *Drive) WasCleanShutdown() bool { return d.clean }

@@ -305,7 +305,7 @@ func (d *Drive) Status() node.Status {
 	usage := d.space.usage()
 	s := node.Status{
 		ID: d.ID(), Path: d.cfg.Path, TotalBytes: usage.Total, FreeBytes: usage.Free, FileSystem: cmp.Or(d.space.pool, usage.Device),
-		Shards: d.index.ShardCount(), ReadOnly: d.space.readOnly(), ReserveBytes: d.space.reserve,
+		Shards: d.index.ShardCount(), ReadOnly: d.space.readOnly(), ReserveBytes: d.space.reserve, Rotational: d.Rotational(),
 	}
 	if s.ReadOnly {
 		s.Reason = fmt.Sprintf("%s, %s are reserved; new shards will be accepted again at %s free", d.space.formatFree(), quantity.FormatBytes(d.space.reserve), quantity.FormatBytes(d.space.resumeThreshold()))
