@@ -129,7 +129,7 @@ func (m Membership) registerNode(ctx context.Context, result *JoinResult, nodes 
 		want.Node.State, want.Node.Removed, want.Node.SinceMs, want.Node.ReplacedMs = old.State, old.Removed, old.SinceMs, old.ReplacedMs
 		switch {
 		case old.Removed:
-			m.Logger.Warn("an operator removed this node from the cluster; it stores no new data", "node", n.ID)
+			m.Logger.Warn("this node was removed from the cluster and will not store new data", "node", n.ID)
 		case old.State == metapb.Node_GONE:
 			want.Node.State = metapb.Node_ACTIVE
 		}
@@ -178,7 +178,7 @@ func (m Membership) registerDrive(ctx context.Context, result *JoinResult, statu
 	}
 	if m.Directory != nil {
 		if other, ok := m.Directory.remoteOwner(status.ID); ok {
-			return false, fmt.Errorf("cluster: drive %s (%s) is in use by node %s; was its directory copied? A drive can be moved, but two nodes cannot use it at the same time", status.ID, status.Path, other)
+			return false, fmt.Errorf("cluster: drive %s (%s) is in use by node %s; check whether its directory was copied", status.ID, status.Path, other)
 		}
 	}
 	if record != nil {
@@ -187,7 +187,7 @@ func (m Membership) registerDrive(ctx context.Context, result *JoinResult, statu
 		switch {
 		case record.Removed:
 			removed = true
-			m.Logger.Warn("an operator removed this drive from the cluster, so it will not be used", "drive", status.ID, "path", status.Path)
+			m.Logger.Warn("ignoring a drive that was removed from the cluster", "drive", status.ID, "path", status.Path)
 		case record.State == metapb.Drive_GONE || record.State == metapb.Drive_RETIRED:
 			m.Logger.Info("a drive that was declared lost is back online", "drive", status.ID, "path", status.Path)
 			want.Drive.State = metapb.Drive_ACTIVE
@@ -217,7 +217,7 @@ func (m Membership) classifyMissingDrives(ctx context.Context, result *JoinResul
 				continue // belongs to another node
 			}
 			if !usedPaths[filepath.Clean(old.Path)] {
-				m.Logger.Warn("a drive is missing; mount its disk and check --data, then restart. To rebuild the data on a new disk, mount an empty one at the same path", "drive", drive, "path", old.Path)
+				m.Logger.Warn("a drive is missing; mount its disk, or an empty replacement, and restart the server", "drive", drive, "path", old.Path)
 				result.Absent = append(result.Absent, drive)
 				continue
 			}
@@ -258,7 +258,7 @@ func (m Membership) KeepRegistered(ctx context.Context) {
 		changed := m.Directory.Changed()
 		if m.hasDriveMarkedLost() {
 			if _, err := m.Join(ctx); err != nil && ctx.Err() == nil {
-				m.Logger.Warn("cannot update the drives of this node in the cluster's layout; retrying", "error", err)
+				m.Logger.Warn("cannot register this node's drives with the cluster; retrying", "error", err)
 			}
 		}
 		select {
@@ -299,7 +299,7 @@ func (m Membership) ensureClusterRecord(ctx context.Context) (erasure.Scheme, er
 		return s, s.Validate()
 	}
 	if m.Scheme == (erasure.Scheme{}) { // only the founding nodes know the scheme
-		return erasure.Scheme{}, kind.New(kind.Unavailable, "the founding nodes have not written the cluster record yet")
+		return erasure.Scheme{}, kind.New(kind.Unavailable, "the cluster has not finished initializing")
 	}
 	return m.Scheme, m.apply(ctx, &JoinResult{}, &metapb.Command{Op: &metapb.Command_InitCluster{
 		InitCluster: &metapb.InitCluster{Cluster: &metapb.Cluster{Id: m.Cluster[:], Groups: m.Metadata.Groups(),

@@ -276,7 +276,7 @@ func (e *Engine) discardShards(ctx context.Context, p *metapb.Part) {
 	}
 	ref, err := shardRefForPart(p)
 	if err != nil {
-		e.cfg.Logger.Warn("cannot delete the shards of a failed write; leaving them to the orphan sweep", "data", fmt.Sprintf("%x", p.DataId), "error", err)
+		e.cfg.Logger.Warn("cannot delete the shards of a failed write; they will be removed later", "data", fmt.Sprintf("%x", p.DataId), "error", err)
 		return
 	}
 	e.cfg.Shards.Discard(ctx, ref.Data, ref.Drives)

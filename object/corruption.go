@@ -53,7 +53,7 @@ func (e *Engine) readAroundCorruption(ctx context.Context, k *seal.DataKey, stre
 		}
 		return out.n, opener.Close()
 	}
-	return 0, kind.New(kind.Corrupt, "stripe %d of %s fails authentication with every combination of shards", number, ref.Data)
+	return 0, kind.New(kind.Corrupt, "stripe %d of %s failed authentication with every combination of shards", number, ref.Data)
 }
 
 // corruptDataIDs lists the data IDs in which a read found corrupt shards.

@@ -305,7 +305,7 @@ func (e *Engine) streamObject(ctx context.Context, version resolvedVersion, off,
 		off, n = 0, n-take
 	}
 	if n > 0 {
-		return out.n, kind.New(kind.Corrupt, "the parts of %q add up to less than the object size", version.Key)
+		return out.n, kind.New(kind.Corrupt, "the total size of the parts of %q is less than the object size", version.Key)
 	}
 	return out.n, nil
 }

@@ -49,7 +49,7 @@ func (e *Engine) SupportsRemoteVersions() bool { return e.protocolLevel() >= rel
 // adoptWithoutData stores only the metadata of a version.
 func (e *Engine) adoptWithoutData(ctx context.Context, t target, a *Adoption, cond *metapb.Condition) error {
 	if !e.SupportsRemoteVersions() {
-		return kind.New(kind.NotImplemented, "object: some nodes do not support versions without local data; finish the cluster upgrade first")
+		return kind.New(kind.NotImplemented, "object: some nodes do not support imported objects; finish the cluster upgrade first")
 	}
 	m := newManifest(a.ID, a.Attributes, &metapb.Part{})
 	m.Parts, m.Size, m.Etag, m.ModifiedMs, m.Origin = nil, uint64(a.Size), a.ETag, a.Modified.UnixMilli(), a.Origin

@@ -252,7 +252,7 @@ func (e *Engine) transferQuota(ctx context.Context, t target, bytes uint64) erro
 	case e.quotaLock <- struct{}{}:
 		defer func() { <-e.quotaLock }()
 	case <-ctx.Done():
-		return kind.New(kind.Unavailable, "timed out waiting for other quota transfers; some metadata may be unavailable")
+		return kind.New(kind.Unavailable, "timed out waiting for a quota reservation; some metadata may be unavailable")
 	}
 	shares, err := e.queryQuotaShares(ctx, b)
 	if err != nil {

@@ -53,7 +53,7 @@ func (w *verifyingWriter) Write(b []byte) (int, error) {
 	buffer.RaceRead(b)
 	w.updateHash(b)
 	if w.remaining -= int64(len(b)); w.remaining == 0 && !bytes.Equal(w.checksum(), w.want) {
-		w.err = kind.New(kind.Corrupt, "the object's data does not match its stored checksum; retry the request after its shards have been checked")
+		w.err = kind.New(kind.Corrupt, "the object's data does not match its stored checksum; retry the request later")
 		return 0, w.err
 	}
 	return w.w.Write(b)

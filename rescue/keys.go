@@ -59,7 +59,7 @@ func verifyRootKey(root secret.Cluster, drives []*disk.Drive) error {
 
 // errRootKeyCorrupt means that the cluster secret is correct, but every copy of the root key is
 // corrupt.
-var errRootKeyCorrupt = errors.New("all copies of the root key (keyring.json) are corrupt, so data encrypted with the cluster's keys cannot be decrypted: copy the file from any other drive of the cluster")
+var errRootKeyCorrupt = errors.New("all copies of the root key (keyring.json) are corrupt; copy the file from any other drive of the cluster")
 
 // decryptRootKey decrypts the root key with the cluster secret. It first tries systemCopy, which
 // comes from the system group and may be nil. It then tries the copy on each drive. See FORMATS.md,

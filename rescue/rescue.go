@@ -119,7 +119,7 @@ func openDrives(paths []string, scratch string) (drives []*disk.Drive, err error
 		drives = append(drives, d)
 		for _, other := range drives[:len(drives)-1] {
 			if d.Cluster != other.Cluster {
-				return drives, fmt.Errorf("%s belongs to cluster %s, but %s belongs to cluster %s: rescue one cluster at a time", d.Path, d.Cluster, other.Path, other.Cluster)
+				return drives, fmt.Errorf("%s belongs to cluster %s, but %s belongs to cluster %s; rescue one cluster at a time", d.Path, d.Cluster, other.Path, other.Cluster)
 			}
 			if d.ID == other.ID {
 				return drives, fmt.Errorf("%s and %s are the same drive or copies of it: specify only one of them", d.Path, other.Path)

@@ -202,7 +202,7 @@ func (r KeyRef) validate() error {
 	case r.Method.domain() == "":
 		return fmt.Errorf("%w: encryption method %d", ErrFormat, r.Method)
 	case r.KeyID == "" || len(r.KeyID) > MaxKMSKeyID, len(r.Blob) == 0 || len(r.Blob) > MaxKMSBlob:
-		return kind.New(kind.Corrupt, "seal: invalid KMS key reference: key ID is %d bytes, wrapped data key is %d bytes", len(r.KeyID), len(r.Blob))
+		return kind.New(kind.Corrupt, "seal: invalid KMS key reference (key ID length %d, wrapped data key length %d)", len(r.KeyID), len(r.Blob))
 	}
 	return r.Context.validate()
 }

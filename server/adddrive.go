@@ -22,7 +22,7 @@ func (s *server) addDrive(ctx context.Context, path string) (id.Drive, error) {
 	s.cfg.Logger.Info("drive added; also list it in --data, or it will be missing after a restart", "drive", d.ID(), "path", path)
 	state, err := s.register(ctx)
 	if err == nil && slices.Contains(state.Removed, d.ID()) {
-		err = kind.New(kind.InvalidArgument, "the drive in %s was removed from the cluster; to reuse it, wait until it is retired, then empty the directory while the node is stopped", path)
+		err = kind.New(kind.InvalidArgument, "the drive in %s was removed from the cluster; to reuse it, empty the directory once the drive is retired and the node is stopped", path)
 	}
 	return d.ID(), err
 }

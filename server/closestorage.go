@@ -71,7 +71,7 @@ func (s *storage) close() error {
 		stuck, err = s.host.Stop(ctx)
 	}
 	for _, d := range stuck { // these drives stay open because their replicas still use them
-		s.cfg.Logger.Warn("the metadata replicas of a drive did not stop in time; they will be recovered from its logs at the next start",
+		s.cfg.Logger.Warn("the metadata replicas of a drive did not stop in time; they will be recovered at the next start",
 			"drive", d, "after", replicaStopTimeout.String())
 	}
 	return errors.Join(err, s.closeDrives(driveCloseTimeout, stuck...))

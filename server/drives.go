@@ -22,7 +22,7 @@ type dirState struct {
 }
 
 var (
-	errTwoDrives = errors.New("two drives are not supported, because losing one would stop the cluster: use 1, or 3 or more")
+	errTwoDrives = errors.New("two drives are not supported: use 1, or 3 or more")
 	// errSecretMismatch is returned for a drive that was created with a different cluster secret.
 	errSecretMismatch = errors.New("created with a different cluster secret; the data can be read only with the original secret")
 )

@@ -18,7 +18,7 @@ import (
 func openKeyring(cfg *config) (err error) {
 	if cfg.keys, err = keyring.Open(keyring.Config{Secret: cfg.Secret, Dirs: cfg.Data, Logger: cfg.Logger}); err != nil {
 		if drive.IsDeviceError(err) && cfg.Network.Enabled() { // the operator probably replaced the wrong disk
-			err = fmt.Errorf("%w; this disk is failing and the node's other drives are empty, so replace it too and let the cluster rebuild the data", err)
+			err = fmt.Errorf("%w; replace this disk, because it is failing and the node's other drives are empty", err)
 		}
 		return err
 	}

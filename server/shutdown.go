@@ -48,7 +48,7 @@ func (h *shutdownHooks) stop() error {
 func (s *server) onShutdown(stage shutdownStage, stop func()) {
 	s.shutdown[stage] = func() error {
 		if !runWithTimeout(backgroundStopTimeout, stop) {
-			s.cfg.Logger.Warn("timed out waiting for background work, which may be blocked on a disk or another node; continuing shutdown", "after", backgroundStopTimeout.String())
+			s.cfg.Logger.Warn("timed out waiting for background work; continuing shutdown", "after", backgroundStopTimeout.String())
 		}
 		return nil
 	}

@@ -242,7 +242,7 @@ func (l *Log) flushOnShutdown(ctx context.Context, store func(context.Context, *
 	before := l.lost
 	l.discardIf(func(*Batch) bool { return true })
 	if l.lost > before {
-		l.logger.Error("access log lines lost: delivery did not complete before shutdown", "lines", l.lost-before)
+		l.logger.Error("dropped access log lines that were not delivered before shutdown", "lines", l.lost-before)
 	}
 }
 
@@ -313,7 +313,7 @@ func (l *Log) recordResult(b *Batch, err error) {
 	}
 	if !l.failing[b.Bucket] {
 		l.failing[b.Bucket] = true
-		l.logger.Warn("cannot deliver bucket access log, retrying for up to a day: check that the target bucket exists and grants write access to logging.s3.amazonaws.com",
+		l.logger.Warn("cannot deliver access log, will retry; check that the target bucket exists and allows writes by logging.s3.amazonaws.com",
 			"bucket", b.Bucket, "target", b.Config.Bucket, "error", err)
 	}
 	l.discardIf(func(one *Batch) bool { return one == b && time.Since(b.created) > maxAge })

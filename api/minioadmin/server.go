@@ -331,7 +331,7 @@ func (s *Server) streamResponse(ctx context.Context, w http.ResponseWriter, c ca
 		return out.Encode(v)
 	})
 	if started && err != nil {
-		s.cfg.Logger.Info("MinIO admin response truncated", "error", err)
+		s.cfg.Logger.Info("cannot send the complete MinIO admin response", "error", err)
 		return nil
 	}
 	return err

@@ -22,7 +22,7 @@ func (e *earlyHeaders) update(p object.Preview) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.sent && !p.Equal(e.preview) {
-		return kind.New(kind.Unavailable, "the bucket's versioning or the copy source changed after the response headers were sent; retry the request")
+		return kind.New(kind.Unavailable, "the copy source or the bucket's versioning changed during the copy; retry the request")
 	}
 	e.preview, e.known = p, true
 	return nil

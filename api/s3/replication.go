@@ -318,7 +318,7 @@ func (c *call) releaseReplicationTargets(b *object.BucketInfo) {
 	}
 	for i := range config.Rules {
 		if err := c.s.cfg.Replicas.Release(c.ctx, replicationTarget(b, &config.Rules[i])); err != nil {
-			c.s.cfg.Logger.Warn("cannot remove the target of deleted replication rules", "bucket", c.bucket, "error", err)
+			c.s.cfg.Logger.Warn("cannot remove the target that the deleted replication rules used", "bucket", c.bucket, "error", err)
 		}
 	}
 }

@@ -66,12 +66,12 @@ func (s *Server) loadReplicationAuthor(b *object.BucketInfo) *replicationAuthor 
 	}
 	author := new(replicationAuthor)
 	if err := json.Unmarshal(doc, author); err != nil && len(doc) > 0 {
-		s.cfg.Logger.Error("cannot replicate objects because the stored author of the replication rules is corrupt; put the rules again",
+		s.cfg.Logger.Error("cannot replicate objects because the stored replication configuration is corrupt; save it again",
 			"bucket", b.Name, "error", err)
 		return new(replicationAuthor) // matches no account
 	}
 	if author.RulesDigest != rulesDigest(rules) {
-		s.cfg.Logger.Info("replication rules from an earlier release run without permission checks; save them again to enable the checks",
+		s.cfg.Logger.Info("replication rules from an earlier release run without permission checks; save the rules again",
 			"bucket", b.Name)
 		return nil
 	}

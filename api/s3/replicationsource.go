@@ -65,7 +65,7 @@ func (c *call) authorizeSourceCluster() error {
 }
 
 func (c *call) sourceDeniedError() error {
-	return kind.New(kind.AccessDenied, "These credentials belong to the replication source %s, which can only deliver replicas. The replica header must be signed, and presigned URLs are not accepted.", c.sourceCluster.Name)
+	return kind.New(kind.AccessDenied, "The credentials of replication source %s can only be used to deliver replicas, with a signed replica header and without a presigned URL.", c.sourceCluster.Name)
 }
 
 // rejectUserReplica rejects a replica that was sent with a user's access key, which is how release

@@ -183,7 +183,7 @@ func (pa *Participant) joinExistingCluster() (bool, error) {
 			continue
 		}
 		if by != nil && c != found {
-			return false, fmt.Errorf("formation: node %s belongs to cluster %s, node %s to cluster %s: --join must name nodes of one cluster",
+			return false, fmt.Errorf("formation: --join lists nodes of different clusters: node %s is in cluster %s, node %s in cluster %s",
 				nodeName(by), found, nodeName(s.hello.Self), c)
 		}
 		found, by = c, s.hello.Self
@@ -232,7 +232,7 @@ func (pa *Participant) resolveAcceptedPlan(p *formpb.Plan) error {
 		}
 	}
 	if pa.verdicts[id.Node(p.Coordinator)] == formpb.Hello_UNKNOWN {
-		pa.cfg.Logger.Info("the coordinator canceled the plan for a new cluster; trying again")
+		pa.cfg.Logger.Info("the coordinator canceled cluster formation; retrying")
 		return pa.savePhase(formpb.Phase_IDLE, nil)
 	}
 	return nil
@@ -267,7 +267,7 @@ func (pa *Participant) coordinate(ctx context.Context, p *formpb.Plan) error {
 		pa.mu.Unlock()
 		return nil
 	}
-	pa.cfg.Logger.Warn("canceled the plan for a new cluster; trying again", "reason", cmp.Or(refused, fmt.Sprintf("%d nodes did not respond", waiting)))
+	pa.cfg.Logger.Warn("canceled cluster formation; retrying", "reason", cmp.Or(refused, fmt.Sprintf("%d nodes did not respond", waiting)))
 	err := pa.savePhase(formpb.Phase_IDLE, nil)
 	pa.notBefore = time.Now().Add(pa.randomBackoff())
 	pa.mu.Unlock()

@@ -61,7 +61,7 @@ func (pa *Participant) onAccept(peer id.Node, p *formpb.Plan) (*formpb.Outcome, 
 	if err := pa.savePhase(formpb.Phase_ACCEPTED, proto.CloneOf(p)); err != nil {
 		return nil, err
 	}
-	pa.cfg.Logger.Info("accepted the plan for a new cluster", "cluster", plan.Cluster, "coordinator", plan.Coordinator)
+	pa.cfg.Logger.Info("accepted the proposal to form a new cluster", "cluster", plan.Cluster, "coordinator", plan.Coordinator)
 	return &formpb.Outcome{Done: true}, nil
 }
 

@@ -23,7 +23,7 @@ func (g *Gossip) recordStateChange(node id.Node, now time.Time) bool {
 	changes := g.streaks[node].changes + 1
 	g.streaks[node] = streak{changes, now}
 	if changes == maxLoggedChanges+1 {
-		g.cfg.Logger.Warn("the connection to a node is unstable, so further state changes will be logged as a summary; check the node's load and the network", "node", node)
+		g.cfg.Logger.Warn("the connection to a node is unstable; check the node's load and the network", "node", node)
 	}
 	return changes > maxLoggedChanges
 }

@@ -90,6 +90,6 @@ func (t *limitedTransport) Shutdown() error { return t.shutdown() }
 // logDroppedStream logs a warning that a stream was closed to enforce a limit.
 func (g *Gossip) logDroppedStream(host string) {
 	if g.logLimiter.allow("dropped stream", time.Now()) {
-		g.cfg.Logger.Warn("closing gossip connections that exceed the count or size limit; allow only the cluster's nodes to reach the gossip port", "host", host)
+		g.cfg.Logger.Warn("closing gossip connections that exceed the limits; restrict the gossip port to the cluster's nodes", "host", host)
 	}
 }

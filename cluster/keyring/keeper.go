@@ -173,7 +173,7 @@ func (k *Keeper) EnsureRecord(cluster id.Cluster, newCluster bool) (secret.Clust
 	var err error
 	switch {
 	case record != nil && record.Cluster != cluster.String():
-		err = fmt.Errorf("keyring: %s belongs to cluster %s, but the drives belong to cluster %s; one of them was moved here from another cluster", FileName, record.Cluster, cluster)
+		err = fmt.Errorf("keyring: %s belongs to cluster %s, but the drives belong to cluster %s", FileName, record.Cluster, cluster)
 	case record != nil: // some directories may still lack a copy
 	case !root.IsZero():
 		if record, err = newRecord(cluster, k.cfg.Secret, root, k.cfg.Rand); err == nil {
@@ -182,7 +182,7 @@ func (k *Keeper) EnsureRecord(cluster id.Cluster, newCluster bool) (secret.Clust
 	case newCluster:
 		raw, err = k.GenerateRecord(cluster)
 	default:
-		err = errors.New("keyring: the root key is not known")
+		err = errors.New("keyring: root key is not available")
 	}
 	if err == nil {
 		err = k.AdoptRecord(raw)
@@ -239,7 +239,7 @@ func (k *Keeper) AdoptRecord(raw []byte) error {
 		return err
 	case err != nil: // this node's secret was dropped while it was running
 		o.root = root
-		k.cfg.Logger.Error("the cluster secret was rotated and other nodes now reject this node; restart it with the new secret", "fingerprint", r.formatFingerprints())
+		k.cfg.Logger.Error("other nodes reject this node because the cluster secret was rotated; restart it with the new secret", "fingerprint", r.formatFingerprints())
 	case !root.IsZero() && !o.root.Equal(root):
 		return errRootMismatch
 	}

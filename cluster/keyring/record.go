@@ -121,7 +121,7 @@ func (r *Record) open(s secret.Cluster) (keys unsealedKeys, err error) {
 			current = keys.former
 		}
 	default:
-		return keys, fmt.Errorf("%w: its fingerprint is %s, but the cluster uses %s; set the correct secret with --cluster-secret-file or HOLDFAST_CLUSTER_SECRET", ErrSecretMismatch, own, r.formatFingerprints())
+		return keys, fmt.Errorf("%w (fingerprint %s, want %s); set the correct secret with --cluster-secret-file or HOLDFAST_CLUSTER_SECRET", ErrSecretMismatch, own, r.formatFingerprints())
 	}
 	if err == nil && len(r.Former) > 0 {
 		keys.dropped, err = current.Open(r.Former, contextFormer+r.Cluster)

@@ -16,7 +16,7 @@ const (
 
 // errUntrustedClock is returned to suspend a scan while the clock is unreliable. The error is
 // transient, so the scan later resumes from its cursor.
-var errUntrustedClock error = kind.New(kind.Unavailable, "lifecycle: this node's clock is not trusted")
+var errUntrustedClock error = kind.New(kind.Unavailable, "lifecycle: the system clock is unreliable")
 
 // clockGuard detects jumps in the wall clock. If the clock were far ahead, every rule would appear
 // to be due and every retention period would appear to have expired.
@@ -40,7 +40,7 @@ func (r *Runner) checkClock(now time.Time) error {
 	if moved.Abs() <= maxSkew && !alone {
 		if !r.clock.warnedAt.IsZero() {
 			r.clock.warnedAt = time.Time{}
-			r.cfg.Logger.Info("this node's clock is trusted again; resuming lifecycle rules")
+			r.cfg.Logger.Info("this node's clock is reliable again; resuming lifecycle rules")
 		}
 		return nil
 	}

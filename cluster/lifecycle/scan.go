@@ -226,7 +226,7 @@ func (g *groupScan) loadBucket(ctx context.Context, name string) (*bucket, error
 	}
 	if doc := rec.Documents[eventsDocument]; len(doc) > 0 {
 		if b.events, err = notification.Parse(string(doc)); err != nil {
-			g.cfg.Logger.Warn("cannot parse a bucket's notification configuration, so expirations send no events; set it again", "bucket", name, "error", err)
+			g.cfg.Logger.Warn("cannot parse a bucket's notification configuration; expiration events are not sent until it is set again", "bucket", name, "error", err)
 		}
 	}
 	return b, nil

@@ -45,7 +45,7 @@ func (o *Operator) Audit(ctx context.Context, filter audit.Filter) (AuditPage, e
 	} else {
 		found, err := o.cfg.Audit.Search(filter)
 		if err != nil {
-			return AuditPage{}, kind.Wrap(kind.Unavailable, err, "operations: searching the audit log")
+			return AuditPage{}, kind.Wrap(kind.Unavailable, err, "operations: audit log search failed")
 		}
 		all = append(all, found)
 	}

@@ -200,7 +200,7 @@ func (o *Operator) raiseLevel(ctx context.Context, oldLevel, newLevel uint32) er
 	_, err := o.cfg.Metadata.Apply(ctx, meta.SystemGroup, &metapb.Command{NowMs: o.cfg.Now().UnixMilli(),
 		Op: &metapb.Command_SetLevel{SetLevel: &metapb.SetLevel{IfLevel: oldLevel, Level: newLevel}}})
 	if err == nil {
-		o.cfg.Logger.Info("the cluster uses a new protocol level; nodes with older versions can no longer join", "level", newLevel)
+		o.cfg.Logger.Info("raised the cluster's protocol level; nodes with older versions can no longer join", "level", newLevel)
 		o.cfg.Layout.NotifyLayoutChanged() // enable the new level's features immediately
 	}
 	return err

@@ -123,7 +123,7 @@ func (r *Rebalancer) deleteGroupLeftovers(ctx context.Context, group uint32, lef
 	return r.coordinator().Delete(ctx, group, queriedAt, shards)
 }
 
-var errNewCopyMissing = errors.New("rebalance: shard is missing from the drive that its record references")
+var errNewCopyMissing = errors.New("rebalance: shard not found on the expected drive")
 
 // canDeleteLeftover reports whether the old copy of a moved shard can be deleted.
 func (r *Rebalancer) canDeleteLeftover(ctx context.Context, item leftover, rec *metapb.DataRecord) (bool, error) {

@@ -70,10 +70,10 @@ func (r *Rebalancer) moveData(ctx context.Context, p *planner, ref fanout.Ref, m
 			r.mu.Lock()
 			r.fullAt[m.to] = r.cfg.Now()
 			r.mu.Unlock()
-			r.cfg.Logger.Warn("a drive is full; the shards assigned to it remain on other drives", "drive", m.to)
+			r.cfg.Logger.Warn("skipping shard moves to a full drive", "drive", m.to)
 			return moved
 		default:
-			r.cfg.Logger.Warn("cannot move a shard yet; retrying", "shard", relocatedShard(ref, m), "from", m.from, "to", m.to, "error", err)
+			r.cfg.Logger.Warn("cannot move a shard; retrying", "shard", relocatedShard(ref, m), "from", m.from, "to", m.to, "error", err)
 			return moved
 		}
 	}

@@ -61,7 +61,7 @@ func (r *Rebalancer) checkRetiredDrives(ctx context.Context, verified map[id.Dri
 		}
 		referenced, err := shardmove.AnyGroupReferencesDrive(ctx, r.cfg.Metadata, d.ID, map[id.Drive]uint32{})
 		if err == nil && referenced {
-			r.cfg.Logger.Warn("a drive received data during its drain; rebuilding that data on other drives", "drive", d.ID)
+			r.cfg.Logger.Warn("a drive received data while it was draining; rebuilding that data on other drives", "drive", d.ID)
 			err = shardmove.SetDriveState(ctx, r.cfg.Metadata, r.cfg.Now().UnixMilli(), d.ID, d.Removed, metapb.Drive_GONE, metapb.Drive_RETIRED)
 		}
 		verified[d.ID] = err == nil
@@ -113,7 +113,7 @@ func (r *Rebalancer) retireEmptyDrives(ctx context.Context, lastGroup map[id.Dri
 			var now uint64
 			if now, err = shardmove.CompleteRemoval(ctx, r.cfg.Metadata, r.cfg.Now().UnixMilli(), d.ID, metapb.Drive_RETIRED, version); err == nil {
 				version = now
-				r.cfg.Logger.Info("a drive is drained; you can unplug it", "drive", d.ID, "path", d.Status.Path)
+				r.cfg.Logger.Info("a drive is drained and can be unplugged", "drive", d.ID, "path", d.Status.Path)
 			}
 		}
 		if err != nil && ctx.Err() == nil && !kind.Is(err, kind.Conflict) {

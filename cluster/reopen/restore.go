@@ -186,7 +186,7 @@ func (o *Opener) reopen(ctx context.Context, old *drive.Drive, cause error) erro
 	} else if !corrupt {
 		log.Info("reopening a drive whose file system has free space again", "drive", d, "path", path)
 	} else {
-		log.Warn("metadata on a drive is corrupt: rebuilding it", "drive", d, "path", path, "damage", cause)
+		log.Warn("metadata on a drive is corrupt; rebuilding it", "drive", d, "path", path, "damage", cause)
 	}
 	if err := o.cfg.Drives.Release(d); errors.Is(err, replica.ErrClosed) {
 		return err

@@ -31,7 +31,7 @@ func (o *Opener) OpenInBackground(cfg drive.Config, open func(context.Context) (
 					continue
 				}
 			case o.ctx.Err() == nil:
-				o.cfg.Logger.Error("cannot open a drive: check the drive, then restart the server", "path", cfg.Path, "error", err)
+				o.cfg.Logger.Error("cannot open a drive; check the drive, then restart the server", "path", cfg.Path, "error", err)
 			}
 			return
 		}

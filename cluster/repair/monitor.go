@@ -65,7 +65,7 @@ func (r *Repairer) removeFrontNode(ctx context.Context, n *cluster.NodeView) {
 		}
 		return
 	}
-	r.cfg.Logger.Info("removed a front node that was unreachable for longer than the repair delay", "node", n.ID, "name", n.Name)
+	r.cfg.Logger.Info("removed a front node that was unreachable for longer than --repair-after", "node", n.ID, "name", n.Name)
 }
 
 func (r *Repairer) updateDowntime(drives *shardmove.DriveSet) {

@@ -64,7 +64,7 @@ func (r *Repairer) repairReplicas(ctx context.Context, missingSince map[memberKe
 			continue
 		}
 		if err := r.moveReplica(ctx, m); err != nil && ctx.Err() == nil {
-			r.cfg.Logger.Warn("cannot move a metadata replica yet; retrying", "group", m.group, "drive", m.Drive, "error", err)
+			r.cfg.Logger.Warn("cannot move a metadata replica; retrying", "group", m.group, "drive", m.Drive, "error", err)
 		}
 	}
 }

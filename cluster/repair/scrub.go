@@ -221,7 +221,7 @@ func (r *Repairer) scrubFrom(ctx context.Context, pos *scrubPosition) bool {
 			return false
 		} else if err != nil {
 			pos.Failed = true
-			r.cfg.Logger.Warn("scrub of a metadata group failed; retrying soon", "group", group, "error", err)
+			r.cfg.Logger.Warn("scrub of a metadata group failed; will retry", "group", group, "error", err)
 		}
 	}
 	if ctx.Err() != nil {
@@ -233,7 +233,7 @@ func (r *Repairer) scrubFrom(ctx context.Context, pos *scrubPosition) bool {
 	complete := !pos.Failed && st.Unread == 0 && st.Objects.Unread == 0
 	r.updateStats(func(s *Stats) { s.Incomplete = !complete })
 	if !complete {
-		r.cfg.Logger.Warn("scrub could not read all data; retrying soon", "took", took, "unread", st.Unread, "unread_objects", st.Objects.Unread)
+		r.cfg.Logger.Warn("scrub could not read all data; will retry", "took", took, "unread", st.Unread, "unread_objects", st.Objects.Unread)
 		return false
 	}
 	r.updateStats(func(s *Stats) {
@@ -283,7 +283,7 @@ func (r *Repairer) scrubMetadata(ctx context.Context) (ok bool) {
 		if err := r.cfg.ScrubDrive(ctx, d); err != nil && ctx.Err() == nil {
 			ok = false
 			r.updateStats(func(st *Stats) { st.Damaged++ })
-			r.cfg.Logger.Error("metadata on a drive is corrupt and could not be rebuilt; check the disk (the next scrub will retry)", "drive", d, "error", err)
+			r.cfg.Logger.Error("metadata on a drive is corrupt and could not be rebuilt; check the disk", "drive", d, "error", err)
 		}
 	}
 	return ok

@@ -184,7 +184,7 @@ func (r *Repairer) deleteOrphans(ctx context.Context, d id.Drive, group uint32, 
 		return err
 	}
 	r.updateStats(func(s *Stats) { s.Orphans += int64(len(orphans)) })
-	r.cfg.Logger.Info("deleted orphan shards, which belong to no object", "drive", d, "shards", len(orphans))
+	r.cfg.Logger.Info("deleted orphan shards", "drive", d, "shards", len(orphans))
 	return nil
 }
 

@@ -240,7 +240,7 @@ func (r *Repairer) repairOrPostpone(ctx context.Context, rec *metapb.DataRecord)
 	// Conflict and NotFound mean that the data was changed or deleted concurrently.
 	case err != nil && !kind.Is(err, kind.Conflict) && !kind.Is(err, kind.NotFound):
 		r.updateStats(func(s *Stats) { s.Failed++ })
-		r.cfg.Logger.Warn("a repair failed; retrying later", "data", fmt.Sprintf("%x", rec.DataId), "error", err)
+		r.cfg.Logger.Warn("repair failed; will retry", "data", fmt.Sprintf("%x", rec.DataId), "error", err)
 	}
 	if !intact || err != nil {
 		r.postpone(rec, nil)
@@ -259,7 +259,7 @@ var errNoTargetDrive = errors.New("repair: no drive is available for the missing
 
 // errAwaitingVerification indicates that a rebuild cannot be verified yet. The rebuild is waiting
 // for a drive that holds an extra shard.
-var errAwaitingVerification = errors.New("repair: waiting for another shard to verify the rebuild")
+var errAwaitingVerification = errors.New("repair: too few shards are online to verify the rebuild")
 
 // shardsWithoutDrive returns the indexes of the shards that have no drive or are on a lost drive.
 func (r *Repairer) shardsWithoutDrive(ref fanout.Ref) (shards []int) {
@@ -328,7 +328,7 @@ func (r *Repairer) repairData(ctx context.Context, rec *metapb.DataRecord) (inta
 		return false, errDataLost
 	}
 	if r.outvotedByUnverified(ref.Data, found.inconsistent) {
-		return false, fmt.Errorf("repair: shards of %s that were rebuilt without verification are inconsistent with shards that were offline at the time: %w", ref.Data, erasure.ErrInconsistentShards)
+		return false, fmt.Errorf("repair: rebuilt shards of %s are inconsistent with shards that were offline: %w", ref.Data, erasure.ErrInconsistentShards)
 	}
 	missing, to := r.chooseTargets(ref, r.selectShardsToRebuild(ctx, ref, found.bad, len(found.unreachable)))
 	if len(missing) == 0 {
@@ -353,7 +353,7 @@ func (r *Repairer) repairData(ctx context.Context, rec *metapb.DataRecord) (inta
 		return false, err
 	}
 	if len(found.inconsistent) > 0 {
-		r.cfg.Logger.Error("rebuilt silently corrupted shards that were inconsistent with the rest of their object", "data", ref.Data, "shards", found.inconsistent)
+		r.cfg.Logger.Error("rebuilt shards that were silently corrupted", "data", ref.Data, "shards", found.inconsistent)
 	}
 	r.updateStats(func(s *Stats) { s.Rebuilt += int64(len(missing)) })
 	return len(missing) == len(found.bad) && len(found.unreachable) == 0, nil

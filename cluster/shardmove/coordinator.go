@@ -102,7 +102,7 @@ func (c Coordinator) recheckDeleted(ctx context.Context, group uint32, drive id.
 		}
 	}
 	if len(missing) > 0 {
-		c.Logger.Warn("shards were moved back to a drive during their deletion; rebuilding them", "group", group, "drive", drive, "shards", len(missing))
+		c.Logger.Warn("shards were deleted while they were being moved back to a drive; rebuilding them", "group", group, "drive", drive, "shards", len(missing))
 	}
 	return c.QueueRepair(ctx, group, missing)
 }

@@ -731,7 +731,7 @@ func TestScrubWaitFailsOnUnrepairedCorruption(t *testing.T) {
 		code  int
 		says  string
 	}{
-		{"--deep", operations.ScrubFindings{DamagedObjects: 2}, 1, "found 2 corrupt objects (listed in the node logs): restore them"},
+		{"--deep", operations.ScrubFindings{DamagedObjects: 2}, 1, "found 2 corrupt objects; restore or delete"},
 		{"--deep", operations.ScrubFindings{Undecided: 1, ClosedObjects: 1}, 1, "read the SSE-C objects with their keys"},
 		{"start", operations.ScrubFindings{Undecided: 1}, 1, `run "holdfast admin scrub --deep --wait"`},
 		{"--deep", operations.ScrubFindings{Damaged: 3, SilentlyCorrupt: 3, ClosedObjects: 5}, 0, ""},

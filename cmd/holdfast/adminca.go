@@ -34,7 +34,7 @@ In pods deployed by the Helm chart, HOLDFAST_CA points to the cluster's CA.`,
 				file = f.installed.ca
 			}
 			if file == "" {
-				return errors.New("no CA file: set --ca or HOLDFAST_CA to ca.pem in the server's --certs-dir; clients do not need one if the certificate is signed by a public CA")
+				return errors.New("no CA file is configured; set --ca or HOLDFAST_CA to ca.pem in the server's --certs-dir")
 			}
 			text, err := os.ReadFile(file)
 			if errors.Is(err, fs.ErrPermission) {

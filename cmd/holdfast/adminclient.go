@@ -236,9 +236,9 @@ func explainConnectionError(endpoint *url.URL, err error) error {
 	case errors.As(err, &name):
 		return fmt.Errorf("the certificate of %s does not match the host name: use one of the certificate's names in --endpoint (%w)", endpoint, err)
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
-		return fmt.Errorf("the certificate of %s has expired or is not yet valid: replace it on that node, or check the clocks of both machines; in the meantime, set --endpoint to another node (%w)", endpoint, err)
+		return fmt.Errorf("the certificate of %s has expired or is not yet valid; replace it, or check the clocks of both machines (%w)", endpoint, err)
 	case errors.Is(err, context.DeadlineExceeded):
 		return fmt.Errorf("%s did not respond in time; set --endpoint to another node", endpoint)
 	}
-	return fmt.Errorf("cannot connect to %s: check that the node is running, or set --endpoint to another node (%w)", endpoint, err)
+	return fmt.Errorf("cannot connect to %s; check that the node is running, or set --endpoint to another node (%w)", endpoint, err)
 }

@@ -373,7 +373,7 @@ func checkScrubComplete(st *operations.Status, started *operations.StartResult) 
 func checkScrubCorruption(findings *operations.ScrubFindings, deep bool) error {
 	var damaged, undecided error
 	if findings.DamagedObjects > 0 {
-		damaged = fmt.Errorf("the last deep scrub found %s (listed in the node logs): restore them from a backup, upload them again, or delete them, then run the deep scrub again",
+		damaged = fmt.Errorf("the last deep scrub found %s; restore or delete the objects listed in the node logs",
 			pluralize(findings.DamagedObjects, "corrupt object"))
 	}
 	if findings.Undecided > 0 {

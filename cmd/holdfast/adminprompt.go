@@ -79,7 +79,7 @@ func (s *session) confirmDriveLocation(ctx context.Context, query url.Values) er
 	if yes, err := s.prompt.confirm(ctx, "Add the drive there?"); err != nil {
 		return err
 	} else if !yes {
-		return errors.New("canceled; no changes were made: specify a directory on a dedicated disk")
+		return errors.New("canceled; no changes were made")
 	}
 	return nil
 }

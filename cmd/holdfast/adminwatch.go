@@ -42,7 +42,7 @@ func (s *session) pollStatus(ctx context.Context, repeat bool, fn func(*operatio
 
 // errInterrupted is returned when the user interrupts a wait, so that scripts do not mistake the
 // interruption for completion.
-var errInterrupted = errors.New("interrupted; the operation continues in the cluster: run the command again to follow its progress")
+var errInterrupted = errors.New("interrupted; the operation continues in the cluster (run the command again to follow its progress)")
 
 // waitUntil polls the cluster status until fn reports that it is done. It returns errInterrupted if
 // ctx is canceled first.

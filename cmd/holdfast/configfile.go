@@ -37,7 +37,7 @@ func applyConfigFile(flags *pflag.FlagSet, path string) error {
 		name := value.Name
 		flag := flags.Lookup(name)
 		if flag == nil || name == configFlag {
-			return fmt.Errorf("--config %s, line %d: unknown setting %q%s; settings have the same names as the flags in \"holdfast server --help\"", path, value.Line, name, suggestSetting(flags, name))
+			return fmt.Errorf("--config %s, line %d: unknown setting %q%s; see \"holdfast server --help\"", path, value.Line, name, suggestSetting(flags, name))
 		}
 		if flag.Changed {
 			continue

@@ -27,7 +27,7 @@ func resolveDataDirs(paths []string) ([]string, error) {
 			return nil, fmt.Errorf("--data %w", err)
 		}
 		if d == "" || !fileExists(d) && server.LooksLikePathList(filepath.Clean(d), firstStart) {
-			return nil, fmt.Errorf("--data %q is not a directory: repeat --data for each drive, or separate the paths with commas in HOLDFAST_DATA; if this is really one directory, create it first", d)
+			return nil, fmt.Errorf("--data %q is not a directory; create it first, or repeat --data for each drive (in HOLDFAST_DATA, separate the paths with commas)", d)
 		}
 		path, err := filepath.Abs(d) // The cluster stores this path, so it must not depend on the working directory.
 		if err != nil {
@@ -63,7 +63,7 @@ func expandDataDirs(paths []string) (expanded []string, err error) {
 func warnAboutJoinedPaths(dirs []string, log *slog.Logger) {
 	for _, d := range dirs {
 		if regexp.MustCompile(`[\s,;:]+[/~]`).MatchString(d) {
-			log.Warn("drive path looks like several directories but is used as one drive, without redundancy; to use several drives, create a new cluster with one --data flag per drive and copy the data to it", "path", d)
+			log.Warn("drive path looks like several directories but is used as one drive, without redundancy; use one --data flag per drive in a new cluster", "path", d)
 		}
 	}
 }

@@ -63,7 +63,7 @@ func (n *networkFlags) networkConfig() (server.Network, error) {
 	case n.expect > 1 && len(out.Join) == 0:
 		return server.Network{}, errors.New("--expect requires --join with the addresses of the other nodes")
 	case n.repairAfter <= 0:
-		return server.Network{}, errors.New("--repair-after must be positive, because a node is briefly unreachable whenever it restarts")
+		return server.Network{}, errors.New("--repair-after must be positive")
 	}
 	if !out.Enabled() {
 		return out, nil

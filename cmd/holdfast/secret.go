@@ -83,7 +83,7 @@ func writeSecret(stdout io.Writer, text, file string) error {
 	if file != "" {
 		err := keyfile.Create(file, []byte(text), keyfile.Private)
 		if errors.Is(err, os.ErrExist) {
-			return fmt.Errorf("%s already exists and was not changed, because a cluster may depend on it; choose a different name", file)
+			return fmt.Errorf("%s already exists and was not changed; choose a different name", file)
 		}
 		return err
 	}

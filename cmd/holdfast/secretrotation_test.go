@@ -275,7 +275,7 @@ func TestClusterSecretRotationUnderLoad(t *testing.T) {
 		m.Config.Secret = oldSecret
 		ctx, cancel := context.WithTimeout(t.Context(), servertest.Timeout)
 		err := server.Run(ctx, m.Config, func(server.Ready) error { return errors.New("the node was admitted") })
-		if cancel(); !errors.Is(err, rpc.ErrSecretReplaced) || !strings.Contains(err.Error(), "start it with the new secret, using --cluster-secret-file") {
+		if cancel(); !errors.Is(err, rpc.ErrSecretReplaced) || !strings.Contains(err.Error(), "start this node with the new secret, using --cluster-secret-file") {
 			t.Errorf("%s with the old secret: %v", m.Config.Network.Name, err)
 		}
 		m.Config.Secret = next

@@ -176,7 +176,7 @@ func (s *settings) baseConfig() (cfg server.Config, err error) {
 		return server.Config{}, err
 	}
 	if s.reclaimAfter <= 0 {
-		return server.Config{}, errors.New("--reclaim-after must be positive, because reads in progress may still need deleted data")
+		return server.Config{}, errors.New("--reclaim-after must be positive")
 	}
 	if s.scrubInterval == 0 {
 		cfg.ScrubInterval = -1

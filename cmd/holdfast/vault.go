@@ -42,7 +42,7 @@ func (v *vaultFlags) config() (*server.Vault, error) {
 		return nil, nil
 	}
 	if v.key == "" || strings.Contains(v.key, "/") || !kms.IsValidName(v.key) {
-		return nil, errors.New("--vault-key is missing or invalid: set it to the master key for requests without a key ID, for example holdfast")
+		return nil, errors.New("--vault-key is missing or invalid; set it to the name of the default master key, such as holdfast")
 	}
 	c := vault.Config{
 		Address: v.address, Namespace: v.namespace, Mount: v.mount, CAFile: v.ca, Token: secret.Text{}, TokenFile: v.tokenFile,

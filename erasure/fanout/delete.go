@@ -30,7 +30,7 @@ func (f *Fanout) Discard(ctx context.Context, data id.Data, drives []id.Drive) {
 
 func (f *Fanout) deleteOrLog(ctx context.Context, data id.Data, drives []id.Drive) {
 	if err := f.Delete(ctx, data, drives); err != nil {
-		f.cfg.Logger.Warn("cannot delete all shards of a failed write; leaving them to the orphan sweep", "data", data, "error", err)
+		f.cfg.Logger.Warn("cannot delete all shards of a failed write; they will be removed later", "data", data, "error", err)
 	}
 }
 

@@ -43,7 +43,7 @@ func (s *PutSpec) validate() (erasure.Layout, error) {
 		return l, fmt.Errorf("fanout: put: drive count %d does not match scheme %s", len(s.Drives), s.Scheme)
 	}
 	if s.Margin < min(1, s.Scheme.M) || s.Margin > s.Scheme.M {
-		return l, fmt.Errorf("fanout: put: invalid margin %d for scheme %s", s.Margin, s.Scheme)
+		return l, fmt.Errorf("fanout: put: invalid write margin %d for scheme %s", s.Margin, s.Scheme)
 	}
 	return l, nil
 }

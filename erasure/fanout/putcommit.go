@@ -187,6 +187,6 @@ func (f *Fanout) deleteUnusedShard(ctx context.Context, drive node.Drive, s node
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	if err := drive.Delete(ctx, []node.Shard{s}); err != nil {
-		f.cfg.Logger.Warn("cannot delete an unused shard; leaving it to the orphan sweep", "shard", s, "error", err)
+		f.cfg.Logger.Warn("cannot delete an unused shard; it will be removed later", "shard", s, "error", err)
 	}
 }

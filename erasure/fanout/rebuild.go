@@ -224,7 +224,7 @@ func (o *rebuildOp) decodeInconsistentStripe(ctx context.Context, n int, rebuilt
 
 // errInconsistentShard is reported for a shard that has valid checksums but disagrees with the
 // majority of the shards.
-var errInconsistentShard = errors.New("silent corruption: shard is inconsistent with the other shards")
+var errInconsistentShard = errors.New("shard is inconsistent with the other shards (silent corruption)")
 
 func (o *rebuildOp) commit(ctx context.Context) error {
 	return o.forEachMissingShard(func(j int) error { return o.writers[j].Commit(ctx) })

@@ -295,7 +295,7 @@ func (p *putOp) abandon(match func(*shardWrite) bool) {
 		if s.health != nil {
 			s.health.abandonedWrites.Add(1)
 		}
-		p.f.cfg.Logger.Warn("abandoned a shard write on a slow drive", "shard", p.shardID(i), "drive", s.drive)
+		p.f.cfg.Logger.Warn("abandoned a shard write because the drive is too slow", "shard", p.shardID(i), "drive", s.drive)
 	}
 	p.writeCond.Broadcast()
 }

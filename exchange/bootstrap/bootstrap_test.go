@@ -132,7 +132,7 @@ func TestLoadReportsInvalidEntries(t *testing.T) {
 	for text, want := range map[string]string{
 		"buckets:\n  a: {version: true}\n  b: {}\n":                                                     "bucket a: line 2: unknown setting \"version\"",
 		"buckets:\n  a: {quota: much}\n  b: {}\n":                                                       "bucket a: quota",
-		"buckets:\n  a: {encryption: ROT13}\n  b: {}\n":                                                 "bucket a: encryption: line 2: want AES256",
+		"buckets:\n  a: {encryption: ROT13}\n  b: {}\n":                                                 "bucket a: encryption: line 2: must be AES256",
 		"buckets:\n  a: {expire: {days: 1.5}}\n  b: {}\n":                                               "bucket a: expire: days: line 2: want a non-negative whole number",
 		"buckets:\n  a: {expire: {days: -1}}\n  b: {}\n":                                                "bucket a: expire: days: line 2: want a non-negative whole number",
 		"buckets:\n  b: {}\nusers: [a, b]\n":                                                            "the file: users: line 3",

@@ -90,7 +90,7 @@ func parseEncryption(v yamlfile.Value) (*encryption.Config, error) {
 	case word == "kms" && strings.HasPrefix(strings.ToLower(text), string(encryption.SSEKMS)):
 		return &encryption.Config{Algorithm: encryption.SSEKMS, KeyID: text[len(text)-len(key):]}, nil
 	}
-	return nil, fmt.Errorf("line %d: want AES256, aws:kms, aws:kms:KEY or none", v.Line())
+	return nil, fmt.Errorf("line %d: must be AES256, aws:kms, aws:kms:KEY or none", v.Line())
 }
 
 func parseExpiration(v yamlfile.Value) (e Expiration, err error) {

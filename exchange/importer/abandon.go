@@ -64,7 +64,7 @@ func (r *remote) checkResumable(ctx context.Context, engine Engine, b *object.Bu
 		}
 		for _, e := range recent {
 			if !slices.ContainsFunc(sourceVersions, func(v version) bool { return v.ID == e.Identity }) {
-				return fmt.Errorf("a client changed %q after the import was abandoned, and version %s does not exist at the source: copy it to the source, then delete that version or the whole bucket from this cluster", e.Key, e.VersionID)
+				return fmt.Errorf("a client changed %q after the import was abandoned; copy version %s to the source, then delete it from this cluster", e.Key, e.VersionID)
 			}
 		}
 	}

@@ -53,7 +53,7 @@ func (i *Importer) checkDestination(ctx context.Context, src *remote, bucket str
 		return false, fmt.Errorf("the bucket is being imported from %s", other)
 	}
 	if src.owner != "" && b.Owner != src.owner {
-		return false, errors.New("a bucket with this name already exists and belongs to another account, which would gain access to the imported data")
+		return false, errors.New("a bucket with this name already exists and belongs to another account")
 	}
 	page, err := i.cfg.Engine.ListVersions(ctx, object.ListVersionsRequest{Bucket: bucket, Limit: 1})
 	if err == nil && len(page.Entries) > 0 {

@@ -54,7 +54,7 @@ func (r *jobRunner) checkPrincipals(ctx context.Context, bucket string, doc []by
 	}
 	conflicts, err := r.i.cfg.Users.ConflictingPrincipals(ctx, r.userExport.key, r.userExport.sealed, named)
 	if err == nil && len(conflicts) > 0 {
-		err = fmt.Errorf("%s is a different identity in this cluster and would gain these permissions: rename or delete one of the two and run \"holdfast admin import users\", or set your own policy after the switch", strings.Join(conflicts, ", "))
+		err = fmt.Errorf("%s is a different identity in this cluster; rename one of the two and run \"holdfast admin import users\"", strings.Join(conflicts, ", "))
 	}
 	return err
 }

@@ -92,7 +92,7 @@ func (r *jobRunner) beginRound(ctx context.Context) (Job, context.Context, conte
 func (r *jobRunner) loop(ctx context.Context) {
 	defer close(r.done)
 	log := r.i.cfg.Logger.With("source", r.name)
-	log.Info("running the import on this node")
+	log.Info("this node is now running the import")
 	for ctx.Err() == nil {
 		job, round, cancel, ok := r.beginRound(ctx)
 		if !ok {
@@ -113,7 +113,7 @@ func (r *jobRunner) loop(ctx context.Context) {
 			}
 		case round.Err() != nil:
 		case err != nil:
-			log.Warn("import round failed; will retry", "error", err)
+			log.Warn("import pass failed; will retry", "error", err)
 			r.sleep(round, r.i.cfg.PassInterval)
 		case job.State == Switching && (failed == 0 || job.Force):
 			if err := r.completeSwitch(round, &job); err != nil {
@@ -121,11 +121,11 @@ func (r *jobRunner) loop(ctx context.Context) {
 				_ = wait.Sleep(round, initialBackoff)
 				break
 			}
-			log.Info("imported buckets opened for writes")
+			log.Info("imported buckets now accept writes")
 			cancel()
 			return
 		case job.State == Switching:
-			log.Warn("import switch blocked by keys that cannot be copied", "keys", failed)
+			log.Warn("cannot complete the import because some objects cannot be copied", "keys", failed)
 			r.sleep(round, r.i.cfg.PassInterval)
 		default:
 			r.sleep(round, r.i.cfg.PassInterval)

@@ -80,7 +80,7 @@ func objectLockSetting() setting {
 // bucketSettings returns the importable settings in the order in which they must be applied.
 func bucketSettings() []setting {
 	needsTarget := func(string, string) error {
-		return errors.New("these rules are imported only if you define targets with the same names before the switch: holdfast admin target add")
+		return errors.New("these rules require targets with the same names; add them with \"holdfast admin target add\" before the switch")
 	}
 	return []setting{
 		withParser(setting{name: "versioning", permission: policy.GetBucketVersioning, presenceMarker: "<Status>", required: true}, versioning.Parse),

@@ -15,10 +15,10 @@ import (
 )
 
 var (
-	errUnversioned         = errors.New("versioning was not enabled at the time, so the object's earlier content is unknown; left unchanged")
+	errUnversioned         = errors.New("left unchanged because versioning was not enabled at the time")
 	errCustomerKeyRequired = errors.New("the object is encrypted with a customer-provided key (SSE-C); provide the key to restore it")
 	errKeyRequiresTLS      = errors.New("the object is encrypted with a customer-provided key (SSE-C), which requires TLS; use an https endpoint")
-	errExpired             = errors.New("a lifecycle rule may have deleted the version from that time; left unchanged")
+	errExpired             = errors.New("left unchanged because a lifecycle rule may have deleted the version from that time")
 	errConcurrentChange    = errors.New("the object was modified during the restore; run the command again")
 )
 

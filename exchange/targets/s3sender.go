@@ -25,7 +25,7 @@ func (t *Targets) newS3Sender(target *Target, creds *Credentials) (sender, error
 		return nil, errors.New("replication is not available on this node")
 	}
 	if creds.User == "" || creds.Password == "" {
-		return nil, errors.New("a target of kind s3 requires an access key and a secret key: provide them in a file with --target-credentials")
+		return nil, errors.New("an s3 target requires an access key and a secret key; provide them with --target-credentials")
 	}
 	to, err := client.New(target.URL, target.CA, cmp.Or(target.Region, t.cfg.Region), sigv4.Credentials{AccessKey: creds.User, SecretKey: creds.Password}, maxS3Connections)
 	if err != nil {

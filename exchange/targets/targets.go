@@ -196,7 +196,7 @@ func (t *Targets) replaceEntries(documents []*metapb.Document) error {
 			t.cfg.Logger.Error("cannot use event or replication target", "target", d.Name, "error", err)
 		}
 		if e.isInsecureRemote() && !e.AllowHTTP {
-			t.cfg.Logger.Warn("replicating without TLS; give the target an https:// address, or add it again with --allow-http", "target", d.Name)
+			t.cfg.Logger.Warn("replicating without TLS; use an https:// address, or add the target again with --allow-http", "target", d.Name)
 		}
 		all[d.Name] = e
 	}

@@ -72,7 +72,7 @@ func (w *webhook) send(ctx context.Context, m *message) error {
 	case res.StatusCode < 200 || res.StatusCode >= 400:
 		return fmt.Errorf("the webhook returned %d %s", res.StatusCode, http.StatusText(res.StatusCode))
 	case res.StatusCode >= 300:
-		return fmt.Errorf("the webhook returned %d, but redirects are not followed: set the target's address to the redirect location", res.StatusCode)
+		return fmt.Errorf("the webhook returned a redirect (status %d); set the target's address to the redirect location", res.StatusCode)
 	}
 	return nil
 }

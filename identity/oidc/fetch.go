@@ -44,12 +44,12 @@ func (v *Verifier) fetchKeys(ctx context.Context, p *Provider) ([]crypto.PublicK
 		return nil, fmt.Errorf("%s is not a valid OpenID Connect discovery document", discoveryURL)
 	}
 	if !SameIssuer(settings.Issuer, p.Issuer) {
-		return nil, fmt.Errorf("%s belongs to the issuer %.300q: register the provider with that URL", discoveryURL, settings.Issuer)
+		return nil, fmt.Errorf("%s belongs to the issuer %.300q; register the provider with that URL", discoveryURL, settings.Issuer)
 	}
 	u, err := url.Parse(settings.Keys)
 	local := strings.HasPrefix(p.Issuer, "http://") // ParseIssuer allows plain HTTP only for loopback hosts
 	if err != nil || u.Host == "" || u.Scheme != "https" && (!local || u.Scheme != "http" || !netutil.IsLoopbackHost(u.Hostname())) {
-		return nil, fmt.Errorf("%s has the jwks_uri %.300q, which is not an https:// URL", discoveryURL, settings.Keys)
+		return nil, fmt.Errorf("%s has a jwks_uri that is not an https:// URL: %.300q", discoveryURL, settings.Keys)
 	}
 	if text, err = v.fetchDocument(ctx, p, settings.Keys); err != nil {
 		return nil, err
@@ -90,9 +90,9 @@ func (v *Verifier) fetchDocument(ctx context.Context, p *Provider, address strin
 	case err != nil:
 		return nil, fmt.Errorf("read %s: %w", address, err)
 	case resp.StatusCode >= 300 && resp.StatusCode < 400:
-		return nil, fmt.Errorf("%s redirects to %.300q, but redirects are not followed: register the provider with the URL in the iss claim of its tokens", address, resp.Header.Get("Location"))
+		return nil, fmt.Errorf("%s redirects to %.300q; register the provider with the URL in the iss claim of its tokens", address, resp.Header.Get("Location"))
 	case resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden:
-		return nil, fmt.Errorf("%s returned status %d for anonymous requests: make the provider's discovery document and keys publicly readable", address, resp.StatusCode)
+		return nil, fmt.Errorf("%s returned status %d; make the provider's discovery document and keys publicly readable", address, resp.StatusCode)
 	case resp.StatusCode != http.StatusOK:
 		return nil, fmt.Errorf("%s returned status %d", address, resp.StatusCode)
 	case len(text) > maxResponseSize:

@@ -43,13 +43,13 @@ func ParseIssuer(text string) (string, error) {
 	case u.User != nil:
 		return "", errors.New("the issuer must not contain a user name or password")
 	case u.RawQuery != "" || u.ForceQuery || strings.Contains(text, "#"):
-		return "", errors.New("the issuer must not contain a query or fragment; remove the ? or # and everything after it")
+		return "", errors.New("the issuer must not contain a query or fragment")
 	case strings.ContainsAny(text, "*\"\\") || strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' }):
 		return "", errors.New("the issuer contains characters that are not allowed in an ARN; percent-encode them")
 	case slices.Contains(reservedKeyPrefixes, strings.ToLower(strings.Trim(u.Host+u.Path, "/"))):
-		return "", fmt.Errorf("the issuer cannot be %s, because its claims would conflict with the condition keys that start with %s:; use the fully qualified host name", u.Host, u.Host)
+		return "", fmt.Errorf("the issuer cannot be %s, which conflicts with the %s: condition keys; use the fully qualified host name", u.Host, u.Host)
 	case u.Scheme == "http" && !netutil.IsLoopbackHost(u.Hostname()):
-		return "", errors.New("the issuer must start with https://; plain HTTP is only allowed for localhost, because an attacker could forge the provider's keys")
+		return "", errors.New("the issuer must start with https://; plain HTTP is only allowed for localhost")
 	case u.Scheme != "https" && u.Scheme != "http":
 		return "", fmt.Errorf("the issuer must start with https://, not %s://", u.Scheme)
 	}

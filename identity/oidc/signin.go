@@ -38,7 +38,7 @@ func (s *SignIn) Validate() (err error) {
 		return errors.New("--oidc-client-id is missing: set it to the client ID under which Holdfast is registered with the provider")
 	}
 	if s.Role = strings.TrimSpace(s.Role); s.Role != "" && (!strings.HasPrefix(s.Role, "arn:aws:iam::") || !strings.Contains(s.Role, ":role/")) {
-		return fmt.Errorf("--oidc-role %.100s: use the ARN of a role, such as arn:aws:iam::123456789012:role/staff; \"aws iam get-role\" shows it", s.Role)
+		return fmt.Errorf("--oidc-role %.100s: use the ARN of a role, such as arn:aws:iam::123456789012:role/staff", s.Role)
 	}
 	s.PolicyClaim = strings.TrimSpace(s.PolicyClaim)
 	scopes := []string{scopeOpenID}

@@ -175,7 +175,7 @@ func TestInvalidProviderResponsesAreRejected(t *testing.T) {
 	idp, elsewhere, b := oidctest.New(t), oidctest.New(t), newFixture(t, "")
 	p := &oidc.Provider{Issuer: idp.Issuer, ClientIDs: []string{"app"}}
 	for part, answer := range map[string]http.HandlerFunc{
-		"redirects are not followed": func(w http.ResponseWriter, r *http.Request) {
+		"redirects to": func(w http.ResponseWriter, r *http.Request) {
 			http.Redirect(w, r, elsewhere.Issuer+"/keys", http.StatusFound)
 		},
 		"belongs to the issuer": func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintf(w, `{"issuer":%q}`, elsewhere.Issuer) },
@@ -184,7 +184,7 @@ func TestInvalidProviderResponsesAreRejected(t *testing.T) {
 		},
 		"exceeds 262144 bytes":                          func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, 300<<10)) },
 		"not a valid OpenID Connect discovery document": func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("<html>")) },
-		"anonymous requests":                            func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) },
+		"publicly readable":                             func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) },
 		"no signing keys": func(w http.ResponseWriter, r *http.Request) {
 			if strings.HasSuffix(r.URL.Path, "/keys") {
 				_, _ = w.Write([]byte(`{"keys":[{"kty":"oct","k":"c2VjcmV0"},{"kty":"new"},7]}`))

@@ -269,7 +269,7 @@ func (l *Log) prependGap(b *batch, lost lossCounts) {
 // reportFailure marks the log as failing, and logs the first error of each outage.
 func (l *Log) reportFailure(err error) {
 	if !l.failing.Swap(true) {
-		l.cfg.Logger.Error("cannot write audit log; free up space or repair the disk (lines are queued in memory, and counted as lost once the queue is full)",
+		l.cfg.Logger.Error("cannot write audit log; free up space or repair the disk before the in-memory queue fills",
 			"directory", l.cfg.Dir, "changes_are_refused", l.cfg.Required, "error", err)
 	}
 }
@@ -285,7 +285,7 @@ func (l *Log) persistQueuedCount(batchLines uint64) {
 		l.mu.Unlock()
 	}
 	if err := l.writer.unwritten.store(batchLines); err != nil {
-		l.cfg.Logger.Error("cannot record the number of queued audit lines; if the process is killed now, their loss will go undetected", "error", err)
+		l.cfg.Logger.Error("cannot record the number of queued audit lines; a crash could lose them undetected", "error", err)
 	}
 }
 

@@ -80,7 +80,7 @@ func (l *Log) trimFile(logID, path, nextPath string, force bool) error {
 		if !force {
 			return err
 		}
-		l.cfg.Logger.Error("deleting an audit log file whose changes cannot be archived; check the archive directory",
+		l.cfg.Logger.Error("deleting an audit log file that could not be archived; check the archive directory",
 			"file", path, "directory", filepath.Join(l.cfg.Dir, ArchiveDir), "error", err)
 		first, end := firstLine(path).Seq, firstLine(nextPath).Seq
 		n := end - min(first, end)

@@ -38,7 +38,7 @@ func (l *Log) Ship(ctx context.Context, target string, send func(ctx context.Con
 		if found := l.writer.initialSeq.Load(); found > 0 && !known {
 			known = true
 			if at.Seq >= found { // Files were deleted or truncated, so sequence numbers have been reused.
-				l.cfg.Logger.Warn("audit target is ahead of the log; resending from the end of the log", "target", target, "has", at.Seq, "log", found-1)
+				l.cfg.Logger.Warn("audit target position is past the end of the log; resuming from the end", "target", target, "has", at.Seq, "log", found-1)
 				at.Seq = found - 1
 			}
 		} else if !known {

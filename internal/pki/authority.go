@@ -49,7 +49,7 @@ func deriveAuthorityKey(secret []byte) (*ecdsa.PrivateKey, error) {
 			return key, nil
 		}
 	}
-	return nil, errors.New("pki: no key can be derived from this secret")
+	return nil, errors.New("pki: cannot derive a key from this secret")
 }
 
 // openAuthority loads ca.pem, or creates it if it does not exist.

@@ -106,7 +106,7 @@ func parseKeyPair(chain, key []byte) (tls.Certificate, error) {
 	// Check whether the key matches a later certificate in the chain.
 	for i, c := range certs[1:] {
 		if _, mismatch := tls.X509KeyPair(certPEM(c.Raw), key); mismatch == nil {
-			return tls.Certificate{}, fmt.Errorf("the server's certificate must come first in the chain; it is number %d", i+2)
+			return tls.Certificate{}, fmt.Errorf("the server's certificate must come first in the chain, found at position %d", i+2)
 		}
 	}
 	return tls.Certificate{}, err
@@ -158,7 +158,7 @@ func noCertificateError(text []byte) error {
 		return fmt.Errorf("expected a certificate in PEM format, found a %s", strings.ToLower(block.Type))
 	}
 	if bytes.HasPrefix(text, []byte{0x30, 0x82}) { // an ASN.1 sequence
-		return errors.New("no certificate in PEM format; the file is binary (DER or PKCS #12), so convert it with openssl x509 -inform der, or openssl pkcs12")
+		return errors.New("no certificate in PEM format; convert DER files with \"openssl x509 -inform der\" and PKCS #12 files with \"openssl pkcs12\"")
 	}
 	return errors.New("no certificate in PEM format")
 }

@@ -101,7 +101,7 @@ func ParseDuration(text string) (time.Duration, error) {
 		case ok && unit == "" && remainder == "":
 			return 0, fmt.Errorf("%q has no unit; use a value such as 30s, 15m, 12h or 7d", text)
 		case ok && unit == "M":
-			return 0, fmt.Errorf("%q is ambiguous: use m for minutes, and days for months", text)
+			return 0, fmt.Errorf("%q is ambiguous: use m for minutes, or specify months in days", text)
 		case !ok || scale == 0:
 			return 0, fmt.Errorf("%q is not a valid duration; use a value such as 30s, 15m, 12h or 7d", text)
 		}

@@ -16,7 +16,7 @@ const preLevelVersion = "0.1.0"
 // explains the incompatibility and how to fix it.
 func CheckCompatible(local, peer Peer) error {
 	if peer.Levels.IsZero() {
-		return fmt.Errorf("the peer runs %s and this node runs %s, which are incompatible; stop all nodes, then start all of them with %s",
+		return fmt.Errorf("the peer runs %s, which is incompatible with this node's %s; stop all nodes, then start them with %s",
 			preLevelVersion, local.Version, local.Version)
 	}
 	if !local.Levels.Overlaps(peer.Levels) {

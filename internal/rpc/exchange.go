@@ -45,7 +45,7 @@ func (p *Pool) Exchange(address, method string) *Exchange {
 // done, or after CallTimeout if ctx has no deadline. After an error, only Close may be called.
 func (e *Exchange) Do(ctx context.Context, req, resp any) error {
 	if e.failed {
-		return kind.New(kind.Unavailable, "rpc: %s at %s: the exchange has already failed", e.key.method, e.key.address)
+		return kind.New(kind.Unavailable, "rpc: %s at %s: the call has already failed", e.key.method, e.key.address)
 	}
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc

@@ -33,7 +33,7 @@ type Cluster struct{ redactedBytes }
 func Parse(text string) (Cluster, error) {
 	text = strings.Trim(strings.TrimSpace(text), `"'`)
 	if raw, err := hex.DecodeString(text); err == nil && len(raw) == Size {
-		return Cluster{}, fmt.Errorf("%w (this one is hexadecimal)", ErrInvalid)
+		return Cluster{}, fmt.Errorf("%w (the value is hexadecimal)", ErrInvalid)
 	}
 	text = strings.NewReplacer("-", "+", "_", "/").Replace(text)
 	if len(text) == base64.RawStdEncoding.EncodedLen(Size) {
@@ -51,7 +51,7 @@ func Parse(text string) (Cluster, error) {
 		seen[x] = true
 	}
 	if len(seen) < minDistinct {
-		return Cluster{}, fmt.Errorf("%w (this one is not random)", ErrInvalid)
+		return Cluster{}, fmt.Errorf("%w (the value is not random)", ErrInvalid)
 	}
 	return Cluster{newRedactedBytes(b)}, nil
 }
@@ -84,7 +84,7 @@ func LoadOrCreate(path string, rand io.Reader) (c Cluster, created bool, err err
 	}
 	text := base64.StdEncoding.EncodeToString(raw)
 	if _, err := Parse(text); err != nil {
-		return Cluster{}, false, fmt.Errorf("secret: bad random source: %w", err)
+		return Cluster{}, false, fmt.Errorf("secret: random source is unusable: %w", err)
 	}
 	err = keyfile.Create(path, []byte(text+"\n"), keyfile.Private)
 	if err != nil && !errors.Is(err, fs.ErrExist) {

@@ -19,14 +19,14 @@ func parseAssignment(line string) (name, value string, err error) {
 	}
 	name, value, ok := strings.Cut(line, "=")
 	if !ok {
-		return "", "", errors.New("the line has no =; write NAME=VALUE")
+		return "", "", errors.New("missing \"=\"; use the format NAME=VALUE")
 	}
 	name = strings.TrimSpace(name)
 	if rest, exported := strings.CutPrefix(name, "export"); exported && strings.TrimLeft(rest, " \t") != rest {
 		name = strings.TrimSpace(rest)
 	}
 	if name == "" {
-		return "", "", errors.New("the name before = is missing; write NAME=VALUE")
+		return "", "", errors.New("the name before = is missing; use the format NAME=VALUE")
 	}
 	value, err = parseShellValue(strings.TrimSpace(value), strings.TrimLeft(value, " \t") != value)
 	return name, value, err
@@ -52,7 +52,7 @@ func parseShellValue(text string, leadingSpace bool) (string, error) {
 		case c == quote:
 			rest := text[i+1:]
 			if after := strings.TrimLeft(rest, " \t"); after != "" && (after == rest || after[0] != '#') {
-				return "", errors.New("text follows the closing quote; put the whole value in single quotes")
+				return "", errors.New("unexpected text after the closing quote; put the whole value in single quotes")
 			}
 			return value.String(), nil
 		case c == '\\' && quote == '"' && i+1 < len(text) && strings.IndexByte("\\\"$`", text[i+1]) >= 0:
@@ -61,7 +61,7 @@ func parseShellValue(text string, leadingSpace bool) (string, error) {
 		}
 		value.WriteByte(c)
 	}
-	return "", fmt.Errorf("the closing %c is missing; if the value itself contains this quote, use the other kind of quotes around it", quote)
+	return "", fmt.Errorf("the closing %c is missing", quote)
 }
 
 // shellQuote quotes text so that both parseShellValue and a shell read it back unchanged.

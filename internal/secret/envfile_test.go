@@ -57,8 +57,8 @@ func TestRootFileErrorsIncludeLine(t *testing.T) {
 	for text, want := range map[string]string{
 		`HOLDFAST_ROOT_PASSWORD="canary-canary`:      `line 2: the closing " is missing`,
 		`HOLDFAST_ROOT_PASSWORD='canary-canary"`:     "the closing ' is missing",
-		`HOLDFAST_ROOT_PASSWORD="canary"canary`:      "text follows the closing quote",
-		`HOLDFAST_ROOT_PASSWORD: canary-canary`:      "the line has no =",
+		`HOLDFAST_ROOT_PASSWORD="canary"canary`:      "unexpected text after the closing quote",
+		`HOLDFAST_ROOT_PASSWORD: canary-canary`:      `missing "="`,
 		`=canary-canary`:                             "the name before = is missing",
 		`HOLDFAST_ROOT_USER=canary`:                  "line 2: HOLDFAST_ROOT_USER is set twice",
 		`HOLDFAST_ROOT_PASWORD=canary-canary`:        "only HOLDFAST_ROOT_USER=… and HOLDFAST_ROOT_PASSWORD=… are allowed",

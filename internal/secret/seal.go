@@ -18,7 +18,7 @@ const (
 
 // ErrSealed is returned by Open for data that was sealed with a different secret or has been
 // modified.
-var ErrSealed = errors.New("secret: encrypted with another cluster secret, or damaged")
+var ErrSealed = errors.New("secret: cannot decrypt: wrong cluster secret or corrupt data")
 
 // Generate returns a new random cluster secret.
 func Generate(rand io.Reader) (Cluster, error) {

@@ -40,7 +40,7 @@ func LoadValues(path string, names ...string) (map[string]string, error) {
 		return nil, fmt.Errorf("secret: %s has no value for %s", path, strings.Join(slices.Sorted(maps.Keys(found)), " and "))
 	}
 	if len(found) == 0 {
-		return nil, fmt.Errorf("secret: %s has none of the lines %s=…", path, strings.Join(names, "=…, "))
+		return nil, fmt.Errorf("secret: %s does not set any of %s", path, strings.Join(names, "=…, "))
 	}
 	return found, nil
 }

@@ -85,7 +85,7 @@ func validateNode(n *yaml.Node, ancestors []*yaml.Node, remaining *int) error {
 	for i, c := range n.Content {
 		if n.Kind == yaml.MappingNode && i%2 == 0 && c.Kind == yaml.ScalarNode && c.Tag != "!!merge" {
 			if before, twice := lines[c.Value]; twice {
-				return fmt.Errorf("line %d: %s is given twice, also in line %d", c.Line, c.Value, before)
+				return fmt.Errorf("line %d: %s is given twice (first on line %d)", c.Line, c.Value, before)
 			}
 			lines[c.Value] = c.Line
 		}

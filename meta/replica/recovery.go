@@ -77,7 +77,7 @@ func (r *recovery) replaySection(pos log.Pos, s *section) error {
 		r.groups[s.group] = g
 	}
 	if g.raftID != s.raftID {
-		return fmt.Errorf("%w: group %d: raft ID %d starts without a base at %s", errMalformedRecord, s.group, s.raftID, pos)
+		return fmt.Errorf("%w: group %d: raft ID %d has no base record at %s", errMalformedRecord, s.group, s.raftID, pos)
 	}
 	if hasBasePart {
 		g.baseTruncated, g.config = false, slices.Clone(s.config)
@@ -137,7 +137,7 @@ const initialTerm = 1
 
 // errReplicaLost indicates that the log and the KV are inconsistent, so the replica must not vote
 // again.
-var errReplicaLost = errors.New("replica: log or state lost")
+var errReplicaLost = errors.New("replica: raft log or state is lost")
 
 // reconcile combines the recovered log with the state in the KV, and returns the state from which
 // the replica resumes. If the replica's state was never flushed to the KV, it resumes from the base

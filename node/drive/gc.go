@@ -71,7 +71,7 @@ func (c *collector) run(ctx context.Context) {
 		case <-c.wakeup:
 		}
 		if err := c.d.limitReplaySize(); err != nil {
-			c.d.log.Warn("failed to flush the shard index to Badger's tables", "error", c.d.classifyError(err))
+			c.d.log.Warn("failed to flush the shard index", "error", c.d.classifyError(err))
 		}
 		for ctx.Err() == nil {
 			again, err := c.d.collectOnce(ctx)
@@ -181,7 +181,7 @@ func (d *Drive) collectSegment(ctx context.Context, c gcCandidate) error {
 	}
 	if left := d.index.SegmentStats()[c.ID].Shards; left > 0 {
 		d.gc.corrupt[c.ID] = left
-		d.log.Warn("keeping shard log segment because it contains corrupt records", "segment", c.ID, "bytes", left)
+		d.log.Warn("skipping garbage collection of a segment that contains corrupt records", "segment", c.ID, "bytes", left)
 		return nil
 	}
 	if err := d.shard.Remove(c.ID); err != nil {

@@ -89,7 +89,7 @@ func (d *Drive) checkDirIdentity() error {
 	got, err := ReadIdentity(d.cfg.FS, d.cfg.Path)
 	switch {
 	case errors.Is(err, ErrNotFormatted):
-		return fmt.Errorf("the files of the drive are gone: %s was deleted, emptied or unmounted", d.cfg.Path)
+		return fmt.Errorf("the files of the drive are missing: %s was deleted, emptied or unmounted", d.cfg.Path)
 	case isTransientError(err):
 		return nil
 	case err != nil:
@@ -99,7 +99,7 @@ func (d *Drive) checkDirIdentity() error {
 	}
 	info, err := d.cfg.FS.Stat(d.cfg.Path)
 	if err == nil && deviceID(info) != d.presence.device {
-		return fmt.Errorf("%s is now on a different file system: it was unmounted, or another file system was mounted over it", d.cfg.Path)
+		return fmt.Errorf("%s is now on a different file system; check whether it was unmounted", d.cfg.Path)
 	}
 	// A manually deleted lock file is harmless as long as no other process has created a new one.
 	lock, err := d.cfg.FS.Stat(filepath.Join(d.cfg.Path, lockName))

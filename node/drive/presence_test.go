@@ -56,8 +56,8 @@ func TestReplacedDirectoryTakesDriveOffline(t *testing.T) {
 		name, says string
 		displace   func(t *testing.T, path string, m *remountedFS)
 	}{
-		{"deleted", "files of the drive are gone", func(t *testing.T, path string, _ *remountedFS) { check(t, os.RemoveAll(path)) }},
-		{"emptied", "files of the drive are gone", func(t *testing.T, path string, _ *remountedFS) {
+		{"deleted", "files of the drive are missing", func(t *testing.T, path string, _ *remountedFS) { check(t, os.RemoveAll(path)) }},
+		{"emptied", "files of the drive are missing", func(t *testing.T, path string, _ *remountedFS) {
 			check(t, os.Rename(path, path+".old"))
 			check(t, os.Mkdir(path, 0o700))
 		}},
@@ -199,7 +199,7 @@ func TestMissingFileErrorReportsDeletedDrive(t *testing.T) {
 	check(t, os.RemoveAll(cfg.Path))
 	d.space.invalidate()
 	_ = d.failIfLowOnSpace()
-	if why := d.Status().Reason; !strings.Contains(why, "files of the drive are gone") {
+	if why := d.Status().Reason; !strings.Contains(why, "files of the drive are missing") {
 		t.Errorf("reason: %s", why)
 	}
 }

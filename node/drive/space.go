@@ -191,7 +191,7 @@ func (s *spaceTracker) allocate(n int64) error {
 		return s.failed
 	}
 	if s.last.Free-s.written-s.pending-n < s.reserve {
-		return kind.New(kind.Full, "drive: %s: %d bytes free, of which %d are allocated to writes in progress and %d are reserved",
+		return kind.New(kind.Full, "drive: %s: not enough space (%d bytes free, %d allocated to writes in progress, %d reserved)",
 			s.path, s.last.Free-s.written, s.pending, s.reserve)
 	}
 	s.pending += n

@@ -180,7 +180,7 @@ func (g *driveGate) do(ctx context.Context, fn func(node.Drive) error) error {
 	select {
 	case g.slots <- struct{}{}:
 	case <-ctx.Done():
-		return kind.Wrap(kind.Timeout, ctx.Err(), "server: waiting for one of the %d calls in progress on drive %s to finish", cap(g.slots), g.name)
+		return kind.Wrap(kind.Timeout, ctx.Err(), "server: waiting for one of %d concurrent calls on drive %s", cap(g.slots), g.name)
 	}
 	defer func() { <-g.slots }()
 	return fn(g.drive)

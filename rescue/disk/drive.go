@@ -21,7 +21,7 @@ const maxFormatVersion = 1
 var ErrNoDrive = errors.New("not a Holdfast data directory (drive.json not found)")
 
 // ErrInUse is returned if a running server has locked the drive.
-var ErrInUse = errors.New("the drive is in use by a server: stop the server first, so that the data does not change during the rescue")
+var ErrInUse = errors.New("the drive is in use by a server; stop the server first")
 
 // Drive is a data directory that is open for reading.
 type Drive struct {

@@ -238,7 +238,7 @@ func TestBadResponseAbortsRun(t *testing.T) {
 				return 200, b
 			}
 			return 0, nil
-		}, "another object"},
+		}, "a different object"},
 		"get with a byte flipped": {"^get/1", func(op, _ string, b []byte) (int, []byte) {
 			if op == "GET" {
 				b[len(b)-1]++

@@ -37,7 +37,7 @@ func (o *options) validateClusterFlags() error {
 	case o.drives < 0:
 		return fmt.Errorf("invalid --drives %d: must be at least 1", o.drives)
 	case o.start == "" || o.b.endpoint != "":
-		return errors.New("--nodes requires --start, and --other-cmd for a second server, because external endpoints are unreachable from the cluster's network")
+		return errors.New("--nodes requires --start, and --other-cmd for a second server")
 	}
 	return nil
 }

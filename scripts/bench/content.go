@@ -61,7 +61,7 @@ func (c *content) newVerifier(key string, fullBody bool) (sink func([]byte) erro
 		if at < headLen {
 			n := min(len(b), headLen-at)
 			if !bytes.Equal(b[:n], head[at:at+n]) {
-				return errors.New("body belongs to another object")
+				return errors.New("body belongs to a different object")
 			}
 			b, at = b[n:], at+n
 		}

@@ -63,7 +63,7 @@ func testBitFlips(ctx context.Context, st *serverTest) error {
 		return err
 	}
 	if err := st.load.Verify(ctx, "at rest"); err != nil {
-		return fmt.Errorf("after repair, with two drives deleted: %w", err)
+		return fmt.Errorf("verifying data after repair with two drives deleted: %w", err)
 	}
 	return st.srv.stop()
 }

@@ -94,7 +94,7 @@ func (s *scenarioRunner) checkNetworkTraffic(ctx context.Context) error {
 		report.Packets, float64(report.Bytes)/1e6, report.Dropped, report.Found[clearName], report.First[clearName])
 	var errs []error
 	if report.Found[clearName] == 0 || report.Dropped > 0 {
-		errs = append(errs, errors.New("inconclusive capture: packets were dropped or the control string was not found"))
+		errs = append(errs, errors.New("packet capture is inconclusive: packets were dropped or the control string is missing"))
 	}
 	delete(report.Found, clearName)
 	for name, n := range report.Found {
@@ -186,7 +186,7 @@ func (s *scenarioRunner) searchFiles() error {
 	s.logf("files: %.0f MB searched; control string found in %d files", float64(size)/1e6, len(hits[plainName]))
 	var errs []error
 	if len(hits[plainName]) == 0 {
-		errs = append(errs, errors.New("inconclusive file search: the content of unencrypted objects was not found"))
+		errs = append(errs, errors.New("file search is inconclusive: the content of unencrypted objects was not found"))
 	}
 	delete(hits, plainName)
 	for name, files := range hits {

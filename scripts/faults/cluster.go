@@ -63,7 +63,7 @@ func (o *clusterOptions) parse(args []string) error {
 	case o.nodes < 4 || o.drives < 1 || o.writers < 1:
 		return errors.New("--nodes must be at least 4, and --drives and --writers at least 1")
 	case o.gap < time.Millisecond:
-		return errors.New("--gap must be at least 1ms, so that the load does not starve the cluster of CPU")
+		return errors.New("--gap must be at least 1ms")
 	}
 	return nil
 }

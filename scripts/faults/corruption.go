@@ -106,7 +106,7 @@ func (s *scenarioRunner) corruptAndHeal(ctx context.Context, title string, m *me
 			filepath.Base(path), healed.Round(100*time.Millisecond), rebuilt, time.Since(begin).Round(100*time.Millisecond))
 		return nil
 	}
-	return fmt.Errorf("three corrupted files in %s on %s were deleted before the corruption was detected", dir, m.host.Name)
+	return fmt.Errorf("the corrupted files in %s on %s were deleted three times before the corruption was detected", dir, m.host.Name)
 }
 
 // driveIDByPath returns the ID of the live drive at path, or "" if there is none.

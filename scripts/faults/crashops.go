@@ -226,7 +226,7 @@ func (t *crashTest) readVersions(ctx context.Context, op *keyOperation) ([]strin
 		case o.Err != nil:
 			return nil, fmt.Errorf("listing the versions of %s/%s: %w", op.bucket, op.key, o.Err)
 		case o.IsLatest != (len(all) == 0):
-			return nil, fmt.Errorf("inconsistent state: version %d of %s/%s has an incorrect IsLatest value: %v", len(all)+1, op.bucket, op.key, o.IsLatest)
+			return nil, fmt.Errorf("version %d of %s/%s has an incorrect IsLatest value: %v", len(all)+1, op.bucket, op.key, o.IsLatest)
 		case o.IsDeleteMarker:
 			all = append(all, deleteMarker)
 			continue
@@ -248,7 +248,7 @@ func (t *crashTest) readVersions(ctx context.Context, op *keyOperation) ([]strin
 		listed = o
 	}
 	if listed.ETag != newest.ETag || listed.Size != newest.Size {
-		return nil, fmt.Errorf("inconsistent state: %s/%s is listed with %d bytes and ETag %q, but its newest version has %d bytes and ETag %q", op.bucket, op.key, listed.Size, listed.ETag, newest.Size, newest.ETag)
+		return nil, fmt.Errorf("%s/%s is listed with size %d and ETag %q, but its newest version has size %d and ETag %q", op.bucket, op.key, listed.Size, listed.ETag, newest.Size, newest.ETag)
 	}
 	sum, err := t.readVersion(ctx, op, newest, "")
 	var gone minio.ErrorResponse
@@ -256,7 +256,7 @@ func (t *crashTest) readVersions(ctx context.Context, op *keyOperation) ([]strin
 		return all, nil
 	}
 	if err == nil && (len(all) == 0 || sum != all[0]) {
-		err = fmt.Errorf("inconsistent state: %s/%s has digest %s, but its versions are %v", op.bucket, op.key, sum, all)
+		err = fmt.Errorf("digest mismatch for %s/%s: got %s with versions %v", op.bucket, op.key, sum, all)
 	}
 	return all, err
 }
@@ -274,7 +274,7 @@ func (t *crashTest) readVersion(ctx context.Context, op *keyOperation, listed mi
 		err = errors.New("size or ETag does not match the listing")
 	}
 	if err != nil {
-		return "", fmt.Errorf("inconsistent state: read version %q of %s/%s: %w", versionID, op.bucket, op.key, err)
+		return "", fmt.Errorf("cannot read listed version %q of %s/%s: %w", versionID, op.bucket, op.key, err)
 	}
 	t.stats.Reads++
 	return digest(content), nil

@@ -261,7 +261,7 @@ func (t *crashTest) testCrashPoints(ctx context.Context, points []crashPoint) er
 			if where == "" {
 				where = "the operation finished before this step"
 			}
-			return fmt.Errorf("%s, power cut before step %d (%s): %w", p.operation.name, p.step, where, err)
+			return fmt.Errorf("%s: recovery from a power cut before step %d (%s) failed: %w", p.operation.name, p.step, where, err)
 		}
 		tried[p.operation.name]++
 		outcomes[became]++
@@ -324,7 +324,7 @@ func (t *crashTest) powerCycle(ctx context.Context) error {
 			return nil
 		}
 		if at := t.tracer.KilledAt(); at == "" {
-			return fmt.Errorf("restart after a power cut (startup crash step %d): %w", t.startupCrashStep, err)
+			return fmt.Errorf("restart after a power cut at startup step %d failed: %w", t.startupCrashStep, err)
 		}
 		t.page.RecordFault("power cut during startup")
 		t.startupCrashStep = 0
@@ -368,7 +368,7 @@ func (t *crashTest) checkAtomicity(ctx context.Context, op *keyOperation, acknow
 		return "new", nil
 	case acknowledged || !slices.Equal(got, op.before):
 		t.stats.Violations++
-		return "", fmt.Errorf("data lost or corrupt: %s/%s has versions %v; want %v (before) or %v (after), acknowledged: %v", op.bucket, op.key, got, op.before, op.after, acknowledged)
+		return "", fmt.Errorf("%s/%s has versions %v, want %v or %v (acknowledged: %v)", op.bucket, op.key, got, op.before, op.after, acknowledged)
 	}
 	if err := op.do(ctx); err != nil {
 		return "", fmt.Errorf("retry of the interrupted operation failed: %w", err)
@@ -376,7 +376,7 @@ func (t *crashTest) checkAtomicity(ctx context.Context, op *keyOperation, acknow
 	t.stats.Writes++
 	if got, err = t.readVersions(ctx, op); err == nil && !slices.Equal(got, op.after) {
 		t.stats.Violations++
-		err = fmt.Errorf("data lost or corrupt after retry: %s/%s has versions %v, want %v", op.bucket, op.key, got, op.after)
+		err = fmt.Errorf("after the retry, %s/%s has versions %v, want %v", op.bucket, op.key, got, op.after)
 	}
 	return "old", err
 }
@@ -390,7 +390,7 @@ func (t *crashTest) runFinalChecks(ctx context.Context) error {
 		}
 		if !slices.Equal(got, d.after) {
 			t.stats.Violations++
-			return fmt.Errorf("data lost or corrupt in the final check: %s/%s has versions %v, want %v", d.bucket, d.key, got, d.after)
+			return fmt.Errorf("in the final check, %s/%s has versions %v, want %v", d.bucket, d.key, got, d.after)
 		}
 	}
 	if err := t.srv.waitFullRedundancy(ctx); err != nil {

@@ -189,7 +189,7 @@ func (d *disasterTest) testQuorumLoss(ctx context.Context) error {
 		}
 	}
 	if err := f.forEachNode(func(m *member) error { return m.waitReady(ctx) }); err != nil {
-		return fmt.Errorf("after the metadata was revived: %w", err)
+		return fmt.Errorf("verifying data after revive: %w", err)
 	}
 	for i := range before.Nodes {
 		if n := &before.Nodes[i]; gone[n.Name] {
@@ -209,7 +209,7 @@ func (d *disasterTest) testQuorumLoss(ctx context.Context) error {
 		return err
 	}
 	if err := f.waitFullRedundancy(ctx, redundancyTimeout); err != nil {
-		return fmt.Errorf("after marking the missing data as lost: %w", err)
+		return fmt.Errorf("verifying data after marking missing objects as lost: %w", err)
 	}
 	d.page.RecordCheck("lost half of %d nodes: %d of %d versions are listed as lost, and the rest are intact", len(f.members), len(lost), len(d.dataset.Versions()))
 	return d.verifyVersions(ctx, lost)
@@ -266,7 +266,7 @@ func (d *disasterTest) verifyVersions(ctx context.Context, lost map[string]bool)
 		name := v.Bucket + "/" + v.Key + "/" + v.ID
 		wrong, err := d.dataset.VerifyVersion(ctx, core, v)
 		if wrong || (err != nil) != lost[name] {
-			errs = append(errs, fmt.Errorf("unexpected read result for %q (listed as lost: %v): read error: %v", name, lost[name], err))
+			errs = append(errs, fmt.Errorf("unexpected read result for %q (listed as lost: %v): %v", name, lost[name], err))
 		}
 	}
 	return errors.Join(errs[:min(len(errs), 10)]...)

@@ -18,7 +18,7 @@ const (
 func testDriveLoss(ctx context.Context, st *serverTest) error {
 	st.load.Write(ctx, 60)
 	if err := st.load.Verify(ctx, "at rest"); err != nil {
-		return fmt.Errorf("before deleting any drives: %w", err)
+		return fmt.Errorf("verifying data before deleting any drives: %w", err)
 	}
 	var pairs [][parity]int
 	for a := 1; a <= driveCount; a++ {
@@ -45,7 +45,7 @@ func testDriveLoss(ctx context.Context, st *serverTest) error {
 		}
 		st.load.Write(ctx, 5)
 		if err := st.srv.waitFullRedundancy(ctx); err != nil {
-			return fmt.Errorf("after losing drives %v: %w", pair, err)
+			return fmt.Errorf("verifying data after losing drives %v: %w", pair, err)
 		}
 		fmt.Printf("lost drives %v: all data verified and rebuilt (%.0f shards)\n", pair, st.srv.metric("holdfast_repair_rebuilt_shards_total"))
 	}

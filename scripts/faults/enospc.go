@@ -218,7 +218,7 @@ func (t *crashTest) testFailurePoints(ctx context.Context, deadline time.Time) e
 		errno := []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT}[t.rand.IntN(2)]
 		occurred, err := t.failStep(ctx, p, errno)
 		if err != nil {
-			return fmt.Errorf("%s: injected %q at step %d of kind %q: %w", p.activity.name, errno, p.n, p.kind, err)
+			return fmt.Errorf("%s: injecting %q at step %d (%q): %w", p.activity.name, errno, p.n, p.kind, err)
 		}
 		if tried++; occurred {
 			failed++
@@ -299,7 +299,7 @@ func (t *crashTest) awaitWritable(ctx context.Context, op *keyOperation) error {
 		if t.srv.statusCode("/-/ready") != http.StatusOK {
 			last = errors.New("the server is not ready")
 		} else if up := t.srv.metric("holdfast_drive_up"); int(up) != len(t.disks) {
-			last = fmt.Errorf("%g of %d drives are online", up, len(t.disks))
+			last = fmt.Errorf("only %g of %d drives are online", up, len(t.disks))
 		} else if last = t.put(ctx, probe, body); last == nil {
 			got, last = t.readVersions(ctx, op)
 		}
@@ -310,7 +310,7 @@ func (t *crashTest) awaitWritable(ctx context.Context, op *keyOperation) error {
 	}
 	if op.acknowledged && !slices.Equal(got, op.after) {
 		t.stats.Violations++
-		return fmt.Errorf("data lost or corrupt: %s/%s has versions %v, want %v", op.bucket, op.key, got, op.after)
+		return fmt.Errorf("%s/%s has versions %v, want %v", op.bucket, op.key, got, op.after)
 	}
 	return nil
 }
@@ -352,7 +352,7 @@ func (b *writeBurst) verify(ctx context.Context) error {
 			return fmt.Errorf("reading acknowledged object %s: %w", key, err)
 		}
 		if !bytes.Equal(got, b.body) {
-			return fmt.Errorf("data lost or corrupt: the content of %s differs from the upload", key)
+			return fmt.Errorf("the content of %s differs from the upload", key)
 		}
 	}
 	return nil

@@ -352,7 +352,7 @@ func (f *fleet) waitRebalanced(ctx context.Context, timeout, stableFor time.Dura
 		}
 		if sleep(ctx, 500*time.Millisecond) != nil {
 			if err == nil {
-				err = fmt.Errorf("full redundancy: %v; problems: %v; rebalance status: %+v", s.Redundancy.Full, s.Problems, s.Rebalance)
+				err = fmt.Errorf("cluster is not balanced (full redundancy: %v, problems: %v, status: %+v)", s.Redundancy.Full, s.Problems, s.Rebalance)
 			}
 			return nil, fmt.Errorf("rebalancing did not finish within %s: %w", timeout, err)
 		}
@@ -410,7 +410,7 @@ func (f *fleet) waitDrivesRetired(ctx context.Context, m *member, timeout time.D
 		}
 		if sleep(ctx, 500*time.Millisecond) != nil {
 			if err == nil {
-				err = fmt.Errorf("full redundancy: %v; problems: %v", s.Redundancy.Full, s.Problems)
+				err = fmt.Errorf("cluster has not recovered (full redundancy: %v, problems: %v)", s.Redundancy.Full, s.Problems)
 			}
 			return fmt.Errorf("the drives of %s were not retired and rebuilt within %s: %w", m.host.Name, timeout, err)
 		}

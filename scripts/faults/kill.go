@@ -40,7 +40,7 @@ func testKills(ctx context.Context, st *serverTest) error {
 			verify = st.load.Verify
 		}
 		if err := verify(ctx, "at rest"); err != nil {
-			return fmt.Errorf("round %d, killed after %s: %w", round, after, err)
+			return fmt.Errorf("round %d (server killed after %s): %w", round, after, err)
 		}
 		fmt.Printf("round %d: killed after %s, ready again in %s, %d writes acknowledged so far\n",
 			round, after, ready.Round(time.Millisecond), st.load.Ledger().Acked.Load())

@@ -42,14 +42,14 @@ func (t *serverTest) flipBitOnline(ctx context.Context, round int) error {
 		return err
 	}
 	if err := t.load.Verify(ctx, "while corrupt"); err != nil {
-		return fmt.Errorf("after corrupting %s on the running server: %w", what, err)
+		return fmt.Errorf("verifying data after corrupting %s on the running server: %w", what, err)
 	}
 	var wg sync.WaitGroup
 	wg.Go(func() { t.load.Write(ctx, 3) })
 	err = t.scrub(ctx)
 	wg.Wait()
 	if err != nil {
-		return fmt.Errorf("after corrupting %s on the running server: %w", what, err)
+		return fmt.Errorf("verifying data after corrupting %s on the running server: %w", what, err)
 	}
 	for scrubs := range 2 {
 		after, now, err := t.healedDriveCount(ctx)
@@ -59,7 +59,7 @@ func (t *serverTest) flipBitOnline(ctx context.Context, round int) error {
 		case now != process:
 			return fmt.Errorf("the server restarted after %s was corrupted", what)
 		case after != before+1:
-			return fmt.Errorf("corrupted %s at offset %d on the running server; after %d scrubs, %d drives were healed, want 1", what, off, scrubs+1, after-before)
+			return fmt.Errorf("corruption of %s at offset %d was not repaired after %d scrubs: %d drives were healed, want 1", what, off, scrubs+1, after-before)
 		case statErr != nil || !os.SameFile(flipped, aside):
 			return fmt.Errorf("%s was corrupted, but the drive's %s directory was not replaced: %w", what, part, statErr)
 		}

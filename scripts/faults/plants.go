@@ -239,9 +239,9 @@ func (p *plantedBug) runDetectingTest(ctx context.Context, dir string) (string, 
 		}
 	}
 	if err != nil {
-		return "", fmt.Errorf("go test failed, but no test did: %w\n%s", err, out[:min(len(out), 1500)])
+		return "", fmt.Errorf("go test failed without a failing test: %w\n%s", err, out[:min(len(out), 1500)])
 	}
-	return "", errors.New("all tests passed despite the bug")
+	return "", errors.New("all tests passed despite the planted bug")
 }
 
 // writeOverlay writes the edited sources and an overlay file for the go command to dir, and returns

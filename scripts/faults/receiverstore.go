@@ -130,7 +130,7 @@ func (s *thirdPartyStore) compareWithSource(ctx context.Context) (n int, err err
 	}
 	for key, text := range all[0] {
 		if all[1][key] != text {
-			return 0, fmt.Errorf("%s has %s on the source, but %q in the third-party store", key, text, all[1][key])
+			return 0, fmt.Errorf("%s differs between the source (%s) and the third-party store (%q)", key, text, all[1][key])
 		}
 	}
 	return len(all[0]), nil

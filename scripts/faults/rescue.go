@@ -221,7 +221,7 @@ func (t *rescueTest) runRound(ctx context.Context, round int) error {
 	t.page.RecordFault(fmt.Sprintf("%d drives removed", lost))
 	recovered, err := t.verifyRecovered(to, kept)
 	if err != nil {
-		return fmt.Errorf("with %d of %d drives removed: %w\n%s", lost, len(ids), err, out)
+		return fmt.Errorf("rescue with %d of %d drives removed: %w\n%s", lost, len(ids), err, out)
 	}
 	// If two of a group's three replicas are lost, recent changes may be lost too, so the command
 	// may report an incomplete result even though it recovered everything.
@@ -315,7 +315,7 @@ func expectedState(v *stock.Version, loc census.Location, survives func(id.Drive
 // compareVersion checks that a recovered version matches the version that the test wrote.
 func compareVersion(dir string, v *stock.Version, entry *rescue.Entry) error {
 	if entry.DeleteMarker != v.DeleteMarker || entry.Newest != v.Newest {
-		return fmt.Errorf("version flags differ from the ledger: recovered with delete marker = %v, newest = %v", entry.DeleteMarker, entry.Newest)
+		return fmt.Errorf("recovered version has unexpected flags (delete marker: %v, newest: %v)", entry.DeleteMarker, entry.Newest)
 	}
 	if v.DeleteMarker {
 		return nil
@@ -325,11 +325,11 @@ func compareVersion(dir string, v *stock.Version, entry *rescue.Entry) error {
 		return err
 	}
 	if sum := sha256.Sum256(b); hex.EncodeToString(sum[:]) != v.SHA256 || entry.Size != uint64(v.Size) {
-		return fmt.Errorf("content mismatch: recovered %d bytes, the ledger has %d", len(b), v.Size)
+		return fmt.Errorf("content mismatch: recovered %d bytes, want %d", len(b), v.Size)
 	}
 	if entry.Metadata["colour"] != v.Metadata || entry.Tags != v.Tags || entry.Headers["Content-Type"] != "text/x-stock" || entry.Encryption != v.Encryption ||
 		entry.LockMode != v.Mode || !entry.LockUntil.Equal(v.Until) || entry.LegalHold != v.Hold {
-		return fmt.Errorf("attribute mismatch: recovered %+v, the ledger has %+v", entry, v)
+		return fmt.Errorf("attribute mismatch: recovered %+v, want %+v", entry, v)
 	}
 	return nil
 }

@@ -62,7 +62,7 @@ func testSiteLoss(ctx context.Context, st *serverTest) error {
 		return err
 	}
 	if _, err := sites.Compare(ctx, l.sites[0], l.sites[1], convergenceTimeout); err != nil {
-		return fmt.Errorf("before destroying the site: %w", err)
+		return fmt.Errorf("checking the site before destroying it: %w", err)
 	}
 	for round := range st.rounds {
 		if err := l.runRound(ctx, round); err != nil {
@@ -255,7 +255,7 @@ func (l *siteLossTest) runImportCommand(ctx context.Context, args ...string) err
 			return err
 		}
 		if !strings.Contains(string(out), "still being copied") || time.Now().After(deadline) {
-			return fmt.Errorf("import verify reports:\n%s", out)
+			return fmt.Errorf("import verify found differences:\n%s", out)
 		}
 		if err := sleep(ctx, time.Second); err != nil {
 			return err
@@ -274,7 +274,7 @@ func (l *siteLossTest) finishImport(ctx context.Context, user sigv4.Credentials)
 	}
 	count, err := sites.Compare(ctx, l.sites[0], l.sites[1], 0)
 	if err != nil {
-		return fmt.Errorf("after the import reported completion: %w", err)
+		return fmt.Errorf("verifying the completed import: %w", err)
 	}
 	l.page.RecordCheck("the import reported completion, and all %d versions matched on both sites", count)
 	for _, s := range l.sites {

@@ -29,7 +29,7 @@ func (p *sitePair) testUpgrade(ctx context.Context) error {
 		}
 		n, err := sites.Compare(ctx, p.sites[0], p.sites[1], convergenceTimeout)
 		if err != nil {
-			return fmt.Errorf("after the upgrade of %s: %w", name, err)
+			return fmt.Errorf("verifying the cluster after upgrading %s: %w", name, err)
 		}
 		p.page.RecordCheck("%s is upgraded, and both sites have the same %d versions", name, n)
 	}

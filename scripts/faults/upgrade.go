@@ -222,7 +222,7 @@ func (u *upgradeTest) finishUpgrade(ctx context.Context, extraLevel bool) error 
 	}
 	if state.Common == state.Level {
 		if extraLevel {
-			return fmt.Errorf("the new binary has an extra protocol level, but the highest common level is still %d", state.Level)
+			return fmt.Errorf("the highest common protocol level is still %d after the upgrade", state.Level)
 		}
 		u.page.Logf("both versions use protocol level %d, so rejection of the old version was not checked", state.Level)
 		return u.fleet.waitFullRedundancy(ctx, redundancyTimeout)

@@ -158,7 +158,7 @@ func (d *DB) refreshIfChanged() {
 	}
 	if d.CorruptionErr() == nil && now.Sub(d.lastErrorLog) >= errorLogInterval {
 		d.lastErrorLog = now
-		d.cfg.Logger.Error("cannot refresh the tables of the metadata database; check the file system and the limits on open files and memory mappings", "dir", d.cfg.Dir, "error", err)
+		d.cfg.Logger.Error("cannot refresh the metadata tables; check the file system and the open file and memory map limits", "dir", d.cfg.Dir, "error", err)
 	}
 }
 

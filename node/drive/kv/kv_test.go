@@ -381,7 +381,7 @@ func TestFailedRefreshIsLoggedAndRetried(t *testing.T) {
 	d.refreshIfChanged()
 	d.refreshIfChanged()
 	err = syscall.Setrlimit(syscall.RLIMIT_NOFILE, &before)
-	if err != nil || d.current != old || strings.Count(logs.String(), "metadata database") != 1 || d.CorruptionErr() != nil {
+	if err != nil || d.current != old || strings.Count(logs.String(), "metadata tables") != 1 || d.CorruptionErr() != nil {
 		t.Fatalf("%v; log %q, corruption %v", err, logs.String(), d.CorruptionErr())
 	}
 	if d.refreshIfChanged(); d.current == old {

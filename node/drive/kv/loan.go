@@ -33,7 +33,7 @@ const (
 )
 
 // errOnLoan means that the ballast cannot be refilled until Badger has finished writing its tables.
-var errOnLoan = errors.New("kv: tables are being written")
+var errOnLoan = errors.New("kv: table writes are in progress")
 
 // loan tracks the space currently lent to tables. The zero value means that there is no loan.
 type loan struct {

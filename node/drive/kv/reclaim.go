@@ -35,7 +35,7 @@ const (
 
 // errReclaimDone signals that reclaiming space should stop, because enough space is free or the
 // database is closing.
-var errReclaimDone = errors.New("kv: no need to reclaim space")
+var errReclaimDone = errors.New("kv: nothing to reclaim")
 
 // triggerReclaim wakes reclaimLoop if space is short and there may be new garbage.
 func (d *DB) triggerReclaim() {

@@ -55,7 +55,7 @@ func (l *Log) resumeAt(end Tail) error {
 		return err
 	}
 	if err != nil || h.form != formMark || h.prevSum != end.Sum || int64(h.synced) != end.At.Offset {
-		return fmt.Errorf("%w: no matching mark at %s", ErrTailMismatch, end.At)
+		return fmt.Errorf("%w: no matching end marker at %s", ErrTailMismatch, end.At)
 	}
 	r.positionWriter(s, end.At.Offset, false, true)
 	return nil

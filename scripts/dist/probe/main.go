@@ -75,7 +75,7 @@ func probe(ctx context.Context, address, caFile, file string) error {
 		return fmt.Errorf("content mismatch: read %d bytes, uploaded %d", len(got), len(body))
 	}
 	if _, err := readObject(ctx, client, nil); minio.ToErrorResponse(err).StatusCode != http.StatusBadRequest {
-		return errors.Join(errors.New("read without the SSE-C key did not fail with status 400"), err)
+		return errors.Join(errors.New("read without the SSE-C key did not return status 400"), err)
 	}
 	return nil
 }

@@ -185,7 +185,7 @@ func (c *census) verifyShard(ctx context.Context, layout erasure.Layout, s shard
 	open, here := c.drives[d]
 	switch state, known := c.report.states[d]; {
 	case !here:
-		return 0, errors.New("the drive was not included in the census")
+		return 0, errors.New("the drive was not scanned")
 	case !known:
 		return 0, errors.New("the drive is not in the layout")
 	case state != metapb.Drive_ACTIVE:

@@ -30,7 +30,7 @@ func Probe() error {
 	}
 	_, errLost := os.Stat(lost)
 	if content, err := os.ReadFile(kept); string(content) != "kept" || !errors.Is(errLost, os.ErrNotExist) {
-		return fmt.Errorf("disk: simulated power cut did not work: synced file contains %q (%w), stat of unsynced file returned %v", content, err, errLost)
+		return fmt.Errorf("disk: simulated power cut failed (synced file: %q, %w; unsynced file: %v)", content, err, errLost)
 	}
 	return nil
 }

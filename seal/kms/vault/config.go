@@ -60,7 +60,7 @@ func (c *Config) validate() error {
 	case err != nil || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" || strings.Trim(u.Path, "/") != "":
 		return errors.New("vault: --vault-address is invalid; use https://HOST:PORT")
 	case u.Scheme != "https" && (u.Scheme != "http" || !netutil.IsLoopbackHost(u.Hostname())):
-		return errors.New("vault: --vault-address must start with https://, because keys are sent over this connection; http:// is allowed only for loopback addresses")
+		return errors.New("vault: --vault-address must start with https://; http:// is allowed only for loopback addresses")
 	case c.Rand == nil || c.Now == nil:
 		return errors.New("vault: a random source and a clock are required")
 	}

@@ -129,7 +129,7 @@ func (c *Client) probeAssociatedData(ctx context.Context, keyID string) (verifie
 	case err != nil:
 		return false, err
 	case string(plain) != text:
-		return false, unavailableError(errors.New("vault: decrypt response does not match the probe plaintext"))
+		return false, unavailableError(errors.New("vault: test decryption returned the wrong plaintext"))
 	}
 	return false, &kms.Error{Code: kms.InvalidUsage, Message: fmt.Sprintf("%s cannot wrap data keys with an encryption context: "+
 		"its Vault ignores associated data. Upgrade Vault to version 1.13 or later, or use a key with derived=true.", keyID)}
