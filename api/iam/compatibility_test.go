@@ -39,6 +39,7 @@ func TestUnsupportedResourcesListAsEmpty(t *testing.T) {
 		b.wantError(access.CodeNoSuchEntity, b.call(b.root, ServiceIAM, action, named, "nobody"))
 	}
 	b.wantError(access.CodeNoSuchEntity, b.call(b.root, ServiceIAM, "DeleteLoginProfile", "UserName", "ann"))
+	b.wantError(access.CodeNoSuchEntity, b.call(b.root, ServiceIAM, "GetLoginProfile", "UserName", "ann"))
 	b.mustCall(b.root, "DeleteRole", "RoleName", "r")
 	b.mustCall(b.root, "DeleteUser", "UserName", "ann")
 }

@@ -27,7 +27,8 @@ func operationTable() map[string]operation {
 		"iam ListSSHPublicKeys":              {handle: emptyListHandler(access.User, "SSHPublicKeys"), resource: userOrCallerResource},
 		"iam ListSigningCertificates":        {handle: emptyListHandler(access.User, "Certificates"), resource: userOrCallerResource},
 		"iam ListServiceSpecificCredentials": {handle: emptyListHandler(access.User, "ServiceSpecificCredentials"), resource: userOrCallerResource},
-		"iam DeleteLoginProfile":             {handle: (*call).deleteLoginProfile, resource: userOrCallerResource},
+		"iam GetLoginProfile":                {handle: (*call).noLoginProfile, resource: userOrCallerResource},
+		"iam DeleteLoginProfile":             {handle: (*call).noLoginProfile, resource: userOrCallerResource},
 
 		"iam GetUser":             {handle: (*call).getUser, resource: userOrCallerResource},
 		"iam UpdateUser":          {handle: renameHandler(access.User), resource: entityResource(access.User), mutates: true},
@@ -85,7 +86,8 @@ func emptyListHandler(k access.Kind, element string) func(*call) error {
 	}
 }
 
-func (c *call) deleteLoginProfile() error {
+// noLoginProfile reports that the user has no login profile, because users have no passwords.
+func (c *call) noLoginProfile() error {
 	return apiError(access.CodeNoSuchEntity, "Login Profile for User %s cannot be found.", cmp.Or(c.param("UserName"), c.caller.Name))
 }
 
