@@ -172,9 +172,9 @@ func (e *Engine) adoptSinglePart(ctx context.Context, t target, a *Adoption, con
 	}
 	defer key.Zero()
 	checksum := requestChecksum(metapb.Checksum_CRC64NVME)
-	if a.Checksum != nil {
-		checksum = requestChecksum(a.Checksum.Algorithm)
-		checksum.Want = func() (string, error) { return a.Checksum.Value, nil }
+	if source := e.adoptedChecksum(a); source != nil {
+		checksum = requestChecksum(source.Algorithm)
+		checksum.Want = func() (string, error) { return source.Value, nil }
 	}
 	s, err := e.storeFromSource(ctx, &a.Parts[0], bodySpec{group: t.group, number: 1, contentMD5: want, checksum: checksum, objectKey: key, etagIsMD5: hasMD5ETag(envelope), onlyPart: true})
 	if err != nil {
@@ -275,8 +275,8 @@ func (e *Engine) newAdoptionUpload(a *Adoption, upload id.Upload, envelope *meta
 		Headers: a.Headers, Metadata: a.Metadata, StorageClass: a.StorageClass, Tags: a.Tags,
 		Retention: a.Retention.toProto(), LegalHold: a.LegalHold, HoldReleased: a.HoldReleased, Owner: a.Owner, Acl: a.ACL,
 	}
-	if a.Checksum != nil {
-		u.ChecksumAlgorithm, u.ChecksumType = a.Checksum.Algorithm, a.Checksum.Type
+	if source := e.adoptedChecksum(a); source != nil {
+		u.ChecksumAlgorithm, u.ChecksumType = source.Algorithm, source.Type
 	}
 	return u
 }
@@ -286,7 +286,10 @@ func (e *Engine) completeAdoptionUpload(ctx context.Context, t target, a *Adopti
 	if size := totalPartSize(parts); size != a.Size {
 		return errSourceSizeMismatch(size, a.Size)
 	}
-	r := &CompleteRequest{Checksum: a.Checksum, Parts: make([]CompletePart, len(parts))}
+	r := &CompleteRequest{Parts: make([]CompletePart, len(parts))}
+	if u.ChecksumAlgorithm != metapb.Checksum_NONE { // see adoptedChecksum
+		r.Checksum = a.Checksum
+	}
 	if u.ChecksumType == metapb.Checksum_COMPOSITE { // a composite checksum requires a checksum for every part
 		for i, p := range parts {
 			sum, err := decodePartChecksum(p, key)

@@ -216,6 +216,9 @@ type UpdateRequest struct {
 type DeleteResult struct {
 	VersionID    string
 	DeleteMarker bool
+	// Removed is set if a version other than a delete marker was removed. Size is its size in bytes.
+	Removed bool
+	Size    int64
 }
 
 // CopySource identifies the object that a copy reads from.

@@ -71,6 +71,9 @@ func (e *Engine) tryCopy(ctx context.Context, r CopyRequest, version id.Version)
 // caller must zero the returned key.
 func (e *Engine) openCopySource(ctx context.Context, s CopySource) (resolvedVersion, error) {
 	src, err := e.findVersion(ctx, s.Bucket, s.Key, s.VersionID, s.Customer, &metapb.GetVersion{}, false)
+	if kind.Is(err, kind.MethodNotAllowed) && src.DeleteMarker {
+		err = kind.New(kind.InvalidRequest, "The source of a copy request may not specifically refer to a delete marker by version id.")
+	}
 	if err != nil {
 		return resolvedVersion{}, err
 	}

@@ -41,5 +41,8 @@ func (e *Engine) Delete(ctx context.Context, r DeleteRequest) (DeleteResult, err
 	if r.VersionID == "" && res.DeleteMarker {
 		out.VersionID = formatVersionID(res.Manifest, t.versioning)
 	}
+	if res.Found && !res.DeleteMarker {
+		out.Removed, out.Size = true, int64(res.Manifest.GetSize())
+	}
 	return out, nil
 }

@@ -24,8 +24,8 @@ const DocumentEvents = "notification"
 const DocumentLogging = "logging"
 
 const (
-	// levelWaitTimeout is how long a settings change waits for the required protocol level. A new
-	// cluster raises its level within a second.
+	// levelWaitTimeout is how long a request waits for the required protocol level. A new cluster
+	// raises its level within a second.
 	levelWaitTimeout  = 3 * time.Second
 	levelPollInterval = 100 * time.Millisecond
 )
@@ -59,22 +59,32 @@ func (e *Engine) requireLevelForRules(ctx context.Context, change *BucketChange)
 	case len(change.Documents[DocumentEvents]) == 0 && len(change.Documents[DocumentReplication]) == 0:
 		return nil
 	}
-	level := e.protocolLevel()
-	for end := e.cfg.Now().Add(levelWaitTimeout); level < required; {
-		a, err := e.cfg.Metadata.Query(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetCluster{GetCluster: &metapb.GetCluster{}}})
-		if level = release.Level(a.GetCluster().GetLevel()); err == nil && level >= required {
-			break
-		}
-		if e.cfg.Now().After(end) {
-			return kind.New(kind.InvalidRequest, `Event notifications, replication and access logs are not available until the cluster upgrade is finished. Run "holdfast admin upgrade status" to see what remains.`)
-		}
-		if err := sleep(ctx, levelPollInterval); err != nil {
-			return err
-		}
+	level, err := e.awaitLevel(ctx, required)
+	if err != nil {
+		return err
+	}
+	if level < required {
+		return kind.New(kind.InvalidRequest, `Event notifications, replication and access logs are not available until the cluster upgrade is finished. Run "holdfast admin upgrade status" to see what remains.`)
 	}
 	change.Documents = maps.Clone(change.Documents)
 	change.Documents[documentLevel] = []byte(strconv.FormatUint(uint64(level), 10))
 	return nil
+}
+
+// awaitLevel waits up to levelWaitTimeout for the cluster to reach the required protocol level. It
+// returns the last level that it saw.
+func (e *Engine) awaitLevel(ctx context.Context, required release.Level) (release.Level, error) {
+	level := e.protocolLevel()
+	for end := e.cfg.Now().Add(levelWaitTimeout); level < required; {
+		a, _ := e.cfg.Metadata.Query(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetCluster{GetCluster: &metapb.GetCluster{}}})
+		if level = release.Level(a.GetCluster().GetLevel()); level >= required || e.cfg.Now().After(end) {
+			break
+		}
+		if err := sleep(ctx, levelPollInterval); err != nil {
+			return 0, err
+		}
+	}
+	return level, nil
 }
 
 // MatchEventRules returns the subscribers whose notification rules match key, or nil if there are

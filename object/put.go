@@ -38,6 +38,9 @@ func (e *Engine) putVersion(ctx context.Context, r PutRequest, version id.Versio
 	if r.Checksum == nil {
 		r.Checksum = requestChecksum(metapb.Checksum_CRC64NVME)
 	}
+	if err := e.requireLevelForChecksum(ctx, r.Checksum.Algorithm); err != nil {
+		return PutResult{}, err
+	}
 	s, err := e.storeBody(ctx, bodySpec{group: t.group, number: 1, body: r.Body, size: r.Size,
 		contentMD5: r.ContentMD5, checksum: r.Checksum, objectKey: objectKey, etagIsMD5: hasMD5ETag(envelope), onlyPart: true})
 	if err != nil {

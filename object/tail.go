@@ -33,6 +33,9 @@ func (e *Engine) PutWithTail(ctx context.Context, r PutRequest, readTail func() 
 	if r.Checksum == nil {
 		r.Checksum = requestChecksum(metapb.Checksum_CRC64NVME)
 	}
+	if err := e.requireLevelForChecksum(ctx, r.Checksum.Algorithm); err != nil {
+		return PutResult{}, err
+	}
 	objectDigests := newDigests(hasMD5ETag(envelope) || r.ContentMD5 != nil, false, r.Checksum)
 	pieces, err := e.storeBodyAndTail(ctx, bodySpec{group: t.group, body: r.Body, size: r.Size, objectKey: objectKey}, objectDigests, readTail)
 	var m *metapb.Manifest

@@ -19,6 +19,9 @@ func (e *Engine) CreateUpload(ctx context.Context, r CreateUploadRequest) (Uploa
 	if err != nil {
 		return UploadInfo{}, err
 	}
+	if err := e.requireLevelForChecksum(ctx, r.ChecksumAlgorithm); err != nil {
+		return UploadInfo{}, err
+	}
 	now := e.cfg.Now()
 	upload, err := id.NewUpload(now, e.cfg.Rand)
 	if err != nil {
@@ -97,6 +100,9 @@ func (e *Engine) putPart(ctx context.Context, r PartRequest, onPreview PreviewFu
 		return PartInfo{}, nil, err
 	}
 	checksum, combine, err := choosePartChecksum(u, r.Checksum)
+	if err == nil {
+		err = e.requireLevelForChecksum(ctx, checksum.Algorithm)
+	}
 	if err != nil {
 		return PartInfo{}, nil, err
 	}

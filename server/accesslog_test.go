@@ -66,9 +66,6 @@ func TestAccessLogsAreDeliveredToBucket(t *testing.T) {
 	enable := func(bucket string) (int, string) {
 		return s.SendRequest(t, servertest.Root, "s3", "PUT", "/"+bucket+"?logging=", "<BucketLoggingStatus><LoggingEnabled><TargetBucket>logs</TargetBucket><TargetPrefix>"+bucket+"/</TargetPrefix></LoggingEnabled></BucketLoggingStatus>")
 	}
-	if code, text := enable("photos"); code != http.StatusBadRequest || servertest.XMLElement(text, "Code") != "InvalidTargetBucketForLogging" {
-		t.Fatalf("%d %s", code, text)
-	}
 	check(s.SetBucketPolicy(ctx, "logs", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"Service":"logging.s3.amazonaws.com"},"Action":"s3:PutObject","Resource":"arn:aws:s3:::logs/*",
 		"Condition":{"ArnLike":{"aws:SourceArn":"arn:aws:s3:::photos"}}}]}`))
 	if code, text := enable("photos"); code != http.StatusOK {

@@ -108,6 +108,9 @@ func (c *call) logAccess(b *object.BucketInfo, e *audit.Entry) {
 			refused := toAPIError(d.err)
 			one.Status, one.Error = refused.status, refused.code
 		}
+		if d.result.Removed {
+			one.Size = d.result.Size
+		}
 		c.s.cfg.AccessLogs.Add(config, document, one)
 	}
 }
@@ -119,6 +122,7 @@ func (c *call) logCopySource(b *object.BucketInfo, e *audit.Entry) {
 		return
 	}
 	r := newSubRecord(c.newLogRecord(b, e), logOperationName(c)+"_GET", e.API.Source.Object, e.API.Source.VersionID)
+	r.Size = c.objectSize()
 	c.s.cfg.AccessLogs.Add(config, string(b.Documents[settingLogging]), r)
 }
 
@@ -169,8 +173,11 @@ func (c *call) turnaroundMillis() int64 {
 	return c.w.startedAt.Sub(from).Milliseconds()
 }
 
-// objectSize returns the size in bytes of the object that the request wrote or read.
+// objectSize returns the size in bytes of the object that the request wrote, read or deleted.
 func (c *call) objectSize() int64 {
+	if c.resultSize != nil {
+		return *c.resultSize
+	}
 	if c.w.status >= http.StatusMultipleChoices {
 		return logging.Unknown
 	}

@@ -33,16 +33,23 @@ func TestAccessLogTargetValidation(t *testing.T) {
 	try(400, refused, loggingConfig("none", "p/", ""))
 	try(400, refused, loggingConfig("N", "p/", ""))
 	b.wantStatus(200, b.do("PUT", "/logs", ""))
-	try(400, refused, loggingConfig("logs", "p/", ""))
-	b.wantStatus(204, b.do("PUT", "/logs?policy", logDeliveryPolicy))
+	deliver := func(allowed bool, source, target, prefix string) {
+		t.Helper()
+		err := b.server.StoreLog(t.Context(), &accesslog.Batch{Bucket: source, Owner: rootAccount.Canonical, Config: &logging.Config{Bucket: target, Prefix: prefix}})
+		if allowed && err != nil || !allowed && !kind.Is(err, kind.InvalidLogTarget) {
+			t.Errorf("delivery from %s to %s/%s: %v", source, target, prefix, err)
+		}
+	}
 	try(200, "", loggingConfig("logs", "p/", ""))
-	try(400, refused, loggingConfig("logs", "q/", ""))
-	// the policy does not allow this source bucket
-	b.wantError(400, refused, b.do("PUT", "/logs?logging", loggingConfig("logs", "p/", "")))
+	deliver(false, "docs", "logs", "p/")
+	b.wantStatus(204, b.do("PUT", "/logs?policy", logDeliveryPolicy))
+	deliver(true, "docs", "logs", "p/")
+	deliver(false, "docs", "logs", "q/")
+	deliver(false, "logs", "logs", "p/") // the policy does not allow this source bucket
 	try(400, "AccessControlListNotSupported", loggingConfig("logs", "p/", grant(otherAccount.Canonical)))
 
 	b.wantStatus(200, b.do("PUT", "/lists", "", "X-Amz-Object-Ownership", "ObjectWriter"))
-	try(400, refused, loggingConfig("lists", "", ""))
+	deliver(false, "docs", "lists", "")
 	b.wantStatus(200, b.do("PUT", "/lists?acl", "", "X-Amz-Acl", "log-delivery-write"))
 	try(400, "InvalidArgument", loggingConfig("lists", "", grant("0a")))
 	try(200, "", loggingConfig("lists", "", grant(otherAccount.Canonical)))

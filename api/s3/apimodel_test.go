@@ -37,8 +37,6 @@ func rejectedMembers() map[string]string {
 		rule        = "<ReplicationConfiguration><Role>arn:aws:iam::111122223333:role/r</Role><Rule><Status>Enabled</Status><Priority>1</Priority><DeleteMarkerReplication><Status>Disabled</Status></DeleteMarkerReplication>"
 		end         = "</Rule></ReplicationConfiguration>"
 		destination = "<Destination><Bucket>arn:aws:s3:::target</Bucket></Destination>"
-		part        = "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>e</ETag>"
-		endPart     = "</Part></CompleteMultipartUpload>"
 	)
 	return map[string]string{
 		"PutBucketReplication body ReplicationConfiguration/Rule/Filter/Not/":     rule + "<Filter><Not><Prefix>a</Prefix></Not></Filter>" + destination + end,
@@ -53,9 +51,6 @@ func rejectedMembers() map[string]string {
 		"PutBucketNotificationConfiguration body NotificationConfiguration/QueueConfiguration/":         "<NotificationConfiguration><QueueConfiguration><Queue>a</Queue></QueueConfiguration></NotificationConfiguration>",
 		"PutBucketNotificationConfiguration body NotificationConfiguration/TopicConfiguration/":         "<NotificationConfiguration><TopicConfiguration><Topic>a</Topic></TopicConfiguration></NotificationConfiguration>",
 		"CreateBucket body CreateBucketConfiguration/Bucket/":                                           "<CreateBucketConfiguration><Bucket><DataRedundancy>SingleAvailabilityZone</DataRedundancy></Bucket></CreateBucketConfiguration>",
-		"CompleteMultipartUpload body CompleteMultipartUpload/Part/ChecksumMD5":                         part + "<ChecksumMD5>a</ChecksumMD5>" + endPart,
-		"CompleteMultipartUpload body CompleteMultipartUpload/Part/ChecksumSHA512":                      part + "<ChecksumSHA512>a</ChecksumSHA512>" + endPart,
-		"CompleteMultipartUpload body CompleteMultipartUpload/Part/ChecksumXXHASH":                      part + "<ChecksumXXHASH3>a</ChecksumXXHASH3>" + endPart,
 	}
 }
 
@@ -63,7 +58,7 @@ func rejectedMembers() map[string]string {
 func operationRequests() map[string][2]string {
 	return map[string][2]string{
 		"PutBucketReplication": {put, "/docs?replication"}, "PutObjectLockConfiguration": {put, "/docs?object-lock"}, "PutObjectRetention": {put, "/docs/key?retention"},
-		"PutBucketNotificationConfiguration": {put, "/docs?notification"}, "CreateBucket": {put, "/new-bucket"}, "CompleteMultipartUpload": {post, "/docs/key?uploadId=u"},
+		"PutBucketNotificationConfiguration": {put, "/docs?notification"}, "CreateBucket": {put, "/new-bucket"},
 	}
 }
 

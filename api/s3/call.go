@@ -45,7 +45,8 @@ type call struct {
 	body          requestBody
 	err           error // the error returned to the client, for logging
 	deletes       []deleteEntry
-	delegated     bool // handled by another API, which writes its own audit entry
+	resultSize    *int64 // size of the object that was created or deleted, if the headers do not show it
+	delegated     bool   // handled by another API, which writes its own audit entry
 	// authorized is set once the request has passed authorization and may have modified state.
 	authorized bool
 

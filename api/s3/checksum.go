@@ -10,9 +10,6 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// unsupportedAlgorithms lists the S3 checksum algorithms that are not implemented.
-var unsupportedAlgorithms = []string{"SHA512", "MD5", "XXHASH64", "XXHASH3", "XXHASH128"}
-
 const (
 	headerChecksumAlgorithm    = "X-Amz-Checksum-Algorithm"
 	headerChecksumType         = "X-Amz-Checksum-Type"
@@ -28,32 +25,16 @@ func algorithmByName(name, headerName string) (*checksums.Algorithm, error) {
 			return checksums.All[i], nil
 		}
 	}
-	for _, unsupported := range unsupportedAlgorithms {
-		if strings.EqualFold(unsupported, name) {
-			return nil, notImplemented("The checksum algorithm " + unsupported)
-		}
-	}
 	return nil, badRequest("Value for %s header is invalid.", headerName)
 }
 
 // parseChecksumAlgorithm parses the value of x-amz-checksum-algorithm.
 func parseChecksumAlgorithm(name string) (*checksums.Algorithm, error) {
 	a, err := algorithmByName(name, "x-amz-checksum-algorithm")
-	if kind.Is(err, kind.InvalidRequest) {
-		err = badRequest("Checksum algorithm provided is unsupported. Please try again with any of the valid types: [CRC32, CRC32C, CRC64NVME, SHA1, SHA256]")
+	if err != nil {
+		err = badRequest("Checksum algorithm provided is unsupported. Please try again with any of the valid types: [CRC32, CRC32C, CRC64NVME, MD5, SHA1, SHA256, SHA512, XXHASH128, XXHASH3, XXHASH64]")
 	}
 	return a, err
-}
-
-// rejectUnsupportedChecksums returns an error if the request has a checksum that the server cannot
-// verify.
-func (c *call) rejectUnsupportedChecksums() error {
-	for _, unsupported := range unsupportedAlgorithms {
-		if _, ok := c.r.Header["X-Amz-Checksum-"+unsupported[:1]+strings.ToLower(unsupported[1:])]; ok {
-			return notImplemented("The checksum algorithm " + unsupported)
-		}
-	}
-	return nil
 }
 
 // declaredChecksum returns the checksum algorithm that the request specifies in a header, in a
@@ -67,9 +48,6 @@ func (c *call) declaredChecksum() (alg *checksums.Algorithm, value string, inTra
 		}
 	}
 	inHeader := alg
-	if err := c.rejectUnsupportedChecksums(); err != nil {
-		return nil, "", false, err
-	}
 	for _, t := range c.payload.Trailers {
 		inTrailer = true
 		if alg, err = algorithmByName(strings.TrimPrefix(t, "x-amz-checksum-"), "x-amz-trailer"); err != nil {

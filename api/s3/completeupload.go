@@ -19,7 +19,7 @@ func (c *call) completeUpload() error {
 	if err != nil {
 		return err
 	}
-	doc, err := c.readXML("CompleteMultipartUpload", maxLongXML, checksumNotForBody)
+	doc, err := c.readXML("CompleteMultipartUpload", maxPartListXML, checksumNotForBody)
 	if err != nil {
 		return err
 	}
@@ -32,6 +32,7 @@ func (c *call) completeUpload() error {
 		res, err = c.s.cfg.Engine.CompleteUpload(c.ctx, req)
 		return err
 	}, func() *xmlio.Writer {
+		c.resultSize = &res.Size
 		c.setVersionHeader(res.VersionID)
 		h := newHeaders(c.w.Header())
 		c.setEncryptionHeaders(&h, res.SSE)
@@ -74,9 +75,6 @@ func (c *call) parseCompleteRequest() (object.CompleteRequest, error) {
 // parseObjectChecksum returns the checksum that the client expects for the whole object. A
 // composite checksum may end with the part count.
 func (c *call) parseObjectChecksum(typ metapb.Checksum_Type) (*object.ChecksumValue, error) {
-	if err := c.rejectUnsupportedChecksums(); err != nil {
-		return nil, err
-	}
 	var v *object.ChecksumValue
 	for i := range checksums.All {
 		a := checksums.All[i]

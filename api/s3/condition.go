@@ -115,8 +115,8 @@ func parseSingleETag(values []string) (string, error) {
 }
 
 // parseWriteCondition parses the condition of a write: either If-None-Match with "*" or If-Match
-// with an ETag. Policies that prevent overwrites check only that the header is present, so any
-// value that would allow replacing an arbitrary object is rejected.
+// with an ETag or "*". Policies that prevent overwrites check only that the header is present, so
+// other values of If-None-Match are rejected. For "If-Match: *", see ifMatchConditionKey.
 func (c *call) parseWriteCondition() (object.Condition, error) {
 	var cond object.Condition
 	match, noneMatch := c.r.Header[ifMatch], c.r.Header[ifNoneMatch]
@@ -137,9 +137,6 @@ func (c *call) parseWriteCondition() (object.Condition, error) {
 		var err error
 		if cond.IfMatch, err = parseSingleETag(match); err != nil {
 			return cond, err
-		}
-		if cond.IfMatch == "*" {
-			return cond, unsupportedCondition(ifMatch, "An asterisk would let the write replace any object. Send the ETag that HeadObject returns")
 		}
 	}
 	return cond, nil

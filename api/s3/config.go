@@ -20,7 +20,8 @@ import (
 // Per-request limits and defaults. Object limits are defined in package object.
 const (
 	maxXML           = 1 << 20  // maximum size of an XML body
-	maxLongXML       = 2 << 20  // limit for XML bodies that list 10,000 parts or 1,000 keys
+	maxLongXML       = 2 << 20  // limit for XML bodies that list 1,000 keys
+	maxPartListXML   = 3 << 20  // limit for XML bodies that list 10,000 parts with SHA-512 checksums
 	maxHeaders       = 16 << 10 // total size of header names and values; AWS allows 8 KiB
 	deleteWorkers    = 32       // concurrent deletes per DeleteObjects request; lets them share commits
 	maxVersionID     = 1024     // maximum length of a version ID or upload ID in a request

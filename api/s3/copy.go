@@ -24,6 +24,7 @@ func (c *call) copyObject() error {
 		res, err = c.s.cfg.Engine.Copy(c.ctx, req)
 		return err
 	}, func() *xmlio.Writer {
+		c.resultSize = &res.Size
 		h := newHeaders(c.w.Header())
 		c.setVersionHeader(res.VersionID)
 		setSourceVersionHeader(&h, res.SourceVersionID)

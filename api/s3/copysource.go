@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"io"
 	"net/url"
 	"strings"
 	"unicode/utf8"
@@ -52,6 +53,9 @@ func (c *call) parseSourceHeaders() (object.CopySource, error) {
 	if len(c.r.Header[headerCopySource]) > 1 {
 		return object.CopySource{}, invalidCopySource("x-amz-copy-source was given more than once.")
 	}
+	if c.hasBody() {
+		return object.CopySource{}, badRequest("The request included a body. Requests of this type must not include a non-empty body.")
+	}
 	src, err := parseCopySource(c.header(headerCopySource))
 	if err != nil {
 		return src, err
@@ -66,6 +70,16 @@ func (c *call) parseSourceHeaders() (object.CopySource, error) {
 	src.Condition = c.parseReadCondition(prefixCopySource)
 	src.Authorize = c.reauthorizeSource
 	return src, nil
+}
+
+// hasBody reports whether the request has a non-empty body. If the length is unknown, it consumes
+// the first byte.
+func (c *call) hasBody() bool {
+	if c.payload.DecodedLength >= 0 || c.r.Body == nil {
+		return c.payload.DecodedLength > 0
+	}
+	n, _ := io.ReadFull(c.r.Body, make([]byte, 1))
+	return n > 0
 }
 
 // invalidCopySource returns an InvalidArgument error for x-amz-copy-source. As on AWS,

@@ -32,6 +32,9 @@ func (c *call) deleteObject() error {
 	case err != nil && !kind.Is(err, kind.NoSuchKey) && !kind.Is(err, kind.NoSuchVersion):
 		return err
 	}
+	if res.Removed {
+		c.resultSize = new(res.Size)
+	}
 	c.setVersionHeader(res.VersionID)
 	if res.DeleteMarker {
 		c.w.Header()["x-amz-delete-marker"] = []string{"true"}

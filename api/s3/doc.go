@@ -29,6 +29,7 @@
 //   - A request ends with a complete response, an error response or an aborted connection. A
 //     truncated response never looks well-formed.
 //   - Client-supplied header values that are echoed in responses contain no control characters.
-//   - Every body has a size limit: maxXML or maxLongXML for XML, object.MaxPutSize for objects.
+//   - Every body has a size limit: maxXML, maxLongXML or maxPartListXML for XML, and
+//     object.MaxPutSize for objects.
 //   - Body reads and writes have idle deadlines, which are extended while data flows.
 package s3

@@ -111,16 +111,6 @@ func TestErrorsDoNotEchoSecrets(t *testing.T) {
 	}
 }
 
-func TestStorageClassesMapToStandard(t *testing.T) {
-	b := newTestServer(t).createDocsBucket()
-	for _, class := range storageClasses {
-		b.wantStatus(200, b.do("PUT", "/docs/k", "x", "x-amz-storage-class", class))
-		if got := b.wantStatus(200, b.do("HEAD", "/docs/k", "")).Header.Get("X-Amz-Storage-Class"); got != "" {
-			t.Errorf("class %s was reported as %s", class, got)
-		}
-	}
-}
-
 // GetObjectLegalHold distinguishes a released hold from one that was never set.
 func TestLegalHoldReleasedVersusUnset(t *testing.T) {
 	b := newTestServer(t)

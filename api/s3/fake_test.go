@@ -379,8 +379,12 @@ func (f *fakeEngine) Delete(_ context.Context, r object.DeleteRequest) (object.D
 	if err := f.checkCondition(r.Condition, r.Bucket+"/"+r.Key); err != nil {
 		return object.DeleteResult{}, err
 	}
+	o := f.objects[r.Bucket+"/"+r.Key]
+	if o == nil {
+		return object.DeleteResult{}, nil
+	}
 	delete(f.objects, r.Bucket+"/"+r.Key)
-	return object.DeleteResult{}, nil
+	return object.DeleteResult{Removed: true, Size: o.Size}, nil
 }
 
 // authorizeSource calls s.Permit with f.mu released, because the callback may call the engine.

@@ -45,7 +45,7 @@ const (
 )
 
 // storageClasses lists the accepted AWS storage classes. The cheaper classes are accepted because
-// some tools request them by default. All objects are stored as STANDARD.
+// some tools request them by default. The class is only a label: all data is stored in the same way.
 var storageClasses = []string{"", "STANDARD", "REDUCED_REDUNDANCY", "STANDARD_IA", "ONEZONE_IA", "INTELLIGENT_TIERING", "GLACIER_IR", "GLACIER", "DEEP_ARCHIVE"}
 
 // checkHeaders performs the header validation that is common to all operations, and records whether
@@ -160,11 +160,15 @@ func (c *call) parseAttributes() (object.Attributes, error) {
 	return a, err
 }
 
-// parseObjectHeaders parses the standard headers, user metadata and tags into attrs. It does not
-// handle encryption, object lock or ACLs.
+// parseObjectHeaders parses the standard headers, storage class, user metadata and tags into attrs.
+// It does not handle encryption, object lock or ACLs.
 func parseObjectHeaders(attrs *object.Attributes, h http.Header) (err error) {
-	if !slices.Contains(storageClasses, firstValue(h[headerStorageClass])) {
+	class := firstValue(h[headerStorageClass])
+	if !slices.Contains(storageClasses, class) {
 		return standardError(kind.InvalidStorageClass)
+	}
+	if class != "STANDARD" {
+		attrs.StorageClass = class
 	}
 	for _, name := range storedHeaders {
 		v := firstValue(h[name])

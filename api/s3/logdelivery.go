@@ -22,8 +22,8 @@ import (
 
 func defaultLogging(*object.BucketInfo) (xmlio.Writable, error) { return &logging.Config{}, nil }
 
-// onPutLogging checks that logs can be delivered to the target bucket of a new logging
-// configuration.
+// onPutLogging checks the target bucket of a new logging configuration. As on AWS, the permission
+// to write to that bucket is checked only at delivery, so it can be granted later.
 func onPutLogging(c *call, b *object.BucketInfo, setting xmlio.Writable, change *object.BucketChange) error {
 	config := setting.(*logging.Config)
 	if config.Bucket == "" {
@@ -61,8 +61,8 @@ func (s *Server) logSource(bucket, owner string) logging.Source {
 }
 
 // newLogDeliveryCall returns a synthetic PutObject call made on behalf of the log delivery service.
-// It returns an error if the target bucket does not allow the write. The call never crosses the
-// network, so policies treat it as a TLS request.
+// It returns an error if the target bucket does not exist or has a different owner. The call never
+// crosses the network, so policies treat it as a TLS request.
 func (s *Server) newLogDeliveryCall(ctx context.Context, config *logging.Config, source logging.Source, owner, key string) (*call, error) {
 	r := &http.Request{Method: put, URL: &url.URL{}, Header: http.Header{"Content-Type": {"text/plain"}}, TLS: &tls.ConnectionState{Version: tls.VersionTLS13}}
 	c := &call{s: s, r: r, ctx: ctx, id: newRequestID(), route: &route{op: opPutObject}, target: target{levelObject, config.Bucket, key}, identity: sigv4.Identity{Anonymous: true}}
@@ -81,12 +81,17 @@ func (s *Server) newLogDeliveryCall(ctx context.Context, config *logging.Config,
 		Principal: policy.Principal{Type: policy.Service, Name: policy.LogDelivery, ID: policy.LogDelivery}, Account: account,
 		Tags: map[string][]string{"aws:sourcearn": {"arn:aws:s3:::" + source.Bucket}, "aws:sourceaccount": {source.Account}},
 	}
-	own := s.authzBucket(b)
-	granted := own.ACLsEnabled && own.ACL.AllowsLogDelivery()
-	if c.authorizeResource(policy.PutObject, policy.Resource{Bucket: b.Name, Key: key, BucketOwner: own.Account}, &own, granted) != nil {
-		return nil, kind.New(kind.InvalidLogTarget, "You must either provide the necessary permissions to the logging service using a bucket policy or give the log-delivery group WRITE and READ_ACP permissions to the target bucket")
-	}
 	return c, nil
+}
+
+// authorizeLogDelivery checks that the target bucket allows a call from newLogDeliveryCall.
+func (c *call) authorizeLogDelivery() error {
+	own := c.s.authzBucket(c.cachedBucket)
+	granted := own.ACLsEnabled && own.ACL.AllowsLogDelivery()
+	if c.authorizeResource(policy.PutObject, policy.Resource{Bucket: c.bucket, Key: c.key, BucketOwner: own.Account}, &own, granted) != nil {
+		return kind.New(kind.InvalidLogTarget, "You must either provide the necessary permissions to the logging service using a bucket policy or give the log-delivery group WRITE and READ_ACP permissions to the target bucket")
+	}
+	return nil
 }
 
 // StoreLog writes a batch of access log records as an object. The target bucket's default
@@ -99,6 +104,9 @@ func (s *Server) StoreLog(ctx context.Context, batch *accesslog.Batch) error {
 	}
 	c, err := s.newLogDeliveryCall(ctx, batch.Config, source, batch.Owner, batch.Key)
 	if err != nil {
+		return err
+	}
+	if err := c.authorizeLogDelivery(); err != nil {
 		return err
 	}
 	if err := c.rejectIfImporting(); err != nil {

@@ -58,6 +58,6 @@ var conditionalPermissions = []permissions.Row{
 	{API: apiS3, Route: "PutBucketReplication, PutBucketNotificationConfiguration", Permission: "operator approval for the account: `holdfast admin target allow`", Resource: "target"},
 	{API: apiS3, Route: "PutBucketReplication", Permission: policy.GetObjectVersion, Resource: "replicated objects"},
 	{API: apiS3, Route: "PutBucketReplication", Permission: policy.ReplicateObject + ", " + policy.ReplicateDelete, Resource: "destination bucket"},
-	{API: apiS3, Route: "PutBucketLogging", Permission: policy.PutObject + " for the service " + policy.LogDelivery + ", granted by the bucket policy or the ACL `log-delivery-write`", Resource: "target bucket"},
+	{API: apiS3, Route: "PutBucketLogging", Permission: policy.PutObject + " for the service " + policy.LogDelivery + ", granted by the bucket policy or the ACL `log-delivery-write`", Resource: "target bucket, when logs are delivered"},
 	{API: apiS3, Route: "PutObject of a replica", Permission: "replication source", Resource: "its buckets", Headers: []string{headerReplica}},
 }

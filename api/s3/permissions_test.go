@@ -17,7 +17,8 @@ var harmlessHeaders = strings.Fields(`
 	X-Holdfast-May
 	X-Amz-Account-Id X-Amz-Expected-Bucket-Owner X-Amz-Source-Expected-Bucket-Owner X-Forwarded-For X-Forwarded-Proto
 	X-Amz-Algorithm X-Amz-Content-Sha256 X-Amz-Credential X-Amz-Date X-Amz-Decoded-Content-Length X-Amz-Security-Token X-Amz-Signature X-Amz-Trailer
-	X-Amz-Checksum- X-Amz-Checksum-Algorithm X-Amz-Checksum-Crc32 X-Amz-Checksum-Crc32c X-Amz-Checksum-Crc64nvme X-Amz-Checksum-Mode
+	X-Amz-Checksum-Algorithm X-Amz-Checksum-Crc32 X-Amz-Checksum-Crc32c X-Amz-Checksum-Crc64nvme X-Amz-Checksum-Mode
+	X-Amz-Checksum-Md5 X-Amz-Checksum-Sha512 X-Amz-Checksum-Xxhash3 X-Amz-Checksum-Xxhash64 X-Amz-Checksum-Xxhash128
 	X-Amz-Checksum-Sha1 X-Amz-Checksum-Sha256 X-Amz-Checksum-Type X-Amz-Sdk-Checksum-Algorithm
 	X-Amz-Copy-Source- X-Amz-Copy-Source-Range X-Amz-Copy-Source-Server-Side-Encryption- X-Amz-Copy-Source-Server-Side-Encryption-Customer-
 	X-Amz-Server-Side-Encryption-Customer- X-Amz-Meta- X-Amz-Metadata-Directive X-Amz-Storage-Class X-Amz-Website-Redirect-Location

@@ -3,6 +3,7 @@ package s3
 import (
 	"cmp"
 	"crypto/tls"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -50,10 +51,7 @@ func (c *call) conditionKey(key string, input authz.ConditionInput) []string {
 	case "s3:if-none-match":
 		return c.r.Header[ifNoneMatch]
 	case "s3:if-match":
-		if c.route.op != "DeleteObjects" {
-			return c.r.Header[ifMatch]
-		}
-		return sliceIfNotEmpty(input.ETag) // the request header does not apply to the entries
+		return c.ifMatchConditionKey(input)
 	case "aws:sourceip":
 		return []string{cmp.Or(c.s.sourceIP(c.r), policy.UnknownAddress)}
 	case "aws:securetransport":
@@ -80,6 +78,19 @@ func (c *call) conditionKey(key string, input authz.ConditionInput) []string {
 		return tagNames(c.requestTags())
 	}
 	return c.principal.Tags[key]
+}
+
+// ifMatchConditionKey returns the value of s3:if-match. A write with "If-Match: *" can replace any
+// object, so it has no value and cannot satisfy a policy that requires conditional writes.
+func (c *call) ifMatchConditionKey(input authz.ConditionInput) []string {
+	values := c.r.Header[ifMatch]
+	switch {
+	case c.route.op == "DeleteObjects":
+		return sliceIfNotEmpty(input.ETag) // the request header does not apply to the entries
+	case c.creationConditionKey() != nil && slices.Contains(parseETagList(values, false), "*"):
+		return nil
+	}
+	return values
 }
 
 func sliceIfNotEmpty(v string) []string {

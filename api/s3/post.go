@@ -244,6 +244,7 @@ func (c *call) storeForm(f *postForm, p *postPolicy) error {
 	if err != nil {
 		return err
 	}
+	c.resultSize = new(res.Size)
 	return c.sendFormResponse(f, res)
 }
 

@@ -24,7 +24,7 @@ func TestWritesRejectUnsupportedConditions(t *testing.T) {
 		for _, condition := range [][]string{
 			{"If-None-Match", `"x"`}, {"If-None-Match", "x"}, {"If-None-Match", ""}, {"If-None-Match", `"*"`}, {"If-None-Match", "*, *"}, {"If-None-Match", "W/*"},
 			{"If-None-Match", "*", "If-None-Match", "*"},
-			{"If-Match", "*"}, {"If-Match", ""}, {"If-Match", `"a", "b"`},
+			{"If-Match", ""}, {"If-Match", `"a", "b"`},
 			{"If-Match", `"x"`, "If-None-Match", "*"},
 		} {
 			b.resetCalls()

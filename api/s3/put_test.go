@@ -183,8 +183,6 @@ func TestPutChecksums(t *testing.T) {
 	b.wantError(400, "BadDigest", b.do("PUT", "/docs/n", body, "Content-MD5", md5Of("other")))
 	b.wantError(400, "InvalidDigest", b.do("PUT", "/docs/n", body, "Content-MD5", "AAAA"))
 	b.wantError(400, "InvalidDigest", b.do("PUT", "/docs/n", body, "Content-MD5", ""))
-	b.wantError(501, "NotImplemented", b.do("PUT", "/docs/n", body, "x-amz-checksum-sha512", "AAAA"))
-	b.wantError(501, "NotImplemented", b.do("PUT", "/docs/n", body, "x-amz-sdk-checksum-algorithm", "XXHASH64"))
 	b.wantError(400, "InvalidRequest", b.do("PUT", "/docs/n", body, "x-amz-sdk-checksum-algorithm", "ROT13"))
 }
 
@@ -361,7 +359,6 @@ func TestMultipart(t *testing.T) {
   <Part><ETag>%s</ETag><PartNumber>1</PartNumber><ChecksumSHA256>%s</ChecksumSHA256></Part>
   <Part><PartNumber>2</PartNumber><ETag>%s</ETag></Part><Part><PartNumber>3</PartNumber><ETag>&quot;%s&quot;</ETag></Part>
 </CompleteMultipartUpload>`, etags[1], checksumOf(sha, "part 1"), etags[2], third)
-	b.wantError(501, "NotImplemented", b.do("POST", "/docs/big%20one?uploadId="+id, complete, "x-amz-checksum-sha512", "AAAA"))
 	got = b.wantStatus(200, b.do("POST", "/docs/big%20one?uploadId="+id, complete, sha.WireName, checksumOf(sha, "all")+"-3", "x-amz-checksum-type", "COMPOSITE",
 		"x-amz-mp-object-size", "14", "If-None-Match", "*"))
 	done := b.engine.lastDone
@@ -403,7 +400,7 @@ func TestCompleteUploadRejectsInvalidRequests(t *testing.T) {
 		{"<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>a</ETag><ChecksumROT13>AAAA</ChecksumROT13></Part></CompleteMultipartUpload>", "InvalidRequest"},
 		{"<!DOCTYPE x [<!ENTITY a 'b'>]><CompleteMultipartUpload>" + part + "</CompleteMultipartUpload>", "MalformedXML"},
 		{"<CompleteMultipartUpload>" + strings.Repeat(part, 10_001) + "</CompleteMultipartUpload>", "MalformedXML"},
-		{"<CompleteMultipartUpload>" + part + strings.Repeat(" ", 2<<20) + "</CompleteMultipartUpload>", "MalformedXML"},
+		{"<CompleteMultipartUpload>" + part + strings.Repeat(" ", maxPartListXML) + "</CompleteMultipartUpload>", "MalformedXML"},
 	} {
 		b.wantError(400, row.code, b.do("POST", target, row.body))
 	}

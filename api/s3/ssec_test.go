@@ -131,7 +131,7 @@ func TestSSECErrorsMatchAWS(t *testing.T) {
 		{"misspelled MD5", "PUT", up, source("x-amz-copy-source-server-side-encryption-key-MD5", keyMD5('k')), 400, "InvalidArgument", wantSourcePrefix + "key-md5"},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			got := b.do(row.method, row.target, "data", row.headers...)
+			got := b.do(row.method, row.target, bodyUnlessCopy(row.headers), row.headers...)
 			if row.method == "HEAD" {
 				if got.StatusCode != row.status || got.body != "" {
 					t.Fatalf("got %d with %q, want %d without a body", got.StatusCode, got.body, row.status)
@@ -248,7 +248,7 @@ func TestSSECResponsesEchoOnlyAlgorithmAndMD5(t *testing.T) {
 		{"PUT", "/docs/copy", both(ssecHeaders('n')...), 'n'},
 		{"PUT", "/docs/src", both(ssecHeaders('n')...), 'n'}, // rotation
 	} {
-		got := b.wantStatus(200, b.do(row.method, row.target, "data", row.headers...))
+		got := b.wantStatus(200, b.do(row.method, row.target, bodyUnlessCopy(row.headers), row.headers...))
 		if a, m := got.Header.Get(algHeader), got.Header.Get(md5Header); a != "AES256" || m != keyMD5(row.key) {
 			t.Errorf("%s %s: algorithm %q, MD5 %q", row.method, row.target, a, m)
 		}
@@ -382,4 +382,12 @@ func TestBucketDefaultEncryption(t *testing.T) {
 	put(403, ssecHeaders('c')...)
 	set(`<broken`)
 	put(500)
+}
+
+// bodyUnlessCopy returns a request body, which is empty if the headers specify a copy source.
+func bodyUnlessCopy(headers []string) string {
+	if slices.Contains(headers, "x-amz-copy-source") {
+		return ""
+	}
+	return "data"
 }

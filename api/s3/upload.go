@@ -43,8 +43,8 @@ func (c *call) createUpload() error {
 }
 
 // parseUploadChecksum parses the checksum algorithm and type of a multipart upload. As on AWS,
-// CRC64NVME supports only FULL_OBJECT, the SHA algorithms support only COMPOSITE, and the other CRC
-// algorithms support both types.
+// CRC64NVME supports only FULL_OBJECT, the other CRCs support both types, and all other algorithms
+// support only COMPOSITE.
 func (c *call) parseUploadChecksum() (metapb.Checksum_Algorithm, metapb.Checksum_Type, error) {
 	name, typeName := c.header(headerChecksumAlgorithm), c.header(headerChecksumType)
 	if name == "" {
@@ -62,13 +62,12 @@ func (c *call) parseUploadChecksum() (metapb.Checksum_Algorithm, metapb.Checksum
 		return 0, 0, err
 	}
 	full := a.ID == metapb.Checksum_CRC64NVME
-	sha := a.ID == metapb.Checksum_SHA1 || a.ID == metapb.Checksum_SHA256
 	switch {
 	case typ == metapb.Checksum_UNSET && full:
 		typ = metapb.Checksum_FULL_OBJECT
 	case typ == metapb.Checksum_UNSET:
 		typ = metapb.Checksum_COMPOSITE
-	case typ == metapb.Checksum_FULL_OBJECT && sha, typ == metapb.Checksum_COMPOSITE && full:
+	case typ == metapb.Checksum_FULL_OBJECT && !a.ID.IsCRC(), typ == metapb.Checksum_COMPOSITE && full:
 		return 0, 0, badRequest("The %s checksum type cannot be used with the %s checksum algorithm.", typ, strings.ToLower(a.Name))
 	}
 	return a.ID, typ, nil
@@ -158,6 +157,7 @@ func (c *call) uploadPartCopy() error {
 			Number: number, Customer: c.customer, OnPreview: onPreview})
 		return err
 	}, func() *xmlio.Writer {
+		c.resultSize = &res.Size
 		h := newHeaders(c.w.Header())
 		setSourceVersionHeader(&h, res.SourceVersionID)
 		c.setEncryptionHeaders(&h, res.SSE)

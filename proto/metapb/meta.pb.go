@@ -185,17 +185,27 @@ const (
 	Checksum_CRC64NVME Checksum_Algorithm = 3
 	Checksum_SHA1      Checksum_Algorithm = 4
 	Checksum_SHA256    Checksum_Algorithm = 5
+	Checksum_SHA512    Checksum_Algorithm = 6
+	Checksum_MD5       Checksum_Algorithm = 7
+	Checksum_XXHASH64  Checksum_Algorithm = 8
+	Checksum_XXHASH3   Checksum_Algorithm = 9
+	Checksum_XXHASH128 Checksum_Algorithm = 10 // since protocol level 4
 )
 
 // Enum value maps for Checksum_Algorithm.
 var (
 	Checksum_Algorithm_name = map[int32]string{
-		0: "NONE",
-		1: "CRC32",
-		2: "CRC32C",
-		3: "CRC64NVME",
-		4: "SHA1",
-		5: "SHA256",
+		0:  "NONE",
+		1:  "CRC32",
+		2:  "CRC32C",
+		3:  "CRC64NVME",
+		4:  "SHA1",
+		5:  "SHA256",
+		6:  "SHA512",
+		7:  "MD5",
+		8:  "XXHASH64",
+		9:  "XXHASH3",
+		10: "XXHASH128",
 	}
 	Checksum_Algorithm_value = map[string]int32{
 		"NONE":      0,
@@ -204,6 +214,11 @@ var (
 		"CRC64NVME": 3,
 		"SHA1":      4,
 		"SHA256":    5,
+		"SHA512":    6,
+		"MD5":       7,
+		"XXHASH64":  8,
+		"XXHASH3":   9,
+		"XXHASH128": 10,
 	}
 )
 
@@ -617,7 +632,7 @@ type Checksum struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Algorithm Checksum_Algorithm     `protobuf:"varint,1,opt,name=algorithm,proto3,enum=holdfast.meta.v1.Checksum_Algorithm" json:"algorithm,omitempty"`
 	Type      Checksum_Type          `protobuf:"varint,2,opt,name=type,proto3,enum=holdfast.meta.v1.Checksum_Type" json:"type,omitempty"`
-	Value     []byte                 `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`   // raw bytes, big-endian CRCs; empty when sealed
+	Value     []byte                 `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`   // raw bytes, big-endian CRCs and XXHash; empty when sealed
 	Sealed    []byte                 `protobuf:"bytes,4,opt,name=sealed,proto3" json:"sealed,omitempty"` // AES-256-GCM under a key derived from the object or part key
 	Parts     uint32                 `protobuf:"varint,5,opt,name=parts,proto3" json:"parts,omitempty"`  // for COMPOSITE, the part count after the dash
 	// The CRC-64/NVME of a part that was sent with a different checksum to an upload without an
@@ -8213,14 +8228,14 @@ const file_meta_proto_rawDesc = "" +
 	"\tPlacement\x120\n" +
 	"\x06layout\x18\x01 \x01(\v2\x18.holdfast.meta.v1.LayoutR\x06layout\x12\x16\n" +
 	"\x06drives\x18\x02 \x03(\fR\x06drives\x12\x12\n" +
-	"\x04refs\x18\x03 \x01(\rR\x04refs\"\xeb\x02\n" +
+	"\x04refs\x18\x03 \x01(\rR\x04refs\"\xab\x03\n" +
 	"\bChecksum\x12B\n" +
 	"\talgorithm\x18\x01 \x01(\x0e2$.holdfast.meta.v1.Checksum.AlgorithmR\talgorithm\x123\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x1f.holdfast.meta.v1.Checksum.TypeR\x04type\x12\x14\n" +
 	"\x05value\x18\x03 \x01(\fR\x05value\x12\x16\n" +
 	"\x06sealed\x18\x04 \x01(\fR\x06sealed\x12\x14\n" +
 	"\x05parts\x18\x05 \x01(\rR\x05parts\x12\x1c\n" +
-	"\tcrc64nvme\x18\x06 \x01(\fR\tcrc64nvme\"Q\n" +
+	"\tcrc64nvme\x18\x06 \x01(\fR\tcrc64nvme\"\x90\x01\n" +
 	"\tAlgorithm\x12\b\n" +
 	"\x04NONE\x10\x00\x12\t\n" +
 	"\x05CRC32\x10\x01\x12\n" +
@@ -8229,7 +8244,14 @@ const file_meta_proto_rawDesc = "" +
 	"\tCRC64NVME\x10\x03\x12\b\n" +
 	"\x04SHA1\x10\x04\x12\n" +
 	"\n" +
-	"\x06SHA256\x10\x05\"1\n" +
+	"\x06SHA256\x10\x05\x12\n" +
+	"\n" +
+	"\x06SHA512\x10\x06\x12\a\n" +
+	"\x03MD5\x10\a\x12\f\n" +
+	"\bXXHASH64\x10\b\x12\v\n" +
+	"\aXXHASH3\x10\t\x12\r\n" +
+	"\tXXHASH128\x10\n" +
+	"\"1\n" +
 	"\x04Type\x12\t\n" +
 	"\x05UNSET\x10\x00\x12\x0f\n" +
 	"\vFULL_OBJECT\x10\x01\x12\r\n" +

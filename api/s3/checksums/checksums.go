@@ -24,6 +24,11 @@ var All = [...]*Algorithm{
 	{metapb.Checksum_CRC64NVME, "CRC64NVME", "X-Amz-Checksum-Crc64nvme", "x-amz-checksum-crc64nvme", "ChecksumCRC64NVME", 8},
 	{metapb.Checksum_SHA1, "SHA1", "X-Amz-Checksum-Sha1", "x-amz-checksum-sha1", "ChecksumSHA1", 20},
 	{metapb.Checksum_SHA256, "SHA256", "X-Amz-Checksum-Sha256", "x-amz-checksum-sha256", "ChecksumSHA256", 32},
+	{metapb.Checksum_SHA512, "SHA512", "X-Amz-Checksum-Sha512", "x-amz-checksum-sha512", "ChecksumSHA512", 64},
+	{metapb.Checksum_MD5, "MD5", "X-Amz-Checksum-Md5", "x-amz-checksum-md5", "ChecksumMD5", 16},
+	{metapb.Checksum_XXHASH64, "XXHASH64", "X-Amz-Checksum-Xxhash64", "x-amz-checksum-xxhash64", "ChecksumXXHASH64", 8},
+	{metapb.Checksum_XXHASH3, "XXHASH3", "X-Amz-Checksum-Xxhash3", "x-amz-checksum-xxhash3", "ChecksumXXHASH3", 8},
+	{metapb.Checksum_XXHASH128, "XXHASH128", "X-Amz-Checksum-Xxhash128", "x-amz-checksum-xxhash128", "ChecksumXXHASH128", 16},
 }
 
 // ByID returns the algorithm with the given ID, or nil.
