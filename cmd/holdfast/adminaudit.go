@@ -29,6 +29,7 @@ type auditQuery struct {
 	bucket, key, user, operation, since, until string
 	changes                                    bool
 	limit                                      int
+	period                                     []string // since and until as they were parsed, for display
 }
 
 func (f *adminCLI) newAuditSearchCmd() *cobra.Command {
@@ -39,7 +40,7 @@ func (f *adminCLI) newAuditSearchCmd() *cobra.Command {
 		Long: `Searches the audit logs of all nodes (see the server's --audit-log) and shows the most recent
 matching entries. With --json, prints the full entries.
 
---since and --until accept a date, a date and time, or a duration such as 2d (two days ago).`,
+` + timeArgHelp,
 		Example: `  holdfast admin audit search --bucket photos --key 2026/summer.jpg --changes
   holdfast admin audit search --user backup --since 7d
   holdfast admin audit search --operation DeleteObject --since 2026-12-20 --until "2026-12-21 12:00"`,
@@ -51,6 +52,9 @@ matching entries. With --json, prints the full entries.
 			}
 			if s.json {
 				return s.printJSON(found)
+			}
+			if len(q.period) > 0 {
+				fmt.Fprintf(s.prompt.out, "Searched %s.\n", strings.Join(q.period, " and "))
 			}
 			return s.printAuditEntries(found, q.key)
 		}),
@@ -82,7 +86,8 @@ func (s *session) searchAudit(ctx context.Context, q *auditQuery, now time.Time)
 	if q.changes {
 		args.Set("changes", "true")
 	}
-	for name, text := range map[string]string{"since": q.since, "until": q.until} {
+	for _, flag := range [][2]string{{"since", q.since}, {"until", q.until}} {
+		name, text := flag[0], flag[1]
 		if text == "" {
 			continue
 		}
@@ -91,6 +96,7 @@ func (s *session) searchAudit(ctx context.Context, q *auditQuery, now time.Time)
 			return nil, fmt.Errorf("--%s: %w", name, err)
 		}
 		args.Set(name, t.UTC().Format(time.RFC3339Nano))
+		q.period = append(q.period, name+" "+formatZonedTime(t))
 	}
 	all := &operations.AuditPage{Lines: []json.RawMessage{}}
 	seen := map[string]bool{} // Entries with the last timestamp of a page are repeated on the next page.
@@ -191,10 +197,10 @@ func (s *session) printAuditEntries(page *operations.AuditPage, keyPrefix string
 		notes = append(notes, "No matching entries found.")
 	}
 	if !page.Complete.IsZero() {
-		notes = append(notes, "The logs go back to "+page.Complete.Local().Format(time.DateTime)+".")
+		notes = append(notes, "The logs go back to "+formatZonedTime(page.Complete)+".")
 	}
 	if since := page.ChangesComplete; !since.IsZero() && since.Before(page.Complete) {
-		notes = append(notes, "Entries for changes go back to "+since.Local().Format(time.DateTime)+".")
+		notes = append(notes, "Entries for changes go back to "+formatZonedTime(since)+".")
 	}
 	if len(page.Missing) > 0 {
 		notes = append(notes, "Nodes not searched because they are unreachable or have no audit log (--audit-log): "+strings.Join(page.Missing, ", "))

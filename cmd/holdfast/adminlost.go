@@ -112,7 +112,7 @@ func (s *session) printLostVersions(page *admin.LostPage) error {
 		_, err := fmt.Fprintf(s.out, "Scanned %s. All have enough shards on reachable drives.\n", pluralize(int64(page.Scanned), "version"))
 		return err
 	}
-	t := newTable("BUCKET", "KEY", "VERSION", ">SIZE", "MODIFIED", ">SHARDS", "STATE")
+	t := newTable("BUCKET", "KEY", "VERSION", ">SIZE", "MODIFIED (UTC)", ">SHARDS", "STATE")
 	for _, v := range page.Versions {
 		state := "lost"
 		if v.Away {
