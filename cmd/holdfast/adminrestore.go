@@ -47,11 +47,15 @@ Some deleted objects cannot be copied: SSE-C objects whose key you do not provid
 more than 2048 parts. They are restored by permanently removing their delete markers, so a later
 restore will not delete them again. The command lists the first 100 of them.
 
-TIME is a date, a date and time, or a duration such as 2h (two hours ago). It includes the whole of
-that second. A version's timestamp is the time at which its upload started.
+` + timeArgHelp + `
+
+TIME includes the whole of that second. A version's timestamp is the time at which its upload
+started.
+
+Use the credentials of the account that owns the bucket.
 
 If the command is interrupted, run it again. The exit status is 1 if some objects could not be
-restored.`,
+restored, or if no object matches --prefix.`,
 		Example: `  holdfast admin bucket restore photos --to "2026-12-20 18:00" --dry-run
   holdfast admin bucket restore photos --to "2026-12-20 18:00"
   holdfast admin bucket restore photos --prefix 2026/ --to 2h --keep-new`,
@@ -79,12 +83,9 @@ func (s *session) restoreBucket(ctx context.Context, bucket string, flags *resto
 	case err != nil:
 		return fmt.Errorf("--to: %w", err)
 	case to.After(now):
-		return fmt.Errorf("--to %s is in the future", to.Format(time.DateTime))
+		return fmt.Errorf("--to %s is in the future", formatZonedTime(to))
 	case flags.parallel < 1:
 		return errors.New("--parallel must be at least 1")
-	}
-	if err := s.checkBucketExistedAt(ctx, bucket, to); err != nil {
-		return err
 	}
 	cfg := restore.Config{Bucket: bucket, Prefix: flags.prefix, RestoreTime: to, KeepNew: flags.keepNew, DryRun: flags.dryRun, Concurrency: flags.parallel, Now: time.Now}
 	for _, path := range flags.keys {
@@ -107,9 +108,17 @@ func (s *session) restoreBucket(ctx context.Context, bucket string, flags *resto
 		defer c.Close()
 		cfg.Nodes = append(cfg.Nodes, c)
 	}
+	if err := s.checkBucketExistedAt(ctx, cfg); err != nil {
+		return err
+	}
+	if s.out.terminal && !s.json && !flags.dryRun { // let the user interrupt a restore to the wrong time
+		fmt.Fprintf(s.out, "Restoring to %s.\n", formatZonedTime(to))
+	}
 	shown := &restoreProgress{screen: s.out, quiet: s.json, start: now, last: now}
 	cfg.Progress = shown.reportScan
-	if shown.total, err = restore.Count(ctx, cfg); err != nil {
+	if shown.total, err = restore.Count(ctx, cfg); client.IsCode(err, "AccessDenied") {
+		return fmt.Errorf("cannot list the versions in bucket %s: use credentials of the account that owns the bucket (%w)", bucket, err)
+	} else if err != nil {
 		return err
 	}
 	shown.start, cfg.Progress = time.Now(), shown.reportRestore
@@ -127,19 +136,33 @@ func (s *session) restoreBucket(ctx context.Context, bucket string, flags *resto
 	return nil
 }
 
-// checkBucketExistedAt returns an error if the bucket was created after restoreTime. Restoring to
-// such a time would treat every object as new and delete it.
-func (s *session) checkBucketExistedAt(ctx context.Context, bucket string, restoreTime time.Time) error {
+// checkBucketExistedAt returns an error if the bucket was created after the restore time. Restoring
+// to such a time would treat every object as new and delete it.
+func (s *session) checkBucketExistedAt(ctx context.Context, cfg restore.Config) error {
+	created, err := restore.BucketCreationTime(ctx, cfg)
+	if err == nil && created.IsZero() {
+		created, err = s.fetchBucketCreationTime(ctx, cfg.Bucket)
+	}
+	if err == nil && cfg.RestoreTime.Before(created.Truncate(time.Second)) {
+		return fmt.Errorf("--to %s: the bucket was created later, at %s", formatZonedTime(cfg.RestoreTime), formatZonedTime(created))
+	}
+	return err
+}
+
+// fetchBucketCreationTime queries the admin API, which also reports the buckets of other accounts.
+func (s *session) fetchBucketCreationTime(ctx context.Context, bucket string) (time.Time, error) {
 	var page admin.BucketPage
-	if err := s.client.get(ctx, "buckets", url.Values{"prefix": {bucket}}, &page); err != nil {
-		return err
+	err := s.client.get(ctx, "buckets", url.Values{"prefix": {bucket}}, &page)
+	var apiErr *apiError
+	switch {
+	case errors.As(err, &apiErr) && apiErr.Code == "AccessDenied":
+		return time.Time{}, fmt.Errorf("bucket %s is not among the buckets that these credentials can list; use credentials of the account that owns the bucket", bucket)
+	case err != nil:
+		return time.Time{}, err
+	case len(page.Buckets) == 0 || page.Buckets[0].Name != bucket: // an exact match sorts first
+		return time.Time{}, fmt.Errorf("bucket %s does not exist", bucket)
 	}
-	for _, b := range page.Buckets { // An exact match sorts first, so one page is enough.
-		if b.Name == bucket && restoreTime.Before(b.Created.Truncate(time.Second)) {
-			return fmt.Errorf("--to %s: the bucket was created later, at %s", restoreTime.Local().Format(time.DateTime), b.Created.Local().Format(time.DateTime))
-		}
-	}
-	return nil
+	return page.Buckets[0].Created, nil
 }
 
 // restoreProgress displays the progress of a restore. It is not safe for concurrent use.
@@ -197,7 +220,7 @@ func (s *session) printRestoreReport(report *restore.Report, location string, re
 	case report.Failed > 0:
 		head = "Could not fully restore %s to its state at %s.\n"
 	}
-	if _, err := fmt.Fprintf(s.out, head, location, restoreTime.Local().Format(time.DateTime)); err != nil {
+	if _, err := fmt.Fprintf(s.out, head, location, formatZonedTime(restoreTime)); err != nil {
 		return err
 	}
 	t := newTable("", ">OBJECTS", "")

@@ -45,14 +45,13 @@ func (r *restorer) chooseAction(versions []client.Version) (index int, act actio
 	if index >= 0 {
 		later = versions[:index]
 	}
-	oldest := versions[len(versions)-1].Modified
 	switch {
 	case index == 0:
 		return index, actionNone
 	// A later null version may have overwritten the version to restore.
 	case slices.ContainsFunc(later, func(v client.Version) bool { return v.ID == client.NullVersion }):
 		return index, actionSkipUnversioned
-	case index < 0 && r.minExpiry > 0 && oldest.Add(r.minExpiry).Before(r.cfg.Now()):
+	case index < 0 && r.mayHaveExpired(&versions[len(versions)-1], false):
 		return index, actionSkipExpired
 	case now.Marker && (index < 0 || versions[index].Marker):
 		return index, actionNone
@@ -70,7 +69,7 @@ const olderVersionNote = "a lifecycle rule may have deleted the version from tha
 // written between versions[index] and the next newer version. Only rules with a tag or size filter
 // are considered, because any other rule would have deleted versions[index] as well.
 func (r *restorer) mayHaveExpiredVersion(versions []client.Version, index int) bool {
-	return index > 0 && r.minFilteredExpiry > 0 && versions[index-1].Modified.Add(r.minFilteredExpiry).Before(r.cfg.Now())
+	return index > 0 && r.mayHaveExpired(&versions[index-1], true)
 }
 
 func (r *restorer) restoreObject(ctx context.Context, versions []client.Version) {

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/bucket/lifecycle"
 	"holdfast/exchange/client"
 )
 
@@ -36,7 +37,10 @@ func TestChooseAction(t *testing.T) {
 		"deleted, and then for good":   {[]client.Version{v("b", "", 1)}, "", actionSkipExpired, 24 * time.Hour},
 		"its version cannot be gone":   {[]client.Version{v("a", "1", 1)}, "", actionDelete, 72 * time.Hour},
 	} {
-		r := &restorer{cfg: Config{RestoreTime: to, Now: func() time.Time { return to.Add(48 * time.Hour) }}, minExpiry: c.expires}
+		r := &restorer{cfg: Config{RestoreTime: to, Now: func() time.Time { return to.Add(48 * time.Hour) }}}
+		if c.expires > 0 {
+			r.expiryRules = []lifecycle.Rule{{NoncurrentDays: int64(c.expires / (24 * time.Hour))}}
+		}
 		at, what := r.chooseAction(c.versions)
 		id := ""
 		if at >= 0 {
@@ -59,7 +63,7 @@ func TestFilteredLifecycleRuleIsDetected(t *testing.T) {
 		for days, gone := range map[string]bool{"30": true, "60": false} {
 			r := &restorer{cfg: Config{Now: func() time.Time { return now }}}
 			rule := "<Rule><Status>Enabled</Status><Filter>" + filter + "</Filter><NoncurrentVersionExpiration><NoncurrentDays>" + days + "</NoncurrentDays></NoncurrentVersionExpiration></Rule>"
-			if err := r.parseLifecycleRules([]byte("<LifecycleConfiguration>" + rule + "</LifecycleConfiguration>")); err != nil || r.minExpiry == 0 {
+			if err := r.parseLifecycleRules([]byte("<LifecycleConfiguration>" + rule + "</LifecycleConfiguration>")); err != nil || len(r.expiryRules) == 0 {
 				t.Fatalf("%s: %v", filter, err)
 			}
 			if got := r.mayHaveExpiredVersion(versions, 1); got != (older && gone) {

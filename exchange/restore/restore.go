@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -17,6 +18,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"holdfast/bucket/filter"
+	"holdfast/bucket/lifecycle"
 	"holdfast/exchange/client"
 	"holdfast/internal/wait"
 	"holdfast/seal"
@@ -61,16 +64,17 @@ type Config struct {
 
 // Report counts the objects of a restore by outcome.
 type Report struct {
-	Objects   int64     `json:"objects"`        // objects examined, including deleted ones
-	Unchanged int64     `json:"unchanged"`      // already in the wanted state
-	Restored  int64     `json:"restored"`       // restored to their earlier content
-	Bytes     int64     `json:"restored_bytes"` // total size of the restored objects
-	Deleted   int64     `json:"deleted"`        // did not exist at the restore time and got a delete marker
-	Kept      int64     `json:"kept"`           // did not exist at the restore time but were kept because of KeepNew
-	Failed    int64     `json:"failed"`
-	Problems  []Problem `json:"problems"` // the first maxProblems failures
-	Noted     int64     `json:"noted"`    // restored or deleted with a caveat
-	Notes     []Problem `json:"notes"`    // the first maxProblems caveats
+	RestoreTime time.Time `json:"restore_time"`   // in UTC
+	Objects     int64     `json:"objects"`        // objects examined, including deleted ones
+	Unchanged   int64     `json:"unchanged"`      // already in the wanted state
+	Restored    int64     `json:"restored"`       // restored to their earlier content
+	Bytes       int64     `json:"restored_bytes"` // total size of the restored objects
+	Deleted     int64     `json:"deleted"`        // did not exist at the restore time and got a delete marker
+	Kept        int64     `json:"kept"`           // did not exist at the restore time but were kept because of KeepNew
+	Failed      int64     `json:"failed"`
+	Problems    []Problem `json:"problems"` // the first maxProblems failures
+	Noted       int64     `json:"noted"`    // restored or deleted with a caveat
+	Notes       []Problem `json:"notes"`    // the first maxProblems caveats
 }
 
 // addNote records a caveat about an object that was restored or deleted.
@@ -89,8 +93,7 @@ type Problem struct {
 
 type restorer struct {
 	cfg                 Config
-	minExpiry           time.Duration // shortest lifecycle expiration of noncurrent versions; 0 if none
-	minFilteredExpiry   time.Duration // like minExpiry, but only for rules with a tag or size filter
+	expiryRules         []lifecycle.Rule // enabled rules that delete noncurrent versions
 	stop                context.CancelCauseFunc
 	node                atomic.Int64 // index of the node to use, modulo len(cfg.Nodes)
 	consecutiveTimeouts atomic.Int64 // number of consecutive objects for which no node responded
@@ -105,7 +108,7 @@ func Run(ctx context.Context, cfg Config) (Report, error) {
 	cfg.RestoreTime = cfg.RestoreTime.Truncate(time.Second)
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	r := &restorer{cfg: cfg, stop: stop, report: Report{Problems: []Problem{}, Notes: []Problem{}}}
+	r := &restorer{cfg: cfg, stop: stop, report: Report{RestoreTime: cfg.RestoreTime.UTC(), Problems: []Problem{}, Notes: []Problem{}}}
 	if err := r.checkBucket(ctx); err != nil {
 		return r.report, err
 	}
@@ -124,7 +127,50 @@ func Run(ctx context.Context, cfg Config) (Report, error) {
 	if cause := context.Cause(ctx); cause != nil {
 		err = cause
 	}
+	if err == nil && r.report.Objects == 0 && cfg.Prefix != "" {
+		err = noMatchError(cfg.Bucket, cfg.Prefix)
+	}
 	return r.report, err
+}
+
+// noMatchError returns the error for a prefix that matches no version or delete marker.
+func noMatchError(bucket, prefix string) error {
+	hint := ""
+	switch {
+	case strings.ContainsAny(prefix, "*?"):
+		hint = "; wildcards are not supported"
+	case strings.HasPrefix(prefix, "/"):
+		hint = "; omit the leading slash"
+	case strings.HasPrefix(strings.TrimPrefix(prefix, "s3://"), bucket+"/"):
+		hint = "; omit the bucket name"
+	}
+	return fmt.Errorf("no object in bucket %s has the prefix %q%s", bucket, prefix, hint)
+}
+
+// BucketCreationTime returns the time at which the bucket was created. It returns the zero time if
+// ListBuckets does not show the bucket to the caller.
+func BucketCreationTime(ctx context.Context, cfg Config) (time.Time, error) {
+	var list struct {
+		Buckets []struct {
+			Name         string
+			CreationDate time.Time
+		} `xml:"Buckets>Bucket"`
+	}
+	err := (&restorer{cfg: cfg}).withFailover(ctx, func(c *client.Client) error {
+		// An exact match sorts first.
+		text, err := c.DoDocument(ctx, http.MethodGet, "", "", url.Values{"prefix": {cfg.Bucket}, "max-buckets": {"1"}}, nil)
+		if err == nil {
+			err = xml.Unmarshal(text, &list)
+		}
+		return err
+	})
+	switch {
+	case err != nil && !client.IsCode(err, "AccessDenied"):
+		return time.Time{}, fmt.Errorf("listing buckets: %w", err)
+	case len(list.Buckets) == 0 || list.Buckets[0].Name != cfg.Bucket:
+		return time.Time{}, nil
+	}
+	return list.Buckets[0].CreationDate, nil
 }
 
 // Count returns the number of objects that Run would examine.
@@ -199,31 +245,23 @@ func (r *restorer) loadLifecycleRules(ctx context.Context) error {
 }
 
 func (r *restorer) parseLifecycleRules(text []byte) error {
-	var rules struct {
-		Rule []struct {
-			Status string
-			Filter struct {
-				Text string `xml:",innerxml"`
-			}
-			NoncurrentVersionExpiration struct{ NoncurrentDays int64 }
-		}
-	}
-	if err := xml.Unmarshal(text, &rules); err != nil {
+	config, err := lifecycle.Parse(string(text))
+	if err != nil {
 		return err
 	}
-	for _, rule := range rules.Rule {
-		d := time.Duration(rule.NoncurrentVersionExpiration.NoncurrentDays) * 24 * time.Hour
-		if rule.Status != "Enabled" || d <= 0 {
-			continue
-		}
-		if r.minExpiry == 0 || d < r.minExpiry {
-			r.minExpiry = d
-		}
-		if some := strings.Contains(rule.Filter.Text, "<Tag>") || strings.Contains(rule.Filter.Text, "<ObjectSize"); some && (r.minFilteredExpiry == 0 || d < r.minFilteredExpiry) {
-			r.minFilteredExpiry = d
-		}
-	}
+	r.expiryRules = slices.DeleteFunc(config.Rules, func(rule lifecycle.Rule) bool { return !rule.Enabled || rule.NoncurrentDays <= 0 })
 	return nil
+}
+
+// mayHaveExpired reports whether a lifecycle rule may have deleted the version that was replaced by
+// successor. If onlyFiltered is set, it considers only rules with a tag or size filter.
+func (r *restorer) mayHaveExpired(successor *client.Version, onlyFiltered bool) bool {
+	return slices.ContainsFunc(r.expiryRules, func(rule lifecycle.Rule) bool {
+		f := &rule.Filter
+		filtered := len(f.Tags) > 0 || f.Greater != filter.NoSize || f.Less != filter.NoSize
+		days := r.cfg.Now().Sub(successor.Modified).Hours() / 24
+		return f.MatchesKey(successor.Key) && (filtered || !onlyFiltered) && days > float64(rule.NoncurrentDays)
+	})
 }
 
 // withFailover calls fn with one node after another until a node responds or retryTimeout has
