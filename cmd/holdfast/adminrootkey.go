@@ -18,10 +18,7 @@ func (f *adminCLI) withRootFlag(cmd *cobra.Command) *cobra.Command {
 		if !*root {
 			return checkArgs(cmd, args)
 		}
-		if checkArgs(cmd, append([]string{""}, args...)) != nil {
-			return fmt.Errorf("wrong number of arguments: use %q", strings.Replace(cmd.Use, "USER", "--root", 1))
-		}
-		return nil
+		return checkArgumentCount(cmd, strings.Replace(cmd.Use, "USER", "--root", 1), args)
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !*root {

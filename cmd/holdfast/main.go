@@ -8,7 +8,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"os/signal"
@@ -51,16 +50,6 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	return 0
 }
 
-// checkSubcommand returns an error if args names an unknown subcommand of a command group. Cobra
-// would print the group's help and exit with status 0, so a script would not notice the mistake.
-func checkSubcommand(root *cobra.Command, args []string) error {
-	cmd, rest, err := root.Find(args)
-	if err != nil || cmd.Runnable() || !cmd.HasSubCommands() || cmd.ParseFlags(rest) != nil || cmd.Flags().NArg() == 0 {
-		return nil // leave these cases to cobra
-	}
-	return fmt.Errorf("unknown command %q; see %q", cmd.CommandPath()+" "+cmd.Flags().Arg(0), cmd.CommandPath()+" --help")
-}
-
 func newRootCmd() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "holdfast",
@@ -77,5 +66,8 @@ Clients can supply their own encryption key with each request (SSE-C), which Hol
 	}
 	root.CompletionOptions.HiddenDefaultCmd = true
 	root.AddCommand(newDevCmd(), newServerCmd(), newAdminCmd(), newKeyCmd(), newSecretCmd(), newRescueCmd(), newAuditCmd(), newDurabilityCmd(), newHealthCmd(), newManCmd(), newVersionCmd())
+	root.Version = versionLine()
+	root.SetVersionTemplate("{{.Version}}\n")
+	nameArgumentsInErrors(root)
 	return root
 }

@@ -15,6 +15,11 @@ var version string
 
 func versionString() string { return cmp.Or(version, release.FullVersion()) }
 
+// versionLine returns the output of "holdfast version" and "holdfast --version".
+func versionLine() string {
+	return fmt.Sprintf("holdfast %s %s %s/%s", versionString(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
+}
+
 func newVersionCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:     "version",
@@ -22,7 +27,7 @@ func newVersionCmd() *cobra.Command {
 		Example: "  holdfast version",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			_, err := fmt.Fprintf(cmd.OutOrStdout(), "holdfast %s %s %s/%s\n", versionString(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
+			_, err := fmt.Fprintln(cmd.OutOrStdout(), versionLine())
 			return err
 		},
 	}

@@ -1,0 +1,138 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// checkSubcommand returns an error if args names an unknown subcommand of a command group. Cobra
+// would print the group's help and exit with status 0, so a script would not notice the mistake.
+func checkSubcommand(root *cobra.Command, args []string) error {
+	root.InitDefaultHelpCmd()
+	root.InitDefaultCompletionCmd(args...)
+	cmd, rest, _ := root.Find(args) // the only error is an unknown top-level command
+	if cmd.Runnable() || !cmd.HasSubCommands() {
+		return nil
+	}
+	// The flags of the intended command are unknown to the group.
+	cmd.FParseErrWhitelist.UnknownFlags = true
+	err := cmd.ParseFlags(rest)
+	cmd.FParseErrWhitelist.UnknownFlags = false
+	name := cmd.Flags().Arg(0)
+	if err != nil || cmd.Flags().NArg() == 0 || strings.HasPrefix(name, cobra.ShellCompRequestCmd) {
+		return nil //nolint:nilerr // cobra handles these cases
+	}
+	if near := suggestCommand(cmd, name); near != nil {
+		return fmt.Errorf("unknown command %q; did you mean %q?", cmd.CommandPath()+" "+name, near.CommandPath())
+	}
+	return fmt.Errorf("unknown command %q; see %q", cmd.CommandPath()+" "+name, cmd.CommandPath()+" --help")
+}
+
+// commandSynonyms groups the verbs that different tools use for the same action.
+var commandSynonyms = [][]string{
+	{"list", "ls"}, {"create", "add", "new", "make"}, {"delete", "remove", "rm", "del"}, {"show", "status", "info", "get", "describe"},
+}
+
+// suggestCommand returns the command that the user probably meant by name, or nil. It looks for a
+// synonym among the subcommands of group, then for a similar name, and then for a single command
+// with exactly that name at the next levels.
+func suggestCommand(group *cobra.Command, name string) *cobra.Command {
+	if len(name) > maxSuggestionInput {
+		return nil
+	}
+	name = strings.ToLower(name)
+	level := visibleSubcommands(group)
+	var best *cobra.Command
+	bestEdits := 1 + (len(name)+1)/3 // one edit per three letters
+	for _, cmd := range level {
+		edits := editDistance(name, cmd.Name())
+		if slices.ContainsFunc(commandSynonyms, func(verbs []string) bool { return slices.Contains(verbs, name) && slices.Contains(verbs, cmd.Name()) }) {
+			edits = 0
+		} else if len(name) > 1 && strings.HasPrefix(cmd.Name(), name) {
+			edits = min(edits, 1)
+		}
+		if edits < bestEdits {
+			best, bestEdits = cmd, edits
+		}
+	}
+	for best == nil && len(level) > 0 {
+		level = visibleSubcommands(level...)
+		switch named := slices.DeleteFunc(slices.Clone(level), func(c *cobra.Command) bool { return c.Name() != name }); {
+		case len(named) == 1:
+			return named[0]
+		case len(named) > 1:
+			return nil
+		}
+	}
+	return best
+}
+
+func visibleSubcommands(groups ...*cobra.Command) (all []*cobra.Command) {
+	for _, group := range groups {
+		all = append(all, group.Commands()...)
+	}
+	return slices.DeleteFunc(all, func(c *cobra.Command) bool { return c.Hidden })
+}
+
+// argumentError reports a missing or unexpected positional argument.
+type argumentError struct{ problem, usage string }
+
+func (e *argumentError) Error() string { return e.problem + "; usage: " + e.usage }
+
+// nameArgumentsInErrors makes cmd and its subcommands report a wrong number of arguments by name.
+// Cobra reports only the numbers.
+func nameArgumentsInErrors(cmd *cobra.Command) {
+	for _, sub := range cmd.Commands() {
+		nameArgumentsInErrors(sub)
+	}
+	check := cmd.Args
+	if check == nil {
+		return
+	}
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		err := check(cmd, args)
+		if err == nil || errors.As(err, new(exitStatus)) || errors.As(err, new(*argumentError)) {
+			return err
+		}
+		if named := checkArgumentCount(cmd, cmd.Use, args); named != nil {
+			return named
+		}
+		return err
+	}
+}
+
+// checkArgumentCount returns an *argumentError if args does not match the usage line use. In that
+// line, [NAME] is optional, NAME... can be repeated, and the first flag with a value ends the list.
+func checkArgumentCount(cmd *cobra.Command, use string, args []string) error {
+	_, operands, _ := strings.Cut(use, " ")
+	var required []string
+	allowed := 0
+	for word := range strings.FieldsSeq(operands) {
+		if word == "--root" { // takes no value
+			continue
+		}
+		if strings.HasPrefix(word, "-") {
+			break
+		}
+		if allowed++; strings.Contains(word, "...") {
+			allowed += len(args)
+		}
+		if !strings.HasPrefix(word, "[") {
+			required = append(required, strings.TrimSuffix(word, "..."))
+		}
+	}
+	usage := strings.TrimSpace(cmd.CommandPath() + " " + operands)
+	switch missing := required[min(len(args), len(required)):]; {
+	case len(missing) == 1:
+		return &argumentError{"missing argument " + missing[0], usage}
+	case len(missing) > 1:
+		return &argumentError{"missing arguments " + strings.Join(missing, " and "), usage}
+	case len(args) > allowed:
+		return &argumentError{fmt.Sprintf("unexpected argument %q", args[allowed]), usage}
+	}
+	return nil
+}
