@@ -98,10 +98,6 @@ func (c *call) updateAccessKey() error {
 	if err != nil {
 		return err
 	}
-	key, err := c.requiredParam("AccessKeyId")
-	if err != nil {
-		return err
-	}
 	status, err := c.requiredParam("Status")
 	if err != nil {
 		return err
@@ -109,12 +105,34 @@ func (c *call) updateAccessKey() error {
 	if status != "Active" && status != "Inactive" {
 		return apiError(access.CodeValidation, "Value '%s' at 'status' failed to satisfy constraint: Member must satisfy enum value set: [Active, Inactive]", status)
 	}
+	if c.param(parameterAllKeys) == "true" {
+		return c.updateAllAccessKeys(user, status == "Active")
+	}
+	key, err := c.requiredParam("AccessKeyId")
+	if err != nil {
+		return err
+	}
 	if status == "Active" {
 		if err := c.checkCanEnableKey(user, key); err != nil {
 			return err
 		}
 	}
 	return c.s.cfg.Store.SetKeyActive(c.ctx, c.account, user, key, status == "Active")
+}
+
+// parameterAllKeys makes UpdateAccessKey disable or enable a user instead of a single key. It is a
+// Holdfast extension. Earlier releases reject such a request, because it has no AccessKeyId.
+const parameterAllKeys = "AllKeys"
+
+func (c *call) updateAllAccessKeys(user string, active bool) error {
+	if c.param("UserName") == "" || c.form.Has("AccessKeyId") {
+		return apiError(access.CodeValidation, "AllKeys requires UserName, and cannot be combined with a key ID")
+	}
+	// The store selects the keys in its transaction, so their expiry cannot be checked in advance.
+	if deadline := c.maxKeyExpiry(); active && !deadline.IsZero() {
+		return apiError(codeAccessDenied, "These credentials expire at %s, and can enable only individual access keys.", deadline.UTC().Format(time.RFC3339))
+	}
+	return c.s.cfg.Store.SetUserActive(c.ctx, c.account, user, active)
 }
 
 func (c *call) deleteAccessKey() error {

@@ -12,12 +12,15 @@ import (
 	"github.com/spf13/cobra"
 )
 
+// accessKeyColumns lists the columns of a table of access keys.
+var accessKeyColumns = []string{"ACCESS KEY=AccessKeyId", "STATE=Status", "CREATED=CreateDate", "EXPIRES=Expiration", "OWN POLICY=HasPolicy"}
+
 func (f *adminCLI) newAccessKeyCmd() *cobra.Command {
 	return newCommandGroup("key", "Manage users' access keys", "Manages the access keys that users sign requests with. A user can have two keys, so that you can\nrotate them without downtime.",
 		`  holdfast admin key create ann
   holdfast admin key disable ann AKIA…`,
 		f.withRootFlag(f.newIAMListCmd("list USER", "List a user's keys", "Lists the access keys of a user, or of the account's root user with --root. Secret keys are not\nshown. OWN POLICY (HasPolicy in JSON) shows whether the key is further restricted by its own policy.", "key list ann", "ListAccessKeys", []string{"UserName"},
-			[]string{"ACCESS KEY=AccessKeyId", "STATE=Status", "CREATED=CreateDate", "EXPIRES=Expiration", "OWN POLICY=HasPolicy"})),
+			accessKeyColumns)),
 		f.newKeyCreateCmd(),
 		f.withRootFlag(f.newKeyToggleCmd("disable", "Inactive", "Disable a key: reject requests signed with it")),
 		f.withRootFlag(f.newKeyToggleCmd("enable", "Active", "Enable a disabled key")),
@@ -75,7 +78,7 @@ and roles. Several policies are built in, such as AmazonS3FullAccess and AmazonS
   holdfast admin policy attach AmazonS3ReadOnlyAccess --group staff`,
 		f.newIAMListCmd("list", "List the policies", "Lists the account's policies and the built-in ones.", "policy list", "ListPolicies", nil,
 			[]string{"NAME=PolicyName", "ARN=Arn", "ATTACHED=AttachmentCount"}),
-		f.newPolicyCreateCmd(),
+		f.newPolicyCreateCmd(), f.newPolicyShowCmd(),
 		f.newPolicyAttachmentCmd("attach", "Attach a policy to a user, a group or a role", "Attach", "now has"),
 		f.newPolicyAttachmentCmd("detach", "Detach a policy from a user, a group or a role", "Detach", "no longer has"),
 		&cobra.Command{

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -63,13 +62,12 @@ To find a user's ARN, run "holdfast admin user list".`,
 
 // roleDetails is the output of "role show --json". The JSON field names follow the IAM API.
 type roleDetails struct {
-	Name       string          `json:"RoleName"`
-	ARN        string          `json:"Arn"`
-	Created    string          `json:"CreateDate"`
-	MaxSession json.Number     `json:"MaxSessionDuration"` // seconds
-	Policies   []string        `json:"AttachedPolicies"`
-	Inline     []string        `json:"InlinePolicies"`
-	Trust      json.RawMessage `json:"AssumeRolePolicyDocument"`
+	Name       string      `json:"RoleName"`
+	ARN        string      `json:"Arn"`
+	Created    string      `json:"CreateDate"`
+	MaxSession json.Number `json:"MaxSessionDuration"` // seconds
+	policyNames
+	Trust json.RawMessage `json:"AssumeRolePolicyDocument"`
 }
 
 func (f *adminCLI) newRoleShowCmd() *cobra.Command {
@@ -90,7 +88,7 @@ func (f *adminCLI) newRoleShowCmd() *cobra.Command {
 				return err
 			}
 			_, err = fmt.Fprintf(s.out, "name      %s\narn       %s\ncreated   %s\nsessions  up to %s\npolicies  %s\n\nTrust policy:\n%s\n", r.Name, r.ARN, r.Created,
-				formatDuration(time.Duration(seconds)*time.Second), orDash(strings.Join(append(r.Policies, r.Inline...), ", ")), trust.String())
+				formatDuration(time.Duration(seconds)*time.Second), orDash(r.policyList()), trust.String())
 			return err
 		}),
 	}
@@ -107,18 +105,7 @@ func (s *session) fetchRole(ctx context.Context, name string) (*roleDetails, err
 	if err != nil {
 		return nil, fmt.Errorf("reading the trust policy of role %s: %w", name, err)
 	}
-	r := &roleDetails{Name: attrs["RoleName"], ARN: attrs["Arn"], Created: attrs["CreateDate"], MaxSession: json.Number(attrs["MaxSessionDuration"]), Trust: json.RawMessage(trust), Policies: []string{}, Inline: []string{}}
-	for _, one := range []struct {
-		list, element string
-		into          *[]string
-	}{{"ListAttachedRolePolicies", "PolicyName", &r.Policies}, {"ListRolePolicies", "member", &r.Inline}} {
-		members, _, err := s.client.callIAM(ctx, one.list, q)
-		if err != nil {
-			return nil, err
-		}
-		for _, m := range members {
-			*one.into = append(*one.into, m[one.element])
-		}
-	}
-	return r, nil
+	r := &roleDetails{Name: attrs["RoleName"], ARN: attrs["Arn"], Created: attrs["CreateDate"], MaxSession: json.Number(attrs["MaxSessionDuration"]), Trust: json.RawMessage(trust)}
+	r.policyNames, err = s.fetchPolicyNames(ctx, "Role", name)
+	return r, err
 }

@@ -46,7 +46,7 @@ func (s *session) printResult(result any, format string, args ...any) error {
 }
 
 // newIAMListCmd returns a command that calls an IAM list action and prints one table row per
-// result. Each element of columns has the form "HEADER=XMLElement".
+// result. See iamTable for the format of columns.
 func (f *adminCLI) newIAMListCmd(use, short, long, example, action string, paramNames, columns []string) *cobra.Command {
 	return &cobra.Command{
 		Use: use, Short: short, Long: long, Example: "  holdfast admin " + example, Args: cobra.ExactArgs(len(paramNames)),
@@ -62,21 +62,27 @@ func (f *adminCLI) newIAMListCmd(use, short, long, example, action string, param
 			if s.json {
 				return s.printJSON(append([]iamFields{}, members...))
 			}
-			heads, elements := make([]string, len(columns)), make([]string, len(columns))
-			for i, c := range columns {
-				heads[i], elements[i], _ = strings.Cut(c, "=")
-			}
-			t := newTable(heads...)
-			for _, m := range members {
-				cells := make([]string, len(elements))
-				for i, e := range elements {
-					cells[i] = orDash(m[e])
-				}
-				t.addRow(cells...)
-			}
-			return t.write(s.out)
+			return iamTable(members, columns).write(s.out)
 		}),
 	}
+}
+
+// iamTable returns a table with one row per member. Each element of columns has the form
+// "HEADER=XMLElement".
+func iamTable(members []iamFields, columns []string) *table {
+	heads, elements := make([]string, len(columns)), make([]string, len(columns))
+	for i, c := range columns {
+		heads[i], elements[i], _ = strings.Cut(c, "=")
+	}
+	t := newTable(heads...)
+	for _, m := range members {
+		cells := make([]string, len(elements))
+		for i, e := range elements {
+			cells[i] = orDash(m[e])
+		}
+		t.addRow(cells...)
+	}
+	return t
 }
 
 func (f *adminCLI) newUserCmd() *cobra.Command {
@@ -87,6 +93,7 @@ through the IAM API on the S3 endpoint.`, `  holdfast admin user create ann
   holdfast admin policy attach AmazonS3ReadOnlyAccess --user ann`,
 		f.newIAMListCmd("list", "List the users", "Lists the users by name.", "user list", "ListUsers", nil, []string{"NAME=UserName", "ARN=Arn", "CREATED=CreateDate"}),
 		f.newIAMActionCmd("create NAME", "Create a user", "Creates a user with no access keys and no permissions.", "user create ann", "CreateUser", "Created user %s with no access keys and no permissions.", "UserName"),
+		f.newUserShowCmd(), f.newUserDisableCmd(), f.newUserEnableCmd(),
 		f.newIAMDeleteCmd("user", "ann", "User", `Deletes a user. Fails if the user still has access keys, policies or group memberships, unless you
 use --force to remove them first. Objects that the user uploaded are kept.`, "remove the user's keys, policies and group memberships first", userDependencies))
 }
