@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -43,9 +44,9 @@ Connection settings:
   credentials  HOLDFAST_ROOT_USER and HOLDFAST_ROOT_PASSWORD, or --credentials-file, or
                --access-key with --secret-key-file
 
-Without these settings, the command looks for a "holdfast dev" server that was started in the
-current directory, or uses the ca.pem and .env files next to docker-compose.yml. If Holdfast is
-installed as a package, run the command with sudo to use the server's own files.
+Without these settings, the command looks for a "holdfast dev" server that you started in the
+current directory, on any port, or uses the ca.pem and .env files next to docker-compose.yml. If
+Holdfast is installed as a package, run the command with sudo to use the server's own files.
 
 Long-running operations run in the cluster. You can interrupt a command and run it again to follow
 its progress.
@@ -96,6 +97,9 @@ func (f *adminCLI) withSession(fn func(ctx context.Context, s *session, args []s
 		}
 		if f.interval < minInterval {
 			return fmt.Errorf("--interval %s is too short: use at least %s", f.interval, minInterval)
+		}
+		if !connection.Changed("endpoint") {
+			f.endpoints = []string{cmp.Or(findDevEndpoint(devDir), defaultEndpoint)}
 		}
 		client, err := f.connect()
 		if err != nil {

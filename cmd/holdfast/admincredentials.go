@@ -17,8 +17,8 @@ import (
 
 // Paths of the CA certificate and the root credentials that "holdfast dev" writes.
 const (
-	devCA          = "holdfast-data/certs/ca.pem"
-	devCredentials = "holdfast-data/credentials"
+	devCA          = devDir + "/certs/ca.pem"
+	devCredentials = devDir + "/credentials"
 )
 
 // Paths of the CA certificate and the root credentials, relative to docker-compose.yml.

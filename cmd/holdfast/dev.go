@@ -58,14 +58,19 @@ All drives are directories on the same disk, so the data is lost if that disk fa
 			if err != nil {
 				return err
 			}
-			return server.Run(cmd.Context(), cfg, func(s server.Ready) error {
+			var endpoint *os.File
+			defer func() { _ = endpoint.Close() }()
+			return server.Run(cmd.Context(), cfg, func(s server.Ready) (err error) {
+				if endpoint, err = publishDevEndpoint(f.dir, "https://"+localDialAddress(s.Address)); err != nil {
+					return err
+				}
 				return f.printBanner(cmd.OutOrStdout(), cfg, s, fromEnvironment)
 			})
 		},
 	}
 	flags := cmd.Flags()
 	flags.IntVar(&f.drives, "drives", defaultDevDrives, "`number` of drives; cannot be changed after the first start")
-	pathVar(flags, &f.dir, "dir", "holdfast-data", "`directory` for data, credentials and certificates")
+	pathVar(flags, &f.dir, "dir", devDir, "`directory` for data, credentials and certificates")
 	addressVar(flags, &f.address, "address", "127.0.0.1:9000", "listen `address` for S3 clients, HTTPS and HTTP")
 	f.console = true // the console is on by default only for "holdfast dev"
 	f.bind(flags)

@@ -56,7 +56,7 @@ AWS CLI
   export AWS_ACCESS_KEY_ID={{.Access}} AWS_SECRET_ACCESS_KEY={{.Secret}} AWS_DEFAULT_REGION={{.Region}}
 {{- end}}
   export AWS_ENDPOINT_URL={{.Endpoint}} AWS_CA_BUNDLE='{{.CA}}'
-  openssl rand 32 > demo.key
+  [ -e demo.key ] || (umask 077; openssl rand 32 > demo.key)
   aws s3 mb s3://demo
   echo hello | aws s3 cp - s3://demo/hello --sse-c AES256 --sse-c-key fileb://demo.key
   aws s3 cp s3://demo/hello - --sse-c AES256 --sse-c-key fileb://demo.key

@@ -39,7 +39,8 @@ func newKeyCmd() *cobra.Command {
 
 Holdfast does not store the key. If you lose it, objects encrypted with it cannot be recovered.`,
 		Example: `  holdfast key new
-  holdfast key new | awk '/^key/ {print $2}' | base64 -d > my.key      # 32 raw bytes, for aws s3 cp --sse-c-key fileb://my.key`,
+  # 32 raw bytes, for aws s3 cp --sse-c-key fileb://my.key
+  [ -e my.key ] || (umask 077; holdfast key new | awk '/^key/ {print $2}' | base64 -d > my.key)`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			k, sum := newCustomerKey()
