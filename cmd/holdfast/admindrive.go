@@ -83,7 +83,8 @@ func (f *adminCLI) newDriveAddCmd() *cobra.Command {
 yet. The cluster immediately starts moving data to the new drive.
 
 If the directory is on the system disk or shares a file system with another drive, the command
-prints a warning and, in a terminal, asks for confirmation.
+prints a warning and, in a terminal, asks for confirmation. Without an answer, it continues after one
+minute.
 
 Also add the directory to the node's --data setting, so that the node finds it after a restart.`,
 		Example: `  holdfast admin drive add /mnt/g                   # on the node at --endpoint

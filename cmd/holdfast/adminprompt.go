@@ -44,7 +44,11 @@ const promptTimeout = time.Minute
 // confirm asks a yes/no question and reports whether the user entered "y" or "yes". If there is no
 // response within promptTimeout, it returns true, so that the command proceeds as it would in a
 // script.
+//
+// The timeout keeps scripts working that have a terminal but no user, as under "ssh -t". Do not use
+// confirm for a step that destroys data.
 func (p prompter) confirm(ctx context.Context, question string) (bool, error) {
+	fmt.Fprintf(p.out, "If you do not answer within %s, the command continues.\n", formatDuration(promptTimeout))
 	fmt.Fprint(p.out, question, " [y/N] ")
 	answer := make(chan string, 1)
 	go func() {
