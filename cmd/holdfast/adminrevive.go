@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -70,29 +69,28 @@ Exit status: 0 if all groups are available; 1 otherwise.`,
 }
 
 func printReviveStatus(out io.Writer, report *revive.LossReport, revived bool) error {
-	var w bytes.Buffer
+	w, flush := newScreen(out).buffered()
 	switch {
 	case len(report.Lost) == 0 && report.Leaderless > 0:
-		fmt.Fprintf(&w, "%d of %d metadata groups currently have no leader, but have enough replicas to elect one. Wait a minute and check again.\n", report.Leaderless, report.Groups)
+		fmt.Fprintf(w, "%d of %d metadata groups currently have no leader, but have enough replicas to elect one. Wait a minute and check again.\n", report.Leaderless, report.Groups)
 	case len(report.Lost) == 0 && revived:
-		fmt.Fprintln(&w, "All metadata groups have a leader, and the rebuild has started. Check \"holdfast admin status\", add drives if too few remain, and remove the lost nodes and drives.")
+		fmt.Fprintln(w, "All metadata groups have a leader, and the rebuild has started. Check \"holdfast admin status\", add drives if too few remain, and remove the lost nodes and drives.")
 	case len(report.Lost) == 0:
-		fmt.Fprintf(&w, "All %d metadata groups have a leader. There is nothing to do.\n", report.Groups)
+		fmt.Fprintf(w, "All %d metadata groups have a leader. There is nothing to do.\n", report.Groups)
 	default:
-		printLostGroups(&w, report)
+		printLostGroups(w, report)
 	}
-	_, err := out.Write(w.Bytes())
-	return err
+	return flush()
 }
 
-func printLostGroups(w *bytes.Buffer, report *revive.LossReport) {
+func printLostGroups(w io.Writer, report *revive.LossReport) {
 	fmt.Fprintf(w, "%d of %d metadata groups have lost quorum and are unavailable. %s responded.\n\n", len(report.Lost), report.Groups, pluralize(int64(report.Drives), "drive"))
 	t := newTable("MISSING DRIVE", "NODE", "PATH")
 	for _, d := range report.Missing {
 		t.addRow(d.ID.String(), cmp.Or(d.Node, "-"), cmp.Or(d.Path, "-"))
 	}
-	_ = t.write(w) // writing to a bytes.Buffer cannot fail
-	w.WriteString("\n")
+	_ = t.write(w) // w is buffered, so writing cannot fail
+	fmt.Fprintln(w)
 	t = newTable("GROUP", ">REPLICAS LEFT", "RECOVERABLE")
 	recoverable := 0
 	for _, g := range report.Lost {

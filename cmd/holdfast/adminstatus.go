@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -348,17 +347,16 @@ func (s *session) showStatus(ctx context.Context, watch bool, printFn func(io.Wr
 		if s.json {
 			return false, s.printJSON(st)
 		}
-		var b bytes.Buffer
-		if err := printFn(&b, st); err != nil {
+		page, flush := s.out.buffered()
+		if err := printFn(page, st); err != nil {
 			return false, err
 		}
 		if watch {
 			if s.out.terminal {
 				s.out.clear()
 			}
-			fmt.Fprintf(&b, "\n%s, from %s. Press Ctrl-C to stop watching.\n\n", st.At.UTC().Format("15:04:05 UTC"), cmp.Or(st.Asked, "the server"))
+			fmt.Fprintf(page, "\n%s, from %s. Press Ctrl-C to stop watching.\n\n", st.At.UTC().Format("15:04:05 UTC"), cmp.Or(st.Asked, "the server"))
 		}
-		_, err := s.out.Write(b.Bytes())
-		return false, err
+		return false, flush()
 	})
 }

@@ -32,12 +32,19 @@ func (t *table) addRow(cells ...string) {
 // columnGap separates adjacent columns.
 const columnGap = "  "
 
+// write prints the table. On a terminal, the table is colored and fitted to the width. Other output
+// has one line per row, for scripts.
 func (t *table) write(w io.Writer) error {
 	right := make([]bool, len(t.headers))
 	width := make([]int, len(t.headers))
 	head := make([]string, len(t.headers))
 	for i, h := range t.headers {
-		head[i], right[i] = strings.CutPrefix(h, ">")
+		head[i], right[i] = strings.CutPrefix(printable(h), ">")
+	}
+	if s := newScreen(w); s.width != nil {
+		// Bypass the screen, which would escape the colors. The cells were escaped by addRow.
+		_, err := io.WriteString(s.raw, (&terminalTable{head: head, right: right, rows: t.rows, width: s.width(), color: s.color}).render())
+		return err
 	}
 	all := append([][]string{head}, t.rows...)
 	for _, row := range all {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -89,7 +88,7 @@ with older versions cannot join. Fails if any node, even a stopped one, still ha
 }
 
 func printUpgradeStatus(out io.Writer, u *operations.Upgrade) error {
-	var w bytes.Buffer
+	w, flush := newScreen(out).buffered()
 	t := newTable("NODE", "HEALTH", "VERSION", ">LEVELS", "UPGRADED")
 	for _, n := range u.Nodes {
 		health, levels, replaced := "ok", "none", "-"
@@ -107,18 +106,17 @@ func printUpgradeStatus(out io.Writer, u *operations.Upgrade) error {
 		}
 		t.addRow(n.Name, health, n.Version, levels, replaced)
 	}
-	if err := t.write(&w); err != nil {
+	if err := t.write(w); err != nil {
 		return err
 	}
-	fmt.Fprintf(&w, "\nProtocol level %d. Next: %s.\n", u.Level, u.Advice)
+	fmt.Fprintf(w, "\nProtocol level %d. Next: %s.\n", u.Level, u.Advice)
 	switch {
 	case u.MayStop && u.WritesPause:
-		fmt.Fprintln(&w, "You can stop one node now, but writes will fail until it is back, because too few drives remain.")
+		fmt.Fprintln(w, "You can stop one node now, but writes will fail until it is back, because too few drives remain.")
 	case u.MayStop:
-		fmt.Fprintln(&w, "You can stop one node now. Reads and writes continue.")
+		fmt.Fprintln(w, "You can stop one node now. Reads and writes continue.")
 	default:
-		printList(&w, "Do not stop a node now:", u.Wait)
+		printList(w, "Do not stop a node now:", u.Wait)
 	}
-	_, err := out.Write(w.Bytes())
-	return err
+	return flush()
 }

@@ -1,13 +1,17 @@
 package main
 
 import (
+	"bytes"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"strings"
 	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"golang.org/x/sys/unix"
 )
 
 // printable escapes text so that a terminal displays it literally, on one line. Control characters,
@@ -42,18 +46,46 @@ func printError(w io.Writer, err error) {
 // except for tabs and line endings. Use printable for untrusted text that must stay on one line.
 type screen struct {
 	raw      io.Writer
-	terminal bool   // whether progress lines can be redrawn in place
-	pending  []byte // incomplete UTF-8 sequence or CR held over from the last write
+	terminal bool       // whether progress lines can be redrawn in place
+	color    bool       // whether tables are colored
+	width    func() int // returns the current width of the terminal; nil if it is not a terminal
+	pending  []byte     // incomplete UTF-8 sequence or CR held over from the last write
 }
 
+// newScreen returns a screen that writes to w. If w already is a screen, it returns w.
 func newScreen(w io.Writer) *screen {
+	if s, ok := w.(*screen); ok {
+		return s
+	}
 	s := &screen{raw: w}
 	if f, ok := w.(*os.File); ok {
 		if info, err := f.Stat(); err == nil {
 			s.terminal = info.Mode()&os.ModeCharDevice != 0 && os.Getenv("TERM") != "dumb"
 		}
+		if s.terminal {
+			s.color, s.width = os.Getenv("NO_COLOR") == "", func() int { return terminalWidth(f) }
+		}
 	}
 	return s
+}
+
+// terminalWidth returns the number of columns of the terminal f, or math.MaxInt if it is unknown.
+func terminalWidth(f *os.File) int {
+	size, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ)
+	if err != nil || size.Col == 0 {
+		return math.MaxInt
+	}
+	return int(size.Col)
+}
+
+// buffered returns a screen that formats output in the same way as s, but holds it back until flush
+// is called.
+func (s *screen) buffered() (page *screen, flush func() error) {
+	var b bytes.Buffer
+	return &screen{raw: &b, terminal: s.terminal, color: s.color, width: s.width}, func() error {
+		_, err := b.WriteTo(s.raw)
+		return err
+	}
 }
 
 // Write implements io.Writer.
