@@ -112,7 +112,11 @@ func (s *session) printLostVersions(page *admin.LostPage) error {
 		_, err := fmt.Fprintf(s.out, "Scanned %s. All have enough shards on reachable drives.\n", pluralize(int64(page.Scanned), "version"))
 		return err
 	}
-	t := newTable("BUCKET", "KEY", "VERSION", ">SIZE", "MODIFIED (UTC)", ">SHARDS", "STATE")
+	modified := "MODIFIED"
+	if s.out.terminal { // "bucket restore" reads a time without a zone as local time
+		modified += " (UTC)"
+	}
+	t := newTable("BUCKET", "KEY", "VERSION", ">SIZE", modified, ">SHARDS", "STATE")
 	for _, v := range page.Versions {
 		state := "lost"
 		if v.Away {
