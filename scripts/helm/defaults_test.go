@@ -4,13 +4,39 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	"sigs.k8s.io/yaml"
 )
 
+func TestNullValueRemovesOptionalDefault(t *testing.T) {
+	for path, text := range removableDefaults() {
+		for _, null := range []bool{false, true} {
+			set := []string{"monitoring.dashboard.enabled=true"}
+			if null {
+				set = append(set, path+"=null")
+			}
+			files, err := templates(t, "holdfast", values(t, "", set...))
+			must(t, err)
+			if got := strings.Contains(strings.Join(slices.Collect(maps.Values(files)), ""), text); got == null {
+				t.Errorf("with %v, %q is rendered: %t", set, text, got)
+			}
+		}
+	}
+}
+
+// removableDefaults maps each value that null removes to a text that its default renders.
+func removableDefaults() map[string]string {
+	return map[string]string{
+		"resources": "memory: 1Gi", "podSecurityContext": "runAsUser:", "onePodPerMachine": "podAntiAffinity:",
+		"monitoring.dashboard.labels": "grafana_dashboard:",
+	}
+}
+
 // TestNullValueSelectsDefault checks that an empty value, such as "replicas:", selects
-// the default at every level of values.yaml.
+// the default for all other keys of values.yaml.
 func TestNullValueSelectsDefault(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join(chart, "values.yaml"))
 	must(t, err)
@@ -30,7 +56,7 @@ func TestNullValueSelectsDefault(t *testing.T) {
 	var check func(prefix string, section map[string]any)
 	check = func(prefix string, section map[string]any) {
 		for name, value := range section {
-			if path := prefix + name; path != "image" && path != "tls" && path != "monitoring" {
+			if path := prefix + name; path != "image" && path != "tls" && path != "monitoring" && removableDefaults()[path] == "" {
 				names++
 				if got := rendered(path + "=null"); !maps.Equal(got, want) && !disablesFeature(path) {
 					t.Errorf("%s: null does not select the default %v", path, value)
@@ -42,7 +68,7 @@ func TestNullValueSelectsDefault(t *testing.T) {
 		}
 	}
 	check("", defaults)
-	if names < 40 {
+	if names < 36 {
 		t.Errorf("only %d keys were checked", names)
 	}
 }

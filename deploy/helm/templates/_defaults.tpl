@@ -1,6 +1,7 @@
 {{- /*
 Helm drops the default of a key that is set to null (such as "replicas:" with no value), so every
-template first restores these defaults. A test checks that they match values.yaml.
+template first fills in these values. They match values.yaml, which a test checks, except that null
+removes resources, podSecurityContext, onePodPerMachine and the dashboard's labels.
 */ -}}
 {{- define "holdfast.defaults" -}}
 image: ""
@@ -18,37 +19,30 @@ drainTimeout: 20
 updateStrategy: OnDelete
 podDisruptionBudget: {maxUnavailable: 1}
 networkPolicy: {enabled: true, otherNodes: []}
-onePodPerMachine: true
-resources: {requests: {cpu: 250m, memory: 1Gi}}
+onePodPerMachine: false
+resources: {}
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
 podAnnotations: {}
-podSecurityContext:
-  runAsNonRoot: true
-  runAsUser: 65532
-  runAsGroup: 65532
-  fsGroup: 65532
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile: {type: RuntimeDefault}
+podSecurityContext: {}
 clusterDomain: cluster.local
 monitoring:
   serviceMonitor: {enabled: false, labels: {}, interval: 30s, tlsConfig: {}}
   rules: {enabled: false, labels: {}}
-  dashboard: {enabled: false, labels: {grafana_dashboard: "1"}}
+  dashboard: {enabled: false, labels: {}}
 {{- end }}
 
 {{- define "holdfast.values" -}}
 {{- include "holdfast.fill" (dict "values" .Values "defaults" (include "holdfast.defaults" . | fromYaml)) -}}
 {{- end }}
 
-{{- /* Kubernetes structures get their default only as a whole, because removing a single field, such as runAsUser on OpenShift, is intentional. */ -}}
 {{- define "holdfast.fill" -}}
 {{- range $name, $default := .defaults -}}
 {{- $value := index $.values $name -}}
 {{- if kindIs "invalid" $value -}}
 {{- $_ := set $.values $name $default -}}
-{{- else if and (kindIs "map" $default) (not (has $name (list "resources" "podSecurityContext" "labels"))) -}}
+{{- else if kindIs "map" $default -}}
 {{- include "holdfast.fill" (dict "values" $value "defaults" $default) -}}
 {{- end -}}
 {{- end -}}
