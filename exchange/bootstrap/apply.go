@@ -19,8 +19,10 @@ import (
 	"holdfast/exchange/client"
 	"holdfast/identity/access"
 	"holdfast/identity/policy"
+	"holdfast/internal/id"
 	"holdfast/internal/wait"
 	"holdfast/internal/xmlio"
+	"holdfast/meta/documents"
 	"holdfast/object"
 )
 
@@ -61,28 +63,15 @@ type Source struct {
 // IsZero reports whether the source specifies neither a file nor any buckets.
 func (s Source) IsZero() bool { return s.Path == "" && len(s.Buckets) == 0 }
 
-// load reads the bootstrap file, if any, and adds s.Buckets to it. Entries that cannot be read are
-// reported in File.Problems.
-func (s Source) load() *File {
-	f := &File{}
-	if s.Path != "" {
-		read, err := Load(s.Path)
-		if err != nil {
-			f.addProblem("the file", err)
-		} else {
-			f = read
-		}
-	}
-	f.AddBuckets(s.Buckets)
-	return f
-}
-
 // Applier applies a Source to the cluster.
 type Applier struct {
 	Source Source
 	S3     *client.Client // authenticated as root
 	Users  Users
 	Quotas Quotas
+	// Metadata records the files of release 0.2.0, and Node is the ID of this node. See isLegacy.
+	Metadata documents.Group
+	Node     id.Node
 	// Explain, if not nil, adds troubleshooting hints to an error.
 	Explain func(error) error
 	Logger  *slog.Logger
@@ -120,7 +109,7 @@ func (a *Applier) Problems() []Problem {
 // Apply makes one attempt to apply the source and reports whether every entry was applied. Each
 // problem is logged only once.
 func (a *Applier) Apply(ctx context.Context) (complete bool) {
-	f := a.Source.load()
+	f := a.load(ctx)
 	if a.file == nil || a.file.text != f.text {
 		a.done = map[string]bool{}
 	}
@@ -149,6 +138,36 @@ func (a *Applier) Apply(ctx context.Context) (complete bool) {
 	defer a.mu.Unlock()
 	a.problems = problems
 	return len(problems) == 0
+}
+
+// load reads the bootstrap file, if any, and adds Source.Buckets to it. Entries that cannot be read
+// are reported in File.Problems.
+func (a *Applier) load(ctx context.Context) *File {
+	f := &File{}
+	if a.Source.Path != "" {
+		if read, err := a.loadFile(ctx); err != nil {
+			f.addProblem("the file", err)
+		} else {
+			f = read
+		}
+	}
+	f.AddBuckets(a.Source.Buckets)
+	return f
+}
+
+func (a *Applier) loadFile(ctx context.Context) (*File, error) {
+	f, err := Load(a.Source.Path)
+	if err != nil || f.text == "" {
+		return f, err
+	}
+	legacy, err := a.isLegacy(ctx, f.text)
+	if err != nil || !legacy {
+		return f, err
+	}
+	if a.file == nil || a.file.text != f.text {
+		a.Logger.Info("bootstrap file is unchanged since 0.2.0; false, 0 and empty values have no effect until it is edited")
+	}
+	return parseFile([]byte(f.text), true)
 }
 
 // runSteps runs the steps that have not completed yet and returns the failures.

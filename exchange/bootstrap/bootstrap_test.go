@@ -68,7 +68,7 @@ func writeSource(t *testing.T, text, secret string) bootstrap.Source {
 // newApplier returns an Applier for the store and the buffer that it logs to.
 func newApplier(s *storetest.Store, from bootstrap.Source) (*bootstrap.Applier, *bytes.Buffer) {
 	log := &bytes.Buffer{}
-	return &bootstrap.Applier{Source: from, Users: s.Access, Quotas: s.Engine, Logger: slog.New(slog.NewTextHandler(log, nil)),
+	return &bootstrap.Applier{Source: from, Users: s.Access, Quotas: s.Engine, Metadata: s.Meta, Logger: slog.New(slog.NewTextHandler(log, nil)),
 		S3: client.NewLocal(s.API, sigv4.Credentials{AccessKey: storetest.User, SecretKey: storetest.Key}, "us-east-1")}, log
 }
 

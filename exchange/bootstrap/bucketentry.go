@@ -27,20 +27,29 @@ type Expiration struct {
 	Days, Noncurrent, Uploads int64
 }
 
-func parseBucket(v yamlfile.Value) (b Bucket, err error) {
+// parseBucket parses the settings of a bucket. If legacy is set, they have the meaning that they had
+// in release 0.2.0.
+func parseBucket(v yamlfile.Value, legacy bool) (b Bucket, err error) {
 	err = parseFields(v, map[string]func(yamlfile.Value) error{
 		"versioning":  func(v yamlfile.Value) error { on, err := v.Bool(); b.Versioning = &on; return err },
 		"object_lock": func(v yamlfile.Value) (err error) { b.ObjectLock, err = v.Bool(); return err },
 		"quota": func(v yamlfile.Value) error {
 			text, err := v.Text()
-			if err != nil {
+			if err != nil || legacy && text == "" {
 				return err
 			}
 			n, err := quantity.ParseBytes(text)
 			b.Quota = &n
 			return err
 		},
-		"encryption": func(v yamlfile.Value) (err error) { b.Encryption, err = parseEncryption(v); return err },
+		"encryption": func(v yamlfile.Value) error {
+			text, err := v.Text()
+			if err != nil || legacy && text == "" {
+				return err
+			}
+			b.Encryption, err = parseEncryption(v)
+			return err
+		},
 		"tags": func(v yamlfile.Value) error {
 			entries, err := v.Entries()
 			b.Tags = map[string]string{}
@@ -66,6 +75,9 @@ func parseBucket(v yamlfile.Value) (b Bucket, err error) {
 			return nil
 		},
 	})
+	if legacy {
+		b.dropEmptySettings()
+	}
 	if err == nil && b.ObjectLock && b.Versioning != nil && !*b.Versioning {
 		err = errors.New("object_lock requires versioning: omit versioning or set it to true")
 	}

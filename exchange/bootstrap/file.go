@@ -47,13 +47,23 @@ func Load(path string) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &File{text: string(text), Buckets: map[string]Bucket{}, Policies: map[string]string{}, Groups: map[string]Group{}, Users: map[string]User{}}
-	root, err := yamlfile.Parse(text)
+	f, err := parseFile(text, false)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+	return f, nil
+}
+
+// parseFile implements Load. If legacy is set, the file has the meaning that it had in release 0.2.0.
+func parseFile(text []byte, legacy bool) (*File, error) {
+	f := &File{text: string(text), Buckets: map[string]Bucket{}, Policies: map[string]string{}, Groups: map[string]Group{}, Users: map[string]User{}}
+	root, err := yamlfile.Parse(text)
+	if err != nil {
+		return nil, err
+	}
+	bucket := func(v yamlfile.Value) (Bucket, error) { return parseBucket(v, legacy) }
 	f.parseTopLevel("the file", root, map[string]func(yamlfile.Value) error{
-		"buckets":  func(v yamlfile.Value) error { return parseSection(f, "bucket", v, f.Buckets, parseBucket) },
+		"buckets":  func(v yamlfile.Value) error { return parseSection(f, "bucket", v, f.Buckets, bucket) },
 		"policies": func(v yamlfile.Value) error { return parseSection(f, "policy", v, f.Policies, parsePolicy) },
 		"groups":   func(v yamlfile.Value) error { return parseSection(f, "group", v, f.Groups, parseGroup) },
 		"users":    func(v yamlfile.Value) error { return parseSection(f, "user", v, f.Users, parseUser) },

@@ -15,6 +15,7 @@ import (
 	"holdfast/exchange/client"
 	"holdfast/identity/access"
 	"holdfast/identity/sigv4"
+	"holdfast/internal/testsupport/metatest"
 )
 
 // noUsers is a Users stub for files that define no users.
@@ -42,7 +43,7 @@ func (s *fakeS3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // startApplier runs an Applier in the background. The returned channel is closed when Run returns.
 func startApplier(t *testing.T, from bootstrap.Source, s *fakeS3) (done chan struct{}) {
-	a := &bootstrap.Applier{Source: from, Users: noUsers{}, S3: client.NewLocal(s, sigv4.Credentials{AccessKey: "a", SecretKey: "s"}, "us-east-1"), Logger: slog.New(slog.DiscardHandler)}
+	a := &bootstrap.Applier{Source: from, Users: noUsers{}, Metadata: metatest.New(1), S3: client.NewLocal(s, sigv4.Credentials{AccessKey: "a", SecretKey: "s"}, "us-east-1"), Logger: slog.New(slog.DiscardHandler)}
 	ctx, cancel := context.WithCancel(t.Context())
 	done = make(chan struct{})
 	go func() { defer close(done); a.Run(ctx) }()
