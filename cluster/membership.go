@@ -13,6 +13,7 @@ import (
 	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/release"
 	"holdfast/meta"
 	"holdfast/node"
 	"holdfast/proto/metapb"
@@ -294,6 +295,10 @@ func (m Membership) ensureClusterRecord(ctx context.Context) (erasure.Scheme, er
 	if c := a.GetCluster(); c != nil {
 		if string(c.Id) != string(m.Cluster[:]) {
 			return erasure.Scheme{}, kind.New(kind.Corrupt, "cluster ID mismatch: the drives belong to %s, but their metadata belongs to %x", m.Cluster, c.Id)
+		}
+		// In a cluster, the level is checked when the node registers.
+		if level, known := release.Level(c.Level), release.Levels().Max; m.Node.ID == (id.Node{}) && level > known {
+			return erasure.Scheme{}, fmt.Errorf("the drives use protocol level %d, but %s supports only levels up to %d; start the newer release", level, release.Version, known)
 		}
 		s := erasure.Scheme{K: int(c.K), M: int(c.M)}
 		return s, s.Validate()

@@ -18,7 +18,7 @@ func (s *server) newOperator() (*operations.Operator, error) {
 		cfg.AddDrive, cfg.Locate = s.addDrive, s.checkNewDrivePath
 	}
 	if n == nil {
-		cfg.Node = standaloneNodeID(c.storage.cluster)
+		cfg.Node, cfg.LevelActive = standaloneNodeID(c.storage.cluster), s.newRollbackGuard(c.storage)
 		return operations.New(cfg)
 	}
 	cfg.Node, cfg.Groups = n.self.ID, n.router

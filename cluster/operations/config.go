@@ -69,6 +69,9 @@ type Config struct {
 	Dial func(address string) grpc.ClientConnInterface
 	// Secrets rotates the cluster secret. It is nil if this node does not support rotation.
 	Secrets Secrets
+	// LevelActive, if not nil, is called with the cluster's protocol level when this node has raised
+	// it, and periodically by AutoFinishUpgrades.
+	LevelActive func(release.Level)
 	// Healed, if not nil, returns the number of local drives that have had their metadata tables or
 	// Raft log replaced.
 	Healed func() int64
@@ -113,6 +116,9 @@ func (c *Config) validate() error {
 	}
 	if c.Levels.IsZero() {
 		c.Levels = release.Levels()
+	}
+	if c.LevelActive == nil {
+		c.LevelActive = func(release.Level) {}
 	}
 	if c.Now == nil {
 		c.Now = time.Now

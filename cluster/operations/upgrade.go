@@ -9,6 +9,7 @@ import (
 
 	"holdfast/cluster"
 	"holdfast/internal/kind"
+	"holdfast/internal/release"
 	"holdfast/meta"
 	"holdfast/proto/metapb"
 )
@@ -202,6 +203,7 @@ func (o *Operator) raiseLevel(ctx context.Context, oldLevel, newLevel uint32) er
 	if err == nil {
 		o.cfg.Logger.Info("raised the cluster's protocol level; nodes with older versions can no longer join", "level", newLevel)
 		o.cfg.Layout.NotifyLayoutChanged() // enable the new level's features immediately
+		o.cfg.LevelActive(release.Level(newLevel))
 	}
 	return err
 }
@@ -221,6 +223,7 @@ func (o *Operator) AutoFinishUpgrades(ctx context.Context) {
 			}
 		}
 		v := o.cfg.Layout.View()
+		o.cfg.LevelActive(v.Level)
 		if u := o.upgradeState(v); recorded && v.Level != 0 && u.Step == StepFinish && !o.cfg.Now().Before(u.FinishesAt) {
 			err = o.raiseLevel(ctx, u.Level, u.Common)
 		}

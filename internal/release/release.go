@@ -86,6 +86,9 @@ const (
 	// ExtendedChecksums is the level at which objects and uploads can have MD5, SHA-512 and XXHash
 	// checksums.
 	ExtendedChecksums Level = 4
+	// RaisedDriveFormat is the level at which a standalone server raises the format of its drives,
+	// so that older releases do not start on them.
+	RaisedDriveFormat Level = 4
 )
 
 // The range of levels that this program supports.

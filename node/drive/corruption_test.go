@@ -488,7 +488,7 @@ func TestOpenChecksDriveIdentity(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	newer := strings.Replace(string(b), `"format": 1`, `"format": 2`, 1)
+	newer := strings.Replace(string(b), `"format": 1`, `"format": 3`, 1)
 	if err := os.WriteFile(d.path(identityName), []byte(newer), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -5,7 +5,9 @@
 //
 //	drive.json   JSON: format version, cluster ID, drive ID, creation time, and a fingerprint of
 //	             the root key ("mark": HKDF, 8 bytes). A drive is rejected if it has a newer
-//	             format, or belongs to a different cluster or root key.
+//	             format, or belongs to a different cluster or root key. Format 2 has the same
+//	             layout as format 1. A standalone server sets it at protocol level 4, so that
+//	             older releases do not start.
 //	lock         locked with flock while a process uses the drive
 //	clean        the clean shutdown marker; Open removes it before writing anything. Either empty or:
 //	             magic "HFR1" | flags u8: 1 = orphaned blob files may exist

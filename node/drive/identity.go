@@ -13,9 +13,13 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// FormatVersion is the version of the drive format that this program writes. The program cannot
-// read newer versions.
-const FormatVersion = 1
+const (
+	// FormatVersion is the format version of a new drive.
+	FormatVersion = 1
+	// raisedFormatVersion is the version that RaiseFormat writes, and the newest that this program
+	// can read. It has the same layout as FormatVersion.
+	raisedFormatVersion = 2
+)
 
 // Identity holds the contents of drive.json.
 type Identity struct {
@@ -53,9 +57,9 @@ func ReadIdentity(fsys vfs.FS, path string) (Identity, error) {
 	if err := json.Unmarshal(b, &f); err != nil {
 		return Identity{}, fmt.Errorf("drive: parse %s in %s: %w", identityName, path, err)
 	}
-	if f.Format < 1 || f.Format > FormatVersion {
+	if f.Format < 1 || f.Format > raisedFormatVersion {
 		return Identity{}, fmt.Errorf("%w: %s has format %d, but the highest supported format is %d",
-			ErrFormat, path, f.Format, FormatVersion)
+			ErrFormat, path, f.Format, raisedFormatVersion)
 	}
 	cluster, err := id.Parse[id.Cluster](f.Cluster)
 	if err != nil {
@@ -83,6 +87,27 @@ func (d *Drive) loadOrCreateIdentity() error {
 	}
 	d.identity = got
 	return nil
+}
+
+// RaiseFormat raises the format version in drive.json, so that release 0.3.0 and earlier releases
+// reject the drive. It keeps all other fields, and does nothing if the version is already raised.
+func (d *Drive) RaiseFormat() error {
+	b, err := vfs.ReadFile(d.cfg.FS, d.path(identityName), maxIdentityBytes)
+	if err != nil {
+		return fmt.Errorf("drive: read %s in %s: %w", identityName, d.cfg.Path, err)
+	}
+	var f identityFile
+	if err := json.Unmarshal(b, &f); err != nil {
+		return fmt.Errorf("drive: parse %s in %s: %w", identityName, d.cfg.Path, err)
+	}
+	if f.Format >= raisedFormatVersion {
+		return nil
+	}
+	f.Format = raisedFormatVersion
+	if b, err = json.MarshalIndent(f, "", "\t"); err != nil {
+		return err
+	}
+	return d.writeFile(identityName, append(b, '\n'))
 }
 
 // startName is the name of the file that the server writes to this drive each time it starts.

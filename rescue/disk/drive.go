@@ -15,7 +15,7 @@ import (
 )
 
 // maxFormatVersion is the newest drive.json format that this package can read.
-const maxFormatVersion = 1
+const maxFormatVersion = 2
 
 // ErrNoDrive is returned if a directory is not a Holdfast data directory.
 var ErrNoDrive = errors.New("not a Holdfast data directory (drive.json not found)")
