@@ -14,7 +14,8 @@ import (
 // callTable returns all endpoints. Each key consists of an HTTP method and a path relative to v3/.
 func (s *Server) callTable() map[string]call {
 	return map[string]call{
-		"GET info": {handle: s.clusterInfo},
+		"GET info":          {handle: s.clusterInfo},
+		"GET datausageinfo": {handle: s.dataUsage},
 
 		"GET list-users":      {handle: s.listUsers, encryptedResponse: true},
 		"GET user-info":       {handle: s.userInfo},
@@ -30,17 +31,22 @@ func (s *Server) callTable() map[string]call {
 		"GET info-access-key":           {handle: s.getServiceAccount, encryptedResponse: true},
 		"DELETE delete-service-account": {handle: s.removeServiceAccount, mutates: true, noContent: true},
 
-		"GET group": {handle: s.groupInfo},
+		"GET group":                {handle: s.groupInfo},
+		"GET groups":               {handle: s.listGroups},
+		"PUT update-group-members": {handle: s.updateGroup, hasBody: true, mutates: true},
+		"PUT set-group-status":     {handle: s.setGroupStatus, mutates: true},
 
-		"GET list-canned-policies":       {handle: s.listPolicies},
-		"GET info-canned-policy":         {handle: s.policyInfo},
-		"PUT add-canned-policy":          {handle: s.addPolicy, hasBody: true, mutates: true},
-		"DELETE remove-canned-policy":    {handle: s.removePolicy, mutates: true},
-		"PUT set-user-or-group-policy":   {handle: s.setPolicies, mutates: true},
-		"POST idp/builtin/policy/attach": {handle: s.associationHandler(true), encryptedRequest: true, encryptedResponse: true, mutates: true},
-		"POST idp/builtin/policy/detach": {handle: s.associationHandler(false), encryptedRequest: true, encryptedResponse: true, mutates: true},
-		"GET get-bucket-quota":           {handle: s.getQuota},
-		"PUT set-bucket-quota":           {handle: s.setQuota, hasBody: true, mutates: true},
+		"GET list-canned-policies":        {handle: s.listPolicies},
+		"GET info-canned-policy":          {handle: s.policyInfo},
+		"PUT add-canned-policy":           {handle: s.addPolicy, hasBody: true, mutates: true},
+		"DELETE remove-canned-policy":     {handle: s.removePolicy, mutates: true},
+		"PUT set-user-or-group-policy":    {handle: s.setPolicies, mutates: true},
+		"POST idp/builtin/policy/attach":  {handle: s.associationHandler(true), encryptedRequest: true, encryptedResponse: true, mutates: true},
+		"POST idp/builtin/policy/detach":  {handle: s.associationHandler(false), encryptedRequest: true, encryptedResponse: true, mutates: true},
+		"GET idp/builtin/policy-entities": {handle: s.policyEntities, encryptedResponse: true},
+
+		"GET get-bucket-quota": {handle: s.getQuota},
+		"PUT set-bucket-quota": {handle: s.setQuota, hasBody: true, mutates: true},
 
 		"PUT set-remote-target":       {handle: s.setRemote, encryptedRequest: true, mutates: true},
 		"GET list-remote-targets":     {handle: s.listRemotes},
@@ -112,7 +118,7 @@ type serverInfo struct {
 // clusterInfo returns the cluster status in MinIO's format, as one pool with one erasure set.
 func (s *Server) clusterInfo(ctx context.Context, _ *request) (any, error) {
 	st := s.cfg.Cluster.Status(ctx)
-	total, err := s.sumUsage(ctx)
+	buckets, total, err := s.usageByBucket(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -155,35 +161,8 @@ func (s *Server) clusterInfo(ctx context.Context, _ *request) (any, error) {
 	_, parity, _ := strings.Cut(st.Scheme, "+")
 	m, _ := strconv.Atoi(parity)
 	return map[string]any{
-		"mode": "online", "deploymentID": st.Cluster, "buckets": count{total.buckets}, "objects": count{total.objects}, "versions": count{total.versions},
-		"deletemarkers": count{total.markers}, "usage": map[string]int64{"size": total.bytes}, "servers": servers,
+		"mode": "online", "deploymentID": st.Cluster, "buckets": count{int64(len(buckets))}, "objects": count{total.Objects}, "versions": count{total.Versions},
+		"deletemarkers": count{total.DeleteMarkers}, "usage": map[string]int64{"size": total.Bytes}, "servers": servers,
 		"backend": map[string]any{"backendType": "Erasure", "onlineDisks": online, "offlineDisks": offline, "standardSCParity": m, "rrSCParity": m, "totalSets": []int{1}, "totalDrivesPerSet": []int{online + offline}},
 	}, nil
-}
-
-// usageTotals holds the combined usage of all buckets.
-type usageTotals struct{ buckets, objects, versions, markers, bytes int64 }
-
-// bucketPageSize is the number of buckets listed per query.
-const bucketPageSize = 1000
-
-func (s *Server) sumUsage(ctx context.Context) (totals usageTotals, err error) {
-	for after := ""; ; {
-		page, more, err := s.cfg.Buckets.ListBuckets(ctx, "", after, bucketPageSize)
-		if err != nil {
-			return totals, err
-		}
-		for i := range page {
-			after = page[i].Name
-			u, err := s.cfg.Buckets.Usage(ctx, page[i].Name)
-			if err != nil {
-				continue // the bucket was deleted since the listing
-			}
-			totals.buckets++
-			totals.objects, totals.versions, totals.markers, totals.bytes = totals.objects+u.Objects, totals.versions+u.Versions, totals.markers+u.DeleteMarkers, totals.bytes+u.Bytes
-		}
-		if !more || len(page) == 0 {
-			return totals, nil
-		}
-	}
 }

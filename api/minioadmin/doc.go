@@ -1,6 +1,6 @@
-// Package minioadmin implements the subset of MinIO's admin API that mc scripts use: users, service
-// accounts, policies, quotas and server status, under /minio/admin/v3/. These calls operate on the
-// same users and buckets as holdfast admin.
+// Package minioadmin implements the subset of MinIO's admin API that mc scripts and Terraform use:
+// users, groups, service accounts, policies, quotas, usage and server status, under
+// /minio/admin/v3/. These calls operate on the same users and buckets as holdfast admin.
 //
 // In MinIO, a remote target is a bucket in another store. In Holdfast, that store is a target of
 // kind s3 (see exchange/targets), and a replication rule identifies the store and the bucket with

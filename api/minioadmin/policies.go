@@ -14,7 +14,7 @@ import (
 
 func defaultDocument(m *access.ManagedPolicy) json.RawMessage {
 	v, _ := m.Version(m.Default)
-	return json.RawMessage(v.Document)
+	return toMinIOPolicy([]byte(v.Document))
 }
 
 func (s *Server) listPolicies(ctx context.Context, _ *request) (any, error) {
@@ -46,6 +46,7 @@ func (s *Server) addPolicy(ctx context.Context, r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	doc = fromMinIOPolicy(doc)
 	m, err := s.cfg.Users.PolicyByName(ctx, s.operatorAccountID(), r.Get("name"))
 	if err == nil {
 		return nil, s.cfg.Users.ReplacePolicy(ctx, s.operatorAccountID(), m.ARN(), string(doc))

@@ -59,6 +59,8 @@ type Users interface {
 	Delete(ctx context.Context, account string, k access.Kind, name string, force bool) error
 	UserGroups(ctx context.Context, u *access.Entity) ([]*access.Entity, error)
 	Members(ctx context.Context, g *access.Entity) ([]*access.Entity, error)
+	AddUserToGroup(ctx context.Context, account, group, user string) error
+	RemoveUserFromGroup(ctx context.Context, account, group, user string) error
 	Keys(ctx context.Context, account, user string) ([]*access.Key, error)
 	Key(ctx context.Context, accessKey string) (*access.Key, error)
 	CreateKey(ctx context.Context, account, user string, spec *access.KeySpec, expires time.Time) (*access.Key, sigv4.Credentials, error)
@@ -172,6 +174,7 @@ func (r *request) auditParams() map[string]string {
 	var body struct {
 		User, Group, Name, AccessKey, TargetUser string
 		Policies, Members                        []string
+		IsRemove                                 bool
 	}
 	if json.Unmarshal(r.body, &body) == nil {
 		for name, v := range map[string]string{
@@ -181,6 +184,9 @@ func (r *request) auditParams() map[string]string {
 			if v != "" {
 				all[name] = kind.TruncateMessage(v, maxAuditParamLen)
 			}
+		}
+		if body.IsRemove {
+			all["isRemove"] = "true"
 		}
 	}
 	return all
@@ -254,6 +260,9 @@ func (s *Server) serve(ctx context.Context, w http.ResponseWriter, r *http.Reque
 	}
 	if !operator {
 		return nil, 0, newAPIError(http.StatusForbidden, "AccessDenied", permissions.OperatorOnlyMessage)
+	}
+	if strings.HasPrefix(r.URL.Path, Prefix+"v4/") { // on this status, clients repeat the call with v3
+		return nil, 0, newAPIError(http.StatusUpgradeRequired, "XMinioAdminVersionMismatch", "This server implements version 3 of the MinIO admin API, not version 4.")
 	}
 	q := &request{Values: r.URL.Query(), rootAccessKey: identity.AccessKey, host: r.Host}
 	if bucket != "" {
@@ -360,11 +369,10 @@ func (s *Server) toAPIError(err error) *apiError {
 		return &apiError{http.StatusForbidden, code, message}
 	}
 	if e, ok := access.AsError(err); ok {
-		status := http.StatusBadRequest
 		if e.Code == access.CodeNoSuchEntity {
-			status = http.StatusNotFound
+			return notFoundError(e)
 		}
-		return &apiError{status, e.Code, e.Message}
+		return &apiError{http.StatusBadRequest, e.Code, e.Message}
 	}
 	switch kind.Of(err) {
 	case kind.NoReplication:
@@ -378,4 +386,21 @@ func (s *Server) toAPIError(err error) *apiError {
 	}
 	s.cfg.Logger.Warn("MinIO admin call failed", "error", err)
 	return &apiError{http.StatusServiceUnavailable, "ServiceUnavailable", "The cluster is temporarily unavailable. Try again."}
+}
+
+// notFoundError converts a NoSuchEntity error to MinIO's form. Clients such as Terraform detect a
+// deleted resource by the code or by the wording of the message, so both are part of the protocol.
+func notFoundError(e *access.Error) *apiError {
+	code, message := e.Code, e.Message
+	switch e.Missing {
+	case "user":
+		code, message = "XMinioAdminNoSuchUser", "The specified user does not exist. ("+e.Message+")"
+	case "group":
+		code, message = "XMinioAdminNoSuchGroup", "The specified group does not exist. ("+e.Message+")"
+	case "policy":
+		code, message = "XMinioAdminNoSuchPolicy", "The canned policy does not exist. ("+e.Message+")"
+	case "access key":
+		code, message = "XMinioInvalidIAMCredentials", "The specified service account is not found (Specified service account does not exist)"
+	}
+	return &apiError{http.StatusNotFound, code, message}
 }

@@ -28,35 +28,19 @@ type userInfo struct {
 // operatorAccountID returns the ID of the cluster operator's account.
 func (s *Server) operatorAccountID() string { return s.cfg.Users.FirstAccount().ID }
 
-// attachedPolicyNames returns the comma-separated names of the policies attached to e.
-func attachedPolicyNames(e *access.Entity) string {
-	var names []string
+// attachedPolicyNames returns the names of the policies attached to e.
+func attachedPolicyNames(e *access.Entity) (names []string) {
 	for _, a := range e.Attached {
 		_, _, name, _ := access.ParseARN(a.ARN)
 		names = append(names, name)
 	}
-	return strings.Join(names, ",")
-}
-
-// groupInfo returns a group in MinIO's format. When mc displays a user, it calls this endpoint for
-// each of the user's groups.
-func (s *Server) groupInfo(ctx context.Context, r *request) (any, error) {
-	g, err := s.cfg.Users.Get(ctx, s.operatorAccountID(), access.Group, r.Get("group"))
-	if err != nil {
-		return nil, err
-	}
-	members, err := s.cfg.Users.Members(ctx, g)
-	names := []string{}
-	for _, u := range members {
-		names = append(names, u.Name)
-	}
-	return map[string]any{"name": g.Name, "status": enabled, "members": names, "policy": attachedPolicyNames(g), "updatedAt": g.Created}, err
+	return names
 }
 
 // describeUser converts a user to MinIO's format. The user is reported as enabled if it has an
 // active access key whose ID is the user name.
 func (s *Server) describeUser(ctx context.Context, u *access.Entity) (userInfo, error) {
-	info := userInfo{PolicyName: attachedPolicyNames(u), Status: disabled, UpdatedAt: u.Created}
+	info := userInfo{PolicyName: strings.Join(attachedPolicyNames(u), ","), Status: disabled, UpdatedAt: u.Created}
 	groups, err := s.cfg.Users.UserGroups(ctx, u)
 	if err != nil {
 		return info, err
@@ -64,7 +48,11 @@ func (s *Server) describeUser(ctx context.Context, u *access.Entity) (userInfo, 
 	for _, g := range groups {
 		info.MemberOf = append(info.MemberOf, g.Name)
 	}
-	if k, err := s.cfg.Users.Key(ctx, u.Name); err == nil && k.Active && k.User == u.ID {
+	k, err := s.cfg.Users.Key(ctx, u.Name)
+	if err != nil && !access.IsNotFound(err) {
+		return info, err
+	}
+	if err == nil && k.Active && k.User == u.ID {
 		info.Status = enabled
 	}
 	return info, nil
@@ -106,7 +94,7 @@ func (s *Server) addUser(ctx context.Context, r *request) (any, error) {
 	_, err := s.cfg.Users.Create(ctx, access.Entity{Kind: access.User, Account: s.operatorAccountID(), Name: name})
 	created := err == nil
 	if e, ok := access.AsError(err); ok && e.Code == access.CodeAlreadyExists {
-		err = s.checkNameCase(ctx, name)
+		_, err = s.getExact(ctx, access.User, name)
 	}
 	if err != nil {
 		return nil, err
@@ -121,19 +109,9 @@ func (s *Server) addUser(ctx context.Context, r *request) (any, error) {
 	return nil, err
 }
 
-// checkNameCase returns an error if name matches an existing user's name except for letter case.
-// MinIO treats such names as different users, but Holdfast does not.
-func (s *Server) checkNameCase(ctx context.Context, name string) error {
-	u, err := s.cfg.Users.Get(ctx, s.operatorAccountID(), access.User, name)
-	if err == nil && u.Name != name {
-		err = newAPIError(http.StatusConflict, "XMinioAdminNoSuchUser", "User %q does not exist, but %q does. User names cannot differ only in case.", name, u.Name)
-	}
-	return err
-}
-
 func (s *Server) removeUser(ctx context.Context, r *request) (any, error) {
 	name := r.Get("accessKey")
-	if err := s.checkNameCase(ctx, name); err != nil {
+	if _, err := s.getExact(ctx, access.User, name); err != nil {
 		return nil, err
 	}
 	return nil, s.cfg.Users.Delete(ctx, s.operatorAccountID(), access.User, name, true)
@@ -144,7 +122,7 @@ func (s *Server) setUserStatus(ctx context.Context, r *request) (any, error) {
 	if status != enabled && status != disabled {
 		return nil, newAPIError(http.StatusBadRequest, "InvalidArgument", "The status must be enabled or disabled.")
 	}
-	if err := s.checkNameCase(ctx, name); err != nil {
+	if _, err := s.getExact(ctx, access.User, name); err != nil {
 		return nil, err
 	}
 	return nil, s.cfg.Users.SetUserActive(ctx, s.operatorAccountID(), name, status == enabled)
@@ -155,12 +133,15 @@ type serviceAccountInfo struct {
 	Status        string     `json:"accountStatus"`
 	ImpliedPolicy bool       `json:"impliedPolicy"`
 	AccessKey     string     `json:"accessKey,omitempty"`
+	Name          string     `json:"name,omitempty"`
+	Description   string     `json:"description,omitempty"`
 	Policy        string     `json:"policy,omitempty"`
 	Expiration    *time.Time `json:"expiration,omitempty"`
 }
 
 func describeKey(k *access.Key, owner string) serviceAccountInfo {
-	i := serviceAccountInfo{Parent: owner, Status: off, ImpliedPolicy: k.Policy == "", AccessKey: k.AccessKey, Policy: k.Policy}
+	i := serviceAccountInfo{Parent: owner, Status: off, ImpliedPolicy: k.Policy == "", AccessKey: k.AccessKey,
+		Name: k.Name, Description: k.Description, Policy: string(toMinIOPolicy([]byte(k.Policy)))}
 	if k.Active {
 		i.Status = on
 	}
@@ -231,19 +212,19 @@ func (s *Server) listKeys(ctx context.Context, r *request) (any, error) {
 
 func (s *Server) addServiceAccount(ctx context.Context, r *request) (any, error) {
 	var body struct {
-		Policy     json.RawMessage `json:"policy"`
-		TargetUser string          `json:"targetUser"`
-		AccessKey  string          `json:"accessKey"`
-		SecretKey  string          `json:"secretKey"`
-		Expiration *time.Time      `json:"expiration"`
+		Policy      json.RawMessage `json:"policy"`
+		TargetUser  string          `json:"targetUser"`
+		AccessKey   string          `json:"accessKey"`
+		SecretKey   string          `json:"secretKey"`
+		Expiration  *time.Time      `json:"expiration"`
+		Name        string          `json:"name"`
+		Description string          `json:"description"`
 	}
 	if err := r.decode(&body); err != nil {
 		return nil, err
 	}
-	given := &access.KeySpec{AccessKey: body.AccessKey, SecretKey: body.SecretKey}
-	if len(body.Policy) > 0 && string(body.Policy) != "null" {
-		given.Policy = string(body.Policy)
-	}
+	given := &access.KeySpec{AccessKey: body.AccessKey, SecretKey: body.SecretKey, Policy: keyPolicy(body.Policy)}
+	given.Name, given.Description = body.Name, body.Description
 	var expires time.Time
 	if body.Expiration != nil && body.Expiration.Unix() > 0 {
 		expires = *body.Expiration
@@ -281,30 +262,32 @@ func (s *Server) getServiceAccount(ctx context.Context, r *request) (any, error)
 	return describeKey(k, cmp.Or(user, r.rootAccessKey)), nil
 }
 
-// updateServiceAccount updates the specified fields of an access key. Key names and descriptions
-// are not stored.
+// updateServiceAccount updates the specified fields of an access key.
 func (s *Server) updateServiceAccount(ctx context.Context, r *request) (any, error) {
 	var body struct {
-		Policy     json.RawMessage `json:"newPolicy"`
-		SecretKey  string          `json:"newSecretKey"`
-		Status     string          `json:"newStatus"`
-		Expiration *time.Time      `json:"newExpiration"`
+		Policy      json.RawMessage `json:"newPolicy"`
+		SecretKey   string          `json:"newSecretKey"`
+		Status      string          `json:"newStatus"`
+		Expiration  *time.Time      `json:"newExpiration"`
+		Name        string          `json:"newName"`
+		Description string          `json:"newDescription"`
 	}
 	if err := r.decode(&body); err != nil {
 		return nil, err
 	}
 	want := access.KeyChange{SecretKey: body.SecretKey, Expires: body.Expiration}
+	want.Name, want.Description = body.Name, body.Description
 	if want.Expires != nil && want.Expires.Unix() <= 0 {
 		want.Expires = &time.Time{}
 	}
 	if len(body.Policy) > 0 && string(body.Policy) != "null" {
-		doc := string(body.Policy)
+		doc := keyPolicy(body.Policy)
 		want.Policy = &doc
 	}
 	switch body.Status {
 	case "":
-	case on, off:
-		active := body.Status == on
+	case on, off, enabled, disabled:
+		active := body.Status == on || body.Status == enabled
 		want.Active = &active
 	default:
 		return nil, newAPIError(http.StatusBadRequest, "XMinioAdminInvalidArgument", "The status of an access key must be %q or %q.", on, off)

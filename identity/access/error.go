@@ -12,6 +12,9 @@ import (
 type Error struct {
 	Code    string // a Code constant of this package or of package policy
 	Message string // shown to the client; must not mention resources that the request did not name
+	// Missing is the type of the resource that was not found, such as "user", "group", "policy" or
+	// "access key". It is empty for other errors.
+	Missing string
 }
 
 func (e *Error) Error() string { return "access: " + e.Code + ": " + e.Message }
@@ -45,22 +48,22 @@ func AsError(err error) (*Error, bool) {
 	}
 	if t, ok := oidc.AsError(err); ok {
 		if t.Cause != nil {
-			return &Error{t.Code, t.Message + " See the server log for details."}, true
+			return &Error{Code: t.Code, Message: t.Message + " See the server log for details."}, true
 		}
-		return &Error{t.Code, t.Message}, true
+		return &Error{Code: t.Code, Message: t.Message}, true
 	}
 	if p, ok := policy.AsError(err); ok {
-		return &Error{p.Code, p.ClientMessage()}, true
+		return &Error{Code: p.Code, Message: p.ClientMessage()}, true
 	}
 	return nil, false
 }
 
 func newError(code, format string, args ...any) error {
-	return &Error{code, fmt.Sprintf(format, args...)}
+	return &Error{Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
 func errNotFound(resource, name string) error {
-	return newError(CodeNoSuchEntity, "The %s with name %s cannot be found.", resource, name)
+	return &Error{Code: CodeNoSuchEntity, Message: fmt.Sprintf("The %s with name %s cannot be found.", resource, name), Missing: resource}
 }
 
 // SecretsNeedTLS is the error message for a request that is rejected because the response would

@@ -45,6 +45,7 @@ type exportedKey struct {
 	Created   time.Time `json:"created"`
 	Expires   time.Time `json:"expires,omitzero"`
 	Policy    string    `json:"policy,omitempty"`
+	KeyLabels
 }
 
 // Format implements fmt.Formatter. It redacts the secrets for all verbs.
@@ -100,7 +101,7 @@ func (s *snapshot) export(firstAccount *Account) *Export {
 		e.Entities[k] = listAll[*Entity](s, traits[k].table)
 	}
 	for _, k := range listAll[*Key](s, tableKeys) {
-		e.Keys = append(e.Keys, &exportedKey{AccessKey: k.AccessKey, SecretKey: k.secret, Account: k.Account, User: k.User, Off: !k.Active, Created: k.Created, Expires: k.Expires, Policy: k.Policy})
+		e.Keys = append(e.Keys, &exportedKey{AccessKey: k.AccessKey, SecretKey: k.secret, Account: k.Account, User: k.User, Off: !k.Active, Created: k.Created, Expires: k.Expires, Policy: k.Policy, KeyLabels: k.KeyLabels})
 	}
 	return e
 }

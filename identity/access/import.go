@@ -372,7 +372,7 @@ func (j *importJob) keySteps() (steps []importStep) {
 			} else if x.User != "" && c.snap.byID[user] == nil || j.isAccountMissing(c, x.Account) {
 				return importOutcome{note: what + " was not imported because its owner was not imported"}, nil
 			}
-			d := keyDoc{Account: x.Account, User: user, Disabled: x.Off, Created: x.Created, Expires: x.Expires, Policy: x.Policy}
+			d := keyDoc{Account: x.Account, User: user, Disabled: x.Off, Created: x.Created, Expires: x.Expires, Policy: x.Policy, KeyLabels: x.KeyLabels}
 			old, exists := c.snap.tables[tableKeys].docs[x.AccessKey]
 			have, _ := old.value.(*Key)
 			if x.AccessKey == j.store.cfg.Root.User || exists && (have == nil || have.Account != x.Account || have.User != user) {

@@ -67,7 +67,14 @@ func (s *Store) Key(ctx context.Context, accessKey string) (*Key, error) {
 }
 
 func errKeyNotFound(accessKey string) error {
-	return newError(CodeNoSuchEntity, "The Access Key with id %s cannot be found.", accessKey)
+	return &Error{Code: CodeNoSuchEntity, Message: fmt.Sprintf("The Access Key with id %s cannot be found.", accessKey), Missing: "access key"}
+}
+
+// KeyLabels holds the optional name and description of an access key. They have no effect on
+// authorization. Releases before 0.4.0 ignore them, and discard them when they update the key.
+type KeyLabels struct {
+	Name        string `json:"name,omitempty"`
+	Description string `json:"description,omitempty"`
 }
 
 // KeySpec describes an access key to create. If both AccessKey and SecretKey are empty, they are
@@ -76,6 +83,7 @@ type KeySpec struct {
 	AccessKey, SecretKey string
 	Policy               string // optional; restricts the key to a subset of its user's permissions
 	Disabled             bool
+	KeyLabels
 }
 
 // Format implements fmt.Formatter. It redacts the secret key.
@@ -114,7 +122,7 @@ func (s *Store) newKey(spec *KeySpec, expires time.Time) (KeySpec, keyDoc, error
 	if err != nil {
 		return g, keyDoc{}, err
 	}
-	d := keyDoc{Created: s.cfg.Now().UTC(), Expires: expires, Policy: g.Policy, Disabled: g.Disabled}
+	d := keyDoc{Created: s.cfg.Now().UTC(), Expires: expires, Policy: g.Policy, Disabled: g.Disabled, KeyLabels: g.KeyLabels}
 	if err := s.validateKeyRestrictions(&d, true); err != nil {
 		return g, d, err
 	}
@@ -122,11 +130,14 @@ func (s *Store) newKey(spec *KeySpec, expires time.Time) (KeySpec, keyDoc, error
 	return g, d, err
 }
 
-// validateKeyRestrictions validates a key's policy. If checkExpiry is set, it also rejects an
-// expiry in the past.
+// validateKeyRestrictions validates a key's policy and labels. If checkExpiry is set, it also
+// rejects an expiry in the past.
 func (s *Store) validateKeyRestrictions(doc *keyDoc, checkExpiry bool) error {
 	if checkExpiry && !doc.Expires.IsZero() && !doc.Expires.After(s.cfg.Now()) {
 		return newError(CodeInvalidInput, "The expiration time of the key must be in the future.")
+	}
+	if len(doc.Name) > maxKeyName || len(doc.Description) > maxDescription {
+		return newError(CodeInvalidInput, "The name of a key can have at most %d bytes, and its description at most %d.", maxKeyName, maxDescription)
 	}
 	if doc.Policy == "" {
 		return nil
@@ -199,7 +210,7 @@ func (s *Store) writeKey(ctx context.Context, account, user string, spec *KeySpe
 	if err != nil {
 		return nil, sigv4.Credentials{}, err
 	}
-	k := &Key{AccessKey: g.AccessKey, Account: account, User: d.User, Active: !d.Disabled, Created: d.Created, Expires: expires, Policy: d.Policy}
+	k := &Key{AccessKey: g.AccessKey, Account: account, User: d.User, Active: !d.Disabled, Created: d.Created, Expires: expires, Policy: d.Policy, KeyLabels: d.KeyLabels}
 	return k, sigv4.Credentials{AccessKey: g.AccessKey, SecretKey: g.SecretKey}, nil
 }
 
@@ -239,6 +250,7 @@ type KeyChange struct {
 	Policy    *string // restricts the key to a subset of its user's permissions; "" removes the policy
 	Active    *bool
 	Expires   *time.Time // the zero time means never
+	KeyLabels
 }
 
 // Format implements fmt.Formatter. It redacts the secret key.
@@ -267,6 +279,7 @@ func (s *Store) ChangeKey(ctx context.Context, account, user, accessKey string, 
 		if change.Policy != nil {
 			d.Policy = *change.Policy
 		}
+		d.Name, d.Description = cmp.Or(change.Name, d.Name), cmp.Or(change.Description, d.Description)
 		if change.SecretKey != "" {
 			if err := s.validateKeySpec(given); err != nil {
 				return err
@@ -284,7 +297,7 @@ func (s *Store) ChangeKey(ctx context.Context, account, user, accessKey string, 
 }
 
 func newKeyDoc(k *Key) *keyDoc {
-	return &keyDoc{Account: k.Account, User: k.User, Disabled: !k.Active, Paused: k.Paused, Created: k.Created, Expires: k.Expires, Policy: k.Policy}
+	return &keyDoc{Account: k.Account, User: k.User, Disabled: !k.Active, Paused: k.Paused, Created: k.Created, Expires: k.Expires, Policy: k.Policy, KeyLabels: k.KeyLabels}
 }
 
 // SetUserActive enables or disables all of a user's keys, to emulate MinIO's user status. Enabling

@@ -20,6 +20,7 @@ const (
 
 	maxPath        = 512
 	maxDescription = 1000
+	maxKeyName     = 128
 	maxEmail       = 254
 	maxDocumentLen = 128 << 10 // bytes per policy document, including white space
 

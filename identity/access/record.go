@@ -69,6 +69,7 @@ type keyDoc struct {
 	Created  time.Time `json:"created"`
 	Expires  time.Time `json:"expires,omitzero"`
 	Policy   string    `json:"policy,omitempty"` // restricts the key to a subset of its user's permissions
+	KeyLabels
 }
 
 // additionalData returns the AEAD additional data for encrypting the key's secret. The data
@@ -256,6 +257,7 @@ type Key struct {
 	Created   time.Time
 	Expires   time.Time // zero means never
 	Policy    string    // optional; restricts the key to a subset of its user's permissions
+	KeyLabels
 
 	policies  []*policy.Policy // compiled from Policy
 	secret    string
@@ -323,7 +325,7 @@ func (s *Store) decodeDocument(tableIndex int, name string, value []byte) any {
 			return nil
 		}
 		k := &Key{AccessKey: name, Account: v.Account, User: v.User, Active: !v.Disabled, Paused: v.Paused, Created: v.Created, Expires: v.Expires, Policy: v.Policy,
-			secret: string(secret), secretMAC: s.macs.secretMAC(secret), usage: s.usageForKey(name)}
+			KeyLabels: v.KeyLabels, secret: string(secret), secretMAC: s.macs.secretMAC(secret), usage: s.usageForKey(name)}
 		if k.Policy != "" {
 			k.policies = []*policy.Policy{compileOrDenyAll(s.cfg.Logger, k.Policy, keyPolicyRules())}
 		}

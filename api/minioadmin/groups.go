@@ -1,0 +1,111 @@
+package minioadmin
+
+import (
+	"context"
+	"net/http"
+	"strings"
+
+	"holdfast/identity/access"
+)
+
+// groupInfo returns a group in MinIO's format. When mc displays a user, it calls this endpoint for
+// each of the user's groups.
+func (s *Server) groupInfo(ctx context.Context, r *request) (any, error) {
+	g, err := s.cfg.Users.Get(ctx, s.operatorAccountID(), access.Group, r.Get("group"))
+	if err != nil {
+		return nil, err
+	}
+	members, err := s.cfg.Users.Members(ctx, g)
+	names := []string{}
+	for _, u := range members {
+		names = append(names, u.Name)
+	}
+	return map[string]any{"name": g.Name, "status": enabled, "members": names, "policy": strings.Join(attachedPolicyNames(g), ","), "updatedAt": g.Created}, err
+}
+
+func (s *Server) listGroups(ctx context.Context, _ *request) (any, error) {
+	all, err := s.cfg.Users.List(ctx, s.operatorAccountID(), access.Group, "")
+	names := []string{}
+	for _, g := range all {
+		names = append(names, g.Name)
+	}
+	return names, err
+}
+
+// getExact returns the user or group with the given name, whose case must match. MinIO treats names
+// that differ in case as different entities, but Holdfast does not.
+func (s *Server) getExact(ctx context.Context, k access.Kind, name string) (*access.Entity, error) {
+	e, err := s.cfg.Users.Get(ctx, s.operatorAccountID(), k, name)
+	if err != nil || e.Name == name {
+		return e, err
+	}
+	code := "XMinioAdminNoSuchUser"
+	if k == access.Group {
+		code = "XMinioAdminNoSuchGroup"
+	}
+	return nil, newAPIError(http.StatusConflict, code, "The %s %q does not exist, but %q does. Names cannot differ only in case.", k, name, e.Name)
+}
+
+// updateGroup adds users to a group or removes them. Adding creates the group if necessary, and
+// removing an empty list of users deletes the group. If a user does not exist, nothing is changed.
+func (s *Server) updateGroup(ctx context.Context, r *request) (any, error) {
+	var body struct {
+		Group    string   `json:"group"`
+		Members  []string `json:"members"`
+		IsRemove bool     `json:"isRemove"`
+	}
+	if err := r.decode(&body); err != nil {
+		return nil, err
+	}
+	for _, user := range body.Members {
+		if _, err := s.getExact(ctx, access.User, user); err != nil {
+			return nil, err
+		}
+	}
+	update := s.cfg.Users.RemoveUserFromGroup
+	if !body.IsRemove {
+		update = s.cfg.Users.AddUserToGroup
+		_, err := s.cfg.Users.Create(ctx, access.Entity{Kind: access.Group, Account: s.operatorAccountID(), Name: body.Group})
+		if e, ok := access.AsError(err); err != nil && (!ok || e.Code != access.CodeAlreadyExists) {
+			return nil, err
+		}
+	}
+	g, err := s.getExact(ctx, access.Group, body.Group)
+	if err != nil {
+		return nil, err
+	}
+	if body.IsRemove && len(body.Members) == 0 {
+		return nil, s.deleteEmptyGroup(ctx, g)
+	}
+	for _, user := range body.Members {
+		if err := update(ctx, g.Account, g.Name, user); err != nil {
+			return nil, err
+		}
+	}
+	return nil, nil
+}
+
+// deleteEmptyGroup deletes a group that has no members. As in MinIO, it may still have policies.
+func (s *Server) deleteEmptyGroup(ctx context.Context, g *access.Entity) error {
+	members, err := s.cfg.Users.Members(ctx, g)
+	if err != nil {
+		return err
+	}
+	if len(members) > 0 {
+		return newAPIError(http.StatusBadRequest, "XMinioAdminGroupNotEmpty", "The group %q is not empty. Remove its members first.", g.Name)
+	}
+	return s.cfg.Users.Delete(ctx, g.Account, access.Group, g.Name, true)
+}
+
+// setGroupStatus accepts a request to enable a group, which Terraform sends for every group that it
+// creates. IAM groups are always enabled.
+func (s *Server) setGroupStatus(ctx context.Context, r *request) (any, error) {
+	switch r.Get("status") {
+	case enabled:
+		_, err := s.getExact(ctx, access.Group, r.Get("group"))
+		return nil, err
+	case disabled:
+		return nil, newAPIError(http.StatusNotImplemented, "NotImplemented", "Holdfast cannot disable a group. Detach its policies instead.")
+	}
+	return nil, newAPIError(http.StatusBadRequest, "InvalidArgument", "The status must be enabled or disabled.")
+}
