@@ -92,7 +92,11 @@ func (c *call) listAttachedPolicies(k access.Kind) error {
 	var all []*access.ManagedPolicy
 	prefix := c.param("PathPrefix")
 	for _, a := range e.Attached {
-		if m, err := c.s.cfg.Store.Policy(c.ctx, c.account, a.ARN); err == nil && m.ID == a.ID && strings.HasPrefix(m.Path, prefix) {
+		m, err := c.s.cfg.Store.Policy(c.ctx, c.account, a.ARN)
+		if err != nil && !access.IsNotFound(err) {
+			return err
+		}
+		if err == nil && m.ID == a.ID && strings.HasPrefix(m.Path, prefix) {
 			all = append(all, m)
 		}
 	}
