@@ -82,7 +82,7 @@ func TestAttack_A7_FormCannotEscapePolicyKey(t *testing.T) {
 // Headers that S3 servers use for internal requests have no effect on any write operation.
 func TestAttack_A8_InternalHeadersHaveNoEffect(t *testing.T) {
 	inner := []string{"X-Minio-Source-Replication-Request", "true", "X-Minio-Source-Etag", "5ea1ed", "X-Minio-Source-Mtime", "2001-01-01T00:00:00Z",
-		"X-Minio-Replication-Server-Side-Encryption-Sealed-Key", "x", "x-minio-force-delete", "true", "X-Rustfs-Source-Versionid", "1", "X-Seaweedfs-Is-Directory-Key", "1",
+		"X-Minio-Replication-Server-Side-Encryption-Sealed-Key", "x", "X-Rustfs-Source-Versionid", "1", "X-Seaweedfs-Is-Directory-Key", "1",
 		"X-Rgw-Object-Retention", "1", "X-Holdfast-Owner", otherAccount.Canonical, "x-holdfast-envelope", "1", "Holdfast-Internal", "1",
 		"X-Amz-Replication-Status", "REPLICA", "X-Amz-Version-Id", "1", "X-Amz-Owner", otherAccount.Canonical, "X-Amz-Meta-Snowball-Auto-Extract", "true", "Etag", "5ea1ed",
 		"Last-Modified", "Mon, 01 Jan 2001 00:00:00 GMT", "X-Amz-Delete-Marker", "true", "X-Amz-Expiration", "1"}

@@ -79,6 +79,9 @@ func (c *call) listObjectsV2() error {
 	if err := c.fetchPage(&l, after, afterPrefix); err != nil {
 		return err
 	}
+	if l.Details, err = c.objectDetails(l.Page.Entries); err != nil {
+		return err
+	}
 	doc := s3xml.ListObjectsV2{Listing: l, Token: token, StartAfter: startAfter}
 	if n := len(l.Page.Entries); l.Page.More && n > 0 {
 		doc.NextToken = formatToken(&l.Page.Entries[n-1])

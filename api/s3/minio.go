@@ -68,3 +68,53 @@ func (c *call) serveMinIO() error {
 	}
 	return kind.New(kind.NotImplemented, `This server is Holdfast, which does not implement this MinIO API. Use "holdfast admin"; metrics are at /-/metrics.`)
 }
+
+// queryListen is the query parameter of MinIO's request for a stream of events.
+const queryListen = "events"
+
+// rejectListenRequest returns an error if the request is for a stream of events. It must run before
+// authentication, because MinIO's clients sign the repeated parameter without sorting its values.
+// They would otherwise report a signature mismatch.
+func (c *call) rejectListenRequest() error {
+	if c.r.Method != get || c.level == levelObject || !c.query.has(queryListen) {
+		return nil
+	}
+	c.route = c.s.router.unknown
+	return unsupportedExtension(`event stream (mc watch, mc mirror --watch). Send the events to a target with "mc event add"`)
+}
+
+// unsupportedMinIOQueries lists, for each level, the query parameters that select a MinIO extension
+// that is not implemented.
+var unsupportedMinIOQueries = [3][]string{
+	levelBucket: {"minio-inventory", "qos", "qos-metrics", "replication-check", "replication-reset-cancel"},
+	levelObject: {"lambdaArn"},
+}
+
+// rejectMinIOExtension returns an error if the request uses a MinIO extension that is not
+// implemented. Ignoring the extension would run a different operation. For example,
+// DELETE /BUCKET?minio-inventory would delete the bucket.
+func (c *call) rejectMinIOExtension() error {
+	for i := range c.query {
+		if name := c.query[i].name; slices.Contains(unsupportedMinIOQueries[c.level], name) {
+			c.route = c.s.router.unknown
+			return unsupportedExtension(name + " parameter")
+		}
+	}
+	switch {
+	// DeleteBucket ignores this header, because it already fails if the bucket is not empty.
+	case c.route.op == "DeleteObject" && c.isHeaderTrue("X-Minio-Force-Delete"):
+		return unsupportedExtension(`forced delete (mc rm --purge). Use "mc rm --versions --force"`)
+	case (c.r.Method == get || c.r.Method == head) && c.isHeaderTrue("X-Minio-Extract"):
+		return unsupportedExtension("access to the files in a ZIP archive (mc --zip). Download the archive instead")
+	// For other clients this header is ordinary metadata, which they may be copying.
+	case c.route.op == opPutObject && c.isHeaderTrue("X-Amz-Meta-Snowball-Auto-Extract") && strings.HasPrefix(c.header("User-Agent"), "MinIO ("):
+		return unsupportedExtension("extraction of Snowball archives. Upload the files individually")
+	}
+	return nil
+}
+
+// unsupportedExtension returns a NotImplemented error. The text names the extension, and may be
+// followed by a remedy.
+func unsupportedExtension(text string) error {
+	return kind.New(kind.NotImplemented, "Holdfast does not implement MinIO's %s.", text)
+}

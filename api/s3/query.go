@@ -17,7 +17,8 @@ type query []param
 
 // parseQuery decodes a raw query in the same way as net/url and sigv4, but rejects input that
 // net/url would silently drop. It also rejects duplicate parameter names, because the signature
-// does not cover their order and an intermediary could swap them.
+// does not cover their order and an intermediary could swap them. The exception is MinIO's
+// "events" parameter, whose values are never read.
 func parseQuery(dst query, raw string) (query, error) {
 	for raw != "" {
 		var part string
@@ -32,7 +33,7 @@ func parseQuery(dst query, raw string) (query, error) {
 		if err1 != nil || err2 != nil || strings.IndexByte(part, ';') >= 0 || !utf8.ValidString(name) || !utf8.ValidString(value) {
 			return nil, standardError(kind.InvalidURI)
 		}
-		if dst.has(name) {
+		if dst.has(name) && name != queryListen {
 			return nil, badArgument("The query parameter %q was given more than once.", name)
 		}
 		dst = append(dst, param{name, value})

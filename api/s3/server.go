@@ -146,7 +146,13 @@ func (c *call) serve() error {
 	if c.isMinIORequest() {
 		return c.serveMinIO()
 	}
+	if err := c.rejectListenRequest(); err != nil {
+		return err
+	}
 	if err := c.authenticate(); err != nil {
+		return err
+	}
+	if err := c.rejectMinIOExtension(); err != nil {
 		return err
 	}
 	if err := c.copyQueryToHeaders(); err != nil {

@@ -135,6 +135,9 @@ func (c *call) listVersions() error {
 		KeyMarker: c.query.get("key-marker"), VersionMarker: c.query.get("version-id-marker"),
 		MaxKeys: req.Limit, Page: page, Owners: c.displayOwner,
 	}
+	if doc.Details, err = c.versionDetails(page.Entries); err != nil {
+		return err
+	}
 	c.sendEncoded(http.StatusOK, doc.Encode())
 	return nil
 }

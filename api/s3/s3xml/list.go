@@ -11,7 +11,8 @@ type Listing struct {
 	EncodeKeys                bool // percent-encode keys and prefixes
 	MaxKeys                   int
 	Page                      object.ListPage
-	Owners                    OwnerFunc // if nil, owners are omitted
+	Owners                    OwnerFunc      // if nil, owners are omitted
+	Details                   []EntryDetails // nil, or one element per entry
 }
 
 // ListObjects is the response to ListObjects (version 1).
@@ -101,6 +102,9 @@ func (l *Listing) writeEntries(x *xmlio.Writer) {
 			writeUser(x, "Owner", l.Owners(e.Owner))
 		}
 		x.Elem("StorageClass", storageClass(e.StorageClass))
+		if l.Details != nil {
+			l.Details[i].write(x)
+		}
 		x.B = append(x.B, "</Contents>"...)
 	}
 	if !prefixes {
@@ -122,6 +126,7 @@ type ListVersions struct {
 	EncodeKeys                bool // percent-encode keys and prefixes
 	MaxKeys                   int
 	Page                      object.VersionsPage
+	Details                   []EntryDetails // nil, or one element per entry
 	Owners                    OwnerFunc
 }
 
@@ -168,6 +173,9 @@ func (v *ListVersions) writeEntries(x *xmlio.Writer) {
 			x.Elem("StorageClass", storageClass(e.StorageClass))
 		}
 		writeUser(x, "Owner", v.Owners(e.Owner))
+		if v.Details != nil {
+			v.Details[i].write(x)
+		}
 		x.Close(element)
 	}
 	for i := range entries {
