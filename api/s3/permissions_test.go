@@ -21,7 +21,7 @@ var harmlessHeaders = strings.Fields(`
 	X-Amz-Checksum-Md5 X-Amz-Checksum-Sha512 X-Amz-Checksum-Xxhash3 X-Amz-Checksum-Xxhash64 X-Amz-Checksum-Xxhash128
 	X-Amz-Checksum-Sha1 X-Amz-Checksum-Sha256 X-Amz-Checksum-Type X-Amz-Sdk-Checksum-Algorithm
 	X-Amz-Copy-Source- X-Amz-Copy-Source-Range X-Amz-Copy-Source-Server-Side-Encryption- X-Amz-Copy-Source-Server-Side-Encryption-Customer-
-	X-Amz-Server-Side-Encryption-Customer- X-Amz-Meta- X-Amz-Metadata-Directive X-Amz-Storage-Class X-Amz-Website-Redirect-Location
+	X-Amz-Server-Side-Encryption-Customer- X-Amz-Meta- X-Amz-Meta-Snowball-Auto-Extract X-Amz-Metadata-Directive X-Amz-Storage-Class X-Amz-Website-Redirect-Location
 	X-Amz-Request-Payer X-Amz-Mfa X-Amz-Confirm-Remove-Self-Bucket-Access
 	X-Amz-Max-Parts X-Amz-Mp-Object-Size X-Amz-Object-Attributes X-Amz-Part-Number-Marker X-Amz-If-Match-Initiated-Time X-Amz-Write-Offset-Bytes
 	X-Amz-Bucket-Namespace X-Amz-Skip-Destination-Validation X-Amz-Transition-Default-Minimum-Object-Size
