@@ -62,7 +62,10 @@ func openAuthority(path string, secret []byte, now time.Time, rand io.Reader) (*
 	b, err := readPEM(path)
 	switch {
 	case err == nil:
-		return a, a.loadCert(path, b, now)
+		if err := a.loadCert(path, b, now); err != nil {
+			return nil, err
+		}
+		return a, a.renewIfNotYetValid(path, now, rand)
 	case !errors.Is(err, os.ErrNotExist):
 		return nil, fmt.Errorf("pki: read CA certificate: %w", err)
 	}
@@ -79,6 +82,20 @@ func (a *authority) loadCert(path string, pemData []byte, now time.Time) (err er
 	if now.After(a.cert.NotAfter) {
 		return fmt.Errorf("pki: %s expired on %s; remove it to generate a new one", path, a.cert.NotAfter.Format(time.DateOnly))
 	}
+	return nil
+}
+
+// renewIfNotYetValid replaces a CA certificate that was created while the clock was ahead. The key
+// and the name stay the same, so clients that have the old file can use it once it becomes valid.
+func (a *authority) renewIfNotYetValid(path string, now time.Time, rand io.Reader) error {
+	if !now.Before(a.cert.NotBefore) {
+		return nil
+	}
+	renewed := *a
+	if err := renewed.createCert(path, now, rand); err != nil {
+		return err
+	}
+	a.cert = renewed.cert
 	return nil
 }
 
@@ -107,6 +124,10 @@ func (a *authority) selfSign(commonName string, now time.Time, rand io.Reader) e
 		BasicConstraintsValid: true,
 		IsCA:                  true,
 		MaxPathLenZero:        true,
+	}
+	// Never shorten the validity of a certificate that is renewed, because the clock may be behind.
+	if a.cert != nil && a.cert.NotAfter.After(template.NotAfter) {
+		template.NotAfter = a.cert.NotAfter
 	}
 	der, err := x509.CreateCertificate(rand, template, template, &a.key.PublicKey, a.key)
 	if err != nil {

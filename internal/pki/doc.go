@@ -9,10 +9,10 @@
 //	  public.crt    the server's certificate                                   0644
 //	  private.key   the server's key (ECDSA P-256)                             0600
 //
-// A server certificate issued by this package is renewed if it expires within 30 days, lacks a
-// required host name, or does not match its key. Renewal does not require a restart. An externally
-// issued certificate is served as is and never overwritten. A running server loads a new external
-// certificate within an hour.
+// A server certificate issued by this package is renewed if it is not yet valid, expires within 30
+// days, lacks a required host name, or does not match its key. Renewal does not require a restart.
+// An externally issued certificate is served as is and never overwritten. A running server loads a
+// new external certificate within an hour.
 //
 // The file public.crt is written before private.key. If a crash leaves a self-issued certificate
 // without its key, both are regenerated at the next start. Because of this order, a key that has no

@@ -71,6 +71,12 @@ type activeCert struct {
 	checkAt    time.Time
 }
 
+// isCheckDue reports whether checkInterval has passed since the last check, or the clock has been
+// set back by more than that.
+func (c *activeCert) isCheckDue(now time.Time) bool {
+	return !now.Before(c.checkAt) || c.checkAt.Sub(now) > 2*checkInterval
+}
+
 // Open loads the certificates from cfg.Dir, creating them if necessary.
 func Open(cfg Config) (*Server, error) {
 	if err := cfg.validate(); err != nil {
@@ -118,11 +124,11 @@ func (s *Server) IsSelfIssued() bool { return s.current.Load().selfIssued }
 // reloading or renewal fails, the old certificate stays in use.
 func (s *Server) GetCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	h := s.current.Load()
-	if s.cfg.Now().Before(h.checkAt) || !s.renewal.TryLock() {
+	if !h.isCheckDue(s.cfg.Now()) || !s.renewal.TryLock() {
 		return h.tls, nil
 	}
 	defer s.renewal.Unlock()
-	if h = s.current.Load(); s.cfg.Now().Before(h.checkAt) { // Another goroutine has just checked.
+	if h = s.current.Load(); !h.isCheckDue(s.cfg.Now()) { // Another goroutine has just checked.
 		return h.tls, nil
 	}
 	fresh, err := s.refresh(h)
@@ -138,6 +144,9 @@ func (s *Server) GetCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) 
 // refresh returns the certificate to serve from now on. An externally issued certificate on disk
 // takes precedence and is never overwritten.
 func (s *Server) refresh(current *activeCert) (*activeCert, error) {
+	if err := s.ca.renewIfNotYetValid(s.CAPath(), s.cfg.Now(), s.cfg.Rand); err != nil {
+		return nil, err
+	}
 	found, err := s.loadFromDisk()
 	if found != nil || err != nil {
 		return found, err
@@ -165,7 +174,8 @@ func (s *Server) install(cert *activeCert) {
 }
 
 func (s *Server) needsRenewal(c *x509.Certificate) bool {
-	return c.NotAfter.Sub(s.cfg.Now()) < RenewBefore || !s.hosts.coveredBy(c)
+	now := s.cfg.Now()
+	return now.Before(c.NotBefore) || c.NotAfter.Sub(now) < RenewBefore || !s.hosts.coveredBy(c)
 }
 
 // loadFromDisk loads the certificate files. It returns nil if there are none, or if they are
