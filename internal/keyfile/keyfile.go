@@ -87,7 +87,7 @@ func forbiddenPermissions(info fs.FileInfo, defaultMask fs.FileMode) fs.FileMode
 
 // Read returns the text of a secret file as UTF-8 without a byte order mark, converting from UTF-16
 // if necessary. It rejects files that other users can access (ErrInsecureMode), non-regular files,
-// and files larger than MaxSize.
+// and files larger than MaxSize. It accepts the modes that container platforms impose on files.
 func Read(path string) ([]byte, error) { return read(path, forbiddenForPrivate) }
 
 // ReadBytes is like Read, but returns the raw bytes. Use it for binary keys.
@@ -122,7 +122,7 @@ func readBytes(path string, forbidden fs.FileMode) ([]byte, error) {
 	if !info.Mode().IsRegular() {
 		return nil, fmt.Errorf("%s is not a regular file", path)
 	}
-	if perm := info.Mode().Perm(); perm&forbiddenPermissions(info, forbidden) != 0 {
+	if perm := info.Mode().Perm(); perm&forbiddenPermissions(info, forbidden) != 0 && !isModeSetByPlatform(f, info) {
 		return nil, fmt.Errorf("%s has mode %04o: %w; run: chmod %o %s", path, perm, ErrInsecureMode, 0o666&^forbidden, path)
 	}
 	b, err := io.ReadAll(io.LimitReader(f, MaxSize+1))
