@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"holdfast/internal/id"
@@ -117,13 +118,32 @@ const startName = "start.json"
 // about to be formatted as a drive.
 func IsAllowedBeforeFormat(name string) bool {
 	switch name {
-	// These files are left by an interrupted first start, or created by the file system.
-	case lockName, identityName + ".new", "lost+found":
+	// These files are left by an interrupted first start.
+	case lockName, identityName + ".new":
 	// These files belong to the node, not to the drive.
 	case "node.json", "node.json.new", "forming.json", "forming.json.new", "keyring.json", "keyring.json.new":
+	case "generated.secret", "generated.secret.new":
+	case "certs": // the container image keeps certificates in /data/certs, and /data may be the drive
 	case startName, startName + ".new": // left if the drive was removed while the server was recording its start
 	default:
-		return false
+		return isSystemEntry(name)
+	}
+	return true
+}
+
+// isSystemEntry reports whether file systems, NAS systems, file managers or Git users put an entry
+// with this name into a directory that is otherwise empty.
+func isSystemEntry(name string) bool {
+	switch name {
+	case "lost+found", ".zfs", ".snapshot", ".snapshots", "~snapshot", ".snap": // file systems, NetApp
+	case "@eaDir", "@tmp", "#recycle", "#snapshot": // Synology
+	case "@Recently-Snapshot", "@Recycle", ".@__thumb", ".streams": // QNAP
+	case ".recycle", ".windows", ".AppleDB", ".AppleDesktop", ".AppleDouble": // TrueNAS, Samba, Netatalk
+	case ".DS_Store", "._.DS_Store", ".fseventsd", ".Spotlight-V100", ".TemporaryItems", ".Trashes": // macOS
+	case "$RECYCLE.BIN", "System Volume Information", "desktop.ini", "Thumbs.db": // Windows
+	case ".gitkeep", ".gitignore", ".keep":
+	default:
+		return strings.HasPrefix(name, ".Trash-")
 	}
 	return true
 }
