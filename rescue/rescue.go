@@ -72,7 +72,7 @@ type run struct {
 // Run recovers the object versions on cfg.Drives, writes them to cfg.Target, and returns a report.
 func Run(ctx context.Context, cfg Config) (*Report, error) {
 	cfg.Parallel = cmp.Or(cfg.Parallel, defaultParallel)
-	scratch, err := os.MkdirTemp("", "holdfast-rescue-")
+	scratch, err := createScratchDir(cfg.List)
 	if err != nil {
 		return nil, err
 	}
@@ -108,6 +108,22 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	err = r.rescueAll(ctx)
 	sortProblems(r.report.Problems)
 	return r.report, err
+}
+
+// createScratchDir creates a directory for a few small temporary files. The container image has no
+// /tmp, so createScratchDir falls back to listDir, if it is set, and then to shared memory.
+func createScratchDir(listDir string) (string, error) {
+	const pattern = "holdfast-rescue-"
+	scratch, err := os.MkdirTemp("", pattern)
+	if err == nil {
+		return scratch, nil
+	}
+	for _, dir := range []string{listDir, "/dev/shm"} {
+		if scratch, err := os.MkdirTemp(dir, pattern); err == nil {
+			return scratch, nil
+		}
+	}
+	return "", fmt.Errorf("cannot create a temporary directory: %w; set TMPDIR to a writable directory", err)
 }
 
 func openDrives(paths []string, scratch string) (drives []*disk.Drive, err error) {
