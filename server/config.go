@@ -46,7 +46,8 @@ type Config struct {
 	// named "certs" next to the first data directory.
 	CertsDir string
 	// Secret is the cluster secret, which all nodes share. It authenticates this node and decrypts
-	// the cluster's root key.
+	// the cluster's root key. If it is zero, a new standalone server generates a secret and stores
+	// it on its drives.
 	Secret secret.Cluster
 	// Root holds the operator's credentials, which have full access.
 	Root secret.Root
@@ -110,6 +111,9 @@ type Config struct {
 	Audit audit.Config
 	// Console enables the web console at /-/console/.
 	Console bool
+	// ConsoleAddress is an optional second host:port for clients, for setups that expect the console
+	// on a separate port. It also serves the APIs, because the console calls them on its own origin.
+	ConsoleAddress string
 	// Bootstrap specifies buckets, users and policies to create or update at each start. The server
 	// starts even if some of them cannot be applied.
 	Bootstrap bootstrap.Source
@@ -170,6 +174,8 @@ type config struct {
 	keys       *keyring.Keeper
 	root       secret.Cluster
 	newCluster bool // no formatted drive was found at startup
+	// secretIsGenerated is true if Secret was generated at this start or an earlier one.
+	secretIsGenerated bool
 	// shardBufferBytes is the value for fanout.Config.BufferLimit. It is derived from the cgroup's
 	// memory limit.
 	shardBufferBytes int64
@@ -181,8 +187,10 @@ func (c *Config) validate() error {
 		return errors.New("no data directory specified")
 	case c.Address == "":
 		return errors.New("--address is empty: use HOST:PORT or :PORT")
-	case c.Root.IsZero() || c.Secret.IsZero():
-		return errors.New("root credentials and a cluster secret are required")
+	case c.Root.IsZero():
+		return errors.New("root credentials are required")
+	case c.Secret.IsZero() && c.Network.Enabled():
+		return errors.New("a cluster node requires a cluster secret")
 	case c.DrainTimeout <= 0:
 		return errors.New("--drain-timeout must be positive")
 	case c.ShutdownDelay < 0:

@@ -16,7 +16,12 @@ import (
 // openKeyring loads the root key from the data directories. If the key is not there, a later
 // startup step either generates it (for a new cluster) or fetches it from the other nodes.
 func openKeyring(cfg *config) (err error) {
-	if cfg.keys, err = keyring.Open(keyring.Config{Secret: cfg.Secret, Dirs: cfg.Data, Logger: cfg.Logger}); err != nil {
+	secretIsNew, err := cfg.loadOrGenerateSecret()
+	if err != nil {
+		return err
+	}
+	keys := keyring.Config{Secret: cfg.Secret, SecretIsGenerated: cfg.secretIsGenerated, Dirs: cfg.Data, Logger: cfg.Logger}
+	if cfg.keys, err = keyring.Open(keys); err != nil {
 		if drive.IsDeviceError(err) && cfg.Network.Enabled() { // the operator probably replaced the wrong disk
 			err = fmt.Errorf("%w; replace this disk, because it is failing and the node's other drives are empty", err)
 		}
@@ -35,6 +40,10 @@ func openKeyring(cfg *config) (err error) {
 		if cfg.keys.Record() == nil && (!cfg.Network.Enabled() || d.Mark == "" || d.Mark == rootKeyFingerprint(cfg.Secret)) {
 			cfg.keys.UseSecretAsRoot()
 		}
+	}
+	// Existing data requires its own secret, and only a record can prove that a stored one is right.
+	if hasRecord := cfg.keys.Record() != nil; hasRecord && secretIsNew || !hasRecord && cfg.secretIsGenerated && !cfg.newCluster {
+		return errSecretMissing
 	}
 	if !cfg.Network.Enabled() {
 		err = cfg.keys.UnsealError()

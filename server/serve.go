@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net/http"
@@ -29,7 +28,6 @@ import (
 	"holdfast/exchange/bootstrap"
 	"holdfast/internal/audit"
 	"holdfast/internal/id"
-	"holdfast/internal/listen"
 	"holdfast/internal/release"
 	"holdfast/internal/rpc"
 	"holdfast/internal/sysinfo"
@@ -173,15 +171,9 @@ func (s *server) listen() (failed <-chan error, info Ready, err error) {
 	if err := s.metrics.RegisterGauge("holdfast_certificate_expiry_timestamp_seconds", "Unix time at which the client-facing TLS certificate expires.", s.certificateExpiry); err != nil {
 		return nil, Ready{}, err
 	}
-	inner, err := s.cfg.Sockets.Listen(s.cfg.Address)
+	l, all, err := s.openClientPorts()
 	if err != nil {
 		return nil, Ready{}, err
-	}
-	l, err := listen.New(inner, listen.Config{
-		TLS: &tls.Config{GetCertificate: s.certificate.getCertificate}, MaxConns: maxClientConns(s.cfg.Logger), Logger: s.cfg.Logger,
-	})
-	if err != nil {
-		return nil, Ready{}, errors.Join(err, inner.Close())
 	}
 	s.frontend = &frontend{domains: s.cfg.Domains, operations: &opsHandler{metrics: s.metrics.Handler(), token: s.cfg.MetricsToken, signIn: s.cfg.SignIn, checkReadiness: s.checkReadiness}}
 	s.http = newHTTPServer(s.frontend, s.cfg.Logger)
@@ -189,7 +181,7 @@ func (s *server) listen() (failed <-chan error, info Ready, err error) {
 	s.address = l.Addr().String()
 	s.shutdown[stageClients] = s.drainClients
 	s.frontend.operations.console = s.newConsole()
-	return serveListeners(s.http, l), Ready{Address: s.address}, nil
+	return serveListeners(s.http, all...), Ready{Address: s.address}, nil
 }
 
 // open opens the drives and starts their metadata replicas.

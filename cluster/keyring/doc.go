@@ -43,4 +43,8 @@
 //
 // A data directory without this file was written by release 0.1.0. Its root key is the cluster's
 // original secret.
+//
+// generated.secret exists only on a standalone server that was created without a cluster secret. It
+// holds the secret as one line of base64. It is durable in every data directory before the first
+// record is written, and is copied to drives that are added or replaced later.
 package keyring

@@ -48,16 +48,24 @@ func loadRecord(fsys vfs.FS, dirs []string) (newest *Record, raw []byte, err err
 const writeTimeout = 5 * time.Second
 
 // saveRecord writes the record to every directory that does not have it yet. If only some of the
-// writes fail, their errors are returned in dirErrs. If all of them fail, err is not nil.
-func saveRecord(fsys vfs.FS, dirs []string, raw []byte) (dirErrs []error, err error) {
+// writes fail, their errors are returned in dirErrs. If all of them fail, err is not nil. If
+// the secret was generated, saveRecord writes it before the record.
+func (c *Config) saveRecord(dirs []string, raw []byte) (dirErrs []error, err error) {
 	type result struct {
 		dir string
 		err error
 	}
+	fsys, own, generated := c.FS, c.Secret, c.SecretIsGenerated
 	results, waiting := make(chan result, len(dirs)), map[string]bool{}
 	for _, dir := range dirs {
 		waiting[dir] = true
-		go func() { results <- result{dir, saveToDir(fsys, dir, raw)} }()
+		go func() {
+			var err error
+			if generated {
+				err = saveSecret(fsys, dir, own)
+			}
+			results <- result{dir, errors.Join(err, saveToDir(fsys, dir, raw))}
+		}()
 	}
 	timeout := time.NewTimer(writeTimeout)
 	defer timeout.Stop()

@@ -29,6 +29,9 @@ type Metadata interface {
 type Config struct {
 	// Secret is the cluster secret from this node's configuration.
 	Secret secret.Cluster
+	// SecretIsGenerated is true if the operator supplied no secret. The Keeper then stores Secret
+	// in every data directory.
+	SecretIsGenerated bool
 	// Dirs lists the data directories that store copies of the record. It is empty on a front node.
 	Dirs []string
 	FS   vfs.FS // defaults to vfs.OS
@@ -168,8 +171,16 @@ func (k *Keeper) Cluster() id.Cluster {
 // newCluster is true and there is no root key yet, it generates a root key.
 func (k *Keeper) EnsureRecord(cluster id.Cluster, newCluster bool) (secret.Cluster, error) {
 	k.mu.Lock()
-	root, record, raw := k.keys.root, k.record, k.raw
+	root, record, raw, dirs := k.keys.root, k.record, k.raw, k.cfg.Dirs
 	k.mu.Unlock()
+	if newCluster && k.cfg.SecretIsGenerated {
+		// Every copy must be durable before anything depends on the secret.
+		for _, dir := range dirs {
+			if err := saveFirstSecret(k.cfg.FS, dir, k.cfg.Secret); err != nil {
+				return secret.Cluster{}, err
+			}
+		}
+	}
 	var err error
 	switch {
 	case record != nil && record.Cluster != cluster.String():
@@ -243,7 +254,7 @@ func (k *Keeper) AdoptRecord(raw []byte) error {
 	case !root.IsZero() && !o.root.Equal(root):
 		return errRootMismatch
 	}
-	failed, err := saveRecord(k.cfg.FS, dirs, raw) // k.mu is not held, because a disk may hang
+	failed, err := k.cfg.saveRecord(dirs, raw) // k.mu is not held, because a disk may hang
 	if err != nil {
 		return err
 	}
@@ -273,6 +284,6 @@ func (k *Keeper) AddDir(dir string) error {
 		k.cfg.Dirs = append(slices.Clone(k.cfg.Dirs), dir)
 	}
 	k.mu.Unlock()
-	_, err := saveRecord(k.cfg.FS, []string{dir}, raw)
+	_, err := k.cfg.saveRecord([]string{dir}, raw)
 	return err
 }

@@ -9,7 +9,7 @@ import (
 
 // ReplaceFile atomically and durably writes a small file, creating dir if necessary.
 func ReplaceFile(fsys FS, dir, name string, content []byte) error {
-	if err := mkdirAllSync(fsys, dir); err != nil {
+	if err := MkdirAllSync(fsys, dir); err != nil {
 		return err
 	}
 	return ReplaceInExistingDir(fsys, dir, name, content)
@@ -39,13 +39,13 @@ func ReplaceInExistingDir(fsys FS, dir, name string, content []byte) error {
 	return err
 }
 
-// mkdirAllSync creates dir and any missing parents, and syncs their directory entries.
-func mkdirAllSync(fsys FS, dir string) error {
+// MkdirAllSync creates dir and any missing parents, and syncs their directory entries.
+func MkdirAllSync(fsys FS, dir string) error {
 	if _, err := fsys.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	parent := filepath.Dir(dir)
-	if err := mkdirAllSync(fsys, parent); err != nil {
+	if err := MkdirAllSync(fsys, parent); err != nil {
 		return err
 	}
 	if err := fsys.MkdirAll(dir, 0o700); err != nil {

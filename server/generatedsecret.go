@@ -1,0 +1,46 @@
+package server
+
+import (
+	"crypto/rand"
+	"errors"
+	"path/filepath"
+
+	"holdfast/cluster/keyring"
+	"holdfast/internal/secret"
+	"holdfast/internal/vfs"
+)
+
+var errSecretMissing = errors.New("the cluster secret is missing, and the drives already belong to a server; " +
+	"set its secret with --cluster-secret-file or HOLDFAST_CLUSTER_SECRET")
+
+// loadOrGenerateSecret sets c.Secret if the operator supplied none, and reports whether the secret
+// is new. A new secret exists only in memory until openStorage has found that all drives are empty.
+func (c *config) loadOrGenerateSecret() (isNew bool, err error) {
+	if !c.Secret.IsZero() {
+		return false, nil
+	}
+	c.secretIsGenerated = true
+	if c.Secret = keyring.LoadGeneratedSecret(vfs.OS{}, c.Data); !c.Secret.IsZero() {
+		return false, nil
+	}
+	c.Secret, err = secret.Generate(rand.Reader)
+	return true, err
+}
+
+// warnAboutGeneratedSecret logs the risks of a cluster secret that is stored on the drives.
+func (s *storage) warnAboutGeneratedSecret() {
+	log := s.cfg.Logger
+	for _, d := range s.drives {
+		path := filepath.Join(d.Status().Path, keyring.SecretFileName)
+		if !pathExists(path) {
+			continue
+		}
+		if !s.cfg.secretIsGenerated {
+			log.Warn("a generated cluster secret is still on a drive; delete the file once the configured secret is stored elsewhere", "path", path)
+			continue
+		}
+		log.Warn("the cluster secret was generated and is stored only on the drives; keep a copy elsewhere", "path", path)
+		log.Warn("SSE-S3 does not protect a stolen drive while the cluster secret is on it; move the secret elsewhere and set --cluster-secret-file")
+		return
+	}
+}
