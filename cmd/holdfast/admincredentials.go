@@ -59,6 +59,9 @@ func (f *adminCLI) loadCredentials() (sigv4.Credentials, error) {
 			file = composeCredentials
 		case fileExists(f.installed.credentials):
 			file, f.usesPackageCredentials = f.installed.credentials, true
+		case os.Getenv(envName(secretsDirFlag)) != "" || hasMinIOCredentials(): // in the server's container
+			root, err := loadServerCredentials("", os.Getenv(envName(secretsDirFlag)))
+			return sigv4.Credentials{AccessKey: root.User, SecretKey: root.Password()}, err
 		default:
 			return sigv4.Credentials{}, fmt.Errorf("no root credentials found: pass the nodes' credentials file with --credentials-file, or set %s and %s", secret.EnvUser, secret.EnvPassword)
 		}

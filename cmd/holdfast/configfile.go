@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 
@@ -23,34 +22,60 @@ func applyConfigFile(flags *pflag.FlagSet, path string) error {
 	}
 	text, err := plaintext.ReadFile(path, maxConfigFile)
 	if err != nil {
-		return fmt.Errorf("--config: %w", err)
+		return configFileError{fmt.Errorf("--config: %w", err)}
 	}
 	root, err := yamlfile.Parse(text)
 	if err != nil {
-		return fmt.Errorf("--config %s: %w", path, err)
+		return configFileError{fmt.Errorf("--config %s: %w", path, err)}
 	}
 	values, err := root.Entries()
 	if err != nil {
-		return fmt.Errorf("--config %s: %w; write one setting per line", path, err)
+		return configFileError{fmt.Errorf("--config %s: %w; write one setting per line", path, err)}
 	}
+	var errs errorList
 	for _, value := range values {
-		name := value.Name
-		flag := flags.Lookup(name)
-		if flag == nil || name == configFlag {
-			return fmt.Errorf("--config %s, line %d: unknown setting %q%s; see \"holdfast server --help\"", path, value.Line, name, suggestSetting(flags, name))
+		if len(errs) == maxConfigFileErrors {
+			break
 		}
-		if flag.Changed {
-			continue
+		if err := applySetting(flags, value); err != nil {
+			errs.add(fmt.Errorf("--config %s, line %d: %w", path, value.Line, err))
 		}
-		texts, err := value.Texts()
-		if _, many := flag.Value.(pflag.SliceValue); err == nil && !many && len(texts) > 1 {
-			err = errors.New("this setting takes one value, not a list")
-		}
-		for _, text := range texts {
-			err = errors.Join(err, flags.Set(name, text))
-		}
-		if err != nil {
-			return fmt.Errorf("--config %s, line %d: %s: %w", path, value.Line, name, err)
+	}
+	return errs.join()
+}
+
+// maxConfigFileErrors is the maximum number of invalid settings that are reported. A file with more
+// is probably meant for another program.
+const maxConfigFileErrors = 20
+
+// configFileError is returned if the --config file as a whole cannot be read or parsed.
+type configFileError struct{ error }
+
+func (e configFileError) Unwrap() error { return e.error }
+
+// applySetting sets the flag that one entry of the configuration file names.
+func applySetting(flags *pflag.FlagSet, value yamlfile.Entry) error {
+	name := value.Name
+	flag := flags.Lookup(name)
+	if flag == nil || name == configFlag {
+		return fmt.Errorf("unknown setting %q%s; settings have the same names as the flags in \"holdfast server --help\"", name, suggestSetting(flags, name))
+	}
+	if flag.Changed {
+		return nil
+	}
+	_, many := flag.Value.(pflag.SliceValue)
+	texts, err := value.Texts()
+	switch {
+	case err != nil && many:
+		return fmt.Errorf("%s: want a single value or a list of values", name)
+	case err != nil:
+		return fmt.Errorf("%s: want a single value", name)
+	case !many && len(texts) > 1:
+		return fmt.Errorf("%s: this setting takes one value, not a list", name)
+	}
+	for _, text := range texts {
+		if err := setFlag(flags, name, text); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
 	return nil

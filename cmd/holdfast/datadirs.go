@@ -6,12 +6,31 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 
 	"holdfast/server"
 )
 
 // dataFlag is the name of the flag that lists the data directories, one per drive.
 const dataFlag = "data"
+
+// checkDataArgs validates data directories that were given as arguments. flagged holds the values
+// of --data. The check is strict, because a stray word, as in "--console true", would otherwise be
+// formatted as a drive.
+func checkDataArgs(args, flagged []string) error {
+	for _, arg := range args {
+		switch {
+		case strings.Contains(arg, "://"):
+			return fmt.Errorf("%q is a URL, not a data directory; list only local directories, and connect the nodes with --join and --expect", arg)
+		case strings.IndexAny(arg, "/.~") != 0 && !fileExists(arg):
+			return fmt.Errorf("unexpected argument %q; the path of a new data directory must start with / or ./", arg)
+		}
+	}
+	if len(args) > 0 && len(flagged) > 0 {
+		return fmt.Errorf("data directories are set both as arguments and with --data, HOLDFAST_DATA or --config; remove the argument %q", args[0])
+	}
+	return nil
+}
 
 // resolveDataDirs expands and validates the values of --data, and returns them as absolute paths.
 func resolveDataDirs(paths []string) ([]string, error) {

@@ -23,10 +23,10 @@ func envName(flag string) string {
 // applyEnv sets flags from their environment variables. It skips flags that were set on the command
 // line.
 func applyEnv(flags *pflag.FlagSet) error {
-	var setErr error
+	var errs errorList
 	flags.VisitAll(func(flag *pflag.Flag) {
 		value, ok := os.LookupEnv(envName(flag.Name))
-		if !ok || flag.Changed || setErr != nil {
+		if !ok || flag.Changed {
 			return
 		}
 		values := []string{unquote(value)}
@@ -41,12 +41,12 @@ func applyEnv(flags *pflag.FlagSet) error {
 			return
 		}
 		for _, v := range values {
-			if err := flags.Set(flag.Name, v); err != nil {
-				setErr = fmt.Errorf("%s: %w", envName(flag.Name), err)
+			if err := setFlag(flags, flag.Name, v); err != nil {
+				errs.add(fmt.Errorf("%s: %w", envName(flag.Name), err))
 			}
 		}
 	})
-	return setErr
+	return errs.join()
 }
 
 // unquote removes surrounding quotes from value. A shell strips them, but "docker run --env-file"
@@ -73,13 +73,13 @@ func splitCommaList(values ...string) []string {
 }
 
 // kubernetesPattern matches the environment variables that Kubernetes injects into every container
-// when a service is named holdfast or holdfast-*.
-const kubernetesPattern = `^HOLDFAST_(.+_)?(SERVICE_(HOST|PORT(_.+)?)|PORT_[0-9]+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)$`
+// when a service is named holdfast or minio, with or without a suffix.
+const kubernetesPattern = `^(HOLDFAST|MINIO)_(.+_)?(SERVICE_(HOST|PORT(_.+)?)|PORT_[0-9]+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)$`
 
 // envWarnings checks environ, which has the format of os.Environ. It returns a warning for each
-// unknown HOLDFAST_ variable, and a warning if the root password is enclosed in quotes. The
-// warnings never include values, which may be secret. If typosOnly is set, an unknown variable is
-// reported only if it resembles a known one.
+// unknown HOLDFAST_ or MINIO_ variable, and a warning if the root password is enclosed in quotes.
+// The warnings never include values, which may be secret. If typosOnly is set, an unknown variable
+// is reported only if it resembles a known one.
 func envWarnings(environ []string, typosOnly bool) []string {
 	known := knownEnvVars()
 	kubernetes := regexp.MustCompile(kubernetesPattern)
@@ -90,7 +90,13 @@ func envWarnings(environ []string, typosOnly bool) []string {
 			all = append(all, name+" is in quotes, which become part of the password; remove them (\"docker run --env-file\" does not strip quotes)")
 		}
 		service := strings.HasSuffix(name, "_PORT") && strings.Contains(value, "://") // also injected by Kubernetes
-		if !strings.HasPrefix(name, envPrefix) || slices.Contains(known, name) || service || kubernetes.MatchString(name) {
+		if service || kubernetes.MatchString(name) {
+			continue
+		}
+		if text := minioEnvWarning(name); text != "" && value != "" && !typosOnly {
+			all = append(all, text)
+		}
+		if !strings.HasPrefix(name, envPrefix) || slices.Contains(known, name) {
 			continue
 		}
 		text := "unknown environment variable " + name + " is ignored"

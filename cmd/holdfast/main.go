@@ -31,6 +31,7 @@ func main() {
 
 // run executes the command line args and returns the exit status.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+	args = trimMinIOCommand(args)
 	root := newRootCmd()
 	root.SetArgs(args)
 	root.SetOut(stdout)
@@ -66,6 +67,7 @@ Clients can supply their own encryption key with each request (SSE-C), which Hol
 	}
 	root.CompletionOptions.HiddenDefaultCmd = true
 	root.AddCommand(newDevCmd(), newServerCmd(), newAdminCmd(), newKeyCmd(), newSecretCmd(), newRescueCmd(), newAuditCmd(), newDurabilityCmd(), newHealthCmd(), newManCmd(), newVersionCmd())
+	root.AddCommand(newComposeCmd())
 	root.Version = versionLine()
 	root.SetVersionTemplate("{{.Version}}\n")
 	nameArgumentsInErrors(root)

@@ -109,7 +109,7 @@ func TestAttack_A13_ServerRejectsMissingOrInvalidSettings(t *testing.T) {
 		{"no drives", "admin", "password1", nil, []string{"--data", "holdfast dev"}},
 		{"no credentials", "", "", []string{data}, []string{"HOLDFAST_ROOT_USER", "HOLDFAST_ROOT_PASSWORD", "openssl rand"}},
 		{"user without password", "admin", "", []string{data}, []string{"HOLDFAST_ROOT_PASSWORD"}},
-		{"no secret", "admin", "password1", []string{data}, []string{"holdfast secret new", "--cluster-secret-file"}},
+		{"cluster without secret", "admin", "password1", []string{data, "--expect", "1", "--advertise", "me"}, []string{"holdfast secret new", "--cluster-secret-file"}},
 		{"certificate without key", "admin", "password1", []string{data, "--cluster-secret-file", path, "--tls-cert", "x"}, []string{"--tls-key"}},
 		{"invalid proxy", "admin", "password1", []string{data, "--cluster-secret-file", path, "--trusted-proxy", "proxy"}, []string{`"proxy"`}},
 		{"invalid scheme", "admin", "password1", []string{data, "--cluster-secret-file", path, "--scheme", "4-2"}, []string{"--scheme"}},

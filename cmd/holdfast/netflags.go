@@ -50,37 +50,41 @@ const maxExpect = 1000
 
 func (n *networkFlags) networkConfig() (server.Network, error) {
 	out := server.Network{Expect: n.expect, Zone: n.zone, Name: n.name, Peer: n.peer, Gossip: n.gossip, RepairAfter: n.repairAfter}
-	for _, text := range splitHosts(n.join) {
+	var errs errorList
+	hosts := splitHosts(n.join)
+	for _, text := range hosts {
 		address, err := withDefaultPort(text, peerPort)
 		if err != nil {
-			return server.Network{}, fmt.Errorf("--join %s: %w", text, err)
+			errs.add(fmt.Errorf("--join %s: %w", text, err))
+			continue
 		}
 		out.Join = append(out.Join, address)
 	}
 	switch {
 	case n.expect < 0 || n.expect > maxExpect:
-		return server.Network{}, fmt.Errorf("--expect %d is out of range: use 1 to %d", n.expect, maxExpect)
-	case n.expect > 1 && len(out.Join) == 0:
-		return server.Network{}, errors.New("--expect requires --join with the addresses of the other nodes")
-	case n.repairAfter <= 0:
-		return server.Network{}, errors.New("--repair-after must be positive")
+		errs.add(fmt.Errorf("--expect %d is out of range: use 1 to %d", n.expect, maxExpect))
+	case n.expect > 1 && len(hosts) == 0:
+		errs.add(errors.New("--expect requires --join with the addresses of the other nodes"))
+	}
+	if n.repairAfter <= 0 {
+		errs.add(errors.New("--repair-after must be positive, because a node is briefly unreachable whenever it restarts"))
 	}
 	if !out.Enabled() {
-		return out, nil
+		return out, errs.join()
 	}
 	var err error
 	if out.ReadCache, err = quantity.ParseBytes(n.readCache); err != nil {
-		return server.Network{}, fmt.Errorf("--read-cache: %w", err)
-	}
-	if out.ReadCache > 0 && out.ReadCache < cache.MinBytes {
-		return server.Network{}, fmt.Errorf("--read-cache %s is too small: use at least %dMiB, or 0 to disable the cache", n.readCache, cache.MinBytes>>20)
+		errs.add(fmt.Errorf("--read-cache: %w", err))
+	} else if out.ReadCache > 0 && out.ReadCache < cache.MinBytes {
+		errs.add(fmt.Errorf("--read-cache %s is too small: use at least %dMiB, or 0 to disable the cache", n.readCache, cache.MinBytes>>20))
 	}
 	out.ReadCacheIsDefault = !n.readCacheFlag.Changed
 	if out.Name == "" {
 		out.Name, _ = os.Hostname() // on error, the node is displayed by its ID
 	}
 	out.Advertise, err = resolveAdvertiseHost(n.advertise, n.peer, out.Join)
-	return out, err
+	errs.add(err)
+	return out, errs.join()
 }
 
 // withDefaultPort validates an address of the form HOST or HOST:PORT, and appends defaultPort if

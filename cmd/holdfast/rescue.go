@@ -12,9 +12,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"holdfast/cluster/keyring"
 	"holdfast/exchange/client"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/secret"
+	"holdfast/internal/vfs"
 	"holdfast/rescue"
 	"holdfast/seal/kms/vault"
 )
@@ -56,7 +58,7 @@ All data is verified. If the command is interrupted, run it again to resume. The
 DIR/_rescue/versions.jsonl lists all versions with their metadata, tags and locks.
 
 Objects encrypted with the cluster's own keys (SSE-S3, SSE-KMS) require the cluster secret. Use
---cluster-secret-file or set ` + envSecret + `.
+--cluster-secret-file or set ` + envSecret + `. A generated secret is found on the drives.
 SSE-C objects require their keys (--sse-c-key), and are otherwise saved in encrypted form.
 
 For s3://, set AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. AWS_REGION and
@@ -127,6 +129,8 @@ func (r *rescueFlags) run(ctx context.Context, drives []string, screen *screen) 
 		if cfg.Secret, err = loadClusterSecret(r.secretFile); err != nil {
 			return nil, err
 		}
+	} else {
+		cfg.Secret = keyring.LoadGeneratedSecret(vfs.OS{}, drives)
 	}
 	for _, path := range r.keys {
 		key, err := loadCustomerKey(path)

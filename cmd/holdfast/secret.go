@@ -56,7 +56,7 @@ It is safe to run this command while the servers are running.`,
 		Example: "  holdfast secret root-key /mnt/a --cluster-secret-file cluster.secret --file root.key",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			s, err := loadClusterSecret(secretFile)
+			s, err := loadSecretForDrives(secretFile, args)
 			if err != nil {
 				return err
 			}

@@ -3,14 +3,19 @@ package main
 import (
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/signal"
+	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
 
+	"holdfast/cluster/keyring"
 	"holdfast/internal/secret"
+	"holdfast/internal/vfs"
 	"holdfast/server"
 )
 
@@ -23,15 +28,17 @@ type serverFlags struct {
 	certsDir        string
 	secretFile      string
 	credentialsFile string
+	secretsDir      string
+	consoleAddress  string
 }
 
 func newServerCmd() *cobra.Command {
 	var f serverFlags
 	cmd := &cobra.Command{
-		Use:   "server",
+		Use:   "server [DIR...]",
 		Short: "Run a storage server",
 		Long: `Runs one node, which stores data in the --data directories, one per drive. Use either 1 drive or at
-least 3.
+least 3. The directories can also be given as arguments.
 
 If all directories are empty, the first start creates a new cluster. If only some are empty, they
 are treated as replaced drives, and their data is rebuilt from the other drives. With --join and no
@@ -40,6 +47,9 @@ are treated as replaced drives, and their data is rebuilt from the other drives.
 Required settings:
   root credentials  HOLDFAST_ROOT_USER and HOLDFAST_ROOT_PASSWORD, or --credentials-file
   cluster secret    HOLDFAST_CLUSTER_SECRET, or --cluster-secret-file
+
+A new single server that has no cluster secret generates one, and stores it as generated.secret in
+every data directory. MINIO_ROOT_USER and MINIO_ROOT_PASSWORD are accepted as root credentials.
 
 HTTPS and HTTP share one port. Without --tls-cert and --tls-key, the server generates its own
 certificate. Clients must then trust its CA, which is ca.pem in --certs-dir. The "ready" log message
@@ -57,8 +67,8 @@ Durations: 30s, 15m, 12h, 7d.`,
 
   # with your own certificate, and a reverse proxy that terminates TLS
   holdfast server --tls-cert cert.pem --tls-key key.pem --trusted-proxy 10.0.0.0/8 …`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return server.ExplainPermission(f.serve(cmd)) },
+		Args: cobra.ArbitraryArgs,
+		RunE: func(cmd *cobra.Command, args []string) error { return server.ExplainPermission(f.serve(cmd, args)) },
 	}
 	flags := cmd.Flags()
 	flags.StringArrayVar(&f.data, dataFlag, nil, "data `directory`, one per drive; repeatable")
@@ -68,17 +78,20 @@ Durations: 30s, 15m, 12h, 7d.`,
 	pathVar(flags, &f.certsDir, "certs-dir", "", "`directory` for generated certificates (default: certs next to the first --data directory, or under ~/.local/state/holdfast if that is not writable)")
 	pathVar(flags, &f.secretFile, "cluster-secret-file", "", "`file` with the cluster secret, mode 0600")
 	pathVar(flags, &f.credentialsFile, "credentials-file", "", "`file` with the lines HOLDFAST_ROOT_USER=… and HOLDFAST_ROOT_PASSWORD=…, mode 0600")
+	pathVar(flags, &f.secretsDir, secretsDirFlag, "", "`directory` with the files cluster.secret and credentials; each is used only if no other flag or variable sets it")
+	flags.StringVar(&f.consoleAddress, "console-address", "", "second listen `address` for clients, as in MinIO; turns on --console, which is also served at --address")
 	f.settings.bind(flags)
 	f.networkFlags.bind(flags)
 	return cmd
 }
 
-func (f *serverFlags) serve(cmd *cobra.Command) error {
-	if err := f.applyEnvAndFile(cmd.Flags()); err != nil {
-		return err
+func (f *serverFlags) serve(cmd *cobra.Command, args []string) error {
+	settingsErr := f.applyEnvAndFile(cmd.Flags())
+	if errors.As(settingsErr, new(configFileError)) { // every setting in the file would be reported as missing
+		return listConfigErrors(settingsErr)
 	}
-	cfg, err := f.config()
-	if err != nil {
+	cfg, err := f.config(args)
+	if err := listConfigErrors(settingsErr, err); err != nil {
 		return err
 	}
 	// Certificate renewal tools send SIGHUP to request a reload. Ignore it, because the server
@@ -87,32 +100,78 @@ func (f *serverFlags) serve(cmd *cobra.Command) error {
 	return server.Run(cmd.Context(), cfg, nil)
 }
 
-func (f *serverFlags) config() (server.Config, error) {
-	network, err := f.networkConfig()
-	if err != nil {
-		return server.Config{}, err
-	}
-	if len(f.data) == 0 && (len(network.Join) == 0 || network.Expect > 0) { // only a front node has no drives
-		return server.Config{}, missingDataDirError(f.configFile)
-	}
-	if (f.tlsCert == "") != (f.tlsKey == "") {
-		return server.Config{}, errors.New("--tls-cert and --tls-key must be set together")
-	}
+// config builds the server's configuration. The error joins all problems that were found.
+func (f *serverFlags) config(args []string) (server.Config, error) {
 	cfg, err := f.baseConfig()
-	if err != nil {
-		return server.Config{}, err
-	}
-	cfg.Network = network
+	errs := errorList{err}
+	cfg.Network, err = f.networkConfig()
+	errs.add(err)
 	cfg.TLSCert, cfg.TLSKey, cfg.CertsDir = f.tlsCert, f.tlsKey, f.certsDir
-	if cfg.Data, err = resolveDataDirs(f.data); err != nil {
-		return server.Config{}, err
+	if (f.tlsCert == "") != (f.tlsKey == "") {
+		errs.add(errors.New("--tls-cert and --tls-key must be set together"))
 	}
+	isCluster := len(splitHosts(f.join)) > 0 || f.expect > 0
+	if f.consoleAddress != "" {
+		cfg.Console, cfg.ConsoleAddress = true, f.consoleAddress
+		errs.add(f.checkConsoleAddress(isCluster))
+	}
+	errs.add(checkDataArgs(args, f.data))
+	if len(f.data)+len(args) == 0 && (!isCluster || f.expect > 0) { // only a front node has no drives
+		errs.add(missingDataDirError(f.configFile))
+	}
+	cfg.Data, err = resolveDataDirs(slices.Concat(f.data, args))
+	errs.add(err)
+	errs.add(checkNoMinIOData(cfg.Data))
 	warnAboutJoinedPaths(cfg.Data, cfg.Logger)
-	if cfg.Root, err = loadRootCredentials(f.credentialsFile); err != nil {
-		return server.Config{}, err
+	cfg.Root, err = loadServerCredentials(f.credentialsFile, f.secretsDir)
+	errs.add(err)
+	secretFile := f.secretFile
+	if secretFile == "" && os.Getenv(envSecret) == "" && f.secretsDir != "" {
+		secretFile = filepath.Join(f.secretsDir, secretFileName)
 	}
-	cfg.Secret, err = loadClusterSecret(f.secretFile)
-	return cfg, err
+	if isCluster || secretFile != "" || os.Getenv(envSecret) != "" { // otherwise the server generates one
+		cfg.Secret, err = loadClusterSecret(secretFile)
+		errs.add(err)
+	}
+	return cfg, errs.join()
+}
+
+// checkConsoleAddress validates --console-address. MinIO's usual console port is the default port
+// for traffic between nodes.
+func (f *serverFlags) checkConsoleAddress(isCluster bool) error {
+	_, port, err := net.SplitHostPort(f.consoleAddress)
+	if err != nil {
+		return fmt.Errorf("--console-address %s is invalid: use HOST:PORT or :PORT", f.consoleAddress)
+	}
+	if _, peer, _ := net.SplitHostPort(f.peer); isCluster && port == peer && port != "0" {
+		return fmt.Errorf("--console-address %s uses the port of --peer-address; replace it with --console", f.consoleAddress)
+	}
+	return nil
+}
+
+// The --secrets-dir flag, and the names of the files in that directory.
+const (
+	secretsDirFlag      = "secrets-dir"
+	secretFileName      = "cluster.secret"
+	credentialsFileName = "credentials"
+)
+
+// loadServerCredentials returns the root credentials from the first source that is set: file,
+// Holdfast's variables, secretsDir, or MinIO's variables.
+func loadServerCredentials(file, secretsDir string) (secret.Root, error) {
+	switch {
+	case file != "" || hasCredentialsInEnv():
+	case secretsDir != "":
+		file = filepath.Join(secretsDir, credentialsFileName)
+	case hasMinIOCredentials():
+		return loadMinIOCredentials()
+	}
+	return loadRootCredentials(file)
+}
+
+func hasCredentialsInEnv() bool {
+	user, password := credentialsFromEnv()
+	return user != "" || password != ""
 }
 
 // missingDataDirError returns the error for a storage node without --data. It refers to the
@@ -143,6 +202,16 @@ or use --credentials-file with a file (mode 0600) that contains both as NAME=VAL
 // space, because Kubernetes secrets often end with a newline.
 func credentialsFromEnv() (user, password string) {
 	return unquote(os.Getenv(secret.EnvUser)), strings.TrimSpace(os.Getenv(secret.EnvPassword))
+}
+
+// loadSecretForDrives is like loadClusterSecret, but falls back to the generated secret on drives.
+func loadSecretForDrives(file string, drives []string) (secret.Cluster, error) {
+	if file == "" && os.Getenv(envSecret) == "" {
+		if s := keyring.LoadGeneratedSecret(vfs.OS{}, drives); !s.IsZero() {
+			return s, nil
+		}
+	}
+	return loadClusterSecret(file)
 }
 
 // envSecret is the environment variable that holds the cluster secret itself, rather than a file

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"strings"
 	"time"
@@ -84,11 +85,9 @@ func (s *settings) bind(f *pflag.FlagSet) {
 // applyEnvAndFile fills in the flags that were not set on the command line, first from the
 // environment and then from the configuration file.
 func (s *settings) applyEnvAndFile(f *pflag.FlagSet) error {
-	if err := applyEnv(f); err != nil {
-		return err
-	}
+	envErr := applyEnv(f)
 	s.warnings = envWarnings(os.Environ(), false)
-	return applyConfigFile(f, s.configFile)
+	return errors.Join(envErr, applyConfigFile(f, s.configFile))
 }
 
 // defaultRegion is used if --region is unset or empty.
@@ -132,70 +131,63 @@ func parseScheme(text string) (erasure.Scheme, error) {
 const minMetricsTokenLen = 16
 
 // baseConfig builds the part of the server configuration that "holdfast dev" and "holdfast server"
-// share.
+// share. The error joins all problems that were found.
 func (s *settings) baseConfig() (cfg server.Config, err error) {
-	if err := s.normalize(); err != nil {
-		return server.Config{}, err
-	}
+	errs := errorList{s.normalize()}
 	cfg = server.Config{
 		Version: versionString(),
 		Address: s.address, Region: s.region, ReclaimAfter: s.reclaimAfter, ScrubInterval: s.scrubInterval,
 		ShutdownDelay: s.shutdownDelay, DrainTimeout: s.drainTimeout, Console: s.console,
 	}
 	if cfg.Logger, err = newLogger(os.Stderr, isJournalStream(os.Stderr, os.Getenv(envJournal)), s.logFormat, s.logLevel); err != nil {
-		return server.Config{}, err
+		errs.add(err)
+		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
 	for _, text := range s.warnings {
 		cfg.Logger.Warn(text)
 	}
-	if cfg.Domains, err = parseDomains(s.domains); err != nil {
-		return server.Config{}, err
-	}
+	cfg.Domains, err = parseDomains(s.domains)
+	errs.add(err)
 	if cfg.DefaultOwnership = acl.Ownership(s.ownership); s.ownership != "" && !cfg.DefaultOwnership.IsValid() {
-		return server.Config{}, fmt.Errorf("--default-object-ownership %q is invalid: use %s, %s or %s", s.ownership, acl.Enforced, acl.Preferred, acl.Writer)
+		errs.add(fmt.Errorf("--default-object-ownership %q is invalid: use %s, %s or %s", s.ownership, acl.Enforced, acl.Preferred, acl.Writer))
 	}
 	if s.scheme != "" {
-		if cfg.Scheme, err = parseScheme(s.scheme); err != nil {
-			return server.Config{}, err
-		}
+		cfg.Scheme, err = parseScheme(s.scheme)
+		errs.add(err)
 	}
 	cfg.Bootstrap = bootstrap.Source{Path: s.bootstrap, Buckets: splitCommaList(s.buckets...)}
-	if cfg.MemoryLimit, err = parseMemoryLimit(s.memoryLimit); err != nil {
-		return server.Config{}, err
-	}
-	if cfg.Vault, err = s.vault.config(); err != nil {
-		return server.Config{}, err
-	}
-	if cfg.SignIn, err = s.oidc.config(); err != nil {
-		return server.Config{}, err
-	}
+	cfg.MemoryLimit, err = parseMemoryLimit(s.memoryLimit)
+	errs.add(err)
+	cfg.Vault, err = s.vault.config()
+	errs.add(err)
+	cfg.SignIn, err = s.oidc.config()
+	errs.add(err)
 	cfg.OIDCCAFile = s.oidc.ca
 	cfg.PostSignatureV2, cfg.PresignSignatureV2, cfg.BlockSSEC = s.postV2, s.presignV2, s.blockSSEC
 	cfg.SecretsOverHTTP = s.secretsOverHTTP
-	if cfg.TrustedProxies, err = parseTrustedProxies(s.trustedProxies); err != nil {
-		return server.Config{}, err
-	}
+	cfg.TrustedProxies, err = parseTrustedProxies(s.trustedProxies)
+	errs.add(err)
 	if s.reclaimAfter <= 0 {
-		return server.Config{}, errors.New("--reclaim-after must be positive")
+		errs.add(errors.New("--reclaim-after must be positive"))
+	}
+	if s.drainTimeout <= 0 {
+		errs.add(errors.New("--drain-timeout must be positive"))
 	}
 	if s.scrubInterval == 0 {
 		cfg.ScrubInterval = -1
 	}
-	if cfg.LifecycleInterval, cfg.LifecycleDay, err = s.lifecycle.intervals(); err != nil {
-		return server.Config{}, err
-	}
-	if cfg.Audit, err = s.audit.config(); err != nil {
-		return server.Config{}, err
-	}
+	cfg.LifecycleInterval, cfg.LifecycleDay, err = s.lifecycle.intervals()
+	errs.add(err)
+	cfg.Audit, err = s.audit.config()
+	errs.add(err)
 	if s.metricsToken != "" {
 		if cfg.MetricsToken, err = keyfile.ReadLine(s.metricsToken); err != nil {
-			return server.Config{}, fmt.Errorf("--metrics-token-file: %w", err)
-		}
-		if len(cfg.MetricsToken) < minMetricsTokenLen {
-			return server.Config{}, fmt.Errorf("--metrics-token-file: the token is too short; use at least %d characters", minMetricsTokenLen)
+			errs.add(fmt.Errorf("--metrics-token-file: %w", err))
+		} else if len(cfg.MetricsToken) < minMetricsTokenLen {
+			errs.add(fmt.Errorf("--metrics-token-file: the token is too short; use at least %d characters", minMetricsTokenLen))
 		}
 	}
-	return cfg, nil
+	return cfg, errs.join()
 }
 
 // minMemoryLimit is the smallest allowed --memory-limit, in bytes. With less, the garbage collector
