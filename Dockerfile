@@ -17,8 +17,8 @@ COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 # A volume mounted here inherits this owner, so the server can run unprivileged.
 COPY --from=build --chown=65532:65532 /out/data /data
 USER 65532:65532
-# Put drives under /data too, as in --data /data/drive1. The server writes nowhere else, so the root
-# file system can be read-only.
+# Use /data or directories in it as drives, as in "server /data". The server writes nowhere else, so
+# the root file system can be read-only.
 ENV HOLDFAST_CERTS_DIR=/data/certs
 VOLUME /data
 EXPOSE 9000 9001 9002

@@ -8,10 +8,11 @@ x-node: &node
   image: "holdfast:${HOLDFAST_PROJECT:-test}"
 
 services:
-  n1:
+  setup:
     <<: *node
     build:
       context: "${HOLDFAST_CONTEXT:?not set: use scripts/compose/run}"
+  n1: *node
   n2: *node
   n3: *node
   n4: *node

@@ -1,22 +1,28 @@
 # A Holdfast cluster on one machine: four storage nodes and one front node without drives. Every
 # node serves S3.
 #
-#   scripts/compose/env               # run once: writes root credentials and the cluster secret to .env
-#   docker-compose up -d              # or: docker compose up -d
-#   docker cp "$(docker-compose ps -q front)":/data/certs/ca.pem .
-#   aws --endpoint-url https://127.0.0.1:9000 --ca-bundle ca.pem s3 mb s3://first
+#   docker compose up -d --wait
+#   docker compose logs setup         # shows how to connect
+#
+# The first start generates root credentials and a cluster secret in the volume "secrets". Values in
+# an .env file take precedence; scripts/compose/env writes such a file.
 #
 # The cluster uses 2+2 erasure coding, so reads and writes survive the loss of any one node. In
 # production, run each node on a separate machine.
 
-x-node: &node
-  # Only n1 builds the image, because concurrent builds of the same tag fail.
+x-container: &container
+  # Only setup builds the image, because concurrent builds of the same tag fail.
   image: holdfast
   pull_policy: never
-  command: server
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
+
+x-node: &node
+  <<: *container
+  command: server
+  depends_on:
+    setup: {condition: service_completed_successfully}
   restart: unless-stopped
   stop_grace_period: 60s
   healthcheck:
@@ -25,10 +31,16 @@ x-node: &node
     timeout: 6s
     start_period: 60s
 
+x-secrets: &secrets
+  HOLDFAST_ROOT_USER: "${HOLDFAST_ROOT_USER:-}"
+  HOLDFAST_ROOT_PASSWORD: "${HOLDFAST_ROOT_PASSWORD:-}"
+  HOLDFAST_CLUSTER_SECRET: "${HOLDFAST_CLUSTER_SECRET:-}"
+
 x-environment: &environment
-  HOLDFAST_ROOT_USER: "${HOLDFAST_ROOT_USER:?not set: first run scripts/compose/env}"
-  HOLDFAST_ROOT_PASSWORD: "${HOLDFAST_ROOT_PASSWORD:?not set: first run scripts/compose/env}"
-  HOLDFAST_CLUSTER_SECRET: "${HOLDFAST_CLUSTER_SECRET:?not set: first run scripts/compose/env}"
+  <<: *secrets
+  HOLDFAST_SECRETS_DIR: /secrets
+  HOLDFAST_BUCKETS: "${HOLDFAST_BUCKETS-demo}"
+  HOLDFAST_CA: /data/certs/ca.pem # for: docker compose exec front /holdfast admin status
   HOLDFAST_JOIN: n1,n2,n3,n4
   HOLDFAST_CERTS_DIR: /data/certs
   HOLDFAST_CONSOLE: "true" # at https://127.0.0.1:9000/-/console/
@@ -39,42 +51,48 @@ x-storage: &storage
   HOLDFAST_DATA: /data/drive1
 
 services:
+  setup:
+    <<: *container
+    build: .
+    command: compose setup --secrets-dir /data
+    environment: *secrets
+    network_mode: none
+    healthcheck: {disable: true}
+    # The volume inherits the unprivileged owner of /data in the image.
+    volumes: ["secrets:/data"]
   n1:
     <<: *node
-    build: .
     hostname: n1
     environment: {<<: *storage, HOLDFAST_ADVERTISE: n1}
-    volumes: ["n1:/data"]
+    volumes: ["n1:/data", "secrets:/secrets:ro"]
     ports: ["127.0.0.1:9011:9000"]
   n2:
     <<: *node
-    depends_on: [n1]
     hostname: n2
     environment: {<<: *storage, HOLDFAST_ADVERTISE: n2}
-    volumes: ["n2:/data"]
+    volumes: ["n2:/data", "secrets:/secrets:ro"]
     ports: ["127.0.0.1:9012:9000"]
   n3:
     <<: *node
-    depends_on: [n1]
     hostname: n3
     environment: {<<: *storage, HOLDFAST_ADVERTISE: n3}
-    volumes: ["n3:/data"]
+    volumes: ["n3:/data", "secrets:/secrets:ro"]
     ports: ["127.0.0.1:9013:9000"]
   n4:
     <<: *node
-    depends_on: [n1]
     hostname: n4
     environment: {<<: *storage, HOLDFAST_ADVERTISE: n4}
-    volumes: ["n4:/data"]
+    volumes: ["n4:/data", "secrets:/secrets:ro"]
     ports: ["127.0.0.1:9014:9000"]
   front:
     <<: *node
-    depends_on: [n1]
     hostname: front
     environment: {<<: *environment, HOLDFAST_ADVERTISE: front}
+    volumes: ["secrets:/secrets:ro"]
     ports: ["127.0.0.1:9000:9000"]
 
 volumes:
+  secrets:
   n1:
   n2:
   n3:
