@@ -236,7 +236,7 @@ func TestDevPersistsDriveCount(t *testing.T) {
 	t.Setenv(secret.EnvUser, "") // the README tells users to export these
 	t.Setenv(secret.EnvPassword, "")
 	dir := t.TempDir()
-	f := devFlags{dir: dir, drives: 4, settings: settings{logFormat: "text", logLevel: "error", reclaimAfter: 1}}
+	f := devFlags{dir: dir, drives: 4, settings: settings{logFormat: "text", logLevel: "error", drainTimeout: 1, reclaimAfter: 1}}
 	if cfg, _, err := f.config(true); err != nil || len(cfg.Data) != 4 {
 		t.Fatalf("%d drives, %v", len(cfg.Data), err)
 	}
