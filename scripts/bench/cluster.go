@@ -123,20 +123,12 @@ func (o *options) startNodes(ctx context.Context, dir string, hosts []*netns.Hos
 	if err := os.WriteFile(secretFile, secret, 0o600); err != nil {
 		return nil, err
 	}
-	var seeds []string
-	for _, h := range hosts {
-		seeds = append(seeds, h.IP)
-	}
 	for _, h := range hosts {
 		node := filepath.Join(dir, "holdfast-"+h.Name)
 		if err := os.MkdirAll(node, 0o700); err != nil {
 			return started, err
 		}
-		args := []string{
-			"server", "--address", h.IP + ":" + s3Port, "--peer-address", h.IP + ":9001", "--gossip-address", h.IP + ":9002", "--advertise", h.IP,
-			"--node-name", h.Name, "--cluster-secret-file", secretFile, "--certs-dir", filepath.Join(node, "certs"),
-			"--join", strings.Join(seeds, ","), "--expect", strconv.Itoa(len(hosts)),
-		}
+		args := nodeArgs(h, hosts, secretFile, filepath.Join(node, "certs"))
 		for d := range o.driveCount() {
 			args = append(args, "--data", filepath.Join(node, fmt.Sprint("d", d+1)))
 		}
@@ -153,6 +145,21 @@ func (o *options) startNodes(ctx context.Context, dir string, hosts []*netns.Hos
 	}
 	o.a.ca = filepath.Join(dir, "holdfast-"+hosts[0].Name, "certs", "ca.pem")
 	return started, nil
+}
+
+// nodeArgs returns the arguments that start a Holdfast node on host h, except for its drives. The
+// node forms a cluster with the other hosts, if there are any.
+func nodeArgs(h *netns.Host, hosts []*netns.Host, secretFile, certsDir string) []string {
+	args := []string{"server", "--address", h.IP + ":" + s3Port, "--cluster-secret-file", secretFile, "--certs-dir", certsDir}
+	if len(hosts) == 1 {
+		return args
+	}
+	var seeds []string
+	for _, h := range hosts {
+		seeds = append(seeds, h.IP)
+	}
+	return append(args, "--peer-address", h.IP+":9001", "--gossip-address", h.IP+":9002", "--advertise", h.IP,
+		"--node-name", h.Name, "--join", strings.Join(seeds, ","), "--expect", strconv.Itoa(len(hosts)))
 }
 
 // startOtherNodes runs --other-cmd once per node. Each node's data directory is bind-mounted in its

@@ -45,4 +45,11 @@
 // that is not being measured counts as other load on the machine. Connections are assigned to nodes
 // round-robin and stay there, as behind a load balancer, so 4, 8 or 64 clients spread evenly over
 // four nodes. Server CPU and memory are totals over all nodes. Idle CPU is also reported per node.
+//
+// # Hard disks
+//
+// The disks subcommand runs one product at a time on the simulated disks of package harddisk
+// (disks.go). Each Put case starts with empty disks. Each Get, rebuild and scrub case starts with
+// restarted servers and an empty page cache, and a Get case reads each object at most once. Setup
+// runs with the model's delays turned off.
 package main

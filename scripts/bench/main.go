@@ -44,6 +44,10 @@ Connections go to the nodes round-robin. --other-cmd runs once per node: {addres
 {addresses} all addresses separated by spaces, {host1} to {hostN} the hosts, and {dir} the node's directory
 (the same path on every node). {certs} is valid for all nodes. Server CPU and memory are totals over all nodes.
 
+  go run ./scripts/bench disks --help
+
+describes the benchmark on simulated hard disks.
+
 `
 
 // options holds the command-line flags.
@@ -168,6 +172,9 @@ func parseFlags(args []string) (*options, error) {
 }
 
 func run(args []string, out io.Writer) (err error) {
+	if len(args) > 0 && args[0] == disksCommand {
+		return runDisks(args[1:], out)
+	}
 	o, err := parseFlags(args)
 	if err != nil {
 		return err
