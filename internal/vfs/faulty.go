@@ -24,6 +24,8 @@ const (
 	OpSyncDir
 	OpLock
 	OpSpace
+	OpAllocate
+	OpReadAhead
 	numOps
 )
 
@@ -33,8 +35,8 @@ type Call struct {
 	Op   Op
 	Path string
 	N    int
-	Off  int64 // OpRead, OpWrite
-	Len  int   // OpRead, OpWrite
+	Off  int64 // OpRead, OpWrite, OpAllocate, OpReadAhead
+	Len  int   // likewise
 }
 
 // Fault describes the fault to inject into a call. The zero Fault injects nothing.
@@ -244,4 +246,16 @@ func (f *faultyFile) Sync() error { return f.fs.callOrFail(OpSync, f.path, f.Fil
 
 func (f *faultyFile) Truncate(size int64) error {
 	return f.fs.callOrFail(OpTruncate, f.path, func() error { return f.File.Truncate(size) })
+}
+
+func (f *faultyFile) Allocate(off, n int64) error {
+	if fault := f.fs.nextFault(OpAllocate, f.path, off, int(n)); fault.Err != nil {
+		return fault.Err
+	}
+	return f.File.Allocate(off, n)
+}
+
+func (f *faultyFile) ReadAhead(off, n int64) {
+	f.fs.nextFault(OpReadAhead, f.path, off, int(n))
+	f.File.ReadAhead(off, n)
 }

@@ -414,3 +414,6 @@ func (i memInfo) Mode() fs.FileMode  { return i.mode | 0o600 }
 func (i memInfo) ModTime() time.Time { return time.Time{} }
 func (i memInfo) IsDir() bool        { return i.mode.IsDir() }
 func (i memInfo) Sys() any           { return nil }
+
+func (f *memFile) Allocate(_, _ int64) error { return nil }
+func (f *memFile) ReadAhead(_, _ int64)      {}

@@ -13,6 +13,9 @@ const (
 	directFlag = unix.O_DIRECT
 	// maxIovecs is IOV_MAX, the maximum number of buffers per system call.
 	maxIovecs = 1024
+	// readAheadStep is the length of one read-ahead request. The kernel silently truncates a
+	// request to the device's maximum transfer size, which is rarely smaller than this.
+	readAheadStep = 256 << 10
 )
 
 // blockSize returns the size in bytes of the blocks that statfs counts. It does not rely on Bsize,
@@ -33,6 +36,24 @@ func datasync(f *os.File) error {
 			}
 			return nil
 		}
+	}
+}
+
+func (f *osFile) Allocate(off, n int64) error {
+	for {
+		err := unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, off, n)
+		if err == nil {
+			return nil
+		}
+		if err != syscall.EINTR {
+			return fmt.Errorf("vfs: fallocate %s: %w", f.Name(), err)
+		}
+	}
+}
+
+func (f *osFile) ReadAhead(off, n int64) {
+	for end := off + n; off < end; off += readAheadStep {
+		_ = unix.Fadvise(int(f.Fd()), off, min(readAheadStep, end-off), unix.FADV_WILLNEED)
 	}
 }
 

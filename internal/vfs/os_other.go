@@ -3,6 +3,7 @@
 package vfs
 
 import (
+	"errors"
 	"os"
 
 	"golang.org/x/sys/unix"
@@ -16,6 +17,10 @@ func blockSize(s *unix.Statfs_t) int64 { return int64(s.Bsize) }
 
 // datasync calls os.File.Sync, which uses F_FULLFSYNC on Darwin.
 func datasync(f *os.File) error { return f.Sync() }
+
+func (f *osFile) Allocate(_, _ int64) error { return errors.ErrUnsupported }
+
+func (f *osFile) ReadAhead(_, _ int64) {}
 
 func writeVec(f *os.File, bufs [][]byte, off int64) (int64, error) {
 	var total int64

@@ -48,6 +48,13 @@ type File interface {
 	Sync() error
 	Truncate(size int64) error
 	Size() (int64, error)
+	// Allocate reserves disk space for n bytes at off, as contiguously as possible. It changes
+	// neither the contents nor the size of the file. If the file system cannot reserve space, the
+	// error matches errors.ErrUnsupported.
+	Allocate(off, n int64) error
+	// ReadAhead starts loading n bytes at off into the page cache. Reading that range afterward
+	// does not trigger the kernel's own read-ahead. ReadAhead is only a hint, and may do nothing.
+	ReadAhead(off, n int64)
 }
 
 // Space holds the size of a file system in bytes. Free is the space available to unprivileged

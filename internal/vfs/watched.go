@@ -112,3 +112,13 @@ func (f *watchedFile) Truncate(size int64) error {
 	defer f.fs.trackCall().Store(0)
 	return f.File.Truncate(size)
 }
+
+func (f *watchedFile) Allocate(off, n int64) error {
+	defer f.fs.trackCall().Store(0)
+	return f.File.Allocate(off, n)
+}
+
+func (f *watchedFile) ReadAhead(off, n int64) {
+	defer f.fs.trackCall().Store(0)
+	f.File.ReadAhead(off, n)
+}

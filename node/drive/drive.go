@@ -16,7 +16,6 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
-	"holdfast/internal/sysinfo"
 	"holdfast/internal/vfs"
 	"holdfast/node"
 	"holdfast/node/drive/blob"
@@ -75,7 +74,7 @@ type Config struct {
 	// of the file system, but at least 256 MiB and at most 4 GiB.
 	ReserveBytes int64
 	// BlobBytes is the size at or above which a shard is stored in a separate file instead of the
-	// shard log. The default is 256 KiB.
+	// shard log. The default is 256 KiB, or 1 MiB on a hard disk.
 	BlobBytes int64
 	// SegmentBytes is the size of a log segment. The default is 64 MiB for the shard log and 16 MiB
 	// for the Raft log.
@@ -120,10 +119,7 @@ func (c *Config) validate() error {
 	if c.FS == nil {
 		c.FS = vfs.OS{}
 	}
-	if c.BlobBytes == 0 {
-		c.BlobBytes = defaultBlobBytes
-	}
-	if c.BlobBytes < 1 || c.BlobBytes > maxBlobBytes {
+	if c.BlobBytes < 0 || c.BlobBytes > maxBlobBytes {
 		return fmt.Errorf("drive: BlobBytes %d is out of range", c.BlobBytes)
 	}
 	if c.MemTableBytes == 0 {
@@ -243,7 +239,7 @@ func (d *Drive) open(ctx context.Context) error {
 	if err := d.recordDirIdentity(); err != nil {
 		return err
 	}
-	d.cfg.Rotational = d.cfg.Rotational || sysinfo.LocateDisk(d.cfg.Path).Rotational
+	d.cfg.adaptToDisk()
 	if err := d.space.init(d.cfg); err != nil {
 		return err
 	}

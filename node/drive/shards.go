@@ -33,7 +33,7 @@ func (d *Drive) openShards(ctx context.Context) error {
 		return err
 	}
 	d.blobs, err = blob.Open(blob.Config{
-		FS: d.cfg.FS, Dir: d.path(blobsName), Next: d.index.NextBlob(), Logger: d.log,
+		FS: d.cfg.FS, Dir: d.path(blobsName), Next: d.index.NextBlob(), Rotational: d.cfg.Rotational, Logger: d.log,
 	})
 	if err != nil {
 		return err
@@ -44,6 +44,7 @@ func (d *Drive) openShards(ctx context.Context) error {
 	}
 	cfg := d.logConfig(shardsName)
 	cfg.AllowGaps = true
+	cfg.Preallocate = d.cfg.Rotational // zeros would take half of the disk's bandwidth
 	cfg.Salvage = func(from, to log.Pos, err error) {
 		// Ignore the corrupt range if a scrub has already covered it in an earlier run.
 		if d.corruptEnd = to; !d.fresh && !searched.Less(to) {
@@ -124,6 +125,7 @@ func (d *Drive) ReadBlock(ctx context.Context, want node.Spec, n, off int, dst [
 		return 0, fmt.Errorf("drive: bytes %d to %d of block %d of %s: out of range", off, off+len(dst), n, want.Shard)
 	}
 	err = d.withEntry(ctx, want.Shard, func(e index.Entry) (err error) {
+		d.readAhead(ctx, e, n)
 		switch {
 		case e.Spec != want:
 			return fmt.Errorf("%w: %s is stored with a different geometry", shard.ErrCorrupt, want.Shard)

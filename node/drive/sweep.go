@@ -121,6 +121,9 @@ func (d *Drive) adoptOrRemoveBlob(ctx context.Context, number uint64, counts *sw
 
 // adoptBlob adds an intact blob file to the drive by writing its record to the shard log.
 func (d *Drive) adoptBlob(ctx context.Context, number uint64, spec node.Spec) error {
+	if err := d.blobs.Sync(number); err != nil { // after a crash, the file may exist only in the page cache
+		return err
+	}
 	h := shard.Header{Spec: spec, Blob: number}
 	payload := make([]byte, shard.HeaderLen)
 	h.Encode(payload)

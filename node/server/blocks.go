@@ -151,7 +151,7 @@ func (s *Server) readBlock(ctx context.Context, req *nodepb.ReadRequest) (data *
 	}
 	data = buffer.Get(int(req.GetLen()))
 	err = g.do(ctx, func(d node.Drive) (err error) {
-		sum, err = d.ReadBlock(ctx, want, int(req.GetBlock()), int(req.GetOff()), *data)
+		sum, err = d.ReadBlock(node.WithReadEnd(ctx, int(req.GetReadEnd())), want, int(req.GetBlock()), int(req.GetOff()), *data)
 		return err
 	})
 	return data, sum, err

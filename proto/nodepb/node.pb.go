@@ -253,6 +253,7 @@ type ReadRequest struct {
 	Block         uint32                 `protobuf:"varint,3,opt,name=block,proto3" json:"block,omitempty"`
 	Off           uint32                 `protobuf:"varint,4,opt,name=off,proto3" json:"off,omitempty"`
 	Len           uint32                 `protobuf:"varint,5,opt,name=len,proto3" json:"len,omitempty"`
+	ReadEnd       uint32                 `protobuf:"varint,6,opt,name=read_end,json=readEnd,proto3" json:"read_end,omitempty"` // the caller will continue to read up to this block, exclusive; 0 if unknown
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -318,6 +319,13 @@ func (x *ReadRequest) GetOff() uint32 {
 func (x *ReadRequest) GetLen() uint32 {
 	if x != nil {
 		return x.Len
+	}
+	return 0
+}
+
+func (x *ReadRequest) GetReadEnd() uint32 {
+	if x != nil {
+		return x.ReadEnd
 	}
 	return 0
 }
@@ -919,13 +927,14 @@ const file_node_proto_rawDesc = "" +
 	"\x06commit\x18\x03 \x01(\bR\x06commit\x12\x15\n" +
 	"\x03sum\x18\x04 \x01(\x06H\x00R\x03sum\x88\x01\x01\x12\x14\n" +
 	"\x05block\x18\x0f \x01(\fR\x05blockB\x06\n" +
-	"\x04_sum\"\x89\x01\n" +
+	"\x04_sum\"\xa4\x01\n" +
 	"\vReadRequest\x12\x14\n" +
 	"\x05drive\x18\x01 \x01(\fR\x05drive\x12*\n" +
 	"\x04want\x18\x02 \x01(\v2\x16.holdfast.node.v1.SpecR\x04want\x12\x14\n" +
 	"\x05block\x18\x03 \x01(\rR\x05block\x12\x10\n" +
 	"\x03off\x18\x04 \x01(\rR\x03off\x12\x10\n" +
-	"\x03len\x18\x05 \x01(\rR\x03len\"?\n" +
+	"\x03len\x18\x05 \x01(\rR\x03len\x12\x19\n" +
+	"\bread_end\x18\x06 \x01(\rR\areadEnd\"?\n" +
 	"\n" +
 	"ReadAnswer\x12\x15\n" +
 	"\x03sum\x18\x01 \x01(\x06H\x00R\x03sum\x88\x01\x01\x12\x12\n" +

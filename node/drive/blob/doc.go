@@ -16,7 +16,7 @@
 //
 // A slot is BlockLen + 64 bytes, rounded up to a multiple of 4096. Blocks are written with O_DIRECT
 // from the caller's buffer, whose spare capacity holds the trailer. They are read through the page
-// cache.
+// cache. On a hard disk, they are usually written through the page cache too.
 //
 // # Invariants
 //

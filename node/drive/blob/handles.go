@@ -2,6 +2,7 @@ package blob
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"holdfast/internal/vfs"
 )
@@ -15,7 +16,8 @@ type handle struct {
 	file     vfs.File
 	refs     int
 	lastUsed uint64
-	removed  bool // no longer cached; the file is closed when the last reference is released
+	loaded   atomic.Pointer[blockRange] // blocks that the last ReadAhead loaded
+	removed  bool                       // no longer cached; the file is closed when the last reference is released
 }
 
 // handleCache keeps recently read blob files open, so that reading many blocks of a shard opens its

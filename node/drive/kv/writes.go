@@ -53,6 +53,12 @@ func (f guardedFile) WriteVec(bufs [][]byte, off int64) (int64, error) {
 	return f.File.WriteVec(bufs, off)
 }
 
+func (f guardedFile) Allocate(off, n int64) error {
+	f.ballast.startWrite(n + writeOverhead)
+	defer f.ballast.writing.Add(-n - writeOverhead)
+	return f.File.Allocate(off, n)
+}
+
 // startWrite registers a write of n bytes as in progress. If space is currently lent to a table, it
 // first releases n more bytes from the ballast. If that is not possible, it waits up to loanTimeout
 // for the loan to end.

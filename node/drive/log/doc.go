@@ -56,7 +56,7 @@
 //     fast after overwriting a file as after extending it. Segment sizes grow from 1 MiB to
 //     SegmentBytes, so a new log is small. With Config.Spares, removed segments are reused instead
 //     (recycle.go). The bytes after the last record are then not zero, but never form a valid
-//     record.
+//     record. With Config.Preallocate, the space is reserved instead of written.
 //   - A payload is at most MaxPayload bytes. A batch is at most maxBatchBytes, unless it consists
 //     of a single record.
 package log

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"errors"
 	"fmt"
 	"os"
 
@@ -55,12 +56,12 @@ func (l *Log) createZeroedSegment(id uint64, size int64) (vfs.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("log: create segment %d: %w", id, err)
 	}
-	zeros := make([]byte, min(size, zeroWriteBytes))
-	for off := int64(0); off < size && err == nil; off += zeroWriteBytes {
-		_, err = f.WriteAt(zeros[:min(size-off, zeroWriteBytes)], off)
-		if end := off + zeroWriteBytes; err == nil && (end%zeroSyncBytes == 0 || end >= size) {
-			err = f.Sync()
-		}
+	err = errors.ErrUnsupported
+	if l.cfg.Preallocate {
+		err = preallocate(f, size)
+	}
+	if errors.Is(err, errors.ErrUnsupported) {
+		err = fillWithZeros(f, size)
 	}
 	if err == nil {
 		err = l.cfg.FS.SyncDir(l.cfg.Dir)
@@ -71,4 +72,27 @@ func (l *Log) createZeroedSegment(id uint64, size int64) (vfs.File, error) {
 		return nil, fmt.Errorf("log: zero-fill segment %d: %w", id, err)
 	}
 	return f, nil
+}
+
+// preallocate durably extends an empty file to size bytes of reserved space, which read as zeros.
+func preallocate(f vfs.File, size int64) error {
+	if err := f.Allocate(0, size); err != nil {
+		return err
+	}
+	if err := f.Truncate(size); err != nil {
+		return err
+	}
+	return f.Sync()
+}
+
+// fillWithZeros durably writes size zeros to an empty file.
+func fillWithZeros(f vfs.File, size int64) (err error) {
+	zeros := make([]byte, min(size, zeroWriteBytes))
+	for off := int64(0); off < size && err == nil; off += zeroWriteBytes {
+		_, err = f.WriteAt(zeros[:min(size-off, zeroWriteBytes)], off)
+		if end := off + zeroWriteBytes; err == nil && (end%zeroSyncBytes == 0 || end >= size) {
+			err = f.Sync()
+		}
+	}
+	return err
 }

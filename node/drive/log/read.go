@@ -73,6 +73,17 @@ func (l *Log) ReadPart(p Pos, off int64, bufs ...[]byte) error {
 	return nil
 }
 
+// ReadAhead starts loading n bytes of the payload of the record at p, from offset off within the
+// payload. Reading them afterward does not make the kernel load the records that follow.
+func (l *Log) ReadAhead(p Pos, off, n int64) {
+	s, err := l.files.acquire(p.Segment)
+	if err != nil {
+		return // the read that follows reports the error
+	}
+	defer l.files.release(s)
+	s.file.ReadAhead(p.Offset+headerLen+off, n)
+}
+
 func readFull(s *segment, dst []byte, off int64) error {
 	n, err := s.file.ReadAt(dst, off)
 	if n == len(dst) {
