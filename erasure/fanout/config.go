@@ -84,6 +84,13 @@ const (
 	// wait is extended by slowDriveGraceFraction of the time that the write has taken.
 	slowDriveGrace         = 500 * time.Millisecond
 	slowDriveGraceFraction = 0.5
+	// rotationalGrace replaces slowDriveGrace for a write to hard disks. A healthy hard disk can be
+	// that far behind the others, and abandoning its shard would add a repair to its load.
+	rotationalGrace = 3 * time.Second
+	// rotationalHedgeMin and rotationalHedgeMax replace hedgeMin and hedgeMax for a read from hard
+	// disks. Their latency varies from microseconds for a cached block to hundreds of milliseconds
+	// in a queue, and each needless read costs another disk a seek.
+	rotationalHedgeMin, rotationalHedgeMax = 500 * time.Millisecond, 3 * time.Second
 	// maxCommitGrace is the maximum wait for slow drives after the body has been read, regardless
 	// of the write's duration. The wait must be short, because the shards that are already durable
 	// have no record yet, and the orphan sweep could mistake them for orphans.

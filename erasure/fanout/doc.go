@@ -57,6 +57,13 @@
 //     using, and continues one sealed chunk at a time. This keeps slow clients from starving other
 //     clients.
 //
+// # Hard disks
+//
+// A busy hard disk is not a slow drive. If any shard of a request is on a hard disk, the grace
+// period of a write and the limits of the hedge delay are longer (see rotationalGrace), and the
+// delay restarts whenever the disk completes another read. Get also announces its last stripe to
+// the drives, so that they can read several blocks per seek.
+//
 // # Errors
 //
 // An error has kind Unavailable if the operation could succeed once unresponsive drives return, and

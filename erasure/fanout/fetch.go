@@ -149,6 +149,9 @@ func (r *blockRead) fetch(s *shardSource) (fromDrive bool, err error) {
 		return false, nil
 	}
 	_, err = s.drive.ReadBlock(r.g.ctx, s.spec, r.n, r.span.from, dst)
+	if err == nil {
+		s.health.recordProgress()
+	}
 	if s.cached && err == nil && r.coversBlock(s) {
 		r.g.f.cfg.Cache.Offer(r.g.ref.Drives[r.shard], s.spec.Shard, r.n, dst)
 	}

@@ -9,6 +9,7 @@ import (
 	"holdfast/internal/budget"
 	"holdfast/internal/kind"
 	"holdfast/internal/wait"
+	"holdfast/node"
 )
 
 // getOp holds the state of one Get call, or of the reads for one rebuild.
@@ -21,6 +22,7 @@ type getOp struct {
 	wake       chan struct{}
 	timer      *time.Timer
 	hedgeDelay time.Duration // delay before a hedged read is issued
+	rotational bool          // whether any shard is on a hard disk
 	reusable   *stripeFetch  // a finished fetch that can be reused
 
 	mu           sync.Mutex
@@ -58,6 +60,9 @@ func (f *Fanout) Get(ctx context.Context, ref Ref, off, n int64, sink func(b []b
 	defer stop()
 	g.enableCache()
 	g.applyLatencyEstimates()
+	if g.rotational {
+		g.ctx = node.WithReadEnd(g.ctx, ref.Layout.Stripe(off+n-1)+1)
+	}
 	if n >= ref.Layout.StripeLen() {
 		g.preferLocalParity()
 	}
@@ -87,17 +92,18 @@ func (f *Fanout) newGetOp(ctx context.Context, ref Ref) (*getOp, func(), error) 
 	if err != nil {
 		return nil, nil, err
 	}
-	g := &getOp{f: f, ref: ref, layout: ref.Layout, codec: codec, wake: make(chan struct{}, 1), hedgeDelay: f.cfg.hedgeInitial, budget: f.getBudget, sinkBlock: -1}
+	g := &getOp{f: f, ref: ref, layout: ref.Layout, codec: codec, wake: make(chan struct{}, 1), budget: f.getBudget, sinkBlock: -1}
 	reads, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	g.ctx = reads
 	g.resolveDrives()
+	g.hedgeDelay = max(f.cfg.hedgeInitial, g.hedgeMin())
 	return g, func() {
 		g.mu.Lock()
 		late := g.hasLateReads
 		g.mu.Unlock()
 		if late && ctx.Err() == nil {
 			// Let late reads finish. Otherwise the latency of a slow drive would never be measured.
-			time.AfterFunc(f.cfg.hedgeMax, cancel)
+			time.AfterFunc(g.hedgeMax(), cancel)
 		} else {
 			cancel()
 		}

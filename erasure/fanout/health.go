@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"holdfast/internal/id"
+	"holdfast/node"
 )
 
 // healthTracker tracks the recent responsiveness of each drive. Entries are never evicted, because
@@ -22,6 +23,9 @@ type driveHealth struct {
 	abandonedWrites atomic.Int32
 	slowUses        atomic.Uint32
 	lateReads       atomic.Int32 // detached reads that have not returned
+	uses            atomic.Uint32
+	rotational      atomic.Bool
+	lastRead        atomic.Pointer[time.Time] // when a hard disk last completed a read
 }
 
 func (h *healthTracker) forDrive(d id.Drive) *driveHealth {
@@ -30,6 +34,26 @@ func (h *healthTracker) forDrive(d id.Drive) *driveHealth {
 	}
 	v, _ := h.drives.LoadOrStore(d, new(driveHealth))
 	return v.(*driveHealth)
+}
+
+// statusPeriod is the number of requests between two queries of a drive's status. The status of a
+// remote drive is unknown at first, and the query is too expensive to repeat for each request.
+const statusPeriod = 64
+
+// isRotational reports whether the drive is on a hard disk.
+func (d *driveHealth) isRotational(drive node.Drive) bool {
+	if !d.rotational.Load() && d.uses.Add(1)%statusPeriod == 1 && drive.Status().Rotational {
+		d.rotational.Store(true)
+	}
+	return d.rotational.Load()
+}
+
+// recordProgress records that the drive has completed a read.
+func (d *driveHealth) recordProgress() {
+	if d.rotational.Load() {
+		now := time.Now()
+		d.lastRead.Store(&now)
+	}
 }
 
 // recordLatency adds the duration of a read to the estimate. Concurrent calls may lose a sample,

@@ -14,10 +14,10 @@ func (st *stripeFetch) hedge() (next time.Duration) {
 			continue
 		}
 		waited := time.Since(r.began)
-		if left := threshold - waited; left > 0 {
+		if left := r.timeUntilLate(waited, threshold); left > 0 {
 			// The threshold can drop when other reads complete, and this goroutine is not woken
 			// when that happens. Poll instead, doubling the interval each time.
-			left = min(left, max(waited, st.g.f.cfg.hedgeMin))
+			left = min(left, max(waited, st.g.hedgeMin()))
 			if next == 0 || left < next {
 				next = left
 			}
@@ -28,6 +28,17 @@ func (st *stripeFetch) hedge() (next time.Duration) {
 		st.issueReads()
 	}
 	return next
+}
+
+// timeUntilLate returns how much longer a read that has already waited may take. A hard disk that
+// completes other reads is working through its queue, so the threshold counts from its last
+// completed read, up to a total wait of hedgeMax.
+func (r *blockRead) timeUntilLate(waited, threshold time.Duration) time.Duration {
+	last := r.g.shards[r.shard].health.lastRead.Load()
+	if last == nil {
+		return threshold - waited
+	}
+	return min(threshold-min(waited, time.Since(*last)), r.g.hedgeMax()-waited)
 }
 
 // hedgeThreshold returns how long a read may take before it counts as late. The latency history may
@@ -44,7 +55,23 @@ func (st *stripeFetch) hedgeThreshold() time.Duration {
 	if 2*n < g.layout.K {
 		return g.hedgeDelay
 	}
-	return min(g.hedgeDelay, max(peerLatencyFactor*longest, g.f.cfg.hedgeMin))
+	return min(g.hedgeDelay, max(peerLatencyFactor*longest, g.hedgeMin()))
+}
+
+// hedgeMin returns the shortest time after which a read can count as late.
+func (g *getOp) hedgeMin() time.Duration {
+	if g.rotational {
+		return max(g.f.cfg.hedgeMin, rotationalHedgeMin)
+	}
+	return g.f.cfg.hedgeMin
+}
+
+// hedgeMax returns the time after which a read always counts as late.
+func (g *getOp) hedgeMax() time.Duration {
+	if g.rotational {
+		return max(g.f.cfg.hedgeMax, rotationalHedgeMax)
+	}
+	return g.f.cfg.hedgeMax
 }
 
 // peerLatencyFactor determines when a read is late compared with the other reads of its stripe. The

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"holdfast/erasure"
@@ -72,8 +73,9 @@ type putOp struct {
 	ctx        context.Context // context for drive calls; canceled when Put returns
 	cancel     context.CancelFunc
 
-	wake    chan struct{} // wakes the caller's goroutine after a state change
-	helpers sync.WaitGroup
+	wake       chan struct{} // wakes the caller's goroutine after a state change
+	helpers    sync.WaitGroup
+	rotational atomic.Bool // whether any shard is written to a hard disk
 
 	mu          sync.Mutex
 	encodeCond  sync.Cond // the encoder waits here for a filled stripe

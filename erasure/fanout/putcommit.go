@@ -65,7 +65,11 @@ func (l *lagTimer) stop() {
 func (p *putOp) remainingGrace(currentWait time.Duration) time.Duration {
 	waited := p.lagged + currentWait
 	worked := time.Since(p.began) - waited
-	return slowDriveGrace + time.Duration(slowDriveGraceFraction*float64(worked)) - waited
+	grace := slowDriveGrace
+	if p.rotational.Load() {
+		grace = rotationalGrace
+	}
+	return grace + time.Duration(slowDriveGraceFraction*float64(worked)) - waited
 }
 
 // waitForCommits blocks until every shard is either durable or lost. If a quorum of shards is

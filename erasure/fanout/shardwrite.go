@@ -39,10 +39,19 @@ func (p *putOp) runShard(i int) {
 		if drive == nil {
 			return
 		}
+		p.detectHardDisk(s, drive)
 		err := p.writeToDrive(i, drive)
 		if p.recordResult(i, drive, err) {
 			return
 		}
+	}
+}
+
+// detectHardDisk extends the write's grace period if the drive that nextDrive chose for s is on a
+// hard disk.
+func (p *putOp) detectHardDisk(s *shardWrite, drive node.Drive) {
+	if s.health.isRotational(drive) { // only this goroutine modifies s.health
+		p.rotational.Store(true)
 	}
 }
 

@@ -91,6 +91,7 @@ func (g *getOp) resolveDrives() {
 			continue
 		}
 		s.drive, s.health = drive, g.f.health.forDrive(name)
+		g.rotational = g.rotational || s.health.isRotational(drive)
 	}
 	g.demoteStuckDrives()
 }
@@ -139,17 +140,15 @@ func (g *getOp) applyLatencyEstimates() {
 			}
 		}
 	}
-	cfg := &g.f.cfg
-	g.hedgeDelay = cfg.hedgeInitial
 	if len(known) < g.layout.K {
 		return
 	}
 	slices.Sort(known)
 	median := known[len(known)/2]
-	g.hedgeDelay = min(max(median, cfg.hedgeMin), cfg.hedgeMax)
+	g.hedgeDelay = min(max(median, g.hedgeMin()), g.hedgeMax())
 	for i := range g.shards {
 		s := &g.shards[i]
-		if s.unusable || s.slow || s.health.expectedLatency() < max(4*median, 2*cfg.hedgeMin) {
+		if s.unusable || s.slow || s.health.expectedLatency() < max(4*median, 2*g.hedgeMin()) {
 			continue
 		}
 		s.slow, s.probe = true, s.health.slowUses.Add(1)%probePeriod == 0

@@ -26,6 +26,7 @@ type Drive struct {
 	faults      [numOps]fault
 	calls       [numOps]int
 	offline     bool
+	rotational  bool
 }
 
 // storedShard is a committed shard. The checksum of each block covers the payload, the block number
@@ -231,5 +232,12 @@ func compareShards(a, b node.Shard) int {
 func (d *Drive) Status() node.Status {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return node.Status{ID: d.name, Path: "memory", Out: d.offline, TotalBytes: 1 << 40, FreeBytes: 1 << 40, Shards: int64(len(d.shards))}
+	return node.Status{ID: d.name, Path: "memory", Out: d.offline, TotalBytes: 1 << 40, FreeBytes: 1 << 40, Shards: int64(len(d.shards)), Rotational: d.rotational}
+}
+
+// SetRotational makes the drive report that it is on a hard disk.
+func (d *Drive) SetRotational() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.rotational = true
 }
