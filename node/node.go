@@ -104,6 +104,10 @@ type Drive interface {
 	// Verify reads the entire shard and verifies all of its checksums. If digest is not nil, the
 	// shard's contents are added to it.
 	Verify(ctx context.Context, s Shard, digest *sketch.Sketch) error
+	// Prefetch reads the given shards into the operating system's cache in the order of their
+	// position on disk, so that the reads that follow need no seeks. It is only a hint: missing and
+	// corrupt shards are skipped, and the drive may limit the number of bytes that it reads.
+	Prefetch(ctx context.Context, shards []Shard) error
 	// Delete durably removes the given shards. Shards that do not exist are ignored.
 	Delete(ctx context.Context, shards []Shard) error
 	// List returns up to limit shards that sort after the given shard, in ascending order.

@@ -113,7 +113,7 @@ func (e *Engine) writePartData(ctx context.Context, w *partWriter) error {
 		}
 		return e.writeInline(w, stream)
 	}
-	data, err := id.NewData(w.group, e.cfg.Rand)
+	data, err := id.NewData(w.group, e.cfg.Now(), e.cfg.Rand)
 	if err != nil {
 		return err
 	}

@@ -44,7 +44,7 @@ func (m sizeCheckingMetadata) Query(ctx context.Context, group uint32, q *metapb
 // encryption and a checksum. It has no actual shards.
 func newSyntheticPart(t *testing.T, group uint32, number int) *metapb.Part {
 	t.Helper()
-	data, err := id.NewData(group, rand.Reader)
+	data, err := id.NewData(group, time.Now(), rand.Reader)
 	must(t, err)
 	p := &metapb.Part{Number: uint32(number), Size: MinPartSize, DataId: data[:], StreamId: data[:], Etag: strings.Repeat("e", 32), ModifiedMs: 1 << 40,
 		WrappedKey: make([]byte, 60), Checksum: &metapb.Checksum{Algorithm: metapb.Checksum_SHA256, Type: metapb.Checksum_COMPOSITE, Sealed: make([]byte, 60)},

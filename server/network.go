@@ -16,6 +16,7 @@ import (
 	"holdfast/cluster/broadcast"
 	"holdfast/cluster/gossip"
 	"holdfast/cluster/operations"
+	"holdfast/cluster/repair"
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/internal/release"
@@ -44,6 +45,7 @@ type network struct {
 	router      *wire.Router
 	broadcaster *broadcast.Broadcaster
 	operators   operations.Service
+	repairs     repair.Service
 	driveServer *nodeserver.Server // serves the local drives to peers
 	stopWatch   func()
 

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"holdfast/api/accesslog"
 	"holdfast/api/admin"
 	"holdfast/api/iam"
@@ -326,16 +328,21 @@ func (s *server) startMaintenance(state cluster.JoinResult, members *cluster.Mem
 		return shardmove.MembersByGroup(c.storage.host.Status(ctx).Groups)
 	} // a standalone server leads all groups
 	reading := func(_ context.Context, data []id.Data) ([]id.Data, error) { return s.filterInUse(data), nil }
+	var dial func(address string) grpc.ClientConnInterface
 	if s.network != nil {
 		groupMembers, reading = s.network.groupMembers, s.network.broadcaster.ActiveReads
+		dial = func(address string) grpc.ClientConnInterface { return s.network.pool.Conn(address) }
 	}
 	r, err := repair.New(repair.Config{
 		Metadata: c.meta, Shards: c.fanout, Drives: c.drives, Placer: c.placer, Groups: c.storage.host, ScrubDrive: c.storage.opener.VerifyAndRepair,
-		Layout: s.directory, Now: s.cfg.Now, LocalDrives: c.storage.routes.All, RepairAfter: s.cfg.Network.RepairAfter,
+		Layout: s.directory, Now: s.cfg.Now, LocalDrives: c.storage.routes.All, RepairAfter: s.cfg.Network.RepairAfter, Dial: dial,
 		ReclaimAfter: s.cfg.ReclaimAfter, ActiveReads: reading, ScrubInterval: s.cfg.ScrubInterval, ReadObjects: s.verifyGroupObjects, MarkSuspect: s.broadcastSuspect, Logger: s.cfg.Logger,
 	})
 	if err != nil {
 		return err
+	}
+	if s.network != nil {
+		s.network.repairs.Attach(r)
 	}
 	b, err := rebalance.New(rebalance.Config{
 		Metadata: c.meta, Shards: c.fanout, Drives: c.drives, Layout: s.directory, Groups: c.storage.host, Members: groupMembers,

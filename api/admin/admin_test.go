@@ -78,6 +78,9 @@ func (f *fakeOperator) ResumeRebalance(context.Context) (operations.Settings, er
 func (f *fakeOperator) SetRebalanceRate(_ context.Context, n int64) (operations.Settings, error) {
 	return f.recordSetting("rate %d", n)
 }
+func (f *fakeOperator) SetRepairRate(_ context.Context, n int64) (operations.Settings, error) {
+	return f.recordSetting("repair rate %d", n)
+}
 func (f *fakeOperator) SetRepairAfter(_ context.Context, d time.Duration) (operations.Settings, error) {
 	return f.recordSetting("after %s", d)
 }
@@ -187,6 +190,7 @@ func TestCallsForwardArgumentsToOperator(t *testing.T) {
 		{"rebalance/kick", "kick"},
 		{"upgrade/finish", "finish the upgrade"},
 		{"rebalance/rate?bytes_per_second=1048576", "rate 1048576"},
+		{"repair/rate?bytes_per_second=1048576", "repair rate 1048576"},
 		{"repair/after?seconds=90", "after 1m30s"},
 		{"repair/after?seconds=9223372036854775807", "after 2386092h56m32s"},
 		{"scrub", "scrub deep=false"},

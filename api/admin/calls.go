@@ -68,13 +68,8 @@ func operatorCalls(o Operator) map[string]call {
 		"POST rebalance/kick": mutatingCall(nil, func(ctx context.Context, _ url.Values) (any, error) {
 			return map[string]bool{"kicked": true}, o.TriggerRebalance(ctx)
 		}),
-		"POST rebalance/rate": mutatingCall([]string{"bytes_per_second"}, func(ctx context.Context, q url.Values) (any, error) {
-			n, err := nonNegativeParam(q, "bytes_per_second")
-			if err != nil {
-				return nil, err
-			}
-			return o.SetRebalanceRate(ctx, n)
-		}),
+		"POST rebalance/rate": rateCall(o.SetRebalanceRate),
+		"POST repair/rate":    rateCall(o.SetRepairRate),
 		"POST repair/after": mutatingCall([]string{"seconds"}, func(ctx context.Context, q url.Values) (any, error) {
 			n, err := nonNegativeParam(q, "seconds")
 			if err != nil {
@@ -84,6 +79,17 @@ func operatorCalls(o Operator) map[string]call {
 		}),
 		"POST scrub": scrubCall(o.StartScrub),
 	}
+}
+
+// rateCall returns a call that passes its bytes_per_second parameter to set.
+func rateCall(set func(context.Context, int64) (operations.Settings, error)) call {
+	return mutatingCall([]string{"bytes_per_second"}, func(ctx context.Context, q url.Values) (any, error) {
+		n, err := nonNegativeParam(q, "bytes_per_second")
+		if err != nil {
+			return nil, err
+		}
+		return set(ctx, n)
+	})
 }
 
 // maxSeconds is the upper limit for parameters that hold a number of seconds. It prevents overflow

@@ -13,6 +13,7 @@
 //	POST nodes/remove     node=N [force=true]
 //	POST rebalance/pause, rebalance/resume, rebalance/kick
 //	POST rebalance/rate   bytes_per_second=B       per node; 0 selects the default
+//	POST repair/rate      bytes_per_second=B       per node; 0 removes the limit
 //	POST repair/after     seconds=S                how long a drive may be offline; 0 selects the default
 //	POST scrub            deep                     verify and compare all shards; deep also reads all objects
 //	GET  imports          [source=S]               progress of imports from other stores

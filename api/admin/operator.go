@@ -52,6 +52,7 @@ type Pauser interface {
 // SettingsUpdater changes cluster settings.
 type SettingsUpdater interface {
 	SetRebalanceRate(ctx context.Context, bytesPerSecond int64) (operations.Settings, error)
+	SetRepairRate(ctx context.Context, bytesPerSecond int64) (operations.Settings, error)
 	SetRepairAfter(ctx context.Context, d time.Duration) (operations.Settings, error)
 }
 

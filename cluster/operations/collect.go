@@ -239,7 +239,7 @@ func (o *Operator) repairDelay(s *metapb.Settings) time.Duration {
 
 func (o *Operator) repairStatus(p *clusterState, reports []nodeReport) RepairStatus {
 	after := o.repairDelay(p.View.Settings)
-	s := RepairStatus{AfterSeconds: int64(after / time.Second)}
+	s := RepairStatus{AfterSeconds: int64(after / time.Second), LimitPerNode: int64(p.View.Settings.GetRepairBytesPerSecond())}
 	for i := range reports {
 		r := &reports[i].Repair
 		s.Queued += r.Queued
@@ -250,6 +250,12 @@ func (o *Operator) repairStatus(p *clusterState, reports []nodeReport) RepairSta
 		s.Garbage += r.Garbage
 		s.Reclaimed += r.Reclaimed
 		s.Orphans += r.Orphans
+		s.RebuiltBytes += r.RebuiltBytes
+		s.LeftBytes += r.LeftBytes
+		s.BytesPerSecond += r.BytesPerSecond
+	}
+	if s.BytesPerSecond > 0 {
+		s.EtaSeconds = (s.LeftBytes + s.BytesPerSecond - 1) / s.BytesPerSecond
 	}
 	for i := range p.View.Drives {
 		d := &p.View.Drives[i]

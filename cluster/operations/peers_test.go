@@ -69,7 +69,7 @@ func newRPCCluster(t *testing.T, nodes int) *rpcCluster {
 func TestStatusIsAggregatedOnAnyNode(t *testing.T) {
 	v := newRPCCluster(t, 3)
 	for n, k := range v.workers[:3] {
-		k.stats = repair.Stats{Queued: int64(1 + n), Rebuilt: 10}
+		k.stats = repair.Stats{Queued: int64(1 + n), Rebuilt: 10, RebuiltBytes: 7, QueuedBytes: 90, BytesPerSecond: 10}
 		k.progress = rebalance.Progress{Surveyed: true, MovedBytes: 100, LeftBytes: 50, BytesPerSecond: 10, Limit: 1 << 20,
 			Drives: map[id.Drive]rebalance.Remaining{driveID(0, 1): {Shards: 5, Bytes: 50}}}
 	}
@@ -80,6 +80,9 @@ func TestStatusIsAggregatedOnAnyNode(t *testing.T) {
 		s := o.Status(t.Context())
 		if s.Repair.Queued != 6 || s.Repair.Rebuilt != 30 || s.Rebalance.MovedBytes != 300 || s.Rebalance.BytesPerSecond != 30 || s.Rebalance.EtaSeconds != 5 || len(s.Scrub.Nodes) != 3 {
 			t.Errorf("node %d: %+v %+v", n, s.Repair, s.Rebalance)
+		}
+		if r := s.Repair; r.RebuiltBytes != 21 || r.LeftBytes != 270 || r.BytesPerSecond != 30 || r.EtaSeconds != 9 {
+			t.Errorf("node %d: %+v", n, r)
 		}
 		for _, d := range s.Drives {
 			if d.State == StateDraining && (d.ShardsLeft == nil || *d.ShardsLeft != 15) {

@@ -8,6 +8,7 @@ import (
 
 	"holdfast/cluster"
 	"holdfast/internal/kind"
+	"holdfast/internal/release"
 	"holdfast/meta"
 	"holdfast/proto/metapb"
 )
@@ -22,6 +23,9 @@ type Settings struct {
 	// RepairAfterSeconds is how long a drive may be offline before it is marked as lost. If it is
 	// 0, each node uses its default.
 	RepairAfterSeconds int64 `json:"repair_after_seconds"`
+	// RepairRate limits the rate at which each node rebuilds shards, in bytes per second. If it is
+	// 0, there is no limit.
+	RepairRate int64 `json:"repair_bytes_per_second"`
 }
 
 const (
@@ -62,6 +66,22 @@ func (o *Operator) SetRebalanceRate(ctx context.Context, rate int64) (Settings, 
 	return o.updateSettings(ctx, func(s *metapb.Settings) { s.RebalanceBytesPerSecond = uint64(rate) })
 }
 
+// SetRepairRate limits the rebuilding of shards on each node to rate bytes per second. A rate of 0
+// removes the limit.
+func (o *Operator) SetRepairRate(ctx context.Context, rate int64) (Settings, error) {
+	if rate != 0 && (rate < minRate || rate > maxRate) {
+		return Settings{}, reject(CodeInvalid, "the rate is out of range: use %d to %d bytes per second, or 0 for no limit", minRate, int64(maxRate))
+	}
+	p, err := o.latestState(ctx)
+	if err != nil {
+		return Settings{}, err
+	}
+	if rate != 0 && p.View.Level < release.SharedRepair {
+		return Settings{}, reject(CodeUnsupported, "the repair rate cannot be limited during an upgrade; run `holdfast admin upgrade finish` first")
+	}
+	return o.updateSettings(ctx, func(s *metapb.Settings) { s.RepairBytesPerSecond = uint64(rate) })
+}
+
 // SetRepairAfter sets how long a drive may be offline before it is marked as lost. A duration of 0
 // restores the default.
 func (o *Operator) SetRepairAfter(ctx context.Context, d time.Duration) (Settings, error) {
@@ -86,6 +106,7 @@ func (o *Operator) updateSettings(ctx context.Context, edit func(*metapb.Setting
 		next := proto.CloneOf(old)
 		edit(next)
 		out := Settings{Changed: !proto.Equal(old, next), Paused: next.RebalancePaused, RebalanceRate: int64(next.RebalanceBytesPerSecond), RepairAfterSeconds: next.RepairAfterMs / 1000}
+		out.RepairRate = int64(next.RepairBytesPerSecond)
 		if !out.Changed {
 			return out, nil
 		}

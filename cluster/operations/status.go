@@ -153,6 +153,12 @@ type RepairStatus struct {
 	AfterSeconds int64          `json:"repair_after_seconds"`
 	Waiting      []OfflineDrive `json:"waiting,omitempty"` // unreachable drives not yet marked as lost
 	Lost         []LostDrive    `json:"lost,omitempty"`    // drives whose data is being rebuilt elsewhere
+
+	RebuiltBytes   int64 `json:"rebuilt_bytes"`
+	LeftBytes      int64 `json:"left_bytes"` // estimated size of the shards that are still to be rebuilt
+	BytesPerSecond int64 `json:"bytes_per_second"`
+	EtaSeconds     int64 `json:"eta_seconds,omitempty"`  // estimated time left; 0 if unknown
+	LimitPerNode   int64 `json:"limit_bytes_per_second"` // 0 if there is no limit
 }
 
 // OfflineDrive describes an unreachable drive that has not been marked as lost yet.

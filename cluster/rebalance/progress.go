@@ -94,7 +94,7 @@ func (r *Rebalancer) Progress() Progress {
 	p.Layout, p.Surveyed = version, r.shardCoverage.isCurrent(key, led) && r.replicaCoverage.isCurrent(key, replicated)
 	p.Paused = r.paused()
 	p.Limit = r.rateLimit()
-	p.BytesPerSecond = r.meter.rate(r.cfg.Now())
+	p.BytesPerSecond = r.meter.Rate(r.cfg.Now())
 	if p.BytesPerSecond > 0 && p.LeftBytes > 0 && !p.Paused {
 		p.Eta = time.Duration(float64(p.LeftBytes) / float64(p.BytesPerSecond) * float64(time.Second)).Round(time.Second)
 	}

@@ -22,7 +22,7 @@ type Rebalancer struct {
 	cfg       Config
 	driveSets *shardmove.DriveSetCache
 	kick      chan struct{}
-	limiter   *rateLimiter
+	limiter   *shardmove.RateLimiter
 	leftovers *leftoverSet
 	hung      shardmove.HungCalls
 	seed      maphash.Seed            // seed for fingerprints
@@ -35,7 +35,7 @@ type Rebalancer struct {
 	remaining    map[id.Drive]Remaining
 	crowded      map[uint32]int64 // per group
 	replicasLeft map[id.Drive]int64
-	meter        rateMeter
+	meter        shardmove.RateMeter
 	fullAt       map[id.Drive]time.Time // when each drive last rejected a shard as full
 	busy         bool                   // a rebalance is in progress
 	// shardCoverage identifies the cluster state and the groups that the shard counts in r.progress
@@ -86,7 +86,7 @@ func New(cfg Config) (*Rebalancer, error) {
 		cfg: cfg, driveSets: &shardmove.DriveSetCache{Layout: cfg.Layout}, kick: make(chan struct{}, 1), leftovers: &leftoverSet{deleteAt: map[leftover]time.Time{}},
 		surveys: map[uint32]surveyResult{}, remaining: map[id.Drive]Remaining{}, replicasLeft: map[id.Drive]int64{}, fullAt: map[id.Drive]time.Time{},
 	}
-	b.limiter, b.seed = &rateLimiter{rate: b.rateLimit}, maphash.MakeSeed()
+	b.limiter, b.seed = &shardmove.RateLimiter{Rate: b.rateLimit}, maphash.MakeSeed()
 	return b, nil
 }
 
@@ -313,5 +313,5 @@ func (r *Rebalancer) recordMove(m relocation, bytes int64) {
 	p.LeftBytes = max(0, p.LeftBytes-bytes)
 	l := r.remaining[m.from]
 	r.remaining[m.from] = Remaining{Shards: max(0, l.Shards-1), Bytes: max(0, l.Bytes-bytes)}
-	r.meter.add(r.cfg.Now(), bytes)
+	r.meter.Add(r.cfg.Now(), bytes)
 }

@@ -113,7 +113,7 @@ func (r *Rebalancer) transferShard(ctx context.Context, p *planner, ref fanout.R
 		}
 		waitingOn.Store(&m.to)
 	}
-	if err := r.limiter.waitN(ctx, int(min(ref.Layout.ShardLen(), 1<<30))); err != nil {
+	if err := r.limiter.WaitN(ctx, int(min(ref.Layout.ShardLen(), 1<<30))); err != nil {
 		return err
 	}
 	err := r.cfg.Shards.RebuildVerified(ctx, r.hung.ExcludeHung(ref), []int{m.index}, []id.Drive{m.to})
@@ -148,7 +148,7 @@ func (r *Rebalancer) copyShard(ctx context.Context, ref fanout.Ref, m relocation
 		if buf == nil {
 			buf = node.AllocBlock(size) // the first block is the largest
 		}
-		if err := r.limiter.waitN(ctx, size); err != nil {
+		if err := r.limiter.WaitN(ctx, size); err != nil {
 			return true, err
 		}
 		waitingOn.Store(&m.from)

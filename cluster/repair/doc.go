@@ -10,11 +10,17 @@
 //	replicas  moves metadata replicas off lost drives
 //	monitor   marks drives as lost when they have been offline for too long
 //
-// No two nodes of a cluster do the same work. The leader of a group processes its queues. Each node
+// No two nodes of a cluster do the same work. The leader of a group processes its queues, and
+// passes batches of repairs to other nodes if the queue is long (sharing.go). Each node
 // scrubs its share of the groups and sweeps its own drives. The leader of the system group marks
 // drives as lost.
 //
-// The worker processes each group for a few seconds at a time, so a rebuild that takes days does
+// The worker merges the queues of its groups in write order and cuts them into batches (round.go).
+// Each drive reads its part of a batch in disk order, and the shards of lost drives are rebuilt in
+// the same pass that checks the others (batch.go). Data with the fewest shards goes first
+// (survey.go).
+//
+// The worker processes the queues for a few seconds at a time, so a rebuild that takes days does
 // not delay other work. If no drive can receive the shards of a lost drive, the affected data is
 // counted, but not queued or read, until a drive becomes available. The scrub and the sweep save
 // their positions in the system group and resume after a restart.

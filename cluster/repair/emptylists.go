@@ -9,15 +9,27 @@ type emptyListCache map[uint32]uint64
 // scanUnlessEmpty calls scan and returns its result, which is the length of the group's list. If
 // the list is known to be empty, scanUnlessEmpty returns 0 without calling scan.
 func (c emptyListCache) scanUnlessEmpty(groups Groups, group uint32, scan func() (int64, error)) (int64, error) {
+	empty, recordLength := c.check(groups, group)
+	if empty {
+		return 0, nil
+	}
+	n, err := scan()
+	recordLength(n, err)
+	return n, err
+}
+
+// check reports whether the group's list is known to be empty. If it is not, the caller may scan
+// the list and pass the result to recordLength.
+func (c emptyListCache) check(groups Groups, group uint32) (empty bool, recordLength func(int64, error)) {
 	// Read the index first, so that entries added during the scan trigger another scan.
 	term, applied := groups.LeaderState(group)
 	if cached, known := c[group]; known && term != 0 && cached == applied {
-		return 0, nil
+		return true, nil
 	}
 	delete(c, group)
-	n, err := scan()
-	if term != 0 && n == 0 && err == nil {
-		c[group] = applied
+	return false, func(n int64, err error) {
+		if term != 0 && n == 0 && err == nil {
+			c[group] = applied
+		}
 	}
-	return n, err
 }

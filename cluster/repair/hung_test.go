@@ -109,7 +109,7 @@ func TestSweepAndScrubSkipHungDrive(t *testing.T) {
 // writeOrphan writes an unreferenced shard to d.
 func (e *testEnv) writeOrphan(d *nodetest.Drive) {
 	e.t.Helper()
-	data, err := id.NewData(meta.SystemGroup+1, bytes.NewReader(make([]byte, id.Size)))
+	data, err := id.NewData(meta.SystemGroup+1, e.clock.now(), bytes.NewReader(make([]byte, id.Size)))
 	must(e.t, err)
 	wr, err := d.Create(e.t.Context(), node.Spec{Shard: node.Shard{Data: data, Index: 1}, K: 4, M: 2, BlockLen: 100, Length: 10})
 	must(e.t, err)

@@ -97,7 +97,7 @@ func (r *Repairer) currentScan(key driveGroup) *lostDriveScan {
 		return s
 	// a target drive may be available now
 	case s.unplaceable > 0 && (!slices.Equal(s.writableDrives, writable) || r.countUnplaceable(s.sample) == 0):
-	case s.queued > 0 && q.length == 0: // the queued data has been repaired
+	case s.queued > 0 && q.length.count == 0: // the queued data has been repaired
 	case q.busy || now.Sub(s.finishedAt) < max(rescanInterval, retryBackoffFactor*s.finishedAt.Sub(s.startedAt)):
 		return s
 	}
@@ -128,6 +128,11 @@ func (r *Repairer) advanceScan(ctx context.Context, d id.Drive, group uint32, s 
 		}
 		if err := r.coordinator().QueueRepair(ctx, group, ids); err != nil {
 			return err
+		}
+		if len(ids) > 0 {
+			r.mu.Lock()
+			r.queueLocked(group).survey.upToDate = false
+			r.mu.Unlock()
 		}
 		s.after, s.queued, s.unplaceable = after, s.queued+int64(len(ids)), s.unplaceable+int64(len(a.Data)-len(ids))
 		if len(a.LookedTo) > 0 {

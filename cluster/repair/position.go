@@ -13,6 +13,7 @@ import (
 //
 //	scrub-NODE   due_ms: start of the next scrub. standing: unresolved findings of earlier scrubs.
 //	             During a scrub, share: its groups; group and after: the last completed data ID;
+//	             records: the number of data IDs completed in that group;
 //	             deep; and its results so far: failed, unread, undecided, objects
 //	sweep-DRIVE  data and index: the last shard that was checked
 const positionCollection = "repair"

@@ -14,15 +14,19 @@ import (
 )
 
 // queueState is the worker's progress through the repair queue of a group that this node leads. A
-// pass over the queue can take days, so each pass is split into batches. All fields are guarded by
+// pass over the queue can take days, so each pass is split into rounds. All fields are guarded by
 // Repairer.mu.
 type queueState struct {
 	after     []byte    // last data ID visited in this pass; nil between passes
-	passes    int       // number of completed passes
-	remaining int64     // data IDs that this pass has left on the queue
-	length    int64     // queue length after the last batch; an estimate during a pass
-	busy      bool      // the last batch was productive, so the next one starts immediately
-	notBefore time.Time // earliest start of the next batch
+	passes    int       // number of completed full passes
+	remaining backlog   // work that this pass has left on the queue
+	length    backlog   // work on the queue after the last round; an estimate during a pass
+	busy      bool      // the last round was productive, so the next one starts immediately
+	notBefore time.Time // earliest start of the next round
+	survey    survey
+	// urgency is the lowest urgency that this pass repairs (see urgencyOf). It is 0 in a full pass.
+	// nextUrgent is the highest urgency among the data that this pass has deferred.
+	urgency, nextUrgent int
 
 	// postponed holds the data IDs that cannot be repaired until a drive comes back or is added.
 	// They are not retried in every pass, because each attempt reads all shards. Instead, they are
@@ -50,7 +54,7 @@ type overflow struct {
 	// against. It is zero if no rebuild is waiting.
 	since time.Time
 	lost  int64
-	bytes int64 // bytes read in this batch
+	bytes int64 // bytes read in this round
 }
 
 const (
@@ -102,10 +106,19 @@ func (r *Repairer) queueLocked(group uint32) *queueState {
 	return r.queues[group]
 }
 
-func groupOfRecord(rec *metapb.DataRecord) uint32 {
-	data, _ := id.FromBytes[id.Data](rec.DataId) // record keys are always valid data IDs
-	return data.Group()
+// queueSnapshot returns a shallow copy of the queue state of a group.
+func (r *Repairer) queueSnapshot(group uint32) queueState {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return *r.queueLocked(group)
 }
+
+func dataIDOf(rec *metapb.DataRecord) id.Data {
+	data, _ := id.FromBytes[id.Data](rec.DataId) // record keys are always valid data IDs
+	return data
+}
+
+func groupOfRecord(rec *metapb.DataRecord) uint32 { return dataIDOf(rec).Group() }
 
 func (r *Repairer) postponedLimitReached(q *queueState) bool {
 	return len(q.postponed) >= maxPostponed/int(r.cfg.Metadata.Groups())
@@ -201,6 +214,13 @@ func (r *Repairer) verificationWait(data id.Data) time.Duration {
 	return r.cfg.Now().Sub(since)
 }
 
+// isPostponed reports whether the next repair attempt for a data ID lies in the future.
+func (r *Repairer) isPostponed(rec *metapb.DataRecord) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.cfg.Now().Before(r.queueLocked(groupOfRecord(rec)).postponed[string(rec.DataId)].until)
+}
+
 func (r *Repairer) clearPostponed(rec *metapb.DataRecord) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -227,11 +247,29 @@ func (r *Repairer) retainAbandoned(rec *metapb.DataRecord) bool {
 	return true
 }
 
-// endPass resets the state for the next pass. It drops the postponed data IDs that the pass did not
+// startPass starts a pass over the data that has at least the given urgency.
+func (q *queueState) startPass(urgency int) {
+	q.after, q.remaining, q.urgency, q.nextUrgent = nil, backlog{}, urgency, 0
+	q.abandoned, q.overflow.lost = 0, 0
+}
+
+// finishPass prepares the next pass. A pass over urgent data is followed by a less urgent one
+// without a new survey, so data that cannot be repaired does not block the rest.
+func (q *queueState) finishPass() {
+	if q.urgency > 0 && q.remaining.count > 0 {
+		q.prevAbandoned = q.abandoned
+		q.startPass(q.nextUrgent)
+		return
+	}
+	q.endPass()
+}
+
+// endPass resets the state after a full pass. It drops the postponed data IDs that the pass did not
 // visit, because their data has been deleted.
 func (q *queueState) endPass() {
 	maps.DeleteFunc(q.postponed, func(_ string, p postponement) bool { return p.pass != q.passes })
-	q.after, q.remaining, q.passes = nil, 0, q.passes+1
+	q.passes, q.survey = q.passes+1, survey{}
 	q.prevOverflow, q.overflow = q.overflow, overflow{}
-	q.prevAbandoned, q.abandoned = q.abandoned, 0
+	q.prevAbandoned = q.abandoned
+	q.startPass(0)
 }

@@ -27,13 +27,21 @@ type rebuildHooks struct {
 }
 
 func (h *rebuildHooks) Rebuild(ctx context.Context, ref fanout.Ref, missing []int, to []id.Drive) error {
+	return h.around(ref, func() error { return h.Shards.Rebuild(ctx, ref, missing, to) })
+}
+
+func (h *rebuildHooks) RebuildAndCheck(ctx context.Context, ref fanout.Ref, missing []int, to []id.Drive) error {
+	return h.around(ref, func() error { return h.Shards.RebuildAndCheck(ctx, ref, missing, to) })
+}
+
+func (h *rebuildHooks) around(ref fanout.Ref, rebuild func() error) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.n++
 	if h.before != nil {
 		h.before(h.n, ref)
 	}
-	err := h.Shards.Rebuild(ctx, ref, missing, to)
+	err := rebuild()
 	if h.after != nil {
 		h.after(h.n, ref)
 	}
@@ -132,7 +140,6 @@ func TestSecondFaultDuringRepairIsRepaired(t *testing.T) {
 				w.drives[0].Drop(s)
 			}
 			var mend func()
-			w.repair.cfg.concurrency = 2
 			w.repair.cfg.Shards = &rebuildHooks{Shards: w.repair.cfg.Shards, before: func(n int, _ fanout.Ref) {
 				if n == 4 {
 					mend = strike(w)
@@ -167,7 +174,6 @@ func TestRepairDoesNotResurrectDeletedData(t *testing.T) {
 	for name, moved := range map[string]bool{"in place": false, "on another drive": true} {
 		t.Run(name, func(t *testing.T) {
 			w := newTestEnv(t, 7)
-			w.repair.cfg.concurrency = 1
 			for _, s := range w.shards(w.drives[0]) {
 				w.drives[0].Drop(s)
 			}

@@ -11,6 +11,9 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+	"google.golang.org/grpc"
+
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
 	"holdfast/erasure/fanout"
@@ -28,6 +31,7 @@ type Shards interface {
 	CheckShard(ctx context.Context, ref fanout.Ref, i int, dst *sketch.Sketch) error
 	Compare(ref fanout.Ref, sketches []*sketch.Sketch) (corrupt []int, err error)
 	Rebuild(ctx context.Context, ref fanout.Ref, missing []int, dst []id.Drive) error
+	RebuildAndCheck(ctx context.Context, ref fanout.Ref, missing []int, dst []id.Drive) error
 	// InvalidateCaches must be called after corrupt shards have been rebuilt, because readers may
 	// have cached their old contents.
 	InvalidateCaches(data id.Data)
@@ -69,8 +73,11 @@ type Config struct {
 	// finish, or until it has been garbage for maxReadDuration. If ActiveReads is nil, reads are
 	// assumed to finish within ReclaimAfter.
 	ActiveReads func(ctx context.Context, data []id.Data) ([]id.Data, error)
-	// concurrency is the number of data IDs repaired in parallel. The default is only 4, because a
-	// single repair already saturates the drives involved.
+	// Dial returns a connection to another node. It is nil in single-process mode.
+	Dial func(address string) grpc.ClientConnInterface
+	// batchLen is the maximum number of data IDs in a batch. The default is maxBatchLen.
+	batchLen int
+	// concurrency is the number of data IDs scrubbed in parallel. The default is 4.
 	concurrency int
 	// ScrubInterval is the time between full scrubs. The default is 7 days. A negative value
 	// disables periodic scrubs.
@@ -98,6 +105,7 @@ func (c *Config) validate() error {
 	}
 	c.RepairAfter = cmp.Or(c.RepairAfter, 15*time.Minute)
 	c.ReclaimAfter = cmp.Or(c.ReclaimAfter, time.Minute)
+	c.batchLen = cmp.Or(c.batchLen, maxBatchLen)
 	c.concurrency = cmp.Or(c.concurrency, 4)
 	c.ScrubInterval = cmp.Or(c.ScrubInterval, 7*24*time.Hour)
 	c.scrubBytesPerSecond = cmp.Or(c.scrubBytesPerSecond, 32<<20)
@@ -148,6 +156,10 @@ type Stats struct {
 	Resumed      bool // the last scrub started before this process did
 	// Incomplete is true if the last scrub could not read everything.
 	Incomplete bool
+
+	QueuedBytes    int64 // estimated size of the shards that the queued data needs
+	RebuiltBytes   int64 // size of the rebuilt shards
+	BytesPerSecond int64 // recent rate of RebuiltBytes
 }
 
 // ObjectCounts counts the objects examined by a deep scrub.
@@ -173,6 +185,10 @@ type Repairer struct {
 	// emptyQueues caches which repair queues are empty. Only the worker accesses it.
 	emptyQueues emptyListCache
 	hung        shardmove.HungCalls
+	limiter     shardmove.RateLimiter
+	batchSlots  *semaphore.Weighted // see batchesInFlight
+	window      *semaphore.Weighted // see rebuildWindow
+	stopped     chan struct{}       // closed when the context of Run is done
 
 	mu       sync.Mutex
 	stats    Stats
@@ -191,6 +207,9 @@ type Repairer struct {
 	idleFrom      time.Time
 	idle          bool     // the last iteration found no references to lost drives
 	checkedGroups []uint32 // groups checked in the last iteration
+
+	meter         shardmove.RateMeter
+	failedHelpers map[id.Node]time.Time // when each helper last failed to process a batch
 }
 
 // maxReports is the maximum number of damage reports held in memory. Further reports are dropped,
@@ -210,8 +229,10 @@ func New(cfg Config) (*Repairer, error) {
 		cfg: cfg, kick: make(chan struct{}, 1), scrubSignal: make(chan struct{}, 1), lastBacklogFlush: map[uint32]time.Time{}, warned: map[warning]time.Time{}, emptyQueues: emptyListCache{},
 		reported: map[id.Data]struct{}{}, recent: map[id.Data]time.Time{}, offline: downtimeTracker{byDrive: map[id.Drive]time.Duration{}},
 		scans: map[driveGroup]*lostDriveScan{}, queues: map[uint32]*queueState{},
+		batchSlots: semaphore.NewWeighted(batchesInFlight), window: semaphore.NewWeighted(rebuildWindow),
+		stopped: make(chan struct{}), failedHelpers: map[id.Node]time.Time{},
 	}
-	r.driveSets.Layout = cfg.Layout
+	r.driveSets.Layout, r.limiter.Rate = cfg.Layout, r.rateLimit
 	return r, nil
 }
 
@@ -222,7 +243,11 @@ func (r *Repairer) Run(ctx context.Context) {
 	for _, loop := range []func(context.Context){r.reapLoop, r.workLoop, r.scrubLoop, r.sweepLoop, r.monitorLoop, r.replicaLoop} {
 		wg.Go(func() { loop(ctx) })
 	}
+	<-ctx.Done()
+	close(r.stopped)
 	wg.Wait()
+	// Wait for the batches of other nodes. The slots are not released, so no new batch can start.
+	_ = r.batchSlots.Acquire(context.WithoutCancel(ctx), batchesInFlight)
 	r.hung.Wait()
 }
 
@@ -258,6 +283,7 @@ func (r *Repairer) Stats() Stats {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.stats
+	s.BytesPerSecond = r.meter.Rate(r.cfg.Now())
 	s.Undecided, s.Objects.Damaged = max(s.Undecided, r.unresolved.Undecided), max(s.Objects.Damaged, r.unresolved.Damaged)
 	for _, q := range r.queues {
 		s.Lost += max(q.overflow.lost, q.prevOverflow.lost) + q.countPostponed(errDataLost) + max(q.abandoned, q.prevAbandoned)

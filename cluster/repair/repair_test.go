@@ -344,7 +344,7 @@ func TestOrphanIsDeletedOnlyAfterSecondCheck(t *testing.T) {
 	w := newTestEnv(t, 6)
 	// Write an unreferenced shard in a valid group, as left by a crash between the shard writes and
 	// the commit.
-	data, err := id.NewData(meta.SystemGroup+1, bytes.NewReader(make([]byte, id.Size)))
+	data, err := id.NewData(meta.SystemGroup+1, w.clock.now(), bytes.NewReader(make([]byte, id.Size)))
 	must(t, err)
 	wr, err := w.drives[3].Create(t.Context(), node.Spec{Shard: node.Shard{Data: data, Index: 1}, K: 4, M: 2, BlockLen: 100, Length: 10})
 	must(t, err)

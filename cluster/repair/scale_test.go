@@ -228,6 +228,7 @@ func TestOverflowOfPostponedData(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w, c := newLargeGroup(t, 1500)
 			c.groups, c.queue = maxPostponed/20, c.records // capacity of 20 per group
+			w.repair.cfg.batchLen = 2
 			for _, d := range w.drives[:lost] {
 				w.loseDrive(d)
 				// retired drives are not scanned for
@@ -251,7 +252,7 @@ func TestLongQueueIsProcessedInBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, c := newLargeGroup(t, 100)
 		c.checkDelay, c.queue = time.Second, slices.Clone(c.records)
-		w.repair.cfg.Groups.(*fakeGroups).frozen = true
+		w.repair.cfg.Groups.(*fakeGroups).frozen, w.repair.cfg.batchLen = true, 2
 		w.runIterations(1)
 		if left, said := len(c.queue), int(w.repair.Stats().Queued); left < 50 || said < left-5 || said > left+5 {
 			t.Fatalf("%d entries are left after one iteration, but the estimate is %d", left, said)

@@ -4,9 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/binary"
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -90,8 +88,9 @@ type scrubPosition struct {
 	// Share lists the groups that were assigned to this node when the scrub started. The assignment
 	// may be different after a restart.
 	Share     []uint32           `json:"share,omitempty"`
-	Group     uint32             `json:"group,omitempty"` // current group; lower ones are done, and 0 means not started
-	After     []byte             `json:"after,omitempty"` // last completed data ID in Group
+	Group     uint32             `json:"group,omitempty"`   // current group; lower ones are done, and 0 means not started
+	After     []byte             `json:"after,omitempty"`   // last completed data ID in Group
+	Records   int64              `json:"records,omitempty"` // number of data IDs up to After
 	Failed    bool               `json:"failed,omitempty"`
 	Unread    int64              `json:"unread,omitempty"`
 	Undecided int64              `json:"undecided,omitempty"`
@@ -210,7 +209,7 @@ func (r *Repairer) scrubFrom(ctx context.Context, pos *scrubPosition) bool {
 		if group < pos.Group {
 			continue
 		} else if group > pos.Group {
-			pos.Group, pos.After = group, nil
+			pos.Group, pos.After, pos.Records = group, nil, 0
 		}
 		report := func(part float64) {
 			r.mu.Lock()
@@ -295,6 +294,7 @@ func (r *Repairer) scrubGroup(ctx context.Context, pos *scrubPosition, reportPro
 	if pos.Deep && r.cfg.ReadObjects != nil {
 		share = 0.5
 	}
+	expected := r.estimateRecordsPerGroup()
 	var undecided []*metapb.DataRecord
 	var tasks errgroup.Group
 	tasks.SetLimit(r.cfg.concurrency)
@@ -315,7 +315,8 @@ func (r *Repairer) scrubGroup(ctx context.Context, pos *scrubPosition, reportPro
 			}
 			return nil
 		})
-		reportProgress(share * keyspaceFraction(d.DataId))
+		pos.Records++
+		reportProgress(share * min(1, float64(pos.Records)/expected))
 		if r.cfg.Now().Sub(pos.savedAt) < checkpointInterval {
 			return ctx.Err()
 		}
@@ -358,14 +359,14 @@ func (r *Repairer) scrubGroup(ctx context.Context, pos *scrubPosition, reportPro
 // the end of a deep scrub.
 const maxUndecided = 10_000
 
-// keyspaceFraction estimates how far an ordered scan has progressed when it reaches the given data
-// ID. The result is between 0 and 1. The estimate assumes that the bytes after the group number are
-// random.
-func keyspaceFraction(dataID []byte) float64 {
-	if len(dataID) != id.Size {
-		return 0
+// estimateRecordsPerGroup estimates the number of data records in a group from the number of shards
+// on all drives. The result is at least 1.
+func (r *Repairer) estimateRecordsPerGroup() float64 {
+	view, shards := r.driveSet().View, int64(0)
+	for i := range view.Drives {
+		shards += view.Drives[i].Status.Shards
 	}
-	return float64(binary.BigEndian.Uint64(dataID[4:12])) / math.MaxUint64
+	return max(1, float64(shards)/float64(max(1, view.Scheme.Shards()))/float64(r.cfg.Metadata.Groups()))
 }
 
 // reloadRecord returns the current version of a data record, or nil if the data has been deleted.

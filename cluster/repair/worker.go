@@ -1,16 +1,10 @@
 package repair
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
-	"sync/atomic"
-	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
@@ -35,8 +29,7 @@ func (r *Repairer) workLoop(ctx context.Context) {
 }
 
 // runIteration runs one iteration of the worker. It first queues the data that was reported as
-// damaged or is on a lost drive. It then processes one batch from the repair queue of each group
-// that this node leads.
+// damaged or is on a lost drive. It then processes the repair queues for one round.
 func (r *Repairer) runIteration(ctx context.Context) {
 	for g := uint32(1); g <= r.cfg.Metadata.Groups(); g++ {
 		if err := r.queueReports(ctx, g); err != nil {
@@ -44,20 +37,11 @@ func (r *Repairer) runIteration(ctx context.Context) {
 		}
 	}
 	r.refreshQueues()
-	total := r.scanLostDrives(ctx)
-	var checked []uint32 // groups whose queue length is known
-	for _, g := range r.ledGroups() {
-		n, err := r.emptyQueues.scanUnlessEmpty(r.cfg.Groups, g, func() (int64, error) { return r.processQueue(ctx, g) })
-		if err != nil {
-			r.cfg.Logger.Debug("cannot process the repair queue of a group; retrying", "group", g, "error", err)
-		} else {
-			checked = append(checked, g)
-		}
-		total += n
-	}
+	unplaceable := r.scanLostDrives(ctx)
+	checked, queued := r.runRound(ctx)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.checkedGroups, r.stats.Queued = checked, total
+	r.checkedGroups, r.stats.Queued, r.stats.QueuedBytes = checked, unplaceable+queued.count, queued.bytes
 }
 
 // queueReports moves pending damage reports to the group's repair queue. The reports come from
@@ -84,122 +68,6 @@ func (r *Repairer) queueReports(ctx context.Context, group uint32) error {
 	return nil
 }
 
-var (
-	errNotLeader = errors.New("repair: this node no longer leads the group")
-	errBatchDone = errors.New("repair: batch limit reached")
-)
-
-const (
-	// batchDuration is the time after which a batch starts no more repairs. It limits how long
-	// damage reports, lost drives and other groups have to wait.
-	batchDuration = 5 * time.Second
-	// maxSkippedPerBatch is how many data IDs a batch may leave unrepaired before it stops. It
-	// limits the scan rate while the queued repairs are waiting for a drive.
-	maxSkippedPerBatch = 4 * pageSize
-)
-
-// processQueue runs one batch of repairs from a group's queue and returns the remaining queue
-// length.
-func (r *Repairer) processQueue(ctx context.Context, group uint32) (int64, error) {
-	r.mu.Lock()
-	q, rebuilt := r.queueLocked(group), r.stats.Rebuilt
-	prev := *q
-	r.mu.Unlock()
-	began := r.cfg.Now()
-	if began.Before(prev.notBefore) {
-		return prev.length, nil
-	}
-	after, visited, acked, err := r.runBatch(ctx, group, prev.after)
-	rate := r.scrubRate() / float64(max(1, len(r.ledGroups())))
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	q.after, q.remaining = after, q.remaining+visited-acked
-	useful := max(acked, r.stats.Rebuilt-rebuilt)
-	if q.busy = useful >= pageSize || useful > 0 && r.cfg.Now().Sub(began) >= batchDuration; q.busy {
-		r.Wake()
-	}
-	// Data IDs that did not fit into the postponed map are read in every pass, so limit those reads
-	// to the scrub rate.
-	if useful == 0 {
-		q.notBefore = r.cfg.Now().Add(min(maxBackoff, time.Duration(float64(q.overflow.bytes)/rate)*time.Second))
-	}
-	q.overflow.bytes = 0
-	if err == nil {
-		if q.length = q.remaining; prev.after != nil {
-			q.length = max(1, q.remaining) // Entries may have been added before the current position during the pass.
-		}
-		q.endPass()
-	} else if start, end := keyspaceFraction(prev.after), keyspaceFraction(after); end > start { // Assume that the rest of the key space is equally dense.
-		q.length = q.remaining + 1 + int64(min(float64(visited)*(1-end)/(end-start), maxQueueEstimate))
-	}
-	if err == errBatchDone {
-		q.length, err = max(1, q.length), nil
-	}
-	return q.length, err
-}
-
-// maxQueueEstimate caps the estimated queue length. The estimate is extrapolated from the spacing
-// of the data IDs, so a few closely spaced IDs could otherwise inflate it.
-const maxQueueEstimate = 1e9
-
-// runBatch repairs a batch of queued data IDs, starting with the first one after startAfter. It
-// returns the last data ID visited, the number visited and the number dequeued.
-func (r *Repairer) runBatch(ctx context.Context, group uint32, startAfter []byte) (last []byte, visited, acked int64, err error) {
-	var mu sync.Mutex
-	var done []*metapb.DataRecord // size is limited by batchDuration
-	var tasks errgroup.Group
-	tasks.SetLimit(r.cfg.concurrency)
-	var skipped atomic.Int64
-	last, end := startAfter, r.cfg.Now().Add(batchDuration)
-	var retained int64
-	visited, err = shardmove.EachRecord(ctx, r.cfg.Metadata, group, scanStartingAfter(startAfter, shardmove.RepairQueueQuery), func(d *metapb.DataRecord) error {
-		switch {
-		case ctx.Err() != nil:
-			return ctx.Err()
-		case !r.leads(group):
-			return errNotLeader
-		case skipped.Load() >= maxSkippedPerBatch, !bytes.Equal(last, startAfter) && r.cfg.Now().After(end):
-			return errBatchDone
-		}
-		last = d.DataId
-		if ref, err := shardmove.RefFromRecord(d); err == nil && isAbandoned(ref) && r.retainAbandoned(d) {
-			retained++
-			if err := r.unlinkLostDrives(ctx, ref); err != nil {
-				r.cfg.Logger.Debug("cannot remove lost drives from a record; retrying", "data", ref.Data, "error", err)
-				retained-- // count the data as queued until its lost drives are unlinked
-			}
-			return nil
-		}
-		if !r.isDue(d) {
-			skipped.Add(1)
-			return nil
-		}
-		// Report a non-empty queue now, because the previous iteration may have set the count to
-		// zero.
-		r.updateStats(func(s *Stats) { s.Queued = max(1, s.Queued) })
-		tasks.Go(func() error {
-			if !r.repairOrPostpone(ctx, d) {
-				skipped.Add(1)
-				return nil
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			done = append(done, d)
-			return nil
-		})
-		return nil
-	})
-	_ = tasks.Wait()
-	visited -= retained
-	for page := range slices.Chunk(done, pageSize) {
-		if ackErr := r.ackRepair(ctx, group, page); ackErr != nil {
-			return last, visited, acked, errors.Join(err, ackErr)
-		}
-		acked += int64(len(page))
-	}
-	return last, visited, acked, err
-}
-
 // scanStartingAfter wraps scan so that it starts after the given data ID.
 func scanStartingAfter(start []byte, scan shardmove.Scan) shardmove.Scan {
 	return func(after []byte) *metapb.Query {
@@ -222,10 +90,9 @@ func (r *Repairer) ackRepair(ctx context.Context, group uint32, repaired []*meta
 	return err
 }
 
-// repairOrPostpone repairs a data ID, or postpones the repair if it cannot be completed. It reports
+// recordOutcome postpones the repair of a data ID if an attempt did not complete it. It reports
 // whether the data is now intact.
-func (r *Repairer) repairOrPostpone(ctx context.Context, rec *metapb.DataRecord) bool {
-	intact, err := r.repairData(ctx, rec)
+func (r *Repairer) recordOutcome(ctx context.Context, rec *metapb.DataRecord, intact bool, err error) bool {
 	switch {
 	case ctx.Err() != nil:
 		return false
@@ -355,7 +222,7 @@ func (r *Repairer) repairData(ctx context.Context, rec *metapb.DataRecord) (inta
 	if len(found.inconsistent) > 0 {
 		r.cfg.Logger.Error("rebuilt shards that were silently corrupted", "data", ref.Data, "shards", found.inconsistent)
 	}
-	r.updateStats(func(s *Stats) { s.Rebuilt += int64(len(missing)) })
+	r.countRebuilt(ref, len(missing))
 	return len(missing) == len(found.bad) && len(found.unreachable) == 0, nil
 }
 

@@ -53,7 +53,7 @@ func healthyStatus() *operations.Status {
 	s := &operations.Status{
 		Version: "0.3.0", Cluster: "3f2a91c07b1d4e5f8a9b0c1d2e3f4a5b", Scheme: "5+3", Layout: 412, At: testTime, Asked: "node1",
 		Redundancy: operations.Redundancy{Full: true, MayFail: operations.MayFail{Drives: operations.Tolerance{Reads: 3, Writes: 2}, Nodes: &operations.Tolerance{Reads: 1, Writes: 1}}},
-		Repair:     operations.RepairStatus{FullRedundancy: true, Rebuilt: 12, Reclaimed: 4_210, AfterSeconds: 900},
+		Repair:     operations.RepairStatus{FullRedundancy: true, Rebuilt: 12, RebuiltBytes: 48 << 20, Reclaimed: 4_210, AfterSeconds: 900},
 		Rebalance:  operations.RebalanceStatus{LimitPerNode: 64 << 20, LimitDefault: true, Surveyed: true, Scanned: 12_000, MovedReplicas: 3},
 		Scrub:      operations.ScrubStatus{ScrubFindings: operations.ScrubFindings{Verified: 96_000}, Oldest: testTime.Add(-26 * time.Hour)},
 		Capacity:   operations.Capacity{Total: 8 << 40, Free: 5 << 40, Usable: 5 << 40, UsableFree: 25 << 40 / 8},
@@ -101,6 +101,7 @@ func degradedStatus() *operations.Status {
 	}
 	s.Repair.Lost = []operations.LostDrive{{Drive: "ffff0000", Node: "node2", Path: "/mnt/x"}, {Drive: "eeee0000", Node: "node2", Path: "/mnt/y", Removed: true}}
 	s.Repair.Queued, s.Repair.Failed, s.Repair.FullRedundancy = 1_234, 1, false
+	s.Repair.LeftBytes, s.Repair.BytesPerSecond, s.Repair.EtaSeconds, s.Repair.LimitPerNode = 6<<30, 64<<20, 96, 100<<20
 	d := &s.Drives[1]
 	d.State, d.ShardsLeft, d.BytesLeft, d.ReplicasLeft = operations.StateDraining, new(int64(3_210)), new(int64(7<<30)), new(int64(2))
 	s.Drives[2].State = operations.StateDraining
@@ -252,6 +253,10 @@ func (f *fakeCluster) PauseRebalance(context.Context) (operations.Settings, erro
 	_, err := f.recordCall("pause")
 	return operations.Settings{Changed: true, Paused: true}, err
 }
+func (f *fakeCluster) SetRepairRate(_ context.Context, n int64) (operations.Settings, error) {
+	_, err := f.recordCall("repair rate %d", n)
+	return operations.Settings{Changed: true, RepairRate: n}, err
+}
 func (f *fakeCluster) SetRepairAfter(_ context.Context, d time.Duration) (operations.Settings, error) {
 	_, err := f.recordCall("after %s", d)
 	return operations.Settings{Changed: true, RepairAfterSeconds: int64(d / time.Second)}, err
@@ -323,6 +328,8 @@ func TestAdminCommandsCallOperator(t *testing.T) {
 		{"rebalance rate 64MiB", "rate 67108864", "Rate limit     64.0 MiB/s per node\n"},
 		{"rebalance rate default", "rate 0", "Rate limit     default\n"},
 		{"rebalance pause", "pause", "Data movement  PAUSED"},
+		{"repair rate 64MiB", "repair rate 67108864", "Repair limit   64.0 MiB/s per node\n"},
+		{"repair rate default", "repair rate 0", "Repair limit   none\n"},
 		{"repair after 90m", "after 1h30m0s", "Repair after   1 h 30 min\n"},
 		{"scrub start", "scrub deep=false", "A scrub is running on 2 nodes.\nNote: no scrub on node3: it is not there\n"},
 		{"scrub --deep", "scrub deep=true", "A scrub is running on 2 nodes.\nNote: no scrub on node3: it is not there\n"},

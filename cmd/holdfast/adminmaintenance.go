@@ -73,13 +73,18 @@ clients.`,
 		Example: `  holdfast admin rebalance rate 200MiB
   holdfast admin rebalance rate default`,
 		Args: cobra.ExactArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
-			n, err := parseRate(args[0])
-			if err != nil {
-				return err
-			}
-			return s.updateSetting(ctx, "rebalance/rate", url.Values{"bytes_per_second": {strconv.FormatInt(n, 10)}})
-		}),
+		RunE: f.withSession(setRate("rebalance/rate")),
+	}
+}
+
+// setRate returns a command function that sends its argument to the rate setting at path.
+func setRate(path string) func(context.Context, *session, []string) error {
+	return func(ctx context.Context, s *session, args []string) error {
+		n, err := parseRate(args[0])
+		if err != nil {
+			return err
+		}
+		return s.updateSetting(ctx, path, url.Values{"bytes_per_second": {strconv.FormatInt(n, 10)}})
 	}
 }
 
@@ -94,7 +99,7 @@ func parseRate(text string) (int64, error) {
 	case err != nil:
 		return 0, err
 	case n == 0:
-		return 0, errors.New(`a rate of 0 would move nothing; use "default", or run "holdfast admin rebalance pause"`)
+		return 0, errors.New(`a rate of 0 would move nothing; use a higher rate or "default"`)
 	}
 	return n, nil
 }
@@ -120,6 +125,7 @@ func (s *session) updateSetting(ctx context.Context, path string, args url.Value
 		state = `PAUSED; run "holdfast admin rebalance resume" to continue`
 	}
 	fmt.Fprintf(s.out, "Data movement  %s\nRate limit     %s\nRepair after   %s\n", state, rate, after)
+	fmt.Fprintf(s.out, "Repair limit   %s\n", formatRepairLimit(settings.RepairRate))
 	return nil
 }
 
@@ -175,88 +181,6 @@ func printRebalance(w io.Writer, s *operations.Status) error {
 		return nil
 	}
 	fmt.Fprintf(w, "\nDraining drives\n")
-	return t.write(w)
-}
-
-func (f *adminCLI) newRepairCmd() *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "repair",
-		Short: "Monitor repairs and configure when they start",
-		Long: `The cluster rebuilds corrupt or missing shards immediately. If a drive is unreachable, the cluster
-waits first, because its node may only be restarting. After that delay, it marks the drive as lost
-and rebuilds its data on other drives.`,
-		Example: `  holdfast admin repair status --watch
-  holdfast admin repair after 30m`,
-		Args: cobra.NoArgs,
-	}
-	cmd.AddCommand(f.newTaskStatusCmd("repair", "Show repair progress and unreachable drives", printRepair), &cobra.Command{
-		Use:   "after DURATION",
-		Short: "Set how long a drive can be unreachable before its data is rebuilt",
-		Long: `Sets how long a drive can be unreachable before its data is rebuilt on other drives, for example 30m
-or 2h. The setting applies to the whole cluster. Use "default" to return to each node's
---repair-after setting. Increase the delay before planned maintenance.`,
-		Example: `  holdfast admin repair after 2h
-  holdfast admin repair after default`,
-		Args: cobra.ExactArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
-			var d time.Duration
-			if !strings.EqualFold(args[0], "default") {
-				var err error
-				if d, err = quantity.ParseDuration(args[0]); err != nil {
-					return err
-				}
-				if d < time.Second {
-					return fmt.Errorf("%s is too short: use at least 1s", args[0])
-				}
-			}
-			return s.updateSetting(ctx, "repair/after", url.Values{"seconds": {strconv.FormatInt(int64(d/time.Second), 10)}})
-		}),
-	})
-	return cmd
-}
-
-func printRepair(w io.Writer, s *operations.Status) error {
-	r := &s.Repair
-	line := func(head, text string) { fmt.Fprintf(w, "%-12s%s\n", head, printable(text)) }
-	line("Redundancy", formatRedundancy(s))
-	line("To repair", pluralize(r.Queued, "object"))
-	rebuilt := pluralize(r.Rebuilt, "shard") + " since the nodes started"
-	if r.Failed > 0 {
-		rebuilt += "; " + pluralize(r.Failed, "failure") + ", retrying"
-	}
-	line("Rebuilt", rebuilt)
-	line("Deleted", fmt.Sprintf("%s removed from the drives, %s waiting; %s removed", pluralize(r.Reclaimed, "object"), formatCount(r.Garbage), pluralize(r.Orphans, "orphan shard")))
-	line("Wait", formatDuration(time.Duration(r.AfterSeconds)*time.Second)+" until the data of an unreachable drive is rebuilt")
-	if len(r.Waiting) > 0 {
-		fmt.Fprintf(w, "\nUnreachable drives\n")
-		t := newTable("DRIVE", "NODE", "PATH", "UNREACHABLE FOR", "REBUILD IN", ">SHARDS")
-		for _, d := range r.Waiting {
-			begins := formatDuration(d.GivenUp.Sub(s.At))
-			if d.TooFewDrives {
-				begins = "too few drives"
-			}
-			shards := "-" // the drive has not reported a shard count since the node started
-			if d.Shards > 0 {
-				shards = formatCount(d.Shards)
-			}
-			t.addRow(shortID(d.Drive), orDash(d.Node), orDash(d.Path), formatDuration(s.At.Sub(d.Since)), begins, shards)
-		}
-		if err := t.write(w); err != nil {
-			return err
-		}
-	}
-	if len(r.Lost) == 0 {
-		return nil
-	}
-	fmt.Fprintf(w, "\nLost drives being rebuilt\n")
-	t := newTable("DRIVE", "NODE", "PATH", "REASON")
-	for _, d := range r.Lost {
-		reason := "unreachable for too long, or replaced"
-		if d.Removed {
-			reason = "removed by an operator"
-		}
-		t.addRow(shortID(d.Drive), orDash(d.Node), orDash(d.Path), reason)
-	}
 	return t.write(w)
 }
 

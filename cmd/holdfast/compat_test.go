@@ -182,6 +182,7 @@ POST rebalance/pause
 POST rebalance/resume
 POST rebalance/kick
 POST rebalance/rate?bytes_per_second=1000000
+POST repair/rate?bytes_per_second=0
 POST repair/after?seconds=1000
 POST scrub?deep=false
 POST drives/add?node=here&path={added}
@@ -270,6 +271,7 @@ rebalance pause
 rebalance resume
 rebalance rate 1MiB
 rebalance status
+repair rate default
 repair after 1h
 repair status
 scrub start

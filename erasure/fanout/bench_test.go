@@ -32,6 +32,7 @@ func (d nullDrive) ReadBlock(context.Context, node.Spec, int, int, []byte) (uint
 func (d nullDrive) Stat(context.Context, node.Shard) (node.Spec, error)                  { return node.Spec{}, nil }
 func (d nullDrive) Verify(context.Context, node.Shard, *sketch.Sketch) error             { return nil }
 func (d nullDrive) Delete(context.Context, []node.Shard) error                           { return nil }
+func (d nullDrive) Prefetch(context.Context, []node.Shard) error                         { return nil }
 func (d nullDrive) List(context.Context, node.Shard, int) (specs []node.Spec, err error) { return }
 func (d nullDrive) Status() node.Status                                                  { return node.Status{ID: d.name} }
 

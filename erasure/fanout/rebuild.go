@@ -23,17 +23,33 @@ import (
 // reported. If only K blocks are readable, the result is compared with any surviving blocks of the
 // missing shards, and a mismatch returns erasure.ErrInconsistentShards.
 func (f *Fanout) Rebuild(ctx context.Context, ref Ref, missing []int, targets []id.Drive) error {
-	return f.rebuild(ctx, ref, missing, targets, false)
+	return f.rebuild(ctx, ref, missing, targets, verifyIfPossible)
 }
 
 // RebuildVerified is like Rebuild, but fails with kind.Unavailable if only K blocks of a stripe are
 // readable. Use it to replace shards that still exist, so that a good shard is never replaced by
 // one decoded from corrupt blocks.
 func (f *Fanout) RebuildVerified(ctx context.Context, ref Ref, missing []int, targets []id.Drive) error {
-	return f.rebuild(ctx, ref, missing, targets, true)
+	return f.rebuild(ctx, ref, missing, targets, verifyRequired)
 }
 
-func (f *Fanout) rebuild(ctx context.Context, ref Ref, missing []int, targets []id.Drive, mustVerify bool) error {
+// RebuildAndCheck is like Rebuild, but also checks all other shards in the same pass. It reads each
+// of them once, and commits nothing unless all of their blocks are readable and consistent. It does
+// not try to identify a corrupt shard.
+func (f *Fanout) RebuildAndCheck(ctx context.Context, ref Ref, missing []int, targets []id.Drive) error {
+	return f.rebuild(ctx, ref, missing, targets, verifyAll)
+}
+
+// verifyMode determines how many blocks of each stripe a rebuild compares.
+type verifyMode int
+
+const (
+	verifyIfPossible verifyMode = iota // see Rebuild
+	verifyRequired                     // see RebuildVerified
+	verifyAll                          // see RebuildAndCheck
+)
+
+func (f *Fanout) rebuild(ctx context.Context, ref Ref, missing []int, targets []id.Drive, mode verifyMode) error {
 	if err := ref.validate(); err != nil {
 		return err
 	}
@@ -48,7 +64,7 @@ func (f *Fanout) rebuild(ctx context.Context, ref Ref, missing []int, targets []
 		return err
 	}
 	defer stop()
-	b := &rebuildOp{g: g, missing: missing, want: make([]bool, len(g.shards)), mustVerify: mustVerify}
+	b := &rebuildOp{g: g, missing: missing, want: make([]bool, len(g.shards)), mode: mode}
 	for _, i := range missing {
 		if i < 0 || i >= len(g.shards) || b.want[i] {
 			return kind.New(kind.InvalidArgument, "fanout: rebuild %s: shard index %d is out of range or duplicated", ref.Data, i)
@@ -76,7 +92,7 @@ type rebuildOp struct {
 	g              *getOp
 	missing        []int
 	want           []bool
-	mustVerify     bool          // see RebuildVerified
+	mode           verifyMode
 	partlyReadable []int         // missing shards that may still have readable blocks
 	oldBlock       []byte        // buffer for reading the blocks of partlyReadable shards
 	writers        []node.Writer // one per missing shard
@@ -106,9 +122,11 @@ func (o *rebuildOp) abort() {
 	}
 }
 
-// planStripe requests K whole blocks, plus one for verification if available.
+// planStripe requests K whole blocks, plus the blocks for verification.
 func (o *rebuildOp) planStripe(st *stripeFetch) {
-	st.quota = min(o.g.layout.K+1, o.g.layout.Shards()-len(o.missing))
+	if st.quota = o.g.layout.Shards() - len(o.missing); o.mode != verifyAll {
+		st.quota = min(st.quota, o.g.layout.K+1)
+	}
 	st.decodeSpan = span{0, st.size}
 }
 
@@ -117,20 +135,24 @@ func (o *rebuildOp) rebuildStripe(ctx context.Context, st *stripeFetch) error {
 	g := o.g
 	blocks := make([][]byte, len(g.shards))
 	want := slices.Clone(o.want)
-	check, checkBlock, have := -1, []byte(nil), 0
+	extra, have := make([][]byte, len(g.shards)), 0 // extra holds the blocks beyond the first K
 	g.mu.Lock()
 	for i := range g.shards {
 		r := st.findRead(i, st.decodeSpan, readArrived)
 		switch {
 		case r == nil:
+			continue
 		case have < g.layout.K:
 			blocks[i] = r.bytes()
-			have++
-		case check < 0:
-			check, checkBlock, want[i] = i, r.bytes(), true
+		default:
+			extra[i], want[i] = r.bytes(), true
 		}
+		have++
 	}
 	g.mu.Unlock()
+	if others := len(g.shards) - len(o.missing); o.mode == verifyAll && have < others {
+		return kind.New(kind.Unavailable, "fanout: rebuild stripe %d of %s: only %d of %d blocks are readable", st.n, g.ref.Data, have, others)
+	}
 	for i := range blocks {
 		if want[i] {
 			st.decoded[i] = st.allocBuffer(st.size)
@@ -142,11 +164,14 @@ func (o *rebuildOp) rebuildStripe(ctx context.Context, st *stripeFetch) error {
 	}
 	var err error
 	switch {
-	case check < 0 && o.mustVerify:
+	case have == g.layout.K && o.mode == verifyRequired:
 		err = kind.New(kind.Unavailable, "too few shards are readable to verify the rebuild")
-	case check < 0:
+	case have == g.layout.K:
 		err = o.compareWithOldBlocks(ctx, st, blocks)
-	case !bytes.Equal(blocks[check], checkBlock):
+	case slices.EqualFunc(extra, blocks, func(read, decoded []byte) bool { return read == nil || bytes.Equal(read, decoded) }):
+	case o.mode == verifyAll:
+		err = kind.Wrap(kind.Corrupt, erasure.ErrInconsistentShards, "compare %d blocks", have)
+	default:
 		err = o.decodeInconsistentStripe(ctx, st.n, blocks)
 	}
 	if err != nil {

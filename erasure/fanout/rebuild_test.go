@@ -215,3 +215,26 @@ func TestDeleteReportsFailedDrives(t *testing.T) {
 		}
 	})
 }
+
+// The last of the five other shards is damaged. Rebuild would read only the first three.
+func TestRebuildAndCheckCommitsOnlyIfAllShardsAreIntact(t *testing.T) {
+	for name, damage := range map[string]func(*nodetest.Drive, node.Shard){
+		"intact":           func(*nodetest.Drive, node.Shard) {},
+		"missing":          func(d *nodetest.Drive, s node.Shard) { d.Drop(s) },
+		"offline":          func(d *nodetest.Drive, _ node.Shard) { d.SetOffline(true) },
+		"corrupt":          func(d *nodetest.Drive, s node.Shard) { d.FlipBit(s, 2, 0) },
+		"silently corrupt": func(d *nodetest.Drive, s node.Shard) { d.ForgeBlock(s, 2) },
+	} {
+		r, size := newTestEnv(t, 7, nil), 6*tinyBlock
+		ref := r.put(r.smallBlockSpec(erasure.Scheme{K: 2, M: 4}, size), randomBytes(size, 1))
+		r.router.Remove(ref.Drives[0])
+		damage(r.drive(ref.Drives[5]), shardOf(ref, 5))
+		err := r.f.RebuildAndCheck(t.Context(), ref, []int{0}, r.driveIDs[6:])
+		written, open := r.drive(r.driveIDs[6]).Contents()
+		if want := name == "intact"; (err == nil) != want || (len(written) == 1) != want || open != 0 {
+			t.Errorf("%s: error %v, %d shards written, %d writers open", name, err, len(written), open)
+		} else if want {
+			checkSameShard(t, r.drive(ref.Drives[0]), r.drive(r.driveIDs[6]), ref.Layout.Spec(ref.Data, 0))
+		}
+	}
+}

@@ -4,6 +4,7 @@
 package id
 
 import (
+	"bytes"
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
@@ -27,8 +28,8 @@ type (
 	// Bucket identifies a bucket. A bucket that is deleted and recreated gets a new ID.
 	Bucket [Size]byte
 	// Data identifies a sequence of erasure-coded stripes. A data ID and a shard index together
-	// identify a shard. The first four bytes are the number of the owning group (see NewData). The
-	// rest is random.
+	// identify a shard. The first four bytes are the number of the owning group (see NewData). They
+	// are followed by a timestamp and by random bytes.
 	Data [Size]byte
 	// Version identifies an object version.
 	Version [Size]byte
@@ -50,19 +51,32 @@ func Random[T ~[Size]byte](rand io.Reader) (T, error) {
 	return T(b), nil
 }
 
+// dataTickMs is the unit of the timestamp in a data ID, in milliseconds. The 32-bit timestamp wraps
+// around every 199 days, so over time it distinguishes IDs as well as random bits would.
+const dataTickMs = 4
+
 // NewData generates a data ID that embeds the number of its metadata group. This makes it possible
 // to find the group that owns a shard without knowing the bucket or key.
-func NewData(group uint32, rand io.Reader) (Data, error) {
+//
+// The group is followed by a timestamp, so data with adjacent IDs was written at about the same
+// time and is close together on disk. This is only a hint: the timestamp wraps around, and releases
+// up to 0.3.0 put random bytes there. Do not assume that data IDs are evenly distributed.
+func NewData(group uint32, now time.Time, rand io.Reader) (Data, error) {
 	d, err := Random[Data](rand)
 	if err != nil {
 		return d, err
 	}
 	binary.BigEndian.PutUint32(d[:4], group)
+	binary.BigEndian.PutUint32(d[4:8], uint32(now.UnixMilli()/dataTickMs))
 	return d, nil
 }
 
 // Group returns the number of the metadata group that owns the data.
 func (d Data) Group() uint32 { return binary.BigEndian.Uint32(d[:4]) }
+
+// CompareWriteOrder compares two data IDs regardless of their groups. The result approximates the
+// order in which the data was written (see NewData).
+func CompareWriteOrder(a, b Data) int { return bytes.Compare(a[4:], b[4:]) }
 
 // uploadTimeLen is the length in bytes of the timestamp in an upload ID. Seven bytes are enough
 // until the year 4253.

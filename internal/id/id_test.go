@@ -46,14 +46,14 @@ func TestInvalidIDsRejected(t *testing.T) {
 }
 
 func TestDataIDEmbedsGroup(t *testing.T) {
-	a, err := NewData(0xA1B2C3D4, rand.Reader)
+	a, err := NewData(0xA1B2C3D4, time.Unix(1, 0), rand.Reader)
 	if err != nil || a.Group() != 0xA1B2C3D4 || !strings.HasPrefix(a.String(), "a1b2c3d4") {
 		t.Fatal(a, err)
 	}
-	if b, _ := NewData(0xA1B2C3D4, rand.Reader); a == b {
+	if b, _ := NewData(0xA1B2C3D4, time.Unix(1, 0), rand.Reader); a == b {
 		t.Error("two generated IDs are equal")
 	}
-	if _, err := NewData(1, bytes.NewReader(make([]byte, Size-1))); err == nil {
+	if _, err := NewData(1, time.Unix(1, 0), bytes.NewReader(make([]byte, Size-1))); err == nil {
 		t.Error("NewData accepted a short read from rand")
 	}
 }
@@ -69,5 +69,16 @@ func TestUploadsSortByTime(t *testing.T) {
 	}
 	if u, err := NewUpload(time.Unix(-1, 0), rand.Reader); err != nil || !strings.HasPrefix(u.String(), "00000000000000") {
 		t.Errorf("before 1970: %s, %v", u, err)
+	}
+}
+
+func TestDataIDsOfAllGroupsSortByWriteTime(t *testing.T) {
+	var last Data
+	for n := range 1000 {
+		d, err := NewData(uint32(16-n%16), time.UnixMilli(1_800_000_000_000+int64(n)*dataTickMs), rand.Reader)
+		if err != nil || CompareWriteOrder(last, d) >= 0 {
+			t.Fatalf("ID %d is %s after %s, error %v", n, d, last, err)
+		}
+		last = d
 	}
 }

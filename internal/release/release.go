@@ -89,6 +89,9 @@ const (
 	// RaisedDriveFormat is the level at which a standalone server raises the format of its drives,
 	// so that older releases do not start on them.
 	RaisedDriveFormat Level = 4
+	// SharedRepair is the level at which every node obeys the repair rate limit, and can rebuild
+	// shards for the leader of a group.
+	SharedRepair Level = 4
 )
 
 // The range of levels that this program supports.

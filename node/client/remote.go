@@ -108,6 +108,16 @@ func (r *Remote) Verify(ctx context.Context, s node.Shard, digest *sketch.Sketch
 	return digest.SetBytes(a.GetSketch())
 }
 
+// Prefetch implements node.Drive. Shards beyond the limit of one request are ignored.
+func (r *Remote) Prefetch(ctx context.Context, shards []node.Shard) error {
+	q := &nodepb.PrefetchRequest{Drive: r.cfg.Drive[:]}
+	for _, s := range shards[:min(len(shards), messages.MaxPageSize)] {
+		q.Shards = append(q.Shards, messages.FromShard(s))
+	}
+	_, err := callUnary[nodepb.Empty](ctx, r, r.cfg.VerifyTimeout, messages.Prefetch, q)
+	return err
+}
+
 // Delete implements node.Drive. Long lists are split into several calls.
 func (r *Remote) Delete(ctx context.Context, shards []node.Shard) error {
 	for len(shards) > 0 {

@@ -162,6 +162,7 @@ type Drive struct {
 	gc             collector
 	deferred       deferredWork
 	pendingCommits pendingCommits
+	prefetchTurn   chan struct{} // semaphore held during Prefetch
 
 	failure         atomic.Pointer[error]
 	offline         chan struct{}  // closed when the drive goes offline
@@ -212,6 +213,7 @@ func tryOpen(ctx context.Context, cfg Config) (*Drive, error) {
 	d := &Drive{cfg: cfg, offline: make(chan struct{}), closeDone: make(chan struct{}), closing: make(chan struct{}, 1)}
 	d.disk = vfs.Watch(kv.GuardWrites(cfg.FS, func() *kv.Ballast { return d.ballast }))
 	d.cfg.FS = d.disk
+	d.prefetchTurn = make(chan struct{}, 1)
 	d.gc.init(d)
 	if err := d.open(ctx); err != nil {
 		d.closeComponents() // errors can be ignored: without the shutdown marker, the next Open recovers

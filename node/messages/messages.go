@@ -16,16 +16,17 @@ import (
 const (
 	Service = "holdfast.node.v1.Shards"
 
-	Write  = "Write"
-	Read   = "Read"
-	Stat   = "Stat"
-	Verify = "Verify"
-	Delete = "Delete"
-	List   = "List"
-	Drives = "Drives"
+	Write    = "Write"
+	Read     = "Read"
+	Stat     = "Stat"
+	Verify   = "Verify"
+	Prefetch = "Prefetch"
+	Delete   = "Delete"
+	List     = "List"
+	Drives   = "Drives"
 )
 
-// MaxPageSize is the maximum number of shards in one List response or Delete request. It keeps
+// MaxPageSize is the maximum number of shards in one request or response. It keeps
 // messages well below the size limit.
 const MaxPageSize = 10_000
 

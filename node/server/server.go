@@ -115,7 +115,7 @@ func (s *Server) Register(r *rpc.Server) error {
 		Methods: []grpc.MethodDesc{
 			rpc.Unary(messages.Stat, (*Server).stat), rpc.Unary(messages.Verify, (*Server).verify),
 			rpc.Unary(messages.Delete, (*Server).delete), rpc.Unary(messages.List, (*Server).list),
-			rpc.Unary(messages.Drives, (*Server).driveStatuses),
+			rpc.Unary(messages.Drives, (*Server).driveStatuses), rpc.Unary(messages.Prefetch, (*Server).prefetch),
 		},
 		Streams: []grpc.StreamDesc{rpc.Streaming(messages.Read, (*Server).handleRead), rpc.Streaming(messages.Write, (*Server).handleWrite)},
 	}
@@ -226,19 +226,36 @@ func (s *Server) resolveShard(req *nodepb.ShardRequest) (*driveGate, node.Shard,
 	return l, shard, err
 }
 
-func (s *Server) delete(ctx context.Context, req *nodepb.DeleteRequest) (*nodepb.Empty, error) {
-	l, err := s.lookupGate(req.GetDrive())
+// resolveShards decodes the drive and the shards of a request.
+func (s *Server) resolveShards(drive []byte, list []*nodepb.Shard) (*driveGate, []node.Shard, error) {
+	l, err := s.lookupGate(drive)
+	if err != nil {
+		return nil, nil, err
+	}
+	if len(list) > messages.MaxPageSize {
+		return nil, nil, kind.New(kind.InvalidArgument, "server: request has %d shards; the limit is %d", len(list), messages.MaxPageSize)
+	}
+	shards := make([]node.Shard, len(list))
+	for i, m := range list {
+		if shards[i], err = messages.ToShard(m); err != nil {
+			return nil, nil, err
+		}
+	}
+	return l, shards, nil
+}
+
+func (s *Server) prefetch(ctx context.Context, req *nodepb.PrefetchRequest) (*nodepb.Empty, error) {
+	l, shards, err := s.resolveShards(req.GetDrive(), req.GetShards())
 	if err != nil {
 		return nil, err
 	}
-	if len(req.GetShards()) > messages.MaxPageSize {
-		return nil, kind.New(kind.InvalidArgument, "server: cannot delete %d shards in one request; the limit is %d", len(req.GetShards()), messages.MaxPageSize)
-	}
-	shards := make([]node.Shard, len(req.GetShards()))
-	for i, m := range req.GetShards() {
-		if shards[i], err = messages.ToShard(m); err != nil {
-			return nil, err
-		}
+	return &nodepb.Empty{}, l.do(ctx, func(d node.Drive) error { return d.Prefetch(ctx, shards) })
+}
+
+func (s *Server) delete(ctx context.Context, req *nodepb.DeleteRequest) (*nodepb.Empty, error) {
+	l, shards, err := s.resolveShards(req.GetDrive(), req.GetShards())
+	if err != nil {
+		return nil, err
 	}
 	return &nodepb.Empty{}, l.do(ctx, func(d node.Drive) error { return d.Delete(ctx, shards) })
 }

@@ -488,6 +488,59 @@ func (x *Verified) GetSketch() []byte {
 	return nil
 }
 
+// PrefetchRequest lists shards that are about to be read.
+type PrefetchRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Drive         []byte                 `protobuf:"bytes,1,opt,name=drive,proto3" json:"drive,omitempty"`
+	Shards        []*Shard               `protobuf:"bytes,2,rep,name=shards,proto3" json:"shards,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PrefetchRequest) Reset() {
+	*x = PrefetchRequest{}
+	mi := &file_node_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PrefetchRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PrefetchRequest) ProtoMessage() {}
+
+func (x *PrefetchRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_node_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PrefetchRequest.ProtoReflect.Descriptor instead.
+func (*PrefetchRequest) Descriptor() ([]byte, []int) {
+	return file_node_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *PrefetchRequest) GetDrive() []byte {
+	if x != nil {
+		return x.Drive
+	}
+	return nil
+}
+
+func (x *PrefetchRequest) GetShards() []*Shard {
+	if x != nil {
+		return x.Shards
+	}
+	return nil
+}
+
 type DeleteRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Drive         []byte                 `protobuf:"bytes,1,opt,name=drive,proto3" json:"drive,omitempty"`
@@ -498,7 +551,7 @@ type DeleteRequest struct {
 
 func (x *DeleteRequest) Reset() {
 	*x = DeleteRequest{}
-	mi := &file_node_proto_msgTypes[7]
+	mi := &file_node_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -510,7 +563,7 @@ func (x *DeleteRequest) String() string {
 func (*DeleteRequest) ProtoMessage() {}
 
 func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[7]
+	mi := &file_node_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -523,7 +576,7 @@ func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRequest) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{7}
+	return file_node_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DeleteRequest) GetDrive() []byte {
@@ -551,7 +604,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_node_proto_msgTypes[8]
+	mi := &file_node_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -563,7 +616,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[8]
+	mi := &file_node_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -576,7 +629,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{8}
+	return file_node_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListRequest) GetDrive() []byte {
@@ -609,7 +662,7 @@ type Specs struct {
 
 func (x *Specs) Reset() {
 	*x = Specs{}
-	mi := &file_node_proto_msgTypes[9]
+	mi := &file_node_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -621,7 +674,7 @@ func (x *Specs) String() string {
 func (*Specs) ProtoMessage() {}
 
 func (x *Specs) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[9]
+	mi := &file_node_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -634,7 +687,7 @@ func (x *Specs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Specs.ProtoReflect.Descriptor instead.
 func (*Specs) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{9}
+	return file_node_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Specs) GetSpecs() []*Spec {
@@ -652,7 +705,7 @@ type Empty struct {
 
 func (x *Empty) Reset() {
 	*x = Empty{}
-	mi := &file_node_proto_msgTypes[10]
+	mi := &file_node_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -664,7 +717,7 @@ func (x *Empty) String() string {
 func (*Empty) ProtoMessage() {}
 
 func (x *Empty) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[10]
+	mi := &file_node_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -677,7 +730,7 @@ func (x *Empty) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Empty.ProtoReflect.Descriptor instead.
 func (*Empty) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{10}
+	return file_node_proto_rawDescGZIP(), []int{11}
 }
 
 // Status is the state of a drive.
@@ -701,7 +754,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_node_proto_msgTypes[11]
+	mi := &file_node_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -713,7 +766,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[11]
+	mi := &file_node_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -726,7 +779,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{11}
+	return file_node_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Status) GetId() []byte {
@@ -811,7 +864,7 @@ type Statuses struct {
 
 func (x *Statuses) Reset() {
 	*x = Statuses{}
-	mi := &file_node_proto_msgTypes[12]
+	mi := &file_node_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -823,7 +876,7 @@ func (x *Statuses) String() string {
 func (*Statuses) ProtoMessage() {}
 
 func (x *Statuses) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[12]
+	mi := &file_node_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -836,7 +889,7 @@ func (x *Statuses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Statuses.ProtoReflect.Descriptor instead.
 func (*Statuses) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{12}
+	return file_node_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Statuses) GetNode() []byte {
@@ -871,7 +924,7 @@ type Chunk struct {
 
 func (x *Chunk) Reset() {
 	*x = Chunk{}
-	mi := &file_node_proto_msgTypes[13]
+	mi := &file_node_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -883,7 +936,7 @@ func (x *Chunk) String() string {
 func (*Chunk) ProtoMessage() {}
 
 func (x *Chunk) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[13]
+	mi := &file_node_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -896,7 +949,7 @@ func (x *Chunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Chunk.ProtoReflect.Descriptor instead.
 func (*Chunk) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{13}
+	return file_node_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Chunk) GetData() []byte {
@@ -945,7 +998,10 @@ const file_node_proto_rawDesc = "" +
 	"\x05shard\x18\x02 \x01(\v2\x17.holdfast.node.v1.ShardR\x05shard\x12\x12\n" +
 	"\x04seed\x18\x03 \x01(\x06R\x04seed\"\"\n" +
 	"\bVerified\x12\x16\n" +
-	"\x06sketch\x18\x01 \x01(\fR\x06sketch\"V\n" +
+	"\x06sketch\x18\x01 \x01(\fR\x06sketch\"X\n" +
+	"\x0fPrefetchRequest\x12\x14\n" +
+	"\x05drive\x18\x01 \x01(\fR\x05drive\x12/\n" +
+	"\x06shards\x18\x02 \x03(\v2\x17.holdfast.node.v1.ShardR\x06shards\"V\n" +
 	"\rDeleteRequest\x12\x14\n" +
 	"\x05drive\x18\x01 \x01(\fR\x05drive\x12/\n" +
 	"\x06shards\x18\x02 \x03(\v2\x17.holdfast.node.v1.ShardR\x06shards\"h\n" +
@@ -976,12 +1032,13 @@ const file_node_proto_rawDesc = "" +
 	"\x06drives\x18\x02 \x03(\v2\x18.holdfast.node.v1.StatusR\x06drives\x12\x19\n" +
 	"\bclock_ms\x18< \x01(\x03R\aclockMs\"\x1b\n" +
 	"\x05Chunk\x12\x12\n" +
-	"\x04data\x18\x0f \x01(\fR\x04data2\xe0\x03\n" +
+	"\x04data\x18\x0f \x01(\fR\x04data2\xa8\x04\n" +
 	"\x06Shards\x12G\n" +
 	"\x04Read\x12\x1d.holdfast.node.v1.ReadRequest\x1a\x1c.holdfast.node.v1.ReadAnswer(\x010\x01\x12D\n" +
 	"\x05Write\x12\x1e.holdfast.node.v1.WriteRequest\x1a\x17.holdfast.node.v1.Empty(\x010\x01\x12>\n" +
 	"\x04Stat\x12\x1e.holdfast.node.v1.ShardRequest\x1a\x16.holdfast.node.v1.Spec\x12D\n" +
-	"\x06Verify\x12\x1e.holdfast.node.v1.ShardRequest\x1a\x1a.holdfast.node.v1.Verified\x12B\n" +
+	"\x06Verify\x12\x1e.holdfast.node.v1.ShardRequest\x1a\x1a.holdfast.node.v1.Verified\x12F\n" +
+	"\bPrefetch\x12!.holdfast.node.v1.PrefetchRequest\x1a\x17.holdfast.node.v1.Empty\x12B\n" +
 	"\x06Delete\x12\x1f.holdfast.node.v1.DeleteRequest\x1a\x17.holdfast.node.v1.Empty\x12>\n" +
 	"\x04List\x12\x1d.holdfast.node.v1.ListRequest\x1a\x17.holdfast.node.v1.Specs\x12=\n" +
 	"\x06Drives\x12\x17.holdfast.node.v1.Empty\x1a\x1a.holdfast.node.v1.Statuses2I\n" +
@@ -1000,53 +1057,57 @@ func file_node_proto_rawDescGZIP() []byte {
 	return file_node_proto_rawDescData
 }
 
-var file_node_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_node_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_node_proto_goTypes = []any{
-	(*Shard)(nil),         // 0: holdfast.node.v1.Shard
-	(*Spec)(nil),          // 1: holdfast.node.v1.Spec
-	(*WriteRequest)(nil),  // 2: holdfast.node.v1.WriteRequest
-	(*ReadRequest)(nil),   // 3: holdfast.node.v1.ReadRequest
-	(*ReadAnswer)(nil),    // 4: holdfast.node.v1.ReadAnswer
-	(*ShardRequest)(nil),  // 5: holdfast.node.v1.ShardRequest
-	(*Verified)(nil),      // 6: holdfast.node.v1.Verified
-	(*DeleteRequest)(nil), // 7: holdfast.node.v1.DeleteRequest
-	(*ListRequest)(nil),   // 8: holdfast.node.v1.ListRequest
-	(*Specs)(nil),         // 9: holdfast.node.v1.Specs
-	(*Empty)(nil),         // 10: holdfast.node.v1.Empty
-	(*Status)(nil),        // 11: holdfast.node.v1.Status
-	(*Statuses)(nil),      // 12: holdfast.node.v1.Statuses
-	(*Chunk)(nil),         // 13: holdfast.node.v1.Chunk
+	(*Shard)(nil),           // 0: holdfast.node.v1.Shard
+	(*Spec)(nil),            // 1: holdfast.node.v1.Spec
+	(*WriteRequest)(nil),    // 2: holdfast.node.v1.WriteRequest
+	(*ReadRequest)(nil),     // 3: holdfast.node.v1.ReadRequest
+	(*ReadAnswer)(nil),      // 4: holdfast.node.v1.ReadAnswer
+	(*ShardRequest)(nil),    // 5: holdfast.node.v1.ShardRequest
+	(*Verified)(nil),        // 6: holdfast.node.v1.Verified
+	(*PrefetchRequest)(nil), // 7: holdfast.node.v1.PrefetchRequest
+	(*DeleteRequest)(nil),   // 8: holdfast.node.v1.DeleteRequest
+	(*ListRequest)(nil),     // 9: holdfast.node.v1.ListRequest
+	(*Specs)(nil),           // 10: holdfast.node.v1.Specs
+	(*Empty)(nil),           // 11: holdfast.node.v1.Empty
+	(*Status)(nil),          // 12: holdfast.node.v1.Status
+	(*Statuses)(nil),        // 13: holdfast.node.v1.Statuses
+	(*Chunk)(nil),           // 14: holdfast.node.v1.Chunk
 }
 var file_node_proto_depIdxs = []int32{
 	0,  // 0: holdfast.node.v1.Spec.shard:type_name -> holdfast.node.v1.Shard
 	1,  // 1: holdfast.node.v1.WriteRequest.open:type_name -> holdfast.node.v1.Spec
 	1,  // 2: holdfast.node.v1.ReadRequest.want:type_name -> holdfast.node.v1.Spec
 	0,  // 3: holdfast.node.v1.ShardRequest.shard:type_name -> holdfast.node.v1.Shard
-	0,  // 4: holdfast.node.v1.DeleteRequest.shards:type_name -> holdfast.node.v1.Shard
-	0,  // 5: holdfast.node.v1.ListRequest.after:type_name -> holdfast.node.v1.Shard
-	1,  // 6: holdfast.node.v1.Specs.specs:type_name -> holdfast.node.v1.Spec
-	11, // 7: holdfast.node.v1.Statuses.drives:type_name -> holdfast.node.v1.Status
-	3,  // 8: holdfast.node.v1.Shards.Read:input_type -> holdfast.node.v1.ReadRequest
-	2,  // 9: holdfast.node.v1.Shards.Write:input_type -> holdfast.node.v1.WriteRequest
-	5,  // 10: holdfast.node.v1.Shards.Stat:input_type -> holdfast.node.v1.ShardRequest
-	5,  // 11: holdfast.node.v1.Shards.Verify:input_type -> holdfast.node.v1.ShardRequest
-	7,  // 12: holdfast.node.v1.Shards.Delete:input_type -> holdfast.node.v1.DeleteRequest
-	8,  // 13: holdfast.node.v1.Shards.List:input_type -> holdfast.node.v1.ListRequest
-	10, // 14: holdfast.node.v1.Shards.Drives:input_type -> holdfast.node.v1.Empty
-	13, // 15: holdfast.node.v1.Snapshots.Send:input_type -> holdfast.node.v1.Chunk
-	4,  // 16: holdfast.node.v1.Shards.Read:output_type -> holdfast.node.v1.ReadAnswer
-	10, // 17: holdfast.node.v1.Shards.Write:output_type -> holdfast.node.v1.Empty
-	1,  // 18: holdfast.node.v1.Shards.Stat:output_type -> holdfast.node.v1.Spec
-	6,  // 19: holdfast.node.v1.Shards.Verify:output_type -> holdfast.node.v1.Verified
-	10, // 20: holdfast.node.v1.Shards.Delete:output_type -> holdfast.node.v1.Empty
-	9,  // 21: holdfast.node.v1.Shards.List:output_type -> holdfast.node.v1.Specs
-	12, // 22: holdfast.node.v1.Shards.Drives:output_type -> holdfast.node.v1.Statuses
-	10, // 23: holdfast.node.v1.Snapshots.Send:output_type -> holdfast.node.v1.Empty
-	16, // [16:24] is the sub-list for method output_type
-	8,  // [8:16] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	0,  // 4: holdfast.node.v1.PrefetchRequest.shards:type_name -> holdfast.node.v1.Shard
+	0,  // 5: holdfast.node.v1.DeleteRequest.shards:type_name -> holdfast.node.v1.Shard
+	0,  // 6: holdfast.node.v1.ListRequest.after:type_name -> holdfast.node.v1.Shard
+	1,  // 7: holdfast.node.v1.Specs.specs:type_name -> holdfast.node.v1.Spec
+	12, // 8: holdfast.node.v1.Statuses.drives:type_name -> holdfast.node.v1.Status
+	3,  // 9: holdfast.node.v1.Shards.Read:input_type -> holdfast.node.v1.ReadRequest
+	2,  // 10: holdfast.node.v1.Shards.Write:input_type -> holdfast.node.v1.WriteRequest
+	5,  // 11: holdfast.node.v1.Shards.Stat:input_type -> holdfast.node.v1.ShardRequest
+	5,  // 12: holdfast.node.v1.Shards.Verify:input_type -> holdfast.node.v1.ShardRequest
+	7,  // 13: holdfast.node.v1.Shards.Prefetch:input_type -> holdfast.node.v1.PrefetchRequest
+	8,  // 14: holdfast.node.v1.Shards.Delete:input_type -> holdfast.node.v1.DeleteRequest
+	9,  // 15: holdfast.node.v1.Shards.List:input_type -> holdfast.node.v1.ListRequest
+	11, // 16: holdfast.node.v1.Shards.Drives:input_type -> holdfast.node.v1.Empty
+	14, // 17: holdfast.node.v1.Snapshots.Send:input_type -> holdfast.node.v1.Chunk
+	4,  // 18: holdfast.node.v1.Shards.Read:output_type -> holdfast.node.v1.ReadAnswer
+	11, // 19: holdfast.node.v1.Shards.Write:output_type -> holdfast.node.v1.Empty
+	1,  // 20: holdfast.node.v1.Shards.Stat:output_type -> holdfast.node.v1.Spec
+	6,  // 21: holdfast.node.v1.Shards.Verify:output_type -> holdfast.node.v1.Verified
+	11, // 22: holdfast.node.v1.Shards.Prefetch:output_type -> holdfast.node.v1.Empty
+	11, // 23: holdfast.node.v1.Shards.Delete:output_type -> holdfast.node.v1.Empty
+	10, // 24: holdfast.node.v1.Shards.List:output_type -> holdfast.node.v1.Specs
+	13, // 25: holdfast.node.v1.Shards.Drives:output_type -> holdfast.node.v1.Statuses
+	11, // 26: holdfast.node.v1.Snapshots.Send:output_type -> holdfast.node.v1.Empty
+	18, // [18:27] is the sub-list for method output_type
+	9,  // [9:18] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_node_proto_init() }
@@ -1062,7 +1123,7 @@ func file_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_node_proto_rawDesc), len(file_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

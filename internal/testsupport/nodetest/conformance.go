@@ -35,6 +35,7 @@ func RunConformanceTests(t *testing.T, newDrive func() node.Drive) {
 		{"CommitReplacesExistingShard", testReplace},
 		{"DeleteIsIdempotent", testDelete},
 		{"ListIsSortedAndPaged", testList},
+		{"PrefetchSkipsMissingShards", testPrefetch},
 		{"Concurrent", testConcurrent},
 		{"CanceledContext", testCanceled},
 		{"Status", testStatus},
@@ -463,6 +464,18 @@ func testList(t *testing.T, d node.Drive) {
 
 // testConcurrent writes, reads and deletes shards concurrently. Some of the shards have the same
 // data ID.
+func testPrefetch(t *testing.T, d node.Drive) {
+	empty, small, large := testSpec(1, 0), testSpec(2, 100), testSpec(3, 2*testBlockLen)
+	for _, spec := range []node.Spec{empty, small, large} {
+		writeShard(t, d, spec, 0)
+	}
+	if err := d.Prefetch(t.Context(), []node.Shard{large.Shard, testSpec(4, 1).Shard, small.Shard, empty.Shard, small.Shard}); err != nil {
+		t.Fatal(err)
+	}
+	checkShard(t, d, small, 0)
+	checkShard(t, d, large, 0)
+}
+
 func testConcurrent(t *testing.T, d node.Drive) {
 	var wg sync.WaitGroup
 	errs := make(chan error, 64)

@@ -189,6 +189,11 @@ func (d *Drive) Verify(ctx context.Context, s node.Shard, digest *sketch.Sketch)
 	return nil
 }
 
+// Prefetch implements node.Drive. There is nothing to read, because the shards are in memory.
+func (d *Drive) Prefetch(ctx context.Context, _ []node.Shard) error {
+	return d.injectFaults(ctx, Prefetch)
+}
+
 // Delete implements node.Drive.
 func (d *Drive) Delete(ctx context.Context, shards []node.Shard) error {
 	if err := d.injectFaults(ctx, Delete); err != nil {

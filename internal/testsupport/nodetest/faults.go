@@ -22,6 +22,7 @@ const (
 	Verify
 	Delete
 	List
+	Prefetch
 	numOps
 )
 

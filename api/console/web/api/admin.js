@@ -106,6 +106,7 @@ export async function pollAdmin(session, what, signal) {
  *   lost_drives: number, may_fail: {drives: Tolerance, nodes?: Tolerance,
  *   zones?: Tolerance}}} redundancy
  * @property {{queued: number, failed_rebuilds: number, repair_after_seconds: number,
+ *   rebuilt_bytes?: number, bytes_per_second?: number, eta_seconds?: number, limit_bytes_per_second?: number,
  *   waiting?: {drive: string, given_up_at: string, node?: string, path?: string}[]}} repair
  * @property {{paused: boolean, limit_bytes_per_second: number, surveyed: boolean,
  *   moved_bytes: number, left_shards: number, left_bytes: number, left_replicas: number,

@@ -46,8 +46,11 @@ const Job = ({ title, busy, done, text, children }) => html`<${Row} title=${titl
 /** @param {import('../api/admin.js').Status} s @param {string} time */
 function repairText({ repair, redundancy }, time) {
   const next = repair.waiting?.[0];
+  const rate = repair.bytes_per_second ? `, ${bytes(repair.bytes_per_second)}/s` : '';
+  const left = rate + (repair.eta_seconds ? t`, about ${duration(repair.eta_seconds)} left` : time);
   return [
-    repair.queued > 0 ? t`${plural(repair.queued, 'piece')} of data to repair${time}` : !redundancy.lost_drives && t`Nothing to repair`,
+    repair.queued > 0 ? t`${plural(repair.queued, 'piece')} of data to repair${left}` : !redundancy.lost_drives && t`Nothing to repair`,
+    repair.queued > 0 && repair.rebuilt_bytes && t`${bytes(repair.rebuilt_bytes)} rebuilt so far`,
     redundancy.lost_drives > 0 && t`${plural(redundancy.lost_drives, 'lost drive')} being rebuilt`,
     next && t`${next.path ?? next.drive} is unreachable; rebuilding starts at ${formatTime(next.given_up_at)}`,
     repair.failed_rebuilds > 0 && t`${plural(repair.failed_rebuilds, 'failed attempt')} so far, retrying automatically`,
@@ -95,12 +98,17 @@ function Findings({ scrub }) {
 /** @param {Act & {close: () => void}} props */
 function Settings({ session, status, reload, close }) {
   const mib = 1 << 20;
-  const [former] = useState({ rate: String(Math.round(status.rebalance.limit_bytes_per_second / mib)), after: String(Math.round(status.repair.repair_after_seconds / 60)) });
+  const [former] = useState({ rate: String(Math.round(status.rebalance.limit_bytes_per_second / mib)), after: String(Math.round(status.repair.repair_after_seconds / 60)),
+    repairRate: String((status.repair.limit_bytes_per_second ?? 0) / mib) });
   const [rate, setRate] = useState(former.rate);
+  const [repairRate, setRepairRate] = useState(former.repairRate);
   const [after, setAfter] = useState(former.after);
   const submit = async () => {
     if (rate !== former.rate) {
       await changeAdmin(session, 'rebalance/rate', { bytes_per_second: String(Math.round(Number(rate) * mib)) });
+    }
+    if (repairRate !== former.repairRate) {
+      await changeAdmin(session, 'repair/rate', { bytes_per_second: String(Math.round(Number(repairRate) * mib)) });
     }
     if (after !== former.after) {
       await changeAdmin(session, 'repair/after', { seconds: String(Math.round(Number(after) * 60)) });
@@ -109,6 +117,7 @@ function Settings({ session, status, reload, close }) {
   };
   return html`<${Dialog} title="Background work" action="Save" close=${close} submit=${submit}>
     <${Field} label="Rebalance rate limit per node, in MiB per second" type="number" min="0" step="any" required value=${rate} onInput=${(/** @type {any} */ e) => setRate(e.target.value)} hint="Use 0 for the default. A higher rate slows down clients." />
+    <${Field} label="Repair rate limit per node, in MiB per second" type="number" min="0" step="any" required value=${repairRate} onInput=${(/** @type {any} */ e) => setRepairRate(e.target.value)} hint="Use 0 for no limit. A lower rate delays the return to full redundancy." />
     <${Field} label="Minutes that a drive can be unreachable before its data is rebuilt" type="number" min="0" step="any" required value=${after} onInput=${(/** @type {any} */ e) => setAfter(e.target.value)} hint="Use 0 for the default. Allow enough time for a node to restart." />
   </${Dialog}>`;
 }

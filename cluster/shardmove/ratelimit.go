@@ -1,4 +1,4 @@
-package rebalance
+package shardmove
 
 import (
 	"context"
@@ -11,24 +11,24 @@ import (
 	"holdfast/internal/wait"
 )
 
-// rateLimiter is a token bucket whose rate can change at any time. It holds up to one second's
+// RateLimiter is a token bucket whose rate can change at any time. It holds up to one second's
 // worth of tokens, and starts full.
-type rateLimiter struct {
-	rate func() int64 // bytes per second
+type RateLimiter struct {
+	Rate func() int64 // bytes per second
 
-	mu     sync.Mutex // makes the calls in reserve atomic
+	mu     sync.Mutex // makes the calls in Reserve atomic
 	bucket *rate.Limiter
 }
 
-// waitN blocks until n bytes may be transferred. It does not use [rate.Limiter.WaitN], which fails
+// WaitN blocks until n bytes may be transferred. It does not use [rate.Limiter.WaitN], which fails
 // if n exceeds the capacity, and fails early if the wait would outlast the deadline of ctx.
-func (l *rateLimiter) waitN(ctx context.Context, n int) error {
-	return wait.Sleep(ctx, l.reserve(n))
+func (l *RateLimiter) WaitN(ctx context.Context, n int) error {
+	return wait.Sleep(ctx, l.Reserve(n))
 }
 
-// reserve takes n tokens and returns the time until they are available.
-func (l *rateLimiter) reserve(n int) time.Duration {
-	perSecond := max(1, l.rate())
+// Reserve takes n tokens and returns the time until they are available.
+func (l *RateLimiter) Reserve(n int) time.Duration {
+	perSecond := max(1, l.Rate())
 	limit, capacity := rate.Limit(perSecond), int(min(perSecond, math.MaxInt))
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -49,19 +49,20 @@ func (l *rateLimiter) reserve(n int) time.Duration {
 // meterWindowSeconds is the length of the window over which the transfer rate is averaged.
 const meterWindowSeconds = 30
 
-// rateMeter measures a transfer rate using one bucket per second.
-type rateMeter struct {
+// RateMeter measures a transfer rate using one bucket per second. It is not safe for concurrent use.
+type RateMeter struct {
 	counts      [meterWindowSeconds]int64
 	second      int64 // Unix time of the newest bucket
 	firstSecond int64 // Unix time of the first sample
 }
 
-func (m *rateMeter) add(now time.Time, n int64) {
+// Add records that n bytes were transferred.
+func (m *RateMeter) Add(now time.Time, n int64) {
 	m.advance(now)
 	m.counts[m.second%meterWindowSeconds] += n
 }
 
-func (m *rateMeter) advance(now time.Time) {
+func (m *RateMeter) advance(now time.Time) {
 	s := now.Unix()
 	// The last condition detects that the clock was set back.
 	if m.second == 0 || s-m.second >= meterWindowSeconds || m.second-s >= meterWindowSeconds {
@@ -74,9 +75,9 @@ func (m *rateMeter) advance(now time.Time) {
 	}
 }
 
-// rate returns the average number of bytes per second over the window. If the first sample is more
+// Rate returns the average number of bytes per second over the window. If the first sample is more
 // recent than the start of the window, the average starts at that sample.
-func (m *rateMeter) rate(now time.Time) int64 {
+func (m *RateMeter) Rate(now time.Time) int64 {
 	if m.second == 0 {
 		return 0
 	}

@@ -1,4 +1,4 @@
-package rebalance
+package shardmove
 
 import (
 	"context"
@@ -11,7 +11,7 @@ import (
 func TestRateLimiterDelays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var perSecond int64
-		l := rateLimiter{rate: func() int64 { return perSecond }}
+		l := RateLimiter{Rate: func() int64 { return perSecond }}
 		for _, step := range []struct {
 			what      string
 			idle      time.Duration
@@ -29,11 +29,11 @@ func TestRateLimiterDelays(t *testing.T) {
 		} {
 			time.Sleep(step.idle)
 			perSecond = step.perSecond
-			if got := l.reserve(step.n); got != step.want {
+			if got := l.Reserve(step.n); got != step.want {
 				t.Errorf("%s: delay %v, want %v", step.what, got, step.want)
 			}
 		}
-		if n := testing.AllocsPerRun(100, func() { l.reserve(1) }); n != 0 {
+		if n := testing.AllocsPerRun(100, func() { l.Reserve(1) }); n != 0 {
 			t.Errorf("%v allocations per reservation, want 0", n)
 		}
 	})
@@ -41,11 +41,11 @@ func TestRateLimiterDelays(t *testing.T) {
 
 func TestRateLimiterWaitsUntilDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := rateLimiter{rate: func() int64 { return 1000 }}
+		l := RateLimiter{Rate: func() int64 { return 1000 }}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		start := time.Now()
-		if err := l.waitN(ctx, 5000); !errors.Is(err, context.DeadlineExceeded) || time.Since(start) != time.Second {
+		if err := l.WaitN(ctx, 5000); !errors.Is(err, context.DeadlineExceeded) || time.Since(start) != time.Second {
 			t.Errorf("got %v after %v, want a deadline error after 1s", err, time.Since(start))
 		}
 	})
@@ -53,17 +53,17 @@ func TestRateLimiterWaitsUntilDeadline(t *testing.T) {
 
 func TestRateMeterHandlesClockJumps(t *testing.T) {
 	for _, jump := range []time.Duration{0, time.Hour, -time.Hour} {
-		m, now := rateMeter{}, time.Unix(1_800_000_000, 0)
+		m, now := RateMeter{}, time.Unix(1_800_000_000, 0)
 		for range 100 {
-			m.add(now, 1000)
+			m.Add(now, 1000)
 			now = now.Add(time.Second)
 		}
 		now = now.Add(jump)
 		for range 100 {
-			m.add(now, 50)
+			m.Add(now, 50)
 			now = now.Add(time.Second)
 		}
-		if got := m.rate(now.Add(-time.Second)); got != 50 {
+		if got := m.Rate(now.Add(-time.Second)); got != 50 {
 			t.Errorf("after a jump by %s: %d bytes per second, want 50", jump, got)
 		}
 	}

@@ -1,0 +1,112 @@
+package repair
+
+import (
+	"bytes"
+	"context"
+	"slices"
+
+	"holdfast/cluster/shardmove"
+	"holdfast/proto/metapb"
+)
+
+// backlog is an amount of repair work.
+type backlog struct {
+	count int64 // data IDs
+	bytes int64 // size of the shards to rebuild
+}
+
+func (b backlog) plus(o backlog) backlog { return backlog{b.count + o.count, b.bytes + o.bytes} }
+
+func (b backlog) minus(o backlog) backlog {
+	return backlog{max(0, b.count-o.count), max(0, b.bytes-o.bytes)}
+}
+
+// backlogOf returns the work needed for a queued record. If the record shows no missing shard, one
+// shard is assumed to be damaged.
+func (r *Repairer) backlogOf(rec *metapb.DataRecord) backlog {
+	ref, err := shardmove.RefFromRecord(rec)
+	if err != nil {
+		return backlog{count: 1}
+	}
+	return backlog{1, ref.Layout.ShardLen() * int64(max(1, len(r.shardsWithoutDrive(ref))))}
+}
+
+// totalBacklog returns the work on the queues of the groups that this node leads.
+func (r *Repairer) totalBacklog() (total backlog) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, q := range r.queues {
+		total = total.plus(q.length)
+	}
+	return total
+}
+
+// urgencyOf returns the number of shards that a record shows to be missing, beyond the first. It
+// returns 0 for data that cannot be rebuilt.
+func (r *Repairer) urgencyOf(rec *metapb.DataRecord) int {
+	ref, err := shardmove.RefFromRecord(rec)
+	if err != nil {
+		return 0
+	}
+	missing := r.shardsWithoutDrive(ref)
+	if len(missing) > ref.Layout.M && !slices.ContainsFunc(missing, func(i int) bool { return r.reachable(ref.Drives[i]) }) {
+		return 0
+	}
+	return max(0, len(missing)-1)
+}
+
+// survey is a scan that runs ahead of the repairs. It measures the queue and finds its most urgent
+// data, without reading any shard. A queue is surveyed before each full pass, and again when the
+// data of a lost drive has been added to it.
+type survey struct {
+	upToDate bool // no further survey is needed once the current one has finished
+	running  bool
+	after    []byte  // last data ID counted
+	counted  backlog // work up to after that is still queued
+}
+
+// advanceSurvey continues the survey of a group's queue. If it finds data that is more urgent than
+// the current pass, it starts a new pass for that data. c is the cursor of the current pass.
+func (r *Repairer) advanceSurvey(ctx context.Context, c queueCursor) error {
+	r.mu.Lock()
+	q := r.queueLocked(c.group)
+	if !q.survey.running && !q.survey.upToDate {
+		q.survey = survey{upToDate: true, running: true}
+	}
+	s, urgency := q.survey, q.urgency
+	r.mu.Unlock()
+	if !s.running {
+		return nil
+	}
+	if !bytes.Equal(c.after, s.after) { // otherwise reuse the page that the pass has read
+		c = queueCursor{group: c.group, after: s.after}
+	}
+	for rec := c.peek(ctx, r.cfg.Metadata); rec != nil; rec = c.peek(ctx, r.cfg.Metadata) {
+		c.advance()
+		if ref, err := shardmove.RefFromRecord(rec); err == nil && isAbandoned(ref) {
+			continue
+		}
+		s.counted = s.counted.plus(r.backlogOf(rec))
+		if u := r.urgencyOf(rec); u > urgency && !r.isPostponed(rec) && r.countUnplaceable(rec) == 0 {
+			urgency = u
+		}
+	}
+	s.after, s.running = c.after, !c.atEnd()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if q.survey = s; !s.running || s.counted.count > q.length.count {
+		q.length = s.counted
+	}
+	if urgency > q.urgency {
+		q.startPass(urgency)
+	}
+	return c.err
+}
+
+// dequeued subtracts a repaired data ID from the measurements of the queue.
+func (q *queueState) dequeued(dataID []byte, work backlog) {
+	q.remaining, q.length = q.remaining.minus(work), q.length.minus(work)
+	if bytes.Compare(dataID, q.survey.after) <= 0 {
+		q.survey.counted = q.survey.counted.minus(work)
+	}
+}
