@@ -140,6 +140,7 @@ func TestSecondFaultDuringRepairIsRepaired(t *testing.T) {
 				w.drives[0].Drop(s)
 			}
 			var mend func()
+			w.repair.cfg.batchLen = 1 // so that some data is checked only after the second fault
 			w.repair.cfg.Shards = &rebuildHooks{Shards: w.repair.cfg.Shards, before: func(n int, _ fanout.Ref) {
 				if n == 4 {
 					mend = strike(w)
