@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -15,6 +16,7 @@ import (
 	"holdfast/internal/kind"
 	"holdfast/internal/release"
 	"holdfast/meta"
+	"holdfast/meta/fsm"
 	"holdfast/node"
 	"holdfast/proto/metapb"
 )
@@ -31,8 +33,10 @@ type Metadata interface {
 type Membership struct {
 	Metadata Metadata
 	// Drives provides the local drives.
-	Drives  Drives
-	Cluster id.Cluster
+	Drives Drives
+	// MetadataPaths lists the directories of the local metadata drives.
+	MetadataPaths []string
+	Cluster       id.Cluster
 	// Node is the local node. In single-process mode it is the zero value, and only the drives are
 	// registered.
 	Node gossip.Node
@@ -100,6 +104,10 @@ func (m Membership) join(ctx context.Context, scheme erasure.Scheme) (JoinResult
 			usedPaths[filepath.Clean(s.Path)] = true
 		}
 		present[s.ID] = true
+		// An older node would place shards on the drive. KeepRegistered adds it after the upgrade.
+		if m.isMetadataDrive(s) && known[s.ID] == nil && fsm.ClusterLevel(a.GetLayout().GetCluster()) < release.MetadataDrives {
+			continue
+		}
 		removed, err := m.registerDrive(ctx, &st, s, known[s.ID])
 		if err != nil {
 			return JoinResult{}, err
@@ -174,6 +182,7 @@ func (m Membership) Leave(ctx context.Context) error {
 // reports whether an operator has removed the drive.
 func (m Membership) registerDrive(ctx context.Context, result *JoinResult, status node.Status, record *metapb.Drive) (removed bool, err error) {
 	want := &metapb.PutDrive{IfAbsent: true, Drive: &metapb.Drive{Id: status.ID[:], Path: status.Path, Zone: m.Node.Zone, CapacityBytes: uint64(max(status.TotalBytes, 0))}}
+	want.Drive.Metadata = m.isMetadataDrive(status)
 	if m.Node.ID != (id.Node{}) {
 		want.Drive.Node = m.Node.ID[:]
 	}
@@ -185,6 +194,10 @@ func (m Membership) registerDrive(ctx context.Context, result *JoinResult, statu
 	if record != nil {
 		want.IfAbsent, want.IfState = false, []metapb.Drive_State{record.State}
 		want.Drive.State, want.Drive.Removed, want.Drive.SinceMs = record.State, record.Removed, record.SinceMs
+		if want.Drive.Metadata != record.Metadata && !record.Removed {
+			return false, roleChangeError(status.Path, record.Metadata)
+		}
+		want.Drive.Metadata = record.Metadata
 		switch {
 		case record.Removed:
 			removed = true
@@ -203,6 +216,19 @@ func (m Membership) registerDrive(ctx context.Context, result *JoinResult, statu
 		}
 	}
 	return removed, m.apply(ctx, result, &metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: want}})
+}
+
+func (m Membership) isMetadataDrive(status node.Status) bool {
+	return slices.ContainsFunc(m.MetadataPaths, func(path string) bool { return filepath.Clean(path) == filepath.Clean(status.Path) })
+}
+
+// roleChangeError returns the error for a drive that is listed under the wrong flag.
+func roleChangeError(path string, isMetadata bool) error {
+	role := "data"
+	if isMetadata {
+		role = "metadata"
+	}
+	return kind.New(kind.InvalidArgument, "%s is a %s drive, and its role cannot be changed; list it in --%[2]s", path, role)
 }
 
 // classifyMissingDrives finds the drives that are in the layout but not present locally, and adds
@@ -253,11 +279,12 @@ func (m Membership) apply(ctx context.Context, result *JoinResult, cmd *metapb.C
 
 // KeepRegistered re-registers any local drive that was marked as lost while this node was
 // unreachable. This lets a node recover from a hang or a network partition without a restart.
+// It also registers new metadata drives once the cluster's protocol level allows them.
 // KeepRegistered runs until ctx is done.
 func (m Membership) KeepRegistered(ctx context.Context) {
 	for {
 		changed := m.Directory.Changed()
-		if m.hasDriveMarkedLost() {
+		if m.hasDriveMarkedLost() || m.hasPendingMetadataDrive() {
 			if _, err := m.Join(ctx); err != nil && ctx.Err() == nil {
 				m.Logger.Warn("cannot register this node's drives with the cluster; retrying", "error", err)
 			}
@@ -283,6 +310,16 @@ func (m Membership) hasDriveMarkedLost() bool {
 		}
 	}
 	return false
+}
+
+// hasPendingMetadataDrive reports whether a local metadata drive can be registered but is not in
+// the layout yet.
+func (m Membership) hasPendingMetadataDrive() bool {
+	v := m.Directory.View()
+	return len(m.MetadataPaths) > 0 && v.Level >= release.MetadataDrives && slices.ContainsFunc(m.Drives.All(), func(d node.Drive) bool {
+		s := d.Status()
+		return m.isMetadataDrive(s) && !slices.ContainsFunc(v.Drives, func(known DriveView) bool { return known.ID == s.ID })
+	})
 }
 
 // ensureClusterRecord returns the erasure scheme from the cluster record, creating the record on

@@ -56,6 +56,7 @@ func (s *directoryState) buildSnapshot() *snapshot {
 	}
 	claims := s.resolveClaims(nodes)
 	v.Drives = s.driveViews(nodes, claims)
+	v.hasMetadataDrive = slices.ContainsFunc(v.Drives, func(d DriveView) bool { return d.Metadata && d.Alive && d.State == metapb.Drive_ACTIVE })
 	next := &snapshot{view: v, changed: make(chan struct{}), remoteOwner: map[id.Drive]id.Node{}}
 	for n, p := range s.nodes {
 		if nodes[n] != nil && nodes[n].Alive {
@@ -216,7 +217,7 @@ func (s *directoryState) driveViews(nodes map[id.Node]*NodeView, claims map[id.D
 		if err != nil {
 			continue
 		}
-		v := DriveView{ID: name, Zone: d.Zone, State: d.State, Removed: d.Removed, Changed: time.UnixMilli(d.SinceMs), CapacityBytes: int64(d.CapacityBytes), Status: s.last[name]}
+		v := DriveView{ID: name, Zone: d.Zone, State: d.State, Removed: d.Removed, Metadata: d.Metadata, Changed: time.UnixMilli(d.SinceMs), CapacityBytes: int64(d.CapacityBytes), Status: s.last[name]}
 		v.Node, _ = id.FromBytes[id.Node](d.Node)
 		if c, ok := claims[name]; ok {
 			v.Node, v.Status, v.Local = c.node, c.status, c.local != nil

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"slices"
 	"time"
 
@@ -27,6 +28,8 @@ type View struct {
 	Nodes    []NodeView
 	Drives   []DriveView // sorted by ID
 	Settings *metapb.Settings
+
+	hasMetadataDrive bool // a metadata drive is active and online
 }
 
 // NodeView describes one node in a View.
@@ -63,7 +66,9 @@ type DriveView struct {
 	// automatically.
 	Removed bool
 	Changed time.Time // when State last changed
-	Local   bool
+	// Metadata is set for a metadata drive, which holds metadata replicas and no shards.
+	Metadata bool
+	Local    bool
 	// CapacityBytes is the drive's placement weight. It comes from the layout, so all nodes agree
 	// on it.
 	CapacityBytes int64
@@ -79,9 +84,36 @@ func (v *View) StillNeeded(n *NodeView) bool {
 	return n.Alive && slices.ContainsFunc(v.Drives, func(d DriveView) bool { return d.Node == n.ID && d.State != metapb.Drive_RETIRED })
 }
 
-// Candidates returns the drives that are neither lost nor retired, sorted by ID. A candidate is
-// Healthy if it can accept new shards now.
-func (v *View) Candidates() []placement.Candidate {
+// findDrive returns the entry for d, or nil if there is none.
+func (v *View) findDrive(d id.Drive) *DriveView {
+	if i, found := slices.BinarySearchFunc(v.Drives, d, func(v DriveView, d id.Drive) int { return bytes.Compare(v.ID[:], d[:]) }); found {
+		return &v.Drives[i]
+	}
+	return nil
+}
+
+// IsMetadata reports whether d is a metadata drive.
+func (v *View) IsMetadata(d id.Drive) bool {
+	drive := v.findDrive(d)
+	return drive != nil && drive.Metadata
+}
+
+// IsOnlineMetadata reports whether d is a metadata drive that is online.
+func (v *View) IsOnlineMetadata(d id.Drive) bool { return v.IsMetadata(d) && v.findDrive(d).Alive }
+
+// IsFallback reports whether d is a data drive in a cluster that has an active metadata drive.
+func (v *View) IsFallback(d id.Drive) bool {
+	return v.hasMetadataDrive && v.findDrive(d) != nil && !v.IsMetadata(d)
+}
+
+// Candidates returns the data drives that are neither lost nor retired, sorted by ID. A candidate
+// is Healthy if it can accept new shards now.
+func (v *View) Candidates() []placement.Candidate { return v.candidates(false) }
+
+// MetadataCandidates is like Candidates, but returns the metadata drives.
+func (v *View) MetadataCandidates() []placement.Candidate { return v.candidates(true) }
+
+func (v *View) candidates(metadata bool) []placement.Candidate {
 	active := make(map[id.Node]bool, len(v.Nodes))
 	for i := range v.Nodes {
 		active[v.Nodes[i].ID] = v.Nodes[i].State == metapb.Node_ACTIVE
@@ -89,7 +121,7 @@ func (v *View) Candidates() []placement.Candidate {
 	all := make([]placement.Candidate, 0, len(v.Drives))
 	for i := range v.Drives {
 		d := &v.Drives[i]
-		if d.State == metapb.Drive_GONE || d.State == metapb.Drive_RETIRED {
+		if d.State == metapb.Drive_GONE || d.State == metapb.Drive_RETIRED || d.Metadata != metadata {
 			continue
 		}
 		all = append(all, placement.Candidate{

@@ -74,14 +74,19 @@ func readMetadata(drives []*disk.Drive) (*metadata, error) {
 	return m, nil
 }
 
-// mayMissCommits reports whether the missing replicas of a group could form a quorum. If so, they
+// mayMissCommits reports whether the missing voters of a group could form a quorum. If so, they
 // may hold commits that none of the available replicas has.
 func mayMissCommits(available []*disk.Replica) bool {
-	voters := 0
-	for _, r := range available {
-		voters = max(voters, r.Voters)
+	for _, newest := range slices.SortedFunc(slices.Values(available), func(a, b *disk.Replica) int { return compareLogPositions(b.Last, a.Last) }) {
+		if voters := newest.Voters(); len(voters) > 0 {
+			quorum := len(voters)/2 + 1
+			missing := slices.DeleteFunc(voters, func(v uint64) bool {
+				return slices.ContainsFunc(available, func(r *disk.Replica) bool { return r.RaftID == v })
+			})
+			return len(missing) >= quorum
+		}
 	}
-	return len(available) <= voters-(voters/2+1)
+	return false
 }
 
 // selectReplicas chooses the replicas from which to reconstruct a group. logSource is the replica

@@ -69,7 +69,7 @@ func (s *storage) attachDrive(ctx context.Context, path string) (*drive.Drive, e
 			s.cfg.Logger.Warn("cannot copy the encrypted root key to the new drive; it will be copied at the next start", "path", path, "error", err)
 		}
 	}
-	if s.cfg.OnDriveAdded != nil && !slices.Contains(s.cfg.Data, path) {
+	if s.cfg.OnDriveAdded != nil && !slices.Contains(s.cfg.driveDirs(), path) {
 		if err := s.cfg.OnDriveAdded(path); err != nil {
 			s.cfg.Logger.Warn("drive added, but its path could not be saved for the next start", "path", path, "error", err)
 		}

@@ -47,7 +47,7 @@ func readClusterFile(cfg *config) clusterFile {
 func (s *storage) writeClusterFile() {
 	before := readClusterFile(s.cfg)
 	lines := []string{s.cluster.String()}
-	for _, path := range s.cfg.Data {
+	for _, path := range s.cfg.driveDirs() {
 		m := before.previousMount(path)
 		if m == "" {
 			m = mountPoint(path)

@@ -34,6 +34,9 @@ type Config struct {
 	// Data lists the data directories, one per drive. A node without drives is a front node, which
 	// serves clients but stores no data.
 	Data []string
+	// Metadata lists the directories of the metadata drives, which hold metadata replicas and no
+	// shards.
+	Metadata []string
 	// Network configures cluster membership. The zero value runs a standalone server.
 	Network Network
 	// Address is the host:port to listen on for clients. HTTPS and HTTP share the port.
@@ -195,6 +198,9 @@ func (c *Config) validate() error {
 		return errors.New("--drain-timeout must be positive")
 	case c.ShutdownDelay < 0:
 		return errors.New("--shutdown-delay must not be negative")
+	}
+	if err := c.validateMetadataDirs(); err != nil {
+		return err
 	}
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	if c.Version == "" {

@@ -34,7 +34,7 @@ func (s *server) discoverCluster(ctx context.Context) (*discovery, error) {
 		return nil, err
 	}
 	s.cfg.keys.SetDirs(slices.Concat(p.open, p.format))
-	self, err := formation.LoadOrCreateNodeID(vfs.OS{}, s.cfg.Data, rand.Reader)
+	self, err := formation.LoadOrCreateNodeID(vfs.OS{}, s.cfg.driveDirs(), rand.Reader)
 	if err != nil {
 		return nil, err
 	}
@@ -69,7 +69,7 @@ func (s *server) discoverCluster(ctx context.Context) (*discovery, error) {
 		expect, had = 0, b.path
 		s.cfg.Logger.Warn("all drives are empty, but this node previously belonged to a cluster; check that the drives are mounted, or delete the cluster file to form a new cluster", "cluster", b.cluster, "file", b.path)
 	}
-	files := formation.FileStore{FS: vfs.OS{}, Dirs: s.cfg.Data}
+	files := formation.FileStore{FS: vfs.OS{}, Dirs: s.cfg.driveDirs()}
 	b := &discovery{}
 	if b.former, err = formation.New(formation.Config{
 		Self: formation.Self{

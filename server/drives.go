@@ -11,10 +11,11 @@ import (
 
 // dirState describes the contents of one --data directory before the server modifies it.
 type dirState struct {
-	path    string
-	empty   bool       // the directory is empty or does not exist
-	cluster id.Cluster // set if the drive is formatted
-	drive   id.Drive   // set if the drive is formatted
+	path     string
+	empty    bool       // the directory is empty or does not exist
+	metadata bool       // the directory is listed in --metadata
+	cluster  id.Cluster // set if the drive is formatted
+	drive    id.Drive   // set if the drive is formatted
 	// secretMismatch is true if the drive was created with a different cluster secret.
 	secretMismatch bool
 	err            error // the directory is unreadable, or holds something other than a drive
@@ -72,7 +73,8 @@ func planDrives(dirs []dirState, standalone bool) (drivePlan, error) {
 		return drivePlan{}, errors.New("the data directories cannot be used:\n  " + strings.Join(problems, "\n  "))
 	}
 	p.fresh = len(p.open) == 0
-	if standalone && p.fresh && len(p.format) == 2 {
+	dataDirs := slices.DeleteFunc(slices.Clone(dirs), func(d dirState) bool { return d.metadata })
+	if standalone && p.fresh && len(dataDirs) == 2 {
 		return drivePlan{}, errTwoDrives
 	}
 	return p, nil

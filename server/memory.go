@@ -41,9 +41,9 @@ func (c *config) fitToMemoryLimit(limit int64) (maxHeap int64) {
 		c.Logger.Warn("the memory settings exceed the cgroup's limit; lower --memory-limit, GOMEMLIMIT or --read-cache",
 			"limit", quantity.FormatBytes(limit), "heap", quantity.FormatBytes(heap), "read_cache", quantity.FormatBytes(n.ReadCache))
 	}
-	if need := baseMemory + driveMemory*int64(len(c.Data)); limit < need {
+	if need := baseMemory + driveMemory*int64(len(c.driveDirs())); limit < need {
 		c.Logger.Warn("the cgroup's memory limit is too small for this node's drives; raise the limit",
-			"limit", quantity.FormatBytes(limit), "drives", len(c.Data), "recommended", quantity.FormatBytes(need))
+			"limit", quantity.FormatBytes(limit), "drives", len(c.driveDirs()), "recommended", quantity.FormatBytes(need))
 	}
 	return maxHeap
 }

@@ -30,6 +30,7 @@ func (s *server) openNode(ctx context.Context) error {
 	}
 	s.directory = n.directory
 	entry.transport, entry.isFull, entry.isLeaving = n.transport, n.isDriveFull, func(d id.Drive) bool { return isDriveLeaving(n.directory, d) }
+	entry.view = n.directory.View
 	st, err := openStorage(ctx, &s.cfg, &entry.clusterSetup)
 	if err != nil {
 		return err
@@ -71,7 +72,7 @@ const (
 func (s *server) joinNode(ctx context.Context) error {
 	c, n := s.core, s.network
 	return s.registerAndStart(ctx, &cluster.Membership{
-		Metadata: c.meta, Drives: c.storage.routes, Cluster: c.storage.cluster, Node: n.self, Directory: n.directory, Scheme: s.initialScheme, Now: time.Now, Logger: s.cfg.Logger,
+		Metadata: c.meta, Drives: c.storage.routes, MetadataPaths: s.cfg.Metadata, Cluster: c.storage.cluster, Node: n.self, Directory: n.directory, Scheme: s.initialScheme, Now: time.Now, Logger: s.cfg.Logger,
 	}, s.retryUntilReady, func(ctx context.Context) { n.reportUnreachableDrives(ctx, c.storage.host) }, n.trackFeatureLevel)
 }
 

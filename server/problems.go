@@ -27,7 +27,7 @@ func (s *server) condition() operations.Condition {
 		}
 	}
 	c.Problems = append(c.Problems, s.bootstrapProblems()...)
-	c.Notes = s.core.storage.quarantineNotes()
+	c.Notes = append(s.core.storage.quarantineNotes(), s.metadataDriveNotes()...)
 	return c
 }
 

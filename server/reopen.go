@@ -23,7 +23,10 @@ import (
 // returns the status of all drives in the cluster.
 func (s *storage) startReopener(serve func(*drive.Drive), driveStatuses func() []node.Status) {
 	s.serve = serve
-	s.opener.Start(reopen.Config{Drives: s, Groups: s.host, DriveStatuses: driveStatuses, Serve: serve, Logger: s.cfg.Logger})
+	dataDrives := func() []node.Status { // only they count toward the shards that a write needs
+		return slices.DeleteFunc(driveStatuses(), func(st node.Status) bool { return s.currentView().IsMetadata(st.ID) })
+	}
+	s.opener.Start(reopen.Config{Drives: s, Groups: s.host, DriveStatuses: dataDrives, Serve: serve, Logger: s.cfg.Logger})
 	for _, path := range s.retryPaths {
 		s.opener.OpenInBackground(s.driveConfig(path), func(ctx context.Context) (*drive.Drive, error) {
 			d, err := s.attachDrive(ctx, path)

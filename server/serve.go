@@ -336,7 +336,7 @@ func (s *server) startMaintenance(state cluster.JoinResult, members *cluster.Mem
 	r, err := repair.New(repair.Config{
 		Metadata: c.meta, Shards: c.fanout, Drives: c.drives, Placer: c.placer, Groups: c.storage.host, ScrubDrive: c.storage.opener.VerifyAndRepair,
 		Layout: s.directory, Now: s.cfg.Now, LocalDrives: c.storage.routes.All, RepairAfter: s.cfg.Network.RepairAfter, Dial: dial,
-		ReclaimAfter: s.cfg.ReclaimAfter, ActiveReads: reading, ScrubInterval: s.cfg.ScrubInterval, ReadObjects: s.verifyGroupObjects, MarkSuspect: s.broadcastSuspect, Logger: s.cfg.Logger,
+		ReclaimAfter: s.cfg.ReclaimAfter, StandbyLag: c.storage.host.StandbyLag, ActiveReads: reading, ScrubInterval: s.cfg.ScrubInterval, ReadObjects: s.verifyGroupObjects, MarkSuspect: s.broadcastSuspect, Logger: s.cfg.Logger,
 	})
 	if err != nil {
 		return err
@@ -345,7 +345,7 @@ func (s *server) startMaintenance(state cluster.JoinResult, members *cluster.Mem
 		s.network.repairs.Attach(r)
 	}
 	b, err := rebalance.New(rebalance.Config{
-		Metadata: c.meta, Shards: c.fanout, Drives: c.drives, Layout: s.directory, Groups: c.storage.host, Members: groupMembers,
+		Metadata: c.meta, Shards: c.fanout, Drives: c.drives, Layout: s.directory, Groups: c.storage.host, SetRole: c.storage.host.SetRole, Members: groupMembers,
 		ReclaimAfter: s.cfg.ReclaimAfter, Now: s.cfg.Now, Logger: s.cfg.Logger,
 	})
 	if err != nil {

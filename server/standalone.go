@@ -52,7 +52,7 @@ func (s *server) openStandalone(st *storage) (err error) {
 func (s *server) joinStandalone(ctx context.Context, scheme erasure.Scheme) error {
 	once := func(ctx context.Context, _ string, try func(context.Context) error) error { return try(ctx) }
 	return s.registerAndStart(ctx, &cluster.Membership{
-		Metadata: s.core.meta, Drives: s.core.drives, Cluster: s.core.storage.cluster, Directory: s.directory, Scheme: scheme, Now: time.Now, Logger: s.cfg.Logger,
+		Metadata: s.core.meta, Drives: s.core.drives, MetadataPaths: s.cfg.Metadata, Cluster: s.core.storage.cluster, Directory: s.directory, Scheme: scheme, Now: time.Now, Logger: s.cfg.Logger,
 	}, once)
 }
 

@@ -66,10 +66,10 @@ func (s *server) checkReadiness(r *http.Request) (reasons, degraded []string) {
 		}
 		return append(degraded, "waiting for the metadata"), nil
 	}
-	if n, want := c.countWritableDrives(), c.scheme.WriteQuorum(); n < want {
+	if n, want := s.countWritableDrives(c), c.scheme.WriteQuorum(); n < want {
 		degraded = append(degraded, fmt.Sprintf("too few drives for writes: %d are writable, but scheme %s needs %d", n, c.scheme, want))
 	}
-	readable := c.countReadableDrives()
+	readable := s.countReadableDrives(c)
 	if readable < c.scheme.K {
 		degraded = append(degraded, fmt.Sprintf("too few drives for reads: %d are readable, but scheme %s needs %d", readable, c.scheme, c.scheme.K))
 	}
@@ -106,18 +106,18 @@ func (s *server) countLeaderless(ctx context.Context, c *core) (n int, err error
 func (s *server) isEngineRunning() bool { return s.frontend.apis.Load() != nil }
 
 // countReadableDrives returns the number of drives that can serve reads.
-func (c *core) countReadableDrives() (n int) {
-	for _, d := range c.drives.All() {
-		if !d.Status().Out {
+func (s *server) countReadableDrives(c *core) (n int) {
+	for _, st := range s.dataDriveStatuses(c) {
+		if !st.Out {
 			n++
 		}
 	}
 	return n
 }
 
-func (c *core) countWritableDrives() (n int) {
-	for _, d := range c.drives.All() {
-		if st := d.Status(); !st.Out && !st.ReadOnly {
+func (s *server) countWritableDrives(c *core) (n int) {
+	for _, st := range s.dataDriveStatuses(c) {
+		if !st.Out && !st.ReadOnly {
 			n++
 		}
 	}
@@ -135,7 +135,11 @@ func (s *server) driveStats() []telemetry.Drive {
 	for _, d := range c.storage.routes.All() {
 		all = append(all, toDriveStats(d.Status()))
 	}
-	return append(all, unopenedDriveStats(s.cfg.Data, all)...)
+	all = append(all, unopenedDriveStats(s.cfg.driveDirs(), all)...)
+	for i := range all {
+		all[i].Metadata = s.cfg.isMetadataDir(all[i].Path)
+	}
+	return all
 }
 
 // unopenedDriveStats returns metrics for the data directories that have no open drive, for example
@@ -182,6 +186,9 @@ func toGroupStats(g *replica.GroupStatus) telemetry.Group {
 	f := telemetry.Group{Number: g.Group, Leader: !g.Leader.IsZero(), Term: g.Term}
 	for _, r := range g.Replicas {
 		f.Applied, f.Term, f.Leader = max(f.Applied, r.Applied), max(f.Term, r.Term), f.Leader || r.Leader != 0
+	}
+	for _, m := range g.Members {
+		f.StandbyLag = max(f.StandbyLag, m.Lag)
 	}
 	return f
 }

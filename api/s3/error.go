@@ -10,6 +10,7 @@ import (
 	"holdfast/identity/sigv4"
 	"holdfast/internal/kind"
 	"holdfast/internal/xmlio"
+	metaclient "holdfast/meta/client"
 	"holdfast/object"
 	"holdfast/seal/kms"
 )
@@ -172,6 +173,9 @@ func toAPIError(err error) apiError {
 	// Use status 410, so that clients neither retry nor assume that the object was deleted.
 	if errors.Is(err, object.ErrDataLost) {
 		r = apiError{code: "ObjectDataLost", status: http.StatusGone, message: "The object's data was permanently lost with the drives that stored it. Restore the object from a backup, or delete it."}
+	}
+	if errors.Is(err, metaclient.ErrFull) {
+		r.message = "A drive that holds metadata is full. Delete objects, or add metadata capacity."
 	}
 	if code := kms.CodeOf(err); code != "" {
 		r.code, r.useErrorMessage = string(code), true

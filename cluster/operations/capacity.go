@@ -28,7 +28,7 @@ func (cs *clusterState) capacity() (c Capacity) {
 	total, free := fileSystemSet{}, fileSystemSet{}
 	online := int64(0)
 	for _, d := range cs.filterDrives(isInUse) {
-		if cs.Disposition(d.ID) != shardmove.Staying {
+		if cs.Disposition(d.ID) != shardmove.Staying || d.Metadata {
 			continue
 		}
 		if !total.testAndAdd(d) {

@@ -81,13 +81,16 @@ func (o *Operator) checkCanMoveData() error {
 // checkEnoughDrives checks the drives that would remain without those in leaving. It returns an
 // error if they are too few for the erasure scheme or for a group's replicas.
 func (cs *clusterState) checkEnoughDrives(leaving map[id.Drive]bool) error {
-	before := len(cs.filterDrives(func(d *cluster.DriveView) bool { return cs.Disposition(d.ID) == shardmove.Staying }))
-	after := len(cs.filterDrives(func(d *cluster.DriveView) bool { return cs.Disposition(d.ID) == shardmove.Staying && !leaving[d.ID] }))
+	before := len(cs.filterDrives(func(d *cluster.DriveView) bool { return !d.Metadata && cs.Disposition(d.ID) == shardmove.Staying }))
+	after := len(cs.filterDrives(func(d *cluster.DriveView) bool {
+		return !d.Metadata && cs.Disposition(d.ID) == shardmove.Staying && !leaving[d.ID]
+	}))
 	if n := cs.View.Scheme.Shards(); after < n {
 		return reject(CodeTooFewDrives, "scheme %s needs %d drives; there are %d now, and only %d would remain. Add %s first, with `holdfast admin drive add` or another node",
 			cs.View.Scheme, n, before, after, pluralize(n-after, "drive"))
 	}
-	if n := cs.maxVoters(); after < n {
+	// With metadata drives, the number of voters adapts to the drives that remain.
+	if n := cs.maxVoters(); after < n && !cs.UsesRoles() {
 		return reject(CodeTooFewDrives, "each metadata group needs %d drives; there are %d now, and only %d would remain. Add %s first", n, before, after, pluralize(n-after, "drive"))
 	}
 	return nil

@@ -86,7 +86,7 @@ func mergeLayout(v cluster.View, layout *metapb.ClusterLayout) *cluster.View {
 		}
 		i := slices.IndexFunc(v.Drives, func(x cluster.DriveView) bool { return x.ID == name })
 		if i < 0 {
-			view := cluster.DriveView{ID: name, Zone: d.Zone, CapacityBytes: int64(d.CapacityBytes)}
+			view := cluster.DriveView{ID: name, Zone: d.Zone, Metadata: d.Metadata, CapacityBytes: int64(d.CapacityBytes)}
 			view.Node, _ = id.FromBytes[id.Node](d.Node)
 			view.Status.ID, view.Status.Path, view.Status.TotalBytes = name, d.Path, int64(d.CapacityBytes)
 			v.Drives = append(v.Drives, view)

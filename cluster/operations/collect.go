@@ -27,7 +27,7 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 	s.Groups = p.groupStatus()
 	s.Nodes = p.nodeStatus(reports, s.Groups)
 	s.Drives = p.driveStatus(reports)
-	s.Capacity = p.capacity()
+	s.Capacity, s.Metadata = p.capacity(), p.metadataStatus()
 	s.Repair = o.repairStatus(p, reports)
 	s.Rebalance = p.rebalanceStatus(reports, s.Drives)
 	s.Scrub = p.scrubStatus(reports)
@@ -47,7 +47,7 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 		s.Placement = append(p.placementProblems(nil), p.strandedSpaceProblems(s.Capacity)...)
 	}
 	s.dataProblems = o.listProblems(p, reports, &s)
-	s.Problems = slices.Concat(s.dataProblems, p.spaceProblems(s.Capacity), unplaced, versionMismatchProblems(p, reports))
+	s.Problems = slices.Concat(s.dataProblems, p.spaceProblems(s.Capacity), p.metadataSpaceProblems(), unplaced, versionMismatchProblems(p, reports))
 	redundant := isFullyRedundant(p, reports, &s)
 	s.movingReplica = redundant && slices.ContainsFunc(p.groups, func(g replica.GroupStatus) bool {
 		_, learner := shardmove.Learner(&g)
@@ -72,7 +72,7 @@ func isFullyRedundant(p *clusterState, reports []nodeReport, s *Status) bool {
 			return false
 		}
 	}
-	return len(s.Groups) > 0 && len(p.View.Drives) > 0 && s.Repair.Queued == 0 && s.Redundancy.OfflineDrives == 0 && s.Redundancy.LostDrives == 0
+	return !s.Metadata.lacksCopies() && len(s.Groups) > 0 && len(p.View.Drives) > 0 && s.Repair.Queued == 0 && s.Redundancy.OfflineDrives == 0 && s.Redundancy.LostDrives == 0
 }
 
 func (cs *clusterState) nodeStatus(reports []nodeReport, groups []GroupStatus) []NodeStatus {
@@ -150,7 +150,12 @@ func (cs *clusterState) driveStateName(d *cluster.DriveView) string {
 }
 
 func (cs *clusterState) driveStatus(reports []nodeReport) []DriveStatus {
-	replicas := cs.replicaCounts()
+	replicas, standbys := cs.replicaCounts(), map[id.Drive]int{}
+	for i := range cs.groups {
+		for _, d := range shardmove.Standbys(&cs.groups[i]) {
+			standbys[d]++
+		}
+	}
 	left, counted := map[string]DrainRemainder{}, true
 	for i := range reports {
 		r := &reports[i]
@@ -167,6 +172,7 @@ func (cs *clusterState) driveStatus(reports []nodeReport) []DriveStatus {
 			ID: d.ID.String(), Node: d.Node.String(), NodeName: cs.nodeName(d.Node), Zone: d.Zone, Path: d.Status.Path, State: cs.driveStateName(d), Removed: d.Removed,
 			Alive: d.Alive, Since: d.Since.UTC(), Out: d.Status.Out, Reason: d.Status.Reason, ReadOnly: d.Status.ReadOnly,
 			Total: d.Status.TotalBytes, Free: d.Status.FreeBytes, Shards: d.Status.Shards, Replicas: replicas[d.ID],
+			Standbys: standbys[d.ID], Metadata: d.Metadata, Rotational: d.Status.Rotational,
 		}
 		if s.State == StateDraining && counted {
 			l := left[s.ID]
@@ -201,6 +207,11 @@ func (cs *clusterState) groupStatus() []GroupStatus {
 			s.Leader = g.Leader.String()
 			if d := cs.Drive(g.Leader); d != nil {
 				s.LeaderNode = cs.nodeName(d.Node)
+			}
+		}
+		for _, m := range g.Members {
+			if m.Standby {
+				s.Standbys, s.StandbyLagMs = s.Standbys+1, max(s.StandbyLagMs, m.Lag.Milliseconds())
 			}
 		}
 		for _, m := range voters(g) {

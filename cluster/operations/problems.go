@@ -27,7 +27,7 @@ func (cs *clusterState) groupProblems(g *replica.GroupStatus) (problems []string
 			where = fmt.Sprintf("drive %s (%s:%s)", m.Drive.String()[:shortIDLen], cs.nodeName(d.Node), d.Status.Path)
 		}
 		switch {
-		case !m.Voter: // a learner that is being added; the group does not depend on it yet
+		case !m.Voter: // a standby, or a learner that is being added; the group does not depend on it
 		case m.Lost:
 			addProblem("the replica on %s is lost and is being rebuilt", where)
 		case !m.Active:
@@ -181,13 +181,15 @@ func (o *Operator) listProblems(p *clusterState, reports []nodeReport, s *Status
 				then = fmt.Sprintf("bring it back or replace it, because too few other drives are left to rebuild its data with scheme %s", p.View.Scheme)
 			}
 			addProblem("%s is unreachable since %s UTC%s; %s", name, d.Since.UTC().Format(time.DateTime), formatReason(d.Status.Reason), then)
+		case d.Status.ReadOnly && d.Metadata:
+			addProblem("metadata %s is full, so uploads fail: %s. Delete objects, or add a larger metadata drive and drain this one", name, d.Status.Reason)
 		case d.Status.ReadOnly:
 			addProblem("%s is full: %s. Delete objects, add drives, or move other files off its file system", name, d.Status.Reason)
 		case p.Disposition(d.ID) == shardmove.Leaving && p.View.Settings.GetRebalancePaused():
 			addProblem("%s cannot be drained, because data movement is paused; run `holdfast admin rebalance resume`", name)
 		}
 	}
-	problems = append(problems, p.summarizeGroupProblems()...)
+	problems = slices.Concat(problems, p.summarizeGroupProblems(), p.metadataCopyProblems(s.Metadata))
 	if n := s.Rebalance.WaitingShards; n > 0 {
 		addProblem("%d shards cannot move, because no drive can accept them: bring drives back, or add more", n)
 	}

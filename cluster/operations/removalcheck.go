@@ -50,12 +50,12 @@ func (o *Operator) checkNoDataDependsOn(ctx context.Context, p *clusterState, lo
 		"Keep the disks until `holdfast admin status` shows full redundancy"}, nil
 }
 
-// countUnavailable counts the drives that are unreachable or listed in lost, ignoring retired
+// countUnavailable counts the data drives that are unreachable or listed in lost, ignoring retired
 // drives. It also counts the nodes that those drives belong to.
 func (cs *clusterState) countUnavailable(lost map[id.Drive]bool) (drives, nodes int) {
 	on := map[id.Node]bool{}
 	for i := range cs.View.Drives {
-		if d := &cs.View.Drives[i]; d.State != metapb.Drive_RETIRED && (lost[d.ID] || !cs.Alive(d.ID)) {
+		if d := &cs.View.Drives[i]; !d.Metadata && d.State != metapb.Drive_RETIRED && (lost[d.ID] || !cs.Alive(d.ID)) {
 			on[d.Node] = true
 			drives++
 		}

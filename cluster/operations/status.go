@@ -20,6 +20,8 @@ type Status struct {
 	Rebalance  RebalanceStatus `json:"rebalance"`
 	Scrub      ScrubStatus     `json:"scrub"`
 	Capacity   Capacity        `json:"capacity"`
+	// Metadata is nil unless the cluster has metadata drives, which Capacity does not include.
+	Metadata *MetadataStatus `json:"metadata,omitempty"`
 	// Placement lists the reasons why data cannot be spread as intended.
 	Placement []string `json:"placement,omitempty"`
 	// Notes are cleanup tasks for the operator that do not affect the cluster's health.
@@ -86,6 +88,11 @@ type DriveStatus struct {
 	Free     int64     `json:"free_bytes"`
 	Shards   int64     `json:"shards"` // as of the drive's last report
 	Replicas int       `json:"replicas"`
+	Standbys int       `json:"standbys,omitempty"` // number of the replicas that are standbys
+	// Metadata is set for a metadata drive. Rotational is set if the drive is known to be on a hard
+	// disk.
+	Metadata   bool `json:"metadata,omitempty"`
+	Rotational bool `json:"rotational,omitempty"`
 	// ShardsLeft, BytesLeft and ReplicasLeft are the amounts that still have to move off a draining
 	// drive. They are omitted until they are known.
 	ShardsLeft   *int64 `json:"shards_left,omitempty"`
@@ -104,6 +111,9 @@ type GroupStatus struct {
 	Replicas   int      `json:"replicas"`        // number of replicas on reachable drives
 	Joint      bool     `json:"joint,omitempty"` // a membership change is in progress
 	Trouble    []string `json:"trouble,omitempty"`
+	// Standbys is the number of standbys, and StandbyLagMs is the largest lag among them.
+	Standbys     int   `json:"standbys,omitempty"`
+	StandbyLagMs int64 `json:"standby_lag_ms,omitempty"`
 }
 
 // Redundancy describes the cluster's current redundancy and fault tolerance.
@@ -127,6 +137,10 @@ type MayFail struct {
 	Drives Tolerance  `json:"drives"`
 	Nodes  *Tolerance `json:"nodes,omitempty"`
 	Zones  *Tolerance `json:"zones,omitempty"`
+	// DataDrives and MetadataDrives each assume that only drives of that kind fail, whereas Drives
+	// covers any combination. They are nil unless the cluster has metadata drives.
+	DataDrives     *Tolerance `json:"data_drives,omitempty"`
+	MetadataDrives *Tolerance `json:"metadata_drives,omitempty"`
 }
 
 // Tolerance holds the number of failures that reads and writes can each survive. A value of -1
@@ -267,7 +281,7 @@ type NodeScrub struct {
 	Resumed bool `json:"resumed,omitempty"`
 }
 
-// Capacity holds the combined size of all drives in use, in bytes.
+// Capacity holds the combined size of all data drives in use, in bytes.
 type Capacity struct {
 	Total int64 `json:"total_bytes"`
 	Free  int64 `json:"free_bytes"`

@@ -34,6 +34,9 @@ func isInUse(d *cluster.DriveView) bool {
 // that some data is waiting for repair.
 func (cs *clusterState) faultTolerance(repairsQueued bool) MayFail {
 	f := MayFail{Drives: cs.tolerance(driveDomain, repairsQueued)}
+	if len(cs.groups) > 0 && len(cs.filterDrives(func(d *cluster.DriveView) bool { return d.Metadata && isInUse(d) })) > 0 {
+		f.DataDrives, f.MetadataDrives = cs.toleranceByRole(repairsQueued)
+	}
 	nodes, zones := map[string]bool{}, map[string]bool{}
 	for _, d := range cs.filterDrives(isInUse) {
 		nodes[nodeDomain(d)], zones[zoneDomain(d)] = true, true
@@ -63,7 +66,7 @@ func (cs *clusterState) readTolerance(domain failureDomain, repairsQueued bool) 
 	}
 	held, inZone := map[string]int{}, map[string]int{} // shard counts for a worst-case object
 	for _, d := range cs.filterDrives(isInUse) {
-		if !cs.Alive(d.ID) || onNode[d.Node] >= max(1, spread.MaxOnNode) || inZone[d.Zone] >= max(1, spread.MaxInZone) {
+		if d.Metadata || !cs.Alive(d.ID) || onNode[d.Node] >= max(1, spread.MaxOnNode) || inZone[d.Zone] >= max(1, spread.MaxInZone) {
 			continue
 		}
 		onNode[d.Node]++
@@ -79,7 +82,7 @@ func (cs *clusterState) maxMissingShards(spread placement.Spread, alsoLost map[i
 	perNode = map[id.Node]int{}
 	for i := range cs.View.Drives {
 		d := &cs.View.Drives[i]
-		if d.State == metapb.Drive_RETIRED || isInUse(d) && cs.Alive(d.ID) && !alsoLost[d.ID] {
+		if d.Metadata || d.State == metapb.Drive_RETIRED || isInUse(d) && cs.Alive(d.ID) && !alsoLost[d.ID] {
 			continue
 		}
 		if perNode[d.Node] < max(1, spread.MaxOnNode) {

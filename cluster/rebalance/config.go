@@ -10,6 +10,7 @@ import (
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
+	"holdfast/meta/replica"
 )
 
 // Shards is the interface for rebuilding shards that cannot be copied.
@@ -25,6 +26,8 @@ type Config struct {
 	Layout   shardmove.Layout
 	// Groups manages the metadata replicas and reports which groups this node leads.
 	Groups shardmove.Groups
+	// SetRole is replica.Host.SetRole. It is called only if the cluster has or had metadata drives.
+	SetRole func(ctx context.Context, group uint32, drive id.Drive, role replica.Role) error
 	// Members maps each group in the cluster to the drives that hold its replicas. Groups that do
 	// not respond are omitted.
 	Members func(ctx context.Context) map[uint32][]id.Drive

@@ -8,6 +8,8 @@
 //	           drive does not respond, and updates the record; the old copy is kept for a while
 //	leftovers  deletes the old copies
 //	replicas   moves replicas of the groups that this node leads, one at a time
+//	roles      takes over from replicas in a cluster with metadata drives: it adds, promotes,
+//	           demotes and removes voters and standbys until each group has the planned members
 //	retire     retires a draining or lost drive once nothing references it
 //
 // The data records are the only persistent state. After a restart or a leader change, the next

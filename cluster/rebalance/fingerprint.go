@@ -48,7 +48,7 @@ type fingerprintInput struct {
 func (r *Rebalancer) snapshotDrives() driveSnapshot {
 	f := r.driveSets.Current()
 	p, accepts := driveSnapshot{drives: map[id.Drive]uint64{}}, r.acceptsShardsFunc(f)
-	for _, c := range f.Candidates(f.Alive) {
+	for _, c := range append(f.Candidates(f.Alive), f.View.MetadataCandidates()...) {
 		sum := maphash.Comparable(r.seed, fingerprintInput{c, f.Disposition(c.ID), f.Drive(c.ID).Since.UnixNano()})
 		p.key.topology += sum
 		if accepts(c.ID) {

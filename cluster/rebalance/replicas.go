@@ -47,6 +47,8 @@ func (r *Rebalancer) replicaLoop(ctx context.Context) {
 		case left:
 			failures++
 			next = r.cfg.Now().Add(wait.Backoff(failures, r.cfg.pollInterval, drainCheckInterval))
+		case r.driveSets.Current().UsesRoles(): // repair does not replace lost standbys
+			next, failures = r.cfg.Now().Add(drainCheckInterval), 0
 		default:
 			next, failures = r.cfg.Now().Add(maxRetryInterval), 0
 		}
@@ -84,8 +86,15 @@ func (r *Rebalancer) balanceReplicas(ctx context.Context, key fingerprint) (move
 			return moved, true
 		}
 		f, group := r.driveSets.Current(), groups[i].Group
-		step := nextReplicaStep(f, &groups[i], current, r.acceptsShardsFunc(f))
 		coverage.groups = append(coverage.groups, group)
+		if managesRoles(f, &groups[i]) {
+			changed, done := r.balanceRoles(ctx, f, &groups[i])
+			if moved = moved || changed; !done {
+				unbalanced++
+			}
+			continue
+		}
+		step := nextReplicaStep(f, &groups[i], current, r.acceptsShardsFunc(f))
 		if step.balanced {
 			continue
 		}

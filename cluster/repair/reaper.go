@@ -51,7 +51,11 @@ const maxReadDuration = 24 * time.Hour
 // those entries. It returns the number of data IDs that remain. Unreachable, failing and hung
 // drives are skipped. After such a drive recovers, the sweep deletes its unreferenced shards.
 func (r *Repairer) reapGroup(ctx context.Context, group uint32) (remaining int64, err error) {
-	limit := r.cfg.Now().Add(-r.cfg.ReclaimAfter).UnixMilli()
+	grace := r.cfg.ReclaimAfter
+	if r.cfg.StandbyLag != nil { // a group that is recovered from a standby must still find its shards
+		grace += r.cfg.StandbyLag(group)
+	}
+	limit := r.cfg.Now().Add(-grace).UnixMilli()
 	reaped := 0
 	err = shardmove.EachPage(ctx, r.cfg.Metadata, group, shardmove.GarbageQuery, func(page []*metapb.DataRecord) error {
 		remaining += int64(len(page))

@@ -68,6 +68,8 @@ type Config struct {
 	// ReclaimAfter is the minimum time that the shards of a deleted version are kept. Readers that
 	// looked up the version before its deletion may still need them. The default is 1 minute.
 	ReclaimAfter time.Duration
+	// StandbyLag is replica.Host.StandbyLag. If set, its result is added to ReclaimAfter.
+	StandbyLag func(group uint32) time.Duration
 	// ActiveReads reports which of the given data IDs are being read on any node. It returns an
 	// error if a node does not respond. Data that is being read is not deleted until the reads
 	// finish, or until it has been garbage for maxReadDuration. If ActiveReads is nil, reads are

@@ -157,9 +157,12 @@ func (r *Repairer) moveReplica(ctx context.Context, m missingReplica) error {
 // placement, so that the replica does not have to move again.
 func (r *Repairer) replicaTarget(g *replica.GroupStatus, from id.Drive) (id.Drive, bool) {
 	f := r.driveSet()
-	takes := func(d id.Drive) bool { return f.AcceptsShards(d) && r.reachable(d) }
+	takes := func(d id.Drive) bool { return f.AcceptsReplicas(d) && r.reachable(d) }
 	if learner, begun := shardmove.Learner(g); begun && takes(learner) && !slices.Contains(shardmove.Voters(g), learner) {
 		return learner, true
+	}
+	if f.UsesRoles() {
+		return f.ReplacementVoter(g, from, takes)
 	}
 	return shardmove.ReplicaTarget(f.Candidates(takes), g.Group, shardmove.MembersByGroup([]replica.GroupStatus{*g})[g.Group], from)
 }

@@ -86,6 +86,12 @@ type LostGroup struct {
 	// From is the drive of the replica from which the group will be recovered. It is zero if no
 	// replica survives.
 	From id.Drive `json:"from,omitzero"`
+	// Standbys is the number of standbys that are online with intact state.
+	Standbys int `json:"standbys,omitempty"`
+	// FromStandby is set if the replica on From is a standby. LastChange is then the time of the
+	// last change that it has, if known. Later changes are lost, even if they were acknowledged.
+	FromStandby bool      `json:"from_standby,omitempty"`
+	LastChange  time.Time `json:"last_change,omitzero"`
 	// Gone lists the drives whose replicas will be abandoned.
 	Gone []id.Drive `json:"gone"`
 }
@@ -187,7 +193,7 @@ func detectQuorumLoss(g *replica.GroupStatus) (LostGroup, bool) {
 	}
 	var best replica.ReplicaStatus
 	var vote []id.Drive
-	left := 0
+	left, standbys := 0, 0
 	for _, one := range g.Replicas {
 		if one.HasState() && len(one.Voters) == 0 { // release 0.2.0 does not report its voters
 			return LostGroup{}, false
@@ -195,14 +201,22 @@ func detectQuorumLoss(g *replica.GroupStatus) (LostGroup, bool) {
 		if one.Failed == "" { // a replica can vote even without its state
 			vote = append(append(vote, one.Drive), one.VotesFor...)
 		}
-		if !one.HasState() || !slices.Contains(one.Voters, one.Drive) {
+		switch {
+		case !one.HasState():
+			continue
+		case slices.Contains(one.Voters, one.Drive):
+			left++
+		case isStandby(&one):
+			standbys++
+		default:
 			continue
 		}
-		left++
-		// break ties deterministically
-		if one.NewerThan(&best) || !best.NewerThan(&one) && bytes.Compare(one.Drive[:], best.Drive[:]) < 0 {
+		if isBetterSource(&one, &best) {
 			best = one
 		}
+	}
+	if left == 0 && standbys > 0 { // a voter without state cannot lead, and a standby cannot campaign
+		vote = nil
 	}
 	if g.CanElect(best.Voters, vote) {
 		return LostGroup{}, false
@@ -214,7 +228,30 @@ func detectQuorumLoss(g *replica.GroupStatus) (LostGroup, bool) {
 	if !replica.HasQuorum(best.Voters, slices.DeleteFunc(slices.Clone(best.Voters), blocks)) {
 		gone = append(gone, slices.DeleteFunc(slices.Clone(best.Voters), func(d id.Drive) bool { return !blocks(d) })...)
 	}
-	return LostGroup{Number: g.Group, Replicas: len(best.Voters), Left: left, From: best.Drive, Gone: gone}, true
+	// An absent standby may have entries that the recovered group overwrites, so it must not rejoin.
+	for _, d := range best.Standbys {
+		if !slices.ContainsFunc(g.Replicas, func(r replica.ReplicaStatus) bool { return r.Drive == d && r.HasState() }) {
+			gone = append(gone, d)
+		}
+	}
+	return LostGroup{
+		Number: g.Group, Replicas: len(best.Voters), Left: left, From: best.Drive, Gone: gone,
+		Standbys: standbys, FromStandby: isStandby(&best), LastChange: best.LastChange,
+	}, true
+}
+
+func isStandby(r *replica.ReplicaStatus) bool { return slices.Contains(r.Standbys, r.Drive) }
+
+// isBetterSource reports whether a group should be recovered from a rather than from b. It prefers
+// the newer log, then a voter, and breaks the remaining ties deterministically.
+func isBetterSource(a, b *replica.ReplicaStatus) bool {
+	switch {
+	case a.NewerThan(b) || b.NewerThan(a):
+		return a.NewerThan(b)
+	case isStandby(a) != isStandby(b):
+		return isStandby(b)
+	}
+	return bytes.Compare(a.Drive[:], b.Drive[:]) < 0
 }
 
 // confirmationCode derives a code from the cluster ID and the recovery plan of each lost group. The

@@ -77,10 +77,10 @@ func (s *DriveSet) Alive(d id.Drive) bool {
 	return v != nil && v.Alive && !v.Status.Out
 }
 
-// AcceptsShards reports whether d can receive new shards and replicas. The drive must be staying,
+// AcceptsShards reports whether d can receive new shards. It must be a data drive that is staying,
 // healthy and not full.
 func (s *DriveSet) AcceptsShards(d id.Drive) bool {
-	return s.drives[d].state == cluster.DriveActive
+	return s.AcceptsReplicas(d) && !s.IsMetadata(d)
 }
 
 // CanRebuild reports whether enough other drives accept shards to rebuild the contents of d.
@@ -91,10 +91,10 @@ func (s *DriveSet) CanRebuild(d id.Drive) bool {
 			others++
 		}
 	}
-	return others >= s.View.Scheme.Shards()
+	return s.IsMetadata(d) || others >= s.View.Scheme.Shards()
 }
 
-// Candidates returns all placement candidates. A candidate is marked healthy if eligible returns
+// Candidates returns all candidates for shards. A candidate is marked healthy if eligible returns
 // true for it.
 func (s *DriveSet) Candidates(eligible func(id.Drive) bool) []placement.Candidate {
 	all := s.View.Candidates()

@@ -46,8 +46,15 @@ func LedGroups(groups Groups, first, last uint32) (led []uint32) {
 // MoveReplica moves a replica, and cancels the move if its target stays unhealthy for
 // unhealthyTargetTimeout.
 func MoveReplica(ctx context.Context, mover Mover, group uint32, from, to id.Drive, targetHealthy func() bool) error {
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := WhileHealthy(ctx, targetHealthy)
 	defer cancel()
+	return mover.MoveReplica(ctx, group, from, to)
+}
+
+// WhileHealthy returns a context that is canceled when the target of a new replica has been
+// unhealthy for unhealthyTargetTimeout.
+func WhileHealthy(ctx context.Context, targetHealthy func() bool) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
 	go func() {
 		for last := time.Now(); time.Since(last) < unhealthyTargetTimeout && wait.Sleep(ctx, time.Second) == nil; {
 			if targetHealthy() {
@@ -56,7 +63,7 @@ func MoveReplica(ctx context.Context, mover Mover, group uint32, from, to id.Dri
 		}
 		cancel()
 	}()
-	return mover.MoveReplica(ctx, group, from, to)
+	return ctx, cancel
 }
 
 // MembersByGroup returns the drives of each group's members, as reported by the group's leader.
@@ -94,10 +101,11 @@ func Voters(g *replica.GroupStatus) (drives []id.Drive) {
 	return drives
 }
 
-// Learner returns the drive of the group's non-voting member, if there is one. A learner is the
-// target of a move that is in progress or was interrupted, for example by a leader change.
+// Learner returns the drive of the group's learner, if there is one. A learner is the target of a
+// move that is in progress or was interrupted, for example by a leader change. Standbys are not
+// included.
 func Learner(g *replica.GroupStatus) (d id.Drive, ok bool) {
-	i := slices.IndexFunc(g.Members, func(m replica.MemberStatus) bool { return !m.Voter })
+	i := slices.IndexFunc(g.Members, func(m replica.MemberStatus) bool { return !m.Voter && !m.Standby })
 	if i < 0 {
 		return d, false
 	}

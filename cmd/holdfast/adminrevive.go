@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/url"
 	"strconv"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -32,8 +33,9 @@ Without --confirm, the command shows the affected groups and the missing drives,
 changes. If you can bring those drives back online, do that instead, and no data will be lost.
 
 With --confirm and the code from that output, each group recovers from its most recent surviving
-replica. Recent changes that were stored only on the missing drives are lost. Erase or destroy the
-missing drives, and never reconnect them to the cluster.
+replica. If all metadata drives are lost, that is a standby on a data drive. Recent changes that
+were stored only on the missing drives are lost. Erase or destroy the missing drives, and never
+reconnect them to the cluster.
 
 Exit status: 0 if all groups are available; 1 otherwise.`,
 		Example: `  holdfast admin revive                          # show the missing drives and a confirmation code
@@ -92,16 +94,29 @@ func printLostGroups(w io.Writer, report *revive.LossReport) {
 	_ = t.write(w) // w is buffered, so writing cannot fail
 	fmt.Fprintln(w)
 	t = newTable("GROUP", ">REPLICAS LEFT", "RECOVERABLE")
-	recoverable := 0
+	recoverable, standbys := 0, 0
 	for _, g := range report.Lost {
 		can := "no: all its metadata is lost"
 		if !g.From.IsZero() {
 			can = "yes"
 			recoverable++
 		}
+		if g.FromStandby {
+			can = "yes, from a standby"
+			if standbys++; !g.LastChange.IsZero() {
+				can += " with the changes until " + g.LastChange.UTC().Format(time.DateTime) + " UTC"
+			}
+		}
 		t.addRow(strconv.FormatUint(uint64(g.Number), 10), fmt.Sprintf("%d of %d", g.Left, g.Replicas), can)
 	}
 	_ = t.write(w)
+	if standbys > 0 {
+		w.WriteString(`
+A standby is a copy on a data drive that normally lags by a few seconds. Recovering from a standby
+loses the writes and deletions that it had not received, EVEN IF THEY WERE ACKNOWLEDGED. Afterward,
+run "holdfast admin scrub" to find restored objects whose data was already deleted.
+`)
+	}
 	if recoverable > 0 {
 		fmt.Fprintf(w, `
 If you can bring the missing drives back online, do that, and no data will be lost.

@@ -116,7 +116,12 @@ func printStatus(w io.Writer, s *operations.Status, opts statusOptions) error {
 func printHealthSummary(w io.Writer, s *operations.Status) {
 	line := func(head, text string) { fmt.Fprintf(w, "%-12s%s\n", head, printable(text)) }
 	line("Redundancy", formatRedundancy(s))
-	line("Tolerates", formatTolerance("drive", s.Redundancy.MayFail.Drives))
+	if may := &s.Redundancy.MayFail; may.DataDrives != nil && may.MetadataDrives != nil {
+		line("Tolerates", formatTolerance("data drive", *may.DataDrives))
+		line("", formatTolerance("metadata drive", *may.MetadataDrives))
+	} else {
+		line("Tolerates", formatTolerance("drive", may.Drives))
+	}
 	if t := s.Redundancy.MayFail.Nodes; t != nil {
 		line("", formatTolerance("node", *t))
 	}
@@ -129,9 +134,24 @@ func printHealthSummary(w io.Writer, s *operations.Status) {
 		away = fmt.Sprintf(", %s unreachable", formatBytes(c.Offline))
 	}
 	line("Capacity", fmt.Sprintf("%s of %s used%s; room for about %s of objects", formatBytes(c.Total-c.Offline-c.Free), formatBytes(c.Total), away, formatBytes(c.UsableFree)))
+	if s.Metadata != nil {
+		line("Metadata", formatMetadataSummary(s.Metadata))
+	}
 	line("Rebalance", formatRebalanceSummary(&s.Rebalance))
 	line("Scrub", formatScrubSummary(&s.Scrub))
 	line("Leaders", formatLeaders(s.Groups))
+}
+
+// formatMetadataSummary describes the metadata drives and the copies on data drives.
+func formatMetadataSummary(m *operations.MetadataStatus) string {
+	text := fmt.Sprintf("%s of %s used on %s", formatBytes(m.Total-m.Free), formatBytes(m.Total), pluralize(m.Drives, "drive"))
+	if m.WantedCopies > 0 {
+		text += fmt.Sprintf("; %d of %d copies on data drives, up to %.1f s behind", min(m.Copies, m.WantedCopies), m.WantedCopies, float64(m.LagMs)/1000)
+	}
+	if m.GroupsMoving > 0 {
+		text += "; " + pluralize(m.GroupsMoving, "group") + " moving"
+	}
+	return text
 }
 
 func formatRedundancy(s *operations.Status) string {
@@ -165,6 +185,9 @@ func formatRedundancy(s *operations.Status) string {
 			break
 		}
 	}
+	if m := s.Metadata; m != nil && m.Copies < m.WantedCopies {
+		reasons = append(reasons, "metadata copies missing on data drives")
+	}
 	if silent := unresponsiveNodes(s); len(silent) > 0 {
 		reasons = append(reasons, pluralize(len(silent), "node")+" not responding")
 	}
@@ -185,8 +208,8 @@ func unresponsiveNodes(s *operations.Status) (names []string) {
 	return names
 }
 
-// formatTolerance describes how many failures the cluster can tolerate. unit is "drive", "node" or
-// "zone".
+// formatTolerance describes how many failures the cluster can tolerate. unit is a kind of drive,
+// "node" or "zone".
 func formatTolerance(unit string, t operations.Tolerance) string {
 	lossOf := func(n int) string { return "loss of any " + pluralize(n, unit) }
 	switch {
@@ -276,6 +299,10 @@ func formatState(state string, removed bool) string {
 func driveTable(s *operations.Status, opts statusOptions) *table {
 	head := []string{"DRIVE", "NODE", "PATH", "STATE", "HEALTH", ">SIZE", ">USED", ">SHARDS", ">REPLICAS"}
 	leaving := slices.ContainsFunc(s.Drives, func(d operations.DriveStatus) bool { return d.State == operations.StateDraining })
+	typed := slices.ContainsFunc(s.Drives, func(d operations.DriveStatus) bool { return d.Metadata || d.Rotational })
+	if typed {
+		head = append(head, "TYPE")
+	}
 	if leaving {
 		head = append(head, ">LEFT")
 	}
@@ -296,12 +323,27 @@ func driveTable(s *operations.Status, opts statusOptions) *table {
 			shards = "-"
 		}
 		row := []string{shortID(d.ID), orDash(d.NodeName), orDash(d.Path), formatState(d.State, d.Removed), formatDriveHealth(s.At, &d), size, used, shards, strconv.Itoa(d.Replicas)}
+		if typed {
+			row = append(row, formatDriveType(&d))
+		}
 		if leaving {
 			row = append(row, formatDrainRemaining(&d))
 		}
 		t.addRow(row...)
 	}
 	return t
+}
+
+// formatDriveType returns the role of a drive, and whether it is on a hard disk.
+func formatDriveType(d *operations.DriveStatus) string {
+	role := "data"
+	if d.Metadata {
+		role = "metadata"
+	}
+	if d.Rotational {
+		return role + ",hdd"
+	}
+	return role
 }
 
 func formatDriveHealth(now time.Time, d *operations.DriveStatus) string {

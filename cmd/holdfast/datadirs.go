@@ -14,6 +14,9 @@ import (
 // dataFlag is the name of the flag that lists the data directories, one per drive.
 const dataFlag = "data"
 
+// metadataFlag is the name of the flag that lists the directories of the metadata drives.
+const metadataFlag = "metadata"
+
 // checkDataArgs validates data directories that were given as arguments. flagged holds the values
 // of --data. The check is strict, because a stray word, as in "--console true", would otherwise be
 // formatted as a drive.
@@ -33,27 +36,30 @@ func checkDataArgs(args, flagged []string) error {
 }
 
 // resolveDataDirs expands and validates the values of --data, and returns them as absolute paths.
-func resolveDataDirs(paths []string) ([]string, error) {
+func resolveDataDirs(paths []string) ([]string, error) { return resolveDriveDirs(dataFlag, paths) }
+
+// resolveDriveDirs implements resolveDataDirs for the named flag.
+func resolveDriveDirs(flag string, paths []string) ([]string, error) {
 	var all []string
 	paths, err := expandDataDirs(paths)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("--%s: %w", flag, err)
 	}
 	firstStart := !slices.ContainsFunc(paths, func(d string) bool { return fileExists(filepath.Join(d, "drive.json")) })
 	for _, d := range paths {
 		d, err := expandHome(d)
 		if err != nil {
-			return nil, fmt.Errorf("--data %w", err)
+			return nil, fmt.Errorf("--%s %w", flag, err)
 		}
 		if d == "" || !fileExists(d) && server.LooksLikePathList(filepath.Clean(d), firstStart) {
-			return nil, fmt.Errorf("--data %q is not a directory; create it first, or repeat --data for each drive (in HOLDFAST_DATA, separate the paths with commas)", d)
+			return nil, fmt.Errorf("--%s %q is not a directory; create it first, or repeat --%[1]s for each drive (in %[3]s, separate the paths with commas)", flag, d, envName(flag))
 		}
 		path, err := filepath.Abs(d) // The cluster stores this path, so it must not depend on the working directory.
 		if err != nil {
 			return nil, err
 		}
 		if slices.Contains(all, path) {
-			return nil, fmt.Errorf("--data %s is specified twice", d)
+			return nil, fmt.Errorf("--%s %s is specified twice", flag, d)
 		}
 		all = append(all, path)
 	}
@@ -68,7 +74,7 @@ func expandDataDirs(paths []string) (expanded []string, err error) {
 		names := []string{d}
 		if home, err := expandHome(d); err != nil || !fileExists(home) {
 			if names, err = expandRanges(d); err != nil {
-				return nil, fmt.Errorf("--data: %w", err)
+				return nil, err
 			}
 		}
 		expanded = append(expanded, names...)

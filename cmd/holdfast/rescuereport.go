@@ -134,7 +134,7 @@ func (r *rescueFlags) printReport(w io.Writer, report *rescue.Report, completed 
 			pluralize(len(report.DamagedGroups), "metadata group"))
 	}
 	if len(report.MinorityGroups) > 0 {
-		fmt.Fprintf(w, "\nThese drives hold only a minority of the replicas of %s. The most recent changes may be missing.\n",
+		fmt.Fprintf(w, "\nThese drives hold only a minority of the voting replicas of %s. The most recent changes may be missing.\n",
 			pluralize(len(report.MinorityGroups), "metadata group"))
 	}
 	if report.WithoutLock > 0 {

@@ -10,6 +10,10 @@
 #data:
 #  - /mnt/disk1/holdfast
 
+# Directories on SSDs that hold the metadata, if the data directories are on hard disks.
+#metadata:
+#  - /mnt/ssd1/holdfast
+
 # The package generates both files on first installation. They must be identical on all nodes of a
 # cluster. Back them up, because data encrypted with server-managed keys cannot be recovered without
 # the cluster secret.

@@ -92,6 +92,9 @@ const (
 	// SharedRepair is the level at which every node obeys the repair rate limit, and can rebuild
 	// shards for the leader of a group.
 	SharedRepair Level = 4
+	// MetadataDrives is the level at which a drive can be reserved for metadata, and groups can have
+	// standby replicas.
+	MetadataDrives Level = 4
 )
 
 // The range of levels that this program supports.

@@ -44,27 +44,28 @@ const (
 
 // cluster is a simulated cluster with its client load and injected faults.
 type cluster struct {
-	t             *testing.T
-	rand          *rand.Rand // used only by the fault goroutine
-	dir           string
-	startTime     time.Time
-	history       *history
-	level         slog.LevelVar // log level of the servers
-	net           *Network
-	nodes         []*node // modified by the fault goroutine, under mu while clients run
-	mu            sync.Mutex
-	leaving       *node // see replaceNode
-	nodesCreated  int   // used to name new nodes
-	secret        secret.Cluster
-	root          secret.Root
-	repairAfter   time.Duration // --repair-after
-	ledger        ledger
-	corruption    *corruption // the latest corruption, unless known to be repaired
-	everCorrupted bool        // whether any corruption has been injected
-	scheduled     []event
-	servers       sync.WaitGroup
-	sequential    bool     // faults are injected one at a time
-	crashed       sync.Map // engines of crashed processes, which keep running in isolation
+	t              *testing.T
+	rand           *rand.Rand // used only by the fault goroutine
+	dir            string
+	startTime      time.Time
+	history        *history
+	level          slog.LevelVar // log level of the servers
+	net            *Network
+	nodes          []*node // modified by the fault goroutine, under mu while clients run
+	mu             sync.Mutex
+	leaving        *node // see replaceNode
+	nodesCreated   int   // used to name new nodes
+	writersStarted int   // used to name new writers
+	secret         secret.Cluster
+	root           secret.Root
+	repairAfter    time.Duration // --repair-after
+	ledger         ledger
+	corruption     *corruption // the latest corruption, unless known to be repaired
+	everCorrupted  bool        // whether any corruption has been injected
+	scheduled      []event
+	servers        sync.WaitGroup
+	sequential     bool     // faults are injected one at a time
+	crashed        sync.Map // engines of crashed processes, which keep running in isolation
 }
 
 // node is a simulated machine that runs a series of server processes.
@@ -127,6 +128,9 @@ func (c *cluster) addNodes(nodes, drives int) {
 		node.home = filepath.Join(c.dir, node.name, "0")
 		for d := range drives {
 			node.data = append(node.data, fmt.Sprint("drive", d+1))
+		}
+		if *withMetadataDrives {
+			node.data = append(node.data, metadataDrivePrefix+"1")
 		}
 		c.mu.Lock()
 		c.nodes = append(c.nodes, node)
@@ -253,8 +257,9 @@ func (n *node) start() {
 	if err != nil {
 		c.t.Fatal(err)
 	}
+	data, metadata := n.drivesByRole()
 	cfg := server.Config{
-		Data: n.drives(), Address: n.ip + ":9000", CertsDir: filepath.Join(n.home, "certs"), Secret: c.secret, Root: c.root, Region: region,
+		Data: data, Metadata: metadata, Address: n.ip + ":9000", CertsDir: filepath.Join(n.home, "certs"), Secret: c.secret, Root: c.root, Region: region,
 		ReclaimAfter: time.Second, ScrubInterval: -1, DrainTimeout: 5 * time.Second, OneDisk: true, MemoryLimit: memoryLimit,
 		Logger:  slog.New(slog.NewTextHandler(c.history, &slog.HandlerOptions{Level: &c.level})).With("node", n.name),
 		Drive:   drive.Config{FS: vfs.NewFaulty(l.disk, n.decideFault), MemTableBytes: 2 << 20, BlobBytes: 8 << 10},

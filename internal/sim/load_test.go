@@ -65,8 +65,9 @@ func (l *ledger) set(key string, allowed ...content) {
 func (c *cluster) startLoad() (stop func()) {
 	ctx, cancel := context.WithCancel(c.t.Context())
 	var all sync.WaitGroup
-	for n := range writers {
-		w := &writer{c: c, name: fmt.Sprint("w", n), rand: rand.New(rand.NewPCG(c.rand.Uint64(), 0)), contents: map[int]content{}}
+	for range writers {
+		c.writersStarted++
+		w := &writer{c: c, name: fmt.Sprint("w", c.writersStarted-1), rand: rand.New(rand.NewPCG(c.rand.Uint64(), 0)), contents: map[int]content{}}
 		all.Go(func() { w.run(ctx) })
 	}
 	return func() {

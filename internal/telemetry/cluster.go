@@ -12,6 +12,7 @@ type Drive struct {
 	ID, Path   string
 	Out        bool // taken offline after an I/O error
 	ReadOnly   bool // free space has dropped to the reserve
+	Metadata   bool // holds metadata replicas and no shards
 	TotalBytes int64
 	FreeBytes  int64
 	Shards     int64
@@ -23,6 +24,8 @@ type Group struct {
 	Leader  bool // a leader is known
 	Term    uint64
 	Applied uint64 // index of the last applied entry
+	// StandbyLag is the largest lag of the group's standbys. It is 0 unless this node is the leader.
+	StandbyLag time.Duration
 }
 
 // Repair holds the statistics for repair, scrubbing and garbage collection at scrape time. The
@@ -87,6 +90,7 @@ func driveCollector(read func() []Drive) prometheus.Collector {
 		{"drive_total_bytes", "Size of the drive's file system.", prometheus.GaugeValue},
 		{"drive_free_bytes", "Free bytes on the drive's file system.", prometheus.GaugeValue},
 		{"drive_shards", "Shards on the drive.", prometheus.GaugeValue},
+		{"drive_metadata", "1 if the drive is a metadata drive, 0 if it is a data drive.", prometheus.GaugeValue},
 	})
 	s.collect = func(emit func(int, float64, ...string)) {
 		for _, d := range read() {
@@ -95,6 +99,7 @@ func driveCollector(read func() []Drive) prometheus.Collector {
 			emit(2, float64(d.TotalBytes), d.ID, d.Path)
 			emit(3, float64(d.FreeBytes), d.ID, d.Path)
 			emit(4, float64(d.Shards), d.ID, d.Path)
+			emit(5, boolToFloat(d.Metadata), d.ID, d.Path)
 		}
 	}
 	return s
@@ -105,6 +110,7 @@ func groupCollector(read func() []Group) prometheus.Collector {
 		{"group_leader", "1 if the metadata group has a leader.", prometheus.GaugeValue},
 		{"group_term", "Raft term of the group.", prometheus.CounterValue},
 		{"group_applied", "Index of the last entry that the group applied.", prometheus.CounterValue},
+		{"group_standby_lag_seconds", "How far the slowest standby of the group is behind; 0 unless this node is the leader.", prometheus.GaugeValue},
 	})
 	s.collect = func(emit func(int, float64, ...string)) {
 		for _, g := range read() {
@@ -112,6 +118,7 @@ func groupCollector(read func() []Group) prometheus.Collector {
 			emit(0, boolToFloat(g.Leader), number)
 			emit(1, float64(g.Term), number)
 			emit(2, float64(g.Applied), number)
+			emit(3, g.StandbyLag.Seconds(), number)
 		}
 	}
 	return s

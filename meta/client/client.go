@@ -62,6 +62,9 @@ func (c *Config) validate() error {
 	return nil
 }
 
+// ErrFull is returned for a command that adds data to a group whose drives are full.
+var ErrFull = kind.New(kind.Full, "the drives of a metadata group are full")
+
 // Client sends commands and queries to groups. It is safe for concurrent use.
 type Client struct {
 	cfg Config
@@ -94,7 +97,7 @@ func (c *Client) WaitReady(ctx context.Context) error {
 // does not retain cmd.
 func (c *Client) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
 	if addsData(cmd) && c.cfg.Host.IsFull(group) {
-		return nil, kind.New(kind.Full, "the drives of a metadata group are full")
+		return nil, ErrFull
 	}
 	p := &proposal{group: group, cmd: cmd}
 	if err := c.encode(p, len(cmd.RequestId) == 0); err != nil {

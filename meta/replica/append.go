@@ -13,6 +13,8 @@ import (
 type appendBatch struct {
 	seq        uint64
 	submitTick uint64 // tick at which the batch was submitted to the log
+	startTick  uint64 // tick at which the batch was started
+	urgent     bool   // whether the record holds anything but entries that standbys may delay
 	record     recordWriter
 	replicas   []*replica // replicas that have a section in the record
 	entries    []batchEntry
@@ -110,6 +112,7 @@ func (l *loop) writePartialSection(r *replica, s *section, entries []*pb.Entry) 
 		size += sectionHeaderLen + entryHeaderLen + len(entries[n].GetData())
 		n++
 	}
+	b.urgent = b.urgent || !r.canDelayWrite(entries[:n])
 	b.record.beginSection(s, n)
 	for _, e := range entries[:n] {
 		b.entries = append(b.entries, batchEntry{r, entryID{e.GetIndex(), e.GetTerm()}, b.record.writeEntry(e)})
@@ -179,7 +182,7 @@ func (l *loop) currentBatch() *appendBatch {
 			l.batch.record.reset()
 		}
 		l.seq++
-		l.batch.seq = l.seq
+		l.batch.seq, l.batch.startTick, l.batch.urgent = l.seq, l.tick, false
 	}
 	return l.batch
 }

@@ -76,7 +76,8 @@ func (l *loop) applyConfChange(r *replica, e *pb.Entry) *groupConfig {
 	if e.GetType() != pb.EntryConfChangeV2 || proto.Unmarshal(e.GetData(), cc) != nil {
 		return nil
 	}
-	added, err := decodeAddedMember(cc.GetContext())
+	addedMember, standby := cutStandbyMark(cc.GetContext())
+	added, err := decodeAddedMember(addedMember)
 	if err != nil {
 		return nil
 	}
@@ -94,6 +95,9 @@ func (l *loop) applyConfChange(r *replica, e *pb.Entry) *groupConfig {
 	}
 	old := r.config
 	r.config = old.withConfState(r.node.ApplyConfChange(cc), added)
+	if standby {
+		r.config.markStandbys(cc.GetChanges())
+	}
 	l.host.updateLeadership(r, func(now *leadership) { now.config = r.config })
 	if r.trackPlaceholders(old, added) {
 		// Store the list of lost members before the configuration, so that every placeholder in the

@@ -79,6 +79,11 @@ type Config struct {
 	// IsDraining, if set, reports whether a drive is being drained and so should not lead any
 	// group.
 	IsDraining func(drive id.Drive) bool
+	// IsMetadata, if set, reports whether a drive is an online metadata drive.
+	IsMetadata func(drive id.Drive) bool
+	// IsFallback, if set, reports whether a drive is a data drive in a cluster that has metadata
+	// drives. A voter on such a drive avoids leadership, and is the last choice for a quorum.
+	IsFallback func(drive id.Drive) bool
 	// Logger receives log messages. By default they are discarded.
 	Logger *slog.Logger
 

@@ -108,5 +108,5 @@ func (l *loop) reportToLeader(r *replica) {
 	// healthy too early.
 	sendIf(r.stateless, StateRequest)
 	sendIf(r.hasInvalidState() || r.stateless && l.tick-r.refillWaitTick >= refillTimeoutTicks, ReplicaLost)
-	sendIf(l.slow[drive] && r.config.isVoter(r.id) && !l.isDraining(l.drive.ID) && !l.inVoteDelay(), LeadershipOffer)
+	sendIf(l.slow[drive] && r.config.isVoter(r.id) && !l.isDraining(l.drive.ID) && !l.isFallback(l.drive.ID) && !l.inVoteDelay(), LeadershipOffer)
 }

@@ -90,6 +90,7 @@
 //	configuration: version u8 = 1 | next raft ID u64 | members u32 × (raft ID u64 | drive 16)
 //	               | voters | learners | outgoing voters | next learners (each u32 × raft ID u64)
 //	               | leave automatically u8
+//	               version 2, used only if the group has standbys, adds: | standbys u32 × raft ID u64
 //
 // Later sections replace earlier ones, with one exception. Rewriting a replica can take several
 // records, and its old records stay valid until the last new one is written. Therefore, a base
@@ -163,4 +164,8 @@
 // The only voter of a group has no peer to transfer leadership to. It enters an explicit joint
 // configuration with the learner and transfers leadership there, and the new leader completes the
 // change.
+//
+// SetRole changes the number of voters, one at a time, and adds and removes standbys. A standby is
+// a permanent learner whose writes are batched (standby.go). The context of a change that creates
+// one ends with an extra byte, 1.
 package replica

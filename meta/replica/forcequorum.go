@@ -23,6 +23,9 @@ import (
 // lost member with a placeholder, which has a new raft ID and no storage. All members thereby learn
 // that the lost member was removed, and ignore it if it returns. Placeholders are later replaced
 // like any other unresponsive member.
+//
+// The survivor may be a standby, which first makes itself a voter (see promoteForcedStandby). Lost
+// standbys are removed without a placeholder.
 
 // forcedTermJump is the amount by which the surviving replica raises its term when a quorum is
 // forced. The lost members may come back together and hold their own elections before they learn of
@@ -70,7 +73,7 @@ func HasQuorum(voters, remaining []id.Drive) bool {
 func (l *loop) forceQuorum(group uint32, lost []id.Drive, flushed chan<- error) error {
 	r := l.replicas[group]
 	switch {
-	case r == nil || r.stateless || !r.config.isVoter(r.id) || slices.Contains(lost, l.drive.ID):
+	case r == nil || r.stateless || !r.config.isVoter(r.id) && !r.config.isStandby(r.id) || slices.Contains(lost, l.drive.ID):
 		return kind.New(kind.Conflict, "replica: drive %s has no intact replica of group %d", l.drive.ID, group)
 	case r.isLeader() && len(r.lostMembers) > 0: // the flush of an earlier call may have failed
 		l.saveLostMembers(r, flushed)
@@ -126,13 +129,18 @@ func (l *loop) respondForLostMember(r *replica, m *pb.Message) bool {
 	return true
 }
 
-// proposePlaceholder proposes to replace the next lost member with a placeholder.
+// proposePlaceholder proposes to replace the next lost member with a placeholder, or to
+// remove it if it is a standby.
 func (l *loop) proposePlaceholder(r *replica) {
 	r.pruneLostMembers() // a snapshot may have changed the members
 	for raftID, lost := range r.lostMembers {
 		if lost && r.config.isVoter(raftID) && !r.config.isJoint() {
 			changes := append(singleChange(pb.ConfChangeAddNode, r.config.next), singleChange(pb.ConfChangeRemoveNode, raftID)...)
 			l.proposeConfChange(newConfProposal(r.group, changes, encodeAddedMember(r.config.next, r.config.members[raftID])))
+			return
+		}
+		if r.config.isStandby(raftID) && !r.config.isJoint() {
+			l.proposeConfChange(newConfProposal(r.group, singleChange(pb.ConfChangeRemoveNode, raftID), nil))
 			return
 		}
 	}

@@ -13,8 +13,12 @@ import (
 	"holdfast/internal/id"
 )
 
-// configVersion is the first byte of an encoded groupConfig.
-const configVersion = 1
+// The first byte of an encoded groupConfig is its version. Version 2 is used only for a group that
+// has standbys, so that older releases can read all other configurations.
+const (
+	configVersion        = 1
+	standbyConfigVersion = 2
+)
 
 // groupConfig holds a group's Raft configuration and the drive of each member. It is part of the
 // replicated state, and is immutable once shared (see withConfState).
@@ -22,6 +26,8 @@ type groupConfig struct {
 	next    uint64              // the next raft ID to assign; all lower IDs have been used
 	members map[uint64]id.Drive // has one entry for each raft ID in conf
 	conf    *pb.ConfState
+	// standbys lists the learners that are permanent; see standby.go.
+	standbys []uint64
 }
 
 func emptyConfig() *groupConfig { return &groupConfig{conf: &pb.ConfState{}} }
@@ -89,13 +95,18 @@ func (c *groupConfig) withConfState(conf *pb.ConfState, added map[uint64]id.Driv
 		n.members[raftID] = cmp.Or(c.members[raftID], added[raftID])
 		n.next = max(n.next, raftID+1)
 	}
+	for _, raftID := range c.standbys {
+		if n.isLearner(raftID) {
+			n.standbys = append(n.standbys, raftID)
+		}
+	}
 	return n
 }
 
 // encode serializes the configuration in this format:
 //
 //	version u8 | next u64 | members u32 × (raftID u64, drive 16) | voters | learners |
-//	outgoing | learners next (each u32 × u64) | auto leave u8
+//	outgoing | learners next (each u32 × u64) | auto leave u8 | in version 2: standbys (u32 × u64)
 func (c *groupConfig) encode() []byte {
 	b := append(make([]byte, 0, 64+24*len(c.members)), configVersion)
 	b = binary.LittleEndian.AppendUint64(b, c.next)
@@ -106,21 +117,39 @@ func (c *groupConfig) encode() []byte {
 		b = append(b, d[:]...)
 	}
 	for _, ids := range [][]uint64{c.conf.Voters, c.conf.Learners, c.conf.VotersOutgoing, c.conf.LearnersNext} {
-		b = binary.LittleEndian.AppendUint32(b, uint32(len(ids)))
-		for _, raftID := range ids {
-			b = binary.LittleEndian.AppendUint64(b, raftID)
-		}
+		b = appendRaftIDs(b, ids)
 	}
+	var autoLeave byte
 	if c.conf.GetAutoLeave() {
-		return append(b, 1)
+		autoLeave = 1
 	}
-	return append(b, 0)
+	if b = append(b, autoLeave); len(c.standbys) > 0 {
+		b[0] = standbyConfigVersion
+		b = appendRaftIDs(b, c.standbys)
+	}
+	return b
+}
+
+func appendRaftIDs(b []byte, ids []uint64) []byte {
+	b = binary.LittleEndian.AppendUint32(b, uint32(len(ids)))
+	for _, raftID := range ids {
+		b = binary.LittleEndian.AppendUint64(b, raftID)
+	}
+	return b
+}
+
+func readRaftIDs(d *fields.Reader) (ids []uint64) {
+	for n := int(d.Uint32()); n > 0 && !d.Bad; n-- {
+		ids = append(ids, d.Uint64())
+	}
+	return ids
 }
 
 func decodeConfig(b []byte) (*groupConfig, error) {
 	d := fields.Reader{Buf: b}
-	if v := d.Uint8(); v != configVersion {
-		return nil, fmt.Errorf("%w: unsupported group configuration version %d", errMalformedRecord, v)
+	version := d.Uint8()
+	if version != configVersion && version != standbyConfigVersion {
+		return nil, fmt.Errorf("%w: unsupported group configuration version %d", errMalformedRecord, version)
 	}
 	c := &groupConfig{next: d.Uint64(), members: make(map[uint64]id.Drive), conf: &pb.ConfState{}}
 	for n := int(d.Uint32()); n > 0 && !d.Bad; n-- {
@@ -130,12 +159,13 @@ func decodeConfig(b []byte) (*groupConfig, error) {
 		}
 	}
 	for _, ids := range []*[]uint64{&c.conf.Voters, &c.conf.Learners, &c.conf.VotersOutgoing, &c.conf.LearnersNext} {
-		for n := int(d.Uint32()); n > 0 && !d.Bad; n-- {
-			*ids = append(*ids, d.Uint64())
-		}
+		*ids = readRaftIDs(&d)
 	}
 	if d.Uint8() == 1 {
 		c.conf.AutoLeave = new(true)
+	}
+	if version == standbyConfigVersion {
+		c.standbys = readRaftIDs(&d)
 	}
 	if d.Bad || d.Off != len(b) {
 		return nil, fmt.Errorf("%w: invalid group configuration", errMalformedRecord)
@@ -148,6 +178,19 @@ func decodeConfig(b []byte) (*groupConfig, error) {
 func encodeAddedMember(raftID uint64, d id.Drive) []byte {
 	b := binary.LittleEndian.AppendUint64(make([]byte, 0, 8+id.Size), raftID)
 	return append(b, d[:]...)
+}
+
+// standbyMark is an optional last byte in the context of a configuration change. It makes the
+// learner that the change adds a standby.
+const standbyMark = 1
+
+// cutStandbyMark returns the context of a configuration change without its standbyMark, and reports
+// whether it had one.
+func cutStandbyMark(b []byte) (addedMember []byte, standby bool) {
+	if n := len(b); n%(8+id.Size) == 1 && b[n-1] == standbyMark {
+		return b[:n-1], true
+	}
+	return b, false
 }
 
 func decodeAddedMember(b []byte) (map[uint64]id.Drive, error) {

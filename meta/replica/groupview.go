@@ -34,6 +34,9 @@ func (v *groupView) member(raftID uint64) (status MemberStatus) {
 
 func (v *groupView) isCaughtUp(raftID uint64) bool {
 	m := v.member(raftID)
+	if m.Standby {
+		return m.isReplicating() && m.IsCurrentStandby()
+	}
 	return m.isReplicating() && m.Active && m.Match+maxPromotionLag >= v.Commit && m.Match > 0
 }
 
@@ -43,7 +46,7 @@ func (v *groupView) hasQuorumWithout(raftID uint64, strict bool) bool {
 	return isQuorum(v.config.conf.Voters, func(voter uint64) bool {
 		m := v.member(voter)
 		_, proxied := v.lostMembers[voter] // the leader votes on its behalf
-		return voter != raftID && (proxied || m.Active && !m.Lost && !(strict && m.Uninformed))
+		return proxied || voter != raftID && m.Active && !m.Lost && !(strict && m.Uninformed)
 	})
 }
 
@@ -84,6 +87,9 @@ func (l *loop) memberStatus(r *replica, raftID uint64, p *tracker.Progress) Memb
 		RaftID: raftID, Drive: drive, Voter: r.config.isVoter(raftID), Match: p.Match, State: p.State.String(),
 		Active: l.isActive(r, raftID), Lost: r.reportedLost[raftID], Restoring: l.tick < r.awaitingState[raftID],
 		Uninformed: r.membership.changed || p.Match < max(r.membership.announceIndex, r.contacts[raftID].catchUpIndex) || l.tick < r.removalApproved[drive],
+	}
+	if m.Standby = r.config.isStandby(raftID); m.Standby {
+		m.Lag = l.standbyLag(r, raftID)
 	}
 	switch other := l.host.driveLoop(drive); {
 	case l.host.driveError(drive) != nil, other == nil && l.cfg.Transport == nil:

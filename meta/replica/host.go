@@ -42,6 +42,8 @@ type groupState struct {
 	leader atomic.Pointer[leadership]
 	moving chan struct{} // semaphore that is held during a replica move
 	full   atomic.Bool   // whether fewer than a quorum of the group's drives have free space
+	// standbyLag holds the result of Host.StandbyLag as a time.Duration.
+	standbyLag atomic.Int64
 }
 
 // leadership describes a local replica that is the leader of its group.
@@ -179,6 +181,7 @@ func (h *Host) setLeader(l *loop, r *replica) {
 		if old != nil && old.term > current.term {
 			return
 		}
+		g.standbyLag.Store(int64(unknownLag))
 		if g.leader.CompareAndSwap(old, current) {
 			break
 		}

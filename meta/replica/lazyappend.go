@@ -64,17 +64,36 @@ func (l *loop) planFollowers(r *replica) (plan followerPlan) {
 		behind[raftID] = p.State != tracker.StateReplicate || !l.isActive(r, raftID) || p.Match < r.plan.last ||
 			l.tick < r.awaitingState[raftID] // a stateless follower cannot lead, so another follower needs the entries too
 	})
-	for k := 1; k < len(voters); k++ {
-		follower := voters[(self+k)%len(voters)]
+	for k, follower := range l.followersByPreference(r, voters, self) {
 		switch {
-		case k <= len(voters)/2:
+		case k < len(voters)/2:
 			plan.urgent = plan.urgent || behind[follower]
 		case follower != r.preferred && !slices.Contains(plan.probing, follower):
 			plan.lazy = append(plan.lazy, follower)
 		}
 	}
+	// A local standby gets its entries immediately, so that it has them if the leader's disk fails.
+	for _, standby := range r.config.standbys {
+		if l.host.driveLoop(r.config.members[standby]) == nil && !slices.Contains(plan.probing, standby) {
+			plan.lazy = append(plan.lazy, standby)
+		}
+	}
 	plan.last = r.st.last()
 	return plan
+}
+
+// followersByPreference returns the voters after voters[self] in ring order, except that voters on
+// fallback drives come last.
+func (l *loop) followersByPreference(r *replica, voters []uint64, self int) []uint64 {
+	preferred, fallback := make([]uint64, 0, len(voters)), []uint64(nil)
+	for k := 1; k < len(voters); k++ {
+		if follower := voters[(self+k)%len(voters)]; l.isFallback(r.config.members[follower]) {
+			fallback = append(fallback, follower)
+		} else {
+			preferred = append(preferred, follower)
+		}
+	}
+	return append(preferred, fallback...)
 }
 
 // transferLeadership starts a leadership transfer. The group accepts no proposals until the target

@@ -68,6 +68,8 @@ func (l *loop) stepDownReason(r *replica) (reason string, required bool) {
 		return "replica cannot read its state", true
 	case l.isDraining(l.drive.ID):
 		return "drive is draining", false
+	case l.isFallback(l.drive.ID):
+		return "drive is not a metadata drive", false
 	case l.tick < l.declined[l.drive.ID]:
 		return "disk is slower than the followers' disks", false
 	case l.tick < l.offerExpiry && l.hasSlowQuorum(r):
@@ -124,7 +126,7 @@ func (l *loop) leaderPenalty(r *replica, raftID uint64) uint64 {
 	switch drive := r.config.members[raftID]; {
 	case l.declined[drive] > l.tick:
 		return l.declined[drive]
-	case l.isDraining(drive), l.slow[drive]:
+	case l.isDraining(drive), l.isFallback(drive), l.slow[drive]:
 		return 1
 	}
 	return 0

@@ -18,7 +18,9 @@ func (l *loop) writeTombstone(group uint32, raftID uint64, lost bool) {
 		l.tombstones[group] = tombstone{raftID, lost}
 	}
 	l.tombstoneSegment = 0
-	l.tombstones[group].write(&l.currentBatch().record, group)
+	b := l.currentBatch()
+	b.urgent = true
+	l.tombstones[group].write(&b.record, group)
 }
 
 func (t tombstone) write(w *recordWriter, group uint32) {

@@ -108,14 +108,14 @@ func (l *loop) finishMembershipChanges(r *replica) {
 			l.maybeTransferLeadership(r, "replica is being moved")
 		}
 	}
-	switch {
-	case len(r.config.conf.Learners) == 0:
+	switch learners := r.config.transientLearners(); {
+	case len(learners) == 0:
 		since.learner = 0
 	case since.learner == 0 || len(l.host.groups[r.group].moving) > 0:
 		since.learner = now
 	case now-since.learner >= learnerTimeoutTicks:
 		since.learner = now
-		learner := r.config.conf.Learners[0]
+		learner := learners[0]
 		l.cfg.Logger.Warn("removing unused learner", "group", r.group, "raft_id", learner, "drive", r.config.members[learner])
 		l.proposeConfChange(newConfProposal(r.group, singleChange(pb.ConfChangeRemoveNode, learner), nil))
 	}

@@ -31,10 +31,17 @@ const moveStallTimeout = 5 * transferStallTimeout
 // MoveReplica must be called on the leader's host. It returns an error of kind NotLeader if
 // leadership passes to another host. If the move is interrupted by cancellation, a crash or a
 // leader change, call MoveReplica again on the current leader. The new call resumes with the
-// existing learner on the target drive, and removes learners on other drives.
+// existing learner on the target drive, and removes learners on other drives. If the target drive
+// has a standby, the standby becomes the new replica. Other standbys are not affected.
 //
 // There is no overall time limit, but the move fails after moveStallTimeout without progress.
 func (h *Host) MoveReplica(ctx context.Context, group uint32, from, to id.Drive) error {
+	return h.changeMembership(ctx, group, func(ctx context.Context, v *groupView) (bool, error) { return h.moveStep(ctx, v, from, to) })
+}
+
+// changeMembership calls step until it reports that a membership change is complete, and then waits
+// until a quorum knows of the change. It runs only one change per group at a time.
+func (h *Host) changeMembership(ctx context.Context, group uint32, step func(context.Context, *groupView) (done bool, err error)) error {
 	if int(group) >= len(h.groups) {
 		return fmt.Errorf("replica: group %d does not exist", group)
 	}
@@ -56,7 +63,7 @@ func (h *Host) MoveReplica(ctx context.Context, group uint32, from, to id.Drive)
 			furthest = v.progress
 			watchdog.Reset(moveStallTimeout)
 		}
-		return h.moveStep(ctx, v, from, to)
+		return step(ctx, v)
 	})
 	if err != nil {
 		return err
@@ -109,6 +116,9 @@ func (h *Host) moveStep(ctx context.Context, v *groupView, from, to id.Drive) (d
 		return false, nil // Raft leaves the joint configuration automatically
 	}
 	for _, learner := range c.conf.Learners {
+		if c.isStandby(learner) && c.members[learner] != to {
+			continue
+		}
 		// the learner is left over from another move, is lost, or cannot be created
 		if c.members[learner] != to || v.member(learner).Lost || to == v.Leader {
 			return false, h.commitConfChange(ctx, group, singleChange(pb.ConfChangeRemoveNode, learner), nil)

@@ -39,14 +39,15 @@ func (l *loop) recordContact(r *replica, senderID uint64, drive id.Drive) bool {
 	return true
 }
 
-// initLeaderState resets the leader-only fields of r. Voters are initially assumed to be active. A
-// learner has to respond first, because it may not have been created yet.
+// initLeaderState resets the leader-only fields of r. Voters and standbys are initially assumed to
+// be active. Any other learner has to respond first, because it may not have been created yet.
 func (r *replica) initLeaderState(tick uint64) {
 	r.reportedLost, r.awaitingState, r.removalApproved, r.pendingRemovals = map[uint64]bool{}, map[uint64]uint64{}, map[id.Drive]uint64{}, map[uint64]id.Drive{}
 	r.membership, r.applyProgress = membershipState{unannounced: true, changed: true}, applyProgress{}
 	r.leaderSince, r.preferred, r.heartbeatsAligned, r.probes, r.pendingCommit = tick, 0, false, &probeHistory{}, pendingCommit{}
 	r.contacts = make(map[uint64]peerContact, len(r.config.members))
-	for _, raftID := range r.config.voters() {
+	r.standbys = nil
+	for _, raftID := range append(r.config.voters(), r.config.standbys...) {
 		r.contacts[raftID] = peerContact{tick: tick}
 	}
 }

@@ -65,6 +65,7 @@ type replica struct {
 	removalApproved   map[id.Drive]uint64 // drives approved for removal, and the tick at which each approval expires
 	membership        membershipState
 	applyProgress     applyProgress
+	standbys          map[uint64]standbyProgress // leader only
 	// lostMembers holds the members on whose behalf this replica votes; see forcequorum.go. The
 	// value is true for a lost member and false for a placeholder.
 	lostMembers     map[uint64]bool

@@ -58,6 +58,10 @@ func (l *loop) sendRaftMessage(r *replica, m *pb.Message) {
 			return
 		}
 	case pb.MsgHeartbeat:
+		// A standby cannot confirm a read, so it needs only one heartbeat per interval.
+		if r.config.isStandby(to) && len(m.GetContext()) > 0 && l.tick-r.contacts[to].tick < uint64(l.cfg.HeartbeatTicks) {
+			return
+		}
 		// This heartbeat would create the learner and thereby drop the voter on the same drive.
 		// Send it only if the group has a quorum without that voter.
 		if _, started := r.contacts[to]; !started && m.GetCommit() == 0 && r.isLeader() && r.config.isLearner(to) {

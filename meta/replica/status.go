@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/tracker"
 
 	"holdfast/internal/id"
@@ -48,6 +49,11 @@ type MemberStatus struct {
 	Reconfiguring bool
 	// Abandoned is set if an operator declared the member lost in a forced quorum recovery.
 	Abandoned bool
+	// Standby is set if the member is a standby. It has stored every command that was committed
+	// more than Lag ago. Until it first catches up with this leader, Lag is the time since the
+	// leader started to wait for it.
+	Standby bool          `json:",omitempty"`
+	Lag     time.Duration `json:",omitempty"`
 }
 
 // Healthy is like Ready, but ignores a membership change in progress.
@@ -63,6 +69,12 @@ func (g *GroupStatus) Redundant() bool {
 
 // Ready reports whether the member is responsive, has its state and has caught up.
 func (m *MemberStatus) Ready() bool { return m.Active && !m.Lost && !m.Restoring && !m.Uninformed }
+
+// IsCurrentStandby reports whether the member is a responsive standby that has its state and keeps
+// up with the leader.
+func (m *MemberStatus) IsCurrentStandby() bool {
+	return m.Standby && m.Active && !m.Lost && !m.Restoring && m.Match > 0 && m.Lag <= maxCurrentLag
+}
 
 // UnavailableReason returns the reason why the member is unavailable, or "" if it is available.
 // MoveReplica can replace an unavailable member. If the member's drive is healthy, the replacement
@@ -100,6 +112,11 @@ type ReplicaStatus struct {
 	VotesFor    []id.Drive // drives of the lost members on whose behalf the replica votes
 	Gap         bool       // whether the log has a gap, which restricts voting; see gap.go
 	Failed      string     // the error that stopped the replica, if any
+	// Standbys lists the drives of the standbys in the replica's configuration.
+	Standbys []id.Drive `json:",omitempty"`
+	// LastChange is the time of the last command in the log. It is set only for a standby that
+	// knows no leader.
+	LastChange time.Time `json:",omitzero"`
 }
 
 // CanElect reports whether the voters on the present drives are guaranteed to be able to elect a
@@ -238,8 +255,11 @@ func (l *loop) groupStatuses() (statuses []GroupStatus) {
 			Drive: l.drive.ID, RaftID: r.id, Leader: r.lead, Term: r.hard.term,
 			Applied: r.applied.Load(), First: r.st.base.index + 1, Last: r.st.last(), LastTerm: lastTerm, Stateless: r.stateless, Voters: r.config.memberDrives(r.config.voters()),
 			VotesFor: r.config.memberDrives(slices.DeleteFunc(r.config.voters(), func(v uint64) bool { return !r.votesOnBehalfOf(v) })),
-			Gap:      r.gap != nil,
+			Gap:      r.gap != nil, Standbys: r.config.memberDrives(r.config.standbys),
 		}}
+		if r.config.isStandby(r.id) && r.lead == raft.None {
+			g.Replicas[0].LastChange = r.lastChangeTime()
+		}
 		statuses = append(statuses, g)
 	}
 	for group, halted := range l.halted {
@@ -255,7 +275,7 @@ func (l *loop) groupStatuses() (statuses []GroupStatus) {
 func (h *Host) UnstableGroups(ctx context.Context) []GroupStatus {
 	return slices.DeleteFunc(h.Status(ctx).Groups, func(g GroupStatus) bool {
 		if !g.Leader.IsZero() {
-			return g.Stable() && !slices.ContainsFunc(g.Members, func(m MemberStatus) bool { return !m.Voter })
+			return g.Stable() && !slices.ContainsFunc(g.Members, func(m MemberStatus) bool { return !m.Voter && !m.Standby })
 		}
 		drive, led := h.LeaderHint(g.Group)
 		return h.cfg.Transport != nil && (led && h.driveLoop(drive) == nil || !h.hasReplica(g.Group))

@@ -63,12 +63,14 @@ func (l *loop) runMaintenance() {
 func (l *loop) isDraining(d id.Drive) bool { return l.cfg.IsDraining != nil && l.cfg.IsDraining(d) }
 
 // updateFullGroups updates the full flag of each group that this drive leads. A group is full if
-// the drives that have free space do not form a quorum.
+// the drives that have free space do not form a quorum. It is also full if a voter's metadata drive
+// is full, because the group would otherwise use up that drive's reserve and take it offline.
 func (l *loop) updateFullGroups() {
+	isFullMetadata := func(d id.Drive) bool { return l.cfg.IsMetadata != nil && l.cfg.IsMetadata(d) && l.isFull(d) }
 	for _, r := range l.replicas {
 		if r.isLeader() {
 			hasSpace := isQuorum(r.config.conf.Voters, func(raftID uint64) bool { return !l.isFull(r.config.members[raftID]) })
-			l.host.groups[r.group].full.Store(!hasSpace)
+			l.host.groups[r.group].full.Store(!hasSpace || slices.ContainsFunc(r.config.memberDrives(r.config.conf.Voters), isFullMetadata))
 		}
 	}
 }
@@ -289,6 +291,6 @@ func (l *loop) rewriteReplicas(pinned []*replica) {
 	for group, d := range l.tombstones {
 		d.write(&b.record, group)
 	}
-	b.hasAllTombstones = true
+	b.hasAllTombstones, b.urgent = true, true
 	l.trim.rewriteSeq = b.seq
 }

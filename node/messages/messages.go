@@ -101,7 +101,7 @@ func ToDriveID(b []byte) (id.Drive, error) {
 func FromStatus(s node.Status) *nodepb.Status {
 	return &nodepb.Status{
 		Id: s.ID[:], Path: kind.TruncateMessage(s.Path, MaxStatusStringLen), Out: s.Out, Reason: kind.TruncateMessage(s.Reason, MaxStatusStringLen), ReadOnly: s.ReadOnly,
-		TotalBytes: s.TotalBytes, FreeBytes: s.FreeBytes, Shards: s.Shards, FileSystem: s.FileSystem, ReserveBytes: s.ReserveBytes,
+		TotalBytes: s.TotalBytes, FreeBytes: s.FreeBytes, Shards: s.Shards, FileSystem: s.FileSystem, ReserveBytes: s.ReserveBytes, Rotational: s.Rotational,
 	}
 }
 
@@ -110,7 +110,7 @@ func ToStatus(m *nodepb.Status) (node.Status, error) {
 	name, err := ToDriveID(m.GetId())
 	return node.Status{
 		ID: name, Path: m.GetPath(), Out: m.GetOut(), Reason: m.GetReason(), ReadOnly: m.GetReadOnly(),
-		TotalBytes: m.GetTotalBytes(), FreeBytes: m.GetFreeBytes(), Shards: m.GetShards(), FileSystem: m.GetFileSystem(), ReserveBytes: m.GetReserveBytes(),
+		TotalBytes: m.GetTotalBytes(), FreeBytes: m.GetFreeBytes(), Shards: m.GetShards(), FileSystem: m.GetFileSystem(), ReserveBytes: m.GetReserveBytes(), Rotational: m.GetRotational(),
 	}, err
 }
 

@@ -4195,6 +4195,7 @@ type Drive struct {
 	CapacityBytes uint64                 `protobuf:"varint,6,opt,name=capacity_bytes,json=capacityBytes,proto3" json:"capacity_bytes,omitempty"`
 	SinceMs       int64                  `protobuf:"varint,7,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"` // time of the last state change
 	Removed       bool                   `protobuf:"varint,8,opt,name=removed,proto3" json:"removed,omitempty"`                // an operator removed it, so it does not rejoin automatically
+	Metadata      bool                   `protobuf:"varint,9,opt,name=metadata,proto3" json:"metadata,omitempty"`              // holds metadata replicas and no shards; level 4
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4281,6 +4282,13 @@ func (x *Drive) GetSinceMs() int64 {
 func (x *Drive) GetRemoved() bool {
 	if x != nil {
 		return x.Removed
+	}
+	return false
+}
+
+func (x *Drive) GetMetadata() bool {
+	if x != nil {
+		return x.Metadata
 	}
 	return false
 }
@@ -8640,7 +8648,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x05State\x12\n" +
 	"\n" +
 	"\x06ACTIVE\x10\x00\x12\f\n" +
-	"\bDELETING\x10\x01\"\x9e\x02\n" +
+	"\bDELETING\x10\x01\"\xba\x02\n" +
 	"\x05Drive\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\fR\x04node\x12\x12\n" +
@@ -8649,7 +8657,8 @@ const file_meta_proto_rawDesc = "" +
 	"\x04zone\x18\x05 \x01(\tR\x04zone\x12%\n" +
 	"\x0ecapacity_bytes\x18\x06 \x01(\x04R\rcapacityBytes\x12\x19\n" +
 	"\bsince_ms\x18\a \x01(\x03R\asinceMs\x12\x18\n" +
-	"\aremoved\x18\b \x01(\bR\aremoved\"8\n" +
+	"\aremoved\x18\b \x01(\bR\aremoved\x12\x1a\n" +
+	"\bmetadata\x18\t \x01(\bR\bmetadata\"8\n" +
 	"\x05State\x12\n" +
 	"\n" +
 	"\x06ACTIVE\x10\x00\x12\b\n" +

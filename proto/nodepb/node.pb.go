@@ -747,7 +747,9 @@ type Status struct {
 	// Drives of a node with the same value share their free space. Older releases send 0.
 	FileSystem uint64 `protobuf:"varint,9,opt,name=file_system,json=fileSystem,proto3" json:"file_system,omitempty"`
 	// Part of free_bytes that shards may not use; 0 from releases up to 0.3.0.
-	ReserveBytes  int64 `protobuf:"varint,10,opt,name=reserve_bytes,json=reserveBytes,proto3" json:"reserve_bytes,omitempty"`
+	ReserveBytes int64 `protobuf:"varint,10,opt,name=reserve_bytes,json=reserveBytes,proto3" json:"reserve_bytes,omitempty"`
+	// Whether the drive is on a hard disk; false from releases up to 0.3.0.
+	Rotational    bool `protobuf:"varint,11,opt,name=rotational,proto3" json:"rotational,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -850,6 +852,13 @@ func (x *Status) GetReserveBytes() int64 {
 		return x.ReserveBytes
 	}
 	return 0
+}
+
+func (x *Status) GetRotational() bool {
+	if x != nil {
+		return x.Rotational
+	}
+	return false
 }
 
 // Statuses holds the state of all drives of a node.
@@ -1011,7 +1020,7 @@ const file_node_proto_rawDesc = "" +
 	"\x05limit\x18\x03 \x01(\rR\x05limit\"5\n" +
 	"\x05Specs\x12,\n" +
 	"\x05specs\x18\x01 \x03(\v2\x16.holdfast.node.v1.SpecR\x05specs\"\a\n" +
-	"\x05Empty\"\x91\x02\n" +
+	"\x05Empty\"\xb1\x02\n" +
 	"\x06Status\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x10\n" +
@@ -1026,7 +1035,10 @@ const file_node_proto_rawDesc = "" +
 	"\vfile_system\x18\t \x01(\x04R\n" +
 	"fileSystem\x12#\n" +
 	"\rreserve_bytes\x18\n" +
-	" \x01(\x03R\freserveBytes\"k\n" +
+	" \x01(\x03R\freserveBytes\x12\x1e\n" +
+	"\n" +
+	"rotational\x18\v \x01(\bR\n" +
+	"rotational\"k\n" +
 	"\bStatuses\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\fR\x04node\x120\n" +
 	"\x06drives\x18\x02 \x03(\v2\x18.holdfast.node.v1.StatusR\x06drives\x12\x19\n" +

@@ -31,7 +31,7 @@ type entry struct {
 // raftLog holds the entries that belong to one replica in a drive's shared Raft log.
 type raftLog struct {
 	raftID uint64
-	voters int // number of voters in the group as of the log's base entry
+	voters []uint64 // Raft IDs of the voters as of the log's base entry
 	entryRun
 	earlierRuns []entryRun // runs that precede gaps in the log, oldest first
 }
@@ -76,7 +76,7 @@ func (d *decoder) applySection(pos logPosition, groups map[uint32]*raftLog, remo
 		g.setBase(d.u64(), d.u64())
 	}
 	if flags&hasConfig != 0 {
-		g.voters = parseVoterCount(d.next(int(d.u32())))
+		g.voters = parseVoters(d.next(int(d.u32())))
 	}
 	if flags&hasHard != 0 {
 		d.next(24)
@@ -173,6 +173,11 @@ func (r *entryRun) continuesFrom(index, term uint64) bool {
 // Commands calls the visit callback for each command in the replica's log whose index is greater
 // than afterIndex.
 func (r *Replica) Commands(afterIndex uint64, visit func(index uint64, command []byte) error) error {
+	return r.visitEntries(afterIndex, true, visit)
+}
+
+// visitEntries is like Commands, but visits the configuration changes if commands is false.
+func (r *Replica) visitEntries(afterIndex uint64, commands bool, visit func(index uint64, data []byte) error) error {
 	if r.log == nil {
 		return nil
 	}
@@ -180,7 +185,7 @@ func (r *Replica) Commands(afterIndex uint64, visit func(index uint64, command [
 	defer func() { file.Close() }()
 	segment := uint64(0)
 	for _, e := range r.log.entries[r.log.search(afterIndex+1):] {
-		if !e.command || e.length == 0 {
+		if e.command != commands || e.length == 0 {
 			continue
 		}
 		if file == nil || e.pos.segment != segment {

@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/dgraph-io/badger/v4"
+	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
 )
 
 // See FORMATS.md, "The KV".
@@ -30,11 +32,12 @@ type Replica struct {
 	HasBaseState bool
 	// Applied is the log index of the last command that is reflected in the records.
 	Applied uint64
-	// Voters is the number of voting replicas in the group, or 0 if it is unknown.
-	Voters int
+	// RaftID identifies the replica within its group.
+	RaftID uint64
 
-	term     uint64 // term of the command at Applied
-	prefix   []byte // nil if there are no records
+	voters   []uint64 // Raft IDs of the voters as of Applied, or nil if unknown
+	term     uint64   // term of the command at Applied
+	prefix   []byte   // nil if there are no records
 	log      *raftLog
 	lastSeen struct{ term, index uint64 } // the last command seen, even if it follows a gap
 }
@@ -47,7 +50,7 @@ func (d *Drive) Replicas() map[uint32]*Replica {
 	}
 	all := map[uint32]*Replica{}
 	for group, log := range logs {
-		all[group] = &Replica{Drive: d, Group: group, log: log, Voters: log.voters}
+		all[group] = &Replica{Drive: d, Group: group, log: log, RaftID: log.raftID, voters: log.voters}
 		all[group].initFromLogStart()
 	}
 	d.loadStoredReplicas(all)
@@ -73,16 +76,40 @@ func (d *Drive) loadStoredReplicas(replicas map[uint32]*Replica) {
 	}
 }
 
-// parseVoterCount returns the number of voters in an encoded group configuration, or 0 if it is
+// parseVoters returns the Raft IDs of the voters in an encoded group configuration, or nil if it is
 // truncated.
-func parseVoterCount(config []byte) int {
+func parseVoters(config []byte) (voters []uint64) {
 	r := decoder{b: config}
 	r.next(1 + 8)
 	r.next(int(r.u32()) * (8 + 16)) // skip the members
-	if n := r.u32(); !r.truncated {
-		return int(n)
+	for range r.u32() {
+		if voters = append(voters, r.u64()); r.truncated {
+			return nil
+		}
 	}
-	return 0
+	return voters
+}
+
+// Voters returns the Raft IDs of the group's voters at the end of the replica's log, or nil if they
+// are unknown. Other replicas, such as standbys, are not needed for a commit and may lag.
+func (r *Replica) Voters() []uint64 {
+	voters := slices.Clone(r.voters)
+	if len(voters) == 0 {
+		return nil
+	}
+	// An unreadable log is reported when its commands are replayed.
+	_ = r.visitEntries(r.Applied, false, func(_ uint64, data []byte) error {
+		var change raftpb.ConfChangeV2
+		err := proto.Unmarshal(data, &change)
+		for _, c := range change.GetChanges() {
+			voters = slices.DeleteFunc(voters, func(v uint64) bool { return v == c.GetNodeId() })
+			if c.GetType() == raftpb.ConfChangeAddNode {
+				voters = append(voters, c.GetNodeId())
+			}
+		}
+		return err
+	})
+	return voters
 }
 
 // initFromLogStart gives the replica an empty base state if its log goes back to the creation of
@@ -132,11 +159,11 @@ func (d *Drive) loadStoredReplica(replicas map[uint32]*Replica, encodedGroup, co
 		if r != nil && r.HasBaseState && r.log.raftID > raftID {
 			return // superseded by a newer replica
 		}
-		r = &Replica{Drive: d, Group: group}
+		r = &Replica{Drive: d, Group: group, RaftID: raftID}
 		replicas[group] = r
 	}
 	r.HasBaseState, r.Applied, r.term = true, binary.LittleEndian.Uint64(applied[8:]), binary.LittleEndian.Uint64(applied[16:])
-	r.Voters = parseVoterCount(config[min(len(config), 24):])
+	r.voters = parseVoters(config[min(len(config), 24):])
 	r.prefix = binary.BigEndian.AppendUint64([]byte{rangePrefix}, binary.LittleEndian.Uint64(config))
 }
 

@@ -179,7 +179,7 @@ func (d *disasterTest) testQuorumLoss(ctx context.Context) error {
 			return fmt.Errorf("%s failed to start", m.host.Name)
 		}
 	}
-	id, err := d.reviveMetadata(ctx, half)
+	id, err := f.reviveMetadata(ctx, half)
 	if err != nil {
 		return err
 	}
@@ -217,10 +217,10 @@ func (d *disasterTest) testQuorumLoss(ctx context.Context) error {
 
 // reviveMetadata runs "holdfast admin revive" to recover the metadata groups that have lost their
 // quorum. It returns the cluster ID.
-func (d *disasterTest) reviveMetadata(ctx context.Context, missingDrives int) (string, error) {
+func (f *fleet) reviveMetadata(ctx context.Context, missingDrives int) (string, error) {
 	var l revive.LossReport
 	runRevive := func(args ...string) error {
-		out, err := d.fleet.runAdmin(ctx, append([]string{"revive", "--json"}, args...)...)
+		out, err := f.runAdmin(ctx, append([]string{"revive", "--json"}, args...)...)
 		if decoded := json.Unmarshal(out, &l); decoded != nil || l.Groups == 0 {
 			return errors.Join(err, decoded)
 		}

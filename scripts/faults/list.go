@@ -43,6 +43,8 @@ var guarantees = []guarantee{
 		harnessCommand + "sites --upgrade --writers 2", harnessCommand + "sites --upgrade --writers 8"},
 	{"worst-days", "A cluster recovers from losing half of its nodes, losing its secret, or restoring a node from an old backup. Lost objects are listed by name, and all others are intact.",
 		harnessCommand + "worst --nodes 4 --changes 30", harnessCommand + "worst --changes 500"},
+	{"metadata-drives", "Losing one of four metadata drives loses nothing. After losing all of them, revive and rescue recover every object except for the changes of the last seconds.",
+		harnessCommand + "ssd --nodes 4", harnessCommand + "ssd"},
 	{"rescue", "Given the remaining drives of a failed cluster, the rescue command recovers, byte for byte, exactly those versions that still have their metadata and enough shards.",
 		harnessCommand + "rescue --rounds 4 --changes 60", harnessCommand + "rescue --rounds 100 --changes 1000"},
 	{"listings", "A paginated listing includes every key that was written and no key that was deleted.",
@@ -100,7 +102,7 @@ func commandRequirements(command string) (requirements []requirement) {
 	switch {
 	case ours && strings.HasPrefix(args, "walk"):
 		return walkRequirements()
-	case ours && (strings.HasPrefix(args, "upgrade") || strings.HasPrefix(args, "sites") || strings.HasPrefix(args, "rescue") || strings.HasPrefix(args, "worst") || strings.HasPrefix(args, "bytes")):
+	case ours && (strings.HasPrefix(args, "upgrade") || strings.HasPrefix(args, "sites") || strings.HasPrefix(args, "rescue") || strings.HasPrefix(args, "worst") || strings.HasPrefix(args, "ssd") || strings.HasPrefix(args, "bytes")):
 		return clusterRequirements(false)
 	case ours && strings.HasPrefix(args, "cluster"):
 		return clusterRequirements(strings.Contains(args, "--disks"))

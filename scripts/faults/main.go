@@ -36,6 +36,7 @@
 //	                                             (--old release: use drives written by the previous release)
 //	go run ./scripts/faults worst                recover a cluster from losing half of its nodes, losing its secret, and
 //	                                             restoring a node from an old backup
+//	go run ./scripts/faults ssd                  lose one metadata drive under load, and then all of them
 //	go run ./scripts/faults compose              test a cluster of containers; start it through scripts/compose/run
 //	go run ./scripts/faults plants               inject known bugs one at a time and check that a test catches each
 //	go run ./scripts/faults fuzz   --for 1m      run each fuzz target for the given time
@@ -111,7 +112,7 @@ func main() {
 
 // commands maps names to the commands that are not in serverTests.
 var commands = map[string]func(args []string) error{
-	"cluster": clusterMain, "bytes": integrityMain, "refill": refillMain, "upgrade": upgradeMain, "sites": sitesMain, "rescue": rescueMain, "worst": disasterMain, "walk": walkMain, "compose": composeMain, "plants": plantsMain, "census": censusMain, "fuzz": fuzzMain, "--list": listMain,
+	"cluster": clusterMain, "bytes": integrityMain, "refill": refillMain, "upgrade": upgradeMain, "sites": sitesMain, "rescue": rescueMain, "worst": disasterMain, "ssd": ssdMain, "walk": walkMain, "compose": composeMain, "plants": plantsMain, "census": censusMain, "fuzz": fuzzMain, "--list": listMain,
 	steps.Subcommand: steps.Exec, receivers.KafkaSubcommand: receivers.RunKafka,
 	receivers.StoreSubcommand: func(args []string) error { return receivers.RunStore(args, rootCredentials()) },
 }
@@ -126,7 +127,7 @@ func runCommand() error {
 		return do(os.Args[2:])
 	}
 	if serverTests[name].play == nil {
-		return errors.New("expected a command: kill, drives, gone, flip, events, receivers, lost, cluster, bytes, refill, upgrade, sites, rescue, worst, compose, walk, plants, fuzz or census; add --help for its flags, or use --list to see what each test checks")
+		return errors.New("expected a command: kill, drives, gone, flip, events, receivers, lost, cluster, bytes, refill, upgrade, sites, rescue, worst, ssd, compose, walk, plants, fuzz or census; add --help for its flags, or use --list to see what each test checks")
 	}
 	fs := flag.NewFlagSet(name, flag.ExitOnError)
 	fs.IntVar(&o.rounds, "rounds", 10, "number of times to inject the fault")

@@ -33,6 +33,7 @@ type member struct {
 	dir          string
 	binary       string // if empty, the fleet's binary is used
 	drives       []string
+	metadata     string       // directory of the metadata drive, if any
 	disks        []*disk.Disk // one per drive; empty without --disks
 	front        *load.Front
 	cmd          *exec.Cmd
@@ -70,6 +71,9 @@ func (m *member) launch() error {
 	}
 	for _, d := range m.drives {
 		args = append(args, "--data", d)
+	}
+	if m.metadata != "" {
+		args = append(args, "--metadata", m.metadata)
 	}
 	m.cmd = m.host.Command(cmp.Or(m.binary, m.fleet.binary), args...)
 	m.cmd.Env = append(os.Environ(), "HOLDFAST_ROOT_USER="+accessKey, "HOLDFAST_ROOT_PASSWORD="+secretKey)

@@ -47,7 +47,7 @@ func (c *census) checkGroup(ctx context.Context, g replica.GroupStatus, wantVote
 		case err != nil:
 			c.report.addFinding("replicas", "group %d, replica %d on drive %s: %v", g.Group, m.RaftID, m.Drive, err)
 			continue
-		case !m.Voter:
+		case !m.Voter && !m.Standby:
 			c.report.addFinding("replicas", "group %d, replica %d on drive %s is not a voter", g.Group, m.RaftID, m.Drive)
 		case first == content{}:
 			first = content{index, sum}

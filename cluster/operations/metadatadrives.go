@@ -1,0 +1,142 @@
+package operations
+
+import (
+	"fmt"
+	"slices"
+
+	"holdfast/cluster"
+	"holdfast/cluster/shardmove"
+	"holdfast/meta/replica"
+)
+
+// metadataWarningPercent is the usage at which a metadata drive is reported as a problem. The
+// warning comes early because a full metadata drive stops all uploads, and because compactions and
+// replica moves need free space.
+const metadataWarningPercent = 75
+
+// MetadataStatus describes the metadata drives and the copies of the metadata on data drives. Sizes
+// are in bytes, and cover the metadata drives that are online.
+type MetadataStatus struct {
+	Drives int   `json:"drives"`
+	Total  int64 `json:"total_bytes"`
+	Free   int64 `json:"free_bytes"`
+	// Copies is the lowest number of current replicas that any group has on data drives.
+	// WantedCopies is the number that each group should have.
+	Copies       int `json:"copies"`
+	WantedCopies int `json:"wanted_copies"`
+	// LagMs is the largest lag of any responsive standby. Changes made within this time would be
+	// lost with the metadata drives.
+	LagMs int64 `json:"lag_ms"`
+	// GroupsMoving is the number of groups whose leader is not on a metadata drive, or that do not
+	// have the planned number of voters.
+	GroupsMoving int `json:"groups_moving"`
+}
+
+func isMetadataDrive(d *cluster.DriveView) bool { return d.Metadata }
+func isDataDrive(d *cluster.DriveView) bool     { return !d.Metadata }
+
+// metadataStatus returns nil if the cluster has no metadata drives in use.
+func (cs *clusterState) metadataStatus() *MetadataStatus {
+	drives := cs.filterDrives(func(d *cluster.DriveView) bool { return d.Metadata && isInUse(d) })
+	if len(drives) == 0 {
+		return nil
+	}
+	s, counted := &MetadataStatus{Drives: len(drives)}, fileSystemSet{}
+	for _, d := range drives {
+		if cs.Alive(d.ID) && !counted.testAndAdd(d) {
+			s.Total, s.Free = s.Total+d.Status.TotalBytes, s.Free+d.Status.FreeBytes
+		}
+	}
+	wantedVoters, wantedCopies := cs.ReplicaTargets()
+	s.WantedCopies = wantedCopies
+	for i := range cs.groups {
+		g := &cs.groups[i]
+		if n := cs.countDataCopies(g); i == 0 || n < s.Copies {
+			s.Copies = n
+		}
+		if wantedCopies > 0 && !g.Leader.IsZero() && (!cs.IsMetadata(g.Leader) || len(voters(g)) != wantedVoters) {
+			s.GroupsMoving++
+		}
+		for _, m := range g.Members {
+			if m.Active {
+				s.LagMs = max(s.LagMs, m.Lag.Milliseconds())
+			}
+		}
+	}
+	return s
+}
+
+// countDataCopies returns the number of current replicas that a group has on data drives.
+func (cs *clusterState) countDataCopies(g *replica.GroupStatus) (n int) {
+	for _, m := range g.Members {
+		if !cs.IsMetadata(m.Drive) && (m.Voter && m.Healthy() || m.IsCurrentStandby()) {
+			n++
+		}
+	}
+	return n
+}
+
+// lacksCopies reports whether any group has too few current replicas on data drives.
+func (s *MetadataStatus) lacksCopies() bool { return s != nil && s.Copies < s.WantedCopies }
+
+// metadataCopyProblems returns a message if groups that have a leader lack copies on data drives.
+func (cs *clusterState) metadataCopyProblems(s *MetadataStatus) []string {
+	if !s.lacksCopies() {
+		return nil
+	}
+	short := slices.DeleteFunc(slices.Clone(cs.groups), func(g replica.GroupStatus) bool {
+		return g.Leader.IsZero() || cs.countDataCopies(&g) >= s.WantedCopies
+	})
+	if len(short) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("%d of %d metadata groups have fewer than %d current copies on data drives. If this persists, check for offline, full or overloaded drives",
+		len(short), len(cs.groups), s.WantedCopies)}
+}
+
+// metadataSpaceProblems returns a message for each metadata drive that will soon be full.
+func (cs *clusterState) metadataSpaceProblems() (problems []string) {
+	for _, d := range cs.filterDrives(isMetadataDrive) {
+		st := &d.Status
+		if cs.Disposition(d.ID) != shardmove.Staying || !cs.Alive(d.ID) || st.ReadOnly || st.TotalBytes == 0 {
+			continue
+		}
+		if used := 100 - st.FreeBytes*100/st.TotalBytes; used >= metadataWarningPercent {
+			problems = append(problems, fmt.Sprintf("metadata drive %s (%s:%s) is %d%% full, and uploads fail when it is full. Add a larger metadata drive and drain this one",
+				d.ID.String()[:shortIDLen], cs.nodeName(d.Node), st.Path, used))
+		}
+	}
+	return problems
+}
+
+// toleranceByRole returns how many data drives may fail if no metadata drive does, and how many
+// metadata drives may fail if no data drive does.
+func (cs *clusterState) toleranceByRole(repairsQueued bool) (data, metadata *Tolerance) {
+	onData, onMetadata := len(cs.filterDrives(isDataDrive)), len(cs.filterDrives(func(d *cluster.DriveView) bool { return d.Metadata && cs.Alive(d.ID) && isInUse(d) }))
+	for i := range cs.groups {
+		g := &cs.groups[i]
+		spare := cs.groupTolerance(g, driveDomain)
+		readyOn := map[bool]int{}
+		for _, m := range voters(g) {
+			if m.Ready() {
+				readyOn[cs.IsMetadata(m.Drive)]++
+			}
+		}
+		// A group does not depend on a kind of drive if it can spare all its voters there.
+		if readyOn[false] > spare {
+			onData = min(onData, spare)
+		}
+		if readyOn[true] > spare {
+			onMetadata = min(onMetadata, spare)
+		}
+	}
+	reads, writes := cs.readTolerance(driveDomain, repairsQueued), cs.writeTolerance(driveDomain)
+	data, metadata = &Tolerance{Reads: min(onData, reads), Writes: min(onData, writes)}, &Tolerance{Reads: onMetadata, Writes: onMetadata}
+	if reads < 0 {
+		metadata.Reads = -1
+	}
+	if writes < 0 {
+		metadata.Writes = -1
+	}
+	return data, metadata
+}

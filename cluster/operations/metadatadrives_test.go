@@ -1,0 +1,109 @@
+package operations
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"holdfast/cluster/shardmove"
+	"holdfast/erasure"
+	"holdfast/internal/id"
+	"holdfast/meta/replica"
+	"holdfast/proto/metapb"
+)
+
+// firstMetadataDrive is the index, within its node, of the first metadata drive of a fakeCluster.
+const firstMetadataDrive = 10
+
+// newClusterWithMetadataDrives returns a 4+2 cluster whose groups have their planned members.
+func newClusterWithMetadataDrives(t *testing.T, nodes, data, metadata int) *fakeCluster {
+	c := newFakeCluster(t, erasure.Scheme{K: 4, M: 2}, slices.Repeat([]int{data}, nodes))
+	for n := range nodes {
+		for d := range metadata {
+			node, drive := nodeID(n), driveID(n, firstMetadataDrive+d)
+			c.mustApply(&metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{Drive: &metapb.Drive{
+				Id: drive[:], Node: node[:], Path: "/ssd" + drive.String(), CapacityBytes: 1000, Metadata: true}}}})
+		}
+	}
+	drives := shardmove.NewDriveSet(c.View())
+	numVoters, copies := drives.ReplicaTargets()
+	for i := range c.status {
+		g := &c.status[i]
+		voters, standbys := drives.PlanRoles(g, numVoters, copies, func(id.Drive) bool { return true })
+		g.Leader, g.Members = voters[0], nil
+		for n, d := range slices.Concat(voters, standbys) {
+			g.Members = append(g.Members, replica.MemberStatus{RaftID: uint64(n + 1), Drive: d, Voter: n < len(voters), Standby: n >= len(voters), Active: true, Match: 1})
+		}
+	}
+	return c
+}
+
+func TestToleranceCoversBothKindsOfDrive(t *testing.T) {
+	for _, c := range []struct {
+		name                         string
+		nodes, data, metadata        int
+		kill                         []id.Drive
+		anyDrive, onData, onMetadata Tolerance
+	}{
+		{"one metadata drive", 1, 6, 1, nil, newTolerance(0, 0), newTolerance(2, 1), newTolerance(0, 0)},
+		{"two metadata drives", 1, 6, 2, nil, newTolerance(1, 1), newTolerance(2, 1), newTolerance(1, 1)},
+		{"four nodes", 4, 2, 1, nil, newTolerance(1, 1), newTolerance(2, 3), newTolerance(1, 1)},
+		{"four nodes, a metadata drive failed", 4, 2, 1, []id.Drive{driveID(0, firstMetadataDrive)}, newTolerance(0, 0), newTolerance(2, 3), newTolerance(0, 0)},
+		{"four nodes, a data drive failed", 4, 2, 1, []id.Drive{driveID(0, 0)}, newTolerance(1, 1), newTolerance(1, 2), newTolerance(1, 1)},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := newClusterWithMetadataDrives(t, c.nodes, c.data, c.metadata)
+			w.kill(c.kill...)
+			got := computeTolerance(t, w, false)
+			if got.Drives != c.anyDrive || *got.DataDrives != c.onData || *got.MetadataDrives != c.onMetadata {
+				t.Errorf("any drive %+v, data drives %+v, metadata drives %+v", got.Drives, *got.DataDrives, *got.MetadataDrives)
+			}
+		})
+	}
+}
+
+func TestCapacityExcludesMetadataDrives(t *testing.T) {
+	plain := newFakeCluster(t, erasure.Scheme{K: 4, M: 2}, []int{6}).newOperator(nil).Status(t.Context())
+	s := newClusterWithMetadataDrives(t, 1, 6, 2).newOperator(nil).Status(t.Context())
+	if s.Capacity != plain.Capacity || s.Metadata.Drives != 2 || s.Metadata.Total != 2000 {
+		t.Errorf("capacity %+v, want %+v; metadata %+v", s.Capacity, plain.Capacity, s.Metadata)
+	}
+	if plain.Metadata != nil || plain.Redundancy.MayFail.DataDrives != nil {
+		t.Errorf("status without metadata drives: %+v", plain)
+	}
+}
+
+func TestLaggingStandbyIsReported(t *testing.T) {
+	w := newClusterWithMetadataDrives(t, 1, 6, 1)
+	if s := w.newOperator(nil).Status(t.Context()); s.Metadata.lacksCopies() || len(s.dataProblems) > 0 {
+		t.Fatalf("%+v, %q", s.Metadata, s.dataProblems)
+	}
+	w.status[2].Members[1].Lag = time.Minute
+	s := w.newOperator(nil).Status(t.Context())
+	if s.Redundancy.Full || s.Metadata.Copies != 2 || s.Metadata.LagMs != 60_000 || !strings.Contains(strings.Join(s.Problems, "\n"), "1 of 5 metadata groups have fewer than 3") {
+		t.Errorf("%+v, %q", s.Metadata, s.Problems)
+	}
+}
+
+func TestMetadataDriveIsReportedBeforeItIsFull(t *testing.T) {
+	cs := newClusterWithMetadataDrives(t, 1, 6, 1).newOperator(nil).cachedState(t.Context())
+	for free, want := range map[int64]int{260: 0, 250: 1} {
+		for i := range cs.View.Drives {
+			cs.View.Drives[i].Status.FreeBytes = free
+		}
+		if got := cs.metadataSpaceProblems(); len(got) != want {
+			t.Errorf("with %d of 1000 bytes free: %q", free, got)
+		}
+	}
+}
+
+func TestMetadataDriveDoesNotStandInForDataDrive(t *testing.T) {
+	cs := newClusterWithMetadataDrives(t, 1, 6, 1).newOperator(nil).cachedState(t.Context())
+	if cs.checkEnoughDrives(map[id.Drive]bool{driveID(0, 0): true}) == nil || cs.CanRebuild(driveID(0, 0)) {
+		t.Error("five data drives are accepted for scheme 4+2")
+	}
+	if err := cs.checkEnoughDrives(map[id.Drive]bool{driveID(0, firstMetadataDrive): true}); err != nil {
+		t.Errorf("draining the metadata drive: %v", err)
+	}
+}

@@ -1,0 +1,130 @@
+package rebalance
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"holdfast/cluster/shardmove"
+	"holdfast/internal/id"
+	"holdfast/internal/kind"
+	"holdfast/meta/replica"
+)
+
+// standbyOfflineTimeout is how long the drive of a standby may be offline before another drive gets
+// a standby. The drive itself is not marked as lost if too few drives remain for its shards.
+const standbyOfflineTimeout = 15 * time.Minute
+
+// roleStep is the next change to the members of a group in a cluster with metadata drives.
+type roleStep struct {
+	done  bool     // the group has the planned members
+	drive id.Drive // zero if the group has to wait
+	role  replica.Role
+}
+
+// managesRoles reports whether nextRoleStep is responsible for a group. After the last metadata
+// drive has left, that is the case until the group is back on its full number of data drives.
+func managesRoles(drives *shardmove.DriveSet, g *replica.GroupStatus) bool {
+	if !drives.UsesRoles() {
+		return false
+	}
+	want, dataCopies := drives.ReplicaTargets()
+	voters := shardmove.Voters(g)
+	return dataCopies > 0 || len(voters) < want || len(voters)%2 == 0 ||
+		len(shardmove.Standbys(g)) > 0 || slices.ContainsFunc(voters, drives.IsMetadata)
+}
+
+// planRoles returns the drives that should hold the voters and standbys of a group. The plan
+// includes metadata drives that are offline or full, so that an outage does not move replicas.
+func planRoles(drives *shardmove.DriveSet, g *replica.GroupStatus, now time.Time) (voters, standbys []id.Drive) {
+	numVoters, dataCopies := drives.ReplicaTargets()
+	current, currentStandbys := shardmove.Voters(g), shardmove.Standbys(g)
+	return drives.PlanRoles(g, numVoters, dataCopies, func(d id.Drive) bool {
+		switch {
+		case drives.Disposition(d) != shardmove.Staying:
+			return false
+		case drives.IsMetadata(d), slices.Contains(current, d):
+			return true
+		case slices.Contains(currentStandbys, d):
+			return drives.Alive(d) || now.Sub(drives.Drive(d).Since) < standbyOfflineTimeout
+		}
+		return drives.AcceptsReplicas(d)
+	})
+}
+
+// nextRoleStep returns the next change that brings a group closer to its plan. Replicas are added
+// before others are removed, so the number of copies does not drop below the target. Voters change
+// only while the group is stable, and not while rebalancing is paused.
+func nextRoleStep(drives *shardmove.DriveSet, g *replica.GroupStatus, now time.Time) roleStep {
+	if g.Joint {
+		return roleStep{}
+	}
+	voters, standbys := shardmove.Voters(g), shardmove.Standbys(g)
+	wantVoters, wantStandbys := planRoles(drives, g, now)
+	if len(wantVoters) == 0 {
+		return roleStep{}
+	}
+	for _, m := range g.Members {
+		if m.Standby && (m.Lost || drives.Disposition(m.Drive) == shardmove.Lost) {
+			return roleStep{drive: m.Drive, role: replica.NoRole}
+		}
+	}
+	if absent := without(wantStandbys, standbys, voters); len(absent) > 0 {
+		return roleStep{drive: absent[0], role: replica.Standby}
+	}
+	missing, surplus := without(wantVoters, voters), without(voters, wantVoters)
+	if len(missing)+len(surplus) > 0 && (!g.Stable() || drives.View.Settings.GetRebalancePaused()) {
+		return roleStep{}
+	}
+	for _, d := range missing {
+		if drives.AcceptsReplicas(d) || drives.Alive(d) && slices.Contains(standbys, d) {
+			return roleStep{drive: d, role: replica.Voter}
+		}
+	}
+	catchingUp := func(m replica.MemberStatus) bool {
+		return m.Standby && slices.Contains(wantStandbys, m.Drive) && drives.Alive(m.Drive) && !m.IsCurrentStandby()
+	}
+	if len(missing) > 0 || slices.ContainsFunc(g.Members, catchingUp) {
+		return roleStep{}
+	}
+	// The leader is the last voter to change, because it has to transfer leadership first.
+	switch next := slices.Concat(without(surplus, []id.Drive{g.Leader}), surplus, without(standbys, wantStandbys)); {
+	case len(next) == 0:
+		return roleStep{done: true}
+	case slices.Contains(wantStandbys, next[0]):
+		return roleStep{drive: next[0], role: replica.Standby}
+	default:
+		return roleStep{drive: next[0], role: replica.NoRole}
+	}
+}
+
+// without returns the drives that are in none of the excluded lists.
+func without(drives []id.Drive, excluded ...[]id.Drive) []id.Drive {
+	all := slices.Concat(excluded...)
+	return slices.DeleteFunc(slices.Clone(drives), func(d id.Drive) bool { return slices.Contains(all, d) })
+}
+
+// balanceRoles makes at most one change to the members of a group. It reports whether it made a
+// change, and whether the group already had the planned members.
+func (r *Rebalancer) balanceRoles(ctx context.Context, drives *shardmove.DriveSet, g *replica.GroupStatus) (changed, done bool) {
+	step := nextRoleStep(drives, g, r.cfg.Now())
+	if step.drive.IsZero() {
+		return false, step.done
+	}
+	ctx, cancel := shardmove.WhileHealthy(ctx, func() bool { return step.role == replica.NoRole || r.driveSets.Current().Alive(step.drive) })
+	defer cancel()
+	if err := r.cfg.SetRole(ctx, g.Group, step.drive, step.role); err != nil {
+		// after a leader change, the new leader takes over
+		if ctx.Err() == nil && !kind.Is(err, kind.NotLeader) {
+			r.cfg.Logger.Warn("cannot change the role of a metadata replica yet; retrying", "group", g.Group, "drive", step.drive, "role", step.role.String(), "error", err)
+		}
+		return false, false
+	}
+	if step.role == replica.Voter {
+		r.mu.Lock()
+		r.progress.MovedReplicas++
+		r.mu.Unlock()
+	}
+	r.cfg.Logger.Info("the role of a metadata replica was changed", "group", g.Group, "drive", step.drive, "role", step.role.String())
+	return true, false
+}

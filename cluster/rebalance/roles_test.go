@@ -1,0 +1,181 @@
+package rebalance
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"holdfast/cluster"
+	"holdfast/cluster/placement"
+	"holdfast/cluster/shardmove"
+	"holdfast/erasure"
+	"holdfast/internal/id"
+	"holdfast/meta/replica"
+	"holdfast/proto/metapb"
+)
+
+// roleModel applies the steps of nextRoleStep to the status of one group.
+type roleModel struct {
+	t     *testing.T
+	view  *cluster.View
+	group replica.GroupStatus
+	now   time.Time
+}
+
+// newRoleModel returns a 4+2 cluster whose group has five voters on data drives. Node n has
+// metadata[n] metadata drives.
+func newRoleModel(t *testing.T, group uint32, dataPerNode int, metadata ...int) *roleModel {
+	m := &roleModel{t: t, view: &cluster.View{Scheme: erasure.Scheme{K: 4, M: 2}}, group: replica.GroupStatus{Group: group}, now: time.Unix(1e9, 0)}
+	for n, count := range metadata {
+		node := id.Node{byte(n + 1)}
+		m.view.Nodes = append(m.view.Nodes, cluster.NodeView{ID: node, Storage: true, Alive: true})
+		for d := range dataPerNode + count {
+			v := cluster.DriveView{ID: id.Drive{byte(n + 1), byte(d)}, Node: node, Alive: true, Metadata: d >= dataPerNode, CapacityBytes: 1}
+			v.Status.Path = fmt.Sprint("/", d)
+			m.view.Drives = append(m.view.Drives, v)
+		}
+	}
+	for _, d := range placement.Replicas(m.view.Candidates(), group, 5) {
+		m.setRole(d, replica.Voter)
+	}
+	return m
+}
+
+func (m *roleModel) drives() *shardmove.DriveSet { return shardmove.NewDriveSet(m.view) }
+
+func (m *roleModel) setRole(d id.Drive, role replica.Role) {
+	g := &m.group
+	g.Members = slices.DeleteFunc(g.Members, func(s replica.MemberStatus) bool { return s.Drive == d })
+	if role != replica.NoRole {
+		g.Members = append(g.Members, replica.MemberStatus{Drive: d, Voter: role == replica.Voter, Standby: role == replica.Standby, Active: true, Match: 1})
+	}
+	g.Leader = shardmove.Voters(g)[0]
+}
+
+func (m *roleModel) count(match func(replica.MemberStatus) bool) (n int) {
+	for _, s := range m.group.Members {
+		if match(s) {
+			n++
+		}
+	}
+	return n
+}
+
+// converge applies steps until the group is done, and returns its members as "voters on metadata
+// drives + voters on data drives + standbys". It fails if a step leaves fewer than three replicas on
+// data drives.
+func (m *roleModel) converge() string {
+	m.t.Helper()
+	drives := m.drives()
+	onData := func(s replica.MemberStatus) bool { return !drives.IsMetadata(s.Drive) }
+	for steps := 0; managesRoles(drives, &m.group); steps++ {
+		step, before := nextRoleStep(drives, &m.group, m.now), m.count(onData)
+		if step.done {
+			break
+		}
+		if step.drive.IsZero() || steps > 30 {
+			m.t.Fatalf("no progress after %d steps: %+v", steps, m.group.Members)
+		}
+		if m.setRole(step.drive, step.role); m.count(onData) < min(3, before) && drives.Disposition(step.drive) != shardmove.Lost {
+			m.t.Fatalf("step %+v leaves too few copies: %+v", step, m.group.Members)
+		}
+	}
+	standbys := len(shardmove.Standbys(&m.group))
+	return fmt.Sprintf("%d+%d+%d", len(m.group.Members)-m.count(onData), m.count(onData)-standbys, standbys)
+}
+
+func (m *roleModel) expect(want string) {
+	m.t.Helper()
+	if got := m.converge(); got != want {
+		m.t.Errorf("members are %s, want %s", got, want)
+	}
+}
+
+func TestRolesMoveToMetadataDrivesAndBack(t *testing.T) {
+	for _, c := range []struct {
+		data     int
+		metadata []int
+		want     string
+	}{
+		{6, []int{1}, "1+0+3"}, {6, []int{2}, "2+1+2"}, {6, []int{3}, "3+0+3"},
+		{2, []int{1, 1, 1, 1}, "3+0+3"}, {2, []int{2, 2, 2, 2}, "5+0+3"}, {2, []int{1, 0, 0, 0}, "1+2+1"},
+	} {
+		for group := range uint32(17) {
+			m := newRoleModel(t, group, c.data, c.metadata...)
+			m.expect(c.want)
+			for i := range m.view.Drives {
+				if d := &m.view.Drives[i]; d.Metadata {
+					d.State = metapb.Drive_DRAINING
+				}
+			}
+			m.expect("0+5+0")
+		}
+	}
+}
+
+func TestRolesAreNotManagedWithoutMetadataDrives(t *testing.T) {
+	m := newRoleModel(t, 1, 6, 0)
+	m.setRole(m.group.Leader, replica.NoRole)
+	if managesRoles(m.drives(), &m.group) {
+		t.Error("the number of voters would change")
+	}
+}
+
+func TestLosingOneOfTwoMetadataDrivesKeepsThreeVoters(t *testing.T) {
+	m := newRoleModel(t, 1, 6, 2)
+	m.expect("2+1+2")
+	lost := &m.view.Drives[7]
+	lost.State, lost.Alive = metapb.Drive_GONE, false
+	to, ok := m.drives().ReplacementVoter(&m.group, lost.ID, m.drives().AcceptsReplicas)
+	if !ok || !slices.Contains(shardmove.Standbys(&m.group), to) {
+		t.Fatalf("the replacement %s is not a standby", to)
+	}
+	m.setRole(to, replica.Voter)
+	m.setRole(lost.ID, replica.NoRole)
+	m.expect("1+2+1")
+	lost.Removed = true
+	m.expect("1+0+3")
+}
+
+func TestOfflineStandbyIsReplacedAfterTimeout(t *testing.T) {
+	m := newRoleModel(t, 1, 6, 1)
+	m.expect("1+0+3")
+	offline := m.drives().Drive(shardmove.Standbys(&m.group)[0])
+	offline.Alive, offline.Since = false, m.now
+	for _, wantKept := range []bool{true, false} {
+		m.expect("1+0+3")
+		if kept := slices.Contains(shardmove.Standbys(&m.group), offline.ID); kept != wantKept {
+			t.Errorf("after %s, standby kept = %t", m.now.Sub(offline.Since), kept)
+		}
+		m.now = m.now.Add(standbyOfflineTimeout)
+	}
+}
+
+func TestVotersWaitWhileRebalancingIsPaused(t *testing.T) {
+	m := newRoleModel(t, 1, 6, 1)
+	m.view.Settings = &metapb.Settings{RebalancePaused: true}
+	if step := nextRoleStep(m.drives(), &m.group, m.now); step != (roleStep{}) {
+		t.Errorf("step: %+v", step)
+	}
+}
+
+func TestRolesConvergeInRandomClusters(t *testing.T) {
+	for seed := range uint64(300) {
+		r := rand.New(rand.NewPCG(seed, 0))
+		metadata := make([]int, 1+r.IntN(6))
+		for n := range metadata {
+			metadata[n] = r.IntN(3)
+		}
+		m := newRoleModel(t, r.Uint32N(17), max(1+r.IntN(3), 9/len(metadata)+1), metadata...)
+		for i := range m.view.Drives {
+			d := &m.view.Drives[i]
+			d.Zone = fmt.Sprint(uint64(d.Node[0]) % (1 + seed%4))
+		}
+		for range 4 {
+			m.converge()
+			m.view.Drives[r.IntN(len(m.view.Drives))].State = metapb.Drive_DRAINING
+		}
+	}
+}

@@ -1,0 +1,35 @@
+package revive
+
+import (
+	"slices"
+	"testing"
+
+	"holdfast/internal/id"
+	"holdfast/meta/replica"
+)
+
+func TestRecoveryPlanUsesNewestOfVotersAndStandbys(t *testing.T) {
+	v1, v2, v3, s1, s2 := id.Drive{5}, id.Drive{6}, id.Drive{7}, id.Drive{1}, id.Drive{2}
+	has := func(d id.Drive, last uint64, voters ...id.Drive) replica.ReplicaStatus {
+		return replica.ReplicaStatus{Drive: d, RaftID: 1, Last: last, LastTerm: 1, Voters: voters, Standbys: []id.Drive{s1, s2}}
+	}
+	type replicas = []replica.ReplicaStatus
+	for _, c := range []struct {
+		name     string
+		replicas replicas
+		from     id.Drive // zero if the group is not lost
+		gone     []id.Drive
+	}{
+		{"all voters lost", replicas{has(s1, 5, v1), has(s2, 6, v1)}, s2, []id.Drive{v1}},
+		{"a standby is offline too", replicas{has(s2, 6, v1)}, s2, []id.Drive{v1, s1}},
+		{"the only voter has no state", replicas{{Drive: v1, RaftID: 1, Stateless: true}, has(s1, 5, v1), has(s2, 5, v1)}, s1, []id.Drive{v1}},
+		{"a voter is older", replicas{has(v1, 4, v1, v2, v3), has(s1, 5, v1, v2, v3), has(s2, 4, v1, v2, v3)}, s1, []id.Drive{v2, v3}},
+		{"a voter is as new", replicas{has(s1, 5, v1, v2, v3), has(v1, 5, v1, v2, v3), has(s2, 5, v1, v2, v3)}, v1, []id.Drive{v2, v3}},
+		{"the voters have a quorum", replicas{has(v1, 4, v1, v2, v3), has(v2, 4, v1, v2, v3), has(s1, 5, v1, v2, v3)}, id.Drive{}, nil},
+	} {
+		plan, lost := detectQuorumLoss(&replica.GroupStatus{Replicas: c.replicas})
+		if lost == c.from.IsZero() || plan.From != c.from || !slices.Equal(plan.Gone, c.gone) || plan.FromStandby != (c.from == s1 || c.from == s2) {
+			t.Errorf("%s: lost = %t, plan = %+v", c.name, lost, plan)
+		}
+	}
+}

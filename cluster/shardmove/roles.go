@@ -1,0 +1,123 @@
+package shardmove
+
+import (
+	"slices"
+
+	"holdfast/cluster"
+	"holdfast/cluster/placement"
+	"holdfast/internal/id"
+	"holdfast/meta/replica"
+	"holdfast/proto/metapb"
+)
+
+// minFaultTolerantVoters is the smallest number of voters that tolerates a failure.
+const minFaultTolerantVoters = 3
+
+// IsMetadata reports whether d is a metadata drive.
+func (s *DriveSet) IsMetadata(d id.Drive) bool {
+	v := s.drives[d].drive
+	return v != nil && v.Metadata
+}
+
+// AcceptsReplicas reports whether d can receive new replicas. Unlike AcceptsShards, it is also true
+// for metadata drives.
+func (s *DriveSet) AcceptsReplicas(d id.Drive) bool { return s.drives[d].state == cluster.DriveActive }
+
+// UsesRoles reports whether the cluster has or once had a metadata drive. Only then do the number
+// of voters and standbys of a group change.
+func (s *DriveSet) UsesRoles() bool {
+	return slices.ContainsFunc(s.View.Drives, func(d cluster.DriveView) bool { return d.Metadata })
+}
+
+// ReplicaTargets returns how many voters each group should have in a cluster that UsesRoles, and
+// how many of its replicas should be on data drives. dataCopies is 0 if no metadata drive stays in
+// the cluster, because all voters are then on data drives.
+func (s *DriveSet) ReplicaTargets() (voters, dataCopies int) {
+	metadata, data, paths := 0, 0, map[string]bool{}
+	for i := range s.View.Drives {
+		d := &s.View.Drives[i]
+		disposition := s.Disposition(d.ID)
+		// A failed drive counts until it is replaced at the same path or removed. Otherwise the
+		// failure of one of two metadata drives would leave the other as the only voter.
+		if d.Metadata && !d.Removed && disposition != Leaving {
+			paths[d.Status.Path] = true
+		}
+		if disposition != Staying {
+			continue
+		}
+		if d.Metadata {
+			metadata++
+		} else {
+			data++
+		}
+	}
+	voters = replica.ReplicationFactor(max(1, metadata+data), s.View.Scheme.M)
+	switch {
+	case metadata == 0:
+		return voters, 0
+	case len(paths) == 1 && s.hasOneNode():
+		voters = 1
+	default:
+		voters = min(voters, max(minFaultTolerantVoters, metadata-1+metadata%2))
+	}
+	return voters, min(data, s.View.Scheme.M+1)
+}
+
+// hasOneNode reports whether at most one storage node is active.
+func (s *DriveSet) hasOneNode() bool {
+	n := 0
+	for i := range s.View.Nodes {
+		if node := &s.View.Nodes[i]; node.Storage && node.State == metapb.Node_ACTIVE {
+			n++
+		}
+	}
+	return n <= 1
+}
+
+// PlanRoles returns the drives for the voters and standbys of a group; see placement.Roles. It
+// considers only the drives for which eligible returns true.
+func (s *DriveSet) PlanRoles(g *replica.GroupStatus, numVoters, dataCopies int, eligible func(id.Drive) bool) (voters, standbys []id.Drive) {
+	data, metadata := s.Candidates(eligible), s.View.MetadataCandidates()
+	for i := range metadata {
+		metadata[i].Healthy = eligible(metadata[i].ID)
+	}
+	if s.hasOneNode() { // the missing drives of a standalone server have no node
+		for _, drives := range [][]placement.Candidate{data, metadata} {
+			for i := range drives {
+				drives[i].Node = id.Node{}
+			}
+		}
+	}
+	held := slices.Concat(Voters(g), Standbys(g))
+	if learner, ok := Learner(g); ok {
+		held = append(held, learner)
+	}
+	return placement.Roles(placement.RoleRequest{
+		Group: g.Group, Metadata: metadata, Data: data, Voters: numVoters, DataCopies: dataCopies, Held: held,
+	})
+}
+
+// ReplacementVoter returns the drive that should take over the group's voter from oldDrive, in a
+// cluster that UsesRoles. The drive may hold a standby of the group.
+func (s *DriveSet) ReplacementVoter(g *replica.GroupStatus, oldDrive id.Drive, accepts func(id.Drive) bool) (best id.Drive, ok bool) {
+	current := Voters(g)
+	others := slices.DeleteFunc(slices.Clone(current), func(d id.Drive) bool { return d == oldDrive })
+	planned, _ := s.PlanRoles(g, len(current), 0, func(d id.Drive) bool { return slices.Contains(others, d) || d != oldDrive && accepts(d) })
+	crowding := CrowdingScorer(append(s.View.Candidates(), s.View.MetadataCandidates()...))
+	for _, d := range planned {
+		if !slices.Contains(others, d) && (!ok || crowding(append(others, d)) < crowding(append(others, best))) {
+			best, ok = d, true
+		}
+	}
+	return best, ok
+}
+
+// Standbys returns the drives of the group's standbys.
+func Standbys(g *replica.GroupStatus) (drives []id.Drive) {
+	for _, m := range g.Members {
+		if m.Standby {
+			drives = append(drives, m.Drive)
+		}
+	}
+	return drives
+}

@@ -1,0 +1,103 @@
+package replica
+
+import (
+	"context"
+	"slices"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"holdfast/internal/id"
+	"holdfast/internal/kind"
+)
+
+// Role is the part that a drive has in a group.
+type Role uint8
+
+const (
+	// NoRole means that the drive has no replica of the group.
+	NoRole Role = iota
+	// Voter means that the drive's replica counts toward the quorum.
+	Voter
+	// Standby means that the drive's replica does not vote and is written in batches. Standbys
+	// require protocol level release.MetadataDrives.
+	Standby
+)
+
+func (r Role) String() string { return [...]string{"none", "voter", "standby"}[r] }
+
+// SetRole adds, promotes, demotes or removes the group's replica on a drive. Unlike MoveReplica, it
+// can change the number of voters. It returns when the change is committed and a new replica has
+// caught up. It demotes or removes a voter only while all other voters are healthy, and never the
+// last voter.
+//
+// Like MoveReplica, SetRole must be called on the leader's host, and resumes an interrupted call.
+func (h *Host) SetRole(ctx context.Context, group uint32, drive id.Drive, role Role) error {
+	return h.changeMembership(ctx, group, func(_ context.Context, v *groupView) (done bool, err error) {
+		c := v.config
+		switch voter := c.voterOnDrive(drive); {
+		case c.isJoint():
+			return false, nil
+		case voter == 0:
+			return h.nonVoterStep(v, drive, role), nil
+		case role == Voter:
+			return true, nil
+		default:
+			return false, h.demotionStep(v, voter, role)
+		}
+	})
+}
+
+// nonVoterStep takes the next step of SetRole for a drive that has no voter, and reports whether
+// the drive has the requested role.
+func (h *Host) nonVoterStep(v *groupView, drive id.Drive, role Role) (done bool) {
+	c := v.config
+	learner := c.learnerOnDrive(drive)
+	switch {
+	case learner == 0 && role == NoRole:
+		return true
+	case learner == 0:
+		h.proposeRoleChange(v, pb.ConfChangeAddLearnerNode, c.next, encodeAddedMember(c.next, drive), role)
+	case role == NoRole || v.member(learner).Lost:
+		h.proposeRoleChange(v, pb.ConfChangeRemoveNode, learner, nil, NoRole)
+	case role == Standby && !c.isStandby(learner):
+		h.proposeRoleChange(v, pb.ConfChangeAddLearnerNode, learner, nil, role)
+	case !v.isCaughtUp(learner) || v.member(learner).Uninformed:
+	case role == Standby:
+		return true
+	default:
+		h.proposeRoleChange(v, pb.ConfChangeAddNode, learner, nil, role)
+	}
+	return false
+}
+
+// demotionStep takes the next step in removing a voter or turning it into a standby.
+func (h *Host) demotionStep(v *groupView, voter uint64, role Role) error {
+	unavailable := func(m MemberStatus) bool { return m.Voter && (m.UnavailableReason() != "" || m.Restoring) }
+	switch {
+	case len(v.config.conf.Voters) == 1:
+		return kind.New(kind.Conflict, "cannot remove the only voter of group %d", v.Group)
+	case slices.ContainsFunc(v.Members, unavailable):
+		return kind.New(kind.Conflict, "cannot remove a voter of group %d while one is unavailable", v.Group)
+	case !v.Stable():
+	case voter == v.LeaderRaftID:
+		h.requestStepDown(v.Group)
+	case role == Standby:
+		h.proposeRoleChange(v, pb.ConfChangeAddLearnerNode, voter, nil, role)
+	default:
+		h.proposeRoleChange(v, pb.ConfChangeRemoveNode, voter, nil, role)
+	}
+	return nil
+}
+
+// proposeRoleChange proposes a change to one member, provided that the leader and the configuration
+// are still as in v. It does not wait for the result, which a later view shows.
+func (h *Host) proposeRoleChange(v *groupView, change pb.ConfChangeType, raftID uint64, addedMember []byte, role Role) {
+	if role == Standby {
+		addedMember = append(addedMember, standbyMark)
+	}
+	h.postToLeader(v.Group, func(l *loop, r *replica) {
+		if l.processDirty(); r.config == v.config && r.id == v.LeaderRaftID {
+			l.proposeConfChange(newConfProposal(v.Group, singleChange(change, raftID), addedMember))
+		}
+	})
+}

@@ -1,0 +1,193 @@
+package replica
+
+import (
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
+	"google.golang.org/protobuf/proto"
+
+	"holdfast/internal/id"
+	"holdfast/proto/metapb"
+)
+
+// Standbys. A standby is a permanent learner. It keeps a copy of its group on a slow disk, from
+// which the group can be recovered if all voters are lost (see promoteForcedStandby). No commit
+// waits for a standby, so a drive collects the entries of all its standbys and writes them with one
+// fdatasync per interval.
+
+const (
+	// standbyWriteTicks is the interval at which a drive writes the entries of its standbys. They
+	// are written sooner if they fill a record, or if a voter on the drive writes too.
+	standbyWriteTicks = 10
+	// maxCurrentLag is the largest lag at which a standby counts as caught up. It allows for a few
+	// write intervals on a busy disk.
+	maxCurrentLag = 10 * time.Second
+	// unknownLag is the result of Host.StandbyLag while no standby has confirmed its position.
+	unknownLag = 24 * time.Hour
+	// maxLastChangeScan limits the entries that lastChangeTime reads in search of a command.
+	maxLastChangeScan = 64
+)
+
+// isStandby reports whether raftID is a standby.
+func (c *groupConfig) isStandby(raftID uint64) bool {
+	return slices.Contains(c.standbys, raftID) && !c.isVoter(raftID)
+}
+
+// transientLearners returns the learners that are not standbys. Each is the target of a move or
+// promotion.
+func (c *groupConfig) transientLearners() []uint64 {
+	return slices.DeleteFunc(slices.Clone(c.conf.Learners), c.isStandby)
+}
+
+// markStandbys marks the learners that the changes add as standbys. c must not be shared yet.
+func (c *groupConfig) markStandbys(changes []*pb.ConfChangeSingle) {
+	for _, change := range changes {
+		if raftID := change.GetNodeId(); c.isLearner(raftID) && !slices.Contains(c.standbys, raftID) {
+			c.standbys = append(c.standbys, raftID)
+		}
+	}
+}
+
+// canDelayWrite reports whether r may wait for the next write interval before it writes entries.
+// Membership changes and empty entries are not delayed, because the leader is waiting to learn
+// which members have them.
+func (r *replica) canDelayWrite(entries []*pb.Entry) bool {
+	return r.config.isStandby(r.id) && len(entries) > 0 &&
+		!slices.ContainsFunc(entries, func(e *pb.Entry) bool { return e.GetType() != pb.EntryNormal || len(e.GetData()) == 0 })
+}
+
+// submitBatchIfDue submits the current batch, unless it holds only entries of standbys and their
+// write interval has not passed.
+func (l *loop) submitBatchIfDue() {
+	if b := l.batch; b != nil && (b.urgent || l.stopping || l.tick-b.startTick >= standbyWriteTicks) {
+		l.submitBatch()
+	}
+}
+
+// standbyProgress is the leader's record of how far one standby is behind.
+type standbyProgress struct {
+	// index was the commit index at tick. Once the standby has stored it, the standby has every
+	// entry that was committed by then.
+	index, tick uint64
+	// syncedTick is the latest tick for which that is known, or 0 if there is none.
+	syncedTick uint64
+}
+
+// trackStandbys is called on every tick. A leader updates the lag of its standbys. A standby
+// forgets a silent leader, which Raft does only for members that can campaign.
+func (l *loop) trackStandbys(r *replica) {
+	if r.config.isStandby(r.id) && r.lead != raft.None && l.tick-r.leaderContactTick > 2*uint64(l.cfg.ElectionTicks) {
+		_ = r.node.ForgetLeader() // fails only with lease-based reads
+	}
+	if !r.isLeader() || len(r.config.standbys)+len(r.standbys) == 0 {
+		return
+	}
+	next, least := make(map[uint64]standbyProgress, len(r.config.standbys)), unknownLag
+	// A new leader's commit index can be stale, but its first entry follows all earlier commits.
+	commit := max(r.hard.commit, r.firstIndex)
+	r.node.WithProgress(func(raftID uint64, _ raft.ProgressType, p tracker.Progress) {
+		if !r.config.isStandby(raftID) {
+			return
+		}
+		s, known := r.standbys[raftID]
+		switch {
+		case r.votesOnBehalfOf(raftID): // its acknowledgments are the leader's own
+		case p.Match >= commit:
+			s = standbyProgress{commit, l.tick, l.tick}
+		case !known:
+			s = standbyProgress{commit, l.tick, 0}
+		case p.Match >= s.index:
+			s = standbyProgress{commit, l.tick, s.tick}
+		}
+		if next[raftID] = s; s.syncedTick != 0 {
+			least = min(least, l.timeSince(s.syncedTick))
+		}
+	})
+	if r.standbys = next; len(next) == 0 {
+		least = 0
+	}
+	l.host.groups[r.group].standbyLag.Store(int64(least))
+}
+
+func (l *loop) timeSince(tick uint64) time.Duration { return time.Duration(l.tick-tick) * tickInterval }
+
+// standbyLag returns the value of MemberStatus.Lag for a standby of the group that r leads.
+func (l *loop) standbyLag(r *replica, raftID uint64) time.Duration {
+	s, known := r.standbys[raftID]
+	switch {
+	case !known:
+		return 0
+	case s.syncedTick == 0:
+		return l.timeSince(s.tick)
+	}
+	return l.timeSince(s.syncedTick)
+}
+
+// StandbyLag returns a duration such that at least one standby of a locally led group has stored
+// every command that was committed longer ago. It returns 0 if the group has no standbys.
+func (h *Host) StandbyLag(group uint32) time.Duration {
+	lead := h.localLeader(group)
+	if lead == nil || len(lead.config.standbys) == 0 {
+		return 0
+	}
+	return time.Duration(h.groups[group].standbyLag.Load())
+}
+
+// isFallback reports whether the voters on a drive should stay off the write path.
+func (l *loop) isFallback(d id.Drive) bool { return l.cfg.IsFallback != nil && l.cfg.IsFallback(d) }
+
+// promoteForcedStandby takes the next step in making a standby a voter after ForceQuorum. Raft does
+// not let a learner campaign, so the standby acts on behalf of the lost leader: it appends entries
+// to its own log and commits them. The first entry commits the existing log, and the last one
+// promotes the standby. The other members later receive these entries like any others.
+func (l *loop) promoteForcedStandby(r *replica) {
+	if len(r.lostMembers) == 0 || !r.config.isStandby(r.id) || !slices.ContainsFunc(r.config.voters(), r.votesOnBehalfOf) {
+		return
+	}
+	l.processAllReady(r)
+	// Wait until r.config reflects all committed entries.
+	if r.lead != raft.None || r.installing || r.raftApplied < r.hard.commit || !r.config.isStandby(r.id) {
+		return
+	}
+	last := r.st.lastID()
+	entry := &pb.Entry{Index: new(last.index + 1), Term: new(r.hard.term)}
+	if r.hard.commit == last.index {
+		change := &pb.ConfChangeV2{} // leaves a joint configuration
+		if !r.config.isJoint() {
+			change.Changes = singleChange(pb.ConfChangeAddNode, r.id)
+		}
+		data, err := proto.Marshal(change)
+		if err != nil {
+			l.cfg.Logger.Error("cannot promote a standby replica", "group", r.group, "drive", l.drive.ID, "error", err)
+			return
+		}
+		entry.Type, entry.Data = pb.EntryConfChangeV2.Enum(), data
+	}
+	_ = r.node.Step(&pb.Message{
+		Type: pb.MsgApp.Enum(), From: new(r.id), To: new(r.id), Term: entry.Term,
+		Index: new(last.index), LogTerm: new(last.term), Entries: []*pb.Entry{entry}, Commit: entry.Index,
+	})
+	_ = r.node.ForgetLeader()
+	r.campaignAt = l.tick + 1
+	l.markDirty(r)
+}
+
+// lastChangeTime returns the timestamp of the last command in the log of r, or the zero time if the
+// end of the log has no command.
+func (r *replica) lastChangeTime() time.Time {
+	last := r.st.last()
+	for index := last; index > r.st.base.index && last-index < maxLastChangeScan; index-- {
+		entries, err := r.st.Entries(index, index+1, maxMessageBytes)
+		if err != nil {
+			break
+		}
+		var cmd metapb.Command
+		if e := entries[0]; e.GetType() == pb.EntryNormal && proto.Unmarshal(e.GetData(), &cmd) == nil && cmd.NowMs > 0 {
+			return time.UnixMilli(cmd.NowMs).UTC()
+		}
+	}
+	return time.Time{}
+}

@@ -1,0 +1,227 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"holdfast/cluster/operations"
+	"holdfast/rescue"
+	"holdfast/scripts/faults/load"
+	"holdfast/scripts/faults/report"
+)
+
+// ssdMain implements the "ssd" command, which tests the loss of one metadata drive and of all of
+// them.
+func ssdMain(args []string) error {
+	o := clusterOptions{repairAfter: 20 * time.Second}
+	fs := flag.NewFlagSet("ssd", flag.ContinueOnError)
+	fs.IntVar(&o.nodes, "nodes", 0, "number of nodes, each with one metadata drive (default: one run with 1 and one with 4)")
+	fs.Uint64Var(&o.seed, "seed", uint64(time.Now().UnixNano()), "random seed, for reproducing a run")
+	fs.StringVar(&o.binary, "holdfast", "", "path of the holdfast binary (default: build from source)")
+	fs.BoolVar(&o.keep, "keep", false, "keep the drives and logs if the run fails")
+	fs.StringVar(&o.summary, "summary", "", "append the report to this file")
+	if err := fs.Parse(args); err != nil {
+		return err
+	}
+	sizes := []int{1, 4}
+	if o.nodes != 0 {
+		sizes = []int{o.nodes}
+	}
+	e := &isolationConfig{binary: o.binary, seed: o.seed, keep: o.keep, kind: "ssd", summary: o.summary, requirements: clusterRequirements(false)}
+	return runIsolated(fmt.Sprintf("ssd: clusters of %v nodes lose their metadata drives", sizes), e, func(ctx context.Context, dir string) error {
+		o.binary, o.seed = e.binary, e.seed
+		page := report.New("ssd", o.seed, 0)
+		return page.Close(o.summary, func() error {
+			for _, o.nodes = range sizes {
+				o.drives = (ssdDataDrives + o.nodes - 1) / o.nodes
+				t := &ssdTest{options: o, page: page}
+				if err := t.execute(ctx, filepath.Join(dir, fmt.Sprint(o.nodes))); err != nil {
+					return fmt.Errorf("%d nodes: %w", o.nodes, err)
+				}
+			}
+			return nil
+		}())
+	})
+}
+
+const (
+	// ssdDataDrives is the minimum number of data drives in the cluster.
+	ssdDataDrives = 6
+	// ssdLoadDuration is how long clients write before all metadata drives are lost. It exceeds
+	// maxStandbyLag, so that some changes must survive.
+	ssdLoadDuration = 15 * time.Second
+	// maxStandbyLag is how long before the loss of all metadata drives a change may have been
+	// acknowledged and still be lost. A larger lag is reported as reduced redundancy.
+	maxStandbyLag = 10 * time.Second
+)
+
+// ssdTest runs the scenario on one cluster.
+type ssdTest struct {
+	options clusterOptions
+	page    *report.Report
+	fleet   *fleet
+	load    *load.Load
+}
+
+func (t *ssdTest) execute(ctx context.Context, dir string) (err error) {
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return err
+	}
+	if t.fleet, err = newFleet(ctx, t.options, dir); err != nil {
+		return err
+	}
+	f := t.fleet
+	defer f.killAll()
+	for _, m := range f.members {
+		m.metadata = filepath.Join(m.dir, "ssd")
+	}
+	if err := f.formCluster(ctx); err != nil {
+		return fmt.Errorf("form cluster: %w", err)
+	}
+	if t.load, err = load.New(ctx, load.Config{Fronts: f.fronts, Bucket: "ledger", Seed: t.options.seed, Writers: 3, Gap: 100 * time.Millisecond, LargePercent: 2}); err != nil {
+		return err
+	}
+	if err := t.underLoad(ctx, "the replicas move to the metadata drives", t.awaitPlacement); err != nil {
+		return err
+	}
+	if len(f.members) > 1 { // a single node has only one metadata drive
+		if err := t.underLoad(ctx, "one metadata drive is lost", t.loseOne); err != nil {
+			return err
+		}
+	}
+	t.page.RecordFault("all metadata drives are lost")
+	if err := t.loseAll(ctx); err != nil {
+		return fmt.Errorf("all metadata drives are lost: %w", err)
+	}
+	return t.underLoad(ctx, "the replicas move to the new metadata drives", t.awaitPlacement)
+}
+
+// underLoad runs step while clients write, and then compares every object with the ledger.
+func (t *ssdTest) underLoad(ctx context.Context, name string, step func(context.Context) error) error {
+	t.page.RecordFault(name)
+	t.load.Start(ctx)
+	err := step(ctx)
+	t.load.Stop()
+	if err == nil {
+		err = t.verifyLedger(ctx, name)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	return nil
+}
+
+func (t *ssdTest) verifyLedger(ctx context.Context, phase string) error {
+	if err := t.load.Verify(ctx, "after "+phase); err != nil {
+		return err
+	}
+	ledger := t.load.Ledger()
+	if violations := ledger.Violations(); len(violations) > 0 {
+		return fmt.Errorf("%d violations, the first: %s", len(violations), violations[0])
+	}
+	t.page.RecordCheck("%d nodes, %s: all %d keys are intact after %d acknowledged writes", len(t.fleet.members), phase, ledger.KeyCount(), ledger.Acked.Load())
+	return nil
+}
+
+// awaitPlacement waits until the cluster has full redundancy with all voters on metadata drives.
+func (t *ssdTest) awaitPlacement(ctx context.Context) error {
+	misplaced := func(d operations.DriveStatus) bool {
+		return d.Metadata && d.Shards+int64(d.Standbys) > 0 || !d.Metadata && d.Replicas > d.Standbys
+	}
+	for end := time.Now().Add(redundancyTimeout); ; {
+		s, err := t.fleet.status(ctx)
+		if err == nil && s.Redundancy.Full && s.Metadata != nil && s.Metadata.Drives == len(t.fleet.members) &&
+			s.Metadata.GroupsMoving == 0 && s.Rebalance.LeftReplicas == 0 && !slices.ContainsFunc(s.Drives, misplaced) {
+			return nil
+		}
+		if time.Now().After(end) {
+			return errors.Join(fmt.Errorf("the replicas are not in place after %s: %+v", redundancyTimeout, s), err)
+		}
+		if err := errors.Join(t.fleet.checkCrashes(), sleep(ctx, time.Second)); err != nil {
+			return err
+		}
+	}
+}
+
+// loseOne replaces one metadata drive with an empty one. No acknowledged change may be lost.
+func (t *ssdTest) loseOne(ctx context.Context) error {
+	m := t.fleet.members[t.options.seed%uint64(len(t.fleet.members))]
+	m.kill()
+	if err := errors.Join(removeAllWithRetry(m.metadata), m.start(ctx)); err != nil {
+		return err
+	}
+	return t.awaitPlacement(ctx)
+}
+
+// loseAll kills all nodes while clients write, and deletes their metadata drives. It then recovers
+// the objects twice: with the rescue command, and by reviving the cluster.
+func (t *ssdTest) loseAll(ctx context.Context) error {
+	f := t.fleet
+	changes, err := startTimedChanges(ctx, f.frontNodes[0].front.Core(), t.options.seed)
+	if err != nil {
+		return err
+	}
+	err = sleep(ctx, ssdLoadDuration)
+	lostAt := time.Now()
+	_ = f.forEachNode(func(m *member) error { m.kill(); return nil })
+	changes.stop()
+	for _, m := range f.members {
+		err = errors.Join(err, removeAllWithRetry(m.metadata))
+	}
+	if err != nil {
+		return err
+	}
+	if err := t.checkRescue(ctx, changes, lostAt); err != nil {
+		return fmt.Errorf("rescue: %w", err)
+	}
+	if err := f.forEachNode((*member).launch); err != nil {
+		return err
+	}
+	if _, err := f.reviveMetadata(ctx, len(f.members)); err != nil {
+		return err
+	}
+	if err := f.forEachNode(func(m *member) error { return m.waitReady(ctx) }); err != nil {
+		return err
+	}
+	summary, err := changes.verify(lostAt, func(key string) ([]byte, error) { return changes.get(ctx, key) })
+	if err != nil {
+		return fmt.Errorf("revive: %w", err)
+	}
+	t.page.RecordCheck("%d nodes, revive: %s", len(f.members), summary)
+	return t.verifyLedger(ctx, "all metadata drives are lost")
+}
+
+// checkRescue runs the rescue command on the data drives, and compares the recovered objects.
+func (t *ssdTest) checkRescue(ctx context.Context, changes *timedChanges, lostAt time.Time) error {
+	f := t.fleet
+	to := filepath.Join(f.dir, "rescued")
+	args := slices.Concat([]string{"rescue"}, f.drivePaths(), []string{"--to", to, "--bucket", timedBucket, "--cluster-secret-file", f.secretFile, "--json"})
+	out, runErr := exec.CommandContext(ctx, f.binary, args...).Output()
+	var result rescue.Report
+	if err := json.Unmarshal(out, &result); err != nil {
+		return errors.Join(runErr, err)
+	}
+	if runErr == nil || len(result.MinorityGroups) == 0 || len(result.LostGroups) > 0 {
+		return fmt.Errorf("the report must warn that recent changes may be missing, and list no lost groups: %s", out)
+	}
+	summary, err := changes.verify(lostAt, func(key string) ([]byte, error) {
+		body, err := os.ReadFile(filepath.Join(to, timedBucket, key))
+		if errors.Is(err, os.ErrNotExist) {
+			return nil, nil
+		}
+		return body, err
+	})
+	if err != nil {
+		return err
+	}
+	t.page.RecordCheck("%d nodes, rescue: %s", len(f.members), summary)
+	return os.RemoveAll(to)
+}
