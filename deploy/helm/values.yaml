@@ -15,6 +15,13 @@ drives:
   size: 100Gi
   storageClass: ""            # "" selects the cluster's default storage class
 
+# Volumes on SSDs that hold the metadata, if the drives are on hard disks (docs/hardware.md). They
+# cannot be changed later either.
+metadataDrives:
+  count: 0
+  size: 20Gi
+  storageClass: ""
+
 # Name of a Secret with the keys cluster.secret, credentials and metrics.token. If empty, the chart
 # generates one on first installation. Required with tools that only render charts, such as Argo CD.
 existingSecret: ""

@@ -51,6 +51,22 @@ groups:
           summary: "drive {{ $labels.path }} of {{ $labels.instance }} has less than 10% free space"
           action: "Add drives or delete objects before the drive starts rejecting writes."
 
+      - alert: HoldfastMetadataDriveFilling
+        expr: holdfast_drive_free_bytes{job="holdfast"} / holdfast_drive_total_bytes{job="holdfast"} < 0.25 and holdfast_drive_metadata{job="holdfast"} == 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "metadata drive {{ $labels.path }} of {{ $labels.instance }} has less than 25% free space"
+          action: "Add a larger metadata drive and drain this one. Uploads fail when it is full."
+
+      - alert: HoldfastStandbyBehind
+        expr: max(holdfast_group_standby_lag_seconds{job="holdfast"}) > 60
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "a copy of the metadata on a data drive is more than a minute behind"
+          action: "Run holdfast admin status, and check for offline, full or overloaded drives."
+
       - alert: HoldfastDriveFull
         expr: holdfast_drive_read_only{job="holdfast"} == 1
         for: 5m

@@ -8,6 +8,7 @@ image: ""
 imagePullSecrets: []
 replicas: 4
 drives: {count: 1, size: 100Gi, storageClass: ""}
+metadataDrives: {count: 0, size: 20Gi, storageClass: ""}
 existingSecret: ""
 settings: {}
 domains: []

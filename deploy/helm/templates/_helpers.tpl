@@ -54,6 +54,9 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- if .Values.serviceAccountSignIn }}{{ $_ := set $config "oidc-ca" "/etc/holdfast/kubernetes/ca.crt" }}{{ end -}}
 {{- if $domains }}{{ $_ := set $config "domain" $domains }}{{ end -}}
 {{- $_ := set $config "data" $data -}}
+{{- $metadata := list -}}
+{{- range $n := untilStep 1 (int .Values.metadataDrives.count | add1 | int) 1 }}{{ $metadata = append $metadata (printf "/data/metadata%d" $n) }}{{ end -}}
+{{- if $metadata }}{{ $_ := set $config "metadata" $metadata }}{{ end -}}
 {{- $_ := set $config "certs-dir" "/data/certs" -}}
 {{- $_ := set $config "join" (list (include "holdfast.peers" .)) -}}
 {{- $_ := set $config "cluster-secret-file" "/etc/holdfast/secrets/cluster.secret" -}}

@@ -126,6 +126,9 @@ spec:
             {{- range $n := untilStep 1 (int .Values.drives.count | add1 | int) 1 }}
             - {name: drive{{ $n }}, mountPath: /data/drive{{ $n }}}
             {{- end }}
+            {{- range $n := untilStep 1 (int .Values.metadataDrives.count | add1 | int) 1 }}
+            - {name: metadata{{ $n }}, mountPath: /data/metadata{{ $n }}}
+            {{- end }}
       volumes:
         - name: config
           configMap: {name: {{ .Release.Name }}}
@@ -157,4 +160,16 @@ spec:
         resources:
           requests:
             storage: {{ $.Values.drives.size }}
+    {{- end }}
+    {{- range $n := untilStep 1 (int .Values.metadataDrives.count | add1 | int) 1 }}
+    - metadata:
+        name: metadata{{ $n }}
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with $.Values.metadataDrives.storageClass }}
+        storageClassName: {{ . }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ $.Values.metadataDrives.size }}
     {{- end }}

@@ -84,6 +84,8 @@ export async function pollAdmin(session, what, signal) {
  * @property {boolean} [out]
  * @property {string} [reason]
  * @property {boolean} [read_only]
+ * @property {boolean} [metadata]
+ * @property {boolean} [rotational]
  * @property {number} total_bytes
  * @property {number} free_bytes
  * @property {number} shards

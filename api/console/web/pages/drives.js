@@ -37,7 +37,7 @@ function DriveRow({ drive: d, many, ask }) {
   const about = driveTarget(d, many);
   const { name } = about;
   return html`<tr data-drive=${d.id} data-state=${d.state}>
-    <td class="name"><span class="line"><${Icon} name="server" /><span><${Name} text=${name} />${d.reason && html`<span class="small wrong">${d.reason}</span>`}
+    <td class="name"><span class="line"><${Icon} name="server" /><span><${Name} text=${name} />${d.metadata && html` <${Badge}>${t`Metadata drive`}</${Badge}>`}${d.rotational && html` <${Badge}>${t`Hard disk`}</${Badge}>`}${d.reason && html`<span class="small wrong">${d.reason}</span>`}
       ${d.state === 'draining' && html`<${DrainProgress} drive=${d} />`}</span></span></td>
     <td><${Badge} kind=${kind}>${text}</${Badge}></td>
     <td class="wide used">${d.total_bytes > 0 && html`<div><progress max=${d.total_bytes} value=${used} aria-label=${t`Used space of ${name}`}></progress><span class="small muted">${bytes(used)} of ${bytes(d.total_bytes)}</span></div>`}</td>
