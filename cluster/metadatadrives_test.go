@@ -12,7 +12,7 @@ import (
 func TestMetadataDriveJoinsAtItsLevelAndKeepsItsRole(t *testing.T) {
 	g := newFakeGroup()
 	m := newMembership(g, newStorageNode("a", "z"), newLocalDrive("disk"), newLocalDrive("ssd"))
-	m.MetadataPaths = []string{"/ssd"}
+	m.MetadataPaths, m.Node.Levels = []string{"/ssd"}, release.Levels()
 	mustJoin(t, m)
 	a, err := g.Query(t.Context(), meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetLayout{GetLayout: &metapb.GetLayout{}}})
 	if err != nil || len(a.GetLayout().GetDrives()) != 1 {

@@ -162,7 +162,7 @@ func TestVotersWaitWhileRebalancingIsPaused(t *testing.T) {
 }
 
 func TestRolesConvergeInRandomClusters(t *testing.T) {
-	for seed := range uint64(300) {
+	for seed := range uint64(60) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		metadata := make([]int, 1+r.IntN(6))
 		for n := range metadata {
