@@ -1,6 +1,9 @@
 package object
 
-import "holdfast/internal/kind"
+import (
+	"holdfast/internal/kind"
+	"holdfast/meta/client"
+)
 
 // definitelyFailed reports whether err proves that a commit was not applied, in which case its
 // shards can be deleted. After any other error the outcome is unknown and the shards must be kept.
@@ -22,3 +25,6 @@ func definitelyFailed(err error) bool {
 	}
 	return false
 }
+
+// ErrMetadataFull is returned for a write to a metadata group whose drives are full.
+var ErrMetadataFull = client.ErrFull

@@ -10,7 +10,6 @@ import (
 	"holdfast/identity/sigv4"
 	"holdfast/internal/kind"
 	"holdfast/internal/xmlio"
-	metaclient "holdfast/meta/client"
 	"holdfast/object"
 	"holdfast/seal/kms"
 )
@@ -174,7 +173,7 @@ func toAPIError(err error) apiError {
 	if errors.Is(err, object.ErrDataLost) {
 		r = apiError{code: "ObjectDataLost", status: http.StatusGone, message: "The object's data was permanently lost with the drives that stored it. Restore the object from a backup, or delete it."}
 	}
-	if errors.Is(err, metaclient.ErrFull) {
+	if errors.Is(err, object.ErrMetadataFull) {
 		r.message = "A drive that holds metadata is full. Delete objects, or add metadata capacity."
 	}
 	if code := kms.CodeOf(err); code != "" {
