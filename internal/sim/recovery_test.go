@@ -81,6 +81,13 @@ func (c *cluster) verify() {
 			c.t.Errorf("at the end: %v", err)
 		}
 	}
+	// Groups have different numbers of voters until they have all moved to the metadata drives.
+	if *withMetadataDrives && !c.await(recoveryTimeout, func() bool {
+		s := c.status()
+		return s != nil && s.Rebalance.Surveyed && s.Rebalance.LeftReplicas == 0 && s.Metadata != nil && s.Metadata.GroupsMoving == 0
+	}) {
+		c.t.Errorf("the replicas have not moved to the metadata drives: %s", c.describeProblems())
+	}
 	// Pause rebalancing, so that the check does not catch a replica in the middle of a move.
 	if _, err := c.anyServer().Operator.PauseRebalance(c.t.Context()); err != nil {
 		c.t.Error(err)
