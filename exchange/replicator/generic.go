@@ -47,6 +47,9 @@ func (p *Peer) replicateCurrentVersion(ctx context.Context, destBucket string, i
 	}
 	get := object.GetRequest{Bucket: info.Bucket, Key: info.Key, VersionID: version}
 	h := objectHeaders(info)
+	if err := p.requestEncryption(ctx, destBucket, info, h); err != nil {
+		return err
+	}
 	send := func() error {
 		if info.Size > minPartSize {
 			return p.uploadMultipart(ctx, destBucket, info, version, h)
@@ -62,6 +65,23 @@ func (p *Peer) replicateCurrentVersion(ctx context.Context, destBucket string, i
 		}
 	}
 	return err
+}
+
+// requestEncryption adds the header for SSE-S3 to h if the version is encrypted. It omits the header
+// if the destination bucket has a default encryption, which the header would override. A store that
+// cannot encrypt rejects the upload, and the version is marked FAILED.
+func (p *Peer) requestEncryption(ctx context.Context, destBucket string, info *object.Info, h http.Header) error {
+	if info.SSE.Method.Header() == "" {
+		return nil
+	}
+	doc, err := p.store.DoDocument(ctx, http.MethodGet, destBucket, "", url.Values{"encryption": {""}}, nil)
+	if errors.Is(err, client.ErrUnavailable) {
+		return err
+	}
+	if err != nil || !bytes.Contains(doc, []byte("<SSEAlgorithm>")) {
+		h.Set("X-Amz-Server-Side-Encryption", "AES256")
+	}
+	return nil
 }
 
 // checkNewest returns errNotNewest if the key has a version newer than info. A separate event

@@ -54,6 +54,8 @@ type Scan struct {
 	Delivered time.Time `json:"arrived,omitzero"`
 	// Idle is true if the bucket's rules specify no target, so nothing is replicated.
 	Idle bool `json:"idle,omitempty"`
+	// Reopening is set until the scan starts to enqueue versions.
+	Reopening *Reopening `json:"reopening,omitempty"`
 
 	revision uint64 // document revision; 0 if the scan was not loaded from metadata
 }
@@ -67,6 +69,7 @@ type Store interface {
 	EventsStatus(ctx context.Context) (object.EventsStatus, error)
 	Usage(ctx context.Context, bucket string) (object.Usage, error)
 	Stat(ctx context.Context, bucket, key, version string) (object.Info, error)
+	RecordReplicationStatus(ctx context.Context, bucket string, all []object.UpdateRequest) error
 }
 
 // ScannerConfig configures a Scanner.
@@ -117,13 +120,16 @@ func NewScanner(cfg ScannerConfig) (*Scanner, error) {
 func (s *Scanner) Begin(ctx context.Context, bucket string, includeExisting bool) error {
 	now := s.cfg.Now().UTC()
 	scan := &Scan{Bucket: bucket, Began: now, Since: now}
-	if !includeExisting {
-		all, err := s.Scans(ctx)
-		if err != nil {
+	all, err := s.Scans(ctx)
+	if err != nil {
+		return err
+	}
+	switch previous := slices.IndexFunc(all, func(one Scan) bool { return one.Bucket == bucket }); {
+	case previous < 0 && !includeExisting:
+		scan.Ended, scan.Delivered = now, now
+	case previous >= 0 && includeExisting:
+		if scan.Reopening, err = s.newReopening(ctx, &all[previous]); err != nil {
 			return err
-		}
-		if !slices.ContainsFunc(all, func(one Scan) bool { return one.Bucket == bucket }) {
-			scan.Ended, scan.Delivered = now, now
 		}
 	}
 	return s.save(ctx, scan)
@@ -211,7 +217,7 @@ func (s *Scanner) processScan(ctx context.Context, scan *Scan, outboxes []*metap
 			return err
 		}
 	}
-	if !scan.Ended.IsZero() || waiting >= maxQueuedEvents {
+	if !scan.Ended.IsZero() || waiting >= maxQueuedEvents && scan.Reopening == nil {
 		return nil
 	}
 	return s.advance(ctx, scan)
@@ -228,6 +234,9 @@ func (s *Scanner) advance(ctx context.Context, scan *Scan) error {
 		return s.save(ctx, scan)
 	case len(scan.Targets) == 0 || age < s.cfg.StartDelay:
 		return nil
+	}
+	if scan.Reopening != nil {
+		return s.reopen(ctx, scan)
 	}
 	// Pause the scan if a target has been removed. Events for that target would be dropped, and
 	// each drop would trigger another scan.

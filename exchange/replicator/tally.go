@@ -60,7 +60,7 @@ func (s *Scanner) Tally(ctx context.Context, bucket, after string) (*Tally, erro
 		if err != nil {
 			return nil, err
 		}
-		if err := s.tallyPage(ctx, t, page); err != nil {
+		if err := s.statEach(ctx, bucket, page, t.add); err != nil {
 			return nil, err
 		}
 		if !more {
@@ -73,14 +73,15 @@ func (s *Scanner) Tally(ctx context.Context, bucket, after string) (*Tally, erro
 	}
 }
 
-// tallyPage reads the replication status of each version in page and adds it to t.
-func (s *Scanner) tallyPage(ctx context.Context, t *Tally, page []object.VersionEntry) error {
+// statEach reads each version in page that still exists, and passes it to fn. Calls to fn do not
+// overlap.
+func (s *Scanner) statEach(ctx context.Context, bucket string, page []object.VersionEntry, fn func(*object.VersionEntry, *object.Info)) error {
 	var mu sync.Mutex
 	g, groupCtx := errgroup.WithContext(ctx)
 	for n := range tallyConcurrency {
 		g.Go(func() error {
 			for at := n; at < len(page) && groupCtx.Err() == nil; at += tallyConcurrency {
-				i, err := s.cfg.Store.Stat(groupCtx, t.Bucket, page[at].Key, page[at].VersionID)
+				i, err := s.cfg.Store.Stat(groupCtx, bucket, page[at].Key, page[at].VersionID)
 				if kind.Is(err, kind.NoSuchVersion) || kind.Is(err, kind.NoSuchKey) { // deleted since it was listed
 					continue
 				}
@@ -88,7 +89,7 @@ func (s *Scanner) tallyPage(ctx context.Context, t *Tally, page []object.Version
 					return err
 				}
 				mu.Lock()
-				t.add(&page[at], &i)
+				fn(&page[at], &i)
 				mu.Unlock()
 			}
 			return nil

@@ -1,0 +1,98 @@
+package replicator
+
+import (
+	"context"
+	"slices"
+
+	"holdfast/bucket/replication"
+	"holdfast/object"
+)
+
+// Reopening is the first phase of a scan that follows a rule change. It sets completed versions
+// back to PENDING if a new destination has yet to receive them. Unlike enqueuing, it does not wait
+// for the targets, so the status is also correct while a new target is offline.
+type Reopening struct {
+	// Known lists the destinations that received existing versions under the previous rules.
+	Known []string `json:"known,omitempty"`
+	After string   `json:"after,omitempty"` // all keys up to and including this one are done
+}
+
+// reopenPagesPerRound limits the work for one bucket, so that it does not delay other scans.
+const reopenPagesPerRound = 100
+
+// destinationName identifies the destination of a rule as TARGET/BUCKET.
+func (c *bucketRules) destinationName(r *replication.Rule) string {
+	return c.targetName(r) + "/" + r.Destination.BucketName()
+}
+
+// existingDestinations returns the destinations that receive a bucket's existing versions.
+func (c *bucketRules) existingDestinations() (names []string) {
+	for i := range c.config.Rules {
+		if r := &c.config.Rules[i]; r.Enabled && r.ExistingObjects == replication.On {
+			names = append(names, c.destinationName(r))
+		}
+	}
+	return names
+}
+
+// currentRules returns the replication rules of a bucket, which may be empty.
+func (s *Scanner) currentRules(ctx context.Context, bucket string) (bucketRules, error) {
+	b, err := s.cfg.Store.HeadBucket(ctx, bucket)
+	rules := bucketRules{config: new(replication.Config), defaultTarget: string(b.Documents[object.DocumentReplicaStore])}
+	if doc := b.Documents[object.DocumentReplication]; err == nil && len(doc) > 0 {
+		rules.config, err = replication.Parse(string(doc))
+	}
+	return rules, err
+}
+
+// newReopening returns the first phase of the scan that replaces previous. It must be called before
+// the new rules are stored.
+func (s *Scanner) newReopening(ctx context.Context, previous *Scan) (*Reopening, error) {
+	if previous.Reopening != nil { // the destinations of the current rules are still new
+		return &Reopening{Known: previous.Reopening.Known}, nil
+	}
+	rules, err := s.currentRules(ctx, previous.Bucket)
+	if err != nil {
+		return nil, err
+	}
+	return &Reopening{Known: rules.existingDestinations()}, nil
+}
+
+// reopen advances scan.Reopening and saves the scan. It clears the field when the phase ends.
+func (s *Scanner) reopen(ctx context.Context, scan *Scan) error {
+	rules, err := s.currentRules(ctx, scan.Bucket)
+	if err != nil {
+		return err
+	}
+	added := slices.DeleteFunc(rules.existingDestinations(), func(name string) bool { return slices.Contains(scan.Reopening.Known, name) })
+	at, more := &Scan{Bucket: scan.Bucket, After: scan.Reopening.After}, len(added) > 0
+	for n := 0; more && n < reopenPagesPerRound; n++ {
+		var page []object.VersionEntry
+		if page, more, err = s.nextPage(ctx, at); err != nil {
+			return err
+		}
+		if err := s.reopenPage(ctx, scan.Bucket, rules, added, page); err != nil {
+			return err
+		}
+	}
+	if scan.Reopening.After = at.After; !more {
+		scan.Reopening = nil
+	}
+	return s.save(ctx, scan)
+}
+
+func (s *Scanner) reopenPage(ctx context.Context, bucket string, rules bucketRules, added []string, page []object.VersionEntry) error {
+	var updates []object.UpdateRequest
+	err := s.statEach(ctx, bucket, page, func(e *object.VersionEntry, info *object.Info) {
+		info.Key = e.Key
+		if info.Replication == replication.Completed && slices.ContainsFunc(highestPriorityRules(rules, info), func(r *replication.Rule) bool {
+			return slices.Contains(added, rules.destinationName(r)) && r.ExistingObjects == replication.On && shouldReplicate(r, info, eventExisting)
+		}) {
+			updates = append(updates, object.UpdateRequest{Key: e.Key, VersionID: e.VersionID, Replication: replication.Pending})
+		}
+	})
+	if err != nil || len(updates) == 0 {
+		return err
+	}
+	return s.cfg.Store.RecordReplicationStatus(ctx, bucket, updates)
+}
