@@ -111,6 +111,7 @@ type Info struct {
 	ReplicationError string
 	Identity         id.Version // internal version ID; set even for null versions
 	ExactModified    time.Time  // Modified with millisecond precision
+	HasWriter        bool       // the version was stored with Attributes.Writer, which Info omits
 	Changed          time.Time  // last change to tags, locks or ACL in a replicated bucket; zero if none
 }
 

@@ -87,11 +87,14 @@ func (e *Engine) groupUsage(ctx context.Context, bucket id.Bucket, group uint32,
 	}
 }
 
+// RecordsWriters reports whether new versions record Attributes.Writer.
+func (e *Engine) RecordsWriters() bool { return e.protocolLevel() >= release.Writers }
+
 // writerForCommand returns the writer ID to record in cmd, and raises the command's minimum
 // protocol level. It returns "" if some nodes still run a release that does not track usage per
 // writer.
 func (e *Engine) writerForCommand(cmd *metapb.Command, writer string) string {
-	if writer == "" || e.protocolLevel() < release.Writers {
+	if writer == "" || !e.RecordsWriters() {
 		return ""
 	}
 	cmd.Needs = max(cmd.Needs, uint32(release.Writers))

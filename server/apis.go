@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"crypto/rand"
 	"fmt"
 	"net/http"
@@ -61,10 +62,13 @@ func (s *server) newConsole() http.Handler {
 
 // newImporter creates the importer, which copies buckets from other stores. Imports run on the
 // leader of the system group.
-func (s *server) newImporter(engine *object.Engine, api *s3.Server, accessStore *access.Store) (*importer.Importer, error) {
+func (s *server) newImporter(engine *object.Engine, api *s3.Server, accessStore *access.Store, keys kms.KMS) (*importer.Importer, error) {
 	return importer.New(importer.Config{
 		Engine: engine, Metadata: s.core.meta, Groups: s.core.storage.host, S3: api, Users: accessStore, Region: s.cfg.Region, Secret: s.cfg.root, Logger: s.cfg.Logger,
 		Root: s.rootCredentials(),
+		CheckMasterKey: func(ctx context.Context, keyID string) error {
+			return kms.CheckKey(ctx, keys, s.cfg.kmsNames(accessStore.FirstAccount().ID), keyID)
+		},
 	})
 }
 

@@ -415,7 +415,7 @@ func (s *server) startEngine(scheme erasure.Scheme) error {
 	}
 	s.api.Store(api)
 	s.onShutdown(stageAccessLogs, startBackground(func(ctx context.Context) { s.accessLogs.Run(ctx, api.StoreLog) }))
-	imports, err := s.newImporter(engine, api, accessStore)
+	imports, err := s.newImporter(engine, api, accessStore, keys.KMS)
 	if err != nil {
 		return err
 	}

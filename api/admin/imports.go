@@ -22,6 +22,7 @@ type Imports interface {
 	Switch(ctx context.Context, source string, force, compare bool) (*importer.Job, error)
 	Finish(ctx context.Context, source string, abandon bool) error
 	ImportUsers(ctx context.Context, source, root string) (*importer.ImportedUsers, error)
+	PlanUsers(ctx context.Context, source, root string) (*importer.ImportedUsers, error)
 	Status(ctx context.Context, source string) ([]importer.Status, error)
 }
 
@@ -51,6 +52,9 @@ func importCalls(imports Imports) map[string]call {
 		"GET imports/sources":      {handle: func(ctx context.Context, _ url.Values) (any, error) { return imports.Sources(ctx) }},
 		"GET imports/plan": {params: []string{"source", "buckets"}, handle: func(ctx context.Context, q url.Values) (any, error) {
 			return imports.Plan(ctx, q.Get("source"), bucketsParam(q))
+		}},
+		"GET imports/plan/users": {params: []string{"source", "root"}, handle: func(ctx context.Context, q url.Values) (any, error) {
+			return imports.PlanUsers(ctx, q.Get("source"), q.Get("root"))
 		}},
 		"GET imports": {params: []string{"source"}, handle: func(ctx context.Context, q url.Values) (any, error) {
 			return imports.Status(ctx, q.Get("source"))

@@ -132,7 +132,7 @@ func (f *adminCLI) newImportSourceListCmd() *cobra.Command {
 func (f *adminCLI) newImportPlanCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "plan SOURCE [BUCKET...]", Short: "Show what an import would copy",
-		Long:    "Counts the keys, versions and bytes in the source's buckets for up to 40 seconds, and lists anything\nthat cannot be imported. Makes no changes.",
+		Long:    "Counts the keys, versions and bytes in the source's buckets for up to 40 seconds, and lists anything\nthat cannot be imported or will behave differently. For MinIO, this includes users and policies.\nMakes no changes.",
 		Example: "  holdfast admin import plan old\n  holdfast admin import plan old photos backups", Args: cobra.MinimumNArgs(1),
 		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
 			if !s.json {
@@ -165,6 +165,17 @@ func (f *adminCLI) newImportPlanCmd() *cobra.Command {
 			}
 			for i := range all {
 				printSettingNotes(s.out, all[i].Name, all[i].Settings, all[i].Notes)
+				if len(all[i].Blockers) > 0 {
+					fmt.Fprintf(s.out, "\n%s: the switch requires --force until these settings are fixed\n", all[i].Name)
+				}
+			}
+			// The buckets can be imported even if the credentials may not export users.
+			var users *importer.ImportedUsers
+			if err := s.client.getSlow(ctx, "imports/plan/users", url.Values{"source": args[:1]}, &users); err != nil {
+				fmt.Fprintf(s.out, "\nThe users were not compared: %s\n", printable(err.Error()))
+			} else if users != nil {
+				fmt.Fprintln(s.out)
+				printImportedUsers(s.out, users, true)
 			}
 			return nil
 		}),
@@ -178,74 +189,6 @@ func importQuery(args []string) url.Values {
 		q.Set("buckets", strings.Join(args[1:], ","))
 	}
 	return q
-}
-
-func (f *adminCLI) newImportUsersCmd() *cobra.Command {
-	var root string
-	cmd := &cobra.Command{
-		Use: "users SOURCE", Short: "Copy users, groups, policies and access keys from Holdfast or MinIO",
-		Long: `Copies users, groups, policies and access keys, including the secret keys, so that clients only need
-to change their endpoint. Users, groups and policies that already exist in this cluster are not
-modified, and their permissions are not granted to imported users. An existing user with the same
-name is treated as the same user only if one of the secret keys matches. The output lists anything
-that cannot be copied, with the reason.
-
-From Holdfast, accounts, roles and identity providers are also copied. The source must be configured
-with its root credentials and an https:// URL. Run the command again to pick up later changes: until
-the switch, previously copied users and policies are updated from the source. Deletions are not
-copied, so delete those users here yourself. Access keys that no longer exist at the source are
-listed in the output and remain valid until you delete them.
-
-From MinIO, each service account becomes an access key with the same restrictions.
-
-The source's root user is not copied. To copy its additional access keys or service accounts, pass
-its name to --root. They become keys of a user with that name, who can access all buckets but has no
-administrative permissions.`,
-		Example: "  holdfast admin import users old\n  holdfast admin import users old --root minioadmin", Args: cobra.ExactArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
-			q := url.Values{"source": args}
-			if root != "" { // Send the parameter only when it is set, because 0.2.0 nodes do not support it.
-				q.Set("root", root)
-			}
-			var u importer.ImportedUsers
-			if err := s.client.post(ctx, "imports/users", q, &u); err != nil {
-				return err
-			}
-			if s.json {
-				return s.printJSON(&u)
-			}
-			fmt.Fprintf(s.out, "Copied %s. %d already existed.\n", formatImportedCounts(&u), u.Kept)
-			for _, text := range u.Notes {
-				fmt.Fprintf(s.out, "- %s\n", printable(text))
-			}
-			return nil
-		}),
-	}
-	cmd.Flags().StringVar(&root, "root", "", "`name` of the source's root user (MINIO_ROOT_USER)")
-	return cmd
-}
-
-// formatImportedCounts summarizes the number of imported IAM entities. Counts of accounts, roles
-// and identity providers are omitted if they are zero, because these entities exist only when the
-// source is another Holdfast cluster.
-func formatImportedCounts(imported *importer.ImportedUsers) string {
-	var more []string
-	for _, m := range []struct {
-		n    int
-		what string
-	}{{imported.Accounts, "account"}, {imported.Roles, "role"}, {imported.Providers, "identity provider"}} {
-		if m.n > 0 {
-			more = append(more, pluralize(m.n, m.what)+", ")
-		}
-	}
-	return strings.Join(more, "") + fmt.Sprintf("%s, %s, %s and %s", pluralize(imported.Users, "user"), pluralize(imported.Groups, "group"), formatPolicyCount(imported.Policies), pluralize(imported.AccessKeys, "access key"))
-}
-
-func formatPolicyCount(n int) string {
-	if n == 1 {
-		return "1 policy"
-	}
-	return strconv.Itoa(n) + " policies"
 }
 
 func (f *adminCLI) newImportStartCmd() *cobra.Command {
@@ -335,6 +278,10 @@ A pass detects new versions, but not changes to the tags and locks of versions t
 copied. With --compare, the final pass detects these too. It then takes as long as
 "holdfast admin import verify", and the buckets remain read-only until it finishes.
 
+The command also fails if a bucket would lose its policy, CORS rules or default encryption, or if
+users that were imported from MinIO differ from the source. "holdfast admin import plan" lists these
+differences, and --force overrides the check.
+
 If some keys cannot be copied, the command lists them and waits while further passes retry them. Use
 --force to switch without them.`,
 		Example: "  holdfast admin import switch old\n  holdfast admin import switch old --compare", Args: cobra.ExactArgs(1),
@@ -350,7 +297,7 @@ If some keys cannot be copied, the command lists them and waits while further pa
 			return s.watchImport(ctx, args[0], func(st *importer.Status) bool { return st.State == importer.Switched })
 		}),
 	}
-	boolVar(cmd.Flags(), &force, "force", false, "switch even if some keys cannot be copied")
+	boolVar(cmd.Flags(), &force, "force", false, "switch even if some keys, settings or users cannot be copied")
 	boolVar(cmd.Flags(), &compare, "compare", false, "compare the metadata, tags and locks of all versions in the final pass")
 	return cmd
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/bucket/replication"
 	"holdfast/exchange/client"
 	"holdfast/internal/kind"
 	"holdfast/object"
@@ -16,8 +17,9 @@ import (
 // While a bucket is being imported, its document `import` holds the name of the source. Abandoning
 // the import replaces that document with `import-abandoned`, which is JSON:
 //
-//	source  the name of the source
-//	ended   when the import was abandoned, RFC 3339
+//	source   the name of the source
+//	ended    when the import was abandoned, RFC 3339
+//	writers  true if every later upload by a client records its writer
 //
 // This marker allows a new import from the same source even though the bucket has objects, unless
 // clients have written to the bucket in the meantime. An import that opens the bucket for writes
@@ -29,8 +31,9 @@ const abandonedSetting = "import-abandoned"
 // abandonMarker records that the import of a bucket was abandoned. It allows the import to be
 // restarted, because versions older than Ended are known to have come from the source.
 type abandonMarker struct {
-	Source string    `json:"source"`
-	Ended  time.Time `json:"ended"`
+	Source  string    `json:"source"`
+	Ended   time.Time `json:"ended"`
+	Writers bool      `json:"writers,omitempty"`
 }
 
 // maxClockSkew is the largest possible clock difference between nodes. With a larger difference,
@@ -53,7 +56,7 @@ func (r *remote) checkResumable(ctx context.Context, engine Engine, b *object.Bu
 		}
 		s.buffered = s.buffered[len(versions):]
 		recent := slices.DeleteFunc(slices.Clone(versions), func(e object.VersionEntry) bool {
-			return e.Modified.Before(a.Ended.Add(-maxClockSkew)) || isImportedNullVersion(&e)
+			return e.Modified.Before(a.Ended.Add(-maxClockSkew))
 		})
 		if len(recent) == 0 {
 			continue
@@ -63,17 +66,37 @@ func (r *remote) checkResumable(ctx context.Context, engine Engine, b *object.Bu
 			return err
 		}
 		for _, e := range recent {
-			if !slices.ContainsFunc(sourceVersions, func(v version) bool { return v.ID == e.Identity }) {
+			if slices.ContainsFunc(sourceVersions, func(v version) bool { return v.ID == e.Identity }) {
+				continue
+			}
+			info, err := engine.Stat(ctx, b.Name, e.Key, e.VersionID)
+			if err != nil && !info.DeleteMarker {
+				return err
+			}
+			if !a.isImported(&e, &info) {
 				return fmt.Errorf("a client changed %q after the import was abandoned; copy version %s to the source, then delete it from this cluster", e.Key, e.VersionID)
 			}
 		}
 	}
 }
 
+// isImported reports whether a recent version that the source no longer has came from the import.
+// The date alone does not prove this, because clocks differ. Uploads by clients also have a writer,
+// and replicas have a replication status. Delete markers have no writer, but hold no data to lose.
+func (a *abandonMarker) isImported(e *object.VersionEntry, info *object.Info) bool {
+	switch {
+	case isImportedNullVersion(e, info.ExactModified):
+		return true
+	case info.ExactModified.UnixMilli() >= a.Ended.UnixMilli():
+		return false
+	}
+	return e.DeleteMarker || a.Writers && !info.HasWriter && info.Replication != replication.Replica
+}
+
 // isImportedNullVersion reports whether e is a null version that was copied from a source. Such a
 // version has an ID derived from its attributes, whereas client writes get random IDs.
-func isImportedNullVersion(e *object.VersionEntry) bool {
-	v := version{Key: e.Key, Name: e.VersionID, Marker: e.DeleteMarker, Modified: e.Modified, ETag: e.ETag, Size: e.Size}
+func isImportedNullVersion(e *object.VersionEntry, modified time.Time) bool {
+	v := version{Key: e.Key, Name: e.VersionID, Marker: e.DeleteMarker, Modified: modified, ETag: e.ETag, Size: e.Size}
 	v.assignID()
 	return v.Null && v.ID == e.Identity
 }
@@ -101,7 +124,7 @@ func (r *remote) listKeyVersions(ctx context.Context, bucket, key string) (versi
 // abandonBuckets makes the given buckets writable and marks them as abandoned, so that the import
 // can be restarted. It skips buckets that are not being imported from the named source.
 func (i *Importer) abandonBuckets(ctx context.Context, source string, buckets []string) error {
-	text, err := json.Marshal(abandonMarker{Source: source, Ended: time.Now().UTC()})
+	text, err := json.Marshal(abandonMarker{Source: source, Ended: time.Now().UTC(), Writers: i.cfg.Engine.RecordsWriters()})
 	if err != nil {
 		return err
 	}

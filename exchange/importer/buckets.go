@@ -97,6 +97,23 @@ func (i *Importer) checkImportable(ctx context.Context, j *Job) error {
 	return nil
 }
 
+// checkBlockers returns an error if a bucket setting or the users differ from the source in a way
+// that would break clients or expose data after the switch.
+func (i *Importer) checkBlockers(ctx context.Context, j *Job) error {
+	from, err := i.connect(ctx, j.Source)
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	for _, name := range j.Buckets {
+		// Errors from the source are left to the final pass, which reports them and waits.
+		if _, blockers, _ := i.previewSettings(ctx, from, name); len(blockers) > 0 {
+			return invalidArgument("A setting of the bucket %q cannot be imported: %s. To switch anyway, pass --force.", name, strings.TrimSuffix(blockers[0], "."))
+		}
+	}
+	return i.checkUsersCurrent(ctx, from)
+}
+
 // unselectedBuckets returns the source buckets that are neither imported nor skipped.
 func (i *Importer) unselectedBuckets(ctx context.Context, j *Job) ([]string, error) {
 	from, err := i.connect(ctx, j.Source)

@@ -18,6 +18,7 @@ type Engine interface {
 	FillData(ctx context.Context, a *object.Adoption) error
 	LookupRemoteVersion(ctx context.Context, bucket, key string, version id.Version) (*object.RemoteVersion, error)
 	SupportsRemoteVersions() bool
+	RecordsWriters() bool
 	Delete(ctx context.Context, r object.DeleteRequest) (object.DeleteResult, error)
 	Stat(ctx context.Context, bucket, key, version string) (object.Info, error)
 	Update(ctx context.Context, r object.UpdateRequest) (object.Info, error)
@@ -129,13 +130,30 @@ func (c *copier) pruneVersions(ctx context.Context, history keyHistory, local []
 		if err := c.checkStillImporting(ctx); err != nil {
 			return nil, err
 		}
-		r := object.DeleteRequest{Bucket: c.bucket, Key: e.Key, VersionID: e.VersionID, BypassGovernance: true}
-		if _, err := c.to.Delete(ctx, r); err != nil && !kind.Is(err, kind.NoSuchVersion) {
+		if err := c.deleteVersion(ctx, &e, !slices.ContainsFunc(history.versions, same)); err != nil {
 			return nil, err
 		}
 		result.removed++
 	}
 	return kept, nil
+}
+
+// deleteVersion deletes a local version. If the version was deleted at the source, any legal hold
+// must have been lifted there first, so deleteVersion also lifts the local hold.
+func (c *copier) deleteVersion(ctx context.Context, e *object.VersionEntry, deletedAtSource bool) error {
+	r := object.DeleteRequest{Bucket: c.bucket, Key: e.Key, VersionID: e.VersionID, BypassGovernance: true}
+	_, err := c.to.Delete(ctx, r)
+	if err != nil && c.objectLock && deletedAtSource {
+		if info, statErr := c.to.Stat(ctx, c.bucket, e.Key, e.VersionID); statErr == nil && info.LegalHold {
+			if _, err = c.to.Update(ctx, object.UpdateRequest{Bucket: c.bucket, Key: e.Key, VersionID: e.VersionID, LegalHold: new(false)}); err == nil {
+				_, err = c.to.Delete(ctx, r)
+			}
+		}
+	}
+	if kind.Is(err, kind.NoSuchVersion) {
+		return nil
+	}
+	return err
 }
 
 // checkStillImporting returns an error if this node or another node has made the bucket writable.

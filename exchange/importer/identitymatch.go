@@ -3,8 +3,9 @@ package importer
 import (
 	"context"
 	"encoding/json"
-	"reflect"
+	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"holdfast/identity/access"
@@ -17,7 +18,7 @@ import (
 
 // isSameUser reports whether an existing local user can be treated as the source's user. This is
 // the case if they share a secret key, or if the local user has no keys, policies or groups.
-func (u *userImport) isSameUser(ctx context.Context, name string) (bool, error) {
+func (u *userImport) isSameUser(ctx context.Context, name string, e *access.Entity) (bool, error) {
 	keys, err := u.to.Keys(ctx, u.account, name)
 	if err != nil {
 		return false, err
@@ -28,31 +29,30 @@ func (u *userImport) isSameUser(ctx context.Context, name string) (bool, error) 
 			return true, nil
 		}
 	}
-	e, err := u.to.Get(ctx, u.account, access.User, name)
-	return err == nil && len(keys)+len(e.Attached)+len(e.Inline)+len(e.Groups) == 0, err
+	// Names are case-insensitive here, but not in MinIO.
+	return e.Name == name && len(keys)+len(e.Attached)+len(e.Inline)+len(e.Groups) == 0, nil
 }
 
 // isSameGroup reports whether an existing local group can be treated as the source's group. This is
-// the case if the source's group has all of the local group's policies and members.
-func (u *userImport) isSameGroup(ctx context.Context, name string) (bool, error) {
-	g, err := u.to.Get(ctx, u.account, access.Group, name)
-	if err != nil {
-		return false, err
-	}
+// the case if the source's group has all of the local group's policies and members, except for
+// those that an earlier import added.
+func (u *userImport) isSameGroup(ctx context.Context, name string, g *access.Entity) (bool, error) {
 	members, err := u.to.Members(ctx, g)
-	if err != nil || len(g.Inline) > 0 {
+	if err != nil || len(g.Inline) > 0 || g.Name != name {
 		return false, err
 	}
 	for _, m := range members {
-		if !u.users[m.Name] || !slices.Contains(u.from.groups[name].Members, m.Name) {
+		if u.ledger.has(membershipRef(m, g.ID)) {
+			continue
+		}
+		if u.users[m.Name] == nil || !slices.Contains(u.from.groups[name].Members, m.Name) {
 			return false, nil
 		}
 	}
-	var arns []string
-	for _, p := range policyNames(u.from.groupPolicies[name].Policy) {
-		arns = append(arns, u.policies[p])
-	}
-	return !slices.ContainsFunc(g.Attached, func(a access.Attachment) bool { return !slices.Contains(arns, a.ARN) }), nil
+	arns := u.policyARNs(u.from.groupPolicies[name].Policy)
+	return !slices.ContainsFunc(g.Attached, func(a access.Attachment) bool {
+		return !arns[a.ARN] && !u.ledger.has(attachmentRef(g, a.ARN))
+	}), nil
 }
 
 // policyNames splits a comma-separated list of policy names, as found in MinIO's user and group
@@ -61,16 +61,55 @@ func policyNames(list string) []string {
 	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
 }
 
-// isSamePolicy reports whether the local policy can stand in for doc, the source's policy document.
-// This is the case if the two are equal, or if the local policy is built in and allows nothing
-// beyond doc.
-func isSamePolicy(local *access.ManagedPolicy, doc string) bool {
-	if local.Account == "aws" {
-		return coversCannedPolicy(doc, local.Name)
+// isSameDocument reports whether two policies are equal except for the order of their lists, which
+// differs between MinIO's exports.
+func isSameDocument(a, b string) bool {
+	x, _ := decodeStatements(a)
+	y, _ := decodeStatements(b)
+	return a == b || x != nil && y != nil && canonicalJSON(x) == canonicalJSON(y)
+}
+
+// canonicalJSON formats a decoded JSON value. It treats arrays as sets, and an array with one
+// element like that element.
+func canonicalJSON(v any) string {
+	var items []string
+	switch v := v.(type) {
+	case map[string]any:
+		for _, name := range sortedKeys(v) {
+			items = append(items, strconv.Quote(name)+":"+canonicalJSON(v[name]))
+		}
+		return "{" + strings.Join(items, ",") + "}"
+	case []any:
+		for _, item := range v {
+			items = append(items, canonicalJSON(item))
+		}
+		if items = union(items, nil); len(items) == 1 {
+			return items[0]
+		}
+		return "[" + strings.Join(items, ",") + "]"
 	}
-	v, ok := local.Version(local.Default)
-	var a, b any
-	return ok && json.Unmarshal([]byte(v.Document), &a) == nil && json.Unmarshal([]byte(doc), &b) == nil && reflect.DeepEqual(a, b)
+	return strconv.Quote(fmt.Sprint(v))
+}
+
+// isSameOrEarlierCopy reports whether this release or an earlier one would have imported the source
+// policy as local. An empty string matches an absent policy.
+func isSameOrEarlierCopy(local string, source json.RawMessage) bool {
+	if len(source) == 0 || string(source) == "null" {
+		return local == ""
+	}
+	t := translateMinIOPolicy(source, false)
+	copies := []string{convertForImport(source, false).text, t.text, t.unexpanded}
+	return slices.ContainsFunc(copies, func(doc string) bool { return doc != "" && isSameDocument(local, doc) })
+}
+
+// matchesCannedPolicy reports whether the named built-in policy can stand in for a source policy.
+// It must allow nothing beyond the original, and every S3 action of the converted policy.
+func matchesCannedPolicy(original, converted, cannedName string) bool {
+	canned, _ := policy.FindCanned(cannedName)
+	here, _ := unconditionalActions(canned.Document)
+	there, plain := unconditionalActions(converted)
+	return coversCannedPolicy(original, cannedName) && (converted == "" || plain) &&
+		!slices.ContainsFunc(there, func(action string) bool { return strings.HasPrefix(action, "s3:") && !matchesAction(here, action) })
 }
 
 // coversCannedPolicy reports whether doc allows everything that the named built-in policy allows.

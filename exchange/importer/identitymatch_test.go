@@ -124,12 +124,18 @@ func TestImportDoesNotMergeUnrelatedIdentities(t *testing.T) {
 	for _, row := range []struct {
 		kind access.Kind
 		name string
-	}{{access.User, "ann"}, {access.User, "bob"}, {access.Group, "team"}} {
+	}{{access.User, "ann"}, {access.Group, "team"}} {
 		e, err := to.Access.Get(ctx, account, row.kind, row.name)
 		must(t, err)
 		if len(e.Attached) > 0 || len(e.Groups) > 0 {
 			t.Errorf("%s has the policies %v and the groups %v", row.name, e.Attached, e.Groups)
 		}
+	}
+	// Bob gets the source's policies under other names.
+	bob, err := to.Access.Get(ctx, account, access.User, "bob")
+	must(t, err)
+	if len(bob.Groups) > 0 || len(bob.Attached) != 2 || !strings.HasSuffix(bob.Attached[0].ARN, "/photos-old") || !strings.HasSuffix(bob.Attached[1].ARN, "/readwrite-old") {
+		t.Errorf("bob has the policies %v and the groups %v", bob.Attached, bob.Groups)
 	}
 	for _, word := range []string{"user ann", "group team", "policy photos", "policy readwrite"} {
 		if !strings.Contains(notes, word) {

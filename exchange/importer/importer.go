@@ -34,6 +34,9 @@ type Config struct {
 	Root sigv4.Credentials
 	// Users receives imported users. If it is nil, users cannot be imported.
 	Users Users
+	// CheckMasterKey returns an error if objects cannot be encrypted with the given SSE-KMS key. If
+	// it is nil, all keys are assumed to be usable.
+	CheckMasterKey func(ctx context.Context, keyID string) error
 	// Region is the region used to sign requests to the S3 handler.
 	Region string
 	// Secret is the cluster's root key. It encrypts the secret access keys of the import sources.

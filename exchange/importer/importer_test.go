@@ -25,6 +25,7 @@ import (
 	"holdfast/identity/sigv4"
 	"holdfast/internal/testsupport/slowtest"
 	"holdfast/internal/testsupport/storetest"
+	"holdfast/seal/kms"
 )
 
 const (
@@ -54,7 +55,8 @@ func (s *store) startImporter(t *testing.T, leads *fakeLeader, edit ...func(*imp
 	t.Helper()
 	cfg := importer.Config{
 		Engine: s.Engine, Metadata: s.Meta, Groups: leads, S3: s.API, Root: sigv4.Credentials{AccessKey: rootUser, SecretKey: rootKey}, Secret: s.Secret, Users: s.Access,
-		PassInterval: 10 * time.Millisecond, PollInterval: 5 * time.Millisecond, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
+		CheckMasterKey: func(ctx context.Context, keyID string) error { return kms.CheckKey(ctx, s.Keys, kms.Names{}, keyID) },
+		PassInterval:   10 * time.Millisecond, PollInterval: 5 * time.Millisecond, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 	}
 	for _, f := range edit {
 		f(&cfg)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"slices"
 	"time"
 
 	"holdfast/exchange/client"
@@ -78,5 +79,43 @@ func parseMinIOExport(archive []byte) (*minioExport, error) {
 			return nil, fmt.Errorf("read %s: %w", f.Name, err)
 		}
 	}
+	if e.users == nil && e.policies == nil { // an import would take this for the removal of all users
+		return nil, errors.New("the source's IAM export has neither users.json nor policies.json")
+	}
 	return e, nil
+}
+
+// hasKey reports whether an access key belongs to a user or service account.
+func (e *minioExport) hasKey(accessKey string) bool {
+	_, user := e.users[accessKey]
+	_, service := e.serviceAccounts[accessKey]
+	return user || service
+}
+
+func (e *minioExport) hasServiceAccounts(parent string) bool {
+	for name := range e.serviceAccounts {
+		if e.serviceAccounts[name].Parent == parent {
+			return true
+		}
+	}
+	return false
+}
+
+// hasDeny reports whether the named policy has a Deny statement for anything but admin actions.
+func (e *minioExport) hasDeny(policyName string) bool {
+	_, statements := decodeStatements(string(e.policies[policyName]))
+	return slices.ContainsFunc(statements, func(s statement) bool { return s["Effect"] == "Deny" && !isAdminOnly(toStrings(s["Action"])) })
+}
+
+// mappedPolicies returns the names of the policies that a user or group has.
+func (e *minioExport) mappedPolicies() map[string]bool {
+	names := map[string]bool{}
+	for _, mappings := range []map[string]exportedMapping{e.userPolicies, e.groupPolicies} {
+		for _, m := range mappings {
+			for _, name := range policyNames(m.Policy) {
+				names[name] = true
+			}
+		}
+	}
+	return names
 }

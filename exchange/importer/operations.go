@@ -114,6 +114,8 @@ type PlannedBucket struct {
 
 	Settings []string `json:"settings,omitempty"` // settings that will not be imported, with reasons
 	Notes    []string `json:"notes,omitempty"`    // settings that will be rewritten
+	// Blockers repeats the entries of Settings that prevent the switch unless it is forced.
+	Blockers []string `json:"blockers,omitempty"`
 }
 
 // Plan counts the contents of the given source buckets and reports the settings that cannot be
@@ -132,13 +134,13 @@ func (i *Importer) Plan(ctx context.Context, source string, buckets []string) ([
 	defer cancel()
 	out := make([]PlannedBucket, len(names))
 	expected := make([]*BucketState, len(names)) // check settings first, because counting may use up the timeout
-	problems := make([]error, len(names))
+	blockers, problems := make([][]string, len(names)), make([]error, len(names))
 	for n, name := range names {
-		expected[n], problems[n] = r.previewSettings(counting, name)
+		expected[n], blockers[n], problems[n] = i.previewSettings(counting, r, name)
 	}
 	for n, name := range names {
 		out[n] = r.countBucket(counting, name)
-		out[n].Settings, out[n].Notes = expected[n].Settings, expected[n].Notes
+		out[n].Settings, out[n].Notes, out[n].Blockers = expected[n].Settings, expected[n].Notes, blockers[n]
 		switch {
 		case counting.Err() != nil && problems[n] != nil:
 			out[n].Problem = "timed out reading the bucket's settings; specify fewer buckets"
@@ -258,8 +260,8 @@ func (i *Importer) Stop(ctx context.Context, source string) (*Job, error) {
 }
 
 // Switch requests the final pass, after which the buckets are opened for writes. If force is set,
-// keys that cannot be copied do not block the switch. If verify is set, the pass also runs a full
-// verification.
+// keys, settings and users that cannot be copied do not block the switch. If verify is set, the
+// pass also runs a full verification.
 func (i *Importer) Switch(ctx context.Context, source string, force, verify bool) (*Job, error) {
 	return i.modifyJob(ctx, source, func(j *Job) error {
 		// Start the final pass. If it is already running but does not include the requested
@@ -270,6 +272,11 @@ func (i *Importer) Switch(ctx context.Context, source string, force, verify bool
 			}
 			if err := i.checkAllBucketsSelected(ctx, j); err != nil {
 				return err
+			}
+			if !force {
+				if err := i.checkBlockers(ctx, j); err != nil {
+					return err
+				}
 			}
 			now, err := i.newRequestTimestamp(ctx, source)
 			if err != nil {
@@ -332,7 +339,7 @@ func (i *Importer) Finish(ctx context.Context, source string, abandon bool) erro
 		if _, _, err := i.loadSource(ctx, source); err != nil {
 			return err
 		}
-		return i.deleteSource(ctx, source)
+		return i.deleteSource(ctx, source, abandon)
 	case err != nil:
 		return err
 	case j.State != Switched && !abandon:
@@ -351,7 +358,7 @@ func (i *Importer) Finish(ctx context.Context, source string, abandon bool) erro
 	if err := i.abandonBuckets(ctx, source, slices.Concat(j.Buckets, j.Skipped)); err != nil {
 		return err
 	}
-	return i.deleteSource(ctx, source)
+	return i.deleteSource(ctx, source, !j.isPastFinalPass())
 }
 
 // checkBackfillComplete returns an error if any local version still depends on data at the source.
@@ -383,8 +390,14 @@ func (i *Importer) checkBackfillComplete(ctx context.Context, source string) err
 		left.Versions, source, left.Customer, strings.Join(union(buckets, nil), ", "))
 }
 
-// deleteSource deletes a source, its job and its bucket states.
-func (i *Importer) deleteSource(ctx context.Context, source string) error {
+// deleteSource deletes a source, its job and its bucket states. If resumable is set, it keeps the
+// ledger of imported users for a later import from the same source.
+func (i *Importer) deleteSource(ctx context.Context, source string, resumable bool) error {
+	if !resumable {
+		if err := i.deleteLedger(ctx, source); err != nil {
+			return err
+		}
+	}
 	moved, err := i.loadBucketStates(ctx, source)
 	if err != nil {
 		return err

@@ -36,6 +36,7 @@ type setting struct {
 	// either interpret the setting differently, or mistake the request for an object listing.
 	holdfastOnly bool
 	required     bool // affects how objects are stored, so the import cannot proceed without it
+	critical     bool // clients fail or data is exposed without it, so its loss blocks the switch
 	// convert adapts a document to this cluster. If nil, the document is used unchanged.
 	convert func(ctx context.Context, from *remote, text []byte) (convertedSetting, error)
 	// validate checks a document without applying it. If nil, errors are detected only when the
@@ -83,15 +84,15 @@ func bucketSettings() []setting {
 		return errors.New("these rules require targets with the same names; add them with \"holdfast admin target add\" before the switch")
 	}
 	return []setting{
-		withParser(setting{name: "versioning", permission: policy.GetBucketVersioning, presenceMarker: "<Status>", required: true}, versioning.Parse),
+		withParser(setting{name: "versioning", permission: policy.GetBucketVersioning, presenceMarker: "<Status>", required: true, convert: convertVersioning}, versioning.Parse),
 		objectLockSetting(),
-		withParser(setting{name: "encryption", permission: policy.GetEncryptionConfiguration, absentCodes: []string{"ServerSideEncryptionConfigurationNotFoundError"}}, encryption.Parse),
+		withParser(setting{name: "encryption", permission: policy.GetEncryptionConfiguration, absentCodes: []string{"ServerSideEncryptionConfigurationNotFoundError"}, critical: true, convert: convertEncryption}, encryption.Parse),
 		withParser(setting{name: "tagging", permission: policy.GetBucketTagging, absentCodes: []string{"NoSuchTagSet", "NoSuchTagSetError"}}, tagging.ParseBucket),
-		withParser(setting{name: "cors", permission: policy.GetBucketCORS, absentCodes: []string{"NoSuchCORSConfiguration"}}, cors.Parse),
+		withParser(setting{name: "cors", permission: policy.GetBucketCORS, absentCodes: []string{"NoSuchCORSConfiguration"}, critical: true}, cors.Parse),
 		withParser(setting{name: "requestPayment", permission: policy.GetBucketRequestPayment, presenceMarker: "<Payer>Requester", holdfastOnly: true}, payer.Parse),
 		withParser(setting{name: "ownershipControls", permission: policy.GetBucketOwnershipControls, absentCodes: []string{"OwnershipControlsNotFoundError"}, holdfastOnly: true}, acl.ParseOwnership),
 		{name: "acl", permission: policy.GetBucketAcl, holdfastOnly: true, convert: convertACL},
-		{name: "policy", permission: policy.GetBucketPolicy, absentCodes: []string{"NoSuchBucketPolicy"}, convert: convertPolicy, validate: checkPolicy},
+		{name: "policy", permission: policy.GetBucketPolicy, absentCodes: []string{"NoSuchBucketPolicy"}, critical: true, convert: convertPolicy, validate: checkPolicy},
 		// Apply this setting after the policy and the ACL, because it prevents a public policy or
 		// ACL from being set.
 		withParser(setting{name: "publicAccessBlock", permission: policy.GetBucketPublicAccessBlock, absentCodes: []string{"NoSuchPublicAccessBlockConfiguration"}, holdfastOnly: true}, acl.ParsePublicAccessBlock),
@@ -116,7 +117,7 @@ func convertPolicy(ctx context.Context, src *remote, doc []byte) (convertedSetti
 		}
 		return convertedSetting{text: doc}, err
 	}
-	t := translateMinIOPolicy(doc, true)
+	t := convertForImport(doc, true)
 	return convertedSetting{text: []byte(t.text), notes: t.notes()}, nil
 }
 
@@ -177,15 +178,21 @@ func (s *BucketState) addSettingNotes(name string, converted *convertedSetting) 
 }
 
 // previewSettings reports which settings of a bucket would be dropped or rewritten by an import.
-func (r *remote) previewSettings(ctx context.Context, bucket string) (*BucketState, error) {
-	m := &BucketState{Bucket: bucket}
+// The blockers are the dropped settings that prevent the switch.
+func (i *Importer) previewSettings(ctx context.Context, r *remote, bucket string) (m *BucketState, blockers []string, err error) {
+	m = &BucketState{Bucket: bucket}
 	for _, s := range bucketSettings() {
 		f, err := r.fetchSetting(ctx, bucket, &s)
 		if err != nil && (s.required || errors.Is(err, client.ErrUnavailable)) {
-			return m, fmt.Errorf("reading the %s setting: %w", s.name, err)
+			return m, blockers, fmt.Errorf("reading the %s setting: %w", s.name, err)
 		}
 		if err == nil && f.text != nil && s.validate != nil {
-			err = s.validate(bucket, string(f.text))
+			if err = s.validate(bucket, string(f.text)); err == nil && s.name == "encryption" {
+				err = i.checkMasterKey(ctx, f.text)
+			}
+			if err != nil && (s.required || s.critical) {
+				blockers = append(blockers, s.name+": "+err.Error())
+			}
 		}
 		if err != nil {
 			f.lost = append(f.lost, err.Error())
@@ -194,7 +201,7 @@ func (r *remote) previewSettings(ctx context.Context, bucket string) (*BucketSta
 	}
 	lost, err := r.checkTagAndLockAccess(ctx, bucket)
 	m.Settings = append(m.Settings, lost...)
-	return m, err
+	return m, blockers, err
 }
 
 // checkRequiredSettings returns an error if the versioning or object lock configuration of a source

@@ -132,7 +132,7 @@ func (r *jobRunner) settingMatches(ctx context.Context, bucket string, s *settin
 		return false
 	}
 	if s.normalize == nil {
-		return bytes.Equal(policy.Compact(here), policy.Compact(doc))
+		return bytes.Equal(policy.Compact(here), policy.Compact(doc)) || isSameDocument(string(here), string(doc))
 	}
 	want, err := s.normalize(string(doc))
 	return err == nil && strings.TrimSpace(want) == strings.TrimSpace(string(here))

@@ -2,6 +2,7 @@ package importer_test
 
 import (
 	"archive/zip"
+	"maps"
 	"net/http"
 	"strings"
 	"testing"
@@ -34,6 +35,7 @@ func sampleExport() map[string]string {
 
 // serveExport makes the store serve files from MinIO's export-iam endpoint.
 func (s *store) serveExport(t *testing.T, files map[string]string) {
+	files = maps.Clone(files)
 	s.intercept(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/minio/admin/v3/export-iam" {
 			s.API.ServeHTTP(w, r)
@@ -161,7 +163,7 @@ func TestMinIOPoliciesKeepTheirPermissions(t *testing.T) {
 	files["policies.json"] = `{"readonly":{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:GetBucketLocation","s3:GetObject"],"Resource":["arn:aws:s3:::*"]}]},
 		"all":{"ID":"Policy1771234567890","Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:*"],"Resource":["arn:aws:s3:::photos/*"]}]},
 		"read":{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:GetObject"],"Resource":["arn:aws:s3:::photos/*"]}]}}`
-	files["user_mappings.json"] = `{"ann":{"version":1,"policy":"all"},"carl":{"version":1,"policy":"read"}}`
+	files["user_mappings.json"] = `{"ann":{"version":1,"policy":"all"},"carl":{"version":1,"policy":"readonly"}}`
 	files["users.json"] = `{"ann":{"secretKey":"secret-of-ann","status":"enabled"},"carl":{"secretKey":"secret-of-carl","status":"enabled"}}`
 	delete(files, "groups.json")
 	from.serveExport(t, files)
@@ -171,7 +173,7 @@ func TestMinIOPoliciesKeepTheirPermissions(t *testing.T) {
 	addSource(t, i, from)
 	u, err := i.ImportUsers(ctx, "old", "")
 	must(t, err)
-	if notes := strings.Join(u.Notes, "\n"); u.Policies != 2 || !strings.Contains(notes, "s3:GetObjectVersion") || !strings.Contains(notes, "arn:aws:s3:::photos") || !strings.Contains(notes, "policy readonly is built in here") {
+	if notes := strings.Join(u.Notes, "\n"); u.Policies != 3 || !strings.Contains(notes, "s3:GetObjectVersion") || !strings.Contains(notes, "arn:aws:s3:::photos") || !strings.Contains(notes, "policy readonly is named readonly-old here") {
 		t.Errorf("%+v", u)
 	}
 	must(t, from.MakeBucket(ctx, "photos", minio.MakeBucketOptions{}))

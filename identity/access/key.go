@@ -104,6 +104,12 @@ func (s *Store) validateKeySpec(spec KeySpec) error {
 	return nil
 }
 
+// ValidateKey returns the error that CreateKey would return for invalid credentials or an invalid
+// policy in spec.
+func (s *Store) ValidateKey(spec KeySpec) error {
+	return cmp.Or(s.validateKeySpec(spec), s.validateKeyRestrictions(&keyDoc{Policy: spec.Policy}, false))
+}
+
 // newKey validates the credentials in spec, or generates them if spec has none. It returns the
 // credentials and a key document that holds the encrypted secret.
 func (s *Store) newKey(spec *KeySpec, expires time.Time) (KeySpec, keyDoc, error) {

@@ -50,14 +50,17 @@ var s3Actions = func() []s3Action {
 			all = append(all, s3Action{name: n, lowerName: strings.ToLower(n), level: l, keys: keys | keysAll})
 		}
 	}
-	add(onObject, objectRead, GetObject, GetObjectAcl, GetObjectTagging, GetObjectAttributes, "GetObjectTorrent")
-	add(onObject, objectRead|keysVersion, GetObjectVersion, GetObjectVersionAcl, GetObjectVersionTagging, GetObjectVersionAttributes, "GetObjectVersionTorrent")
+	add(onObject, objectRead, GetObject, GetObjectAcl, GetObjectAttributes, "GetObjectTorrent")
+	add(onObject, objectRead|keysVersion, GetObjectVersion, GetObjectVersionAcl, GetObjectVersionAttributes, "GetObjectVersionTorrent")
 	add(onObject, 0, GetObjectLegalHold, GetObjectRetention, GetObjectVersionForReplication, RestoreObject, ListMultipartUploadParts, AbortMultipartUpload)
 	add(onObject, keysExistingTag, "GetObjectAnnotation", "ListObjectAnnotations", "PutObjectAnnotation", "DeleteObjectAnnotation", "GetIncompleteUpload")
 	add(onObject, objectWrite, PutObject)
 	add(onObject, keysACL|keysPut|keysExistingTag, PutObjectAcl)
 	add(onObject, keysACL|keysPut|keysExistingTag|keysVersion, PutObjectVersionAcl)
-	add(onObject, keysRequestTag|keysExistingTag, PutObjectTagging)
+	// keysCreation is an extension. It lets a policy allow tags only on uploads and copies.
+	add(onObject, objectRead|keysCreation, GetObjectTagging)
+	add(onObject, objectRead|keysVersion|keysCreation, GetObjectVersionTagging)
+	add(onObject, keysRequestTag|keysExistingTag|keysCreation, PutObjectTagging)
 	add(onObject, keysRequestTag|keysExistingTag|keysVersion, PutObjectVersionTagging)
 	add(onObject, keysExistingTag, DeleteObjectTagging)
 	add(onObject, keysExistingTag|keysVersion, DeleteObjectVersionTagging)

@@ -19,6 +19,7 @@ const (
 	keysLock                           // retention and legal hold
 	keysRetention                      // remaining retention days
 	keysWrite                          // If-Match, If-None-Match
+	keysCreation                       // whether the request is an upload or copy
 	keysCreate                         // bucket creation
 	keysOwnership
 	keysInventory
@@ -55,7 +56,7 @@ var s3Keys = map[string]keySet{
 
 	"s3:x-amz-storage-class":                             keysPut,
 	"s3:x-amz-website-redirect-location":                 keysPut,
-	"s3:objectcreationoperation":                         keysPut,
+	"s3:objectcreationoperation":                         keysPut | keysCreation,
 	"s3:x-amz-server-side-encryption":                    keysEncryption,
 	"s3:x-amz-server-side-encryption-aws-kms-key-id":     keysEncryption,
 	"s3:x-amz-server-side-encryption-customer-algorithm": keysEncryption,

@@ -125,3 +125,16 @@ func (m Mux) Decrypt(ctx context.Context, keyID string, blob []byte, encContext 
 	}
 	return k.Decrypt(ctx, keyID, blob, encContext)
 }
+
+// CheckKey returns an error if k cannot generate data keys with the master key that keyID names.
+func CheckKey(ctx context.Context, k KMS, names Names, keyID string) error {
+	name, err := names.ParseKeyID(keyID)
+	if err != nil {
+		return err
+	}
+	d, err := k.GenerateDataKey(ctx, name, seal.Context{})
+	if err == nil {
+		d.Key.Zero()
+	}
+	return err
+}

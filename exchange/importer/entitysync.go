@@ -1,0 +1,243 @@
+package importer
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"holdfast/identity/access"
+	"holdfast/identity/policy"
+)
+
+// rootPolicy is the policy given to the service accounts of the source's root user. It allows
+// access to all buckets but grants no administrative permissions.
+const rootPolicy = "readwrite"
+
+func entityRef(k access.Kind, name string) entryRef { return entryRef{Kind: k.String(), Name: name} }
+
+func attachmentRef(e *access.Entity, arn string) entryRef {
+	return entryRef{Kind: entryAttachment, Owner: e.ID, Name: arn}
+}
+
+func membershipRef(user *access.Entity, groupID string) entryRef {
+	return entryRef{Kind: entryMembership, Owner: user.ID, Name: groupID}
+}
+
+// createEntity creates a user or group. It returns nil if the entity was not created. In a dry run,
+// the result has a placeholder ID.
+func (u *userImport) createEntity(ctx context.Context, k access.Kind, name string, count *int) (*access.Entity, error) {
+	e := &access.Entity{Kind: k, Account: u.account, Name: name, ID: "new " + k.String() + " " + name}
+	entry := &ledgerEntry{entryRef: entityRef(k, name), Root: k == access.User && name == u.root}
+	ok, err := u.create(ctx, entry, fmt.Sprintf("create %s %s", k, name), count, func() (err error) {
+		if e, err = u.to.Create(ctx, *e); err == nil {
+			entry.ID = e.ID
+		}
+		return err
+	})
+	if !ok {
+		return nil, err
+	}
+	u.created[e.ID] = true
+	return e, err
+}
+
+// syncUser creates the named user if it does not exist. It adds the user to u.users unless the name
+// belongs to an unrelated local user.
+func (u *userImport) syncUser(ctx context.Context, name string) error {
+	ref := entityRef(access.User, name)
+	e, err := optional(u.to.Get(ctx, u.account, access.User, name))
+	switch {
+	case err != nil:
+		return err
+	case e == nil:
+		if e, err = u.createEntity(ctx, access.User, name, &u.out.Users); e == nil {
+			return err
+		}
+	case u.ledger.owns(ref, e.ID):
+		u.wanted[ref] = true
+		u.out.Kept++
+	default:
+		if same, err := u.isSameUser(ctx, name, e); err != nil {
+			return err
+		} else if !same {
+			u.addBlocker("user %s already exists with a different secret key and was left unchanged: rename one of the two users and import again", name)
+			return nil
+		}
+		u.out.Kept++
+	}
+	u.users[name] = e
+	return err
+}
+
+func (u *userImport) syncUsers(ctx context.Context) error {
+	for _, name := range sortedKeys(u.from.users) {
+		if err := u.syncUser(ctx, name); err != nil {
+			return err
+		}
+		if e := u.users[name]; e != nil {
+			restricted, err := u.attachPolicies(ctx, e, u.from.userPolicies[name].Policy)
+			if err != nil {
+				return err
+			}
+			u.unrestricted[name] = !restricted
+		}
+	}
+	for _, name := range sortedKeys(u.from.userPolicies) {
+		if _, known := u.from.users[name]; !known {
+			u.addNote("the policies %q are mapped to %s, which is not a local user (LDAP or OpenID)", u.from.userPolicies[name].Policy, name)
+		}
+	}
+	return u.syncRootKeyUser(ctx)
+}
+
+// syncRootKeyUser creates the user that receives the service accounts of the source's root user, if
+// there are any.
+func (u *userImport) syncRootKeyUser(ctx context.Context) error {
+	if u.root == "" || !u.from.hasServiceAccounts(u.root) {
+		return nil
+	}
+	if err := u.syncUser(ctx, u.root); err != nil || u.users[u.root] == nil {
+		return err
+	}
+	u.addNote("the service accounts of the source's root user belong to user %s, which has the policy %s", u.root, rootPolicy)
+	canned, _ := policy.FindCanned(rootPolicy)
+	_, err := u.attach(ctx, u.users[u.root], rootPolicy, canned.ARN)
+	return err
+}
+
+func (u *userImport) syncGroups(ctx context.Context) error {
+	for _, name := range sortedKeys(u.from.groups) {
+		if u.from.groups[name].Status == "disabled" {
+			u.addNote("group %s is disabled at the source and was not imported, because its members would gain its permissions", name)
+		} else if err := u.syncGroup(ctx, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (u *userImport) syncGroup(ctx context.Context, name string) error {
+	policies := u.from.groupPolicies[name].Policy
+	g, err := u.findOrCreateGroup(ctx, name)
+	restricted := true
+	if g != nil && err == nil {
+		restricted, err = u.attachPolicies(ctx, g, policies)
+	}
+	if err != nil {
+		return err
+	}
+	for _, member := range u.from.groups[name].Members {
+		joined := false
+		if user := u.users[member]; user == nil {
+			u.addNote("member %s of group %s was not imported", member, name)
+		} else if g != nil {
+			if joined, err = u.addMember(ctx, g, user); err != nil {
+				return err
+			}
+		}
+		if !restricted || !joined && slices.ContainsFunc(policyNames(policies), u.from.hasDeny) {
+			u.unrestricted[member] = true
+		}
+	}
+	return nil
+}
+
+// findOrCreateGroup returns the local group that stands in for a source group, or nil if there is
+// none.
+func (u *userImport) findOrCreateGroup(ctx context.Context, name string) (*access.Entity, error) {
+	g, err := optional(u.to.Get(ctx, u.account, access.Group, name))
+	if err != nil {
+		return nil, err
+	}
+	if g == nil {
+		return u.createEntity(ctx, access.Group, name, &u.out.Groups)
+	}
+	u.out.Kept++
+	if ref := entityRef(access.Group, name); u.ledger.owns(ref, g.ID) {
+		u.wanted[ref] = true
+		if shared, err := u.hasLocalMembers(ctx, g); err != nil || !shared || u.hasSourcePolicies(g) {
+			return g, err
+		}
+		u.keepAttachments(g)
+		u.addBlocker("the policies of group %s changed at the source, but the group has members that were not imported: remove them and import again", name)
+		return nil, nil //nolint:nilnil // the conflict is recorded
+	}
+	same, err := u.isSameGroup(ctx, name, g)
+	if err != nil || same {
+		return g, err
+	}
+	u.addBlocker("group %s already exists with different permissions or members and was left unchanged: rename it and import again", name)
+	return nil, nil //nolint:nilnil // the conflict is recorded
+}
+
+// hasSourcePolicies reports whether an import would neither attach nor detach a policy of group g.
+func (u *userImport) hasSourcePolicies(g *access.Entity) bool {
+	missing := u.policyARNs(u.from.groupPolicies[g.Name].Policy)
+	for _, a := range g.Attached {
+		if u.ledger.has(attachmentRef(g, a.ARN)) && !missing[a.ARN] {
+			return false
+		}
+		delete(missing, a.ARN)
+	}
+	return len(missing) == 0
+}
+
+// policyARNs returns the local ARNs of the imported policies in a MinIO policy mapping.
+func (u *userImport) policyARNs(mapping string) map[string]bool {
+	arns := map[string]bool{}
+	for _, name := range policyNames(mapping) {
+		if arn := u.policies[name]; arn != "" {
+			arns[arn] = true
+		}
+	}
+	return arns
+}
+
+func (u *userImport) addMember(ctx context.Context, group, user *access.Entity) (bool, error) {
+	ref := membershipRef(user, group.ID)
+	if u.wanted[ref] = true; slices.Contains(user.Groups, group.ID) {
+		return true, nil
+	}
+	return u.create(ctx, &ledgerEntry{entryRef: ref}, fmt.Sprintf("add user %s to group %s", user.Name, group.Name), u.counterIfNew(user), func() error {
+		return u.to.AddUserToGroup(ctx, u.account, group.Name, user.Name)
+	})
+}
+
+// attachPolicies attaches the policies of a MinIO policy mapping to a user or group. It reports
+// whether all policies with a Deny statement are attached.
+func (u *userImport) attachPolicies(ctx context.Context, e *access.Entity, mapping string) (restricted bool, err error) {
+	restricted = true
+	for _, name := range policyNames(mapping) {
+		attached := false
+		if arn := u.policies[name]; arn == "" {
+			u.addNote("policy %s of %s %s was not imported", name, e.Kind, e.Name)
+		} else if attached, err = u.attach(ctx, e, name, arn); err != nil {
+			return false, err
+		}
+		restricted = restricted && (attached || !u.from.hasDeny(name))
+	}
+	return restricted, nil
+}
+
+func (u *userImport) attach(ctx context.Context, e *access.Entity, name, arn string) (bool, error) {
+	ref := attachmentRef(e, arn)
+	if u.wanted[ref] = true; isAttached(e, arn) {
+		return true, nil
+	}
+	return u.create(ctx, &ledgerEntry{entryRef: ref}, fmt.Sprintf("attach policy %s to %s %s", name, e.Kind, e.Name), u.counterIfNew(e), func() error {
+		return u.to.Attach(ctx, u.account, e.Kind, e.Name, arn)
+	})
+}
+
+func isAttached(e *access.Entity, arn string) bool {
+	return slices.ContainsFunc(e.Attached, func(a access.Attachment) bool { return a.ARN == arn })
+}
+
+// counterIfNew returns a throwaway counter if this run created e, and nil otherwise. It keeps the
+// policies and groups of new entities out of the list of changes.
+func (u *userImport) counterIfNew(e *access.Entity) *int {
+	if u.created[e.ID] {
+		return new(int)
+	}
+	return nil
+}
