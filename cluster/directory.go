@@ -91,10 +91,10 @@ const (
 
 func (c *DirectoryConfig) validate() error {
 	if c.Self.ID == (id.Node{}) || c.Routes == nil {
-		return errors.New("cluster: DirectoryConfig requires Self.ID and Routes")
+		return errors.New("cluster: DirectoryConfig.Self.ID and DirectoryConfig.Routes are required")
 	}
 	if c.Gossip != nil && (c.Poll == nil || c.Remote == nil) {
-		return errors.New("cluster: DirectoryConfig requires Poll and Remote when Gossip is set")
+		return errors.New("cluster: DirectoryConfig.Poll and DirectoryConfig.Remote are required when Gossip is set")
 	}
 	if c.Now == nil {
 		c.Now = time.Now

@@ -286,7 +286,7 @@ func (m Membership) KeepRegistered(ctx context.Context) {
 		changed := m.Directory.Changed()
 		if m.hasDriveMarkedLost() || m.hasPendingMetadataDrive() {
 			if _, err := m.Join(ctx); err != nil && ctx.Err() == nil {
-				m.Logger.Warn("cannot register this node's drives with the cluster; retrying", "error", err)
+				m.Logger.Warn("cannot register this node's drives with the cluster; will retry", "error", err)
 			}
 		}
 		select {

@@ -249,7 +249,7 @@ func (e *Engine) adoptMultipart(ctx context.Context, t target, a *Adoption, cond
 		cmd := e.newCommand(t)
 		cmd.Op = &metapb.Command_AbortUpload{AbortUpload: &metapb.AbortUpload{UploadId: u.UploadId}}
 		if _, abort := e.commit(ctx, t, cmd); abort != nil && !kind.Is(abort, kind.NoSuchUpload) {
-			e.cfg.Logger.Warn("failed to abort temporary upload; abort it manually", "bucket", a.Bucket, "upload", upload, "error", abort)
+			e.cfg.Logger.Warn("cannot abort a temporary upload; abort it manually", "bucket", a.Bucket, "upload", upload, "error", abort)
 		}
 		return err
 	}

@@ -93,7 +93,7 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.Metadata == nil || c.Shards == nil || c.Placer == nil {
-		return fmt.Errorf("object: Config requires Metadata, Shards and Placer")
+		return fmt.Errorf("object: Config.Metadata, Config.Shards and Config.Placer are required")
 	}
 	if err := c.Scheme.Validate(); err != nil {
 		return fmt.Errorf("object: %w", err)

@@ -162,7 +162,7 @@ func (e *Engine) flushReadEvents() {
 			post := &metapb.PostEvents{Target: box.target, Events: all[:n], Keep: outbox.MaxEventsPerOutbox, KeepAll: outbox.MaxEventsPerGroup}
 			cmd := &metapb.Command{NowMs: e.cfg.Now().UnixMilli(), Bucket: box.bucket[:], Needs: uint32(release.Outbox), Op: &metapb.Command_PostEvents{PostEvents: post}}
 			if _, err := e.cfg.Metadata.Apply(ctx, box.group, cmd); err != nil {
-				e.cfg.Logger.Debug("failed to store read events; dropping them", "target", box.target, "events", len(all), "error", err)
+				e.cfg.Logger.Debug("cannot store read events; dropping them", "target", box.target, "events", len(all), "error", err)
 				break
 			}
 			all = all[n:]

@@ -78,7 +78,7 @@ func (e *Engine) verifyBucket(ctx context.Context, group uint32, bucket string, 
 				e.cfg.Logger.Error("object is corrupt: checksum mismatch", "bucket", bucket, "key", en.Key, "version", newVersionEntry(en).VersionID, "error", err)
 			default:
 				stats.Unreadable++
-				e.cfg.Logger.Warn("scrub could not read an object; the next deep scrub will retry it", "bucket", bucket, "key", en.Key, "error", err)
+				e.cfg.Logger.Warn("cannot read an object; will retry in the next deep scrub", "bucket", bucket, "key", en.Key, "error", err)
 			}
 		}
 		if !a.Truncated || len(a.Entries) == 0 {

@@ -106,7 +106,7 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.Engine == nil || c.Credentials == nil || c.Directory == nil {
-		return errors.New("s3: Config.Engine, Credentials and Directory are required")
+		return errors.New("s3: Config.Engine, Config.Credentials and Config.Directory are required")
 	}
 	c.DefaultOwnership = cmp.Or(c.DefaultOwnership, acl.Enforced)
 	if !c.DefaultOwnership.IsValid() {

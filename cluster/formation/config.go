@@ -118,17 +118,17 @@ const (
 func (c *Config) validate() error {
 	switch {
 	case c.Self.ID == (id.Node{}) || c.Self.PeerAddress == "":
-		return errors.New("formation: Config requires a node ID and a peer address")
+		return errors.New("formation: Config.Self.ID and Config.Self.PeerAddress are required")
 	case c.Caller == nil:
-		return errors.New("formation: Config requires a Caller")
+		return errors.New("formation: Config.Caller is required")
 	case c.Expect < 0 || c.Expect > maxExpect || len(c.Self.Paths) > maxPaths:
 		return errors.New("formation: --expect or the number of drives is out of range")
 	case c.Expect > 0 && len(c.Self.Paths) == 0:
 		return errors.New("formation: --expect cannot be used on a node without drives, which can only join a cluster")
 	case c.Cluster.IsZero() && len(c.Self.Paths) > 0 && c.Store == nil:
-		return errors.New("formation: Config requires a Store")
+		return errors.New("formation: Config.Store is required")
 	case c.Expect > 0 && c.ChooseParams == nil:
-		return errors.New("formation: Config requires ChooseParams")
+		return errors.New("formation: Config.ChooseParams is required")
 	}
 	if c.Rand == nil {
 		c.Rand = rand.Reader

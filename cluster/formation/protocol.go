@@ -232,7 +232,7 @@ func (pa *Participant) resolveAcceptedPlan(p *formpb.Plan) error {
 		}
 	}
 	if pa.verdicts[id.Node(p.Coordinator)] == formpb.Hello_UNKNOWN {
-		pa.cfg.Logger.Info("the coordinator canceled cluster formation; retrying")
+		pa.cfg.Logger.Info("the coordinator canceled cluster formation; will retry")
 		return pa.savePhase(formpb.Phase_IDLE, nil)
 	}
 	return nil
@@ -267,7 +267,7 @@ func (pa *Participant) coordinate(ctx context.Context, p *formpb.Plan) error {
 		pa.mu.Unlock()
 		return nil
 	}
-	pa.cfg.Logger.Warn("canceled cluster formation; retrying", "reason", cmp.Or(refused, fmt.Sprintf("%d nodes did not respond", waiting)))
+	pa.cfg.Logger.Warn("canceled cluster formation; will retry", "reason", cmp.Or(refused, fmt.Sprintf("%d nodes did not respond", waiting)))
 	err := pa.savePhase(formpb.Phase_IDLE, nil)
 	pa.notBefore = time.Now().Add(pa.randomBackoff())
 	pa.mu.Unlock()

@@ -34,11 +34,11 @@ type Config struct {
 func (c *Config) validate() error {
 	switch {
 	case c.Self.ID == (id.Node{}) || c.Self.Cluster.IsZero():
-		return errors.New("gossip: Config requires a node ID and a cluster ID")
+		return errors.New("gossip: Config.Self.ID and Config.Self.Cluster are required")
 	case len(c.Secrets) == 0:
-		return errors.New("gossip: Config requires a cluster secret")
+		return errors.New("gossip: Config.Secrets is required")
 	case c.Listen == "" && c.Transport == nil:
-		return errors.New("gossip: Config requires a listen address")
+		return errors.New("gossip: Config.Listen is required")
 	}
 	if c.Seeds == nil {
 		c.Seeds = func(context.Context) []string { return nil }

@@ -205,10 +205,10 @@ func (g *Gossip) Leave() error {
 		return nil
 	}
 	if err := g.list.UpdateNode(leaveTimeout); err != nil {
-		g.cfg.Logger.Debug("could not finish announcing that this node is leaving", "error", err)
+		g.cfg.Logger.Debug("cannot finish announcing that this node is leaving", "error", err)
 	}
 	if err := g.list.Leave(leaveTimeout); err != nil { // timed out before all retransmissions were sent
-		g.cfg.Logger.Debug("could not finish broadcasting the leave message", "error", err)
+		g.cfg.Logger.Debug("cannot finish broadcasting the leave message", "error", err)
 	}
 	return nil
 }

@@ -75,7 +75,7 @@ func (g *Gossip) resolveSeeds(ctx context.Context, seeds []string) (addresses []
 			addresses = append(addresses, seed)
 		}
 		if err != nil && ctx.Err() == nil && g.logLimiter.allow("resolve "+seed, time.Now()) {
-			g.cfg.Logger.Warn("cannot resolve a --join host name; retrying", "name", seed, "error", err)
+			g.cfg.Logger.Warn("cannot resolve a --join host name; will retry", "name", seed, "error", err)
 		}
 	}
 	return addresses[:min(len(addresses), maxSeeds)]
@@ -135,7 +135,7 @@ func (g *Gossip) join(address string, leftGracefully bool) {
 			err = errors.New(text)
 		}
 		if g.logLimiter.allow("join "+address, time.Now()) {
-			g.cfg.Logger.Warn("cannot connect to the gossip port of a node; retrying", "address", address, "error", err)
+			g.cfg.Logger.Warn("cannot connect to the gossip port of a node; will retry", "address", address, "error", err)
 		}
 	}
 }

@@ -86,7 +86,7 @@ type Recorder struct {
 // New returns a Recorder.
 func New(cfg Config) (*Recorder, error) {
 	if cfg.Metadata == nil || cfg.Groups == nil || cfg.BucketUsage == nil || cfg.Capacity == nil || cfg.Now == nil || cfg.Logger == nil {
-		return nil, errors.New("growth: Config is missing a required field")
+		return nil, errors.New("growth: Config.Metadata, Config.Groups, Config.BucketUsage, Config.Capacity, Config.Now and Config.Logger are required")
 	}
 	return &Recorder{cfg: cfg}, nil
 }

@@ -43,7 +43,7 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.Secret.IsZero() {
-		return errors.New("keyring: Config requires a cluster secret")
+		return errors.New("keyring: Config.Secret is required")
 	}
 	if c.FS == nil {
 		c.FS = vfs.OS{}

@@ -61,7 +61,7 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.Metadata == nil {
-		return errors.New("lifecycle: Config requires Metadata")
+		return errors.New("lifecycle: Config.Metadata is required")
 	}
 	if c.Interval < 0 || c.Day < 0 {
 		return errors.New("lifecycle: Interval and Day must not be negative")

@@ -112,7 +112,7 @@ func (r *Runner) runGroup(ctx context.Context, group uint32) {
 			failures = 0
 		default:
 			failures++
-			r.cfg.Logger.Debug("lifecycle scan failed; retrying", "group", group, "error", err)
+			r.cfg.Logger.Debug("cannot finish the lifecycle scan; will retry", "group", group, "error", err)
 		}
 		if wait.Sleep(ctx, max(wait.Backoff(failures, minBackoff, maxBackoff), r.cfg.pollInterval)) != nil {
 			return

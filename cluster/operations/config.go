@@ -109,7 +109,7 @@ const (
 
 func (c *Config) validate() error {
 	if c.Metadata == nil || c.Layout == nil || c.Groups == nil {
-		return errors.New("operations: Config requires Metadata, Layout and Groups")
+		return errors.New("operations: Config.Metadata, Config.Layout and Config.Groups are required")
 	}
 	if c.RepairAfter <= 0 {
 		c.RepairAfter = 15 * time.Minute

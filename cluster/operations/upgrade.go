@@ -228,7 +228,7 @@ func (o *Operator) AutoFinishUpgrades(ctx context.Context) {
 			err = o.raiseLevel(ctx, u.Level, u.Common)
 		}
 		if err != nil && !kind.Is(err, kind.Conflict) && ctx.Err() == nil {
-			o.cfg.Logger.Warn("cannot check the cluster's protocol level; retrying", "error", err)
+			o.cfg.Logger.Warn("cannot check the cluster's protocol level; will retry", "error", err)
 		}
 		select {
 		case <-ctx.Done():

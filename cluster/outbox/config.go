@@ -58,7 +58,7 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.Metadata == nil || c.Groups == nil || c.Receiver == nil {
-		return errors.New("outbox: Config requires Metadata, Groups and Receiver")
+		return errors.New("outbox: Config.Metadata, Config.Groups and Config.Receiver are required")
 	}
 	for _, d := range []struct {
 		field *time.Duration

@@ -46,7 +46,7 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.Metadata == nil || c.Shards == nil || c.Drives == nil || c.Layout == nil || c.Groups == nil || c.Members == nil {
-		return errors.New("rebalance: Config requires Metadata, Shards, Drives, Layout, Groups and Members")
+		return errors.New("rebalance: Config.Metadata, Config.Shards, Config.Drives, Config.Layout, Config.Groups and Config.Members are required")
 	}
 	c.ReclaimAfter = cmp.Or(c.ReclaimAfter, time.Minute)
 	c.pollInterval = cmp.Or(c.pollInterval, time.Second)

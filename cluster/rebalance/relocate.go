@@ -73,7 +73,7 @@ func (r *Rebalancer) moveData(ctx context.Context, p *planner, ref fanout.Ref, m
 			r.cfg.Logger.Warn("skipping shard moves to a full drive", "drive", m.to)
 			return moved
 		default:
-			r.cfg.Logger.Warn("cannot move a shard; retrying", "shard", relocatedShard(ref, m), "from", m.from, "to", m.to, "error", err)
+			r.cfg.Logger.Warn("cannot move a shard; will retry", "shard", relocatedShard(ref, m), "from", m.from, "to", m.to, "error", err)
 			return moved
 		}
 	}

@@ -158,7 +158,7 @@ func (r *Rebalancer) moveReplica(ctx context.Context, group uint32, from, to id.
 	if err := shardmove.MoveReplica(ctx, r.cfg.Groups, group, from, to, func() bool { return r.acceptsShardsFunc(r.driveSets.Current())(to) }); err != nil {
 		// after a leader change, the new leader takes over the move
 		if ctx.Err() == nil && !kind.Is(err, kind.NotLeader) {
-			r.cfg.Logger.Warn("cannot move a metadata replica; retrying", "group", group, "from", from, "to", to, "error", err)
+			r.cfg.Logger.Warn("cannot move a metadata replica; will retry", "group", group, "from", from, "to", to, "error", err)
 		}
 		return err
 	}

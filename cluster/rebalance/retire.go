@@ -117,7 +117,7 @@ func (r *Rebalancer) retireEmptyDrives(ctx context.Context, lastGroup map[id.Dri
 			}
 		}
 		if err != nil && ctx.Err() == nil && !kind.Is(err, kind.Conflict) {
-			r.cfg.Logger.Debug("cannot determine whether a drive is empty; retrying", "drive", d.ID, "error", err)
+			r.cfg.Logger.Debug("cannot determine whether a drive is empty; will retry", "drive", d.ID, "error", err)
 		}
 	}
 }

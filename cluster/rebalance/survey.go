@@ -29,7 +29,7 @@ func (r *Rebalancer) survey(ctx context.Context, groups []uint32, key fingerprin
 			delete(r.surveys, g)
 		case err != nil:
 			if ctx.Err() == nil && !errors.Is(err, errLayoutChanged) {
-				r.cfg.Logger.Debug("cannot scan a group for shards to move; retrying", "group", g, "error", err)
+				r.cfg.Logger.Debug("cannot scan a group for shards to move; will retry", "group", g, "error", err)
 			}
 			return n, nil, err
 		default:

@@ -114,7 +114,7 @@ func (o *Opener) tryReopen(ctx context.Context, t *recoveryTask, old *drive.Driv
 	}
 	t.failures++
 	retryAfter = wait.Backoff(t.failures, minReopenBackoff, maxReopenBackoff)
-	o.cfg.Logger.Error("cannot reopen a drive; retrying", "drive", t.drive, "in", retryAfter.Round(time.Millisecond).String(), "error", err)
+	o.cfg.Logger.Error("cannot reopen a drive; will retry", "drive", t.drive, "in", retryAfter.Round(time.Millisecond).String(), "error", err)
 	return retryAfter, err
 }
 

@@ -70,7 +70,7 @@ func (r *Repairer) scanLostDrives(ctx context.Context) (unplaceable int64) {
 		for _, d := range lost {
 			s := r.currentScan(driveGroup{d, g})
 			if err := r.advanceScan(ctx, d, g, s); err != nil {
-				r.cfg.Logger.Debug("cannot scan for the shards of a lost drive; retrying", "drive", d, "error", err)
+				r.cfg.Logger.Debug("cannot scan for the shards of a lost drive; will retry", "drive", d, "error", err)
 			}
 			idle = idle && !s.finishedAt.IsZero() && s.queued+s.unplaceable == 0
 			most = max(most, s.unplaceable, s.prevUnplaceable)

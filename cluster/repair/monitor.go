@@ -61,7 +61,7 @@ func (r *Repairer) removeFrontNode(ctx context.Context, n *cluster.NodeView) {
 	cmd.NowMs = r.cfg.Now().UnixMilli()
 	if _, err := r.cfg.Metadata.Apply(ctx, meta.SystemGroup, cmd); err != nil {
 		if ctx.Err() == nil {
-			r.cfg.Logger.Debug("cannot remove an unreachable front node; retrying", "node", n.ID, "error", err)
+			r.cfg.Logger.Debug("cannot remove an unreachable front node; will retry", "node", n.ID, "error", err)
 		}
 		return
 	}
@@ -125,7 +125,7 @@ func (r *Repairer) markLost(ctx context.Context, drives *shardmove.DriveSet, d i
 			"for", r.downtime(d).Round(time.Second).String())
 		r.Wake()
 	case ctx.Err() == nil && !kind.Is(err, kind.Conflict):
-		r.cfg.Logger.Debug("cannot mark an offline drive as lost; retrying", "drive", d, "error", err)
+		r.cfg.Logger.Debug("cannot mark an offline drive as lost; will retry", "drive", d, "error", err)
 	}
 }
 

@@ -26,7 +26,7 @@ func (r *Repairer) reapLoop(ctx context.Context) {
 			}
 			n, err := empty.scanUnlessEmpty(r.cfg.Groups, g, func() (int64, error) { return r.reapGroup(ctx, g) })
 			if err != nil && ctx.Err() == nil {
-				r.cfg.Logger.Debug("cannot reclaim deleted data in a group; retrying", "group", g, "error", err)
+				r.cfg.Logger.Debug("cannot reclaim deleted data in a group; will retry", "group", g, "error", err)
 			}
 			total += n
 		}

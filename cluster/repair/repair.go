@@ -103,7 +103,7 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.Metadata == nil || c.Shards == nil || c.Drives == nil || c.Placer == nil || c.Layout == nil || c.Groups == nil {
-		return fmt.Errorf("repair: Config requires Metadata, Shards, Drives, Placer, Layout and Groups")
+		return fmt.Errorf("repair: Config.Metadata, Config.Shards, Config.Drives, Config.Placer, Config.Layout and Config.Groups are required")
 	}
 	c.RepairAfter = cmp.Or(c.RepairAfter, 15*time.Minute)
 	c.ReclaimAfter = cmp.Or(c.ReclaimAfter, time.Minute)

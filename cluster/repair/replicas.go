@@ -64,7 +64,7 @@ func (r *Repairer) repairReplicas(ctx context.Context, missingSince map[memberKe
 			continue
 		}
 		if err := r.moveReplica(ctx, m); err != nil && ctx.Err() == nil {
-			r.cfg.Logger.Warn("cannot move a metadata replica; retrying", "group", m.group, "drive", m.Drive, "error", err)
+			r.cfg.Logger.Warn("cannot move a metadata replica; will retry", "group", m.group, "drive", m.Drive, "error", err)
 		}
 	}
 }
@@ -84,7 +84,7 @@ func (r *Repairer) markAbandonedDrives(ctx context.Context, missing []missingRep
 			r.cfg.Logger.Warn("an operator declared a drive lost; rebuilding its data on other drives", "drive", d.ID, "path", d.Status.Path)
 			r.Wake()
 		} else if !kind.Is(err, kind.Conflict) {
-			r.cfg.Logger.Debug("cannot mark a drive as lost; retrying", "drive", d.ID, "error", err)
+			r.cfg.Logger.Debug("cannot mark a drive as lost; will retry", "drive", d.ID, "error", err)
 			return
 		}
 	}

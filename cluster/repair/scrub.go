@@ -220,7 +220,7 @@ func (r *Repairer) scrubFrom(ctx context.Context, pos *scrubPosition) bool {
 			return false
 		} else if err != nil {
 			pos.Failed = true
-			r.cfg.Logger.Warn("scrub of a metadata group failed; will retry", "group", group, "error", err)
+			r.cfg.Logger.Warn("cannot scrub a metadata group; will retry", "group", group, "error", err)
 		}
 	}
 	if ctx.Err() != nil {
@@ -232,7 +232,7 @@ func (r *Repairer) scrubFrom(ctx context.Context, pos *scrubPosition) bool {
 	complete := !pos.Failed && st.Unread == 0 && st.Objects.Unread == 0
 	r.updateStats(func(s *Stats) { s.Incomplete = !complete })
 	if !complete {
-		r.cfg.Logger.Warn("scrub could not read all data; will retry", "took", took, "unread", st.Unread, "unread_objects", st.Objects.Unread)
+		r.cfg.Logger.Warn("cannot read all data during the scrub; will retry", "took", took, "unread", st.Unread, "unread_objects", st.Objects.Unread)
 		return false
 	}
 	r.updateStats(func(s *Stats) {

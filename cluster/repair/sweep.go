@@ -74,14 +74,14 @@ func (r *Repairer) sweep(ctx context.Context, prevSuspects map[suspectedOrphan]s
 			}
 		}
 		if err != nil && ctx.Err() == nil {
-			r.cfg.Logger.Debug("cannot delete orphan shards; retrying in the next sweep round", "drive", key.drive, "group", key.group, "error", err)
+			r.cfg.Logger.Debug("cannot delete orphan shards; will retry in the next sweep round", "drive", key.drive, "group", key.group, "error", err)
 		}
 	}
 	local := r.cfg.LocalDrives()
 	for _, drive := range local {
 		d := drive.Status().ID
 		if err := r.sweepDrive(ctx, d, sweepRoundDuration/time.Duration(len(local)), found); err != nil && ctx.Err() == nil {
-			r.cfg.Logger.Debug("orphan sweep of a drive failed; resuming in the next round", "drive", d, "error", err)
+			r.cfg.Logger.Debug("cannot sweep a drive for orphan shards; will retry in the next sweep round", "drive", d, "error", err)
 		}
 	}
 	return found

@@ -33,7 +33,7 @@ func (r *Repairer) workLoop(ctx context.Context) {
 func (r *Repairer) runIteration(ctx context.Context) {
 	for g := uint32(1); g <= r.cfg.Metadata.Groups(); g++ {
 		if err := r.queueReports(ctx, g); err != nil {
-			r.cfg.Logger.Debug("cannot queue corrupt shards for repair; retrying", "group", g, "error", err)
+			r.cfg.Logger.Debug("cannot queue corrupt shards for repair; will retry", "group", g, "error", err)
 		}
 	}
 	r.refreshQueues()
@@ -107,7 +107,7 @@ func (r *Repairer) recordOutcome(ctx context.Context, rec *metapb.DataRecord, in
 	// Conflict and NotFound mean that the data was changed or deleted concurrently.
 	case err != nil && !kind.Is(err, kind.Conflict) && !kind.Is(err, kind.NotFound):
 		r.updateStats(func(s *Stats) { s.Failed++ })
-		r.cfg.Logger.Warn("repair failed; will retry", "data", fmt.Sprintf("%x", rec.DataId), "error", err)
+		r.cfg.Logger.Warn("cannot repair data; will retry", "data", fmt.Sprintf("%x", rec.DataId), "error", err)
 	}
 	if !intact || err != nil {
 		r.postpone(rec, nil)

@@ -380,7 +380,7 @@ func (r *Reviver) forceQuorums(ctx context.Context, confirmed []LostGroup, curre
 		err := r.cfg.Groups.ForceQuorum(ctx, g.Number, g.From, g.Gone)
 		if stored[g.Number] = err == nil || kind.Is(err, kind.Conflict); !stored[g.Number] {
 			lastErr = fmt.Errorf("group %d: %w", g.Number, err)
-			r.cfg.Logger.Warn("cannot force a quorum in a metadata group; retrying", "group", g.Number, "drive", g.From, "error", err)
+			r.cfg.Logger.Warn("cannot force a quorum in a metadata group; will retry", "group", g.Number, "drive", g.From, "error", err)
 		}
 	}
 	return pending, lastErr

@@ -53,7 +53,7 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.Engine == nil || c.Metadata == nil || c.S3 == nil || c.Secret.IsZero() {
-		return errors.New("importer: Config requires Engine, Metadata, S3 and Secret")
+		return errors.New("importer: Config.Engine, Config.Metadata, Config.S3 and Config.Secret are required")
 	}
 	c.PassInterval = cmp.Or(c.PassInterval, 30*time.Second)
 	c.PollInterval = cmp.Or(c.PollInterval, 2*time.Second)

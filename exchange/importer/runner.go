@@ -113,11 +113,11 @@ func (r *jobRunner) loop(ctx context.Context) {
 			}
 		case round.Err() != nil:
 		case err != nil:
-			log.Warn("import pass failed; will retry", "error", err)
+			log.Warn("cannot finish the import pass; will retry", "error", err)
 			r.sleep(round, r.i.cfg.PassInterval)
 		case job.State == Switching && (failed == 0 || job.Force):
 			if err := r.completeSwitch(round, &job); err != nil {
-				log.Warn("import switch failed; will retry", "error", err)
+				log.Warn("cannot finish the import switch; will retry", "error", err)
 				_ = wait.Sleep(round, initialBackoff)
 				break
 			}

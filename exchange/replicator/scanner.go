@@ -103,7 +103,7 @@ type Scanner struct {
 // NewScanner returns a Scanner. Call Run to start it.
 func NewScanner(cfg ScannerConfig) (*Scanner, error) {
 	if cfg.Store == nil || cfg.Metadata == nil {
-		return nil, errors.New("replicator: ScannerConfig requires Store and Metadata")
+		return nil, errors.New("replicator: ScannerConfig.Store and ScannerConfig.Metadata are required")
 	}
 	cfg.PollInterval = cmp.Or(cfg.PollInterval, 5*time.Second)
 	cfg.StartDelay = cmp.Or(cfg.StartDelay, 5*time.Second)
@@ -157,7 +157,7 @@ func (s *Scanner) Run(ctx context.Context) {
 		if s.cfg.Groups == nil || !s.cfg.Groups.IsLeader(meta.SystemGroup) {
 			s.recordLags(nil)
 		} else if err := s.runRound(ctx); err != nil && ctx.Err() == nil {
-			s.cfg.Logger.Warn("replication scan failed; will retry", "error", err)
+			s.cfg.Logger.Warn("cannot finish the replication scan; will retry", "error", err)
 		}
 		select {
 		case <-tick.C:

@@ -88,7 +88,7 @@ func (r *redisSender) authenticate(ctx context.Context, conn redis.Conn) error {
 		// Truncate the reply. If the server does not know the command, its error message repeats
 		// the arguments, which include the password.
 		reason, _, _ := strings.Cut(string(rejected), ", with args")
-		return fmt.Errorf("failed to authenticate: %s", reason)
+		return fmt.Errorf("cannot authenticate: %s", reason)
 	}
 	return err
 }

@@ -72,7 +72,7 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.Metadata == nil || c.Outboxes == nil || c.Secret.IsZero() || c.Buckets == nil || c.Accounts == nil {
-		return errors.New("targets: Config requires Metadata, Outboxes, Secret, Buckets and Accounts")
+		return errors.New("targets: Config.Metadata, Config.Outboxes, Config.Secret, Config.Buckets and Config.Accounts are required")
 	}
 	if c.CanDecrypt == nil {
 		c.CanDecrypt = func(context.Context, string, string) (bool, error) { return false, nil }

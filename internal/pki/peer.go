@@ -93,7 +93,7 @@ func NewPeer(cfg PeerConfig) (*Peer, error) {
 	case cfg.Node == id.Node{}:
 		return nil, errors.New("pki: PeerConfig.Node is required")
 	case cfg.Now == nil || cfg.Rand == nil || cfg.Program == nil:
-		return nil, errors.New("pki: PeerConfig.Program, Now and Rand are required")
+		return nil, errors.New("pki: PeerConfig.Program, PeerConfig.Now and PeerConfig.Rand are required")
 	}
 	p := &Peer{cfg: cfg, role: cfg.Role}
 	p.cfg.Secret = nil

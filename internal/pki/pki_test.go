@@ -217,12 +217,12 @@ func TestFailedRenewalServesTheOldCertificate(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.add(pki.Lifetime - 10*day)
-	if !leaf(t, s).Equal(first) || !strings.Contains(log.String(), "could not renew") {
+	if !leaf(t, s).Equal(first) || !strings.Contains(log.String(), "cannot renew") {
 		t.Errorf("log: %s", log.String())
 	}
-	tries := strings.Count(log.String(), "could not renew")
+	tries := strings.Count(log.String(), "cannot renew")
 	leaf(t, s)
-	if strings.Count(log.String(), "could not renew") != tries {
+	if strings.Count(log.String(), "cannot renew") != tries {
 		t.Error("tried at every handshake")
 	}
 	if err := os.Mkdir(dir, 0o700); err != nil {

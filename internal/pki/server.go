@@ -133,7 +133,7 @@ func (s *Server) GetCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) 
 	}
 	fresh, err := s.refresh(h)
 	if err != nil {
-		s.cfg.Logger.LogAttrs(context.Background(), slog.LevelError, "could not renew the certificate",
+		s.cfg.Logger.LogAttrs(context.Background(), slog.LevelError, "cannot renew the certificate",
 			slog.Time("expires", h.tls.Leaf.NotAfter), slog.Any("error", err))
 		fresh = h
 	}

@@ -51,7 +51,7 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.Host == nil {
-		return errors.New("client: Config.Host must be set")
+		return errors.New("client: Config.Host is required")
 	}
 	if c.Timeout <= 0 {
 		c.Timeout = 8 * time.Second

@@ -117,7 +117,7 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.Apply == nil || c.Answer == nil || c.Groups == 0 {
-		return errors.New("replica: Config.Apply, Config.Answer and Config.Groups must be set")
+		return errors.New("replica: Config.Apply, Config.Answer and Config.Groups are required")
 	}
 	if c.Bootstrap != nil {
 		if err := c.Bootstrap.validate(); err != nil {

@@ -140,7 +140,7 @@ func (l *loop) createLearner(m *Message, old *replica) *replica {
 	r := &replica{group: m.Group, id: to, config: emptyConfig(), st: &storage{log: l.log, cacheLimit: l.cfg.CacheBytes}}
 	r.st.snapshot = r.makeSnapshot
 	if err := r.initRaftNode(l.cfg, 0); err != nil {
-		l.cfg.Logger.Error("failed to create replica", "drive", l.drive.ID, "group", m.Group, "error", err)
+		l.cfg.Logger.Error("cannot create a replica", "drive", l.drive.ID, "group", m.Group, "error", err)
 		return nil
 	}
 	l.registerReplica(r)

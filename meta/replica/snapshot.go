@@ -91,7 +91,7 @@ func (l *loop) sendSnapshot(r *replica, m *pb.Message) {
 			if err != nil {
 				delete(r.sending, m.GetTo())
 				status = raft.SnapshotFailure
-				l.cfg.Logger.Warn("failed to send snapshot", "group", r.group, "to", to, "error", err)
+				l.cfg.Logger.Warn("cannot send a snapshot", "group", r.group, "to", to, "error", err)
 			}
 			if !r.stopped {
 				r.node.ReportSnapshot(m.GetTo(), status)

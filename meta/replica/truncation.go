@@ -247,7 +247,7 @@ func (l *loop) onTruncationBlocked() {
 	l.trim.blockedChecks = 0
 	l.flushKV(func(err error) {
 		if err != nil {
-			l.cfg.Logger.Warn("failed to flush memtable", "drive", l.drive.ID, "error", err)
+			l.cfg.Logger.Warn("cannot flush the memtable", "drive", l.drive.ID, "error", err)
 		}
 	})
 }
@@ -275,7 +275,7 @@ func (l *loop) rewriteReplicas(pinned []*replica) {
 		written += r.st.bytesAfter(0)
 		entries, err := r.st.Entries(r.st.base.index+1, r.st.last()+1, math.MaxUint64)
 		if err != nil {
-			l.cfg.Logger.Warn("failed to rewrite raft log", "drive", l.drive.ID, "group", r.group, "error", err)
+			l.cfg.Logger.Warn("cannot rewrite the raft log", "drive", l.drive.ID, "group", r.group, "error", err)
 			return
 		}
 		l.writeSection(r, &section{

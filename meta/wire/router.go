@@ -66,7 +66,7 @@ func NewRouter(cfg Config, host Host) (*Router, error) {
 		return nil, err
 	}
 	if host == nil {
-		return nil, errors.New("wire: Router requires a Host")
+		return nil, errors.New("wire: host must not be nil")
 	}
 	r := &Router{
 		cfg: cfg, host: host, routes: make([]groupRoute, host.Groups()+1),

@@ -31,7 +31,7 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.Pool == nil || c.Address == "" || c.Drive.IsZero() {
-		return errors.New("client: Config requires Pool, Address and Drive")
+		return errors.New("client: Config.Pool, Config.Address and Config.Drive are required")
 	}
 	for _, d := range []struct {
 		field *time.Duration

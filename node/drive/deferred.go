@@ -74,7 +74,7 @@ func (d *Drive) verifyTablesAfterOpen(ctx context.Context) {
 	case kind.Is(err, kind.Corrupt):
 		d.db.ReportCorruption(err)
 	default:
-		d.log.Warn("failed to verify metadata after startup; the next scrub will verify it", "error", d.classifyError(err))
+		d.log.Warn("cannot verify metadata after startup; the next scrub will verify it", "error", d.classifyError(err))
 	}
 }
 
@@ -95,6 +95,6 @@ func (d *Drive) sweepOrphanBlobs(ctx context.Context) {
 	case err == nil:
 		d.deferred.sweepPending.Store(false)
 	case ctx.Err() == nil:
-		d.log.Warn("failed to remove files of incomplete uploads; will retry at the next start", "error", d.classifyError(err))
+		d.log.Warn("cannot remove the files of incomplete uploads; will retry at the next start", "error", d.classifyError(err))
 	}
 }

@@ -114,7 +114,7 @@ const (
 
 func (c *Config) validate() error {
 	if c.Path == "" {
-		return errors.New("drive: Config requires Path")
+		return errors.New("drive: Config.Path is required")
 	}
 	if c.FS == nil {
 		c.FS = vfs.OS{}

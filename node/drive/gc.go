@@ -71,12 +71,12 @@ func (c *collector) run(ctx context.Context) {
 		case <-c.wakeup:
 		}
 		if err := c.d.limitReplaySize(); err != nil {
-			c.d.log.Warn("failed to flush the shard index", "error", c.d.classifyError(err))
+			c.d.log.Warn("cannot flush the shard index", "error", c.d.classifyError(err))
 		}
 		for ctx.Err() == nil {
 			again, err := c.d.collectOnce(ctx)
 			if err != nil && ctx.Err() == nil {
-				c.d.log.Warn("garbage collection of the shard log failed", "error", c.d.classifyError(err))
+				c.d.log.Warn("cannot garbage-collect the shard log", "error", c.d.classifyError(err))
 			}
 			if !again || err != nil {
 				break

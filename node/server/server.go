@@ -43,7 +43,7 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.Drives == nil {
-		return errors.New("server: Config requires Drives")
+		return errors.New("server: Config.Drives is required")
 	}
 	if c.MaxCalls == 0 {
 		c.MaxCalls = 256

@@ -50,7 +50,7 @@ const (
 
 func (c *Config) validate() error {
 	if c.Secret.IsZero() || c.Store == nil || c.Rand == nil || c.Now == nil {
-		return errors.New("kms: the built-in KMS requires a cluster secret, a store, a random source and a clock")
+		return errors.New("kms: Config.Secret, Config.Store, Config.Rand and Config.Now are required")
 	}
 	if c.MaxAge <= 0 {
 		c.MaxAge = defaultMaxAge

@@ -273,7 +273,7 @@ func (d *DB) installTableSet(layout []tableLevel, unpin func()) error {
 		if h = d.tables[p.id]; h == nil {
 			path := table.NewFilename(p.id, d.cfg.Dir)
 			if err := releasePages(path); err != nil {
-				d.cfg.Logger.Debug("failed to release the mapped pages of a table", "error", err)
+				d.cfg.Logger.Debug("cannot release the mapped pages of a table", "error", err)
 			}
 			var err error
 			if h, err = openTable(path); err != nil {

@@ -97,7 +97,7 @@ const (
 
 func (c *Config) validate() error {
 	if c.FS == nil || c.Dir == "" {
-		return errors.New("log: Config requires FS and Dir")
+		return errors.New("log: Config.FS and Config.Dir are required")
 	}
 	if c.SegmentBytes == 0 {
 		c.SegmentBytes = defaultSegmentBytes

@@ -62,7 +62,7 @@ func (c *Config) validate() error {
 	case u.Scheme != "https" && (u.Scheme != "http" || !netutil.IsLoopbackHost(u.Hostname())):
 		return errors.New("vault: --vault-address must start with https://; http:// is allowed only for loopback addresses")
 	case c.Rand == nil || c.Now == nil:
-		return errors.New("vault: a random source and a clock are required")
+		return errors.New("vault: Config.Rand and Config.Now are required")
 	}
 	authMethods := 0
 	for _, set := range []bool{!c.Token.IsZero(), c.TokenFile != "", c.RoleID != ""} {
