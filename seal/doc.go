@@ -39,9 +39,9 @@
 //
 //	version     1
 //	salt        32 bytes
-//	wrapped key ┌────────────┬──────────────────┬─────────┐
-//	            │ nonce 12   │ ciphertext 32    │ tag 16  │  60 bytes
-//	            └────────────┴──────────────────┴─────────┘
+//	wrapped key ┌────────────┬─────────────────┬──────────┐
+//	            │ nonce (12) │ ciphertext (32) │ tag (16) │  60 bytes
+//	            └────────────┴─────────────────┴──────────┘
 //	commitment  32 bytes
 //
 //	okm        = HKDF-SHA256(secret = customer key, salt = salt, length = 64,
@@ -77,9 +77,9 @@
 //
 // Wrapped data key:
 //
-//	┌───────────┬──────────┬───────────────┬────────┐
-//	│ version 1 │ nonce 12 │ ciphertext 32 │ tag 16 │  61 bytes
-//	└───────────┴──────────┴───────────────┴────────┘
+//	┌────────────────┬────────────┬─────────────────┬──────────┐
+//	│ version u8 = 1 │ nonce (12) │ ciphertext (32) │ tag (16) │  61 bytes
+//	└────────────────┴────────────┴─────────────────┴──────────┘
 //
 //	key             = HKDF-Expand(object key, LP("holdfast/data-key-wrap/v1"), 32)
 //	additional data = version (1 byte) | part number (4) | stream ID (16)
@@ -87,13 +87,13 @@
 // Stream of n plaintext bytes (STREAM construction of Hoang, Reyhanitabar, Rogaway and Vizár,
 // 2015):
 //
-//	┌───────────────┬────────┬───────────────┬────────┬───┬───────────────┬────────┐
-//	│ chunk 0 65536 │ tag 16 │ chunk 1 65536 │ tag 16 │ … │ final 1…65536 │ tag 16 │
-//	└───────────────┴────────┴───────────────┴────────┴───┴───────────────┴────────┘
+//	┌─────────────────┬──────────┬─────────────────┬──────────┬───┬─────────────┬──────────┐
+//	│ chunk 0 (65536) │ tag (16) │ chunk 1 (65536) │ tag (16) │ … │ final chunk │ tag (16) │
+//	└─────────────────┴──────────┴─────────────────┴──────────┴───┴─────────────┴──────────┘
 //
 //	key             = HKDF-Expand(data key, LP("holdfast/stream/v1") LP(stream ID), 32)
 //	nonce           = chunk number (11 bytes) | 1 if the chunk is final, else 0 (1 byte)
-//	additional data = version 1 (1 byte) | stream ID (16)
+//	additional data = version u8 = 1 | stream ID (16)
 //
 // The final chunk holds 1 to 65536 bytes of plaintext; it is empty only in an empty stream. A
 // stream has no header; its format version is stored in its wrapped data key. The index of the
@@ -103,13 +103,13 @@
 // A small value, such as a checksum of the plaintext, is sealed under a key derived from a label
 // and from K, which is an object key or a data key:
 //
-//	┌───────────┬──────────┬──────────────┬────────┐
-//	│ version 1 │ nonce 12 │ ciphertext n │ tag 16 │
-//	└───────────┴──────────┴──────────────┴────────┘
+//	┌────────────────┬────────────┬────────────────┬──────────┐
+//	│ version u8 = 1 │ nonce (12) │ ciphertext (n) │ tag (16) │
+//	└────────────────┴────────────┴────────────────┴──────────┘
 //
 //	okm = HKDF-Expand(K, LP("holdfast/small/v1") LP(label), 64)
 //	key = okm[0:32]; additional data = version (1 byte)
-//	okm[32:64] is the writer's nonce key (see "Random numbers"); readers do not need it.
+//	okm[32:64] is the writer's key for generating nonces; readers do not need it.
 //
 // The label is "checksum" for the checksum of an object or part. A part that has another kind of
 // checksum also stores a CRC-64/NVME, with the label "crc64nvme".

@@ -28,5 +28,5 @@
 // Every data directory contains two JSON files:
 //
 //	node.json     format 1, the node's ID. The node uses the ID found in a majority of the copies.
-//	forming.json  a Saved (formpb) with format 1. The copy with the highest sequence wins.
+//	forming.json  format 1, a formpb.Saved message. The copy with the highest sequence wins.
 package formation

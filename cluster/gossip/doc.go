@@ -22,8 +22,11 @@
 //
 // # Member metadata
 //
-//	version 1 | cluster ID 16 | node ID 16 | flags 1 (bit 0: storage, bit 1: leaving) | name | zone | peer address | S3 address
-//	| lowest protocol level 2 | highest 2 | version
+// Each member publishes the following metadata. Bit 0 of the flags marks a storage node, and bit 1
+// marks a node that is leaving.
+//
+//	format u8 = 1 | cluster ID (16) | node ID (16) | flags u8 | name | zone | peer address | S3 address
+//	| lowest protocol level u16 | highest protocol level u16 | version
 //
 // Each string is a one-byte length followed by that many bytes. Trailing data comes from a newer
 // release and is ignored. The second line is omitted by release 0.1.0, and whenever it would exceed

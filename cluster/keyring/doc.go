@@ -21,22 +21,23 @@
 // # Files
 //
 // keyring.json in every data directory and the document keyring/record in the system group each
-// contain a Record as JSON. Boxes and certificates are base64-encoded.
+// contain a Record as JSON. A box is an encrypted key. Boxes and certificates are in base64.
 //
 //	format     1
 //	sequence   incremented by each change; the copy with the highest value wins
 //	cluster    the cluster ID
-//	current    secret: fingerprint; root: box of the root key
+//	current    an object with the fields secret (its fingerprint) and root (a box with the root key)
 //	next       only during a rotation: the same fields for the new secret, and
 //	           former     box of the current secret under the new one
 //	           authority  certificate of the new secret's peer CA
-//	           introduce, successor   vouchers (see package pki)
+//	           introduce  voucher: a certificate for the current CA, signed by the new CA
+//	           successor  voucher: a certificate for the new CA, signed by the current CA
 //	           since      when the rotation started
-//	successor  the voucher from the last rotation
+//	successor  the successor voucher from the last rotation
 //	changed    when that rotation finished
 //	former     box of the secret that it dropped; decrypts session tokens for 36 h
 //
-//	box          nonce 12 | AES-256-GCM ciphertext 32 | tag 16
+//	box          nonce (12) | AES-256-GCM ciphertext (32) | tag (16)
 //	             key: HKDF-SHA256(secret, no salt, info = "holdfast/cluster/v1/seal/" context, length = 32)
 //	             context: "root/" or "former-secret/", followed by the cluster ID as text
 //	fingerprint  HKDF-SHA256(secret, no salt, info = "holdfast/cluster/v1/fingerprint", length = 6), as hexadecimal digits

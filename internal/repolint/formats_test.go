@@ -52,8 +52,7 @@ func TestFormatsPageMatchesComments(t *testing.T) {
 	}
 }
 
-// packageSection returns a section of a package comment. An empty heading selects the text before
-// the first heading.
+// packageSection returns the section of a package comment that has the given heading.
 func packageSection(t *testing.T, pkg, heading string) string {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(repoRoot(t), pkg, "*.go"))
@@ -65,8 +64,7 @@ func packageSection(t *testing.T, pkg, heading string) string {
 		if f.Doc == nil || isTestCode(file) {
 			continue
 		}
-		all := "\n# \n\n" + f.Doc.Text()
-		_, text, found := strings.Cut(all, "\n# "+heading+"\n")
+		_, text, found := strings.Cut(f.Doc.Text(), "\n# "+heading+"\n")
 		if !found {
 			t.Fatalf("the comment of package %s has no section %q", pkg, heading)
 		}
@@ -101,6 +99,10 @@ func constantsOfType(t *testing.T, file, kind string) (all []numberedConst) {
 		}
 		if of, ok := v.Type.(*ast.Ident); ok && of.Name == kind && len(v.Values) == 1 {
 			text := strings.Join(strings.Fields(v.Comment.Text()+" "+v.Doc.Text()), " ")
+			// Turn the doc comment "opHints queries …" into the table cell "Queries …".
+			if rest, ok := strings.CutPrefix(text, v.Names[0].Name+" "); ok {
+				text = strings.ToUpper(rest[:1]) + rest[1:]
+			}
 			all = append(all, numberedConst{v.Values[0].(*ast.BasicLit).Value, strings.TrimPrefix(v.Names[0].Name, kind), text})
 		}
 		return false

@@ -52,8 +52,8 @@
 //
 // # Durability
 //
-// The log retains every record that it reported as durable, or else returns log.ErrCorrupt. The KV
-// retains only a prefix of its transactions (see KV.Flushed). A replica therefore consists of its
+// The log retains every record that it reported as durable, or else reports corruption. The KV
+// retains only a prefix of its transactions: those it has flushed. A replica therefore consists of its
 // state in the KV plus the log entries after its applied index. This leads to the following rules:
 //
 //   - The log is truncated only up to the entries that the KV has flushed. Idle replicas that still
@@ -66,7 +66,7 @@
 //     then.
 //   - If a replica's log is intact but its state is lost, it continues as the same member. It votes
 //     and accepts entries, but cannot lead. The leader sends it a snapshot, and it then applies the
-//     later entries from its own log (refill.go).
+//     later entries from its own log.
 //   - An empty replica is created only for a heartbeat in which the leader states that the
 //     recipient is a learner without any entries. A wiped replica therefore cannot return as if it
 //     had never voted.
@@ -101,18 +101,22 @@
 // entries then start at or before the applied index in the KV. A new group starts on each of its
 // drives with a base of index 1 and term 1, and with its configuration.
 //
-// After a clean shutdown, the log is not replayed, because the drive has stored a summary of it
-// (summary.go).
-//
-//	| record ─────────────────────────────────────────────────────────────| record ────
-//	| section g=3 id=1: hard, entries 17,18 | section g=9 id=4: hard      | section g=3 …
+// One record can hold sections of several replicas. After a clean shutdown, the log is not
+// replayed, because the drive has stored a summary of it.
 //
 // # The KV
 //
-//	'g' | range ID (8, big endian) | key of the state machine  → its value
-//	"rc" | group (4, big endian)   → range ID u64 | raft ID u64 | index of the last snapshot u64 | configuration
-//	"ra" | group (4, big endian)   → raft ID u64 | applied index u64 | its term u64
-//	"rf" | group (4, big endian)   → raft ID u64 | members it votes for after a forced quorum: (raft ID u64 | has no placeholder u8)…
+// The integers in keys are big-endian.
+//
+//	key                                     value
+//	'g' | range ID u64 | state machine key  the state machine's value
+//	"rc" | group u32                        range ID u64 | raft ID u64 | index of the last snapshot u64
+//	                                        | configuration
+//	"ra" | group u32                        raft ID u64 | applied index u64 | term of that entry u64
+//	"rf" | group u32                        raft ID u64 | lost members
+//
+// After a forced quorum, "rf" lists the lost members on whose behalf the replica votes. Each is a
+// raft ID (u64), followed by a byte that is 1 for a lost member and 0 for its placeholder.
 //
 // Badger's own write-ahead logs (*.mem) are empty. Data that Badger has not yet flushed to its
 // tables exists only in the drive's logs. The state of a replica is therefore its range plus the

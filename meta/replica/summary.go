@@ -15,12 +15,15 @@ import (
 // it stores the summary, and the next start loads it instead of replaying the log. All integers are
 // unsigned varints:
 //
-//	version = 1
-//	tombstones: count × (group | raft ID | lost)
-//	replicas: count × (group | raft ID | base: index, term | length, configuration | hard state: term, vote, commit
-//	          | position of the last record with the hard state: segment, offset
-//	          | entries: count × (type | segment, or 0 if in the same record as the previous entry | record offset, unless segment is 0
-//	                              | term | offset and size of the data in the record))
+//	summary     version = 1 | count × tombstone | count × replica
+//	tombstone   group | raft ID | 1 if the replica was lost, otherwise 0
+//	replica     group | raft ID | base index | base term | configuration length | configuration
+//	            | hard state | count × entry
+//	hard state  term | vote | commit | segment and offset of the last record that holds them
+//	entry       type | segment | [record offset] | term | data offset in the record | data size
+//
+// If an entry is in the same record as the previous entry, its segment is 0 and its record offset
+// is omitted.
 //
 // The summary holds the same information as a replay, except for entries that the replica has
 // compacted.

@@ -30,8 +30,8 @@ const (
 	opHints  op = 4
 	opMove   op = 6 // Request: the source and destination drive IDs.
 	opStatus op = 7 // Response: the node's replica.Status as JSON.
-	// opProposeIn is like opPropose, but the command is accepted only in the given term. The
-	// request holds term u64, followed by the encoded command.
+	// opProposeIn proposes a command that is accepted only in the given term. The request holds the
+	// term (u64), followed by the encoded command.
 	opProposeIn       op = 9
 	opNotifyIfRemoved op = 10 // Request: Raft ID u64, then the drive ID.
 	opForceQuorum     op = 11 // Request: the ID of the surviving drive, then the IDs of the lost drives.
@@ -91,9 +91,9 @@ const (
 	statusOK         status = 0
 	statusNotLeader  status = 1 // The request had no effect. The payload is the leader's drive ID, if known.
 	statusOverloaded status = 2 // The request had no effect.
-	statusUnknown    status = 3 // The request may have taken effect. See encodeUnknownOutcomeError for the payload.
+	statusUnknown    status = 3 // The request may have taken effect. The payload is an Outcome request.
 	statusError      status = 4 // The payload is the error kind (u16) and the error message.
-	statusKeepalive  status = 5 // A keepalive that acknowledges all requests up to the given request number.
+	statusKeepalive  status = 5 // The server has received all requests up to the given request number.
 )
 
 const (

@@ -12,12 +12,15 @@ import (
 // Control messages travel as Raft messages of two types that Raft itself never sends between nodes.
 // All supported protocol levels use this encoding, so it must stay compatible with other releases:
 //
-//	LeadershipOffer    MsgTransferLeader
-//	LeadershipDecline  MsgTransferLeader with reject
-//	StateRequest       MsgTransferLeader with reject, context: '='; 0.2 safely reads it as a LeadershipDecline
-//	ReplicaLost        MsgUnreachable
-//	RemovalCheckRequest       MsgUnreachable, context: drive 16
-//	RemovalCheckReply         MsgUnreachable, context: drive 16 | '=' | reason
+//	message              Raft type          reject  context
+//	LeadershipOffer      MsgTransferLeader  false   empty
+//	LeadershipDecline    MsgTransferLeader  true    empty
+//	StateRequest         MsgTransferLeader  true    '='
+//	ReplicaLost          MsgUnreachable     false   empty
+//	RemovalCheckRequest  MsgUnreachable     false   drive ID (16)
+//	RemovalCheckReply    MsgUnreachable     false   drive ID (16) | '=' | reason
+//
+// Release 0.2.0 reads a StateRequest as a LeadershipDecline, which is harmless.
 
 const (
 	// reasonSeparator separates the drive ID from the reason in the Context field of a

@@ -39,25 +39,30 @@
 // Integers are little-endian. Each frame is sent as one rpc.Channel frame and starts with version
 // u8 = 1.
 //
-// Messages (channel "Messages", one-way, between storage nodes) are sent as a sequence of runs:
+// The one-way channel "Messages" connects storage nodes. Each frame is a sequence of runs, and a
+// run holds consecutive messages between the same two drives:
 //
-//	run:     to 16 | from 16 | count u16 | messages
-//	message: flags u8 | group u32 | gone u64, if 2 | length u32, raft message, if 4
-//	         flag 1: to is a learner. The raft message is a raftpb.Message in protobuf, which may
-//	         encode a replica.Control (control.go).
+//	run      destination drive ID (16) | source drive ID (16) | count u16 × message
+//	message  flags u8 | group u32 | [removed raft ID u64] | [length u32 | Raft message]
 //
-// Requests (channel "Calls", from storage nodes and front nodes) may be answered in any order:
+//	flag 1   the recipient is a learner
+//	flag 2   the removed raft ID is present: that replica was permanently removed from the group
+//	flag 4   the Raft message is present: a raftpb.Message, which may encode a control message
 //
-//	request:  number u64 | op u8 | timeout ms u32 | group u32 | length u32 | payload
-//	response: number u64 | status u8 | flags u8 | term u64, committed u64, if 2 | group u32 | length u32 | payload
-//	          flag 1: the group's drives are full; 2: the responder leads the group in this term
+// The channel "Calls" carries requests from storage nodes and front nodes. Responses may arrive in
+// any order:
 //
-// call.go defines the ops and statuses and their payloads.
+//	request   number u64 | op u8 | timeout in ms u32 | group u32 | length u32 | payload
+//	response  number u64 | status u8 | flags u8 | [term u64 | committed index u64] | group u32
+//	          | length u32 | payload
 //
-// A snapshot (gRPC, service holdfast.node.v1.Snapshots, between storage nodes) starts with a header
-// message:
+//	flag 1    the group's drives are full
+//	flag 2    the term and committed index are present: the responder leads the group in that term
 //
-//	version u8 | group u32 | flags u8 | from 16 | to 16 | raft message
+// Storage nodes send snapshots through the gRPC service holdfast.node.v1.Snapshots. A snapshot
+// starts with a header message, in which flag 1 means that the recipient is a learner:
+//
+//	version u8 | group u32 | flags u8 | source drive ID (16) | destination drive ID (16) | Raft message
 //
 // Each chunk follows in its own message, without a version. The receiver closes the stream when its
 // replica has the complete snapshot.

@@ -9,15 +9,17 @@
 //	             layout as format 1. A standalone server sets it at protocol level 4, so that
 //	             older releases do not start.
 //	lock         locked with flock while a process uses the drive
-//	clean        the clean shutdown marker; Open removes it before writing anything. Either empty or:
-//	             magic "HFR1" | flags u8: 1 = orphaned blob files may exist
-//	             | end of the Raft log: segment u64, offset u64, checksum u64
-//	             | summary of the Raft log | xxh3-64 of all preceding bytes          little endian
-//	             If the marker is empty or invalid, the Raft log is replayed.
-//	shards/      the shard log (package log): small shards, and one record per large shard
-//	blobs/       one file per large shard (package blob)
-//	raft/        the Raft log of the group replicas on this drive (package log)
-//	badger/      the shard index (package index) and the applied state of the group replicas.
+//	clean        the clean shutdown marker, which is removed before the first write after a start.
+//	             If it is empty or invalid, the Raft log is replayed. Integers are little-endian:
+//	               magic    "HFR1"
+//	               flags    u8; 1 means that orphaned blob files may exist
+//	               end      the end of the Raft log: segment u64 | offset u64 | checksum u64
+//	               summary  the summary of the Raft log
+//	               checksum u64, the XXH3-64 of all preceding bytes
+//	shards/      the shard log: small shards, and one record per large shard
+//	blobs/       one file per large shard
+//	raft/        the Raft log of the group replicas on this drive
+//	badger/      the shard index and the applied state of the group replicas.
 //	             A file DAMAGED means that corruption was detected in use; the database is not reopened.
 //	             A file MANIFEST-FAILED means that a manifest update failed; the next open removes the update.
 //	lost-shards  exists once part of the shard log has been lost. It is empty until a scrub has identified
@@ -35,13 +37,18 @@
 //
 // # The shard log
 //
-// There are two record kinds. Package shard defines the headers and trailers.
+// The shard log has two kinds of records.
 //
-//	1 shard     header, 80 bytes | block 0 | trailer, 64 bytes | block 1 | …
-//	            For a shard in a blob file, the record holds only the header. A header with an origin
-//	            marks a copy, made by garbage collection, of the record at that position.
-//	2 delete    40 bytes per shard: data ID 16 | index 1 | zero 7 | at: segment u64, offset u64
-//	            at: the position of the original deletion if this is a copy, otherwise zero
+// A record of kind 1 stores a shard. If the shard is in a blob file, the record holds only the
+// header. If garbage collection copied the record, the header's origin is the position of the
+// original.
+//
+//	header (80) | block 0 | trailer (64) | block 1 | trailer (64) | …
+//
+// A record of kind 2 deletes shards, and has one 40-byte entry for each. If garbage collection
+// copied the entry, its origin is the position of the original. Otherwise the origin is zero.
+//
+//	data ID (16) | shard index u8 | zeros (7) | origin segment u64 | origin offset u64
 //
 // # Durability
 //

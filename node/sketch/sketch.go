@@ -1,5 +1,9 @@
-// Package sketch condenses a shard into 4 KiB, so that the shards of an object can be checked for
-// consistency without transferring them.
+// Package sketch computes sketches of shards, which scrubs compare to detect inconsistent shards.
+//
+// # Format
+//
+// A sketch is a 4 KiB summary of a shard. The shards of an object can be checked for consistency by
+// comparing their sketches, without transferring the shards.
 //
 // Reed-Solomon coding is linear in each byte, so applying the same linear combination to the rows
 // of every shard yields another codeword. A sketch is such a combination: each 4 KiB row of each

@@ -29,40 +29,52 @@
 //
 // A key wrapped under a 32-byte parent key:
 //
-//	┌─────────┬──────────────────┬─────────┐
-//	│ salt 32 │ ciphertext 32    │ tag 16  │  80 bytes, AES-256-GCM
-//	└─────────┴──────────────────┴─────────┘
+//	┌───────────┬─────────────────┬──────────┐
+//	│ salt (32) │ ciphertext (32) │ tag (16) │  80 bytes, AES-256-GCM
+//	└───────────┴─────────────────┴──────────┘
 //
 //	okm = HKDF-SHA256(secret = parent, salt = salt, length = 44,
 //	        info = LP(domain) LP(name) LP(version, 4 bytes))
 //	key = okm[0:32]; nonce = okm[32:44]
+//
+// The inputs depend on the key that is wrapped:
+//
 //	              master key                      data key
 //	parent        the wrapping key (see below)    that version of the master key
 //	domain        "holdfast/kms-master-key/v1"    "holdfast/kms-data-key/v1"
-//	additional    none                            the canonical context (see package seal)
+//	GCM AAD       none                            the context, in canonical form
 //
 // The wrapping key is HKDF-SHA256(secret = root key, no salt, length = 32, info =
 // "holdfast/cluster/v1/kms/master-keys/v1").
 //
-// The blob of a data key:
+// The blob of a data key from the built-in KMS is 85 bytes long:
 //
-//	┌──────────┬──────────────────────────┬────────────────┐
-//	│ format 1 │ version of master key 4  │ wrapped key 80 │  85 bytes; format 1: built-in
-//	└──────────┴──────────────────────────┴────────────────┘
-//	┌──────────┬────────┬───────────────────────┐
-//	│ format 2 │ mode 1 │ Vault's ciphertext …  │  mode 1: a derived key, context = H
-//	└──────────┴────────┴───────────────────────┘  mode 2: associated_data = H; none with Vault before 1.13
-//	                                               H = SHA-256("holdfast/vault-context/v1" | context)
+//	┌───────────────┬────────────────────────┬──────────────────┐
+//	│ format u8 = 1 │ master key version u32 │ wrapped key (80) │
+//	└───────────────┴────────────────────────┴──────────────────┘
 //
-// The record of a master key, in the caller's store:
+// The blob of a data key from Vault:
 //
-//	┌──────────┬─────────┬──────────────────┬────────┬───────────────┬─────────┐
-//	│ format 1 │ state 1 │ length of name 1 │ name … │ created, ms 8 │ count 2 │  state: 1 enabled, 2 disabled
-//	└──────────┴─────────┴──────────────────┴────────┴───────────────┴─────────┘
-//	then for each version, ascending:
-//	┌──────────┬───────────────┬────────────────┐
-//	│ number 4 │ created, ms 8 │ wrapped key 80 │
-//	└──────────┴───────────────┴────────────────┘
+//	┌───────────────┬─────────┬────────────────────┐
+//	│ format u8 = 2 │ mode u8 │ Vault's ciphertext │
+//	└───────────────┴─────────┴────────────────────┘
+//
+// The mode specifies how Vault receives H = SHA-256("holdfast/vault-context/v1" | context). In mode
+// 1, the master key is a derived key, and H is its context. In mode 2, H is sent as
+// associated_data, except with Vault versions before 1.13.
+//
+// The record of a master key starts with a header. The state is 1 if the key is enabled, and 2 if
+// it is disabled. Times are in milliseconds.
+//
+//	┌───────────────┬──────────┬────────────────┬──────┬─────────────┬───────────────────┐
+//	│ format u8 = 1 │ state u8 │ name length u8 │ name │ created u64 │ version count u16 │
+//	└───────────────┴──────────┴────────────────┴──────┴─────────────┴───────────────────┘
+//
+// The versions follow in ascending order:
+//
+//	┌────────────┬─────────────┬──────────────────┐
+//	│ number u32 │ created u64 │ wrapped key (80) │
+//	└────────────┴─────────────┴──────────────────┘
 //
 // # Invariants
 //

@@ -7,12 +7,14 @@
 //
 // # Format
 //
-//	blobs/DD/NNNNNNNNNNNNNNNN   number in hex; DD = number / 4096, at least two digits
+// A blob file is named blobs/DD/NNNNNNNNNNNNNNNN. N is the file's number in hexadecimal, and DD is
+// that number divided by 4096, with at least two digits.
 //
-//	0      80      shard header (package shard); its Blob field is the file's number
-//	80     4016    zero
-//	4096   slot    block 0: payload, trailer (package shard), zeros up to a multiple of 4096
-//	…      slot    block 1 …
+//	offset  size  field
+//	0       80    shard header, which includes the file's number
+//	80      4016  zero
+//	4096    slot  block 0: payload | trailer | zeros up to a multiple of 4096
+//	…       slot  block 1, and so on
 //
 // A slot is BlockLen + 64 bytes, rounded up to a multiple of 4096. Blocks are written with O_DIRECT
 // from the caller's buffer, whose spare capacity holds the trailer. They are read through the page

@@ -10,23 +10,25 @@
 // Segments are named 000001.log, 000002.log and so on, with at least six decimal digits. All
 // integers are little endian. Records start at multiples of 8 and are padded with zeros.
 //
-//	offset  len
+//	offset  size field
 //	0       4    magic "HFL1"
 //	4       1    kind
 //	5       1    form: 0 data, 1 head, 2 end, 3 mark
 //	6       2    zero
-//	8       4    payload length, at most MaxPayload
+//	8       4    payload length, at most 8 MiB
 //	12      4    synced: the offset up to which the segment was durable before this batch was written
-//	16      8    xxh3 of the payload
+//	16      8    XXH3-64 of the payload
 //	24      8    header checksum of the previous record (the chain); 0 for the first record of a log
 //	32      8    header checksum: XXH3-64 of bytes 0 to 31, the segment number (8) and the offset (8);
 //	             the seed is the XXH3-64 of the log's identity, the string DRIVE ID/shards or DRIVE ID/raft
 //	40      n    payload
 //
-//	segment:  head | data | data | … | end            sealed: another segment follows
-//	          head | data | … | (mark) | no records … the last segment
+// A segment starts with a head record. It is sealed with an end record when the next segment is
+// created. The last segment has no end record, and may have a mark record after its data.
 //
-//	head payload: version u32, zero u32, previous segment u64, end offset of that segment u64
+//	sealed segment  head | data | data | … | end
+//	last segment    head | data | … | [mark] | unused space
+//	head payload    version u32 | zeros (4) | previous segment u64 | end offset of that segment u64
 //
 // # Torn writes and corruption
 //
@@ -36,12 +38,12 @@
 // first invalid record, there are two cases:
 //
 //   - If a later record or segment proves that this position had been synced, acknowledged data was
-//     lost. The error is ErrCorrupt.
+//     lost. The log is corrupt.
 //   - Otherwise it is the torn tail of an unacknowledged batch. The tail is discarded and its
 //     headers are zeroed.
 //
 // When the queue is empty, the writer appends a mark record without syncing it, so that the last
-// batch soon has such proof too. Close syncs the mark. The only undetectable case is corruption of
+// batch soon has such proof too. Closing syncs the mark. The only undetectable case is corruption of
 // the very last batch combined with a power failure in the seconds after it was written.
 //
 // # Invariants
