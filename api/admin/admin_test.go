@@ -78,6 +78,14 @@ func (f *fakeOperator) ResumeRebalance(context.Context) (operations.Settings, er
 func (f *fakeOperator) SetRebalanceRate(_ context.Context, n int64) (operations.Settings, error) {
 	return f.recordSetting("rate %d", n)
 }
+func (f *fakeOperator) SetScrubRate(_ context.Context, n int64) (operations.Settings, error) {
+	return f.recordSetting("scrub rate %d", n)
+}
+
+func (f *fakeOperator) SetScrubPaused(_ context.Context, paused bool) (operations.Settings, error) {
+	return f.recordSetting("scrub paused %t", paused)
+}
+
 func (f *fakeOperator) SetRepairRate(_ context.Context, n int64) (operations.Settings, error) {
 	return f.recordSetting("repair rate %d", n)
 }
@@ -190,6 +198,9 @@ func TestCallsForwardArgumentsToOperator(t *testing.T) {
 		{"rebalance/kick", "kick"},
 		{"upgrade/finish", "finish the upgrade"},
 		{"rebalance/rate?bytes_per_second=1048576", "rate 1048576"},
+		{"scrub/rate?bytes_per_second=1048576", "scrub rate 1048576"},
+		{"scrub/pause", "scrub paused true"},
+		{"scrub/resume", "scrub paused false"},
 		{"repair/rate?bytes_per_second=1048576", "repair rate 1048576"},
 		{"repair/after?seconds=90", "after 1m30s"},
 		{"repair/after?seconds=9223372036854775807", "after 2386092h56m32s"},

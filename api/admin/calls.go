@@ -77,7 +77,10 @@ func operatorCalls(o Operator) map[string]call {
 			}
 			return o.SetRepairAfter(ctx, time.Duration(min(n, maxSeconds))*time.Second)
 		}),
-		"POST scrub": scrubCall(o.StartScrub),
+		"POST scrub/rate":   rateCall(o.SetScrubRate),
+		"POST scrub/pause":  mutatingCall(nil, func(ctx context.Context, _ url.Values) (any, error) { return o.SetScrubPaused(ctx, true) }),
+		"POST scrub/resume": mutatingCall(nil, func(ctx context.Context, _ url.Values) (any, error) { return o.SetScrubPaused(ctx, false) }),
+		"POST scrub":        scrubCall(o.StartScrub),
 	}
 }
 

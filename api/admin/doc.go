@@ -16,6 +16,8 @@
 //	POST repair/rate      bytes_per_second=B       per node; 0 removes the limit
 //	POST repair/after     seconds=S                how long a drive may be offline; 0 selects the default
 //	POST scrub            deep                     verify and compare all shards; deep also reads all objects
+//	POST scrub/pause, scrub/resume
+//	POST scrub/rate       bytes_per_second=B       per drive; 0 selects the default
 //	GET  imports          [source=S]               progress of imports from other stores
 //	GET  imports/sources, imports/plan source=S [buckets=A,B]
 //	POST imports/sources/add source=S url=URL      the body holds the credentials

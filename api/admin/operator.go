@@ -56,9 +56,11 @@ type SettingsUpdater interface {
 	SetRepairAfter(ctx context.Context, d time.Duration) (operations.Settings, error)
 }
 
-// TaskStarter starts background tasks on demand.
+// TaskStarter starts background tasks on demand, and controls the pace of the scrub.
 type TaskStarter interface {
 	TriggerRebalance(ctx context.Context) error
+	SetScrubRate(ctx context.Context, bytesPerSecond int64) (operations.Settings, error)
+	SetScrubPaused(ctx context.Context, paused bool) (operations.Settings, error)
 	StartScrub(ctx context.Context, deep bool) (operations.StartResult, error)
 }
 

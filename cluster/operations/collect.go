@@ -343,7 +343,7 @@ func (f *ScrubFindings) add(o *ScrubFindings) {
 }
 
 func (cs *clusterState) scrubStatus(reports []nodeReport) ScrubStatus {
-	var s ScrubStatus
+	s := ScrubStatus{Paused: cs.View.Settings.GetScrubPaused(), LimitDefault: cs.View.Settings.GetScrubBytesPerSecond() == 0}
 	never, working := false, cs.activeStorageNodes()
 	for i := range reports {
 		r := &reports[i]
@@ -357,6 +357,7 @@ func (cs *clusterState) scrubStatus(reports []nodeReport) ScrubStatus {
 		s.add(&n.ScrubFindings)
 		s.Incomplete = s.Incomplete || n.Incomplete
 		s.Running = s.Running || n.Running
+		s.LimitPerDrive = max(s.LimitPerDrive, n.LimitPerDrive)
 		never = never || n.Last.IsZero()
 		if s.Oldest.IsZero() || n.Last.Before(s.Oldest) {
 			s.Oldest = n.Last.UTC()

@@ -140,6 +140,13 @@ func (o *Operator) listProblems(p *clusterState, reports []nodeReport, s *Status
 	if n := s.Repair.LostData; n > 0 {
 		addProblem("%d objects or parts cannot be read, because too few of their shards are left: `holdfast admin lost` lists them. Bring their drives back, or restore or delete them", n)
 	}
+	if slices.ContainsFunc(s.Scrub.Nodes, func(n NodeScrub) bool { return n.Overrun }) {
+		if s.Scrub.Paused {
+			addProblem("the scrub is paused and will not finish within its interval: run `holdfast admin scrub resume`")
+		} else {
+			addProblem("the scrub is too slow to finish within its interval: raise `holdfast admin scrub rate`, or --scrub-interval if the disks are busy")
+		}
+	}
 	if n := s.Scrub.DamagedObjects; n > 0 {
 		addProblem("the last deep scrub found %d corrupt objects, which are listed in the logs: restore or delete them, and run `holdfast admin scrub --deep` again", n)
 	}

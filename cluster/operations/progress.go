@@ -120,6 +120,7 @@ func (o *Operator) localScrubStatus(stats repair.Stats) NodeScrub {
 	s := NodeScrub{Node: o.cfg.Node.String(), Running: now.Running, Deep: now.Deep, Began: now.Began, Complete: stats.Scrubs, Last: stats.LastScrub, Resumed: stats.Resumed, Incomplete: stats.Incomplete,
 		ScrubFindings: ScrubFindings{Verified: stats.Verified, Damaged: stats.Damaged, SilentlyCorrupt: stats.Inconsistent, Undecided: stats.Undecided, Unread: stats.Unread,
 			ReadObjects: stats.Objects.Read, DamagedObjects: stats.Objects.Damaged, ClosedObjects: stats.Objects.Closed, UnreadObjects: stats.Objects.Unread}}
+	s.Overrun, s.LimitPerDrive = now.Overrun, now.BytesPerSecond
 	v := o.cfg.Layout.View()
 	for i := range v.Drives {
 		if d := &v.Drives[i]; d.Local && d.Alive {

@@ -25,7 +25,11 @@ type Settings struct {
 	RepairAfterSeconds int64 `json:"repair_after_seconds"`
 	// RepairRate limits the rate at which each node rebuilds shards, in bytes per second. If it is
 	// 0, there is no limit.
-	RepairRate int64 `json:"repair_bytes_per_second"`
+	RepairRate  int64 `json:"repair_bytes_per_second"`
+	ScrubPaused bool  `json:"scrub_paused"`
+	// ScrubRate limits the rate at which a scrub reads each drive, in bytes per second. If it is 0,
+	// the rate depends on the amount of data and the scrub interval.
+	ScrubRate int64 `json:"scrub_bytes_per_second"`
 }
 
 const (
@@ -91,6 +95,31 @@ func (o *Operator) SetRepairAfter(ctx context.Context, d time.Duration) (Setting
 	return o.updateSettings(ctx, func(s *metapb.Settings) { s.RepairAfterMs = d.Milliseconds() })
 }
 
+// SetScrubPaused pauses or resumes the scrubs on all nodes. A pause lasts across restarts.
+func (o *Operator) SetScrubPaused(ctx context.Context, paused bool) (Settings, error) {
+	return o.updateScrubSettings(ctx, func(s *metapb.Settings) { s.ScrubPaused = paused })
+}
+
+// SetScrubRate limits scrubs to rate bytes per second on each drive. A rate of 0 restores the
+// default.
+func (o *Operator) SetScrubRate(ctx context.Context, rate int64) (Settings, error) {
+	if rate != 0 && (rate < minRate || rate > maxRate) {
+		return Settings{}, reject(CodeInvalid, "the rate is out of range: use %d to %d bytes per second, or 0 for the default", minRate, int64(maxRate))
+	}
+	return o.updateScrubSettings(ctx, func(s *metapb.Settings) { s.ScrubBytesPerSecond = uint64(rate) })
+}
+
+func (o *Operator) updateScrubSettings(ctx context.Context, edit func(*metapb.Settings)) (Settings, error) {
+	p, err := o.latestState(ctx)
+	if err != nil {
+		return Settings{}, err
+	}
+	if p.View.Level < release.DrivePasses {
+		return Settings{}, reject(CodeUnsupported, "the scrub settings cannot be changed during an upgrade; run `holdfast admin upgrade finish` first")
+	}
+	return o.updateSettings(ctx, edit)
+}
+
 // updateSettings modifies the cluster settings with the edit function, and retries if the layout
 // changes concurrently.
 func (o *Operator) updateSettings(ctx context.Context, edit func(*metapb.Settings)) (Settings, error) {
@@ -106,7 +135,7 @@ func (o *Operator) updateSettings(ctx context.Context, edit func(*metapb.Setting
 		next := proto.CloneOf(old)
 		edit(next)
 		out := Settings{Changed: !proto.Equal(old, next), Paused: next.RebalancePaused, RebalanceRate: int64(next.RebalanceBytesPerSecond), RepairAfterSeconds: next.RepairAfterMs / 1000}
-		out.RepairRate = int64(next.RepairBytesPerSecond)
+		out.RepairRate, out.ScrubPaused, out.ScrubRate = int64(next.RepairBytesPerSecond), next.ScrubPaused, int64(next.ScrubBytesPerSecond)
 		if !out.Changed {
 			return out, nil
 		}

@@ -228,6 +228,11 @@ type RebalanceStatus struct {
 // ScrubStatus combines the scrub state of all nodes.
 type ScrubStatus struct {
 	Running bool `json:"running"`
+	Paused  bool `json:"paused,omitempty"`
+	// LimitPerDrive is the rate limit in bytes per second. LimitDefault is set unless an operator
+	// has chosen it.
+	LimitPerDrive int64 `json:"limit_bytes_per_second,omitempty"`
+	LimitDefault  bool  `json:"limit_is_default,omitempty"`
 	// Done is the number of shards checked by the running scrubs. It also includes the shards of
 	// scrubs that finished while the others were still running.
 	Done  int64 `json:"done_shards"`
@@ -279,6 +284,9 @@ type NodeScrub struct {
 	Last       time.Time `json:"last,omitzero"`
 	// Resumed is set if the last completed scrub began before the node was restarted.
 	Resumed bool `json:"resumed,omitempty"`
+	// Overrun is set if the running scrub is too slow to finish within the scrub interval.
+	Overrun       bool  `json:"overrun,omitempty"`
+	LimitPerDrive int64 `json:"limit_bytes_per_second,omitempty"`
 }
 
 // Capacity holds the combined size of all data drives in use, in bytes.

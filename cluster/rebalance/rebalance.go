@@ -14,6 +14,7 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/wait"
 	"holdfast/meta"
+	"holdfast/node"
 	"holdfast/proto/metapb"
 )
 
@@ -93,6 +94,7 @@ func New(cfg Config) (*Rebalancer, error) {
 // Run runs the background loops until ctx is done and all outstanding drive operations have
 // returned.
 func (r *Rebalancer) Run(ctx context.Context) {
+	ctx = node.Background(ctx)
 	var wg sync.WaitGroup
 	for _, loop := range []func(context.Context){r.moveLoop, r.leftoverLoop, r.retireLoop, r.replicaLoop} {
 		wg.Go(func() { loop(ctx) })

@@ -5,7 +5,7 @@
 //	          that pending reads can start, and then for up to a day until all reads have finished
 //	worker    takes data IDs from the repair queues, from lost drives and from the scrub, checks
 //	          all k+m shards, rebuilds the missing ones and swaps them in
-//	scrub     verifies every shard on its drive, and compares the shards of each data ID
+//	scrub     has each drive verify its shards in order, and compares the shards of each data ID
 //	sweep     deletes shards that two queries, a grace period apart, show to be unreferenced
 //	replicas  moves metadata replicas off lost drives
 //	monitor   marks drives as lost when they have been offline for too long

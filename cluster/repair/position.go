@@ -14,6 +14,7 @@ import (
 //	scrub-NODE   due_ms: start of the next scrub. standing: unresolved findings of earlier scrubs.
 //	             During a scrub, share: its groups; group and after: the last completed data ID;
 //	             records: the number of data IDs completed in that group;
+//	             began; requested: the time of an operator's request; passing: the drives are being read;
 //	             deep; and its results so far: failed, unread, undecided, objects
 //	sweep-DRIVE  data and index: the last shard that was checked
 const positionCollection = "repair"

@@ -81,11 +81,11 @@ type Config struct {
 	batchLen int
 	// concurrency is the number of data IDs scrubbed in parallel. The default is 4.
 	concurrency int
-	// ScrubInterval is the time between full scrubs. The default is 7 days. A negative value
-	// disables periodic scrubs.
+	// ScrubInterval is the time from the start of one scrub to the start of the next. The default
+	// is DefaultScrubInterval. A negative value disables periodic scrubs.
 	ScrubInterval time.Duration
-	// scrubBytesPerSecond limits the read rate per drive when all nodes scrub. The default is 32
-	// MiB/s.
+	// scrubBytesPerSecond is the lowest rate per drive that a scrub chooses by itself. The default
+	// is 32 MiB/s.
 	scrubBytesPerSecond int64
 	// ReadObjects reads and verifies a group's objects, except for objects that require a customer
 	// key. A deep scrub calls it with a rate-limited sink, to which it writes the object data.
@@ -109,7 +109,7 @@ func (c *Config) validate() error {
 	c.ReclaimAfter = cmp.Or(c.ReclaimAfter, time.Minute)
 	c.batchLen = cmp.Or(c.batchLen, maxBatchLen)
 	c.concurrency = cmp.Or(c.concurrency, 4)
-	c.ScrubInterval = cmp.Or(c.ScrubInterval, 7*24*time.Hour)
+	c.ScrubInterval = cmp.Or(c.ScrubInterval, DefaultScrubInterval)
 	c.scrubBytesPerSecond = cmp.Or(c.scrubBytesPerSecond, 32<<20)
 	if c.LocalDrives == nil {
 		c.LocalDrives = c.Drives.All
@@ -123,6 +123,11 @@ func (c *Config) validate() error {
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	return nil
 }
+
+// DefaultScrubInterval is the default for Config.ScrubInterval. Scrubbing a full 20 TB disk at this
+// interval reads 243 TB per year. Every week would be 1,043 TB, which is about twice the workload
+// that enterprise hard disks are rated for.
+const DefaultScrubInterval = 30 * 24 * time.Hour
 
 const (
 	// pollInterval is the time between polls of the repair queues. It is also the minimum time
@@ -241,6 +246,7 @@ func New(cfg Config) (*Repairer, error) {
 // Run runs the background loops until ctx is done and all outstanding drive operations have
 // returned.
 func (r *Repairer) Run(ctx context.Context) {
+	ctx = node.Background(ctx)
 	var wg sync.WaitGroup
 	for _, loop := range []func(context.Context){r.reapLoop, r.workLoop, r.scrubLoop, r.sweepLoop, r.monitorLoop, r.replicaLoop} {
 		wg.Go(func() { loop(ctx) })

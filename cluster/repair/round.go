@@ -112,7 +112,7 @@ func (r *Repairer) runRound(ctx context.Context) (checked []uint32, total backlo
 	}
 	for _, group := range led {
 		if err := failed[group]; err != nil {
-			r.cfg.Logger.Debug("cannot process the repair queue of a group; retrying", "group", group, "error", err)
+			r.cfg.Logger.Debug("cannot process the repair queue of a group; will retry", "group", group, "error", err)
 		} else {
 			checked = append(checked, group)
 		}
@@ -229,7 +229,7 @@ func (rd *round) nextBatch(ctx context.Context) (batch []*metapb.DataRecord) {
 func (r *Repairer) visit(ctx context.Context, g *groupRound, rec *metapb.DataRecord) bool {
 	if ref, err := shardmove.RefFromRecord(rec); err == nil && isAbandoned(ref) && r.retainAbandoned(rec) {
 		if err := r.unlinkLostDrives(ctx, ref); err != nil {
-			r.cfg.Logger.Debug("cannot remove lost drives from a record; retrying", "data", ref.Data, "error", err)
+			r.cfg.Logger.Debug("cannot remove lost drives from a record; will retry", "data", ref.Data, "error", err)
 			g.visited.count++ // count the data as queued until its lost drives are unlinked
 		}
 		return false

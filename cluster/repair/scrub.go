@@ -2,19 +2,12 @@ package repair
 
 import (
 	"bytes"
-	"cmp"
 	"context"
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-	"google.golang.org/protobuf/proto"
-
 	"holdfast/cluster"
-	"holdfast/cluster/shardmove"
-	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
 	"holdfast/internal/wait"
 	"holdfast/proto/metapb"
@@ -26,26 +19,30 @@ type ScrubProgress struct {
 	Deep    bool
 	Began   time.Time
 	Done    float64 // completed fraction of this node's share, from 0 to 1
+	// BytesPerSecond is the rate limit per drive.
+	BytesPerSecond int64
+	// Overrun is set if the running scrub is too slow to finish within the scrub interval.
+	Overrun bool
 }
 
 // scrubState is shared between the scrub loop and the callers that start or query a scrub. It is
 // guarded by Repairer.mu.
 type scrubState struct {
 	ScrubProgress
-	requested, requestedDeep bool   // the next scrub should start immediately
-	stopResumed              func() // cancels the running scrub; nil unless it was resumed after a restart
+	requested, requestedDeep bool // the next scrub should start immediately
+	// stopAutomatic cancels the running scrub. It is nil if that scrub was started by a request.
+	stopAutomatic func()
 }
 
-// Scrub starts a scrub, unless an equally or more thorough scrub is already running. A deep scrub
+// Scrub starts a scrub, unless an equally or more thorough one is running on request. A deep scrub
 // also reads every object that does not require a customer key.
 func (r *Repairer) Scrub(deep bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := &r.scrubs
-	// Cancel a scrub that was resumed after a restart. Shards that it checked before the restart
-	// may have been lost since.
-	if s.stopResumed != nil {
-		s.stopResumed()
+	// Cancel a periodic, resumed or repeated scrub. It relies on checks that may be weeks old.
+	if s.stopAutomatic != nil {
+		s.stopAutomatic()
 	} else if s.Running && (s.Deep || !deep) {
 		return
 	}
@@ -56,13 +53,25 @@ func (r *Repairer) Scrub(deep bool) {
 // ScrubProgress returns the progress of the current scrub. A scrub that has been requested counts
 // as running.
 func (r *Repairer) ScrubProgress() ScrubProgress {
+	rate := r.driveScrubRate()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.scrubs.ScrubProgress
 	if s.Running = s.Running || r.scrubs.requested; s.Running && s.Began.IsZero() {
 		s.Began = r.cfg.Now()
 	}
+	elapsed := r.cfg.Now().Sub(s.Began)
+	s.BytesPerSecond = rate
+	s.Overrun = s.Running && r.cfg.ScrubInterval > 0 && elapsed >= minEstimateTime && elapsed.Seconds() > s.Done*r.cfg.ScrubInterval.Seconds()
 	return s
+}
+
+// scrubPeriod returns the scrub interval, or a century if periodic scrubs are disabled.
+func (r *Repairer) scrubPeriod() time.Duration {
+	if r.cfg.ScrubInterval < 0 {
+		return 100 * 365 * 24 * time.Hour
+	}
+	return r.cfg.ScrubInterval
 }
 
 const (
@@ -79,12 +88,22 @@ const (
 	// checkpointInterval is how often a scrub saves its position. It limits the work that is
 	// repeated after a restart.
 	checkpointInterval = time.Minute
+	// minEstimateTime is how long a scrub must run before its speed is judged. It starts by
+	// verifying the metadata, which does not count as progress.
+	minEstimateTime = 6 * time.Hour
+	// minRestFraction is the shortest pause between periodic scrubs, as a divisor of the interval.
+	minRestFraction = 10
 )
 
 // scrubPosition holds the progress of a node's scrub and its results so far.
 type scrubPosition struct {
-	DueMs int64 `json:"due_ms,omitempty"` // start of the next scrub in Unix milliseconds; set between scrubs
-	Deep  bool  `json:"deep,omitempty"`
+	DueMs int64     `json:"due_ms,omitempty"` // start of the next scrub in Unix milliseconds; set between scrubs
+	Deep  bool      `json:"deep,omitempty"`
+	Began time.Time `json:"began,omitzero"`
+	// Requested is when the requested scrub began that this one continues or repeats. It is zero
+	// for a periodic scrub.
+	Requested time.Time `json:"requested,omitzero"`
+	Passing   bool      `json:"passing,omitempty"` // the drives' passes have started, but no group has
 	// Share lists the groups that were assigned to this node when the scrub started. The assignment
 	// may be different after a restart.
 	Share     []uint32           `json:"share,omitempty"`
@@ -98,7 +117,11 @@ type scrubPosition struct {
 	Standing  unresolvedFindings `json:"standing,omitzero"`
 
 	savedAt time.Time
+	passes  map[id.Drive]drivePass // nil if the scrub does not use passes
 }
+
+// resumable reports whether the position belongs to an interrupted scrub.
+func (p *scrubPosition) resumable() bool { return p.Passing || slices.Contains(p.Share, p.Group) }
 
 // unresolvedFindings counts the problems found by earlier scrubs. A problem is reported until a
 // scrub completes without finding it. Only a deep scrub can clear the count of corrupt objects.
@@ -144,7 +167,7 @@ func (r *Repairer) scheduleFirstScrub(ctx context.Context, period time.Duration)
 	due := time.UnixMilli(pos.DueMs).Sub(r.cfg.Now())
 	// Ignore a due time that is more than one period away. It means that the interval was shortened
 	// or the clock was wrong.
-	if pos.Group != 0 || pos.DueMs != 0 && due <= period {
+	if pos.Group != 0 || pos.Passing || pos.DueMs != 0 && due <= period {
 		return pos, max(due, min(scrubStartupDelay, delay))
 	}
 	r.checkpointScrub(ctx, &scrubPosition{DueMs: r.cfg.Now().Add(delay).UnixMilli()})
@@ -152,10 +175,7 @@ func (r *Repairer) scheduleFirstScrub(ctx context.Context, period time.Duration)
 }
 
 func (r *Repairer) scrubLoop(ctx context.Context) {
-	every := r.cfg.ScrubInterval
-	if every < 0 {
-		every = 100 * 365 * 24 * time.Hour // scrub only on request
-	}
+	every := r.scrubPeriod()
 	pos, next := r.scheduleFirstScrub(ctx, every)
 	for lastIncomplete := false; sleepOrWake(ctx, next, r.scrubSignal); {
 		run, stop := context.WithCancel(ctx)
@@ -165,27 +185,34 @@ func (r *Repairer) scrubLoop(ctx context.Context) {
 		default:
 		}
 		s := &r.scrubs
-		if s.requested || !slices.Contains(pos.Share, pos.Group) {
-			pos = scrubPosition{Deep: s.requestedDeep || pos.Deep}
-		} else {
-			s.stopResumed = stop
+		began := r.cfg.Now()
+		if s.requested {
+			pos = scrubPosition{Deep: s.requestedDeep || pos.Deep, Requested: began}
+		} else if s.stopAutomatic = stop; !pos.resumable() {
+			pos = scrubPosition{Deep: pos.Deep, Requested: pos.Requested}
 		}
-		s.ScrubProgress = ScrubProgress{Running: true, Deep: pos.Deep, Began: r.cfg.Now()}
+		if pos.Began.IsZero() || pos.Began.After(began) {
+			pos.Began = began
+		}
+		s.ScrubProgress = ScrubProgress{Running: true, Deep: pos.Deep, Began: pos.Began}
 		s.requested, s.requestedDeep = false, false
 		r.mu.Unlock()
 		complete := r.scrubFrom(run, &pos)
 		stop()
 		r.mu.Lock()
-		if next = every; !complete {
+		if next = max(every-r.cfg.Now().Sub(pos.Began), every/minRestFraction); !complete {
 			next = min(every, scrubRetryDelay)
 			if lastIncomplete {
-				next = min(every, max(scrubRetryDelay, retryBackoffFactor*r.cfg.Now().Sub(s.Began)))
+				next = min(every, max(scrubRetryDelay, retryBackoffFactor*r.cfg.Now().Sub(began)))
 			}
 		}
 		lastIncomplete = !complete
-		s.ScrubProgress, s.stopResumed = ScrubProgress{}, nil
+		s.ScrubProgress, s.stopAutomatic = ScrubProgress{}, nil
 		r.mu.Unlock()
-		pos = scrubPosition{DueMs: r.cfg.Now().Add(next).UnixMilli(), Deep: pos.Deep && !complete}
+		if complete {
+			pos.Deep, pos.Requested = false, time.Time{}
+		}
+		pos = scrubPosition{DueMs: r.cfg.Now().Add(next).UnixMilli(), Deep: pos.Deep, Requested: pos.Requested}
 		r.checkpointScrub(ctx, &pos)
 	}
 }
@@ -193,7 +220,7 @@ func (r *Repairer) scrubLoop(ctx context.Context) {
 // scrubFrom verifies and compares all shards in the groups assigned to this node. It starts at pos
 // and updates pos as it proceeds. It reports whether all data could be read.
 func (r *Repairer) scrubFrom(ctx context.Context, pos *scrubPosition) bool {
-	begin, before, resumed := r.cfg.Now(), r.Stats(), pos.Group != 0
+	begin, before, resumed := r.cfg.Now(), r.Stats(), pos.resumable()
 	r.updateStats(func(s *Stats) {
 		r.unresolved, s.Undecided, s.Unread, s.Objects = unresolvedFindings{before.Undecided, before.Objects.Damaged}, pos.Undecided, pos.Unread, pos.Objects
 	})
@@ -205,6 +232,19 @@ func (r *Repairer) scrubFrom(ctx context.Context, pos *scrubPosition) bool {
 	} else {
 		r.cfg.Logger.Info("resuming scrub after restart", "group", pos.Group, "deep", pos.Deep)
 	}
+	setProgress := func(done float64) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.scrubs.Done = done
+	}
+	if pos.Passing = pos.Group == 0; pos.Passing {
+		r.checkpointScrub(ctx, pos)
+	}
+	passShare := 0.0
+	if pos.passes = r.runPasses(ctx, pos, func(part float64) { setProgress(passProgressShare * part) }); pos.passes != nil {
+		passShare = passProgressShare
+	}
+	pos.Passing = false
 	for n, group := range pos.Share {
 		if group < pos.Group {
 			continue
@@ -212,9 +252,7 @@ func (r *Repairer) scrubFrom(ctx context.Context, pos *scrubPosition) bool {
 			pos.Group, pos.After, pos.Records = group, nil, 0
 		}
 		report := func(part float64) {
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			r.scrubs.Done = (float64(n) + part) / float64(len(pos.Share))
+			setProgress(passShare + (1-passShare)*(float64(n)+part)/float64(len(pos.Share)))
 		}
 		if err := r.scrubGroup(ctx, pos, report); ctx.Err() != nil {
 			return false
@@ -286,157 +324,4 @@ func (r *Repairer) scrubMetadata(ctx context.Context) (ok bool) {
 		}
 	}
 	return ok
-}
-
-// scrubGroup scrubs the data of one group, starting at pos, and queues any damaged data for repair.
-func (r *Repairer) scrubGroup(ctx context.Context, pos *scrubPosition, reportProgress func(part float64)) error {
-	group, share := pos.Group, 1.0
-	if pos.Deep && r.cfg.ReadObjects != nil {
-		share = 0.5
-	}
-	expected := r.estimateRecordsPerGroup()
-	var undecided []*metapb.DataRecord
-	var tasks errgroup.Group
-	tasks.SetLimit(r.cfg.concurrency)
-	flush := func() error {
-		_ = tasks.Wait()
-		return r.queueReports(ctx, group)
-	}
-	_, err := shardmove.EachRecord(ctx, r.cfg.Metadata, group, scanStartingAfter(pos.After, shardmove.NewDataScan(id.Drive{})), func(d *metapb.DataRecord) error {
-		tasks.Go(func() error {
-			intact, decided := r.scrubData(ctx, d)
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			if !intact {
-				r.reported[id.Data(d.DataId)] = struct{}{}
-			}
-			if !decided && len(undecided) < maxUndecided {
-				undecided = append(undecided, d)
-			}
-			return nil
-		})
-		pos.Records++
-		reportProgress(share * min(1, float64(pos.Records)/expected))
-		if r.cfg.Now().Sub(pos.savedAt) < checkpointInterval {
-			return ctx.Err()
-		}
-		if err := flush(); err != nil {
-			return err
-		}
-		pos.After = d.DataId
-		r.checkpointScrub(ctx, pos)
-		return ctx.Err()
-	})
-	if err = cmp.Or(err, flush()); err != nil || share == 1 {
-		return err
-	}
-	sink := throttledSink(func(bytes float64) { r.throttleScrub(ctx, bytes) })
-	objects, err := r.cfg.ReadObjects(ctx, group, sink, func(part float64) { reportProgress(share + (1-share)*part) })
-	isOffline := func(d cluster.DriveView) bool { return !r.isLost(d.ID) && !r.reachable(d.ID) }
-	if slices.ContainsFunc(r.driveSet().View.Drives, isOffline) { // the intact shards may be on the offline drive
-		objects.Unread, objects.Damaged = objects.Unread+objects.Damaged, 0
-	}
-	r.updateStats(func(s *Stats) {
-		s.Objects.Read += objects.Read
-		s.Objects.Damaged += objects.Damaged
-		s.Objects.Closed += objects.Closed
-		s.Objects.Unread += objects.Unread
-	})
-	for _, d := range undecided { // Reading the objects may have identified and repaired the corrupt shards.
-		if d = r.reloadRecord(ctx, d); d != nil {
-			if ref, refErr := shardmove.RefFromRecord(d); refErr != nil {
-				continue
-			} else if found, checkErr := r.checkAllShards(ctx, ref); checkErr != nil || found.tooFewToCompare {
-				continue
-			}
-		}
-		r.updateStats(func(s *Stats) { s.Undecided-- })
-	}
-	return err
-}
-
-// maxUndecided is the maximum number of inconsistent data IDs per group that are checked again at
-// the end of a deep scrub.
-const maxUndecided = 10_000
-
-// estimateRecordsPerGroup estimates the number of data records in a group from the number of shards
-// on all drives. The result is at least 1.
-func (r *Repairer) estimateRecordsPerGroup() float64 {
-	view, shards := r.driveSet().View, int64(0)
-	for i := range view.Drives {
-		shards += view.Drives[i].Status.Shards
-	}
-	return max(1, float64(shards)/float64(max(1, view.Scheme.Shards()))/float64(r.cfg.Metadata.Groups()))
-}
-
-// reloadRecord returns the current version of a data record, or nil if the data has been deleted.
-// Shards can be moved or deleted during a scrub.
-func (r *Repairer) reloadRecord(ctx context.Context, rec *metapb.DataRecord) *metapb.DataRecord {
-	a, err := r.cfg.Metadata.Query(ctx, groupOfRecord(rec), &metapb.Query{Op: &metapb.Query_GetData{GetData: &metapb.GetData{DataIds: [][]byte{rec.DataId}}}})
-	switch {
-	case err != nil: // fall back to the known record
-		return rec
-	case len(a.Data) != 1 || a.Data[0].GetPlacement() == nil:
-		return nil
-	}
-	return a.Data[0]
-}
-
-// scrubData reads and compares the shards of a data ID. The intact result is false if a shard needs
-// to be rebuilt. The conclusive result is false if the shards are inconsistent and the corrupt ones
-// cannot be identified.
-func (r *Repairer) scrubData(ctx context.Context, rec *metapb.DataRecord) (intact, conclusive bool) {
-	var (
-		ref   fanout.Ref
-		found checkResult
-		err   error
-	)
-	for rec != nil {
-		if ref, err = shardmove.RefFromRecord(rec); err != nil {
-			r.cfg.Logger.Error("invalid data record", "data", fmt.Sprintf("%x", rec.DataId), "error", err)
-			return true, true
-		}
-		if found, err = r.checkAllShards(ctx, ref); ctx.Err() != nil {
-			return true, true
-		}
-		if err == nil && len(found.bad) == 0 {
-			break
-		}
-		oldPlacement := rec.Placement
-		if rec = r.reloadRecord(ctx, rec); rec != nil && proto.Equal(rec.Placement, oldPlacement) {
-			break
-		}
-	}
-	if rec == nil { // deleted in the meantime
-		return true, true
-	}
-	r.updateStats(func(s *Stats) {
-		s.Verified += int64(len(ref.Drives) - len(found.unreachable) - found.notCompared)
-		s.Damaged += int64(len(found.bad))
-		s.Inconsistent += int64(len(found.inconsistent))
-		if s.Unread += int64(len(found.unreachable) + found.notCompared); len(found.unreachable)+found.notCompared == 0 && found.tooFewToCompare && len(found.bad) <= ref.Layout.M {
-			// Count the shards as unread, because they can be compared once the bad shards are
-			// rebuilt. Lost data is not counted, because its shards can never be compared.
-			s.Unread += int64(len(ref.Drives))
-		}
-		if err != nil {
-			s.Undecided++
-		}
-	})
-	if err != nil {
-		r.reportInconsistent(ref.Data, err)
-	}
-	r.throttleScrub(ctx, float64(ref.Layout.ShardLen())*float64(len(ref.Drives)*r.cfg.concurrency))
-	// There is no need to queue data that is waiting for a target drive, because it is found again
-	// when a drive is added. Data on a retired drive must be queued, because no other scan would
-	// find it.
-	return len(found.bad) == 0 || len(found.bad) == r.countUnplaceable(rec) && !slices.ContainsFunc(ref.Drives, r.isRetired), err == nil
-}
-
-// reportInconsistent logs an error for data whose shards are inconsistent, and marks the data as
-// suspect so that readers check it.
-func (r *Repairer) reportInconsistent(data id.Data, err error) {
-	r.cfg.MarkSuspect(data)
-	r.cfg.Logger.Error("shards are inconsistent and too few remain to identify the corrupt ones; run \"holdfast admin scrub start --deep\" or read the object with its key",
-		"data", data, "error", err)
 }

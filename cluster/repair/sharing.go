@@ -17,6 +17,7 @@ import (
 	"holdfast/internal/kind"
 	"holdfast/internal/release"
 	"holdfast/internal/rpc"
+	"holdfast/node"
 	"holdfast/proto/metapb"
 )
 
@@ -75,7 +76,7 @@ func (r *Repairer) help(ctx context.Context, batch []*metapb.DataRecord) (*metap
 		return nil, kind.New(kind.Unavailable, "repair: the node cannot take another batch")
 	}
 	defer r.batchSlots.Release(1)
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancel(node.Background(ctx))
 	defer cancel()
 	go func() {
 		select {

@@ -5,16 +5,41 @@ import (
 	"time"
 )
 
-// scrubRate returns how many bytes per second this node's scrub may read from all drives in the
-// cluster. The rate is proportional to the number of local drives. When all nodes scrub, each drive
-// is therefore read at the configured limit.
-func (r *Repairer) scrubRate() float64 {
-	return float64(r.cfg.scrubBytesPerSecond) * float64(max(1, len(r.cfg.LocalDrives())))
+// scrubSpeedMargin is how much faster than strictly necessary a scrub reads by default. The margin
+// covers the time that the scrub yields to clients.
+const scrubSpeedMargin = 2
+
+// driveScrubRate returns how many bytes per second a scrub may read from each drive. Unless an
+// operator has set a rate, it is high enough to read the fullest drive in half the scrub interval.
+func (r *Repairer) driveScrubRate() int64 {
+	view := r.driveSet().View
+	if rate := view.Settings.GetScrubBytesPerSecond(); rate > 0 {
+		return int64(rate)
+	}
+	var used int64
+	for i := range view.Drives {
+		used = max(used, view.Drives[i].Status.TotalBytes-view.Drives[i].Status.FreeBytes)
+	}
+	return max(r.cfg.scrubBytesPerSecond, scrubSpeedMargin*used/int64(max(1, r.scrubPeriod().Seconds())))
 }
 
-// throttleScrub sleeps for the time needed to read the given number of bytes at scrubRate.
+// scrubRate returns how many bytes per second this node's scrub may read from all drives in the
+// cluster. The rate is proportional to the number of local drives. When all nodes scrub, each drive
+// is therefore read at driveScrubRate.
+func (r *Repairer) scrubRate() float64 {
+	return float64(r.driveScrubRate()) * float64(max(1, len(r.cfg.LocalDrives())))
+}
+
+// throttleScrub sleeps for the time needed to read the given number of bytes at scrubRate, and then
+// for as long as the scrub is paused.
 func (r *Repairer) throttleScrub(ctx context.Context, bytes float64) {
 	sleepOrWake(ctx, time.Duration(bytes/r.scrubRate()*float64(time.Second)), nil)
+	r.waitWhileScrubPaused(ctx)
+}
+
+func (r *Repairer) waitWhileScrubPaused(ctx context.Context) {
+	for r.driveSet().View.Settings.GetScrubPaused() && sleepOrWake(ctx, pollInterval, nil) { //nolint:revive // the condition sleeps
+	}
 }
 
 // throttledSink is an io.Writer that discards the object data read by a deep scrub. Each write

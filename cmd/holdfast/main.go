@@ -59,7 +59,7 @@ func newRootCmd() *cobra.Command {
 Clients can supply their own encryption key with each request (SSE-C), which Holdfast never stores.`,
 		Example: `  holdfast dev                        # start a test server with no setup
   holdfast key new                    # generate an SSE-C key
-  holdfast secret new > cluster.secret
+  holdfast secret new --file cluster.secret
   holdfast server --data /mnt/a --data /mnt/b --data /mnt/c --cluster-secret-file cluster.secret`,
 		SilenceUsage:      true, // the usage text would bury the error message
 		SilenceErrors:     true,

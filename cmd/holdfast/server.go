@@ -60,7 +60,7 @@ Every flag can also be set with an environment variable, for example HOLDFAST_LO
 
 Sizes: 512MiB (KiB, MiB, GiB, TiB: powers of 1024) or 500GB (KB, MB, GB, TB: powers of 1000).
 Durations: 30s, 15m, 12h, 7d.`,
-		Example: `  holdfast secret new > cluster.secret
+		Example: `  holdfast secret new --file cluster.secret
   export HOLDFAST_ROOT_USER=admin HOLDFAST_ROOT_PASSWORD=$(openssl rand -hex 20)   # keep a copy of both
   holdfast server --cluster-secret-file cluster.secret --address :9000 \
     --data /mnt/a --data /mnt/b --data /mnt/c --data /mnt/d --data /mnt/e --data /mnt/f
@@ -229,6 +229,6 @@ func loadClusterSecret(file string) (secret.Cluster, error) {
 		return secret.Parse(text)
 	}
 	return secret.Cluster{}, fmt.Errorf(`the cluster secret is missing. Create one:
-  holdfast secret new > cluster.secret
+  holdfast secret new --file cluster.secret
 then use --cluster-secret-file cluster.secret, or set %s. Keep a copy in a safe place`, envSecret)
 }

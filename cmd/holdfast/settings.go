@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"holdfast/bucket/acl"
+	"holdfast/cluster/repair"
 	"holdfast/erasure"
 	"holdfast/exchange/bootstrap"
 	"holdfast/internal/keyfile"
@@ -71,7 +72,7 @@ func (s *settings) bind(f *pflag.FlagSet) {
 	f.StringVar(&s.logFormat, "log-format", "text", "log format: text or json")
 	f.StringVar(&s.logLevel, "log-level", "info", "minimum log level: debug (one line per request), detail (elections and data movement), info, warn or error")
 	durationVar(f, &s.reclaimAfter, "reclaim-after", time.Minute, "minimum time that deleted data stays on the drives; data that is still being read stays longer")
-	durationVar(f, &s.scrubInterval, "scrub-interval", 7*24*time.Hour, "interval between scrubs, which read and verify every shard; 0 disables them")
+	durationVar(f, &s.scrubInterval, "scrub-interval", repair.DefaultScrubInterval, "interval between scrubs, which read and verify every shard; 0 disables them")
 	s.lifecycle.bind(f)
 	s.audit.bind(f)
 	durationVar(f, &s.shutdownDelay, "shutdown-delay", 0, "how long to keep serving after a stop signal, while /-/ready returns 503 so that load balancers can remove the node")

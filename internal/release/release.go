@@ -86,6 +86,9 @@ const (
 	// ExtendedChecksums is the level at which objects and uploads can have MD5, SHA-512 and XXHash
 	// checksums.
 	ExtendedChecksums Level = 4
+	// DrivePasses is the level at which every drive can be scrubbed from front to back, and every
+	// node obeys the scrub's rate limit and pause setting.
+	DrivePasses Level = 4
 	// RaisedDriveFormat is the level at which a standalone server raises the format of its drives,
 	// so that older releases do not start on them.
 	RaisedDriveFormat Level = 4

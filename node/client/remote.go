@@ -187,7 +187,8 @@ func (r *Remote) ReadBlock(ctx context.Context, want node.Spec, n, off int, dst 
 	x := r.cfg.Pool.Exchange(r.cfg.Address, messages.FullMethodName(messages.Read))
 	err = x.Do(ctx, &nodepb.ReadRequest{
 		Drive: r.cfg.Drive[:], Want: messages.FromSpec(want), Block: uint32(n), Off: uint32(off), Len: uint32(len(dst)),
-		ReadEnd: uint32(node.ReadEnd(ctx)),
+		Background: node.IsBackground(ctx),
+		ReadEnd:    uint32(node.ReadEnd(ctx)),
 	}, &a)
 	if err == nil && len(a.Data) != len(dst) {
 		_, err = a.Room(0)

@@ -61,6 +61,12 @@
 //     commits of the same shards that are in progress.
 //   - The index is updated asynchronously, with many records per transaction and no fsync.
 //
+// # Background work
+//
+// A scrub pass reads the shard log and the blob files in order, and stores a digest of each shard
+// in the index (scrub.go). On a hard disk, calls with a [node.Background] context get a quarter of
+// the disk's time while clients are using it (priority.go).
+//
 // # Rules for using Badger
 //
 // Badger's write-ahead log is never synced and never trusted: Open deletes *.mem before opening

@@ -162,7 +162,9 @@ type Drive struct {
 	gc             collector
 	deferred       deferredWork
 	pendingCommits pendingCommits
-	prefetchTurn   chan struct{} // semaphore held during Prefetch
+	scrub          scrubPacing
+	background     *backgroundGate // nil unless the disk is rotational
+	prefetchTurn   chan struct{}   // semaphore held during Prefetch
 
 	failure         atomic.Pointer[error]
 	offline         chan struct{}  // closed when the drive goes offline
@@ -241,7 +243,9 @@ func (d *Drive) open(ctx context.Context) error {
 	if err := d.recordDirIdentity(); err != nil {
 		return err
 	}
-	d.cfg.adaptToDisk()
+	if d.cfg.adaptToDisk(); d.cfg.Rotational {
+		d.background = newBackgroundGate()
+	}
 	if err := d.space.init(d.cfg); err != nil {
 		return err
 	}

@@ -52,10 +52,15 @@ func (d *Drive) verifyRecord(e index.Entry, digest *sketch.Sketch) error {
 	if e.Blob != 0 {
 		return nil
 	}
-	for n := range e.Blocks() {
-		block := payload[blockOffset(e.Spec, n):]
-		size := e.BlockSize(n)
-		if _, err := shard.VerifyBlock(block[size:], e.Spec, n, block[:size]); err != nil {
+	return verifyLogBlocks(e.Spec, payload, digest)
+}
+
+// verifyLogBlocks verifies the blocks in the payload of a shard's record, and adds them to digest.
+func verifyLogBlocks(spec node.Spec, payload []byte, digest *sketch.Sketch) error {
+	for n := range spec.Blocks() {
+		block := payload[blockOffset(spec, n):]
+		size := spec.BlockSize(n)
+		if _, err := shard.VerifyBlock(block[size:], spec, n, block[:size]); err != nil {
 			return err
 		}
 		digest.Add(block[:size])

@@ -37,7 +37,8 @@ func (d *Drive) Prefetch(ctx context.Context, shards []node.Shard) error {
 			return kind.Wrap(kind.Canceled, ctx.Err(), "drive: prefetch")
 		}
 		n := adjacentRecords(entries)
-		err, entries = d.prefetchRun(entries[:n]), entries[n:]
+		err = d.background.run(ctx, func(yield func()) error { return d.prefetchRun(entries[:n], yield) })
+		entries = entries[n:]
 	}
 	return err
 }
@@ -82,14 +83,14 @@ func recordEnd(e index.Entry) int64 { return e.Location.Offset + int64(e.Bytes) 
 
 // prefetchRun reads one blob file, or a run of adjacent log records. It ignores read errors, which
 // the reads that follow will encounter and report.
-func (d *Drive) prefetchRun(run []index.Entry) error {
+func (d *Drive) prefetchRun(run []index.Entry, yield func()) error {
 	if err := d.beginOp(); err != nil {
 		return err
 	}
 	defer d.endOp()
 	first, last := run[0], run[len(run)-1]
 	if first.Blob != 0 {
-		_ = d.blobs.Verify(first.Blob, first.Spec, nil)
+		_ = d.blobs.Verify(first.Blob, first.Spec, nil, yield)
 		return nil
 	}
 	b := buffer.Get(int(last.Location.Offset-first.Location.Offset) + logPayloadSize(last.Spec))

@@ -124,6 +124,7 @@ func (d *Drive) ReadBlock(ctx context.Context, want node.Spec, n, off int, dst [
 	if n < 0 || n >= want.Blocks() || off < 0 || off+len(dst) > want.BlockSize(n) {
 		return 0, fmt.Errorf("drive: bytes %d to %d of block %d of %s: out of range", off, off+len(dst), n, want.Shard)
 	}
+	defer d.background.begin(ctx).end()
 	err = d.withEntry(ctx, want.Shard, func(e index.Entry) (err error) {
 		d.readAhead(ctx, e, n)
 		switch {
@@ -197,10 +198,12 @@ func (d *Drive) Verify(ctx context.Context, s node.Shard, digest *sketch.Sketch)
 	defer d.endOp()
 	return d.withEntry(ctx, s, func(e index.Entry) error {
 		digest.Reset()
-		if err := d.verifyRecord(e, digest); err != nil || e.Blob == 0 {
-			return err
-		}
-		return d.blobs.Verify(e.Blob, e.Spec, digest)
+		return d.background.run(ctx, func(yield func()) error {
+			if err := d.verifyRecord(e, digest); err != nil || e.Blob == 0 {
+				return err
+			}
+			return d.blobs.Verify(e.Blob, e.Spec, digest, yield)
+		})
 	})
 }
 

@@ -94,7 +94,7 @@ func (d *Drive) indexedBlobs(ctx context.Context, pageDelay time.Duration) ([]ui
 func (d *Drive) adoptOrRemoveBlob(ctx context.Context, number uint64, counts *sweepCounts) error {
 	spec, err := d.blobs.ReadHeader(number)
 	if err == nil {
-		err = d.blobs.Verify(number, spec, nil)
+		err = d.blobs.Verify(number, spec, nil, nil)
 	}
 	if err != nil && !errors.Is(err, shard.ErrCorrupt) && !errors.Is(err, blob.ErrNotFound) {
 		return fmt.Errorf("drive: inspect blob %d: %w", number, err)

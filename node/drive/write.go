@@ -133,6 +133,7 @@ func (w *logWriter) Commit(ctx context.Context) error {
 	w.closed = true
 	w.recordWritten(w.allocated) // the log has already preallocated its segment
 	d, buf, s := w.d, w.buf, w.spec.Shard
+	d.background.begin(ctx).end() // do not hold the turn, so that concurrent commits share a sync
 	d.pendingCommits.begin(s)
 	return w.commit(ctx, shard.Header{Spec: w.spec}, *buf, func() {
 		d.pendingCommits.end(s)
@@ -168,6 +169,7 @@ func (w *blobWriter) WriteBlock(ctx context.Context, block []byte, sum uint64) e
 	if err := w.d.checkSpaceForBlock(); err != nil {
 		return w.d.classifyError(err)
 	}
+	defer w.d.background.begin(ctx).end()
 	if err := w.file.WriteBlock(block, sum); err != nil {
 		return w.d.classifyError(err)
 	}
@@ -199,7 +201,7 @@ func (w *blobWriter) Commit(ctx context.Context) error {
 // sync makes the blob file durable. If ctx is done by the time the sync finishes, it removes the
 // file and returns an error.
 func (w *blobWriter) sync(ctx context.Context) error {
-	if err := w.file.Commit(); err != nil {
+	if err := w.d.background.run(ctx, func(func()) error { return w.file.Commit() }); err != nil {
 		return err
 	}
 	if ctx.Err() == nil {

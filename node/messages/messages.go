@@ -21,6 +21,8 @@ const (
 	Stat     = "Stat"
 	Verify   = "Verify"
 	Prefetch = "Prefetch"
+	Scrub    = "Scrub"
+	Digests  = "Digests"
 	Delete   = "Delete"
 	List     = "List"
 	Drives   = "Drives"

@@ -70,6 +70,7 @@ func (s *Server) writeShard(ctx context.Context, stream *rpc.Stream, m *writeMes
 		return kind.New(kind.Unavailable, "server: node %s is stopping", s.cfg.Node)
 	}
 	defer s.writing.Done()
+	ctx = requestContext(ctx, m.Background)
 	var w node.Writer
 	if err := g.do(ctx, func(d node.Drive) error { w, err = d.Create(ctx, spec); return err }); err != nil {
 		return err
@@ -151,7 +152,7 @@ func (s *Server) readBlock(ctx context.Context, req *nodepb.ReadRequest) (data *
 	}
 	data = buffer.Get(int(req.GetLen()))
 	err = g.do(ctx, func(d node.Drive) (err error) {
-		sum, err = d.ReadBlock(node.WithReadEnd(ctx, int(req.GetReadEnd())), want, int(req.GetBlock()), int(req.GetOff()), *data)
+		sum, err = d.ReadBlock(node.WithReadEnd(requestContext(ctx, req.GetBackground()), int(req.GetReadEnd())), want, int(req.GetBlock()), int(req.GetOff()), *data)
 		return err
 	})
 	return data, sum, err

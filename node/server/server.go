@@ -114,6 +114,7 @@ func (s *Server) Register(r *rpc.Server) error {
 		HandlerType: (*any)(nil),
 		Methods: []grpc.MethodDesc{
 			rpc.Unary(messages.Stat, (*Server).stat), rpc.Unary(messages.Verify, (*Server).verify),
+			rpc.Unary(messages.Scrub, (*Server).scrubStep), rpc.Unary(messages.Digests, (*Server).digests),
 			rpc.Unary(messages.Delete, (*Server).delete), rpc.Unary(messages.List, (*Server).list),
 			rpc.Unary(messages.Drives, (*Server).driveStatuses), rpc.Unary(messages.Prefetch, (*Server).prefetch),
 		},
@@ -211,7 +212,7 @@ func (s *Server) verify(ctx context.Context, req *nodepb.ShardRequest) (*nodepb.
 	if req.GetSeed() != 0 {
 		digest = sketch.New(req.GetSeed())
 	}
-	if err := l.do(ctx, func(d node.Drive) error { return d.Verify(ctx, shard, digest) }); err != nil || digest == nil {
+	if err := l.do(ctx, func(d node.Drive) error { return d.Verify(node.Background(ctx), shard, digest) }); err != nil || digest == nil {
 		return &nodepb.Verified{}, err
 	}
 	return &nodepb.Verified{Sketch: digest.Bytes()}, nil
@@ -249,7 +250,7 @@ func (s *Server) prefetch(ctx context.Context, req *nodepb.PrefetchRequest) (*no
 	if err != nil {
 		return nil, err
 	}
-	return &nodepb.Empty{}, l.do(ctx, func(d node.Drive) error { return d.Prefetch(ctx, shards) })
+	return &nodepb.Empty{}, l.do(ctx, func(d node.Drive) error { return d.Prefetch(node.Background(ctx), shards) })
 }
 
 func (s *Server) delete(ctx context.Context, req *nodepb.DeleteRequest) (*nodepb.Empty, error) {

@@ -17,6 +17,7 @@ package sketch
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 
 	"github.com/klauspost/reedsolomon"
 )
@@ -45,11 +46,13 @@ func (s *Sketch) Add(block []byte) {
 	if s.sum == nil {
 		s.sum = make([]byte, Len)
 	}
-	for len(block) > 0 {
-		row := block[:min(Len, len(block))]
-		block = block[len(row):]
-		weight := byte(1 + s.weights.Uint64()%255)
-		s.field.GalMulSliceXor(weight, row, s.sum)
+	s.addRows(s.sum, block)
+}
+
+// addRows splits data into rows as long as sum, and adds each row to sum with the next weight.
+func (s *Sketch) addRows(sum, data []byte) {
+	for row := range slices.Chunk(data, len(sum)) {
+		s.field.GalMulSliceXor(byte(1+s.weights.Uint64()%255), row, sum)
 	}
 }
 

@@ -4440,7 +4440,9 @@ type Settings struct {
 	RebalancePaused         bool                   `protobuf:"varint,1,opt,name=rebalance_paused,json=rebalancePaused,proto3" json:"rebalance_paused,omitempty"`
 	RebalanceBytesPerSecond uint64                 `protobuf:"varint,2,opt,name=rebalance_bytes_per_second,json=rebalanceBytesPerSecond,proto3" json:"rebalance_bytes_per_second,omitempty"` // per node; 0 for the default
 	RepairAfterMs           int64                  `protobuf:"varint,3,opt,name=repair_after_ms,json=repairAfterMs,proto3" json:"repair_after_ms,omitempty"`                                 // 0 for the default
-	RepairBytesPerSecond    uint64                 `protobuf:"varint,10,opt,name=repair_bytes_per_second,json=repairBytesPerSecond,proto3" json:"repair_bytes_per_second,omitempty"`         // per node; 0 for no limit
+	ScrubPaused             bool                   `protobuf:"varint,8,opt,name=scrub_paused,json=scrubPaused,proto3" json:"scrub_paused,omitempty"`
+	ScrubBytesPerSecond     uint64                 `protobuf:"varint,9,opt,name=scrub_bytes_per_second,json=scrubBytesPerSecond,proto3" json:"scrub_bytes_per_second,omitempty"`     // per drive; 0 for the default
+	RepairBytesPerSecond    uint64                 `protobuf:"varint,10,opt,name=repair_bytes_per_second,json=repairBytesPerSecond,proto3" json:"repair_bytes_per_second,omitempty"` // per node; 0 for no limit
 	unknownFields           protoimpl.UnknownFields
 	sizeCache               protoimpl.SizeCache
 }
@@ -4492,6 +4494,20 @@ func (x *Settings) GetRebalanceBytesPerSecond() uint64 {
 func (x *Settings) GetRepairAfterMs() int64 {
 	if x != nil {
 		return x.RepairAfterMs
+	}
+	return 0
+}
+
+func (x *Settings) GetScrubPaused() bool {
+	if x != nil {
+		return x.ScrubPaused
+	}
+	return false
+}
+
+func (x *Settings) GetScrubBytesPerSecond() uint64 {
+	if x != nil {
+		return x.ScrubBytesPerSecond
 	}
 	return 0
 }
@@ -8686,11 +8702,13 @@ const file_meta_proto_rawDesc = "" +
 	"\n" +
 	"\x06ACTIVE\x10\x00\x12\f\n" +
 	"\bDRAINING\x10\x01\x12\b\n" +
-	"\x04GONE\x10\x02\"\xd1\x01\n" +
+	"\x04GONE\x10\x02\"\xa9\x02\n" +
 	"\bSettings\x12)\n" +
 	"\x10rebalance_paused\x18\x01 \x01(\bR\x0frebalancePaused\x12;\n" +
 	"\x1arebalance_bytes_per_second\x18\x02 \x01(\x04R\x17rebalanceBytesPerSecond\x12&\n" +
-	"\x0frepair_after_ms\x18\x03 \x01(\x03R\rrepairAfterMs\x125\n" +
+	"\x0frepair_after_ms\x18\x03 \x01(\x03R\rrepairAfterMs\x12!\n" +
+	"\fscrub_paused\x18\b \x01(\bR\vscrubPaused\x123\n" +
+	"\x16scrub_bytes_per_second\x18\t \x01(\x04R\x13scrubBytesPerSecond\x125\n" +
 	"\x17repair_bytes_per_second\x18\n" +
 	" \x01(\x04R\x14repairBytesPerSecond\"\xf5\x01\n" +
 	"\rClusterLayout\x12\x18\n" +

@@ -175,6 +175,7 @@ type WriteRequest struct {
 	// XXH3-64 of the block, computed when it was encoded. The drive rejects a block that does not
 	// match. Older releases omit it.
 	Sum           *uint64 `protobuf:"fixed64,4,opt,name=sum,proto3,oneof" json:"sum,omitempty"`
+	Background    bool    `protobuf:"varint,5,opt,name=background,proto3" json:"background,omitempty"` // set together with open: the write yields to clients
 	Block         []byte  `protobuf:"bytes,15,opt,name=block,proto3" json:"block,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -238,6 +239,13 @@ func (x *WriteRequest) GetSum() uint64 {
 	return 0
 }
 
+func (x *WriteRequest) GetBackground() bool {
+	if x != nil {
+		return x.Background
+	}
+	return false
+}
+
 func (x *WriteRequest) GetBlock() []byte {
 	if x != nil {
 		return x.Block
@@ -254,6 +262,7 @@ type ReadRequest struct {
 	Off           uint32                 `protobuf:"varint,4,opt,name=off,proto3" json:"off,omitempty"`
 	Len           uint32                 `protobuf:"varint,5,opt,name=len,proto3" json:"len,omitempty"`
 	ReadEnd       uint32                 `protobuf:"varint,6,opt,name=read_end,json=readEnd,proto3" json:"read_end,omitempty"` // the caller will continue to read up to this block, exclusive; 0 if unknown
+	Background    bool                   `protobuf:"varint,7,opt,name=background,proto3" json:"background,omitempty"`          // the read yields to clients
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -328,6 +337,13 @@ func (x *ReadRequest) GetReadEnd() uint32 {
 		return x.ReadEnd
 	}
 	return 0
+}
+
+func (x *ReadRequest) GetBackground() bool {
+	if x != nil {
+		return x.Background
+	}
+	return false
 }
 
 type ReadAnswer struct {
@@ -541,6 +557,317 @@ func (x *PrefetchRequest) GetShards() []*Shard {
 	return nil
 }
 
+// ScrubRequest advances a drive's scrub pass. See node.Scrubber for the meaning of the fields.
+type ScrubRequest struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Drive          []byte                 `protobuf:"bytes,1,opt,name=drive,proto3" json:"drive,omitempty"`
+	Pass           uint64                 `protobuf:"varint,2,opt,name=pass,proto3" json:"pass,omitempty"`
+	MaxAgeNs       int64                  `protobuf:"varint,3,opt,name=max_age_ns,json=maxAgeNs,proto3" json:"max_age_ns,omitempty"`
+	BytesPerSecond int64                  `protobuf:"varint,4,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *ScrubRequest) Reset() {
+	*x = ScrubRequest{}
+	mi := &file_node_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScrubRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScrubRequest) ProtoMessage() {}
+
+func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_node_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
+func (*ScrubRequest) Descriptor() ([]byte, []int) {
+	return file_node_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *ScrubRequest) GetDrive() []byte {
+	if x != nil {
+		return x.Drive
+	}
+	return nil
+}
+
+func (x *ScrubRequest) GetPass() uint64 {
+	if x != nil {
+		return x.Pass
+	}
+	return 0
+}
+
+func (x *ScrubRequest) GetMaxAgeNs() int64 {
+	if x != nil {
+		return x.MaxAgeNs
+	}
+	return 0
+}
+
+func (x *ScrubRequest) GetBytesPerSecond() int64 {
+	if x != nil {
+		return x.BytesPerSecond
+	}
+	return 0
+}
+
+type ScrubStep struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Pass          uint64                 `protobuf:"varint,1,opt,name=pass,proto3" json:"pass,omitempty"`
+	Complete      bool                   `protobuf:"varint,2,opt,name=complete,proto3" json:"complete,omitempty"`
+	Fraction      float64                `protobuf:"fixed64,3,opt,name=fraction,proto3" json:"fraction,omitempty"`
+	WaitNs        int64                  `protobuf:"varint,4,opt,name=wait_ns,json=waitNs,proto3" json:"wait_ns,omitempty"`
+	Corrupt       []*Shard               `protobuf:"bytes,5,rep,name=corrupt,proto3" json:"corrupt,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScrubStep) Reset() {
+	*x = ScrubStep{}
+	mi := &file_node_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScrubStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScrubStep) ProtoMessage() {}
+
+func (x *ScrubStep) ProtoReflect() protoreflect.Message {
+	mi := &file_node_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScrubStep.ProtoReflect.Descriptor instead.
+func (*ScrubStep) Descriptor() ([]byte, []int) {
+	return file_node_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *ScrubStep) GetPass() uint64 {
+	if x != nil {
+		return x.Pass
+	}
+	return 0
+}
+
+func (x *ScrubStep) GetComplete() bool {
+	if x != nil {
+		return x.Complete
+	}
+	return false
+}
+
+func (x *ScrubStep) GetFraction() float64 {
+	if x != nil {
+		return x.Fraction
+	}
+	return 0
+}
+
+func (x *ScrubStep) GetWaitNs() int64 {
+	if x != nil {
+		return x.WaitNs
+	}
+	return 0
+}
+
+func (x *ScrubStep) GetCorrupt() []*Shard {
+	if x != nil {
+		return x.Corrupt
+	}
+	return nil
+}
+
+type DigestsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Drive         []byte                 `protobuf:"bytes,1,opt,name=drive,proto3" json:"drive,omitempty"`
+	Pass          uint64                 `protobuf:"varint,2,opt,name=pass,proto3" json:"pass,omitempty"`
+	Shards        []*Shard               `protobuf:"bytes,3,rep,name=shards,proto3" json:"shards,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DigestsRequest) Reset() {
+	*x = DigestsRequest{}
+	mi := &file_node_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DigestsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DigestsRequest) ProtoMessage() {}
+
+func (x *DigestsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_node_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DigestsRequest.ProtoReflect.Descriptor instead.
+func (*DigestsRequest) Descriptor() ([]byte, []int) {
+	return file_node_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *DigestsRequest) GetDrive() []byte {
+	if x != nil {
+		return x.Drive
+	}
+	return nil
+}
+
+func (x *DigestsRequest) GetPass() uint64 {
+	if x != nil {
+		return x.Pass
+	}
+	return 0
+}
+
+func (x *DigestsRequest) GetShards() []*Shard {
+	if x != nil {
+		return x.Shards
+	}
+	return nil
+}
+
+// ShardDigest is empty if the shard does not exist.
+type ShardDigest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Spec          *Spec                  `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	State         uint32                 `protobuf:"varint,2,opt,name=state,proto3" json:"state,omitempty"`  // see node.DigestState
+	Digest        []byte                 `protobuf:"bytes,3,opt,name=digest,proto3" json:"digest,omitempty"` // 16 bytes; see package node/sketch
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShardDigest) Reset() {
+	*x = ShardDigest{}
+	mi := &file_node_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShardDigest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShardDigest) ProtoMessage() {}
+
+func (x *ShardDigest) ProtoReflect() protoreflect.Message {
+	mi := &file_node_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShardDigest.ProtoReflect.Descriptor instead.
+func (*ShardDigest) Descriptor() ([]byte, []int) {
+	return file_node_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ShardDigest) GetSpec() *Spec {
+	if x != nil {
+		return x.Spec
+	}
+	return nil
+}
+
+func (x *ShardDigest) GetState() uint32 {
+	if x != nil {
+		return x.State
+	}
+	return 0
+}
+
+func (x *ShardDigest) GetDigest() []byte {
+	if x != nil {
+		return x.Digest
+	}
+	return nil
+}
+
+// ShardDigests holds one element per requested shard, in the same order.
+type ShardDigests struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Digests       []*ShardDigest         `protobuf:"bytes,1,rep,name=digests,proto3" json:"digests,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShardDigests) Reset() {
+	*x = ShardDigests{}
+	mi := &file_node_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShardDigests) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShardDigests) ProtoMessage() {}
+
+func (x *ShardDigests) ProtoReflect() protoreflect.Message {
+	mi := &file_node_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShardDigests.ProtoReflect.Descriptor instead.
+func (*ShardDigests) Descriptor() ([]byte, []int) {
+	return file_node_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *ShardDigests) GetDigests() []*ShardDigest {
+	if x != nil {
+		return x.Digests
+	}
+	return nil
+}
+
 type DeleteRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Drive         []byte                 `protobuf:"bytes,1,opt,name=drive,proto3" json:"drive,omitempty"`
@@ -551,7 +878,7 @@ type DeleteRequest struct {
 
 func (x *DeleteRequest) Reset() {
 	*x = DeleteRequest{}
-	mi := &file_node_proto_msgTypes[8]
+	mi := &file_node_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -563,7 +890,7 @@ func (x *DeleteRequest) String() string {
 func (*DeleteRequest) ProtoMessage() {}
 
 func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[8]
+	mi := &file_node_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -576,7 +903,7 @@ func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRequest) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{8}
+	return file_node_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DeleteRequest) GetDrive() []byte {
@@ -604,7 +931,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_node_proto_msgTypes[9]
+	mi := &file_node_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -616,7 +943,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[9]
+	mi := &file_node_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -629,7 +956,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{9}
+	return file_node_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListRequest) GetDrive() []byte {
@@ -662,7 +989,7 @@ type Specs struct {
 
 func (x *Specs) Reset() {
 	*x = Specs{}
-	mi := &file_node_proto_msgTypes[10]
+	mi := &file_node_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -674,7 +1001,7 @@ func (x *Specs) String() string {
 func (*Specs) ProtoMessage() {}
 
 func (x *Specs) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[10]
+	mi := &file_node_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -687,7 +1014,7 @@ func (x *Specs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Specs.ProtoReflect.Descriptor instead.
 func (*Specs) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{10}
+	return file_node_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Specs) GetSpecs() []*Spec {
@@ -705,7 +1032,7 @@ type Empty struct {
 
 func (x *Empty) Reset() {
 	*x = Empty{}
-	mi := &file_node_proto_msgTypes[11]
+	mi := &file_node_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -717,7 +1044,7 @@ func (x *Empty) String() string {
 func (*Empty) ProtoMessage() {}
 
 func (x *Empty) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[11]
+	mi := &file_node_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -730,7 +1057,7 @@ func (x *Empty) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Empty.ProtoReflect.Descriptor instead.
 func (*Empty) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{11}
+	return file_node_proto_rawDescGZIP(), []int{16}
 }
 
 // Status is the state of a drive.
@@ -756,7 +1083,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_node_proto_msgTypes[12]
+	mi := &file_node_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -768,7 +1095,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[12]
+	mi := &file_node_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -781,7 +1108,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{12}
+	return file_node_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Status) GetId() []byte {
@@ -873,7 +1200,7 @@ type Statuses struct {
 
 func (x *Statuses) Reset() {
 	*x = Statuses{}
-	mi := &file_node_proto_msgTypes[13]
+	mi := &file_node_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -885,7 +1212,7 @@ func (x *Statuses) String() string {
 func (*Statuses) ProtoMessage() {}
 
 func (x *Statuses) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[13]
+	mi := &file_node_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -898,7 +1225,7 @@ func (x *Statuses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Statuses.ProtoReflect.Descriptor instead.
 func (*Statuses) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{13}
+	return file_node_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Statuses) GetNode() []byte {
@@ -933,7 +1260,7 @@ type Chunk struct {
 
 func (x *Chunk) Reset() {
 	*x = Chunk{}
-	mi := &file_node_proto_msgTypes[14]
+	mi := &file_node_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -945,7 +1272,7 @@ func (x *Chunk) String() string {
 func (*Chunk) ProtoMessage() {}
 
 func (x *Chunk) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[14]
+	mi := &file_node_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -958,7 +1285,7 @@ func (x *Chunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Chunk.ProtoReflect.Descriptor instead.
 func (*Chunk) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{14}
+	return file_node_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Chunk) GetData() []byte {
@@ -982,21 +1309,27 @@ const file_node_proto_rawDesc = "" +
 	"\x01k\x18\x02 \x01(\rR\x01k\x12\f\n" +
 	"\x01m\x18\x03 \x01(\rR\x01m\x12\x1b\n" +
 	"\tblock_len\x18\x04 \x01(\rR\bblockLen\x12\x16\n" +
-	"\x06length\x18\x05 \x01(\x04R\x06length\"\x9d\x01\n" +
+	"\x06length\x18\x05 \x01(\x04R\x06length\"\xbd\x01\n" +
 	"\fWriteRequest\x12\x14\n" +
 	"\x05drive\x18\x01 \x01(\fR\x05drive\x12*\n" +
 	"\x04open\x18\x02 \x01(\v2\x16.holdfast.node.v1.SpecR\x04open\x12\x16\n" +
 	"\x06commit\x18\x03 \x01(\bR\x06commit\x12\x15\n" +
-	"\x03sum\x18\x04 \x01(\x06H\x00R\x03sum\x88\x01\x01\x12\x14\n" +
+	"\x03sum\x18\x04 \x01(\x06H\x00R\x03sum\x88\x01\x01\x12\x1e\n" +
+	"\n" +
+	"background\x18\x05 \x01(\bR\n" +
+	"background\x12\x14\n" +
 	"\x05block\x18\x0f \x01(\fR\x05blockB\x06\n" +
-	"\x04_sum\"\xa4\x01\n" +
+	"\x04_sum\"\xc4\x01\n" +
 	"\vReadRequest\x12\x14\n" +
 	"\x05drive\x18\x01 \x01(\fR\x05drive\x12*\n" +
 	"\x04want\x18\x02 \x01(\v2\x16.holdfast.node.v1.SpecR\x04want\x12\x14\n" +
 	"\x05block\x18\x03 \x01(\rR\x05block\x12\x10\n" +
 	"\x03off\x18\x04 \x01(\rR\x03off\x12\x10\n" +
 	"\x03len\x18\x05 \x01(\rR\x03len\x12\x19\n" +
-	"\bread_end\x18\x06 \x01(\rR\areadEnd\"?\n" +
+	"\bread_end\x18\x06 \x01(\rR\areadEnd\x12\x1e\n" +
+	"\n" +
+	"background\x18\a \x01(\bR\n" +
+	"background\"?\n" +
 	"\n" +
 	"ReadAnswer\x12\x15\n" +
 	"\x03sum\x18\x01 \x01(\x06H\x00R\x03sum\x88\x01\x01\x12\x12\n" +
@@ -1010,7 +1343,29 @@ const file_node_proto_rawDesc = "" +
 	"\x06sketch\x18\x01 \x01(\fR\x06sketch\"X\n" +
 	"\x0fPrefetchRequest\x12\x14\n" +
 	"\x05drive\x18\x01 \x01(\fR\x05drive\x12/\n" +
-	"\x06shards\x18\x02 \x03(\v2\x17.holdfast.node.v1.ShardR\x06shards\"V\n" +
+	"\x06shards\x18\x02 \x03(\v2\x17.holdfast.node.v1.ShardR\x06shards\"\x80\x01\n" +
+	"\fScrubRequest\x12\x14\n" +
+	"\x05drive\x18\x01 \x01(\fR\x05drive\x12\x12\n" +
+	"\x04pass\x18\x02 \x01(\x04R\x04pass\x12\x1c\n" +
+	"\n" +
+	"max_age_ns\x18\x03 \x01(\x03R\bmaxAgeNs\x12(\n" +
+	"\x10bytes_per_second\x18\x04 \x01(\x03R\x0ebytesPerSecond\"\xa3\x01\n" +
+	"\tScrubStep\x12\x12\n" +
+	"\x04pass\x18\x01 \x01(\x04R\x04pass\x12\x1a\n" +
+	"\bcomplete\x18\x02 \x01(\bR\bcomplete\x12\x1a\n" +
+	"\bfraction\x18\x03 \x01(\x01R\bfraction\x12\x17\n" +
+	"\await_ns\x18\x04 \x01(\x03R\x06waitNs\x121\n" +
+	"\acorrupt\x18\x05 \x03(\v2\x17.holdfast.node.v1.ShardR\acorrupt\"k\n" +
+	"\x0eDigestsRequest\x12\x14\n" +
+	"\x05drive\x18\x01 \x01(\fR\x05drive\x12\x12\n" +
+	"\x04pass\x18\x02 \x01(\x04R\x04pass\x12/\n" +
+	"\x06shards\x18\x03 \x03(\v2\x17.holdfast.node.v1.ShardR\x06shards\"g\n" +
+	"\vShardDigest\x12*\n" +
+	"\x04spec\x18\x01 \x01(\v2\x16.holdfast.node.v1.SpecR\x04spec\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\rR\x05state\x12\x16\n" +
+	"\x06digest\x18\x03 \x01(\fR\x06digest\"G\n" +
+	"\fShardDigests\x127\n" +
+	"\adigests\x18\x01 \x03(\v2\x1d.holdfast.node.v1.ShardDigestR\adigests\"V\n" +
 	"\rDeleteRequest\x12\x14\n" +
 	"\x05drive\x18\x01 \x01(\fR\x05drive\x12/\n" +
 	"\x06shards\x18\x02 \x03(\v2\x17.holdfast.node.v1.ShardR\x06shards\"h\n" +
@@ -1044,13 +1399,15 @@ const file_node_proto_rawDesc = "" +
 	"\x06drives\x18\x02 \x03(\v2\x18.holdfast.node.v1.StatusR\x06drives\x12\x19\n" +
 	"\bclock_ms\x18< \x01(\x03R\aclockMs\"\x1b\n" +
 	"\x05Chunk\x12\x12\n" +
-	"\x04data\x18\x0f \x01(\fR\x04data2\xa8\x04\n" +
+	"\x04data\x18\x0f \x01(\fR\x04data2\xbb\x05\n" +
 	"\x06Shards\x12G\n" +
 	"\x04Read\x12\x1d.holdfast.node.v1.ReadRequest\x1a\x1c.holdfast.node.v1.ReadAnswer(\x010\x01\x12D\n" +
 	"\x05Write\x12\x1e.holdfast.node.v1.WriteRequest\x1a\x17.holdfast.node.v1.Empty(\x010\x01\x12>\n" +
 	"\x04Stat\x12\x1e.holdfast.node.v1.ShardRequest\x1a\x16.holdfast.node.v1.Spec\x12D\n" +
 	"\x06Verify\x12\x1e.holdfast.node.v1.ShardRequest\x1a\x1a.holdfast.node.v1.Verified\x12F\n" +
-	"\bPrefetch\x12!.holdfast.node.v1.PrefetchRequest\x1a\x17.holdfast.node.v1.Empty\x12B\n" +
+	"\bPrefetch\x12!.holdfast.node.v1.PrefetchRequest\x1a\x17.holdfast.node.v1.Empty\x12D\n" +
+	"\x05Scrub\x12\x1e.holdfast.node.v1.ScrubRequest\x1a\x1b.holdfast.node.v1.ScrubStep\x12K\n" +
+	"\aDigests\x12 .holdfast.node.v1.DigestsRequest\x1a\x1e.holdfast.node.v1.ShardDigests\x12B\n" +
 	"\x06Delete\x12\x1f.holdfast.node.v1.DeleteRequest\x1a\x17.holdfast.node.v1.Empty\x12>\n" +
 	"\x04List\x12\x1d.holdfast.node.v1.ListRequest\x1a\x17.holdfast.node.v1.Specs\x12=\n" +
 	"\x06Drives\x12\x17.holdfast.node.v1.Empty\x1a\x1a.holdfast.node.v1.Statuses2I\n" +
@@ -1069,7 +1426,7 @@ func file_node_proto_rawDescGZIP() []byte {
 	return file_node_proto_rawDescData
 }
 
-var file_node_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_node_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_node_proto_goTypes = []any{
 	(*Shard)(nil),           // 0: holdfast.node.v1.Shard
 	(*Spec)(nil),            // 1: holdfast.node.v1.Spec
@@ -1079,13 +1436,18 @@ var file_node_proto_goTypes = []any{
 	(*ShardRequest)(nil),    // 5: holdfast.node.v1.ShardRequest
 	(*Verified)(nil),        // 6: holdfast.node.v1.Verified
 	(*PrefetchRequest)(nil), // 7: holdfast.node.v1.PrefetchRequest
-	(*DeleteRequest)(nil),   // 8: holdfast.node.v1.DeleteRequest
-	(*ListRequest)(nil),     // 9: holdfast.node.v1.ListRequest
-	(*Specs)(nil),           // 10: holdfast.node.v1.Specs
-	(*Empty)(nil),           // 11: holdfast.node.v1.Empty
-	(*Status)(nil),          // 12: holdfast.node.v1.Status
-	(*Statuses)(nil),        // 13: holdfast.node.v1.Statuses
-	(*Chunk)(nil),           // 14: holdfast.node.v1.Chunk
+	(*ScrubRequest)(nil),    // 8: holdfast.node.v1.ScrubRequest
+	(*ScrubStep)(nil),       // 9: holdfast.node.v1.ScrubStep
+	(*DigestsRequest)(nil),  // 10: holdfast.node.v1.DigestsRequest
+	(*ShardDigest)(nil),     // 11: holdfast.node.v1.ShardDigest
+	(*ShardDigests)(nil),    // 12: holdfast.node.v1.ShardDigests
+	(*DeleteRequest)(nil),   // 13: holdfast.node.v1.DeleteRequest
+	(*ListRequest)(nil),     // 14: holdfast.node.v1.ListRequest
+	(*Specs)(nil),           // 15: holdfast.node.v1.Specs
+	(*Empty)(nil),           // 16: holdfast.node.v1.Empty
+	(*Status)(nil),          // 17: holdfast.node.v1.Status
+	(*Statuses)(nil),        // 18: holdfast.node.v1.Statuses
+	(*Chunk)(nil),           // 19: holdfast.node.v1.Chunk
 }
 var file_node_proto_depIdxs = []int32{
 	0,  // 0: holdfast.node.v1.Spec.shard:type_name -> holdfast.node.v1.Shard
@@ -1093,33 +1455,41 @@ var file_node_proto_depIdxs = []int32{
 	1,  // 2: holdfast.node.v1.ReadRequest.want:type_name -> holdfast.node.v1.Spec
 	0,  // 3: holdfast.node.v1.ShardRequest.shard:type_name -> holdfast.node.v1.Shard
 	0,  // 4: holdfast.node.v1.PrefetchRequest.shards:type_name -> holdfast.node.v1.Shard
-	0,  // 5: holdfast.node.v1.DeleteRequest.shards:type_name -> holdfast.node.v1.Shard
-	0,  // 6: holdfast.node.v1.ListRequest.after:type_name -> holdfast.node.v1.Shard
-	1,  // 7: holdfast.node.v1.Specs.specs:type_name -> holdfast.node.v1.Spec
-	12, // 8: holdfast.node.v1.Statuses.drives:type_name -> holdfast.node.v1.Status
-	3,  // 9: holdfast.node.v1.Shards.Read:input_type -> holdfast.node.v1.ReadRequest
-	2,  // 10: holdfast.node.v1.Shards.Write:input_type -> holdfast.node.v1.WriteRequest
-	5,  // 11: holdfast.node.v1.Shards.Stat:input_type -> holdfast.node.v1.ShardRequest
-	5,  // 12: holdfast.node.v1.Shards.Verify:input_type -> holdfast.node.v1.ShardRequest
-	7,  // 13: holdfast.node.v1.Shards.Prefetch:input_type -> holdfast.node.v1.PrefetchRequest
-	8,  // 14: holdfast.node.v1.Shards.Delete:input_type -> holdfast.node.v1.DeleteRequest
-	9,  // 15: holdfast.node.v1.Shards.List:input_type -> holdfast.node.v1.ListRequest
-	11, // 16: holdfast.node.v1.Shards.Drives:input_type -> holdfast.node.v1.Empty
-	14, // 17: holdfast.node.v1.Snapshots.Send:input_type -> holdfast.node.v1.Chunk
-	4,  // 18: holdfast.node.v1.Shards.Read:output_type -> holdfast.node.v1.ReadAnswer
-	11, // 19: holdfast.node.v1.Shards.Write:output_type -> holdfast.node.v1.Empty
-	1,  // 20: holdfast.node.v1.Shards.Stat:output_type -> holdfast.node.v1.Spec
-	6,  // 21: holdfast.node.v1.Shards.Verify:output_type -> holdfast.node.v1.Verified
-	11, // 22: holdfast.node.v1.Shards.Prefetch:output_type -> holdfast.node.v1.Empty
-	11, // 23: holdfast.node.v1.Shards.Delete:output_type -> holdfast.node.v1.Empty
-	10, // 24: holdfast.node.v1.Shards.List:output_type -> holdfast.node.v1.Specs
-	13, // 25: holdfast.node.v1.Shards.Drives:output_type -> holdfast.node.v1.Statuses
-	11, // 26: holdfast.node.v1.Snapshots.Send:output_type -> holdfast.node.v1.Empty
-	18, // [18:27] is the sub-list for method output_type
-	9,  // [9:18] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	0,  // 5: holdfast.node.v1.ScrubStep.corrupt:type_name -> holdfast.node.v1.Shard
+	0,  // 6: holdfast.node.v1.DigestsRequest.shards:type_name -> holdfast.node.v1.Shard
+	1,  // 7: holdfast.node.v1.ShardDigest.spec:type_name -> holdfast.node.v1.Spec
+	11, // 8: holdfast.node.v1.ShardDigests.digests:type_name -> holdfast.node.v1.ShardDigest
+	0,  // 9: holdfast.node.v1.DeleteRequest.shards:type_name -> holdfast.node.v1.Shard
+	0,  // 10: holdfast.node.v1.ListRequest.after:type_name -> holdfast.node.v1.Shard
+	1,  // 11: holdfast.node.v1.Specs.specs:type_name -> holdfast.node.v1.Spec
+	17, // 12: holdfast.node.v1.Statuses.drives:type_name -> holdfast.node.v1.Status
+	3,  // 13: holdfast.node.v1.Shards.Read:input_type -> holdfast.node.v1.ReadRequest
+	2,  // 14: holdfast.node.v1.Shards.Write:input_type -> holdfast.node.v1.WriteRequest
+	5,  // 15: holdfast.node.v1.Shards.Stat:input_type -> holdfast.node.v1.ShardRequest
+	5,  // 16: holdfast.node.v1.Shards.Verify:input_type -> holdfast.node.v1.ShardRequest
+	7,  // 17: holdfast.node.v1.Shards.Prefetch:input_type -> holdfast.node.v1.PrefetchRequest
+	8,  // 18: holdfast.node.v1.Shards.Scrub:input_type -> holdfast.node.v1.ScrubRequest
+	10, // 19: holdfast.node.v1.Shards.Digests:input_type -> holdfast.node.v1.DigestsRequest
+	13, // 20: holdfast.node.v1.Shards.Delete:input_type -> holdfast.node.v1.DeleteRequest
+	14, // 21: holdfast.node.v1.Shards.List:input_type -> holdfast.node.v1.ListRequest
+	16, // 22: holdfast.node.v1.Shards.Drives:input_type -> holdfast.node.v1.Empty
+	19, // 23: holdfast.node.v1.Snapshots.Send:input_type -> holdfast.node.v1.Chunk
+	4,  // 24: holdfast.node.v1.Shards.Read:output_type -> holdfast.node.v1.ReadAnswer
+	16, // 25: holdfast.node.v1.Shards.Write:output_type -> holdfast.node.v1.Empty
+	1,  // 26: holdfast.node.v1.Shards.Stat:output_type -> holdfast.node.v1.Spec
+	6,  // 27: holdfast.node.v1.Shards.Verify:output_type -> holdfast.node.v1.Verified
+	16, // 28: holdfast.node.v1.Shards.Prefetch:output_type -> holdfast.node.v1.Empty
+	9,  // 29: holdfast.node.v1.Shards.Scrub:output_type -> holdfast.node.v1.ScrubStep
+	12, // 30: holdfast.node.v1.Shards.Digests:output_type -> holdfast.node.v1.ShardDigests
+	16, // 31: holdfast.node.v1.Shards.Delete:output_type -> holdfast.node.v1.Empty
+	15, // 32: holdfast.node.v1.Shards.List:output_type -> holdfast.node.v1.Specs
+	18, // 33: holdfast.node.v1.Shards.Drives:output_type -> holdfast.node.v1.Statuses
+	16, // 34: holdfast.node.v1.Snapshots.Send:output_type -> holdfast.node.v1.Empty
+	24, // [24:35] is the sub-list for method output_type
+	13, // [13:24] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_node_proto_init() }
@@ -1135,7 +1505,7 @@ func file_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_node_proto_rawDesc), len(file_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -62,7 +62,7 @@ func TestRoundTripWithAlignedAndUnalignedBuffers(t *testing.T) {
 		for i, length := range []uint64{1, 4032, 4033, 65536, 200_000, 65536 * 3} {
 			spec := testSpec(byte(i+1), 65536, length)
 			number := writeBlob(t, s, spec, alloc)
-			if err := s.Verify(number, spec, nil); err != nil {
+			if err := s.Verify(number, spec, nil, nil); err != nil {
 				t.Fatal(err)
 			}
 			for n := range spec.Blocks() {
@@ -109,7 +109,7 @@ func TestFallbackWithoutDirectIO(t *testing.T) {
 	s := openStore(t, fs, "/blobs")
 	spec := testSpec(1, 5000, 12_000)
 	number := writeBlob(t, s, spec, node.AllocBlock)
-	if err := s.Verify(number, spec, nil); err != nil {
+	if err := s.Verify(number, spec, nil, nil); err != nil {
 		t.Error(err)
 	}
 }
@@ -146,7 +146,7 @@ func TestCommittedBlobSurvivesCrash(t *testing.T) {
 	number := writeBlob(t, s, spec, node.AllocBlock)
 	for seed := range uint64(20) {
 		after := openStore(t, m.Crash(newRand(seed)), "/blobs")
-		if err := after.Verify(number, spec, nil); err != nil {
+		if err := after.Verify(number, spec, nil, nil); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 	}
@@ -215,7 +215,7 @@ func TestTruncatedFileIsCorrupt(t *testing.T) {
 		if err := os.Truncate(s.path(number), size); err != nil {
 			t.Fatal(err)
 		}
-		if err := s.Verify(number, spec, nil); !errors.Is(err, shard.ErrCorrupt) {
+		if err := s.Verify(number, spec, nil, nil); !errors.Is(err, shard.ErrCorrupt) {
 			t.Errorf("%d bytes: %v", size, err)
 		}
 	}

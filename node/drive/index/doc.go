@@ -9,15 +9,24 @@
 //
 // All keys start with 's'. Integers are big endian in keys and little endian in values.
 //
-//	"se" data ID [16] index [1]   entry, 64 bytes:
+//	"sd" data ID 16, index 1   digest from a scrub pass, 40 bytes:
+//	     0 pass u64  8 location: segment u64, offset u64  24 digest 16 (package sketch)
+//	"se" data ID 16, index 1   entry, 64 bytes:
 //	     0 version  1 k  2 m  3 zero  4 block length u32  8 length u64  16 blob u64
 //	     24 location: segment u64, offset u64  40 origin: segment u64, offset u64
 //	     56 size of the log record u32  60 zero u32
-//	"sg" segment [8]              live record bytes in that segment:
+//	"sg" segment u64              live record bytes in that segment:
 //	                              shards u64, deletions u64
 //	"sp"                          position of the last applied record (segment u64, offset u64),
 //	                              number of shards u64, next blob number u64
+//	"ss"                          the latest scrub pass, 64 bytes:
+//	     0 number u64  8 number of the last complete pass u64  16 start in Unix nanoseconds u64
+//	     24 next record: segment u64, offset u64  40 end of the log: segment u64, offset u64
+//	     56 shards verified u64
 //	"sz"                          filler with no meaning, see package kv
+//
+// Digests and the scrub pass are not derived from the log. If they are lost, the next pass
+// recreates them. Releases up to 0.3.0 ignore these keys.
 //
 // # Invariants
 //

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 
 	"github.com/zeebo/xxh3"
 
@@ -123,6 +124,13 @@ func (l *Log) remove(shouldRemove func(uint64) bool) error {
 // Scan calls visit for each intact record of a sealed segment, in order, and skips corrupt records.
 // The payload is valid only during the call.
 func (l *Log) Scan(segment uint64, visit func(p Pos, kind uint8, payload []byte) error) error {
+	return l.ScanRange(Pos{Segment: segment}, math.MaxInt64, visit)
+}
+
+// ScanRange is like Scan for the records of one segment that start at or after from and end at or
+// before the offset end. The segment need not be sealed if end is at most its SegmentInfo.Bytes.
+func (l *Log) ScanRange(from Pos, end int64, visit func(p Pos, kind uint8, payload []byte) error) error {
+	segment := from.Segment
 	seg, err := l.files.acquire(segment)
 	if err != nil {
 		return err
@@ -132,8 +140,8 @@ func (l *Log) Scan(segment uint64, visit func(p Pos, kind uint8, payload []byte)
 	if err != nil {
 		return fmt.Errorf("log: get size of segment %d: %w", segment, err)
 	}
-	s := &scanner{file: seg.file, seed: l.seed, id: segment, size: size}
-	for off := int64(0); off >= 0; {
+	s := &scanner{file: seg.file, seed: l.seed, id: segment, size: min(size, end)}
+	for off := from.Offset; off >= 0; {
 		h, payload, err := s.readRecord(off)
 		switch {
 		case err == nil && h.form == formData:

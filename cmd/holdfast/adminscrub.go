@@ -1,0 +1,236 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"holdfast/cluster/operations"
+)
+
+func (f *adminCLI) newScrubCmd() *cobra.Command {
+	var wait, deep bool
+	run := f.withSession(func(ctx context.Context, s *session, _ []string) error { return s.startScrub(ctx, deep, wait) })
+	flags := func(c *cobra.Command) {
+		boolVar(c.Flags(), &deep, "deep", false, "also read every object, except SSE-C objects, and verify its checksum")
+		boolVar(c.Flags(), &wait, "wait", false, "show progress and wait until the scrub is complete")
+	}
+	cmd := &cobra.Command{
+		Use:   "scrub",
+		Short: "Verify all stored data",
+		Long: `A scrub reads and verifies every shard, checks that the shards of each object are consistent, and
+rebuilds any that are corrupt or missing. Each node runs a scrub every --scrub-interval, and resumes
+an interrupted scrub five minutes after a restart. Use these commands to start, pause or throttle it.
+
+Exit status with --wait: 1 if some data could not be read, objects are corrupt, or shards are still
+inconsistent; 0 otherwise.`,
+		Example: `  holdfast admin scrub start --wait
+  holdfast admin scrub --deep
+  holdfast admin scrub status
+  holdfast admin scrub rate 100MiB`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if !deep && !wait {
+				return cmd.Help()
+			}
+			return run(cmd, args)
+		},
+	}
+	flags(cmd)
+	start := &cobra.Command{
+		Use:   "start",
+		Short: "Start a scrub on all nodes",
+		Long: `Starts a scrub on every node, replacing a periodic scrub in progress. With --wait, the command shows
+progress until all nodes have finished. If you interrupt the command, the scrub continues.
+
+With --deep, the scrub also uses object checksums to identify corrupt shards when comparing the
+shards is inconclusive. For SSE-C objects, this happens when a client reads them.
+
+Exit status with --wait: 1 if some data could not be read, objects are corrupt, or shards are still
+inconsistent; 0 otherwise.`,
+		Example: "  holdfast admin scrub start\n  holdfast admin scrub start --deep --wait",
+		Args:    cobra.NoArgs,
+		RunE:    run,
+	}
+	flags(start)
+	cmd.AddCommand(start, f.newTaskStatusCmd("scrub", "Show scrub progress and when the last scrub finished", printScrub), f.newScrubRateCmd(),
+		f.newSettingCmd("pause", "Pause scrubbing", "scrub pause", "scrub/pause", "Pauses periodic and requested scrubs on all nodes until you run \"holdfast admin scrub resume\".\nRepairs continue."),
+		f.newSettingCmd("resume", "Resume scrubbing", "scrub resume", "scrub/resume", "Resumes the scrubs from where they were paused."))
+	return cmd
+}
+
+func (f *adminCLI) newScrubRateCmd() *cobra.Command {
+	return &cobra.Command{
+		Use:   "rate BYTES-PER-SECOND",
+		Short: "Limit the rate at which a scrub reads each drive",
+		Long: `Sets the maximum number of bytes per second that a scrub reads from each drive, for example 100MiB.
+Takes effect within seconds. With "default", the rate is 32 MiB/s, or higher if that is needed to
+read the fullest drive in half of --scrub-interval.`,
+		Example: "  holdfast admin scrub rate 100MiB\n  holdfast admin scrub rate default",
+		Args:    cobra.ExactArgs(1),
+		RunE:    f.withSession(setRate("scrub/rate")),
+	}
+}
+
+func formatScrubSettings(s *operations.Settings) string {
+	switch {
+	case s.ScrubPaused:
+		return `PAUSED; run "holdfast admin scrub resume" to continue`
+	case s.ScrubRate > 0:
+		return "on, at most " + formatRate(s.ScrubRate) + " per drive"
+	}
+	return "on, at the default rate"
+}
+
+func (s *session) startScrub(ctx context.Context, deep, wait bool) error {
+	var started operations.StartResult
+	var q url.Values
+	if deep {
+		q = url.Values{"deep": {"true"}}
+	}
+	if err := s.client.post(ctx, "scrub", q, &started); err != nil {
+		return err
+	}
+	if s.json && !wait {
+		return s.printJSON(&started)
+	}
+	if !s.json {
+		fmt.Fprintf(s.out, "A scrub is running on %s.\n", pluralize(len(started.Nodes), "node"))
+		for _, n := range started.Failed {
+			fmt.Fprintln(s.out, "Note: no scrub on", n)
+		}
+	}
+	if !wait {
+		return nil
+	}
+	line := &progressLine{s: s}
+	defer line.finish()
+	var speed rateEstimator
+	return s.waitUntil(ctx, func(st *operations.Status) (bool, error) {
+		var failed error
+		if !st.Scrub.Running {
+			failed = errors.Join(checkScrubComplete(st, &started), checkScrubCorruption(&st.Scrub.ScrubFindings, deep))
+		}
+		if s.json {
+			return !st.Scrub.Running, errors.Join(s.printJSON(&st.Scrub), failed)
+		}
+		text := formatScrubSummary(&st.Scrub)
+		left := st.Scrub.Total - st.Scrub.Done
+		if rate, known := speed.observe(st.At, left); known && st.Scrub.Running && left > 0 {
+			text += fmt.Sprintf(", %s shards/s, about %s left", formatCount(int64(rate)), formatDuration(estimateTimeLeft(left, rate)))
+		}
+		line.show(text)
+		return !st.Scrub.Running, failed
+	})
+}
+
+// checkScrubComplete returns an error if a finished scrub did not cover all data.
+func checkScrubComplete(st *operations.Status, started *operations.StartResult) error {
+	switch r := &st.Scrub; {
+	case r.Incomplete && slices.ContainsFunc(st.Nodes, func(n operations.NodeStatus) bool { return strings.HasPrefix(n.Version, "0.2.0") }):
+		return errors.New("the scrub cannot compare shards on nodes running 0.2.0; run it again after all nodes are upgraded")
+	case r.Incomplete:
+		return errors.New("the scrub could not read all data: a drive did not respond, or its corrupt metadata was repaired during the scrub " +
+			`(see its node's log); run the scrub again when "holdfast admin status" shows all drives online`)
+	case len(r.Nodes) < len(started.Nodes):
+		return errors.New("a node stopped responding before its scrub finished; run the scrub again when all nodes are back online")
+	case r.Oldest.IsZero():
+		return errors.New("a node was restarted before its scrub finished; wait for it to resume five minutes after startup, or run the scrub again now")
+	case len(started.Failed) > 0:
+		return fmt.Errorf("%s did not start the scrub; run it again when all nodes are reachable", pluralize(len(started.Failed), "node"))
+	}
+	return nil
+}
+
+// checkScrubCorruption returns an error if a scrub found corruption that the cluster cannot repair
+// automatically.
+func checkScrubCorruption(findings *operations.ScrubFindings, deep bool) error {
+	var damaged, undecided error
+	if findings.DamagedObjects > 0 {
+		damaged = fmt.Errorf("the last deep scrub found %s; restore or delete the objects listed in the node logs",
+			pluralize(findings.DamagedObjects, "corrupt object"))
+	}
+	if findings.Undecided > 0 {
+		advice := `run "holdfast admin scrub --deep --wait" to identify the corrupt shards using object checksums`
+		if deep {
+			advice = "read the SSE-C objects with their keys (they are listed in the node logs), enable disabled KMS keys, " +
+				"and complete or abort incomplete multipart uploads, then run the scrub again"
+		}
+		undecided = fmt.Errorf("the shards of %s are still inconsistent; %s", pluralize(findings.Undecided, "object"), advice)
+	}
+	return errors.Join(damaged, undecided)
+}
+
+func formatScrubSummary(status *operations.ScrubStatus) string {
+	findings := ""
+	if status.Damaged > 0 {
+		findings = "; " + pluralize(status.Damaged, "shard") + " found corrupt or missing since the nodes started"
+	}
+	if status.SilentlyCorrupt > 0 {
+		findings += fmt.Sprintf(" (%s with silent corruption)", formatCount(status.SilentlyCorrupt))
+	}
+	if status.Undecided > 0 {
+		findings += "; " + pluralize(status.Undecided, "object") + " with inconsistent shards"
+	}
+	if status.ReadObjects > 0 {
+		findings += "; " + pluralize(status.ReadObjects, "object") + " read"
+	}
+	if status.DamagedObjects > 0 {
+		findings += "; " + pluralize(status.DamagedObjects, "object") + " corrupt (see the node logs)"
+	}
+	if status.ClosedObjects > 0 {
+		findings += "; " + pluralize(status.ClosedObjects, "object") + " skipped (SSE-C, or the KMS denied access to the key)"
+	}
+	if status.UnreadObjects > 0 {
+		findings += "; " + pluralize(status.UnreadObjects, "object") + " could not be read"
+	}
+	if status.Unread > 0 {
+		findings += "; " + pluralize(status.Unread, "shard") + " could not be read"
+	}
+	switch {
+	case status.Paused:
+		return `PAUSED; run "holdfast admin scrub resume" to continue` + findings
+	case status.Running && status.Total > 0:
+		return fmt.Sprintf("running: %s of about %s shards, %.0f%%", formatCount(status.Done), formatCount(status.Total), min(99, 100*float64(status.Done)/float64(status.Total))) + findings
+	case status.Running:
+		return "running" + findings
+	case status.Incomplete:
+		return "finished, but some data could not be read: run it again when all drives are reachable" + findings
+	case status.Oldest.IsZero():
+		return "not yet completed on all nodes since they started" + findings
+	}
+	return "completed on all nodes, last at " + formatTimestamp(status.Oldest) + findings
+}
+
+func printScrub(w io.Writer, s *operations.Status) error {
+	fmt.Fprintf(w, "%-12s%s\n", "Scrub", formatScrubSummary(&s.Scrub))
+	if limit := s.Scrub.LimitPerDrive; limit > 0 {
+		rate := "at most " + formatRate(limit) + " per drive"
+		if s.Scrub.LimitDefault {
+			rate += " (default)"
+		}
+		fmt.Fprintf(w, "%-12s%s\n", "Rate", rate)
+	}
+	t := newTable("NODE", "STATE", ">DONE", ">SHARDS", ">DAMAGED", "TIME LEFT", "LAST COMPLETED")
+	for _, n := range s.Scrub.Nodes {
+		state, done, left, last := "idle", "-", "-", "none since startup"
+		if n.Running {
+			state, done = "running", formatCount(n.Done)
+			if took := s.At.Sub(n.Began); n.Done > 0 && took > 0 {
+				left = "about " + formatDuration(estimateTimeLeft(max(0, n.Total-n.Done), float64(n.Done)/took.Seconds()))
+			}
+		}
+		if !n.Last.IsZero() {
+			last = formatTimestamp(n.Last)
+		}
+		t.addRow(orDash(n.Name), state, done, formatCount(n.Total), formatCount(n.Damaged), left, last)
+	}
+	fmt.Fprintln(w)
+	return t.write(w)
+}

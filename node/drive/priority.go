@@ -1,0 +1,84 @@
+package drive
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"holdfast/internal/wait"
+	"holdfast/node"
+)
+
+const (
+	// clientWindow is how long a disk counts as busy after a client request.
+	clientWindow = time.Second
+	// restFactor is the time for which background work leaves a busy disk to the clients after each
+	// call, as a multiple of the call's duration. Background work thus gets a quarter of the time.
+	restFactor = 3
+	// maxYield is the longest time that a background call waits for its turn. It is well below the
+	// timeout of a block transfer, and keeps one hung call from blocking all others.
+	maxYield = time.Second
+)
+
+// backgroundGate makes background work yield to clients. A hard disk serves one request at a time,
+// so each queued background request delays a client by a seek and a transfer. While clients are
+// using the disk, the gate admits one background call at a time and rests after each. A nil gate
+// admits everything.
+type backgroundGate struct {
+	created    time.Time
+	busyUntil  atomic.Int64  // end of the client window, as a duration since created
+	slot       chan struct{} // held by the background call that has the turn
+	restsUntil time.Time     // guarded by slot
+}
+
+func newBackgroundGate() *backgroundGate {
+	return &backgroundGate{created: time.Now(), slot: make(chan struct{}, 1)}
+}
+
+// diskTurn is a caller's permission to use the disk.
+type diskTurn struct {
+	gate  *backgroundGate // nil unless the caller holds the slot
+	began time.Time
+}
+
+// begin records a client request, or waits until a background call may proceed. The caller must end
+// the returned turn.
+func (g *backgroundGate) begin(ctx context.Context) diskTurn {
+	if g == nil {
+		return diskTurn{}
+	}
+	now := time.Since(g.created)
+	if !node.IsBackground(ctx) {
+		g.busyUntil.Store(int64(now + clientWindow))
+		return diskTurn{}
+	}
+	if now >= time.Duration(g.busyUntil.Load()) {
+		return diskTurn{}
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxYield)
+	defer cancel()
+	select {
+	case g.slot <- struct{}{}:
+	case <-ctx.Done():
+		return diskTurn{}
+	}
+	_ = wait.Sleep(ctx, time.Until(g.restsUntil))
+	return diskTurn{gate: g, began: time.Now()}
+}
+
+func (t diskTurn) end() {
+	if t.gate != nil {
+		t.gate.restsUntil = time.Now().Add(restFactor * time.Since(t.began))
+		<-t.gate.slot
+	}
+}
+
+// run calls fn with a turn. During a long read, fn calls yield between blocks to let clients in.
+func (g *backgroundGate) run(ctx context.Context, fn func(yield func()) error) error {
+	turn := g.begin(ctx)
+	defer func() { turn.end() }()
+	return fn(func() {
+		turn.end()
+		turn = g.begin(ctx)
+	})
+}

@@ -1,0 +1,288 @@
+package drive
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"holdfast/internal/kind"
+	"holdfast/node"
+	"holdfast/node/drive/blob"
+	"holdfast/node/drive/index"
+	"holdfast/node/drive/log"
+	"holdfast/node/drive/shard"
+	"holdfast/node/sketch"
+)
+
+const (
+	// maxStepBytes is the amount of data after which a scrub step ends. A step seeks between the
+	// log and the blob files, which takes a small fraction of the time needed to read this much.
+	maxStepBytes = 32 << 20
+	// maxStepShards is the number of digests that a step writes or examines. They must fit in one
+	// transaction, even with the smallest memtable.
+	maxStepShards = 1024
+	// yieldBytes is how much of the log a step reads before it yields to clients.
+	yieldBytes = 1 << 20
+	// busyStepWait is how long a caller should wait if another caller is running a step.
+	busyStepWait = 100 * time.Millisecond
+)
+
+var _ node.Scrubber = (*Drive)(nil)
+
+// scrubPacing holds the state of the scrub that is not stored in the index.
+type scrubPacing struct {
+	mu        sync.Mutex // held during a step
+	lastStart time.Time  // when the last step started
+	lastBytes int64      // how much the last step read
+	cleanup   []byte     // cursor for deleting old digests
+}
+
+// errStepFull stops the scan of the log when a step has collected enough work.
+var errStepFull = errors.New("drive: scrub step is full")
+
+// ScrubStep implements node.Scrubber. It reads the shard log from front to back, and the blob files
+// in the order of their records. A full drive returns kind.Full, because it cannot store digests.
+func (d *Drive) ScrubStep(ctx context.Context, req node.ScrubRequest) (node.ScrubStep, error) {
+	if err := d.beginOp(); err != nil {
+		return node.ScrubStep{}, err
+	}
+	defer d.endOp()
+	s := &d.scrub
+	if !s.mu.TryLock() {
+		return node.ScrubStep{Pass: req.Pass, Wait: busyStepWait}, nil
+	}
+	defer s.mu.Unlock()
+	pass, err := d.index.Pass()
+	if err != nil {
+		return node.ScrubStep{}, d.fail(err)
+	}
+	age, want := time.Since(pass.Started), req.Pass
+	if want == 0 {
+		if want = pass.Number; want == 0 || age < 0 || age >= req.MaxAge {
+			want++
+		}
+	}
+	if want <= pass.Completed {
+		return node.ScrubStep{Pass: want, Complete: true, Fraction: 1}, nil
+	}
+	if d.space.readOnly() || d.ballast.Limited() != nil {
+		return node.ScrubStep{}, kind.New(kind.Full, "drive %s is too full to store scrub results", d.ID())
+	}
+	step := node.ScrubStep{Pass: want}
+	var digests []index.Digest
+	switch {
+	case want > pass.Number:
+		pass = index.Pass{Number: want, Completed: pass.Completed, Started: time.Now(), End: d.shardLogEnd()}
+		s.cleanup = nil
+	case !pass.Next.Less(pass.End):
+		if s.cleanup, err = d.index.DeleteOldDigests(pass.Number, s.cleanup, maxStepShards); err != nil {
+			return step, d.failUnlessFull(err)
+		}
+		if s.cleanup == nil {
+			pass.Completed = pass.Number
+		}
+	case s.delay(req.BytesPerSecond) > 0:
+		step.Fraction, step.Wait = d.passFraction(pass), s.delay(req.BytesPerSecond)
+		return step, nil
+	default:
+		v := stepVerifier{d: d, pass: &pass, budget: min(maxStepBytes, max(1, req.BytesPerSecond))}
+		s.lastStart = time.Now()
+		err := d.background.run(ctx, func(yield func()) error { return v.run(ctx, yield) })
+		if s.lastBytes = v.bytes; err != nil {
+			return step, d.classifyError(err)
+		}
+		digests, step.Corrupt = v.digests, v.corrupt
+		pass.Shards += int64(len(digests))
+	}
+	if err := d.index.SavePass(pass, digests); err != nil {
+		return step, d.failUnlessFull(err)
+	}
+	step.Complete, step.Fraction = want <= pass.Completed, d.passFraction(pass)
+	return step, nil
+}
+
+// delay returns the time until the next step may start at the given rate.
+func (s *scrubPacing) delay(bytesPerSecond int64) time.Duration {
+	period := float64(s.lastBytes) / float64(max(1, bytesPerSecond)) * float64(time.Second)
+	return time.Until(s.lastStart.Add(time.Duration(period)))
+}
+
+// failUnlessFull handles an error from a write to the database that the drive can do without.
+func (d *Drive) failUnlessFull(err error) error {
+	if isOutOfSpace(err) {
+		return kind.Wrap(kind.Full, err, "drive %s is full", d.ID())
+	}
+	return d.fail(err)
+}
+
+func (d *Drive) shardLogEnd() log.Pos {
+	segments := d.shard.Segments()
+	if len(segments) == 0 {
+		return log.Pos{}
+	}
+	last := segments[len(segments)-1]
+	return log.Pos{Segment: last.ID, Offset: last.Bytes}
+}
+
+func (d *Drive) passFraction(p index.Pass) float64 {
+	return min(1, float64(p.Shards)/float64(max(1, d.index.ShardCount())))
+}
+
+// stepVerifier verifies the shards of one step. It does not check whether the records are live,
+// because each lookup in the index could cost a seek. Digests ignores the results for dead records.
+type stepVerifier struct {
+	d      *Drive
+	pass   *index.Pass
+	budget int64 // bytes after which the step ends
+
+	bytes   int64      // bytes read, including the blob files that are still to be read
+	blobs   []index.Op // records whose blob files are still to be read
+	digests []index.Digest
+	corrupt []node.Shard
+}
+
+// run verifies the records from pass.Next on, within one segment, and advances pass.Next.
+func (v *stepVerifier) run(ctx context.Context, yield func()) error {
+	if err := v.scanLog(ctx, yield); err != nil {
+		return err
+	}
+	slices.SortFunc(v.blobs, func(a, b index.Op) int { return cmp.Compare(a.Shard.Blob, b.Shard.Blob) })
+	for _, op := range v.blobs {
+		if ctx.Err() != nil {
+			return kind.Wrap(kind.Canceled, ctx.Err(), "drive: scrub")
+		}
+		sum := newScrubSketch(op.Shard.Shard)
+		if err := v.record(op, sum, v.d.blobs.Verify(op.Shard.Blob, op.Shard.Spec, sum, yield)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (v *stepVerifier) scanLog(ctx context.Context, yield func()) error {
+	p, segments := v.pass, v.d.shard.Segments()
+	i := slices.IndexFunc(segments, func(s log.SegmentInfo) bool { return s.ID >= p.Next.Segment })
+	if i < 0 || segments[i].ID > p.End.Segment {
+		p.Next = p.End
+		return nil
+	}
+	if segments[i].ID > p.Next.Segment {
+		p.Next = log.Pos{Segment: segments[i].ID}
+	}
+	end := int64(math.MaxInt64)
+	if p.Next.Segment == p.End.Segment {
+		end = p.End.Offset
+	}
+	lastYield := p.Next.Offset
+	err := v.d.shard.ScanRange(p.Next, end, func(pos log.Pos, recordKind uint8, payload []byte) error {
+		if v.bytes >= v.budget || len(v.digests)+len(v.blobs) >= maxStepShards {
+			p.Next = pos
+			return errStepFull
+		}
+		if ctx.Err() != nil {
+			return kind.Wrap(kind.Canceled, ctx.Err(), "drive: scrub")
+		}
+		if pos.Offset-lastYield >= yieldBytes {
+			lastYield = pos.Offset
+			yield()
+		}
+		return v.visitRecord(pos, recordKind, payload)
+	})
+	switch {
+	case errors.Is(err, errStepFull):
+		return nil
+	case err != nil && !errors.Is(err, log.ErrNoSegment): // garbage collection may have removed it
+		return err
+	}
+	p.Next = log.Pos{Segment: p.Next.Segment + 1}
+	return nil
+}
+
+// visitRecord verifies a shard that is stored in its record, or defers a shard in a blob file.
+func (v *stepVerifier) visitRecord(pos log.Pos, recordKind uint8, payload []byte) error {
+	v.bytes += log.RecordSize(len(payload))
+	if recordKind != kindShard {
+		return nil
+	}
+	op, err := decodeRecord(pos, recordKind, payload)
+	switch {
+	case err != nil:
+		return nil //nolint:nilerr // the shard gets no digest, so it is checked separately
+	case op.Shard.Blob == 0:
+		sum := newScrubSketch(op.Shard.Shard)
+		return v.record(op, sum, verifyLogBlocks(op.Shard.Spec, payload, sum))
+	}
+	v.blobs = append(v.blobs, op)
+	v.bytes += int64(op.Shard.Length)
+	return nil
+}
+
+// record handles the result of verifying a shard. It returns errors other than corruption.
+func (v *stepVerifier) record(op index.Op, sum *sketch.Sketch, verifyErr error) error {
+	s := op.Shard.Shard
+	switch {
+	case verifyErr == nil:
+		v.digests = append(v.digests, index.Digest{Shard: s, Pass: v.pass.Number, Location: op.Pos, Sum: sum.Digest()})
+		return nil
+	case errors.Is(verifyErr, blob.ErrNotFound):
+		v.bytes -= int64(op.Shard.Length) // nothing was read
+	case !errors.Is(verifyErr, shard.ErrCorrupt):
+		return verifyErr
+	}
+	e, exists, err := v.d.index.Get(s)
+	if err != nil {
+		return v.d.fail(err)
+	}
+	if exists && e.Location == op.Pos {
+		v.corrupt = append(v.corrupt, s)
+	}
+	return nil
+}
+
+// newScrubSketch returns the sketch from which the digest of a shard is computed. Its seed is the
+// random end of the data ID, so that all drives use the same weights without having to agree.
+func newScrubSketch(s node.Shard) *sketch.Sketch {
+	return sketch.New(binary.BigEndian.Uint64(s.Data[len(s.Data)-8:]))
+}
+
+// Digests implements node.Scrubber.
+func (d *Drive) Digests(ctx context.Context, pass uint64, shards []node.Shard) ([]node.ShardDigest, error) {
+	if err := d.beginOp(); err != nil {
+		return nil, err
+	}
+	defer d.endOp()
+	latest, err := d.index.Pass()
+	if err != nil {
+		return nil, d.fail(err)
+	}
+	results := make([]node.ShardDigest, len(shards))
+	for i, s := range shards {
+		if ctx.Err() != nil {
+			return nil, kind.Wrap(kind.Canceled, ctx.Err(), "drive: read digests")
+		}
+		e, exists, err := d.index.Get(s)
+		if err != nil {
+			return nil, d.fail(err)
+		}
+		if !exists {
+			continue
+		}
+		digest, err := d.index.Digest(s)
+		if err != nil {
+			return nil, d.fail(err)
+		}
+		results[i].Spec = e.Spec
+		switch {
+		case digest.Pass >= max(1, pass) && digest.Location == e.Location:
+			results[i].State, results[i].Digest = node.DigestVerified, digest.Sum
+		case latest.Number >= max(1, pass) && !e.Origin.Less(latest.End):
+			results[i].State = node.DigestTooNew
+		}
+	}
+	return results, nil
+}
