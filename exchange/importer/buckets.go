@@ -106,7 +106,7 @@ func (i *Importer) checkBlockers(ctx context.Context, j *Job) error {
 	}
 	defer from.Close()
 	for _, name := range j.Buckets {
-		// Errors from the source are left to the final pass, which reports them and waits.
+		// An unreachable source is left to the final pass, which reports the error and waits.
 		if _, blockers, _ := i.previewSettings(ctx, from, name); len(blockers) > 0 {
 			return invalidArgument("A setting of the bucket %q cannot be imported: %s. To switch anyway, pass --force.", name, strings.TrimSuffix(blockers[0], "."))
 		}

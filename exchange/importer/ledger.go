@@ -13,6 +13,7 @@ import (
 // `SOURCE/KIND/OWNER/NAME` and is JSON:
 //
 //	source    the name of the source
+//	address   the URL of the source; the entry is ignored while the source has a different URL
 //	kind      user, group, policy, key, attachment or membership
 //	owner     unique ID of the user or group; attachments and memberships only
 //	name      the local name or access key, the attached policy's ARN, or the group's unique ID
@@ -45,7 +46,8 @@ type entryRef struct {
 
 // ledgerEntry records one item of IAM data that an import created.
 type ledgerEntry struct {
-	Source string `json:"source"`
+	Source  string `json:"source"`
+	Address string `json:"address"`
 	entryRef
 	ID       string `json:"id,omitempty"` // distinguishes the item from a later one with the same name
 	Origin   string `json:"origin,omitempty"`
@@ -59,15 +61,18 @@ type ledgerEntry struct {
 type ledger struct {
 	metadata documents.Group
 	source   string
+	address  string
 	dryRun   bool // changes are not persisted
 	entries  map[entryRef]ledgerEntry
 }
 
-func (i *Importer) loadLedger(ctx context.Context, source string) (*ledger, error) {
+// loadLedger returns the entries that match both the name and the address of a source, because an
+// operator can reuse the name for a different store.
+func (i *Importer) loadLedger(ctx context.Context, from *remote) (*ledger, error) {
 	all, err := documents.Read[ledgerEntry](ctx, i.cfg.Metadata, ledgerCollection)
-	l := &ledger{metadata: i.cfg.Metadata, source: source, entries: map[entryRef]ledgerEntry{}}
+	l := &ledger{metadata: i.cfg.Metadata, source: from.name, address: from.address, entries: map[entryRef]ledgerEntry{}}
 	for n := range all {
-		if all[n].Source == source {
+		if all[n].Source == l.source && all[n].Address == l.address {
 			l.entries[all[n].entryRef] = all[n]
 		}
 	}
@@ -97,7 +102,7 @@ func (l *ledger) documentName(ref entryRef) string {
 }
 
 func (l *ledger) put(ctx context.Context, e *ledgerEntry) error {
-	e.Source = l.source
+	e.Source, e.Address = l.source, l.address
 	l.entries[e.entryRef] = *e
 	if l.dryRun {
 		return nil
@@ -118,18 +123,21 @@ func (l *ledger) delete(ctx context.Context, ref entryRef) error {
 // ledgerDeleteBatch is the number of entries that one metadata command deletes.
 const ledgerDeleteBatch = 32
 
-// deleteLedger deletes all entries of a source.
+// deleteLedger deletes all entries of a source, including those of its earlier addresses.
 func (i *Importer) deleteLedger(ctx context.Context, source string) error {
-	l, err := i.loadLedger(ctx, source)
+	all, err := documents.Read[ledgerEntry](ctx, i.cfg.Metadata, ledgerCollection)
 	if err != nil {
 		return err
 	}
 	var changes []*metapb.DocumentChange
-	for ref := range l.entries {
-		changes = append(changes, &metapb.DocumentChange{Collection: ledgerCollection, Name: l.documentName(ref)})
+	l := &ledger{source: source}
+	for n := range all {
+		if all[n].Source == source {
+			changes = append(changes, &metapb.DocumentChange{Collection: ledgerCollection, Name: l.documentName(all[n].entryRef)})
+		}
 	}
 	for batch := range slices.Chunk(changes, ledgerDeleteBatch) {
-		if _, err := documents.ApplyChanges(ctx, l.metadata, batch...); err != nil {
+		if _, err := documents.ApplyChanges(ctx, i.cfg.Metadata, batch...); err != nil {
 			return err
 		}
 	}

@@ -18,6 +18,7 @@ import (
 type remote struct {
 	*client.Client
 	name         string
+	address      string         // URL in lower case, without a trailing slash
 	localAccount access.Account // first account of this cluster
 	owner        string         // canonical ID of the local bucket owner; empty disables the ownership check
 	ownerClient  *client.Client // local S3 API, authenticated as the owner
@@ -26,7 +27,7 @@ type remote struct {
 
 func newRemote(s *Source, secretKey string) (*remote, error) {
 	c, err := client.New(s.URL, s.CA, s.Region, sigv4.Credentials{AccessKey: s.AccessKey, SecretKey: secretKey}, maxParallel)
-	return &remote{Client: c, name: s.Name}, err
+	return &remote{Client: c, name: s.Name, address: strings.ToLower(strings.TrimRight(s.URL, "/"))}, err
 }
 
 // version is an object version at the source.

@@ -136,6 +136,13 @@ func permissionError(err error, permission string) error {
 	return nil
 }
 
+// hasUnsupportedStatus reports whether err is a response whose HTTP status means that the source
+// does not implement the request. Stores use different error codes for this, or none.
+func hasUnsupportedStatus(err error) bool {
+	var s3Err *client.Error
+	return errors.As(err, &s3Err) && (s3Err.Status == http.StatusNotImplemented || s3Err.Status == http.StatusMethodNotAllowed)
+}
+
 // isAbsent reports whether a response means that the setting is not configured on the bucket.
 func (s *setting) isAbsent(body []byte, err error) bool {
 	// every bucket has an ACL, and the default ACL has a single grant for the owner
@@ -159,7 +166,7 @@ func (r *remote) fetchSetting(ctx context.Context, bucket string, s *setting) (c
 	switch {
 	case s.isAbsent(text, err):
 		return convertedSetting{absent: true}, nil
-	case client.IsCode(err, "NotImplemented", "MethodNotAllowed"):
+	case client.IsCode(err, "NotImplemented", "MethodNotAllowed"), !s.required && hasUnsupportedStatus(err):
 		return convertedSetting{}, nil
 	case err == nil && s.convert != nil:
 		return s.convert(ctx, r, text)
@@ -190,9 +197,9 @@ func (i *Importer) previewSettings(ctx context.Context, r *remote, bucket string
 			if err = s.validate(bucket, string(f.text)); err == nil && s.name == "encryption" {
 				err = i.checkMasterKey(ctx, f.text)
 			}
-			if err != nil && (s.required || s.critical) {
-				blockers = append(blockers, s.name+": "+err.Error())
-			}
+		}
+		if err != nil && ctx.Err() == nil && (s.required || s.critical) {
+			blockers = append(blockers, s.name+": "+err.Error())
 		}
 		if err != nil {
 			f.lost = append(f.lost, err.Error())

@@ -101,11 +101,7 @@ func (i *Importer) ImportUsers(ctx context.Context, source, rootKeyUser string) 
 	if err != nil {
 		return nil, invalidArgument("Cannot export users from the source: %v. This requires Holdfast with root credentials, or MinIO with the admin:ExportIAM permission.", err)
 	}
-	u, err := i.newUserImport(ctx, source, export, rootKeyUser)
-	if err != nil {
-		return nil, err
-	}
-	return u.out, u.run(ctx)
+	return i.syncMinIOUsers(ctx, r, export, rootKeyUser, false)
 }
 
 // PlanUsers returns the result that ImportUsers would have, and makes no changes. It returns nil if
@@ -123,18 +119,38 @@ func (i *Importer) PlanUsers(ctx context.Context, source, rootKeyUser string) (*
 	if err != nil {
 		return nil, invalidArgument("Cannot export users from the source: %v. This requires the admin:ExportIAM permission.", err)
 	}
-	u, err := i.newUserImport(ctx, source, export, rootKeyUser)
+	return i.syncMinIOUsers(ctx, r, export, rootKeyUser, true)
+}
+
+// syncMinIOUsers imports a MinIO export. After the switch, updates and removals are skipped. If a
+// dry run finds any, additions are skipped too, because an addition combined with outdated data can
+// grant more permissions than the source does.
+func (i *Importer) syncMinIOUsers(ctx context.Context, from *remote, export *minioExport, root string, dryRun bool) (*ImportedUsers, error) {
+	u, err := i.newUserImport(ctx, from, export, root)
 	if err != nil {
 		return nil, err
 	}
-	u.ledger.dryRun = true
+	u.ledger.dryRun = dryRun
+	if u.switched {
+		preview, err := i.newUserImport(ctx, from, export, root)
+		if err != nil {
+			return nil, err
+		}
+		preview.ledger.dryRun = true
+		if err := preview.run(ctx); err != nil {
+			return nil, err
+		}
+		if u.outdated = preview.outdated; u.outdated && preview.firstChange != "" {
+			u.addNote("nothing was added because previously imported data differs from the source: make the skipped changes manually")
+		}
+	}
 	return u.out, u.run(ctx)
 }
 
 // checkUsersCurrent returns an error if users were imported from MinIO and now differ from the
 // source. Like the checks of the buckets, it passes if the source is unreachable.
 func (i *Importer) checkUsersCurrent(ctx context.Context, from *remote) error {
-	if l, err := i.loadLedger(ctx, from.name); err != nil || len(l.entries) == 0 {
+	if l, err := i.loadLedger(ctx, from); err != nil || len(l.entries) == 0 {
 		return err
 	}
 	export, err := from.exportMinIOUsers(ctx)
@@ -143,7 +159,7 @@ func (i *Importer) checkUsersCurrent(ctx context.Context, from *remote) error {
 	} else if err != nil {
 		return invalidArgument("Cannot compare the users with the source: %v. Pass --force to switch without this check.", err)
 	}
-	u, err := i.newUserImport(ctx, from.name, export, "")
+	u, err := i.newUserImport(ctx, from, export, "")
 	if err != nil {
 		return err
 	}
@@ -188,6 +204,7 @@ type userImport struct {
 	root     string // name of the source's root user; empty if not specified
 	from     *minioExport
 	switched bool // clients use this cluster, so items from earlier imports are no longer changed
+	outdated bool // an item from an earlier import differs after the switch, so nothing is added
 	ledger   *ledger
 	wanted   map[entryRef]bool
 	created  map[string]bool // IDs of the users and groups that this run created
@@ -201,15 +218,15 @@ type userImport struct {
 	firstChange string
 }
 
-func (i *Importer) newUserImport(ctx context.Context, source string, export *minioExport, root string) (*userImport, error) {
+func (i *Importer) newUserImport(ctx context.Context, from *remote, export *minioExport, root string) (*userImport, error) {
 	if err := export.validateRootName(root); err != nil {
 		return nil, err
 	}
-	j, err := i.loadJob(ctx, source)
+	j, err := i.loadJob(ctx, from.name)
 	if err != nil && !kind.Is(err, kind.NotFound) {
 		return nil, err
 	}
-	l, err := i.loadLedger(ctx, source)
+	l, err := i.loadLedger(ctx, from)
 	if err != nil {
 		return nil, err
 	}
@@ -252,7 +269,8 @@ func (u *userImport) addBlocker(format string, args ...any) {
 // description among the changes if count is nil. If IAM rejects the change, apply records a blocker
 // so that the import can continue.
 func (u *userImport) apply(ref entryRef, description string, count *int, change func() error) (bool, error) {
-	if u.switched && u.ledger.has(ref) {
+	if u.outdated || u.switched && u.ledger.has(ref) {
+		u.outdated = true
 		u.addNote("skipped because clients have already switched to this cluster: %s", description)
 		return false, nil
 	}
