@@ -346,7 +346,7 @@ func (s *server) startMaintenance(state cluster.JoinResult, members *cluster.Mem
 	}
 	b, err := rebalance.New(rebalance.Config{
 		Metadata: c.meta, Shards: c.fanout, Drives: c.drives, Layout: s.directory, Groups: c.storage.host, SetRole: c.storage.host.SetRole, Members: groupMembers,
-		ReclaimAfter: s.cfg.ReclaimAfter, Now: s.cfg.Now, Logger: s.cfg.Logger,
+		ReclaimAfter: s.cfg.ReclaimAfter, StandbyLag: c.storage.host.StandbyLag, Now: s.cfg.Now, Logger: s.cfg.Logger,
 	})
 	if err != nil {
 		return err

@@ -34,6 +34,9 @@ type Config struct {
 	// ReclaimAfter is how long the old copy of a moved shard is kept. Readers that looked up the
 	// shard before the move may still need that copy. The default is 1 minute.
 	ReclaimAfter time.Duration
+	// StandbyLag is replica.Host.StandbyLag. If set, its result is added to ReclaimAfter, because a
+	// group that is recovered from a standby may still reference the old copy.
+	StandbyLag func(group uint32) time.Duration
 	// pollInterval is how often the layout and the pause setting are checked for changes. The
 	// default is 1 second.
 	pollInterval time.Duration
@@ -49,6 +52,9 @@ func (c *Config) validate() error {
 		return errors.New("rebalance: Config.Metadata, Config.Shards, Config.Drives, Config.Layout, Config.Groups and Config.Members are required")
 	}
 	c.ReclaimAfter = cmp.Or(c.ReclaimAfter, time.Minute)
+	if c.StandbyLag == nil {
+		c.StandbyLag = func(uint32) time.Duration { return 0 }
+	}
 	c.pollInterval = cmp.Or(c.pollInterval, time.Second)
 	c.recordsPerSecond = cmp.Or(c.recordsPerSecond, 20_000)
 	if c.Now == nil {

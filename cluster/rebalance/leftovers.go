@@ -49,11 +49,11 @@ func (l *leftoverSet) pendingOnTarget(ref fanout.Ref, m relocation) bool {
 	return pending
 }
 
-func (l *leftoverSet) listExpired(now time.Time) (expired []leftover) {
+func (l *leftoverSet) listExpired(now time.Time, standbyLag func(group uint32) time.Duration) (expired []leftover) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for x, due := range l.deleteAt {
-		if !now.Before(due) {
+		if !now.Before(due.Add(standbyLag(x.shard.Data.Group()))) {
 			expired = append(expired, x)
 		}
 	}
@@ -78,7 +78,7 @@ func (r *Rebalancer) leftoverLoop(ctx context.Context) {
 // that the data record references a different drive and that the shard exists there. If it cannot
 // confirm both, it leaves the copy to the orphan sweep.
 func (r *Rebalancer) deleteLeftovers(ctx context.Context) {
-	for page := range slices.Chunk(r.leftovers.listExpired(r.cfg.Now()), shardmove.PageSize) {
+	for page := range slices.Chunk(r.leftovers.listExpired(r.cfg.Now(), r.cfg.StandbyLag), shardmove.PageSize) {
 		byGroup := map[uint32][]leftover{}
 		for _, x := range page {
 			byGroup[x.shard.Data.Group()] = append(byGroup[x.shard.Data.Group()], x)

@@ -4,8 +4,10 @@ import (
 	"context"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"holdfast/cluster"
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/node"
@@ -80,4 +82,27 @@ func TestShardMovedBackDuringDeletionIsQueuedForRepair(t *testing.T) {
 			t.Errorf("swapFirst = %t: %d data IDs are queued for repair, want 1", swapFirst, queued)
 		}
 	}
+}
+
+func TestLeftoversAreKeptUntilStandbyHasTheMove(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newTestEnv(t, scheme42, 3, 3)
+		w.putObjects(30, 30_000)
+		leaving := w.layout.View().Drives[1].ID
+		old, _ := w.drives[leaving].Contents()
+		w.layout.updateDrive(leaving, func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
+		cfg := w.config()
+		cfg.StandbyLag = func(uint32) time.Duration { return 10 * time.Minute }
+		_, stop := w.start(cfg)
+		defer stop()
+		w.waitFor("empty", func() bool { return w.bytesByDrive()[leaving] == 0 })
+		time.Sleep(5 * time.Minute)
+		if left, _ := w.drives[leaving].Contents(); len(left) != len(old) {
+			t.Errorf("within the lag, %d of %d old shards are left", len(left), len(old))
+		}
+		time.Sleep(10 * time.Minute)
+		if left, _ := w.drives[leaving].Contents(); len(left) != 0 {
+			t.Errorf("after the lag, %d old shards are left", len(left))
+		}
+	})
 }
