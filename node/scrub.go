@@ -28,6 +28,9 @@ type ScrubRequest struct {
 	// that pass started less than MaxAge ago, and starts a new pass otherwise.
 	Pass   uint64
 	MaxAge time.Duration
+	// Finish selects an unfinished pass regardless of its age. Otherwise a pass that takes longer
+	// than MaxAge could be restarted forever.
+	Finish bool
 	// BytesPerSecond limits the read rate of all callers together. It must be positive.
 	BytesPerSecond int64
 }

@@ -114,7 +114,7 @@ func (r *Repairer) runPass(ctx context.Context, name id.Drive, pos *scrubPositio
 		if !ok || !r.reachable(name) || ctx.Err() != nil {
 			return 0
 		}
-		req := node.ScrubRequest{Pass: number, MaxAge: r.maxPassAge(pos), BytesPerSecond: r.driveScrubRate()}
+		req := node.ScrubRequest{Pass: number, MaxAge: r.maxPassAge(pos), Finish: pos.Requested.IsZero(), BytesPerSecond: r.driveScrubRate()}
 		var step node.ScrubStep
 		err := r.hung.Call(ctx, name, passTimeout, func(ctx context.Context) (err error) {
 			step, err = drive.ScrubStep(ctx, req)

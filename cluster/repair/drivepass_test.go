@@ -125,8 +125,8 @@ func TestPausedScrubReportsOverrunAndResumes(t *testing.T) {
 func TestScrubRateFollowsDriveSizeUnlessSet(t *testing.T) {
 	const floor, terabyte = 32 << 20, 1_000_000_000_000
 	for _, c := range []struct {
-		interval   time.Duration
-		set, want  int64
+		interval  time.Duration
+		set, want int64
 	}{
 		{DefaultScrubInterval, 0, floor},
 		{24 * time.Hour, 0, 2 * 20 * terabyte / 86400},

@@ -16,7 +16,7 @@ var _ node.Scrubber = (*Remote)(nil)
 // ScrubStep implements node.Scrubber.
 func (r *Remote) ScrubStep(ctx context.Context, req node.ScrubRequest) (node.ScrubStep, error) {
 	a, err := callUnary[nodepb.ScrubStep](ctx, r, r.cfg.VerifyTimeout, messages.Scrub, &nodepb.ScrubRequest{
-		Drive: r.cfg.Drive[:], Pass: req.Pass, MaxAgeNs: int64(req.MaxAge), BytesPerSecond: req.BytesPerSecond,
+		Drive: r.cfg.Drive[:], Pass: req.Pass, MaxAgeNs: int64(req.MaxAge), Finish: req.Finish, BytesPerSecond: req.BytesPerSecond,
 	})
 	if err != nil {
 		return node.ScrubStep{}, err

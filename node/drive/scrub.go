@@ -63,7 +63,8 @@ func (d *Drive) ScrubStep(ctx context.Context, req node.ScrubRequest) (node.Scru
 	}
 	age, want := time.Since(pass.Started), req.Pass
 	if want == 0 {
-		if want = pass.Number; want == 0 || age < 0 || age >= req.MaxAge {
+		finish := req.Finish && pass.Completed < pass.Number
+		if want = pass.Number; want == 0 || !finish && (age < 0 || age >= req.MaxAge) {
 			want++
 		}
 	}

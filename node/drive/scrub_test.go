@@ -222,6 +222,9 @@ func TestScrubPassResumesAndIsShared(t *testing.T) {
 	if s := step(node.ScrubRequest{MaxAge: time.Hour, BytesPerSecond: 1}); s.Pass != req.Pass || s.Fraction != 0.1 {
 		t.Errorf("after a restart: %+v, want the second shard of pass %d", s, req.Pass)
 	}
+	if s := step(node.ScrubRequest{Finish: true, BytesPerSecond: 1}); s.Pass != req.Pass {
+		t.Errorf("an old unfinished pass was restarted: %+v", s)
+	}
 	completePass(t, d, req.Pass)
 	wantVerified(t, d, req.Pass, specs[1:])
 	if got := digestOf(t, d, req.Pass, replaced); got.State != node.DigestTooNew {

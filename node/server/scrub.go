@@ -29,7 +29,7 @@ func (s *Server) scrubStep(ctx context.Context, req *nodepb.ScrubRequest) (*node
 	var step node.ScrubStep
 	err = g.withScrubber(ctx, func(d node.Scrubber) (err error) {
 		step, err = d.ScrubStep(node.Background(ctx), node.ScrubRequest{
-			Pass: req.GetPass(), MaxAge: time.Duration(req.GetMaxAgeNs()), BytesPerSecond: req.GetBytesPerSecond(),
+			Pass: req.GetPass(), MaxAge: time.Duration(req.GetMaxAgeNs()), Finish: req.GetFinish(), BytesPerSecond: req.GetBytesPerSecond(),
 		})
 		return err
 	})

@@ -564,6 +564,7 @@ type ScrubRequest struct {
 	Pass           uint64                 `protobuf:"varint,2,opt,name=pass,proto3" json:"pass,omitempty"`
 	MaxAgeNs       int64                  `protobuf:"varint,3,opt,name=max_age_ns,json=maxAgeNs,proto3" json:"max_age_ns,omitempty"`
 	BytesPerSecond int64                  `protobuf:"varint,4,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
+	Finish         bool                   `protobuf:"varint,5,opt,name=finish,proto3" json:"finish,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -624,6 +625,13 @@ func (x *ScrubRequest) GetBytesPerSecond() int64 {
 		return x.BytesPerSecond
 	}
 	return 0
+}
+
+func (x *ScrubRequest) GetFinish() bool {
+	if x != nil {
+		return x.Finish
+	}
+	return false
 }
 
 type ScrubStep struct {
@@ -1343,13 +1351,14 @@ const file_node_proto_rawDesc = "" +
 	"\x06sketch\x18\x01 \x01(\fR\x06sketch\"X\n" +
 	"\x0fPrefetchRequest\x12\x14\n" +
 	"\x05drive\x18\x01 \x01(\fR\x05drive\x12/\n" +
-	"\x06shards\x18\x02 \x03(\v2\x17.holdfast.node.v1.ShardR\x06shards\"\x80\x01\n" +
+	"\x06shards\x18\x02 \x03(\v2\x17.holdfast.node.v1.ShardR\x06shards\"\x98\x01\n" +
 	"\fScrubRequest\x12\x14\n" +
 	"\x05drive\x18\x01 \x01(\fR\x05drive\x12\x12\n" +
 	"\x04pass\x18\x02 \x01(\x04R\x04pass\x12\x1c\n" +
 	"\n" +
 	"max_age_ns\x18\x03 \x01(\x03R\bmaxAgeNs\x12(\n" +
-	"\x10bytes_per_second\x18\x04 \x01(\x03R\x0ebytesPerSecond\"\xa3\x01\n" +
+	"\x10bytes_per_second\x18\x04 \x01(\x03R\x0ebytesPerSecond\x12\x16\n" +
+	"\x06finish\x18\x05 \x01(\bR\x06finish\"\xa3\x01\n" +
 	"\tScrubStep\x12\x12\n" +
 	"\x04pass\x18\x01 \x01(\x04R\x04pass\x12\x1a\n" +
 	"\bcomplete\x18\x02 \x01(\bR\bcomplete\x12\x1a\n" +
