@@ -117,7 +117,9 @@ func (r *blockRead) run() {
 	took, canceled := time.Since(r.began), err != nil && g.ctx.Err() != nil
 	g.mu.Lock()
 	if fromDrive && (err == nil || canceled && r.slow) { // a read that was canceled early is not a valid sample
-		s.health.recordLatency(took)
+		if !node.IsBackground(g.ctx) { // background reads include the time that they yield to clients
+			s.health.recordLatency(took)
+		}
 	}
 	report := false
 	if r.state = readArrived; fromDrive {

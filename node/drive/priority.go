@@ -15,9 +15,10 @@ const (
 	// restFactor is the time for which background work leaves a busy disk to the clients after each
 	// call, as a multiple of the call's duration. Background work thus gets a quarter of the time.
 	restFactor = 3
-	// maxYield is the longest time that a background call waits for its turn. It is well below the
-	// timeout of a block transfer, and keeps one hung call from blocking all others.
-	maxYield = time.Second
+	// maxYield is the longest time that a background call waits for its turn. A copy waits on both
+	// drives, and must still reach the minimum transfer rate of 256 KiB per second. The limit also
+	// keeps one hung call from blocking all others.
+	maxYield = 250 * time.Millisecond
 )
 
 // backgroundGate makes background work yield to clients. A hard disk serves one request at a time,
