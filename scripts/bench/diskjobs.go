@@ -23,9 +23,10 @@ type jobStatus struct {
 		Rebuilt int64 `json:"rebuilt_shards"`
 	}
 	Scrub struct {
-		Running bool
-		Done    int64     `json:"done_shards"`
-		Last    time.Time `json:"last_complete"`
+		Running  bool
+		Done     int64     `json:"done_shards"`
+		Verified int64     `json:"verified_shards"` // since the restart
+		Last     time.Time `json:"last_complete"`
 	}
 }
 
@@ -74,7 +75,7 @@ func scrubJob() backgroundJob {
 			if s.Scrub.Running {
 				return s.Scrub.Done, false
 			}
-			return s.Scrub.Done, s.Scrub.Last.After(started)
+			return s.Scrub.Verified, s.Scrub.Last.After(started)
 		},
 		note: func(l diskLayout, r diskRow) string {
 			return fmt.Sprintf("%.0f MB/s per disk", float64(r.bytes)/r.elapsed.Seconds()/1e6/float64(l.disks()))
