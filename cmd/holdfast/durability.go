@@ -12,13 +12,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"holdfast/erasure/durability"
+	"holdfast/internal/quantity"
 )
 
 // defaultSchemes lists the schemes that are shown if --scheme is not set.
 const defaultSchemes = "2+2,4+2,6+2,5+3,8+3,8+4,12+4,16+4"
 
 func newDurabilityCmd() *cobra.Command {
-	var schemes string
+	var schemes, driveSize, repairRate string
 	var afr, nodeAFR float64
 	c := durability.Cluster{}
 	cmd := &cobra.Command{
@@ -31,13 +32,20 @@ The model assumes that drives fail independently, as do whole nodes if --node-af
 not cover human error, software bugs or site failures, which are more likely than most of the
 results. Drives in data centers fail at a rate of 1 to 2% per year.
 
-Set --repair-time to the server's --repair-after (default 15m) plus the time that the cluster needs
-to rebuild one drive.`,
+The repair time is the server's default --repair-after of 15 minutes, plus the time to rebuild
+--drive-size at --repair-rate. The default rate was measured on simulated hard disks. Use the rate
+that "holdfast admin repair status" shows during a rebuild, or set --repair-time.`,
 		Example: `  holdfast durability --scheme 8+4 --drives 48 --nodes 8
-  holdfast durability --drives 16 --nodes 4 --node-afr 0.5 --repair-time 6h
+  holdfast durability --drives 16 --nodes 4 --node-afr 0.5 --drive-size 4TB --repair-rate 200MB
   holdfast durability --scheme 4+2 --drives 6 --afr 5 --repair-time 48h`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if !cmd.Flags().Changed("repair-time") {
+				var err error
+				if c.Repair, err = estimateRepairTime(driveSize, repairRate); err != nil {
+					return err
+				}
+			}
 			c.Nodes = cmp.Or(c.Nodes, c.Drives)
 			c.AFR, c.NodeAFR = afr/100, nodeAFR/100
 			return printDurability(cmd.OutOrStdout(), c, schemes)
@@ -49,9 +57,28 @@ to rebuild one drive.`,
 	f.IntVar(&c.Nodes, "nodes", 0, "`number` of nodes (default: one per drive)")
 	f.Float64Var(&afr, "afr", 1.5, "annual failure rate of drives, in `percent`")
 	f.Float64Var(&nodeAFR, "node-afr", 0, "annual rate at which nodes are lost with all their drives, in `percent`")
-	durationVar(f, &c.Repair, "repair-time", 12*time.Hour, "time from a failure until redundancy is restored")
+	durationVar(f, &c.Repair, "repair-time", 0, "time from a failure until redundancy is restored (default: from --drive-size and --repair-rate)")
+	f.StringVar(&driveSize, "drive-size", "16TB", "`size` of the data on one drive")
+	f.StringVar(&repairRate, "repair-rate", "25MB", "`size` that the cluster rebuilds per second")
 	f.Float64Var(&c.Objects, "objects", 1e8, "`number` of objects larger than 8 KiB")
 	return cmd
+}
+
+// estimateRepairTime returns the time from the failure of a drive until its data has been rebuilt.
+func estimateRepairTime(driveSize, repairRate string) (time.Duration, error) {
+	const repairAfter, century = 15 * time.Minute, 100 * 365 * 24 * time.Hour
+	size, err := quantity.ParseBytes(driveSize)
+	if err != nil {
+		return 0, fmt.Errorf("--drive-size: %w", err)
+	}
+	rate, err := quantity.ParseBytes(strings.TrimSuffix(repairRate, "/s"))
+	if err != nil {
+		return 0, fmt.Errorf("--repair-rate: %w", err)
+	}
+	if rate == 0 || size/rate > int64(century/time.Second) {
+		return 0, fmt.Errorf("--repair-rate %s is too low; use a rate such as 25MB", repairRate)
+	}
+	return (repairAfter + time.Duration(size/rate)*time.Second).Round(time.Minute), nil
 }
 
 func printDurability(w io.Writer, c durability.Cluster, schemes string) error {

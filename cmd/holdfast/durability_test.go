@@ -21,3 +21,14 @@ func TestDurabilitySkipsSchemesWiderThanCluster(t *testing.T) {
 		t.Error("scheme 8+4 was accepted for six drives")
 	}
 }
+
+func TestRepairTimeFollowsDriveSizeAndRate(t *testing.T) {
+	if got, err := estimateRepairTime("18TB", "50MB/s"); err != nil || got != 100*time.Hour+15*time.Minute {
+		t.Errorf("got %s, %v", got, err)
+	}
+	for _, rate := range []string{"0", "1", "fast"} {
+		if _, err := estimateRepairTime("18TB", rate); err == nil || !strings.Contains(err.Error(), "--repair-rate") {
+			t.Errorf("rate %q: got %v", rate, err)
+		}
+	}
+}
