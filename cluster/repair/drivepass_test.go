@@ -128,7 +128,7 @@ func TestScrubRateFollowsDriveSizeUnlessSet(t *testing.T) {
 		interval  time.Duration
 		set, want int64
 	}{
-		{DefaultScrubInterval, 0, floor},
+		{30 * 24 * time.Hour, 0, floor},
 		{24 * time.Hour, 0, 2 * 20 * terabyte / 86400},
 		{-1, 0, floor},
 		{24 * time.Hour, 1 << 20, 1 << 20},

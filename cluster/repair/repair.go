@@ -124,10 +124,8 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// DefaultScrubInterval is the default for Config.ScrubInterval. Scrubbing a full 20 TB disk at this
-// interval reads 243 TB per year. Every week would be 1,043 TB, which is about twice the workload
-// that enterprise hard disks are rated for.
-const DefaultScrubInterval = 30 * 24 * time.Hour
+// DefaultScrubInterval is the default for Config.ScrubInterval.
+const DefaultScrubInterval = 7 * 24 * time.Hour
 
 const (
 	// pollInterval is the time between polls of the repair queues. It is also the minimum time

@@ -105,11 +105,11 @@ groups:
           action: "Run holdfast admin lost to list the objects. Bring the missing drives back if possible; see docs/lost-drives.md."
 
       - alert: HoldfastScrubOverdue
-        expr: time() - holdfast_last_scrub_timestamp_seconds{job="holdfast"} > 70 * 86400 and holdfast_last_scrub_timestamp_seconds{job="holdfast"} > 0
+        expr: time() - holdfast_last_scrub_timestamp_seconds{job="holdfast"} > 21 * 86400 and holdfast_last_scrub_timestamp_seconds{job="holdfast"} > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has not completed a scrub in ten weeks"
-          action: "Run holdfast admin scrub status. The default scrub interval is 30 days."
+          summary: "{{ $labels.instance }} has not completed a scrub in three weeks"
+          action: "Run holdfast admin scrub status. The default scrub interval is one week."
 
       - alert: HoldfastCertificateExpires
         expr: holdfast_certificate_expiry_timestamp_seconds{job="holdfast"} - time() < 7 * 86400
