@@ -171,7 +171,7 @@ func (c *creds) handshake(ctx context.Context, raw net.Conn, newTLSConn func(net
 
 // errCertificateRejected means that the peer rejected this node's certificate. The TLS alert (RFC
 // 8446, section 6.2) does not include the reason.
-var errCertificateRejected = fmt.Errorf("%w: the peer does not accept this node's certificate; it may have a different cluster secret or a wrong clock", ErrRefused)
+var errCertificateRejected = fmt.Errorf("%w: the peer does not accept this node's certificate; it has a different cluster secret, or the clocks differ", ErrRefused)
 
 // ErrFormerSecret means that the peer has not been restarted with the new cluster secret. It wraps
 // ErrSecret.
