@@ -104,7 +104,7 @@ func (o *Operator) SetScrubPaused(ctx context.Context, paused bool) (Settings, e
 // default.
 func (o *Operator) SetScrubRate(ctx context.Context, rate int64) (Settings, error) {
 	if rate != 0 && (rate < minRate || rate > maxRate) {
-		return Settings{}, reject(CodeInvalid, "the rate is out of range: use %d to %d bytes per second, or 0 for the default", minRate, int64(maxRate))
+		return Settings{}, reject(CodeInvalid, "the rate is out of range: use %d to %d bytes per second, or the default", minRate, int64(maxRate))
 	}
 	return o.updateScrubSettings(ctx, func(s *metapb.Settings) { s.ScrubBytesPerSecond = uint64(rate) })
 }
@@ -168,6 +168,7 @@ func (o *Operator) triggerLocalRebalance() error {
 type StartResult struct {
 	Nodes  []string `json:"nodes"`            // node names
 	Failed []string `json:"failed,omitempty"` // node names, each with its error
+	Paused bool     `json:"paused,omitempty"` // the task waits until an operator resumes it
 }
 
 // scrubRequest holds the options for a scrub. Releases that do not support deep scrubs ignore these
@@ -181,7 +182,9 @@ type scrubRequest struct {
 // client's key.
 func (o *Operator) StartScrub(ctx context.Context, deep bool) (StartResult, error) {
 	request := scrubRequest{Deep: deep}
-	return o.runOnStorageNodes(ctx, methodScrub, request, func() error { return o.startLocalScrub(request) })
+	result, err := o.runOnStorageNodes(ctx, methodScrub, request, func() error { return o.startLocalScrub(request) })
+	result.Paused = o.cfg.Layout.View().Settings.GetScrubPaused()
+	return result, err
 }
 
 func (o *Operator) startLocalScrub(request scrubRequest) error {

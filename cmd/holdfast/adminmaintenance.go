@@ -112,6 +112,10 @@ func (s *session) updateSetting(ctx context.Context, path string, args url.Value
 	if s.json {
 		return s.printJSON(&settings)
 	}
+	if strings.HasPrefix(path, "scrub/") {
+		fmt.Fprintf(s.out, "Scrub  %s\n", formatScrubSettings(&settings))
+		return nil
+	}
 	rate, after := "default", "default"
 	if settings.RebalanceRate > 0 {
 		rate = formatRate(settings.RebalanceRate) + " per node"
@@ -125,7 +129,6 @@ func (s *session) updateSetting(ctx context.Context, path string, args url.Value
 	}
 	fmt.Fprintf(s.out, "Data movement  %s\nRate limit     %s\nRepair after   %s\n", state, rate, after)
 	fmt.Fprintf(s.out, "Repair limit   %s\n", formatRepairLimit(settings.RepairRate))
-	fmt.Fprintf(s.out, "Scrub          %s\n", formatScrubSettings(&settings))
 	return nil
 }
 

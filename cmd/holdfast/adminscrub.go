@@ -102,6 +102,9 @@ func (s *session) startScrub(ctx context.Context, deep, wait bool) error {
 	}
 	if !s.json {
 		fmt.Fprintf(s.out, "A scrub is running on %s.\n", pluralize(len(started.Nodes), "node"))
+		if started.Paused {
+			fmt.Fprintln(s.out, `Note: scrubbing is paused; run "holdfast admin scrub resume" to continue`)
+		}
 		for _, n := range started.Failed {
 			fmt.Fprintln(s.out, "Note: no scrub on", n)
 		}

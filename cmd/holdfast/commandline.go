@@ -15,7 +15,7 @@ func checkSubcommand(root *cobra.Command, args []string) error {
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd(args...)
 	cmd, rest, _ := root.Find(args) // the only error is an unknown top-level command
-	if cmd.Runnable() || !cmd.HasSubCommands() {
+	if !cmd.HasSubCommands() || cmd.Runnable() && cmd.ValidateArgs([]string{""}) == nil {
 		return nil
 	}
 	// The flags of the intended command are unknown to the group.

@@ -178,7 +178,7 @@ func (u *userImport) reportLocalExtras(ctx context.Context) error {
 		for _, k := range keys {
 			// Of an unrelated user, report only the key that a user of MinIO would have.
 			if ref := keyRef(k.AccessKey); (u.users[e.Name] != nil || k.AccessKey == e.Name) && !u.from.hasKey(k.AccessKey) && !u.ledger.owns(ref, keyID(k)) {
-				u.addNote("access key %s of user %s exists only in this cluster: delete it if it was deleted at the source", k.AccessKey, e.Name)
+				u.addNote("access key %s of user %s exists only in this cluster: keep it if it was created here, or delete it if it was deleted at the source", k.AccessKey, e.Name)
 			}
 		}
 		if u.users[e.Name] != nil {
