@@ -98,6 +98,17 @@ const (
 	// MetadataDrives is the level at which a drive can be reserved for metadata, and groups can have
 	// standby replicas.
 	MetadataDrives Level = 4
+	// SchemeChanges is the level at which the cluster's erasure scheme can change, and data can be
+	// re-encoded or written with a scheme other than the cluster's.
+	SchemeChanges Level = 4
+	// CiphertextReplication is the level at which SSE-C versions can be sent to another cluster, and
+	// received from one, as ciphertext.
+	CiphertextReplication Level = 4
+	// KeyRotation is the level at which the envelope of an object version can be replaced in place.
+	KeyRotation Level = 4
+	// RegisteredKeys is the level at which a bucket can register customer keys, and versions record
+	// which registered key they use.
+	RegisteredKeys Level = 4
 )
 
 // The range of levels that this program supports.
