@@ -148,6 +148,8 @@ func (a *applier) dispatchSystem() (*metapb.Result, error) {
 		return a.putDocuments(op.PutDocuments)
 	case *metapb.Command_SetLevel:
 		return a.setLevel(op.SetLevel)
+	case *metapb.Command_SetScheme:
+		return a.setScheme(op.SetScheme)
 	}
 	return nil, reject(kind.InvalidArgument, "command is not supported by the system group")
 }

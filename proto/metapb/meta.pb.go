@@ -390,7 +390,7 @@ func (x Bucket_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Bucket_State.Descriptor instead.
 func (Bucket_State) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{39, 0}
+	return file_meta_proto_rawDescGZIP(), []int{40, 0}
 }
 
 // A GONE drive is lost or replaced, but records may still reference it. A RETIRED drive is no
@@ -444,7 +444,7 @@ func (x Drive_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Drive_State.Descriptor instead.
 func (Drive_State) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{40, 0}
+	return file_meta_proto_rawDescGZIP(), []int{41, 0}
 }
 
 type Node_State int32
@@ -493,7 +493,7 @@ func (x Node_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Node_State.Descriptor instead.
 func (Node_State) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{41, 0}
+	return file_meta_proto_rawDescGZIP(), []int{42, 0}
 }
 
 // Layout is the erasure coding scheme and geometry of a series of stripes. See package erasure.
@@ -720,16 +720,22 @@ func (x *Checksum) GetCrc64Nvme() []byte {
 // for the format.
 type Envelope struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
-	Version    uint32                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`                        // 1 = SSE-C, 2 = managed
+	Version    uint32                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`                        // 1 = SSE-C, 2 = managed, 3 = SSE-C from another bucket
 	Salt       []byte                 `protobuf:"bytes,2,opt,name=salt,proto3" json:"salt,omitempty"`                               // 32 bytes
 	WrappedKey []byte                 `protobuf:"bytes,3,opt,name=wrapped_key,json=wrappedKey,proto3" json:"wrapped_key,omitempty"` // nonce | ciphertext | tag
 	Commitment []byte                 `protobuf:"bytes,4,opt,name=commitment,proto3" json:"commitment,omitempty"`                   // 32 bytes, key-commitment tag
 	// The following fields are set for managed keys only.
-	Method        uint32 `protobuf:"varint,5,opt,name=method,proto3" json:"method,omitempty"`                          // seal.Method: 1 = SSE-S3, 2 = SSE-KMS
-	KmsKeyId      string `protobuf:"bytes,6,opt,name=kms_key_id,json=kmsKeyId,proto3" json:"kms_key_id,omitempty"`     // name of the master key
-	KmsBlob       []byte `protobuf:"bytes,7,opt,name=kms_blob,json=kmsBlob,proto3" json:"kms_blob,omitempty"`          // the data key, wrapped by the KMS; at most 1024 bytes
-	KmsContext    []byte `protobuf:"bytes,8,opt,name=kms_context,json=kmsContext,proto3" json:"kms_context,omitempty"` // client's context (seal.Context.Canonical), without aws:s3:arn
-	BucketKey     bool   `protobuf:"varint,9,opt,name=bucket_key,json=bucketKey,proto3" json:"bucket_key,omitempty"`   // the data key is a bucket key
+	Method     uint32 `protobuf:"varint,5,opt,name=method,proto3" json:"method,omitempty"`                          // seal.Method: 1 = SSE-S3, 2 = SSE-KMS
+	KmsKeyId   string `protobuf:"bytes,6,opt,name=kms_key_id,json=kmsKeyId,proto3" json:"kms_key_id,omitempty"`     // name of the master key
+	KmsBlob    []byte `protobuf:"bytes,7,opt,name=kms_blob,json=kmsBlob,proto3" json:"kms_blob,omitempty"`          // the data key, wrapped by the KMS; at most 1024 bytes
+	KmsContext []byte `protobuf:"bytes,8,opt,name=kms_context,json=kmsContext,proto3" json:"kms_context,omitempty"` // client's context (seal.Context.Canonical), without aws:s3:arn
+	BucketKey  bool   `protobuf:"varint,9,opt,name=bucket_key,json=bucketKey,proto3" json:"bucket_key,omitempty"`   // the data key is a bucket key
+	// The following fields are set in version 3 only, since protocol level 4.
+	OriginBucket []byte `protobuf:"bytes,10,opt,name=origin_bucket,json=originBucket,proto3" json:"origin_bucket,omitempty"` // 16 bytes, the bucket ID that the wrapping key was derived with
+	BindingTag   []byte `protobuf:"bytes,11,opt,name=binding_tag,json=bindingTag,proto3" json:"binding_tag,omitempty"`       // 32 bytes, binds the envelope to its version in this cluster
+	// Time of the last key rotation in place, or 0. It increases with each rotation, and decides
+	// which envelope of a version is the newest across clusters. Since protocol level 4.
+	RewrappedMs   int64 `protobuf:"varint,12,opt,name=rewrapped_ms,json=rewrappedMs,proto3" json:"rewrapped_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -825,6 +831,27 @@ func (x *Envelope) GetBucketKey() bool {
 		return x.BucketKey
 	}
 	return false
+}
+
+func (x *Envelope) GetOriginBucket() []byte {
+	if x != nil {
+		return x.OriginBucket
+	}
+	return nil
+}
+
+func (x *Envelope) GetBindingTag() []byte {
+	if x != nil {
+		return x.BindingTag
+	}
+	return nil
+}
+
+func (x *Envelope) GetRewrappedMs() int64 {
+	if x != nil {
+		return x.RewrappedMs
+	}
+	return 0
 }
 
 // Part is one part of an object. An object uploaded in a single request has only part 1.
@@ -1604,6 +1631,7 @@ type Command struct {
 	//	*Command_UpdateBucket
 	//	*Command_PutDocuments
 	//	*Command_SetLevel
+	//	*Command_SetScheme
 	//	*Command_PostEvents
 	//	*Command_NoteReplicated
 	//	*Command_AckEvents
@@ -1902,6 +1930,15 @@ func (x *Command) GetSetLevel() *SetLevel {
 	return nil
 }
 
+func (x *Command) GetSetScheme() *SetScheme {
+	if x != nil {
+		if x, ok := x.Op.(*Command_SetScheme); ok {
+			return x.SetScheme
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetPostEvents() *PostEvents {
 	if x != nil {
 		if x, ok := x.Op.(*Command_PostEvents); ok {
@@ -2037,6 +2074,10 @@ type Command_SetLevel struct {
 	SetLevel *SetLevel `protobuf:"bytes,49,opt,name=set_level,json=setLevel,proto3,oneof"`
 }
 
+type Command_SetScheme struct {
+	SetScheme *SetScheme `protobuf:"bytes,50,opt,name=set_scheme,json=setScheme,proto3,oneof"`
+}
+
 type Command_PostEvents struct {
 	PostEvents *PostEvents `protobuf:"bytes,61,opt,name=post_events,json=postEvents,proto3,oneof"`
 }
@@ -2096,6 +2137,8 @@ func (*Command_UpdateBucket) isCommand_Op() {}
 func (*Command_PutDocuments) isCommand_Op() {}
 
 func (*Command_SetLevel) isCommand_Op() {}
+
+func (*Command_SetScheme) isCommand_Op() {}
 
 func (*Command_PostEvents) isCommand_Op() {}
 
@@ -2346,8 +2389,11 @@ type UpdateVersion struct {
 	Stores           []string `protobuf:"bytes,34,rep,name=stores,proto3" json:"stores,omitempty"`                                             // all replication targets of the version
 	ReplicationError string   `protobuf:"bytes,35,opt,name=replication_error,json=replicationError,proto3" json:"replication_error,omitempty"` // as in Manifest
 	Locks            Locks    `protobuf:"varint,36,opt,name=locks,proto3,enum=holdfast.meta.v1.Locks" json:"locks,omitempty"`                  // with replica: how to merge the locks
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// With replication: ignore the status if the envelope has a different rewrapped_ms, because the
+	// status then describes an older envelope. Since protocol level 4.
+	IfRewrappedMs *int64 `protobuf:"varint,37,opt,name=if_rewrapped_ms,json=ifRewrappedMs,proto3,oneof" json:"if_rewrapped_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateVersion) Reset() {
@@ -2483,6 +2529,13 @@ func (x *UpdateVersion) GetLocks() Locks {
 		return x.Locks
 	}
 	return Locks_REPLACE
+}
+
+func (x *UpdateVersion) GetIfRewrappedMs() int64 {
+	if x != nil && x.IfRewrappedMs != nil {
+		return *x.IfRewrappedMs
+	}
+	return 0
 }
 
 type CreateUpload struct {
@@ -3765,6 +3818,68 @@ func (x *SetLevel) GetIfLevel() uint32 {
 	return 0
 }
 
+// SetScheme changes the scheme for new data, to which existing data is then re-encoded. Requires
+// protocol level SchemeChanges.
+type SetScheme struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	K             uint32                 `protobuf:"varint,1,opt,name=k,proto3" json:"k,omitempty"`
+	M             uint32                 `protobuf:"varint,2,opt,name=m,proto3" json:"m,omitempty"`
+	IfVersion     uint64                 `protobuf:"varint,3,opt,name=if_version,json=ifVersion,proto3" json:"if_version,omitempty"` // required layout version, or Conflict; 0 for any
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetScheme) Reset() {
+	*x = SetScheme{}
+	mi := &file_meta_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetScheme) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetScheme) ProtoMessage() {}
+
+func (x *SetScheme) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetScheme.ProtoReflect.Descriptor instead.
+func (*SetScheme) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *SetScheme) GetK() uint32 {
+	if x != nil {
+		return x.K
+	}
+	return 0
+}
+
+func (x *SetScheme) GetM() uint32 {
+	if x != nil {
+		return x.M
+	}
+	return 0
+}
+
+func (x *SetScheme) GetIfVersion() uint64 {
+	if x != nil {
+		return x.IfVersion
+	}
+	return 0
+}
+
 // UpdateBucket changes a bucket's settings. Each listed document is replaced, or deleted if its
 // value is empty. Other fields are replaced if set. Versioning cannot return to UNVERSIONED. With
 // object lock it must be ENABLED, or the command fails with InvalidBucketState.
@@ -3783,7 +3898,7 @@ type UpdateBucket struct {
 
 func (x *UpdateBucket) Reset() {
 	*x = UpdateBucket{}
-	mi := &file_meta_proto_msgTypes[35]
+	mi := &file_meta_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3795,7 +3910,7 @@ func (x *UpdateBucket) String() string {
 func (*UpdateBucket) ProtoMessage() {}
 
 func (x *UpdateBucket) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[35]
+	mi := &file_meta_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3808,7 +3923,7 @@ func (x *UpdateBucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBucket.ProtoReflect.Descriptor instead.
 func (*UpdateBucket) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{35}
+	return file_meta_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *UpdateBucket) GetName() string {
@@ -3870,7 +3985,7 @@ type PutDocuments struct {
 
 func (x *PutDocuments) Reset() {
 	*x = PutDocuments{}
-	mi := &file_meta_proto_msgTypes[36]
+	mi := &file_meta_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3882,7 +3997,7 @@ func (x *PutDocuments) String() string {
 func (*PutDocuments) ProtoMessage() {}
 
 func (x *PutDocuments) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[36]
+	mi := &file_meta_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3895,7 +4010,7 @@ func (x *PutDocuments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutDocuments.ProtoReflect.Descriptor instead.
 func (*PutDocuments) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{36}
+	return file_meta_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *PutDocuments) GetChanges() []*DocumentChange {
@@ -3919,7 +4034,7 @@ type DocumentChange struct {
 
 func (x *DocumentChange) Reset() {
 	*x = DocumentChange{}
-	mi := &file_meta_proto_msgTypes[37]
+	mi := &file_meta_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3931,7 +4046,7 @@ func (x *DocumentChange) String() string {
 func (*DocumentChange) ProtoMessage() {}
 
 func (x *DocumentChange) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[37]
+	mi := &file_meta_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3944,7 +4059,7 @@ func (x *DocumentChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DocumentChange.ProtoReflect.Descriptor instead.
 func (*DocumentChange) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{37}
+	return file_meta_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DocumentChange) GetCollection() string {
@@ -4002,7 +4117,7 @@ type Document struct {
 
 func (x *Document) Reset() {
 	*x = Document{}
-	mi := &file_meta_proto_msgTypes[38]
+	mi := &file_meta_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4014,7 +4129,7 @@ func (x *Document) String() string {
 func (*Document) ProtoMessage() {}
 
 func (x *Document) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[38]
+	mi := &file_meta_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4027,7 +4142,7 @@ func (x *Document) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Document.ProtoReflect.Descriptor instead.
 func (*Document) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{38}
+	return file_meta_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Document) GetCollection() string {
@@ -4080,7 +4195,7 @@ type Bucket struct {
 
 func (x *Bucket) Reset() {
 	*x = Bucket{}
-	mi := &file_meta_proto_msgTypes[39]
+	mi := &file_meta_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4092,7 +4207,7 @@ func (x *Bucket) String() string {
 func (*Bucket) ProtoMessage() {}
 
 func (x *Bucket) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[39]
+	mi := &file_meta_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4105,7 +4220,7 @@ func (x *Bucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bucket.ProtoReflect.Descriptor instead.
 func (*Bucket) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{39}
+	return file_meta_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Bucket) GetName() string {
@@ -4202,7 +4317,7 @@ type Drive struct {
 
 func (x *Drive) Reset() {
 	*x = Drive{}
-	mi := &file_meta_proto_msgTypes[40]
+	mi := &file_meta_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4214,7 +4329,7 @@ func (x *Drive) String() string {
 func (*Drive) ProtoMessage() {}
 
 func (x *Drive) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[40]
+	mi := &file_meta_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4227,7 +4342,7 @@ func (x *Drive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drive.ProtoReflect.Descriptor instead.
 func (*Drive) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{40}
+	return file_meta_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Drive) GetId() []byte {
@@ -4315,7 +4430,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_meta_proto_msgTypes[41]
+	mi := &file_meta_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4327,7 +4442,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[41]
+	mi := &file_meta_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4340,7 +4455,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{41}
+	return file_meta_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Node) GetId() []byte {
@@ -4443,13 +4558,14 @@ type Settings struct {
 	ScrubPaused             bool                   `protobuf:"varint,8,opt,name=scrub_paused,json=scrubPaused,proto3" json:"scrub_paused,omitempty"`
 	ScrubBytesPerSecond     uint64                 `protobuf:"varint,9,opt,name=scrub_bytes_per_second,json=scrubBytesPerSecond,proto3" json:"scrub_bytes_per_second,omitempty"`     // per drive; 0 for the default
 	RepairBytesPerSecond    uint64                 `protobuf:"varint,10,opt,name=repair_bytes_per_second,json=repairBytesPerSecond,proto3" json:"repair_bytes_per_second,omitempty"` // per node; 0 for no limit
+	FullWidth               bool                   `protobuf:"varint,11,opt,name=full_width,json=fullWidth,proto3" json:"full_width,omitempty"`                                      // small objects also use all data shards of the scheme
 	unknownFields           protoimpl.UnknownFields
 	sizeCache               protoimpl.SizeCache
 }
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_meta_proto_msgTypes[42]
+	mi := &file_meta_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4461,7 +4577,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[42]
+	mi := &file_meta_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4474,7 +4590,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{42}
+	return file_meta_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Settings) GetRebalancePaused() bool {
@@ -4519,6 +4635,13 @@ func (x *Settings) GetRepairBytesPerSecond() uint64 {
 	return 0
 }
 
+func (x *Settings) GetFullWidth() bool {
+	if x != nil {
+		return x.FullWidth
+	}
+	return false
+}
+
 // ClusterLayout holds the cluster record, nodes, drives and settings at one point in time.
 type ClusterLayout struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4535,7 +4658,7 @@ type ClusterLayout struct {
 
 func (x *ClusterLayout) Reset() {
 	*x = ClusterLayout{}
-	mi := &file_meta_proto_msgTypes[43]
+	mi := &file_meta_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4547,7 +4670,7 @@ func (x *ClusterLayout) String() string {
 func (*ClusterLayout) ProtoMessage() {}
 
 func (x *ClusterLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[43]
+	mi := &file_meta_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4560,7 +4683,7 @@ func (x *ClusterLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterLayout.ProtoReflect.Descriptor instead.
 func (*ClusterLayout) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{43}
+	return file_meta_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ClusterLayout) GetVersion() uint64 {
@@ -4605,14 +4728,15 @@ type Cluster struct {
 	K             uint32                 `protobuf:"varint,3,opt,name=k,proto3" json:"k,omitempty"`
 	M             uint32                 `protobuf:"varint,4,opt,name=m,proto3" json:"m,omitempty"`
 	CreatedMs     int64                  `protobuf:"varint,5,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
-	Level         uint32                 `protobuf:"varint,6,opt,name=level,proto3" json:"level,omitempty"` // active protocol level (see internal/release); 0 for Base
+	Level         uint32                 `protobuf:"varint,6,opt,name=level,proto3" json:"level,omitempty"`                                  // active protocol level (see internal/release); 0 for Base
+	SchemeSetMs   int64                  `protobuf:"varint,7,opt,name=scheme_set_ms,json=schemeSetMs,proto3" json:"scheme_set_ms,omitempty"` // time of the last SetScheme; 0 if the scheme is the initial one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Cluster) Reset() {
 	*x = Cluster{}
-	mi := &file_meta_proto_msgTypes[44]
+	mi := &file_meta_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4624,7 +4748,7 @@ func (x *Cluster) String() string {
 func (*Cluster) ProtoMessage() {}
 
 func (x *Cluster) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[44]
+	mi := &file_meta_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4637,7 +4761,7 @@ func (x *Cluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cluster.ProtoReflect.Descriptor instead.
 func (*Cluster) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{44}
+	return file_meta_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Cluster) GetId() []byte {
@@ -4682,6 +4806,13 @@ func (x *Cluster) GetLevel() uint32 {
 	return 0
 }
 
+func (x *Cluster) GetSchemeSetMs() int64 {
+	if x != nil {
+		return x.SchemeSetMs
+	}
+	return 0
+}
+
 // Result is the result of a command. kind is a kind.Kind, or 0 on success.
 type Result struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -4705,7 +4836,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_meta_proto_msgTypes[45]
+	mi := &file_meta_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4717,7 +4848,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[45]
+	mi := &file_meta_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4730,7 +4861,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{45}
+	return file_meta_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Result) GetKind() uint32 {
@@ -4837,7 +4968,7 @@ type Current struct {
 
 func (x *Current) Reset() {
 	*x = Current{}
-	mi := &file_meta_proto_msgTypes[46]
+	mi := &file_meta_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4849,7 +4980,7 @@ func (x *Current) String() string {
 func (*Current) ProtoMessage() {}
 
 func (x *Current) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[46]
+	mi := &file_meta_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4862,7 +4993,7 @@ func (x *Current) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Current.ProtoReflect.Descriptor instead.
 func (*Current) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{46}
+	return file_meta_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Current) GetVersionId() []byte {
@@ -5009,7 +5140,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_meta_proto_msgTypes[47]
+	mi := &file_meta_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5021,7 +5152,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[47]
+	mi := &file_meta_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5034,7 +5165,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{47}
+	return file_meta_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Usage) GetObjects() uint64 {
@@ -5097,7 +5228,7 @@ type WriterUsage struct {
 
 func (x *WriterUsage) Reset() {
 	*x = WriterUsage{}
-	mi := &file_meta_proto_msgTypes[48]
+	mi := &file_meta_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5109,7 +5240,7 @@ func (x *WriterUsage) String() string {
 func (*WriterUsage) ProtoMessage() {}
 
 func (x *WriterUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[48]
+	mi := &file_meta_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5122,7 +5253,7 @@ func (x *WriterUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriterUsage.ProtoReflect.Descriptor instead.
 func (*WriterUsage) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{48}
+	return file_meta_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *WriterUsage) GetWriter() string {
@@ -5151,7 +5282,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_meta_proto_msgTypes[49]
+	mi := &file_meta_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5163,7 +5294,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[49]
+	mi := &file_meta_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5176,7 +5307,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{49}
+	return file_meta_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Release) GetDataIds() []byte {
@@ -5211,7 +5342,7 @@ type Garbage struct {
 
 func (x *Garbage) Reset() {
 	*x = Garbage{}
-	mi := &file_meta_proto_msgTypes[50]
+	mi := &file_meta_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5223,7 +5354,7 @@ func (x *Garbage) String() string {
 func (*Garbage) ProtoMessage() {}
 
 func (x *Garbage) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[50]
+	mi := &file_meta_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5236,7 +5367,7 @@ func (x *Garbage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Garbage.ProtoReflect.Descriptor instead.
 func (*Garbage) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{50}
+	return file_meta_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Garbage) GetPlacement() *Placement {
@@ -5287,7 +5418,7 @@ type Query struct {
 
 func (x *Query) Reset() {
 	*x = Query{}
-	mi := &file_meta_proto_msgTypes[51]
+	mi := &file_meta_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5299,7 +5430,7 @@ func (x *Query) String() string {
 func (*Query) ProtoMessage() {}
 
 func (x *Query) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[51]
+	mi := &file_meta_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5312,7 +5443,7 @@ func (x *Query) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Query.ProtoReflect.Descriptor instead.
 func (*Query) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{51}
+	return file_meta_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Query) GetBucket() []byte {
@@ -5672,7 +5803,7 @@ type GetVersion struct {
 
 func (x *GetVersion) Reset() {
 	*x = GetVersion{}
-	mi := &file_meta_proto_msgTypes[52]
+	mi := &file_meta_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5684,7 +5815,7 @@ func (x *GetVersion) String() string {
 func (*GetVersion) ProtoMessage() {}
 
 func (x *GetVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[52]
+	mi := &file_meta_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5697,7 +5828,7 @@ func (x *GetVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersion.ProtoReflect.Descriptor instead.
 func (*GetVersion) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{52}
+	return file_meta_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *GetVersion) GetVersionId() []byte {
@@ -5750,7 +5881,7 @@ type ListObjects struct {
 
 func (x *ListObjects) Reset() {
 	*x = ListObjects{}
-	mi := &file_meta_proto_msgTypes[53]
+	mi := &file_meta_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5762,7 +5893,7 @@ func (x *ListObjects) String() string {
 func (*ListObjects) ProtoMessage() {}
 
 func (x *ListObjects) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[53]
+	mi := &file_meta_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5775,7 +5906,7 @@ func (x *ListObjects) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListObjects.ProtoReflect.Descriptor instead.
 func (*ListObjects) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{53}
+	return file_meta_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ListObjects) GetPrefix() string {
@@ -5831,7 +5962,7 @@ type ListVersions struct {
 
 func (x *ListVersions) Reset() {
 	*x = ListVersions{}
-	mi := &file_meta_proto_msgTypes[54]
+	mi := &file_meta_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5843,7 +5974,7 @@ func (x *ListVersions) String() string {
 func (*ListVersions) ProtoMessage() {}
 
 func (x *ListVersions) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[54]
+	mi := &file_meta_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5856,7 +5987,7 @@ func (x *ListVersions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVersions.ProtoReflect.Descriptor instead.
 func (*ListVersions) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{54}
+	return file_meta_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ListVersions) GetPrefix() string {
@@ -5928,7 +6059,7 @@ type GetUsage struct {
 
 func (x *GetUsage) Reset() {
 	*x = GetUsage{}
-	mi := &file_meta_proto_msgTypes[55]
+	mi := &file_meta_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5940,7 +6071,7 @@ func (x *GetUsage) String() string {
 func (*GetUsage) ProtoMessage() {}
 
 func (x *GetUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[55]
+	mi := &file_meta_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5953,7 +6084,7 @@ func (x *GetUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetUsage.ProtoReflect.Descriptor instead.
 func (*GetUsage) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{55}
+	return file_meta_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *GetUsage) GetWriters() uint32 {
@@ -5988,7 +6119,7 @@ type UploadScan struct {
 
 func (x *UploadScan) Reset() {
 	*x = UploadScan{}
-	mi := &file_meta_proto_msgTypes[56]
+	mi := &file_meta_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6000,7 +6131,7 @@ func (x *UploadScan) String() string {
 func (*UploadScan) ProtoMessage() {}
 
 func (x *UploadScan) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[56]
+	mi := &file_meta_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6013,7 +6144,7 @@ func (x *UploadScan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadScan.ProtoReflect.Descriptor instead.
 func (*UploadScan) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{56}
+	return file_meta_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *UploadScan) GetAfter() []byte {
@@ -6041,7 +6172,7 @@ type GetUpload struct {
 
 func (x *GetUpload) Reset() {
 	*x = GetUpload{}
-	mi := &file_meta_proto_msgTypes[57]
+	mi := &file_meta_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6053,7 +6184,7 @@ func (x *GetUpload) String() string {
 func (*GetUpload) ProtoMessage() {}
 
 func (x *GetUpload) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[57]
+	mi := &file_meta_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6066,7 +6197,7 @@ func (x *GetUpload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetUpload.ProtoReflect.Descriptor instead.
 func (*GetUpload) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{57}
+	return file_meta_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *GetUpload) GetUploadId() []byte {
@@ -6101,7 +6232,7 @@ type ListParts struct {
 
 func (x *ListParts) Reset() {
 	*x = ListParts{}
-	mi := &file_meta_proto_msgTypes[58]
+	mi := &file_meta_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6113,7 +6244,7 @@ func (x *ListParts) String() string {
 func (*ListParts) ProtoMessage() {}
 
 func (x *ListParts) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[58]
+	mi := &file_meta_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6126,7 +6257,7 @@ func (x *ListParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListParts.ProtoReflect.Descriptor instead.
 func (*ListParts) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{58}
+	return file_meta_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ListParts) GetUploadId() []byte {
@@ -6164,7 +6295,7 @@ type ListUploads struct {
 
 func (x *ListUploads) Reset() {
 	*x = ListUploads{}
-	mi := &file_meta_proto_msgTypes[59]
+	mi := &file_meta_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6176,7 +6307,7 @@ func (x *ListUploads) String() string {
 func (*ListUploads) ProtoMessage() {}
 
 func (x *ListUploads) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[59]
+	mi := &file_meta_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6189,7 +6320,7 @@ func (x *ListUploads) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUploads.ProtoReflect.Descriptor instead.
 func (*ListUploads) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{59}
+	return file_meta_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ListUploads) GetPrefix() string {
@@ -6243,7 +6374,7 @@ type GetData struct {
 
 func (x *GetData) Reset() {
 	*x = GetData{}
-	mi := &file_meta_proto_msgTypes[60]
+	mi := &file_meta_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6255,7 +6386,7 @@ func (x *GetData) String() string {
 func (*GetData) ProtoMessage() {}
 
 func (x *GetData) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[60]
+	mi := &file_meta_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6268,7 +6399,7 @@ func (x *GetData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetData.ProtoReflect.Descriptor instead.
 func (*GetData) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{60}
+	return file_meta_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *GetData) GetDataIds() [][]byte {
@@ -6294,7 +6425,7 @@ type ScanData struct {
 
 func (x *ScanData) Reset() {
 	*x = ScanData{}
-	mi := &file_meta_proto_msgTypes[61]
+	mi := &file_meta_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6306,7 +6437,7 @@ func (x *ScanData) String() string {
 func (*ScanData) ProtoMessage() {}
 
 func (x *ScanData) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[61]
+	mi := &file_meta_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6319,7 +6450,7 @@ func (x *ScanData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanData.ProtoReflect.Descriptor instead.
 func (*ScanData) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{61}
+	return file_meta_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ScanData) GetAfter() []byte {
@@ -6367,7 +6498,7 @@ type ScanGarbage struct {
 
 func (x *ScanGarbage) Reset() {
 	*x = ScanGarbage{}
-	mi := &file_meta_proto_msgTypes[62]
+	mi := &file_meta_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6379,7 +6510,7 @@ func (x *ScanGarbage) String() string {
 func (*ScanGarbage) ProtoMessage() {}
 
 func (x *ScanGarbage) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[62]
+	mi := &file_meta_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6392,7 +6523,7 @@ func (x *ScanGarbage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanGarbage.ProtoReflect.Descriptor instead.
 func (*ScanGarbage) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{62}
+	return file_meta_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ScanGarbage) GetAfter() []byte {
@@ -6419,7 +6550,7 @@ type ScanRepair struct {
 
 func (x *ScanRepair) Reset() {
 	*x = ScanRepair{}
-	mi := &file_meta_proto_msgTypes[63]
+	mi := &file_meta_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6431,7 +6562,7 @@ func (x *ScanRepair) String() string {
 func (*ScanRepair) ProtoMessage() {}
 
 func (x *ScanRepair) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[63]
+	mi := &file_meta_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6444,7 +6575,7 @@ func (x *ScanRepair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanRepair.ProtoReflect.Descriptor instead.
 func (*ScanRepair) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{63}
+	return file_meta_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ScanRepair) GetAfter() []byte {
@@ -6470,7 +6601,7 @@ type GetBucket struct {
 
 func (x *GetBucket) Reset() {
 	*x = GetBucket{}
-	mi := &file_meta_proto_msgTypes[64]
+	mi := &file_meta_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6482,7 +6613,7 @@ func (x *GetBucket) String() string {
 func (*GetBucket) ProtoMessage() {}
 
 func (x *GetBucket) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[64]
+	mi := &file_meta_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6495,7 +6626,7 @@ func (x *GetBucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBucket.ProtoReflect.Descriptor instead.
 func (*GetBucket) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{64}
+	return file_meta_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *GetBucket) GetName() string {
@@ -6516,7 +6647,7 @@ type ListBuckets struct {
 
 func (x *ListBuckets) Reset() {
 	*x = ListBuckets{}
-	mi := &file_meta_proto_msgTypes[65]
+	mi := &file_meta_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6528,7 +6659,7 @@ func (x *ListBuckets) String() string {
 func (*ListBuckets) ProtoMessage() {}
 
 func (x *ListBuckets) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[65]
+	mi := &file_meta_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6541,7 +6672,7 @@ func (x *ListBuckets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBuckets.ProtoReflect.Descriptor instead.
 func (*ListBuckets) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{65}
+	return file_meta_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ListBuckets) GetPrefix() string {
@@ -6573,7 +6704,7 @@ type GetCluster struct {
 
 func (x *GetCluster) Reset() {
 	*x = GetCluster{}
-	mi := &file_meta_proto_msgTypes[66]
+	mi := &file_meta_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6585,7 +6716,7 @@ func (x *GetCluster) String() string {
 func (*GetCluster) ProtoMessage() {}
 
 func (x *GetCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[66]
+	mi := &file_meta_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6598,7 +6729,7 @@ func (x *GetCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCluster.ProtoReflect.Descriptor instead.
 func (*GetCluster) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{66}
+	return file_meta_proto_rawDescGZIP(), []int{67}
 }
 
 type ListDrives struct {
@@ -6609,7 +6740,7 @@ type ListDrives struct {
 
 func (x *ListDrives) Reset() {
 	*x = ListDrives{}
-	mi := &file_meta_proto_msgTypes[67]
+	mi := &file_meta_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6621,7 +6752,7 @@ func (x *ListDrives) String() string {
 func (*ListDrives) ProtoMessage() {}
 
 func (x *ListDrives) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[67]
+	mi := &file_meta_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6634,7 +6765,7 @@ func (x *ListDrives) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDrives.ProtoReflect.Descriptor instead.
 func (*ListDrives) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{67}
+	return file_meta_proto_rawDescGZIP(), []int{68}
 }
 
 type ListNodes struct {
@@ -6645,7 +6776,7 @@ type ListNodes struct {
 
 func (x *ListNodes) Reset() {
 	*x = ListNodes{}
-	mi := &file_meta_proto_msgTypes[68]
+	mi := &file_meta_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6657,7 +6788,7 @@ func (x *ListNodes) String() string {
 func (*ListNodes) ProtoMessage() {}
 
 func (x *ListNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[68]
+	mi := &file_meta_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6670,7 +6801,7 @@ func (x *ListNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodes.ProtoReflect.Descriptor instead.
 func (*ListNodes) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{68}
+	return file_meta_proto_rawDescGZIP(), []int{69}
 }
 
 type GetSettings struct {
@@ -6681,7 +6812,7 @@ type GetSettings struct {
 
 func (x *GetSettings) Reset() {
 	*x = GetSettings{}
-	mi := &file_meta_proto_msgTypes[69]
+	mi := &file_meta_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6693,7 +6824,7 @@ func (x *GetSettings) String() string {
 func (*GetSettings) ProtoMessage() {}
 
 func (x *GetSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[69]
+	mi := &file_meta_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6706,7 +6837,7 @@ func (x *GetSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettings.ProtoReflect.Descriptor instead.
 func (*GetSettings) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{69}
+	return file_meta_proto_rawDescGZIP(), []int{70}
 }
 
 // ListDocuments lists the documents of a collection, sorted by name.
@@ -6722,7 +6853,7 @@ type ListDocuments struct {
 
 func (x *ListDocuments) Reset() {
 	*x = ListDocuments{}
-	mi := &file_meta_proto_msgTypes[70]
+	mi := &file_meta_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6734,7 +6865,7 @@ func (x *ListDocuments) String() string {
 func (*ListDocuments) ProtoMessage() {}
 
 func (x *ListDocuments) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[70]
+	mi := &file_meta_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6747,7 +6878,7 @@ func (x *ListDocuments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDocuments.ProtoReflect.Descriptor instead.
 func (*ListDocuments) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{70}
+	return file_meta_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ListDocuments) GetCollection() string {
@@ -6788,7 +6919,7 @@ type GetLayout struct {
 
 func (x *GetLayout) Reset() {
 	*x = GetLayout{}
-	mi := &file_meta_proto_msgTypes[71]
+	mi := &file_meta_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6800,7 +6931,7 @@ func (x *GetLayout) String() string {
 func (*GetLayout) ProtoMessage() {}
 
 func (x *GetLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[71]
+	mi := &file_meta_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6813,7 +6944,7 @@ func (x *GetLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLayout.ProtoReflect.Descriptor instead.
 func (*GetLayout) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{71}
+	return file_meta_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *GetLayout) GetKnownVersion() uint64 {
@@ -6860,7 +6991,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_meta_proto_msgTypes[72]
+	mi := &file_meta_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6872,7 +7003,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[72]
+	mi := &file_meta_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6885,7 +7016,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{72}
+	return file_meta_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Answer) GetKind() uint32 {
@@ -7071,7 +7202,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_meta_proto_msgTypes[73]
+	mi := &file_meta_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7083,7 +7214,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[73]
+	mi := &file_meta_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7096,7 +7227,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{73}
+	return file_meta_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Entry) GetKey() string {
@@ -7153,7 +7284,7 @@ type DataRecord struct {
 
 func (x *DataRecord) Reset() {
 	*x = DataRecord{}
-	mi := &file_meta_proto_msgTypes[74]
+	mi := &file_meta_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7165,7 +7296,7 @@ func (x *DataRecord) String() string {
 func (*DataRecord) ProtoMessage() {}
 
 func (x *DataRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[74]
+	mi := &file_meta_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7178,7 +7309,7 @@ func (x *DataRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataRecord.ProtoReflect.Descriptor instead.
 func (*DataRecord) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{74}
+	return file_meta_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *DataRecord) GetDataId() []byte {
@@ -7222,7 +7353,7 @@ type Outgoing struct {
 
 func (x *Outgoing) Reset() {
 	*x = Outgoing{}
-	mi := &file_meta_proto_msgTypes[75]
+	mi := &file_meta_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7234,7 +7365,7 @@ func (x *Outgoing) String() string {
 func (*Outgoing) ProtoMessage() {}
 
 func (x *Outgoing) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[75]
+	mi := &file_meta_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7247,7 +7378,7 @@ func (x *Outgoing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outgoing.ProtoReflect.Descriptor instead.
 func (*Outgoing) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{75}
+	return file_meta_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Outgoing) GetSubscribers() []*Subscriber {
@@ -7291,7 +7422,7 @@ type Subscriber struct {
 
 func (x *Subscriber) Reset() {
 	*x = Subscriber{}
-	mi := &file_meta_proto_msgTypes[76]
+	mi := &file_meta_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7303,7 +7434,7 @@ func (x *Subscriber) String() string {
 func (*Subscriber) ProtoMessage() {}
 
 func (x *Subscriber) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[76]
+	mi := &file_meta_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7316,7 +7447,7 @@ func (x *Subscriber) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscriber.ProtoReflect.Descriptor instead.
 func (*Subscriber) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{76}
+	return file_meta_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Subscriber) GetTarget() string {
@@ -7364,7 +7495,7 @@ type EventSource struct {
 
 func (x *EventSource) Reset() {
 	*x = EventSource{}
-	mi := &file_meta_proto_msgTypes[77]
+	mi := &file_meta_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7376,7 +7507,7 @@ func (x *EventSource) String() string {
 func (*EventSource) ProtoMessage() {}
 
 func (x *EventSource) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[77]
+	mi := &file_meta_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7389,7 +7520,7 @@ func (x *EventSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventSource.ProtoReflect.Descriptor instead.
 func (*EventSource) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{77}
+	return file_meta_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *EventSource) GetBucket() string {
@@ -7461,7 +7592,7 @@ type Replicated struct {
 
 func (x *Replicated) Reset() {
 	*x = Replicated{}
-	mi := &file_meta_proto_msgTypes[78]
+	mi := &file_meta_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7473,7 +7604,7 @@ func (x *Replicated) String() string {
 func (*Replicated) ProtoMessage() {}
 
 func (x *Replicated) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[78]
+	mi := &file_meta_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7486,7 +7617,7 @@ func (x *Replicated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replicated.ProtoReflect.Descriptor instead.
 func (*Replicated) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{78}
+	return file_meta_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Replicated) GetRule() string {
@@ -7537,7 +7668,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_meta_proto_msgTypes[79]
+	mi := &file_meta_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7549,7 +7680,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[79]
+	mi := &file_meta_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7562,7 +7693,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{79}
+	return file_meta_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Event) GetPosition() uint64 {
@@ -7659,7 +7790,7 @@ type Outbox struct {
 
 func (x *Outbox) Reset() {
 	*x = Outbox{}
-	mi := &file_meta_proto_msgTypes[80]
+	mi := &file_meta_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7671,7 +7802,7 @@ func (x *Outbox) String() string {
 func (*Outbox) ProtoMessage() {}
 
 func (x *Outbox) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[80]
+	mi := &file_meta_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7684,7 +7815,7 @@ func (x *Outbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outbox.ProtoReflect.Descriptor instead.
 func (*Outbox) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{80}
+	return file_meta_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Outbox) GetBucket() []byte {
@@ -7753,7 +7884,7 @@ type NoteReplicated struct {
 
 func (x *NoteReplicated) Reset() {
 	*x = NoteReplicated{}
-	mi := &file_meta_proto_msgTypes[81]
+	mi := &file_meta_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7765,7 +7896,7 @@ func (x *NoteReplicated) String() string {
 func (*NoteReplicated) ProtoMessage() {}
 
 func (x *NoteReplicated) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[81]
+	mi := &file_meta_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7778,7 +7909,7 @@ func (x *NoteReplicated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteReplicated.ProtoReflect.Descriptor instead.
 func (*NoteReplicated) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{81}
+	return file_meta_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *NoteReplicated) GetNoted() []*Noted {
@@ -7799,7 +7930,7 @@ type Noted struct {
 
 func (x *Noted) Reset() {
 	*x = Noted{}
-	mi := &file_meta_proto_msgTypes[82]
+	mi := &file_meta_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7811,7 +7942,7 @@ func (x *Noted) String() string {
 func (*Noted) ProtoMessage() {}
 
 func (x *Noted) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[82]
+	mi := &file_meta_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7824,7 +7955,7 @@ func (x *Noted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Noted.ProtoReflect.Descriptor instead.
 func (*Noted) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{82}
+	return file_meta_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Noted) GetKey() string {
@@ -7854,7 +7985,7 @@ type PostEvents struct {
 
 func (x *PostEvents) Reset() {
 	*x = PostEvents{}
-	mi := &file_meta_proto_msgTypes[83]
+	mi := &file_meta_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7866,7 +7997,7 @@ func (x *PostEvents) String() string {
 func (*PostEvents) ProtoMessage() {}
 
 func (x *PostEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[83]
+	mi := &file_meta_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7879,7 +8010,7 @@ func (x *PostEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostEvents.ProtoReflect.Descriptor instead.
 func (*PostEvents) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{83}
+	return file_meta_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *PostEvents) GetTarget() string {
@@ -7921,7 +8052,7 @@ type AckEvents struct {
 
 func (x *AckEvents) Reset() {
 	*x = AckEvents{}
-	mi := &file_meta_proto_msgTypes[84]
+	mi := &file_meta_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7933,7 +8064,7 @@ func (x *AckEvents) String() string {
 func (*AckEvents) ProtoMessage() {}
 
 func (x *AckEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[84]
+	mi := &file_meta_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7946,7 +8077,7 @@ func (x *AckEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckEvents.ProtoReflect.Descriptor instead.
 func (*AckEvents) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{84}
+	return file_meta_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *AckEvents) GetAcked() []*Acked {
@@ -7978,7 +8109,7 @@ type TargetState struct {
 
 func (x *TargetState) Reset() {
 	*x = TargetState{}
-	mi := &file_meta_proto_msgTypes[85]
+	mi := &file_meta_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7990,7 +8121,7 @@ func (x *TargetState) String() string {
 func (*TargetState) ProtoMessage() {}
 
 func (x *TargetState) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[85]
+	mi := &file_meta_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8003,7 +8134,7 @@ func (x *TargetState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TargetState.ProtoReflect.Descriptor instead.
 func (*TargetState) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{85}
+	return file_meta_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *TargetState) GetTarget() string {
@@ -8054,7 +8185,7 @@ type Acked struct {
 
 func (x *Acked) Reset() {
 	*x = Acked{}
-	mi := &file_meta_proto_msgTypes[86]
+	mi := &file_meta_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8066,7 +8197,7 @@ func (x *Acked) String() string {
 func (*Acked) ProtoMessage() {}
 
 func (x *Acked) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[86]
+	mi := &file_meta_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8079,7 +8210,7 @@ func (x *Acked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acked.ProtoReflect.Descriptor instead.
 func (*Acked) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{86}
+	return file_meta_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Acked) GetBucket() []byte {
@@ -8129,7 +8260,7 @@ type ListOutboxes struct {
 
 func (x *ListOutboxes) Reset() {
 	*x = ListOutboxes{}
-	mi := &file_meta_proto_msgTypes[87]
+	mi := &file_meta_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8141,7 +8272,7 @@ func (x *ListOutboxes) String() string {
 func (*ListOutboxes) ProtoMessage() {}
 
 func (x *ListOutboxes) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[87]
+	mi := &file_meta_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8154,7 +8285,7 @@ func (x *ListOutboxes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListOutboxes.ProtoReflect.Descriptor instead.
 func (*ListOutboxes) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{87}
+	return file_meta_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ListOutboxes) GetAfterBucket() []byte {
@@ -8190,7 +8321,7 @@ type ReadOutbox struct {
 
 func (x *ReadOutbox) Reset() {
 	*x = ReadOutbox{}
-	mi := &file_meta_proto_msgTypes[88]
+	mi := &file_meta_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8202,7 +8333,7 @@ func (x *ReadOutbox) String() string {
 func (*ReadOutbox) ProtoMessage() {}
 
 func (x *ReadOutbox) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[88]
+	mi := &file_meta_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8215,7 +8346,7 @@ func (x *ReadOutbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOutbox.ProtoReflect.Descriptor instead.
 func (*ReadOutbox) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{88}
+	return file_meta_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ReadOutbox) GetBucket() []byte {
@@ -8287,7 +8418,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x04Type\x12\t\n" +
 	"\x05UNSET\x10\x00\x12\x0f\n" +
 	"\vFULL_OBJECT\x10\x01\x12\r\n" +
-	"\tCOMPOSITE\x10\x02\"\x8a\x02\n" +
+	"\tCOMPOSITE\x10\x02\"\xf3\x02\n" +
 	"\bEnvelope\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x12\n" +
 	"\x04salt\x18\x02 \x01(\fR\x04salt\x12\x1f\n" +
@@ -8303,7 +8434,12 @@ const file_meta_proto_rawDesc = "" +
 	"\vkms_context\x18\b \x01(\fR\n" +
 	"kmsContext\x12\x1d\n" +
 	"\n" +
-	"bucket_key\x18\t \x01(\bR\tbucketKey\"\xc9\x02\n" +
+	"bucket_key\x18\t \x01(\bR\tbucketKey\x12#\n" +
+	"\rorigin_bucket\x18\n" +
+	" \x01(\fR\foriginBucket\x12\x1f\n" +
+	"\vbinding_tag\x18\v \x01(\fR\n" +
+	"bindingTag\x12!\n" +
+	"\frewrapped_ms\x18\f \x01(\x03R\vrewrappedMs\"\xc9\x02\n" +
 	"\x04Part\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x04R\x04size\x12\x17\n" +
@@ -8403,7 +8539,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcb\x0f\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x89\x10\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\fR\trequestId\x12\x15\n" +
@@ -8442,7 +8578,9 @@ const file_meta_proto_rawDesc = "" +
 	"\fput_settings\x18. \x01(\v2\x1d.holdfast.meta.v1.PutSettingsH\x00R\vputSettings\x12E\n" +
 	"\rupdate_bucket\x18/ \x01(\v2\x1e.holdfast.meta.v1.UpdateBucketH\x00R\fupdateBucket\x12E\n" +
 	"\rput_documents\x180 \x01(\v2\x1e.holdfast.meta.v1.PutDocumentsH\x00R\fputDocuments\x129\n" +
-	"\tset_level\x181 \x01(\v2\x1a.holdfast.meta.v1.SetLevelH\x00R\bsetLevel\x12?\n" +
+	"\tset_level\x181 \x01(\v2\x1a.holdfast.meta.v1.SetLevelH\x00R\bsetLevel\x12<\n" +
+	"\n" +
+	"set_scheme\x182 \x01(\v2\x1b.holdfast.meta.v1.SetSchemeH\x00R\tsetScheme\x12?\n" +
 	"\vpost_events\x18= \x01(\v2\x1c.holdfast.meta.v1.PostEventsH\x00R\n" +
 	"postEvents\x12K\n" +
 	"\x0fnote_replicated\x18? \x01(\v2 .holdfast.meta.v1.NoteReplicatedH\x00R\x0enoteReplicated\x12<\n" +
@@ -8479,7 +8617,7 @@ const file_meta_proto_rawDesc = "" +
 	"\vreplication\x18! \x01(\tR\vreplication\x12\x1c\n" +
 	"\aif_tags\x18< \x01(\tH\x00R\x06ifTags\x88\x01\x01B\n" +
 	"\n" +
-	"\b_if_tags\"\xcc\x04\n" +
+	"\b_if_tags\"\x8d\x05\n" +
 	"\rUpdateVersion\x12\x1d\n" +
 	"\n" +
 	"version_id\x18\x01 \x01(\fR\tversionId\x12!\n" +
@@ -8498,11 +8636,13 @@ const file_meta_proto_rawDesc = "" +
 	"\x05store\x18! \x01(\tR\x05store\x12\x16\n" +
 	"\x06stores\x18\" \x03(\tR\x06stores\x12+\n" +
 	"\x11replication_error\x18# \x01(\tR\x10replicationError\x12-\n" +
-	"\x05locks\x18$ \x01(\x0e2\x17.holdfast.meta.v1.LocksR\x05locksB\a\n" +
+	"\x05locks\x18$ \x01(\x0e2\x17.holdfast.meta.v1.LocksR\x05locks\x12+\n" +
+	"\x0fif_rewrapped_ms\x18% \x01(\x03H\x04R\rifRewrappedMs\x88\x01\x01B\a\n" +
 	"\x05_tagsB\r\n" +
 	"\v_legal_holdB\x06\n" +
 	"\x04_aclB\x0e\n" +
-	"\f_replication\"T\n" +
+	"\f_replicationB\x12\n" +
+	"\x10_if_rewrapped_ms\"T\n" +
 	"\fCreateUpload\x120\n" +
 	"\x06upload\x18\x01 \x01(\v2\x18.holdfast.meta.v1.UploadR\x06upload\x12\x12\n" +
 	"\x04keep\x18\x1e \x01(\bR\x04keep\"R\n" +
@@ -8603,7 +8743,12 @@ const file_meta_proto_rawDesc = "" +
 	"\acluster\x18\x01 \x01(\v2\x19.holdfast.meta.v1.ClusterR\acluster\";\n" +
 	"\bSetLevel\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\rR\x05level\x12\x19\n" +
-	"\bif_level\x18\x02 \x01(\rR\aifLevel\"\x89\x03\n" +
+	"\bif_level\x18\x02 \x01(\rR\aifLevel\"F\n" +
+	"\tSetScheme\x12\f\n" +
+	"\x01k\x18\x01 \x01(\rR\x01k\x12\f\n" +
+	"\x01m\x18\x02 \x01(\rR\x01m\x12\x1d\n" +
+	"\n" +
+	"if_version\x18\x03 \x01(\x04R\tifVersion\"\x89\x03\n" +
 	"\fUpdateBucket\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12K\n" +
@@ -8702,7 +8847,7 @@ const file_meta_proto_rawDesc = "" +
 	"\n" +
 	"\x06ACTIVE\x10\x00\x12\f\n" +
 	"\bDRAINING\x10\x01\x12\b\n" +
-	"\x04GONE\x10\x02\"\xa9\x02\n" +
+	"\x04GONE\x10\x02\"\xc8\x02\n" +
 	"\bSettings\x12)\n" +
 	"\x10rebalance_paused\x18\x01 \x01(\bR\x0frebalancePaused\x12;\n" +
 	"\x1arebalance_bytes_per_second\x18\x02 \x01(\x04R\x17rebalanceBytesPerSecond\x12&\n" +
@@ -8710,13 +8855,15 @@ const file_meta_proto_rawDesc = "" +
 	"\fscrub_paused\x18\b \x01(\bR\vscrubPaused\x123\n" +
 	"\x16scrub_bytes_per_second\x18\t \x01(\x04R\x13scrubBytesPerSecond\x125\n" +
 	"\x17repair_bytes_per_second\x18\n" +
-	" \x01(\x04R\x14repairBytesPerSecond\"\xf5\x01\n" +
+	" \x01(\x04R\x14repairBytesPerSecond\x12\x1d\n" +
+	"\n" +
+	"full_width\x18\v \x01(\bR\tfullWidth\"\xf5\x01\n" +
 	"\rClusterLayout\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x123\n" +
 	"\acluster\x18\x02 \x01(\v2\x19.holdfast.meta.v1.ClusterR\acluster\x12,\n" +
 	"\x05nodes\x18\x03 \x03(\v2\x16.holdfast.meta.v1.NodeR\x05nodes\x12/\n" +
 	"\x06drives\x18\x04 \x03(\v2\x17.holdfast.meta.v1.DriveR\x06drives\x126\n" +
-	"\bsettings\x18\x05 \x01(\v2\x1a.holdfast.meta.v1.SettingsR\bsettings\"\x82\x01\n" +
+	"\bsettings\x18\x05 \x01(\v2\x1a.holdfast.meta.v1.SettingsR\bsettings\"\xa6\x01\n" +
 	"\aCluster\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x16\n" +
 	"\x06groups\x18\x02 \x01(\rR\x06groups\x12\f\n" +
@@ -8724,7 +8871,8 @@ const file_meta_proto_rawDesc = "" +
 	"\x01m\x18\x04 \x01(\rR\x01m\x12\x1d\n" +
 	"\n" +
 	"created_ms\x18\x05 \x01(\x03R\tcreatedMs\x12\x14\n" +
-	"\x05level\x18\x06 \x01(\rR\x05level\"\x82\x03\n" +
+	"\x05level\x18\x06 \x01(\rR\x05level\x12\"\n" +
+	"\rscheme_set_ms\x18\a \x01(\x03R\vschemeSetMs\"\x82\x03\n" +
 	"\x06Result\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\rR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x126\n" +
@@ -9058,7 +9206,7 @@ func file_meta_proto_rawDescGZIP() []byte {
 }
 
 var file_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 95)
+var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 96)
 var file_meta_proto_goTypes = []any{
 	(Versioning)(0),         // 0: holdfast.meta.v1.Versioning
 	(Order)(0),              // 1: holdfast.meta.v1.Order
@@ -9104,66 +9252,67 @@ var file_meta_proto_goTypes = []any{
 	(*GrantQuota)(nil),      // 41: holdfast.meta.v1.GrantQuota
 	(*InitCluster)(nil),     // 42: holdfast.meta.v1.InitCluster
 	(*SetLevel)(nil),        // 43: holdfast.meta.v1.SetLevel
-	(*UpdateBucket)(nil),    // 44: holdfast.meta.v1.UpdateBucket
-	(*PutDocuments)(nil),    // 45: holdfast.meta.v1.PutDocuments
-	(*DocumentChange)(nil),  // 46: holdfast.meta.v1.DocumentChange
-	(*Document)(nil),        // 47: holdfast.meta.v1.Document
-	(*Bucket)(nil),          // 48: holdfast.meta.v1.Bucket
-	(*Drive)(nil),           // 49: holdfast.meta.v1.Drive
-	(*Node)(nil),            // 50: holdfast.meta.v1.Node
-	(*Settings)(nil),        // 51: holdfast.meta.v1.Settings
-	(*ClusterLayout)(nil),   // 52: holdfast.meta.v1.ClusterLayout
-	(*Cluster)(nil),         // 53: holdfast.meta.v1.Cluster
-	(*Result)(nil),          // 54: holdfast.meta.v1.Result
-	(*Current)(nil),         // 55: holdfast.meta.v1.Current
-	(*Usage)(nil),           // 56: holdfast.meta.v1.Usage
-	(*WriterUsage)(nil),     // 57: holdfast.meta.v1.WriterUsage
-	(*Release)(nil),         // 58: holdfast.meta.v1.Release
-	(*Garbage)(nil),         // 59: holdfast.meta.v1.Garbage
-	(*Query)(nil),           // 60: holdfast.meta.v1.Query
-	(*GetVersion)(nil),      // 61: holdfast.meta.v1.GetVersion
-	(*ListObjects)(nil),     // 62: holdfast.meta.v1.ListObjects
-	(*ListVersions)(nil),    // 63: holdfast.meta.v1.ListVersions
-	(*GetUsage)(nil),        // 64: holdfast.meta.v1.GetUsage
-	(*UploadScan)(nil),      // 65: holdfast.meta.v1.UploadScan
-	(*GetUpload)(nil),       // 66: holdfast.meta.v1.GetUpload
-	(*ListParts)(nil),       // 67: holdfast.meta.v1.ListParts
-	(*ListUploads)(nil),     // 68: holdfast.meta.v1.ListUploads
-	(*GetData)(nil),         // 69: holdfast.meta.v1.GetData
-	(*ScanData)(nil),        // 70: holdfast.meta.v1.ScanData
-	(*ScanGarbage)(nil),     // 71: holdfast.meta.v1.ScanGarbage
-	(*ScanRepair)(nil),      // 72: holdfast.meta.v1.ScanRepair
-	(*GetBucket)(nil),       // 73: holdfast.meta.v1.GetBucket
-	(*ListBuckets)(nil),     // 74: holdfast.meta.v1.ListBuckets
-	(*GetCluster)(nil),      // 75: holdfast.meta.v1.GetCluster
-	(*ListDrives)(nil),      // 76: holdfast.meta.v1.ListDrives
-	(*ListNodes)(nil),       // 77: holdfast.meta.v1.ListNodes
-	(*GetSettings)(nil),     // 78: holdfast.meta.v1.GetSettings
-	(*ListDocuments)(nil),   // 79: holdfast.meta.v1.ListDocuments
-	(*GetLayout)(nil),       // 80: holdfast.meta.v1.GetLayout
-	(*Answer)(nil),          // 81: holdfast.meta.v1.Answer
-	(*Entry)(nil),           // 82: holdfast.meta.v1.Entry
-	(*DataRecord)(nil),      // 83: holdfast.meta.v1.DataRecord
-	(*Outgoing)(nil),        // 84: holdfast.meta.v1.Outgoing
-	(*Subscriber)(nil),      // 85: holdfast.meta.v1.Subscriber
-	(*EventSource)(nil),     // 86: holdfast.meta.v1.EventSource
-	(*Replicated)(nil),      // 87: holdfast.meta.v1.Replicated
-	(*Event)(nil),           // 88: holdfast.meta.v1.Event
-	(*Outbox)(nil),          // 89: holdfast.meta.v1.Outbox
-	(*NoteReplicated)(nil),  // 90: holdfast.meta.v1.NoteReplicated
-	(*Noted)(nil),           // 91: holdfast.meta.v1.Noted
-	(*PostEvents)(nil),      // 92: holdfast.meta.v1.PostEvents
-	(*AckEvents)(nil),       // 93: holdfast.meta.v1.AckEvents
-	(*TargetState)(nil),     // 94: holdfast.meta.v1.TargetState
-	(*Acked)(nil),           // 95: holdfast.meta.v1.Acked
-	(*ListOutboxes)(nil),    // 96: holdfast.meta.v1.ListOutboxes
-	(*ReadOutbox)(nil),      // 97: holdfast.meta.v1.ReadOutbox
-	nil,                     // 98: holdfast.meta.v1.Manifest.HeadersEntry
-	nil,                     // 99: holdfast.meta.v1.Manifest.MetadataEntry
-	nil,                     // 100: holdfast.meta.v1.Upload.HeadersEntry
-	nil,                     // 101: holdfast.meta.v1.Upload.MetadataEntry
-	nil,                     // 102: holdfast.meta.v1.UpdateBucket.DocumentsEntry
-	nil,                     // 103: holdfast.meta.v1.Bucket.DocumentsEntry
+	(*SetScheme)(nil),       // 44: holdfast.meta.v1.SetScheme
+	(*UpdateBucket)(nil),    // 45: holdfast.meta.v1.UpdateBucket
+	(*PutDocuments)(nil),    // 46: holdfast.meta.v1.PutDocuments
+	(*DocumentChange)(nil),  // 47: holdfast.meta.v1.DocumentChange
+	(*Document)(nil),        // 48: holdfast.meta.v1.Document
+	(*Bucket)(nil),          // 49: holdfast.meta.v1.Bucket
+	(*Drive)(nil),           // 50: holdfast.meta.v1.Drive
+	(*Node)(nil),            // 51: holdfast.meta.v1.Node
+	(*Settings)(nil),        // 52: holdfast.meta.v1.Settings
+	(*ClusterLayout)(nil),   // 53: holdfast.meta.v1.ClusterLayout
+	(*Cluster)(nil),         // 54: holdfast.meta.v1.Cluster
+	(*Result)(nil),          // 55: holdfast.meta.v1.Result
+	(*Current)(nil),         // 56: holdfast.meta.v1.Current
+	(*Usage)(nil),           // 57: holdfast.meta.v1.Usage
+	(*WriterUsage)(nil),     // 58: holdfast.meta.v1.WriterUsage
+	(*Release)(nil),         // 59: holdfast.meta.v1.Release
+	(*Garbage)(nil),         // 60: holdfast.meta.v1.Garbage
+	(*Query)(nil),           // 61: holdfast.meta.v1.Query
+	(*GetVersion)(nil),      // 62: holdfast.meta.v1.GetVersion
+	(*ListObjects)(nil),     // 63: holdfast.meta.v1.ListObjects
+	(*ListVersions)(nil),    // 64: holdfast.meta.v1.ListVersions
+	(*GetUsage)(nil),        // 65: holdfast.meta.v1.GetUsage
+	(*UploadScan)(nil),      // 66: holdfast.meta.v1.UploadScan
+	(*GetUpload)(nil),       // 67: holdfast.meta.v1.GetUpload
+	(*ListParts)(nil),       // 68: holdfast.meta.v1.ListParts
+	(*ListUploads)(nil),     // 69: holdfast.meta.v1.ListUploads
+	(*GetData)(nil),         // 70: holdfast.meta.v1.GetData
+	(*ScanData)(nil),        // 71: holdfast.meta.v1.ScanData
+	(*ScanGarbage)(nil),     // 72: holdfast.meta.v1.ScanGarbage
+	(*ScanRepair)(nil),      // 73: holdfast.meta.v1.ScanRepair
+	(*GetBucket)(nil),       // 74: holdfast.meta.v1.GetBucket
+	(*ListBuckets)(nil),     // 75: holdfast.meta.v1.ListBuckets
+	(*GetCluster)(nil),      // 76: holdfast.meta.v1.GetCluster
+	(*ListDrives)(nil),      // 77: holdfast.meta.v1.ListDrives
+	(*ListNodes)(nil),       // 78: holdfast.meta.v1.ListNodes
+	(*GetSettings)(nil),     // 79: holdfast.meta.v1.GetSettings
+	(*ListDocuments)(nil),   // 80: holdfast.meta.v1.ListDocuments
+	(*GetLayout)(nil),       // 81: holdfast.meta.v1.GetLayout
+	(*Answer)(nil),          // 82: holdfast.meta.v1.Answer
+	(*Entry)(nil),           // 83: holdfast.meta.v1.Entry
+	(*DataRecord)(nil),      // 84: holdfast.meta.v1.DataRecord
+	(*Outgoing)(nil),        // 85: holdfast.meta.v1.Outgoing
+	(*Subscriber)(nil),      // 86: holdfast.meta.v1.Subscriber
+	(*EventSource)(nil),     // 87: holdfast.meta.v1.EventSource
+	(*Replicated)(nil),      // 88: holdfast.meta.v1.Replicated
+	(*Event)(nil),           // 89: holdfast.meta.v1.Event
+	(*Outbox)(nil),          // 90: holdfast.meta.v1.Outbox
+	(*NoteReplicated)(nil),  // 91: holdfast.meta.v1.NoteReplicated
+	(*Noted)(nil),           // 92: holdfast.meta.v1.Noted
+	(*PostEvents)(nil),      // 93: holdfast.meta.v1.PostEvents
+	(*AckEvents)(nil),       // 94: holdfast.meta.v1.AckEvents
+	(*TargetState)(nil),     // 95: holdfast.meta.v1.TargetState
+	(*Acked)(nil),           // 96: holdfast.meta.v1.Acked
+	(*ListOutboxes)(nil),    // 97: holdfast.meta.v1.ListOutboxes
+	(*ReadOutbox)(nil),      // 98: holdfast.meta.v1.ReadOutbox
+	nil,                     // 99: holdfast.meta.v1.Manifest.HeadersEntry
+	nil,                     // 100: holdfast.meta.v1.Manifest.MetadataEntry
+	nil,                     // 101: holdfast.meta.v1.Upload.HeadersEntry
+	nil,                     // 102: holdfast.meta.v1.Upload.MetadataEntry
+	nil,                     // 103: holdfast.meta.v1.UpdateBucket.DocumentsEntry
+	nil,                     // 104: holdfast.meta.v1.Bucket.DocumentsEntry
 }
 var file_meta_proto_depIdxs = []int32{
 	9,   // 0: holdfast.meta.v1.Placement.layout:type_name -> holdfast.meta.v1.Layout
@@ -9173,15 +9322,15 @@ var file_meta_proto_depIdxs = []int32{
 	10,  // 4: holdfast.meta.v1.Part.placement:type_name -> holdfast.meta.v1.Placement
 	13,  // 5: holdfast.meta.v1.Manifest.parts:type_name -> holdfast.meta.v1.Part
 	12,  // 6: holdfast.meta.v1.Manifest.envelope:type_name -> holdfast.meta.v1.Envelope
-	98,  // 7: holdfast.meta.v1.Manifest.headers:type_name -> holdfast.meta.v1.Manifest.HeadersEntry
-	99,  // 8: holdfast.meta.v1.Manifest.metadata:type_name -> holdfast.meta.v1.Manifest.MetadataEntry
+	99,  // 7: holdfast.meta.v1.Manifest.headers:type_name -> holdfast.meta.v1.Manifest.HeadersEntry
+	100, // 8: holdfast.meta.v1.Manifest.metadata:type_name -> holdfast.meta.v1.Manifest.MetadataEntry
 	11,  // 9: holdfast.meta.v1.Manifest.checksum:type_name -> holdfast.meta.v1.Checksum
 	16,  // 10: holdfast.meta.v1.Manifest.retention:type_name -> holdfast.meta.v1.Retention
 	15,  // 11: holdfast.meta.v1.Manifest.origin:type_name -> holdfast.meta.v1.Origin
 	5,   // 12: holdfast.meta.v1.Retention.mode:type_name -> holdfast.meta.v1.Retention.Mode
 	12,  // 13: holdfast.meta.v1.Upload.envelope:type_name -> holdfast.meta.v1.Envelope
-	100, // 14: holdfast.meta.v1.Upload.headers:type_name -> holdfast.meta.v1.Upload.HeadersEntry
-	101, // 15: holdfast.meta.v1.Upload.metadata:type_name -> holdfast.meta.v1.Upload.MetadataEntry
+	101, // 14: holdfast.meta.v1.Upload.headers:type_name -> holdfast.meta.v1.Upload.HeadersEntry
+	102, // 15: holdfast.meta.v1.Upload.metadata:type_name -> holdfast.meta.v1.Upload.MetadataEntry
 	3,   // 16: holdfast.meta.v1.Upload.checksum_algorithm:type_name -> holdfast.meta.v1.Checksum.Algorithm
 	4,   // 17: holdfast.meta.v1.Upload.checksum_type:type_name -> holdfast.meta.v1.Checksum.Type
 	16,  // 18: holdfast.meta.v1.Upload.retention:type_name -> holdfast.meta.v1.Retention
@@ -9206,115 +9355,116 @@ var file_meta_proto_depIdxs = []int32{
 	42,  // 37: holdfast.meta.v1.Command.init_cluster:type_name -> holdfast.meta.v1.InitCluster
 	39,  // 38: holdfast.meta.v1.Command.put_node:type_name -> holdfast.meta.v1.PutNode
 	40,  // 39: holdfast.meta.v1.Command.put_settings:type_name -> holdfast.meta.v1.PutSettings
-	44,  // 40: holdfast.meta.v1.Command.update_bucket:type_name -> holdfast.meta.v1.UpdateBucket
-	45,  // 41: holdfast.meta.v1.Command.put_documents:type_name -> holdfast.meta.v1.PutDocuments
+	45,  // 40: holdfast.meta.v1.Command.update_bucket:type_name -> holdfast.meta.v1.UpdateBucket
+	46,  // 41: holdfast.meta.v1.Command.put_documents:type_name -> holdfast.meta.v1.PutDocuments
 	43,  // 42: holdfast.meta.v1.Command.set_level:type_name -> holdfast.meta.v1.SetLevel
-	92,  // 43: holdfast.meta.v1.Command.post_events:type_name -> holdfast.meta.v1.PostEvents
-	90,  // 44: holdfast.meta.v1.Command.note_replicated:type_name -> holdfast.meta.v1.NoteReplicated
-	93,  // 45: holdfast.meta.v1.Command.ack_events:type_name -> holdfast.meta.v1.AckEvents
-	84,  // 46: holdfast.meta.v1.Command.outgoing:type_name -> holdfast.meta.v1.Outgoing
-	14,  // 47: holdfast.meta.v1.PutVersion.manifest:type_name -> holdfast.meta.v1.Manifest
-	17,  // 48: holdfast.meta.v1.PutVersion.condition:type_name -> holdfast.meta.v1.Condition
-	0,   // 49: holdfast.meta.v1.PutVersion.versioning:type_name -> holdfast.meta.v1.Versioning
-	1,   // 50: holdfast.meta.v1.PutVersion.order:type_name -> holdfast.meta.v1.Order
-	17,  // 51: holdfast.meta.v1.DeleteVersion.condition:type_name -> holdfast.meta.v1.Condition
-	0,   // 52: holdfast.meta.v1.DeleteVersion.versioning:type_name -> holdfast.meta.v1.Versioning
-	1,   // 53: holdfast.meta.v1.DeleteVersion.order:type_name -> holdfast.meta.v1.Order
-	16,  // 54: holdfast.meta.v1.UpdateVersion.retention:type_name -> holdfast.meta.v1.Retention
-	2,   // 55: holdfast.meta.v1.UpdateVersion.locks:type_name -> holdfast.meta.v1.Locks
-	18,  // 56: holdfast.meta.v1.CreateUpload.upload:type_name -> holdfast.meta.v1.Upload
-	13,  // 57: holdfast.meta.v1.PutPart.part:type_name -> holdfast.meta.v1.Part
-	26,  // 58: holdfast.meta.v1.CompleteUpload.parts:type_name -> holdfast.meta.v1.CompletePart
-	11,  // 59: holdfast.meta.v1.CompleteUpload.checksum:type_name -> holdfast.meta.v1.Checksum
-	17,  // 60: holdfast.meta.v1.CompleteUpload.condition:type_name -> holdfast.meta.v1.Condition
-	0,   // 61: holdfast.meta.v1.CompleteUpload.versioning:type_name -> holdfast.meta.v1.Versioning
-	1,   // 62: holdfast.meta.v1.CompleteUpload.order:type_name -> holdfast.meta.v1.Order
-	11,  // 63: holdfast.meta.v1.CompletePart.checksum:type_name -> holdfast.meta.v1.Checksum
-	29,  // 64: holdfast.meta.v1.SwapDrives.swaps:type_name -> holdfast.meta.v1.Swap
-	48,  // 65: holdfast.meta.v1.CreateBucket.bucket:type_name -> holdfast.meta.v1.Bucket
-	6,   // 66: holdfast.meta.v1.MarkBucket.state:type_name -> holdfast.meta.v1.Bucket.State
-	49,  // 67: holdfast.meta.v1.PutDrive.drive:type_name -> holdfast.meta.v1.Drive
-	7,   // 68: holdfast.meta.v1.PutDrive.if_state:type_name -> holdfast.meta.v1.Drive.State
-	50,  // 69: holdfast.meta.v1.PutNode.node:type_name -> holdfast.meta.v1.Node
-	8,   // 70: holdfast.meta.v1.PutNode.if_state:type_name -> holdfast.meta.v1.Node.State
-	51,  // 71: holdfast.meta.v1.PutSettings.settings:type_name -> holdfast.meta.v1.Settings
-	53,  // 72: holdfast.meta.v1.InitCluster.cluster:type_name -> holdfast.meta.v1.Cluster
-	102, // 73: holdfast.meta.v1.UpdateBucket.documents:type_name -> holdfast.meta.v1.UpdateBucket.DocumentsEntry
-	0,   // 74: holdfast.meta.v1.UpdateBucket.versioning:type_name -> holdfast.meta.v1.Versioning
-	46,  // 75: holdfast.meta.v1.PutDocuments.changes:type_name -> holdfast.meta.v1.DocumentChange
-	6,   // 76: holdfast.meta.v1.Bucket.state:type_name -> holdfast.meta.v1.Bucket.State
-	0,   // 77: holdfast.meta.v1.Bucket.versioning:type_name -> holdfast.meta.v1.Versioning
-	103, // 78: holdfast.meta.v1.Bucket.documents:type_name -> holdfast.meta.v1.Bucket.DocumentsEntry
-	7,   // 79: holdfast.meta.v1.Drive.state:type_name -> holdfast.meta.v1.Drive.State
-	8,   // 80: holdfast.meta.v1.Node.state:type_name -> holdfast.meta.v1.Node.State
-	53,  // 81: holdfast.meta.v1.ClusterLayout.cluster:type_name -> holdfast.meta.v1.Cluster
-	50,  // 82: holdfast.meta.v1.ClusterLayout.nodes:type_name -> holdfast.meta.v1.Node
-	49,  // 83: holdfast.meta.v1.ClusterLayout.drives:type_name -> holdfast.meta.v1.Drive
-	51,  // 84: holdfast.meta.v1.ClusterLayout.settings:type_name -> holdfast.meta.v1.Settings
-	14,  // 85: holdfast.meta.v1.Result.manifest:type_name -> holdfast.meta.v1.Manifest
-	48,  // 86: holdfast.meta.v1.Result.bucket:type_name -> holdfast.meta.v1.Bucket
-	56,  // 87: holdfast.meta.v1.Result.usage:type_name -> holdfast.meta.v1.Usage
-	3,   // 88: holdfast.meta.v1.Current.checksum_algorithm:type_name -> holdfast.meta.v1.Checksum.Algorithm
-	4,   // 89: holdfast.meta.v1.Current.checksum_type:type_name -> holdfast.meta.v1.Checksum.Type
-	56,  // 90: holdfast.meta.v1.WriterUsage.usage:type_name -> holdfast.meta.v1.Usage
-	10,  // 91: holdfast.meta.v1.Garbage.placement:type_name -> holdfast.meta.v1.Placement
-	61,  // 92: holdfast.meta.v1.Query.get_version:type_name -> holdfast.meta.v1.GetVersion
-	62,  // 93: holdfast.meta.v1.Query.list_objects:type_name -> holdfast.meta.v1.ListObjects
-	66,  // 94: holdfast.meta.v1.Query.get_upload:type_name -> holdfast.meta.v1.GetUpload
-	67,  // 95: holdfast.meta.v1.Query.list_parts:type_name -> holdfast.meta.v1.ListParts
-	68,  // 96: holdfast.meta.v1.Query.list_uploads:type_name -> holdfast.meta.v1.ListUploads
-	69,  // 97: holdfast.meta.v1.Query.get_data:type_name -> holdfast.meta.v1.GetData
-	70,  // 98: holdfast.meta.v1.Query.scan_data:type_name -> holdfast.meta.v1.ScanData
-	71,  // 99: holdfast.meta.v1.Query.scan_garbage:type_name -> holdfast.meta.v1.ScanGarbage
-	72,  // 100: holdfast.meta.v1.Query.scan_repair:type_name -> holdfast.meta.v1.ScanRepair
-	63,  // 101: holdfast.meta.v1.Query.list_versions:type_name -> holdfast.meta.v1.ListVersions
-	64,  // 102: holdfast.meta.v1.Query.get_usage:type_name -> holdfast.meta.v1.GetUsage
-	73,  // 103: holdfast.meta.v1.Query.get_bucket:type_name -> holdfast.meta.v1.GetBucket
-	74,  // 104: holdfast.meta.v1.Query.list_buckets:type_name -> holdfast.meta.v1.ListBuckets
-	75,  // 105: holdfast.meta.v1.Query.get_cluster:type_name -> holdfast.meta.v1.GetCluster
-	76,  // 106: holdfast.meta.v1.Query.list_drives:type_name -> holdfast.meta.v1.ListDrives
-	77,  // 107: holdfast.meta.v1.Query.list_nodes:type_name -> holdfast.meta.v1.ListNodes
-	78,  // 108: holdfast.meta.v1.Query.get_settings:type_name -> holdfast.meta.v1.GetSettings
-	80,  // 109: holdfast.meta.v1.Query.get_layout:type_name -> holdfast.meta.v1.GetLayout
-	79,  // 110: holdfast.meta.v1.Query.list_documents:type_name -> holdfast.meta.v1.ListDocuments
-	96,  // 111: holdfast.meta.v1.Query.list_outboxes:type_name -> holdfast.meta.v1.ListOutboxes
-	97,  // 112: holdfast.meta.v1.Query.read_outbox:type_name -> holdfast.meta.v1.ReadOutbox
-	65,  // 113: holdfast.meta.v1.GetUsage.uploads:type_name -> holdfast.meta.v1.UploadScan
-	14,  // 114: holdfast.meta.v1.Answer.manifest:type_name -> holdfast.meta.v1.Manifest
-	82,  // 115: holdfast.meta.v1.Answer.entries:type_name -> holdfast.meta.v1.Entry
-	18,  // 116: holdfast.meta.v1.Answer.upload:type_name -> holdfast.meta.v1.Upload
-	13,  // 117: holdfast.meta.v1.Answer.parts:type_name -> holdfast.meta.v1.Part
-	83,  // 118: holdfast.meta.v1.Answer.data:type_name -> holdfast.meta.v1.DataRecord
-	48,  // 119: holdfast.meta.v1.Answer.buckets:type_name -> holdfast.meta.v1.Bucket
-	53,  // 120: holdfast.meta.v1.Answer.cluster:type_name -> holdfast.meta.v1.Cluster
-	49,  // 121: holdfast.meta.v1.Answer.drives:type_name -> holdfast.meta.v1.Drive
-	50,  // 122: holdfast.meta.v1.Answer.nodes:type_name -> holdfast.meta.v1.Node
-	51,  // 123: holdfast.meta.v1.Answer.settings:type_name -> holdfast.meta.v1.Settings
-	52,  // 124: holdfast.meta.v1.Answer.layout:type_name -> holdfast.meta.v1.ClusterLayout
-	47,  // 125: holdfast.meta.v1.Answer.documents:type_name -> holdfast.meta.v1.Document
-	56,  // 126: holdfast.meta.v1.Answer.usage:type_name -> holdfast.meta.v1.Usage
-	57,  // 127: holdfast.meta.v1.Answer.writers:type_name -> holdfast.meta.v1.WriterUsage
-	89,  // 128: holdfast.meta.v1.Answer.outboxes:type_name -> holdfast.meta.v1.Outbox
-	88,  // 129: holdfast.meta.v1.Answer.events:type_name -> holdfast.meta.v1.Event
-	94,  // 130: holdfast.meta.v1.Answer.targets:type_name -> holdfast.meta.v1.TargetState
-	55,  // 131: holdfast.meta.v1.Entry.current:type_name -> holdfast.meta.v1.Current
-	18,  // 132: holdfast.meta.v1.Entry.upload:type_name -> holdfast.meta.v1.Upload
-	14,  // 133: holdfast.meta.v1.Entry.details:type_name -> holdfast.meta.v1.Manifest
-	10,  // 134: holdfast.meta.v1.DataRecord.placement:type_name -> holdfast.meta.v1.Placement
-	85,  // 135: holdfast.meta.v1.Outgoing.subscribers:type_name -> holdfast.meta.v1.Subscriber
-	86,  // 136: holdfast.meta.v1.Outgoing.source:type_name -> holdfast.meta.v1.EventSource
-	87,  // 137: holdfast.meta.v1.EventSource.replicated:type_name -> holdfast.meta.v1.Replicated
-	86,  // 138: holdfast.meta.v1.Event.source:type_name -> holdfast.meta.v1.EventSource
-	91,  // 139: holdfast.meta.v1.NoteReplicated.noted:type_name -> holdfast.meta.v1.Noted
-	22,  // 140: holdfast.meta.v1.Noted.update:type_name -> holdfast.meta.v1.UpdateVersion
-	88,  // 141: holdfast.meta.v1.PostEvents.events:type_name -> holdfast.meta.v1.Event
-	95,  // 142: holdfast.meta.v1.AckEvents.acked:type_name -> holdfast.meta.v1.Acked
-	94,  // 143: holdfast.meta.v1.AckEvents.states:type_name -> holdfast.meta.v1.TargetState
-	144, // [144:144] is the sub-list for method output_type
-	144, // [144:144] is the sub-list for method input_type
-	144, // [144:144] is the sub-list for extension type_name
-	144, // [144:144] is the sub-list for extension extendee
-	0,   // [0:144] is the sub-list for field type_name
+	44,  // 43: holdfast.meta.v1.Command.set_scheme:type_name -> holdfast.meta.v1.SetScheme
+	93,  // 44: holdfast.meta.v1.Command.post_events:type_name -> holdfast.meta.v1.PostEvents
+	91,  // 45: holdfast.meta.v1.Command.note_replicated:type_name -> holdfast.meta.v1.NoteReplicated
+	94,  // 46: holdfast.meta.v1.Command.ack_events:type_name -> holdfast.meta.v1.AckEvents
+	85,  // 47: holdfast.meta.v1.Command.outgoing:type_name -> holdfast.meta.v1.Outgoing
+	14,  // 48: holdfast.meta.v1.PutVersion.manifest:type_name -> holdfast.meta.v1.Manifest
+	17,  // 49: holdfast.meta.v1.PutVersion.condition:type_name -> holdfast.meta.v1.Condition
+	0,   // 50: holdfast.meta.v1.PutVersion.versioning:type_name -> holdfast.meta.v1.Versioning
+	1,   // 51: holdfast.meta.v1.PutVersion.order:type_name -> holdfast.meta.v1.Order
+	17,  // 52: holdfast.meta.v1.DeleteVersion.condition:type_name -> holdfast.meta.v1.Condition
+	0,   // 53: holdfast.meta.v1.DeleteVersion.versioning:type_name -> holdfast.meta.v1.Versioning
+	1,   // 54: holdfast.meta.v1.DeleteVersion.order:type_name -> holdfast.meta.v1.Order
+	16,  // 55: holdfast.meta.v1.UpdateVersion.retention:type_name -> holdfast.meta.v1.Retention
+	2,   // 56: holdfast.meta.v1.UpdateVersion.locks:type_name -> holdfast.meta.v1.Locks
+	18,  // 57: holdfast.meta.v1.CreateUpload.upload:type_name -> holdfast.meta.v1.Upload
+	13,  // 58: holdfast.meta.v1.PutPart.part:type_name -> holdfast.meta.v1.Part
+	26,  // 59: holdfast.meta.v1.CompleteUpload.parts:type_name -> holdfast.meta.v1.CompletePart
+	11,  // 60: holdfast.meta.v1.CompleteUpload.checksum:type_name -> holdfast.meta.v1.Checksum
+	17,  // 61: holdfast.meta.v1.CompleteUpload.condition:type_name -> holdfast.meta.v1.Condition
+	0,   // 62: holdfast.meta.v1.CompleteUpload.versioning:type_name -> holdfast.meta.v1.Versioning
+	1,   // 63: holdfast.meta.v1.CompleteUpload.order:type_name -> holdfast.meta.v1.Order
+	11,  // 64: holdfast.meta.v1.CompletePart.checksum:type_name -> holdfast.meta.v1.Checksum
+	29,  // 65: holdfast.meta.v1.SwapDrives.swaps:type_name -> holdfast.meta.v1.Swap
+	49,  // 66: holdfast.meta.v1.CreateBucket.bucket:type_name -> holdfast.meta.v1.Bucket
+	6,   // 67: holdfast.meta.v1.MarkBucket.state:type_name -> holdfast.meta.v1.Bucket.State
+	50,  // 68: holdfast.meta.v1.PutDrive.drive:type_name -> holdfast.meta.v1.Drive
+	7,   // 69: holdfast.meta.v1.PutDrive.if_state:type_name -> holdfast.meta.v1.Drive.State
+	51,  // 70: holdfast.meta.v1.PutNode.node:type_name -> holdfast.meta.v1.Node
+	8,   // 71: holdfast.meta.v1.PutNode.if_state:type_name -> holdfast.meta.v1.Node.State
+	52,  // 72: holdfast.meta.v1.PutSettings.settings:type_name -> holdfast.meta.v1.Settings
+	54,  // 73: holdfast.meta.v1.InitCluster.cluster:type_name -> holdfast.meta.v1.Cluster
+	103, // 74: holdfast.meta.v1.UpdateBucket.documents:type_name -> holdfast.meta.v1.UpdateBucket.DocumentsEntry
+	0,   // 75: holdfast.meta.v1.UpdateBucket.versioning:type_name -> holdfast.meta.v1.Versioning
+	47,  // 76: holdfast.meta.v1.PutDocuments.changes:type_name -> holdfast.meta.v1.DocumentChange
+	6,   // 77: holdfast.meta.v1.Bucket.state:type_name -> holdfast.meta.v1.Bucket.State
+	0,   // 78: holdfast.meta.v1.Bucket.versioning:type_name -> holdfast.meta.v1.Versioning
+	104, // 79: holdfast.meta.v1.Bucket.documents:type_name -> holdfast.meta.v1.Bucket.DocumentsEntry
+	7,   // 80: holdfast.meta.v1.Drive.state:type_name -> holdfast.meta.v1.Drive.State
+	8,   // 81: holdfast.meta.v1.Node.state:type_name -> holdfast.meta.v1.Node.State
+	54,  // 82: holdfast.meta.v1.ClusterLayout.cluster:type_name -> holdfast.meta.v1.Cluster
+	51,  // 83: holdfast.meta.v1.ClusterLayout.nodes:type_name -> holdfast.meta.v1.Node
+	50,  // 84: holdfast.meta.v1.ClusterLayout.drives:type_name -> holdfast.meta.v1.Drive
+	52,  // 85: holdfast.meta.v1.ClusterLayout.settings:type_name -> holdfast.meta.v1.Settings
+	14,  // 86: holdfast.meta.v1.Result.manifest:type_name -> holdfast.meta.v1.Manifest
+	49,  // 87: holdfast.meta.v1.Result.bucket:type_name -> holdfast.meta.v1.Bucket
+	57,  // 88: holdfast.meta.v1.Result.usage:type_name -> holdfast.meta.v1.Usage
+	3,   // 89: holdfast.meta.v1.Current.checksum_algorithm:type_name -> holdfast.meta.v1.Checksum.Algorithm
+	4,   // 90: holdfast.meta.v1.Current.checksum_type:type_name -> holdfast.meta.v1.Checksum.Type
+	57,  // 91: holdfast.meta.v1.WriterUsage.usage:type_name -> holdfast.meta.v1.Usage
+	10,  // 92: holdfast.meta.v1.Garbage.placement:type_name -> holdfast.meta.v1.Placement
+	62,  // 93: holdfast.meta.v1.Query.get_version:type_name -> holdfast.meta.v1.GetVersion
+	63,  // 94: holdfast.meta.v1.Query.list_objects:type_name -> holdfast.meta.v1.ListObjects
+	67,  // 95: holdfast.meta.v1.Query.get_upload:type_name -> holdfast.meta.v1.GetUpload
+	68,  // 96: holdfast.meta.v1.Query.list_parts:type_name -> holdfast.meta.v1.ListParts
+	69,  // 97: holdfast.meta.v1.Query.list_uploads:type_name -> holdfast.meta.v1.ListUploads
+	70,  // 98: holdfast.meta.v1.Query.get_data:type_name -> holdfast.meta.v1.GetData
+	71,  // 99: holdfast.meta.v1.Query.scan_data:type_name -> holdfast.meta.v1.ScanData
+	72,  // 100: holdfast.meta.v1.Query.scan_garbage:type_name -> holdfast.meta.v1.ScanGarbage
+	73,  // 101: holdfast.meta.v1.Query.scan_repair:type_name -> holdfast.meta.v1.ScanRepair
+	64,  // 102: holdfast.meta.v1.Query.list_versions:type_name -> holdfast.meta.v1.ListVersions
+	65,  // 103: holdfast.meta.v1.Query.get_usage:type_name -> holdfast.meta.v1.GetUsage
+	74,  // 104: holdfast.meta.v1.Query.get_bucket:type_name -> holdfast.meta.v1.GetBucket
+	75,  // 105: holdfast.meta.v1.Query.list_buckets:type_name -> holdfast.meta.v1.ListBuckets
+	76,  // 106: holdfast.meta.v1.Query.get_cluster:type_name -> holdfast.meta.v1.GetCluster
+	77,  // 107: holdfast.meta.v1.Query.list_drives:type_name -> holdfast.meta.v1.ListDrives
+	78,  // 108: holdfast.meta.v1.Query.list_nodes:type_name -> holdfast.meta.v1.ListNodes
+	79,  // 109: holdfast.meta.v1.Query.get_settings:type_name -> holdfast.meta.v1.GetSettings
+	81,  // 110: holdfast.meta.v1.Query.get_layout:type_name -> holdfast.meta.v1.GetLayout
+	80,  // 111: holdfast.meta.v1.Query.list_documents:type_name -> holdfast.meta.v1.ListDocuments
+	97,  // 112: holdfast.meta.v1.Query.list_outboxes:type_name -> holdfast.meta.v1.ListOutboxes
+	98,  // 113: holdfast.meta.v1.Query.read_outbox:type_name -> holdfast.meta.v1.ReadOutbox
+	66,  // 114: holdfast.meta.v1.GetUsage.uploads:type_name -> holdfast.meta.v1.UploadScan
+	14,  // 115: holdfast.meta.v1.Answer.manifest:type_name -> holdfast.meta.v1.Manifest
+	83,  // 116: holdfast.meta.v1.Answer.entries:type_name -> holdfast.meta.v1.Entry
+	18,  // 117: holdfast.meta.v1.Answer.upload:type_name -> holdfast.meta.v1.Upload
+	13,  // 118: holdfast.meta.v1.Answer.parts:type_name -> holdfast.meta.v1.Part
+	84,  // 119: holdfast.meta.v1.Answer.data:type_name -> holdfast.meta.v1.DataRecord
+	49,  // 120: holdfast.meta.v1.Answer.buckets:type_name -> holdfast.meta.v1.Bucket
+	54,  // 121: holdfast.meta.v1.Answer.cluster:type_name -> holdfast.meta.v1.Cluster
+	50,  // 122: holdfast.meta.v1.Answer.drives:type_name -> holdfast.meta.v1.Drive
+	51,  // 123: holdfast.meta.v1.Answer.nodes:type_name -> holdfast.meta.v1.Node
+	52,  // 124: holdfast.meta.v1.Answer.settings:type_name -> holdfast.meta.v1.Settings
+	53,  // 125: holdfast.meta.v1.Answer.layout:type_name -> holdfast.meta.v1.ClusterLayout
+	48,  // 126: holdfast.meta.v1.Answer.documents:type_name -> holdfast.meta.v1.Document
+	57,  // 127: holdfast.meta.v1.Answer.usage:type_name -> holdfast.meta.v1.Usage
+	58,  // 128: holdfast.meta.v1.Answer.writers:type_name -> holdfast.meta.v1.WriterUsage
+	90,  // 129: holdfast.meta.v1.Answer.outboxes:type_name -> holdfast.meta.v1.Outbox
+	89,  // 130: holdfast.meta.v1.Answer.events:type_name -> holdfast.meta.v1.Event
+	95,  // 131: holdfast.meta.v1.Answer.targets:type_name -> holdfast.meta.v1.TargetState
+	56,  // 132: holdfast.meta.v1.Entry.current:type_name -> holdfast.meta.v1.Current
+	18,  // 133: holdfast.meta.v1.Entry.upload:type_name -> holdfast.meta.v1.Upload
+	14,  // 134: holdfast.meta.v1.Entry.details:type_name -> holdfast.meta.v1.Manifest
+	10,  // 135: holdfast.meta.v1.DataRecord.placement:type_name -> holdfast.meta.v1.Placement
+	86,  // 136: holdfast.meta.v1.Outgoing.subscribers:type_name -> holdfast.meta.v1.Subscriber
+	87,  // 137: holdfast.meta.v1.Outgoing.source:type_name -> holdfast.meta.v1.EventSource
+	88,  // 138: holdfast.meta.v1.EventSource.replicated:type_name -> holdfast.meta.v1.Replicated
+	87,  // 139: holdfast.meta.v1.Event.source:type_name -> holdfast.meta.v1.EventSource
+	92,  // 140: holdfast.meta.v1.NoteReplicated.noted:type_name -> holdfast.meta.v1.Noted
+	22,  // 141: holdfast.meta.v1.Noted.update:type_name -> holdfast.meta.v1.UpdateVersion
+	89,  // 142: holdfast.meta.v1.PostEvents.events:type_name -> holdfast.meta.v1.Event
+	96,  // 143: holdfast.meta.v1.AckEvents.acked:type_name -> holdfast.meta.v1.Acked
+	95,  // 144: holdfast.meta.v1.AckEvents.states:type_name -> holdfast.meta.v1.TargetState
+	145, // [145:145] is the sub-list for method output_type
+	145, // [145:145] is the sub-list for method input_type
+	145, // [145:145] is the sub-list for extension type_name
+	145, // [145:145] is the sub-list for extension extendee
+	0,   // [0:145] is the sub-list for field type_name
 }
 
 func init() { file_meta_proto_init() }
@@ -9347,14 +9497,15 @@ func file_meta_proto_init() {
 		(*Command_UpdateBucket)(nil),
 		(*Command_PutDocuments)(nil),
 		(*Command_SetLevel)(nil),
+		(*Command_SetScheme)(nil),
 		(*Command_PostEvents)(nil),
 		(*Command_NoteReplicated)(nil),
 		(*Command_AckEvents)(nil),
 	}
 	file_meta_proto_msgTypes[12].OneofWrappers = []any{}
 	file_meta_proto_msgTypes[13].OneofWrappers = []any{}
-	file_meta_proto_msgTypes[35].OneofWrappers = []any{}
-	file_meta_proto_msgTypes[51].OneofWrappers = []any{
+	file_meta_proto_msgTypes[36].OneofWrappers = []any{}
+	file_meta_proto_msgTypes[52].OneofWrappers = []any{
 		(*Query_GetVersion)(nil),
 		(*Query_ListObjects)(nil),
 		(*Query_GetUpload)(nil),
@@ -9383,7 +9534,7 @@ func file_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_meta_proto_rawDesc), len(file_meta_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   95,
+			NumMessages:   96,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
