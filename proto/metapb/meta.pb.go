@@ -735,9 +735,12 @@ type Envelope struct {
 	BindingTag   []byte `protobuf:"bytes,11,opt,name=binding_tag,json=bindingTag,proto3" json:"binding_tag,omitempty"`       // 32 bytes, binds the envelope to its version in this cluster
 	// Time of the last key rotation in place, or 0. It increases with each rotation, and decides
 	// which envelope of a version is the newest across clusters. Since protocol level 4.
-	RewrappedMs   int64 `protobuf:"varint,12,opt,name=rewrapped_ms,json=rewrappedMs,proto3" json:"rewrapped_ms,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RewrappedMs int64 `protobuf:"varint,12,opt,name=rewrapped_ms,json=rewrappedMs,proto3" json:"rewrapped_ms,omitempty"`
+	// Name under which the bucket has registered the customer key, or empty. Since protocol level 4.
+	KeyName        string `protobuf:"bytes,13,opt,name=key_name,json=keyName,proto3" json:"key_name,omitempty"`
+	KeyNameClaimed bool   `protobuf:"varint,14,opt,name=key_name_claimed,json=keyNameClaimed,proto3" json:"key_name_claimed,omitempty"` // key_name came from another site, and was not verified here
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Envelope) Reset() {
@@ -852,6 +855,20 @@ func (x *Envelope) GetRewrappedMs() int64 {
 		return x.RewrappedMs
 	}
 	return 0
+}
+
+func (x *Envelope) GetKeyName() string {
+	if x != nil {
+		return x.KeyName
+	}
+	return ""
+}
+
+func (x *Envelope) GetKeyNameClaimed() bool {
+	if x != nil {
+		return x.KeyNameClaimed
+	}
+	return false
 }
 
 // Part is one part of an object. An object uploaded in a single request has only part 1.
@@ -2392,6 +2409,10 @@ type UpdateVersion struct {
 	// With replication: ignore the status if the envelope has a different rewrapped_ms, because the
 	// status then describes an older envelope. Since protocol level 4.
 	IfRewrappedMs *int64 `protobuf:"varint,37,opt,name=if_rewrapped_ms,json=ifRewrappedMs,proto3,oneof" json:"if_rewrapped_ms,omitempty"`
+	// Replaces the version's envelope, whose salt must be if_salt, or the command fails with
+	// Conflict. It can be combined only with replication. Since protocol level 4.
+	Envelope      *Envelope `protobuf:"bytes,38,opt,name=envelope,proto3" json:"envelope,omitempty"`
+	IfSalt        []byte    `protobuf:"bytes,39,opt,name=if_salt,json=ifSalt,proto3" json:"if_salt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2536,6 +2557,20 @@ func (x *UpdateVersion) GetIfRewrappedMs() int64 {
 		return *x.IfRewrappedMs
 	}
 	return 0
+}
+
+func (x *UpdateVersion) GetEnvelope() *Envelope {
+	if x != nil {
+		return x.Envelope
+	}
+	return nil
+}
+
+func (x *UpdateVersion) GetIfSalt() []byte {
+	if x != nil {
+		return x.IfSalt
+	}
+	return nil
 }
 
 type CreateUpload struct {
@@ -5956,6 +5991,7 @@ type ListVersions struct {
 	Details       bool                   `protobuf:"varint,7,opt,name=details,proto3" json:"details,omitempty"` // include tags, retention and legal hold
 	// ID of the version at sequence_after. If it still exists, its current sequence is used instead.
 	VersionAfter  []byte `protobuf:"bytes,8,opt,name=version_after,json=versionAfter,proto3" json:"version_after,omitempty"`
+	Envelopes     bool   `protobuf:"varint,9,opt,name=envelopes,proto3" json:"envelopes,omitempty"` // include the envelope and the locks; since protocol level 4
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6044,6 +6080,13 @@ func (x *ListVersions) GetVersionAfter() []byte {
 		return x.VersionAfter
 	}
 	return nil
+}
+
+func (x *ListVersions) GetEnvelopes() bool {
+	if x != nil {
+		return x.Envelopes
+	}
+	return false
 }
 
 // GetUsage returns the usage of the query's bucket in the group.
@@ -7194,7 +7237,7 @@ type Entry struct {
 	Current      *Current               `protobuf:"bytes,3,opt,name=current,proto3" json:"current,omitempty"` // ListObjects
 	Upload       *Upload                `protobuf:"bytes,4,opt,name=upload,proto3" json:"upload,omitempty"`   // ListUploads
 	Latest       bool                   `protobuf:"varint,5,opt,name=latest,proto3" json:"latest,omitempty"`  // ListVersions: the version in `current` is the newest
-	// ListVersions with details: only tags, retention and legal_hold are set.
+	// ListVersions with details or envelopes: only tags, retention and legal_hold are set.
 	Details       *Manifest `protobuf:"bytes,6,opt,name=details,proto3" json:"details,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -8418,7 +8461,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x04Type\x12\t\n" +
 	"\x05UNSET\x10\x00\x12\x0f\n" +
 	"\vFULL_OBJECT\x10\x01\x12\r\n" +
-	"\tCOMPOSITE\x10\x02\"\xf3\x02\n" +
+	"\tCOMPOSITE\x10\x02\"\xb8\x03\n" +
 	"\bEnvelope\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x12\n" +
 	"\x04salt\x18\x02 \x01(\fR\x04salt\x12\x1f\n" +
@@ -8439,7 +8482,9 @@ const file_meta_proto_rawDesc = "" +
 	" \x01(\fR\foriginBucket\x12\x1f\n" +
 	"\vbinding_tag\x18\v \x01(\fR\n" +
 	"bindingTag\x12!\n" +
-	"\frewrapped_ms\x18\f \x01(\x03R\vrewrappedMs\"\xc9\x02\n" +
+	"\frewrapped_ms\x18\f \x01(\x03R\vrewrappedMs\x12\x19\n" +
+	"\bkey_name\x18\r \x01(\tR\akeyName\x12(\n" +
+	"\x10key_name_claimed\x18\x0e \x01(\bR\x0ekeyNameClaimed\"\xc9\x02\n" +
 	"\x04Part\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x04R\x04size\x12\x17\n" +
@@ -8617,7 +8662,7 @@ const file_meta_proto_rawDesc = "" +
 	"\vreplication\x18! \x01(\tR\vreplication\x12\x1c\n" +
 	"\aif_tags\x18< \x01(\tH\x00R\x06ifTags\x88\x01\x01B\n" +
 	"\n" +
-	"\b_if_tags\"\x8d\x05\n" +
+	"\b_if_tags\"\xde\x05\n" +
 	"\rUpdateVersion\x12\x1d\n" +
 	"\n" +
 	"version_id\x18\x01 \x01(\fR\tversionId\x12!\n" +
@@ -8637,7 +8682,9 @@ const file_meta_proto_rawDesc = "" +
 	"\x06stores\x18\" \x03(\tR\x06stores\x12+\n" +
 	"\x11replication_error\x18# \x01(\tR\x10replicationError\x12-\n" +
 	"\x05locks\x18$ \x01(\x0e2\x17.holdfast.meta.v1.LocksR\x05locks\x12+\n" +
-	"\x0fif_rewrapped_ms\x18% \x01(\x03H\x04R\rifRewrappedMs\x88\x01\x01B\a\n" +
+	"\x0fif_rewrapped_ms\x18% \x01(\x03H\x04R\rifRewrappedMs\x88\x01\x01\x126\n" +
+	"\benvelope\x18& \x01(\v2\x1a.holdfast.meta.v1.EnvelopeR\benvelope\x12\x17\n" +
+	"\aif_salt\x18' \x01(\fR\x06ifSaltB\a\n" +
 	"\x05_tagsB\r\n" +
 	"\v_legal_holdB\x06\n" +
 	"\x04_aclB\x0e\n" +
@@ -8977,7 +9024,7 @@ const file_meta_proto_rawDesc = "" +
 	"\tdelimiter\x18\x02 \x01(\tR\tdelimiter\x12\x14\n" +
 	"\x05after\x18\x03 \x01(\tR\x05after\x12!\n" +
 	"\fafter_prefix\x18\x04 \x01(\bR\vafterPrefix\x12\x14\n" +
-	"\x05limit\x18\x05 \x01(\rR\x05limit\"\x80\x02\n" +
+	"\x05limit\x18\x05 \x01(\rR\x05limit\"\x9e\x02\n" +
 	"\fListVersions\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x1c\n" +
 	"\tdelimiter\x18\x02 \x01(\tR\tdelimiter\x12\x1b\n" +
@@ -8986,7 +9033,8 @@ const file_meta_proto_rawDesc = "" +
 	"\fafter_prefix\x18\x05 \x01(\bR\vafterPrefix\x12\x14\n" +
 	"\x05limit\x18\x06 \x01(\rR\x05limit\x12\x18\n" +
 	"\adetails\x18\a \x01(\bR\adetails\x12#\n" +
-	"\rversion_after\x18\b \x01(\fR\fversionAfter\"\x7f\n" +
+	"\rversion_after\x18\b \x01(\fR\fversionAfter\x12\x1c\n" +
+	"\tenvelopes\x18\t \x01(\bR\tenvelopes\"\x7f\n" +
 	"\bGetUsage\x12\x18\n" +
 	"\awriters\x18\x01 \x01(\rR\awriters\x12!\n" +
 	"\fwriter_after\x18\x02 \x01(\tR\vwriterAfter\x126\n" +
@@ -9372,99 +9420,100 @@ var file_meta_proto_depIdxs = []int32{
 	1,   // 54: holdfast.meta.v1.DeleteVersion.order:type_name -> holdfast.meta.v1.Order
 	16,  // 55: holdfast.meta.v1.UpdateVersion.retention:type_name -> holdfast.meta.v1.Retention
 	2,   // 56: holdfast.meta.v1.UpdateVersion.locks:type_name -> holdfast.meta.v1.Locks
-	18,  // 57: holdfast.meta.v1.CreateUpload.upload:type_name -> holdfast.meta.v1.Upload
-	13,  // 58: holdfast.meta.v1.PutPart.part:type_name -> holdfast.meta.v1.Part
-	26,  // 59: holdfast.meta.v1.CompleteUpload.parts:type_name -> holdfast.meta.v1.CompletePart
-	11,  // 60: holdfast.meta.v1.CompleteUpload.checksum:type_name -> holdfast.meta.v1.Checksum
-	17,  // 61: holdfast.meta.v1.CompleteUpload.condition:type_name -> holdfast.meta.v1.Condition
-	0,   // 62: holdfast.meta.v1.CompleteUpload.versioning:type_name -> holdfast.meta.v1.Versioning
-	1,   // 63: holdfast.meta.v1.CompleteUpload.order:type_name -> holdfast.meta.v1.Order
-	11,  // 64: holdfast.meta.v1.CompletePart.checksum:type_name -> holdfast.meta.v1.Checksum
-	29,  // 65: holdfast.meta.v1.SwapDrives.swaps:type_name -> holdfast.meta.v1.Swap
-	49,  // 66: holdfast.meta.v1.CreateBucket.bucket:type_name -> holdfast.meta.v1.Bucket
-	6,   // 67: holdfast.meta.v1.MarkBucket.state:type_name -> holdfast.meta.v1.Bucket.State
-	50,  // 68: holdfast.meta.v1.PutDrive.drive:type_name -> holdfast.meta.v1.Drive
-	7,   // 69: holdfast.meta.v1.PutDrive.if_state:type_name -> holdfast.meta.v1.Drive.State
-	51,  // 70: holdfast.meta.v1.PutNode.node:type_name -> holdfast.meta.v1.Node
-	8,   // 71: holdfast.meta.v1.PutNode.if_state:type_name -> holdfast.meta.v1.Node.State
-	52,  // 72: holdfast.meta.v1.PutSettings.settings:type_name -> holdfast.meta.v1.Settings
-	54,  // 73: holdfast.meta.v1.InitCluster.cluster:type_name -> holdfast.meta.v1.Cluster
-	103, // 74: holdfast.meta.v1.UpdateBucket.documents:type_name -> holdfast.meta.v1.UpdateBucket.DocumentsEntry
-	0,   // 75: holdfast.meta.v1.UpdateBucket.versioning:type_name -> holdfast.meta.v1.Versioning
-	47,  // 76: holdfast.meta.v1.PutDocuments.changes:type_name -> holdfast.meta.v1.DocumentChange
-	6,   // 77: holdfast.meta.v1.Bucket.state:type_name -> holdfast.meta.v1.Bucket.State
-	0,   // 78: holdfast.meta.v1.Bucket.versioning:type_name -> holdfast.meta.v1.Versioning
-	104, // 79: holdfast.meta.v1.Bucket.documents:type_name -> holdfast.meta.v1.Bucket.DocumentsEntry
-	7,   // 80: holdfast.meta.v1.Drive.state:type_name -> holdfast.meta.v1.Drive.State
-	8,   // 81: holdfast.meta.v1.Node.state:type_name -> holdfast.meta.v1.Node.State
-	54,  // 82: holdfast.meta.v1.ClusterLayout.cluster:type_name -> holdfast.meta.v1.Cluster
-	51,  // 83: holdfast.meta.v1.ClusterLayout.nodes:type_name -> holdfast.meta.v1.Node
-	50,  // 84: holdfast.meta.v1.ClusterLayout.drives:type_name -> holdfast.meta.v1.Drive
-	52,  // 85: holdfast.meta.v1.ClusterLayout.settings:type_name -> holdfast.meta.v1.Settings
-	14,  // 86: holdfast.meta.v1.Result.manifest:type_name -> holdfast.meta.v1.Manifest
-	49,  // 87: holdfast.meta.v1.Result.bucket:type_name -> holdfast.meta.v1.Bucket
-	57,  // 88: holdfast.meta.v1.Result.usage:type_name -> holdfast.meta.v1.Usage
-	3,   // 89: holdfast.meta.v1.Current.checksum_algorithm:type_name -> holdfast.meta.v1.Checksum.Algorithm
-	4,   // 90: holdfast.meta.v1.Current.checksum_type:type_name -> holdfast.meta.v1.Checksum.Type
-	57,  // 91: holdfast.meta.v1.WriterUsage.usage:type_name -> holdfast.meta.v1.Usage
-	10,  // 92: holdfast.meta.v1.Garbage.placement:type_name -> holdfast.meta.v1.Placement
-	62,  // 93: holdfast.meta.v1.Query.get_version:type_name -> holdfast.meta.v1.GetVersion
-	63,  // 94: holdfast.meta.v1.Query.list_objects:type_name -> holdfast.meta.v1.ListObjects
-	67,  // 95: holdfast.meta.v1.Query.get_upload:type_name -> holdfast.meta.v1.GetUpload
-	68,  // 96: holdfast.meta.v1.Query.list_parts:type_name -> holdfast.meta.v1.ListParts
-	69,  // 97: holdfast.meta.v1.Query.list_uploads:type_name -> holdfast.meta.v1.ListUploads
-	70,  // 98: holdfast.meta.v1.Query.get_data:type_name -> holdfast.meta.v1.GetData
-	71,  // 99: holdfast.meta.v1.Query.scan_data:type_name -> holdfast.meta.v1.ScanData
-	72,  // 100: holdfast.meta.v1.Query.scan_garbage:type_name -> holdfast.meta.v1.ScanGarbage
-	73,  // 101: holdfast.meta.v1.Query.scan_repair:type_name -> holdfast.meta.v1.ScanRepair
-	64,  // 102: holdfast.meta.v1.Query.list_versions:type_name -> holdfast.meta.v1.ListVersions
-	65,  // 103: holdfast.meta.v1.Query.get_usage:type_name -> holdfast.meta.v1.GetUsage
-	74,  // 104: holdfast.meta.v1.Query.get_bucket:type_name -> holdfast.meta.v1.GetBucket
-	75,  // 105: holdfast.meta.v1.Query.list_buckets:type_name -> holdfast.meta.v1.ListBuckets
-	76,  // 106: holdfast.meta.v1.Query.get_cluster:type_name -> holdfast.meta.v1.GetCluster
-	77,  // 107: holdfast.meta.v1.Query.list_drives:type_name -> holdfast.meta.v1.ListDrives
-	78,  // 108: holdfast.meta.v1.Query.list_nodes:type_name -> holdfast.meta.v1.ListNodes
-	79,  // 109: holdfast.meta.v1.Query.get_settings:type_name -> holdfast.meta.v1.GetSettings
-	81,  // 110: holdfast.meta.v1.Query.get_layout:type_name -> holdfast.meta.v1.GetLayout
-	80,  // 111: holdfast.meta.v1.Query.list_documents:type_name -> holdfast.meta.v1.ListDocuments
-	97,  // 112: holdfast.meta.v1.Query.list_outboxes:type_name -> holdfast.meta.v1.ListOutboxes
-	98,  // 113: holdfast.meta.v1.Query.read_outbox:type_name -> holdfast.meta.v1.ReadOutbox
-	66,  // 114: holdfast.meta.v1.GetUsage.uploads:type_name -> holdfast.meta.v1.UploadScan
-	14,  // 115: holdfast.meta.v1.Answer.manifest:type_name -> holdfast.meta.v1.Manifest
-	83,  // 116: holdfast.meta.v1.Answer.entries:type_name -> holdfast.meta.v1.Entry
-	18,  // 117: holdfast.meta.v1.Answer.upload:type_name -> holdfast.meta.v1.Upload
-	13,  // 118: holdfast.meta.v1.Answer.parts:type_name -> holdfast.meta.v1.Part
-	84,  // 119: holdfast.meta.v1.Answer.data:type_name -> holdfast.meta.v1.DataRecord
-	49,  // 120: holdfast.meta.v1.Answer.buckets:type_name -> holdfast.meta.v1.Bucket
-	54,  // 121: holdfast.meta.v1.Answer.cluster:type_name -> holdfast.meta.v1.Cluster
-	50,  // 122: holdfast.meta.v1.Answer.drives:type_name -> holdfast.meta.v1.Drive
-	51,  // 123: holdfast.meta.v1.Answer.nodes:type_name -> holdfast.meta.v1.Node
-	52,  // 124: holdfast.meta.v1.Answer.settings:type_name -> holdfast.meta.v1.Settings
-	53,  // 125: holdfast.meta.v1.Answer.layout:type_name -> holdfast.meta.v1.ClusterLayout
-	48,  // 126: holdfast.meta.v1.Answer.documents:type_name -> holdfast.meta.v1.Document
-	57,  // 127: holdfast.meta.v1.Answer.usage:type_name -> holdfast.meta.v1.Usage
-	58,  // 128: holdfast.meta.v1.Answer.writers:type_name -> holdfast.meta.v1.WriterUsage
-	90,  // 129: holdfast.meta.v1.Answer.outboxes:type_name -> holdfast.meta.v1.Outbox
-	89,  // 130: holdfast.meta.v1.Answer.events:type_name -> holdfast.meta.v1.Event
-	95,  // 131: holdfast.meta.v1.Answer.targets:type_name -> holdfast.meta.v1.TargetState
-	56,  // 132: holdfast.meta.v1.Entry.current:type_name -> holdfast.meta.v1.Current
-	18,  // 133: holdfast.meta.v1.Entry.upload:type_name -> holdfast.meta.v1.Upload
-	14,  // 134: holdfast.meta.v1.Entry.details:type_name -> holdfast.meta.v1.Manifest
-	10,  // 135: holdfast.meta.v1.DataRecord.placement:type_name -> holdfast.meta.v1.Placement
-	86,  // 136: holdfast.meta.v1.Outgoing.subscribers:type_name -> holdfast.meta.v1.Subscriber
-	87,  // 137: holdfast.meta.v1.Outgoing.source:type_name -> holdfast.meta.v1.EventSource
-	88,  // 138: holdfast.meta.v1.EventSource.replicated:type_name -> holdfast.meta.v1.Replicated
-	87,  // 139: holdfast.meta.v1.Event.source:type_name -> holdfast.meta.v1.EventSource
-	92,  // 140: holdfast.meta.v1.NoteReplicated.noted:type_name -> holdfast.meta.v1.Noted
-	22,  // 141: holdfast.meta.v1.Noted.update:type_name -> holdfast.meta.v1.UpdateVersion
-	89,  // 142: holdfast.meta.v1.PostEvents.events:type_name -> holdfast.meta.v1.Event
-	96,  // 143: holdfast.meta.v1.AckEvents.acked:type_name -> holdfast.meta.v1.Acked
-	95,  // 144: holdfast.meta.v1.AckEvents.states:type_name -> holdfast.meta.v1.TargetState
-	145, // [145:145] is the sub-list for method output_type
-	145, // [145:145] is the sub-list for method input_type
-	145, // [145:145] is the sub-list for extension type_name
-	145, // [145:145] is the sub-list for extension extendee
-	0,   // [0:145] is the sub-list for field type_name
+	12,  // 57: holdfast.meta.v1.UpdateVersion.envelope:type_name -> holdfast.meta.v1.Envelope
+	18,  // 58: holdfast.meta.v1.CreateUpload.upload:type_name -> holdfast.meta.v1.Upload
+	13,  // 59: holdfast.meta.v1.PutPart.part:type_name -> holdfast.meta.v1.Part
+	26,  // 60: holdfast.meta.v1.CompleteUpload.parts:type_name -> holdfast.meta.v1.CompletePart
+	11,  // 61: holdfast.meta.v1.CompleteUpload.checksum:type_name -> holdfast.meta.v1.Checksum
+	17,  // 62: holdfast.meta.v1.CompleteUpload.condition:type_name -> holdfast.meta.v1.Condition
+	0,   // 63: holdfast.meta.v1.CompleteUpload.versioning:type_name -> holdfast.meta.v1.Versioning
+	1,   // 64: holdfast.meta.v1.CompleteUpload.order:type_name -> holdfast.meta.v1.Order
+	11,  // 65: holdfast.meta.v1.CompletePart.checksum:type_name -> holdfast.meta.v1.Checksum
+	29,  // 66: holdfast.meta.v1.SwapDrives.swaps:type_name -> holdfast.meta.v1.Swap
+	49,  // 67: holdfast.meta.v1.CreateBucket.bucket:type_name -> holdfast.meta.v1.Bucket
+	6,   // 68: holdfast.meta.v1.MarkBucket.state:type_name -> holdfast.meta.v1.Bucket.State
+	50,  // 69: holdfast.meta.v1.PutDrive.drive:type_name -> holdfast.meta.v1.Drive
+	7,   // 70: holdfast.meta.v1.PutDrive.if_state:type_name -> holdfast.meta.v1.Drive.State
+	51,  // 71: holdfast.meta.v1.PutNode.node:type_name -> holdfast.meta.v1.Node
+	8,   // 72: holdfast.meta.v1.PutNode.if_state:type_name -> holdfast.meta.v1.Node.State
+	52,  // 73: holdfast.meta.v1.PutSettings.settings:type_name -> holdfast.meta.v1.Settings
+	54,  // 74: holdfast.meta.v1.InitCluster.cluster:type_name -> holdfast.meta.v1.Cluster
+	103, // 75: holdfast.meta.v1.UpdateBucket.documents:type_name -> holdfast.meta.v1.UpdateBucket.DocumentsEntry
+	0,   // 76: holdfast.meta.v1.UpdateBucket.versioning:type_name -> holdfast.meta.v1.Versioning
+	47,  // 77: holdfast.meta.v1.PutDocuments.changes:type_name -> holdfast.meta.v1.DocumentChange
+	6,   // 78: holdfast.meta.v1.Bucket.state:type_name -> holdfast.meta.v1.Bucket.State
+	0,   // 79: holdfast.meta.v1.Bucket.versioning:type_name -> holdfast.meta.v1.Versioning
+	104, // 80: holdfast.meta.v1.Bucket.documents:type_name -> holdfast.meta.v1.Bucket.DocumentsEntry
+	7,   // 81: holdfast.meta.v1.Drive.state:type_name -> holdfast.meta.v1.Drive.State
+	8,   // 82: holdfast.meta.v1.Node.state:type_name -> holdfast.meta.v1.Node.State
+	54,  // 83: holdfast.meta.v1.ClusterLayout.cluster:type_name -> holdfast.meta.v1.Cluster
+	51,  // 84: holdfast.meta.v1.ClusterLayout.nodes:type_name -> holdfast.meta.v1.Node
+	50,  // 85: holdfast.meta.v1.ClusterLayout.drives:type_name -> holdfast.meta.v1.Drive
+	52,  // 86: holdfast.meta.v1.ClusterLayout.settings:type_name -> holdfast.meta.v1.Settings
+	14,  // 87: holdfast.meta.v1.Result.manifest:type_name -> holdfast.meta.v1.Manifest
+	49,  // 88: holdfast.meta.v1.Result.bucket:type_name -> holdfast.meta.v1.Bucket
+	57,  // 89: holdfast.meta.v1.Result.usage:type_name -> holdfast.meta.v1.Usage
+	3,   // 90: holdfast.meta.v1.Current.checksum_algorithm:type_name -> holdfast.meta.v1.Checksum.Algorithm
+	4,   // 91: holdfast.meta.v1.Current.checksum_type:type_name -> holdfast.meta.v1.Checksum.Type
+	57,  // 92: holdfast.meta.v1.WriterUsage.usage:type_name -> holdfast.meta.v1.Usage
+	10,  // 93: holdfast.meta.v1.Garbage.placement:type_name -> holdfast.meta.v1.Placement
+	62,  // 94: holdfast.meta.v1.Query.get_version:type_name -> holdfast.meta.v1.GetVersion
+	63,  // 95: holdfast.meta.v1.Query.list_objects:type_name -> holdfast.meta.v1.ListObjects
+	67,  // 96: holdfast.meta.v1.Query.get_upload:type_name -> holdfast.meta.v1.GetUpload
+	68,  // 97: holdfast.meta.v1.Query.list_parts:type_name -> holdfast.meta.v1.ListParts
+	69,  // 98: holdfast.meta.v1.Query.list_uploads:type_name -> holdfast.meta.v1.ListUploads
+	70,  // 99: holdfast.meta.v1.Query.get_data:type_name -> holdfast.meta.v1.GetData
+	71,  // 100: holdfast.meta.v1.Query.scan_data:type_name -> holdfast.meta.v1.ScanData
+	72,  // 101: holdfast.meta.v1.Query.scan_garbage:type_name -> holdfast.meta.v1.ScanGarbage
+	73,  // 102: holdfast.meta.v1.Query.scan_repair:type_name -> holdfast.meta.v1.ScanRepair
+	64,  // 103: holdfast.meta.v1.Query.list_versions:type_name -> holdfast.meta.v1.ListVersions
+	65,  // 104: holdfast.meta.v1.Query.get_usage:type_name -> holdfast.meta.v1.GetUsage
+	74,  // 105: holdfast.meta.v1.Query.get_bucket:type_name -> holdfast.meta.v1.GetBucket
+	75,  // 106: holdfast.meta.v1.Query.list_buckets:type_name -> holdfast.meta.v1.ListBuckets
+	76,  // 107: holdfast.meta.v1.Query.get_cluster:type_name -> holdfast.meta.v1.GetCluster
+	77,  // 108: holdfast.meta.v1.Query.list_drives:type_name -> holdfast.meta.v1.ListDrives
+	78,  // 109: holdfast.meta.v1.Query.list_nodes:type_name -> holdfast.meta.v1.ListNodes
+	79,  // 110: holdfast.meta.v1.Query.get_settings:type_name -> holdfast.meta.v1.GetSettings
+	81,  // 111: holdfast.meta.v1.Query.get_layout:type_name -> holdfast.meta.v1.GetLayout
+	80,  // 112: holdfast.meta.v1.Query.list_documents:type_name -> holdfast.meta.v1.ListDocuments
+	97,  // 113: holdfast.meta.v1.Query.list_outboxes:type_name -> holdfast.meta.v1.ListOutboxes
+	98,  // 114: holdfast.meta.v1.Query.read_outbox:type_name -> holdfast.meta.v1.ReadOutbox
+	66,  // 115: holdfast.meta.v1.GetUsage.uploads:type_name -> holdfast.meta.v1.UploadScan
+	14,  // 116: holdfast.meta.v1.Answer.manifest:type_name -> holdfast.meta.v1.Manifest
+	83,  // 117: holdfast.meta.v1.Answer.entries:type_name -> holdfast.meta.v1.Entry
+	18,  // 118: holdfast.meta.v1.Answer.upload:type_name -> holdfast.meta.v1.Upload
+	13,  // 119: holdfast.meta.v1.Answer.parts:type_name -> holdfast.meta.v1.Part
+	84,  // 120: holdfast.meta.v1.Answer.data:type_name -> holdfast.meta.v1.DataRecord
+	49,  // 121: holdfast.meta.v1.Answer.buckets:type_name -> holdfast.meta.v1.Bucket
+	54,  // 122: holdfast.meta.v1.Answer.cluster:type_name -> holdfast.meta.v1.Cluster
+	50,  // 123: holdfast.meta.v1.Answer.drives:type_name -> holdfast.meta.v1.Drive
+	51,  // 124: holdfast.meta.v1.Answer.nodes:type_name -> holdfast.meta.v1.Node
+	52,  // 125: holdfast.meta.v1.Answer.settings:type_name -> holdfast.meta.v1.Settings
+	53,  // 126: holdfast.meta.v1.Answer.layout:type_name -> holdfast.meta.v1.ClusterLayout
+	48,  // 127: holdfast.meta.v1.Answer.documents:type_name -> holdfast.meta.v1.Document
+	57,  // 128: holdfast.meta.v1.Answer.usage:type_name -> holdfast.meta.v1.Usage
+	58,  // 129: holdfast.meta.v1.Answer.writers:type_name -> holdfast.meta.v1.WriterUsage
+	90,  // 130: holdfast.meta.v1.Answer.outboxes:type_name -> holdfast.meta.v1.Outbox
+	89,  // 131: holdfast.meta.v1.Answer.events:type_name -> holdfast.meta.v1.Event
+	95,  // 132: holdfast.meta.v1.Answer.targets:type_name -> holdfast.meta.v1.TargetState
+	56,  // 133: holdfast.meta.v1.Entry.current:type_name -> holdfast.meta.v1.Current
+	18,  // 134: holdfast.meta.v1.Entry.upload:type_name -> holdfast.meta.v1.Upload
+	14,  // 135: holdfast.meta.v1.Entry.details:type_name -> holdfast.meta.v1.Manifest
+	10,  // 136: holdfast.meta.v1.DataRecord.placement:type_name -> holdfast.meta.v1.Placement
+	86,  // 137: holdfast.meta.v1.Outgoing.subscribers:type_name -> holdfast.meta.v1.Subscriber
+	87,  // 138: holdfast.meta.v1.Outgoing.source:type_name -> holdfast.meta.v1.EventSource
+	88,  // 139: holdfast.meta.v1.EventSource.replicated:type_name -> holdfast.meta.v1.Replicated
+	87,  // 140: holdfast.meta.v1.Event.source:type_name -> holdfast.meta.v1.EventSource
+	92,  // 141: holdfast.meta.v1.NoteReplicated.noted:type_name -> holdfast.meta.v1.Noted
+	22,  // 142: holdfast.meta.v1.Noted.update:type_name -> holdfast.meta.v1.UpdateVersion
+	89,  // 143: holdfast.meta.v1.PostEvents.events:type_name -> holdfast.meta.v1.Event
+	96,  // 144: holdfast.meta.v1.AckEvents.acked:type_name -> holdfast.meta.v1.Acked
+	95,  // 145: holdfast.meta.v1.AckEvents.states:type_name -> holdfast.meta.v1.TargetState
+	146, // [146:146] is the sub-list for method output_type
+	146, // [146:146] is the sub-list for method input_type
+	146, // [146:146] is the sub-list for extension type_name
+	146, // [146:146] is the sub-list for extension extendee
+	0,   // [0:146] is the sub-list for field type_name
 }
 
 func init() { file_meta_proto_init() }
