@@ -390,7 +390,7 @@ func (x Bucket_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Bucket_State.Descriptor instead.
 func (Bucket_State) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{40, 0}
+	return file_meta_proto_rawDescGZIP(), []int{43, 0}
 }
 
 // A GONE drive is lost or replaced, but records may still reference it. A RETIRED drive is no
@@ -444,7 +444,7 @@ func (x Drive_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Drive_State.Descriptor instead.
 func (Drive_State) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{41, 0}
+	return file_meta_proto_rawDescGZIP(), []int{44, 0}
 }
 
 type Node_State int32
@@ -493,16 +493,19 @@ func (x Node_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Node_State.Descriptor instead.
 func (Node_State) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{42, 0}
+	return file_meta_proto_rawDescGZIP(), []int{45, 0}
 }
 
 // Layout is the erasure coding scheme and geometry of a series of stripes. See package erasure.
 type Layout struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	K             uint32                 `protobuf:"varint,1,opt,name=k,proto3" json:"k,omitempty"`                               // data shards
-	M             uint32                 `protobuf:"varint,2,opt,name=m,proto3" json:"m,omitempty"`                               // parity shards
-	BlockLen      uint32                 `protobuf:"varint,3,opt,name=block_len,json=blockLen,proto3" json:"block_len,omitempty"` // bytes per shard block in a full stripe
-	Length        uint64                 `protobuf:"varint,4,opt,name=length,proto3" json:"length,omitempty"`                     // total plaintext or ciphertext bytes, excluding parity
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	K        uint32                 `protobuf:"varint,1,opt,name=k,proto3" json:"k,omitempty"`                               // data shards
+	M        uint32                 `protobuf:"varint,2,opt,name=m,proto3" json:"m,omitempty"`                               // parity shards
+	BlockLen uint32                 `protobuf:"varint,3,opt,name=block_len,json=blockLen,proto3" json:"block_len,omitempty"` // bytes per shard block in a full stripe
+	Length   uint64                 `protobuf:"varint,4,opt,name=length,proto3" json:"length,omitempty"`                     // total plaintext or ciphertext bytes, excluding parity
+	// Distinguishes the shards of re-encoded data from its earlier shards. It is 0 for data that has
+	// never been re-encoded. Level 4.
+	Generation    uint32 `protobuf:"varint,5,opt,name=generation,proto3" json:"generation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -565,15 +568,24 @@ func (x *Layout) GetLength() uint64 {
 	return 0
 }
 
+func (x *Layout) GetGeneration() uint32 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
 // Placement holds the locations of the k+m shards of a data ID. It is stored once per data ID, in
 // the owning group.
 type Placement struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Layout        *Layout                `protobuf:"bytes,1,opt,name=layout,proto3" json:"layout,omitempty"`
-	Drives        [][]byte               `protobuf:"bytes,2,rep,name=drives,proto3" json:"drives,omitempty"` // k+m drive IDs of 16 bytes; empty if the shard is missing
-	Refs          uint32                 `protobuf:"varint,3,opt,name=refs,proto3" json:"refs,omitempty"`    // number of references from versions and upload parts
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Layout *Layout                `protobuf:"bytes,1,opt,name=layout,proto3" json:"layout,omitempty"`
+	Drives [][]byte               `protobuf:"bytes,2,rep,name=drives,proto3" json:"drives,omitempty"` // k+m drive IDs of 16 bytes; empty if the shard is missing
+	Refs   uint32                 `protobuf:"varint,3,opt,name=refs,proto3" json:"refs,omitempty"`    // number of references from versions and upload parts
+	// The only generation that SwapLayout accepts, or 0 if none has been reserved. Level 4.
+	ReservedGeneration uint32 `protobuf:"varint,4,opt,name=reserved_generation,json=reservedGeneration,proto3" json:"reserved_generation,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Placement) Reset() {
@@ -623,6 +635,13 @@ func (x *Placement) GetDrives() [][]byte {
 func (x *Placement) GetRefs() uint32 {
 	if x != nil {
 		return x.Refs
+	}
+	return 0
+}
+
+func (x *Placement) GetReservedGeneration() uint32 {
+	if x != nil {
+		return x.ReservedGeneration
 	}
 	return 0
 }
@@ -1638,6 +1657,9 @@ type Command struct {
 	//	*Command_QueueRepair
 	//	*Command_UpdateVersion
 	//	*Command_GrantQuota
+	//	*Command_ReserveGenerations
+	//	*Command_SwapLayout
+	//	*Command_CountData
 	//	*Command_CreateBucket
 	//	*Command_MarkBucket
 	//	*Command_DeleteBucket
@@ -1857,6 +1879,33 @@ func (x *Command) GetGrantQuota() *GrantQuota {
 	return nil
 }
 
+func (x *Command) GetReserveGenerations() *ReserveGenerations {
+	if x != nil {
+		if x, ok := x.Op.(*Command_ReserveGenerations); ok {
+			return x.ReserveGenerations
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetSwapLayout() *SwapLayout {
+	if x != nil {
+		if x, ok := x.Op.(*Command_SwapLayout); ok {
+			return x.SwapLayout
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetCountData() *CountData {
+	if x != nil {
+		if x, ok := x.Op.(*Command_CountData); ok {
+			return x.CountData
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetCreateBucket() *CreateBucket {
 	if x != nil {
 		if x, ok := x.Op.(*Command_CreateBucket); ok {
@@ -2050,6 +2099,18 @@ type Command_GrantQuota struct {
 	GrantQuota *GrantQuota `protobuf:"bytes,23,opt,name=grant_quota,json=grantQuota,proto3,oneof"`
 }
 
+type Command_ReserveGenerations struct {
+	ReserveGenerations *ReserveGenerations `protobuf:"bytes,70,opt,name=reserve_generations,json=reserveGenerations,proto3,oneof"`
+}
+
+type Command_SwapLayout struct {
+	SwapLayout *SwapLayout `protobuf:"bytes,71,opt,name=swap_layout,json=swapLayout,proto3,oneof"`
+}
+
+type Command_CountData struct {
+	CountData *CountData `protobuf:"bytes,72,opt,name=count_data,json=countData,proto3,oneof"`
+}
+
 type Command_CreateBucket struct {
 	// system group only
 	CreateBucket *CreateBucket `protobuf:"bytes,40,opt,name=create_bucket,json=createBucket,proto3,oneof"`
@@ -2134,6 +2195,12 @@ func (*Command_QueueRepair) isCommand_Op() {}
 func (*Command_UpdateVersion) isCommand_Op() {}
 
 func (*Command_GrantQuota) isCommand_Op() {}
+
+func (*Command_ReserveGenerations) isCommand_Op() {}
+
+func (*Command_SwapLayout) isCommand_Op() {}
+
+func (*Command_CountData) isCommand_Op() {}
 
 func (*Command_CreateBucket) isCommand_Op() {}
 
@@ -2932,10 +2999,12 @@ func (x *AbortUpload) GetUploadId() []byte {
 }
 
 // SwapDrives moves shards in a data record, provided that they are still on the expected drives.
+// It fails with Conflict if the data has another generation.
 type SwapDrives struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	DataId        []byte                 `protobuf:"bytes,1,opt,name=data_id,json=dataId,proto3" json:"data_id,omitempty"`
 	Swaps         []*Swap                `protobuf:"bytes,2,rep,name=swaps,proto3" json:"swaps,omitempty"`
+	Generation    uint32                 `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2982,6 +3051,13 @@ func (x *SwapDrives) GetSwaps() []*Swap {
 		return x.Swaps
 	}
 	return nil
+}
+
+func (x *SwapDrives) GetGeneration() uint32 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
 }
 
 type Swap struct {
@@ -3044,6 +3120,143 @@ func (x *Swap) GetTo() []byte {
 	return nil
 }
 
+// ReserveGenerations assigns an unused generation to each data ID, for one attempt to re-encode it.
+// Earlier attempts can then no longer succeed. Level 4.
+type ReserveGenerations struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	DataIds       [][]byte               `protobuf:"bytes,1,rep,name=data_ids,json=dataIds,proto3" json:"data_ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReserveGenerations) Reset() {
+	*x = ReserveGenerations{}
+	mi := &file_meta_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReserveGenerations) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReserveGenerations) ProtoMessage() {}
+
+func (x *ReserveGenerations) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReserveGenerations.ProtoReflect.Descriptor instead.
+func (*ReserveGenerations) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *ReserveGenerations) GetDataIds() [][]byte {
+	if x != nil {
+		return x.DataIds
+	}
+	return nil
+}
+
+// SwapLayout replaces the layout and the drives of a data record, and turns the old shards into
+// garbage. It fails with Conflict unless the new generation is the reserved one. Level 4.
+type SwapLayout struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	DataId        []byte                 `protobuf:"bytes,1,opt,name=data_id,json=dataId,proto3" json:"data_id,omitempty"`
+	Placement     *Placement             `protobuf:"bytes,2,opt,name=placement,proto3" json:"placement,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SwapLayout) Reset() {
+	*x = SwapLayout{}
+	mi := &file_meta_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SwapLayout) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SwapLayout) ProtoMessage() {}
+
+func (x *SwapLayout) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SwapLayout.ProtoReflect.Descriptor instead.
+func (*SwapLayout) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *SwapLayout) GetDataId() []byte {
+	if x != nil {
+		return x.DataId
+	}
+	return nil
+}
+
+func (x *SwapLayout) GetPlacement() *Placement {
+	if x != nil {
+		return x.Placement
+	}
+	return nil
+}
+
+// CountData adds the next data records to the group's SchemeUsage. Level 4.
+type CountData struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CountData) Reset() {
+	*x = CountData{}
+	mi := &file_meta_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CountData) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CountData) ProtoMessage() {}
+
+func (x *CountData) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CountData.ProtoReflect.Descriptor instead.
+func (*CountData) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{23}
+}
+
 type AckGarbage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	DataIds       [][]byte               `protobuf:"bytes,1,rep,name=data_ids,json=dataIds,proto3" json:"data_ids,omitempty"`
@@ -3053,7 +3266,7 @@ type AckGarbage struct {
 
 func (x *AckGarbage) Reset() {
 	*x = AckGarbage{}
-	mi := &file_meta_proto_msgTypes[21]
+	mi := &file_meta_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3065,7 +3278,7 @@ func (x *AckGarbage) String() string {
 func (*AckGarbage) ProtoMessage() {}
 
 func (x *AckGarbage) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[21]
+	mi := &file_meta_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3078,7 +3291,7 @@ func (x *AckGarbage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckGarbage.ProtoReflect.Descriptor instead.
 func (*AckGarbage) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{21}
+	return file_meta_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *AckGarbage) GetDataIds() [][]byte {
@@ -3100,7 +3313,7 @@ type AckRepair struct {
 
 func (x *AckRepair) Reset() {
 	*x = AckRepair{}
-	mi := &file_meta_proto_msgTypes[22]
+	mi := &file_meta_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3112,7 +3325,7 @@ func (x *AckRepair) String() string {
 func (*AckRepair) ProtoMessage() {}
 
 func (x *AckRepair) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[22]
+	mi := &file_meta_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3125,7 +3338,7 @@ func (x *AckRepair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckRepair.ProtoReflect.Descriptor instead.
 func (*AckRepair) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{22}
+	return file_meta_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *AckRepair) GetDataIds() [][]byte {
@@ -3152,7 +3365,7 @@ type QueueRepair struct {
 
 func (x *QueueRepair) Reset() {
 	*x = QueueRepair{}
-	mi := &file_meta_proto_msgTypes[23]
+	mi := &file_meta_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3164,7 +3377,7 @@ func (x *QueueRepair) String() string {
 func (*QueueRepair) ProtoMessage() {}
 
 func (x *QueueRepair) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[23]
+	mi := &file_meta_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3177,7 +3390,7 @@ func (x *QueueRepair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueRepair.ProtoReflect.Descriptor instead.
 func (*QueueRepair) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{23}
+	return file_meta_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *QueueRepair) GetDataIds() [][]byte {
@@ -3207,7 +3420,7 @@ type CloseBucket struct {
 
 func (x *CloseBucket) Reset() {
 	*x = CloseBucket{}
-	mi := &file_meta_proto_msgTypes[24]
+	mi := &file_meta_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3219,7 +3432,7 @@ func (x *CloseBucket) String() string {
 func (*CloseBucket) ProtoMessage() {}
 
 func (x *CloseBucket) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[24]
+	mi := &file_meta_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3232,7 +3445,7 @@ func (x *CloseBucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBucket.ProtoReflect.Descriptor instead.
 func (*CloseBucket) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{24}
+	return file_meta_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CloseBucket) GetKeepUploads() bool {
@@ -3259,7 +3472,7 @@ type OpenBucket struct {
 
 func (x *OpenBucket) Reset() {
 	*x = OpenBucket{}
-	mi := &file_meta_proto_msgTypes[25]
+	mi := &file_meta_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3271,7 +3484,7 @@ func (x *OpenBucket) String() string {
 func (*OpenBucket) ProtoMessage() {}
 
 func (x *OpenBucket) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[25]
+	mi := &file_meta_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3284,7 +3497,7 @@ func (x *OpenBucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenBucket.ProtoReflect.Descriptor instead.
 func (*OpenBucket) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{25}
+	return file_meta_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *OpenBucket) GetTurn() uint64 {
@@ -3304,7 +3517,7 @@ type CreateBucket struct {
 
 func (x *CreateBucket) Reset() {
 	*x = CreateBucket{}
-	mi := &file_meta_proto_msgTypes[26]
+	mi := &file_meta_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3316,7 +3529,7 @@ func (x *CreateBucket) String() string {
 func (*CreateBucket) ProtoMessage() {}
 
 func (x *CreateBucket) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[26]
+	mi := &file_meta_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3329,7 +3542,7 @@ func (x *CreateBucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBucket.ProtoReflect.Descriptor instead.
 func (*CreateBucket) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{26}
+	return file_meta_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CreateBucket) GetBucket() *Bucket {
@@ -3363,7 +3576,7 @@ type MarkBucket struct {
 
 func (x *MarkBucket) Reset() {
 	*x = MarkBucket{}
-	mi := &file_meta_proto_msgTypes[27]
+	mi := &file_meta_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3375,7 +3588,7 @@ func (x *MarkBucket) String() string {
 func (*MarkBucket) ProtoMessage() {}
 
 func (x *MarkBucket) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[27]
+	mi := &file_meta_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3388,7 +3601,7 @@ func (x *MarkBucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkBucket.ProtoReflect.Descriptor instead.
 func (*MarkBucket) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{27}
+	return file_meta_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *MarkBucket) GetName() string {
@@ -3429,7 +3642,7 @@ type DeleteBucket struct {
 
 func (x *DeleteBucket) Reset() {
 	*x = DeleteBucket{}
-	mi := &file_meta_proto_msgTypes[28]
+	mi := &file_meta_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3441,7 +3654,7 @@ func (x *DeleteBucket) String() string {
 func (*DeleteBucket) ProtoMessage() {}
 
 func (x *DeleteBucket) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[28]
+	mi := &file_meta_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3454,7 +3667,7 @@ func (x *DeleteBucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteBucket.ProtoReflect.Descriptor instead.
 func (*DeleteBucket) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{28}
+	return file_meta_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DeleteBucket) GetName() string {
@@ -3486,7 +3699,7 @@ type PutDrive struct {
 
 func (x *PutDrive) Reset() {
 	*x = PutDrive{}
-	mi := &file_meta_proto_msgTypes[29]
+	mi := &file_meta_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3498,7 +3711,7 @@ func (x *PutDrive) String() string {
 func (*PutDrive) ProtoMessage() {}
 
 func (x *PutDrive) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[29]
+	mi := &file_meta_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3511,7 +3724,7 @@ func (x *PutDrive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutDrive.ProtoReflect.Descriptor instead.
 func (*PutDrive) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{29}
+	return file_meta_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PutDrive) GetDrive() *Drive {
@@ -3562,7 +3775,7 @@ type PutNode struct {
 
 func (x *PutNode) Reset() {
 	*x = PutNode{}
-	mi := &file_meta_proto_msgTypes[30]
+	mi := &file_meta_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3574,7 +3787,7 @@ func (x *PutNode) String() string {
 func (*PutNode) ProtoMessage() {}
 
 func (x *PutNode) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[30]
+	mi := &file_meta_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3587,7 +3800,7 @@ func (x *PutNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutNode.ProtoReflect.Descriptor instead.
 func (*PutNode) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{30}
+	return file_meta_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PutNode) GetNode() *Node {
@@ -3635,7 +3848,7 @@ type PutSettings struct {
 
 func (x *PutSettings) Reset() {
 	*x = PutSettings{}
-	mi := &file_meta_proto_msgTypes[31]
+	mi := &file_meta_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3647,7 +3860,7 @@ func (x *PutSettings) String() string {
 func (*PutSettings) ProtoMessage() {}
 
 func (x *PutSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[31]
+	mi := &file_meta_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3660,7 +3873,7 @@ func (x *PutSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSettings.ProtoReflect.Descriptor instead.
 func (*PutSettings) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{31}
+	return file_meta_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *PutSettings) GetSettings() *Settings {
@@ -3692,7 +3905,7 @@ type GrantQuota struct {
 
 func (x *GrantQuota) Reset() {
 	*x = GrantQuota{}
-	mi := &file_meta_proto_msgTypes[32]
+	mi := &file_meta_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3704,7 +3917,7 @@ func (x *GrantQuota) String() string {
 func (*GrantQuota) ProtoMessage() {}
 
 func (x *GrantQuota) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[32]
+	mi := &file_meta_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3717,7 +3930,7 @@ func (x *GrantQuota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantQuota.ProtoReflect.Descriptor instead.
 func (*GrantQuota) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{32}
+	return file_meta_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *GrantQuota) GetQuotaRevision() uint64 {
@@ -3764,7 +3977,7 @@ type InitCluster struct {
 
 func (x *InitCluster) Reset() {
 	*x = InitCluster{}
-	mi := &file_meta_proto_msgTypes[33]
+	mi := &file_meta_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3776,7 +3989,7 @@ func (x *InitCluster) String() string {
 func (*InitCluster) ProtoMessage() {}
 
 func (x *InitCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[33]
+	mi := &file_meta_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3789,7 +4002,7 @@ func (x *InitCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitCluster.ProtoReflect.Descriptor instead.
 func (*InitCluster) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{33}
+	return file_meta_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *InitCluster) GetCluster() *Cluster {
@@ -3811,7 +4024,7 @@ type SetLevel struct {
 
 func (x *SetLevel) Reset() {
 	*x = SetLevel{}
-	mi := &file_meta_proto_msgTypes[34]
+	mi := &file_meta_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3823,7 +4036,7 @@ func (x *SetLevel) String() string {
 func (*SetLevel) ProtoMessage() {}
 
 func (x *SetLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[34]
+	mi := &file_meta_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3836,7 +4049,7 @@ func (x *SetLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLevel.ProtoReflect.Descriptor instead.
 func (*SetLevel) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{34}
+	return file_meta_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SetLevel) GetLevel() uint32 {
@@ -3866,7 +4079,7 @@ type SetScheme struct {
 
 func (x *SetScheme) Reset() {
 	*x = SetScheme{}
-	mi := &file_meta_proto_msgTypes[35]
+	mi := &file_meta_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3878,7 +4091,7 @@ func (x *SetScheme) String() string {
 func (*SetScheme) ProtoMessage() {}
 
 func (x *SetScheme) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[35]
+	mi := &file_meta_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3891,7 +4104,7 @@ func (x *SetScheme) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetScheme.ProtoReflect.Descriptor instead.
 func (*SetScheme) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{35}
+	return file_meta_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SetScheme) GetK() uint32 {
@@ -3933,7 +4146,7 @@ type UpdateBucket struct {
 
 func (x *UpdateBucket) Reset() {
 	*x = UpdateBucket{}
-	mi := &file_meta_proto_msgTypes[36]
+	mi := &file_meta_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3945,7 +4158,7 @@ func (x *UpdateBucket) String() string {
 func (*UpdateBucket) ProtoMessage() {}
 
 func (x *UpdateBucket) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[36]
+	mi := &file_meta_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3958,7 +4171,7 @@ func (x *UpdateBucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBucket.ProtoReflect.Descriptor instead.
 func (*UpdateBucket) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{36}
+	return file_meta_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *UpdateBucket) GetName() string {
@@ -4020,7 +4233,7 @@ type PutDocuments struct {
 
 func (x *PutDocuments) Reset() {
 	*x = PutDocuments{}
-	mi := &file_meta_proto_msgTypes[37]
+	mi := &file_meta_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4032,7 +4245,7 @@ func (x *PutDocuments) String() string {
 func (*PutDocuments) ProtoMessage() {}
 
 func (x *PutDocuments) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[37]
+	mi := &file_meta_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4045,7 +4258,7 @@ func (x *PutDocuments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutDocuments.ProtoReflect.Descriptor instead.
 func (*PutDocuments) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{37}
+	return file_meta_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *PutDocuments) GetChanges() []*DocumentChange {
@@ -4069,7 +4282,7 @@ type DocumentChange struct {
 
 func (x *DocumentChange) Reset() {
 	*x = DocumentChange{}
-	mi := &file_meta_proto_msgTypes[38]
+	mi := &file_meta_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4081,7 +4294,7 @@ func (x *DocumentChange) String() string {
 func (*DocumentChange) ProtoMessage() {}
 
 func (x *DocumentChange) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[38]
+	mi := &file_meta_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4094,7 +4307,7 @@ func (x *DocumentChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DocumentChange.ProtoReflect.Descriptor instead.
 func (*DocumentChange) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{38}
+	return file_meta_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DocumentChange) GetCollection() string {
@@ -4152,7 +4365,7 @@ type Document struct {
 
 func (x *Document) Reset() {
 	*x = Document{}
-	mi := &file_meta_proto_msgTypes[39]
+	mi := &file_meta_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4164,7 +4377,7 @@ func (x *Document) String() string {
 func (*Document) ProtoMessage() {}
 
 func (x *Document) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[39]
+	mi := &file_meta_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4177,7 +4390,7 @@ func (x *Document) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Document.ProtoReflect.Descriptor instead.
 func (*Document) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{39}
+	return file_meta_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Document) GetCollection() string {
@@ -4230,7 +4443,7 @@ type Bucket struct {
 
 func (x *Bucket) Reset() {
 	*x = Bucket{}
-	mi := &file_meta_proto_msgTypes[40]
+	mi := &file_meta_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4242,7 +4455,7 @@ func (x *Bucket) String() string {
 func (*Bucket) ProtoMessage() {}
 
 func (x *Bucket) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[40]
+	mi := &file_meta_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4255,7 +4468,7 @@ func (x *Bucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bucket.ProtoReflect.Descriptor instead.
 func (*Bucket) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{40}
+	return file_meta_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Bucket) GetName() string {
@@ -4352,7 +4565,7 @@ type Drive struct {
 
 func (x *Drive) Reset() {
 	*x = Drive{}
-	mi := &file_meta_proto_msgTypes[41]
+	mi := &file_meta_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4364,7 +4577,7 @@ func (x *Drive) String() string {
 func (*Drive) ProtoMessage() {}
 
 func (x *Drive) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[41]
+	mi := &file_meta_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4377,7 +4590,7 @@ func (x *Drive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drive.ProtoReflect.Descriptor instead.
 func (*Drive) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{41}
+	return file_meta_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Drive) GetId() []byte {
@@ -4465,7 +4678,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_meta_proto_msgTypes[42]
+	mi := &file_meta_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4477,7 +4690,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[42]
+	mi := &file_meta_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4490,7 +4703,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{42}
+	return file_meta_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Node) GetId() []byte {
@@ -4600,7 +4813,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_meta_proto_msgTypes[43]
+	mi := &file_meta_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4612,7 +4825,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[43]
+	mi := &file_meta_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4625,7 +4838,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{43}
+	return file_meta_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Settings) GetRebalancePaused() bool {
@@ -4693,7 +4906,7 @@ type ClusterLayout struct {
 
 func (x *ClusterLayout) Reset() {
 	*x = ClusterLayout{}
-	mi := &file_meta_proto_msgTypes[44]
+	mi := &file_meta_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4705,7 +4918,7 @@ func (x *ClusterLayout) String() string {
 func (*ClusterLayout) ProtoMessage() {}
 
 func (x *ClusterLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[44]
+	mi := &file_meta_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4718,7 +4931,7 @@ func (x *ClusterLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterLayout.ProtoReflect.Descriptor instead.
 func (*ClusterLayout) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{44}
+	return file_meta_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ClusterLayout) GetVersion() uint64 {
@@ -4771,7 +4984,7 @@ type Cluster struct {
 
 func (x *Cluster) Reset() {
 	*x = Cluster{}
-	mi := &file_meta_proto_msgTypes[45]
+	mi := &file_meta_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4783,7 +4996,7 @@ func (x *Cluster) String() string {
 func (*Cluster) ProtoMessage() {}
 
 func (x *Cluster) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[45]
+	mi := &file_meta_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4796,7 +5009,7 @@ func (x *Cluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cluster.ProtoReflect.Descriptor instead.
 func (*Cluster) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{45}
+	return file_meta_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Cluster) GetId() []byte {
@@ -4864,14 +5077,16 @@ type Result struct {
 	Revision      uint64    `protobuf:"varint,8,opt,name=revision,proto3" json:"revision,omitempty"`                                // PutDocuments: revision of the written documents
 	LayoutVersion uint64    `protobuf:"varint,7,opt,name=layout_version,json=layoutVersion,proto3" json:"layout_version,omitempty"` // PutNode, PutDrive, PutSettings: the resulting layout version
 	// NoteReplicated: number of versions processed. The rest did not fit in the transaction.
-	Done          uint32 `protobuf:"varint,11,opt,name=done,proto3" json:"done,omitempty"`
+	Done          uint32   `protobuf:"varint,11,opt,name=done,proto3" json:"done,omitempty"`
+	Generations   []uint32 `protobuf:"varint,70,rep,packed,name=generations,proto3" json:"generations,omitempty"` // ReserveGenerations: one per data ID; 0 if it is not live
+	Counted       bool     `protobuf:"varint,71,opt,name=counted,proto3" json:"counted,omitempty"`                // CountData: all data records have been counted
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_meta_proto_msgTypes[46]
+	mi := &file_meta_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4883,7 +5098,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[46]
+	mi := &file_meta_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4896,7 +5111,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{46}
+	return file_meta_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Result) GetKind() uint32 {
@@ -4976,6 +5191,20 @@ func (x *Result) GetDone() uint32 {
 	return 0
 }
 
+func (x *Result) GetGenerations() []uint32 {
+	if x != nil {
+		return x.Generations
+	}
+	return nil
+}
+
+func (x *Result) GetCounted() bool {
+	if x != nil {
+		return x.Counted
+	}
+	return false
+}
+
 // Current summarizes the newest version of a key, with the fields that a LIST page needs.
 type Current struct {
 	state             protoimpl.MessageState `protogen:"open.v1"`
@@ -5003,7 +5232,7 @@ type Current struct {
 
 func (x *Current) Reset() {
 	*x = Current{}
-	mi := &file_meta_proto_msgTypes[47]
+	mi := &file_meta_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5015,7 +5244,7 @@ func (x *Current) String() string {
 func (*Current) ProtoMessage() {}
 
 func (x *Current) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[47]
+	mi := &file_meta_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5028,7 +5257,7 @@ func (x *Current) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Current.ProtoReflect.Descriptor instead.
 func (*Current) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{47}
+	return file_meta_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Current) GetVersionId() []byte {
@@ -5175,7 +5404,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_meta_proto_msgTypes[48]
+	mi := &file_meta_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5187,7 +5416,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[48]
+	mi := &file_meta_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5200,7 +5429,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{48}
+	return file_meta_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Usage) GetObjects() uint64 {
@@ -5263,7 +5492,7 @@ type WriterUsage struct {
 
 func (x *WriterUsage) Reset() {
 	*x = WriterUsage{}
-	mi := &file_meta_proto_msgTypes[49]
+	mi := &file_meta_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5275,7 +5504,7 @@ func (x *WriterUsage) String() string {
 func (*WriterUsage) ProtoMessage() {}
 
 func (x *WriterUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[49]
+	mi := &file_meta_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5288,7 +5517,7 @@ func (x *WriterUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriterUsage.ProtoReflect.Descriptor instead.
 func (*WriterUsage) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{49}
+	return file_meta_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *WriterUsage) GetWriter() string {
@@ -5317,7 +5546,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_meta_proto_msgTypes[50]
+	mi := &file_meta_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5329,7 +5558,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[50]
+	mi := &file_meta_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5342,7 +5571,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{50}
+	return file_meta_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Release) GetDataIds() []byte {
@@ -5366,6 +5595,91 @@ func (x *Release) GetKept() []byte {
 	return nil
 }
 
+// SchemeUsage holds the exact totals for the data records of one scheme and size class in a group.
+type SchemeUsage struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	K             uint32                 `protobuf:"varint,1,opt,name=k,proto3" json:"k,omitempty"`
+	M             uint32                 `protobuf:"varint,2,opt,name=m,proto3" json:"m,omitempty"`
+	SizeClass     uint32                 `protobuf:"varint,3,opt,name=size_class,json=sizeClass,proto3" json:"size_class,omitempty"` // see erasure.SizeClass
+	Count         uint64                 `protobuf:"varint,4,opt,name=count,proto3" json:"count,omitempty"`
+	Bytes         uint64                 `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`                                 // sum of Layout.length
+	FirstDataId   []byte                 `protobuf:"bytes,6,opt,name=first_data_id,json=firstDataId,proto3" json:"first_data_id,omitempty"` // none of the records has a lower data ID
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SchemeUsage) Reset() {
+	*x = SchemeUsage{}
+	mi := &file_meta_proto_msgTypes[54]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SchemeUsage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SchemeUsage) ProtoMessage() {}
+
+func (x *SchemeUsage) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[54]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SchemeUsage.ProtoReflect.Descriptor instead.
+func (*SchemeUsage) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{54}
+}
+
+func (x *SchemeUsage) GetK() uint32 {
+	if x != nil {
+		return x.K
+	}
+	return 0
+}
+
+func (x *SchemeUsage) GetM() uint32 {
+	if x != nil {
+		return x.M
+	}
+	return 0
+}
+
+func (x *SchemeUsage) GetSizeClass() uint32 {
+	if x != nil {
+		return x.SizeClass
+	}
+	return 0
+}
+
+func (x *SchemeUsage) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *SchemeUsage) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *SchemeUsage) GetFirstDataId() []byte {
+	if x != nil {
+		return x.FirstDataId
+	}
+	return nil
+}
+
 // Garbage holds the placement of shards that are no longer referenced.
 type Garbage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5377,7 +5691,7 @@ type Garbage struct {
 
 func (x *Garbage) Reset() {
 	*x = Garbage{}
-	mi := &file_meta_proto_msgTypes[51]
+	mi := &file_meta_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5389,7 +5703,7 @@ func (x *Garbage) String() string {
 func (*Garbage) ProtoMessage() {}
 
 func (x *Garbage) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[51]
+	mi := &file_meta_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5402,7 +5716,7 @@ func (x *Garbage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Garbage.ProtoReflect.Descriptor instead.
 func (*Garbage) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{51}
+	return file_meta_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Garbage) GetPlacement() *Placement {
@@ -5436,6 +5750,7 @@ type Query struct {
 	//	*Query_ScanRepair
 	//	*Query_ListVersions
 	//	*Query_GetUsage
+	//	*Query_GetSchemeUsage
 	//	*Query_GetBucket_
 	//	*Query_ListBuckets
 	//	*Query_GetCluster
@@ -5453,7 +5768,7 @@ type Query struct {
 
 func (x *Query) Reset() {
 	*x = Query{}
-	mi := &file_meta_proto_msgTypes[52]
+	mi := &file_meta_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5465,7 +5780,7 @@ func (x *Query) String() string {
 func (*Query) ProtoMessage() {}
 
 func (x *Query) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[52]
+	mi := &file_meta_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5478,7 +5793,7 @@ func (x *Query) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Query.ProtoReflect.Descriptor instead.
 func (*Query) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{52}
+	return file_meta_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Query) GetBucket() []byte {
@@ -5596,6 +5911,15 @@ func (x *Query) GetGetUsage() *GetUsage {
 	if x != nil {
 		if x, ok := x.Op.(*Query_GetUsage); ok {
 			return x.GetUsage
+		}
+	}
+	return nil
+}
+
+func (x *Query) GetGetSchemeUsage() *GetSchemeUsage {
+	if x != nil {
+		if x, ok := x.Op.(*Query_GetSchemeUsage); ok {
+			return x.GetSchemeUsage
 		}
 	}
 	return nil
@@ -5739,6 +6063,10 @@ type Query_GetUsage struct {
 	GetUsage *GetUsage `protobuf:"bytes,20,opt,name=get_usage,json=getUsage,proto3,oneof"`
 }
 
+type Query_GetSchemeUsage struct {
+	GetSchemeUsage *GetSchemeUsage `protobuf:"bytes,70,opt,name=get_scheme_usage,json=getSchemeUsage,proto3,oneof"`
+}
+
 type Query_GetBucket_ struct {
 	GetBucket_ *GetBucket `protobuf:"bytes,30,opt,name=get_bucket,json=getBucket,proto3,oneof"`
 }
@@ -5801,6 +6129,8 @@ func (*Query_ListVersions) isQuery_Op() {}
 
 func (*Query_GetUsage) isQuery_Op() {}
 
+func (*Query_GetSchemeUsage) isQuery_Op() {}
+
 func (*Query_GetBucket_) isQuery_Op() {}
 
 func (*Query_ListBuckets) isQuery_Op() {}
@@ -5838,7 +6168,7 @@ type GetVersion struct {
 
 func (x *GetVersion) Reset() {
 	*x = GetVersion{}
-	mi := &file_meta_proto_msgTypes[53]
+	mi := &file_meta_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5850,7 +6180,7 @@ func (x *GetVersion) String() string {
 func (*GetVersion) ProtoMessage() {}
 
 func (x *GetVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[53]
+	mi := &file_meta_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5863,7 +6193,7 @@ func (x *GetVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersion.ProtoReflect.Descriptor instead.
 func (*GetVersion) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{53}
+	return file_meta_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *GetVersion) GetVersionId() []byte {
@@ -5916,7 +6246,7 @@ type ListObjects struct {
 
 func (x *ListObjects) Reset() {
 	*x = ListObjects{}
-	mi := &file_meta_proto_msgTypes[54]
+	mi := &file_meta_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5928,7 +6258,7 @@ func (x *ListObjects) String() string {
 func (*ListObjects) ProtoMessage() {}
 
 func (x *ListObjects) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[54]
+	mi := &file_meta_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5941,7 +6271,7 @@ func (x *ListObjects) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListObjects.ProtoReflect.Descriptor instead.
 func (*ListObjects) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{54}
+	return file_meta_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ListObjects) GetPrefix() string {
@@ -5998,7 +6328,7 @@ type ListVersions struct {
 
 func (x *ListVersions) Reset() {
 	*x = ListVersions{}
-	mi := &file_meta_proto_msgTypes[55]
+	mi := &file_meta_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6010,7 +6340,7 @@ func (x *ListVersions) String() string {
 func (*ListVersions) ProtoMessage() {}
 
 func (x *ListVersions) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[55]
+	mi := &file_meta_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6023,7 +6353,7 @@ func (x *ListVersions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVersions.ProtoReflect.Descriptor instead.
 func (*ListVersions) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{55}
+	return file_meta_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ListVersions) GetPrefix() string {
@@ -6102,7 +6432,7 @@ type GetUsage struct {
 
 func (x *GetUsage) Reset() {
 	*x = GetUsage{}
-	mi := &file_meta_proto_msgTypes[56]
+	mi := &file_meta_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6114,7 +6444,7 @@ func (x *GetUsage) String() string {
 func (*GetUsage) ProtoMessage() {}
 
 func (x *GetUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[56]
+	mi := &file_meta_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6127,7 +6457,7 @@ func (x *GetUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetUsage.ProtoReflect.Descriptor instead.
 func (*GetUsage) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{56}
+	return file_meta_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *GetUsage) GetWriters() uint32 {
@@ -6162,7 +6492,7 @@ type UploadScan struct {
 
 func (x *UploadScan) Reset() {
 	*x = UploadScan{}
-	mi := &file_meta_proto_msgTypes[57]
+	mi := &file_meta_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6174,7 +6504,7 @@ func (x *UploadScan) String() string {
 func (*UploadScan) ProtoMessage() {}
 
 func (x *UploadScan) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[57]
+	mi := &file_meta_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6187,7 +6517,7 @@ func (x *UploadScan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadScan.ProtoReflect.Descriptor instead.
 func (*UploadScan) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{57}
+	return file_meta_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *UploadScan) GetAfter() []byte {
@@ -6215,7 +6545,7 @@ type GetUpload struct {
 
 func (x *GetUpload) Reset() {
 	*x = GetUpload{}
-	mi := &file_meta_proto_msgTypes[58]
+	mi := &file_meta_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6227,7 +6557,7 @@ func (x *GetUpload) String() string {
 func (*GetUpload) ProtoMessage() {}
 
 func (x *GetUpload) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[58]
+	mi := &file_meta_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6240,7 +6570,7 @@ func (x *GetUpload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetUpload.ProtoReflect.Descriptor instead.
 func (*GetUpload) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{58}
+	return file_meta_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *GetUpload) GetUploadId() []byte {
@@ -6275,7 +6605,7 @@ type ListParts struct {
 
 func (x *ListParts) Reset() {
 	*x = ListParts{}
-	mi := &file_meta_proto_msgTypes[59]
+	mi := &file_meta_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6287,7 +6617,7 @@ func (x *ListParts) String() string {
 func (*ListParts) ProtoMessage() {}
 
 func (x *ListParts) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[59]
+	mi := &file_meta_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6300,7 +6630,7 @@ func (x *ListParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListParts.ProtoReflect.Descriptor instead.
 func (*ListParts) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{59}
+	return file_meta_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ListParts) GetUploadId() []byte {
@@ -6338,7 +6668,7 @@ type ListUploads struct {
 
 func (x *ListUploads) Reset() {
 	*x = ListUploads{}
-	mi := &file_meta_proto_msgTypes[60]
+	mi := &file_meta_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6350,7 +6680,7 @@ func (x *ListUploads) String() string {
 func (*ListUploads) ProtoMessage() {}
 
 func (x *ListUploads) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[60]
+	mi := &file_meta_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6363,7 +6693,7 @@ func (x *ListUploads) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUploads.ProtoReflect.Descriptor instead.
 func (*ListUploads) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{60}
+	return file_meta_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ListUploads) GetPrefix() string {
@@ -6408,6 +6738,42 @@ func (x *ListUploads) GetAfterPrefix() bool {
 	return false
 }
 
+type GetSchemeUsage struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetSchemeUsage) Reset() {
+	*x = GetSchemeUsage{}
+	mi := &file_meta_proto_msgTypes[65]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetSchemeUsage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetSchemeUsage) ProtoMessage() {}
+
+func (x *GetSchemeUsage) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[65]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetSchemeUsage.ProtoReflect.Descriptor instead.
+func (*GetSchemeUsage) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{65}
+}
+
 type GetData struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	DataIds       [][]byte               `protobuf:"bytes,1,rep,name=data_ids,json=dataIds,proto3" json:"data_ids,omitempty"`
@@ -6417,7 +6783,7 @@ type GetData struct {
 
 func (x *GetData) Reset() {
 	*x = GetData{}
-	mi := &file_meta_proto_msgTypes[61]
+	mi := &file_meta_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6429,7 +6795,7 @@ func (x *GetData) String() string {
 func (*GetData) ProtoMessage() {}
 
 func (x *GetData) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[61]
+	mi := &file_meta_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6442,7 +6808,7 @@ func (x *GetData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetData.ProtoReflect.Descriptor instead.
 func (*GetData) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{61}
+	return file_meta_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *GetData) GetDataIds() [][]byte {
@@ -6468,7 +6834,7 @@ type ScanData struct {
 
 func (x *ScanData) Reset() {
 	*x = ScanData{}
-	mi := &file_meta_proto_msgTypes[62]
+	mi := &file_meta_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6480,7 +6846,7 @@ func (x *ScanData) String() string {
 func (*ScanData) ProtoMessage() {}
 
 func (x *ScanData) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[62]
+	mi := &file_meta_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6493,7 +6859,7 @@ func (x *ScanData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanData.ProtoReflect.Descriptor instead.
 func (*ScanData) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{62}
+	return file_meta_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ScanData) GetAfter() []byte {
@@ -6541,7 +6907,7 @@ type ScanGarbage struct {
 
 func (x *ScanGarbage) Reset() {
 	*x = ScanGarbage{}
-	mi := &file_meta_proto_msgTypes[63]
+	mi := &file_meta_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6553,7 +6919,7 @@ func (x *ScanGarbage) String() string {
 func (*ScanGarbage) ProtoMessage() {}
 
 func (x *ScanGarbage) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[63]
+	mi := &file_meta_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6566,7 +6932,7 @@ func (x *ScanGarbage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanGarbage.ProtoReflect.Descriptor instead.
 func (*ScanGarbage) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{63}
+	return file_meta_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ScanGarbage) GetAfter() []byte {
@@ -6593,7 +6959,7 @@ type ScanRepair struct {
 
 func (x *ScanRepair) Reset() {
 	*x = ScanRepair{}
-	mi := &file_meta_proto_msgTypes[64]
+	mi := &file_meta_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6605,7 +6971,7 @@ func (x *ScanRepair) String() string {
 func (*ScanRepair) ProtoMessage() {}
 
 func (x *ScanRepair) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[64]
+	mi := &file_meta_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6618,7 +6984,7 @@ func (x *ScanRepair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanRepair.ProtoReflect.Descriptor instead.
 func (*ScanRepair) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{64}
+	return file_meta_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ScanRepair) GetAfter() []byte {
@@ -6644,7 +7010,7 @@ type GetBucket struct {
 
 func (x *GetBucket) Reset() {
 	*x = GetBucket{}
-	mi := &file_meta_proto_msgTypes[65]
+	mi := &file_meta_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6656,7 +7022,7 @@ func (x *GetBucket) String() string {
 func (*GetBucket) ProtoMessage() {}
 
 func (x *GetBucket) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[65]
+	mi := &file_meta_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6669,7 +7035,7 @@ func (x *GetBucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBucket.ProtoReflect.Descriptor instead.
 func (*GetBucket) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{65}
+	return file_meta_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *GetBucket) GetName() string {
@@ -6690,7 +7056,7 @@ type ListBuckets struct {
 
 func (x *ListBuckets) Reset() {
 	*x = ListBuckets{}
-	mi := &file_meta_proto_msgTypes[66]
+	mi := &file_meta_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6702,7 +7068,7 @@ func (x *ListBuckets) String() string {
 func (*ListBuckets) ProtoMessage() {}
 
 func (x *ListBuckets) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[66]
+	mi := &file_meta_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6715,7 +7081,7 @@ func (x *ListBuckets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBuckets.ProtoReflect.Descriptor instead.
 func (*ListBuckets) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{66}
+	return file_meta_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ListBuckets) GetPrefix() string {
@@ -6747,7 +7113,7 @@ type GetCluster struct {
 
 func (x *GetCluster) Reset() {
 	*x = GetCluster{}
-	mi := &file_meta_proto_msgTypes[67]
+	mi := &file_meta_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6759,7 +7125,7 @@ func (x *GetCluster) String() string {
 func (*GetCluster) ProtoMessage() {}
 
 func (x *GetCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[67]
+	mi := &file_meta_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6772,7 +7138,7 @@ func (x *GetCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCluster.ProtoReflect.Descriptor instead.
 func (*GetCluster) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{67}
+	return file_meta_proto_rawDescGZIP(), []int{72}
 }
 
 type ListDrives struct {
@@ -6783,7 +7149,7 @@ type ListDrives struct {
 
 func (x *ListDrives) Reset() {
 	*x = ListDrives{}
-	mi := &file_meta_proto_msgTypes[68]
+	mi := &file_meta_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6795,7 +7161,7 @@ func (x *ListDrives) String() string {
 func (*ListDrives) ProtoMessage() {}
 
 func (x *ListDrives) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[68]
+	mi := &file_meta_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6808,7 +7174,7 @@ func (x *ListDrives) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDrives.ProtoReflect.Descriptor instead.
 func (*ListDrives) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{68}
+	return file_meta_proto_rawDescGZIP(), []int{73}
 }
 
 type ListNodes struct {
@@ -6819,7 +7185,7 @@ type ListNodes struct {
 
 func (x *ListNodes) Reset() {
 	*x = ListNodes{}
-	mi := &file_meta_proto_msgTypes[69]
+	mi := &file_meta_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6831,7 +7197,7 @@ func (x *ListNodes) String() string {
 func (*ListNodes) ProtoMessage() {}
 
 func (x *ListNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[69]
+	mi := &file_meta_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6844,7 +7210,7 @@ func (x *ListNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodes.ProtoReflect.Descriptor instead.
 func (*ListNodes) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{69}
+	return file_meta_proto_rawDescGZIP(), []int{74}
 }
 
 type GetSettings struct {
@@ -6855,7 +7221,7 @@ type GetSettings struct {
 
 func (x *GetSettings) Reset() {
 	*x = GetSettings{}
-	mi := &file_meta_proto_msgTypes[70]
+	mi := &file_meta_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6867,7 +7233,7 @@ func (x *GetSettings) String() string {
 func (*GetSettings) ProtoMessage() {}
 
 func (x *GetSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[70]
+	mi := &file_meta_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6880,7 +7246,7 @@ func (x *GetSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettings.ProtoReflect.Descriptor instead.
 func (*GetSettings) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{70}
+	return file_meta_proto_rawDescGZIP(), []int{75}
 }
 
 // ListDocuments lists the documents of a collection, sorted by name.
@@ -6896,7 +7262,7 @@ type ListDocuments struct {
 
 func (x *ListDocuments) Reset() {
 	*x = ListDocuments{}
-	mi := &file_meta_proto_msgTypes[71]
+	mi := &file_meta_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6908,7 +7274,7 @@ func (x *ListDocuments) String() string {
 func (*ListDocuments) ProtoMessage() {}
 
 func (x *ListDocuments) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[71]
+	mi := &file_meta_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6921,7 +7287,7 @@ func (x *ListDocuments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDocuments.ProtoReflect.Descriptor instead.
 func (*ListDocuments) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{71}
+	return file_meta_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ListDocuments) GetCollection() string {
@@ -6962,7 +7328,7 @@ type GetLayout struct {
 
 func (x *GetLayout) Reset() {
 	*x = GetLayout{}
-	mi := &file_meta_proto_msgTypes[72]
+	mi := &file_meta_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6974,7 +7340,7 @@ func (x *GetLayout) String() string {
 func (*GetLayout) ProtoMessage() {}
 
 func (x *GetLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[72]
+	mi := &file_meta_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6987,7 +7353,7 @@ func (x *GetLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLayout.ProtoReflect.Descriptor instead.
 func (*GetLayout) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{72}
+	return file_meta_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *GetLayout) GetKnownVersion() uint64 {
@@ -7025,6 +7391,8 @@ type Answer struct {
 	UploadBytes uint64         `protobuf:"varint,20,opt,name=upload_bytes,json=uploadBytes,proto3" json:"upload_bytes,omitempty"` // GetUsage with uploads: plaintext bytes in this page
 	// GetUsage with uploads: position of the next page, or empty after the last page.
 	UploadsAfter  []byte         `protobuf:"bytes,21,opt,name=uploads_after,json=uploadsAfter,proto3" json:"uploads_after,omitempty"`
+	SchemeUsage   []*SchemeUsage `protobuf:"bytes,70,rep,name=scheme_usage,json=schemeUsage,proto3" json:"scheme_usage,omitempty"`
+	Counted       bool           `protobuf:"varint,71,opt,name=counted,proto3" json:"counted,omitempty"`  // GetSchemeUsage: the totals cover all data records
 	Outboxes      []*Outbox      `protobuf:"bytes,60,rep,name=outboxes,proto3" json:"outboxes,omitempty"` // ListOutboxes, or the single outbox for ReadOutbox
 	Events        []*Event       `protobuf:"bytes,61,rep,name=events,proto3" json:"events,omitempty"`     // ReadOutbox: oldest first
 	Targets       []*TargetState `protobuf:"bytes,62,rep,name=targets,proto3" json:"targets,omitempty"`   // ListOutboxes: first page only
@@ -7034,7 +7402,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_meta_proto_msgTypes[73]
+	mi := &file_meta_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7046,7 +7414,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[73]
+	mi := &file_meta_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7059,7 +7427,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{73}
+	return file_meta_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Answer) GetKind() uint32 {
@@ -7209,6 +7577,20 @@ func (x *Answer) GetUploadsAfter() []byte {
 	return nil
 }
 
+func (x *Answer) GetSchemeUsage() []*SchemeUsage {
+	if x != nil {
+		return x.SchemeUsage
+	}
+	return nil
+}
+
+func (x *Answer) GetCounted() bool {
+	if x != nil {
+		return x.Counted
+	}
+	return false
+}
+
 func (x *Answer) GetOutboxes() []*Outbox {
 	if x != nil {
 		return x.Outboxes
@@ -7245,7 +7627,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_meta_proto_msgTypes[74]
+	mi := &file_meta_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7257,7 +7639,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[74]
+	mi := &file_meta_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7270,7 +7652,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{74}
+	return file_meta_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Entry) GetKey() string {
@@ -7327,7 +7709,7 @@ type DataRecord struct {
 
 func (x *DataRecord) Reset() {
 	*x = DataRecord{}
-	mi := &file_meta_proto_msgTypes[75]
+	mi := &file_meta_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7339,7 +7721,7 @@ func (x *DataRecord) String() string {
 func (*DataRecord) ProtoMessage() {}
 
 func (x *DataRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[75]
+	mi := &file_meta_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7352,7 +7734,7 @@ func (x *DataRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataRecord.ProtoReflect.Descriptor instead.
 func (*DataRecord) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{75}
+	return file_meta_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *DataRecord) GetDataId() []byte {
@@ -7396,7 +7778,7 @@ type Outgoing struct {
 
 func (x *Outgoing) Reset() {
 	*x = Outgoing{}
-	mi := &file_meta_proto_msgTypes[76]
+	mi := &file_meta_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7408,7 +7790,7 @@ func (x *Outgoing) String() string {
 func (*Outgoing) ProtoMessage() {}
 
 func (x *Outgoing) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[76]
+	mi := &file_meta_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7421,7 +7803,7 @@ func (x *Outgoing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outgoing.ProtoReflect.Descriptor instead.
 func (*Outgoing) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{76}
+	return file_meta_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Outgoing) GetSubscribers() []*Subscriber {
@@ -7465,7 +7847,7 @@ type Subscriber struct {
 
 func (x *Subscriber) Reset() {
 	*x = Subscriber{}
-	mi := &file_meta_proto_msgTypes[77]
+	mi := &file_meta_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7477,7 +7859,7 @@ func (x *Subscriber) String() string {
 func (*Subscriber) ProtoMessage() {}
 
 func (x *Subscriber) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[77]
+	mi := &file_meta_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7490,7 +7872,7 @@ func (x *Subscriber) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscriber.ProtoReflect.Descriptor instead.
 func (*Subscriber) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{77}
+	return file_meta_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Subscriber) GetTarget() string {
@@ -7538,7 +7920,7 @@ type EventSource struct {
 
 func (x *EventSource) Reset() {
 	*x = EventSource{}
-	mi := &file_meta_proto_msgTypes[78]
+	mi := &file_meta_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7550,7 +7932,7 @@ func (x *EventSource) String() string {
 func (*EventSource) ProtoMessage() {}
 
 func (x *EventSource) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[78]
+	mi := &file_meta_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7563,7 +7945,7 @@ func (x *EventSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventSource.ProtoReflect.Descriptor instead.
 func (*EventSource) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{78}
+	return file_meta_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *EventSource) GetBucket() string {
@@ -7635,7 +8017,7 @@ type Replicated struct {
 
 func (x *Replicated) Reset() {
 	*x = Replicated{}
-	mi := &file_meta_proto_msgTypes[79]
+	mi := &file_meta_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7647,7 +8029,7 @@ func (x *Replicated) String() string {
 func (*Replicated) ProtoMessage() {}
 
 func (x *Replicated) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[79]
+	mi := &file_meta_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7660,7 +8042,7 @@ func (x *Replicated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replicated.ProtoReflect.Descriptor instead.
 func (*Replicated) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{79}
+	return file_meta_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Replicated) GetRule() string {
@@ -7711,7 +8093,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_meta_proto_msgTypes[80]
+	mi := &file_meta_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7723,7 +8105,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[80]
+	mi := &file_meta_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7736,7 +8118,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{80}
+	return file_meta_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Event) GetPosition() uint64 {
@@ -7833,7 +8215,7 @@ type Outbox struct {
 
 func (x *Outbox) Reset() {
 	*x = Outbox{}
-	mi := &file_meta_proto_msgTypes[81]
+	mi := &file_meta_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7845,7 +8227,7 @@ func (x *Outbox) String() string {
 func (*Outbox) ProtoMessage() {}
 
 func (x *Outbox) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[81]
+	mi := &file_meta_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7858,7 +8240,7 @@ func (x *Outbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outbox.ProtoReflect.Descriptor instead.
 func (*Outbox) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{81}
+	return file_meta_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Outbox) GetBucket() []byte {
@@ -7927,7 +8309,7 @@ type NoteReplicated struct {
 
 func (x *NoteReplicated) Reset() {
 	*x = NoteReplicated{}
-	mi := &file_meta_proto_msgTypes[82]
+	mi := &file_meta_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7939,7 +8321,7 @@ func (x *NoteReplicated) String() string {
 func (*NoteReplicated) ProtoMessage() {}
 
 func (x *NoteReplicated) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[82]
+	mi := &file_meta_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7952,7 +8334,7 @@ func (x *NoteReplicated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteReplicated.ProtoReflect.Descriptor instead.
 func (*NoteReplicated) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{82}
+	return file_meta_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *NoteReplicated) GetNoted() []*Noted {
@@ -7973,7 +8355,7 @@ type Noted struct {
 
 func (x *Noted) Reset() {
 	*x = Noted{}
-	mi := &file_meta_proto_msgTypes[83]
+	mi := &file_meta_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7985,7 +8367,7 @@ func (x *Noted) String() string {
 func (*Noted) ProtoMessage() {}
 
 func (x *Noted) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[83]
+	mi := &file_meta_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7998,7 +8380,7 @@ func (x *Noted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Noted.ProtoReflect.Descriptor instead.
 func (*Noted) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{83}
+	return file_meta_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Noted) GetKey() string {
@@ -8028,7 +8410,7 @@ type PostEvents struct {
 
 func (x *PostEvents) Reset() {
 	*x = PostEvents{}
-	mi := &file_meta_proto_msgTypes[84]
+	mi := &file_meta_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8040,7 +8422,7 @@ func (x *PostEvents) String() string {
 func (*PostEvents) ProtoMessage() {}
 
 func (x *PostEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[84]
+	mi := &file_meta_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8053,7 +8435,7 @@ func (x *PostEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostEvents.ProtoReflect.Descriptor instead.
 func (*PostEvents) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{84}
+	return file_meta_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *PostEvents) GetTarget() string {
@@ -8095,7 +8477,7 @@ type AckEvents struct {
 
 func (x *AckEvents) Reset() {
 	*x = AckEvents{}
-	mi := &file_meta_proto_msgTypes[85]
+	mi := &file_meta_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8107,7 +8489,7 @@ func (x *AckEvents) String() string {
 func (*AckEvents) ProtoMessage() {}
 
 func (x *AckEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[85]
+	mi := &file_meta_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8120,7 +8502,7 @@ func (x *AckEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckEvents.ProtoReflect.Descriptor instead.
 func (*AckEvents) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{85}
+	return file_meta_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *AckEvents) GetAcked() []*Acked {
@@ -8152,7 +8534,7 @@ type TargetState struct {
 
 func (x *TargetState) Reset() {
 	*x = TargetState{}
-	mi := &file_meta_proto_msgTypes[86]
+	mi := &file_meta_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8164,7 +8546,7 @@ func (x *TargetState) String() string {
 func (*TargetState) ProtoMessage() {}
 
 func (x *TargetState) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[86]
+	mi := &file_meta_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8177,7 +8559,7 @@ func (x *TargetState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TargetState.ProtoReflect.Descriptor instead.
 func (*TargetState) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{86}
+	return file_meta_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *TargetState) GetTarget() string {
@@ -8228,7 +8610,7 @@ type Acked struct {
 
 func (x *Acked) Reset() {
 	*x = Acked{}
-	mi := &file_meta_proto_msgTypes[87]
+	mi := &file_meta_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8240,7 +8622,7 @@ func (x *Acked) String() string {
 func (*Acked) ProtoMessage() {}
 
 func (x *Acked) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[87]
+	mi := &file_meta_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8253,7 +8635,7 @@ func (x *Acked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acked.ProtoReflect.Descriptor instead.
 func (*Acked) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{87}
+	return file_meta_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *Acked) GetBucket() []byte {
@@ -8303,7 +8685,7 @@ type ListOutboxes struct {
 
 func (x *ListOutboxes) Reset() {
 	*x = ListOutboxes{}
-	mi := &file_meta_proto_msgTypes[88]
+	mi := &file_meta_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8315,7 +8697,7 @@ func (x *ListOutboxes) String() string {
 func (*ListOutboxes) ProtoMessage() {}
 
 func (x *ListOutboxes) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[88]
+	mi := &file_meta_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8328,7 +8710,7 @@ func (x *ListOutboxes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListOutboxes.ProtoReflect.Descriptor instead.
 func (*ListOutboxes) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{88}
+	return file_meta_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ListOutboxes) GetAfterBucket() []byte {
@@ -8364,7 +8746,7 @@ type ReadOutbox struct {
 
 func (x *ReadOutbox) Reset() {
 	*x = ReadOutbox{}
-	mi := &file_meta_proto_msgTypes[89]
+	mi := &file_meta_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8376,7 +8758,7 @@ func (x *ReadOutbox) String() string {
 func (*ReadOutbox) ProtoMessage() {}
 
 func (x *ReadOutbox) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[89]
+	mi := &file_meta_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8389,7 +8771,7 @@ func (x *ReadOutbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOutbox.ProtoReflect.Descriptor instead.
 func (*ReadOutbox) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{89}
+	return file_meta_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ReadOutbox) GetBucket() []byte {
@@ -8425,16 +8807,20 @@ var File_meta_proto protoreflect.FileDescriptor
 const file_meta_proto_rawDesc = "" +
 	"\n" +
 	"\n" +
-	"meta.proto\x12\x10holdfast.meta.v1\"Y\n" +
+	"meta.proto\x12\x10holdfast.meta.v1\"y\n" +
 	"\x06Layout\x12\f\n" +
 	"\x01k\x18\x01 \x01(\rR\x01k\x12\f\n" +
 	"\x01m\x18\x02 \x01(\rR\x01m\x12\x1b\n" +
 	"\tblock_len\x18\x03 \x01(\rR\bblockLen\x12\x16\n" +
-	"\x06length\x18\x04 \x01(\x04R\x06length\"i\n" +
+	"\x06length\x18\x04 \x01(\x04R\x06length\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x05 \x01(\rR\n" +
+	"generation\"\x9a\x01\n" +
 	"\tPlacement\x120\n" +
 	"\x06layout\x18\x01 \x01(\v2\x18.holdfast.meta.v1.LayoutR\x06layout\x12\x16\n" +
 	"\x06drives\x18\x02 \x03(\fR\x06drives\x12\x12\n" +
-	"\x04refs\x18\x03 \x01(\rR\x04refs\"\xab\x03\n" +
+	"\x04refs\x18\x03 \x01(\rR\x04refs\x12/\n" +
+	"\x13reserved_generation\x18\x04 \x01(\rR\x12reservedGeneration\"\xab\x03\n" +
 	"\bChecksum\x12B\n" +
 	"\talgorithm\x18\x01 \x01(\x0e2$.holdfast.meta.v1.Checksum.AlgorithmR\talgorithm\x123\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x1f.holdfast.meta.v1.Checksum.TypeR\x04type\x12\x14\n" +
@@ -8584,7 +8970,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x89\x10\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe1\x11\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\fR\trequestId\x12\x15\n" +
@@ -8612,7 +8998,12 @@ const file_meta_proto_rawDesc = "" +
 	"\fqueue_repair\x18\x15 \x01(\v2\x1d.holdfast.meta.v1.QueueRepairH\x00R\vqueueRepair\x12H\n" +
 	"\x0eupdate_version\x18\x16 \x01(\v2\x1f.holdfast.meta.v1.UpdateVersionH\x00R\rupdateVersion\x12?\n" +
 	"\vgrant_quota\x18\x17 \x01(\v2\x1c.holdfast.meta.v1.GrantQuotaH\x00R\n" +
-	"grantQuota\x12E\n" +
+	"grantQuota\x12W\n" +
+	"\x13reserve_generations\x18F \x01(\v2$.holdfast.meta.v1.ReserveGenerationsH\x00R\x12reserveGenerations\x12?\n" +
+	"\vswap_layout\x18G \x01(\v2\x1c.holdfast.meta.v1.SwapLayoutH\x00R\n" +
+	"swapLayout\x12<\n" +
+	"\n" +
+	"count_data\x18H \x01(\v2\x1b.holdfast.meta.v1.CountDataH\x00R\tcountData\x12E\n" +
 	"\rcreate_bucket\x18( \x01(\v2\x1e.holdfast.meta.v1.CreateBucketH\x00R\fcreateBucket\x12?\n" +
 	"\vmark_bucket\x18) \x01(\v2\x1c.holdfast.meta.v1.MarkBucketH\x00R\n" +
 	"markBucket\x12E\n" +
@@ -8722,15 +9113,25 @@ const file_meta_proto_rawDesc = "" +
 	"\bchecksum\x18\x03 \x01(\v2\x1a.holdfast.meta.v1.ChecksumR\bchecksum\x12\x1b\n" +
 	"\tstream_id\x18\x04 \x01(\fR\bstreamId\"*\n" +
 	"\vAbortUpload\x12\x1b\n" +
-	"\tupload_id\x18\x01 \x01(\fR\buploadId\"S\n" +
+	"\tupload_id\x18\x01 \x01(\fR\buploadId\"s\n" +
 	"\n" +
 	"SwapDrives\x12\x17\n" +
 	"\adata_id\x18\x01 \x01(\fR\x06dataId\x12,\n" +
-	"\x05swaps\x18\x02 \x03(\v2\x16.holdfast.meta.v1.SwapR\x05swaps\"@\n" +
+	"\x05swaps\x18\x02 \x03(\v2\x16.holdfast.meta.v1.SwapR\x05swaps\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x03 \x01(\rR\n" +
+	"generation\"@\n" +
 	"\x04Swap\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\fR\x04from\x12\x0e\n" +
-	"\x02to\x18\x03 \x01(\fR\x02to\"'\n" +
+	"\x02to\x18\x03 \x01(\fR\x02to\"/\n" +
+	"\x12ReserveGenerations\x12\x19\n" +
+	"\bdata_ids\x18\x01 \x03(\fR\adataIds\"`\n" +
+	"\n" +
+	"SwapLayout\x12\x17\n" +
+	"\adata_id\x18\x01 \x01(\fR\x06dataId\x129\n" +
+	"\tplacement\x18\x02 \x01(\v2\x1b.holdfast.meta.v1.PlacementR\tplacement\"\v\n" +
+	"\tCountData\"'\n" +
 	"\n" +
 	"AckGarbage\x12\x19\n" +
 	"\bdata_ids\x18\x01 \x03(\fR\adataIds\"<\n" +
@@ -8919,7 +9320,7 @@ const file_meta_proto_rawDesc = "" +
 	"\n" +
 	"created_ms\x18\x05 \x01(\x03R\tcreatedMs\x12\x14\n" +
 	"\x05level\x18\x06 \x01(\rR\x05level\x12\"\n" +
-	"\rscheme_set_ms\x18\a \x01(\x03R\vschemeSetMs\"\x82\x03\n" +
+	"\rscheme_set_ms\x18\a \x01(\x03R\vschemeSetMs\"\xbe\x03\n" +
 	"\x06Result\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\rR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x126\n" +
@@ -8933,7 +9334,9 @@ const file_meta_proto_rawDesc = "" +
 	"takenBytes\x12\x1a\n" +
 	"\brevision\x18\b \x01(\x04R\brevision\x12%\n" +
 	"\x0elayout_version\x18\a \x01(\x04R\rlayoutVersion\x12\x12\n" +
-	"\x04done\x18\v \x01(\rR\x04done\"\xd1\x04\n" +
+	"\x04done\x18\v \x01(\rR\x04done\x12 \n" +
+	"\vgenerations\x18F \x03(\rR\vgenerations\x12\x18\n" +
+	"\acounted\x18G \x01(\bR\acounted\"\xd1\x04\n" +
 	"\aCurrent\x12\x1d\n" +
 	"\n" +
 	"version_id\x18\x01 \x01(\fR\tversionId\x12\x1a\n" +
@@ -8970,10 +9373,18 @@ const file_meta_proto_rawDesc = "" +
 	"\aRelease\x12\x19\n" +
 	"\bdata_ids\x18\x01 \x01(\fR\adataIds\x12\x1b\n" +
 	"\tupload_id\x18\x02 \x01(\fR\buploadId\x12\x12\n" +
-	"\x04kept\x18\x03 \x01(\fR\x04kept\"_\n" +
+	"\x04kept\x18\x03 \x01(\fR\x04kept\"\x98\x01\n" +
+	"\vSchemeUsage\x12\f\n" +
+	"\x01k\x18\x01 \x01(\rR\x01k\x12\f\n" +
+	"\x01m\x18\x02 \x01(\rR\x01m\x12\x1d\n" +
+	"\n" +
+	"size_class\x18\x03 \x01(\rR\tsizeClass\x12\x14\n" +
+	"\x05count\x18\x04 \x01(\x04R\x05count\x12\x14\n" +
+	"\x05bytes\x18\x05 \x01(\x04R\x05bytes\x12\"\n" +
+	"\rfirst_data_id\x18\x06 \x01(\fR\vfirstDataId\"_\n" +
 	"\aGarbage\x129\n" +
 	"\tplacement\x18\x01 \x01(\v2\x1b.holdfast.meta.v1.PlacementR\tplacement\x12\x19\n" +
-	"\bsince_ms\x18\x02 \x01(\x03R\asinceMs\"\x8c\v\n" +
+	"\bsince_ms\x18\x02 \x01(\x03R\asinceMs\"\xda\v\n" +
 	"\x05Query\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\fR\x06bucket\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12?\n" +
@@ -8992,7 +9403,8 @@ const file_meta_proto_rawDesc = "" +
 	"\vscan_repair\x18\x12 \x01(\v2\x1c.holdfast.meta.v1.ScanRepairH\x00R\n" +
 	"scanRepair\x12E\n" +
 	"\rlist_versions\x18\x13 \x01(\v2\x1e.holdfast.meta.v1.ListVersionsH\x00R\flistVersions\x129\n" +
-	"\tget_usage\x18\x14 \x01(\v2\x1a.holdfast.meta.v1.GetUsageH\x00R\bgetUsage\x12<\n" +
+	"\tget_usage\x18\x14 \x01(\v2\x1a.holdfast.meta.v1.GetUsageH\x00R\bgetUsage\x12L\n" +
+	"\x10get_scheme_usage\x18F \x01(\v2 .holdfast.meta.v1.GetSchemeUsageH\x00R\x0egetSchemeUsage\x12<\n" +
 	"\n" +
 	"get_bucket\x18\x1e \x01(\v2\x1b.holdfast.meta.v1.GetBucketH\x00R\tgetBucket\x12B\n" +
 	"\flist_buckets\x18\x1f \x01(\v2\x1d.holdfast.meta.v1.ListBucketsH\x00R\vlistBuckets\x12?\n" +
@@ -9058,7 +9470,8 @@ const file_meta_proto_rawDesc = "" +
 	"\tkey_after\x18\x03 \x01(\tR\bkeyAfter\x12!\n" +
 	"\fupload_after\x18\x04 \x01(\fR\vuploadAfter\x12\x14\n" +
 	"\x05limit\x18\x05 \x01(\rR\x05limit\x12!\n" +
-	"\fafter_prefix\x18\x06 \x01(\bR\vafterPrefix\"$\n" +
+	"\fafter_prefix\x18\x06 \x01(\bR\vafterPrefix\"\x10\n" +
+	"\x0eGetSchemeUsage\"$\n" +
 	"\aGetData\x12\x19\n" +
 	"\bdata_ids\x18\x01 \x03(\fR\adataIds\"\x86\x01\n" +
 	"\bScanData\x12\x14\n" +
@@ -9095,7 +9508,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x05limit\x18\x03 \x01(\rR\x05limit\x12%\n" +
 	"\x0eknown_revision\x18\x04 \x01(\x04R\rknownRevision\"0\n" +
 	"\tGetLayout\x12#\n" +
-	"\rknown_version\x18\x01 \x01(\x04R\fknownVersion\"\xcd\b\n" +
+	"\rknown_version\x18\x01 \x01(\x04R\fknownVersion\"\xa9\t\n" +
 	"\x06Answer\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\rR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x126\n" +
@@ -9118,7 +9531,9 @@ const file_meta_proto_rawDesc = "" +
 	"\tlooked_to\x18\x12 \x01(\fR\blookedTo\x127\n" +
 	"\awriters\x18\x13 \x03(\v2\x1d.holdfast.meta.v1.WriterUsageR\awriters\x12!\n" +
 	"\fupload_bytes\x18\x14 \x01(\x04R\vuploadBytes\x12#\n" +
-	"\ruploads_after\x18\x15 \x01(\fR\fuploadsAfter\x124\n" +
+	"\ruploads_after\x18\x15 \x01(\fR\fuploadsAfter\x12@\n" +
+	"\fscheme_usage\x18F \x03(\v2\x1d.holdfast.meta.v1.SchemeUsageR\vschemeUsage\x12\x18\n" +
+	"\acounted\x18G \x01(\bR\acounted\x124\n" +
 	"\boutboxes\x18< \x03(\v2\x18.holdfast.meta.v1.OutboxR\boutboxes\x12/\n" +
 	"\x06events\x18= \x03(\v2\x17.holdfast.meta.v1.EventR\x06events\x127\n" +
 	"\atargets\x18> \x03(\v2\x1d.holdfast.meta.v1.TargetStateR\atargets\"\xf3\x01\n" +
@@ -9254,113 +9669,118 @@ func file_meta_proto_rawDescGZIP() []byte {
 }
 
 var file_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 96)
+var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 101)
 var file_meta_proto_goTypes = []any{
-	(Versioning)(0),         // 0: holdfast.meta.v1.Versioning
-	(Order)(0),              // 1: holdfast.meta.v1.Order
-	(Locks)(0),              // 2: holdfast.meta.v1.Locks
-	(Checksum_Algorithm)(0), // 3: holdfast.meta.v1.Checksum.Algorithm
-	(Checksum_Type)(0),      // 4: holdfast.meta.v1.Checksum.Type
-	(Retention_Mode)(0),     // 5: holdfast.meta.v1.Retention.Mode
-	(Bucket_State)(0),       // 6: holdfast.meta.v1.Bucket.State
-	(Drive_State)(0),        // 7: holdfast.meta.v1.Drive.State
-	(Node_State)(0),         // 8: holdfast.meta.v1.Node.State
-	(*Layout)(nil),          // 9: holdfast.meta.v1.Layout
-	(*Placement)(nil),       // 10: holdfast.meta.v1.Placement
-	(*Checksum)(nil),        // 11: holdfast.meta.v1.Checksum
-	(*Envelope)(nil),        // 12: holdfast.meta.v1.Envelope
-	(*Part)(nil),            // 13: holdfast.meta.v1.Part
-	(*Manifest)(nil),        // 14: holdfast.meta.v1.Manifest
-	(*Origin)(nil),          // 15: holdfast.meta.v1.Origin
-	(*Retention)(nil),       // 16: holdfast.meta.v1.Retention
-	(*Condition)(nil),       // 17: holdfast.meta.v1.Condition
-	(*Upload)(nil),          // 18: holdfast.meta.v1.Upload
-	(*Command)(nil),         // 19: holdfast.meta.v1.Command
-	(*PutVersion)(nil),      // 20: holdfast.meta.v1.PutVersion
-	(*DeleteVersion)(nil),   // 21: holdfast.meta.v1.DeleteVersion
-	(*UpdateVersion)(nil),   // 22: holdfast.meta.v1.UpdateVersion
-	(*CreateUpload)(nil),    // 23: holdfast.meta.v1.CreateUpload
-	(*PutPart)(nil),         // 24: holdfast.meta.v1.PutPart
-	(*CompleteUpload)(nil),  // 25: holdfast.meta.v1.CompleteUpload
-	(*CompletePart)(nil),    // 26: holdfast.meta.v1.CompletePart
-	(*AbortUpload)(nil),     // 27: holdfast.meta.v1.AbortUpload
-	(*SwapDrives)(nil),      // 28: holdfast.meta.v1.SwapDrives
-	(*Swap)(nil),            // 29: holdfast.meta.v1.Swap
-	(*AckGarbage)(nil),      // 30: holdfast.meta.v1.AckGarbage
-	(*AckRepair)(nil),       // 31: holdfast.meta.v1.AckRepair
-	(*QueueRepair)(nil),     // 32: holdfast.meta.v1.QueueRepair
-	(*CloseBucket)(nil),     // 33: holdfast.meta.v1.CloseBucket
-	(*OpenBucket)(nil),      // 34: holdfast.meta.v1.OpenBucket
-	(*CreateBucket)(nil),    // 35: holdfast.meta.v1.CreateBucket
-	(*MarkBucket)(nil),      // 36: holdfast.meta.v1.MarkBucket
-	(*DeleteBucket)(nil),    // 37: holdfast.meta.v1.DeleteBucket
-	(*PutDrive)(nil),        // 38: holdfast.meta.v1.PutDrive
-	(*PutNode)(nil),         // 39: holdfast.meta.v1.PutNode
-	(*PutSettings)(nil),     // 40: holdfast.meta.v1.PutSettings
-	(*GrantQuota)(nil),      // 41: holdfast.meta.v1.GrantQuota
-	(*InitCluster)(nil),     // 42: holdfast.meta.v1.InitCluster
-	(*SetLevel)(nil),        // 43: holdfast.meta.v1.SetLevel
-	(*SetScheme)(nil),       // 44: holdfast.meta.v1.SetScheme
-	(*UpdateBucket)(nil),    // 45: holdfast.meta.v1.UpdateBucket
-	(*PutDocuments)(nil),    // 46: holdfast.meta.v1.PutDocuments
-	(*DocumentChange)(nil),  // 47: holdfast.meta.v1.DocumentChange
-	(*Document)(nil),        // 48: holdfast.meta.v1.Document
-	(*Bucket)(nil),          // 49: holdfast.meta.v1.Bucket
-	(*Drive)(nil),           // 50: holdfast.meta.v1.Drive
-	(*Node)(nil),            // 51: holdfast.meta.v1.Node
-	(*Settings)(nil),        // 52: holdfast.meta.v1.Settings
-	(*ClusterLayout)(nil),   // 53: holdfast.meta.v1.ClusterLayout
-	(*Cluster)(nil),         // 54: holdfast.meta.v1.Cluster
-	(*Result)(nil),          // 55: holdfast.meta.v1.Result
-	(*Current)(nil),         // 56: holdfast.meta.v1.Current
-	(*Usage)(nil),           // 57: holdfast.meta.v1.Usage
-	(*WriterUsage)(nil),     // 58: holdfast.meta.v1.WriterUsage
-	(*Release)(nil),         // 59: holdfast.meta.v1.Release
-	(*Garbage)(nil),         // 60: holdfast.meta.v1.Garbage
-	(*Query)(nil),           // 61: holdfast.meta.v1.Query
-	(*GetVersion)(nil),      // 62: holdfast.meta.v1.GetVersion
-	(*ListObjects)(nil),     // 63: holdfast.meta.v1.ListObjects
-	(*ListVersions)(nil),    // 64: holdfast.meta.v1.ListVersions
-	(*GetUsage)(nil),        // 65: holdfast.meta.v1.GetUsage
-	(*UploadScan)(nil),      // 66: holdfast.meta.v1.UploadScan
-	(*GetUpload)(nil),       // 67: holdfast.meta.v1.GetUpload
-	(*ListParts)(nil),       // 68: holdfast.meta.v1.ListParts
-	(*ListUploads)(nil),     // 69: holdfast.meta.v1.ListUploads
-	(*GetData)(nil),         // 70: holdfast.meta.v1.GetData
-	(*ScanData)(nil),        // 71: holdfast.meta.v1.ScanData
-	(*ScanGarbage)(nil),     // 72: holdfast.meta.v1.ScanGarbage
-	(*ScanRepair)(nil),      // 73: holdfast.meta.v1.ScanRepair
-	(*GetBucket)(nil),       // 74: holdfast.meta.v1.GetBucket
-	(*ListBuckets)(nil),     // 75: holdfast.meta.v1.ListBuckets
-	(*GetCluster)(nil),      // 76: holdfast.meta.v1.GetCluster
-	(*ListDrives)(nil),      // 77: holdfast.meta.v1.ListDrives
-	(*ListNodes)(nil),       // 78: holdfast.meta.v1.ListNodes
-	(*GetSettings)(nil),     // 79: holdfast.meta.v1.GetSettings
-	(*ListDocuments)(nil),   // 80: holdfast.meta.v1.ListDocuments
-	(*GetLayout)(nil),       // 81: holdfast.meta.v1.GetLayout
-	(*Answer)(nil),          // 82: holdfast.meta.v1.Answer
-	(*Entry)(nil),           // 83: holdfast.meta.v1.Entry
-	(*DataRecord)(nil),      // 84: holdfast.meta.v1.DataRecord
-	(*Outgoing)(nil),        // 85: holdfast.meta.v1.Outgoing
-	(*Subscriber)(nil),      // 86: holdfast.meta.v1.Subscriber
-	(*EventSource)(nil),     // 87: holdfast.meta.v1.EventSource
-	(*Replicated)(nil),      // 88: holdfast.meta.v1.Replicated
-	(*Event)(nil),           // 89: holdfast.meta.v1.Event
-	(*Outbox)(nil),          // 90: holdfast.meta.v1.Outbox
-	(*NoteReplicated)(nil),  // 91: holdfast.meta.v1.NoteReplicated
-	(*Noted)(nil),           // 92: holdfast.meta.v1.Noted
-	(*PostEvents)(nil),      // 93: holdfast.meta.v1.PostEvents
-	(*AckEvents)(nil),       // 94: holdfast.meta.v1.AckEvents
-	(*TargetState)(nil),     // 95: holdfast.meta.v1.TargetState
-	(*Acked)(nil),           // 96: holdfast.meta.v1.Acked
-	(*ListOutboxes)(nil),    // 97: holdfast.meta.v1.ListOutboxes
-	(*ReadOutbox)(nil),      // 98: holdfast.meta.v1.ReadOutbox
-	nil,                     // 99: holdfast.meta.v1.Manifest.HeadersEntry
-	nil,                     // 100: holdfast.meta.v1.Manifest.MetadataEntry
-	nil,                     // 101: holdfast.meta.v1.Upload.HeadersEntry
-	nil,                     // 102: holdfast.meta.v1.Upload.MetadataEntry
-	nil,                     // 103: holdfast.meta.v1.UpdateBucket.DocumentsEntry
-	nil,                     // 104: holdfast.meta.v1.Bucket.DocumentsEntry
+	(Versioning)(0),            // 0: holdfast.meta.v1.Versioning
+	(Order)(0),                 // 1: holdfast.meta.v1.Order
+	(Locks)(0),                 // 2: holdfast.meta.v1.Locks
+	(Checksum_Algorithm)(0),    // 3: holdfast.meta.v1.Checksum.Algorithm
+	(Checksum_Type)(0),         // 4: holdfast.meta.v1.Checksum.Type
+	(Retention_Mode)(0),        // 5: holdfast.meta.v1.Retention.Mode
+	(Bucket_State)(0),          // 6: holdfast.meta.v1.Bucket.State
+	(Drive_State)(0),           // 7: holdfast.meta.v1.Drive.State
+	(Node_State)(0),            // 8: holdfast.meta.v1.Node.State
+	(*Layout)(nil),             // 9: holdfast.meta.v1.Layout
+	(*Placement)(nil),          // 10: holdfast.meta.v1.Placement
+	(*Checksum)(nil),           // 11: holdfast.meta.v1.Checksum
+	(*Envelope)(nil),           // 12: holdfast.meta.v1.Envelope
+	(*Part)(nil),               // 13: holdfast.meta.v1.Part
+	(*Manifest)(nil),           // 14: holdfast.meta.v1.Manifest
+	(*Origin)(nil),             // 15: holdfast.meta.v1.Origin
+	(*Retention)(nil),          // 16: holdfast.meta.v1.Retention
+	(*Condition)(nil),          // 17: holdfast.meta.v1.Condition
+	(*Upload)(nil),             // 18: holdfast.meta.v1.Upload
+	(*Command)(nil),            // 19: holdfast.meta.v1.Command
+	(*PutVersion)(nil),         // 20: holdfast.meta.v1.PutVersion
+	(*DeleteVersion)(nil),      // 21: holdfast.meta.v1.DeleteVersion
+	(*UpdateVersion)(nil),      // 22: holdfast.meta.v1.UpdateVersion
+	(*CreateUpload)(nil),       // 23: holdfast.meta.v1.CreateUpload
+	(*PutPart)(nil),            // 24: holdfast.meta.v1.PutPart
+	(*CompleteUpload)(nil),     // 25: holdfast.meta.v1.CompleteUpload
+	(*CompletePart)(nil),       // 26: holdfast.meta.v1.CompletePart
+	(*AbortUpload)(nil),        // 27: holdfast.meta.v1.AbortUpload
+	(*SwapDrives)(nil),         // 28: holdfast.meta.v1.SwapDrives
+	(*Swap)(nil),               // 29: holdfast.meta.v1.Swap
+	(*ReserveGenerations)(nil), // 30: holdfast.meta.v1.ReserveGenerations
+	(*SwapLayout)(nil),         // 31: holdfast.meta.v1.SwapLayout
+	(*CountData)(nil),          // 32: holdfast.meta.v1.CountData
+	(*AckGarbage)(nil),         // 33: holdfast.meta.v1.AckGarbage
+	(*AckRepair)(nil),          // 34: holdfast.meta.v1.AckRepair
+	(*QueueRepair)(nil),        // 35: holdfast.meta.v1.QueueRepair
+	(*CloseBucket)(nil),        // 36: holdfast.meta.v1.CloseBucket
+	(*OpenBucket)(nil),         // 37: holdfast.meta.v1.OpenBucket
+	(*CreateBucket)(nil),       // 38: holdfast.meta.v1.CreateBucket
+	(*MarkBucket)(nil),         // 39: holdfast.meta.v1.MarkBucket
+	(*DeleteBucket)(nil),       // 40: holdfast.meta.v1.DeleteBucket
+	(*PutDrive)(nil),           // 41: holdfast.meta.v1.PutDrive
+	(*PutNode)(nil),            // 42: holdfast.meta.v1.PutNode
+	(*PutSettings)(nil),        // 43: holdfast.meta.v1.PutSettings
+	(*GrantQuota)(nil),         // 44: holdfast.meta.v1.GrantQuota
+	(*InitCluster)(nil),        // 45: holdfast.meta.v1.InitCluster
+	(*SetLevel)(nil),           // 46: holdfast.meta.v1.SetLevel
+	(*SetScheme)(nil),          // 47: holdfast.meta.v1.SetScheme
+	(*UpdateBucket)(nil),       // 48: holdfast.meta.v1.UpdateBucket
+	(*PutDocuments)(nil),       // 49: holdfast.meta.v1.PutDocuments
+	(*DocumentChange)(nil),     // 50: holdfast.meta.v1.DocumentChange
+	(*Document)(nil),           // 51: holdfast.meta.v1.Document
+	(*Bucket)(nil),             // 52: holdfast.meta.v1.Bucket
+	(*Drive)(nil),              // 53: holdfast.meta.v1.Drive
+	(*Node)(nil),               // 54: holdfast.meta.v1.Node
+	(*Settings)(nil),           // 55: holdfast.meta.v1.Settings
+	(*ClusterLayout)(nil),      // 56: holdfast.meta.v1.ClusterLayout
+	(*Cluster)(nil),            // 57: holdfast.meta.v1.Cluster
+	(*Result)(nil),             // 58: holdfast.meta.v1.Result
+	(*Current)(nil),            // 59: holdfast.meta.v1.Current
+	(*Usage)(nil),              // 60: holdfast.meta.v1.Usage
+	(*WriterUsage)(nil),        // 61: holdfast.meta.v1.WriterUsage
+	(*Release)(nil),            // 62: holdfast.meta.v1.Release
+	(*SchemeUsage)(nil),        // 63: holdfast.meta.v1.SchemeUsage
+	(*Garbage)(nil),            // 64: holdfast.meta.v1.Garbage
+	(*Query)(nil),              // 65: holdfast.meta.v1.Query
+	(*GetVersion)(nil),         // 66: holdfast.meta.v1.GetVersion
+	(*ListObjects)(nil),        // 67: holdfast.meta.v1.ListObjects
+	(*ListVersions)(nil),       // 68: holdfast.meta.v1.ListVersions
+	(*GetUsage)(nil),           // 69: holdfast.meta.v1.GetUsage
+	(*UploadScan)(nil),         // 70: holdfast.meta.v1.UploadScan
+	(*GetUpload)(nil),          // 71: holdfast.meta.v1.GetUpload
+	(*ListParts)(nil),          // 72: holdfast.meta.v1.ListParts
+	(*ListUploads)(nil),        // 73: holdfast.meta.v1.ListUploads
+	(*GetSchemeUsage)(nil),     // 74: holdfast.meta.v1.GetSchemeUsage
+	(*GetData)(nil),            // 75: holdfast.meta.v1.GetData
+	(*ScanData)(nil),           // 76: holdfast.meta.v1.ScanData
+	(*ScanGarbage)(nil),        // 77: holdfast.meta.v1.ScanGarbage
+	(*ScanRepair)(nil),         // 78: holdfast.meta.v1.ScanRepair
+	(*GetBucket)(nil),          // 79: holdfast.meta.v1.GetBucket
+	(*ListBuckets)(nil),        // 80: holdfast.meta.v1.ListBuckets
+	(*GetCluster)(nil),         // 81: holdfast.meta.v1.GetCluster
+	(*ListDrives)(nil),         // 82: holdfast.meta.v1.ListDrives
+	(*ListNodes)(nil),          // 83: holdfast.meta.v1.ListNodes
+	(*GetSettings)(nil),        // 84: holdfast.meta.v1.GetSettings
+	(*ListDocuments)(nil),      // 85: holdfast.meta.v1.ListDocuments
+	(*GetLayout)(nil),          // 86: holdfast.meta.v1.GetLayout
+	(*Answer)(nil),             // 87: holdfast.meta.v1.Answer
+	(*Entry)(nil),              // 88: holdfast.meta.v1.Entry
+	(*DataRecord)(nil),         // 89: holdfast.meta.v1.DataRecord
+	(*Outgoing)(nil),           // 90: holdfast.meta.v1.Outgoing
+	(*Subscriber)(nil),         // 91: holdfast.meta.v1.Subscriber
+	(*EventSource)(nil),        // 92: holdfast.meta.v1.EventSource
+	(*Replicated)(nil),         // 93: holdfast.meta.v1.Replicated
+	(*Event)(nil),              // 94: holdfast.meta.v1.Event
+	(*Outbox)(nil),             // 95: holdfast.meta.v1.Outbox
+	(*NoteReplicated)(nil),     // 96: holdfast.meta.v1.NoteReplicated
+	(*Noted)(nil),              // 97: holdfast.meta.v1.Noted
+	(*PostEvents)(nil),         // 98: holdfast.meta.v1.PostEvents
+	(*AckEvents)(nil),          // 99: holdfast.meta.v1.AckEvents
+	(*TargetState)(nil),        // 100: holdfast.meta.v1.TargetState
+	(*Acked)(nil),              // 101: holdfast.meta.v1.Acked
+	(*ListOutboxes)(nil),       // 102: holdfast.meta.v1.ListOutboxes
+	(*ReadOutbox)(nil),         // 103: holdfast.meta.v1.ReadOutbox
+	nil,                        // 104: holdfast.meta.v1.Manifest.HeadersEntry
+	nil,                        // 105: holdfast.meta.v1.Manifest.MetadataEntry
+	nil,                        // 106: holdfast.meta.v1.Upload.HeadersEntry
+	nil,                        // 107: holdfast.meta.v1.Upload.MetadataEntry
+	nil,                        // 108: holdfast.meta.v1.UpdateBucket.DocumentsEntry
+	nil,                        // 109: holdfast.meta.v1.Bucket.DocumentsEntry
 }
 var file_meta_proto_depIdxs = []int32{
 	9,   // 0: holdfast.meta.v1.Placement.layout:type_name -> holdfast.meta.v1.Layout
@@ -9370,15 +9790,15 @@ var file_meta_proto_depIdxs = []int32{
 	10,  // 4: holdfast.meta.v1.Part.placement:type_name -> holdfast.meta.v1.Placement
 	13,  // 5: holdfast.meta.v1.Manifest.parts:type_name -> holdfast.meta.v1.Part
 	12,  // 6: holdfast.meta.v1.Manifest.envelope:type_name -> holdfast.meta.v1.Envelope
-	99,  // 7: holdfast.meta.v1.Manifest.headers:type_name -> holdfast.meta.v1.Manifest.HeadersEntry
-	100, // 8: holdfast.meta.v1.Manifest.metadata:type_name -> holdfast.meta.v1.Manifest.MetadataEntry
+	104, // 7: holdfast.meta.v1.Manifest.headers:type_name -> holdfast.meta.v1.Manifest.HeadersEntry
+	105, // 8: holdfast.meta.v1.Manifest.metadata:type_name -> holdfast.meta.v1.Manifest.MetadataEntry
 	11,  // 9: holdfast.meta.v1.Manifest.checksum:type_name -> holdfast.meta.v1.Checksum
 	16,  // 10: holdfast.meta.v1.Manifest.retention:type_name -> holdfast.meta.v1.Retention
 	15,  // 11: holdfast.meta.v1.Manifest.origin:type_name -> holdfast.meta.v1.Origin
 	5,   // 12: holdfast.meta.v1.Retention.mode:type_name -> holdfast.meta.v1.Retention.Mode
 	12,  // 13: holdfast.meta.v1.Upload.envelope:type_name -> holdfast.meta.v1.Envelope
-	101, // 14: holdfast.meta.v1.Upload.headers:type_name -> holdfast.meta.v1.Upload.HeadersEntry
-	102, // 15: holdfast.meta.v1.Upload.metadata:type_name -> holdfast.meta.v1.Upload.MetadataEntry
+	106, // 14: holdfast.meta.v1.Upload.headers:type_name -> holdfast.meta.v1.Upload.HeadersEntry
+	107, // 15: holdfast.meta.v1.Upload.metadata:type_name -> holdfast.meta.v1.Upload.MetadataEntry
 	3,   // 16: holdfast.meta.v1.Upload.checksum_algorithm:type_name -> holdfast.meta.v1.Checksum.Algorithm
 	4,   // 17: holdfast.meta.v1.Upload.checksum_type:type_name -> holdfast.meta.v1.Checksum.Type
 	16,  // 18: holdfast.meta.v1.Upload.retention:type_name -> holdfast.meta.v1.Retention
@@ -9389,131 +9809,137 @@ var file_meta_proto_depIdxs = []int32{
 	25,  // 23: holdfast.meta.v1.Command.complete_upload:type_name -> holdfast.meta.v1.CompleteUpload
 	27,  // 24: holdfast.meta.v1.Command.abort_upload:type_name -> holdfast.meta.v1.AbortUpload
 	28,  // 25: holdfast.meta.v1.Command.swap_drives:type_name -> holdfast.meta.v1.SwapDrives
-	30,  // 26: holdfast.meta.v1.Command.ack_garbage:type_name -> holdfast.meta.v1.AckGarbage
-	31,  // 27: holdfast.meta.v1.Command.ack_repair:type_name -> holdfast.meta.v1.AckRepair
-	33,  // 28: holdfast.meta.v1.Command.close_bucket:type_name -> holdfast.meta.v1.CloseBucket
-	34,  // 29: holdfast.meta.v1.Command.open_bucket:type_name -> holdfast.meta.v1.OpenBucket
-	32,  // 30: holdfast.meta.v1.Command.queue_repair:type_name -> holdfast.meta.v1.QueueRepair
+	33,  // 26: holdfast.meta.v1.Command.ack_garbage:type_name -> holdfast.meta.v1.AckGarbage
+	34,  // 27: holdfast.meta.v1.Command.ack_repair:type_name -> holdfast.meta.v1.AckRepair
+	36,  // 28: holdfast.meta.v1.Command.close_bucket:type_name -> holdfast.meta.v1.CloseBucket
+	37,  // 29: holdfast.meta.v1.Command.open_bucket:type_name -> holdfast.meta.v1.OpenBucket
+	35,  // 30: holdfast.meta.v1.Command.queue_repair:type_name -> holdfast.meta.v1.QueueRepair
 	22,  // 31: holdfast.meta.v1.Command.update_version:type_name -> holdfast.meta.v1.UpdateVersion
-	41,  // 32: holdfast.meta.v1.Command.grant_quota:type_name -> holdfast.meta.v1.GrantQuota
-	35,  // 33: holdfast.meta.v1.Command.create_bucket:type_name -> holdfast.meta.v1.CreateBucket
-	36,  // 34: holdfast.meta.v1.Command.mark_bucket:type_name -> holdfast.meta.v1.MarkBucket
-	37,  // 35: holdfast.meta.v1.Command.delete_bucket:type_name -> holdfast.meta.v1.DeleteBucket
-	38,  // 36: holdfast.meta.v1.Command.put_drive:type_name -> holdfast.meta.v1.PutDrive
-	42,  // 37: holdfast.meta.v1.Command.init_cluster:type_name -> holdfast.meta.v1.InitCluster
-	39,  // 38: holdfast.meta.v1.Command.put_node:type_name -> holdfast.meta.v1.PutNode
-	40,  // 39: holdfast.meta.v1.Command.put_settings:type_name -> holdfast.meta.v1.PutSettings
-	45,  // 40: holdfast.meta.v1.Command.update_bucket:type_name -> holdfast.meta.v1.UpdateBucket
-	46,  // 41: holdfast.meta.v1.Command.put_documents:type_name -> holdfast.meta.v1.PutDocuments
-	43,  // 42: holdfast.meta.v1.Command.set_level:type_name -> holdfast.meta.v1.SetLevel
-	44,  // 43: holdfast.meta.v1.Command.set_scheme:type_name -> holdfast.meta.v1.SetScheme
-	93,  // 44: holdfast.meta.v1.Command.post_events:type_name -> holdfast.meta.v1.PostEvents
-	91,  // 45: holdfast.meta.v1.Command.note_replicated:type_name -> holdfast.meta.v1.NoteReplicated
-	94,  // 46: holdfast.meta.v1.Command.ack_events:type_name -> holdfast.meta.v1.AckEvents
-	85,  // 47: holdfast.meta.v1.Command.outgoing:type_name -> holdfast.meta.v1.Outgoing
-	14,  // 48: holdfast.meta.v1.PutVersion.manifest:type_name -> holdfast.meta.v1.Manifest
-	17,  // 49: holdfast.meta.v1.PutVersion.condition:type_name -> holdfast.meta.v1.Condition
-	0,   // 50: holdfast.meta.v1.PutVersion.versioning:type_name -> holdfast.meta.v1.Versioning
-	1,   // 51: holdfast.meta.v1.PutVersion.order:type_name -> holdfast.meta.v1.Order
-	17,  // 52: holdfast.meta.v1.DeleteVersion.condition:type_name -> holdfast.meta.v1.Condition
-	0,   // 53: holdfast.meta.v1.DeleteVersion.versioning:type_name -> holdfast.meta.v1.Versioning
-	1,   // 54: holdfast.meta.v1.DeleteVersion.order:type_name -> holdfast.meta.v1.Order
-	16,  // 55: holdfast.meta.v1.UpdateVersion.retention:type_name -> holdfast.meta.v1.Retention
-	2,   // 56: holdfast.meta.v1.UpdateVersion.locks:type_name -> holdfast.meta.v1.Locks
-	12,  // 57: holdfast.meta.v1.UpdateVersion.envelope:type_name -> holdfast.meta.v1.Envelope
-	18,  // 58: holdfast.meta.v1.CreateUpload.upload:type_name -> holdfast.meta.v1.Upload
-	13,  // 59: holdfast.meta.v1.PutPart.part:type_name -> holdfast.meta.v1.Part
-	26,  // 60: holdfast.meta.v1.CompleteUpload.parts:type_name -> holdfast.meta.v1.CompletePart
-	11,  // 61: holdfast.meta.v1.CompleteUpload.checksum:type_name -> holdfast.meta.v1.Checksum
-	17,  // 62: holdfast.meta.v1.CompleteUpload.condition:type_name -> holdfast.meta.v1.Condition
-	0,   // 63: holdfast.meta.v1.CompleteUpload.versioning:type_name -> holdfast.meta.v1.Versioning
-	1,   // 64: holdfast.meta.v1.CompleteUpload.order:type_name -> holdfast.meta.v1.Order
-	11,  // 65: holdfast.meta.v1.CompletePart.checksum:type_name -> holdfast.meta.v1.Checksum
-	29,  // 66: holdfast.meta.v1.SwapDrives.swaps:type_name -> holdfast.meta.v1.Swap
-	49,  // 67: holdfast.meta.v1.CreateBucket.bucket:type_name -> holdfast.meta.v1.Bucket
-	6,   // 68: holdfast.meta.v1.MarkBucket.state:type_name -> holdfast.meta.v1.Bucket.State
-	50,  // 69: holdfast.meta.v1.PutDrive.drive:type_name -> holdfast.meta.v1.Drive
-	7,   // 70: holdfast.meta.v1.PutDrive.if_state:type_name -> holdfast.meta.v1.Drive.State
-	51,  // 71: holdfast.meta.v1.PutNode.node:type_name -> holdfast.meta.v1.Node
-	8,   // 72: holdfast.meta.v1.PutNode.if_state:type_name -> holdfast.meta.v1.Node.State
-	52,  // 73: holdfast.meta.v1.PutSettings.settings:type_name -> holdfast.meta.v1.Settings
-	54,  // 74: holdfast.meta.v1.InitCluster.cluster:type_name -> holdfast.meta.v1.Cluster
-	103, // 75: holdfast.meta.v1.UpdateBucket.documents:type_name -> holdfast.meta.v1.UpdateBucket.DocumentsEntry
-	0,   // 76: holdfast.meta.v1.UpdateBucket.versioning:type_name -> holdfast.meta.v1.Versioning
-	47,  // 77: holdfast.meta.v1.PutDocuments.changes:type_name -> holdfast.meta.v1.DocumentChange
-	6,   // 78: holdfast.meta.v1.Bucket.state:type_name -> holdfast.meta.v1.Bucket.State
-	0,   // 79: holdfast.meta.v1.Bucket.versioning:type_name -> holdfast.meta.v1.Versioning
-	104, // 80: holdfast.meta.v1.Bucket.documents:type_name -> holdfast.meta.v1.Bucket.DocumentsEntry
-	7,   // 81: holdfast.meta.v1.Drive.state:type_name -> holdfast.meta.v1.Drive.State
-	8,   // 82: holdfast.meta.v1.Node.state:type_name -> holdfast.meta.v1.Node.State
-	54,  // 83: holdfast.meta.v1.ClusterLayout.cluster:type_name -> holdfast.meta.v1.Cluster
-	51,  // 84: holdfast.meta.v1.ClusterLayout.nodes:type_name -> holdfast.meta.v1.Node
-	50,  // 85: holdfast.meta.v1.ClusterLayout.drives:type_name -> holdfast.meta.v1.Drive
-	52,  // 86: holdfast.meta.v1.ClusterLayout.settings:type_name -> holdfast.meta.v1.Settings
-	14,  // 87: holdfast.meta.v1.Result.manifest:type_name -> holdfast.meta.v1.Manifest
-	49,  // 88: holdfast.meta.v1.Result.bucket:type_name -> holdfast.meta.v1.Bucket
-	57,  // 89: holdfast.meta.v1.Result.usage:type_name -> holdfast.meta.v1.Usage
-	3,   // 90: holdfast.meta.v1.Current.checksum_algorithm:type_name -> holdfast.meta.v1.Checksum.Algorithm
-	4,   // 91: holdfast.meta.v1.Current.checksum_type:type_name -> holdfast.meta.v1.Checksum.Type
-	57,  // 92: holdfast.meta.v1.WriterUsage.usage:type_name -> holdfast.meta.v1.Usage
-	10,  // 93: holdfast.meta.v1.Garbage.placement:type_name -> holdfast.meta.v1.Placement
-	62,  // 94: holdfast.meta.v1.Query.get_version:type_name -> holdfast.meta.v1.GetVersion
-	63,  // 95: holdfast.meta.v1.Query.list_objects:type_name -> holdfast.meta.v1.ListObjects
-	67,  // 96: holdfast.meta.v1.Query.get_upload:type_name -> holdfast.meta.v1.GetUpload
-	68,  // 97: holdfast.meta.v1.Query.list_parts:type_name -> holdfast.meta.v1.ListParts
-	69,  // 98: holdfast.meta.v1.Query.list_uploads:type_name -> holdfast.meta.v1.ListUploads
-	70,  // 99: holdfast.meta.v1.Query.get_data:type_name -> holdfast.meta.v1.GetData
-	71,  // 100: holdfast.meta.v1.Query.scan_data:type_name -> holdfast.meta.v1.ScanData
-	72,  // 101: holdfast.meta.v1.Query.scan_garbage:type_name -> holdfast.meta.v1.ScanGarbage
-	73,  // 102: holdfast.meta.v1.Query.scan_repair:type_name -> holdfast.meta.v1.ScanRepair
-	64,  // 103: holdfast.meta.v1.Query.list_versions:type_name -> holdfast.meta.v1.ListVersions
-	65,  // 104: holdfast.meta.v1.Query.get_usage:type_name -> holdfast.meta.v1.GetUsage
-	74,  // 105: holdfast.meta.v1.Query.get_bucket:type_name -> holdfast.meta.v1.GetBucket
-	75,  // 106: holdfast.meta.v1.Query.list_buckets:type_name -> holdfast.meta.v1.ListBuckets
-	76,  // 107: holdfast.meta.v1.Query.get_cluster:type_name -> holdfast.meta.v1.GetCluster
-	77,  // 108: holdfast.meta.v1.Query.list_drives:type_name -> holdfast.meta.v1.ListDrives
-	78,  // 109: holdfast.meta.v1.Query.list_nodes:type_name -> holdfast.meta.v1.ListNodes
-	79,  // 110: holdfast.meta.v1.Query.get_settings:type_name -> holdfast.meta.v1.GetSettings
-	81,  // 111: holdfast.meta.v1.Query.get_layout:type_name -> holdfast.meta.v1.GetLayout
-	80,  // 112: holdfast.meta.v1.Query.list_documents:type_name -> holdfast.meta.v1.ListDocuments
-	97,  // 113: holdfast.meta.v1.Query.list_outboxes:type_name -> holdfast.meta.v1.ListOutboxes
-	98,  // 114: holdfast.meta.v1.Query.read_outbox:type_name -> holdfast.meta.v1.ReadOutbox
-	66,  // 115: holdfast.meta.v1.GetUsage.uploads:type_name -> holdfast.meta.v1.UploadScan
-	14,  // 116: holdfast.meta.v1.Answer.manifest:type_name -> holdfast.meta.v1.Manifest
-	83,  // 117: holdfast.meta.v1.Answer.entries:type_name -> holdfast.meta.v1.Entry
-	18,  // 118: holdfast.meta.v1.Answer.upload:type_name -> holdfast.meta.v1.Upload
-	13,  // 119: holdfast.meta.v1.Answer.parts:type_name -> holdfast.meta.v1.Part
-	84,  // 120: holdfast.meta.v1.Answer.data:type_name -> holdfast.meta.v1.DataRecord
-	49,  // 121: holdfast.meta.v1.Answer.buckets:type_name -> holdfast.meta.v1.Bucket
-	54,  // 122: holdfast.meta.v1.Answer.cluster:type_name -> holdfast.meta.v1.Cluster
-	50,  // 123: holdfast.meta.v1.Answer.drives:type_name -> holdfast.meta.v1.Drive
-	51,  // 124: holdfast.meta.v1.Answer.nodes:type_name -> holdfast.meta.v1.Node
-	52,  // 125: holdfast.meta.v1.Answer.settings:type_name -> holdfast.meta.v1.Settings
-	53,  // 126: holdfast.meta.v1.Answer.layout:type_name -> holdfast.meta.v1.ClusterLayout
-	48,  // 127: holdfast.meta.v1.Answer.documents:type_name -> holdfast.meta.v1.Document
-	57,  // 128: holdfast.meta.v1.Answer.usage:type_name -> holdfast.meta.v1.Usage
-	58,  // 129: holdfast.meta.v1.Answer.writers:type_name -> holdfast.meta.v1.WriterUsage
-	90,  // 130: holdfast.meta.v1.Answer.outboxes:type_name -> holdfast.meta.v1.Outbox
-	89,  // 131: holdfast.meta.v1.Answer.events:type_name -> holdfast.meta.v1.Event
-	95,  // 132: holdfast.meta.v1.Answer.targets:type_name -> holdfast.meta.v1.TargetState
-	56,  // 133: holdfast.meta.v1.Entry.current:type_name -> holdfast.meta.v1.Current
-	18,  // 134: holdfast.meta.v1.Entry.upload:type_name -> holdfast.meta.v1.Upload
-	14,  // 135: holdfast.meta.v1.Entry.details:type_name -> holdfast.meta.v1.Manifest
-	10,  // 136: holdfast.meta.v1.DataRecord.placement:type_name -> holdfast.meta.v1.Placement
-	86,  // 137: holdfast.meta.v1.Outgoing.subscribers:type_name -> holdfast.meta.v1.Subscriber
-	87,  // 138: holdfast.meta.v1.Outgoing.source:type_name -> holdfast.meta.v1.EventSource
-	88,  // 139: holdfast.meta.v1.EventSource.replicated:type_name -> holdfast.meta.v1.Replicated
-	87,  // 140: holdfast.meta.v1.Event.source:type_name -> holdfast.meta.v1.EventSource
-	92,  // 141: holdfast.meta.v1.NoteReplicated.noted:type_name -> holdfast.meta.v1.Noted
-	22,  // 142: holdfast.meta.v1.Noted.update:type_name -> holdfast.meta.v1.UpdateVersion
-	89,  // 143: holdfast.meta.v1.PostEvents.events:type_name -> holdfast.meta.v1.Event
-	96,  // 144: holdfast.meta.v1.AckEvents.acked:type_name -> holdfast.meta.v1.Acked
-	95,  // 145: holdfast.meta.v1.AckEvents.states:type_name -> holdfast.meta.v1.TargetState
-	146, // [146:146] is the sub-list for method output_type
-	146, // [146:146] is the sub-list for method input_type
-	146, // [146:146] is the sub-list for extension type_name
-	146, // [146:146] is the sub-list for extension extendee
-	0,   // [0:146] is the sub-list for field type_name
+	44,  // 32: holdfast.meta.v1.Command.grant_quota:type_name -> holdfast.meta.v1.GrantQuota
+	30,  // 33: holdfast.meta.v1.Command.reserve_generations:type_name -> holdfast.meta.v1.ReserveGenerations
+	31,  // 34: holdfast.meta.v1.Command.swap_layout:type_name -> holdfast.meta.v1.SwapLayout
+	32,  // 35: holdfast.meta.v1.Command.count_data:type_name -> holdfast.meta.v1.CountData
+	38,  // 36: holdfast.meta.v1.Command.create_bucket:type_name -> holdfast.meta.v1.CreateBucket
+	39,  // 37: holdfast.meta.v1.Command.mark_bucket:type_name -> holdfast.meta.v1.MarkBucket
+	40,  // 38: holdfast.meta.v1.Command.delete_bucket:type_name -> holdfast.meta.v1.DeleteBucket
+	41,  // 39: holdfast.meta.v1.Command.put_drive:type_name -> holdfast.meta.v1.PutDrive
+	45,  // 40: holdfast.meta.v1.Command.init_cluster:type_name -> holdfast.meta.v1.InitCluster
+	42,  // 41: holdfast.meta.v1.Command.put_node:type_name -> holdfast.meta.v1.PutNode
+	43,  // 42: holdfast.meta.v1.Command.put_settings:type_name -> holdfast.meta.v1.PutSettings
+	48,  // 43: holdfast.meta.v1.Command.update_bucket:type_name -> holdfast.meta.v1.UpdateBucket
+	49,  // 44: holdfast.meta.v1.Command.put_documents:type_name -> holdfast.meta.v1.PutDocuments
+	46,  // 45: holdfast.meta.v1.Command.set_level:type_name -> holdfast.meta.v1.SetLevel
+	47,  // 46: holdfast.meta.v1.Command.set_scheme:type_name -> holdfast.meta.v1.SetScheme
+	98,  // 47: holdfast.meta.v1.Command.post_events:type_name -> holdfast.meta.v1.PostEvents
+	96,  // 48: holdfast.meta.v1.Command.note_replicated:type_name -> holdfast.meta.v1.NoteReplicated
+	99,  // 49: holdfast.meta.v1.Command.ack_events:type_name -> holdfast.meta.v1.AckEvents
+	90,  // 50: holdfast.meta.v1.Command.outgoing:type_name -> holdfast.meta.v1.Outgoing
+	14,  // 51: holdfast.meta.v1.PutVersion.manifest:type_name -> holdfast.meta.v1.Manifest
+	17,  // 52: holdfast.meta.v1.PutVersion.condition:type_name -> holdfast.meta.v1.Condition
+	0,   // 53: holdfast.meta.v1.PutVersion.versioning:type_name -> holdfast.meta.v1.Versioning
+	1,   // 54: holdfast.meta.v1.PutVersion.order:type_name -> holdfast.meta.v1.Order
+	17,  // 55: holdfast.meta.v1.DeleteVersion.condition:type_name -> holdfast.meta.v1.Condition
+	0,   // 56: holdfast.meta.v1.DeleteVersion.versioning:type_name -> holdfast.meta.v1.Versioning
+	1,   // 57: holdfast.meta.v1.DeleteVersion.order:type_name -> holdfast.meta.v1.Order
+	16,  // 58: holdfast.meta.v1.UpdateVersion.retention:type_name -> holdfast.meta.v1.Retention
+	2,   // 59: holdfast.meta.v1.UpdateVersion.locks:type_name -> holdfast.meta.v1.Locks
+	12,  // 60: holdfast.meta.v1.UpdateVersion.envelope:type_name -> holdfast.meta.v1.Envelope
+	18,  // 61: holdfast.meta.v1.CreateUpload.upload:type_name -> holdfast.meta.v1.Upload
+	13,  // 62: holdfast.meta.v1.PutPart.part:type_name -> holdfast.meta.v1.Part
+	26,  // 63: holdfast.meta.v1.CompleteUpload.parts:type_name -> holdfast.meta.v1.CompletePart
+	11,  // 64: holdfast.meta.v1.CompleteUpload.checksum:type_name -> holdfast.meta.v1.Checksum
+	17,  // 65: holdfast.meta.v1.CompleteUpload.condition:type_name -> holdfast.meta.v1.Condition
+	0,   // 66: holdfast.meta.v1.CompleteUpload.versioning:type_name -> holdfast.meta.v1.Versioning
+	1,   // 67: holdfast.meta.v1.CompleteUpload.order:type_name -> holdfast.meta.v1.Order
+	11,  // 68: holdfast.meta.v1.CompletePart.checksum:type_name -> holdfast.meta.v1.Checksum
+	29,  // 69: holdfast.meta.v1.SwapDrives.swaps:type_name -> holdfast.meta.v1.Swap
+	10,  // 70: holdfast.meta.v1.SwapLayout.placement:type_name -> holdfast.meta.v1.Placement
+	52,  // 71: holdfast.meta.v1.CreateBucket.bucket:type_name -> holdfast.meta.v1.Bucket
+	6,   // 72: holdfast.meta.v1.MarkBucket.state:type_name -> holdfast.meta.v1.Bucket.State
+	53,  // 73: holdfast.meta.v1.PutDrive.drive:type_name -> holdfast.meta.v1.Drive
+	7,   // 74: holdfast.meta.v1.PutDrive.if_state:type_name -> holdfast.meta.v1.Drive.State
+	54,  // 75: holdfast.meta.v1.PutNode.node:type_name -> holdfast.meta.v1.Node
+	8,   // 76: holdfast.meta.v1.PutNode.if_state:type_name -> holdfast.meta.v1.Node.State
+	55,  // 77: holdfast.meta.v1.PutSettings.settings:type_name -> holdfast.meta.v1.Settings
+	57,  // 78: holdfast.meta.v1.InitCluster.cluster:type_name -> holdfast.meta.v1.Cluster
+	108, // 79: holdfast.meta.v1.UpdateBucket.documents:type_name -> holdfast.meta.v1.UpdateBucket.DocumentsEntry
+	0,   // 80: holdfast.meta.v1.UpdateBucket.versioning:type_name -> holdfast.meta.v1.Versioning
+	50,  // 81: holdfast.meta.v1.PutDocuments.changes:type_name -> holdfast.meta.v1.DocumentChange
+	6,   // 82: holdfast.meta.v1.Bucket.state:type_name -> holdfast.meta.v1.Bucket.State
+	0,   // 83: holdfast.meta.v1.Bucket.versioning:type_name -> holdfast.meta.v1.Versioning
+	109, // 84: holdfast.meta.v1.Bucket.documents:type_name -> holdfast.meta.v1.Bucket.DocumentsEntry
+	7,   // 85: holdfast.meta.v1.Drive.state:type_name -> holdfast.meta.v1.Drive.State
+	8,   // 86: holdfast.meta.v1.Node.state:type_name -> holdfast.meta.v1.Node.State
+	57,  // 87: holdfast.meta.v1.ClusterLayout.cluster:type_name -> holdfast.meta.v1.Cluster
+	54,  // 88: holdfast.meta.v1.ClusterLayout.nodes:type_name -> holdfast.meta.v1.Node
+	53,  // 89: holdfast.meta.v1.ClusterLayout.drives:type_name -> holdfast.meta.v1.Drive
+	55,  // 90: holdfast.meta.v1.ClusterLayout.settings:type_name -> holdfast.meta.v1.Settings
+	14,  // 91: holdfast.meta.v1.Result.manifest:type_name -> holdfast.meta.v1.Manifest
+	52,  // 92: holdfast.meta.v1.Result.bucket:type_name -> holdfast.meta.v1.Bucket
+	60,  // 93: holdfast.meta.v1.Result.usage:type_name -> holdfast.meta.v1.Usage
+	3,   // 94: holdfast.meta.v1.Current.checksum_algorithm:type_name -> holdfast.meta.v1.Checksum.Algorithm
+	4,   // 95: holdfast.meta.v1.Current.checksum_type:type_name -> holdfast.meta.v1.Checksum.Type
+	60,  // 96: holdfast.meta.v1.WriterUsage.usage:type_name -> holdfast.meta.v1.Usage
+	10,  // 97: holdfast.meta.v1.Garbage.placement:type_name -> holdfast.meta.v1.Placement
+	66,  // 98: holdfast.meta.v1.Query.get_version:type_name -> holdfast.meta.v1.GetVersion
+	67,  // 99: holdfast.meta.v1.Query.list_objects:type_name -> holdfast.meta.v1.ListObjects
+	71,  // 100: holdfast.meta.v1.Query.get_upload:type_name -> holdfast.meta.v1.GetUpload
+	72,  // 101: holdfast.meta.v1.Query.list_parts:type_name -> holdfast.meta.v1.ListParts
+	73,  // 102: holdfast.meta.v1.Query.list_uploads:type_name -> holdfast.meta.v1.ListUploads
+	75,  // 103: holdfast.meta.v1.Query.get_data:type_name -> holdfast.meta.v1.GetData
+	76,  // 104: holdfast.meta.v1.Query.scan_data:type_name -> holdfast.meta.v1.ScanData
+	77,  // 105: holdfast.meta.v1.Query.scan_garbage:type_name -> holdfast.meta.v1.ScanGarbage
+	78,  // 106: holdfast.meta.v1.Query.scan_repair:type_name -> holdfast.meta.v1.ScanRepair
+	68,  // 107: holdfast.meta.v1.Query.list_versions:type_name -> holdfast.meta.v1.ListVersions
+	69,  // 108: holdfast.meta.v1.Query.get_usage:type_name -> holdfast.meta.v1.GetUsage
+	74,  // 109: holdfast.meta.v1.Query.get_scheme_usage:type_name -> holdfast.meta.v1.GetSchemeUsage
+	79,  // 110: holdfast.meta.v1.Query.get_bucket:type_name -> holdfast.meta.v1.GetBucket
+	80,  // 111: holdfast.meta.v1.Query.list_buckets:type_name -> holdfast.meta.v1.ListBuckets
+	81,  // 112: holdfast.meta.v1.Query.get_cluster:type_name -> holdfast.meta.v1.GetCluster
+	82,  // 113: holdfast.meta.v1.Query.list_drives:type_name -> holdfast.meta.v1.ListDrives
+	83,  // 114: holdfast.meta.v1.Query.list_nodes:type_name -> holdfast.meta.v1.ListNodes
+	84,  // 115: holdfast.meta.v1.Query.get_settings:type_name -> holdfast.meta.v1.GetSettings
+	86,  // 116: holdfast.meta.v1.Query.get_layout:type_name -> holdfast.meta.v1.GetLayout
+	85,  // 117: holdfast.meta.v1.Query.list_documents:type_name -> holdfast.meta.v1.ListDocuments
+	102, // 118: holdfast.meta.v1.Query.list_outboxes:type_name -> holdfast.meta.v1.ListOutboxes
+	103, // 119: holdfast.meta.v1.Query.read_outbox:type_name -> holdfast.meta.v1.ReadOutbox
+	70,  // 120: holdfast.meta.v1.GetUsage.uploads:type_name -> holdfast.meta.v1.UploadScan
+	14,  // 121: holdfast.meta.v1.Answer.manifest:type_name -> holdfast.meta.v1.Manifest
+	88,  // 122: holdfast.meta.v1.Answer.entries:type_name -> holdfast.meta.v1.Entry
+	18,  // 123: holdfast.meta.v1.Answer.upload:type_name -> holdfast.meta.v1.Upload
+	13,  // 124: holdfast.meta.v1.Answer.parts:type_name -> holdfast.meta.v1.Part
+	89,  // 125: holdfast.meta.v1.Answer.data:type_name -> holdfast.meta.v1.DataRecord
+	52,  // 126: holdfast.meta.v1.Answer.buckets:type_name -> holdfast.meta.v1.Bucket
+	57,  // 127: holdfast.meta.v1.Answer.cluster:type_name -> holdfast.meta.v1.Cluster
+	53,  // 128: holdfast.meta.v1.Answer.drives:type_name -> holdfast.meta.v1.Drive
+	54,  // 129: holdfast.meta.v1.Answer.nodes:type_name -> holdfast.meta.v1.Node
+	55,  // 130: holdfast.meta.v1.Answer.settings:type_name -> holdfast.meta.v1.Settings
+	56,  // 131: holdfast.meta.v1.Answer.layout:type_name -> holdfast.meta.v1.ClusterLayout
+	51,  // 132: holdfast.meta.v1.Answer.documents:type_name -> holdfast.meta.v1.Document
+	60,  // 133: holdfast.meta.v1.Answer.usage:type_name -> holdfast.meta.v1.Usage
+	61,  // 134: holdfast.meta.v1.Answer.writers:type_name -> holdfast.meta.v1.WriterUsage
+	63,  // 135: holdfast.meta.v1.Answer.scheme_usage:type_name -> holdfast.meta.v1.SchemeUsage
+	95,  // 136: holdfast.meta.v1.Answer.outboxes:type_name -> holdfast.meta.v1.Outbox
+	94,  // 137: holdfast.meta.v1.Answer.events:type_name -> holdfast.meta.v1.Event
+	100, // 138: holdfast.meta.v1.Answer.targets:type_name -> holdfast.meta.v1.TargetState
+	59,  // 139: holdfast.meta.v1.Entry.current:type_name -> holdfast.meta.v1.Current
+	18,  // 140: holdfast.meta.v1.Entry.upload:type_name -> holdfast.meta.v1.Upload
+	14,  // 141: holdfast.meta.v1.Entry.details:type_name -> holdfast.meta.v1.Manifest
+	10,  // 142: holdfast.meta.v1.DataRecord.placement:type_name -> holdfast.meta.v1.Placement
+	91,  // 143: holdfast.meta.v1.Outgoing.subscribers:type_name -> holdfast.meta.v1.Subscriber
+	92,  // 144: holdfast.meta.v1.Outgoing.source:type_name -> holdfast.meta.v1.EventSource
+	93,  // 145: holdfast.meta.v1.EventSource.replicated:type_name -> holdfast.meta.v1.Replicated
+	92,  // 146: holdfast.meta.v1.Event.source:type_name -> holdfast.meta.v1.EventSource
+	97,  // 147: holdfast.meta.v1.NoteReplicated.noted:type_name -> holdfast.meta.v1.Noted
+	22,  // 148: holdfast.meta.v1.Noted.update:type_name -> holdfast.meta.v1.UpdateVersion
+	94,  // 149: holdfast.meta.v1.PostEvents.events:type_name -> holdfast.meta.v1.Event
+	101, // 150: holdfast.meta.v1.AckEvents.acked:type_name -> holdfast.meta.v1.Acked
+	100, // 151: holdfast.meta.v1.AckEvents.states:type_name -> holdfast.meta.v1.TargetState
+	152, // [152:152] is the sub-list for method output_type
+	152, // [152:152] is the sub-list for method input_type
+	152, // [152:152] is the sub-list for extension type_name
+	152, // [152:152] is the sub-list for extension extendee
+	0,   // [0:152] is the sub-list for field type_name
 }
 
 func init() { file_meta_proto_init() }
@@ -9536,6 +9962,9 @@ func file_meta_proto_init() {
 		(*Command_QueueRepair)(nil),
 		(*Command_UpdateVersion)(nil),
 		(*Command_GrantQuota)(nil),
+		(*Command_ReserveGenerations)(nil),
+		(*Command_SwapLayout)(nil),
+		(*Command_CountData)(nil),
 		(*Command_CreateBucket)(nil),
 		(*Command_MarkBucket)(nil),
 		(*Command_DeleteBucket)(nil),
@@ -9553,8 +9982,8 @@ func file_meta_proto_init() {
 	}
 	file_meta_proto_msgTypes[12].OneofWrappers = []any{}
 	file_meta_proto_msgTypes[13].OneofWrappers = []any{}
-	file_meta_proto_msgTypes[36].OneofWrappers = []any{}
-	file_meta_proto_msgTypes[52].OneofWrappers = []any{
+	file_meta_proto_msgTypes[39].OneofWrappers = []any{}
+	file_meta_proto_msgTypes[56].OneofWrappers = []any{
 		(*Query_GetVersion)(nil),
 		(*Query_ListObjects)(nil),
 		(*Query_GetUpload)(nil),
@@ -9566,6 +9995,7 @@ func file_meta_proto_init() {
 		(*Query_ScanRepair)(nil),
 		(*Query_ListVersions)(nil),
 		(*Query_GetUsage)(nil),
+		(*Query_GetSchemeUsage)(nil),
 		(*Query_GetBucket_)(nil),
 		(*Query_ListBuckets)(nil),
 		(*Query_GetCluster)(nil),
@@ -9583,7 +10013,7 @@ func file_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_meta_proto_rawDesc), len(file_meta_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   96,
+			NumMessages:   101,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
