@@ -8,7 +8,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"holdfast/cluster/gossip"
-	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/meta/fsm"
 	"holdfast/meta/wire"
@@ -42,9 +41,8 @@ func (s *directoryState) publish() {
 func (s *directoryState) buildSnapshot() *snapshot {
 	v := &View{Settings: &metapb.Settings{}}
 	if l := s.layout; l != nil {
-		v.Version, v.Level = l.Version, fsm.ClusterLevel(l.Cluster)
-		v.Cluster, _ = id.FromBytes[id.Cluster](l.Cluster.GetId())
-		v.Scheme = erasure.Scheme{K: int(l.Cluster.GetK()), M: int(l.Cluster.GetM())}
+		v.Version = l.Version
+		v.SetCluster(l.Cluster)
 		if l.Settings != nil {
 			v.Settings = l.Settings
 		}

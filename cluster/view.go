@@ -9,6 +9,7 @@ import (
 	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/internal/release"
+	"holdfast/meta/fsm"
 	"holdfast/node"
 	"holdfast/proto/metapb"
 )
@@ -22,14 +23,26 @@ type View struct {
 	Version uint64
 	// Level is the cluster's active protocol level, or 0 if it is not known yet. While it is 0,
 	// callers must avoid features that older nodes do not understand.
-	Level    release.Level
-	Cluster  id.Cluster
-	Scheme   erasure.Scheme
-	Nodes    []NodeView
-	Drives   []DriveView // sorted by ID
-	Settings *metapb.Settings
+	Level   release.Level
+	Cluster id.Cluster
+	// Scheme is the scheme for new data. Existing data can have other schemes.
+	Scheme erasure.Scheme
+	// SchemeSet is when an operator last set the scheme, or zero if it is the initial scheme.
+	SchemeSet time.Time
+	Nodes     []NodeView
+	Drives    []DriveView // sorted by ID
+	Settings  *metapb.Settings
 
 	hasMetadataDrive bool // a metadata drive is active and online
+}
+
+// SetCluster copies the fields of the cluster record to v.
+func (v *View) SetCluster(c *metapb.Cluster) {
+	v.Cluster, _ = id.FromBytes[id.Cluster](c.GetId())
+	v.Level, v.Scheme, v.SchemeSet = fsm.ClusterLevel(c), erasure.Scheme{K: int(c.GetK()), M: int(c.GetM())}, time.Time{}
+	if ms := c.GetSchemeSetMs(); ms != 0 {
+		v.SchemeSet = time.UnixMilli(ms)
+	}
 }
 
 // NodeView describes one node in a View.

@@ -54,8 +54,8 @@ type Config struct {
 	Secret secret.Cluster
 	// Root holds the operator's credentials, which have full access.
 	Root secret.Root
-	// Scheme is the erasure coding scheme for new data. It cannot be changed after the first start.
-	// If it is zero, the server chooses a scheme based on the number of drives.
+	// Scheme is the initial erasure coding scheme of a new cluster. If it is zero, the server chooses
+	// a scheme based on the number of drives.
 	Scheme erasure.Scheme
 	// PostSignatureV2 allows browser uploads signed with HMAC-SHA1, for legacy web pages.
 	PostSignatureV2 bool

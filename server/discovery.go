@@ -155,26 +155,10 @@ func chooseClusterParams(drivesPerNode []int, scheme erasure.Scheme) (params for
 		return params, err
 	}
 	replicas := replica.ReplicationFactor(total, scheme.M)
-	// If one node has most of the drives, the default number of replicas may put a quorum on that
-	// node. Use fewer replicas, so that the cluster can survive the loss of that node.
-	for isDefault && len(drivesPerNode) >= 3 && replicas > minReducedReplicas && quorumOnOneNode(drivesPerNode, replicas) {
-		replicas -= 2
+	if isDefault {
+		replicas = placement.ReduceReplicas(drivesPerNode, replicas)
 	}
 	return formation.ClusterParams{Scheme: scheme, Groups: int(meta.DefaultGroups), Replicas: replicas}, nil
-}
-
-// minReducedReplicas is the minimum to which chooseClusterParams may reduce the number of replicas
-// per group.
-const minReducedReplicas = 5
-
-// quorumOnOneNode reports whether one node would hold a majority of a group's replicas. It assumes
-// that the replicas are spread as evenly as the number of drives on each node allows.
-func quorumOnOneNode(drivesPerNode []int, replicas int) bool {
-	fit := 0
-	for _, drives := range drivesPerNode {
-		fit += min(drives, replicas/2)
-	}
-	return fit < replicas
 }
 
 // dnsTimeout is the timeout for one DNS lookup. It is short because lookups are repeated every

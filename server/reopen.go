@@ -9,6 +9,7 @@ import (
 
 	"holdfast/cluster"
 	"holdfast/cluster/reopen"
+	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/internal/vfs"
@@ -26,7 +27,8 @@ func (s *storage) startReopener(serve func(*drive.Drive), driveStatuses func() [
 	dataDrives := func() []node.Status { // only they count toward the shards that a write needs
 		return slices.DeleteFunc(driveStatuses(), func(st node.Status) bool { return s.currentView().IsMetadata(st.ID) })
 	}
-	s.opener.Start(reopen.Config{Drives: s, Groups: s.host, DriveStatuses: dataDrives, Serve: serve, Logger: s.cfg.Logger})
+	scheme := func() erasure.Scheme { return s.currentView().Scheme }
+	s.opener.Start(reopen.Config{Drives: s, Groups: s.host, DriveStatuses: dataDrives, Scheme: scheme, Serve: serve, Logger: s.cfg.Logger})
 	for _, path := range s.retryPaths {
 		s.opener.OpenInBackground(s.driveConfig(path), func(ctx context.Context) (*drive.Drive, error) {
 			d, err := s.attachDrive(ctx, path)

@@ -85,7 +85,6 @@ type core struct {
 	repair    *repair.Repairer      // nil until the system group has responded
 	rebalance *rebalance.Rebalancer // nil until the system group has responded
 	lifecycle *lifecycle.Runner     // nil until the system group has responded, or if lifecycle rules are disabled
-	scheme    erasure.Scheme
 }
 
 // Run runs a server until ctx is done, and then shuts it down gracefully: it drains in-flight
@@ -138,7 +137,7 @@ func Run(ctx context.Context, serverConfig Config, ready func(Ready) error) (err
 		return ignoreCancellation(ctx, err)
 	}
 	s.cancelStartup.Store(nil)
-	info.Drives, info.Scheme = len(s.core.storage.drives), s.core.scheme
+	info.Drives, info.Scheme = len(s.core.storage.drives), s.directory.View().Scheme
 	info.Engine, info.Operator, info.Reviver, info.Lost, info.Permissions = s.engine.Load(), s.operator, s.reviver, lostObjects{s}, s.frontend.routePermissions()
 	facts := []any{"address", info.Address, "drives", info.Drives, "scheme", info.Scheme.String(), "version", cfg.Version}
 	if info.CA != "" {
@@ -297,9 +296,6 @@ func (s *server) registerAndStart(
 	if err := retry(ctx, "a metadata quorum", s.newRestoreCheck(copies, members)); err != nil {
 		return err
 	}
-	if s.cfg.Scheme != (erasure.Scheme{}) && s.cfg.Scheme != state.Scheme {
-		return fmt.Errorf("--scheme %s: the cluster has scheme %s, which cannot be changed; remove --scheme", s.cfg.Scheme, state.Scheme)
-	}
 	// Discard the formation plan only now. Until the cluster record exists, the plan holds the only
 	// copy of the erasure coding scheme.
 	if s.discardFormationPlan != nil {
@@ -311,7 +307,10 @@ func (s *server) registerAndStart(
 	if err := retry(ctx, "the cluster layout", func(ctx context.Context) error { return s.directory.WaitLayout(ctx, state.Version) }); err != nil {
 		return err
 	}
-	if err := s.startMaintenance(state, members, append(extraJobs, newTokenRecordingJob(copies))...); err != nil {
+	if err := s.checkSchemeFlag(); err != nil {
+		return err
+	}
+	if err := s.startMaintenance(members, append(extraJobs, newTokenRecordingJob(copies))...); err != nil {
 		return err
 	}
 	return s.startEngine(state.Scheme)
@@ -319,7 +318,7 @@ func (s *server) registerAndStart(
 
 // startMaintenance starts the background jobs for repair, rebalancing, lifecycle rules and drive
 // registration, as well as extraJobs.
-func (s *server) startMaintenance(state cluster.JoinResult, members *cluster.Membership, extraJobs ...func(context.Context)) error {
+func (s *server) startMaintenance(members *cluster.Membership, extraJobs ...func(context.Context)) error {
 	if err := s.openAudit(); err != nil {
 		return err
 	}
@@ -356,9 +355,8 @@ func (s *server) startMaintenance(state cluster.JoinResult, members *cluster.Mem
 		return err
 	}
 	s.mu.Lock()
-	c.repair, c.rebalance, c.lifecycle, c.scheme = r, b, l, state.Scheme
+	c.repair, c.rebalance, c.lifecycle = r, b, l
 	s.mu.Unlock()
-	c.storage.opener.SetScheme(state.Scheme)
 	extraJobs = append(extraJobs, r.Run, b.Run, members.KeepRegistered)
 	if l != nil {
 		extraJobs = append(extraJobs, l.Run)

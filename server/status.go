@@ -66,14 +66,15 @@ func (s *server) checkReadiness(r *http.Request) (reasons, degraded []string) {
 		}
 		return append(degraded, "waiting for the metadata"), nil
 	}
-	if n, want := s.countWritableDrives(c), c.scheme.WriteQuorum(); n < want {
-		degraded = append(degraded, fmt.Sprintf("too few drives for writes: %d are writable, but scheme %s needs %d", n, c.scheme, want))
+	scheme := s.directory.View().Scheme
+	if n, want := s.countWritableDrives(c), scheme.WriteQuorum(); n < want {
+		degraded = append(degraded, fmt.Sprintf("too few drives for writes: %d are writable, but scheme %s needs %d", n, scheme, want))
 	}
 	readable := s.countReadableDrives(c)
-	if readable < c.scheme.K {
-		degraded = append(degraded, fmt.Sprintf("too few drives for reads: %d are readable, but scheme %s needs %d", readable, c.scheme, c.scheme.K))
+	if readable < scheme.K {
+		degraded = append(degraded, fmt.Sprintf("too few drives for reads: %d are readable, but scheme %s needs %d", readable, scheme, scheme.K))
 	}
-	if h.isUnready(degraded, 2*leaderless > groups || readable < c.scheme.K, time.Now()) {
+	if h.isUnready(degraded, 2*leaderless > groups || readable < scheme.K, time.Now()) {
 		return degraded, nil
 	}
 	return nil, degraded

@@ -7,11 +7,9 @@ import (
 	"holdfast/cluster"
 	"holdfast/cluster/placement"
 	"holdfast/cluster/shardmove"
-	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/meta"
-	"holdfast/meta/fsm"
 	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
 )
@@ -63,9 +61,8 @@ func withStandaloneNode(v *cluster.View) *cluster.View {
 // mergeLayout returns a copy of v that is updated with the given layout. The layout may be newer
 // than v.
 func mergeLayout(v cluster.View, layout *metapb.ClusterLayout) *cluster.View {
-	v.Version, v.Level = layout.Version, fsm.ClusterLevel(layout.Cluster)
-	v.Scheme = erasure.Scheme{K: int(layout.Cluster.K), M: int(layout.Cluster.M)}
-	v.Settings = layout.Settings
+	v.Version, v.Settings = layout.Version, layout.Settings
+	v.SetCluster(layout.Cluster)
 	v.Nodes, v.Drives = slices.Clone(v.Nodes), slices.Clone(v.Drives)
 	for _, n := range layout.Nodes {
 		name, err := id.FromBytes[id.Node](n.Id)

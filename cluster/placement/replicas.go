@@ -109,6 +109,29 @@ func (a *replicaAssigner) assign(group uint32, factor int) []id.Drive {
 	return out
 }
 
+// ReduceReplicas lowers a number of replicas per group if it would put a quorum on one node, which
+// happens if that node has most of the drives. With fewer replicas, the cluster can survive the loss
+// of that node.
+func ReduceReplicas(drivesPerNode []int, replicas int) int {
+	for len(drivesPerNode) >= 3 && replicas > minReducedReplicas && quorumOnOneNode(drivesPerNode, replicas) {
+		replicas -= 2
+	}
+	return replicas
+}
+
+// minReducedReplicas is the minimum to which ReduceReplicas lowers the number of replicas.
+const minReducedReplicas = 5
+
+// quorumOnOneNode reports whether one node would hold a majority of a group's replicas. It assumes
+// that the replicas are spread as evenly as the number of drives on each node allows.
+func quorumOnOneNode(drivesPerNode []int, replicas int) bool {
+	fit := 0
+	for _, drives := range drivesPerNode {
+		fit += min(drives, replicas/2)
+	}
+	return fit < replicas
+}
+
 // faultTolerance returns how many replicas a group can lose without losing its quorum.
 func faultTolerance(replicas int) int { return (replicas - 1) / 2 }
 

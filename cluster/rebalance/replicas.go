@@ -27,6 +27,7 @@ func (r *Rebalancer) replicaLoop(ctx context.Context) {
 	failures := 0
 	debounce := debouncer{}
 	var led []uint32
+	var schemeSet time.Time
 	for wait.Sleep(ctx, r.cfg.pollInterval) == nil {
 		before := led
 		led = r.ledGroupsFrom(meta.SystemGroup)
@@ -35,6 +36,9 @@ func (r *Rebalancer) replicaLoop(ctx context.Context) {
 		// have failed during a move.
 		if !isSubset(led, before) {
 			next, failures = time.Time{}, 0
+		}
+		if at := r.driveSets.Current().View.SchemeSet; !at.Equal(schemeSet) { // the number of voters may have to change
+			schemeSet, next, failures = at, time.Time{}, 0
 		}
 		key, ok := debounce.poll(r)
 		if !ok || !debounce.changed && r.cfg.Now().Before(next) {
@@ -191,6 +195,9 @@ func chooseReplicaMove(drives *shardmove.DriveSet, g *replica.GroupStatus, count
 			to, _ = shardmove.ReplicaTarget(fit, g.Group, members, d)
 			return d, to
 		}
+	}
+	if len(members) == 1 { // Spreading single replicas would make the cluster depend on more drives.
+		return from, to
 	}
 	wanted := placement.Replicas(stay, g.Group, len(members))
 	dist := shardmove.CrowdingScorer(stay)

@@ -15,22 +15,22 @@ import (
 // a standby. The drive itself is not marked as lost if too few drives remain for its shards.
 const standbyOfflineTimeout = 15 * time.Minute
 
-// roleStep is the next change to the members of a group in a cluster with metadata drives.
+// roleStep is the next change to the members of a group whose number of replicas can change.
 type roleStep struct {
 	done  bool     // the group has the planned members
 	drive id.Drive // zero if the group has to wait
 	role  replica.Role
 }
 
-// managesRoles reports whether nextRoleStep is responsible for a group. After the last metadata
-// drive has left, that is the case until the group is back on its full number of data drives.
+// managesRoles reports whether nextRoleStep is responsible for a group. Without metadata drives,
+// that is the case only until the group has the planned number of voters, all on data drives.
 func managesRoles(drives *shardmove.DriveSet, g *replica.GroupStatus) bool {
 	if !drives.UsesRoles() {
 		return false
 	}
 	want, dataCopies := drives.ReplicaTargets()
 	voters := shardmove.Voters(g)
-	return dataCopies > 0 || len(voters) < want || len(voters)%2 == 0 ||
+	return dataCopies > 0 || len(voters) != want ||
 		len(shardmove.Standbys(g)) > 0 || slices.ContainsFunc(voters, drives.IsMetadata)
 }
 
@@ -76,6 +76,15 @@ func nextRoleStep(drives *shardmove.DriveSet, g *replica.GroupStatus, now time.T
 	if len(missing)+len(surplus) > 0 && (!g.Stable() || drives.View.Settings.GetRebalancePaused()) {
 		return roleStep{}
 	}
+	// With two voters, the failure of either stops the group. A single voter therefore copies its
+	// state to all future voters before it promotes the first.
+	if len(voters) == 1 && len(missing) > 1 {
+		for _, d := range missing {
+			if !isCurrentStandby(g, d) && drives.AcceptsReplicas(d) {
+				return roleStep{drive: d, role: replica.Standby}
+			}
+		}
+	}
 	for _, d := range missing {
 		if drives.AcceptsReplicas(d) || drives.Alive(d) && slices.Contains(standbys, d) {
 			return roleStep{drive: d, role: replica.Voter}
@@ -96,6 +105,10 @@ func nextRoleStep(drives *shardmove.DriveSet, g *replica.GroupStatus, now time.T
 	default:
 		return roleStep{drive: next[0], role: replica.NoRole}
 	}
+}
+
+func isCurrentStandby(g *replica.GroupStatus, d id.Drive) bool {
+	return slices.ContainsFunc(g.Members, func(m replica.MemberStatus) bool { return m.Drive == d && m.IsCurrentStandby() })
 }
 
 // without returns the drives that are in none of the excluded lists.

@@ -179,3 +179,57 @@ func TestRolesConvergeInRandomClusters(t *testing.T) {
 		}
 	}
 }
+
+func TestVotersFollowTheScheme(t *testing.T) {
+	for group := range uint32(17) {
+		m := newRoleModel(t, group, 2, 0, 0, 0, 0, 0, 0)
+		m.view.SchemeSet = m.now
+		for _, c := range []struct {
+			parity int
+			want   string
+		}{{4, "0+9+0"}, {1, "0+3+0"}, {3, "0+7+0"}, {0, "0+3+0"}} {
+			m.view.Scheme.M = c.parity
+			m.expect(c.want)
+			if nodes := shardmove.CrowdingScorer(m.view.Candidates())(shardmove.Voters(&m.group)) & 0xffff; c.parity < 3 && nodes != 3 {
+				t.Errorf("group %d: voters share a node: %+v", group, m.group.Members)
+			}
+		}
+	}
+}
+
+func TestVotersWithMetadataDrivesFollowTheScheme(t *testing.T) {
+	m := newRoleModel(t, 1, 2, 2, 2, 2, 2)
+	m.expect("5+0+3")
+	m.view.Scheme.M = 3
+	m.expect("7+0+4")
+	m.view.Scheme.M = 2
+	m.expect("5+0+3")
+}
+
+func TestSingleVoterCopiesItsStateBeforeItPromotes(t *testing.T) {
+	m := newRoleModel(t, 1, 1, 0, 0, 0)
+	for _, d := range shardmove.Voters(&m.group)[1:] {
+		m.setRole(d, replica.NoRole)
+	}
+	m.view.SchemeSet = m.now
+	for _, want := range []replica.Role{replica.Standby, replica.Standby, replica.Voter, replica.Voter} {
+		step := nextRoleStep(m.drives(), &m.group, m.now)
+		if step.role != want {
+			t.Fatalf("step %+v, want role %s", step, want)
+		}
+		m.setRole(step.drive, step.role)
+	}
+	m.expect("0+3+0")
+}
+
+func TestSingleReplicasAreNotSpread(t *testing.T) {
+	m := newRoleModel(t, 0, 2, 0, 0, 0)
+	first := m.view.Drives[0].ID
+	for group := range uint32(17) {
+		g := replica.GroupStatus{Group: group, Members: []replica.MemberStatus{{Drive: first, Voter: true, Active: true}}}
+		counts := &replicaCounts{counts: map[id.Drive]int{first: 17}, complete: true}
+		if from, to := chooseReplicaMove(m.drives(), &g, counts, minGainToStart, m.drives().AcceptsReplicas); !from.IsZero() {
+			t.Errorf("group %d moves to %s", group, to)
+		}
+	}
+}

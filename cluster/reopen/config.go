@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 
+	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/node"
 	"holdfast/node/drive"
@@ -35,6 +36,9 @@ type Config struct {
 	// DriveStatuses returns the status of every drive in the cluster, as seen by this node. Lost
 	// drives are excluded.
 	DriveStatuses func() []node.Status
+	// Scheme returns the cluster's current scheme, which determines how many drives a write
+	// requires. It returns the zero value until the scheme is known.
+	Scheme func() erasure.Scheme
 	// Serve puts an open drive into service, replacing the drive with the same ID.
 	Serve func(*drive.Drive)
 	// Logger receives messages about each repair, including its cause and the reason for any delay.

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/node/drive"
@@ -18,7 +17,6 @@ import (
 // suspect drives, but does not process them until Start is called. It is safe for concurrent use.
 type Opener struct {
 	cfg      Config
-	scheme   atomic.Pointer[erasure.Scheme] // nil until loaded from the system group
 	repaired atomic.Int64
 
 	ctx        context.Context // nil until Start
@@ -74,9 +72,6 @@ func (o *Opener) Stop() {
 	o.mu.Unlock()
 	o.wg.Wait()
 }
-
-// SetScheme sets the erasure coding scheme, which determines how many drives a write requires.
-func (o *Opener) SetScheme(s erasure.Scheme) { o.scheme.Store(&s) }
 
 // RepairCount returns the number of drives repaired since Start.
 func (o *Opener) RepairCount() int64 { return o.repaired.Load() }

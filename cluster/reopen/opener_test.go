@@ -67,8 +67,8 @@ func (n *testNode) open(ctx context.Context, path string, create bool) (*drive.D
 }
 
 func (n *testNode) start() {
-	n.opener.SetScheme(erasure.Scheme{K: 1})
 	n.opener.Start(Config{
+		Scheme: func() erasure.Scheme { return erasure.Scheme{K: 1} },
 		Drives: n, Groups: n, DriveStatuses: func() []node.Status { return append(slices.Clone(n.others), n.current.Status()) },
 		Serve: func(d *drive.Drive) { n.served <- d }, Logger: slog.New(slog.DiscardHandler),
 	})

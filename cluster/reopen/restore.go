@@ -143,8 +143,8 @@ func (o *Opener) checkSafeToClose(ctx context.Context, t *recoveryTask, old *dri
 	if old.Failed() != nil {
 		return nil
 	}
-	scheme := o.scheme.Load()
-	if scheme == nil {
+	scheme := o.cfg.Scheme()
+	if scheme.K == 0 {
 		return errors.New("the cluster's erasure coding scheme is not known yet")
 	}
 	others := slices.DeleteFunc(o.cfg.DriveStatuses(), func(st node.Status) bool { return st.ID == t.drive })

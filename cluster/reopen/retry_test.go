@@ -102,7 +102,7 @@ func TestDriveWaitsOnlyForMissingDrives(t *testing.T) {
 			"one offline, enough left": {2, 2, []node.Status{well, well, well, out}, false},
 		} {
 			s.others = c.others
-			s.opener.SetScheme(erasure.Scheme{K: c.k, M: c.m})
+			s.opener.cfg.Scheme = func() erasure.Scheme { return erasure.Scheme{K: c.k, M: c.m} }
 			if why := s.opener.checkSafeToClose(t.Context(), &recoveryTask{drive: s.current.ID()}, s.current); (why != nil) != c.waits {
 				t.Errorf("%s: waits %v, want %v: %v", name, why != nil, c.waits, why)
 			}

@@ -1,6 +1,7 @@
 package shardmove
 
 import (
+	"maps"
 	"slices"
 
 	"holdfast/cluster"
@@ -23,10 +24,10 @@ func (s *DriveSet) IsMetadata(d id.Drive) bool {
 // for metadata drives.
 func (s *DriveSet) AcceptsReplicas(d id.Drive) bool { return s.drives[d].state == cluster.DriveActive }
 
-// UsesRoles reports whether the cluster has or once had a metadata drive. Only then do the number
-// of voters and standbys of a group change.
+// UsesRoles reports whether an operator has set the scheme, or the cluster has or once had a
+// metadata drive. Only then do the number of voters and standbys of a group change.
 func (s *DriveSet) UsesRoles() bool {
-	return slices.ContainsFunc(s.View.Drives, func(d cluster.DriveView) bool { return d.Metadata })
+	return !s.View.SchemeSet.IsZero() || slices.ContainsFunc(s.View.Drives, func(d cluster.DriveView) bool { return d.Metadata })
 }
 
 // ReplicaTargets returns how many voters each group should have in a cluster that UsesRoles, and
@@ -54,13 +55,29 @@ func (s *DriveSet) ReplicaTargets() (voters, dataCopies int) {
 	voters = replica.ReplicationFactor(max(1, metadata+data), s.View.Scheme.M)
 	switch {
 	case metadata == 0:
-		return voters, 0
+		return placement.ReduceReplicas(s.DrivesPerNode(), voters), 0
 	case len(paths) == 1 && s.hasOneNode():
 		voters = 1
 	default:
 		voters = min(voters, max(minFaultTolerantVoters, metadata-1+metadata%2))
 	}
 	return voters, min(data, s.View.Scheme.M+1)
+}
+
+// DrivesPerNode returns the number of staying data drives on each node that has any, in ascending
+// order.
+func (s *DriveSet) DrivesPerNode() []int {
+	counts, standalone := map[id.Node]int{}, s.hasOneNode()
+	for i := range s.View.Drives {
+		switch d := &s.View.Drives[i]; {
+		case d.Metadata || s.Disposition(d.ID) != Staying:
+		case standalone: // its missing drives have no node
+			counts[id.Node{}]++
+		default:
+			counts[d.Node]++
+		}
+	}
+	return slices.Sorted(maps.Values(counts))
 }
 
 // hasOneNode reports whether at most one storage node is active.
