@@ -28,7 +28,11 @@ type Placer struct {
 // chosen are zero.
 func (p Placer) Place(data id.Data, n int) (chosen, spares []id.Drive) {
 	if p.Directory != nil {
-		return placement.Choose(p.Directory.candidates(), data, n, p.Directory.View().Scheme.M)
+		candidates, view := p.Directory.candidates(), p.Directory.View()
+		if n == 1 {
+			candidates = view.ConfineUnprotected(candidates)
+		}
+		return placement.Choose(candidates, data, n, view.Scheme.M)
 	}
 	drives := p.Drives.All()
 	candidates := make([]placement.Candidate, 0, len(drives))

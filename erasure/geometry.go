@@ -40,20 +40,22 @@ type Layout struct {
 	Scheme
 	BlockLen int   // block length in a full stripe, in bytes
 	Length   int64 // data length in bytes
+	// Generation is part of the names of the shards. It is 0 unless the data has been re-encoded.
+	Generation uint16
 }
 
 // FromProto converts a stored layout to a Layout and validates it.
 func FromProto(p *metapb.Layout) (Layout, error) {
 	l := Layout{
 		Scheme:   Scheme{K: int(p.GetK()), M: int(p.GetM())},
-		BlockLen: int(p.GetBlockLen()), Length: int64(p.GetLength()),
+		BlockLen: int(p.GetBlockLen()), Length: int64(p.GetLength()), Generation: uint16(p.GetGeneration()),
 	}
 	return l, l.Validate()
 }
 
 // Proto returns the stored form of the layout.
 func (l Layout) Proto() *metapb.Layout {
-	return &metapb.Layout{K: uint32(l.K), M: uint32(l.M), BlockLen: uint32(l.BlockLen), Length: uint64(l.Length)}
+	return &metapb.Layout{K: uint32(l.K), M: uint32(l.M), BlockLen: uint32(l.BlockLen), Length: uint64(l.Length), Generation: uint32(l.Generation)}
 }
 
 // Validate returns an error if the scheme, block length or data length is out of range.
@@ -106,10 +108,15 @@ func (l Layout) Span(stripe, block int, off, end int64) (from, to int) {
 	return int(first - blockStart), int(last - blockStart)
 }
 
+// Shard returns the name of shard i.
+func (l Layout) Shard(data id.Data, i int) node.Shard {
+	return node.Shard{Data: data.WithGeneration(l.Generation), Index: uint8(i)}
+}
+
 // Spec returns the node.Spec that describes shard i to a drive.
 func (l Layout) Spec(data id.Data, i int) node.Spec {
 	return node.Spec{
-		Shard: node.Shard{Data: data, Index: uint8(i)},
+		Shard: l.Shard(data, i),
 		K:     uint8(l.K), M: uint8(l.M), BlockLen: uint32(l.BlockLen), Length: uint64(l.ShardLen()),
 	}
 }

@@ -42,6 +42,25 @@ type Progress struct {
 	// Drives holds the remaining work for each drive from which shards or replicas have to be
 	// moved.
 	Drives map[id.Drive]Remaining
+	// Reencode describes the re-encoding of data. It shares Paused and Limit with shard moves.
+	Reencode ReencodeProgress
+}
+
+// ReencodeProgress describes the re-encoding in the groups that this node leads. The amount that
+// remains is available from shardmove.QuerySchemeUsage.
+type ReencodeProgress struct {
+	// Count is the number of data IDs re-encoded since startup, and Bytes is the size of their new
+	// shards.
+	Count, Bytes int64
+	// BytesPerSecond is the recent rate at which new shards are written.
+	BytesPerSecond int64
+	// Waiting is the number of data IDs that the last scans skipped, because a drive that they need
+	// is offline, full or nonexistent.
+	Waiting int64
+	// Failed is the number of data IDs whose last attempt failed, and LastError is the cause of one
+	// such failure. They are retried.
+	Failed    int64
+	LastError string
 }
 
 // Remaining counts the shards and replicas that still have to move off a drive.

@@ -29,7 +29,8 @@ type (
 	Bucket [Size]byte
 	// Data identifies a sequence of erasure-coded stripes. A data ID and a shard index together
 	// identify a shard. The first four bytes are the number of the owning group (see NewData). They
-	// are followed by a timestamp and by random bytes.
+	// are followed by a timestamp and by random bytes. In the name of a shard, the first two bytes
+	// hold a generation instead of zeros (see WithGeneration).
 	Data [Size]byte
 	// Version identifies an object version.
 	Version [Size]byte
@@ -72,7 +73,28 @@ func NewData(group uint32, now time.Time, rand io.Reader) (Data, error) {
 }
 
 // Group returns the number of the metadata group that owns the data.
-func (d Data) Group() uint32 { return binary.BigEndian.Uint32(d[:4]) }
+func (d Data) Group() uint32 { return uint32(binary.BigEndian.Uint16(d[2:4])) }
+
+// MaxGeneration is the highest generation. It leaves room for Superseded.
+const MaxGeneration = 1<<16 - 2
+
+// WithGeneration returns the ID under which drives store one generation of the data's shards.
+// Re-encoding writes a new generation, so the old and the new shards can share a drive. For
+// generation 0, the result is the data ID itself.
+func (d Data) WithGeneration(generation uint16) Data {
+	binary.BigEndian.PutUint16(d[:2], generation)
+	return d
+}
+
+// Generation returns the generation that WithGeneration has set.
+func (d Data) Generation() uint16 { return binary.BigEndian.Uint16(d[:2]) }
+
+// Base returns the data ID that records use, given a result of WithGeneration or Superseded.
+func (d Data) Base() Data { return d.WithGeneration(0) }
+
+// Superseded returns the ID of the garbage record for a generation that re-encoding has replaced.
+// It never equals the data ID, which identifies the garbage record of deleted data.
+func (d Data) Superseded(generation uint16) Data { return d.WithGeneration(generation + 1) }
 
 // CompareWriteOrder compares two data IDs regardless of their groups. The result approximates the
 // order in which the data was written (see NewData).

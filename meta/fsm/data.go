@@ -34,6 +34,9 @@ func (a *applier) checkNewData(p *metapb.Part) error {
 	if err := checkPlacement(p.Placement); err != nil {
 		return err
 	}
+	if p.Placement.Layout.Generation != 0 {
+		return reject(kind.InvalidArgument, "new data must have generation 0")
+	}
 	for _, key := range [][]byte{dataKey(p.DataId), garbageKey(p.DataId)} {
 		known, err := hasRecord(a.s, key, "data record")
 		if err != nil {
@@ -101,6 +104,9 @@ func (a *applier) addData(dataID []byte, p *metapb.Placement) error {
 	if err := saveRecord(a.s, dataKey(dataID), rec); err != nil {
 		return err
 	}
+	if err := a.trackScheme(dataID, p.Layout, 1); err != nil {
+		return err
+	}
 	if !missing {
 		return nil
 	}
@@ -144,6 +150,9 @@ func (a *applier) dropRef(dataID []byte) error {
 	if err := a.s.Delete(dataKey(dataID)); err != nil {
 		return err
 	}
+	if err := a.trackScheme(dataID, p.Layout, -1); err != nil {
+		return err
+	}
 	if err := saveRecord(a.s, garbageKey(dataID), &metapb.Garbage{Placement: p, SinceMs: a.cmd.NowMs}); err != nil {
 		return err
 	}
@@ -166,6 +175,9 @@ func (a *applier) swapDrives(c *metapb.SwapDrives) (*metapb.Result, error) {
 	}
 	if p == nil {
 		return nil, reject(kind.NotFound, "data record not found")
+	}
+	if c.Generation != p.Layout.GetGeneration() {
+		return nil, reject(kind.Conflict, "the data has been re-encoded")
 	}
 	if len(c.Swaps) > maxShards {
 		return nil, reject(kind.InvalidArgument, "more swaps than shards")
@@ -212,7 +224,7 @@ func (a *applier) checkDataIDs(ids [][]byte) error {
 // processes up to ackBatches batches from the backlog of Release records, even if the command lists
 // no data.
 func (a *applier) ackGarbage(c *metapb.AckGarbage) (*metapb.Result, error) {
-	if err := a.checkDataIDs(c.DataIds); err != nil {
+	if err := a.checkGarbageIDs(c.DataIds); err != nil {
 		return nil, err
 	}
 	for _, dataID := range c.DataIds {

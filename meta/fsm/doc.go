@@ -32,7 +32,12 @@
 //	+-----+--------+-----+----------------------+---------------------------------------------+
 //	| 'p' | upload ID (16)  | number (4)        | Part as stored, the last attempt            |
 //	| 'd' | data ID (16)                        | Placement with refs > 0                     |
-//	| 'g' | data ID (16)                        | Garbage                                     |
+//	| 'g' | data ID (16)                        | Garbage: the shards of deleted data         |
+//	| 'g' | generation+1 (2) | rest of ID (14)  | Garbage: the shards that re-encoding        |
+//	|     |                                     | replaced                                    |
+//	| 'K' | k (1) | m (1) | size class (1)      | SchemeUsage: totals of the 'd' records      |
+//	| 'k' |                                     | last data ID that the totals cover, or 01   |
+//	|     |                                     | if they cover all; absent if none           |
 //	| 'r' | data ID (16)                        | repair queue entry: the raft index (8) of   |
 //	|     |                                     | the command that queued it, or 01           |
 //	| 'U' | BUCKET                              | Usage: objects, versions, bytes, quota      |
@@ -74,7 +79,7 @@
 //     version is noncurrent.
 //  3. The refs field of a data record is the number of references to it from manifests, upload
 //     parts and Release records. Data IDs start with the group number.
-//  4. No data ID is both live and garbage. The repair queue holds only live data.
+//  4. No generation of a data ID is both live and garbage. The repair queue holds only live data.
 //  5. A closed bucket has no versions, so a command that found a version need not check for 'x'.
 //  6. A rejected command (Result.kind is not 0) has written nothing. There are two exceptions,
 //     which return Unavailable so that a retry continues their work: a CloseBucket that has aborted

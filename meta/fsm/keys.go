@@ -11,35 +11,37 @@ import (
 
 // The first byte of each key identifies its table. See doc.go for the full key layouts.
 const (
-	tableCurrent    = 'c' // bucket, key → Current
-	tableVersion    = 'v' // bucket, key, inverted sequence → Manifest
-	tableParts      = 'm' // bucket, key, inverted sequence, number → Manifest with parts only
-	tableIndex      = 'i' // bucket, key, version ID → sequence of a noncurrent version
-	tableNull       = 'n' // bucket, key → sequence of a noncurrent null version
-	tableUpload     = 'u' // bucket, key, upload ID → Upload
-	tablePart       = 'p' // upload ID, number → Part
-	tableData       = 'd' // data ID → Placement
-	tableGarbage    = 'g' // data ID → Garbage
-	tableRepair     = 'r' // data ID → mark
-	tableUsage      = 'U' // bucket → Usage
-	tableWriter     = 'w' // bucket, writer → Usage
-	tableClosed     = 'x' // bucket → mark
-	tableRelease    = 'z' // raft index, number → Release
-	tableBacklog    = 'Z' // → number of Release records
-	tableBucket     = 'B' // name → Bucket
-	tableDrive      = 'D' // drive ID → Drive
-	tableNode       = 'N' // node ID → Node
-	tableSettings   = 'S' // → Settings
-	tableLayout     = 'L' // → index of the last command that changed nodes, drives, settings or cluster
-	tableCluster    = 'C' // → Cluster
-	tableDocument   = 'T' // collection, 0, name → Document
-	tableCollection = 'W' // collection → index of the last command that changed it
-	tableEvent      = 'o' // bucket, target, 0, position → Event
-	tableOutbox     = 'O' // bucket, target → Outbox
-	tableTarget     = 'y' // target → TargetState
-	tableEventCount = 'E' // → number of outboxes with events
-	sequenceLen     = 8
-	bucketTableLen  = 1 + id.Size
+	tableCurrent     = 'c' // bucket, key → Current
+	tableVersion     = 'v' // bucket, key, inverted sequence → Manifest
+	tableParts       = 'm' // bucket, key, inverted sequence, number → Manifest with parts only
+	tableIndex       = 'i' // bucket, key, version ID → sequence of a noncurrent version
+	tableNull        = 'n' // bucket, key → sequence of a noncurrent null version
+	tableUpload      = 'u' // bucket, key, upload ID → Upload
+	tablePart        = 'p' // upload ID, number → Part
+	tableData        = 'd' // data ID → Placement
+	tableGarbage     = 'g' // data ID → Garbage
+	tableRepair      = 'r' // data ID → mark
+	tableUsage       = 'U' // bucket → Usage
+	tableWriter      = 'w' // bucket, writer → Usage
+	tableClosed      = 'x' // bucket → mark
+	tableRelease     = 'z' // raft index, number → Release
+	tableBacklog     = 'Z' // → number of Release records
+	tableBucket      = 'B' // name → Bucket
+	tableDrive       = 'D' // drive ID → Drive
+	tableNode        = 'N' // node ID → Node
+	tableSettings    = 'S' // → Settings
+	tableLayout      = 'L' // → index of the last command that changed nodes, drives, settings or cluster
+	tableCluster     = 'C' // → Cluster
+	tableDocument    = 'T' // collection, 0, name → Document
+	tableCollection  = 'W' // collection → index of the last command that changed it
+	tableEvent       = 'o' // bucket, target, 0, position → Event
+	tableOutbox      = 'O' // bucket, target → Outbox
+	tableTarget      = 'y' // target → TargetState
+	tableEventCount  = 'E' // → number of outboxes with events
+	tableSchemeUsage = 'K' // k, m, size class → SchemeUsage
+	tableCountCursor = 'k' // → last data ID that the SchemeUsage records cover, or a mark for all
+	sequenceLen      = 8
+	bucketTableLen   = 1 + id.Size
 )
 
 // In an encoded S3 key, a zero byte is escaped as 00 FF and the terminator is 00 01. This preserves

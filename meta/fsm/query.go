@@ -38,6 +38,8 @@ func answerQuery(r Reader, group uint32, q *metapb.Query) (*metapb.Answer, error
 		return getData(r, op.GetData)
 	case *metapb.Query_ScanData:
 		return scanData(r, op.ScanData)
+	case *metapb.Query_GetSchemeUsage:
+		return getSchemeUsage(r)
 	case *metapb.Query_ScanGarbage:
 		return scanGarbage(r, op.ScanGarbage)
 	case *metapb.Query_ScanRepair:
