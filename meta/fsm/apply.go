@@ -27,6 +27,7 @@ type applier struct {
 	manifestBytes int           // bytes of manifests written by updates
 	usageChange   usageDelta    // change to the bucket's usage
 	writers       []writerDelta // changes to per-writer usage
+	schemes       []schemeDelta // changes to the totals by scheme
 	usage         *metapb.Usage // usage before the command; loaded lazily
 }
 
@@ -49,6 +50,10 @@ func Apply(s Store, group uint32, index uint64, cmd *metapb.Command) (*metapb.Re
 
 func (a *applier) apply() (*metapb.Result, error) {
 	res, err := a.dispatch()
+	// A rejected command may have dropped data records too (see invariant 6).
+	if err := a.saveSchemeUsage(); err != nil {
+		return nil, err
+	}
 	if err == nil {
 		err = a.saveUsage()
 	}
@@ -75,6 +80,12 @@ func (a *applier) dispatch() (*metapb.Result, error) {
 	switch op := a.cmd.Op.(type) {
 	case *metapb.Command_SwapDrives:
 		return a.swapDrives(op.SwapDrives)
+	case *metapb.Command_ReserveGenerations:
+		return a.reserveGenerations(op.ReserveGenerations)
+	case *metapb.Command_SwapLayout:
+		return a.swapLayout(op.SwapLayout)
+	case *metapb.Command_CountData:
+		return a.countData()
 	case *metapb.Command_AckGarbage:
 		return a.ackGarbage(op.AckGarbage)
 	case *metapb.Command_AckRepair:
