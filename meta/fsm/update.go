@@ -10,7 +10,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// updateVersion changes the tags, locks or ACL of a version in place.
+// updateVersion changes the tags, locks, ACL or envelope of a version in place.
 func (a *applier) updateVersion(c *metapb.UpdateVersion) (*metapb.Result, error) {
 	if err := checkUpdate(c); err != nil {
 		return nil, err
@@ -49,7 +49,12 @@ func (a *applier) updateVersion(c *metapb.UpdateVersion) (*metapb.Result, error)
 			return nil, err
 		}
 	}
-	applyUpdate(m, c)
+	if c.Envelope == nil {
+		applyUpdate(m, c)
+	} else if changed, err := replaceEnvelope(m, c, a.cmd.NowMs); err != nil || !changed {
+		m.Parts, m.PartRecords = nil, 0
+		return &metapb.Result{Found: true, Manifest: m}, err
+	}
 	if err := checkMetadataSize(m); err != nil {
 		return nil, err
 	}
@@ -90,6 +95,9 @@ func checkUpdate(c *metapb.UpdateVersion) error {
 	}
 	if len(c.GetReplication()) > maxNameLen || len(c.Store) > maxNameLen || len(c.ReplicationError) > maxNameLen || len(c.Stores) > maxReplicationTargets {
 		return reject(kind.InvalidArgument, "the replication status is too long")
+	}
+	if err := checkRewrap(c); err != nil {
+		return err
 	}
 	return checkRetention(c.Retention)
 }

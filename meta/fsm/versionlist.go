@@ -61,7 +61,7 @@ func listVersions(r Reader, bucket []byte, q *metapb.ListVersions) (*metapb.Answ
 		if p.foldIntoPrefix(key) {
 			continue
 		}
-		e, err := decodeVersionEntry(p.it, q.Details)
+		e, err := decodeVersionEntry(p.it, q)
 		if err != nil {
 			return nil, err
 		}
@@ -76,7 +76,7 @@ func listVersions(r Reader, bucket []byte, q *metapb.ListVersions) (*metapb.Answ
 	return p.answer(), nil
 }
 
-func decodeVersionEntry(it Iterator, withDetails bool) (*metapb.Entry, error) {
+func decodeVersionEntry(it Iterator, q *metapb.ListVersions) (*metapb.Entry, error) {
 	b, err := it.Value()
 	if err != nil {
 		return nil, fmt.Errorf("fsm: read manifest: %w", err)
@@ -86,8 +86,11 @@ func decodeVersionEntry(it Iterator, withDetails bool) (*metapb.Entry, error) {
 		return nil, corruptionError("manifest", err)
 	}
 	e := &metapb.Entry{Current: currentFromManifest(m, false)}
-	if withDetails {
+	if q.Details || q.Envelopes {
 		e.Details = &metapb.Manifest{Tags: m.Tags, Retention: m.Retention, LegalHold: m.LegalHold, Replication: m.Replication}
+	}
+	if q.Envelopes {
+		e.Details.Envelope = m.Envelope
 	}
 	return e, nil
 }

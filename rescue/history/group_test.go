@@ -109,6 +109,9 @@ func (c *commandGenerator) manifest() *metapb.Manifest {
 		VersionId: c.randomID(), Etag: fmt.Sprint("e", c.IntN(3)), ModifiedMs: c.now - c.Int64N(2000), Headers: map[string]string{"Content-Type": "x"},
 		Retention: c.retention(), LegalHold: c.oneIn(20), Tags: fmt.Sprint("t=", c.IntN(3)),
 	}
+	if !c.oneIn(4) {
+		m.Envelope = c.envelope()
+	}
 	for i := range c.IntN(4) {
 		m.Parts = append(m.Parts, c.part(uint32(i+1)))
 		m.Size += m.Parts[i].Size
@@ -118,6 +121,11 @@ func (c *commandGenerator) manifest() *metapb.Manifest {
 		m.Metadata = map[string]string{"a": strings.Repeat("x", maxDetailsSize)}
 	}
 	return m
+}
+
+// envelope returns an envelope with one of three salts, so that rotations often match.
+func (c *commandGenerator) envelope() *metapb.Envelope {
+	return &metapb.Envelope{Salt: []byte{byte(c.IntN(3))}, WrappedKey: c.randomID(), Method: uint32(c.IntN(5) / 4)}
 }
 
 func (c *commandGenerator) order() metapb.Order { return metapb.Order(c.IntN(3)) }
@@ -169,6 +177,13 @@ func (c *commandGenerator) update() *metapb.UpdateVersion {
 	u := &metapb.UpdateVersion{VersionId: c.version(), Retention: c.retention(), BypassGovernance: c.oneIn(2), Replica: c.oneIn(3), Locks: metapb.Locks(c.IntN(3)), ChangedMs: c.now * c.Int64N(2)}
 	if c.oneIn(3) {
 		u.VersionId, u.NullVersion = nil, c.oneIn(2)
+	}
+	if c.oneIn(3) {
+		if !c.oneIn(9) { // a rotation that is combined with other changes is rejected
+			u = &metapb.UpdateVersion{VersionId: u.VersionId, NullVersion: u.NullVersion}
+		}
+		u.Envelope, u.IfSalt = c.envelope(), c.envelope().Salt
+		return u
 	}
 	if c.oneIn(2) {
 		u.Tags = proto.String(fmt.Sprint("t=", c.IntN(3)))

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"bytes"
 	"cmp"
 
 	"google.golang.org/protobuf/proto"
@@ -8,7 +9,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// updateVersion changes the tags, object lock settings or ACL of a version.
+// updateVersion changes the tags, object lock settings, ACL or envelope of a version.
 func (c *command) updateVersion(u *metapb.UpdateVersion) {
 	i := 0
 	switch {
@@ -21,7 +22,7 @@ func (c *command) updateVersion(u *metapb.UpdateVersion) {
 		return
 	}
 	old := c.versions[i]
-	if u.Replica && !isNewerUpdate(u, old) {
+	if u.Replica && !isNewerUpdate(u, old) || u.Envelope != nil && !canReplaceEnvelope(old, u, c.NowMs) {
 		return
 	}
 	u = mergeReplicaLocks(old, u, c.NowMs)
@@ -38,7 +39,23 @@ func (c *command) updateVersion(u *metapb.UpdateVersion) {
 	c.saveVersions(versions)
 }
 
+// canReplaceEnvelope reports whether the key rotation u takes effect on m.
+func canReplaceEnvelope(m *metapb.Manifest, u *metapb.UpdateVersion, nowMs int64) bool {
+	old := m.Envelope
+	alone := &metapb.UpdateVersion{VersionId: u.VersionId, NullVersion: u.NullVersion, Envelope: u.Envelope, IfSalt: u.IfSalt, Replication: u.Replication}
+	switch {
+	case old == nil, len(u.Envelope.Salt) == 0, !proto.Equal(u, alone), (old.Method == 0) != (u.Envelope.Method == 0):
+		return false
+	case m.LegalHold, isRetentionActive(m.Retention, nowMs):
+		return false
+	}
+	return bytes.Equal(old.Salt, u.IfSalt) && !bytes.Equal(old.Salt, u.Envelope.Salt)
+}
+
 func applyUpdate(m *metapb.Manifest, u *metapb.UpdateVersion) {
+	if u.Envelope != nil {
+		m.Envelope = u.Envelope
+	}
 	if u.Tags != nil {
 		m.Tags = *u.Tags
 	}

@@ -1,0 +1,53 @@
+package fsm
+
+import (
+	"bytes"
+
+	"google.golang.org/protobuf/proto"
+
+	"holdfast/internal/kind"
+	"holdfast/proto/metapb"
+)
+
+// replicationReplica is the S3 replication status of a version received from another site.
+const replicationReplica = "REPLICA"
+
+var errRewrapLocked error = &rejection{kind.AccessDenied,
+	"The encryption of this version cannot be updated because it is protected by Object Lock (a retention period or a legal hold)."}
+
+// checkRewrap rejects an update that combines a new envelope with other changes.
+func checkRewrap(c *metapb.UpdateVersion) error {
+	if c.Envelope == nil {
+		return nil
+	}
+	alone := &metapb.UpdateVersion{VersionId: c.VersionId, NullVersion: c.NullVersion, Envelope: c.Envelope, IfSalt: c.IfSalt, Replication: c.Replication}
+	if len(c.Envelope.Salt) == 0 || !proto.Equal(c, alone) {
+		return reject(kind.InvalidArgument, "a new envelope must have a salt, and cannot be combined with other changes")
+	}
+	return nil
+}
+
+// replaceEnvelope stores the envelope of c in m, and reports whether m has changed. It has not if
+// the command is a retry.
+//
+// Every envelope has its own salt, so comparing the salt proves that the new envelope wraps the
+// object key of this version, and that no other rotation is overwritten. A locked version is
+// rejected in every mode, because wrapping it under an unknown key would amount to deleting it.
+func replaceEnvelope(m *metapb.Manifest, c *metapb.UpdateVersion, nowMs int64) (changed bool, err error) {
+	switch old := m.Envelope; {
+	case old == nil || (old.Method == 0) != (c.Envelope.Method == 0):
+		return false, reject(kind.InvalidRequest, "the new envelope does not match the version's type of encryption")
+	case bytes.Equal(old.Salt, c.Envelope.Salt):
+		return false, nil
+	case !bytes.Equal(old.Salt, c.IfSalt):
+		return false, reject(kind.Conflict, "the version's envelope has changed")
+	case checkUnlocked(m, nowMs, false) != nil:
+		return false, errRewrapLocked
+	}
+	m.Envelope = c.Envelope
+	// No target has the new envelope yet.
+	if c.Replication != nil && m.Replication != "" && m.Replication != replicationReplica {
+		m.Replication, m.Stores, m.ReplicationError = *c.Replication, nil, ""
+	}
+	return true, nil
+}
