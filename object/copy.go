@@ -122,6 +122,9 @@ func (e *Engine) copyMetadataOnly(ctx context.Context, t target, src resolvedVer
 	if t, err = e.refreshTarget(ctx, t, r.Events); err != nil {
 		return PutResult{}, err
 	}
+	if err := e.checkKeyMayWrite(ctx, t, m.Envelope, r.Customer); err != nil {
+		return PutResult{}, err
+	}
 	if err := beforeCommit(t); err != nil {
 		return PutResult{}, err
 	}

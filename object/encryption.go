@@ -70,7 +70,11 @@ func (e *Engine) wrapObjectKey(ctx context.Context, key *seal.ObjectKey, spec en
 	if err != nil {
 		return nil, err
 	}
-	return &metapb.Envelope{Version: env.Version, Salt: env.Salt, WrappedKey: env.WrappedKey, Commitment: env.Commitment}, nil
+	name, err := e.lookupKeyName(ctx, t, spec.customer)
+	if err != nil {
+		return nil, err
+	}
+	return &metapb.Envelope{Version: env.Version, Salt: env.Salt, WrappedKey: env.WrappedKey, Commitment: env.Commitment, KeyName: name}, nil
 }
 
 func errSSENotConfigured() error {

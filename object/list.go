@@ -48,18 +48,7 @@ func (e *Engine) ListUploads(ctx context.Context, r ListUploadsRequest) (Uploads
 	if err != nil {
 		return UploadsPage{}, err
 	}
-	var uploadAfter []byte
-	if up, err := id.Parse[id.Upload](r.UploadAfter); err == nil {
-		uploadAfter = up[:]
-	}
-	entries, more, err := e.mergeListings(ctx, r.Limit, func(ctx context.Context, group uint32, last *metapb.Entry, limit int) (*metapb.Answer, error) {
-		q := &metapb.ListUploads{Prefix: r.Prefix, Delimiter: r.Delimiter, KeyAfter: r.KeyAfter, UploadAfter: uploadAfter,
-			AfterPrefix: r.AfterPrefix, Limit: uint32(limit)}
-		if last != nil {
-			q.KeyAfter, q.AfterPrefix, q.UploadAfter = last.Key, last.CommonPrefix, last.Upload.GetUploadId()
-		}
-		return e.cfg.Metadata.Query(ctx, group, &metapb.Query{Bucket: b.id[:], Op: &metapb.Query_ListUploads{ListUploads: q}})
-	})
+	entries, more, err := e.listUploadEntries(ctx, b, r)
 	if err != nil {
 		return UploadsPage{}, err
 	}
@@ -72,6 +61,21 @@ func (e *Engine) ListUploads(ctx context.Context, r ListUploadsRequest) (Uploads
 		page.Entries[i] = UploadEntry{UploadInfo: newUploadInfo(r.Bucket, en.Key, u), CommonPrefix: en.CommonPrefix}
 	}
 	return page, nil
+}
+
+func (e *Engine) listUploadEntries(ctx context.Context, b bucketRecord, r ListUploadsRequest) (entries []*metapb.Entry, more bool, err error) {
+	var uploadAfter []byte
+	if up, err := id.Parse[id.Upload](r.UploadAfter); err == nil {
+		uploadAfter = up[:]
+	}
+	return e.mergeListings(ctx, r.Limit, func(ctx context.Context, group uint32, last *metapb.Entry, limit int) (*metapb.Answer, error) {
+		q := &metapb.ListUploads{Prefix: r.Prefix, Delimiter: r.Delimiter, KeyAfter: r.KeyAfter, UploadAfter: uploadAfter,
+			AfterPrefix: r.AfterPrefix, Limit: uint32(limit)}
+		if last != nil {
+			q.KeyAfter, q.AfterPrefix, q.UploadAfter = last.Key, last.CommonPrefix, last.Upload.GetUploadId()
+		}
+		return e.cfg.Metadata.Query(ctx, group, &metapb.Query{Bucket: b.id[:], Op: &metapb.Query_ListUploads{ListUploads: q}})
+	})
 }
 
 // fetchPageFunc fetches up to limit entries from one group, starting after the entry lastEntry.

@@ -25,7 +25,7 @@ func (e *Engine) PutWithTail(ctx context.Context, r PutRequest, readTail func() 
 	if err != nil {
 		return PutResult{}, err
 	}
-	objectKey, envelope, err := e.newEnvelope(ctx, encryptionSpec{r.Customer, r.SSE}, t, version)
+	objectKey, envelope, err := e.newWriteEnvelope(ctx, encryptionSpec{r.Customer, r.SSE}, t, version)
 	if err != nil {
 		return PutResult{}, err
 	}
@@ -50,6 +50,9 @@ func (e *Engine) PutWithTail(ctx context.Context, r PutRequest, readTail func() 
 	}
 	if err == nil {
 		t, err = e.refreshTarget(ctx, t, r.Events)
+	}
+	if err == nil {
+		err = e.checkKeyMayWrite(ctx, t, envelope, r.Customer)
 	}
 	if err != nil {
 		for _, s := range pieces {

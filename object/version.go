@@ -149,17 +149,7 @@ func (e *Engine) ListVersions(ctx context.Context, r ListVersionsRequest) (Versi
 	if err != nil {
 		return VersionsPage{}, err
 	}
-	sequence, after, err := e.resolveVersionMarker(ctx, b, r)
-	if err != nil {
-		return VersionsPage{}, err
-	}
-	entries, more, err := e.mergeListings(ctx, r.Limit, func(ctx context.Context, group uint32, last *metapb.Entry, limit int) (*metapb.Answer, error) {
-		q := &metapb.ListVersions{Prefix: r.Prefix, Delimiter: r.Delimiter, KeyAfter: r.KeyAfter, SequenceAfter: sequence, VersionAfter: after, AfterPrefix: r.AfterPrefix, Limit: uint32(limit)}
-		if last != nil {
-			q.KeyAfter, q.AfterPrefix, q.SequenceAfter, q.VersionAfter = last.Key, last.CommonPrefix, last.Current.GetSequence(), last.Current.GetVersionId()
-		}
-		return e.cfg.Metadata.Query(ctx, group, &metapb.Query{Bucket: b.id[:], Op: &metapb.Query_ListVersions{ListVersions: q}})
-	})
+	entries, more, err := e.listVersionEntries(ctx, b, r, false)
 	if err != nil {
 		return VersionsPage{}, err
 	}
@@ -168,9 +158,29 @@ func (e *Engine) ListVersions(ctx context.Context, r ListVersionsRequest) (Versi
 		page.Entries[i] = newVersionEntry(en)
 	}
 	if n := len(entries); n > 0 && !entries[n-1].CommonPrefix {
-		page.NextVersion = page.Entries[n-1].Identity.String() + "." + strconv.FormatUint(entries[n-1].Current.GetSequence(), 36)
+		page.NextVersion = versionMarker(entries[n-1])
 	}
 	return page, nil
+}
+
+func (e *Engine) listVersionEntries(ctx context.Context, b bucketRecord, r ListVersionsRequest, withEnvelopes bool) (entries []*metapb.Entry, more bool, err error) {
+	sequence, after, err := e.resolveVersionMarker(ctx, b, r)
+	if err != nil {
+		return nil, false, err
+	}
+	return e.mergeListings(ctx, r.Limit, func(ctx context.Context, group uint32, last *metapb.Entry, limit int) (*metapb.Answer, error) {
+		q := &metapb.ListVersions{Prefix: r.Prefix, Delimiter: r.Delimiter, KeyAfter: r.KeyAfter, SequenceAfter: sequence, VersionAfter: after, AfterPrefix: r.AfterPrefix, Limit: uint32(limit),
+			Envelopes: withEnvelopes}
+		if last != nil {
+			q.KeyAfter, q.AfterPrefix, q.SequenceAfter, q.VersionAfter = last.Key, last.CommonPrefix, last.Current.GetSequence(), last.Current.GetVersionId()
+		}
+		return e.cfg.Metadata.Query(ctx, group, &metapb.Query{Bucket: b.id[:], Op: &metapb.Query_ListVersions{ListVersions: q}})
+	})
+}
+
+// versionMarker returns the marker of a page that starts after en. See resolveVersionMarker.
+func versionMarker(en *metapb.Entry) string {
+	return hex.EncodeToString(en.Current.GetVersionId()) + "." + strconv.FormatUint(en.Current.GetSequence(), 36)
 }
 
 func newVersionEntry(en *metapb.Entry) VersionEntry {

@@ -41,7 +41,11 @@ var awsRequiredActions = map[string]string{
 	"GetObjectRetention": "GetObjectRetention", "PutObjectRetention": "PutObjectRetention",
 	"PutObject": "PutObject", "PostObject": "PutObject", "CopyObject": "GetObject PutObject", "DeleteObject": "DeleteObject", "DeleteObjects": "DeleteObject",
 	"CreateMultipartUpload": "PutObject", "UploadPart": "PutObject", "UploadPartCopy": "GetObject PutObject", "CompleteMultipartUpload": "PutObject",
-	"AbortMultipartUpload": "AbortMultipartUpload", "ListParts": "ListMultipartUploadParts",
+	"AbortMultipartUpload": "AbortMultipartUpload", "ListParts": "ListMultipartUploadParts", "UpdateObjectEncryption": "UpdateObjectEncryption",
+
+	// Holdfast's extensions
+	"RegisterCustomerKey": "ManageCustomerKeys", "RetireCustomerKey": "ManageCustomerKeys", "EnforceCustomerKeys": "ManageCustomerKeys",
+	"ListCustomerKeys": "GetEncryptionConfiguration", "ListCustomerKeyVersions": "ListBucketVersions", "ListCustomerKeyUploads": "ListBucketMultipartUploads",
 }
 
 // userWithPolicy returns a user in the root account that has the given policy, or no policy if

@@ -3,6 +3,7 @@ package s3
 import (
 	"context"
 
+	"holdfast/bucket/customerkey"
 	"holdfast/object"
 	"holdfast/proto/metapb"
 )
@@ -20,6 +21,14 @@ type Engine interface {
 	uploadLister
 	accessNotifier
 	replicaReceiver
+	keyManager
+}
+
+// keyManager rotates the keys of versions, and manages the registered SSE-C keys of buckets.
+type keyManager interface {
+	Rewrap(ctx context.Context, r object.RewrapRequest) (object.Info, error)
+	ChangeCustomerKeys(ctx context.Context, bucket string, change object.CustomerKeyChange) (customerkey.List, error)
+	ListKeyUsage(ctx context.Context, r object.KeyUsageRequest) (customerkey.UsagePage, error)
 }
 
 // replicaReceiver stores object versions replicated from other clusters.

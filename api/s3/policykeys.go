@@ -30,6 +30,9 @@ func (c *call) conditionKey(key string, input authz.ConditionInput) []string {
 		return values
 	}
 	if header, ok := keyHeaders[key]; ok {
+		if c.route.op == opUpdateEncryption && (header == headerSSE || header == headerSSE+"-Aws-Kms-Key-Id") {
+			return c.newEncryptionConditionKey(key)
+		}
 		return c.r.Header[header]
 	}
 	if tag, ok := strings.CutPrefix(key, authz.ExistingTagPrefix); ok {

@@ -69,6 +69,9 @@ func bucketRoutes() []route {
 		{op: "GetBucketWebsite", method: get, level: b, query: "website", run: (*call).getBucketWebsite},
 		{op: "GetObjectLockConfiguration", method: get, level: b, query: "object-lock", run: getSetting(settingLock)},
 		{op: "GetPublicAccessBlock", method: get, level: b, query: "publicAccessBlock", run: getSetting(settingPublicAccess)},
+		{op: "ListCustomerKeys", method: get, level: b, query: "customer-keys", run: (*call).listCustomerKeys},
+		{op: "ListCustomerKeyUploads", method: get, level: b, query: "customer-key-uploads", run: (*call).listCustomerKeyUploads},
+		{op: "ListCustomerKeyVersions", method: get, level: b, query: "customer-key-versions", run: (*call).listCustomerKeyVersions},
 		{op: "ListMultipartUploads", method: get, level: b, query: "uploads", run: (*call).listUploads},
 		{op: "ListObjectVersions", method: get, level: b, query: "versions", run: (*call).listVersions},
 		{op: "ListObjectsV2", method: get, level: b, query: "list-type=2", run: withRegionHeader((*call).listObjectsV2)},
@@ -106,6 +109,9 @@ func bucketRoutes() []route {
 		{op: "DeleteObjects", method: post, level: b, query: "delete", run: (*call).deleteObjects},
 		{op: "CreateBucketMetadataConfiguration", method: post, level: b, query: "metadataConfiguration"},
 		{op: "CreateBucketMetadataTableConfiguration", method: post, level: b, query: "metadataTable"},
+		{op: "EnforceCustomerKeys", method: post, level: b, query: "enforce-customer-keys", run: (*call).enforceCustomerKeys},
+		{op: "RegisterCustomerKey", method: post, level: b, query: "register-customer-key", run: (*call).registerCustomerKey},
+		{op: "RetireCustomerKey", method: post, level: b, query: "retire-customer-key", run: (*call).retireCustomerKey},
 		{op: "PostObject", method: post, level: b, run: (*call).postObject, form: true},
 
 		{op: "DeleteBucketAnalyticsConfiguration", method: del, level: b, query: "analytics"},
@@ -146,7 +152,7 @@ func objectRoutes() []route {
 
 		{op: "PutObjectAcl", method: put, level: o, query: "acl", run: (*call).putObjectACL},
 		{op: "PutObjectAnnotation", method: put, level: o, query: "annotation"},
-		{op: "UpdateObjectEncryption", method: put, level: o, query: "encryption"},
+		{op: "UpdateObjectEncryption", method: put, level: o, query: "encryption", run: (*call).updateObjectEncryption},
 		{op: "PutObjectLegalHold", method: put, level: o, query: "legal-hold", run: (*call).putObjectLegalHold},
 		{op: "RenameObject", method: put, level: o, query: "renameObject"},
 		{op: "PutObjectRetention", method: put, level: o, query: "retention", run: (*call).putObjectRetention},

@@ -86,6 +86,10 @@ const (
 	ReplicateObject             = "s3:ReplicateObject"
 	ReplicateTags               = "s3:ReplicateTags"
 	RestoreObject               = "s3:RestoreObject"
+	UpdateObjectEncryption      = "s3:UpdateObjectEncryption"
+	// ManageCustomerKeys is an extension. It authorizes registering, retiring and enforcing the
+	// SSE-C keys of a bucket. Its name is chosen so that s3:Put* does not match it.
+	ManageCustomerKeys = "s3:ManageCustomerKeys"
 )
 
 // KMS actions that Holdfast authorizes. Their resources are ARNs.

@@ -67,11 +67,11 @@ var s3Actions = func() []s3Action {
 	add(onObject, keysWrite, DeleteObject)
 	add(onObject, keysVersion|keysWrite, DeleteObjectVersion)
 	add(onObject, keysLock, PutObjectLegalHold, PutObjectRetention, BypassGovernanceRetention)
-	add(onObject, keysEncryption|keysOther, ReplicateObject, ReplicateDelete, ReplicateTags, "ObjectOwnerOverrideToBucketOwner", "InitiateReplication",
-		"UpdateObjectEncryption")
+	add(onObject, keysEncryption|keysOther, ReplicateObject, ReplicateDelete, ReplicateTags, "ObjectOwnerOverrideToBucketOwner", "InitiateReplication")
+	add(onObject, keysEncryption|keysOther|keysExistingTag|keysVersion, UpdateObjectEncryption)
 
 	add(onBucket, keysList|keysBucketTag, ListBucket, ListBucketVersions)
-	add(onBucket, keysBucketTag, ListBucketMultipartUploads)
+	add(onBucket, keysBucketTag, ListBucketMultipartUploads, ManageCustomerKeys)
 	add(onBucket, keysACL|keysCreate|keysOwnership, CreateBucket)
 	add(onBucket, keysACL|keysBucketTag, PutBucketAcl)
 	add(onBucket, keysOwnership|keysBucketTag, PutBucketOwnershipControls)

@@ -71,6 +71,13 @@ var anonymousDenials = map[string]string{
 	"GetBucketOwnershipControls":    "s3:GetBucketOwnershipControls does not support Anonymous requests!",
 	"PutBucketOwnershipControls":    msgSignInForOwnership,
 	"DeleteBucketOwnershipControls": msgSignInForOwnership,
+	"UpdateObjectEncryption":        msgSignIn,
+	"EnforceCustomerKeys":           msgSignIn,
+	"RegisterCustomerKey":           msgSignIn,
+	"RetireCustomerKey":             msgSignIn,
+	"ListCustomerKeys":              msgSignIn,
+	"ListCustomerKeyUploads":        msgSignIn,
+	"ListCustomerKeyVersions":       msgSignIn,
 }
 
 const (
@@ -107,6 +114,9 @@ func operationRequirements() map[string][]Requirement {
 		"DeleteObjectTagging": {{Action: policy.DeleteObjectTagging, VersionAction: policy.DeleteObjectVersionTagging, Scope: ScopeObject}},
 		"PutObjectLegalHold":  {{Action: policy.PutObjectLegalHold, Scope: ScopeObject}},
 		"PutObjectRetention":  {{Action: policy.PutObjectRetention, Scope: ScopeObject}},
+		// No ACL grants a key rotation, and neither does owning the object, because it can make a
+		// version unreadable for the bucket owner.
+		"UpdateObjectEncryption": {{Action: policy.UpdateObjectEncryption, Scope: ScopeObject}},
 
 		"PutObject":               writeRequirements,
 		"PostObject":              writeRequirements,
@@ -185,4 +195,8 @@ var bucketActions = map[string]string{
 	"GetPublicAccessBlock": policy.GetBucketPublicAccessBlock, "PutPublicAccessBlock": policy.PutBucketPublicAccessBlock,
 	"DeletePublicAccessBlock": policy.PutBucketPublicAccessBlock,
 	"DeleteBucket":            policy.DeleteBucket,
+
+	"EnforceCustomerKeys": policy.ManageCustomerKeys, "RegisterCustomerKey": policy.ManageCustomerKeys, "RetireCustomerKey": policy.ManageCustomerKeys,
+	"ListCustomerKeys":       policy.GetEncryptionConfiguration,
+	"ListCustomerKeyUploads": policy.ListBucketMultipartUploads, "ListCustomerKeyVersions": policy.ListBucketVersions,
 }

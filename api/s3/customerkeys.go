@@ -1,0 +1,103 @@
+package s3
+
+import (
+	"encoding/json"
+	"net/http"
+
+	"holdfast/bucket/customerkey"
+	"holdfast/object"
+)
+
+// The operations on registered keys extend the S3 API, and respond with JSON. Changes use POST,
+// because a store that does not know the sub-resource would treat a PUT as CreateBucket.
+
+// listCustomerKeys returns the bucket's registered keys, without their fingerprints.
+func (c *call) listCustomerKeys() error {
+	b, err := c.bucketInfo()
+	if err != nil {
+		return err
+	}
+	r, err := customerkey.Decode(b.Documents[object.DocumentCustomerKeys])
+	if err != nil {
+		return err
+	}
+	return c.sendKeyList(r.List)
+}
+
+// registerCustomerKey registers the key in the SSE-C headers.
+func (c *call) registerCustomerKey() error {
+	if err := c.parseReadEncryption(); err != nil {
+		return err
+	}
+	if c.customer == nil {
+		return badRequest("Send the key to register in the x-amz-server-side-encryption-customer-* headers.")
+	}
+	return c.changeCustomerKeys(object.CustomerKeyChange{Name: c.query.get("register-customer-key"), Register: c.customer})
+}
+
+func (c *call) retireCustomerKey() error {
+	return c.changeCustomerKeys(object.CustomerKeyChange{Name: c.query.get("retire-customer-key"), Retire: true})
+}
+
+func (c *call) enforceCustomerKeys() error {
+	value := c.query.get("enforce-customer-keys")
+	if value != "true" && value != "false" {
+		return invalidArgumentValue("enforce-customer-keys", value, "The value must be true or false.")
+	}
+	enforce := value == "true"
+	return c.changeCustomerKeys(object.CustomerKeyChange{Enforce: &enforce})
+}
+
+func (c *call) changeCustomerKeys(change object.CustomerKeyChange) error {
+	list, err := c.s.cfg.Engine.ChangeCustomerKeys(c.ctx, c.bucket, change)
+	if err != nil {
+		return err
+	}
+	return c.sendKeyList(list)
+}
+
+func (c *call) sendKeyList(list customerkey.List) error {
+	if list.Keys == nil {
+		list.Keys = []customerkey.Key{}
+	}
+	return c.sendJSON(list)
+}
+
+func (c *call) listCustomerKeyVersions() error { return c.listKeyUsage(false) }
+
+func (c *call) listCustomerKeyUploads() error { return c.listKeyUsage(true) }
+
+// listKeyUsage lists the SSE-C versions or uploads, and tries the request's keys on each of them.
+func (c *call) listKeyUsage(uploads bool) error {
+	if err := c.parseSourceCustomerKey(); err != nil {
+		return err
+	}
+	if err := c.parseReadEncryption(); err != nil {
+		return err
+	}
+	limit, _, err := c.parsePageSize("max-keys", object.MaxListKeys)
+	if err != nil {
+		return err
+	}
+	page, err := c.s.cfg.Engine.ListKeyUsage(c.ctx, object.KeyUsageRequest{
+		Bucket: c.bucket, Prefix: c.query.get("prefix"), KeyAfter: c.query.get("key-marker"), IDAfter: c.query.get("id-marker"),
+		Limit: max(1, limit), Uploads: uploads, Key: c.customer, SourceKey: c.sourceCustomer,
+	})
+	if err != nil {
+		return err
+	}
+	return c.sendJSON(page)
+}
+
+// sendJSON sends v with status 200. It omits Content-Length, for the reason given in sendXML.
+func (c *call) sendJSON(v any) error {
+	text, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	h := newHeaders(c.w.Header())
+	h.set("Content-Type", "application/json")
+	c.w.WriteHeader(http.StatusOK)
+	_, _ = c.w.Write(text) // the client has disconnected if this fails
+	return nil
+}

@@ -1,0 +1,124 @@
+package s3
+
+import (
+	"net/http"
+	"strings"
+
+	"holdfast/bucket/encryption"
+	"holdfast/identity/policy"
+	"holdfast/identity/sigv4"
+	"holdfast/object"
+	"holdfast/seal"
+)
+
+const (
+	opUpdateEncryption = "UpdateObjectEncryption"
+	// eventEncryption is the event for a key rotation. It is replicated, but there is no
+	// notification for it.
+	eventEncryption = "ObjectEncryption:Update"
+)
+
+// updateObjectEncryption implements UpdateObjectEncryption. As on AWS, the body moves an SSE-S3 or
+// SSE-KMS version to an SSE-KMS key. As an extension, the SSE-C headers of a copy change the key of
+// an SSE-C version.
+func (c *call) updateObjectEncryption() error {
+	if c.identity.Version == sigv4.VersionTwo {
+		return badRequest("Requests that modify an object encryption configuration require Signature Version 4.")
+	}
+	version, err := c.versionID()
+	if err != nil {
+		return err
+	}
+	if err := c.sseHeaders().CheckAbsent(); err != nil {
+		return err
+	}
+	body, err := c.readBody(encryption.MaxBytes, c.encryptionChecksumMode())
+	if err != nil {
+		return err
+	}
+	if c.customerSent {
+		err = c.parseKeyRotation(body)
+	} else if c.sse, err = c.parseNewEncryption(body); err == nil {
+		err = c.authorizeMasterKey(policy.KMSGenerateDataKey, c.sse)
+	}
+	if err != nil {
+		return err
+	}
+	info, err := c.s.cfg.Engine.Rewrap(c.ctx, object.RewrapRequest{
+		Bucket: c.bucket, Key: c.key, VersionID: version, OldKey: c.sourceCustomer, NewKey: c.customer, SSE: c.sse,
+		Authorize: c.authorizeRewrap, Events: c.eventsFunc(c.key, eventEncryption, ""),
+	})
+	if err != nil {
+		c.addDeleteMarkerHeaders(&info)
+		return err
+	}
+	c.setVersionHeader(info.VersionID)
+	h := newHeaders(c.w.Header())
+	c.setEncryptionHeaders(&h, info.SSE)
+	c.sendEmpty(http.StatusOK)
+	return nil
+}
+
+// encryptionChecksumMode requires a checksum if the request has a body, as AWS does.
+func (c *call) encryptionChecksumMode() checksumMode {
+	if c.payload.DecodedLength == 0 {
+		return checksumOptional
+	}
+	return checksumRequired
+}
+
+// authorizeRewrap checks the permissions that depend on the version that was found.
+func (c *call) authorizeRewrap(info *object.Info) error {
+	if err := c.reauthorizeObject(info); err != nil {
+		return err
+	}
+	return c.authorizeMasterKey(policy.KMSDecrypt, info.SSE)
+}
+
+// parseKeyRotation parses the old and the new SSE-C key.
+func (c *call) parseKeyRotation(body string) error {
+	if err := c.parseSourceCustomerKey(); err != nil {
+		return err
+	}
+	if err := c.parseCustomerKey(); err != nil {
+		return err
+	}
+	switch {
+	case body != "":
+		return badRequest("A request that changes an SSE-C key must not have a body. The encryption type of an SSE-C object cannot be changed in place.")
+	case c.customer == nil || c.sourceCustomer == nil:
+		return badRequest("To change an SSE-C key, send the old key in the x-amz-copy-source-server-side-encryption-customer-* headers and the new key in the x-amz-server-side-encryption-customer-* headers.")
+	}
+	conf, err := c.bucketEncryption()
+	if err != nil {
+		return err
+	}
+	return c.checkSSECAllowed(conf)
+}
+
+// parseNewEncryption parses an ObjectEncryption document.
+func (c *call) parseNewEncryption(body string) (seal.SSE, error) {
+	arn, bucketKey, err := encryption.ParseUpdate(body)
+	if err != nil {
+		return seal.SSE{}, err
+	}
+	name, err := c.s.cfg.KMSNames.ParseKeyID(arn)
+	return seal.SSE{Method: seal.SSEKMS, KeyID: name, BucketKey: bucketKey}, err
+}
+
+// newEncryptionConditionKey returns the value of an encryption condition key for
+// UpdateObjectEncryption, which has the method and the master key in its body.
+func (c *call) newEncryptionConditionKey(key string) []string {
+	body, err := c.readBodyOnce(encryption.MaxBytes, c.encryptionChecksumMode())
+	if err != nil {
+		return nil
+	}
+	sse, err := c.parseNewEncryption(body)
+	switch {
+	case err != nil:
+		return nil
+	case strings.HasSuffix(key, "-key-id"):
+		return []string{c.s.cfg.KMSNames.ARN(sse.KeyID)}
+	}
+	return []string{sse.Method.Header()}
+}

@@ -1,0 +1,166 @@
+// Package customerkey holds the registry of a bucket's SSE-C keys, and the JSON documents that
+// report their use.
+//
+// A registry maps names to salted fingerprints (see seal.CustomerKey.Fingerprint). A version stores
+// only the name of its key. A name therefore refers to the same key for the life of the bucket: a
+// key can be retired, but not renamed or removed.
+package customerkey
+
+import (
+	"crypto/subtle"
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/internal/kind"
+)
+
+const (
+	// MaxKeys is the maximum number of keys per bucket, including retired keys. Every SSE-C write
+	// reads the registry, which keeps it small.
+	MaxKeys = 250
+	// MaxName is the maximum length of a key's name in bytes.
+	MaxName = 64
+
+	formatVersion = 1
+	saltSize      = 32
+)
+
+// Key describes a registered key.
+type Key struct {
+	Name       string    `json:"name"`
+	Registered time.Time `json:"registered"`
+	Retired    time.Time `json:"retired,omitzero"` // zero while the key can be used for writes
+}
+
+// IsRetired reports whether the key can be used only for reading.
+func (k *Key) IsRetired() bool { return !k.Retired.IsZero() }
+
+// List is the part of a registry that clients can read. The zero value accepts every key.
+type List struct {
+	Enforced bool  `json:"enforced"` // writes must use a registered key
+	Keys     []Key `json:"keys"`     // in order of registration
+}
+
+// Registry is the stored form of a bucket's keys. The zero value is an empty registry.
+type Registry struct {
+	Version int `json:"version"`
+	List
+	Salt         []byte   `json:"salt"`         // random, generated with the first key
+	Fingerprints [][]byte `json:"fingerprints"` // one per element of Keys
+}
+
+// Decode parses the output of Encode. An empty document yields an empty registry.
+func Decode(doc []byte) (*Registry, error) {
+	r := &Registry{}
+	if len(doc) == 0 {
+		return r, nil
+	}
+	if err := json.Unmarshal(doc, r); err != nil {
+		return nil, kind.Wrap(kind.Corrupt, err, "customerkey: invalid registry")
+	}
+	if r.Version != formatVersion || len(r.Salt) != saltSize || len(r.Fingerprints) != len(r.Keys) {
+		return nil, kind.New(kind.Corrupt, "customerkey: invalid registry: version %d, salt of %d bytes, %d keys, %d fingerprints",
+			r.Version, len(r.Salt), len(r.Keys), len(r.Fingerprints))
+	}
+	return r, nil
+}
+
+// Encode returns the stored form of r.
+func (r *Registry) Encode() ([]byte, error) {
+	r.Version = formatVersion
+	return json.Marshal(r)
+}
+
+// CheckName returns an error unless name can be the name of a key.
+func CheckName(name string) error {
+	isInvalid := func(c rune) bool { return !isAlphanumeric(c) && !strings.ContainsRune("._-", c) }
+	if name == "" || len(name) > MaxName || !isAlphanumeric(rune(name[0])) || strings.ContainsFunc(name, isInvalid) {
+		// The name is not repeated, because a user may have pasted a key in its place.
+		return kind.New(kind.InvalidArgument, "A key name must be 1 to %d ASCII letters, digits, '.', '_' or '-', and start with a letter or digit.", MaxName)
+	}
+	return nil
+}
+
+func isAlphanumeric(c rune) bool {
+	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
+}
+
+// Find returns the key with the given name, or nil.
+func (l *List) Find(name string) *Key {
+	if i := slices.IndexFunc(l.Keys, func(k Key) bool { return k.Name == name }); i >= 0 {
+		return &l.Keys[i]
+	}
+	return nil
+}
+
+// CheckWrite returns kind.AccessDenied unless the named key may be used for writing. The name is
+// empty for a key that is not registered.
+func (l *List) CheckWrite(name string) error {
+	switch k := l.Find(name); {
+	case k != nil && k.IsRetired():
+		return kind.New(kind.AccessDenied, "The SSE-C key %q is retired. It can read existing objects, but cannot write to this bucket.", name)
+	case k == nil && l.Enforced:
+		return kind.New(kind.AccessDenied, "This bucket accepts only registered SSE-C keys, and this key is not registered. Check the key, or register it with: holdfast key register")
+	}
+	return nil
+}
+
+// NameOf returns the name of the key with the given fingerprint, or "" if there is none.
+func (r *Registry) NameOf(fingerprint []byte) string {
+	for i, known := range r.Fingerprints {
+		if subtle.ConstantTimeCompare(known, fingerprint) == 1 {
+			return r.Keys[i].Name
+		}
+	}
+	return ""
+}
+
+// Register adds a key. Repeating a registration changes nothing, unless the key has been retired,
+// which is an error.
+func (r *Registry) Register(name string, fingerprint []byte, now time.Time) error {
+	if err := CheckName(name); err != nil {
+		return err
+	}
+	switch known := r.NameOf(fingerprint); {
+	case known != "" && r.Find(known).IsRetired():
+		return kind.New(kind.InvalidRequest, "This key was retired as %q, and cannot be registered again.", known)
+	case known == name:
+		return nil
+	case known != "":
+		return kind.New(kind.InvalidRequest, "This key is already registered as %q.", known)
+	case r.Find(name) != nil:
+		return kind.New(kind.InvalidRequest, "A different key is already registered as %q. Choose another name.", name)
+	case len(r.Keys) >= MaxKeys:
+		return kind.New(kind.InvalidRequest, "A bucket can have at most %d registered keys.", MaxKeys)
+	}
+	r.Keys = append(r.Keys, Key{Name: name, Registered: now.UTC().Truncate(time.Second)})
+	r.Fingerprints = append(r.Fingerprints, fingerprint)
+	return nil
+}
+
+// Retire permanently prevents writes with the named key.
+func (l *List) Retire(name string, now time.Time) error {
+	if err := CheckName(name); err != nil {
+		return err
+	}
+	k := l.Find(name)
+	if k == nil {
+		return kind.New(kind.InvalidRequest, "This bucket has no key named %q. To see its keys, run: holdfast key list", name)
+	}
+	if !k.IsRetired() {
+		k.Retired = now.UTC().Truncate(time.Second)
+	}
+	return nil
+}
+
+// SetEnforced sets whether writes must use a registered key. Enforcement requires a key that is not
+// retired, because it would otherwise stop all SSE-C writes.
+func (l *List) SetEnforced(enforced bool) error {
+	if enforced && !slices.ContainsFunc(l.Keys, func(k Key) bool { return !k.IsRetired() }) {
+		return kind.New(kind.InvalidRequest, "This bucket has no active key. First register one with: holdfast key register")
+	}
+	l.Enforced = enforced
+	return nil
+}

@@ -1,0 +1,175 @@
+package object
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"holdfast/bucket/customerkey"
+	"holdfast/internal/id"
+	"holdfast/internal/kind"
+	"holdfast/internal/release"
+	"holdfast/proto/metapb"
+	"holdfast/seal"
+)
+
+// DocumentCustomerKeys is the name of the bucket setting that holds the registered SSE-C keys.
+const DocumentCustomerKeys = "customer-keys"
+
+// CustomerKeyChange describes a change to the registered keys of a bucket. Set exactly one of
+// Register, Retire and Enforce.
+type CustomerKeyChange struct {
+	Name     string // for Register and Retire
+	Register *seal.CustomerKey
+	Retire   bool
+	Enforce  *bool
+}
+
+// ChangeCustomerKeys changes the registered keys of a bucket and returns the result. When it
+// returns, the change is in effect on all nodes.
+func (e *Engine) ChangeCustomerKeys(ctx context.Context, bucket string, change CustomerKeyChange) (customerkey.List, error) {
+	if err := e.requireLevelForKeys(ctx, release.RegisteredKeys); err != nil {
+		return customerkey.List{}, err
+	}
+	for try := 1; ; try++ {
+		e.InvalidateBucket(bucket)
+		list, err := e.tryChangeCustomerKeys(ctx, bucket, change)
+		if !kind.Is(err, kind.Conflict) || try == maxCommitAttempts {
+			return list, err
+		}
+	}
+}
+
+func (e *Engine) tryChangeCustomerKeys(ctx context.Context, bucket string, change CustomerKeyChange) (customerkey.List, error) {
+	b, err := e.lookupBucket(ctx, bucket)
+	if err != nil {
+		return customerkey.List{}, err
+	}
+	r, err := customerkey.Decode(b.Documents[DocumentCustomerKeys])
+	if err != nil {
+		return customerkey.List{}, err
+	}
+	switch {
+	case change.Enforce != nil:
+		err = r.SetEnforced(*change.Enforce)
+	case change.Retire:
+		err = r.Retire(change.Name, e.cfg.Now())
+	default:
+		err = e.registerKey(r, change.Name, change.Register)
+	}
+	if err != nil || len(r.Keys) == 0 {
+		return r.List, err
+	}
+	doc, err := r.Encode()
+	if err == nil {
+		_, err = e.UpdateBucket(ctx, bucket, BucketChange{Documents: map[string][]byte{DocumentCustomerKeys: doc}, IfRevision: b.Revision})
+	}
+	return r.List, err
+}
+
+func (e *Engine) registerKey(r *customerkey.Registry, name string, key *seal.CustomerKey) error {
+	if r.Salt == nil {
+		r.Salt = make([]byte, seal.FingerprintSize)
+		if _, err := io.ReadFull(e.cfg.Rand, r.Salt); err != nil {
+			return fmt.Errorf("object: generate salt: %w", err)
+		}
+	}
+	fingerprint, err := key.Fingerprint(r.Salt)
+	if err != nil {
+		return err
+	}
+	return r.Register(name, fingerprint, e.cfg.Now())
+}
+
+// requireLevelForKeys returns an error if some nodes may not support rotation or registered keys.
+func (e *Engine) requireLevelForKeys(ctx context.Context, required release.Level) error {
+	level, err := e.awaitLevel(ctx, required)
+	if err == nil && level < required {
+		return kind.New(kind.InvalidRequest, `Key rotation and registered keys are not available until the cluster upgrade is finished. Run "holdfast admin upgrade status" to see what remains.`)
+	}
+	return err
+}
+
+// keyRegistry returns the current registry of a bucket. It is empty unless the bucket has opted in.
+func (e *Engine) keyRegistry(ctx context.Context, bucket string) (*customerkey.Registry, error) {
+	b, err := e.lookupBucket(ctx, bucket)
+	if err != nil {
+		return nil, err
+	}
+	return customerkey.Decode(b.Documents[DocumentCustomerKeys])
+}
+
+// registeredName returns the name of key in r, or "" if key is nil or not registered.
+func registeredName(r *customerkey.Registry, key *seal.CustomerKey) (string, error) {
+	if key == nil || len(r.Keys) == 0 {
+		return "", nil
+	}
+	fingerprint, err := key.Fingerprint(r.Salt)
+	return r.NameOf(fingerprint), err
+}
+
+// lookupKeyName returns the name under which the bucket of t has registered key, or "".
+func (e *Engine) lookupKeyName(ctx context.Context, t target, key *seal.CustomerKey) (string, error) {
+	r, err := e.keyRegistry(ctx, t.bucketName)
+	if err != nil {
+		return "", err
+	}
+	return registeredName(r, key)
+}
+
+// checkKeyMayWrite returns kind.AccessDenied if env is an SSE-C envelope whose key the bucket does
+// not accept for writes. It identifies the key by the name in env, unless the caller has the key.
+// Writes call it when they start, and again before they commit, because a key may be retired while
+// a body is being received.
+func (e *Engine) checkKeyMayWrite(ctx context.Context, t target, env *metapb.Envelope, key *seal.CustomerKey) error {
+	if !isSSEC(env) {
+		return nil
+	}
+	r, err := e.keyRegistry(ctx, t.bucketName)
+	if err != nil {
+		return err
+	}
+	name := env.KeyName
+	if key != nil {
+		if name, err = registeredName(r, key); err != nil {
+			return err
+		}
+	}
+	return r.CheckWrite(name)
+}
+
+// checkKeyMayComplete is like checkKeyMayWrite, for the completion of an upload. The request need
+// not include the key, so the error explains how to complete an upload whose key has no name.
+func (e *Engine) checkKeyMayComplete(ctx context.Context, t target, u *metapb.Upload, key *seal.CustomerKey) error {
+	err := e.checkKeyMayWrite(ctx, t, u.Envelope, key)
+	if kind.Is(err, kind.AccessDenied) && key == nil && u.Envelope.GetKeyName() == "" {
+		return kind.New(kind.AccessDenied, "This bucket accepts only registered SSE-C keys, and the upload's key was not registered when the upload started. Register the key, and send it with CompleteMultipartUpload.")
+	}
+	return err
+}
+
+// newWriteEnvelope is like newEnvelope, but rejects an SSE-C key that the bucket does not accept.
+func (e *Engine) newWriteEnvelope(ctx context.Context, spec encryptionSpec, t target, v id.Version) (*seal.ObjectKey, *metapb.Envelope, error) {
+	key, env, err := e.newEnvelope(ctx, spec, t, v)
+	if err == nil {
+		err = e.checkKeyMayWrite(ctx, t, env, nil)
+	}
+	if err != nil {
+		key.Zero()
+		return nil, nil, err
+	}
+	return key, env, nil
+}
+
+// admitReplicaKey records the key name that another site reports for env, and returns
+// kind.AccessDenied if the bucket does not accept a key of that name. The name cannot be verified,
+// because this cluster does not receive the key.
+func (e *Engine) admitReplicaKey(ctx context.Context, t target, name string, env *metapb.Envelope) error {
+	if name != "" {
+		if err := customerkey.CheckName(name); err != nil {
+			return err
+		}
+	}
+	env.KeyName, env.KeyNameClaimed = name, name != ""
+	return e.checkKeyMayWrite(ctx, t, env, nil)
+}

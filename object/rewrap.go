@@ -1,0 +1,149 @@
+package object
+
+import (
+	"context"
+
+	"holdfast/internal/id"
+	"holdfast/internal/kind"
+	"holdfast/internal/release"
+	"holdfast/proto/metapb"
+	"holdfast/seal"
+)
+
+// RewrapRequest holds the parameters of Rewrap. Set either both customer keys or SSE.
+type RewrapRequest struct {
+	Bucket, Key, VersionID string
+	OldKey, NewKey         *seal.CustomerKey
+	SSE                    seal.SSE // new SSE-KMS settings; the encryption context is preserved
+	// Authorize checks that the caller may change the version that was found.
+	Authorize func(*Info) error
+	Events    EventsFunc // used only for SSE-C, because other replicas have their own master keys
+}
+
+// Rewrap wraps the object key of a version under a different key, in place. The version's ID, ETag,
+// timestamps and data do not change. It returns kind.AccessDenied if the version is locked.
+//
+// If only NewKey opens the version, Rewrap succeeds without a change, so that it can be repeated.
+// If OldKey and NewKey are the same, it records the key's registered name.
+func (e *Engine) Rewrap(ctx context.Context, r RewrapRequest) (Info, error) {
+	if err := e.requireLevelForKeys(ctx, release.KeyRotation); err != nil {
+		return Info{}, err
+	}
+	for try := 1; ; try++ {
+		info, err := e.tryRewrap(ctx, &r)
+		if !kind.Is(err, kind.Conflict) || try == maxCommitAttempts {
+			return info, err
+		}
+	}
+}
+
+func (e *Engine) tryRewrap(ctx context.Context, r *RewrapRequest) (Info, error) {
+	t, err := e.resolveTarget(ctx, r.Bucket, r.Key)
+	if err != nil {
+		return Info{}, err
+	}
+	m, err := e.queryVersion(ctx, t, r.VersionID, &metapb.GetVersion{WithoutParts: true})
+	if m == nil {
+		return Info{}, err
+	}
+	info := infoFromManifest(t, m)
+	if err == nil {
+		err = r.Authorize(&info)
+	}
+	if err == nil {
+		err = r.checkApplies(m)
+	}
+	if err != nil {
+		return info, err
+	}
+	env, err := e.rewrapEnvelope(ctx, t, m, r)
+	if kind.Is(err, kind.SSECWrongKey) {
+		if done, _ := e.opensEnvelope(ctx, t, m.Envelope, m.VersionId, r.NewKey); done {
+			return info, nil
+		}
+	}
+	if err == nil && isSSEC(env) {
+		t, err = e.refreshEvents(ctx, t, r.Events)
+	}
+	if err != nil {
+		return Info{}, err
+	}
+	if m, err = e.commitEnvelope(ctx, t, m, env); err != nil {
+		return Info{}, err
+	}
+	return infoFromManifest(t, m), nil
+}
+
+// checkApplies returns an error unless r can be applied to the encryption type of m.
+func (r *RewrapRequest) checkApplies(m *metapb.Manifest) error {
+	switch {
+	case m.Origin != nil:
+		return kind.New(kind.InvalidRequest, "The encryption of this version cannot be updated until its data has been imported. Read the version once to import it.")
+	case m.Envelope == nil:
+		return kind.New(kind.InvalidRequest, "The UpdateObjectEncryption operation doesn't support unencrypted source objects. To encrypt the object, copy it.")
+	case isSSEC(m.Envelope) && r.NewKey == nil:
+		return kind.New(kind.InvalidRequest, "The encryption type of an SSE-C object cannot be changed in place. To change its key, send the old and the new key in the SSE-C headers of a copy.")
+	}
+	return nil
+}
+
+// rewrapEnvelope returns the envelope that replaces the envelope of m.
+func (e *Engine) rewrapEnvelope(ctx context.Context, t target, m *metapb.Manifest, r *RewrapRequest) (*metapb.Envelope, error) {
+	key, err := e.unwrapObjectKey(ctx, m.Envelope, r.OldKey, t, m.VersionId)
+	if err != nil {
+		return nil, err
+	}
+	defer key.Zero()
+	spec := encryptionSpec{r.NewKey, r.SSE}
+	if !isSSEC(m.Envelope) {
+		if spec.sse.Context, err = seal.DecodeContext(m.Envelope.KmsContext); err != nil {
+			return nil, err
+		}
+	}
+	env, err := e.wrapObjectKey(ctx, key, spec, t, id.Version(m.VersionId)) // unwrapObjectKey checked the length
+	if err != nil {
+		return nil, err
+	}
+	env.RewrappedMs = m.Envelope.RewrappedMs + 1
+	// If the key stays the same, the time barely advances, so that this envelope loses against a
+	// real rotation that another site has not delivered yet.
+	if !r.OldKey.Equal(r.NewKey) {
+		env.RewrappedMs = max(env.RewrappedMs, e.cfg.Now().UnixMilli())
+	}
+	return env, e.checkKeyMayWrite(ctx, t, env, nil)
+}
+
+// opensEnvelope reports whether key opens env, which belongs to the given version of t. A nil key
+// opens nothing. An error means that the envelope is unreadable, regardless of the key.
+func (e *Engine) opensEnvelope(ctx context.Context, t target, env *metapb.Envelope, version []byte, key *seal.CustomerKey) (bool, error) {
+	if key == nil {
+		return false, nil
+	}
+	objectKey, err := e.unwrapObjectKey(ctx, env, key, t, version)
+	objectKey.Zero()
+	if kind.Is(err, kind.SSECWrongKey) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// commitEnvelope replaces the envelope of old with env, and returns the new manifest without its
+// parts. It returns kind.Conflict if the envelope has changed since old was read.
+func (e *Engine) commitEnvelope(ctx context.Context, t target, old *metapb.Manifest, env *metapb.Envelope) (*metapb.Manifest, error) {
+	u := &metapb.UpdateVersion{VersionId: old.VersionId, Envelope: env, IfSalt: old.GetEnvelope().GetSalt()}
+	if status := initialReplicationStatus(t.events); status != "" {
+		u.Replication = &status
+	}
+	cmd := e.newCommand(t)
+	cmd.Needs = max(cmd.Needs, uint32(release.KeyRotation))
+	cmd.Op = &metapb.Command_UpdateVersion{UpdateVersion: u}
+	res, err := e.commit(ctx, t, cmd)
+	// The outcome is unknown. The command is safe to repeat, but if the retry is rejected, the
+	// first attempt may still have been applied.
+	if kind.Is(err, kind.Unavailable) && ctx.Err() == nil {
+		if again, retryErr := e.commit(ctx, t, cmd); retryErr == nil {
+			return again.Manifest, nil
+		}
+	}
+	return res.GetManifest(), err
+}
