@@ -35,7 +35,7 @@ const (
 
 // Shard identifies one of the k+m pieces into which erasure coding splits data.
 type Shard struct {
-	Data  id.Data
+	Data  id.Data // includes the generation; Data.Base returns the ID that records use
 	Index uint8
 }
 

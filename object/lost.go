@@ -197,7 +197,7 @@ func (e *Engine) MarkVersionLost(ctx context.Context, version *LostVersion, driv
 		if lost := assessDataLoss(&metapb.Manifest{Parts: []*metapb.Part{p}}, driveStatus); lost == nil || lost.Away {
 			continue
 		}
-		c := &metapb.SwapDrives{DataId: p.DataId}
+		c := &metapb.SwapDrives{DataId: p.DataId, Generation: p.Placement.Layout.Generation}
 		for i, raw := range p.Placement.Drives {
 			to := raw
 			if d, err := id.FromBytes[id.Drive](raw); err == nil {

@@ -42,6 +42,7 @@ func (r *activeReads) snapshot() []*activeRead {
 }
 
 // FilterInUse returns the IDs in ids that belong to objects that this process is currently reading.
+// The ID of a superseded generation matches only the reads that started with that generation.
 func (e *Engine) FilterInUse(ids []id.Data) (inUse []id.Data) {
 	wanted := make(map[id.Data]struct{}, len(ids))
 	for _, d := range ids {
@@ -52,10 +53,12 @@ func (e *Engine) FilterInUse(ids []id.Data) (inUse []id.Data) {
 			if len(p.DataId) != id.Size {
 				continue // inline part
 			}
-			d := id.Data(p.DataId)
-			if _, ok := wanted[d]; ok {
-				delete(wanted, d) // report each ID only once
-				inUse = append(inUse, d)
+			data := id.Data(p.DataId)
+			for _, d := range []id.Data{data, data.Superseded(uint16(p.Placement.GetLayout().GetGeneration()))} {
+				if _, ok := wanted[d]; ok {
+					delete(wanted, d) // report each ID only once
+					inUse = append(inUse, d)
+				}
 			}
 		}
 	}

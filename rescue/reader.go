@@ -38,7 +38,7 @@ func (r *reader) readPart(ctx context.Context, v *version, i int, w Sink) error 
 	if err != nil {
 		return err
 	}
-	d, err := r.stripes.find(dataID, length)
+	generations, err := r.stripes.find(dataID, length)
 	if err != nil {
 		return err
 	}
@@ -47,19 +47,25 @@ func (r *reader) readPart(ctx context.Context, v *version, i int, w Sink) error 
 		return err
 	}
 	var first error
-	for _, exclude := range d.exclusionSets() {
-		err := r.tryReadPart(ctx, v, p, d, exclude, check, w)
-		if err == nil || ctx.Err() != nil || isTargetError(err) || errors.Is(err, errTooFewIntactShards) {
-			return err
-		}
-		if first == nil {
-			first = err
-		}
-		if _, err := w.Seek(begin, io.SeekStart); err != nil {
-			return err
-		}
-		if err := w.Truncate(begin); err != nil {
-			return err
+	for _, shards := range generations {
+		for _, exclude := range shards.exclusionSets() {
+			err := r.tryReadPart(ctx, v, p, shards, exclude, check, w)
+			if err == nil || ctx.Err() != nil || isTargetError(err) {
+				return err
+			}
+			if _, err := w.Seek(begin, io.SeekStart); err != nil {
+				return err
+			}
+			if err := w.Truncate(begin); err != nil {
+				return err
+			}
+			if errors.Is(err, errTooFewIntactShards) {
+				first = err
+				break
+			}
+			if first == nil {
+				first = err
+			}
 		}
 	}
 	return first

@@ -1,6 +1,7 @@
 package rescue
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,40 +25,47 @@ type shardFinder struct {
 	codecs erasure.CodecCache
 }
 
-// shardSet holds the available shards of one data ID.
+// shardSet holds the available shards of one generation of a data ID.
 type shardSet struct {
 	erasure.Layout
 	codec  *erasure.Codec
 	shards [][]disk.Shard // by shard index; a shard can have copies on several drives
 }
 
-// find returns the shards of dataID. The length argument is the size of the data in bytes. It
-// returns an error if there are too few shards to decode the data.
-func (s *shardFinder) find(dataID id.Data, length int64) (*shardSet, error) {
-	found := map[erasure.Layout]*shardSet{}
-	var best *shardSet
+// find returns the generations of dataID that have enough shards to decode the data, starting with
+// the most complete one. There are several if the cluster stopped while it re-encoded the data. The
+// length argument is the size of the data in bytes. It returns an error if there is no such
+// generation.
+func (s *shardFinder) find(dataID id.Data, length int64) ([]*shardSet, error) {
+	var found []*shardSet
 	for _, drive := range s.drives {
 		for _, shard := range drive.Shards(dataID) {
-			l := erasure.Layout{Scheme: erasure.Scheme{K: shard.K, M: shard.M}, BlockLen: shard.BlockLen, Length: length}
+			l := erasure.Layout{Scheme: erasure.Scheme{K: shard.K, M: shard.M}, BlockLen: shard.BlockLen, Length: length, Generation: shard.Data.Generation()}
 			if l.Validate() != nil || l.ShardLen() != shard.Length {
 				continue // the shard length does not match the manifest
 			}
-			d := found[l]
-			if d == nil {
-				d = &shardSet{Layout: l, shards: make([][]disk.Shard, l.Shards())}
-				found[l] = d
+			i := slices.IndexFunc(found, func(set *shardSet) bool { return set.Layout == l })
+			if i < 0 {
+				i, found = len(found), append(found, &shardSet{Layout: l, shards: make([][]disk.Shard, l.Shards())})
 			}
-			if d.shards[shard.Index] = append(d.shards[shard.Index], shard); best == nil || d.numAvailable() > best.numAvailable() {
-				best = d
-			}
+			found[i].shards[shard.Index] = append(found[i].shards[shard.Index], shard)
 		}
 	}
-	if best == nil || best.numAvailable() < best.K {
-		return nil, newTooFewShardsError(best)
+	if len(found) == 0 {
+		return nil, newTooFewShardsError(nil)
 	}
-	var err error
-	best.codec, err = s.codecs.Get(best.Scheme)
-	return best, err
+	slices.SortStableFunc(found, func(a, b *shardSet) int { return cmp.Compare(b.numAvailable()-b.K, a.numAvailable()-a.K) })
+	if found[0].numAvailable() < found[0].K {
+		return nil, newTooFewShardsError(found[0])
+	}
+	found = slices.DeleteFunc(found, func(set *shardSet) bool { return set.numAvailable() < set.K })
+	for _, set := range found {
+		var err error
+		if set.codec, err = s.codecs.Get(set.Scheme); err != nil {
+			return nil, err
+		}
+	}
+	return found, nil
 }
 
 func newTooFewShardsError(shards *shardSet) error {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io"
 	"log/slog"
 	"time"
 
@@ -13,8 +14,11 @@ import (
 	"holdfast/meta/replica"
 )
 
-// Shards is the interface for rebuilding shards that cannot be copied.
+// Shards is the interface for rebuilding shards that cannot be copied, and for re-encoding data.
 type Shards interface {
+	GetVerified(ctx context.Context, ref fanout.Ref, sink func(b []byte) error) error
+	Put(ctx context.Context, spec fanout.PutSpec, src io.Reader) ([]id.Drive, error)
+	Discard(ctx context.Context, data id.Data, drives []id.Drive)
 	RebuildVerified(ctx context.Context, ref fanout.Ref, missing []int, targets []id.Drive) error
 }
 
@@ -37,6 +41,9 @@ type Config struct {
 	// StandbyLag is replica.Host.StandbyLag. If set, its result is added to ReclaimAfter, because a
 	// group that is recovered from a standby may still reference the old copy.
 	StandbyLag func(group uint32) time.Duration
+	// LeaderState is replica.Host.LeaderState. If set, groups that have not changed are not queried
+	// for data to re-encode.
+	LeaderState func(group uint32) (term, applied uint64)
 	// pollInterval is how often the layout and the pause setting are checked for changes. The
 	// default is 1 second.
 	pollInterval time.Duration
@@ -54,6 +61,9 @@ func (c *Config) validate() error {
 	c.ReclaimAfter = cmp.Or(c.ReclaimAfter, time.Minute)
 	if c.StandbyLag == nil {
 		c.StandbyLag = func(uint32) time.Duration { return 0 }
+	}
+	if c.LeaderState == nil {
+		c.LeaderState = func(uint32) (term, applied uint64) { return 0, 0 }
 	}
 	c.pollInterval = cmp.Or(c.pollInterval, time.Second)
 	c.recordsPerSecond = cmp.Or(c.recordsPerSecond, 20_000)

@@ -10,6 +10,8 @@
 //	replicas   moves replicas of the groups that this node leads, one at a time
 //	roles      takes over from replicas in a cluster with metadata drives: it adds, promotes,
 //	           demotes and removes voters and standbys until each group has the planned members
+//	reencode   rewrites data that does not have the scheme that it should have, as a new generation
+//	           of shards (see docs/decisions/scheme-changes.md)
 //	retire     retires a draining or lost drive once nothing references it
 //
 // The data records are the only persistent state. After a restart or a leader change, the next

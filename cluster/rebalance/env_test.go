@@ -246,7 +246,7 @@ func (e *testEnv) checkShards() (orphans int) {
 			if d == nil {
 				e.t.Fatalf("shard %d of %s is on no drive", i, ref.Data)
 			}
-			must(e.t, d.Verify(context.Background(), node.Shard{Data: ref.Data, Index: uint8(i)}, nil))
+			must(e.t, d.Verify(context.Background(), ref.Layout.Shard(ref.Data, i), nil))
 			want++
 		}
 	}

@@ -12,7 +12,7 @@ import (
 // belong and whether they can move there. As long as the fingerprint is unchanged, a new survey
 // would give the same result as the last one.
 type fingerprint struct {
-	topology uint64 // hash of the drives, their dispositions and their liveness
+	topology uint64 // hash of the scheme policy, the drives, their dispositions and their liveness
 	writable uint64 // hash of the drives that accept shards
 }
 
@@ -48,6 +48,7 @@ type fingerprintInput struct {
 func (r *Rebalancer) snapshotDrives() driveSnapshot {
 	f := r.driveSets.Current()
 	p, accepts := driveSnapshot{drives: map[id.Drive]uint64{}}, r.acceptsShardsFunc(f)
+	p.key.topology = maphash.Comparable(r.seed, f.View.SchemePolicy())
 	for _, c := range append(f.Candidates(f.Alive), f.View.MetadataCandidates()...) {
 		sum := maphash.Comparable(r.seed, fingerprintInput{c, f.Disposition(c.ID), f.Drive(c.ID).Since.UnixNano()})
 		p.key.topology += sum

@@ -107,7 +107,7 @@ func (r *Rebalancer) deleteGroupLeftovers(ctx context.Context, group uint32, lef
 	for i, x := range leftovers {
 		switch deletable, err := r.canDeleteLeftover(ctx, x, records[i]); {
 		case errors.Is(err, errNewCopyMissing):
-			lost = append(lost, moved[i].Data[:])
+			lost = append(lost, records[i].DataId)
 		case err != nil:
 			r.cfg.Logger.Debug("cannot confirm that a shard was moved; leaving its old copy to the sweep", "shard", x.shard, "error", err)
 		case deletable:
@@ -127,8 +127,8 @@ var errNewCopyMissing = errors.New("rebalance: shard not found on the expected d
 
 // canDeleteLeftover reports whether the old copy of a moved shard can be deleted.
 func (r *Rebalancer) canDeleteLeftover(ctx context.Context, item leftover, rec *metapb.DataRecord) (bool, error) {
-	if rec.GetPlacement().GetLayout() == nil || rec.SinceMs != 0 {
-		return true, nil // The data was deleted. Any remaining readers use the drives in the record.
+	if !shardmove.IsSameGeneration(rec, item.shard) || rec.SinceMs != 0 {
+		return true, nil // The data was deleted or re-encoded. Any remaining readers use the drives in the record.
 	}
 	ref, err := shardmove.RefFromRecord(rec)
 	if err != nil {

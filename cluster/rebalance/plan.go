@@ -5,6 +5,7 @@ import (
 
 	"holdfast/cluster/placement"
 	"holdfast/cluster/shardmove"
+	"holdfast/erasure"
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
 )
@@ -15,6 +16,8 @@ type planner struct {
 	accepts func(id.Drive) bool   // reports whether a drive accepts shards now
 	staying []placement.Candidate // candidates for the final placement
 	usable  []placement.Candidate // candidates that accept shards now
+	// confined is a planner for data with scheme 1+0. It is created on first use.
+	confined *planner
 }
 
 func newPlanner(drives *shardmove.DriveSet, accepts func(id.Drive) bool) *planner {
@@ -23,6 +26,60 @@ func newPlanner(drives *shardmove.DriveSet, accepts func(id.Drive) bool) *planne
 		staying: drives.Candidates(func(d id.Drive) bool { return drives.Disposition(d) == shardmove.Staying }),
 		usable:  drives.Candidates(accepts),
 	}
+}
+
+// forScheme returns the planner for data with the given scheme.
+func (p *planner) forScheme(s erasure.Scheme) *planner {
+	if s.Shards() > 1 {
+		return p
+	}
+	if v := p.drives.View; p.confined == nil {
+		p.confined = &planner{drives: p.drives, accepts: p.accepts, staying: v.ConfineUnprotected(p.staying), usable: v.ConfineUnprotected(p.usable)}
+	}
+	return p.confined
+}
+
+// staysInPlace reports whether the shards of ref move only if their drive is drained. Spreading
+// data with scheme 1+0 would only add points of failure, and data that is going to be re-encoded
+// gets new drives anyway.
+func (p *planner) staysInPlace(ref fanout.Ref) bool {
+	l, policy := ref.Layout, p.drives.View.SchemePolicy()
+	if l.Shards() == 1 {
+		return true
+	}
+	if policy.Accepts(l.Scheme, l.Length) {
+		return false
+	}
+	s := policy.SchemeFor(l.Length)
+	wanted, _ := placement.Choose(p.forScheme(s).staying, ref.Data, s.Shards(), s.M)
+	return !slices.ContainsFunc(wanted, id.Drive.IsZero)
+}
+
+// planReencoding chooses the sources and the targets for giving data the scheme s. It returns false
+// if the data has to wait for a drive. A full drive is substituted, but an offline drive is not.
+func (p *planner) planReencoding(ref fanout.Ref, s erasure.Scheme) (job reencoding, ok bool) {
+	p = p.forScheme(s)
+	job.from = ref
+	job.from.Drives = slices.Clone(ref.Drives)
+	for i, d := range ref.Drives {
+		switch {
+		case d.IsZero() || p.drives.Alive(d):
+		case p.drives.Disposition(d) == shardmove.Lost:
+			job.from.Drives[i] = id.Drive{}
+		default:
+			return job, false
+		}
+	}
+	job.to = fanout.Ref{Data: ref.Data, Layout: erasure.Layout{Scheme: s, BlockLen: erasure.LongBlockLen(s.K), Length: ref.Layout.Length}}
+	job.to.Drives, _ = placement.Choose(p.staying, ref.Data, s.Shards(), s.M)
+	if slices.ContainsFunc(job.to.Drives, func(d id.Drive) bool { return !p.drives.Alive(d) }) {
+		return job, false
+	}
+	if !slices.ContainsFunc(job.to.Drives, func(d id.Drive) bool { return !p.accepts(d) }) {
+		return job, true
+	}
+	job.to.Drives, _ = placement.Choose(p.usable, ref.Data, s.Shards(), s.M)
+	return job, placement.NarrowWidth(p.usable, s.Shards(), s.M) == s.Shards()
 }
 
 // relocation describes a shard that belongs on another drive.
@@ -46,6 +103,8 @@ type movePlan struct {
 // selected drives. Until the repair is done, only shards on draining drives are moved, since the
 // repair may depend on those moves.
 func (p *planner) plan(ref fanout.Ref) (out movePlan) {
+	inPlace := p.staysInPlace(ref)
+	p = p.forScheme(ref.Layout.Scheme)
 	out.wanted, _ = placement.Choose(p.staying, ref.Data, len(ref.Drives), ref.Layout.M)
 	leaving := 0 // shards on draining drives get targets first
 	for i, d := range ref.Drives {
@@ -56,9 +115,12 @@ func (p *planner) plan(ref fanout.Ref) (out movePlan) {
 		case fate == shardmove.Leaving:
 			out.moves = slices.Insert(out.moves, leaving, relocation{index: i, from: d, draining: true})
 			leaving++
-		default:
+		case !inPlace:
 			out.moves = append(out.moves, relocation{index: i, from: d})
 		}
+	}
+	if inPlace && leaving == 0 {
+		out.wanted = ref.Drives
 	}
 	if out.missing > 0 {
 		out.blocked = len(out.moves) - leaving

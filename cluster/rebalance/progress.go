@@ -125,7 +125,13 @@ func (r *Rebalancer) Progress() Progress {
 	}
 	for _, g := range led {
 		p.Crowded += r.crowded[g]
+		last := r.reencodeResults[g]
+		p.Reencode.Waiting, p.Reencode.Failed = p.Reencode.Waiting+last.waiting, p.Reencode.Failed+last.failed
+		if last.lastError != nil {
+			p.Reencode.LastError = last.lastError.Error()
+		}
 	}
+	p.Reencode.BytesPerSecond = r.reencodeMeter.Rate(r.cfg.Now())
 	for d, n := range r.replicasLeft {
 		l := p.Drives[d]
 		l.Replicas = n

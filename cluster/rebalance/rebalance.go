@@ -45,6 +45,8 @@ type Rebalancer struct {
 	// replicaCoverage identifies the cluster state and the groups that the replica counts in
 	// r.progress refer to.
 	replicaCoverage surveyCoverage
+	reencodeMeter   shardmove.RateMeter
+	reencodeResults map[uint32]reencodeResult // result of the last scan of each group
 }
 
 // surveyCoverage identifies the cluster state and the groups for which progress counts are valid.
@@ -86,6 +88,7 @@ func New(cfg Config) (*Rebalancer, error) {
 	b := &Rebalancer{
 		cfg: cfg, driveSets: &shardmove.DriveSetCache{Layout: cfg.Layout}, kick: make(chan struct{}, 1), leftovers: &leftoverSet{deleteAt: map[leftover]time.Time{}},
 		surveys: map[uint32]surveyResult{}, remaining: map[id.Drive]Remaining{}, replicasLeft: map[id.Drive]int64{}, fullAt: map[id.Drive]time.Time{},
+		reencodeResults: map[uint32]reencodeResult{},
 	}
 	b.limiter, b.seed = &shardmove.RateLimiter{Rate: b.rateLimit}, maphash.MakeSeed()
 	return b, nil
@@ -96,7 +99,7 @@ func New(cfg Config) (*Rebalancer, error) {
 func (r *Rebalancer) Run(ctx context.Context) {
 	ctx = node.Background(ctx)
 	var wg sync.WaitGroup
-	for _, loop := range []func(context.Context){r.moveLoop, r.leftoverLoop, r.retireLoop, r.replicaLoop} {
+	for _, loop := range []func(context.Context){r.moveLoop, r.leftoverLoop, r.retireLoop, r.replicaLoop, r.reencodeLoop} {
 		wg.Go(func() { loop(ctx) })
 	}
 	wg.Wait()

@@ -81,7 +81,7 @@ func (r *Rebalancer) moveData(ctx context.Context, p *planner, ref fanout.Ref, m
 }
 
 func relocatedShard(ref fanout.Ref, m relocation) node.Shard {
-	return node.Shard{Data: ref.Data, Index: uint8(m.index)}
+	return ref.Layout.Shard(ref.Data, m.index)
 }
 
 // relocate transfers a shard to its new drive and updates its data record.

@@ -116,7 +116,7 @@ func (r *Repairer) prefetch(ctx context.Context, batch []*metapb.DataRecord) {
 		r.limiter.Reserve(int(min(r.backlogOf(rec).bytes, math.MaxInt)))
 		for i, d := range ref.Drives {
 			if !slices.Contains(missing, i) && ref.Layout.ShardLen() <= maxBatchBytes {
-				byDrive[d] = append(byDrive[d], node.Shard{Data: ref.Data, Index: uint8(i)})
+				byDrive[d] = append(byDrive[d], ref.Layout.Shard(ref.Data, i))
 			}
 		}
 	}

@@ -177,7 +177,7 @@ func (r *Repairer) fetchDigests(ctx context.Context, passes map[id.Drive]drivePa
 		ref, _ := shardmove.RefFromRecord(rec) // scrubData reports invalid records
 		for i, d := range ref.Drives {
 			if passes[d].number != 0 && !r.isLost(d) {
-				byDrive[d] = append(byDrive[d], node.Shard{Data: ref.Data, Index: uint8(i)})
+				byDrive[d] = append(byDrive[d], ref.Layout.Shard(ref.Data, i))
 			}
 		}
 	}

@@ -91,7 +91,7 @@ func (r *Repairer) deleteGarbagePage(ctx context.Context, page []*metapb.DataRec
 		}
 		for i, drive := range ref.Drives {
 			if !drive.IsZero() && r.reachable(drive) {
-				byDrive[drive] = append(byDrive[drive], node.Shard{Data: ref.Data, Index: uint8(i)})
+				byDrive[drive] = append(byDrive[drive], ref.Layout.Shard(ref.Data, i))
 			}
 		}
 	}

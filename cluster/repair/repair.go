@@ -264,7 +264,8 @@ func (r *Repairer) ReportDamage(s node.Shard, d id.Drive, err error) {
 	}
 	now := r.cfg.Now()
 	r.mu.Lock()
-	at, known := r.recent[s.Data]
+	data := s.Data.Base()
+	at, known := r.recent[data]
 	// Never ignore a report that comes from a read repair, because a postponed repair may be
 	// waiting for that report.
 	known = known && now.Sub(at) < reportDedupWindow && !errors.Is(err, fanout.ErrReadRepaired)
@@ -272,7 +273,7 @@ func (r *Repairer) ReportDamage(s node.Shard, d id.Drive, err error) {
 		if len(r.recent) >= maxReports {
 			clear(r.recent)
 		}
-		r.reported[s.Data], r.recent[s.Data] = struct{}{}, now
+		r.reported[data], r.recent[data] = struct{}{}, now
 	}
 	r.mu.Unlock()
 	if !known {

@@ -57,7 +57,7 @@ func (r *Repairer) scrubGroup(ctx context.Context, pos *scrubPosition, reportPro
 		r.checkpointScrub(ctx, pos)
 		return ctx.Err()
 	}
-	err := shardmove.EachPage(ctx, r.cfg.Metadata, group, scanStartingAfter(pos.After, shardmove.NewDataScan(id.Drive{})), func(page []*metapb.DataRecord) error {
+	err := shardmove.EachPage(ctx, r.cfg.Metadata, group, shardmove.NewDataScan(id.Drive{}).StartingAfter(pos.After), func(page []*metapb.DataRecord) error {
 		digests := r.fetchDigests(ctx, pos.passes, page)
 		for _, d := range page {
 			if err := scrubRecord(digests, d); err != nil {

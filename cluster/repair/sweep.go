@@ -176,6 +176,10 @@ func (r *Repairer) deleteOrphans(ctx context.Context, d id.Drive, group uint32, 
 	if err := r.ackGarbage(ctx, group, nil); err != nil {
 		return err
 	}
+	// An attempt to re-encode the data may have been paused between its writes and its swap.
+	if err := r.coordinator().CancelReencoding(ctx, group, orphans); err != nil {
+		return err
+	}
 	queriedAt := r.cfg.Now()
 	if orphans, err = r.unreferencedShards(ctx, d, group, orphans); err != nil || len(orphans) == 0 {
 		return err

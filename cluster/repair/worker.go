@@ -68,16 +68,6 @@ func (r *Repairer) queueReports(ctx context.Context, group uint32) error {
 	return nil
 }
 
-// scanStartingAfter wraps scan so that it starts after the given data ID.
-func scanStartingAfter(start []byte, scan shardmove.Scan) shardmove.Scan {
-	return func(after []byte) *metapb.Query {
-		if after == nil {
-			after = start
-		}
-		return scan(after)
-	}
-}
-
 // ackRepair removes repaired data from a group's queue. It sends the Mark that each record had when
 // it was read. If the data has been reported again since then, its Mark differs and it stays
 // queued.

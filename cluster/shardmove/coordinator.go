@@ -98,7 +98,8 @@ func (c Coordinator) recheckDeleted(ctx context.Context, group uint32, drive id.
 	var missing [][]byte
 	for i, s := range deleted {
 		if References(records[i], s, drive) {
-			missing = append(missing, s.Data[:])
+			data := s.Data.Base()
+			missing = append(missing, data[:])
 		}
 	}
 	if len(missing) > 0 {
@@ -110,7 +111,7 @@ func (c Coordinator) recheckDeleted(ctx context.Context, group uint32, drive id.
 // References reports whether the data record rec places shard s on the given drive.
 func References(rec *metapb.DataRecord, s node.Shard, drive id.Drive) bool {
 	p := rec.GetPlacement()
-	return p.GetLayout() != nil && int(s.Index) < len(p.Drives) && string(p.Drives[s.Index]) == string(drive[:])
+	return IsSameGeneration(rec, s) && int(s.Index) < len(p.Drives) && string(p.Drives[s.Index]) == string(drive[:])
 }
 
 // SwapIn updates a data record to reference shards that were copied or rebuilt. If the data has
@@ -122,7 +123,7 @@ func References(rec *metapb.DataRecord, s node.Shard, drive id.Drive) bool {
 func (c Coordinator) SwapIn(ctx context.Context, ref fanout.Ref, moves []Move) (swapped bool, err error) {
 	created := map[id.Drive][]node.Shard{}
 	for _, mv := range moves {
-		created[mv.To] = []node.Shard{{Data: ref.Data, Index: uint8(mv.Index)}}
+		created[mv.To] = []node.Shard{ref.Layout.Shard(ref.Data, mv.Index)}
 	}
 	switch err = Swap(ctx, c.Metadata, c.Now().UnixMilli(), ref, moves); {
 	case err == nil:

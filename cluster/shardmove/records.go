@@ -50,6 +50,16 @@ func NewDataScan(onDrive id.Drive) Scan {
 	}
 }
 
+// StartingAfter returns a Scan that skips the data IDs up to and including start.
+func (s Scan) StartingAfter(start []byte) Scan {
+	return func(after []byte) *metapb.Query {
+		if after == nil {
+			after = start
+		}
+		return s(after)
+	}
+}
+
 // GarbageQuery is a Scan over the data that is no longer in use.
 func GarbageQuery(after []byte) *metapb.Query {
 	return &metapb.Query{Op: &metapb.Query_ScanGarbage{ScanGarbage: &metapb.ScanGarbage{After: after, Limit: PageSize}}}
@@ -103,12 +113,39 @@ func EachRecord(ctx context.Context, m Metadata, group uint32, scan Scan, fn fun
 }
 
 // LookupRecords queries a group for the data record of each shard. The record for an unknown data
-// ID has no placement.
+// ID has no placement. If re-encoding has replaced a shard's generation, the result is the garbage
+// record of that generation for as long as it exists.
 func LookupRecords(ctx context.Context, m Metadata, group uint32, shards []node.Shard) ([]*metapb.DataRecord, error) {
 	ids := make([][]byte, len(shards))
 	for i := range shards {
-		ids[i] = shards[i].Data[:]
+		data := shards[i].Data.Base()
+		ids[i] = data[:]
 	}
+	records, err := getData(ctx, m, group, ids)
+	if err != nil {
+		return nil, err
+	}
+	var positions []int
+	var superseded [][]byte
+	for i, s := range shards {
+		if !IsSameGeneration(records[i], s) {
+			garbage := s.Data.Superseded(s.Data.Generation())
+			positions, superseded = append(positions, i), append(superseded, garbage[:])
+		}
+	}
+	if len(superseded) == 0 {
+		return records, nil
+	}
+	garbage, err := getData(ctx, m, group, superseded)
+	for n, rec := range garbage {
+		if rec.Placement != nil {
+			records[positions[n]] = rec
+		}
+	}
+	return records, err
+}
+
+func getData(ctx context.Context, m Metadata, group uint32, ids [][]byte) ([]*metapb.DataRecord, error) {
 	a, err := m.Query(ctx, group, &metapb.Query{Op: &metapb.Query_GetData{GetData: &metapb.GetData{DataIds: ids}}})
 	if err != nil {
 		return nil, err
@@ -125,7 +162,7 @@ func RefFromRecord(rec *metapb.DataRecord) (fanout.Ref, error) {
 	if err != nil {
 		return fanout.Ref{}, kind.Wrap(kind.Corrupt, err, "invalid data record")
 	}
-	return fanout.NewRef(data, rec.Placement)
+	return fanout.NewRef(data.Base(), rec.Placement)
 }
 
 // GroupReferencesDrive reports whether any record in the group references drive d.
@@ -176,7 +213,7 @@ func Swap(ctx context.Context, m Metadata, nowMs int64, ref fanout.Ref, moves []
 	for i := range to { // Include the shards that do not move, so that the swap is conditional on them too.
 		swaps[i] = &metapb.Swap{Index: uint32(i), From: driveIDBytes(&ref.Drives[i]), To: driveIDBytes(&to[i])}
 	}
-	cmd := &metapb.Command{NowMs: nowMs, Op: &metapb.Command_SwapDrives{SwapDrives: &metapb.SwapDrives{DataId: ref.Data[:], Swaps: swaps}}}
+	cmd := &metapb.Command{NowMs: nowMs, Op: &metapb.Command_SwapDrives{SwapDrives: &metapb.SwapDrives{DataId: ref.Data[:], Swaps: swaps, Generation: uint32(ref.Layout.Generation)}}}
 	_, err := m.Apply(ctx, ref.Data.Group(), cmd)
 	return err
 }

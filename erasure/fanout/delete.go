@@ -53,8 +53,8 @@ func (f *Fanout) runCleanup(ctx context.Context, cleanup func(context.Context)) 
 }
 
 // Delete concurrently deletes the shards of a data ID. Shard i is on drives[i], and zero drive IDs
-// are skipped. If Delete returns nil, the deletion is durable. Otherwise the error lists every
-// drive that failed.
+// are skipped. For re-encoded data, the ID must include the generation (see id.Data.WithGeneration).
+// If Delete returns nil, the deletion is durable. Otherwise the error lists every drive that failed.
 func (f *Fanout) Delete(ctx context.Context, data id.Data, drives []id.Drive) error {
 	errs := make([]error, len(drives))
 	var wg sync.WaitGroup

@@ -17,12 +17,14 @@ import (
 
 // PutSpec describes the data to write and the drives to write it to.
 type PutSpec struct {
-	Data     id.Data
-	Scheme   erasure.Scheme
-	BlockLen int        // size of a full block; 0 means erasure.BlockLen(Scheme.K)
-	Length   int64      // number of bytes to read from src
-	Drives   []id.Drive // one per shard; zero if the shard has no drive
-	Spares   []id.Drive // used in order to replace drives that are missing or fail early
+	Data id.Data
+	// Generation is 0, except when existing data is re-encoded (see erasure.Layout).
+	Generation uint16
+	Scheme     erasure.Scheme
+	BlockLen   int        // size of a full block; 0 means erasure.BlockLen(Scheme.K)
+	Length     int64      // number of bytes to read from src
+	Drives     []id.Drive // one per shard; zero if the shard has no drive
+	Spares     []id.Drive // used in order to replace drives that are missing or fail early
 	// Margin is the number of shards that must be durable in addition to the minimum of K. It must
 	// be between 1 and M, or 0 if M is 0.
 	Margin int
@@ -33,7 +35,7 @@ type PutSpec struct {
 }
 
 func (s *PutSpec) validate() (erasure.Layout, error) {
-	l := erasure.Layout{Scheme: s.Scheme, BlockLen: s.BlockLen, Length: s.Length}
+	l := erasure.Layout{Scheme: s.Scheme, BlockLen: s.BlockLen, Length: s.Length, Generation: s.Generation}
 	if l.BlockLen == 0 && s.Scheme.K > 0 {
 		l.BlockLen = erasure.BlockLen(s.Scheme.K)
 	}
@@ -345,7 +347,7 @@ func (p *putOp) runInspector() {
 }
 
 // shardID returns the identifier of shard i.
-func (p *putOp) shardID(i int) node.Shard { return node.Shard{Data: p.spec.Data, Index: uint8(i)} }
+func (p *putOp) shardID(i int) node.Shard { return p.layout.Shard(p.spec.Data, i) }
 
 // quorumError returns the error for a write that could not store enough shards.
 func (p *putOp) quorumError() error {

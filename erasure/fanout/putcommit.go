@@ -170,7 +170,7 @@ func (p *putOp) rollback(ctx context.Context, drives []id.Drive) {
 }
 
 func (p *putOp) deleteAllShards(ctx context.Context, drives []id.Drive) {
-	p.f.deleteOrLog(ctx, p.spec.Data, drives)
+	p.f.deleteOrLog(ctx, p.spec.Data.WithGeneration(p.spec.Generation), drives)
 	p.mu.Lock()
 	uncertain := p.uncertain
 	p.mu.Unlock()

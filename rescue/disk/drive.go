@@ -41,6 +41,8 @@ type Drive struct {
 	shards    *logReader
 	raft      *logReader
 	unindexed map[id.Data][]shardLocation // shards found in the log or in blob files rather than in the index
+	// generations lists the generations of the shards on the drive (see id.Data.WithGeneration).
+	generations []uint16
 }
 
 // Open opens the drive at path for reading. It creates temporary files in a new subdirectory of
@@ -68,6 +70,7 @@ func Open(path, scratchDir string) (d *Drive, err error) {
 	if err := d.readShardLog(); err != nil {
 		d.Corruption = errors.Join(d.Corruption, err)
 	}
+	d.findGenerations()
 	return d, nil
 }
 

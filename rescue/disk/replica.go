@@ -248,9 +248,13 @@ func (r *Replica) Walk(prefix []byte, visit func(key, value []byte) error) error
 	return nil
 }
 
-// ForEachShard calls visit for each shard on the drive that belongs to the given group.
-func (d *Drive) ForEachShard(group uint32, visit func(Spec)) {
-	prefix := binary.BigEndian.AppendUint32(nil, group)
+// ForEachShard calls visit for each shard on the drive that belongs to the given group. The data
+// IDs that it passes do not include the generation.
+func (d *Drive) ForEachShard(group uint32, visitBase func(Spec)) {
+	visit := func(s Spec) {
+		s.Data = s.Data.Base()
+		visitBase(s)
+	}
 	for data, list := range d.unindexed {
 		if data.Group() == group {
 			for _, p := range list {
@@ -258,9 +262,11 @@ func (d *Drive) ForEachShard(group uint32, visit func(Spec)) {
 			}
 		}
 	}
-	d.scanIndex(slices.Concat([]byte(entryPrefix), prefix), func(p shardLocation) {
-		if !d.hasUnindexed(p.Spec) {
-			visit(p.Spec)
-		}
-	})
+	for _, generation := range d.generations {
+		d.scanIndex(binary.BigEndian.AppendUint32([]byte(entryPrefix), uint32(generation)<<16|group), func(p shardLocation) {
+			if !d.hasUnindexed(p.Spec) {
+				visit(p.Spec)
+			}
+		})
+	}
 }

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 
 	"github.com/dgraph-io/badger/v4"
@@ -85,8 +87,8 @@ func parseShardHeader(b []byte, pos logPosition) (shardLocation, bool) {
 // readShardLog reads the shard log records that were written after the last database flush. If the
 // database is corrupt, it reads the entire log.
 //
-// Deletions are ignored. Data IDs are never reused, so a deleted shard is still correct as long as
-// its checksums match.
+// Deletions are ignored. Shard names are never reused, so a deleted shard is still correct as long
+// as its checksums match.
 func (d *Drive) readShardLog() error {
 	from := uint64(0)
 	if d.Corruption == nil {
@@ -167,13 +169,38 @@ type Shard struct {
 	location shardLocation
 }
 
-// Shards returns the drive's shards for the given data ID.
+// Shards returns the drive's shards for the given data ID, in all generations.
 func (d *Drive) Shards(data id.Data) []Shard {
 	var all []Shard
-	for _, p := range d.shardLocations(data) {
-		all = append(all, Shard{p.Spec, d, p})
+	for _, generation := range d.generations {
+		for _, p := range d.shardLocations(data.WithGeneration(generation)) {
+			all = append(all, Shard{p.Spec, d, p})
+		}
 	}
 	return all
+}
+
+// findGenerations sets d.generations. The index sorts by generation first, so it takes one seek per
+// generation.
+func (d *Drive) findGenerations() {
+	found := map[uint16]bool{0: true}
+	for data := range d.unindexed {
+		found[data.Generation()] = true
+	}
+	if d.txn != nil {
+		it := d.txn.NewIterator(badger.IteratorOptions{Prefix: []byte(entryPrefix)})
+		defer it.Close()
+		for next := 1; next <= id.MaxGeneration; next++ {
+			if it.Seek(binary.BigEndian.AppendUint16([]byte(entryPrefix), uint16(next))); !it.Valid() {
+				break
+			}
+			if key := it.Item().Key()[len(entryPrefix):]; len(key) > id.Size {
+				next = max(next, int(id.Data(key).Generation()))
+				found[uint16(next)] = true
+			}
+		}
+	}
+	d.generations = slices.Sorted(maps.Keys(found))
 }
 
 func (d *Drive) shardLocations(data id.Data) []shardLocation {

@@ -120,6 +120,7 @@ func (c *census) recordGarbage(r *metapb.DataRecord) {
 		c.report.addFinding("records", "garbage %x: %v", r.DataId, err)
 		return
 	}
+	data = data.WithGeneration(uint16(r.Placement.GetLayout().GetGeneration()))
 	for i, b := range r.Placement.GetDrives() {
 		if d, err := id.FromBytes[id.Drive](b); err == nil {
 			c.markReferenced(d, shardKey{Data: data, Index: uint8(i)})
@@ -159,7 +160,7 @@ func (c *census) checkRecord(ctx context.Context, r *metapb.DataRecord) {
 		}
 		used[d] = true
 		nodes[c.report.nodeOf[d]]++
-		s := shardKey{Data: data, Index: uint8(i)}
+		s := layout.Shard(data, i)
 		c.markReferenced(d, s)
 		if n, err := c.verifyShard(ctx, layout, s, d); err != nil {
 			c.report.addFinding("shards", "%s on drive %s: %v", s, d, err)
