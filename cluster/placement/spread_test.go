@@ -28,9 +28,10 @@ func TestRedundancyWarnings(t *testing.T) {
 		"no group has a leader":    {makeCluster(3, 2, 1), 4, 2, 0, nil}, // the replication factor is then unknown
 		"two zones":                {makeCluster(2, 3, 1), 4, 2, 5, []string{`zone "zone0" would stop reads: it has 3 of 6 shards`, "would stop the cluster: it has 3 of 5 metadata replicas"}},
 		"four nodes, two each":     {makeCluster(1, 4, 2), 4, 2, 5, nil}, // six drives remain for writes
-		"three nodes, two each":    {makeCluster(1, 3, 2), 4, 2, 5, []string{"losing node a would stop writes, but not reads: the other nodes have 4 drives, and a write needs 5"}},
+		"three nodes, two each":    {makeCluster(1, 3, 2), 4, 2, 5, nil}, // writes use 2+2
+		"two nodes, two each":      {makeCluster(1, 2, 2), 2, 2, 0, []string{"losing node a would stop writes, but not reads: the other nodes have 2 drives, and a write needs 3"}},
 		"two nodes":                {makeCluster(1, 2, 3), 4, 2, 5, []string{"losing node a would stop reads: it has 3 of 6 shards, and only 2 can be missing", "losing node a would stop the cluster: it has 3 of 5 metadata replicas"}},
-		"fewer drives than shards": {makeCluster(1, 5, 1), 4, 2, 5, []string{"5 can take data, and each object has 6 shards, so 1", "losing node a would stop writes"}},
+		"fewer drives than shards": {makeCluster(1, 5, 1), 4, 2, 5, []string{"5 can take data, and each object has 6 shards, so 1"}},
 		"a large zone":             {uneven, 4, 2, 5, []string{`zone "zone0" would stop reads: it has 3 of 6 shards`, `zone "zone0" would stop the cluster`, "losing node a would stop reads: it has 3 of 6 shards"}},
 		"some nodes lack a zone":   {mixed, 5, 3, 7, []string{"4 drives have no --zone", "it has 4 of 8 shards", "metadata replicas"}},
 	} {

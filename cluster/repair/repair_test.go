@@ -167,7 +167,7 @@ func (e *testEnv) checkShardsMatchRecords() {
 				if !ok {
 					e.t.Fatalf("shard %d of %s is on no reachable drive", i, ref.Data)
 				}
-				must(e.t, d.Verify(e.t.Context(), node.Shard{Data: ref.Data, Index: uint8(i)}, nil))
+				must(e.t, d.Verify(e.t.Context(), ref.Layout.Shard(ref.Data, i), nil))
 				want++
 			}
 		}

@@ -138,7 +138,7 @@ func LookupRecords(ctx context.Context, m Metadata, group uint32, shards []node.
 	}
 	garbage, err := getData(ctx, m, group, superseded)
 	for n, rec := range garbage {
-		if rec.Placement != nil {
+		if rec.GetPlacement() != nil {
 			records[positions[n]] = rec
 		}
 	}

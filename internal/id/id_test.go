@@ -46,11 +46,14 @@ func TestInvalidIDsRejected(t *testing.T) {
 }
 
 func TestDataIDEmbedsGroup(t *testing.T) {
-	a, err := NewData(0xA1B2C3D4, time.Unix(1, 0), rand.Reader)
-	if err != nil || a.Group() != 0xA1B2C3D4 || !strings.HasPrefix(a.String(), "a1b2c3d4") {
+	a, err := NewData(0xC3D4, time.Unix(1, 0), rand.Reader)
+	if err != nil || a.Group() != 0xC3D4 || !strings.HasPrefix(a.String(), "0000c3d4") {
 		t.Fatal(a, err)
 	}
-	if b, _ := NewData(0xA1B2C3D4, time.Unix(1, 0), rand.Reader); a == b {
+	if g := a.WithGeneration(MaxGeneration); g.Group() != a.Group() || g.Generation() != MaxGeneration || g.Base() != a || a.Superseded(MaxGeneration) == a {
+		t.Errorf("the last generation of %s is %s", a, g)
+	}
+	if b, _ := NewData(0xC3D4, time.Unix(1, 0), rand.Reader); a == b {
 		t.Error("two generated IDs are equal")
 	}
 	if _, err := NewData(1, time.Unix(1, 0), bytes.NewReader(make([]byte, Size-1))); err == nil {
