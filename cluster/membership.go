@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"path/filepath"
@@ -43,7 +44,7 @@ type Membership struct {
 	// Directory is used to detect local drives that are also in use on another node. It is nil in
 	// single-process mode.
 	Directory *Directory
-	// Scheme is the erasure scheme for a new cluster. An existing cluster keeps its scheme.
+	// Scheme is the erasure scheme for a new cluster. It does not affect an existing cluster.
 	Scheme erasure.Scheme
 	Now    func() time.Time
 	Logger *slog.Logger
@@ -92,6 +93,9 @@ func (m Membership) join(ctx context.Context, scheme erasure.Scheme) (JoinResult
 	if err != nil {
 		return JoinResult{}, err
 	}
+	if err := m.checkStandalone(known); err != nil {
+		return JoinResult{}, err
+	}
 	st := JoinResult{Scheme: scheme, Version: a.GetLayout().GetVersion()}
 	if err := m.registerNode(ctx, &st, a.GetLayout().GetNodes()); err != nil {
 		return JoinResult{}, err
@@ -117,6 +121,25 @@ func (m Membership) join(ctx context.Context, scheme erasure.Scheme) (JoinResult
 		}
 	}
 	return st, m.classifyMissingDrives(ctx, &st, known, present, usedPaths)
+}
+
+// checkStandalone returns an error if a standalone server was started on one node of a cluster.
+// That is possible if this node has a quorum, as it does until a grown cluster's scheme is raised.
+// The server would mistake the drives of the other nodes for its own, and mark them as lost.
+func (m Membership) checkStandalone(known map[id.Drive]*metapb.Drive) error {
+	if m.Node.ID != (id.Node{}) {
+		return nil
+	}
+	present := map[string]bool{"": true} // nodes that have a drive here
+	for _, d := range m.Drives.All() {
+		present[string(known[d.Status().ID].GetNode())] = true
+	}
+	for _, d := range known {
+		if !present[string(d.Node)] && d.State != metapb.Drive_GONE && d.State != metapb.Drive_RETIRED {
+			return errors.New(`the drives belong to a cluster with other nodes; start "holdfast server" with --join`)
+		}
+	}
+	return nil
 }
 
 // registerNode writes this node's record to the layout unless it is already up to date.

@@ -245,3 +245,18 @@ func TestCopiedDriveIsRejected(t *testing.T) {
 		}
 	})
 }
+
+func TestStandaloneServerRejectsTheDrivesOfOneClusterNode(t *testing.T) {
+	g := newFakeGroup()
+	a, b := withPath(newLocalDrive("a1"), "/d1"), withPath(newLocalDrive("b1"), "/d1")
+	mustJoin(t, newMembership(g, gossip.Node{}, a))
+	mustJoin(t, newMembership(g, newStorageNode("a", ""), a))
+	mustJoin(t, newMembership(g, newStorageNode("b", ""), b))
+	if _, err := newMembership(g, gossip.Node{}, a).Join(t.Context()); err == nil || !strings.Contains(err.Error(), "--join") {
+		t.Errorf("Join = %v, want an error that mentions --join", err)
+	}
+	if rec := g.drive(t, driveID("b1")); rec.State != metapb.Drive_ACTIVE {
+		t.Errorf("the drive of the other node is %s", rec.State)
+	}
+	mustJoin(t, newMembership(g, gossip.Node{}, a, withPath(b, "/d2"))) // all drives were moved to one machine
+}

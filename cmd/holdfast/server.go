@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -134,6 +135,9 @@ func (f *serverFlags) config(args []string) (server.Config, error) {
 	}
 	if isCluster || secretFile != "" || os.Getenv(envSecret) != "" { // otherwise the server generates one
 		cfg.Secret, err = loadClusterSecret(secretFile)
+		if secretFile == "" && os.Getenv(envSecret) == "" {
+			err = cmp.Or(generatedSecretError(cfg.Data), err)
+		}
 		errs.add(err)
 	}
 	return cfg, errs.join()
@@ -220,6 +224,17 @@ func loadSecretForDrives(file string, drives []string) (secret.Cluster, error) {
 // envSecret is the environment variable that holds the cluster secret itself, rather than a file
 // name.
 const envSecret = envPrefix + "CLUSTER_SECRET"
+
+// generatedSecretError returns an error if a single server that generated its secret is started as
+// a cluster node without it. A new secret would not open its drives.
+func generatedSecretError(dataDirs []string) error {
+	for _, dir := range dataDirs {
+		if path := filepath.Join(dir, keyring.SecretFileName); fileExists(path) {
+			return fmt.Errorf("a cluster node requires --cluster-secret-file; copy %s to every node, and set the flag to the copy", path)
+		}
+	}
+	return nil
+}
 
 func loadClusterSecret(file string) (secret.Cluster, error) {
 	if file != "" {
