@@ -119,6 +119,23 @@ func (v *View) IsFallback(d id.Drive) bool {
 	return v.hasMetadataDrive && v.findDrive(d) != nil && !v.IsMetadata(d)
 }
 
+// LargeWriteScheme returns the scheme that large data would get on the healthy candidates.
+func (v *View) LargeWriteScheme(candidates []placement.Candidate) erasure.Scheme {
+	return v.writeScheme(candidates, node.MaxShards*erasure.SealedChunk)
+}
+
+// CanWrite reports whether the healthy candidates are enough to store data of any size, if
+// necessary with a narrower scheme.
+func (v *View) CanWrite(candidates []placement.Candidate) bool {
+	missing := v.LargeWriteScheme(candidates).WriteQuorum()
+	for i := range candidates {
+		if candidates[i].Healthy {
+			missing--
+		}
+	}
+	return missing <= 0
+}
+
 // Candidates returns the data drives that are neither lost nor retired, sorted by ID. A candidate
 // is Healthy if it can accept new shards now.
 func (v *View) Candidates() []placement.Candidate { return v.candidates(false) }

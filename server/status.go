@@ -66,8 +66,9 @@ func (s *server) checkReadiness(r *http.Request) (reasons, degraded []string) {
 		}
 		return append(degraded, "waiting for the metadata"), nil
 	}
-	scheme := s.directory.View().Scheme
-	if n, want := s.countWritableDrives(c), scheme.WriteQuorum(); n < want {
+	view := s.directory.View()
+	scheme := view.Scheme
+	if n, want := s.countWritableDrives(c), view.LargeWriteScheme(view.Candidates()).WriteQuorum(); n < want {
 		degraded = append(degraded, fmt.Sprintf("too few drives for writes: %d are writable, but scheme %s needs %d", n, scheme, want))
 	}
 	readable := s.countReadableDrives(c)

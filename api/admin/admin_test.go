@@ -92,6 +92,15 @@ func (f *fakeOperator) SetRepairRate(_ context.Context, n int64) (operations.Set
 func (f *fakeOperator) SetRepairAfter(_ context.Context, d time.Duration) (operations.Settings, error) {
 	return f.recordSetting("after %s", d)
 }
+func (f *fakeOperator) PlanScheme(_ context.Context, scheme string) (operations.SchemePlan, error) {
+	return operations.SchemePlan{}, f.recordCall("plan scheme %s", scheme)
+}
+func (f *fakeOperator) SetScheme(_ context.Context, scheme string, allowWeaker bool) (operations.SchemePlan, error) {
+	return operations.SchemePlan{}, f.recordCall("scheme %s weaker=%t", scheme, allowWeaker)
+}
+func (f *fakeOperator) SetFullWidth(_ context.Context, full bool) (operations.Settings, error) {
+	return f.recordSetting("full width %t", full)
+}
 func (f *fakeOperator) TriggerRebalance(context.Context) error { return f.recordCall("kick") }
 func (f *fakeOperator) StartScrub(_ context.Context, deep bool) (operations.StartResult, error) {
 	return operations.StartResult{Nodes: []string{"node1"}}, f.recordCall("scrub deep=%t", deep)
@@ -201,6 +210,9 @@ func TestCallsForwardArgumentsToOperator(t *testing.T) {
 		{"scrub/rate?bytes_per_second=1048576", "scrub rate 1048576"},
 		{"scrub/pause", "scrub paused true"},
 		{"scrub/resume", "scrub paused false"},
+		{"scheme/set?scheme=8%2B4", "scheme 8+4 weaker=false"},
+		{"scheme/set?scheme=2%2B1&allow_weaker=true", "scheme 2+1 weaker=true"},
+		{"scheme/width?width=full", "full width true"},
 		{"repair/rate?bytes_per_second=1048576", "repair rate 1048576"},
 		{"repair/after?seconds=90", "after 1m30s"},
 		{"repair/after?seconds=9223372036854775807", "after 2386092h56m32s"},

@@ -48,6 +48,7 @@ func operatorCalls(o Operator) map[string]call {
 		}},
 		"GET drives/drain": {params: []string{"drive"}, handle: func(ctx context.Context, q url.Values) (any, error) { return o.PlanDrain(ctx, q.Get("drive"), "") }},
 		"GET nodes/drain":  {params: []string{"node"}, handle: func(ctx context.Context, q url.Values) (any, error) { return o.PlanDrain(ctx, "", q.Get("node")) }},
+		"GET scheme/set":   {params: []string{"scheme"}, handle: func(ctx context.Context, q url.Values) (any, error) { return o.PlanScheme(ctx, q.Get("scheme")) }},
 
 		"POST drives/add": mutatingCall([]string{"node", "path"}, func(ctx context.Context, q url.Values) (any, error) {
 			return o.AddDrive(ctx, q.Get("node"), q.Get("path"))
@@ -60,6 +61,21 @@ func operatorCalls(o Operator) map[string]call {
 		"POST nodes/undrain":  namedTargetCall("node", o.UndrainNode),
 		"POST nodes/remove":   removeCall("node", o.RemoveNode),
 		"POST nodes/lose":     removeWithDataLossCall("node", o.RemoveNodeWithDataLoss),
+
+		"POST scheme/set": mutatingCall([]string{"scheme", "allow_weaker"}, func(ctx context.Context, q url.Values) (any, error) {
+			allowWeaker, err := boolParam(q, "allow_weaker")
+			if err != nil {
+				return nil, err
+			}
+			return o.SetScheme(ctx, q.Get("scheme"), allowWeaker)
+		}),
+		"POST scheme/width": mutatingCall([]string{"width"}, func(ctx context.Context, q url.Values) (any, error) {
+			width := q.Get("width")
+			if width != "full" && width != "by-size" {
+				return nil, &operations.RejectedError{Code: operations.CodeInvalid, Reason: "width must be by-size or full, got " + strconv.Quote(width)}
+			}
+			return o.SetFullWidth(ctx, width == "full")
+		}),
 
 		"POST rebalance/pause": mutatingCall(nil, func(ctx context.Context, _ url.Values) (any, error) { return o.PauseRebalance(ctx) }),
 		"POST rebalance/resume": mutatingCall(nil, func(ctx context.Context, _ url.Values) (any, error) {

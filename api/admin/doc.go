@@ -11,6 +11,9 @@
 //	POST nodes/drain      node=N
 //	POST nodes/undrain    node=N
 //	POST nodes/remove     node=N [force=true]
+//	GET  scheme/set       scheme=K+M               the effect and the cost of the change
+//	POST scheme/set       scheme=K+M [allow_weaker=true]   change the scheme; status reports the progress
+//	POST scheme/width     width=by-size|full       whether small objects have fewer data shards
 //	POST rebalance/pause, rebalance/resume, rebalance/kick
 //	POST rebalance/rate   bytes_per_second=B       per node; 0 selects the default
 //	POST repair/rate      bytes_per_second=B       per node; 0 removes the limit

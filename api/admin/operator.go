@@ -56,6 +56,13 @@ type SettingsUpdater interface {
 	SetRepairAfter(ctx context.Context, d time.Duration) (operations.Settings, error)
 }
 
+// SchemeChanger changes how data is erasure coded.
+type SchemeChanger interface {
+	PlanScheme(ctx context.Context, scheme string) (operations.SchemePlan, error)
+	SetScheme(ctx context.Context, scheme string, allowWeaker bool) (operations.SchemePlan, error)
+	SetFullWidth(ctx context.Context, full bool) (operations.Settings, error)
+}
+
 // TaskStarter starts background tasks on demand, and controls the pace of the scrub.
 type TaskStarter interface {
 	TriggerRebalance(ctx context.Context) error
@@ -80,6 +87,7 @@ type Operator interface {
 	Undrainer
 	Pauser
 	SettingsUpdater
+	SchemeChanger
 	TaskStarter
 	Upgrader
 }

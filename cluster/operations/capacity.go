@@ -6,6 +6,7 @@ import (
 	"holdfast/cluster"
 	"holdfast/cluster/placement"
 	"holdfast/cluster/shardmove"
+	"holdfast/erasure"
 	"holdfast/internal/quantity"
 )
 
@@ -47,8 +48,15 @@ func (cs *clusterState) capacity() (c Capacity) {
 		// The growth forecast uses the difference between Usable and UsableFree, so that difference
 		// must depend only on the used space.
 		c.Usable = c.UsableFree + (c.Total-c.Free)/int64(s.Shards())*int64(s.K)
+		c.SmallObjectOverhead = cs.usage.SmallDataOverhead(cs.View.SchemePolicy())
 	}
 	return c
+}
+
+// writeScheme returns the scheme that large data gets now. It is narrower than the cluster's scheme
+// while too few drives are online.
+func (cs *clusterState) writeScheme() erasure.Scheme {
+	return cs.View.LargeWriteScheme(cs.Candidates(cs.AcceptsShards))
 }
 
 // availableBytes returns a drive's free space, excluding its reserve.
@@ -64,7 +72,11 @@ func availableBytes(d *cluster.DriveView) int64 {
 // drives are offline, width is less than the scheme's shard count.
 func (cs *clusterState) placementPools() (pools []placement.Pool, width int) {
 	index := map[fileSystem]int{}
-	for _, c := range cs.candidates(nil) {
+	candidates := cs.candidates(nil)
+	if cs.isUnprotected() {
+		candidates = cs.View.ConfineUnprotected(candidates)
+	}
+	for _, c := range candidates {
 		if !c.Healthy || !cs.Alive(c.ID) {
 			continue
 		}
@@ -79,20 +91,21 @@ func (cs *clusterState) placementPools() (pools []placement.Pool, width int) {
 		pools[i].Drives, pools[i].Free = append(pools[i].Drives, c), max(pools[i].Free, availableBytes(d))
 		width++
 	}
-	return pools, max(min(width, cs.View.Scheme.Shards()), cs.View.Scheme.WriteQuorum())
+	s := cs.writeScheme()
+	return pools, max(min(width, s.Shards()), s.WriteQuorum())
 }
 
 // objectBytes returns how many bytes of object data fit into the pools. width is the number of
 // shards that each write stores.
 func (cs *clusterState) objectBytes(pools []placement.Pool, width int) int64 {
-	return placement.Capacity(pools, width, cs.View.Scheme.M) * int64(cs.View.Scheme.K)
+	return placement.Capacity(pools, width, cs.View.Scheme.M) * int64(cs.writeScheme().K)
 }
 
 // spaceProblems returns a message if there is too little free space to store all shards of a large
 // write. This can happen before any drive is marked as full, because a drive rejects any shard that
 // does not fit without using the reserve.
 func (cs *clusterState) spaceProblems(c Capacity) []string {
-	s, large := cs.View.Scheme, min(largeWrite, c.Total/largeWriteDivisor)
+	s, large := cs.writeScheme(), min(largeWrite, c.Total/largeWriteDivisor)
 	// Unavailable drives are reported by listProblems.
 	if c.UsableFree >= large || s.K == 0 || cs.writeTolerance(driveDomain) < 0 {
 		return nil
@@ -114,7 +127,7 @@ func (cs *clusterState) strandedSpaceProblems(c Capacity) []string {
 	for _, pool := range pools {
 		free += pool.Free
 	}
-	stranded := free - c.UsableFree/int64(cs.View.Scheme.K)*int64(width)
+	stranded := free - c.UsableFree/int64(cs.writeScheme().K)*int64(width)
 	if stranded <= max(free/2, largeWrite) || cs.writeTolerance(driveDomain) < 0 {
 		return nil
 	}

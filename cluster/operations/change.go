@@ -85,11 +85,15 @@ func (cs *clusterState) checkEnoughDrives(leaving map[id.Drive]bool) error {
 	after := len(cs.filterDrives(func(d *cluster.DriveView) bool {
 		return !d.Metadata && cs.Disposition(d.ID) == shardmove.Staying && !leaving[d.ID]
 	}))
-	if n := cs.View.Scheme.Shards(); after < n {
+	n := cs.View.Scheme.Shards()
+	if !cs.View.SchemeSet.IsZero() {
+		n = drivesNeeded(cs.View.Scheme)
+	}
+	if after < n {
 		return reject(CodeTooFewDrives, "scheme %s needs %d drives; there are %d now, and only %d would remain. Add %s first, with `holdfast admin drive add` or another node",
 			cs.View.Scheme, n, before, after, pluralize(n-after, "drive"))
 	}
-	// With metadata drives, the number of voters adapts to the drives that remain.
+	// In a cluster that UsesRoles, the number of voters adapts to the drives that remain.
 	if n := cs.maxVoters(); after < n && !cs.UsesRoles() {
 		return reject(CodeTooFewDrives, "each metadata group needs %d drives; there are %d now, and only %d would remain. Add %s first", n, before, after, pluralize(n-after, "drive"))
 	}
@@ -104,7 +108,8 @@ func pluralize(n int, noun string) string {
 }
 
 // drainWarnings returns warnings about draining the given drives.
-func (cs *clusterState) drainWarnings(leaving map[id.Drive]bool) (warnings []string) {
+func (o *Operator) drainWarnings(ctx context.Context, cs *clusterState, leaving map[id.Drive]bool) (warnings []string) {
+	cs.usage = o.querySchemeUsage(ctx, cs.View.Level)
 	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
 	for i := range cs.View.Drives {
 		if d := &cs.View.Drives[i]; leaving[d.ID] && !cs.Alive(d.ID) {
@@ -114,6 +119,14 @@ func (cs *clusterState) drainWarnings(leaving map[id.Drive]bool) (warnings []str
 	targets, free, used := cs.drainSpace(leaving)
 	if n := cs.View.Scheme.Shards(); targets < n {
 		warn("only %s can take data now, and scheme %s needs %d: some data waits until more drives are available", pluralize(targets, "other drive"), cs.View.Scheme, n)
+	}
+	for _, s := range cs.schemesInUse()[1:] {
+		if s.Shards() > max(targets, cs.View.Scheme.Shards()) {
+			warn("some data still has scheme %s, which needs %d drives: the drain finishes only after it has been re-encoded", s, s.Shards())
+		}
+	}
+	if voters := cs.maxVoters(); !cs.View.SchemeSet.IsZero() && cs.metadataStatus() == nil && targets < voters {
+		warn("the metadata groups will have fewer than their %d replicas, and tolerate fewer failures", voters)
 	}
 	if used > free {
 		warn("the other drives may fill up: up to %s must move, and they have %s free. Add drives", quantity.FormatBytes(used), quantity.FormatBytes(free))

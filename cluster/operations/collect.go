@@ -22,7 +22,10 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 	if n := p.nodeByID(o.cfg.Node); n != nil {
 		s.Asked = p.nodeName(n.ID)
 	}
+	usage := make(chan shardmove.SchemeUsage, 1)
+	go func() { usage <- o.querySchemeUsage(ctx, v.Level) }()
 	reports := o.collectReports(ctx, p)
+	p.usage = <-usage
 	unplaced := p.applyNodeConditions(reports)
 	s.Groups = p.groupStatus()
 	s.Nodes = p.nodeStatus(reports, s.Groups)
@@ -30,7 +33,7 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 	s.Capacity, s.Metadata = p.capacity(), p.metadataStatus()
 	s.Repair = o.repairStatus(p, reports)
 	s.Rebalance = p.rebalanceStatus(reports, s.Drives)
-	s.Scrub = p.scrubStatus(reports)
+	s.Scrub, s.Schemes = p.scrubStatus(reports), p.schemeStatus(reports)
 	for i := range reports {
 		s.RepairedDrives += reports[i].Healed
 		for _, note := range reports[i].Notes {
@@ -47,7 +50,7 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 		s.Placement = append(p.placementProblems(nil), p.strandedSpaceProblems(s.Capacity)...)
 	}
 	s.dataProblems = o.listProblems(p, reports, &s)
-	s.Problems = slices.Concat(s.dataProblems, p.spaceProblems(s.Capacity), p.metadataSpaceProblems(), unplaced, versionMismatchProblems(p, reports))
+	s.Problems = slices.Concat(s.dataProblems, p.spaceProblems(s.Capacity), p.metadataSpaceProblems(), s.Schemes.problems(), unplaced, versionMismatchProblems(p, reports))
 	redundant := isFullyRedundant(p, reports, &s)
 	s.movingReplica = redundant && slices.ContainsFunc(p.groups, func(g replica.GroupStatus) bool {
 		_, learner := shardmove.Learner(&g)
@@ -375,8 +378,14 @@ func (cs *clusterState) scrubStatus(reports []nodeReport) ScrubStatus {
 // excluded drives.
 func (cs *clusterState) placementProblems(excluded map[id.Drive]bool) []string {
 	s := cs.View.Scheme
+	if cs.isUnprotected() && len(cs.filterDrives(isDataDrive)) > 1 {
+		return []string{"scheme 1+0 has no parity, so added drives stay empty until you raise it with `holdfast admin scheme set`"}
+	}
 	return placement.RedundancyWarnings(cs.candidates(excluded), s.K, s.M, cs.maxVoters(), cs.nodeName)
 }
+
+// isUnprotected reports whether data is confined to the first drives; see View.ConfineUnprotected.
+func (cs *clusterState) isUnprotected() bool { return cs.View.Scheme.Shards() == 1 }
 
 // fileSystem identifies a file system on a node.
 type fileSystem struct {

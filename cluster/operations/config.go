@@ -86,6 +86,8 @@ type Config struct {
 	// RepairAfter is how long a drive may be offline before it is marked as lost, unless the
 	// cluster settings override it. It defaults to 15 minutes.
 	RepairAfter time.Duration
+	// ReclaimAfter is how long shards are kept after they have been replaced.
+	ReclaimAfter time.Duration
 	// Version is the software version. Levels is the range of protocol levels that the software
 	// supports, and defaults to release.Levels.
 	Version string
@@ -136,6 +138,7 @@ type Operator struct {
 	// changed, in Unix milliseconds. It is 0 if the version has never changed.
 	standaloneUpgradedMs atomic.Int64
 	hasLostShards        atomic.Pointer[func() bool]
+	lastUsage            atomic.Pointer[usageSample]
 }
 
 // New returns an Operator.

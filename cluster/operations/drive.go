@@ -38,7 +38,7 @@ func (o *Operator) DrainDrive(ctx context.Context, name string) (Change, error) 
 			}
 		}
 		c := p.newDriveChange(d, true, StateDraining, "is being drained. You can unplug it when its state is retired")
-		c.Warnings = p.drainWarnings(leaving)
+		c.Warnings = o.drainWarnings(ctx, p, leaving)
 		if err := o.setDriveState(ctx, d.ID, false, metapb.Drive_DRAINING, metapb.Drive_ACTIVE); err != nil {
 			return Change{}, err
 		}
@@ -161,6 +161,10 @@ func (o *Operator) checkSafeToLose(ctx context.Context, p *clusterState, drives 
 	if err := p.checkEnoughDrives(lost); err != nil {
 		return nil, err
 	}
+	// Until the scheme has been set, no data has less parity than the cluster's scheme.
+	if err := o.requireSchemeUsage(ctx, p); err != nil && !p.View.SchemeSet.IsZero() {
+		return nil, err
+	}
 	var queued int64
 	unknown, reports := false, o.collectReports(ctx, p)
 	for i := range reports {
@@ -220,6 +224,9 @@ func (o *Operator) AddDrive(ctx context.Context, node, path string) (Change, err
 	view := &cluster.DriveView{ID: drive, Node: n.ID}
 	view.Status.Path = path
 	c := p.newDriveChange(view, true, StateActive, "is in use; data is moving to it, see `holdfast admin rebalance status --watch`")
+	if p.isUnprotected() {
+		c = p.newDriveChange(view, true, StateActive, "is added; it stays empty until you raise scheme 1+0 with `holdfast admin scheme set`")
+	}
 	c.Warnings = []string{"add " + path + " to the node's --data, or the drive will be missing after the next restart"}
 	return c, nil
 }

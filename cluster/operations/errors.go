@@ -21,6 +21,12 @@ const (
 	// CodeTooFewDrives: Too few drives would remain for the scheme or for the metadata. Add drives
 	// first.
 	CodeTooFewDrives = "TooFewDrives"
+	// CodeNoSpace: The existing objects would not fit on the drives with this scheme. Add drives
+	// first.
+	CodeNoSpace = "NotEnoughSpace"
+	// CodeLowerTolerance: The scheme tolerates fewer failures than the current one. Confirm the
+	// change with `--yes`, or with `allow_weaker=true` in the API.
+	CodeLowerTolerance = "LowerTolerance"
 	// CodeWouldLoseData: Objects would be lost, because other drives are missing too. Bring those
 	// drives back first.
 	CodeWouldLoseData = "WouldLoseData"

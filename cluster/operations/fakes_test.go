@@ -215,10 +215,12 @@ func (c *fakeCluster) nodeState(n id.Node) (metapb.Node_State, bool) {
 }
 
 // putObjectOn stores an object whose data record references the given drives.
-func (c *fakeCluster) putObjectOn(drives ...id.Drive) {
+func (c *fakeCluster) putObjectOn(drives ...id.Drive) { c.putSizedObjectOn(100, drives...) }
+
+func (c *fakeCluster) putSizedObjectOn(size uint64, drives ...id.Drive) {
 	c.t.Helper()
 	scheme := c.View().Scheme
-	p := &metapb.Placement{Layout: &metapb.Layout{K: uint32(scheme.K), M: uint32(scheme.M), BlockLen: 4096, Length: 100}, Refs: 1}
+	p := &metapb.Placement{Layout: &metapb.Layout{K: uint32(scheme.K), M: uint32(scheme.M), BlockLen: 4096, Length: size}, Refs: 1}
 	for i := range scheme.Shards() {
 		d := driveID(99, i)
 		if i < len(drives) {
@@ -229,7 +231,7 @@ func (c *fakeCluster) putObjectOn(drives ...id.Drive) {
 	data := id.Data{0, 0, 0, 2, 7}
 	v := []byte("0123456789abcdef")
 	if _, err := c.store.Apply(c.t.Context(), 2, &metapb.Command{RequestId: v, Bucket: v, Key: "k", Op: &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{
-		Manifest: &metapb.Manifest{VersionId: v, Size: 100, Parts: []*metapb.Part{{Number: 1, Size: 100, DataId: data[:], StreamId: v, Placement: p}}}}}}); err != nil {
+		Manifest: &metapb.Manifest{VersionId: v, Size: size, Parts: []*metapb.Part{{Number: 1, Size: size, DataId: data[:], StreamId: v, Placement: p}}}}}}); err != nil {
 		c.t.Fatal(err)
 	}
 }

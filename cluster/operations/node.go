@@ -34,7 +34,7 @@ func (o *Operator) DrainNode(ctx context.Context, name string) (Change, error) {
 			}
 		}
 		c := p.newNodeChange(n, true, StateDraining, "is being drained: %s. When all are retired, stop the node, then run `holdfast admin node remove %s`", pluralize(len(leaving), "drive"), plaintext.ShellWord(p.nodeName(n.ID), "NODE"))
-		c.Warnings = p.drainWarnings(leaving)
+		c.Warnings = o.drainWarnings(ctx, p, leaving)
 		if err := o.setNodeState(ctx, n.ID, false, metapb.Node_DRAINING, metapb.Node_ACTIVE); err != nil {
 			return Change{}, err
 		}

@@ -103,7 +103,7 @@ func (o *Operator) PlanDrain(ctx context.Context, drive, node string) (DrainPlan
 		return DrainPlan{}, err
 	}
 	_, free, used := p.drainSpace(leaving)
-	return DrainPlan{Bytes: used, Free: free, Warnings: p.drainWarnings(leaving)}, nil
+	return DrainPlan{Bytes: used, Free: free, Warnings: o.drainWarnings(ctx, p, leaving)}, nil
 }
 
 // drainableDrives returns the drives that would be emptied if the node were drained.

@@ -22,6 +22,7 @@ type Progress struct {
 	Unreached int                       `json:"unreached,omitempty"`
 	Repair    RepairStatus              `json:"repair"`
 	Rebalance RebalanceStatus           `json:"rebalance"`
+	Reencode  ReencodeReport            `json:"reencode,omitzero"`
 	Layout    uint64                    `json:"layout,omitempty"`  // layout version that rebalancing is using
 	Leaving   map[string]DrainRemainder `json:"leaving,omitempty"` // keyed by drive ID
 	Scrub     NodeScrub                 `json:"scrub"`
@@ -96,6 +97,7 @@ func (o *Operator) Progress() Progress {
 		LeastBytes: r.MinBytes, LeftShards: r.LeftShards, LeftBytes: r.LeftBytes, WaitingShards: r.WaitingShards, CrowdedData: r.Crowded, MovedReplicas: r.MovedReplicas, LeftReplicas: r.LeftReplicas,
 		BytesPerSecond: r.BytesPerSecond,
 	}
+	p.Reencode = ReencodeReport{BytesPerSecond: r.Reencode.BytesPerSecond, Waiting: r.Reencode.Waiting, Failed: r.Reencode.Failed, LastError: r.Reencode.LastError}
 	p.Layout = r.Layout
 	p.Leaving = make(map[string]DrainRemainder, len(r.Drives))
 	for d, l := range r.Drives {

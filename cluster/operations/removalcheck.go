@@ -26,7 +26,7 @@ var errDrivesNeeded = errors.New("operations: data cannot be read without these 
 //
 // Otherwise the operator must confirm that the risk is acceptable.
 func (o *Operator) checkNoDataDependsOn(ctx context.Context, p *clusterState, lost map[id.Drive]bool, reports []nodeReport) (warnings []string, err error) {
-	scheme := p.View.Scheme
+	scheme := p.weakestScheme()
 	drives, nodes := p.countUnavailable(lost)
 	if unwritten := scheme.Shards() - scheme.WriteQuorum(); drives+unwritten <= scheme.M {
 		return nil, nil // a drive never holds two shards of the same data
@@ -66,7 +66,7 @@ func (cs *clusterState) countUnavailable(lost map[id.Drive]bool) (drives, nodes 
 // dataLossRisk returns a reason why data that has not been checked might depend on the unavailable
 // drives. It returns "" if there is no such reason.
 func (cs *clusterState) dataLossRisk(drives, nodes int, reports []nodeReport) string {
-	beyond := drives > cs.View.Scheme.M
+	beyond := drives > cs.weakestScheme().M
 	if beyond && nodes > 1 {
 		return "drives are missing on several nodes"
 	}

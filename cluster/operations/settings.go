@@ -30,6 +30,8 @@ type Settings struct {
 	// ScrubRate limits the rate at which a scrub reads each drive, in bytes per second. If it is 0,
 	// the rate depends on the amount of data and the scrub interval.
 	ScrubRate int64 `json:"scrub_bytes_per_second"`
+	// FullWidth is set if small objects use all data shards of the scheme.
+	FullWidth bool `json:"full_width"`
 }
 
 const (
@@ -136,6 +138,7 @@ func (o *Operator) updateSettings(ctx context.Context, edit func(*metapb.Setting
 		edit(next)
 		out := Settings{Changed: !proto.Equal(old, next), Paused: next.RebalancePaused, RebalanceRate: int64(next.RebalanceBytesPerSecond), RepairAfterSeconds: next.RepairAfterMs / 1000}
 		out.RepairRate, out.ScrubPaused, out.ScrubRate = int64(next.RepairBytesPerSecond), next.ScrubPaused, int64(next.ScrubBytesPerSecond)
+		out.FullWidth = next.FullWidth
 		if !out.Changed {
 			return out, nil
 		}

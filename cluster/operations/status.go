@@ -20,6 +20,8 @@ type Status struct {
 	Rebalance  RebalanceStatus `json:"rebalance"`
 	Scrub      ScrubStatus     `json:"scrub"`
 	Capacity   Capacity        `json:"capacity"`
+	// Schemes is nil until the cluster's protocol level allows the scheme to change.
+	Schemes *SchemeStatus `json:"schemes,omitempty"`
 	// Metadata is nil unless the cluster has metadata drives, which Capacity does not include.
 	Metadata *MetadataStatus `json:"metadata,omitempty"`
 	// Placement lists the reasons why data cannot be spread as intended.
@@ -300,4 +302,7 @@ type Capacity struct {
 	// (Total - Free), after subtracting its parity overhead.
 	Usable     int64 `json:"usable_bytes"`
 	UsableFree int64 `json:"usable_free_bytes"`
+	// SmallObjectOverhead is the part of the used space that small objects take in addition, because
+	// they have fewer data shards.
+	SmallObjectOverhead int64 `json:"small_object_overhead_bytes,omitempty"`
 }

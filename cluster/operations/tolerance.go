@@ -1,11 +1,14 @@
 package operations
 
 import (
+	"bytes"
+	"cmp"
+	"maps"
 	"slices"
 
 	"holdfast/cluster"
 	"holdfast/cluster/placement"
-	"holdfast/cluster/shardmove"
+	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
@@ -15,8 +18,8 @@ import (
 // calculation makes two assumptions. First, the shards of every object are spread evenly over the
 // nodes and zones. Second, some object had a shard on every offline or lost drive.
 //
-// The result may be optimistic until rebalancing finishes, because data that was written during a
-// node outage is spread over fewer nodes.
+// The result is the lowest for any scheme that data has. It may be optimistic until rebalancing
+// finishes, because data that was written during a node outage is spread over fewer nodes.
 
 // failureDomain returns the name of the failure domain that contains a drive. The domain is the
 // drive itself, its node or its zone.
@@ -59,8 +62,17 @@ func (cs *clusterState) tolerance(domain failureDomain, repairsQueued bool) Tole
 
 // readTolerance returns how many failure domains can fail without making any data unreadable.
 func (cs *clusterState) readTolerance(domain failureDomain, repairsQueued bool) int {
-	spread := cs.shardSpread()
-	missing, onNode := cs.maxMissingShards(spread, nil)
+	var all []int
+	for _, s := range cs.schemesInUse() {
+		all = append(all, cs.schemeReadTolerance(s, domain, repairsQueued))
+	}
+	return slices.Min(all)
+}
+
+// schemeReadTolerance is like readTolerance, but covers only the data that has scheme s.
+func (cs *clusterState) schemeReadTolerance(s erasure.Scheme, domain failureDomain, repairsQueued bool) int {
+	spread := cs.shardSpread(s)
+	missing, onNode := cs.maxMissingShards(s, spread, nil)
 	if repairsQueued {
 		missing = max(missing, 1)
 	}
@@ -73,12 +85,12 @@ func (cs *clusterState) readTolerance(domain failureDomain, repairsQueued bool) 
 		inZone[d.Zone]++
 		held[domain(d)]++
 	}
-	return worstCaseFailures(held, cs.View.Scheme.M-missing)
+	return worstCaseFailures(held, s.M-missing)
 }
 
 // maxMissingShards returns how many shards of one object could be missing, in total and per node,
 // if the drives in alsoLost failed too.
-func (cs *clusterState) maxMissingShards(spread placement.Spread, alsoLost map[id.Drive]bool) (total int, perNode map[id.Node]int) {
+func (cs *clusterState) maxMissingShards(s erasure.Scheme, spread placement.Spread, alsoLost map[id.Drive]bool) (total int, perNode map[id.Node]int) {
 	perNode = map[id.Node]int{}
 	for i := range cs.View.Drives {
 		d := &cs.View.Drives[i]
@@ -90,25 +102,47 @@ func (cs *clusterState) maxMissingShards(spread placement.Spread, alsoLost map[i
 			total++
 		}
 	}
-	return total + max(0, cs.View.Scheme.Shards()-spread.Placed), perNode
+	return total + max(0, s.Shards()-spread.Placed), perNode
 }
 
 // shardSpread returns the distribution of an object's shards over the active drives, including
-// unreachable drives.
-func (cs *clusterState) shardSpread() placement.Spread {
-	all := cs.Candidates(func(d id.Drive) bool { return cs.Disposition(d) == shardmove.Staying })
-	return placement.ComputeSpread(all, cs.View.Scheme.Shards(), cs.View.Scheme.M)
+// unreachable drives. Data of an earlier scheme that needs more drives is still on those that are
+// being drained.
+func (cs *clusterState) shardSpread(s erasure.Scheme) placement.Spread {
+	spread := placement.ComputeSpread(cs.candidates(nil), s.Shards(), s.M)
+	if spread.Placed < s.Shards() && s.Shards() > cs.View.Scheme.Shards() {
+		return placement.ComputeSpread(cs.Candidates(func(id.Drive) bool { return true }), s.Shards(), s.M)
+	}
+	return spread
 }
 
 // writeTolerance returns how many failure domains can fail without leaving too few drives for
-// writes.
+// writes, even with a narrower scheme.
 func (cs *clusterState) writeTolerance(domain failureDomain) int {
-	usable, total := map[string]int{}, 0
-	for _, d := range cs.filterDrives(func(d *cluster.DriveView) bool { return cs.AcceptsShards(d.ID) }) {
-		usable[domain(d)]++
-		total++
+	candidates := cs.Candidates(cs.AcceptsShards)
+	members, onNode := map[string][]*placement.Candidate{}, map[id.Node]int{}
+	for i := range candidates {
+		if c := &candidates[i]; c.Healthy {
+			name := domain(cs.Drive(c.ID))
+			members[name] = append(members[name], c)
+			onNode[c.Node]++
+		}
 	}
-	return worstCaseFailures(usable, total-cs.View.Scheme.WriteQuorum())
+	// In the worst case the largest domains fail first. Among single drives, those of the smallest
+	// nodes matter most, because a narrower scheme uses only some drives of a large node.
+	order := slices.SortedFunc(maps.Values(members), func(a, b []*placement.Candidate) int {
+		x, y := a[0].Node, b[0].Node
+		return cmp.Or(len(b)-len(a), onNode[x]-onNode[y], bytes.Compare(x[:], y[:]))
+	})
+	for n, failed := range order {
+		if !cs.View.CanWrite(candidates) {
+			return n - 1
+		}
+		for _, c := range failed {
+			c.Healthy = false
+		}
+	}
+	return len(order) - 1
 }
 
 // metadataTolerance returns how many failure domains can fail without any group losing its quorum.
@@ -183,32 +217,34 @@ func worstCaseFailures(domainSizes map[string]int, spare int) (n int) {
 // numQueued is the number of objects or parts waiting for repair. reportsMissing is set if a node
 // did not report its repair queue. balanced is set if all data is known to be placed correctly.
 func (cs *clusterState) checkLossTolerance(lost map[id.Drive]bool, numQueued int64, reportsMissing, balanced bool) error {
-	m, alive, instead := cs.View.Scheme.M, false, "bring other missing drives back first, or wait for the repair (`holdfast admin repair status`)"
+	alive, instead := false, "bring other missing drives back first, or wait for the repair (`holdfast admin repair status`)"
 	for d := range lost {
 		if cs.Alive(d) {
 			alive, instead = true, "drain it instead, which moves the data first"
 		}
 	}
-	spread := cs.shardSpread()
-	// Until the data is balanced, a live node may hold more than its share of an object's shards.
-	// This does not matter for a dead node, whose shards are already missing.
-	if alive && !balanced {
-		spread.MaxOnNode = cs.View.Scheme.Shards()
-	}
-	after, _ := cs.maxMissingShards(spread, lost)
-	// The repair queue matters only when live drives are removed. The queued data is on drives that
-	// responded, so removing a dead drive does not affect that data.
-	if alive && (numQueued > 0 || reportsMissing) {
-		after++
-	}
-	if after > m {
-		if alive && numQueued > 0 {
-			return reject(CodeWouldLoseData, "data could be lost: %d objects are waiting for repair, and scheme %s tolerates %d missing shards per object. Wait for the repair (`holdfast admin repair status`), or drain instead", numQueued, cs.View.Scheme, m)
-		}
+	for _, s := range cs.schemesInUse() {
+		spread := cs.shardSpread(s)
+		// Until the data is balanced, a live node may hold more than its share of an object's shards.
+		// This does not matter for a dead node, whose shards are already missing.
 		if alive && !balanced {
-			return reject(CodeWouldLoseData, "data could be lost: rebalancing has not finished (`holdfast admin rebalance status`), so up to %d shards per object would be missing, and scheme %s tolerates %d. Drain instead, which moves the data first", after, cs.View.Scheme, m)
+			spread.MaxOnNode = s.Shards()
 		}
-		return reject(CodeWouldLoseData, "data would be lost: up to %d shards per object would be missing, and scheme %s tolerates %d. To avoid this, %s", after, cs.View.Scheme, m, instead)
+		after, _ := cs.maxMissingShards(s, spread, lost)
+		// The repair queue matters only when live drives are removed. The queued data is on drives that
+		// responded, so removing a dead drive does not affect that data.
+		if alive && (numQueued > 0 || reportsMissing) {
+			after++
+		}
+		if after > s.M {
+			if alive && numQueued > 0 {
+				return reject(CodeWouldLoseData, "data could be lost: %d objects are waiting for repair, and scheme %s tolerates %d missing shards per object. Wait for the repair (`holdfast admin repair status`), or drain instead", numQueued, s, s.M)
+			}
+			if alive && !balanced {
+				return reject(CodeWouldLoseData, "data could be lost: rebalancing has not finished (`holdfast admin rebalance status`), so up to %d shards per object would be missing, and scheme %s tolerates %d. Drain instead, which moves the data first", after, s, s.M)
+			}
+			return reject(CodeWouldLoseData, "data would be lost: up to %d shards per object would be missing, and scheme %s tolerates %d. To avoid this, %s", after, s, s.M, instead)
+		}
 	}
 	for i := range cs.groups {
 		g := &cs.groups[i]

@@ -21,7 +21,7 @@ func (f *adminCLI) newRebalanceCmd() *cobra.Command {
 		Use:   "rebalance",
 		Short: "Monitor, pause and throttle data movement between drives",
 		Long: `The cluster moves data when drives are added or drained. It moves as little as possible, and you can
-limit the rate. The limit does not apply to repairs.`,
+limit the rate. The limit also applies to re-encoding after a scheme change, but not to repairs.`,
 		Example: `  holdfast admin rebalance status --watch
   holdfast admin rebalance rate 200MiB
   holdfast admin rebalance pause`,
@@ -29,7 +29,7 @@ limit the rate. The limit does not apply to repairs.`,
 	}
 	cmd.AddCommand(
 		f.newTaskStatusCmd("rebalance", "Show the progress of data movement", printRebalance),
-		f.newSettingCmd("pause", "Pause data movement", "rebalance pause", "rebalance/pause", "Pauses the movement of shards and metadata replicas on all nodes until you run\n\"holdfast admin rebalance resume\". Drains are also paused. Repairs continue."),
+		f.newSettingCmd("pause", "Pause data movement", "rebalance pause", "rebalance/pause", "Pauses the movement of shards and metadata replicas on all nodes until you run\n\"holdfast admin rebalance resume\". Drains and re-encoding are also paused.\nRepairs continue."),
 		f.newSettingCmd("resume", "Resume data movement", "rebalance resume", "rebalance/resume", "Resumes data movement from where it was paused."),
 		f.newRebalanceRateCmd(),
 	)

@@ -49,6 +49,18 @@ const promptTimeout = time.Minute
 // confirm for a step that destroys data.
 func (p prompter) confirm(ctx context.Context, question string) (bool, error) {
 	fmt.Fprintf(p.out, "If you do not answer within %s, the command continues.\n", formatDuration(promptTimeout))
+	yes, err := p.ask(ctx, question)
+	if errors.Is(err, errPromptTimeout) {
+		fmt.Fprintln(p.out, "holdfast: warning: the prompt timed out; continuing")
+		return true, nil
+	}
+	return yes, err
+}
+
+var errPromptTimeout = errors.New("the prompt timed out; no changes were made")
+
+// ask is like confirm, but returns errPromptTimeout if there is no response.
+func (p prompter) ask(ctx context.Context, question string) (bool, error) {
 	fmt.Fprint(p.out, question, " [y/N] ")
 	answer := make(chan string, 1)
 	go func() {
@@ -61,8 +73,8 @@ func (p prompter) confirm(ctx context.Context, question string) (bool, error) {
 	case <-ctx.Done():
 		return false, ctx.Err()
 	case <-time.After(promptTimeout):
-		fmt.Fprintln(p.out, "\nholdfast: warning: the prompt timed out; continuing")
-		return true, nil
+		fmt.Fprintln(p.out)
+		return false, errPromptTimeout
 	}
 }
 

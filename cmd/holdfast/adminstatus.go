@@ -134,6 +134,10 @@ func printHealthSummary(w io.Writer, s *operations.Status) {
 		away = fmt.Sprintf(", %s unreachable", formatBytes(c.Offline))
 	}
 	line("Capacity", fmt.Sprintf("%s of %s used%s; room for about %s of objects", formatBytes(c.Total-c.Offline-c.Free), formatBytes(c.Total), away, formatBytes(c.UsableFree)))
+	if c.SmallObjectOverhead > 0 {
+		line("", fmt.Sprintf("small objects take %s extra, because they have fewer data shards", formatBytes(c.SmallObjectOverhead)))
+	}
+	printSchemeSummary(line, s)
 	if s.Metadata != nil {
 		line("Metadata", formatMetadataSummary(s.Metadata))
 	}

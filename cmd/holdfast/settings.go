@@ -55,7 +55,7 @@ const configFlag = "config"
 
 func (s *settings) bind(f *pflag.FlagSet) {
 	pathVar(f, &s.configFile, configFlag, "", "YAML `file` with settings that have the same names as the flags; flags and environment variables override it")
-	f.StringVar(&s.scheme, "scheme", "", "data and parity shards per object, for example 4+2; fixed when the cluster is created (default: depends on the number of drives)")
+	f.StringVar(&s.scheme, "scheme", "", "data and parity shards per object in a new cluster, for example 4+2; to change them later, run \"holdfast admin scheme set\" (default: depends on the number of drives)")
 	f.StringArrayVar(&s.trustedProxies, "trusted-proxy", nil, "`network` (CIDR) or address of a reverse proxy whose X-Forwarded-Proto header is trusted; repeatable")
 	boolVar(f, &s.secretsOverHTTP, "secrets-over-http", false, "allow responses with new secret keys (IAM, STS, accounts) over plain HTTP; always allowed for local clients")
 	f.StringArrayVar(&s.domains, "domain", nil, "base `domain` for virtual-host-style requests, BUCKET.DOMAIN; repeatable")

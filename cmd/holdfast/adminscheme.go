@@ -1,0 +1,311 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holdfast/cluster/operations"
+)
+
+func (f *adminCLI) newSchemeCmd() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "scheme",
+		Short: "Change the erasure coding scheme, and follow the re-encoding",
+		Long: `The scheme K+M splits each object into K data shards and adds M parity shards. You can change it while
+the cluster serves requests. "holdfast admin rebalance" pauses and throttles the re-encoding.`,
+		Example: `  holdfast admin scheme set 8+4 --dry-run
+  holdfast admin scheme set 8+4 --wait
+  holdfast admin scheme status --watch`,
+		Args: cobra.NoArgs,
+	}
+	status := f.newTaskStatusCmd("scheme", "Show how much data has each scheme, and the progress of re-encoding", printSchemes)
+	status.Example += "s" // the JSON field is .schemes
+	cmd.AddCommand(f.newSchemeSetCmd(), status, f.newSchemeWidthCmd())
+	return cmd
+}
+
+// schemeSetOptions holds the flags of "scheme set".
+type schemeSetOptions struct{ dryRun, wait, yes bool }
+
+func (f *adminCLI) newSchemeSetCmd() *cobra.Command {
+	var o schemeSetOptions
+	cmd := &cobra.Command{
+		Use:   "set K+M",
+		Short: "Change the scheme, and re-encode the existing data",
+		Long: `New writes use the scheme immediately. Existing data is re-encoded in the background, and always has
+the full redundancy of either the old or the new scheme. The number of metadata replicas follows M.
+You can set another scheme before the re-encoding has finished.
+
+The command rejects a scheme for which the cluster has too few drives or too little space. A scheme
+that tolerates fewer failures must be confirmed, at the prompt or with --yes.`,
+		Example: `  holdfast admin scheme set 8+4 --dry-run
+  holdfast admin scheme set 8+4 --wait
+  holdfast admin scheme set 4+2 --yes`,
+		Args: cobra.MinimumNArgs(1), // "8 + 4" is three arguments
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+			return s.setScheme(ctx, strings.Join(args, " "), o)
+		}),
+	}
+	boolVar(cmd.Flags(), &o.dryRun, "dry-run", false, "show the effect and the cost, and change nothing")
+	boolVar(cmd.Flags(), &o.wait, "wait", false, "show progress until all data is re-encoded")
+	boolVar(cmd.Flags(), &o.yes, "yes", false, "do not ask for confirmation if the scheme tolerates fewer failures")
+	return cmd
+}
+
+func (f *adminCLI) newSchemeWidthCmd() *cobra.Command {
+	return &cobra.Command{
+		Use:   "width by-size|full",
+		Short: "Choose whether small objects have fewer data shards",
+		Long: `With by-size, the default, a small object has one data shard per 64 KiB, but at least two. It needs
+fewer disk operations, and takes more space. It has as many parity shards as any other object.
+
+With full, all objects use the whole scheme, and the existing small objects are re-encoded.`,
+		Example: "  holdfast admin scheme width full\n  holdfast admin scheme width by-size",
+		Args:    cobra.ExactArgs(1),
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+			var settings operations.Settings
+			if err := s.client.post(ctx, "scheme/width", url.Values{"width": {strings.ToLower(args[0])}}, &settings); err != nil {
+				return err
+			}
+			if s.json {
+				return s.printJSON(&settings)
+			}
+			_, err := fmt.Fprintf(s.out, "Width  %s\n", formatWidth(settings.FullWidth))
+			return err
+		}),
+	}
+}
+
+func (s *session) setScheme(ctx context.Context, scheme string, o schemeSetOptions) error {
+	var plan operations.SchemePlan
+	query := url.Values{"scheme": {scheme}}
+	if err := s.client.get(ctx, "scheme/set", query, &plan); err != nil {
+		return err
+	}
+	if !s.json && (plan.Changed || o.dryRun) {
+		if err := printSchemePlan(s.out, &plan); err != nil {
+			return err
+		}
+	}
+	if o.dryRun {
+		return s.reportPlan(&plan, "Dry run; no changes were made.")
+	}
+	if plan.Weaker && !o.yes && !s.json { // with --json, the server's error code reaches the script
+		if err := s.confirmWeakerScheme(ctx, &plan); err != nil {
+			return err
+		}
+		o.yes = true
+	}
+	query.Set("allow_weaker", strconv.FormatBool(o.yes))
+	var result operations.SchemePlan
+	if err := s.client.post(ctx, "scheme/set", query, &result); err != nil {
+		return err
+	}
+	message := "The scheme is now " + result.After.Scheme + "."
+	if !plan.Changed {
+		message = "The scheme is already " + result.After.Scheme + "."
+	}
+	if !o.wait && result.Count > 0 {
+		message += ` To follow the re-encoding, run "holdfast admin scheme status --watch".`
+	}
+	if err := s.reportPlan(&result, message); err != nil || !o.wait {
+		return err
+	}
+	return s.waitForScheme(ctx, &result)
+}
+
+// reportPlan prints the plan with --json, and the message otherwise.
+func (s *session) reportPlan(plan *operations.SchemePlan, message string) error {
+	if s.json {
+		return s.printJSON(plan)
+	}
+	_, err := fmt.Fprintln(s.out, printable(message))
+	return err
+}
+
+func (s *session) confirmWeakerScheme(ctx context.Context, plan *operations.SchemePlan) error {
+	risk := printable(fmt.Sprintf("scheme %s tolerates fewer failures than %s", plan.After.Scheme, plan.Before.Scheme))
+	if !s.prompt.isInteractive() {
+		return errors.New(risk + "; add --yes to confirm")
+	}
+	yes, err := s.prompt.ask(ctx, "The "+risk+". Change it?")
+	if err == nil && !yes {
+		return errors.New("canceled; no changes were made")
+	}
+	return err
+}
+
+// waitForScheme shows progress until the change is complete. It fails if another change replaces it.
+func (s *session) waitForScheme(ctx context.Context, plan *operations.SchemePlan) error {
+	progress, want := progressLine{s: s}, plan.After.Scheme
+	defer progress.finish()
+	return s.waitUntil(ctx, func(st *operations.Status) (bool, error) {
+		switch {
+		case st.Layout < plan.Layout || st.Schemes == nil: // the node has not seen the change yet
+			return false, nil
+		case st.Scheme != want:
+			return false, errors.New(printable(fmt.Sprintf("the change to %s was replaced by a change to %s", want, st.Scheme)))
+		case s.json:
+			return st.Schemes.Done, s.printJSON(st.Schemes)
+		case st.Schemes.Done:
+			progress.show(printable(fmt.Sprintf("All data is re-encoded, and each metadata group has %s.", pluralize(st.Schemes.Replicas, "replica"))))
+		default:
+			progress.show(printable(formatReencoding(st)))
+		}
+		return st.Schemes.Done, nil
+	})
+}
+
+func printSchemePlan(w io.Writer, p *operations.SchemePlan) error {
+	t := newTable("", "BEFORE", "AFTER")
+	row := func(name string, cell func(*operations.SchemeOutlook) string) {
+		t.addRow(name, cell(&p.Before), cell(&p.After))
+	}
+	tolerance := func(name string, pick func(*operations.MayFail) *operations.Tolerance) {
+		if pick(&p.Before.MayFail) != nil && pick(&p.After.MayFail) != nil {
+			row(name, func(o *operations.SchemeOutlook) string { return formatFailureCount(*pick(&o.MayFail)) })
+		}
+	}
+	row("Scheme", func(o *operations.SchemeOutlook) string { return o.Scheme })
+	tolerance("Drives that may fail", func(m *operations.MayFail) *operations.Tolerance { return &m.Drives })
+	tolerance("Data drives that may fail", func(m *operations.MayFail) *operations.Tolerance { return m.DataDrives })
+	tolerance("Nodes that may fail", func(m *operations.MayFail) *operations.Tolerance { return m.Nodes })
+	tolerance("Zones that may fail", func(m *operations.MayFail) *operations.Tolerance { return m.Zones })
+	row("Metadata replicas", func(o *operations.SchemeOutlook) string { return strconv.Itoa(o.Replicas) })
+	row("Usable capacity", func(o *operations.SchemeOutlook) string { return formatBytes(o.UsableBytes) })
+	row("Usable and free", func(o *operations.SchemeOutlook) string { return formatBytes(max(0, o.UsableFreeBytes)) })
+	if err := t.write(w); err != nil {
+		return err
+	}
+	if p.Count == 0 {
+		fmt.Fprintf(w, "\nTo re-encode     nothing\n")
+	} else {
+		fmt.Fprintf(w, "\nTo re-encode     %s in %s, written as %s of shards\n", formatBytes(p.Bytes), formatDataCount(p.Count), formatBytes(p.WriteBytes))
+		fmt.Fprintf(w, "Temporary space  up to %s\n", formatBytes(p.TemporaryBytes))
+		fmt.Fprintf(w, "Time             %s at the rebalance rate, longer if the drives are slower\n", formatDuration(time.Duration(p.EtaSeconds)*time.Second))
+	}
+	printList(w, "Warnings", p.Warnings)
+	_, err := fmt.Fprintln(w)
+	return err
+}
+
+func formatFailureCount(t operations.Tolerance) string {
+	if reads, writes := max(0, t.Reads), max(0, t.Writes); reads != writes {
+		return fmt.Sprintf("%d for reads, %d for writes", reads, writes)
+	}
+	return strconv.Itoa(max(0, t.Reads))
+}
+
+func formatDataCount(n int64) string {
+	if n == 1 {
+		return "1 object or part"
+	}
+	return formatCount(n) + " objects or parts"
+}
+
+func formatWidth(full bool) string {
+	if full {
+		return "full: all objects use the whole scheme"
+	}
+	return "by-size: small objects have fewer data shards"
+}
+
+// formatReencoding describes the work that remains until all data has the cluster's scheme.
+func formatReencoding(st *operations.Status) string {
+	s := st.Schemes
+	var parts []string
+	if s.LeftCount > 0 {
+		parts = append(parts, fmt.Sprintf("%s in %s to re-encode", formatBytes(s.LeftBytes), formatDataCount(s.LeftCount)))
+	}
+	switch {
+	case s.Done:
+		return "nothing to re-encode"
+	case st.Rebalance.Paused:
+		parts = append(parts, "PAUSED")
+	case s.EtaSeconds > 0:
+		parts = append(parts, formatRate(s.BytesPerSecond), "about "+formatDuration(time.Duration(s.EtaSeconds)*time.Second)+" left")
+	case s.Waiting > 0 || s.LeftCount > 0 && s.WriteScheme != "":
+		parts = append(parts, "waiting for offline or full drives")
+	}
+	if s.Failed > 0 {
+		parts = append(parts, formatCount(s.Failed)+" failed and will be retried")
+	}
+	if s.GroupsLeft > 0 {
+		parts = append(parts, fmt.Sprintf("%s changing to %s", pluralize(s.GroupsLeft, "metadata group"), pluralize(s.Replicas, "replica")))
+	}
+	if !s.Counted {
+		parts = append(parts, "not all metadata groups have reported")
+	}
+	return strings.Join(parts, ", ")
+}
+
+// printSchemeSummary prints the lines about schemes in the output of "admin status".
+func printSchemeSummary(line func(head, text string), st *operations.Status) {
+	s := st.Schemes
+	if s == nil {
+		return
+	}
+	var amounts []string
+	for _, d := range s.Data {
+		text := formatBytes(d.Bytes) + " at " + d.Scheme
+		if d.State != operations.DataCurrent {
+			text += " (" + d.State + ")"
+		}
+		amounts = append(amounts, text)
+	}
+	if len(amounts) > maxSummarySchemes {
+		amounts = append(amounts[:maxSummarySchemes], `more in "holdfast admin scheme status"`)
+	}
+	if len(amounts) > 0 {
+		line("Data", strings.Join(amounts, ", "))
+	}
+	if !s.Done {
+		line("Re-encoding", formatReencoding(st))
+	}
+	printSchemeAdvice(line, s)
+}
+
+// maxSummarySchemes is the number of schemes that "admin status" lists. The weakest come first.
+const maxSummarySchemes = 4
+
+func printSchemeAdvice(line func(head, text string), s *operations.SchemeStatus) {
+	if s.WriteScheme != "" {
+		line("Writes", "use "+s.WriteScheme+" until more drives are online")
+	}
+	if s.Suggested != "" {
+		line("Suggestion", fmt.Sprintf(`scheme %s %s: run "holdfast admin scheme set %[1]s"`, s.Suggested, s.Benefit))
+	}
+}
+
+func printSchemes(w io.Writer, st *operations.Status) error {
+	line := func(head, text string) { fmt.Fprintf(w, "%-12s%s\n", head, printable(text)) }
+	s := st.Schemes
+	if s == nil {
+		line("Scheme", st.Scheme+`; to change it, first finish the upgrade ("holdfast admin upgrade")`)
+		return nil
+	}
+	line("Scheme", fmt.Sprintf("%s, with %s per metadata group", st.Scheme, pluralize(s.Replicas, "replica")))
+	line("Width", formatWidth(s.FullWidth))
+	line("Re-encoding", formatReencoding(st))
+	if s.LastError != "" {
+		line("Last error", s.LastError)
+	}
+	printSchemeAdvice(line, s)
+	if len(s.Data) == 0 {
+		return nil
+	}
+	t := newTable("SCHEME", "STATE", ">OBJECTS OR PARTS", ">SIZE", ">ON DRIVES")
+	for _, d := range s.Data {
+		t.addRow(d.Scheme, d.State, formatCount(d.Count), formatBytes(d.Bytes), formatBytes(d.StoredBytes))
+	}
+	fmt.Fprintln(w)
+	return t.write(w)
+}
