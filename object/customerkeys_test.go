@@ -163,8 +163,8 @@ func TestKeyUsageListsEverySSECVersionAndUpload(t *testing.T) {
 				break
 			}
 		}
-		if slices.Sort(got); !slices.Equal(got, want) || skipped != 1 {
-			t.Errorf("got %q and %d skipped, want %q and 1", got, skipped, want)
+		if slices.Sort(got); !slices.Equal(got, want) || skipped != map[bool]int{false: 1}[uploads] {
+			t.Errorf("got %q and %d skipped, want %q", got, skipped, want)
 		}
 	}
 }

@@ -43,7 +43,7 @@ func (e *Engine) ListKeyUsage(ctx context.Context, r KeyUsageRequest) (page cust
 		case c.GetDeleteMarker():
 		case c.GetSealed() && !c.Managed, isSSEC(en.Upload.GetEnvelope()):
 			page.Uses = append(page.Uses, e.describeKeyUse(ctx, target{bucket: b.id, bucketName: b.Name, key: en.Key}, en, &r))
-		default:
+		case !r.Uploads:
 			page.Skipped++
 		}
 	}

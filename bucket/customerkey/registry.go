@@ -20,8 +20,9 @@ const (
 	// MaxKeys is the maximum number of keys per bucket, including retired keys. Every SSE-C write
 	// reads the registry, which keeps it small.
 	MaxKeys = 250
-	// MaxName is the maximum length of a key's name in bytes.
-	MaxName = 64
+	// MaxName is the maximum length of a key's name in bytes. It is shorter than a key in base64 or
+	// hexadecimal, so that a key that is pasted in place of a name is never stored.
+	MaxName = 40
 
 	formatVersion = 1
 	saltSize      = 32

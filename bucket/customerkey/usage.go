@@ -25,8 +25,8 @@ type UsagePage struct {
 	KeyName       string `json:"keyName,omitempty"`
 	SourceKeyName string `json:"sourceKeyName,omitempty"`
 	Uses          []Use  `json:"uses"`
-	// Skipped is the number of versions or uploads in this page that do not use SSE-C. Delete
-	// markers are not counted.
+	// Skipped is the number of versions in this page that do not use SSE-C. Delete markers and
+	// uploads are not counted.
 	Skipped int `json:"skipped"`
 	// NextKey and NextID are the markers of the next page. NextKey is empty on the last page.
 	NextKey string `json:"nextKey,omitempty"`

@@ -23,10 +23,13 @@ func newCustomerKey() (key, keyMD5 string) {
 
 func newKeyCmd() *cobra.Command {
 	key := &cobra.Command{
-		Use:     "key",
-		Short:   "Generate SSE-C keys",
-		Example: "  holdfast key new",
-		Args:    cobra.NoArgs,
+		Use:   "key",
+		Short: "Generate, register and rotate SSE-C keys",
+		Example: `  holdfast key new
+  holdfast key register s3://vault --name backup-2027 --file new.key
+  holdfast key rotate s3://vault --old my.key --new new.key
+  holdfast key usage s3://vault --file my.key`,
+		Args: cobra.NoArgs,
 	}
 	key.AddCommand(&cobra.Command{
 		Use:   "new",
@@ -48,5 +51,6 @@ Holdfast does not store the key. If you lose it, objects encrypted with it canno
 			return err
 		},
 	})
+	key.AddCommand(newKeyRegisterCmd(), newKeyListCmd(), newKeyEnforceCmd(), newKeyLabelCmd(), newKeyRotateCmd(), newKeyRetireCmd(), newKeyUsageCmd())
 	return key
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,8 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"holdfast/cluster/keyring"
-	"holdfast/exchange/client"
-	"holdfast/identity/sigv4"
 	"holdfast/internal/secret"
 	"holdfast/internal/vfs"
 	"holdfast/rescue"
@@ -27,6 +24,9 @@ const (
 	exitFailed     exitStatus = 2
 	exitIncomplete exitStatus = 1
 )
+
+// rescueConnections is the number of idle connections that a rescue keeps to its target store.
+const rescueConnections = 16
 
 // rescueFlags holds the flags of "holdfast rescue".
 type rescueFlags struct {
@@ -207,7 +207,7 @@ func (r *rescueFlags) openTarget(cfg *rescue.Config) (closeTarget func() error, 
 	if err := os.MkdirAll(cfg.List, 0o700); err != nil {
 		return nil, fmt.Errorf("--list %w", err)
 	}
-	c, region, err := s3ClientFromEnv()
+	c, region, err := s3ClientFromEnv("--to s3://", rescueConnections)
 	if err != nil {
 		return nil, err
 	}
@@ -215,42 +215,4 @@ func (r *rescueFlags) openTarget(cfg *rescue.Config) (closeTarget func() error, 
 	s := rescue.NewStore(c, region, bucket, prefix, cfg.List)
 	cfg.Target, cfg.Has, cfg.Store = s, s.Has, c.Address()+" s3://"+bucket+"/"+prefix
 	return func() error { c.Close(); return s.Close() }, nil
-}
-
-// s3ClientFromEnv returns an S3 client and its region, configured from the standard AWS environment
-// variables.
-func s3ClientFromEnv() (*client.Client, string, error) {
-	first := func(names ...string) string {
-		for _, name := range names {
-			if value := unquote(os.Getenv(name)); value != "" {
-				return value
-			}
-		}
-		return ""
-	}
-	region := first("AWS_REGION", "AWS_DEFAULT_REGION")
-	region = cmp.Or(region, defaultRegion)
-	address := first("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL")
-	if address == "" {
-		address = "https://s3." + region + ".amazonaws.com"
-	}
-	credentials := sigv4.Credentials{
-		AccessKey: first("AWS_ACCESS_KEY_ID"), SecretKey: first("AWS_SECRET_ACCESS_KEY"), SessionToken: first("AWS_SESSION_TOKEN"),
-	}
-	if credentials.AccessKey == "" || credentials.SecretKey == "" {
-		return nil, "", errors.New("--to s3:// requires AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; for a store other than AWS, also set AWS_ENDPOINT_URL")
-	}
-	ca := ""
-	if path := first("AWS_CA_BUNDLE"); path != "" {
-		text, err := os.ReadFile(path)
-		if err != nil {
-			return nil, "", fmt.Errorf("AWS_CA_BUNDLE: %w", err)
-		}
-		ca = string(text)
-	}
-	c, err := client.New(address, ca, region, credentials, 16)
-	if err != nil {
-		return nil, "", fmt.Errorf("AWS_ENDPOINT_URL: %w", err)
-	}
-	return c, region, nil
 }

@@ -1,54 +1,13 @@
 package main
 
 import (
-	"bytes"
-	"crypto/md5"
-	"encoding/base64"
-	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"io"
 	"time"
 
-	"holdfast/internal/keyfile"
 	"holdfast/rescue"
-	"holdfast/seal"
 )
-
-// loadCustomerKey reads an SSE-C key from a file. It accepts raw bytes (as "aws s3 cp" does),
-// base64, hexadecimal, or the output of "holdfast key new".
-func loadCustomerKey(path string) (*seal.CustomerKey, error) {
-	path, err := expandHome(path)
-	if err != nil {
-		return nil, err
-	}
-	raw, err := keyfile.ReadBytes(path)
-	if err != nil {
-		return nil, err
-	}
-	defer clear(raw)
-	if f := bytes.Fields(raw); len(f) == 4 && string(f[0]) == "key" && string(f[2]) == "MD5" {
-		key, err := seal.ParseCustomerKey(seal.Algorithm, string(f[1]), string(f[3]))
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", path, err)
-		}
-		return key, nil
-	}
-	key := raw
-	if text := bytes.TrimSpace(raw); len(raw) != customerKeySize {
-		decoded := make([]byte, 2*len(text))
-		defer clear(decoded)
-		n, err := base64.StdEncoding.Decode(decoded, text)
-		if len(text) == hex.EncodedLen(customerKeySize) {
-			n, err = hex.Decode(decoded, text)
-		}
-		if key = decoded[:n]; err != nil || n != customerKeySize {
-			return nil, fmt.Errorf("%s is not an SSE-C key: it must contain 32 bytes (raw, base64 or hexadecimal) or the output of \"holdfast key new\"", path)
-		}
-	}
-	sum := md5.Sum(key)
-	return seal.ParseCustomerKey(seal.Algorithm, base64.StdEncoding.EncodeToString(key), base64.StdEncoding.EncodeToString(sum[:]))
-}
 
 // rescueProgressInterval is the time between progress lines when the output is not a terminal.
 const rescueProgressInterval = 30 * time.Second

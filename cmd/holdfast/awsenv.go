@@ -1,0 +1,53 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+
+	"holdfast/exchange/client"
+	"holdfast/identity/sigv4"
+)
+
+// firstEnv returns the value of the first of the named variables that is not empty.
+func firstEnv(names ...string) string {
+	for _, name := range names {
+		if value := unquote(os.Getenv(name)); value != "" {
+			return value
+		}
+	}
+	return ""
+}
+
+func awsEndpointFromEnv() string { return firstEnv("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL") }
+
+// s3ClientFromEnv returns an S3 client and its region, configured from the standard AWS environment
+// variables. requiredBy is the command or flag that an error message names.
+func s3ClientFromEnv(requiredBy string, maxIdleConns int) (*client.Client, string, error) {
+	region := firstEnv("AWS_REGION", "AWS_DEFAULT_REGION")
+	region = cmp.Or(region, defaultRegion)
+	address := awsEndpointFromEnv()
+	if address == "" {
+		address = "https://s3." + region + ".amazonaws.com"
+	}
+	credentials := sigv4.Credentials{
+		AccessKey: firstEnv("AWS_ACCESS_KEY_ID"), SecretKey: firstEnv("AWS_SECRET_ACCESS_KEY"), SessionToken: firstEnv("AWS_SESSION_TOKEN"),
+	}
+	if credentials.AccessKey == "" || credentials.SecretKey == "" {
+		return nil, "", errors.New(requiredBy + " requires AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; for a store other than AWS, also set AWS_ENDPOINT_URL")
+	}
+	ca := ""
+	if path := firstEnv("AWS_CA_BUNDLE"); path != "" {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			return nil, "", fmt.Errorf("AWS_CA_BUNDLE: %w", err)
+		}
+		ca = string(text)
+	}
+	c, err := client.New(address, ca, region, credentials, maxIdleConns)
+	if err != nil {
+		return nil, "", fmt.Errorf("AWS_ENDPOINT_URL: %w", err)
+	}
+	return c, region, nil
+}

@@ -1,0 +1,222 @@
+package main
+
+import (
+	"context"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holdfast/bucket/customerkey"
+	"holdfast/exchange/client"
+	"holdfast/internal/wait"
+	"holdfast/seal"
+)
+
+const (
+	// keyConcurrency is the number of concurrent requests of a rotation. The server commits
+	// concurrent changes with one fsync, so throughput depends on it.
+	keyConcurrency = 64
+	// keyRequestTimeout limits one request, including its response body.
+	keyRequestTimeout = 2 * time.Minute
+	// A request is attempted up to maxKeyAttempts times, which spans about 25 s and so outlasts a
+	// leader election or the restart of a node.
+	maxKeyAttempts = 10
+	minKeyBackoff  = 200 * time.Millisecond
+	maxKeyBackoff  = 5 * time.Second
+
+	headerKeyPrefix       = "X-Amz-Server-Side-Encryption-Customer-"
+	headerSourceKeyPrefix = "X-Amz-Copy-Source-Server-Side-Encryption-Customer-"
+)
+
+// keyConnectionHelp describes the settings that all "holdfast key" commands with a bucket share.
+const keyConnectionHelp = `Set AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY as for the AWS CLI. AWS_REGION,
+AWS_CA_BUNDLE and AWS_SESSION_TOKEN are optional. Profiles are not read.`
+
+// keySession holds the state of one "holdfast key" command that works on a bucket.
+type keySession struct {
+	store          *client.Client
+	bucket, prefix string
+	out, errs      *screen
+	json           bool
+	connected      bool // a response has been received, so connection errors are temporary
+	keys           []*seal.CustomerKey
+}
+
+// withKeySession makes cmd call run with a session for the location in its only argument.
+func withKeySession(cmd *cobra.Command, run func(ctx context.Context, s *keySession) error) *cobra.Command {
+	s := &keySession{}
+	cmd.Args = cobra.ExactArgs(1)
+	cmd.Long += "\n\n" + keyConnectionHelp
+	boolVar(cmd.Flags(), &s.json, "json", false, "print JSON")
+	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		if s.bucket, s.prefix, err = parseS3Location(args[0]); err != nil {
+			return err
+		}
+		if s.prefix != "" && !strings.Contains(cmd.Use, "PREFIX") {
+			return fmt.Errorf("keys are registered for a whole bucket: use s3://%s", s.bucket)
+		}
+		// Without an endpoint, the keys would be sent to AWS.
+		if awsEndpointFromEnv() == "" {
+			return errors.New("AWS_ENDPOINT_URL is not set: set it to the address of a Holdfast node, such as " + defaultEndpoint)
+		}
+		if s.store, _, err = s3ClientFromEnv("holdfast key "+cmd.Name(), keyConcurrency); err != nil {
+			return err
+		}
+		defer s.close()
+		s.out, s.errs = newScreen(cmd.OutOrStdout()), newScreen(cmd.ErrOrStderr())
+		return run(cmd.Context(), s)
+	}
+	return cmd
+}
+
+func (s *keySession) close() {
+	s.store.Close()
+	for _, key := range s.keys {
+		key.Zero()
+	}
+}
+
+// parseS3Location parses s3://BUCKET[/PREFIX]. The scheme is optional.
+func parseS3Location(text string) (bucket, prefix string, err error) {
+	rest := strings.TrimLeft(text, " \t")
+	if len(rest) >= len("s3://") && strings.EqualFold(rest[:len("s3://")], "s3://") {
+		rest = rest[len("s3://"):]
+	}
+	bucket, prefix, _ = strings.Cut(rest, "/")
+	if bucket = strings.TrimSpace(bucket); bucket == "" || strings.Contains(bucket, ":") {
+		return "", "", fmt.Errorf("invalid location %q: use s3://BUCKET", text)
+	}
+	return bucket, prefix, nil
+}
+
+func (s *keySession) location() string {
+	if s.prefix == "" {
+		return printable("s3://" + s.bucket)
+	}
+	return printable("s3://" + s.bucket + "/" + s.prefix)
+}
+
+// loadKey reads the key file that a flag specifies. The key is zeroed when the command finishes.
+func (s *keySession) loadKey(flag, path string) (*seal.CustomerKey, error) {
+	switch {
+	case path == "":
+		return nil, fmt.Errorf("--%s is required: specify a key file", flag)
+	case !s.store.Secure():
+		return nil, fmt.Errorf("cannot send a key to %s without TLS: use https:// in AWS_ENDPOINT_URL", s.store.Address())
+	}
+	key, err := loadCustomerKey(path)
+	if err != nil {
+		return nil, fmt.Errorf("--%s: %w", flag, err)
+	}
+	s.keys = append(s.keys, key)
+	return key, nil
+}
+
+// keyHeaders returns the SSE-C headers for key and for the copy-source key. Either may be nil.
+func keyHeaders(key, sourceKey *seal.CustomerKey) (http.Header, error) {
+	h := http.Header{}
+	for prefix, k := range map[string]*seal.CustomerKey{headerKeyPrefix: key, headerSourceKeyPrefix: sourceKey} {
+		if k == nil {
+			continue
+		}
+		err := k.ExportHeaders(func(algorithm, key, keyMD5 string) {
+			h.Set(prefix+"Algorithm", algorithm)
+			h.Set(prefix+"Key", key)
+			h.Set(prefix+"Key-Md5", keyMD5)
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return h, nil
+}
+
+// send sends a request for an object, or for the bucket if key is empty, and returns the response
+// body. All of these requests are safe to repeat.
+func (s *keySession) send(ctx context.Context, method, key string, query url.Values, header http.Header) ([]byte, error) {
+	for attempt := 1; ; attempt++ {
+		body, err := s.sendOnce(ctx, method, key, query, header)
+		var response *client.Error
+		if !errors.Is(err, client.ErrUnavailable) || attempt == maxKeyAttempts || !s.connected && !errors.As(err, &response) {
+			return body, err
+		}
+		if err := wait.Sleep(ctx, wait.Backoff(attempt, minKeyBackoff, maxKeyBackoff)); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func (s *keySession) sendOnce(ctx context.Context, method, key string, query url.Values, header http.Header) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, keyRequestTimeout)
+	defer cancel()
+	res, err := s.store.Do(ctx, method, s.bucket, key, query, header, nil)
+	if err != nil {
+		return nil, err
+	}
+	defer res.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(res.Body, client.MaxDocumentSize))
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", client.ErrUnavailable, err)
+	}
+	return body, nil
+}
+
+// call sends a request for the bucket, and decodes the JSON response into result.
+func (s *keySession) call(ctx context.Context, method string, query url.Values, header http.Header, result any) error {
+	body, err := s.send(ctx, method, "", query, header)
+	var untrusted x509.UnknownAuthorityError
+	switch {
+	case errors.As(err, &untrusted):
+		return fmt.Errorf("the certificate of %s is not trusted: set AWS_CA_BUNDLE to the cluster's ca.pem", s.store.Address())
+	case err != nil && !client.IsCode(err, "MalformedPOSTRequest", "PreconditionFailed", "MethodNotAllowed", "NotImplemented", "RequestIsNotMultiPartContent"):
+		return fmt.Errorf("%s: %w", s.location(), err)
+	case err != nil || json.Unmarshal(body, result) != nil:
+		return fmt.Errorf("%s does not support this command: it requires Holdfast 0.4.0 or later", s.store.Address())
+	}
+	if !s.connected { // written only before concurrent requests start
+		s.connected = true
+	}
+	return nil
+}
+
+// scan calls visit for each page of the incomplete uploads, and then for each page of the versions.
+// In this order, an upload that is completed during the scan cannot be missed.
+func (s *keySession) scan(ctx context.Context, header http.Header, visit func(*customerkey.UsagePage) error) error {
+	for _, listing := range []string{"customer-key-uploads", "customer-key-versions"} {
+		query := url.Values{listing: {""}, "prefix": {s.prefix}}
+		for {
+			var page customerkey.UsagePage
+			if err := s.call(ctx, http.MethodGet, query, header, &page); err != nil {
+				return err
+			}
+			if page.Uses == nil {
+				return fmt.Errorf("%s sent an invalid listing: check that it is the S3 address of a Holdfast node", s.store.Address())
+			}
+			if err := visit(&page); err != nil {
+				return err
+			}
+			if page.NextKey == "" {
+				break
+			}
+			query.Set("key-marker", page.NextKey)
+			query.Set("id-marker", page.NextID)
+		}
+	}
+	return nil
+}
+
+// newProgress returns a progress display on standard error.
+func (s *keySession) newProgress() *restoreProgress {
+	now := time.Now()
+	return &restoreProgress{screen: s.errs, start: now, last: now}
+}
+
+func (s *keySession) printJSON(v any) error { return json.NewEncoder(s.out).Encode(v) }

@@ -1,0 +1,151 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"holdfast/bucket/customerkey"
+)
+
+const keyNameUsage = "`name` of the key, such as backup-2027 (required)"
+
+func newKeyRegisterCmd() *cobra.Command {
+	var name, file string
+	cmd := &cobra.Command{
+		Use:   "register s3://BUCKET --name NAME --file FILE",
+		Short: "Register an SSE-C key with a bucket",
+		Long: `Gives a key a name in one bucket. From then on, every version that is written with the key records
+the name. The server stores only a salted fingerprint of the key. Users who can list the bucket's
+versions can see which of them share a key.
+
+A registration is permanent: the key can be retired, but not renamed or removed. It requires the
+permission s3:ManageCustomerKeys.
+
+` + keyFileHelp,
+		Example: "  holdfast key register s3://vault --name backup-2027 --file my.key",
+	}
+	cmd.Flags().StringVar(&name, "name", "", keyNameUsage)
+	pathVar(cmd.Flags(), &file, "file", "", "key `file` (required)")
+	return withKeySession(cmd, func(ctx context.Context, s *keySession) error {
+		name, err := checkKeyNameFlag(name)
+		if err != nil {
+			return err
+		}
+		key, err := s.loadKey("file", file)
+		if err != nil {
+			return err
+		}
+		header, err := keyHeaders(key, nil)
+		if err != nil {
+			return err
+		}
+		return s.changeKeys(ctx, url.Values{"register-customer-key": {name}}, header, "Registered "+name+".")
+	})
+}
+
+func newKeyRetireCmd() *cobra.Command {
+	var name string
+	cmd := &cobra.Command{
+		Use:   "retire s3://BUCKET --name NAME",
+		Short: "Permanently stop writes with a registered key",
+		Long: `A retired key still reads existing versions, and they can be rotated to another key. It can no longer
+write to the bucket or complete a multipart upload. This cannot be undone. It requires the permission
+s3:ManageCustomerKeys.`,
+		Example: "  holdfast key retire s3://vault --name backup-2026",
+	}
+	cmd.Flags().StringVar(&name, "name", "", keyNameUsage)
+	return withKeySession(cmd, func(ctx context.Context, s *keySession) error {
+		name, err := checkKeyNameFlag(name)
+		if err != nil {
+			return err
+		}
+		return s.changeKeys(ctx, url.Values{"retire-customer-key": {name}}, nil, "Retired "+name+". It still opens its versions until you rotate them.")
+	})
+}
+
+func newKeyEnforceCmd() *cobra.Command {
+	var off bool
+	cmd := &cobra.Command{
+		Use:   "enforce s3://BUCKET",
+		Short: "Accept only registered SSE-C keys for writes to a bucket",
+		Long: `Rejects uploads, copies and rotations that use an SSE-C key that is not registered. Stolen credentials
+then cannot encrypt objects with an attacker's key, and a mistyped key is noticed immediately. Reads,
+and writes without SSE-C, are not affected. It requires the permission s3:ManageCustomerKeys.`,
+		Example: `  holdfast key enforce s3://vault
+  holdfast key enforce s3://vault --off`,
+	}
+	boolVar(cmd.Flags(), &off, "off", false, "accept keys that are not registered again")
+	return withKeySession(cmd, func(ctx context.Context, s *keySession) error {
+		return s.changeKeys(ctx, url.Values{"enforce-customer-keys": {strconv.FormatBool(!off)}}, nil, "")
+	})
+}
+
+func newKeyListCmd() *cobra.Command {
+	return withKeySession(&cobra.Command{
+		Use:     "list s3://BUCKET",
+		Short:   "List the registered keys of a bucket",
+		Long:    "Lists the registered keys, and shows whether the bucket accepts other keys. It requires the permission\ns3:GetEncryptionConfiguration.",
+		Example: "  holdfast key list s3://vault",
+	}, func(ctx context.Context, s *keySession) error {
+		var list customerkey.List
+		if err := s.call(ctx, http.MethodGet, url.Values{"customer-keys": {""}}, nil, &list); err != nil {
+			return err
+		}
+		return s.printKeyList(&list, "")
+	})
+}
+
+func checkKeyNameFlag(name string) (string, error) {
+	if name = strings.TrimSpace(name); name == "" {
+		return "", errors.New("--name is required: specify the name of the key, such as backup-2027")
+	}
+	if err := customerkey.CheckName(name); err != nil {
+		return "", fmt.Errorf("--name: %w", err)
+	}
+	return name, nil
+}
+
+func (s *keySession) changeKeys(ctx context.Context, query url.Values, header http.Header, done string) error {
+	var list customerkey.List
+	if err := s.call(ctx, http.MethodPost, query, header, &list); err != nil {
+		return err
+	}
+	return s.printKeyList(&list, done)
+}
+
+func (s *keySession) printKeyList(list *customerkey.List, heading string) error {
+	if s.json {
+		return s.printJSON(list)
+	}
+	if heading != "" {
+		fmt.Fprintln(s.out, heading)
+	}
+	if len(list.Keys) == 0 {
+		_, err := fmt.Fprintf(s.out, "%s has no registered keys, and accepts any key.\n", s.location())
+		return err
+	}
+	t := newTable("KEY", "REGISTERED", "RETIRED")
+	for _, k := range list.Keys {
+		retired := "-"
+		if k.IsRetired() {
+			retired = formatTimestamp(k.Retired)
+		}
+		t.addRow(k.Name, formatTimestamp(k.Registered), retired)
+	}
+	if err := t.write(s.out); err != nil {
+		return err
+	}
+	state := "%s also accepts keys that are not registered. To reject them, run: holdfast key enforce %[1]s\n"
+	if list.Enforced {
+		state = "%s accepts only registered keys.\n"
+	}
+	_, err := fmt.Fprintf(s.out, state, s.location())
+	return err
+}

@@ -1,0 +1,286 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
+
+	"holdfast/bucket/customerkey"
+	"holdfast/exchange/client"
+	"holdfast/seal"
+)
+
+// maxRotationProblems is the maximum number of refused versions, and of uploads, that a report
+// lists individually.
+const maxRotationProblems = 100
+
+// rotationReport is the result of "holdfast key rotate" and "holdfast key label".
+type rotationReport struct {
+	Rotated     int64 `json:"rotated"`
+	AlreadyDone int64 `json:"alreadyDone"`
+	OtherKey    int64 `json:"otherKey"`
+	Refused     int64 `json:"refused"`
+	NotSSEC     int64 `json:"notSSEC"`
+	// UploadCount is the number of incomplete uploads that use the old key, or might.
+	UploadCount int64             `json:"uploadCount"`
+	Uploads     []rotationProblem `json:"uploads"`
+	Problems    []rotationProblem `json:"problems"` // refused versions
+	Finished    bool              `json:"finished"` // every version was checked
+}
+
+type rotationProblem struct {
+	Key       string `json:"key"`
+	VersionID string `json:"versionId,omitempty"`
+	UploadID  string `json:"uploadId,omitempty"`
+	Reason    string `json:"reason,omitempty"`
+}
+
+func newKeyRotateCmd() *cobra.Command {
+	var oldFile, newFile string
+	cmd := &cobra.Command{
+		Use:   "rotate s3://BUCKET[/PREFIX] --old FILE --new FILE",
+		Short: "Change the SSE-C key of all versions in a bucket",
+		Long: `Changes the key of every version that the old key opens, including noncurrent versions. No data is
+moved, and version IDs, ETags and timestamps stay the same. Replicas follow in the background.
+
+Save the new key safely first: afterward, only that key opens the versions. Switch your clients to
+it before you start, and keep the old key until "holdfast key usage --file" finds no use for it.
+
+Versions under retention or legal hold are refused. Incomplete multipart uploads that use the old key
+are listed: complete or abort them, and run the command again.
+
+If the command is interrupted, run it again. The exit status is 1 if the old key may still open
+something, or if neither key opens any of the SSE-C versions.
+
+It requires the permissions s3:UpdateObjectEncryption, s3:ListBucketVersions and
+s3:ListBucketMultipartUploads.
+
+` + keyFileHelp,
+		Example: `  holdfast key rotate s3://vault --old my.key --new new.key
+  holdfast key rotate s3://vault/2026/ --old my.key --new new.key`,
+	}
+	pathVar(cmd.Flags(), &oldFile, "old", "", "`file` with the current key (required)")
+	pathVar(cmd.Flags(), &newFile, "new", "", "`file` with the new key (required)")
+	return withKeySession(cmd, func(ctx context.Context, s *keySession) error {
+		oldKey, err := s.loadKey("old", oldFile)
+		if err != nil {
+			return err
+		}
+		newKey, err := s.loadKey("new", newFile)
+		if err != nil {
+			return err
+		}
+		if oldKey.Equal(newKey) {
+			return errors.New("--old and --new contain the same key")
+		}
+		return s.rotate(ctx, oldKey, newKey)
+	})
+}
+
+func newKeyLabelCmd() *cobra.Command {
+	var file string
+	cmd := &cobra.Command{
+		Use:   "label s3://BUCKET[/PREFIX] --file FILE",
+		Short: "Record a key's name on versions that were written before it was registered",
+		Long: `Records the registered name of a key on every version that the key opens, so that "holdfast key usage"
+and the console can show it. This is a rotation from the key to itself: it requires the same
+permissions as "holdfast key rotate", and versions under retention or legal hold are refused.
+
+` + keyFileHelp,
+		Example: "  holdfast key label s3://vault --file my.key",
+	}
+	pathVar(cmd.Flags(), &file, "file", "", "`file` with a registered key (required)")
+	return withKeySession(cmd, func(ctx context.Context, s *keySession) error {
+		key, err := s.loadKey("file", file)
+		if err != nil {
+			return err
+		}
+		return s.rotate(ctx, key, key)
+	})
+}
+
+// rotation is one pass over the versions of a bucket.
+type rotation struct {
+	*keySession
+	header    http.Header
+	labelOnly bool // the old and the new key are the same
+	progress  *restoreProgress
+
+	mu     sync.Mutex
+	report rotationReport
+}
+
+func (s *keySession) rotate(ctx context.Context, oldKey, newKey *seal.CustomerKey) error {
+	header, err := keyHeaders(newKey, oldKey)
+	if err != nil {
+		return err
+	}
+	r := &rotation{keySession: s, header: header, labelOnly: oldKey == newKey, progress: s.newProgress()}
+	r.report.Uploads, r.report.Problems = []rotationProblem{}, []rotationProblem{}
+	err = r.run(ctx)
+	r.progress.finish()
+	if ctx.Err() != nil {
+		err = errors.New("interrupted")
+	}
+	if err != nil && r.report.checked() == 0 {
+		return err
+	}
+	r.report.Finished = err == nil
+	if printErr := r.printReport(); printErr != nil {
+		return printErr
+	}
+	switch report := &r.report; {
+	case err != nil:
+		return fmt.Errorf("%w; run the command again to continue", err)
+	case report.Refused > 0, report.UploadCount > 0:
+		return exitIncomplete
+	case report.OtherKey > 0 && report.Rotated+report.AlreadyDone == 0:
+		return errors.New("every SSE-C version has another key: check that you specified the right key file")
+	}
+	return nil
+}
+
+// run rotates the versions while it lists them. The first request is always a listing that only
+// Holdfast supports. This matters because another store could treat a rotation as an empty upload.
+func (r *rotation) run(ctx context.Context) error {
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(keyConcurrency)
+	err := r.scan(ctx, r.header, func(page *customerkey.UsagePage) error {
+		if r.labelOnly && page.KeyName == "" {
+			return errors.New("the key is not registered: first run holdfast key register")
+		}
+		if err := page.Registry.CheckWrite(page.KeyName); err != nil {
+			return fmt.Errorf("cannot rotate to this key: %w", err)
+		}
+		for i := range page.Uses {
+			if u := &page.Uses[i]; ctx.Err() == nil && r.needsRotation(u, page.KeyName) {
+				group.Go(func() error { return r.rotateVersion(ctx, u) })
+			}
+		}
+		r.record(func(report *rotationReport) { report.NotSSEC += int64(page.Skipped) })
+		return ctx.Err()
+	})
+	return cmp.Or(group.Wait(), err)
+}
+
+// needsRotation reports whether u is a version that must be rotated. Otherwise it counts u.
+func (r *rotation) needsRotation(u *customerkey.Use, newName string) bool {
+	pending := u.OpensWithSourceKey && (!r.labelOnly || u.KeyName != newName || u.Claimed)
+	if pending && u.UploadID == "" {
+		return true
+	}
+	r.record(func(report *rotationReport) {
+		switch {
+		case u.UploadID != "":
+			if (pending || u.Untested != "") && !r.labelOnly {
+				report.UploadCount++
+				report.Uploads = appendProblem(report.Uploads, u, u.Untested)
+			}
+		case u.Untested != "":
+			report.refuse(u, u.Untested)
+		case u.OpensWithKey:
+			report.AlreadyDone++
+		default:
+			report.OtherKey++
+		}
+	})
+	return false
+}
+
+// rotateVersion rotates one version. It returns an error only if the rotation cannot continue.
+func (r *rotation) rotateVersion(ctx context.Context, u *customerkey.Use) error {
+	_, err := r.send(ctx, http.MethodPut, u.Key, url.Values{"encryption": {""}, "versionId": {u.VersionID}}, r.header)
+	var response *client.Error
+	switch {
+	case err == nil:
+		r.record(func(report *rotationReport) { report.Rotated++ })
+	case client.IsCode(err, "NoSuchKey", "NoSuchVersion"): // deleted since it was listed
+	case client.IsCode(err, "AccessDenied", "InvalidRequest", "OperationAborted", "ConditionalRequestConflict") && errors.As(err, &response):
+		r.record(func(report *rotationReport) { report.refuse(u, response.Message) })
+	default:
+		return fmt.Errorf("%s: %w", printable(u.Key), err)
+	}
+	return nil
+}
+
+// record updates the report and the progress display.
+func (r *rotation) record(update func(*rotationReport)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	update(&r.report)
+	r.progress.show(func() string {
+		rate := int64(float64(r.report.Rotated) / time.Since(r.progress.start).Seconds())
+		return fmt.Sprintf("Checked %s: %s %s (%s per second), %s refused", pluralize(r.report.checked(), "version"),
+			formatCount(r.report.Rotated), r.verb(), formatCount(rate), formatCount(r.report.Refused))
+	})
+}
+
+func (r *rotation) verb() string {
+	if r.labelOnly {
+		return "labeled"
+	}
+	return "rotated"
+}
+
+func (r *rotationReport) checked() int64 {
+	return r.Rotated + r.AlreadyDone + r.OtherKey + r.Refused + r.NotSSEC
+}
+
+func (r *rotationReport) refuse(u *customerkey.Use, reason string) {
+	r.Refused++
+	r.Problems = appendProblem(r.Problems, u, reason)
+}
+
+func appendProblem(list []rotationProblem, u *customerkey.Use, reason string) []rotationProblem {
+	if len(list) == maxRotationProblems {
+		return list
+	}
+	return append(list, rotationProblem{Key: u.Key, VersionID: u.VersionID, UploadID: u.UploadID, Reason: reason})
+}
+
+func (r *rotation) printReport() error {
+	report := &r.report
+	if r.json {
+		return r.printJSON(report)
+	}
+	t := newTable("", ">VERSIONS")
+	t.addRow(r.verb(), formatCount(report.Rotated))
+	t.addRow("already done", formatCount(report.AlreadyDone))
+	t.addRow("under another key", formatCount(report.OtherKey))
+	t.addRow("refused", formatCount(report.Refused))
+	if report.NotSSEC > 0 {
+		t.addRow("not SSE-C", formatCount(report.NotSSEC))
+	}
+	if err := t.write(r.out); err != nil {
+		return err
+	}
+	printList(r.out, "Refused:", formatRotationProblems(report.Problems, report.Refused, "other version"))
+	printList(r.out, "Incomplete uploads that use the old key (complete or abort them, and run the command again):",
+		formatRotationProblems(report.Uploads, report.UploadCount, "other upload"))
+	return nil
+}
+
+func formatRotationProblems(problems []rotationProblem, total int64, noun string) (lines []string) {
+	for _, p := range problems {
+		line := p.Key + ", version " + p.VersionID
+		if p.UploadID != "" {
+			line = p.Key + ", upload " + p.UploadID
+		}
+		if p.Reason != "" {
+			line += ": " + p.Reason
+		}
+		lines = append(lines, printable(line))
+	}
+	if more := total - int64(len(problems)); more > 0 {
+		lines = append(lines, "and "+pluralize(more, noun))
+	}
+	return lines
+}

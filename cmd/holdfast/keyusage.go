@@ -1,0 +1,203 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"holdfast/bucket/customerkey"
+	"holdfast/seal"
+)
+
+// exitKeyInUse is the exit status of "key usage --file" if the key may still be needed.
+const exitKeyInUse exitStatus = 2
+
+// keyTotals counts the versions and incomplete uploads that use a key.
+type keyTotals struct {
+	Versions int64 `json:"versions"`
+	Bytes    int64 `json:"bytes"`
+	Uploads  int64 `json:"uploads"`
+}
+
+func (t *keyTotals) add(u *customerkey.Use) {
+	if u.UploadID != "" {
+		t.Uploads++
+		return
+	}
+	t.Versions++
+	t.Bytes += u.Size
+}
+
+func (t keyTotals) isZero() bool { return t == keyTotals{} }
+
+func (t keyTotals) String() string {
+	return pluralize(t.Versions, "version") + " and " + pluralize(t.Uploads, "incomplete upload")
+}
+
+// namedKeyUsage is a row of the usage report.
+type namedKeyUsage struct {
+	Name  string `json:"name"`
+	State string `json:"state"`
+	keyTotals
+}
+
+// keyUsageReport is the result of "holdfast key usage".
+type keyUsageReport struct {
+	Keys    []namedKeyUsage `json:"keys"`
+	Unknown keyTotals       `json:"unknown"` // no key name was recorded
+	Claimed keyTotals       `json:"claimed"` // included in Keys, under the name that another site reported
+	File    *keyFileUsage   `json:"file,omitempty"`
+}
+
+// keyFileUsage is the result of trying a key on every version and upload.
+type keyFileUsage struct {
+	Name     string    `json:"name,omitempty"` // registered name
+	CanWrite bool      `json:"canWrite"`       // the bucket still accepts the key for writes
+	Opens    keyTotals `json:"opens"`
+	Untested keyTotals `json:"untested"`
+}
+
+func newKeyUsageCmd() *cobra.Command {
+	var file string
+	cmd := &cobra.Command{
+		Use:   "usage s3://BUCKET[/PREFIX]",
+		Short: "Show how many versions use each SSE-C key",
+		Long: `Counts all versions, including noncurrent ones, and incomplete multipart uploads by the name of their
+key. Versions that were written before their key was registered have no known key.
+
+Before you destroy a key, run this command with --file, for every bucket and on every site. The
+server then tries the key on every version and upload, so the result does not depend on names or on
+registration. The exit status is 0 if nothing needs the key, 2 if something does or might, and 1
+after an error.
+
+It requires the permissions s3:ListBucketVersions and s3:ListBucketMultipartUploads.
+
+` + keyFileHelp,
+		Example: `  holdfast key usage s3://vault
+  holdfast key usage s3://vault --file old.key`,
+	}
+	pathVar(cmd.Flags(), &file, "file", "", "key `file` to try on every version and upload")
+	return withKeySession(cmd, func(ctx context.Context, s *keySession) (err error) {
+		var key *seal.CustomerKey
+		if cmd.Flags().Changed("file") { // an empty path must not turn the check off
+			if key, err = s.loadKey("file", file); err != nil {
+				return err
+			}
+		}
+		report, err := s.collectKeyUsage(ctx, key)
+		if err == nil {
+			err = s.printKeyUsage(report, file)
+		}
+		if err == nil && key != nil && (!report.File.Opens.isZero() || !report.File.Untested.isZero()) {
+			return exitKeyInUse
+		}
+		return err
+	})
+}
+
+func (s *keySession) collectKeyUsage(ctx context.Context, key *seal.CustomerKey) (*keyUsageReport, error) {
+	header, err := keyHeaders(key, nil)
+	if err != nil {
+		return nil, err
+	}
+	report, file, byName := &keyUsageReport{}, &keyFileUsage{}, map[string]keyTotals{}
+	var registry customerkey.List
+	progress, scanned := s.newProgress(), 0
+	defer progress.finish()
+	err = s.scan(ctx, header, func(page *customerkey.UsagePage) error {
+		registry, file.Name = page.Registry, page.KeyName
+		for i := range page.Uses {
+			u := &page.Uses[i]
+			totals := byName[u.KeyName]
+			totals.add(u)
+			byName[u.KeyName] = totals
+			if u.Claimed {
+				report.Claimed.add(u)
+			}
+			if u.OpensWithKey {
+				file.Opens.add(u)
+			} else if u.Untested != "" {
+				file.Untested.add(u)
+			}
+		}
+		scanned += len(page.Uses) + page.Skipped
+		progress.show(func() string { return "Checked " + pluralize(scanned, "version") })
+		return nil
+	})
+	report.Unknown, report.Keys = byName[""], usageRows(&registry, byName)
+	if key != nil {
+		file.CanWrite = registry.CheckWrite(file.Name) == nil
+		report.File = file
+	}
+	return report, err
+}
+
+// usageRows returns a row for each registered key, followed by the names that only other sites
+// have registered.
+func usageRows(registry *customerkey.List, byName map[string]keyTotals) []namedKeyUsage {
+	rows := []namedKeyUsage{}
+	for _, k := range registry.Keys {
+		state := "active"
+		if k.IsRetired() {
+			state = "retired"
+		}
+		rows = append(rows, namedKeyUsage{k.Name, state, byName[k.Name]})
+	}
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		if name != "" && registry.Find(name) == nil {
+			rows = append(rows, namedKeyUsage{name, "remote", byName[name]})
+		}
+	}
+	return rows
+}
+
+func (s *keySession) printKeyUsage(report *keyUsageReport, file string) error {
+	if s.json {
+		return s.printJSON(report)
+	}
+	t := newTable("KEY", "STATE", ">VERSIONS", ">SIZE", ">UPLOADS")
+	for _, row := range append(slices.Clip(report.Keys), namedKeyUsage{"(no known key)", "-", report.Unknown}) {
+		t.addRow(row.Name, row.State, formatCount(row.Versions), formatBytes(row.Bytes), formatCount(row.Uploads))
+	}
+	if err := t.write(s.out); err != nil {
+		return err
+	}
+	if report.File != nil {
+		s.printKeyFileUsage(report.File, printable(file))
+		return nil
+	}
+	if !report.Unknown.isZero() {
+		fmt.Fprintf(s.out, "%s have no known key, and may need any key, even one that shows 0.\n", report.Unknown)
+	}
+	if !report.Claimed.isZero() {
+		fmt.Fprintf(s.out, "%s are counted under names that another site reported.\n", report.Claimed)
+	}
+	if !report.Unknown.isZero() || !report.Claimed.isZero() {
+		fmt.Fprintf(s.out, "Before you destroy a key, check it with: holdfast key usage %s --file FILE\n", s.location())
+	}
+	return nil
+}
+
+func (s *keySession) printKeyFileUsage(usage *keyFileUsage, file string) {
+	subject := file + " (not registered)"
+	if usage.Name != "" {
+		subject = file + " (" + printable(usage.Name) + ")"
+	}
+	switch {
+	case !usage.Opens.isZero():
+		fmt.Fprintf(s.out, "Keep this key: %s opens %s in %s.\n", subject, usage.Opens, s.location())
+	case !usage.Untested.isZero():
+		fmt.Fprintf(s.out, "Keep this key: %s may still be needed in %s.\n", subject, s.location())
+	default:
+		fmt.Fprintf(s.out, "%s opens nothing in %s. Other buckets and sites were not checked.\n", subject, s.location())
+		if usage.CanWrite {
+			fmt.Fprintln(s.out, "Clients can still write with this key. To prevent that, register and retire it, and then check again.")
+		}
+	}
+	if !usage.Untested.isZero() {
+		fmt.Fprintf(s.out, "The key could not be tried on %s, which are corrupt or have not been imported yet.\n", usage.Untested)
+	}
+}
