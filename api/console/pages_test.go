@@ -20,6 +20,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/encrypt"
 
 	"holdfast/api/admin"
+	"holdfast/identity/sigv4"
 	"holdfast/internal/testsupport/browsertest"
 	"holdfast/internal/testsupport/servertest"
 )
@@ -38,6 +39,7 @@ func testCustomerKey(t *testing.T, s *testEnv, p *browsertest.Page) {
 		t.Fatalf("the key has %d bytes: %v", len(key), err)
 	}
 	s.secrets = append(s.secrets, base64.StdEncoding.EncodeToString(key))
+	registerKey(t, s, "photos", "backup-2027", key)
 	file, _ := writeRandomFile(t, "secret.bin", 20<<20) // large enough for a multipart upload
 	p.Click("Buckets")
 	p.Click("photos")
@@ -47,6 +49,7 @@ func testCustomerKey(t *testing.T, s *testEnv, p *browsertest.Page) {
 	p.Click("Upload")
 	p.Click("secret.bin")
 	p.WaitForText("SSE-C, key “vault”")
+	p.WaitForText("backup-2027")
 	s.screenshot(p, "object")
 	if _, err := s.StatObject(t.Context(), "photos", "secret.bin", minio.StatObjectOptions{}); err == nil {
 		t.Error("the object opens without its key")
@@ -58,6 +61,7 @@ func testCustomerKey(t *testing.T, s *testEnv, p *browsertest.Page) {
 	p.WaitForText("No keys loaded")
 	p.Eval("history.back()", nil)
 	p.WaitForText("This object is encrypted with a customer-provided key")
+	p.WaitForText("The key is registered as “backup-2027”.")
 	s.screenshot(p, "object-locked")
 	saved := filepath.Join(t.TempDir(), "vault.key")
 	if err := os.WriteFile(saved, key, 0o600); err != nil {
@@ -69,6 +73,28 @@ func testCustomerKey(t *testing.T, s *testEnv, p *browsertest.Page) {
 	got, err := io.ReadAll(s.browser.WaitForDownload(t, "secret.bin"))
 	if want, _ := os.ReadFile(file); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("the download differs: %d bytes, %v", len(got), err)
+	}
+}
+
+func registerKey(t *testing.T, s *testEnv, bucket, name string, key []byte) {
+	t.Helper()
+	sse, err := encrypt.NewSSEC(key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "https://"+s.Address+"/"+bucket+"?register-customer-key="+name, http.NoBody)
+	if err != nil {
+		t.Fatal(err)
+	}
+	sse.Marshal(r.Header)
+	sigv4.Sign(r, sigv4.Credentials{AccessKey: "tester", SecretKey: "tester-password"}, "us-east-1", "s3", time.Now(), sigv4.UnsignedPayload)
+	res, err := s.HTTP.Do(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer res.Body.Close()
+	if res.StatusCode != http.StatusOK {
+		t.Fatalf("registering the key: %s", res.Status)
 	}
 }
 

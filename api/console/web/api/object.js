@@ -54,6 +54,21 @@ export async function findKey(session, name) {
 }
 
 /**
+ * Returns the name under which the bucket has registered the SSE-C key of a version, or ''. It does
+ * not need the key. Only the newest 1,000 versions of the object are searched.
+ * @param {Session} session
+ * @param {Name} name
+ * @param {AbortSignal} signal
+ * @returns {Promise<string>}
+ */
+export async function registeredKeyName(session, { bucket, key, version }, signal) {
+  const query = { 'customer-key-versions': '', prefix: key, 'max-keys': version ? '1000' : '1' };
+  /** @type {{uses: {key: string, versionId: string, keyName?: string}[]}} */
+  const { uses } = await (await send(session, { path: pathOf(bucket), query, signal })).json();
+  return uses.find((use) => use.key === key && (!version || use.versionId === version))?.keyName ?? '';
+}
+
+/**
  * Reads an object or a range of it.
  * @typedef {object} How
  * @property {import('./customerkey.js').CustomerKey} [customerKey]

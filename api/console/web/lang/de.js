@@ -182,6 +182,7 @@ export const texts = {
 
   // Object page
   'read this object': 'dieses Objekt zu lesen', Type: 'Typ', Expires: 'Läuft ab', 'SSE-C, key “{1}”': 'SSE-C, Schlüssel „{1}“', Preview: 'Vorschau', Text: 'Text',
+  'Registered key': 'Registrierter Schlüssel', 'The key is registered as “{1}”.': 'Der Schlüssel ist als „{1}“ registriert.',
   'This object is encrypted with a customer-provided key (SSE-C).': 'Dieses Objekt ist mit einem eigenen Schlüssel verschlüsselt (SSE-C).',
   'This object is encrypted with a customer-provided key (SSE-C). Load the key on the “SSE-C keys” page and try again.': 'Dieses Objekt ist mit einem eigenen Schlüssel verschlüsselt (SSE-C). Bitte den Schlüssel auf der Seite „SSE-C-Schlüssel“ laden und erneut versuchen.',
   'None of the loaded keys matches. Load the correct key.': 'Keiner der geladenen Schlüssel passt. Bitte den richtigen laden.', 'Load the key to open it.': 'Zum Öffnen bitte den Schlüssel laden.',

@@ -3,7 +3,7 @@
 import { html, t, useState } from '../language.js';
 import { keyring } from '../api/customerkey.js';
 import { fileName } from '../api/download.js';
-import { findKey, lockOf, NeedsKey } from '../api/object.js';
+import { findKey, lockOf, NeedsKey, registeredKeyName } from '../api/object.js';
 import { ApiError } from '../api/request.js';
 import { open } from '../route.js';
 import { useStore } from '../store.js';
@@ -33,6 +33,9 @@ export function ObjectPage({ session, parts }) {
   const [dialog, setDialog] = useState('');
   const { data, error, reload } = useLoad(() => findKey(session, name), [session, bucket, key, version, keys]);
   const { data: all, reload: reloadVersions } = useLoad((signal) => versionsOf(session, bucket, key, signal), [session, bucket, key]);
+  const usesCustomerKey = error instanceof NeedsKey || !!data?.customerKey;
+  // The name is optional, so an error, such as a missing permission, is not shown.
+  const { data: keyName } = useLoad(async (signal) => (usesCustomerKey ? registeredKeyName(session, name, signal) : ''), [session, bucket, key, version, usesCustomerKey, data]);
   const folder = key.slice(0, key.slice(0, -1).lastIndexOf('/') + 1);
   const close = () => setDialog('');
   const size = Number(data?.headers.get('content-length') ?? 0);
@@ -45,10 +48,10 @@ export function ObjectPage({ session, parts }) {
       <${History} bucket=${bucket} object=${key} />
       ${!marker && !(error instanceof ApiError && error.status === 404) && html`<${Button} kind="danger" icon="trash" onClick=${() => setDialog('delete')}>Delete</${Button}>`}</${Head}>
     <div class="stack">
-      ${error instanceof NeedsKey ? html`<${Locked} tried=${keys.length} />` : error && marker && all ? html`<${Deleted} session=${session} bucket=${bucket} versions=${all.versions} at=${marker} done=${() => (version ? open('object', bucket, key) : changed())} />`
+      ${error instanceof NeedsKey ? html`<${Locked} tried=${keys.length} keyName=${keyName} />` : error && marker && all ? html`<${Deleted} session=${session} bucket=${bucket} versions=${all.versions} at=${marker} done=${() => (version ? open('object', bucket, key) : changed())} />`
         : error ? html`<${Failure} error=${error} what="read this object" />` : !data && html`<${Loading} />`}
       ${data && html`<${Preview} session=${session} name=${name} headers=${data.headers} size=${size} customerKey=${data.customerKey} />
-        <${Facts} headers=${data.headers} size=${size} customerKey=${data.customerKey} />
+        <${Facts} headers=${data.headers} size=${size} customerKey=${data.customerKey} keyName=${keyName} />
         <${Tags} session=${session} name=${name} />
         <${Locks} session=${session} name=${name} lock=${lockOf(data.headers)} done=${reload} />`}
       ${all && html`<${Versions} session=${session} bucket=${bucket} ...${all} shown=${version} done=${changed} />`}
@@ -58,19 +61,21 @@ export function ObjectPage({ session, parts }) {
     ${dialog === 'delete' && html`<${DeleteObjects} session=${session} bucket=${bucket} chosen=${[{ key, version }]} close=${close} done=${(/** @type {boolean} */ all) => (all ? open('objects', bucket, folder) : changed())} />`}`;
 }
 
-/** @param {{tried: number}} props */
-const Locked = ({ tried }) => html`<div class="card stack"><${Note} icon="lock"><b>This object is encrypted with a customer-provided key (SSE-C).</b>
+/** @param {{tried: number, keyName?: string}} props */
+const Locked = ({ tried, keyName }) => html`<div class="card stack"><${Note} icon="lock"><b>This object is encrypted with a customer-provided key (SSE-C).</b>
+    ${keyName && html`<p>${t`The key is registered as “${keyName}”.`}</p>`}
     <p>${tried ? t`None of the loaded keys matches. Load the correct key.` : t`Load the key to open it.`} The key stays in this browser's memory.</p></${Note}><${AddKey} existing=${true} /></div>`;
 
-/** @param {{headers: Headers, size: number, customerKey?: import('../api/customerkey.js').CustomerKey}} props */
-function Facts({ headers, size, customerKey }) {
+/** @param {{headers: Headers, size: number, customerKey?: import('../api/customerkey.js').CustomerKey, keyName?: string}} props */
+function Facts({ headers, size, customerKey, keyName }) {
   const get = (/** @type {string} */ name) => headers.get(name) ?? '';
   const sse = get('x-amz-server-side-encryption');
   const encryption = customerKey ? t`SSE-C, key “${customerKey.name}”` : sse === 'AES256' ? 'SSE-S3' : sse ? `SSE-KMS ${get('x-amz-server-side-encryption-aws-kms-key-id')}` : t`None`;
   /** @type {[string, unknown][]} */
   const facts = [
     [t`Size`, `${bytes(size)}${size >= 1024 ? ` (${plural(size, 'byte')})` : ''}`], [t`Modified`, formatTime(get('last-modified'))], [t`Type`, get('content-type')],
-    [t`Encryption`, encryption], ['ETag', html`<code>${get('etag').replaceAll('"', '')}</code>`], [t`Version`, get('x-amz-version-id') && html`<code>${get('x-amz-version-id')}</code>`],
+    [t`Encryption`, encryption], [t`Registered key`, keyName],
+    ['ETag', html`<code>${get('etag').replaceAll('"', '')}</code>`], [t`Version`, get('x-amz-version-id') && html`<code>${get('x-amz-version-id')}</code>`],
     [t`Expires`, formatTime(get('x-amz-expiration').match(/expiry-date="([^"]+)"/)?.[1] ?? '')], [t`Replication`, get('x-amz-replication-status')],
     ...Array.from(headers).filter(([n]) => n.startsWith('x-amz-meta-')).map(([n, v]) => /** @type {[string, unknown]} */ ([n.slice(11), v])),
   ];
