@@ -77,6 +77,7 @@ func (c *call) auditEntry() *audit.Entry {
 	if api.VersionID == "" {
 		api.VersionID = kind.TruncateMessage(c.query.get("versionId"), maxVersionID)
 	}
+	c.addKeyChangeToAudit(api)
 	if c.isCopy() && c.principal != nil { // the header is ignored until the caller is authenticated
 		if src, err := parseCopySource(c.header(headerCopySource)); err == nil {
 			api.Source = &audit.Source{Bucket: src.Bucket, Object: src.Key, VersionID: src.VersionID}

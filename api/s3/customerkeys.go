@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"holdfast/bucket/customerkey"
+	"holdfast/internal/audit"
 	"holdfast/object"
 )
 
@@ -54,6 +55,19 @@ func (c *call) changeCustomerKeys(change object.CustomerKeyChange) error {
 		return err
 	}
 	return c.sendKeyList(list)
+}
+
+// addKeyChangeToAudit records which change to the registered keys was requested, if any.
+func (c *call) addKeyChangeToAudit(api *audit.API) {
+	switch c.route.op {
+	case "RegisterCustomerKey", "RetireCustomerKey":
+		if name := c.query.get(c.route.query); customerkey.CheckName(name) == nil {
+			api.KeyName = name
+		}
+	case "EnforceCustomerKeys":
+		enforce := c.query.get(c.route.query) == "true"
+		api.Enforce = &enforce
+	}
 }
 
 func (c *call) sendKeyList(list customerkey.List) error {

@@ -1,9 +1,13 @@
 package s3
 
 import (
+	"encoding/json"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
+
+	"holdfast/internal/audit"
 )
 
 func encryptionBody(inner string) string { return "<ObjectEncryption>" + inner + "</ObjectEncryption>" }
@@ -59,5 +63,25 @@ func TestUpdateObjectEncryptionAuthorizesMasterKeyInBody(t *testing.T) {
 	for key, want := range map[string]int{"both": 200, "s3-only": 403, "kms-only": 403} {
 		body := kmsEncryptionBody(b.server.cfg.KMSNames.ARN(key))
 		b.wantStatus(want, b.doAs(&otherCredentials, put, "/docs/key?encryption", body, "Content-Md5", md5Of(body)))
+	}
+}
+
+func TestAuditEntryDescribesKeyChange(t *testing.T) {
+	rt := newRouter(routes())
+	for rawQuery, want := range map[string]string{
+		"register-customer-key=a":     `"keyName":"a"`,
+		"retire-customer-key=b":       `"keyName":"b"`,
+		"enforce-customer-keys=false": `"enforce":false`,
+		// a key in place of the name
+		"register-customer-key=" + strings.Repeat("ab", 32): `{"name":"","rx"`,
+	} {
+		c := &call{r: httptest.NewRequest(post, "/docs", nil), target: target{level: levelBucket}}
+		c.query, _ = parseQuery(nil, rawQuery)
+		c.route = rt.find(c)
+		var api audit.API
+		c.addKeyChangeToAudit(&api)
+		if text, err := json.Marshal(&api); err != nil || !strings.Contains(string(text), want) {
+			t.Errorf("%s: %s, %v", rawQuery, text, err)
+		}
 	}
 }

@@ -108,6 +108,8 @@ type API struct {
 	Removed    bool        `json:"removed,omitempty"`
 	Objects    []Object    `json:"objects,omitempty"` // set for multi-object operations
 	Source     *Source     `json:"source,omitempty"`  // set for copies
+	KeyName    string      `json:"keyName,omitempty"` // the SSE-C key that is registered or retired
+	Enforce    *bool       `json:"enforce,omitempty"` // whether registered keys are to be enforced
 	Status     string      `json:"status,omitempty"`
 	StatusCode int         `json:"statusCode,omitempty"`
 	Received   int64       `json:"rx"` // body bytes
