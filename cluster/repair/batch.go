@@ -31,9 +31,9 @@ const (
 	maxBatchDuration = time.Minute
 	// rebuildWindow is the number of bytes per source drive that the repairs of a node may buffer,
 	// and maxRebuilds is the number of repairs that may run concurrently. Concurrent commits share
-	// their syncs. The limit leaves some of a remote drive's 32 transfer slots to clients.
+	// their syncs.
 	rebuildWindow = 8 << 20
-	maxRebuilds   = 24
+	maxRebuilds   = node.MaxBackgroundWrites
 	// maxSwaps is the number of records that a batch updates concurrently. The commands share the
 	// syncs of the Raft logs.
 	maxSwaps = 512

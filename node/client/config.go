@@ -25,7 +25,7 @@ type Config struct {
 	VerifyTimeout time.Duration
 	// MaxReads and MaxWrites limit the number of block reads and writes in flight. Further calls
 	// wait, which bounds memory use on both sides when the drive or its node is slow. The defaults
-	// are 64 and 32.
+	// are 64 and 32. Background work is counted separately.
 	MaxReads, MaxWrites int
 }
 

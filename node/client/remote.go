@@ -19,15 +19,29 @@ import (
 
 // Remote is a client for a drive on another node. It is safe for concurrent use.
 type Remote struct {
-	cfg       Config
-	conn      grpc.ClientConnInterface // used for all calls except block transfers
-	reads     chan struct{}
-	writes    chan struct{}
-	status    atomic.Pointer[node.Status]
-	hasStatus atomic.Bool // whether SetStatus has been called
+	cfg  Config
+	conn grpc.ClientConnInterface // used for all calls except block transfers
+	// Background work has separate slots, because it waits on a busy drive and would block clients.
+	client, background transferSlots
+	status             atomic.Pointer[node.Status]
+	hasStatus          atomic.Bool // whether SetStatus has been called
 }
 
 var _ node.Drive = (*Remote)(nil)
+
+// transferSlots limits the block transfers in flight.
+type transferSlots struct{ reads, writes chan struct{} }
+
+func newTransferSlots(reads, writes int) transferSlots {
+	return transferSlots{make(chan struct{}, reads), make(chan struct{}, writes)}
+}
+
+func (r *Remote) slotsFor(ctx context.Context) transferSlots {
+	if node.IsBackground(ctx) {
+		return r.background
+	}
+	return r.client
+}
 
 // NewRemote creates a client for a drive on another node, without connecting to it. Until SetStatus
 // is called, Status reports the drive as offline, but calls are still attempted.
@@ -37,7 +51,8 @@ func NewRemote(cfg Config) (*Remote, error) {
 	}
 	r := &Remote{
 		cfg: cfg, conn: cfg.Pool.Conn(cfg.Address),
-		reads: make(chan struct{}, cfg.MaxReads), writes: make(chan struct{}, cfg.MaxWrites),
+		client:     newTransferSlots(cfg.MaxReads, cfg.MaxWrites),
+		background: newTransferSlots(cfg.MaxReads, node.MaxBackgroundWrites),
 	}
 	r.status.Store(&node.Status{ID: cfg.Drive, Out: true, Reason: "no status received from its node yet"})
 	return r, nil
@@ -173,10 +188,11 @@ func (r *Remote) ReadBlock(ctx context.Context, want node.Spec, n, off int, dst 
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.BlockTimeout)
 	defer cancel()
-	if err := r.acquireSlot(ctx, r.reads); err != nil {
+	slots := r.slotsFor(ctx).reads
+	if err := r.acquireSlot(ctx, slots); err != nil {
 		return 0, err
 	}
-	defer func() { <-r.reads }()
+	defer func() { <-slots }()
 	var answer nodepb.ReadAnswer
 	a := rpc.Bulk{Message: &answer, Room: func(got int) ([]byte, error) {
 		if got != len(dst) {

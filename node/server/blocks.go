@@ -151,8 +151,9 @@ func (s *Server) readBlock(ctx context.Context, req *nodepb.ReadRequest) (data *
 		return nil, 0, kind.New(kind.InvalidArgument, "server: read of %d bytes from block %d of shard %s is out of range", req.GetLen(), req.GetBlock(), want.Shard)
 	}
 	data = buffer.Get(int(req.GetLen()))
+	ctx = node.WithReadEnd(requestContext(ctx, req.GetBackground()), int(req.GetReadEnd()))
 	err = g.do(ctx, func(d node.Drive) (err error) {
-		sum, err = d.ReadBlock(node.WithReadEnd(requestContext(ctx, req.GetBackground()), int(req.GetReadEnd())), want, int(req.GetBlock()), int(req.GetOff()), *data)
+		sum, err = d.ReadBlock(ctx, want, int(req.GetBlock()), int(req.GetOff()), *data)
 		return err
 	})
 	return data, sum, err

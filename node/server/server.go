@@ -32,8 +32,8 @@ type Config struct {
 	Node id.Node
 	// Drives holds the drives to serve.
 	Drives Drives
-	// MaxCalls is the maximum number of concurrent peer calls per drive. Further calls wait. The
-	// default is 256.
+	// MaxCalls is the maximum number of concurrent peer calls per drive, for clients and for
+	// background work each. Further calls wait. The default is 256.
 	MaxCalls int
 	// Now returns the time that is reported to peers. The default is time.Now.
 	Now func() time.Time
@@ -134,8 +134,9 @@ func (s *Server) Register(r *rpc.Server) error {
 type driveGate struct {
 	name   id.Drive
 	drive  node.Drive
-	slots  chan struct{}
 	status statusCheck
+	// Background calls have separate slots, because they wait on a busy drive.
+	slots, backgroundSlots chan struct{}
 }
 
 // lookupGate returns the gate of the local drive with the given encoded ID.
@@ -159,7 +160,10 @@ func (s *Server) lookupGate(encodedID []byte) (*driveGate, error) {
 func (s *Server) gateForLocked(driveID id.Drive, drive node.Drive) *driveGate {
 	l := s.gates[driveID]
 	if l == nil || l.drive != drive {
-		l = &driveGate{name: driveID, drive: drive, slots: make(chan struct{}, s.cfg.MaxCalls)}
+		l = &driveGate{
+			name: driveID, drive: drive,
+			slots: make(chan struct{}, s.cfg.MaxCalls), backgroundSlots: make(chan struct{}, s.cfg.MaxCalls),
+		}
 		s.gates[driveID] = l
 	}
 	return l
@@ -178,12 +182,16 @@ func (s *Server) allGates() []*driveGate {
 
 // do waits for a free slot and then calls fn with the drive.
 func (g *driveGate) do(ctx context.Context, fn func(node.Drive) error) error {
-	select {
-	case g.slots <- struct{}{}:
-	case <-ctx.Done():
-		return kind.Wrap(kind.Timeout, ctx.Err(), "server: waiting for one of %d concurrent calls on drive %s", cap(g.slots), g.name)
+	slots := g.slots
+	if node.IsBackground(ctx) {
+		slots = g.backgroundSlots
 	}
-	defer func() { <-g.slots }()
+	select {
+	case slots <- struct{}{}:
+	case <-ctx.Done():
+		return kind.Wrap(kind.Timeout, ctx.Err(), "server: waiting for one of %d concurrent calls on drive %s", cap(slots), g.name)
+	}
+	defer func() { <-slots }()
 	return fn(g.drive)
 }
 
