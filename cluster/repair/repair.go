@@ -95,7 +95,8 @@ type Config struct {
 	// cannot be identified. A later read with the object's encryption key can identify them.
 	// MarkSuspect may be nil.
 	MarkSuspect func(data id.Data)
-	// ScrubDrive verifies the metadata stored on a drive. It may be nil.
+	// ScrubDrive verifies the metadata stored on a drive. It is called concurrently for different
+	// drives, and may be nil.
 	ScrubDrive func(ctx context.Context, d id.Drive) error
 	Now        func() time.Time
 	Logger     *slog.Logger

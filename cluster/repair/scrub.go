@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"holdfast/cluster"
 	"holdfast/internal/id"
 	"holdfast/internal/wait"
@@ -309,19 +311,28 @@ func (r *Repairer) assignedGroups() []uint32 {
 	return groups
 }
 
+// maxMetadataScrubs is the number of drives whose metadata a node verifies concurrently. Together
+// they read about 1 GB per second.
+const maxMetadataScrubs = 8
+
 // scrubMetadata verifies the metadata on this node's drives and reports whether it succeeded.
-func (r *Repairer) scrubMetadata(ctx context.Context) (ok bool) {
-	ok = true
+func (r *Repairer) scrubMetadata(ctx context.Context) bool {
+	var tasks errgroup.Group
+	tasks.SetLimit(maxMetadataScrubs)
 	for _, drive := range r.cfg.LocalDrives() {
 		if r.cfg.ScrubDrive == nil || drive.Status().Out {
 			continue
 		}
-		d := drive.Status().ID
-		if err := r.cfg.ScrubDrive(ctx, d); err != nil && ctx.Err() == nil {
-			ok = false
+		tasks.Go(func() error {
+			d := drive.Status().ID
+			err := r.cfg.ScrubDrive(ctx, d)
+			if err == nil || ctx.Err() != nil {
+				return nil //nolint:nilerr // a canceled scrub has found no damage
+			}
 			r.updateStats(func(st *Stats) { st.Damaged++ })
 			r.cfg.Logger.Error("metadata on a drive is corrupt and could not be rebuilt; check the disk", "drive", d, "error", err)
-		}
+			return err
+		})
 	}
-	return ok
+	return tasks.Wait() == nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"holdfast/internal/kind"
 	"holdfast/internal/wait"
+	"holdfast/node"
 )
 
 // Startup time must not depend on the amount of stored data. Open therefore defers work that grows
@@ -38,7 +39,7 @@ type deferredWork struct {
 }
 
 func (d *Drive) startDeferredWork() {
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(node.Background(context.Background()))
 	d.deferred.cancel = cancel
 	d.deferred.sweepPending.Store(d.deferred.orphanLimit > 0)
 	d.deferred.work.Go(func() {
@@ -65,7 +66,7 @@ func (d *Drive) stopDeferredWork() {
 // verifyTablesAfterOpen verifies the database's tables, because some of them might otherwise not be
 // read for years. It handles corruption in the same way as a read does.
 func (d *Drive) verifyTablesAfterOpen(ctx context.Context) {
-	err := verifyTables(ctx, d.path(badgerName), startupVerifyRate)
+	err := verifyTables(ctx, d.path(badgerName), startupVerifyRate, d.background)
 	if kind.Is(err, kind.Corrupt) { // confirm with a second pass before discarding replicas
 		err = d.VerifyTables(ctx)
 	}

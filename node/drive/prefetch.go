@@ -3,10 +3,12 @@ package drive
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 
 	"holdfast/internal/buffer"
 	"holdfast/internal/kind"
+	"holdfast/internal/vfs"
 	"holdfast/node"
 	"holdfast/node/drive/index"
 )
@@ -36,9 +38,9 @@ func (d *Drive) Prefetch(ctx context.Context, shards []node.Shard) error {
 		if ctx.Err() != nil {
 			return kind.Wrap(kind.Canceled, ctx.Err(), "drive: prefetch")
 		}
-		n := adjacentRecords(entries)
-		err = d.background.run(ctx, func(yield func()) error { return d.prefetchRun(entries[:n], yield) })
-		entries = entries[n:]
+		region := leadingRun(entries, maxPrefetchRun+d.background.lookahead(), math.MaxInt64)
+		err = d.background.run(ctx, func(pace vfs.Pacer) error { return d.prefetchRegion(region, pace) })
+		entries = entries[len(region):]
 	}
 	return err
 }
@@ -67,34 +69,49 @@ func (d *Drive) entriesByPosition(shards []node.Shard) ([]index.Entry, error) {
 	return entries, nil
 }
 
-// adjacentRecords returns the number of leading entries that one read can cover. It is at least 1.
-func adjacentRecords(entries []index.Entry) int {
+// leadingRun returns the leading entries that are in one segment and span at most maxBytes, with
+// gaps of at most maxGap. A blob file forms a run by itself. The result is never empty.
+func leadingRun(entries []index.Entry, maxBytes, maxGap int64) []index.Entry {
 	first, n := entries[0].Location, 1
 	for ; n < len(entries); n++ {
 		e := entries[n]
-		if e.Blob != 0 || e.Location.Segment != first.Segment || e.Location.Offset-recordEnd(entries[n-1]) > maxPrefetchGap || recordEnd(e)-first.Offset > maxPrefetchRun {
+		if e.Blob != 0 || e.Location.Segment != first.Segment || e.Location.Offset-recordEnd(entries[n-1]) > maxGap || recordEnd(e)-first.Offset > maxBytes {
 			break
 		}
 	}
-	return n
+	return entries[:n]
 }
 
 func recordEnd(e index.Entry) int64 { return e.Location.Offset + int64(e.Bytes) }
 
-// prefetchRun reads one blob file, or a run of adjacent log records. It ignores read errors, which
-// the reads that follow will encounter and report.
-func (d *Drive) prefetchRun(run []index.Entry, yield func()) error {
+// prefetchRegion reads one blob file, or the given records from one region of the log. It ignores
+// read errors, which the reads that follow will encounter and report.
+func (d *Drive) prefetchRegion(region []index.Entry, pace vfs.Pacer) error {
 	if err := d.beginOp(); err != nil {
 		return err
 	}
 	defer d.endOp()
-	first, last := run[0], run[len(run)-1]
-	if first.Blob != 0 {
-		_ = d.blobs.Verify(first.Blob, first.Spec, nil, yield)
+	if e := region[0]; e.Blob != 0 {
+		_ = d.blobs.Verify(e.Blob, e.Spec, nil, pace)
 		return nil
 	}
-	b := buffer.Get(int(last.Location.Offset-first.Location.Offset) + logPayloadSize(last.Spec))
-	defer buffer.Put(b)
-	_ = d.shard.ReadPart(first.Location, 0, *b)
+	// Request all runs before waiting for the first, so that the disk passes over the region once.
+	var runs [][]index.Entry
+	for len(region) > 0 {
+		run := leadingRun(region, maxPrefetchRun, maxPrefetchGap)
+		d.shard.ReadAhead(run[0].Location, 0, int64(runPayloadSize(run)))
+		runs, region = append(runs, run), region[len(run):]
+	}
+	for _, run := range runs {
+		b := buffer.Get(runPayloadSize(run))
+		_ = d.shard.ReadPart(run[0].Location, 0, *b)
+		buffer.Put(b)
+	}
 	return nil
+}
+
+// runPayloadSize returns the distance from the start of a run's first payload to the end of its last.
+func runPayloadSize(run []index.Entry) int {
+	last := run[len(run)-1]
+	return int(last.Location.Offset-run[0].Location.Offset) + logPayloadSize(last.Spec)
 }

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/vfs"
 	"holdfast/internal/wait"
 	"holdfast/node"
 )
@@ -19,6 +20,9 @@ const (
 	// drives, and must still reach the minimum transfer rate of 256 KiB per second. The limit also
 	// keeps one hung call from blocking all others.
 	maxYield = 250 * time.Millisecond
+	// idleLookahead is how far a background scan reads ahead while no client uses the disk. The
+	// disk then keeps working while the data is verified.
+	idleLookahead = 4 << 20
 )
 
 // backgroundGate makes background work yield to clients. A hard disk serves one request at a time,
@@ -48,12 +52,11 @@ func (g *backgroundGate) begin(ctx context.Context) diskTurn {
 	if g == nil {
 		return diskTurn{}
 	}
-	now := time.Since(g.created)
 	if !node.IsBackground(ctx) {
-		g.busyUntil.Store(int64(now + clientWindow))
+		g.busyUntil.Store(int64(time.Since(g.created) + clientWindow))
 		return diskTurn{}
 	}
-	if now >= time.Duration(g.busyUntil.Load()) {
+	if !g.isBusy() {
 		return diskTurn{}
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxYield)
@@ -67,6 +70,19 @@ func (g *backgroundGate) begin(ctx context.Context) diskTurn {
 	return diskTurn{gate: g, began: time.Now()}
 }
 
+// isBusy reports whether a client has used the disk recently.
+func (g *backgroundGate) isBusy() bool {
+	return g != nil && time.Since(g.created) < time.Duration(g.busyUntil.Load())
+}
+
+// lookahead returns the number of bytes that a background scan may load in advance.
+func (g *backgroundGate) lookahead() int64 {
+	if g.isBusy() {
+		return 0
+	}
+	return idleLookahead
+}
+
 func (t diskTurn) end() {
 	if t.gate != nil {
 		t.gate.restsUntil = time.Now().Add(restFactor * time.Since(t.began))
@@ -74,12 +90,13 @@ func (t diskTurn) end() {
 	}
 }
 
-// run calls fn with a turn. During a long read, fn calls yield between blocks to let clients in.
-func (g *backgroundGate) run(ctx context.Context, fn func(yield func()) error) error {
+// run calls fn with a turn. During a long read, fn calls the pacer to let clients in.
+func (g *backgroundGate) run(ctx context.Context, fn func(vfs.Pacer) error) error {
 	turn := g.begin(ctx)
 	defer func() { turn.end() }()
-	return fn(func() {
+	return fn(func() int64 {
 		turn.end()
 		turn = g.begin(ctx)
+		return g.lookahead()
 	})
 }

@@ -88,14 +88,64 @@ func TestHardDiskReadsOnlyAnnouncedBlocksInLongRuns(t *testing.T) {
 			if len(requests) != c.requests || loaded > wanted*101/100 {
 				t.Errorf("%d requests loaded %d bytes, want %d requests for %d bytes", len(requests), loaded, c.requests, wanted)
 			}
-			// A read outside the loaded ranges would trigger the kernel's read-ahead.
 			reads, _ := calls.matching(vfs.OpRead, c.dir)
-			for _, r := range reads[len(before):] {
-				if !slices.ContainsFunc(requests, func(a vfs.Call) bool { return a.Off <= r.Off && r.Off+int64(r.Len) <= a.Off+int64(a.Len) }) {
-					t.Errorf("read of %d bytes at %d was not loaded in advance", r.Len, r.Off)
-				}
-			}
+			wantLoadedInAdvance(t, reads[len(before):], requests)
 		})
+	}
+}
+
+// wantLoadedInAdvance checks that the requests cover both ends of each read. Any other read would
+// trigger the kernel's read-ahead.
+func wantLoadedInAdvance(t *testing.T, reads, requests []vfs.Call) {
+	t.Helper()
+	for _, r := range reads {
+		for _, off := range []int64{r.Off, r.Off + int64(r.Len) - 1} {
+			if !slices.ContainsFunc(requests, func(a vfs.Call) bool { return a.Path == r.Path && a.Off <= off && off < a.Off+int64(a.Len) }) {
+				t.Errorf("read of %d bytes at %d was not loaded in advance", r.Len, r.Off)
+			}
+		}
+	}
+}
+
+func TestBackgroundScansLoadAheadOnlyOnIdleDisk(t *testing.T) {
+	for _, busy := range []bool{false, true} {
+		for _, job := range []string{"scrub", "prefetch"} {
+			t.Run(fmt.Sprintf("%s/busy=%t", job, busy), func(t *testing.T) {
+				d, calls := openHardDisk(t, vfstest.MemoryDir(t), nil)
+				var shards []node.Shard
+				for i := range 16 {
+					s := testSpec(i, hardDiskBlock, 300<<10)
+					if i == 0 {
+						s.Length = 8 * hardDiskBlock
+					}
+					put(t, d, s, content(s, 0))
+					shards = append(shards, s.Shard)
+				}
+				if d.background.busyUntil.Store(0); busy {
+					d.background.busyUntil.Store(math.MaxInt64)
+				}
+				calls.mu.Lock()
+				calls.calls = nil
+				calls.mu.Unlock()
+				if job == "scrub" {
+					completePass(t, d, 0)
+				} else if err := d.Prefetch(node.Background(t.Context()), shards); err != nil {
+					t.Fatal(err)
+				}
+				for _, dir := range []string{shardsName, blobsName} {
+					reads, _ := calls.matching(vfs.OpRead, dir)
+					requests, _ := calls.matching(vfs.OpReadAhead, dir)
+					wantLoadedInAdvance(t, reads, requests)
+					if len(requests) == 0 {
+						t.Fatalf("%s: nothing was loaded", dir)
+					}
+					largest := slices.MaxFunc(requests, func(a, b vfs.Call) int { return a.Len - b.Len }).Len
+					if (busy || dir == blobsName) && (largest <= maxPrefetchRun) != busy {
+						t.Errorf("%s: the largest request has %d bytes", dir, largest)
+					}
+				}
+			})
+		}
 	}
 }
 

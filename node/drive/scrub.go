@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"holdfast/internal/kind"
+	"holdfast/internal/vfs"
 	"holdfast/node"
 	"holdfast/node/drive/blob"
 	"holdfast/node/drive/index"
@@ -26,8 +27,6 @@ const (
 	// maxStepShards is the number of digests that a step writes or examines. They must fit in one
 	// transaction, even with the smallest memtable.
 	maxStepShards = 1024
-	// yieldBytes is how much of the log a step reads before it yields to clients.
-	yieldBytes = 1 << 20
 	// busyStepWait is how long a caller should wait if another caller is running a step.
 	busyStepWait = 100 * time.Millisecond
 )
@@ -93,7 +92,7 @@ func (d *Drive) ScrubStep(ctx context.Context, req node.ScrubRequest) (node.Scru
 	default:
 		v := stepVerifier{d: d, pass: &pass, budget: min(maxStepBytes, max(1, req.BytesPerSecond))}
 		s.lastStart = time.Now()
-		err := d.background.run(ctx, func(yield func()) error { return v.run(ctx, yield) })
+		err := d.background.run(ctx, func(pace vfs.Pacer) error { return v.run(ctx, pace) })
 		if s.lastBytes = v.bytes; err != nil {
 			return step, d.classifyError(err)
 		}
@@ -148,8 +147,8 @@ type stepVerifier struct {
 }
 
 // run verifies the records from pass.Next on, within one segment, and advances pass.Next.
-func (v *stepVerifier) run(ctx context.Context, yield func()) error {
-	if err := v.scanLog(ctx, yield); err != nil {
+func (v *stepVerifier) run(ctx context.Context, pace vfs.Pacer) error {
+	if err := v.scanLog(ctx, pace); err != nil {
 		return err
 	}
 	slices.SortFunc(v.blobs, func(a, b index.Op) int { return cmp.Compare(a.Shard.Blob, b.Shard.Blob) })
@@ -158,14 +157,14 @@ func (v *stepVerifier) run(ctx context.Context, yield func()) error {
 			return kind.Wrap(kind.Canceled, ctx.Err(), "drive: scrub")
 		}
 		sum := newScrubSketch(op.Shard.Shard)
-		if err := v.record(op, sum, v.d.blobs.Verify(op.Shard.Blob, op.Shard.Spec, sum, yield)); err != nil {
+		if err := v.record(op, sum, v.d.blobs.Verify(op.Shard.Blob, op.Shard.Spec, sum, pace)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (v *stepVerifier) scanLog(ctx context.Context, yield func()) error {
+func (v *stepVerifier) scanLog(ctx context.Context, pace vfs.Pacer) error {
 	p, segments := v.pass, v.d.shard.Segments()
 	i := slices.IndexFunc(segments, func(s log.SegmentInfo) bool { return s.ID >= p.Next.Segment })
 	if i < 0 || segments[i].ID > p.End.Segment {
@@ -179,18 +178,13 @@ func (v *stepVerifier) scanLog(ctx context.Context, yield func()) error {
 	if p.Next.Segment == p.End.Segment {
 		end = p.End.Offset
 	}
-	lastYield := p.Next.Offset
-	err := v.d.shard.ScanRange(p.Next, end, func(pos log.Pos, recordKind uint8, payload []byte) error {
+	err := v.d.shard.ScanRange(p.Next, end, pace, func(pos log.Pos, recordKind uint8, payload []byte) error {
 		if v.bytes >= v.budget || len(v.digests)+len(v.blobs) >= maxStepShards {
 			p.Next = pos
 			return errStepFull
 		}
 		if ctx.Err() != nil {
 			return kind.Wrap(kind.Canceled, ctx.Err(), "drive: scrub")
-		}
-		if pos.Offset-lastYield >= yieldBytes {
-			lastYield = pos.Offset
-			yield()
 		}
 		return v.visitRecord(pos, recordKind, payload)
 	})

@@ -37,7 +37,7 @@ func putScrambledShards(t *testing.T, d *Drive, n int) (specs []node.Spec) {
 func completePass(t *testing.T, d *Drive, pass uint64) (number uint64, corrupt []node.Shard) {
 	t.Helper()
 	for range 10_000 {
-		step, err := d.ScrubStep(t.Context(), node.ScrubRequest{Pass: pass, BytesPerSecond: math.MaxInt64})
+		step, err := d.ScrubStep(node.Background(t.Context()), node.ScrubRequest{Pass: pass, BytesPerSecond: math.MaxInt64})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"holdfast/internal/kind"
 	"holdfast/internal/quantity"
+	"holdfast/internal/vfs"
 	"holdfast/node"
 	"holdfast/node/drive/blob"
 	"holdfast/node/drive/index"
@@ -198,11 +199,11 @@ func (d *Drive) Verify(ctx context.Context, s node.Shard, digest *sketch.Sketch)
 	defer d.endOp()
 	return d.withEntry(ctx, s, func(e index.Entry) error {
 		digest.Reset()
-		return d.background.run(ctx, func(yield func()) error {
+		return d.background.run(ctx, func(pace vfs.Pacer) error {
 			if err := d.verifyRecord(e, digest); err != nil || e.Blob == 0 {
 				return err
 			}
-			return d.blobs.Verify(e.Blob, e.Spec, digest, yield)
+			return d.blobs.Verify(e.Blob, e.Spec, digest, pace)
 		})
 	})
 }

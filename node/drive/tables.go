@@ -15,6 +15,7 @@ import (
 	"github.com/dgraph-io/badger/v4/table"
 
 	"holdfast/internal/kind"
+	"holdfast/internal/vfs"
 	"holdfast/node/drive/kv"
 	"holdfast/node/drive/log"
 )
@@ -28,7 +29,7 @@ func (d *Drive) VerifyRaftLog(ctx context.Context) error {
 	if l == nil {
 		return nil
 	}
-	err := l.Verify(ctx)
+	err := d.background.run(ctx, func(pace vfs.Pacer) error { return l.Verify(ctx, pace) })
 	switch {
 	case ctx.Err() != nil:
 		return kind.Wrap(kind.Canceled, ctx.Err(), "drive: verify raft log")
@@ -48,7 +49,7 @@ func (d *Drive) VerifyTables(ctx context.Context) error {
 	if err := d.db.CorruptionErr(); err != nil {
 		return err
 	}
-	err := verifyTables(ctx, d.path(badgerName), scrubVerifyRate)
+	err := verifyTables(ctx, d.path(badgerName), scrubVerifyRate, d.background)
 	switch {
 	case err == nil:
 		d.verifyErr.Store(nil)
@@ -74,7 +75,7 @@ func openTables(ctx context.Context, dir string) (*kv.Tables, error) {
 //
 // It ignores other table files, which are not part of the database. Those files are being written
 // or deleted, or were left by a power failure. Badger removes the leftovers.
-func verifyTables(ctx context.Context, dir string, bytesPerSecond int64) error {
+func verifyTables(ctx context.Context, dir string, bytesPerSecond int64, gate *backgroundGate) error {
 	tables, err := manifestTables(dir)
 	for number := range tables {
 		if ctx.Err() != nil {
@@ -86,7 +87,7 @@ func verifyTables(ctx context.Context, dir string, bytesPerSecond int64) error {
 			if err := sleep(ctx, time.Duration(info.Size()*int64(time.Second)/bytesPerSecond)); err != nil {
 				return err
 			}
-			verifyErr = kv.VerifyTable(path)
+			verifyErr = gate.run(ctx, func(pace vfs.Pacer) error { return kv.VerifyTable(path, pace) })
 		}
 		// Badger found all tables when it opened, so a table that is missing now was deleted by a
 		// compaction.

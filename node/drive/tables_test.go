@@ -42,7 +42,7 @@ func TestEveryFlippedTableByteIsDetected(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := verifyTables(t.Context(), dir, math.MaxInt64); err != nil {
+	if err := verifyTables(t.Context(), dir, math.MaxInt64, nil); err != nil {
 		t.Fatalf("intact table: %v", err)
 	}
 	for i := range whole {
@@ -51,7 +51,7 @@ func TestEveryFlippedTableByteIsDetected(t *testing.T) {
 		if err := os.WriteFile(names[0], bad, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := verifyTables(t.Context(), dir, math.MaxInt64); !kind.Is(err, kind.Corrupt) {
+		if err := verifyTables(t.Context(), dir, math.MaxInt64, nil); !kind.Is(err, kind.Corrupt) {
 			t.Errorf("byte %d of %d flipped: %v", i, len(whole), err)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"holdfast/internal/buffer"
 	"holdfast/internal/kind"
+	"holdfast/internal/vfs"
 	"holdfast/node"
 	"holdfast/node/drive/blob"
 	"holdfast/node/drive/index"
@@ -201,7 +202,7 @@ func (w *blobWriter) Commit(ctx context.Context) error {
 // sync makes the blob file durable. If ctx is done by the time the sync finishes, it removes the
 // file and returns an error.
 func (w *blobWriter) sync(ctx context.Context) error {
-	if err := w.d.background.run(ctx, func(func()) error { return w.file.Commit() }); err != nil {
+	if err := w.d.background.run(ctx, func(vfs.Pacer) error { return w.file.Commit() }); err != nil {
 		return err
 	}
 	if ctx.Err() == nil {

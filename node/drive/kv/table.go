@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"runtime/debug"
 	"syscall"
@@ -15,6 +16,7 @@ import (
 	"github.com/dgraph-io/ristretto/v2/z"
 
 	"holdfast/internal/kind"
+	"holdfast/internal/vfs"
 )
 
 // bitDelete is the bit that marks a tombstone in the meta byte of a stored Badger value.
@@ -126,9 +128,9 @@ func (h *tableHandle) verify() error {
 }
 
 // VerifyTable verifies the entire table at path. It returns a kind.Corrupt error if the table is
-// corrupt.
-func VerifyTable(path string) error {
-	if err := prefetch(path); err != nil {
+// corrupt. The pacer may be nil.
+func VerifyTable(path string, pace vfs.Pacer) error {
+	if err := prefetch(path, pace); err != nil {
 		return err
 	}
 	h, err := openTable(path)
@@ -139,19 +141,21 @@ func VerifyTable(path string) error {
 }
 
 // prefetchBufferBytes is the size of each read in prefetch.
-const prefetchBufferBytes = 256 << 10
+const prefetchBufferBytes = 1 << 20
 
 // prefetch reads a file into the page cache. If the disk is hung, the thread then blocks in a
 // system call instead of in a page fault. This matters because the Go runtime cannot preempt a
 // thread in a page fault, so the next garbage collection would stall the whole process.
-func prefetch(path string) error {
-	f, err := os.Open(path)
+func prefetch(path string, pace vfs.Pacer) error {
+	f, err := vfs.OS{}.OpenFile(path, os.O_RDONLY, 0)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	for buf := make([]byte, prefetchBufferBytes); ; {
-		if _, err := f.Read(buf); errors.Is(err, io.EOF) {
+	lookahead, buf := vfs.Lookahead{File: f, End: math.MaxInt64, Pace: pace}, make([]byte, prefetchBufferBytes)
+	for off := int64(0); ; off += prefetchBufferBytes {
+		lookahead.Prepare(off, prefetchBufferBytes)
+		if _, err := f.ReadAt(buf, off); errors.Is(err, io.EOF) {
 			return nil
 		} else if err != nil {
 			return fmt.Errorf("kv: read %s: %w", path, err)

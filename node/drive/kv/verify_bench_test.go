@@ -13,7 +13,7 @@ import (
 func BenchmarkVerify(b *testing.B) {
 	tables := benchTables(b)
 	for n := range b.N {
-		if err := VerifyTable(tables[n%len(tables)]); err != nil {
+		if err := VerifyTable(tables[n%len(tables)], nil); err != nil {
 			b.Fatal(err)
 		}
 	}

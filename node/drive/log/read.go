@@ -9,6 +9,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"holdfast/internal/buffer"
+	"holdfast/internal/vfs"
 )
 
 // SegmentInfo describes a segment. Bytes is the total size of its records. For a segment that was
@@ -124,12 +125,13 @@ func (l *Log) remove(shouldRemove func(uint64) bool) error {
 // Scan calls visit for each intact record of a sealed segment, in order, and skips corrupt records.
 // The payload is valid only during the call.
 func (l *Log) Scan(segment uint64, visit func(p Pos, kind uint8, payload []byte) error) error {
-	return l.ScanRange(Pos{Segment: segment}, math.MaxInt64, visit)
+	return l.ScanRange(Pos{Segment: segment}, math.MaxInt64, nil, visit)
 }
 
 // ScanRange is like Scan for the records of one segment that start at or after from and end at or
 // before the offset end. The segment need not be sealed if end is at most its SegmentInfo.Bytes.
-func (l *Log) ScanRange(from Pos, end int64, visit func(p Pos, kind uint8, payload []byte) error) error {
+// The pacer may be nil.
+func (l *Log) ScanRange(from Pos, end int64, pace vfs.Pacer, visit func(p Pos, kind uint8, payload []byte) error) error {
 	segment := from.Segment
 	seg, err := l.files.acquire(segment)
 	if err != nil {
@@ -141,6 +143,7 @@ func (l *Log) ScanRange(from Pos, end int64, visit func(p Pos, kind uint8, paylo
 		return fmt.Errorf("log: get size of segment %d: %w", segment, err)
 	}
 	s := &scanner{file: seg.file, seed: l.seed, id: segment, size: min(size, end)}
+	s.lookahead = vfs.Lookahead{File: s.file, End: s.size, Pace: pace}
 	for off := from.Offset; off >= 0; {
 		h, payload, err := s.readRecord(off)
 		switch {

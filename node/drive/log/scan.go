@@ -21,6 +21,8 @@ type scanner struct {
 	id   uint64
 	size int64 // file size
 
+	lookahead vfs.Lookahead
+
 	buf []byte
 	off int64 // file offset of buf
 }
@@ -41,6 +43,7 @@ func (s *scanner) peek(off int64, n int) ([]byte, error) {
 	}
 	s.buf = s.buf[:want]
 	s.off = off
+	s.lookahead.Prepare(off, int64(want))
 	got, err := s.file.ReadAt(s.buf, off)
 	s.buf = s.buf[:got]
 	if err != nil && err != io.EOF {

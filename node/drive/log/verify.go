@@ -5,18 +5,20 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+
+	"holdfast/internal/vfs"
 )
 
 // Verify reads all durable records and checks them as Open would. If it finds corruption, it
 // returns an error that wraps ErrCorrupt. The log remains usable. Verify may skip records that are
 // appended or removed during the call.
-func (l *Log) Verify(ctx context.Context) error {
+func (l *Log) Verify(ctx context.Context, pace vfs.Pacer) error {
 	if err := l.CheckFilesExist(); err != nil {
 		return err
 	}
 	var c checksumChain
 	for _, info := range l.Segments() {
-		last, err := l.verifySegment(ctx, info, c)
+		last, err := l.verifySegment(ctx, info, c, pace)
 		switch {
 		case errors.Is(err, ErrNoSegment): // the segment was removed after it was listed
 			c = checksumChain{}
@@ -55,13 +57,14 @@ func (ss *segmentSet) isFileDeleted(id uint64) bool {
 
 // verifySegment verifies the synced part of a segment and returns the updated checksum chain. A
 // sealed segment must have an end record.
-func (l *Log) verifySegment(ctx context.Context, info SegmentInfo, chain checksumChain) (checksumChain, error) {
+func (l *Log) verifySegment(ctx context.Context, info SegmentInfo, chain checksumChain, pace vfs.Pacer) (checksumChain, error) {
 	seg, err := l.files.acquire(info.ID)
 	if err != nil {
 		return chain, err
 	}
 	defer l.files.release(seg)
 	s := &scanner{file: seg.file, seed: l.seed, id: info.ID, size: info.Bytes}
+	s.lookahead = vfs.Lookahead{File: s.file, End: s.size, Pace: pace}
 	for off := int64(0); off < info.Bytes; {
 		if ctx.Err() != nil {
 			return chain, ctx.Err()

@@ -53,14 +53,14 @@ func TestReadDuringCloseReturnsError(t *testing.T) {
 		t.Errorf("read in progress: %v", err)
 	}
 	l.files.release(seg)
-	if err := l.Verify(t.Context()); !errors.Is(err, ErrClosed) {
+	if err := l.Verify(t.Context(), nil); !errors.Is(err, ErrClosed) {
 		t.Errorf("a verification after Close: %v", err)
 	}
 }
 
 func TestVerifyDetectsAnyFlippedSyncedByte(t *testing.T) {
 	l, cfg := openPopulatedLog(t)
-	if err := l.Verify(t.Context()); err != nil {
+	if err := l.Verify(t.Context(), nil); err != nil {
 		t.Fatalf("intact log: %v", err)
 	}
 	for _, seg := range l.Segments() {
@@ -73,7 +73,7 @@ func TestVerifyDetectsAnyFlippedSyncedByte(t *testing.T) {
 		for off := int64(0); off < seg.Bytes; off += 37 {
 			flipByte(t, f, off)
 			// Padding after a payload is not covered by a checksum and is never read.
-			if err := l.Verify(t.Context()); !errors.Is(err, ErrCorrupt) && !isPadding(off) {
+			if err := l.Verify(t.Context(), nil); !errors.Is(err, ErrCorrupt) && !isPadding(off) {
 				t.Errorf("segment %d (sealed %v), flip at %d of %d: %v", seg.ID, seg.Sealed, off, seg.Bytes, err)
 			}
 			flipByte(t, f, off)
@@ -82,7 +82,7 @@ func TestVerifyDetectsAnyFlippedSyncedByte(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := l.Verify(t.Context()); err != nil {
+	if err := l.Verify(t.Context(), nil); err != nil {
 		t.Errorf("all flips undone: %v", err)
 	}
 }
@@ -119,7 +119,7 @@ func TestVerifyDuringAppendsAndRemovals(t *testing.T) {
 		}
 	})
 	for range 200 {
-		if err := l.Verify(t.Context()); err != nil {
+		if err := l.Verify(t.Context(), nil); err != nil {
 			t.Errorf("Verify during appends and removals: %v", err)
 			break
 		}
