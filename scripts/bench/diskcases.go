@@ -184,6 +184,9 @@ func (d *deployment) populate(ctx context.Context) error {
 	if err := d.reset(ctx); err != nil {
 		return err
 	}
+	if err := d.awaitQuiet(ctx); err != nil {
+		return err
+	}
 	for _, objects := range storedObjects() {
 		if _, err := d.load(ctx, opPut, objects, setupConnections); err != nil {
 			return err

@@ -175,13 +175,37 @@ func (d *deployment) stop() error {
 	return err
 }
 
-// settleTime is how long the nodes get to elect leaders and connect to each other after a start.
-const settleTime = 2 * time.Second
+const (
+	// quietTime is how long the disks must be quiet before a measurement. It also gives the nodes
+	// time to elect leaders and connect to each other after a start.
+	quietTime = 3 * time.Second
+	// quietBytes is the most that quiet disks write between two polls. It is more than a rebuild
+	// writes at heldRate, and less than the move of a replica writes.
+	quietBytes = 8 << 20
+)
+
+// awaitQuiet waits until the metadata replicas have stopped moving.
+func (d *deployment) awaitQuiet(ctx context.Context) error {
+	var previous harddisk.Counts
+	quietSince := time.Now()
+	return d.poll(ctx, "wait for the metadata replicas to settle", func() (bool, error) {
+		counts, err := d.disks.Counts()
+		var status jobStatus
+		if err == nil && !d.product.minio {
+			status, err = d.status()
+		}
+		if err != nil || counts.Written-previous.Written > quietBytes || status.Rebalance.LeftReplicas > 0 || status.Metadata.GroupsMoving > 0 {
+			quietSince = time.Now()
+		}
+		previous = counts
+		return time.Since(quietSince) >= quietTime, ignoreUnavailable(err)
+	})
+}
 
 // prepareDisks lets the nodes settle, writes all dirty pages, and switches the disks to slow mode.
 // If cold is set, it also drops the page cache.
 func (d *deployment) prepareDisks(ctx context.Context, cold bool) error {
-	if err := errors.Join(sleepOrFail(ctx, settleTime, nil), d.disks.Sync()); err != nil {
+	if err := errors.Join(d.awaitQuiet(ctx), d.disks.Sync()); err != nil {
 		return err
 	}
 	if cold {

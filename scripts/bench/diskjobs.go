@@ -6,13 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"sync/atomic"
 	"time"
 )
 
 // Values for `admin repair rate` and `admin scrub rate`.
 const (
-	heldRate   = "1MiB"
+	heldRate   = "64KiB"
 	liftedRate = "100GiB"
 )
 
@@ -20,7 +19,14 @@ const (
 type jobStatus struct {
 	Redundancy struct{ Full bool }
 	Repair     struct {
-		Rebuilt int64 `json:"rebuilt_shards"`
+		Rebuilt      int64 `json:"rebuilt_shards"`
+		RebuiltBytes int64 `json:"rebuilt_bytes"`
+	}
+	Rebalance struct {
+		LeftReplicas int64 `json:"left_replicas"`
+	}
+	Metadata struct {
+		GroupsMoving int `json:"groups_moving"`
 	}
 	Scrub struct {
 		Running  bool
@@ -38,11 +44,15 @@ type backgroundJob struct {
 	// progress returns the number of shards that the job has processed, and whether it has
 	// finished. The job was started after the given time.
 	progress func(s jobStatus, started time.Time) (shards int64, done bool)
+	// bytes returns the size of the shards that the job has processed between two statuses.
+	bytes func(d *deployment, from, to jobStatus, shards int64) int64
 	// note summarizes the result of a complete job.
 	note func(diskLayout, diskRow) string
 }
 
-// rebuildJob empties the last disk. The repair rate is held low until the caches have been dropped.
+// rebuildJob empties the last disk. The repair rate is held low until the metadata replicas have
+// been replaced and the caches have been dropped. Replacing a replica writes about 35 MB even if
+// its group is empty, which would dominate the small data set.
 func rebuildJob() backgroundJob {
 	return backgroundJob{
 		name: "rebuild",
@@ -54,6 +64,9 @@ func rebuildJob() backgroundJob {
 		},
 		progress: func(s jobStatus, _ time.Time) (int64, bool) {
 			return s.Repair.Rebuilt, s.Repair.Rebuilt > 0 && s.Redundancy.Full
+		},
+		bytes: func(_ *deployment, from, to jobStatus, _ int64) int64 {
+			return to.Repair.RebuiltBytes - from.Repair.RebuiltBytes
 		},
 		note: func(_ diskLayout, r diskRow) string {
 			return fmt.Sprintf("reads %.1f bytes per byte rebuilt", float64(r.counts.Read)/float64(r.bytes))
@@ -77,6 +90,7 @@ func scrubJob() backgroundJob {
 			}
 			return s.Scrub.Verified, s.Scrub.Last.After(started)
 		},
+		bytes: func(d *deployment, _, _ jobStatus, shards int64) int64 { return shards * d.meanShardBytes() },
 		note: func(l diskLayout, r diskRow) string {
 			return fmt.Sprintf("%.0f MB/s per disk", float64(r.bytes)/r.elapsed.Seconds()/1e6/float64(l.disks()))
 		},
@@ -105,16 +119,20 @@ func (d *deployment) startJob(ctx context.Context, job backgroundJob) (runningJo
 	return runningJob{job, d, time.Now()}, job.start(d, ctx)
 }
 
-func (j runningJob) query() (shards int64, done bool, err error) {
+func (d *deployment) status() (status jobStatus, err error) {
 	var text []byte
-	err = j.d.request(&call{method: "GET", path: "/-/admin/v1/status"}, func(b []byte) error {
+	err = d.request(&call{method: "GET", path: "/-/admin/v1/status"}, func(b []byte) error {
 		text = append(text, b...)
 		return nil
 	})
-	var status jobStatus
 	if err == nil {
 		err = json.Unmarshal(text, &status)
 	}
+	return status, err
+}
+
+func (j runningJob) query() (shards int64, done bool, err error) {
+	status, err := j.d.status()
 	shards, done = j.progress(status, j.started)
 	return shards, done, err
 }
@@ -146,13 +164,15 @@ func (d *deployment) measureJob(ctx context.Context, job backgroundJob) (row dis
 	}
 	previous, previousAt := before, time.Now()
 	var activeFrom time.Time
+	var first, last jobStatus
 	initialShards := int64(-1)
 	err = d.poll(ctx, "wait for the "+job.name, func() (bool, error) {
-		shards, done, err := running.query()
+		last, err = d.status()
+		shards, done := job.progress(last, running.started)
 		counts, countErr := d.disks.Counts()
 		now := time.Now()
 		if initialShards < 0 {
-			initialShards = shards
+			first, initialShards = last, shards
 		}
 		if counts.Read-previous.Read >= activeBytes {
 			if activeFrom.IsZero() {
@@ -167,10 +187,14 @@ func (d *deployment) measureJob(ctx context.Context, job backgroundJob) (row dis
 	if err == nil && row.operations <= 0 {
 		err = fmt.Errorf("the %s finished before the measurement started", job.name)
 	}
-	row.bytes = row.operations * d.meanShardBytes()
+	row.bytes = job.bytes(d, first, last, row.operations)
 	row.note = job.note(d.layout, row)
 	return row, err
 }
+
+// startedBytes is the amount that the disks must read between two polls to show that a job runs
+// without a rate limit.
+const startedBytes = 16 << 20
 
 // measureGetDuring measures small cold reads until the job finishes, but for at most the duration
 // of one measurement. It then lets the job finish in fast mode.
@@ -179,26 +203,31 @@ func (d *deployment) measureGetDuring(ctx context.Context, job backgroundJob) (d
 	if err != nil {
 		return diskRow{}, err
 	}
-	var first int64
-	if err := d.poll(ctx, "wait for the "+job.name+" to start", func() (done bool, err error) {
-		first, done, err = running.query()
-		return first > 0 || done, err
+	before, err := d.disks.Counts()
+	if err != nil {
+		return diskRow{}, err
+	}
+	if err := d.poll(ctx, "wait for the "+job.name+" to start", func() (bool, error) {
+		counts, err := d.disks.Counts()
+		started := counts.Read-before.Read >= startedBytes
+		before = counts
+		return started, err
 	}); err != nil {
 		return diskRow{}, err
 	}
 	reading, stopReading := context.WithTimeout(ctx, d.duration)
 	defer stopReading()
-	var shards atomic.Int64
 	finished := make(chan error, 1)
 	go func() {
 		defer stopReading()
 		finished <- d.poll(ctx, "wait for the "+job.name, func() (bool, error) {
-			n, done, err := running.query()
-			shards.Store(n)
+			_, done, err := running.query()
 			return done, err
 		})
 	}()
 	row, err := d.load(reading, opGet, storedObjects()[0], probeClients)
-	row.note = fmt.Sprintf("the %s processes %.0f shards per second", job.name, float64(max(0, shards.Load()-first))/row.elapsed.Seconds())
-	return row, errors.Join(err, d.disks.SetSlow(false), <-finished)
+	after, countErr := d.disks.Counts()
+	rate := float64(after.Read-before.Read-row.bytes) / row.elapsed.Seconds() / 1e6 / float64(d.layout.disks())
+	row.note = fmt.Sprintf("the %s reads about %.0f MB/s per disk", job.name, rate)
+	return row, errors.Join(err, countErr, d.disks.SetSlow(false), <-finished)
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fs"
 	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
 )
 
 const (
@@ -51,6 +52,9 @@ func Serve(dir string, n int) (stop func() error, err error) {
 		if err := errors.Join(os.Remove(image.Name()), image.Truncate(diskBytes)); err != nil {
 			return nil, err
 		}
+		// A cached image would double the kernel's work, which takes CPU time from the servers.
+		// go-fuse aligns its buffers for direct I/O. Not every file system supports it.
+		_, _ = unix.FcntlInt(image.Fd(), unix.F_SETFL, unix.O_DIRECT)
 		control.disks = append(control.disks, &diskFile{image: image, slow: &control.slow})
 	}
 	server, err := fs.Mount(mountPoint, root, &fs.Options{
@@ -91,20 +95,22 @@ type diskFile struct {
 	idleAt time.Time // when the head will have finished all queued operations
 }
 
-// perform applies an operation to the model. If the operation needs the head, perform waits until
-// the head has finished it and all earlier operations.
-func (d *diskFile) perform(operation func(*model) (cost time.Duration, needsHead bool)) {
+// schedule applies an operation to the model, and returns the time at which it completes. An
+// operation that needs the head completes after all earlier ones. The caller accesses the image in
+// the meantime.
+func (d *diskFile) schedule(operation func(*model) (cost time.Duration, needsHead bool)) time.Time {
 	d.mu.Lock()
+	defer d.mu.Unlock()
 	cost, needsHead := operation(&d.model)
-	var wait time.Duration
-	if needsHead && d.slow.Load() {
-		now := time.Now()
-		wait = max(0, d.idleAt.Sub(now)) + cost
-		d.idleAt = now.Add(wait)
+	now := time.Now()
+	if !needsHead || !d.slow.Load() {
+		return now
 	}
-	d.mu.Unlock()
-	time.Sleep(wait)
+	d.idleAt = now.Add(max(0, d.idleAt.Sub(now)) + cost)
+	return d.idleAt
 }
+
+func sleepUntil(t time.Time) { time.Sleep(time.Until(t)) }
 
 func (d *diskFile) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.AttrOut) syscall.Errno {
 	out.Mode, out.Size = 0o600, diskBytes
@@ -116,7 +122,7 @@ func (d *diskFile) Open(context.Context, uint32) (fs.FileHandle, uint32, syscall
 }
 
 func (d *diskFile) Read(_ context.Context, _ fs.FileHandle, dst []byte, off int64) (fuse.ReadResult, syscall.Errno) {
-	d.perform(func(m *model) (time.Duration, bool) { return m.read(off, int64(len(dst))), true })
+	defer sleepUntil(d.schedule(func(m *model) (time.Duration, bool) { return m.read(off, int64(len(dst))), true }))
 	if _, err := d.image.ReadAt(dst, off); err != nil {
 		return nil, syscall.EIO
 	}
@@ -124,18 +130,18 @@ func (d *diskFile) Read(_ context.Context, _ fs.FileHandle, dst []byte, off int6
 }
 
 func (d *diskFile) Write(_ context.Context, _ fs.FileHandle, data []byte, off int64) (uint32, syscall.Errno) {
+	defer sleepUntil(d.schedule(func(m *model) (time.Duration, bool) {
+		cost := m.write(off, int64(len(data)))
+		return cost, cost > 0
+	}))
 	if _, err := d.image.WriteAt(data, off); err != nil {
 		return 0, syscall.EIO
 	}
-	d.perform(func(m *model) (time.Duration, bool) {
-		cost := m.write(off, int64(len(data)))
-		return cost, cost > 0
-	})
 	return uint32(len(data)), 0
 }
 
 func (d *diskFile) Fsync(context.Context, fs.FileHandle, uint32) syscall.Errno {
-	d.perform(func(m *model) (time.Duration, bool) { return m.flush(), true })
+	sleepUntil(d.schedule(func(m *model) (time.Duration, bool) { return m.flush(), true }))
 	return 0
 }
 
