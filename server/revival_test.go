@@ -33,7 +33,7 @@ func TestReviveAfterLosingMostDrives(t *testing.T) {
 	if err := first.MakeBucket(t.Context(), "bucket", minio.MakeBucketOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	small, large := servertest.Payload(1000), servertest.Payload(100_000)
+	small, large := servertest.Payload(1000), servertest.Payload(200_000)
 	for i := range 40 {
 		first.Put(t, fmt.Sprint("small", i), small, nil)
 	}

@@ -45,6 +45,8 @@ const (
 // cluster is a simulated cluster with its client load and injected faults.
 type cluster struct {
 	t              *testing.T
+	seed           uint64
+	dataDrives     int        // number of data drives when the cluster was formed
 	rand           *rand.Rand // used only by the fault goroutine
 	dir            string
 	startTime      time.Time
@@ -95,7 +97,7 @@ type process struct {
 
 func newCluster(t *testing.T, seed uint64, dir string, h *history) *cluster {
 	r := rand.New(rand.NewPCG(seed, 33))
-	c := &cluster{t: t, rand: r, dir: dir, startTime: time.Now(), history: h, net: NewNetwork(rand.New(rand.NewPCG(seed, 34))), sequential: seed%2 == 1 && *oftenFault == "" || *onlyFaults != ""}
+	c := &cluster{t: t, seed: seed, rand: r, dir: dir, startTime: time.Now(), history: h, net: NewNetwork(rand.New(rand.NewPCG(seed, 34))), sequential: seed%2 == 1 && *oftenFault == "" || *onlyFaults != ""}
 	c.level.Set(logLevel())
 	var err error
 	if c.root, err = secret.NewRoot(rootUser, rootPassword); err != nil {
@@ -117,6 +119,7 @@ func newCluster(t *testing.T, seed uint64, dir string, h *history) *cluster {
 	c.repairAfter = time.Duration(10+r.IntN(50)) * time.Second
 	c.logEvent("%d nodes with %d drives each, --repair-after %s", nodes, drives, c.repairAfter)
 	c.addNodes(nodes, drives)
+	c.dataDrives = nodes * drives
 	return c
 }
 
@@ -147,15 +150,20 @@ func (c *cluster) logEvent(format string, args ...any) {
 
 func (c *cluster) run() {
 	c.formCluster()
-	stop := c.startLoad()
+	stop, stopChanges := c.startLoad(), func() {}
+	if c.seed%4 < 2 { // half of the seeds, with both kinds of fault injection
+		stopChanges = c.startSchemeChanges()
+	}
 	if c.sequential {
 		c.runSingleFaults()
 	} else {
 		c.runRandomFaults()
 	}
+	stopChanges()
 	stop()
 	c.finishReplacement()
 	c.awaitRecovery()
+	c.awaitScheme()
 	c.verify()
 }
 

@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"holdfast/internal/buffer"
 	"holdfast/internal/vfs"
 )
 
@@ -37,6 +38,8 @@ type driveFault struct {
 	err  error         // returned by every call
 	full bool          // writes fail with ENOSPC, and free space is zero
 	hung chan struct{} // if not nil, calls block until it is closed
+	// garblesBlobs makes writes to blob files succeed, but store other bytes.
+	garblesBlobs bool
 }
 
 // unsyncedWrites holds the writes to a file that are not yet durable.
@@ -81,19 +84,23 @@ func (d *disk) clearFaults() {
 	}
 }
 
+// faultOf returns the fault of the drive that holds path, or nil.
+func (d *disk) faultOf(path string) (s *driveFault) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for drive, now := range d.faults {
+		if rest, err := filepath.Rel(drive, path); err == nil && filepath.IsLocal(rest) {
+			s = now
+		}
+	}
+	return s
+}
+
 // checkFault blocks while the drive that holds path is hung, and then returns its injected error,
 // if any.
 func (d *disk) checkFault(path string, isWrite bool) error {
 	for {
-		d.mu.Lock()
-		var s *driveFault
-		for drive, now := range d.faults {
-			if rest, err := filepath.Rel(drive, path); err == nil && filepath.IsLocal(rest) {
-				s = now
-			}
-		}
-		d.mu.Unlock()
-		switch {
+		switch s := d.faultOf(path); {
 		case s == nil:
 			return nil
 		case s.hung != nil:
@@ -267,6 +274,10 @@ func (f *diskFile) WriteVec(bufs [][]byte, off int64) (int64, error) {
 	f.w.writes = append(f.w.writes, write{f.w.next, off, before})
 	f.w.next++
 	f.d.mu.Unlock()
+	if s := f.d.faultOf(f.path); s != nil && s.garblesBlobs && filepath.Base(filepath.Dir(filepath.Dir(f.path))) == "blobs" {
+		bufs = slices.Clone(bufs)
+		bufs[len(bufs)-1] = buffer.New(len(bufs[len(bufs)-1])) // zeros, aligned for direct writes
+	}
 	return f.File.WriteVec(bufs, off)
 }
 

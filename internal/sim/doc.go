@@ -11,6 +11,8 @@
 // Crashes occur while all goroutines are blocked, with messages and fsyncs in flight. They lose a
 // random subset of unsynced writes.
 //
+// With half of the seeds, the erasure scheme changes at random times too (see schemes_test.go).
+//
 // One of the faults makes a single write, sync, create or rename fail with ENOSPC or EDQUOT (see
 // nospace_test.go). It does not affect Badger's files, which scripts/faults covers.
 package sim

@@ -116,8 +116,9 @@ func (w *writer) run(ctx context.Context) {
 	}
 }
 
-// sizes covers inlined objects, shards stored in the log, and shards stored in separate files.
-var sizes = []int{1, 10_000, 10_000, 50_000}
+// sizes covers inlined objects, shards stored in the log, and shards stored in separate files. The
+// largest size has three data shards if the scheme allows it.
+var sizes = []int{1, 1, 10_000, 10_000, 10_000, 50_000, 50_000, 132_000}
 
 func (w *writer) write(engine *object.Engine, n int, key string, before, next content, do func(context.Context) error) {
 	w.c.ledger.set(key, before, next)

@@ -31,7 +31,7 @@ func TestClusterSurvives(t *testing.T) {
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
-			runSeed(t, seed)
+			runSeed(t, seed, (*cluster).run)
 		})
 	}
 }
@@ -55,7 +55,17 @@ func logLevel() slog.Level {
 	return slog.LevelDebug
 }
 
-func runSeed(t *testing.T, seed uint64) {
+// runScenario calls run with a cluster of the given shape whose nodes have not been started.
+func runScenario(t *testing.T, nodes, drives int, run func(*cluster)) {
+	t.Parallel()
+	runSeed(t, *firstSeed, func(c *cluster) {
+		c.nodes = nil
+		c.addNodes(nodes, drives)
+		run(c)
+	})
+}
+
+func runSeed(t *testing.T, seed uint64, run func(*cluster)) {
 	dir := vfstest.MemoryDir(t)
 	h := &history{}
 	defer h.startWatchdog(seed)()
@@ -70,7 +80,7 @@ func runSeed(t *testing.T, seed uint64) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, seed, dir, h)
 		defer c.shutdown()
-		c.run()
+		run(c)
 	})
 }
 
