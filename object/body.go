@@ -163,7 +163,7 @@ func (e *Engine) writeShards(ctx context.Context, w *partWriter, data id.Data) e
 		return err
 	}
 	w.src.prefetch()
-	scheme := e.cfg.Scheme
+	scheme := e.cfg.SchemeFor(w.length)
 	shards := scheme.K + scheme.M
 	chosen, spares := e.cfg.Placer.Place(data, shards)
 	spec := fanout.PutSpec{

@@ -69,8 +69,10 @@ type Config struct {
 	Metadata Metadata
 	Shards   Shards
 	Placer   Placer
-	// Scheme is the erasure coding scheme for new data.
+	// Scheme is the erasure coding scheme for new data, unless SchemeFor is set.
 	Scheme erasure.Scheme
+	// SchemeFor returns the scheme for new data of the given stored length in bytes.
+	SchemeFor func(length int64) erasure.Scheme
 	// inlineLimit is the largest body, in stored bytes, that is kept inline. Zero means
 	// DefaultInlineLimit. If it is negative, only empty bodies are inlined.
 	inlineLimit int
@@ -97,6 +99,9 @@ func (c *Config) validate() error {
 	}
 	if err := c.Scheme.Validate(); err != nil {
 		return fmt.Errorf("object: %w", err)
+	}
+	if scheme := c.Scheme; c.SchemeFor == nil {
+		c.SchemeFor = func(int64) erasure.Scheme { return scheme }
 	}
 	c.inlineLimit = cmp.Or(c.inlineLimit, DefaultInlineLimit)
 	c.inlineLimit = max(0, c.inlineLimit)

@@ -355,6 +355,9 @@ func (e *Engine) streamPart(ctx context.Context, key *seal.ObjectKey, p *metapb.
 		off += out.n - before
 		moved, lookupErr := e.refreshPlacement(ctx, p)
 		if lookupErr == nil && moved != nil && moves < maxPlacementLookups {
+			if moved.Placement.GetLayout().GetGeneration() != p.Placement.GetLayout().GetGeneration() {
+				clear(verdicts) // they describe the stripes of the replaced shards
+			}
 			p = moved
 			moves++
 			continue

@@ -345,7 +345,7 @@ func (s *server) startMaintenance(members *cluster.Membership, extraJobs ...func
 	}
 	b, err := rebalance.New(rebalance.Config{
 		Metadata: c.meta, Shards: c.fanout, Drives: c.drives, Layout: s.directory, Groups: c.storage.host, SetRole: c.storage.host.SetRole, Members: groupMembers,
-		ReclaimAfter: s.cfg.ReclaimAfter, StandbyLag: c.storage.host.StandbyLag, Now: s.cfg.Now, Logger: s.cfg.Logger,
+		ReclaimAfter: s.cfg.ReclaimAfter, StandbyLag: c.storage.host.StandbyLag, LeaderState: c.storage.host.LeaderState, Now: s.cfg.Now, Logger: s.cfg.Logger,
 	})
 	if err != nil {
 		return err
@@ -377,7 +377,7 @@ func (s *server) startEngine(scheme erasure.Scheme) error {
 	if err != nil {
 		return err
 	}
-	config := object.Config{Metadata: c.meta, Shards: c.fanout, Placer: c.placer, Scheme: scheme, Keys: keys, Now: s.cfg.Now, Logger: s.cfg.Logger,
+	config := object.Config{Metadata: c.meta, Shards: c.fanout, Placer: c.placer, Scheme: scheme, SchemeFor: c.placer.SchemeFor, Keys: keys, Now: s.cfg.Now, Logger: s.cfg.Logger,
 		Level: func() release.Level { return s.directory.View().Level }}
 	if s.network != nil {
 		config.BucketChanged = s.network.broadcaster.BucketChanged
