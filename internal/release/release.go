@@ -109,6 +109,9 @@ const (
 	// RegisteredKeys is the level at which a bucket can register customer keys, and versions record
 	// which registered key they use.
 	RegisteredKeys Level = 4
+	// NamedAdministrators is the level at which users can hold an administrative policy, because
+	// every node prevents callers other than root from changing such users.
+	NamedAdministrators Level = 4
 )
 
 // The range of levels that this program supports.
