@@ -47,6 +47,7 @@ type Rebalancer struct {
 	replicaCoverage surveyCoverage
 	reencodeMeter   shardmove.RateMeter
 	reencodeResults map[uint32]reencodeResult // result of the last scan of each group
+	reencoded       map[uint32]bool           // groups whose data was re-encoded since moveLoop last checked
 }
 
 // surveyCoverage identifies the cluster state and the groups for which progress counts are valid.
@@ -88,7 +89,7 @@ func New(cfg Config) (*Rebalancer, error) {
 	b := &Rebalancer{
 		cfg: cfg, driveSets: &shardmove.DriveSetCache{Layout: cfg.Layout}, kick: make(chan struct{}, 1), leftovers: &leftoverSet{deleteAt: map[leftover]time.Time{}},
 		surveys: map[uint32]surveyResult{}, remaining: map[id.Drive]Remaining{}, replicasLeft: map[id.Drive]int64{}, fullAt: map[id.Drive]time.Time{},
-		reencodeResults: map[uint32]reencodeResult{},
+		reencodeResults: map[uint32]reencodeResult{}, reencoded: map[uint32]bool{},
 	}
 	b.limiter, b.seed = &shardmove.RateLimiter{Rate: b.rateLimit}, maphash.MakeSeed()
 	return b, nil
@@ -232,6 +233,7 @@ func (r *Rebalancer) groupsToSurvey(current fingerprint) (groups []uint32) {
 		// shard on the draining drive after the last survey.
 		maxAge = min(maxAge, maxRetryInterval)
 	}
+	r.expireReencodedSurveys()
 	for _, g := range led {
 		s, ok := r.surveys[g]
 		if upToDate := ok && s.key == current && r.cfg.Now().Sub(s.at) < maxAge && (s.done || paused); !upToDate {
@@ -241,6 +243,20 @@ func (r *Rebalancer) groupsToSurvey(current fingerprint) (groups []uint32) {
 	maps.DeleteFunc(r.surveys, func(g uint32, _ surveyResult) bool { return !slices.Contains(led, g) })
 	slices.SortStableFunc(groups, func(x, y uint32) int { return r.surveys[x].at.Compare(r.surveys[y].at) })
 	return groups
+}
+
+// expireReencodedSurveys repeats the surveys that found crowded data, if data has been re-encoded
+// since. Re-encoding spreads the data without changing the fingerprint.
+func (r *Rebalancer) expireReencodedSurveys() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for g := range r.reencoded {
+		if s, ok := r.surveys[g]; ok && s.crowded > 0 {
+			s.at = time.Time{}
+			r.surveys[g] = s
+		}
+	}
+	clear(r.reencoded)
 }
 
 // runRound surveys groups in batches and moves their shards, until nothing is left to move. It

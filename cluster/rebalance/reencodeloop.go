@@ -124,4 +124,7 @@ func (r *Rebalancer) setReencodeResult(group uint32, result reencodeResult) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.reencodeResults[group] = result
+	if result.done > 0 {
+		r.reencoded[group] = true
+	}
 }
