@@ -12,6 +12,7 @@
 //	stream         the sealed chunks of one part, under one data key            NewSealReader, Opener
 //	stream ID      16 bytes that identify a stream and are never reused
 //	binding        the bucket ID, key and version ID of an object               Binding
+//	binding key    32 bytes per cluster that bind envelopes from other buckets  BindingKey
 //	KMS key        32 bytes from a KMS, used to wrap object keys                KMSKey
 //	managed        an object key wrapped under a KMS key, for one binding       ManagedEnvelope
 //
@@ -74,6 +75,23 @@
 // An envelope therefore opens only for the object version it is bound to, regardless of what the
 // KMS authenticates. It fails to open if any field is modified, even if the new value comes from
 // another envelope that uses the same data key.
+//
+// Rebound envelope, version 3. It is a version 1 envelope that was created for the same key and
+// version ID in another bucket, usually in another cluster. The receiving cluster has no customer
+// key, so it keeps the salt, the wrapped key and the commitment, and adds two fields:
+//
+//	origin bucket  16 bytes, the ID of the bucket that created the envelope
+//	binding tag    32 bytes
+//
+//	binding key = HKDF-SHA256(secret = the cluster's root key, no salt, length = 32,
+//	                info = "holdfast/cluster/v1/sse-c-binding")
+//	binding tag = HMAC-SHA256(binding key,
+//	                LP("holdfast/sse-c-binding/v1") LP(bucket ID) LP(key) LP(version ID)
+//	                LP(origin bucket) LP(salt) LP(wrapped key) LP(commitment))
+//
+// A reader checks the tag with the ID of the bucket that stores the envelope. It then opens the
+// envelope as version 1, with the origin bucket in place of the bucket ID. The customer key thus
+// still authenticates the key and the version ID, and the tag authenticates the bucket.
 //
 // Wrapped data key:
 //

@@ -48,6 +48,20 @@ type Envelope struct {
 	Salt       []byte
 	WrappedKey []byte
 	Commitment []byte
+	// OriginBucket and BindingTag are set only in format ReboundVersion.
+	OriginBucket, BindingTag []byte
+}
+
+// Validate checks the format version and the field lengths of a version 1 envelope.
+func (e Envelope) Validate() error {
+	if e.Version != EnvelopeVersion {
+		return fmt.Errorf("%w: envelope version %d", ErrFormat, e.Version)
+	}
+	if len(e.Salt) != saltSize || len(e.WrappedKey) != wrappedSize || len(e.Commitment) != commitmentSize {
+		return kind.New(kind.Corrupt, "seal: envelope has invalid field lengths: salt %d, wrapped key %d, commitment %d",
+			len(e.Salt), len(e.WrappedKey), len(e.Commitment))
+	}
+	return nil
 }
 
 // ObjectKey is the random root key of one object version. It prints as REDACTED.
@@ -101,12 +115,8 @@ func (k *ObjectKey) Wrap(customerKey *CustomerKey, b Binding, rand io.Reader) (E
 // kind.SSECWrongKey if the customer key or the binding is wrong. If the commitment matches but the
 // wrapped key was modified, it returns kind.Corrupt.
 func Unwrap(e Envelope, customerKey *CustomerKey, b Binding) (*ObjectKey, error) {
-	if e.Version != EnvelopeVersion {
-		return nil, fmt.Errorf("%w: envelope version %d", ErrFormat, e.Version)
-	}
-	if len(e.Salt) != saltSize || len(e.WrappedKey) != wrappedSize || len(e.Commitment) != commitmentSize {
-		return nil, kind.New(kind.Corrupt, "seal: envelope has invalid field lengths: salt %d, wrapped key %d, commitment %d",
-			len(e.Salt), len(e.WrappedKey), len(e.Commitment))
+	if err := e.Validate(); err != nil {
+		return nil, err
 	}
 	aead, commitment, err := customerKey.deriveWrappingKey(e.Salt, b)
 	if err != nil {

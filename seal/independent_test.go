@@ -21,11 +21,15 @@ func refHMAC(key, data []byte) []byte {
 	return m.Sum(nil)
 }
 
-func refExpand(prk []byte, n int, fields ...string) (okm []byte) {
-	var info []byte
+func refFields(fields ...string) (info []byte) {
 	for _, f := range fields {
 		info = append(binary.BigEndian.AppendUint32(info, uint32(len(f))), f...)
 	}
+	return info
+}
+
+func refExpand(prk []byte, n int, fields ...string) (okm []byte) {
+	info := refFields(fields...)
 	for t, i := []byte(nil), byte(1); len(okm) < n; i++ {
 		t = refHMAC(prk, append(append(t, info...), i))
 		okm = append(okm, t...)
@@ -51,6 +55,16 @@ func refOpenEnvelope(customer, salt, wrapped, commitment []byte, bucket, key, ve
 		return nil, errIndependent
 	}
 	return refOpenGCM(okm[:32], wrapped[:12], wrapped[12:], []byte("holdfast/sse-c/v1"))
+}
+
+// refOpenRebound opens an envelope that was created in the bucket origin.
+func refOpenRebound(root, customer, salt, wrapped, commitment, tag []byte, origin, bucket, key, version string) ([]byte, error) {
+	bindingKey := refHMAC(refHMAC(nil, root), []byte("holdfast/cluster/v1/sse-c-binding\x01"))
+	text := refFields("holdfast/sse-c-binding/v1", bucket, key, version, origin, string(salt), string(wrapped), string(commitment))
+	if !hmac.Equal(refHMAC(bindingKey, text), tag) {
+		return nil, errIndependent
+	}
+	return refOpenEnvelope(customer, salt, wrapped, commitment, origin, key, version)
 }
 
 // refOpenManaged opens a managed envelope. The context must be passed in its stored encoding.

@@ -30,6 +30,7 @@ func TestWriterReproducesVectors(t *testing.T) {
 		files[name] = append(b, '\n')
 	}
 	put("envelope.json", makeEnvelopeVectors(t))
+	put("rebound.json", makeReboundVectors(t))
 	put("datakey.json", makeDataKeyVectors(t))
 	put("small.json", makeSmallVectors(t))
 	streams, a, b, c := makeStreamVectors(t)
