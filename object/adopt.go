@@ -41,6 +41,9 @@ type Adoption struct {
 	Size       int64             // total size of all parts; data of any other length is rejected
 	Multipart  bool
 	Parts      []AdoptedPart // exactly one unless Multipart is set
+	// Sealed, if set, provides an SSE-C version as ciphertext. It replaces Checksum, SSE, Customer
+	// and Parts.
+	Sealed *SealedData
 	Attributes
 	// Origin, if set, identifies the store that still holds the data. Parts must then be empty, and
 	// FillData copies the data later.
@@ -51,10 +54,18 @@ type Adoption struct {
 	// replica is set if the version was replicated from another cluster. Such versions are ordered
 	// by modification time.
 	replica bool
+	// restore is set if the version is stored like a normal upload. See RestoreSealed.
+	restore bool
 }
 
-func (a *Adoption) encryption() encryptionSpec {
-	return encryptionSpec{customer: a.Customer, sse: a.SSE}
+// newAdoptionEnvelope returns the envelope of an adopted version. The key is nil if the data is
+// unencrypted or arrives as ciphertext.
+func (e *Engine) newAdoptionEnvelope(ctx context.Context, t target, a *Adoption) (*seal.ObjectKey, *metapb.Envelope, error) {
+	if a.Sealed != nil {
+		envelope, err := e.admitEnvelope(ctx, t, a)
+		return nil, envelope, err
+	}
+	return e.newEnvelope(ctx, encryptionSpec{customer: a.Customer, sse: a.SSE}, t, a.ID)
 }
 
 // AdoptedPart is the data source for one part of an Adoption. Open returns the data and its length.
@@ -106,6 +117,8 @@ func (e *Engine) adopt(ctx context.Context, t target, a *Adoption) error {
 // the condition under which the version may be committed.
 func (a *Adoption) configureOrdering(t *target) *metapb.Condition {
 	switch {
+	case a.restore:
+		return nil
 	case !a.Null:
 		t.versioning = metapb.Versioning_ENABLED
 	case t.versioning == metapb.Versioning_ENABLED:
@@ -138,8 +151,17 @@ func (e *Engine) newBackdatedCommand(t target, a *Adoption) (cmd *metapb.Command
 		cmd.NowMs = min(cmd.NowMs, modifiedMs)
 		return cmd, 0
 	}
-	cmd.Needs = max(cmd.Needs, uint32(release.Replication))
+	cmd.Needs = max(cmd.Needs, uint32(a.requiredLevel()))
 	return cmd, modifiedMs
+}
+
+// requiredLevel returns the protocol level that the adoption's commands require, in a cluster that
+// has at least the level Replication.
+func (a *Adoption) requiredLevel() release.Level {
+	if a.Sealed != nil {
+		return release.CiphertextReplication
+	}
+	return release.Replication
 }
 
 func (e *Engine) adoptDeleteMarker(ctx context.Context, t target, a *Adoption, cond *metapb.Condition) error {
@@ -149,13 +171,16 @@ func (e *Engine) adoptDeleteMarker(ctx context.Context, t target, a *Adoption, c
 	}
 	cmd, modifiedMs := e.newBackdatedCommand(t, a)
 	cmd.Op = &metapb.Command_DeleteVersion{DeleteVersion: &metapb.DeleteVersion{Condition: cond, MarkerId: a.ID[:], Versioning: t.versioning, Order: t.order, Owner: a.Owner, ModifiedMs: modifiedMs,
-		Replication: a.replicationStatus()}}
+		Replication: a.replicationStatus(t)}}
 	_, err = e.commit(ctx, t, cmd)
 	return err
 }
 
 // adoptSinglePart stores an object that was uploaded in a single request.
 func (e *Engine) adoptSinglePart(ctx context.Context, t target, a *Adoption, cond *metapb.Condition) error {
+	if a.Sealed != nil {
+		return e.adoptSealed(ctx, t, a, cond)
+	}
 	if len(a.Parts) != 1 {
 		return kind.New(kind.InvalidArgument, "object: a non-multipart object must have exactly 1 part, got %d", len(a.Parts))
 	}
@@ -166,7 +191,7 @@ func (e *Engine) adoptSinglePart(ctx context.Context, t target, a *Adoption, con
 			return kind.New(kind.InvalidArgument, "object: ETag %q is not an MD5 digest", a.ETag)
 		}
 	}
-	key, envelope, err := e.newEnvelope(ctx, a.encryption(), t, a.ID)
+	key, envelope, err := e.newAdoptionEnvelope(ctx, t, a)
 	if err != nil {
 		return err
 	}
@@ -185,22 +210,35 @@ func (e *Engine) adoptSinglePart(ctx context.Context, t target, a *Adoption, con
 		return errSourceSizeMismatch(int64(s.part.Size), a.Size)
 	}
 	m := newManifest(a.ID, a.Attributes, s.part)
-	m.Envelope, m.Etag, m.ModifiedMs, m.Replication = envelope, a.ETag, a.Modified.UnixMilli(), a.replicationStatus()
+	m.Envelope = envelope
 	if m.Checksum, err = e.setObjectChecksum(&metapb.Checksum{Algorithm: checksum.Algorithm, Type: metapb.Checksum_FULL_OBJECT}, s.sum, key); err != nil {
 		e.discardShards(ctx, s.part)
 		return err
 	}
-	if t, err = e.refreshEvents(ctx, t, a.Events); err != nil {
-		e.discardShards(ctx, s.part)
+	return e.commitAdoption(ctx, t, a, m, cond)
+}
+
+// commitAdoption commits the manifest of an object that is not multipart. It deletes the object's
+// shards if the commit is rejected.
+func (e *Engine) commitAdoption(ctx context.Context, t target, a *Adoption, m *metapb.Manifest, cond *metapb.Condition) error {
+	discard := func() {
+		for _, p := range m.Parts {
+			e.discardShards(ctx, p)
+		}
+	}
+	t, err := e.refreshEvents(ctx, t, a.Events)
+	if err != nil {
+		discard()
 		return err
 	}
+	m.Etag, m.ModifiedMs, m.Replication = a.ETag, a.Modified.UnixMilli(), a.replicationStatus(t)
 	cmd := e.newCommand(t)
 	if e.protocolLevel() >= release.Replication { // see the handling of Fill in package fsm
-		cmd.Needs = max(cmd.Needs, uint32(release.Replication))
+		cmd.Needs = max(cmd.Needs, uint32(a.requiredLevel()))
 	}
 	cmd.Op = &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{Manifest: m, Condition: cond, Versioning: t.versioning, Fill: a.fill, Order: t.order}}
 	if err = e.commitWithinQuota(ctx, t, cmd, bytesAdded(cmd)); err != nil && definitelyFailed(err) {
-		e.discardShards(ctx, s.part)
+		discard()
 	}
 	return err
 }
@@ -231,7 +269,7 @@ func (e *Engine) adoptMultipart(ctx context.Context, t target, a *Adoption, cond
 	if err != nil {
 		return err
 	}
-	key, envelope, err := e.newEnvelope(ctx, a.encryption(), t, a.ID)
+	key, envelope, err := e.newAdoptionEnvelope(ctx, t, a)
 	if err != nil {
 		return err
 	}
@@ -257,6 +295,13 @@ func (e *Engine) adoptMultipart(ctx context.Context, t target, a *Adoption, cond
 }
 
 func (e *Engine) copyPartsAndComplete(ctx context.Context, t target, a *Adoption, u *metapb.Upload, key *seal.ObjectKey, cond *metapb.Condition) error {
+	if a.Sealed != nil {
+		parts, err := e.storeUploadFrames(ctx, t, a.Sealed, u, nil)
+		if err != nil {
+			return err
+		}
+		return e.completeAdoptionUpload(ctx, t, a, u, parts, nil, cond)
+	}
 	parts, sums, err := e.adoptAllParts(ctx, t, a, u, key)
 	if err != nil {
 		return err
@@ -283,29 +328,14 @@ func (e *Engine) newAdoptionUpload(a *Adoption, upload id.Upload, envelope *meta
 
 // completeAdoptionUpload creates the version from the parts of upload u.
 func (e *Engine) completeAdoptionUpload(ctx context.Context, t target, a *Adoption, u *metapb.Upload, parts []*metapb.Part, key *seal.ObjectKey, cond *metapb.Condition) (err error) {
-	if size := totalPartSize(parts); size != a.Size {
-		return errSourceSizeMismatch(size, a.Size)
-	}
-	r := &CompleteRequest{Parts: make([]CompletePart, len(parts))}
-	if u.ChecksumAlgorithm != metapb.Checksum_NONE { // see adoptedChecksum
-		r.Checksum = a.Checksum
-	}
-	if u.ChecksumType == metapb.Checksum_COMPOSITE { // a composite checksum requires a checksum for every part
-		for i, p := range parts {
-			sum, err := decodePartChecksum(p, key)
-			if err != nil {
-				return err
-			}
-			r.Parts[i].ChecksumAlgorithm, r.Parts[i].Checksum = u.ChecksumAlgorithm, formatChecksum(sum, metapb.Checksum_FULL_OBJECT, 0)
-		}
-	}
-	complete := &metapb.CompleteUpload{UploadId: u.UploadId, VersionId: u.VersionId, Condition: cond, Versioning: t.versioning, Parts: toCompleteParts(parts), Etag: a.ETag, ExpectSize: 1 + a.Size, Fill: a.fill, Order: t.order, Replication: a.replicationStatus()}
-	if complete.Checksum, _, err = e.computeUploadChecksum(u, parts, r, key); err != nil {
+	complete := &metapb.CompleteUpload{UploadId: u.UploadId, VersionId: u.VersionId, Condition: cond, Versioning: t.versioning, Parts: toCompleteParts(parts), Etag: a.ETag, ExpectSize: 1 + a.Size, Fill: a.fill, Order: t.order}
+	if complete.Checksum, err = e.verifyAdoptedParts(a, u, parts, key); err != nil {
 		return err
 	}
 	if t, err = e.refreshEvents(ctx, t, a.Events); err != nil {
 		return err
 	}
+	complete.Replication = a.replicationStatus(t)
 	cmd, modifiedMs := e.newBackdatedCommand(t, a)
 	complete.ModifiedMs = modifiedMs
 	cmd.Op = &metapb.Command_CompleteUpload{CompleteUpload: complete}
@@ -316,6 +346,31 @@ func (e *Engine) completeAdoptionUpload(ctx context.Context, t target, a *Adopti
 		size = bytesAdded(cmd)
 	}
 	return e.commitWithinQuota(ctx, t, cmd, size)
+}
+
+// verifyAdoptedParts checks that the parts make up the adopted object, and returns its checksum.
+func (e *Engine) verifyAdoptedParts(a *Adoption, u *metapb.Upload, parts []*metapb.Part, key *seal.ObjectKey) (*metapb.Checksum, error) {
+	if a.Sealed != nil {
+		return a.Sealed.Checksum, a.Sealed.checkComplete(parts)
+	}
+	if size := totalPartSize(parts); size != a.Size {
+		return nil, errSourceSizeMismatch(size, a.Size)
+	}
+	r := &CompleteRequest{Parts: make([]CompletePart, len(parts))}
+	if u.ChecksumAlgorithm != metapb.Checksum_NONE { // see adoptedChecksum
+		r.Checksum = a.Checksum
+	}
+	if u.ChecksumType == metapb.Checksum_COMPOSITE { // a composite checksum requires a checksum for every part
+		for i, p := range parts {
+			sum, err := decodePartChecksum(p, key)
+			if err != nil {
+				return nil, err
+			}
+			r.Parts[i].ChecksumAlgorithm, r.Parts[i].Checksum = u.ChecksumAlgorithm, formatChecksum(sum, metapb.Checksum_FULL_OBJECT, 0)
+		}
+	}
+	checksum, _, err := e.computeUploadChecksum(u, parts, r, key)
+	return checksum, err
 }
 
 // adoptAllParts stores the parts of the adopted object concurrently. It returns the part records in

@@ -113,6 +113,7 @@ type Info struct {
 	ExactModified    time.Time  // Modified with millisecond precision
 	HasWriter        bool       // the version was stored with Attributes.Writer, which Info omits
 	Changed          time.Time  // last change to tags, locks or ACL in a replicated bucket; zero if none
+	RewrappedMs      int64      // time of the last key rotation in place, in Unix milliseconds; 0 if none
 }
 
 // Range is an RFC 9110 byte range. It selects the bytes from First through Last, or from First to
@@ -209,6 +210,7 @@ type UpdateRequest struct {
 	Store                  string // replication target that the status applies to; one of Stores
 	Stores                 []string
 	ReplicationError       string // reason for a FAILED status, in ASCII
+	IfRewrappedMs          *int64 // if set, the status is ignored unless Info.RewrappedMs still has this value
 	Events                 *metapb.Outgoing
 	EventsFunc             EventsFunc // overrides Events if not nil
 }
@@ -380,6 +382,7 @@ type VersionEntry struct {
 	DeleteMarker bool
 	Away         bool // the data is still at the import source
 	Customer     bool // the data at the import source is encrypted with SSE-C
+	Sealed       bool // encrypted with SSE-C, wherever the data is
 }
 
 // VersionsPage is a page of versions, sorted by key and then from newest to oldest. NextVersion

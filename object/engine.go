@@ -79,6 +79,9 @@ type Config struct {
 	// Keys provides the server-managed keys for SSE-S3 and SSE-KMS. It is nil if none are
 	// configured.
 	Keys Keys
+	// BindingKey authenticates SSE-C envelopes that were created in other buckets. If it is nil,
+	// such envelopes can be neither stored nor opened.
+	BindingKey *seal.BindingKey
 	// BucketChanged, if not nil, is called after a bucket is changed or deleted. It must block
 	// until all other nodes have stopped using the old bucket record.
 	BucketChanged func(ctx context.Context, name string) error

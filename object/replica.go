@@ -49,11 +49,11 @@ func initialReplicationStatus(outgoing *metapb.Outgoing) string {
 	return ""
 }
 
-func (a *Adoption) replicationStatus() string {
+func (a *Adoption) replicationStatus(t target) string {
 	if a.replica {
 		return replication.Replica
 	}
-	return ""
+	return initialReplicationStatus(t.events)
 }
 
 // AddSubscriber appends s to the subscribers in outgoing and returns outgoing. If outgoing is nil,
@@ -109,7 +109,7 @@ func errUpgradeIncomplete() error {
 // Replica describes the current state of a version in another cluster.
 type Replica struct {
 	Adoption
-	// First is the part number of Parts[0]. Count is the total number of parts, or 0 if the object
+	// First is the position of Parts[0], from 1. Count is the total number of parts, or 0 if the object
 	// is not multipart.
 	First, Count int
 	Changed      time.Time // last change to tags or locks; zero if none
@@ -164,6 +164,7 @@ func (e *Engine) AcceptReplica(ctx context.Context, r *Replica) (missingPart int
 	case !t.lockable && (r.Retention != nil || r.LegalHold):
 		return 0, kind.New(kind.InvalidBucketState, "The version is locked, but Object Lock is not enabled on the destination bucket. Enable it to replicate locked versions")
 	}
+	r.replica = true
 	existing, err := e.queryVersion(ctx, t, r.ID.String(), &metapb.GetVersion{WithoutParts: true})
 	if r.Changed.UnixMilli() > existing.GetChangedMs() {
 		if err := e.checkNotFuture("tag or lock change", r.Changed); err != nil {
@@ -174,7 +175,7 @@ func (e *Engine) AcceptReplica(ctx context.Context, r *Replica) (missingPart int
 	case existing != nil && existing.DeleteMarker:
 		return 0, nil
 	case existing != nil:
-		return 0, e.applyReplicaTagsAndLocks(ctx, t, r)
+		return 0, e.updateReplica(ctx, t, r)
 	case !kind.Is(err, kind.NoSuchVersion) && !kind.Is(err, kind.NoSuchKey):
 		return 0, err
 	}
@@ -190,11 +191,12 @@ func (e *Engine) AcceptReplica(ctx context.Context, r *Replica) (missingPart int
 			return 0, err
 		}
 	}
-	r.replica = true
 	if t.lockable {
 		r.Retention = stricterRetention(r.Retention, r.MinRetention)
 	}
 	switch {
+	case r.Sealed != nil:
+		missingPart, err = e.acceptSealed(ctx, t, &r.Adoption)
 	case r.Multipart:
 		missingPart, err = e.acceptReplicaParts(ctx, t, r)
 	case !r.DeleteMarker && len(r.Parts) == 0:
@@ -208,7 +210,8 @@ func (e *Engine) AcceptReplica(ctx context.Context, r *Replica) (missingPart int
 	case missingPart > 0 || err != nil || r.DeleteMarker:
 		return missingPart, err
 	}
-	return 0, e.applyReplicaTagsAndLocks(ctx, t, r)
+	// A concurrent request may have created the version with older tags or an older envelope.
+	return 0, e.updateReplica(ctx, t, r)
 }
 
 // errNullVersionConflict returns the error that rejects a replicated null version because its key

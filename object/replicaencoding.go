@@ -11,6 +11,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/object/ciphertext"
 	"holdfast/proto/metapb"
 	"holdfast/seal"
 )
@@ -41,7 +42,13 @@ type replicaJSON struct {
 	UntilMs      int64             `json:"retain_until_ms,omitempty"`
 	Hold         bool              `json:"legal_hold,omitempty"`
 	HoldReleased bool              `json:"legal_hold_released,omitempty"`
+	// Ciphertext is set for an SSE-C version. The body then consists of frames.
+	Ciphertext *ciphertext.Descriptor `json:"ciphertext,omitempty"`
 }
+
+// sealedPrefix starts the description of an SSE-C version. It is not valid base64, so that releases
+// up to 0.3.0 reject the version instead of storing its ciphertext as an unencrypted object.
+const sealedPrefix = "sse-c:"
 
 // maxTimestampMs is the end of the year 9999 in Unix milliseconds, the latest time that HTTP and
 // XML dates can represent.
@@ -51,16 +58,29 @@ const maxTimestampMs = 253_402_300_799_999
 // version's number of parts, or 0 if it is not multipart. The parts slice lists the parts that are
 // sent in the same request.
 func EncodeReplica(info *Info, totalParts int, parts []PartInfo) (string, error) {
-	t := replicaJSON{
-		Count: totalParts,
-		ID:    info.Identity.String(), Null: info.VersionID == nullVersion || info.VersionID == "", Marker: info.DeleteMarker, ModifiedMs: info.ExactModified.UnixMilli(), ETag: info.ETag, Size: info.Size,
-		Encryption: info.SSE.Method != 0, Headers: info.Headers, Metadata: info.Metadata, StorageClass: info.StorageClass, Tags: info.Tags, Hold: info.LegalHold, HoldReleased: info.HoldReleased,
-	}
+	t := newReplicaJSON(info)
+	t.Count = totalParts
 	for _, p := range parts {
 		t.Sizes = append(t.Sizes, p.Size)
 	}
 	if len(parts) > 0 {
 		t.First = parts[0].Number
+	}
+	return t.encode()
+}
+
+// EncodeSealedReplica is like EncodeReplica, for an SSE-C version that is sent as ciphertext.
+func EncodeSealedReplica(info *Info, d *ciphertext.Descriptor) (string, error) {
+	t := newReplicaJSON(info)
+	t.Ciphertext = d
+	text, err := t.encode()
+	return sealedPrefix + text, err
+}
+
+func newReplicaJSON(info *Info) *replicaJSON {
+	t := &replicaJSON{
+		ID: info.Identity.String(), Null: info.VersionID == nullVersion || info.VersionID == "", Marker: info.DeleteMarker, ModifiedMs: info.ExactModified.UnixMilli(), ETag: info.ETag, Size: info.Size,
+		Encryption: info.SSE.Method != 0, Headers: info.Headers, Metadata: info.Metadata, StorageClass: info.StorageClass, Tags: info.Tags, Hold: info.LegalHold, HoldReleased: info.HoldReleased,
 	}
 	if !info.Changed.IsZero() {
 		t.ChangedMs = info.Changed.UnixMilli()
@@ -71,6 +91,10 @@ func EncodeReplica(info *Info, totalParts int, parts []PartInfo) (string, error)
 	if c := info.Checksum; c != nil {
 		t.Algorithm, t.Type, t.Checksum = c.Algorithm.String(), c.Type.String(), c.Value
 	}
+	return t
+}
+
+func (t *replicaJSON) encode() (string, error) {
 	b, err := json.Marshal(t)
 	return base64.StdEncoding.EncodeToString(b), err
 }
@@ -81,12 +105,13 @@ func ParseReplica(bucket, key, encoded string, body io.Reader) (*Replica, error)
 	invalid := func(reason string) error {
 		return kind.New(kind.InvalidArgument, "The replica description is invalid: %s. Check that both clusters run the same version.", reason)
 	}
+	encoded, sealed := strings.CutPrefix(encoded, sealedPrefix)
 	b, err := base64.StdEncoding.DecodeString(encoded)
 	if err != nil {
 		return nil, invalid("malformed base64")
 	}
 	var t replicaJSON
-	if err := json.Unmarshal(b, &t); err != nil {
+	if err := json.Unmarshal(b, &t); err != nil || sealed != (t.Ciphertext != nil) || sealed && t.Marker {
 		return nil, invalid("malformed JSON")
 	}
 	version, err := id.Parse[id.Version](t.ID)
@@ -114,6 +139,10 @@ func ParseReplica(bucket, key, encoded string, body io.Reader) (*Replica, error)
 	}
 	if a := metapb.Checksum_Algorithm(metapb.Checksum_Algorithm_value[t.Algorithm]); a != metapb.Checksum_NONE {
 		r.Checksum = &ChecksumValue{Algorithm: a, Type: metapb.Checksum_Type(metapb.Checksum_Type_value[t.Type]), Value: t.Checksum}
+	}
+	if sealed {
+		r.Sealed, r.Multipart, r.Checksum = &SealedData{Descriptor: t.Ciphertext, Body: body}, t.Ciphertext.Multipart, nil
+		return r, nil
 	}
 	first, sizes := t.First, t.Sizes
 	if !r.Multipart && !t.Marker && (body != nil || t.Size == 0) {

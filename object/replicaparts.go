@@ -7,6 +7,7 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/proto/metapb"
+	"holdfast/seal"
 )
 
 // ReplicationInitiator is the Initiator of the uploads that are created to receive multipart
@@ -21,25 +22,12 @@ const uploadLookupPageSize = 100
 // acceptReplicaParts stores the parts included in r and creates the version once all parts have
 // arrived. It returns the number of the first missing part, or 0 if none is missing.
 func (e *Engine) acceptReplicaParts(ctx context.Context, t target, r *Replica) (missingPart int, err error) {
-	uploadID, err := e.findReplicaUpload(ctx, t, r.ID)
-	if err == nil && uploadID == "" && len(r.Parts) > 0 {
-		if err = e.createReplicaUpload(ctx, t, &r.Adoption); err == nil {
-			uploadID, err = e.findReplicaUpload(ctx, t, r.ID)
-		}
-	}
-	if uploadID == "" || err != nil {
-		return 1, err
-	}
-	// A concurrent request may have completed the version since AcceptReplica checked for it.
-	switch existing, err := e.queryVersion(ctx, t, r.ID.String(), &metapb.GetVersion{WithoutParts: true}); {
-	case existing != nil:
-		return 0, e.AbortUpload(ctx, r.Bucket, r.Key, uploadID)
-	case !kind.Is(err, kind.NoSuchVersion):
+	u, parts, done, err := e.openReplicaUpload(ctx, t, &r.Adoption, len(r.Parts) > 0)
+	switch {
+	case done || err != nil:
 		return 0, err
-	}
-	_, u, parts, err := e.lookupUpload(ctx, r.Bucket, r.Key, uploadID, true)
-	if err != nil {
-		return 0, err
+	case u == nil:
+		return 1, nil
 	}
 	for i, p := range parts {
 		if int(p.Number) != i+1 {
@@ -65,13 +53,45 @@ func (e *Engine) acceptReplicaParts(ctx context.Context, t target, r *Replica) (
 	if len(parts) < r.Count {
 		return len(parts) + 1, nil
 	}
-	condition := r.configureOrdering(&t)
-	err = e.completeAdoptionUpload(ctx, t, &r.Adoption, u, parts, key, condition)
-	// At least one part differs from the source, so all parts must be resent.
+	return e.completeReplicaUpload(ctx, t, &r.Adoption, u, parts, key)
+}
+
+// openReplicaUpload returns the upload that is receiving a version, and its parts. If there is no
+// such upload, it creates one if create is set, and returns nil otherwise. The result done is true
+// if a concurrent request has completed the version since the caller checked for it.
+func (e *Engine) openReplicaUpload(ctx context.Context, t target, a *Adoption, create bool) (u *metapb.Upload, parts []*metapb.Part, done bool, err error) {
+	uploadID, err := e.findReplicaUpload(ctx, t, a.ID)
+	if err == nil && uploadID == "" && create {
+		if err = e.createReplicaUpload(ctx, t, a); err == nil {
+			uploadID, err = e.findReplicaUpload(ctx, t, a.ID)
+		}
+	}
+	if uploadID == "" || err != nil {
+		return nil, nil, false, err
+	}
+	switch existing, err := e.queryVersion(ctx, t, a.ID.String(), &metapb.GetVersion{WithoutParts: true}); {
+	case existing != nil:
+		return nil, nil, true, e.AbortUpload(ctx, a.Bucket, a.Key, uploadID)
+	case !kind.Is(err, kind.NoSuchVersion):
+		return nil, nil, false, err
+	}
+	_, u, parts, err = e.lookupUpload(ctx, a.Bucket, a.Key, uploadID, true)
+	return u, parts, false, err
+}
+
+// completeReplicaUpload creates the version from the parts of u. It returns 1 if at least one part
+// differs from the source, so that all parts must be resent.
+func (e *Engine) completeReplicaUpload(ctx context.Context, t target, a *Adoption, u *metapb.Upload, parts []*metapb.Part, key *seal.ObjectKey) (missingPart int, err error) {
+	condition := a.configureOrdering(&t)
+	err = e.completeAdoptionUpload(ctx, t, a, u, parts, key, condition)
 	if kind.Is(err, kind.BadDigest) || kind.Is(err, kind.IncompleteBody) {
-		return 1, e.AbortUpload(ctx, r.Bucket, r.Key, uploadID)
+		return 1, e.abortReplicaUpload(ctx, t, u)
 	}
 	return 0, err
+}
+
+func (e *Engine) abortReplicaUpload(ctx context.Context, t target, u *metapb.Upload) error {
+	return e.AbortUpload(ctx, t.bucketName, t.key, id.Upload(u.UploadId).String())
 }
 
 // findReplicaUpload returns the ID of the upload that is receiving the given version, or "" if
@@ -114,7 +134,7 @@ func (e *Engine) createReplicaUpload(ctx context.Context, t target, a *Adoption)
 	if err != nil {
 		return err
 	}
-	key, envelope, err := e.newEnvelope(ctx, a.encryption(), t, a.ID)
+	key, envelope, err := e.newAdoptionEnvelope(ctx, t, a)
 	if err != nil {
 		return err
 	}

@@ -54,6 +54,8 @@ type Item struct {
 	// Read appends the parts in the range [from, to) to w. It returns an error if they fail
 	// verification.
 	Read func(ctx context.Context, w Sink, from, to int) error
+
+	sealed *sealedVersion // set if the version lacks only its SSE-C key; Read then yields ciphertext
 }
 
 // Sink receives the data of a version. Its Truncate method is used to discard data that fails

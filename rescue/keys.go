@@ -11,8 +11,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"holdfast/internal/id"
 	"holdfast/internal/secret"
+	"holdfast/object/ciphertext"
 	"holdfast/proto/metapb"
 	"holdfast/rescue/disk"
 	"holdfast/seal"
@@ -22,13 +22,15 @@ import (
 var (
 	errNoSecret = errors.New("the cluster secret is required to decrypt the cluster's keys: specify --cluster-secret-file")
 	errNoKey    = errors.New("no matching SSE-C key: specify the object's key with --sse-c-key")
+	errMoved    = errors.New("the SSE-C envelope belongs to another object")
 	errNoVault  = errors.New("the master key is stored in Vault: specify --vault-address and the credentials")
 )
 
 // keyUnwrapper decrypts the object keys of encrypted versions.
 type keyUnwrapper struct {
 	customer  []*seal.CustomerKey
-	envelopes *kms.Envelopes // nil if the root key is unavailable
+	envelopes *kms.Envelopes   // nil if the root key is unavailable
+	binding   *seal.BindingKey // nil if the root key is unavailable
 	hasVault  bool
 }
 
@@ -127,6 +129,10 @@ func newKeyUnwrapper(rootKey secret.Cluster, masterKeys [][]byte, vault kms.KMS,
 			all[i][1] = 1 // treat disabled keys as enabled, because there is no server to re-enable them
 		}
 	}
+	var err error
+	if k.binding, err = seal.NewBindingKey(rootKey); err != nil {
+		return nil, err
+	}
 	builtin, err := kms.NewBuiltin(kms.Config{Secret: rootKey, Store: all, Rand: rand.Reader, Now: time.Now, MaxAge: 1000 * time.Hour, MaxStale: 1000 * time.Hour})
 	if err != nil {
 		return nil, err
@@ -146,12 +152,22 @@ func (k *keyUnwrapper) unwrapKey(ctx context.Context, v *version) error {
 	if env == nil {
 		return nil
 	}
-	binding := seal.Binding{Bucket: v.bucketID, Key: v.key, Version: id.Version(v.manifest.VersionId)}
+	binding := v.binding()
 	if env.Method != 0 {
 		return k.unwrapManagedKey(ctx, v, kms.ObjectLocation{Binding: binding, BucketName: v.bucket.Name})
 	}
+	// SSE-C objects must be recoverable without the cluster secret. The bucket of a replica is then
+	// not authenticated, but its key and version ID still are.
+	stored := ciphertext.Envelope(env)
+	if k.binding != nil && k.binding.Verify(stored, binding) != nil {
+		return errMoved
+	}
+	original, origin, err := stored.Original(binding)
+	if err != nil {
+		return err
+	}
 	for _, c := range k.customer {
-		key, err := seal.Unwrap(seal.Envelope{Version: env.Version, Salt: env.Salt, WrappedKey: env.WrappedKey, Commitment: env.Commitment}, c, binding)
+		key, err := seal.Unwrap(original, c, origin)
 		if err == nil {
 			v.objectKey, v.customerKey = key, c
 			return nil

@@ -348,7 +348,7 @@ func (r *run) rescueVersion(ctx context.Context, v *version, e *Entry, outOfOrde
 		err = r.reader.checkShardsExist(v)
 	} else {
 		item := r.reader.newItem(v, e)
-		item.OutOfOrder = outOfOrder
+		item.OutOfOrder, item.sealed = outOfOrder, v.describeSealed(keyErr)
 		err = r.cfg.Target.Put(ctx, item)
 	}
 	return false, r.classifyResult(ctx, e, err)

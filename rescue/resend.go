@@ -133,7 +133,7 @@ func (r *run) resend(ctx context.Context, s *savedDir, entries []Entry) error {
 		item, err := s.newItem(ctx, e)
 		if err == nil {
 			item.OutOfOrder = late
-			err = r.cfg.Target.Put(ctx, item)
+			err = r.putSaved(ctx, item)
 		}
 		if err := r.classifyResult(ctx, e, err); err != nil {
 			return err
@@ -143,6 +143,17 @@ func (r *run) resend(ctx context.Context, s *savedDir, entries []Entry) error {
 		}
 	}
 	return nil
+}
+
+// putSaved sends a saved version to the target. Only a Store can accept one whose key is missing.
+func (r *run) putSaved(ctx context.Context, item *Item) (err error) {
+	if _, isStore := r.cfg.Target.(*Store); isStore || item.State != Sealed {
+		err = r.cfg.Target.Put(ctx, item)
+	}
+	if err == nil && item.State == Sealed {
+		return newRejectedError("%s", item.Reason)
+	}
+	return err
 }
 
 var errNeedSingleKey = errors.New("the object used SSE-C: specify exactly one --sse-c-key to re-encrypt it")
@@ -156,6 +167,10 @@ func (s *savedDir) newItem(ctx context.Context, e *Entry) (*Item, error) {
 	file := e.File
 	if e.State == Sealed {
 		v, err := s.unwrapKey(ctx, e)
+		if i.sealed = v.describeSealed(err); i.sealed != nil {
+			e.Reason, i.Read = err.Error(), s.partReader(file, i.sealed.storedSizes())
+			return i, nil
+		}
 		if err != nil {
 			return nil, newRejectedError("%w", err)
 		}
@@ -169,21 +184,28 @@ func (s *savedDir) newItem(ctx context.Context, e *Entry) (*Item, error) {
 		}
 		i.CustomerKey = s.keys.customer[0]
 	}
-	i.Read = func(_ context.Context, w Sink, from, to int) error {
+	sizes := e.Parts
+	if len(sizes) == 0 {
+		sizes = []uint64{e.Size}
+	}
+	i.Read = s.partReader(file, sizes)
+	return i, nil
+}
+
+// partReader returns an Item.Read function for a file that consists of parts of the given sizes.
+func (s *savedDir) partReader(file string, sizes []uint64) func(context.Context, Sink, int, int) error {
+	return func(_ context.Context, w Sink, from, to int) error {
 		f, err := s.root.Open(file)
 		if err != nil {
 			return &sourceError{err}
 		}
 		defer f.Close()
-		begin, length := uint64(0), e.Size
-		if len(e.Parts) > 0 {
-			for _, size := range e.Parts[:from] {
-				begin += size
-			}
-			length = 0
-			for _, size := range e.Parts[from:to] {
-				length += size
-			}
+		var begin, length uint64
+		for _, size := range sizes[:from] {
+			begin += size
+		}
+		for _, size := range sizes[from:to] {
+			length += size
 		}
 		n, err := io.Copy(targetWriter{w}, io.NewSectionReader(f, int64(begin), int64(length)))
 		if err == nil && uint64(n) != length {
@@ -191,7 +213,6 @@ func (s *savedDir) newItem(ctx context.Context, e *Entry) (*Item, error) {
 		}
 		return err
 	}
-	return i, nil
 }
 
 // unwrapKey decodes the manifest of a version that was saved in encrypted form, and decrypts its

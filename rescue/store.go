@@ -31,7 +31,8 @@ const (
 )
 
 // Store is a Target that uploads versions to another S3 store. It preserves the order of each key's
-// versions, but not their IDs or modification times.
+// versions, but not their IDs or modification times. Only SSE-C versions that are sent without their
+// key keep their IDs.
 type Store struct {
 	client  *client.Client
 	region  string
@@ -39,6 +40,10 @@ type Store struct {
 	prefix  string
 	scratch string // directory for spooled parts
 	sent    sentKeys
+
+	probe      sync.Once
+	ciphertext string // the store's response to ciphertext.Query; empty unless it is a Holdfast cluster
+	probeErr   error
 
 	mu      sync.Mutex
 	buckets map[string]*targetBucket
@@ -79,7 +84,10 @@ func (s *Store) Withdraw(*Entry) error {
 // Put implements Target.
 func (s *Store) Put(ctx context.Context, item *Item) error {
 	if item.State == Sealed {
-		return nil // the version is still encrypted, and another store could not decrypt it
+		if ok, err := s.acceptsSealed(ctx, item); !ok {
+			return err // the version remains Sealed
+		}
+		item.Reason = ""
 	}
 	bucket, key := item.Bucket, item.Key
 	if s.bucket != "" {
@@ -111,9 +119,12 @@ func (s *Store) Put(ctx context.Context, item *Item) error {
 	if err != nil {
 		return err
 	}
-	if item.NumParts > 1 {
+	switch {
+	case item.State == Sealed:
+		err = s.uploadSealed(ctx, bucket, key, item, header)
+	case item.NumParts > 1:
 		err = s.multipartUpload(ctx, bucket, key, item, header, secret)
-	} else {
+	default:
 		maps.Copy(header, secret)
 		_, err = s.sendParts(ctx, bucket, key, nil, header, item, 0, item.NumParts)
 	}

@@ -57,13 +57,17 @@ func parseTargetSecrets(text []byte) (any, error) {
 }
 
 func targetCalls(t Targets) map[string]call {
-	add := mutatingCall([]string{"target", "kind", "format", "topic", "exchange", "batch", "core", "region", "allow_http"}, func(ctx context.Context, q url.Values) (any, error) {
+	add := mutatingCall([]string{"target", "kind", "format", "topic", "exchange", "batch", "core", "region", "allow_http", "replicate_sse_c"}, func(ctx context.Context, q url.Values) (any, error) {
 		s, _ := ctx.Value(bodyKey{}).(TargetSecrets)
 		core, err := boolParam(q, "core")
 		if err != nil {
 			return nil, err
 		}
 		plain, err := boolParam(q, "allow_http")
+		if err != nil {
+			return nil, err
+		}
+		ssec, err := boolParam(q, "replicate_sse_c")
 		if err != nil {
 			return nil, err
 		}
@@ -74,7 +78,7 @@ func targetCalls(t Targets) map[string]call {
 			}
 		}
 		return t.Add(ctx, targets.Target{Name: q.Get("target"), Kind: q.Get("kind"), URL: s.URL, Format: q.Get("format"), Topic: q.Get("topic"),
-			Exchange: q.Get("exchange"), Batch: batch, Core: core, Region: q.Get("region"), AllowHTTP: plain, CA: s.CA}, s.Credentials)
+			Exchange: q.Get("exchange"), Batch: batch, Core: core, Region: q.Get("region"), AllowHTTP: plain, ReplicateSSEC: ssec, CA: s.CA}, s.Credentials)
 	})
 	add.parseBody = parseTargetSecrets
 	return map[string]call{

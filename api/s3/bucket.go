@@ -45,6 +45,7 @@ func (c *call) listBuckets() error {
 	}
 	h := newHeaders(c.w.Header())
 	c.setReplicaSupportHeader(&h)
+	c.setCiphertextSupportHeader(&h)
 	doc := s3xml.ListBuckets{Buckets: make([]s3xml.Bucket, len(list)), Prefix: prefix, Owner: c.s.aclUser(c.principal.Account.Canonical)}
 	folders := c.folderFilter()
 	for i := range list {

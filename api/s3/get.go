@@ -10,6 +10,7 @@ import (
 	"holdfast/identity/policy"
 	"holdfast/internal/kind"
 	"holdfast/object"
+	"holdfast/object/ciphertext"
 )
 
 // getObject implements GetObject.
@@ -23,6 +24,9 @@ func (c *call) serveObject(open openFunc) error {
 	req, err := c.parseGetRequest()
 	if err != nil {
 		return err
+	}
+	if c.header(ciphertext.Header) != "" {
+		return c.serveCiphertext(req.VersionID)
 	}
 	over, err := c.parseResponseOverrides()
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"holdfast/api/permissions"
 	"holdfast/api/s3/authz"
 	"holdfast/identity/policy"
+	"holdfast/object/ciphertext"
 )
 
 const apiS3 = "S3"
@@ -60,4 +61,5 @@ var conditionalPermissions = []permissions.Row{
 	{API: apiS3, Route: "PutBucketReplication", Permission: policy.ReplicateObject + ", " + policy.ReplicateDelete, Resource: "destination bucket"},
 	{API: apiS3, Route: "PutBucketLogging", Permission: policy.PutObject + " for the service " + policy.LogDelivery + ", granted by the bucket policy or the ACL `log-delivery-write`", Resource: "target bucket, when logs are delivered"},
 	{API: apiS3, Route: "PutObject of a replica", Permission: "replication source", Resource: "its buckets", Headers: []string{headerReplica}},
+	{API: apiS3, Route: "GetObject, HeadObject and PutObject of SSE-C ciphertext", Permission: "root user of the bucket's account, without a session or a key policy", Resource: "object", Headers: []string{ciphertext.Header}},
 }

@@ -7,6 +7,7 @@ import (
 	"holdfast/bucket/notification"
 	"holdfast/internal/kind"
 	"holdfast/object"
+	"holdfast/object/ciphertext"
 )
 
 // putObject implements PutObject.
@@ -17,6 +18,9 @@ func (c *call) putObject() error {
 	a, err := c.parseAttributes()
 	if err != nil {
 		return err
+	}
+	if c.header(ciphertext.Header) != "" {
+		return c.putCiphertext(a)
 	}
 	if err := c.parseWriteEncryption(); err != nil {
 		return err

@@ -19,6 +19,7 @@ import (
 	"holdfast/internal/plaintext"
 	"holdfast/internal/xmlio"
 	"holdfast/object"
+	"holdfast/object/ciphertext"
 	"holdfast/proto/metapb"
 	"holdfast/seal"
 )
@@ -42,20 +43,16 @@ func (c *call) putReplica() error {
 	if c.sourceCluster == nil {
 		return c.rejectUserReplica()
 	}
-	if c.payload.DecodedLength > object.MaxPutSize {
-		return standardError(kind.EntityTooLarge)
-	}
-	var data io.Reader
-	if c.payload.DecodedLength > 0 {
-		body, _, _, err := c.openContent()
-		if err != nil {
-			return err
-		}
-		data = body
+	data, err := c.openTransferBody()
+	if err != nil {
+		return err
 	}
 	r, err := object.ParseReplica(c.bucket, c.key, c.header(headerReplica), data)
 	if err != nil {
 		return err
+	}
+	if r.Sealed == nil && c.payload.DecodedLength > object.MaxPutSize {
+		return standardError(kind.EntityTooLarge)
 	}
 	if err := c.applyUploadRulesToReplica(r); err != nil {
 		return err
@@ -69,13 +66,32 @@ func (c *call) putReplica() error {
 	if err != nil {
 		return err
 	}
+	c.sendTransferState(headerReplica, missing)
+	return nil
+}
+
+// openTransferBody opens the body of a version from another cluster. It returns nil if the request
+// has no body.
+func (c *call) openTransferBody() (io.Reader, error) {
+	switch {
+	case c.payload.DecodedLength > ciphertext.MaxBodySize:
+		return nil, standardError(kind.EntityTooLarge)
+	case c.payload.DecodedLength <= 0:
+		return nil, nil
+	}
+	body, _, _, err := c.openContent()
+	return body, err
+}
+
+// sendTransferState responds with the position of the first missing part, or with replicaDone if
+// missing is 0.
+func (c *call) sendTransferState(header string, missing int) {
 	h := newHeaders(c.w.Header())
-	h.set(headerReplica, replicaDone)
+	h.set(header, replicaDone)
 	if missing > 0 {
-		h.set(headerReplica, strconv.Itoa(missing))
+		h.set(header, strconv.Itoa(missing))
 	}
 	c.sendEmpty(http.StatusOK)
-	return nil
 }
 
 // applyUploadRulesToReplica validates a replica and applies the bucket's defaults as for a normal
@@ -100,7 +116,9 @@ func (c *call) applyUploadRulesToReplica(r *object.Replica) error {
 	if err != nil {
 		return err
 	}
-	if byDefault := bucketSSE(conf); byDefault.Method != 0 {
+	if r.Sealed != nil { // SSE-C takes precedence over the default encryption
+		c.applySSECBlock(r.Sealed, conf)
+	} else if byDefault := bucketSSE(conf); byDefault.Method != 0 {
 		r.SSE = byDefault
 	}
 	if r.SSE.Method == seal.SSEKMS {

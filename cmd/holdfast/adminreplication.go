@@ -43,7 +43,11 @@ replaced and keeps its backlog.
 The credentials file must have mode 0600 and contain an access key and a secret key, for example as
 AWS_ACCESS_KEY_ID=... and AWS_SECRET_ACCESS_KEY=... lines. For a Holdfast cluster, generate it there
 with "holdfast admin replication source add". For any other store, the key needs the permissions
-s3:ListBucket, s3:PutObject, s3:PutObjectTagging and s3:DeleteObject.`,
+s3:ListBucket, s3:PutObject, s3:PutObjectTagging and s3:DeleteObject.
+
+With --replicate-sse-c, a Holdfast target also receives SSE-C objects and their key rotations,
+including those that were skipped earlier. Neither cluster needs the keys. Repeat the flag whenever
+you replace the target.`,
 		Example: "  holdfast admin replication target add dr --url https://dr.example.com:9000 --target-credentials dr.env --target-ca dr-ca.pem", Args: cobra.ExactArgs(1),
 		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
 			body, err := files.marshalSecrets(&t)
@@ -57,6 +61,9 @@ s3:ListBucket, s3:PutObject, s3:PutObjectTagging and s3:DeleteObject.`,
 			if t.AllowHTTP { // Send the parameter only when it is set, because 0.2.0 nodes do not support it.
 				q.Set("allow_http", "true")
 			}
+			if t.ReplicateSSEC {
+				q.Set("replicate_sse_c", "true")
+			}
 			var added targets.Status
 			if err := s.client.postSecret(ctx, "targets/add", q, string(body), &added); err != nil {
 				return err
@@ -67,6 +74,7 @@ s3:ListBucket, s3:PutObject, s3:PutObjectTagging and s3:DeleteObject.`,
 	cmd.Flags().StringVar(&t.URL, "url", "", "`URL` of the store, for example https://dr.example.com:9000")
 	cmd.Flags().StringVar(&t.Region, "target-region", "", "region of the store, for example eu-west-1 (default: this cluster's region)")
 	boolVar(cmd.Flags(), &t.AllowHTTP, "allow-http", false, "allow an http:// URL; objects are sent unencrypted")
+	boolVar(cmd.Flags(), &t.ReplicateSSEC, "replicate-sse-c", false, "send SSE-C objects to a Holdfast cluster as ciphertext")
 	pathVar(cmd.Flags(), &files.credentials, "target-credentials", "", "`file` with an access key and secret key of the store, mode 0600")
 	pathVar(cmd.Flags(), &files.ca, "target-ca", "", "PEM `file` with the store's CA certificates (default: the system CAs)")
 	for _, name := range []string{"url", "target-credentials"} {

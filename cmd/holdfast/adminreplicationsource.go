@@ -38,7 +38,8 @@ replace the credentials, remove the source and add it again.
 
 By default, replication never weakens an object lock. If two clusters replicate to each other, use
 --lift-locks on both to keep their locks in sync. The removal of a legal hold or of governance
-retention is then replicated too. Compliance retention is never shortened.`,
+retention is then replicated too. Compliance retention is never shortened. The flag also lets the
+source rotate the SSE-C keys of versions that were written in this cluster.`,
 		Example: `  (umask 077; holdfast admin replication source add home --buckets photos,videos > home.env)
   holdfast admin replication source add home --buckets music`, Args: cobra.ExactArgs(1),
 		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {

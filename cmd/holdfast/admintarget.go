@@ -72,6 +72,9 @@ AWS_SECRET_ACCESS_KEY are also accepted.`,
 			if t.AllowHTTP { // Send the parameter only when it is set, because 0.2.0 nodes do not support it.
 				q.Set("allow_http", "true")
 			}
+			if t.ReplicateSSEC {
+				q.Set("replicate_sse_c", "true")
+			}
 			var added targets.Status
 			if err := s.client.postSecret(ctx, "targets/add", q, string(body), &added); err != nil {
 				return err
@@ -88,6 +91,7 @@ AWS_SECRET_ACCESS_KEY are also accepted.`,
 	flags.IntVar(&t.Batch, "batch", 1, "maximum number of events per webhook request, up to 1000")
 	boolVar(flags, &t.Core, "core", false, "publish to NATS without JetStream; disconnected subscribers miss events")
 	boolVar(flags, &t.AllowHTTP, "allow-http", false, "allow an http:// URL for an s3 target; objects are sent unencrypted")
+	boolVar(flags, &t.ReplicateSSEC, "replicate-sse-c", false, "send SSE-C objects to a Holdfast cluster as ciphertext")
 	pathVar(flags, &files.credentials, "target-credentials", "", "`file` with the credentials of the target, mode 0600")
 	pathVar(flags, &files.ca, "target-ca", "", "PEM `file` with the target's CA certificates (default: the system CAs)")
 	pathVar(flags, &files.cert, "target-client-cert", "", "PEM `file` with the client certificate for the target")

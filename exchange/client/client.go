@@ -149,10 +149,42 @@ func (c *Client) Do(ctx context.Context, method, bucket, key string, query url.V
 	return c.send(ctx, method, bucket, key, query, header, r, int64(len(body)), hex.EncodeToString(sum[:]))
 }
 
+// ServiceHeader sends ListBuckets with the given header, and returns the value of the same header in
+// the response. Holdfast reports its extensions this way. The value is empty if the store rejects
+// the request.
+func (c *Client) ServiceHeader(ctx context.Context, name, value string) (string, error) {
+	res, err := c.Do(ctx, http.MethodGet, "", "", nil, http.Header{name: {value}}, nil)
+	switch {
+	case err == nil:
+		return res.Header.Get(name), res.Body.Close()
+	case errors.Is(err, ErrUnavailable) || ctx.Err() != nil:
+		return "", err
+	}
+	return "", nil
+}
+
 // PutStream uploads an object or part of the given size. The payload is not signed, so its
 // integrity depends on TLS.
 func (c *Client) PutStream(ctx context.Context, bucket, key string, query url.Values, header http.Header, body io.Reader, size int64) (*http.Response, error) {
 	return c.send(ctx, http.MethodPut, bucket, key, query, header, body, size, "UNSIGNED-PAYLOAD")
+}
+
+// PutFrom is like PutStream, but calls write to produce the body. It returns the response headers,
+// after write has returned.
+func (c *Client) PutFrom(ctx context.Context, bucket, key string, query url.Values, header http.Header, size int64, write func(io.Writer) error) (http.Header, error) {
+	r, w := io.Pipe()
+	written := make(chan struct{})
+	go func() {
+		defer close(written)
+		w.CloseWithError(write(w))
+	}()
+	res, err := c.PutStream(ctx, bucket, key, query, header, r, size)
+	r.Close()
+	<-written
+	if err != nil {
+		return nil, err
+	}
+	return res.Header, res.Body.Close()
 }
 
 func (c *Client) send(ctx context.Context, method, bucket, key string, query url.Values, header http.Header, body io.Reader, size int64, payloadHash string) (*http.Response, error) {

@@ -57,10 +57,14 @@ func (r *jobRunner) backfillBucket(ctx context.Context, job *Job, state *BucketS
 		r.saveProgress(ctx, state)
 	}
 	report(left)
-	if left.Versions == 0 {
+	withSealed := false
+	if left.Customer > 0 {
+		withSealed, _ = c.canCopySealed(ctx) // if the source is unavailable, the next round retries
+	}
+	if left.Versions == 0 && !withSealed {
 		return nil
 	}
-	return c.backfill(ctx, job.Parallel, left, report)
+	return c.backfill(ctx, job.Parallel, withSealed, left, report)
 }
 
 // abortVerification marks a pending verification as finished. It is called when the bucket has been
@@ -98,14 +102,14 @@ func (r *jobRunner) waitForNextBackfill(ctx context.Context, source string) (don
 	return done
 }
 
-// backfill copies the data of all versions that were imported without it. It skips SSE-C objects,
-// which cannot be read without the client's key.
-func (c *copier) backfill(ctx context.Context, parallel int, remaining Remaining, report func(Remaining)) error {
+// backfill copies the data of all versions that were imported without it. It skips SSE-C objects
+// unless withSealed is set.
+func (c *copier) backfill(ctx context.Context, parallel int, withSealed bool, remaining Remaining, report func(Remaining)) error {
 	running, groupCtx := errgroup.WithContext(ctx)
 	running.SetLimit(parallel)
 	b := &backfiller{copier: c, report: report, running: running, left: remaining}
 	err := forEachStub(groupCtx, c.to, c.bucket, func(e *object.VersionEntry) {
-		if !e.Customer {
+		if !e.Customer || withSealed {
 			b.start(groupCtx, e)
 		}
 	})
@@ -180,7 +184,7 @@ func (b *backfiller) copyData(ctx context.Context, e *object.VersionEntry) error
 		}
 		return err
 	}
-	return b.fillStub(ctx, sourceVersion(stub), &keyResult{})
+	return b.fillStub(ctx, sourceVersion(stub), e.Customer, &keyResult{})
 }
 
 // recordResult updates the progress with the result of one copy. A version that could not be copied
@@ -189,6 +193,9 @@ func (b *backfiller) recordResult(e *object.VersionEntry, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
+	case errors.Is(err, errCustomerKeyRequired) && e.Customer:
+	case err == nil && e.Customer:
+		b.left.Customer--
 	case err == nil:
 		b.left.Versions--
 		b.left.Bytes -= e.Size

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 
 	"holdfast/exchange/client"
@@ -17,7 +18,9 @@ type Engine interface {
 	Adopt(ctx context.Context, a *object.Adoption) error
 	FillData(ctx context.Context, a *object.Adoption) error
 	LookupRemoteVersion(ctx context.Context, bucket, key string, version id.Version) (*object.RemoteVersion, error)
+	FollowRotation(ctx context.Context, a *object.Adoption) error
 	SupportsRemoteVersions() bool
+	SupportsCiphertext() bool
 	RecordsWriters() bool
 	Delete(ctx context.Context, r object.DeleteRequest) (object.DeleteResult, error)
 	Stat(ctx context.Context, bucket, key, version string) (object.Info, error)
@@ -36,7 +39,7 @@ type keyResult struct {
 	versions, bytes int64 // copied in this pass
 	removed         int64 // versions deleted because the source no longer has them
 	customer        int64 // SSE-C versions that exist locally only as stubs
-	updated         int64 // versions whose tags or locks were updated
+	updated         int64 // versions whose tags, locks or SSE-C key were updated
 	missing         int64 // versions that are missing locally and will not be copied
 	err             error // first copy error; newer versions are not copied until it is resolved
 }
@@ -56,13 +59,18 @@ type copier struct {
 	// later. It is set while clients are waiting for the switch to this cluster to complete.
 	deferLargeObjects bool
 	objectLock        bool // the bucket has object lock enabled
+	ciphertext        ciphertextSupport
 }
 
 // syncKey makes the local versions of a key match the source. The local argument lists the existing
 // local versions, oldest first.
 func (c *copier) syncKey(ctx context.Context, history keyHistory, local []object.VersionEntry) (result keyResult) {
-	if c.verify {
+	switch result.err = c.matchSealedNullVersion(ctx, history, local); {
+	case result.err != nil:
+	case c.verify:
 		result.err = c.verifyKey(ctx, history, local, &result)
+	case c.deferLargeObjects: // the last chance: clients may already have destroyed the old key
+		result.err = c.followRotations(ctx, history, local, &result)
 	}
 	if result.err != nil || c.verifyOnly {
 		return result
@@ -99,9 +107,12 @@ func (c *copier) syncExistingVersion(ctx context.Context, v *version, local []ob
 	case at < 0:
 		return fmt.Errorf("version %s is missing locally, but newer versions exist", v.Name)
 	case local[at].Customer:
+		if err := c.fillStub(ctx, v, true, result); !errors.Is(err, errCustomerKeyRequired) {
+			return err
+		}
 		result.customer++
 	case local[at].Away && !c.deferLargeObjects:
-		return c.fillStub(ctx, v, result)
+		return c.fillStub(ctx, v, false, result)
 	}
 	return nil
 }
@@ -168,20 +179,37 @@ func (c *copier) checkStillImporting(ctx context.Context) error {
 }
 
 // copyVersion copies v from the source and stores it after prev, which must be the newest local
-// version.
-func (c *copier) copyVersion(ctx context.Context, v *version, prev id.Version, result *keyResult) error {
+// version. The ciphertext of an SSE-C version is copied even during the switch, because the key of
+// a stub could not be rotated.
+func (c *copier) copyVersion(ctx context.Context, v *version, prev id.Version, result *keyResult) (err error) {
+	var stub, a *object.Adoption
+	var done func()
 	if c.deferLargeObjects && v.Size > maxSwitchCopySize && !v.Marker {
-		return c.createStub(ctx, v, prev, result)
+		if stub, err = c.from.buildStub(ctx, c.bucket, v, c.objectLock); err != nil {
+			return err
+		}
+		if !stub.Origin.Customer {
+			return c.createStub(ctx, stub, prev, result)
+		}
+	} else {
+		a, done, err = c.from.openVersion(ctx, c.bucket, v)
 	}
-	a, done, err := c.from.openVersion(ctx, c.bucket, v)
+	if stub != nil || errors.Is(err, errCustomerKeyRequired) {
+		a, done, err = c.openSealed(ctx, http.MethodGet, v)
+	}
 	if errors.Is(err, errCustomerKeyRequired) {
-		return c.createStub(ctx, v, prev, result)
+		if stub == nil {
+			if stub, err = c.from.buildStub(ctx, c.bucket, v, c.objectLock); err != nil {
+				return err
+			}
+		}
+		return c.createStub(ctx, stub, prev, result)
 	}
 	if err != nil {
 		return err
 	}
 	defer done()
-	a.Bucket, a.After = c.bucket, prev
+	a.Bucket, a.After, v.ID = c.bucket, prev, a.ID
 	if err := c.throttle(ctx, v.Size); err != nil {
 		return err
 	}
@@ -190,11 +218,7 @@ func (c *copier) copyVersion(ctx context.Context, v *version, prev id.Version, r
 }
 
 // createStub imports a version without its data.
-func (c *copier) createStub(ctx context.Context, v *version, prev id.Version, result *keyResult) error {
-	a, err := c.from.buildStub(ctx, c.bucket, v, c.objectLock)
-	if err != nil {
-		return err
-	}
+func (c *copier) createStub(ctx context.Context, a *object.Adoption, prev id.Version, result *keyResult) error {
 	if a.Origin.Customer {
 		result.customer++
 	}
@@ -202,9 +226,19 @@ func (c *copier) createStub(ctx context.Context, v *version, prev id.Version, re
 	return c.to.Adopt(ctx, a)
 }
 
-// fillStub copies the data of a version that was previously imported without data.
-func (c *copier) fillStub(ctx context.Context, v *version, result *keyResult) error {
-	a, done, err := c.from.openVersion(ctx, c.bucket, v)
+// fillStub copies the data of a version that was previously imported without data. If sealed is
+// set, the version uses SSE-C, and errCustomerKeyRequired means that it must remain a stub.
+func (c *copier) fillStub(ctx context.Context, v *version, sealed bool, result *keyResult) (err error) {
+	var a *object.Adoption
+	var done func()
+	switch {
+	case sealed && v.Null: // see matchSealedNullVersion
+		return errCustomerKeyRequired
+	case sealed:
+		a, done, err = c.openSealed(ctx, http.MethodGet, v)
+	default:
+		a, done, err = c.from.openVersion(ctx, c.bucket, v)
+	}
 	if err != nil {
 		return err
 	}

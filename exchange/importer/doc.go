@@ -17,7 +17,8 @@
 //   - Data is stored only if it is complete and matches its length and its ETag or checksum.
 //   - A version becomes visible only after its data is stored, with two exceptions: SSE-C objects,
 //     and large objects copied during the switch. These are first imported as stubs without data,
-//     and reads are forwarded to the source (see stub.go and readthrough.go).
+//     and reads are forwarded to the source (see stub.go and readthrough.go). A Holdfast source
+//     provides SSE-C objects to its root user as ciphertext, so they need no stub (see sealed.go).
 //   - Progress is saved regularly, so a new leader resumes the job. Versions are matched by ID, so
 //     a version that is copied twice is stored only once.
 //   - After the final pass, the buckets are opened for writes one at a time. The start of this

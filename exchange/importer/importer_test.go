@@ -21,6 +21,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/encrypt"
 	"github.com/minio/minio-go/v7/pkg/tags"
 
+	"holdfast/api/s3"
 	"holdfast/exchange/importer"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/testsupport/slowtest"
@@ -34,9 +35,24 @@ const (
 )
 
 // store is the source or destination of an import.
-type store struct{ *storetest.Store }
+type store struct {
+	*storetest.Store
+	// offersCiphertext is set if the store provides SSE-C objects without their keys. By default it
+	// does not, like MinIO.
+	offersCiphertext *atomic.Bool
+}
 
-func newStore(t *testing.T) *store { return &store{storetest.New(t)} }
+func newStore(t *testing.T) *store {
+	offers := new(atomic.Bool)
+	return &store{storetest.New(t, func(c *s3.Config) { c.Engine = ciphertextSwitch{c.Engine, offers} }), offers}
+}
+
+type ciphertextSwitch struct {
+	s3.Engine
+	on *atomic.Bool
+}
+
+func (s ciphertextSwitch) SupportsCiphertext() bool { return s.on.Load() }
 
 func must(t *testing.T, err error) {
 	t.Helper()

@@ -191,7 +191,7 @@ func TestReplicationRulesApplyAfterFinalPass(t *testing.T) {
 		`<Destination><Bucket>arn:aws:s3::dr:photos</Bucket></Destination></Rule></ReplicationConfiguration>`
 	seen := &scanRecorder{}
 	from := newStore(t)
-	to := &store{storetest.New(t, func(c *s3.Config) { c.Replicas = seen })}
+	to := &store{Store: storetest.New(t, func(c *s3.Config) { c.Replicas = seen })}
 	seen.to = to
 	must(t, from.MakeBucket(t.Context(), "photos", minio.MakeBucketOptions{}))
 	must(t, from.EnableVersioning(t.Context(), "photos"))

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/internal/kind"
 	"holdfast/object"
 )
 
@@ -17,8 +18,8 @@ import (
 const timeTolerance = time.Second
 
 // verifyKey compares the versions of a key that exist both locally and at the source. Until clients
-// have switched to this cluster, it also updates the local tags and locks. This is needed because
-// changing tags or locks at the source does not create a new version.
+// have switched to this cluster, it also updates the local tags, locks and SSE-C envelopes. This is
+// needed because changing them at the source does not create a new version.
 func (c *copier) verifyKey(ctx context.Context, history keyHistory, local []object.VersionEntry, result *keyResult) error {
 	last := -1
 	for i := range history.versions {
@@ -45,8 +46,18 @@ func (c *copier) verifyKey(ctx context.Context, history keyHistory, local []obje
 	return nil
 }
 
+// describeVersion returns the attributes that a version has at the source.
+func (c *copier) describeVersion(ctx context.Context, v *version, local *object.VersionEntry) (*object.Adoption, error) {
+	if local.Sealed && !local.Away {
+		if a, err := c.describeSealed(ctx, v); !errors.Is(err, errCustomerKeyRequired) {
+			return a, err
+		}
+	}
+	return c.from.buildStub(ctx, c.bucket, v, c.objectLock)
+}
+
 func (c *copier) verifyVersion(ctx context.Context, v *version, local *object.VersionEntry, result *keyResult) error {
-	a, err := c.from.buildStub(ctx, c.bucket, v, c.objectLock)
+	a, err := c.describeVersion(ctx, v, local)
 	if err != nil {
 		return err
 	}
@@ -54,12 +65,31 @@ func (c *copier) verifyVersion(ctx context.Context, v *version, local *object.Ve
 	if err != nil {
 		return err
 	}
-	// The metadata of an SSE-C object cannot be read without the client's key.
-	same := a.Origin.Customer || maps.Equal(a.Headers, here.Headers) && maps.Equal(a.Metadata, here.Metadata)
+	// The metadata of an SSE-C object can be read only as part of its ciphertext.
+	same := a.Origin.GetCustomer() || maps.Equal(a.Headers, here.Headers) && maps.Equal(a.Metadata, here.Metadata)
 	if !same || here.Size != v.Size || here.ETag != v.ETag {
 		return fmt.Errorf("version %s has different metadata locally: %w", v.Name, errMismatch)
 	}
-	u := object.UpdateRequest{Bucket: c.bucket, Key: v.Key, VersionID: local.VersionID, BypassGovernance: true}
+	if a.Sealed == nil || a.Sealed.RewrappedMs <= here.RewrappedMs {
+		return c.syncTagsAndLocks(ctx, v, a, &here, result)
+	}
+	if c.verifyOnly || a.ID != here.Identity {
+		return fmt.Errorf("the SSE-C key of version %s was rotated only at the source: %w", v.Name, errMismatch)
+	}
+	// The rotation preceded a lock that was added, and followed a lock that was lifted.
+	result.updated++
+	if err = c.to.FollowRotation(ctx, a); err != nil && !kind.Is(err, kind.InvalidRequest) {
+		return err
+	}
+	if err := c.syncTagsAndLocks(ctx, v, a, &here, &keyResult{}); err != nil {
+		return err
+	}
+	return c.to.FollowRotation(ctx, a)
+}
+
+// syncTagsAndLocks gives the local version here the tags and locks of the source's version a.
+func (c *copier) syncTagsAndLocks(ctx context.Context, v *version, a *object.Adoption, here *object.Info, result *keyResult) error {
+	u := object.UpdateRequest{Bucket: c.bucket, Key: v.Key, VersionID: here.Identity.String(), BypassGovernance: true}
 	if a.Tags != here.Tags {
 		u.Tags = &a.Tags
 	}
@@ -80,7 +110,7 @@ func (c *copier) verifyVersion(ctx context.Context, v *version, local *object.Ve
 		return fmt.Errorf("version %s has different tags or locks locally: %w", v.Name, errMismatch)
 	}
 	result.updated++
-	_, err = c.to.Update(ctx, u)
+	_, err := c.to.Update(ctx, u)
 	return err
 }
 

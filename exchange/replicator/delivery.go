@@ -190,6 +190,9 @@ func (p *Peer) recordOutcome(ctx context.Context, rules *bucketRules, info *obje
 	}
 	u := object.UpdateRequest{Bucket: info.Bucket, Key: info.Key, VersionID: version, Replication: out.status, Store: p.name, Stores: targets}
 	u.ReplicationError = reason
+	if info.Sealed && p.engine.SupportsCiphertext() {
+		u.IfRewrappedMs = &info.RewrappedMs
+	}
 	if out.rule != nil && !info.DeleteMarker {
 		u.Events = rules.statusNotification(event, out)
 	}
@@ -278,7 +281,7 @@ func isRetryable(e *client.Error) bool {
 }
 
 // logInterval is the minimum interval between log messages about permanent failures. There can be
-// many such failures, because SSE-C objects can never be replicated.
+// many such failures, because SSE-C objects are not replicated by default.
 const logInterval = time.Minute
 
 // recordFailure counts a permanent failure and logs it, at most once per logInterval.

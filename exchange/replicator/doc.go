@@ -12,4 +12,8 @@
 // A Holdfast destination receives all versions with their IDs, timestamps, tags and locks (see
 // object.Replica), and requires this cluster to be registered as a source (see RegisterSource). Any
 // other store receives only the current version.
+//
+// SSE-C versions are sent only to a Holdfast destination, and only if the operator has allowed it
+// for the target. They travel as ciphertext (see package object/ciphertext). The envelope is part of
+// a version's state, so a key rotation is replicated like a change of tags.
 package replicator

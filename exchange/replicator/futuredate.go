@@ -20,6 +20,9 @@ func classifyFutureDateError(err error, info *object.Info) error {
 	if info.Changed.After(date) {
 		date = info.Changed
 	}
+	if rotated := time.UnixMilli(info.RewrappedMs); info.Sealed && rotated.After(date) {
+		date = rotated
+	}
 	if !client.IsCode(err, "InvalidBucketState") || time.Until(date) <= maxFutureWait {
 		return err
 	}

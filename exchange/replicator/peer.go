@@ -22,6 +22,8 @@ type Engine interface {
 	HeadBucket(ctx context.Context, name string) (object.BucketInfo, error)
 	Stat(ctx context.Context, bucket, key, version string) (object.Info, error)
 	Get(ctx context.Context, r object.GetRequest) (*object.Reader, error)
+	OpenSealed(ctx context.Context, bucket, key, version string) (*object.SealedVersion, error)
+	SupportsCiphertext() bool
 	LookupRemoteVersion(ctx context.Context, bucket, key string, version id.Version) (*object.RemoteVersion, error)
 	Update(ctx context.Context, r object.UpdateRequest) (object.Info, error)
 	RecordReplicationStatus(ctx context.Context, bucket string, all []object.UpdateRequest) error
@@ -52,6 +54,8 @@ type Permissions struct {
 	// CheckAuthor verifies that the user who set the replication rules may replicate a version. It
 	// is called before each version is sent. If it is nil, all versions are allowed.
 	CheckAuthor AuthorCheck
+	// SSEC allows SSE-C versions to be sent, as ciphertext.
+	SSEC bool
 }
 
 // An AuthorCheck checks that the user who set a bucket's replication rules may replicate the given

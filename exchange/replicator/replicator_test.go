@@ -42,6 +42,8 @@ type site struct {
 	*storetest.Store
 	scanner  *replicator.Scanner
 	peer     *replicator.Peer
+	ssecPeer *replicator.Peer // replaces peer while ssec is set
+	ssec     atomic.Bool
 	hook     chan string  // receives the events for target "hook"
 	dropped  atomic.Int64 // events dropped for the removed target "gone"
 	restored atomic.Bool  // target "gone" has been added again
@@ -93,6 +95,9 @@ func (s *site) Deliver(ctx context.Context, target string, events []*metapb.Even
 		}
 		return len(events), nil
 	}
+	if s.ssec.Load() {
+		return s.ssecPeer.SendAll(ctx, events)
+	}
 	return s.peer.SendAll(ctx, events)
 }
 
@@ -128,6 +133,7 @@ func newSitePair(t *testing.T, bidirectional bool) (a, b *site) {
 		must(t, err)
 		log := slog.New(slog.NewTextHandler(t.Output(), nil))
 		s.peer = replicator.NewPeer(s.Engine, "other", store, replicator.Permissions{CanDecrypt: s.canDecrypt, CheckAuthor: s.checkAuthor}, log)
+		s.ssecPeer = replicator.NewPeer(s.Engine, "other", store, replicator.Permissions{CheckAuthor: s.checkAuthor, SSEC: true}, log)
 		s.scanner, err = replicator.NewScanner(replicator.ScannerConfig{Store: s.Engine, Metadata: s.Meta, Groups: s, Targets: fakeTargets{s}, PollInterval: 10 * time.Millisecond, StartDelay: time.Millisecond, Logger: log})
 		must(t, err)
 		runner, err := outbox.New(outbox.Config{Logger: log, Metadata: s.Meta, Groups: s, Receiver: s, AckInterval: 10 * time.Millisecond, MinBackoff: 10 * time.Millisecond, MaxBackoff: 50 * time.Millisecond})
@@ -275,7 +281,7 @@ func TestSSECObjectIsNotReplicated(t *testing.T) {
 	res, err := a.HTTP.Client().Do((&http.Request{Method: http.MethodHead, URL: u, Header: h}).WithContext(t.Context()))
 	must(t, err)
 	must(t, res.Body.Close())
-	if got := res.Header.Get("X-Holdfast-Replication-Error"); got != "SrcObjectNotEligible: the object is encrypted with SSE-C, and only the client has its key" {
+	if got := res.Header.Get("X-Holdfast-Replication-Error"); got != "SrcObjectNotEligible: the object is encrypted with SSE-C, and the target was added without --replicate-sse-c" {
 		t.Errorf("the reason is %q", got)
 	}
 	a.put(t, "after", "x", minio.PutObjectOptions{})

@@ -91,15 +91,20 @@ func shouldReplicate(rule *replication.Rule, info *object.Info, event string) bo
 	case info.SSE.Method == seal.SSEKMS && rule.KMSEncrypted != replication.On:
 		return false
 	case info.Replication == replication.Replica:
-		return rule.ReplicaModifications == replication.On && !info.Changed.IsZero()
+		return rule.ReplicaModifications == replication.On && wasModified(info)
 	case event == eventExisting && !pending:
 		return rule.ExistingObjects == replication.On || isMetadataOnly(rule, info, event)
 	}
 	return true
 }
 
-// isMetadataOnly reports whether only the tags and locks of a version should be sent. There are two
-// such cases:
+// wasModified reports whether the tags, locks or SSE-C key of a version have changed.
+func wasModified(info *object.Info) bool {
+	return !info.Changed.IsZero() || info.Sealed && info.RewrappedMs > 0
+}
+
+// isMetadataOnly reports whether only the tags, locks and envelope of a version should be sent.
+// There are two such cases:
 //
 //   - The version is a modified replica. Its original may have been permanently deleted and must
 //     not be recreated.
@@ -107,5 +112,5 @@ func shouldReplicate(rule *replication.Rule, info *object.Info, event string) bo
 //     have been dropped.
 func isMetadataOnly(rule *replication.Rule, info *object.Info, event string) bool {
 	arrived := event == eventExisting && info.Replication == replication.Completed && rule.ExistingObjects != replication.On
-	return !info.Changed.IsZero() && (info.Replication == replication.Replica || arrived)
+	return wasModified(info) && (info.Replication == replication.Replica || arrived)
 }

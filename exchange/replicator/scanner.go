@@ -135,6 +135,19 @@ func (s *Scanner) Begin(ctx context.Context, bucket string, includeExisting bool
 	return s.save(ctx, scan)
 }
 
+// Rescan schedules a scan of a bucket whose rules are unchanged, which retries its failed versions.
+func Rescan(ctx context.Context, metadata documents.Group, bucket string, now time.Time) error {
+	all, err := LoadScans(ctx, metadata)
+	if err != nil {
+		return err
+	}
+	scan := &Scan{Bucket: bucket, Began: now.UTC(), Since: now.UTC()}
+	if at := slices.IndexFunc(all, func(one Scan) bool { return one.Bucket == bucket }); at >= 0 {
+		scan.Reopening = all[at].Reopening
+	}
+	return documents.Put(ctx, metadata, collection, bucket, scan)
+}
+
 // save stores a scan. It returns kind.Conflict if a rule change has replaced the scan since it was
 // loaded.
 func (s *Scanner) save(ctx context.Context, scan *Scan) error {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"time"
 
 	"holdfast/internal/kind"
@@ -25,7 +26,7 @@ const (
 // replicateVersion copies a version to a bucket of the destination store.
 func (p *Peer) replicateVersion(ctx context.Context, destBucket string, isHoldfast bool, info *object.Info, version, event string) error {
 	if info.Sealed {
-		return &permanentError{"SrcObjectNotEligible", "the object is encrypted with SSE-C, and only the client has its key"}
+		return p.replicateSealed(ctx, destBucket, isHoldfast, info, event)
 	}
 	if !isHoldfast {
 		return p.replicateCurrentVersion(ctx, destBucket, info, version, event)
@@ -83,6 +84,10 @@ func (p *Peer) replicateMetadata(ctx context.Context, destBucket string, isHoldf
 	if event == eventExisting {
 		offer.Changed = offer.Changed.Add(-time.Millisecond)
 	}
+	if info.Sealed && info.RewrappedMs > 0 && p.permissions.SSEC {
+		offer.Size = info.Size // without a body, ciphertext never creates a version
+		return p.replicateRotation(ctx, destBucket, &offer)
+	}
 	_, err := p.offerVersion(ctx, destBucket, &offer, 0)
 	return err
 }
@@ -106,6 +111,9 @@ func (p *Peer) replicateParts(ctx context.Context, destBucket string, obj *objec
 			}
 			length += part.Size
 		}
+		// The protocol identifies parts by position. Part numbers can have gaps.
+		parts = slices.Clone(parts)
+		parts[0].Number = firstMissing
 		next, err := p.sendPartRange(ctx, destBucket, obj, version, parts, &object.Range{First: first, Last: first + length - 1})
 		if err != nil {
 			return err
@@ -152,20 +160,21 @@ func (p *Peer) offerVersion(ctx context.Context, destBucket string, info *object
 
 // streamUpload streams the data of rd to the destination and returns the response headers.
 func (p *Peer) streamUpload(ctx context.Context, bucket, key string, query url.Values, header http.Header, rd *object.Reader) (http.Header, error) {
-	r, w := io.Pipe()
-	read := make(chan error, 1)
-	go func() {
+	return p.upload(ctx, bucket, key, query, header, rd.Length, func(w io.Writer) error {
 		_, err := rd.WriteTo(ctx, w)
-		w.CloseWithError(err)
-		read <- err
-	}()
-	res, err := p.store.PutStream(ctx, bucket, key, query, header, r, rd.Length)
-	r.Close()
-	if readErr := <-read; kind.Is(readErr, kind.Corrupt) { // wait for the reader, because the caller closes rd next
-		err = &permanentError{"SrcObjectDamaged", readErr.Error()}
+		return err
+	})
+}
+
+// upload is like client.Client.PutFrom, but returns a permanent error if the local data is corrupt.
+func (p *Peer) upload(ctx context.Context, bucket, key string, query url.Values, header http.Header, size int64, write func(io.Writer) error) (http.Header, error) {
+	var readErr error
+	answer, err := p.store.PutFrom(ctx, bucket, key, query, header, size, func(w io.Writer) error {
+		readErr = write(w)
+		return readErr
+	})
+	if kind.Is(readErr, kind.Corrupt) {
+		return nil, &permanentError{"SrcObjectDamaged", readErr.Error()}
 	}
-	if err != nil {
-		return nil, err
-	}
-	return res.Header, res.Body.Close()
+	return answer, err
 }

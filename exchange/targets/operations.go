@@ -50,6 +50,7 @@ func (t *Targets) changeDocument(ctx context.Context, change *metapb.DocumentCha
 }
 
 // Add stores a target. If it replaces a target with the same name, the backlog and grants are kept.
+// If the target replicates SSE-C versions, the versions that have failed are sent again.
 func (t *Targets) Add(ctx context.Context, target Target, creds Credentials) (*Status, error) {
 	if err := target.validate(); err != nil {
 		return nil, err
@@ -75,6 +76,9 @@ func (t *Targets) Add(ctx context.Context, target Target, creds Credentials) (*S
 		return nil, invalidArgument("%v", err)
 	}
 	s.close()
+	if target.ReplicateSSEC && !t.cfg.Versions.SupportsCiphertext() {
+		return nil, invalidArgument(`SSE-C replication is not available until the cluster upgrade is finished. Run "holdfast admin upgrade status" to see what remains.`)
+	}
 	target.Sealed = nil
 	if creds != (Credentials{}) {
 		text, err := json.Marshal(creds)
@@ -92,6 +96,11 @@ func (t *Targets) Add(ctx context.Context, target Target, creds Credentials) (*S
 	}
 	if err := t.putDocument(ctx, target.Name, value); err != nil {
 		return nil, err
+	}
+	if target.ReplicateSSEC {
+		if err := t.resendSkipped(ctx, target.Name); err != nil {
+			return nil, fmt.Errorf("targets: cannot start to send the skipped SSE-C versions; add the target again: %w", err)
+		}
 	}
 	return t.newStatus(target), nil
 }

@@ -34,7 +34,19 @@ func (t *Targets) newS3Sender(target *Target, creds *Credentials) (sender, error
 	to.LimitConnections()
 	return s3Sender{replicator.NewPeer(t.cfg.Versions, target.Name, to, replicator.Permissions{
 		CheckDestination: func(owner, bucket string) error { return t.checkOwnerAccess(target, owner, bucket) }, CanDecrypt: t.cfg.CanDecrypt,
-		CheckAuthor: t.cfg.CheckAuthor}, t.cfg.Logger)}, nil
+		CheckAuthor: t.cfg.CheckAuthor, SSEC: target.ReplicateSSEC}, t.cfg.Logger)}, nil
+}
+
+// resendSkipped schedules a scan of every bucket that replicates to the named target. The scans
+// send the SSE-C versions that have failed.
+func (t *Targets) resendSkipped(ctx context.Context, name string) error {
+	buckets, err := t.UsedBy(ctx, name)
+	for _, bucket := range buckets {
+		if err == nil {
+			err = replicator.Rescan(ctx, t.cfg.Metadata, bucket, t.cfg.Now())
+		}
+	}
+	return err
 }
 
 // send checks the connection and ignores the message. Test events are the only messages that are

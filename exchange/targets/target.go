@@ -52,6 +52,9 @@ type Target struct {
 	// AllowHTTP permits an S3 target without TLS. Anyone on the network path can then read and
 	// modify replicated data.
 	AllowHTTP bool `json:"allow_http,omitempty"`
+	// ReplicateSSEC sends SSE-C versions to an S3 target as ciphertext. The target must be a Holdfast
+	// cluster.
+	ReplicateSSEC bool `json:"replicate_sse_c,omitempty"`
 	// Region is the signing region of an S3 target. It defaults to the cluster's region.
 	Region string `json:"region,omitempty"`
 	// Implicit marks a target that was created by "mc replicate add". Such a target is removed when
@@ -100,7 +103,7 @@ func (t *Target) validate() error {
 	}
 	messages := t.Kind != Webhook && t.Kind != S3
 	switch {
-	case t.Kind != S3 && (t.Region != "" || t.AllowHTTP) || !messages && t.Topic != "" || t.Kind != AMQP && t.Exchange != "" || t.Kind != NATS && t.Core || t.Kind != Webhook && t.Batch > 1:
+	case t.Kind != S3 && (t.Region != "" || t.AllowHTTP || t.ReplicateSSEC) || !messages && t.Topic != "" || t.Kind != AMQP && t.Exchange != "" || t.Kind != NATS && t.Core || t.Kind != Webhook && t.Batch > 1:
 		return invalidArgument("One of these options is not supported for targets of kind %s: see \"holdfast admin target add --help\".", t.Kind)
 	case messages && t.Topic == "" && (t.Kind != AMQP || t.Exchange == ""):
 		return invalidArgument("A target of kind %s requires --topic.", t.Kind)

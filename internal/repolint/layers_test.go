@@ -25,6 +25,7 @@ func layers() [][]string {
 		{"identity/access"},
 		{"identity/sigv4", "identity/policy", "identity/oidc"},
 		{"object"},
+		{"object/ciphertext"},
 		{"cluster/operations", "cluster/broadcast", "cluster/revive"},
 		{"cluster/reopen", "cluster/repair", "cluster/rebalance", "cluster/lifecycle", "cluster/growth", "cluster/layout", "cluster/membership"},
 		{"cluster/shardmove", "cluster/outbox"},

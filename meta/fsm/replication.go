@@ -32,7 +32,8 @@ func (a *applier) recordReplicationStatus(c *metapb.NoteReplicated) (*metapb.Res
 			return nil, err
 		}
 		if n.Update == nil || !proto.Equal(n.Update, &metapb.UpdateVersion{VersionId: n.Update.VersionId, NullVersion: n.Update.NullVersion,
-			Replication: n.Update.Replication, Store: n.Update.Store, Stores: n.Update.Stores, ReplicationError: n.Update.ReplicationError}) {
+			Replication: n.Update.Replication, Store: n.Update.Store, Stores: n.Update.Stores, ReplicationError: n.Update.ReplicationError,
+			IfRewrappedMs: n.Update.IfRewrappedMs}) {
 			return nil, reject(kind.InvalidArgument, "replication: an update may only change the replication status")
 		}
 		if err := checkUpdate(n.Update); err != nil {
@@ -56,8 +57,12 @@ func (a *applier) recordReplicationStatus(c *metapb.NoteReplicated) (*metapb.Res
 
 // setReplicationStatus records the outcome of a replication attempt in m. If there are several
 // targets, the status is COMPLETED once all targets have the version. It is FAILED as soon as any
-// target fails.
+// target fails. An outcome that predates a key rotation is ignored, because the target still has
+// the old envelope.
 func setReplicationStatus(m *metapb.Manifest, c *metapb.UpdateVersion) {
+	if c.IfRewrappedMs != nil && *c.IfRewrappedMs != m.Envelope.GetRewrappedMs() {
+		return
+	}
 	done := *c.Replication == replicationCompleted
 	if c.Store != "" {
 		m.Stores = slices.DeleteFunc(m.Stores, func(s string) bool { return s == c.Store || !slices.Contains(c.Stores, s) })

@@ -28,6 +28,7 @@ import (
 	"holdfast/node"
 	"holdfast/node/client"
 	"holdfast/object"
+	"holdfast/seal"
 	"holdfast/seal/kms"
 )
 
@@ -70,7 +71,9 @@ func New(t *testing.T, options ...func(*s3.Config)) *Store {
 	must(t, err)
 	t.Cleanup(keys.Close)
 	s.Keys = keys
-	s.Engine, err = object.New(object.Config{Metadata: s.Meta, Shards: shards, Placer: placer, Scheme: erasure.Scheme{K: 2, M: 1}, Keys: &kms.Envelopes{S3: keys, KMS: keys, Rand: rand.Reader}})
+	bindingKey, err := seal.NewBindingKey(s.Secret)
+	must(t, err)
+	s.Engine, err = object.New(object.Config{Metadata: s.Meta, BindingKey: bindingKey, Shards: shards, Placer: placer, Scheme: erasure.Scheme{K: 2, M: 1}, Keys: &kms.Envelopes{S3: keys, KMS: keys, Rand: rand.Reader}})
 	must(t, err)
 	root, err := secret.NewRoot(User, Key)
 	must(t, err)

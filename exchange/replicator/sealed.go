@@ -1,0 +1,100 @@
+package replicator
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+
+	"holdfast/exchange/client"
+	"holdfast/internal/kind"
+	"holdfast/object"
+	"holdfast/object/ciphertext"
+)
+
+func errNotEligible(reason string) error { return &permanentError{"SrcObjectNotEligible", reason} }
+
+// replicateSealed copies an SSE-C version to the destination as ciphertext. If the destination
+// already has the version, it receives the current envelope, tags and locks.
+func (p *Peer) replicateSealed(ctx context.Context, destBucket string, isHoldfast bool, info *object.Info, event string) error {
+	switch {
+	case !isHoldfast:
+		return errNotEligible("the object is encrypted with SSE-C, and only the client has its key")
+	case !p.permissions.SSEC:
+		return errNotEligible("the object is encrypted with SSE-C, and the target was added without --replicate-sse-c")
+	}
+	v, err := p.openSealed(ctx, info)
+	if err != nil {
+		return err
+	}
+	missing := 1
+	if v.Size >= offerThreshold(event) {
+		missing, err = p.sendSealed(ctx, destBucket, v, 0, 0)
+	}
+	for missing > 0 && err == nil {
+		if missing > len(v.Records) {
+			return fmt.Errorf("the target requested part %d, but the object has %d parts", missing, len(v.Records))
+		}
+		first := missing
+		missing, err = p.sendSealed(ctx, destBucket, v, first-1, len(v.Descriptor.Batch(v.Records, first-1)))
+		if missing > 0 && missing <= first {
+			return fmt.Errorf("the target did not store part %d", first)
+		}
+	}
+	return err
+}
+
+// replicateRotation sends the envelope of an SSE-C version together with the tags and locks in
+// info. It has no effect if the destination does not have the version.
+func (p *Peer) replicateRotation(ctx context.Context, destBucket string, info *object.Info) error {
+	v, err := p.openSealed(ctx, info)
+	if err != nil {
+		return err
+	}
+	v.Info = *info
+	_, err = p.sendSealed(ctx, destBucket, v, 0, 0)
+	return err
+}
+
+func (p *Peer) openSealed(ctx context.Context, info *object.Info) (*object.SealedVersion, error) {
+	v, err := p.engine.OpenSealed(ctx, info.Bucket, info.Key, info.Identity.String())
+	switch kind.Of(err) {
+	case kind.InvalidRequest:
+		return nil, errNotEligible(err.Error())
+	case kind.Corrupt:
+		return nil, &permanentError{"SrcObjectDamaged", err.Error()}
+	}
+	return v, err
+}
+
+// sendSealed sends the description of v, and count parts after the first skipped parts. It returns
+// the position of the first part that the destination is missing, or 0 if the version is complete.
+func (p *Peer) sendSealed(ctx context.Context, destBucket string, v *object.SealedVersion, skipped, count int) (missing int, err error) {
+	v.Descriptor.Skipped = skipped
+	text, err := object.EncodeSealedReplica(&v.Info, v.Descriptor)
+	if err != nil {
+		return 0, err
+	}
+	if count == 0 {
+		missing, err = p.sendDescriptor(ctx, destBucket, v.Key, text)
+		return missing, classifySealedError(err)
+	}
+	answer, err := p.upload(ctx, destBucket, v.Key, nil, http.Header{headerReplica: {text}}, ciphertext.BodySize(v.Records[skipped:skipped+count]),
+		func(w io.Writer) error { return v.WriteFrames(ctx, w, skipped, count) })
+	if err != nil {
+		return 0, classifySealedError(err)
+	}
+	return p.parseMissingPart(destBucket, answer)
+}
+
+// classifySealedError adjusts the errors whose meaning is different for ciphertext.
+func classifySealedError(err error) error {
+	switch {
+	case client.IsCode(err, "BadDigest"): // the checksum is computed while sending, so a retry can succeed
+		return fmt.Errorf("the ciphertext was corrupted in transit: %v", err) //nolint:errorlint // a client.Error would be permanent
+	case client.IsCode(err, "InvalidArgument") && strings.Contains(err.Error(), "base64"):
+		return errNotEligible("the object is encrypted with SSE-C, and the target's release cannot accept it: upgrade the target")
+	}
+	return err
+}

@@ -1,0 +1,180 @@
+package ciphertext
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"holdfast/internal/id"
+	"holdfast/internal/kind"
+	"holdfast/proto/metapb"
+	"holdfast/seal"
+)
+
+// Header is the HTTP header that requests or carries a descriptor outside of replication.
+const Header = "X-Holdfast-Ciphertext"
+
+// Values of Header other than a descriptor.
+const (
+	// Query requests the ciphertext in GetObject and HeadObject. In ListBuckets, it requests one of
+	// the next two values.
+	Query = "?"
+	// Accepted means that the caller may upload ciphertext. After an upload, it means that the
+	// version is complete; otherwise the header holds the position of the first missing part.
+	Accepted = "done"
+	// Refused means that the caller may not upload ciphertext.
+	Refused = "refused"
+)
+
+const (
+	format = 1
+	// maxParts and maxPartSize are the limits of S3.
+	maxParts    = 10_000
+	maxPartSize = 5 << 30
+	// maxPieces is the maximum number of parts in an object that is not multipart. A form upload
+	// has two.
+	maxPieces = 2
+	// maxChecksumRecord is the maximum size of an encoded checksum. A sealed SHA-512 and a sealed
+	// CRC need 140 bytes.
+	maxChecksumRecord = 200
+)
+
+// Descriptor holds everything about an SSE-C version that depends on its encryption, except for the
+// parts. The package comment describes the fields.
+type Descriptor struct {
+	Version     id.Version
+	Bucket      id.Bucket
+	Envelope    seal.Envelope
+	RewrappedMs int64
+	KeyName     string
+	Stream      []byte
+	ETag        string
+	Size        int64
+	Checksum    *metapb.Checksum
+	Multipart   bool
+	Parts       int
+	Skipped     int
+}
+
+type descriptorJSON struct {
+	Format      int    `json:"format"`
+	Version     string `json:"version"`
+	Bucket      string `json:"bucket"`
+	Salt        []byte `json:"salt"`
+	WrappedKey  []byte `json:"wrapped_key"`
+	Commitment  []byte `json:"commitment"`
+	RewrappedMs int64  `json:"rewrapped_ms,omitempty"`
+	KeyName     string `json:"key_name,omitempty"`
+	Stream      []byte `json:"stream"`
+	ETag        string `json:"etag"`
+	Size        int64  `json:"size"`
+	Checksum    []byte `json:"checksum,omitempty"`
+	Multipart   bool   `json:"multipart,omitempty"`
+	Parts       int    `json:"parts"`
+	Skipped     int    `json:"skipped,omitempty"`
+}
+
+// Envelope converts a stored SSE-C envelope to the form that package seal uses.
+func Envelope(env *metapb.Envelope) seal.Envelope {
+	return seal.Envelope{Version: env.Version, Salt: env.Salt, WrappedKey: env.WrappedKey, Commitment: env.Commitment,
+		OriginBucket: env.OriginBucket, BindingTag: env.BindingTag}
+}
+
+// Describe returns the descriptor of the SSE-C version that is stored as m under binding b. The
+// manifest must include its parts. The caller must have verified the binding tag, or an envelope
+// that was moved here would become valid at the receiver.
+func Describe(m *metapb.Manifest, b seal.Binding) (*Descriptor, error) {
+	envelope, origin, err := Envelope(m.Envelope).Original(b)
+	if err != nil {
+		return nil, err
+	}
+	if len(m.Parts) == 0 {
+		return nil, kind.New(kind.Corrupt, "ciphertext: the manifest has no parts")
+	}
+	return &Descriptor{
+		Version: b.Version, Bucket: origin.Bucket, Envelope: envelope, RewrappedMs: m.Envelope.RewrappedMs, KeyName: m.Envelope.KeyName,
+		Stream: m.Parts[0].StreamId, ETag: m.Etag, Size: int64(m.Size), Checksum: m.Checksum, Multipart: m.Multipart, Parts: len(m.Parts),
+	}, nil
+}
+
+// MarshalJSON implements json.Marshaler.
+func (d *Descriptor) MarshalJSON() ([]byte, error) {
+	checksum, err := proto.Marshal(d.Checksum)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(descriptorJSON{
+		Format: format, Version: d.Version.String(), Bucket: d.Bucket.String(),
+		Salt: d.Envelope.Salt, WrappedKey: d.Envelope.WrappedKey, Commitment: d.Envelope.Commitment,
+		RewrappedMs: d.RewrappedMs, KeyName: d.KeyName, Stream: d.Stream, ETag: d.ETag, Size: d.Size,
+		Checksum: checksum, Multipart: d.Multipart, Parts: d.Parts, Skipped: d.Skipped,
+	})
+}
+
+// UnmarshalJSON implements json.Unmarshaler. It returns kind.InvalidArgument for an invalid
+// descriptor.
+func (d *Descriptor) UnmarshalJSON(text []byte) error {
+	var j descriptorJSON
+	if err := json.Unmarshal(text, &j); err != nil {
+		return invalid("malformed JSON")
+	}
+	*d = Descriptor{
+		Envelope:    seal.Envelope{Version: seal.EnvelopeVersion, Salt: j.Salt, WrappedKey: j.WrappedKey, Commitment: j.Commitment},
+		RewrappedMs: j.RewrappedMs, KeyName: j.KeyName, Stream: j.Stream, ETag: j.ETag, Size: j.Size,
+		Multipart: j.Multipart, Parts: j.Parts, Skipped: j.Skipped,
+	}
+	var versionErr, bucketErr error
+	d.Version, versionErr = id.Parse[id.Version](j.Version)
+	d.Bucket, bucketErr = id.Parse[id.Bucket](j.Bucket)
+	switch {
+	case j.Format != format:
+		return invalid("unknown format %d", j.Format)
+	case versionErr != nil || bucketErr != nil || len(d.Stream) != id.Size:
+		return invalid("malformed version, bucket or stream ID")
+	case d.Envelope.Validate() != nil || d.RewrappedMs < 0:
+		return invalid("malformed envelope")
+	case d.ETag == "" || strings.ContainsFunc(d.ETag, func(c rune) bool { return c <= ' ' || c > '~' || c == '"' }):
+		return invalid("malformed ETag")
+	case d.Size < 0 || d.Parts < 1 || d.Parts > maxParts || d.Skipped < 0 || d.Skipped >= d.Parts,
+		!d.Multipart && (d.Parts > maxPieces || d.Skipped > 0 || d.Size > maxPartSize):
+		return invalid("size or part count out of range")
+	case len(j.Checksum) == 0:
+		return nil
+	}
+	d.Checksum = new(metapb.Checksum)
+	if (proto.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(j.Checksum, d.Checksum) != nil || !isValidChecksum(d.Checksum) {
+		return invalid("malformed checksum")
+	}
+	return nil
+}
+
+// isValidChecksum reports whether c is small, and uses values that this release can display.
+func isValidChecksum(c *metapb.Checksum) bool {
+	return proto.Size(c) <= maxChecksumRecord && metapb.Checksum_Algorithm_name[int32(c.GetAlgorithm())] != "" &&
+		metapb.Checksum_Type_name[int32(c.GetType())] != ""
+}
+
+// Encode returns the descriptor as a value of Header.
+func (d *Descriptor) Encode() (string, error) {
+	text, err := d.MarshalJSON()
+	return base64.StdEncoding.EncodeToString(text), err
+}
+
+// Parse decodes a descriptor that Encode returned.
+func Parse(encoded string) (*Descriptor, error) {
+	text, err := base64.StdEncoding.DecodeString(encoded)
+	if err != nil {
+		return nil, invalid("malformed base64")
+	}
+	d := new(Descriptor)
+	if err := d.UnmarshalJSON(text); err != nil {
+		return nil, err
+	}
+	return d, nil
+}
+
+func invalid(format string, args ...any) error {
+	return kind.New(kind.InvalidArgument, "Invalid SSE-C transfer: "+format, args...)
+}

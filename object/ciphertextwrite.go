@@ -1,0 +1,219 @@
+package object
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+
+	"holdfast/internal/kind"
+	"holdfast/internal/release"
+	"holdfast/object/ciphertext"
+	"holdfast/proto/metapb"
+	"holdfast/seal"
+)
+
+// SealedData is the data of an SSE-C version that arrives as ciphertext, without its key.
+type SealedData struct {
+	*ciphertext.Descriptor
+	Body io.Reader // frames, as defined by package ciphertext; nil if no data was sent
+	// Blocked, if not nil, is returned instead of creating a version. It does not prevent a key
+	// rotation, so that a leaked key can still be retired.
+	Blocked error
+}
+
+// SupportsCiphertext reports whether all nodes can store SSE-C versions from other clusters.
+func (e *Engine) SupportsCiphertext() bool { return e.protocolLevel() >= release.CiphertextReplication }
+
+// RestoreSealed stores an SSE-C version that was rescued without its key. Like a normal upload, it
+// becomes the newest version of its key. It keeps its version ID, to which the envelope is bound.
+// If a.Sealed does not provide all the data, RestoreSealed returns the position of the first
+// missing part. It returns 0 once the version is stored.
+func (e *Engine) RestoreSealed(ctx context.Context, a *Adoption) (missingPart int, err error) {
+	t, err := e.resolveTarget(ctx, a.Bucket, a.Key)
+	if err != nil {
+		return 0, err
+	}
+	d := a.Sealed
+	a.ID, a.ETag, a.Size, a.Multipart, a.Modified, a.restore = d.Version, d.ETag, d.Size, d.Multipart, e.cfg.Now(), true
+	if existing, err := e.queryVersion(ctx, t, a.ID.String(), &metapb.GetVersion{PlaceTo: 1}); existing != nil && !d.describes(existing) {
+		return 0, errOtherCiphertext()
+	} else if !kind.Is(err, kind.NoSuchVersion) {
+		return 0, err
+	}
+	return e.acceptSealed(ctx, t, a)
+}
+
+// describes reports whether m stores the ciphertext that d describes. Equal version IDs do not
+// prove this, because an import with the client's key encrypts the data again.
+func (d *SealedData) describes(m *metapb.Manifest) bool {
+	return isSSEC(m.Envelope) && len(m.Parts) > 0 && bytes.Equal(m.Parts[0].StreamId, d.Stream)
+}
+
+func errOtherCiphertext() error {
+	return kind.New(kind.InvalidRequest, "The destination's copy of this version was encrypted separately, so its key must be rotated there")
+}
+
+// acceptSealed stores the parts that a sender has pushed, and creates the version once it is
+// complete. It returns the position of the first missing part, or 0 if none is missing.
+func (e *Engine) acceptSealed(ctx context.Context, t target, a *Adoption) (missingPart int, err error) {
+	envelope, err := e.admitEnvelope(ctx, t, a)
+	switch {
+	case a.Sealed.Blocked != nil:
+		return 0, a.Sealed.Blocked
+	case err != nil:
+		return 0, err
+	case a.Multipart:
+		return e.acceptSealedParts(ctx, t, a, envelope)
+	case a.Sealed.Body == nil:
+		return 1, nil
+	}
+	return 0, e.adopt(ctx, t, a)
+}
+
+// admitEnvelope binds the envelope of a.Sealed to the local version, and applies the bucket's
+// policy on registered keys. An import is exempt, because it copies versions that already exist.
+func (e *Engine) admitEnvelope(ctx context.Context, t target, a *Adoption) (*metapb.Envelope, error) {
+	d := a.Sealed
+	if level, err := e.awaitLevel(ctx, release.CiphertextReplication); err != nil {
+		return nil, err
+	} else if level < release.CiphertextReplication {
+		return nil, kind.New(kind.InvalidRequest, `The destination cannot accept SSE-C versions until its upgrade is finished. Run "holdfast admin upgrade finish" there`)
+	}
+	if d.Version != a.ID || d.Size != a.Size || d.ETag != a.ETag {
+		return nil, kind.New(kind.InvalidArgument, "The ciphertext belongs to version %s, not to %s", d.Version, a.ID)
+	}
+	bound, err := e.cfg.BindingKey.Rebind(d.Envelope, d.Bucket, t.kmsLocation(a.ID).Binding)
+	if err != nil {
+		return nil, err
+	}
+	env := &metapb.Envelope{Version: bound.Version, Salt: bound.Salt, WrappedKey: bound.WrappedKey, Commitment: bound.Commitment,
+		OriginBucket: bound.OriginBucket, BindingTag: bound.BindingTag, RewrappedMs: d.RewrappedMs}
+	switch err = e.admitReplicaKey(ctx, t, d.KeyName, env); {
+	case !kind.Is(err, kind.AccessDenied):
+	case a.replica || a.restore:
+		err = refuseVersion(err)
+	default:
+		err = nil
+	}
+	return env, err
+}
+
+// refuseVersion converts a denial into an error that applies to only one version. A sender treats
+// status 403 as a problem with its credentials, and would stop sending the other versions.
+func refuseVersion(denial error) error {
+	return kind.New(kind.InvalidRequest, "The destination refused this version: %v", denial)
+}
+
+// adoptSealed stores an SSE-C version that is not multipart.
+func (e *Engine) adoptSealed(ctx context.Context, t target, a *Adoption, cond *metapb.Condition) error {
+	envelope, err := e.admitEnvelope(ctx, t, a)
+	if err != nil {
+		return err
+	}
+	var stored []storedPart
+	parts, err := e.storeFrames(ctx, t, a.Sealed, nil, func(s storedPart) error { stored = append(stored, s); return nil })
+	if err == nil {
+		err = a.Sealed.checkComplete(parts)
+	}
+	for _, s := range stored {
+		if err == nil {
+			err = e.checkCommitDeadline(ctx, s)
+		}
+	}
+	if err != nil {
+		for _, s := range stored {
+			e.discardShards(ctx, s.part)
+		}
+		return err
+	}
+	m := newManifest(a.ID, a.Attributes, parts[0])
+	m.Parts, m.Size, m.Envelope, m.Checksum = parts, uint64(a.Size), envelope, a.Sealed.Checksum
+	return e.commitAdoption(ctx, t, a, m, cond)
+}
+
+func (d *SealedData) checkComplete(parts []*metapb.Part) error {
+	if size := totalPartSize(parts); len(parts) != d.Parts || size != d.Size {
+		return kind.New(kind.IncompleteBody, "object: source sent %d bytes in %d parts, expected %d bytes in %d parts", size, len(parts), d.Size, d.Parts)
+	}
+	return nil
+}
+
+// storeFrames stores the parts in d.Body, passes each to commit, and appends them to parts, which
+// holds the parts that were stored earlier.
+func (e *Engine) storeFrames(ctx context.Context, t target, d *SealedData, parts []*metapb.Part, commit func(storedPart) error) ([]*metapb.Part, error) {
+	for d.Body != nil {
+		p, stream, err := ciphertext.ReadFrame(d.Body)
+		switch n := len(parts); {
+		case err == io.EOF: //nolint:errorlint // a wrapped EOF is a broken connection
+			return parts, nil
+		case err != nil:
+			return nil, classifyBodyError(err)
+		case n == d.Parts, n == 0 && !bytes.Equal(p.StreamId, d.Stream), n > 0 && p.Number <= parts[n-1].Number:
+			return nil, kind.New(kind.BadDigest, "The SSE-C transfer has an unexpected part %d.", p.Number)
+		}
+		s, err := e.storeFrame(ctx, t, p, stream)
+		if err == nil {
+			err = commit(s)
+		}
+		if err != nil {
+			return nil, err
+		}
+		parts = append(parts, p)
+	}
+	return parts, nil
+}
+
+// storeFrame stores the ciphertext of part p, and records its location in p.
+func (e *Engine) storeFrame(ctx context.Context, t target, p *metapb.Part, stream io.Reader) (s storedPart, err error) {
+	if p.Size == 0 { // reads look up no placement for an empty part, so it must be inline
+		if p.Inline, err = io.ReadAll(stream); err != nil {
+			return s, classifyBodyError(err)
+		}
+		return storedPart{part: p}, nil
+	}
+	if s, err = e.storeBody(ctx, bodySpec{group: t.group, number: p.Number, body: stream, size: seal.SealedLen(int64(p.Size))}); err != nil {
+		return s, err
+	}
+	p.DataId, p.Placement, p.Inline, p.ModifiedMs = s.part.DataId, s.part.Placement, s.part.Inline, s.part.ModifiedMs
+	s.part = p
+	return s, nil
+}
+
+// storeUploadFrames is like storeFrames, but adds the parts to upload u.
+func (e *Engine) storeUploadFrames(ctx context.Context, t target, d *SealedData, u *metapb.Upload, parts []*metapb.Part) ([]*metapb.Part, error) {
+	return e.storeFrames(ctx, t, d, parts, func(s storedPart) error {
+		if err := e.checkCommitDeadline(ctx, s); err != nil {
+			return err
+		}
+		if err := e.commitPart(ctx, t, u, s.part); err != nil {
+			return errors.Join(err, ctx.Err())
+		}
+		return nil
+	})
+}
+
+// acceptSealedParts is like acceptReplicaParts, for ciphertext. Parts keep their numbers, to which
+// their keys are bound. They arrive in order, so their count is the position at which to resume.
+func (e *Engine) acceptSealedParts(ctx context.Context, t target, a *Adoption, envelope *metapb.Envelope) (missingPart int, err error) {
+	d := a.Sealed
+	u, parts, done, err := e.openReplicaUpload(ctx, t, a, d.Body != nil)
+	switch {
+	case done || err != nil:
+		return 0, err
+	case u == nil:
+		return 1, nil
+	// The key was rotated since the upload started. The version must never be created with the old
+	// envelope, because a lock would then prevent its replacement.
+	case !isSSEC(u.Envelope) || isNewerEnvelope(envelope, u.Envelope) || len(parts) > 0 && !bytes.Equal(parts[0].StreamId, d.Stream):
+		return 1, e.abortReplicaUpload(ctx, t, u)
+	case len(parts) == d.Skipped:
+		if parts, err = e.storeUploadFrames(ctx, t, d, u, parts); err != nil {
+			return 0, err
+		}
+	}
+	if len(parts) < d.Parts {
+		return len(parts) + 1, nil
+	}
+	return e.completeReplicaUpload(ctx, t, a, u, parts, nil)
+}

@@ -1,0 +1,83 @@
+package object
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"time"
+
+	"holdfast/bucket/replication"
+	"holdfast/internal/kind"
+	"holdfast/proto/metapb"
+)
+
+// isNewerEnvelope reports whether env is the result of a later key rotation than old. Ties are
+// broken by content, so that two clusters converge.
+func isNewerEnvelope(env, old *metapb.Envelope) bool {
+	return env.RewrappedMs > 0 && cmp.Or(cmp.Compare(env.RewrappedMs, old.GetRewrappedMs()), bytes.Compare(env.Salt, old.GetSalt())) > 0
+}
+
+// updateReplica applies the key rotation, tags and locks of r to the existing local version.
+//
+// A rotation and a change of locks can arrive together. The rotation preceded a lock that was added
+// and followed a lock that was lifted, so it is tried both before and after the locks are updated.
+func (e *Engine) updateReplica(ctx context.Context, t target, r *Replica) error {
+	err := e.followRotation(ctx, t, &r.Adoption, r.LiftLocks)
+	if err != nil && !kind.Is(err, kind.InvalidRequest) {
+		return err // the sender retries, and a new lock would then prevent the rotation
+	}
+	if lockErr := e.applyReplicaTagsAndLocks(ctx, t, r); lockErr != nil || err == nil {
+		return lockErr
+	}
+	return e.followRotation(ctx, t, &r.Adoption, r.LiftLocks)
+}
+
+// FollowRotation replaces the envelope of an imported version if a.Sealed has a newer one. It
+// returns kind.InvalidRequest if the version is locked.
+func (e *Engine) FollowRotation(ctx context.Context, a *Adoption) error {
+	t, err := e.resolveTarget(ctx, a.Bucket, a.Key)
+	if err != nil {
+		return err
+	}
+	return e.followRotation(ctx, t, a, true)
+}
+
+// followRotation replaces the envelope of the local version if a.Sealed has a newer one. It returns
+// kind.InvalidRequest if it refuses to.
+//
+// This cluster cannot check the new envelope, and a false envelope destroys the version. A locked
+// version therefore keeps its envelope. So does a version that is not a replica, unless the sender
+// may change originals.
+func (e *Engine) followRotation(ctx context.Context, t target, a *Adoption, changeOriginals bool) error {
+	d := a.Sealed
+	if d == nil || d.RewrappedMs == 0 {
+		return nil
+	}
+	m, err := e.queryVersion(ctx, t, a.ID.String(), &metapb.GetVersion{PlaceTo: 1})
+	switch {
+	case kind.Is(err, kind.NoSuchVersion):
+		return nil
+	case err != nil:
+		return err
+	case !isNewerEnvelope(&metapb.Envelope{RewrappedMs: d.RewrappedMs, Salt: d.Envelope.Salt}, m.Envelope):
+		return nil
+	case !d.describes(m):
+		return errOtherCiphertext()
+	case m.Replication != replication.Replica && !changeOriginals:
+		return kind.New(kind.InvalidRequest, "The old key still opens the destination's version, which is not a replica. Add the source with --lift-locks there")
+	}
+	if err := e.checkNotFuture("key rotation", time.UnixMilli(d.RewrappedMs)); err != nil {
+		return err
+	}
+	env, err := e.admitEnvelope(ctx, t, a)
+	if err != nil {
+		return err
+	}
+	switch _, err = e.commitEnvelope(ctx, t, m, env); kind.Of(err) {
+	case kind.AccessDenied:
+		return kind.New(kind.InvalidRequest, "The old key still opens the destination's version, because it is under retention or a legal hold")
+	case kind.Conflict:
+		return kind.Wrap(kind.Unavailable, err, "the key was rotated concurrently; retry the request")
+	}
+	return err
+}
