@@ -101,7 +101,7 @@ func (e *Engine) unwrapObjectKey(ctx context.Context, env *metapb.Envelope, cust
 	if managed {
 		return e.unwrapManagedKey(ctx, env, t, v)
 	}
-	return seal.Unwrap(seal.Envelope{Version: env.Version, Salt: env.Salt, WrappedKey: env.WrappedKey, Commitment: env.Commitment}, customerKey, t.kmsLocation(v).Binding)
+	return e.unwrapCustomerEnvelope(env, customerKey, t.kmsLocation(v).Binding)
 }
 
 func errSSECNotApplicable() error {

@@ -86,6 +86,7 @@ func (e *Engine) Update(ctx context.Context, r UpdateRequest) (Info, error) {
 	}
 	if r.Replication != "" {
 		u.Replication, u.Store, u.Stores, u.ReplicationError = &r.Replication, r.Store, r.Stores, r.ReplicationError
+		u.IfRewrappedMs = r.IfRewrappedMs
 	} else if t.order != metapb.Order_COMMIT {
 		u.ChangedMs = e.cfg.Now().UnixMilli()
 	}
@@ -108,7 +109,7 @@ func (e *Engine) RecordReplicationStatus(ctx context.Context, bucket string, upd
 	byGroup := map[uint32][]*metapb.Noted{}
 	for i := range updates {
 		r := &updates[i]
-		u := &metapb.UpdateVersion{Replication: &r.Replication, Store: r.Store, Stores: r.Stores, ReplicationError: r.ReplicationError}
+		u := &metapb.UpdateVersion{Replication: &r.Replication, Store: r.Store, Stores: r.Stores, ReplicationError: r.ReplicationError, IfRewrappedMs: r.IfRewrappedMs}
 		if u.VersionId, u.NullVersion, err = parseVersionID(r.VersionID); err != nil {
 			return err
 		}
@@ -186,7 +187,7 @@ func versionMarker(en *metapb.Entry) string {
 func newVersionEntry(en *metapb.Entry) VersionEntry {
 	v := VersionEntry{ListEntry: newListEntry(en), Latest: en.Latest}
 	if c := en.Current; c != nil {
-		v.Away, v.Customer = c.Away, c.Away && c.Sealed
+		v.Away, v.Customer, v.Sealed = c.Away, c.Away && c.Sealed, c.Sealed && !c.Managed
 		v.DeleteMarker, v.VersionID = c.DeleteMarker, hex.EncodeToString(c.VersionId)
 		v.Identity, _ = id.FromBytes[id.Version](c.VersionId)
 		if c.NullVersion {

@@ -39,6 +39,7 @@ import (
 	"holdfast/node/cache"
 	nodeclient "holdfast/node/client"
 	"holdfast/object"
+	"holdfast/seal"
 )
 
 // server holds all components of a running node.
@@ -377,8 +378,12 @@ func (s *server) startEngine(scheme erasure.Scheme) error {
 	if err != nil {
 		return err
 	}
+	bindingKey, err := seal.NewBindingKey(s.cfg.root)
+	if err != nil {
+		return err
+	}
 	config := object.Config{Metadata: c.meta, Shards: c.fanout, Placer: c.placer, Scheme: scheme, SchemeFor: c.placer.SchemeFor, Keys: keys, Now: s.cfg.Now, Logger: s.cfg.Logger,
-		Level: func() release.Level { return s.directory.View().Level }}
+		BindingKey: bindingKey, Level: func() release.Level { return s.directory.View().Level }}
 	if s.network != nil {
 		config.BucketChanged = s.network.broadcaster.BucketChanged
 	}

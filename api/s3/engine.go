@@ -21,6 +21,7 @@ type Engine interface {
 	uploadLister
 	accessNotifier
 	replicaReceiver
+	ciphertextStore
 	keyManager
 }
 
