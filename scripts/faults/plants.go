@@ -148,6 +148,13 @@ var plantedBugs = []plantedBug{
 		"o.reopenSlot <- struct{}{}\n\t\tfor ; reason != nil && ctx.Err() == nil; reason = o.checkSafeToClose(ctx, t, old) {\n\t\t\ttime.Sleep(readinessPollInterval)\n\t\t}\n\t\t<-o.reopenSlot\n\t}\n\trelease, err := o.acquireSlot(ctx)\n", simulationPkg, "TestClusterSurvives -shape 1x4 -faults full,restart"},
 	{"replicas move off a drive that is being reopened", "cluster/repair/replicas.go", "return waited < reopenGracePeriod", "return false", simulationPkg, "TestClusterSurvives -shape 1x4 -faults drive"},
 	{"replica is rebuilt while its drive is being reopened", "meta/replica/query.go", " && !r.tablesCorrupt.Load()", "", simulationPkg, "TestClusterSurvives -shape 3x1 -faults tables -seeds 4"},
+	{"re-encoding deletes the old shards before the swap", "cluster/rebalance/reencode.go", "\tcancelRead()\n\tsrc.Close()\n",
+		"\tcancelRead()\n\tsrc.Close()\n\tr.cfg.Shards.Discard(ctx, job.from.Data.WithGeneration(job.from.Layout.Generation), job.from.Drives)\n", simulationPkg, "TestSchemeChangeOnCorruptingDisk"},
+	{"re-encoding deletes the old shards during a read", "object/readers.go", "data.Superseded(uint16(p.Placement.GetLayout().GetGeneration()))", "data", "./cluster/repair", "TestSupersededShardsOutliveTheirReads"},
+	{"re-encoding swaps without verifying the new shards", "cluster/rebalance/reencode.go", "if err == nil {\n\t\terr = r.cfg.Shards.GetVerified(", "if false {\n\t\terr = r.cfg.Shards.GetVerified(",
+		simulationPkg, "TestSchemeChangeOnCorruptingDisk"},
+	{"re-encoding accepts inconsistent shards", "erasure/fanout/verifiedget.go", "if want[i] && b != nil && ", "if false && ", "./cluster/rebalance", "TestInconsistentDataIsNotReencoded"},
+	{"re-encoding can swap in shards that the sweep has deleted", "cluster/shardmove/generations.go", "if len(ids) > 0 {", "if false {", "./cluster/repair", "TestSweepCancelsAttemptBeforeDeletingItsShards"},
 	{"If-None-Match writes through two nodes both succeed", "meta/fsm/condition.go", `c.IfNoneMatch == "*" ||`, "false ||", byHarness, "cluster --short --only linear"},
 }
 
