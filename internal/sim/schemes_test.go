@@ -96,13 +96,20 @@ func (c *cluster) awaitScheme() {
 func (c *cluster) storeObjects(n int) {
 	c.formCluster()
 	for i := range n {
-		key, next := fmt.Sprint("key", i), c.ledger.next(200_000+i)
-		body := next.bytes()
-		if _, err := c.engine(i).Put(c.t.Context(), object.PutRequest{Bucket: bucket, Key: key, Body: bytes.NewReader(body), Size: int64(len(body))}); err != nil {
+		if err := c.putObject(fmt.Sprint("key", i), 200_000+i); err != nil {
 			c.t.Fatal(err)
 		}
+	}
+}
+
+// putObject writes an object through the first node, and adds it to the ledger.
+func (c *cluster) putObject(key string, size int) error {
+	next := c.ledger.next(size)
+	_, err := c.engine(0).Put(c.t.Context(), object.PutRequest{Bucket: bucket, Key: key, Body: bytes.NewReader(next.bytes()), Size: int64(size)})
+	if err == nil {
 		c.ledger.set(key, next)
 	}
+	return err
 }
 
 // setScheme changes the scheme as soon as the cluster allows it.
@@ -145,20 +152,29 @@ func TestSchemeChangeOnCorruptingDisk(t *testing.T) {
 func TestThreeNodesWriteWhileOneIsDown(t *testing.T) {
 	runScenario(t, 3, 2, func(c *cluster) {
 		c.storeObjects(1)
-		c.nodes[2].stop()
-		next := c.ledger.next(1 << 20)
-		body := next.bytes()
-		time.Sleep(time.Second)
-		if _, err := c.engine(0).Put(c.t.Context(), object.PutRequest{Bucket: bucket, Key: "narrow", Body: bytes.NewReader(body), Size: int64(len(body))}); err != nil {
-			c.t.Fatal(err)
+		n := c.nodes[2]
+		for _, outage := range []struct {
+			name  string
+			start func()
+			limit time.Duration // for the first write to succeed
+		}{{"stop", n.stop, electionLimit}, {"crash", n.crash, failoverLimit}} {
+			outage.start()
+			began := time.Now()
+			for err := c.putObject(outage.name, 1<<20); err != nil; err = c.putObject(outage.name, 1<<20) {
+				if !isUnavailable(err) || time.Since(began) > outage.limit {
+					c.t.Fatalf("%s after a %s: %v", time.Since(began), outage.name, err)
+				}
+				time.Sleep(100 * time.Millisecond)
+			}
+			c.t.Logf("a write succeeded %s after a %s", time.Since(began), outage.name)
+			c.await(failoverLimit, func() bool { return c.status().Schemes.Counted })
+			if s := c.status().Schemes; s.LeftCount != 1 || len(s.Data) != 2 || s.Data[1].Scheme != "2+2" {
+				c.t.Errorf("after a %s: %+v", outage.name, s)
+			}
+			n.start()
+			c.awaitScheme()
+			c.awaitRecovery()
 		}
-		c.ledger.set("narrow", next)
-		if s := c.status().Schemes; s.LeftCount != 1 || len(s.Data) != 2 || s.Data[1].Scheme != "2+2" {
-			c.t.Errorf("during the outage: %+v", s)
-		}
-		c.nodes[2].start()
-		c.awaitScheme()
-		c.awaitRecovery()
 		c.verify()
 	})
 }

@@ -156,6 +156,10 @@ func (a *applier) dropRef(dataID []byte) error {
 	if err := saveRecord(a.s, garbageKey(dataID), &metapb.Garbage{Placement: p, SinceMs: a.cmd.NowMs}); err != nil {
 		return err
 	}
+	return a.dequeueRepair(dataID)
+}
+
+func (a *applier) dequeueRepair(dataID []byte) error {
 	queued, err := hasRecord(a.s, repairKey(dataID), "repair queue")
 	if err != nil || !queued {
 		return err

@@ -105,6 +105,10 @@ func (a *applier) swapLayout(c *metapb.SwapLayout) (*metapb.Result, error) {
 	if err := a.trackScheme(c.DataId, layout, 1); err != nil {
 		return nil, err
 	}
+	// Any damage that was reported concerns the old shards.
+	if err := a.dequeueRepair(c.DataId); err != nil {
+		return nil, err
+	}
 	rec := &metapb.Placement{Layout: layout, Drives: drives, Refs: old.Refs, ReservedGeneration: old.ReservedGeneration}
 	return &metapb.Result{}, saveRecord(a.s, dataKey(c.DataId), rec)
 }

@@ -105,6 +105,7 @@ func TestSwapLayoutAcceptsOnlyTheReservedGeneration(t *testing.T) {
 	g := &dataGroup{t: t, s: NewMapStore()}
 	old := testPlacement(2, 0, 100)
 	data := g.put("k", old)
+	g.apply(&metapb.Command{Op: &metapb.Command_QueueRepair{QueueRepair: &metapb.QueueRepair{DataIds: [][]byte{data}}}})
 	abandoned, reserved := g.reserve(data), g.reserve(data)
 	incomplete, shared := testPlacement(3, reserved, 100), testPlacement(3, reserved, 100)
 	incomplete.Drives[1], shared.Drives[1] = nil, shared.Drives[0]
@@ -130,6 +131,9 @@ func TestSwapLayoutAcceptsOnlyTheReservedGeneration(t *testing.T) {
 	}
 	if p := g.record(data); p.Layout.K != 3 || p.Refs != 1 {
 		t.Errorf("the record is %v", p)
+	}
+	if queue, err := scanRepair(g.s, &metapb.ScanRepair{}); err != nil || len(queue.Data) > 0 {
+		t.Errorf("the repair of the old shards is still queued: %v", err)
 	}
 	g.put("k", old) // deletes the data
 	garbage, err := scanGarbage(g.s, &metapb.ScanGarbage{})
