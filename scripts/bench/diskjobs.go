@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"os"
 	"time"
+
+	"holdfast/erasure"
 )
 
 // Values for `admin repair rate` and `admin scrub rate`.
@@ -139,12 +141,14 @@ func (j runningJob) query() (shards int64, done bool, err error) {
 
 // meanShardBytes returns the mean size of the shards of storedObjects.
 func (d *deployment) meanShardBytes() int64 {
-	var bytes, count int64
+	policy := erasure.Policy{Scheme: erasure.Scheme{K: d.layout.k, M: 2}}
+	var bytes, shards int64
 	for _, objects := range storedObjects() {
-		bytes += objects.size * int64(objects.count)
-		count += int64(objects.count)
+		scheme := policy.SchemeFor(objects.size)
+		bytes += scheme.StoredBytes(objects.size) * int64(objects.count)
+		shards += int64((scheme.K + scheme.M) * objects.count)
 	}
-	return bytes / count / int64(d.layout.k)
+	return bytes / shards
 }
 
 // activeBytes is the amount that the disks must read between two polls for a job to count as active.
