@@ -41,10 +41,11 @@ const (
 type Config struct {
 	// Credentials looks up the secret for an access key. Required.
 	Credentials sigv4.Lookup
-	// IsOperator reports whether an access key may use this API. Requests signed with any other
-	// valid key get an error that explains the restriction. If nil, every key known to Credentials
-	// is allowed.
+	// IsOperator reports whether an access key is the server's root key, which may use every route.
+	// Other callers need an administrative policy. If nil, every key known to Credentials is root.
 	IsOperator func(accessKey string) bool
+	// ClientInfo returns the client's address and whether it used TLS, for policy conditions.
+	ClientInfo func(*http.Request) (address string, secure bool)
 	// Region is the signing region. The default is us-east-1.
 	Region string
 	// Operator executes the cluster operations. It is required unless the server offers only the
@@ -138,6 +139,7 @@ func New(cfg Config) (*Server, error) {
 	s := &Server{cfg: cfg, calls: map[string]call{}}
 	// Reserve three times the body's length, to hold both the raw body and its parsed form.
 	s.bodies = intake.New(intake.Config{TotalBytes: bodyMemory, MaxBodySize: maxBody, MemoryFor: func(n int64) int64 { return 3 * n }, MaxWait: bodyMemoryTimeout})
+	s.calls[permissionsCall] = call{handle: s.callerPermissions}
 	if cfg.Operator != nil {
 		maps.Copy(s.calls, operatorCalls(cfg.Operator))
 	}
@@ -190,13 +192,12 @@ func New(cfg Config) (*Server, error) {
 	return s, nil
 }
 
-// ServeHTTP authenticates the request and then dispatches it.
+// ServeHTTP authenticates and authorizes the request, and then dispatches it.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	route := strings.TrimPrefix(r.URL.Path, Prefix)
 	read := s.calls[r.Method+" "+route].parseBody
 	identity, payload, err := s.verifier.Verify(r)
-	operator := err == nil && !identity.Anonymous && (s.cfg.IsOperator == nil || s.cfg.IsOperator(identity.AccessKey))
-	auditing.SetAdminCall(r, auditing.CallName("admin", route), identity, operator, s.cfg.Credentials)
+	auditing.SetAdminCall(r, auditing.CallName("admin", route), identity, err == nil && s.gate().SignedByRoot(identity), s.cfg.Credentials)
 	var refused *sigv4.Error
 	switch {
 	case errors.As(err, &refused):
@@ -208,11 +209,13 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusServiceUnavailable, "ServiceUnavailable", "Please try again.")
 		return
 	case identity.Anonymous:
-		writeError(w, http.StatusForbidden, "AccessDenied", "Sign the request with the root credentials (SigV4, service s3).")
+		writeError(w, http.StatusForbidden, "AccessDenied", "Sign the request with the credentials of root or an administrator (SigV4, service s3).")
 		return
-	case !operator:
-		writeError(w, http.StatusForbidden, "AccessDenied", permissions.OperatorOnlyMessage)
+	}
+	if r = s.authorize(w, r, route, identity); r == nil {
 		return
+	}
+	switch {
 	case read != nil:
 		if ctx, ok := s.readSecretBody(w, r, identity, payload, read); ok {
 			s.serve(w, r.WithContext(ctx), identity.AccessKey)

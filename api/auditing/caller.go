@@ -43,14 +43,14 @@ func SetClaimedKey(e *audit.Entry, r *http.Request, lookup sigv4.Lookup) {
 // SetAdminCall records the operation name and the caller in the audit entry of an admin API
 // request. It does so even if the request will be rejected. If authentication failed, id is the
 // zero value.
-func SetAdminCall(r *http.Request, name string, id sigv4.Identity, isOperator bool, lookup sigv4.Lookup) {
+func SetAdminCall(r *http.Request, name string, id sigv4.Identity, isRoot bool, lookup sigv4.Lookup) {
 	e, on := r.Context().Value(contextKey{}).(*audit.Entry)
 	if !on {
 		return
 	}
 	e.API.Name = name
 	switch {
-	case isOperator:
+	case isRoot:
 		e.SetOperator(id.AccessKey)
 	case id.AccessKey != "":
 		SetCaller(e, id.AccessKey, access.From(id))

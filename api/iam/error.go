@@ -16,7 +16,7 @@ import (
 
 // Error codes that are not defined in package access.
 const (
-	codeAccessDenied     = "AccessDenied"
+	codeAccessDenied     = access.CodeAccessDenied
 	codeInvalidAction    = "InvalidAction"
 	codeInvalidParameter = "InvalidParameterValue"
 	codeMalformedQuery   = "MalformedQueryString"

@@ -234,7 +234,7 @@ func (c *call) authenticate(body []byte) error {
 		return missingSignatureError()
 	}
 	c.accessKey, c.caller = identity.AccessKey, access.From(identity)
-	c.account = c.caller.Account.ID
+	c.ctx, c.account = c.s.cfg.Store.WithCaller(c.ctx, c.caller), c.caller.Account.ID
 	return nil
 }
 
@@ -312,6 +312,7 @@ func (c *call) authorizeResource(target resource) error {
 }
 
 func (c *call) accessDeniedError(action, arn string, d policy.Decision) error {
+	auditing.EntryFromContext(c.ctx).MissingAction = action
 	return apiError(codeAccessDenied, "User: %s is not authorized to perform: %s on resource: %s %s", c.caller.CallerARN(), action, arn, d.Reason(action))
 }
 

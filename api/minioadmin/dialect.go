@@ -5,13 +5,15 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+
+	"holdfast/identity/policy"
 )
 
 // adminResource is stored as the Resource of a statement that has only admin: actions. MinIO allows
-// such a statement to omit the element, but IAM does not. The statement has no effect in Holdfast.
-// It is kept so that clients read back the policy that they wrote; otherwise Terraform would report
-// a difference in every plan.
-const adminResource = "arn:aws:admin:::minio"
+// such a statement to omit the element, but IAM does not. In Holdfast, such a statement can only
+// deny. An Allow is kept so that clients read back the policy that they wrote; otherwise Terraform
+// would report a difference in every plan.
+const adminResource = policy.AdminResource
 
 // jsonObject is a policy or a statement.
 type jsonObject = map[string]any

@@ -70,7 +70,7 @@ func newFixture(t *testing.T) *fixture {
 	if b.Scanner, err = replicator.NewScanner(replicator.ScannerConfig{Store: b.Engine, Metadata: b.Meta}); err != nil {
 		t.Fatal(err)
 	}
-	b.api, err = minioadmin.New(minioadmin.Config{Credentials: b.Access.Lookup, Users: b.Access, Buckets: b.Engine, Cluster: fakeCluster{}, Stores: b.targets, Scanner: b.Scanner, Rand: rand.Reader, Now: time.Now})
+	b.api, err = minioadmin.New(minioadmin.Config{Credentials: b.Access.Lookup, RootAccessKey: storetest.User, Users: b.Access, Buckets: b.Engine, Cluster: fakeCluster{}, Stores: b.targets, Scanner: b.Scanner, Rand: rand.Reader, Now: time.Now})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,11 +2,35 @@ package minioadmin
 
 import (
 	"maps"
+	"net/http"
 	"slices"
 	"strings"
 
+	"holdfast/api/auditing"
 	"holdfast/api/permissions"
+	"holdfast/identity/access"
+	"holdfast/identity/sigv4"
 )
+
+// authorize verifies the signature of r and checks that the caller may use the route.
+func (s *Server) authorize(r *http.Request, route string) (sigv4.Identity, sigv4.Payload, error) {
+	identity, payload, err := s.verifier.Verify(r)
+	auditing.SetAdminCall(r, auditing.CallName("minio", route), identity, err == nil && s.gate.SignedByRoot(identity), s.cfg.Credentials)
+	name := r.Method + " " + route
+	_, exists := s.calls[name]
+	switch {
+	case err != nil:
+	case identity.Anonymous:
+		err = newAPIError(http.StatusForbidden, "AccessDenied", "Sign the request with the credentials of root or an administrator.")
+	case !exists && access.From(identity).IsAdministrator(): // clients must learn that a route or an API version does not exist
+	default:
+		if denial := s.gate.Denial(r, identity, routeActions[name]); denial != "" {
+			auditing.EntryFromContext(r.Context()).MissingAction = routeActions[name]
+			err = newAPIError(http.StatusForbidden, "AccessDenied", "%s", denial)
+		}
+	}
+	return identity, payload, err
+}
 
 // Permissions lists the permission that each endpoint requires.
 func (s *Server) Permissions() []permissions.Row {
@@ -17,7 +41,7 @@ func (s *Server) Permissions() []permissions.Row {
 		if strings.HasPrefix(route, "?") {
 			path = "/BUCKET" + route
 		}
-		rows = append(rows, permissions.Row{API: "MinIO's administration", Route: method + " " + path, Permission: permissions.Operator, Resource: "cluster"})
+		rows = append(rows, permissions.AdminRow("MinIO's administration", method+" "+path, routeActions[name]))
 	}
 	return rows
 }

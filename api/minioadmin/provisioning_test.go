@@ -187,7 +187,7 @@ func TestMetadataErrorsAreReturned(t *testing.T) {
 	createVersionedBuckets(t, b, "photos")
 	buckets := &failingUsage{b.Engine, context.DeadlineExceeded}
 	var err error
-	b.api, err = minioadmin.New(minioadmin.Config{Credentials: b.Access.Lookup, Users: failingKeys{b.Access}, Buckets: buckets,
+	b.api, err = minioadmin.New(minioadmin.Config{Credentials: b.Access.Lookup, RootAccessKey: storetest.User, Users: failingKeys{b.Access}, Buckets: buckets,
 		Cluster: fakeCluster{}, Stores: b.targets, Scanner: b.Scanner, Rand: rand.Reader, Now: time.Now})
 	if err != nil {
 		t.Fatal(err)

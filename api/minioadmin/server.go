@@ -94,13 +94,15 @@ type Cluster interface {
 	ReplicationStats(ctx context.Context) []telemetry.ReplicationStats
 }
 
-// Config configures a Server. All fields except IsOperator, Audit and Logger are required.
+// Config configures a Server. All fields except ClientInfo, Audit and Logger are required.
 type Config struct {
 	// Credentials looks up the secret for an access key.
 	Credentials sigv4.Lookup
-	// IsOperator reports whether an access key may administer the cluster. If nil, every key known
-	// to Credentials is allowed.
-	IsOperator func(accessKey string) bool
+	// RootAccessKey is the server's root key, which may use every route. Other callers need an
+	// administrative policy.
+	RootAccessKey string
+	// ClientInfo returns the client's address and whether it used TLS, for policy conditions.
+	ClientInfo func(*http.Request) (address string, secure bool)
 	Users      Users
 	Buckets    Buckets
 	Cluster    Cluster
@@ -121,6 +123,7 @@ type Config struct {
 type Server struct {
 	cfg      Config
 	verifier *sigv4.Verifier
+	gate     permissions.Gate
 	deriving chan struct{} // semaphore that serializes key derivation
 	bodies   *intake.Intake
 	calls    map[string]call
@@ -128,14 +131,15 @@ type Server struct {
 
 // New returns a Server with the given configuration.
 func New(cfg Config) (*Server, error) {
-	if cfg.Credentials == nil || cfg.Users == nil || cfg.Buckets == nil || cfg.Cluster == nil || cfg.Stores == nil || cfg.Scanner == nil || cfg.Rand == nil || cfg.Now == nil {
-		return nil, errors.New("minioadmin: Config.Credentials, Config.Users, Config.Buckets, Config.Cluster, Config.Stores, Config.Scanner, Config.Rand and Config.Now are required")
+	if cfg.Credentials == nil || cfg.RootAccessKey == "" || cfg.Users == nil || cfg.Buckets == nil || cfg.Cluster == nil || cfg.Stores == nil || cfg.Scanner == nil || cfg.Rand == nil || cfg.Now == nil {
+		return nil, errors.New("minioadmin: Config.Credentials, Config.RootAccessKey, Config.Users, Config.Buckets, Config.Cluster, Config.Stores, Config.Scanner, Config.Rand and Config.Now are required")
 	}
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	s := &Server{cfg: cfg, deriving: make(chan struct{}, 1), verifier: sigv4.New(sigv4.Config{Lookup: cfg.Credentials, Now: cfg.Now})}
 	// Reserve four times the body's length, to hold its encrypted, decrypted and parsed forms.
 	s.bodies = intake.New(intake.Config{TotalBytes: bodyMemory, MaxBodySize: maxBody, MemoryFor: func(n int64) int64 { return 4 * n }, MaxWait: bodyMemoryTimeout})
 	s.calls = s.callTable()
+	s.gate = permissions.Gate{IsRoot: func(key string) bool { return key == cfg.RootAccessKey }, ClientInfo: cfg.ClientInfo, Now: cfg.Now}
 	return s, nil
 }
 
@@ -155,7 +159,7 @@ type call struct {
 type request struct {
 	url.Values
 	body          []byte
-	rootAccessKey string // the caller's access key
+	rootAccessKey string // the server's root key, which is the name of the root user
 	host          string // Host header of the request
 }
 
@@ -249,22 +253,17 @@ func (s *Server) serve(ctx context.Context, w http.ResponseWriter, r *http.Reque
 	if bucket != "" {
 		route = "?" + r.PathValue(PathCall)
 	}
-	identity, payload, err := s.verifier.Verify(r)
-	operator := err == nil && !identity.Anonymous && (s.cfg.IsOperator == nil || s.cfg.IsOperator(identity.AccessKey))
-	auditing.SetAdminCall(r, auditing.CallName("minio", strings.TrimPrefix(route, "v3/")), identity, operator, s.cfg.Credentials)
+	identity, payload, err := s.authorize(r, strings.TrimPrefix(route, "v3/"))
 	if err != nil {
 		return nil, 0, err
 	}
-	if identity.Anonymous {
-		return nil, 0, newAPIError(http.StatusForbidden, "AccessDenied", "Sign the request with the root credentials.")
-	}
-	if !operator {
-		return nil, 0, newAPIError(http.StatusForbidden, "AccessDenied", permissions.OperatorOnlyMessage)
+	if s.gate.SignedByRoot(identity) {
+		ctx = access.AsRoot(ctx)
 	}
 	if strings.HasPrefix(r.URL.Path, Prefix+"v4/") { // on this status, clients repeat the call with v3
 		return nil, 0, newAPIError(http.StatusUpgradeRequired, "XMinioAdminVersionMismatch", "This server implements version 3 of the MinIO admin API, not version 4.")
 	}
-	q := &request{Values: r.URL.Query(), rootAccessKey: identity.AccessKey, host: r.Host}
+	q := &request{Values: r.URL.Query(), rootAccessKey: s.cfg.RootAccessKey, host: r.Host}
 	if bucket != "" {
 		q.Set("bucket", bucket)
 	}

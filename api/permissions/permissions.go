@@ -1,5 +1,5 @@
 // Package permissions describes the permissions that API routes require. Each API generates a list
-// of Row values from its routing and authorization tables.
+// of Row values from its routing and authorization tables. Gate authorizes the admin APIs.
 package permissions
 
 import "holdfast/identity/policy"
@@ -10,17 +10,19 @@ type Row struct {
 	API        string // name used in the manual, such as S3 or IAM
 	Route      string // operation name, or method and path
 	Permission string // policy action, or a description of the allowed callers
-	Resource   string // resource that the permission applies to
+	Resource   string // resource that the permission applies to; for admin routes, who has it
 	// Headers lists the request headers that cause the permission to be required. If Headers is
 	// nil, the permission is always required.
 	Headers []string
 }
 
-// OperatorOnlyMessage is the error message for callers that are not the cluster operator.
-const OperatorOnlyMessage = "This operation requires the server's root credentials."
-
-// Operator is the value of Row.Permission for routes that only the cluster operator may call.
-const Operator = "root of the first account"
+// Values in the rows of admin routes. Their Resource is one of these or the name of a policy.
+const (
+	RootOnly        = "root"
+	AnySignedCaller = "any signed caller"
+	// Undeclared is the Permission of a route that has no action, and therefore requires root.
+	Undeclared = "undeclared"
+)
 
 // BucketUser is a user or role that has access to a bucket.
 type BucketUser struct {

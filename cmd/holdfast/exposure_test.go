@@ -12,6 +12,7 @@ import (
 
 	"holdfast/api/admin"
 	"holdfast/api/console"
+	"holdfast/api/permissions"
 	"holdfast/erasure"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/secret"
@@ -47,8 +48,8 @@ func TestAttack_A13_ShippedFilesContainNoUsableSecret(t *testing.T) {
 	}
 }
 
-// The golden file lists every route under /-/, and whether it is public or restricted to the first
-// account's root. No route may leak secrets or the process environment.
+// The golden file lists every route under /-/, and who may use it.
+// No route may leak secrets or the process environment.
 func TestAttack_A12_OperationalRoutesAreListedAndProtected(t *testing.T) {
 	t.Setenv("HOLDFAST_CANARY", "canary-of-the-environment")
 	f := servertest.New(t, 1, erasure.Scheme{})
@@ -80,10 +81,14 @@ func TestAttack_A12_OperationalRoutesAreListedAndProtected(t *testing.T) {
 	_, page := r.SendRequest(t, sigv4.Credentials{}, "s3", "GET", console.Prefix+"config.json", "")
 	check("the console", page)
 	routes = append(routes, "GET "+console.Prefix+" everybody, with --console")
-	for _, c := range adminRoutesFromSource(t) {
-		method, what, _ := strings.Cut(c, " ")
+	for _, row := range r.Permissions {
+		c := row.Route
+		method, what, isAdminRoute := strings.Cut(c, " "+admin.Prefix)
+		if !isAdminRoute {
+			continue
+		}
 		for who, key := range unauthorized {
-			if code, text := r.SendRequest(t, key, "s3", method, admin.Prefix+what, ""); code != http.StatusForbidden {
+			if code, text := r.SendRequest(t, key, "s3", method, admin.Prefix+what, ""); code != http.StatusForbidden && (row.Resource != permissions.AnySignedCaller || who == "nobody") {
 				t.Errorf("%s by %s: %d %s", c, who, code, text)
 			}
 		}
@@ -93,7 +98,7 @@ func TestAttack_A12_OperationalRoutesAreListedAndProtected(t *testing.T) {
 				t.Errorf("%s by the root: %d %s", c, code, text)
 			}
 		}
-		routes = append(routes, method+" "+admin.Prefix+what+" the first root")
+		routes = append(routes, c+" "+row.Resource)
 	}
 	for _, path := range []string{"debug/pprof/", "debug/vars", "env", "bootstrap", "admin/v2/status", "admin/", "admin", "..%2flive", ""} {
 		for _, method := range []string{"GET", "PUT", "POST"} { // objects cannot be stored under /-/ either
@@ -115,7 +120,7 @@ func adminRoutesFromSource(t *testing.T) []string {
 	var all []string
 	for _, file := range files {
 		text, err := os.ReadFile(file)
-		if err != nil || strings.HasSuffix(file, "_test.go") {
+		if err != nil || strings.HasSuffix(file, "_test.go") || filepath.Base(file) == "actions.go" {
 			continue
 		}
 		for _, m := range regexp.MustCompile(`"((GET|POST|PUT|DELETE) [a-z/-]+)":`).FindAllStringSubmatch(string(text), -1) {

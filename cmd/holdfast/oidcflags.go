@@ -21,6 +21,7 @@ func (o *oidcFlags) bind(f *pflag.FlagSet) {
 	f.StringVar(&o.signIn.Role, "oidc-role", "", "`ARN` of the role that users assume when they sign in to the console")
 	f.StringArrayVar(&o.signIn.Scopes, "oidc-scope", nil, "`scope` that the console requests in addition to openid, for example groups; repeatable")
 	f.StringVar(&o.signIn.PolicyClaim, "oidc-policy-claim", "", "token `claim` from --oidc-issuer that lists a user's policies, as in MinIO (default: users must assume a role)")
+	boolVar(f, &o.signIn.AdminClaims, "oidc-admin-claims", false, "let --oidc-policy-claim grant the policies ClusterViewer and ClusterOperator")
 	pathVar(f, &o.ca, "oidc-ca", "", "PEM `file` with CA certificates to trust for identity providers, in addition to the system roots")
 }
 

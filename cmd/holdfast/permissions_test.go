@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"encoding/json"
 	"net/http"
 	"os"
 	"slices"
@@ -9,9 +10,13 @@ import (
 	"testing"
 	"text/template"
 
+	"holdfast/api/admin"
 	"holdfast/api/permissions"
+	"holdfast/cluster/operations"
 	"holdfast/erasure"
+	"holdfast/identity/policy"
 	"holdfast/identity/sigv4"
+	"holdfast/internal/release"
 	"holdfast/internal/testsupport/servertest"
 )
 
@@ -50,7 +55,6 @@ func TestRightsPageIsUpToDate(t *testing.T) {
 	if !bytes.Equal(want, page.Bytes()) {
 		t.Error("docs/rights.md is out of date. Run: go test ./cmd/holdfast -run TestRightsPage -update")
 	}
-	checkOperatorRoutesDenied(t, r)
 }
 
 func buildPermissionTables(t *testing.T, rows []permissions.Row) (tables []permissionTable) {
@@ -84,18 +88,62 @@ func buildPermissionTables(t *testing.T, rows []permissions.Row) (tables []permi
 	return tables
 }
 
-// checkOperatorRoutesDenied checks that operator-only routes deny both anonymous requests and a
-// user whose policy allows everything.
-func checkOperatorRoutesDenied(t *testing.T, r *servertest.Server) {
-	user := r.CreateUser(t, "all", servertest.PolicyDocument(`{"Effect":"Allow","Action":"*","Resource":"*"}`))
+// waitForAdministrators waits until a new server has raised its protocol level.
+func waitForAdministrators(t *testing.T, r *servertest.Server) {
+	t.Helper()
+	servertest.Eventually(t, "the protocol level", func() bool {
+		var u operations.Upgrade
+		_, text := r.SendRequest(t, servertest.Root, "s3", "GET", admin.Prefix+"upgrade", "")
+		return json.Unmarshal([]byte(text), &u) == nil && release.Level(u.Level) >= release.NamedAdministrators
+	})
+}
+
+// A new admin route must be added to routeActions in its package.
+func TestEveryAdminRouteDeclaresAnAction(t *testing.T) {
+	r := servertest.New(t, 1, erasure.Scheme{}).Start(t)
+	waitForAdministrators(t, r)
+	everything := servertest.PolicyDocument(`{"Effect":"Allow","Action":["*","admin:*"],"Resource":"*"}`)
+	// The wildcard policy must make no difference. Each caller has the routes of the previous one.
+	callers := []sigv4.Credentials{{}, r.CreateUser(t, "all", everything)}
+	for _, name := range []string{policy.ClusterViewer, policy.ClusterOperator} {
+		callers = append(callers, r.CreateUser(t, name, everything))
+		r.CallIAM(t, "AttachUserPolicy", "UserName", name, "PolicyArn", "arn:aws:iam::aws:policy/"+name)
+	}
+	firstAllowed := map[string]int{policy.ClusterViewer: 2, policy.ClusterOperator: 3, permissions.RootOnly: 4}
+	listed := make([]admin.CallerPermissions, len(callers))
+	for i := 1; i < len(callers); i++ {
+		if _, text := r.SendRequest(t, callers[i], "s3", "GET", admin.Prefix+"permissions", ""); json.Unmarshal([]byte(text), &listed[i]) != nil || listed[i].Root {
+			t.Fatalf("permissions of caller %d: %s", i, text)
+		}
+	}
 	for _, row := range r.Permissions {
-		if row.Permission != permissions.Operator {
+		if strings.Contains(row.Route, "/secret") || strings.HasSuffix(row.Route, "/revive") || strings.HasSuffix(row.Route, "/accounts/export") {
+			if row.Resource != permissions.RootOnly {
+				t.Errorf("%s must require root", row.Route)
+			}
+		}
+		first, isAdminRoute := firstAllowed[row.Resource]
+		if !isAdminRoute {
 			continue
 		}
+		if row.Permission == permissions.Undeclared {
+			t.Errorf("%s declares no action", row.Route)
+		}
 		method, target, _ := strings.Cut(row.Route, " ")
-		for _, key := range []sigv4.Credentials{user, {}} {
-			if code, text := r.SendRequest(t, key, "s3", method, strings.Replace(target, "BUCKET", "bucket", 1), ""); code != http.StatusForbidden {
-				t.Errorf("%s %s by a non-operator: %d %s", row.API, row.Route, code, text)
+		route, native := strings.CutPrefix(target, admin.Prefix)
+		if target = strings.Replace(target, "BUCKET", "bucket", 1); native {
+			target += "?unknown=1" // rejected after authorization, so that the route has no effect
+		}
+		for i, key := range callers {
+			allowed := i >= first
+			if native && slices.Contains(listed[i].Routes, method+" "+route) != allowed {
+				t.Errorf("%s: GET permissions is wrong for caller %d", row.Route, i)
+			}
+			if allowed && !native && (i > first || strings.HasSuffix(target, "/trace")) { // slow or endless
+				continue
+			}
+			if code, text := r.SendRequest(t, key, "s3", method, target, ""); (code != http.StatusForbidden) != allowed {
+				t.Errorf("%s by caller %d: %d %s", row.Route, i, code, text)
 			}
 		}
 	}

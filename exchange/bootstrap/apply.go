@@ -109,6 +109,7 @@ func (a *Applier) Problems() []Problem {
 // Apply makes one attempt to apply the source and reports whether every entry was applied. Each
 // problem is logged only once.
 func (a *Applier) Apply(ctx context.Context) (complete bool) {
+	ctx = access.AsRoot(ctx) // the file is part of the server's configuration, like the root password
 	f := a.load(ctx)
 	if a.file == nil || a.file.text != f.text {
 		a.done = map[string]bool{}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holdfast/identity/oidc"
+	"holdfast/internal/release"
 	"holdfast/internal/secret"
 	"holdfast/meta/documents"
 )
@@ -43,6 +44,8 @@ type Config struct {
 	// SignIn is the identity provider that the operator configured. If its PolicyClaim is set,
 	// users can sign in without a role.
 	SignIn oidc.SignIn
+	// Level returns the cluster's active protocol level. The default is the highest level.
+	Level func() release.Level
 	// Rand is the source of randomness. The default is crypto/rand.Reader.
 	Rand io.Reader
 	// Now returns the current time. The default is time.Now.
@@ -58,6 +61,9 @@ func (c *Config) validate() (err error) {
 	if c.Sessions == nil {
 		only := []secret.Cluster{c.Secret}
 		c.Sessions = func() []secret.Cluster { return only }
+	}
+	if c.Level == nil {
+		c.Level = func() release.Level { return release.Levels().Max }
 	}
 	if c.Rand == nil {
 		c.Rand = rand.Reader

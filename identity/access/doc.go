@@ -14,6 +14,7 @@
 //     the cluster secret.
 //   - Provider: an OpenID Connect identity provider whose users can assume roles.
 //   - Bearer: a user of such a provider who has presented a valid token.
+//   - Administrator: a user or bearer who holds an administrative policy (administrators.go).
 //   - Identity: the caller of a request, with everything that is needed to authorize the request.
 //
 // Package sigv4 looks up the Identity when it verifies a signature. The From function extracts the
@@ -59,6 +60,7 @@ type Identity struct {
 	// Lineage records the origin of a session. It is zero for an access key.
 	Lineage Lineage
 
+	adminGrants []*policy.Policy    // the subset of Policies that can allow admin actions
 	sessionTags map[string][]string // the subset of Tags that comes from the session
 
 	key    *Key    // the identity's access key or, for a session, the key that created it; see Reference

@@ -21,6 +21,7 @@ func (e *Error) Error() string { return "access: " + e.Code + ": " + e.Message }
 
 // Error codes, with their HTTP status.
 const (
+	CodeAccessDenied         = "AccessDenied"           // 403
 	CodeNoSuchEntity         = "NoSuchEntity"           // 404
 	CodeAlreadyExists        = "EntityAlreadyExists"    // 409
 	CodeDeleteConflict       = "DeleteConflict"         // 409

@@ -56,6 +56,7 @@ type importJob struct {
 type importOutcome struct {
 	count *int
 	note  string
+	label string // describes the record if it was written
 }
 
 // An importStep imports one record.
@@ -98,7 +99,13 @@ func (j *importJob) runSteps(ctx context.Context, steps []importStep) error {
 				if len(c.changes) >= maxImportBatch || totalValueSize(c.changes) >= maxImportBatchBytes {
 					break
 				}
+				first := len(c.changes)
 				o, err := do(c)
+				if err == nil { // an import never has root's privileges, because its input comes from another store
+					if err = j.store.checkProtection(caller{}, c.snap, c.changes[first:]); err != nil {
+						o, c.changes = importOutcome{note: o.label + " was not imported"}, c.changes[:first]
+					}
+				}
 				if refused, ok := AsError(err); ok {
 					o.note += ": " + refused.Message
 				} else if err != nil {
@@ -141,7 +148,7 @@ func (j *importJob) putRecord(c *changeSet, table int, docName, label string, lo
 		return importOutcome{note: label + " has changed here or at the source since it was imported, and was left unchanged"}
 	}
 	c.put(table, docName, imported)
-	return importOutcome{count: counter}
+	return importOutcome{count: counter, label: label}
 }
 
 // sameRecord reports whether a and b have the same JSON encoding.
@@ -201,7 +208,7 @@ func (j *importJob) policySteps() (steps []importStep) {
 				return importOutcome{note: what + " was not imported because its account was not imported"}, nil
 			}
 			v, _ := m.Version(m.Default)
-			if err := errors.Join(validateName("policyName", m.Name, 128), validatePath(&m.Path), validateTags(m.Tags), validateStoredPolicy(v.Document, policy.Rules{Name: m.Name})); err != nil {
+			if err := errors.Join(validatePolicyName(m.Name), validatePath(&m.Path), validateTags(m.Tags), validateStoredPolicy(v.Document, policy.Rules{Name: m.Name})); err != nil {
 				j.ids[m.ID] = ""
 				return importOutcome{note: what}, err
 			}
@@ -309,6 +316,11 @@ func (e *Entity) isEquivalent(other *Entity) bool {
 // were imported.
 func (j *importJob) withLocalIDs(source *Entity) (e *Entity, complete bool) {
 	e = source.clone()
+	// An administrator of the source is not an administrator of this cluster.
+	e.Attached = slices.DeleteFunc(e.Attached, func(a Attachment) bool {
+		m := j.store.canned[a.ARN]
+		return m != nil && m.administrative
+	})
 	complete = true
 	for i, id := range e.Groups {
 		e.Groups[i] = j.localID(id)
@@ -392,7 +404,7 @@ func (j *importJob) keySteps() (steps []importStep) {
 				return importOutcome{}, err
 			}
 			c.put(tableKeys, x.AccessKey, &d)
-			return importOutcome{count: &j.result.Keys}, nil
+			return importOutcome{count: &j.result.Keys, label: what}, nil
 		})
 	}
 	return steps

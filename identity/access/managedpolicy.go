@@ -13,7 +13,7 @@ import (
 // CreatePolicy creates a managed policy with doc as its first version. The account, name, path,
 // description and tags are taken from spec.
 func (s *Store) CreatePolicy(ctx context.Context, spec ManagedPolicy, doc string) (*ManagedPolicy, error) {
-	if err := validateName("policyName", spec.Name, 128); err != nil {
+	if err := validatePolicyName(spec.Name); err != nil {
 		return nil, err
 	}
 	if err := validatePath(&spec.Path); err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"slices"
 	"strings"
 
 	"holdfast/identity/oidc"
@@ -67,6 +68,7 @@ func (s *Store) resolvePolicyClaim(ctx context.Context, rawToken string) (*Beare
 		return nil, nil, err
 	}
 	var names []string
+	var ignored string
 	var policies []*ManagedPolicy
 	for _, v := range token.Claims[strings.ToLower(signIn.PolicyClaim)] {
 		for name := range strings.SplitSeq(v, ",") {
@@ -74,7 +76,9 @@ func (s *Store) resolvePolicyClaim(ctx context.Context, rawToken string) (*Beare
 				continue
 			}
 			names = append(names, name)
-			if m, err := n.policyByName(account, name); err == nil {
+			if m, err := n.policyByName(account, name); err == nil && m.administrative && !s.claimsGrantAdmin() {
+				ignored = m.Name
+			} else if err == nil {
 				policies = append(policies, m)
 			}
 		}
@@ -82,6 +86,8 @@ func (s *Store) resolvePolicyClaim(ctx context.Context, rawToken string) (*Beare
 	switch {
 	case len(names) == 0:
 		return nil, nil, newError(CodeNoPolicies, "The token has no claim %s, which must list the user's policies. Configure the provider to add it to ID tokens.", signIn.PolicyClaim)
+	case len(policies) == 0 && ignored != "":
+		return nil, nil, newError(CodeNoPolicies, "A claim can grant %s only if the server runs with --oidc-admin-claims and its upgrade is finished.", ignored)
 	case len(policies) == 0:
 		return nil, nil, newError(CodeNoPolicies, "None of the policies in the claim %s exists: %.300q.", signIn.PolicyClaim, names)
 	}
@@ -105,7 +111,11 @@ func (s *Store) federatedIdentity(snap *snapshot, account *Account, c *claims) *
 	if !s.HasPolicyClaim() {
 		return nil
 	}
-	return &Identity{Principal: federatedPrincipal(account, c.Name), Account: *account, Policies: snap.attachedPolicies(account.ID, c.Web.Policies)}
+	attached := c.Web.Policies
+	if !s.claimsGrantAdmin() { // the setting was removed after the session was created
+		attached = slices.DeleteFunc(slices.Clone(attached), snap.isAdminAttachment)
+	}
+	return &Identity{Principal: federatedPrincipal(account, c.Name), Account: *account, Policies: snap.attachedPolicies(account.ID, attached)}
 }
 
 func federatedPrincipal(a *Account, name string) policy.Principal {

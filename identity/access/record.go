@@ -220,7 +220,8 @@ type ManagedPolicy struct {
 	Versions    []Version `json:"versions"`
 	Tags        []Tag     `json:"tags,omitempty"`
 
-	compiled *policy.Policy // compiled form of the default version
+	compiled       *policy.Policy // compiled form of the default version
+	administrative bool           // set for the built-in policies that can allow admin actions
 }
 
 // ARN returns the policy's ARN.

@@ -59,14 +59,17 @@ type snapshot struct {
 	emails             map[string]*Account
 	byID               map[string]*Entity
 	canned             map[string]*ManagedPolicy // by ARN
-	hasUnreadableGroup map[string]bool           // by account ID
-	byKey              sync.Map                  // cache from access key to *Identity
-	attachmentCounts   sync.Map                  // cache from account ID to map[Attachment]int
+	adminPolicies      []*ManagedPolicy
+	protected          func() protectedRecords // computed on first use
+	hasUnreadableGroup map[string]bool         // by account ID
+	byKey              sync.Map                // cache from access key to *Identity
+	attachmentCounts   sync.Map                // cache from account ID to map[Attachment]int
 }
 
 // buildIndexes builds the snapshot's lookup maps from its tables.
 func (s *Store) buildIndexes(snap *snapshot) {
 	snap.accounts, snap.emails, snap.byID, snap.canned = map[string]*Account{}, map[string]*Account{}, map[string]*Entity{}, s.canned
+	snap.adminPolicies, snap.protected = s.adminPolicies, sync.OnceValue(snap.findProtectedRecords)
 	add := func(a *Account) {
 		snap.accounts[a.ID], snap.accounts[a.Canonical] = a, a
 		if a.Email != "" {
@@ -164,9 +167,10 @@ func rootIdentity(account *Account, usage *keyUsage) *Identity {
 
 // userIdentity returns the identity of a user.
 func (s *snapshot) userIdentity(account *Account, user *Entity, usage *keyUsage) *Identity {
+	policies := s.effectivePolicies(user)
 	return &Identity{
 		Principal: policy.Principal{Type: policy.User, Account: account.ID, CanonicalID: account.Canonical, ARN: user.ARN(), Name: user.Name, ID: user.ID},
-		Account:   *account, Policies: s.effectivePolicies(user), Tags: tagConditionKeys(principalTag, user.Tags), usage: usage,
+		Account:   *account, Policies: policies, Tags: tagConditionKeys(principalTag, user.Tags), usage: usage, adminGrants: s.adminGrants(policies),
 	}
 }
 

@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holdfast/identity/policy"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/kind"
 	"holdfast/internal/wait"
@@ -27,6 +26,7 @@ type Store struct {
 	root          *Identity // root user of the first account
 	rootSecret    string
 	canned        map[string]*ManagedPolicy
+	adminPolicies []*ManagedPolicy // the administrative policies in canned
 
 	state       atomic.Pointer[timedSnapshot] // nil until the first refresh
 	refreshLock chan struct{}                 // held during a refresh
@@ -67,11 +67,8 @@ func New(cfg Config) (*Store, error) {
 	}
 	s.root = rootIdentity(&a, nil)
 	s.root.secretMAC = s.macs.secretMAC([]byte(s.rootSecret))
-	s.canned = map[string]*ManagedPolicy{}
-	for _, c := range policy.CannedPolicies() {
-		m := &ManagedPolicy{Account: "aws", Name: c.Name, Path: "/", ID: "canned/" + c.Name, Default: "v1", Last: 1, Versions: []Version{{ID: "v1", Document: c.Document}}}
-		m.compile(cfg.Logger)
-		s.canned[c.ARN] = m
+	if err := s.addBuiltInPolicies(); err != nil {
+		return nil, err
 	}
 	return s, nil
 }
@@ -296,6 +293,10 @@ func (s *Store) transact(ctx context.Context, build func(e *changeSet) error) er
 		}
 		if e.err != nil || len(e.changes) == 0 {
 			return e.err
+		}
+		who, _ := ctx.Value(callerKey{}).(caller)
+		if err := s.checkProtection(who, n, e.changes); err != nil {
+			return err
 		}
 		marker := &metapb.DocumentChange{Collection: changesCollection, Name: changesName, Value: []byte{1}}
 		// Make the first attempt conditional on all IAM data being unchanged. If it succeeds, the

@@ -335,7 +335,7 @@ func (s *Store) sessionIdentity(snap *snapshot, c *claims) *Identity {
 		identity.Session, identity.Ends = append(identity.Session, k.policies...), k.Expires
 		identity.key = k
 	}
-	identity.claims = c
+	identity.claims, identity.adminGrants = c, snap.sessionAdminGrants(identity, c)
 	identity.Temporary, identity.Expires = true, time.Unix(c.Expires, 0).UTC()
 	identity.Lineage = c.lineage()
 	if identity.Tags == nil {

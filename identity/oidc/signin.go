@@ -21,10 +21,16 @@ type SignIn struct {
 	// PolicyClaim is the claim that lists a user's policies, as in MinIO. If it is empty, users
 	// must assume a role.
 	PolicyClaim string `json:"-"`
+	// AdminClaims lets PolicyClaim name the administrative policies. It is a separate setting,
+	// because the users of some providers can create groups with any name.
+	AdminClaims bool `json:"-"`
 }
 
 // Validate checks and normalizes the settings. Its errors refer to fields by their flag names.
 func (s *SignIn) Validate() (err error) {
+	if s.AdminClaims && strings.TrimSpace(s.PolicyClaim) == "" {
+		return errors.New("--oidc-admin-claims requires --oidc-policy-claim")
+	}
 	if s.Issuer == "" {
 		if s.ClientID != "" || s.Role != "" || s.PolicyClaim != "" || len(s.Scopes) > 0 {
 			return errors.New("--oidc-issuer is missing: it is required by --oidc-client-id, --oidc-role, --oidc-policy-claim and --oidc-scope")

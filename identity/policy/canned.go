@@ -1,5 +1,7 @@
 package policy
 
+import "slices"
+
 // Canned is a built-in policy, which exists in every cluster and cannot be modified.
 type Canned struct {
 	Name     string // the name used by MinIO (starts in lower case) or by AWS
@@ -11,7 +13,7 @@ const awsManaged = "arn:aws:iam::aws:policy/"
 
 // cannedPolicies lists the built-in policies. Policies that MinIO also provides grant the same
 // permissions as in MinIO. For example, "readonly" does not allow listing a bucket. Actions with
-// the prefix "admin:" apply to Holdfast's admin API.
+// the prefix "admin:" have an effect only in the last two policies (see EvaluateAdmin).
 var cannedPolicies = []Canned{
 	{"readonly", awsManaged + "readonly",
 		`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:GetBucketLocation","s3:GetObject"],"Resource":"arn:aws:s3:::*"}]}`},
@@ -33,6 +35,8 @@ var cannedPolicies = []Canned{
 		`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["iam:*"],"Resource":"*"}]}`},
 	{"IAMReadOnlyAccess", awsManaged + "IAMReadOnlyAccess",
 		`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["iam:Get*","iam:List*","iam:Generate*","iam:Simulate*"],"Resource":"*"}]}`},
+	adminPolicy(ClusterViewer, viewerActions),
+	adminPolicy(ClusterOperator, slices.Concat(viewerActions, operatorActions)),
 }
 
 // CannedPolicies returns all built-in policies in a fixed order.

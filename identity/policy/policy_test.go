@@ -76,11 +76,12 @@ func TestCannedPoliciesCompile(t *testing.T) {
 	allowed := map[string]string{
 		"readonly": GetObject, "readwrite": DeleteObject, "writeonly": PutObject, "diagnostics": "admin:ServerInfo", "consoleAdmin": "admin:Heal",
 		"AdministratorAccess": "iam:CreateUser", "AmazonS3FullAccess": PutBucketPolicy, "AmazonS3ReadOnlyAccess": ListBucket,
-		"IAMFullAccess": "iam:CreateUser", "IAMReadOnlyAccess": "iam:ListUsers",
+		"IAMFullAccess": "iam:CreateUser", "IAMReadOnlyAccess": "iam:ListUsers", ClusterViewer: AdminServerInfo, ClusterOperator: AdminHeal,
 	}
 	refused := map[string]string{
 		"readonly": ListBucket, "readwrite": "iam:CreateUser", "writeonly": GetObject, "diagnostics": "admin:Heal",
 		"AmazonS3FullAccess": "iam:CreateUser", "AmazonS3ReadOnlyAccess": PutObject, "IAMFullAccess": GetObject, "IAMReadOnlyAccess": "iam:CreateUser",
+		ClusterViewer: AdminHeal, ClusterOperator: GetObject,
 	}
 	for _, c := range CannedPolicies() {
 		p := compile(t, c.Document, Rules{Name: c.Name})

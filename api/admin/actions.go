@@ -1,0 +1,101 @@
+package admin
+
+import "holdfast/identity/policy"
+
+// routeActions maps each route to the action that it requires. A route that is missing here
+// requires the root credentials. identity/policy/admin.go assigns the actions to policies.
+var routeActions = map[string]string{
+	"GET status":       policy.AdminServerInfo,
+	"GET activity":     policy.AdminServerInfo,
+	"GET upgrade":      policy.AdminServerInfo,
+	"GET drives/drain": policy.AdminServerInfo,
+	"GET nodes/drain":  policy.AdminServerInfo,
+	"GET scheme/set":   policy.AdminServerInfo,
+	"GET trace":        policy.AdminServerTrace,
+	"GET bundle":       policy.AdminHealthInfo,
+	"POST speedtest":   policy.AdminSpeedtest,
+	"GET audit":        policy.AdminSearchAudit,
+	"GET lost":         policy.AdminListLostObjects,
+
+	"GET drives/add":        policy.AdminAddDrive, // inspects the node's file system
+	"POST drives/add":       policy.AdminAddDrive,
+	"POST drives/drain":     policy.AdminDecommission,
+	"POST drives/undrain":   policy.AdminDecommission,
+	"POST drives/remove":    policy.AdminDecommission,
+	"POST nodes/drain":      policy.AdminDecommission,
+	"POST nodes/undrain":    policy.AdminDecommission,
+	"POST nodes/remove":     policy.AdminDecommission,
+	"POST rebalance/pause":  policy.AdminRebalance,
+	"POST rebalance/resume": policy.AdminRebalance,
+	"POST rebalance/kick":   policy.AdminRebalance,
+	"POST rebalance/rate":   policy.AdminRebalance,
+	"POST repair/rate":      policy.AdminHeal,
+	"POST repair/after":     policy.AdminHeal,
+	"POST scrub":            policy.AdminHeal,
+	"POST scrub/rate":       policy.AdminHeal,
+	"POST scrub/pause":      policy.AdminHeal,
+	"POST scrub/resume":     policy.AdminHeal,
+	"POST scheme/set":       policy.AdminConfigUpdate,
+	"POST scheme/width":     policy.AdminConfigUpdate,
+	"POST upgrade/finish":   policy.AdminServerUpdate,
+
+	"POST drives/lose":    policy.AdminAcceptDataLoss,
+	"POST nodes/lose":     policy.AdminAcceptDataLoss,
+	"POST lost/give-up":   policy.AdminAcceptDataLoss,
+	"GET " + metadataCall: policy.AdminReviveMetadata,
+	"POST " + reviveCall:  policy.AdminReviveMetadata,
+	"GET secret":          policy.AdminRotateSecret,
+	"POST secret/rotate":  policy.AdminRotateSecret,
+	"POST secret/finish":  policy.AdminRotateSecret,
+	"POST secret/cancel":  policy.AdminRotateSecret,
+
+	"GET buckets":         policy.AdminDataUsageInfo,
+	"GET buckets/usage":   policy.AdminDataUsageInfo,
+	"GET usage":           policy.AdminDataUsageInfo,
+	"GET usage/days":      policy.AdminDataUsageInfo,
+	"POST buckets/quota":  policy.AdminSetBucketQuota,
+	"GET buckets/access":  policy.AdminSimulatePolicy,
+	"GET policy/simulate": policy.AdminSimulatePolicy,
+	"POST oidc/test":      policy.AdminSimulatePolicy,
+
+	"GET accounts":         policy.AdminListAccounts,
+	"POST accounts/create": policy.AdminManageAccounts,
+	"POST accounts/key":    policy.AdminManageAccounts,
+	"POST accounts/set":    policy.AdminManageAccounts,
+	"POST accounts/delete": policy.AdminManageAccounts,
+	"POST accounts/export": policy.AdminExportIAM,
+
+	"GET master-keys":          policy.AdminKMSKeyStatus,
+	"POST master-keys/create":  policy.AdminKMSCreateKey,
+	"POST master-keys/rotate":  policy.AdminKMSRotateKey,
+	"POST master-keys/disable": policy.AdminKMSSetKeyStatus,
+	"POST master-keys/enable":  policy.AdminKMSSetKeyStatus,
+
+	// An import writes objects, bucket policies and users with root's permissions, and its plans
+	// read the source with stored credentials.
+	"GET imports":              policy.AdminImportInfo,
+	"GET imports/sources":      policy.AdminImportBuckets,
+	"GET imports/plan":         policy.AdminImportBuckets,
+	"POST imports/sources/add": policy.AdminImportBuckets,
+	"POST imports/start":       policy.AdminImportBuckets,
+	"POST imports/stop":        policy.AdminImportBuckets,
+	"POST imports/skip":        policy.AdminImportBuckets,
+	"POST imports/verify":      policy.AdminImportBuckets,
+	"POST imports/switch":      policy.AdminImportBuckets,
+	"POST imports/finish":      policy.AdminImportBuckets,
+	"GET imports/plan/users":   policy.AdminImportIAM,
+	"POST imports/users":       policy.AdminImportIAM,
+
+	// Changing a target can redirect replicated objects or stop the delivery of audit entries.
+	"GET targets":                     policy.AdminGetBucketTarget,
+	"POST targets/test":               policy.AdminTestTarget,
+	"POST targets/add":                policy.AdminSetBucketTarget,
+	"POST targets/remove":             policy.AdminSetBucketTarget,
+	"POST targets/allow":              policy.AdminSetBucketTarget,
+	"POST targets/deny":               policy.AdminSetBucketTarget,
+	"GET replication":                 policy.AdminReplicationInfo,
+	"GET replication/versions":        policy.AdminReplicationInfo,
+	"GET replication/sources":         policy.AdminReplicationInfo,
+	"POST replication/sources/add":    policy.AdminSetReplicationSource,
+	"POST replication/sources/remove": policy.AdminSetReplicationSource,
+}

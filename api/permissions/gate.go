@@ -1,0 +1,70 @@
+package permissions
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"strconv"
+	"time"
+
+	"holdfast/identity/access"
+	"holdfast/identity/policy"
+	"holdfast/identity/sigv4"
+)
+
+// Gate authorizes the requests of the admin APIs.
+type Gate struct {
+	// IsRoot reports whether an access key is the server's root key. If nil, every key is.
+	IsRoot func(accessKey string) bool
+	// ClientInfo returns the client's address and whether it used TLS, for policy conditions. If
+	// nil, the address is unknown, and conditions on it fail closed.
+	ClientInfo func(*http.Request) (address string, secure bool)
+	// Now returns the current time. Required.
+	Now func() time.Time
+}
+
+// SignedByRoot reports whether id is a verified signature of the server's root key.
+func (g Gate) SignedByRoot(id sigv4.Identity) bool {
+	return id.AccessKey != "" && !id.Anonymous && (g.IsRoot == nil || g.IsRoot(id.AccessKey))
+}
+
+// Denial returns "" if the caller may perform an admin action, and otherwise the message for the
+// client. An empty action requires the root credentials.
+func (g Gate) Denial(r *http.Request, id sigv4.Identity, action string) string {
+	if g.SignedByRoot(id) {
+		return ""
+	}
+	needed := policy.AdminPolicyFor(action)
+	if needed == "" {
+		return "This operation requires the server's root credentials."
+	}
+	caller := access.From(id)
+	d := caller.AuthorizeAdmin(action, g.conditionKeys(r), g.Now())
+	switch {
+	case d.Allowed():
+		return ""
+	case d.Effect == policy.ImplicitDeny && d.By == policy.Identity.String():
+		return fmt.Sprintf("This operation requires the server's root credentials or the policy %s (%s).", needed, action)
+	}
+	return fmt.Sprintf("User: %s is not authorized to perform: %s %s", caller.CallerARN(), action, d.Reason(action))
+}
+
+func (g Gate) conditionKeys(r *http.Request) map[string][]string {
+	address, secure := "", r.TLS != nil
+	if g.ClientInfo != nil {
+		address, secure = g.ClientInfo(r)
+	}
+	keys := map[string][]string{"aws:securetransport": {strconv.FormatBool(secure)}, "aws:sourceip": {cmp.Or(address, policy.UnknownAddress)}}
+	for key, v := range map[string]string{"aws:useragent": r.UserAgent(), "aws:referer": r.Referer()} {
+		if v != "" {
+			keys[key] = []string{v}
+		}
+	}
+	return keys
+}
+
+// AdminRow returns the Row of an admin route that requires action. An empty action means that the
+// route declares none.
+func AdminRow(api, route, action string) Row {
+	return Row{API: api, Route: route, Permission: cmp.Or(action, Undeclared), Resource: cmp.Or(policy.AdminPolicyFor(action), RootOnly)}
+}

@@ -1,0 +1,94 @@
+package access
+
+import (
+	"encoding/hex"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/identity/policy"
+	"holdfast/internal/release"
+)
+
+// An administrator is a user of the first account, or a person signed in through an identity
+// provider, who holds ClusterViewer or ClusterOperator. This file determines which credentials have
+// an administrator's permissions. protection.go ensures that only root can create administrators.
+
+// addBuiltInPolicies compiles the built-in policies.
+func (s *Store) addBuiltInPolicies() error {
+	// The ID of an administrative policy is specific to the cluster. An attachment that was copied
+	// from another cluster, even by a release that did not know these policies, has no effect.
+	suffix, err := s.cfg.Secret.Derive("admin-policies", 8)
+	if err != nil {
+		return fmt.Errorf("access: %w", err)
+	}
+	s.canned = map[string]*ManagedPolicy{}
+	for _, c := range policy.CannedPolicies() {
+		m := &ManagedPolicy{Account: "aws", Name: c.Name, Path: "/", ID: "canned/" + c.Name, Default: "v1", Last: 1, Versions: []Version{{ID: "v1", Document: c.Document}}}
+		if m.administrative = c.IsAdministrative(); m.administrative {
+			m.ID += "/" + hex.EncodeToString(suffix)
+			s.adminPolicies = append(s.adminPolicies, m)
+		}
+		m.compile(s.cfg.Logger)
+		s.canned[c.ARN] = m
+	}
+	return nil
+}
+
+// validatePolicyName validates the name of a new managed policy. It rejects the names of the
+// administrative policies, because an account's policy hides the built-in policy of the same name.
+func validatePolicyName(name string) error {
+	if strings.EqualFold(name, policy.ClusterViewer) || strings.EqualFold(name, policy.ClusterOperator) {
+		return newError(CodeInvalidInput, "The name %s is reserved for a built-in policy.", name)
+	}
+	return validateName("policyName", name, 128)
+}
+
+// isAdminAttachment reports whether a references one of this cluster's administrative policies.
+func (s *snapshot) isAdminAttachment(a Attachment) bool {
+	m := s.canned[a.ARN]
+	return m != nil && m.administrative && m.ID == a.ID
+}
+
+// adminGrants returns the administrative policies among policies.
+func (s *snapshot) adminGrants(policies []*policy.Policy) (grants []*policy.Policy) {
+	for _, m := range s.adminPolicies {
+		if slices.Contains(policies, m.compiled) {
+			grants = append(grants, m.compiled)
+		}
+	}
+	return grants
+}
+
+// sessionAdminGrants returns the administrative policies that count for a session. It returns nil
+// if a caller other than root could have influenced the session's permissions:
+//
+//   - The session comes from AssumeRole. A trust policy can delegate to other policies and to
+//     users that are not protected.
+//   - The session is restricted by a managed policy that can be edited later.
+func (s *snapshot) sessionAdminGrants(identity *Identity, c *claims) []*policy.Policy {
+	isEditable := func(a Attachment) bool { return s.canned[a.ARN] == nil }
+	if identity.Type == policy.AssumedRole && c.Web == nil || slices.ContainsFunc(c.Managed, isEditable) {
+		return nil
+	}
+	return s.adminGrants(identity.Policies)
+}
+
+// claimsGrantAdmin reports whether a token's policy claim can name an administrative policy.
+func (s *Store) claimsGrantAdmin() bool {
+	return s.cfg.SignIn.AdminClaims && s.cfg.Level() >= release.NamedAdministrators
+}
+
+// IsAdministrator reports whether the identity holds an administrative policy.
+func (i *Identity) IsAdministrator() bool { return len(i.adminGrants) > 0 }
+
+// AuthorizeAdmin decides whether the identity may perform an admin action. keys holds the condition
+// keys of the request. It does not recognize the root credentials, which need no policy.
+func (i *Identity) AuthorizeAdmin(action string, keys map[string][]string, now time.Time) policy.Decision {
+	r := policy.Request{Action: action, Resource: policy.Resource{ARN: policy.AdminResource}, Principal: i.Principal, Keys: map[string][]string{}, Time: now}
+	maps.Copy(r.Keys, keys)
+	maps.Copy(r.Keys, i.Tags)
+	return policy.EvaluateAdmin(&r, i.adminGrants, &policy.Policies{Identity: i.Policies, Session: i.Session})
+}

@@ -1,0 +1,154 @@
+package access
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"holdfast/identity/oidc"
+	"holdfast/internal/release"
+	"holdfast/proto/metapb"
+)
+
+// Only root can change a record that makes an administrator, authenticates one or restricts one.
+// The check is applied to the documents of every transaction, not to individual operations, so it
+// also covers imports and operations that are added later. The protected records are:
+//
+//   - users, groups and roles that hold an administrative policy, before or after the change
+//   - the other groups of such users, and the managed policies of all these entities
+//   - the access keys of such users, although an administrator can manage their own keys
+//   - identity providers through which an administrator can sign in
+
+type callerKey struct{}
+
+// caller describes who requested a change. The zero value has no privileges.
+type caller struct {
+	root   bool
+	userID string
+}
+
+// WithCaller returns a context for changes that identity requested. Without it, and unless identity
+// is the server's root access key, changes that affect administrators are denied.
+func (s *Store) WithCaller(ctx context.Context, identity *Identity) context.Context {
+	return context.WithValue(ctx, callerKey{}, caller{root: identity == s.root, userID: identity.ID})
+}
+
+// AsRoot returns a context for changes that the root credentials or the server's configuration
+// requested.
+func AsRoot(ctx context.Context) context.Context {
+	return context.WithValue(ctx, callerKey{}, caller{root: true})
+}
+
+// protectedRecords lists the protected records of a snapshot.
+type protectedRecords struct {
+	ids      map[string]bool // unique IDs of entities and managed policies
+	hasRoles bool
+}
+
+// isAdministrator reports whether e holds an administrative policy, directly or through a group.
+func (s *snapshot) isAdministrator(e *Entity) bool {
+	return slices.ContainsFunc(e.Attached, s.isAdminAttachment) || slices.ContainsFunc(e.Groups, func(id string) bool {
+		g := s.byID[id]
+		return g != nil && slices.ContainsFunc(g.Attached, s.isAdminAttachment)
+	})
+}
+
+func (s *snapshot) findProtectedRecords() protectedRecords {
+	p := protectedRecords{ids: map[string]bool{}}
+	protect := func(e *Entity) {
+		p.ids[e.ID] = true
+		for _, a := range e.Attached {
+			p.ids[a.ID] = true
+		}
+	}
+	for _, e := range s.byID {
+		if !s.isAdministrator(e) {
+			continue
+		}
+		protect(e)
+		p.hasRoles = p.hasRoles || e.Kind == Role
+		for _, id := range e.Groups {
+			if g := s.byID[id]; g != nil {
+				protect(g)
+			}
+		}
+	}
+	return p
+}
+
+// checkProtection returns an error unless who may make the changes, which are based on snap.
+func (s *Store) checkProtection(who caller, snap *snapshot, changes []*metapb.DocumentChange) error {
+	for _, c := range changes {
+		table := slices.Index(collections[:], c.Collection)
+		if table < 0 {
+			continue
+		}
+		promotes, err := snap.makesAdministrator(table, c)
+		switch {
+		case err != nil:
+			return err
+		case promotes && !who.root:
+			return newError(CodeAccessDenied, "Only the server's root credentials can create or change an administrator.")
+		case promotes && s.cfg.Level() < release.NamedAdministrators:
+			return newError(CodeInvalidInput, "Administrators require protocol level %d. Upgrade all nodes, and run \"holdfast admin upgrade finish\".", release.NamedAdministrators)
+		case who.root:
+			continue
+		}
+		if what := s.describeProtected(who, snap, table, c); what != "" {
+			return newError(CodeAccessDenied, "Only the server's root credentials can change %s.", what)
+		}
+	}
+	return nil
+}
+
+// makesAdministrator reports whether the change stores an entity that holds an administrative
+// policy.
+func (s *snapshot) makesAdministrator(table int, c *metapb.DocumentChange) (bool, error) {
+	if len(c.Value) == 0 || table != tableUsers && table != tableGroups && table != tableRoles {
+		return false, nil
+	}
+	var e Entity
+	if err := json.Unmarshal(c.Value, &e); err != nil {
+		return false, fmt.Errorf("access: decode %s: %w", c.Collection, err)
+	}
+	return s.isAdministrator(&e), nil
+}
+
+// describeProtected returns a description of the record that c changes if the record is protected
+// from who, and "" otherwise.
+func (s *Store) describeProtected(who caller, snap *snapshot, table int, c *metapb.DocumentChange) string {
+	protected := snap.protected()
+	old := snap.tables[table].docs[c.Name].value
+	switch old := old.(type) {
+	case *Entity:
+		if protected.ids[old.ID] {
+			return "an administrator, or a group or role of administrators"
+		}
+	case *ManagedPolicy:
+		if protected.ids[old.ID] {
+			return "a policy that applies to an administrator"
+		}
+	}
+	switch table {
+	case tableKeys:
+		var key keyDoc
+		if k, ok := old.(*Key); ok {
+			key.User = k.User // a key never changes its owner
+		} else if json.Unmarshal(c.Value, &key) != nil {
+			return "" // an unreadable key is deleted
+		}
+		if protected.ids[key.User] && key.User != who.userID {
+			return "the access keys of an administrator"
+		}
+	case tableProviders:
+		p, ok := old.(*Provider)
+		if !ok && json.Unmarshal(c.Value, &p) != nil {
+			return "" // an unreadable provider is deleted
+		}
+		if p.Account == s.root.Account.ID && (protected.hasRoles || s.cfg.SignIn.AdminClaims && oidc.SameIssuer(p.Issuer, s.cfg.SignIn.Issuer)) {
+			return "identity providers while administrators sign in through one"
+		}
+	}
+	return ""
+}
