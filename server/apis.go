@@ -17,6 +17,7 @@ import (
 	"holdfast/identity/access"
 	"holdfast/identity/oidc"
 	"holdfast/identity/sigv4"
+	"holdfast/internal/release"
 	"holdfast/object"
 	"holdfast/seal/kms"
 )
@@ -29,13 +30,15 @@ func (s *server) newAccessStore() (*access.Store, error) {
 	}
 	return access.New(access.Config{
 		Metadata: s.core.meta, Secret: s.cfg.root, Sessions: s.cfg.keys.SessionSecrets, Root: s.cfg.Root, Tokens: tokens, SignIn: s.cfg.SignIn, Logger: s.cfg.Logger,
+		Level: func() release.Level { return s.directory.View().Level },
 	})
 }
 
 // newS3Server creates the S3 API server, including the supported subset of MinIO's admin API.
 func (s *server) newS3Server(engine *object.Engine, accessStore *access.Store, names kms.Names, operator *operations.Operator, replication *replicationService) (*s3.Server, error) {
 	minio, err := minioadmin.New(minioadmin.Config{
-		Credentials: accessStore.Lookup, IsOperator: s.isOperator, Users: accessStore, Buckets: engine, Cluster: operator, Stores: replication, Scanner: replication, Rand: rand.Reader, Now: time.Now, Audit: s.audit, Logger: s.cfg.Logger,
+		Credentials: accessStore.Lookup, Users: accessStore, Buckets: engine, Cluster: operator, Stores: replication, Scanner: replication, Rand: rand.Reader, Now: time.Now, Audit: s.audit, Logger: s.cfg.Logger,
+		RootAccessKey: s.cfg.Root.User, ClientInfo: func(r *http.Request) (string, bool) { return s.api.Load().Client(r) },
 	})
 	if err != nil {
 		return nil, err
@@ -88,6 +91,5 @@ func (s *server) rootCredentials() sigv4.Credentials {
 	return sigv4.Credentials{AccessKey: s.cfg.Root.User, SecretKey: s.cfg.Root.Password()}
 }
 
-// isOperator reports whether accessKey belongs to the root user of the first account. Only that
-// user may administer the cluster.
+// isOperator reports whether accessKey is the server's root key, which may use every admin route.
 func (s *server) isOperator(accessKey string) bool { return accessKey == s.cfg.Root.User }

@@ -176,6 +176,8 @@ func TestUnauthenticatedCallsAreRejected(t *testing.T) {
 func TestNonOperatorGetsAccessDenied(t *testing.T) {
 	f := newServer(t)
 	f.cfg.IsOperator = func(string) bool { return false }
+	delete(f.calls, permissionsCall)
+	f.calls["GET undeclared"] = f.calls["GET status"]
 	for name := range f.calls {
 		method, what, _ := strings.Cut(name, " ")
 		if code, body := f.request(t, method, Prefix+what, rootSecret, ""); code != 403 || !strings.Contains(body, "requires the server's root credentials") {

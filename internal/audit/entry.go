@@ -49,6 +49,8 @@ type Entry struct {
 	Account    string    `json:"account,omitempty"` // account ID
 	Error      string    `json:"error,omitempty"`   // error code of a rejected or failed request
 
+	// MissingAction is the policy action for which the request was denied, such as s3:GetObject.
+	MissingAction string `json:"missingAction,omitempty"`
 	// ClaimedAccessKey is the access key of a request whose signature was not verified. If it is
 	// set, AccessKey, User and Account are empty.
 	ClaimedAccessKey string `json:"claimedAccessKey,omitempty"`
