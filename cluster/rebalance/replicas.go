@@ -85,6 +85,7 @@ func (r *Rebalancer) balanceReplicas(ctx context.Context, key fingerprint) (move
 	groups = slices.DeleteFunc(groups, func(g replica.GroupStatus) bool { return !r.leads(g.Group) || len(g.Members) == 0 })
 	r.countDrainingReplicas(r.driveSets.Current(), groups)
 	coverage, unbalanced := surveyCoverage{key: key}, int64(0)
+	var managed []*replica.GroupStatus // the groups whose number of replicas can change
 	for i := range groups {
 		if ctx.Err() != nil {
 			return moved, true
@@ -92,10 +93,7 @@ func (r *Rebalancer) balanceReplicas(ctx context.Context, key fingerprint) (move
 		f, group := r.driveSets.Current(), groups[i].Group
 		coverage.groups = append(coverage.groups, group)
 		if managesRoles(f, &groups[i]) {
-			changed, done := r.balanceRoles(ctx, f, &groups[i])
-			if moved = moved || changed; !done {
-				unbalanced++
-			}
+			managed = append(managed, &groups[i])
 			continue
 		}
 		step := nextReplicaStep(f, &groups[i], current, r.acceptsShardsFunc(f))
@@ -108,6 +106,8 @@ func (r *Rebalancer) balanceReplicas(ctx context.Context, key fingerprint) (move
 		}
 		moved, current = true, r.countReplicas(ctx) // other nodes may have moved replicas in the meantime
 	}
+	changed, left := r.balanceAllRoles(ctx, managed)
+	moved, unbalanced = moved || changed, unbalanced+left
 	r.mu.Lock()
 	r.replicaCoverage, r.progress.LeftReplicas = coverage, unbalanced
 	r.mu.Unlock()

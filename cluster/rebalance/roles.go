@@ -3,7 +3,10 @@ package rebalance
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
@@ -77,15 +80,13 @@ func nextRoleStep(drives *shardmove.DriveSet, g *replica.GroupStatus, now time.T
 		return roleStep{}
 	}
 	// With two voters, the failure of either stops the group. A single voter therefore copies its
-	// state to all future voters before it promotes the first.
-	if len(voters) == 1 && len(missing) > 1 {
-		for _, d := range missing {
-			if !isCurrentStandby(g, d) && drives.AcceptsReplicas(d) {
-				return roleStep{drive: d, role: replica.Standby}
-			}
-		}
+	// state to two future voters before it promotes the first.
+	uncopied := slices.DeleteFunc(slices.Clone(missing), func(d id.Drive) bool { return isCurrentStandby(g, d) })
+	copied := without(missing, uncopied)
+	if i := slices.IndexFunc(uncopied, drives.AcceptsReplicas); i >= 0 && len(voters) == 1 && len(missing) > 1 && len(copied) < 2 {
+		return roleStep{drive: uncopied[i], role: replica.Standby}
 	}
-	for _, d := range missing {
+	for _, d := range slices.Concat(copied, uncopied) {
 		if drives.AcceptsReplicas(d) || drives.Alive(d) && slices.Contains(standbys, d) {
 			return roleStep{drive: d, role: replica.Voter}
 		}
@@ -115,6 +116,43 @@ func isCurrentStandby(g *replica.GroupStatus, d id.Drive) bool {
 func without(drives []id.Drive, excluded ...[]id.Drive) []id.Drive {
 	all := slices.Concat(excluded...)
 	return slices.DeleteFunc(slices.Clone(drives), func(d id.Drive) bool { return slices.Contains(all, d) })
+}
+
+// maxConcurrentRoleChanges is the number of groups whose members change concurrently. Each change
+// spends several Raft ticks waiting, however small the group is.
+const maxConcurrentRoleChanges = 4
+
+// balanceAllRoles calls balanceRoles for each group. It reports whether it made any change, and
+// returns the number of groups that did not have the planned members.
+func (r *Rebalancer) balanceAllRoles(ctx context.Context, groups []*replica.GroupStatus) (changed bool, unbalanced int64) {
+	var tasks errgroup.Group
+	var changes, left atomic.Int64
+	tasks.SetLimit(maxConcurrentRoleChanges)
+	for _, g := range groups {
+		tasks.Go(func() error {
+			changed, done := r.balanceRoles(ctx, r.driveSets.Current(), g)
+			if !done {
+				left.Add(1)
+			}
+			if changed {
+				changes.Add(1)
+				r.leaveEvenVoterCount(ctx, g.Group)
+			}
+			return nil
+		})
+	}
+	_ = tasks.Wait() // the tasks return no errors
+	return changes.Load() > 0, left.Load()
+}
+
+// leaveEvenVoterCount makes the next change to a group immediately if it has an even number of
+// voters. Such a group needs more replicas for a quorum without tolerating more failures.
+func (r *Rebalancer) leaveEvenVoterCount(ctx context.Context, group uint32) {
+	for _, g := range r.cfg.Groups.Status(ctx).Groups {
+		if n := len(shardmove.Voters(&g)); g.Group == group && n > 0 && n%2 == 0 && r.leads(group) {
+			r.balanceRoles(ctx, r.driveSets.Current(), &g)
+		}
+	}
 }
 
 // balanceRoles makes at most one change to the members of a group. It reports whether it made a

@@ -207,7 +207,7 @@ func TestVotersWithMetadataDrivesFollowTheScheme(t *testing.T) {
 }
 
 func TestSingleVoterCopiesItsStateBeforeItPromotes(t *testing.T) {
-	m := newRoleModel(t, 1, 1, 0, 0, 0)
+	m := newRoleModel(t, 1, 2, 0, 0, 0)
 	for _, d := range shardmove.Voters(&m.group)[1:] {
 		m.setRole(d, replica.NoRole)
 	}
@@ -217,9 +217,12 @@ func TestSingleVoterCopiesItsStateBeforeItPromotes(t *testing.T) {
 		if step.role != want {
 			t.Fatalf("step %+v, want role %s", step, want)
 		}
+		if want == replica.Voter && !isCurrentStandby(&m.group, step.drive) {
+			t.Fatalf("the new voter %s has no copy", step.drive)
+		}
 		m.setRole(step.drive, step.role)
 	}
-	m.expect("0+3+0")
+	m.expect("0+5+0")
 }
 
 func TestSingleReplicasAreNotSpread(t *testing.T) {
