@@ -173,12 +173,17 @@ func (cs *clusterState) schemeWarnings(next *clusterState, plan *SchemePlan) (wa
 	s := next.View.Scheme
 	if writable := len(cs.filterDrives(func(d *cluster.DriveView) bool { return cs.AcceptsShards(d.ID) })); writable < s.Shards() {
 		warnings = append(warnings, fmt.Sprintf("re-encoding waits until %d drives are online and have free space; %d are now", s.Shards(), writable))
+	} else if n := countUnreachableDrives(cs.View); n > 0 {
+		warnings = append(warnings, fmt.Sprintf("some data is not re-encoded until the offline drives (%d) are back or marked as lost", n))
 	}
 	if cs.View.Settings.GetRebalancePaused() {
 		warnings = append(warnings, "data movement is paused; to start, run `holdfast admin rebalance resume`")
 	}
 	if s.StoredBytes(plan.After.UsableFreeBytes) < plan.TemporaryBytes {
 		warnings = append(warnings, "the drives may fill up while old shards wait to be deleted; lower `holdfast admin rebalance rate`")
+	}
+	if old := cs.View.Scheme; 0 < s.M && s.M < old.M {
+		warnings = append(warnings, fmt.Sprintf("each object has %s instead of %d", pluralize(s.M, "parity shard"), old.M))
 	}
 	if s.M == 0 {
 		return append(warnings, fmt.Sprintf("scheme %s has no parity, so the failure of any drive that holds data loses it", s))

@@ -90,8 +90,11 @@ func (cs *clusterState) outlook() SchemeOutlook {
 }
 
 // toleratesLess reports whether the cluster survives fewer failures of any kind with a than with b.
+// It does not count the failures that writes survive but reads do not.
 func toleratesLess(a, b *MayFail) bool {
-	less := func(x, y *Tolerance) bool { return x != nil && y != nil && (x.Reads < y.Reads || x.Writes < y.Writes) }
+	less := func(x, y *Tolerance) bool {
+		return x != nil && y != nil && (x.Reads < y.Reads || min(x.Reads, x.Writes) < min(y.Reads, y.Writes))
+	}
 	return less(&a.Drives, &b.Drives) || less(a.Nodes, b.Nodes) || less(a.Zones, b.Zones) ||
 		less(a.DataDrives, b.DataDrives) || less(a.MetadataDrives, b.MetadataDrives)
 }
