@@ -178,6 +178,9 @@ POST drives/undrain?drive={drive}
 !POST nodes/drain?node=here
 !POST nodes/remove?node=here
 POST nodes/undrain?node=here
+GET scheme/set?scheme=2%2B2
+POST scheme/set?scheme=2%2B1&allow_weaker=true
+POST scheme/width?width=by-size
 POST rebalance/pause
 POST rebalance/resume
 POST rebalance/kick
@@ -267,6 +270,9 @@ drive undrain {drive}
 !node drain here
 !node remove here
 node undrain here
+scheme set 2+1
+scheme status
+scheme width by-size
 rebalance pause
 rebalance resume
 rebalance rate 1MiB
