@@ -316,6 +316,18 @@ export const texts = {
   'Rebalance rate limit per node, in MiB per second': 'Höchstens verschobene Daten je Knoten, in MiB pro Sekunde', 'Use 0 for the default. A higher rate slows down clients.': '0 für die Voreinstellung. Eine höhere Rate bremst Clients.',
   'Minutes that a drive can be unreachable before its data is rebuilt': 'Minuten ohne Verbindung, bis die Daten eines Laufwerks wiederhergestellt werden', 'Use 0 for the default. Allow enough time for a node to restart.': '0 für die Voreinstellung. Es sollte länger sein als der Neustart eines Knotens.',
 
+  // Scheme
+  Scheme: 'Schema', 'Scheme {1}': 'Schema {1}', 'Change scheme': 'Schema ändern', 'Change the scheme to {1}?': 'Schema auf {1} ändern?', 'The scheme is now {1}': 'Das Schema ist jetzt {1}',
+  'Current scheme': 'Aktuelles Schema', 'Small objects': 'Kleine Objekte', 'To be widened': 'Wird verbreitert', 'To be re-encoded': 'Wird neu kodiert', 'Objects or parts': 'Objekte oder Teile', 'On the drives': 'Auf den Laufwerken',
+  'Re-encoding': 'Neukodierung', 'Nothing to re-encode': 'Nichts neu zu kodieren', '{1} to re-encode{2}': '{1} neu zu kodieren{2}', 'Changing to {1}': 'Umstellung auf {1}', 'Waiting for offline or full drives': 'Wartet auf ausgefallene oder volle Laufwerke',
+  'Use fewer shards': 'Weniger Shards verwenden', 'Use all shards': 'Alle Shards verwenden', 'They use all shards of the scheme.': 'Sie verwenden alle Shards des Schemas.',
+  'They have fewer data shards, which saves disk operations and takes {1} of extra space.': 'Sie haben weniger Daten-Shards. Das spart Plattenzugriffe und belegt {1} zusätzlich.',
+  'New data gets scheme {1} until more drives are online.': 'Neue Daten erhalten das Schema {1}, bis mehr Laufwerke erreichbar sind.', 'Scheme {1} would fit this cluster better.': 'Das Schema {1} würde besser zu diesem Cluster passen.',
+  'Data shards + parity shards': 'Daten-Shards + Paritäts-Shards', 'For example 8+4. Each shard needs a separate drive.': 'Zum Beispiel 8+4. Jeder Shard braucht ein eigenes Laufwerk.',
+  Zones: 'Zonen', 'Metadata replicas': 'Metadatenreplikate', 'Usable capacity': 'Nutzbare Kapazität', 'To re-encode': 'Neu zu kodieren', 'Temporary space': 'Vorübergehend belegt',
+  '{1} at the rebalance rate, longer if the drives are slower': '{1} bei der eingestellten Rate, mit langsameren Laufwerken länger',
+  'I accept that the cluster will tolerate fewer failures': 'Ich nehme in Kauf, dass der Cluster weniger Ausfälle verkraftet',
+
   // Activity
   'Last hour': 'Letzte Stunde', 'Audit log': 'Wer was getan hat', 'see the activity': 'die Aktivität zu sehen', 'S3 requests in the last hour, across all nodes.': 'Anfragen von S3-Clients in der letzten Stunde, auf allen Knoten zusammen.', 'These nodes did not respond and are not included: {1}': 'Diese Knoten haben nicht geantwortet und fehlen: {1}',
   'No data yet': 'Noch keine Zahlen', 'Data appears within 30 seconds after the server starts.': 'Die ersten erscheinen spätestens eine halbe Minute nach dem Start des Servers.',

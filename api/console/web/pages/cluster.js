@@ -14,6 +14,7 @@ import { Drives, driveTarget, Nodes } from './drives.js';
 import { Problems } from './problems.js';
 import { ConfirmOperation } from './operation.js';
 import { Work } from './jobs.js';
+import { Scheme } from './scheme.js';
 
 /** @typedef {import('../api/admin.js').Status} Status */
 
@@ -38,7 +39,7 @@ export function Cluster({ session }) {
     <${Latest} error=${error} at=${at}>
       <${Problems} status=${data} add=${() => setAdding(true)} resume=${resume} remove=${(/** @type {import('../api/admin.js').Drive} */ d) => setOperation({ ...driveTarget(d, data.nodes.length > 1), what: 'remove' })} />
       <${Health} status=${data} was=${error ? t` at ${clock(at)}` : ''} />
-      <div class="stack"><${Work} ...${act} /><${Drives} ...${act} /><${Nodes} ...${act} /></div>
+      <div class="stack"><${Work} ...${act} /><${Scheme} ...${act} /><${Drives} ...${act} /><${Nodes} ...${act} /></div>
     </${Latest}>
     ${operation && html`<${ConfirmOperation} session=${session} status=${data} operation=${operation} close=${() => setOperation(null)} done=${reload} />`}
     ${adding && html`<${AddDrive} ...${act} close=${() => setAdding(false)} />`}`;
