@@ -27,6 +27,7 @@ type Report struct {
 	Uneven                    int // records with more shards on one node than an even distribution requires
 	Unsafe                    int // records that would not survive the loss of one node
 	Orphans                   int // shards that no record references
+	OrphanBytes               int64
 	Garbage, Queued           int
 	Took                      time.Duration
 

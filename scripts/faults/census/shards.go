@@ -213,6 +213,7 @@ func (c *census) countOrphans(ctx context.Context) error {
 			for _, s := range page {
 				if !c.referenced[d][s.Shard] {
 					c.report.Orphans++
+					c.report.OrphanBytes += int64(s.Length)
 				}
 				after = s.Shard
 			}
