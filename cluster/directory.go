@@ -12,6 +12,7 @@ import (
 	"holdfast/cluster/gossip"
 	"holdfast/cluster/placement"
 	"holdfast/internal/id"
+	"holdfast/internal/kind"
 	"holdfast/internal/wait"
 	"holdfast/meta/wire"
 	"holdfast/node"
@@ -90,8 +91,8 @@ const (
 )
 
 func (c *DirectoryConfig) validate() error {
-	if c.Self.ID == (id.Node{}) || c.Routes == nil {
-		return errors.New("cluster: DirectoryConfig.Self.ID and DirectoryConfig.Routes are required")
+	if err := kind.Require("cluster", c, "Self.ID", "Routes"); err != nil {
+		return err
 	}
 	if c.Gossip != nil && (c.Poll == nil || c.Remote == nil) {
 		return errors.New("cluster: DirectoryConfig.Poll and DirectoryConfig.Remote are required when Gossip is set")

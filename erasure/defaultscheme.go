@@ -57,7 +57,7 @@ func DefaultForNodes(drivesPerNode []int) (Scheme, error) {
 		}
 	}
 	if best.K == 0 {
-		return best, fmt.Errorf("erasure: no default scheme for nodes with drive counts %v", drivesPerNode)
+		return best, fmt.Errorf("erasure: no default scheme for drive counts %v", drivesPerNode)
 	}
 	best.M = max(best.M, minParity(drives))
 	best.K = min(best.K, min(drives, maxDefaultShards)-best.M)

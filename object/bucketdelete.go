@@ -65,7 +65,7 @@ func isDeletionCommitted(b *metapb.Bucket) bool { return b.State == metapb.Bucke
 func (e *Engine) acquireFencingToken(ctx context.Context, name string, bucketID []byte) (*metapb.Bucket, error) {
 	b, err := e.markBucket(ctx, &metapb.MarkBucket{Name: name, Id: bucketID, State: metapb.Bucket_ACTIVE})
 	if err == nil && b.Turn == 0 {
-		return nil, kind.New(kind.Unavailable, "object: cannot delete bucket: the leader of the system group runs an older, incompatible release")
+		return nil, kind.New(kind.Unavailable, "object: cannot delete bucket until the cluster upgrade is finished")
 	}
 	return b, err
 }

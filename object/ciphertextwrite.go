@@ -51,7 +51,7 @@ func (d *SealedData) describes(m *metapb.Manifest) bool {
 }
 
 func errOtherCiphertext() error {
-	return kind.New(kind.InvalidRequest, "The destination's copy of this version was encrypted separately, so its key must be rotated there")
+	return kind.New(kind.InvalidRequest, "The replica was encrypted separately. Rotate its key at the destination")
 }
 
 // acceptSealed stores the parts that a sender has pushed, and creates the version once it is

@@ -72,7 +72,7 @@ func (e *Engine) repairShards(ref fanout.Ref, verdicts map[int]fanout.Verdict, c
 		}
 	}
 	if len(corrupt) == 0 {
-		e.cfg.Logger.Warn("read returned corrupt data from intact shards; evicting blocks from the read cache", "data", ref.Data)
+		e.cfg.Logger.Warn("cached data is corrupt; evicting its blocks from the read cache", "data", ref.Data)
 	} else {
 		e.cfg.Logger.Error("object checksum revealed corrupt shards; rebuilding them", "data", ref.Data, "shards", corrupt)
 	}

@@ -143,7 +143,7 @@ func (e *Engine) checkKeyMayWrite(ctx context.Context, t target, env *metapb.Env
 func (e *Engine) checkKeyMayComplete(ctx context.Context, t target, u *metapb.Upload, key *seal.CustomerKey) error {
 	err := e.checkKeyMayWrite(ctx, t, u.Envelope, key)
 	if kind.Is(err, kind.AccessDenied) && key == nil && u.Envelope.GetKeyName() == "" {
-		return kind.New(kind.AccessDenied, "This bucket accepts only registered SSE-C keys, and the upload's key was not registered when the upload started. Register the key, and send it with CompleteMultipartUpload.")
+		return kind.New(kind.AccessDenied, "The upload's SSE-C key is not registered for this bucket. Register the key and include it in CompleteMultipartUpload.")
 	}
 	return err
 }

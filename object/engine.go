@@ -97,8 +97,8 @@ type Config struct {
 }
 
 func (c *Config) validate() error {
-	if c.Metadata == nil || c.Shards == nil || c.Placer == nil {
-		return fmt.Errorf("object: Config.Metadata, Config.Shards and Config.Placer are required")
+	if err := kind.Require("object", c, "Metadata", "Shards", "Placer"); err != nil {
+		return err
 	}
 	if err := c.Scheme.Validate(); err != nil {
 		return fmt.Errorf("object: %w", err)

@@ -82,7 +82,7 @@ func (r *RewrapRequest) checkApplies(m *metapb.Manifest) error {
 	case m.Envelope == nil:
 		return kind.New(kind.InvalidRequest, "The UpdateObjectEncryption operation doesn't support unencrypted source objects. To encrypt the object, copy it.")
 	case isSSEC(m.Envelope) && r.NewKey == nil:
-		return kind.New(kind.InvalidRequest, "The encryption type of an SSE-C object cannot be changed in place. To change its key, send the old and the new key in the SSE-C headers of a copy.")
+		return kind.New(kind.InvalidRequest, "The encryption type of an SSE-C object cannot be changed in place. To change its key, send both keys in the SSE-C copy headers.")
 	}
 	return nil
 }

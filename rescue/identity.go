@@ -51,7 +51,7 @@ func (i listIdentity) verifyOrCreate(dir string) error {
 	case stored.Cluster != i.Cluster:
 		return fmt.Errorf("%s belongs to a rescue of cluster %s, not cluster %s: choose another directory", dir, stored.Cluster, i.Cluster)
 	case stored.Store != i.Store:
-		return fmt.Errorf("%s lists versions that were sent to %q, not to %q: choose another directory with --list", dir, stored.Store, i.Store)
+		return fmt.Errorf("%s belongs to a rescue to %q, not %q: choose another directory with --list", dir, stored.Store, i.Store)
 	}
 	return nil
 }

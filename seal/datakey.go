@@ -18,7 +18,7 @@ const (
 
 // ErrKeyUsed is returned on an attempt to seal a second stream with the same data key. Doing so
 // would reuse nonces.
-var ErrKeyUsed = errors.New("seal: data key has already been used or is only for decryption")
+var ErrKeyUsed = errors.New("seal: data key cannot be reused for encryption")
 
 // DataKey encrypts one stream of chunks, which is either a part or an object uploaded in a single
 // request. To prevent nonce reuse, a key from NewDataKey can encrypt only the stream it was created

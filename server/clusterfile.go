@@ -34,7 +34,7 @@ func readClusterFile(cfg *config) clusterFile {
 	if err != nil {
 		if !errors.Is(err, fs.ErrNotExist) {
 			b.cluster = "(unknown ID)" // a cluster existed, so a node with empty drives must not form a new one
-			cfg.Logger.Warn("cannot check whether all drives are mounted as at the last start", "error", err)
+			cfg.Logger.Warn("cannot check for unmounted drives", "error", err)
 		}
 		return b
 	}

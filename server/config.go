@@ -100,10 +100,10 @@ type Config struct {
 	// DrainTimeout is how long shutdown waits for in-flight requests before it closes their
 	// connections.
 	DrainTimeout time.Duration
-	// ElectionTimeout is how long the server waits at startup for the metadata groups to elect
+	// LeaderWaitTimeout is how long the server waits at startup for the metadata groups to elect
 	// leaders. When it expires, the server logs that too many drives are missing. The default of 30
 	// seconds is long enough for several elections.
-	ElectionTimeout time.Duration
+	LeaderWaitTimeout time.Duration
 	// MemoryLimit is the soft heap limit in bytes. If it is 0, the limit grows with the live heap.
 	MemoryLimit int64
 	// MetricsToken is the bearer token for /-/metrics. If it is set, even local clients must
@@ -210,7 +210,7 @@ func (c *Config) validate() error {
 	if c.Sockets.Listen == nil {
 		c.Sockets.Listen = func(address string) (net.Listener, error) { return net.Listen("tcp", address) }
 	}
-	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, 30*time.Second)
+	c.LeaderWaitTimeout = cmp.Or(c.LeaderWaitTimeout, 30*time.Second)
 	return nil
 }
 

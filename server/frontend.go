@@ -162,7 +162,7 @@ func drainServer(srv *http.Server, timeout time.Duration, logger *slog.Logger) e
 	defer cancel()
 	err := srv.Shutdown(ctx)
 	if errors.Is(err, context.DeadlineExceeded) {
-		logger.Warn("closed the connections of requests that did not finish within --drain-timeout", "deadline", timeout)
+		logger.Warn("closed connections that were still active after --drain-timeout", "deadline", timeout)
 		err = srv.Close()
 	}
 	return err

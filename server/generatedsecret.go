@@ -36,7 +36,7 @@ func (s *storage) warnAboutGeneratedSecret() {
 			continue
 		}
 		if !s.cfg.secretIsGenerated {
-			log.Warn("a generated cluster secret is still on a drive; delete the file once the configured secret is stored elsewhere", "path", path)
+			log.Warn("the generated cluster secret is still stored on a drive; back it up and delete the file", "path", path)
 			continue
 		}
 		log.Warn("the cluster secret was generated and is stored only on the drives; keep a copy elsewhere", "path", path)

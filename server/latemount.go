@@ -49,7 +49,7 @@ func (s *server) tryAttachLateDrive(ctx context.Context, path string, previous c
 	switch {
 	case ctx.Err() != nil:
 	case err != nil:
-		s.cfg.Logger.Error("a missing disk has appeared, but its drive could not be put into service; restart the server to try again", "path", path, "error", err)
+		s.cfg.Logger.Error("cannot open a newly mounted drive; restart the server to retry", "path", path, "error", err)
 	default:
 		s.cfg.Logger.Info("a drive that was missing at startup is now in service", "drive", d.ID(), "path", path)
 	}

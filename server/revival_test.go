@@ -53,7 +53,7 @@ func TestReviveAfterLosingMostDrives(t *testing.T) {
 	}
 
 	at := make(chan string, 1)
-	f.Config.ElectionTimeout = time.Second
+	f.Config.LeaderWaitTimeout = time.Second
 	f.Config.Sockets.Listen = func(address string) (net.Listener, error) {
 		l, err := net.Listen("tcp", address)
 		if err == nil {

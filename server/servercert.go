@@ -97,7 +97,7 @@ func renameStaleCerts(cfg *config, files []string) error {
 		if err := os.Rename(path, path+".former"); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		cfg.Logger.Warn("renamed the certificate of an earlier cluster; clients must trust the new ca.pem", "path", path+".former")
+		cfg.Logger.Warn("renamed the previous cluster's certificate; clients must trust the new ca.pem", "path", path+".former")
 	}
 	return nil
 }

@@ -226,11 +226,11 @@ func (s *server) allGroupsRedundant(c *core) bool {
 	return !slices.ContainsFunc(c.storage.host.UnstableGroups(ctx), func(g replica.GroupStatus) bool { return !g.Redundant() })
 }
 
-// waitForLeaders waits until every group has a leader. After ElectionTimeout, it logs an error and
+// waitForLeaders waits until every group has a leader. After LeaderWaitTimeout, it logs an error and
 // waits only for the system group. The other groups can recover later, when the missing drives come
 // back online or an operator runs the revive command.
 func (s *storage) waitForLeaders(ctx context.Context) error {
-	waiting, cancel := context.WithTimeout(ctx, s.cfg.ElectionTimeout)
+	waiting, cancel := context.WithTimeout(ctx, s.cfg.LeaderWaitTimeout)
 	defer cancel()
 	err := s.host.WaitReady(waiting)
 	if err == nil || ctx.Err() != nil {

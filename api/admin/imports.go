@@ -36,7 +36,7 @@ type SourceKeys struct {
 func parseSourceKeys(text []byte) (any, error) {
 	var k SourceKeys
 	if json.Unmarshal(text, &k) != nil || k.AccessKey == "" || k.SecretKey == "" {
-		return nil, errors.New("request body must be JSON with the access_key and secret_key of the source")
+		return nil, errors.New("invalid request body: want JSON with access_key and secret_key")
 	}
 	return k, nil
 }

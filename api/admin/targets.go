@@ -51,7 +51,7 @@ type TargetSecrets struct {
 func parseTargetSecrets(text []byte) (any, error) {
 	var s TargetSecrets
 	if json.Unmarshal(text, &s) != nil || s.URL == "" {
-		return nil, errors.New("request body must be JSON with the url and credentials of the target")
+		return nil, errors.New("invalid request body: want JSON with a url and credentials")
 	}
 	return s, nil
 }

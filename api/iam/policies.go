@@ -63,7 +63,7 @@ func (c *call) listInlinePolicies(k access.Kind) error {
 	if err != nil {
 		return err
 	}
-	return writePage(c, "PolicyNames", e.InlineNames(), func(s string) string { return s }, func(s string) { c.out.Elem("member", s) })
+	return writePage(c, "PolicyNames", e.InlinePolicyNames(), func(s string) string { return s }, func(s string) { c.out.Elem("member", s) })
 }
 
 func (c *call) attachPolicy(k access.Kind) error {

@@ -131,8 +131,8 @@ type Server struct {
 
 // New returns a Server with the given configuration.
 func New(cfg Config) (*Server, error) {
-	if cfg.Credentials == nil || cfg.RootAccessKey == "" || cfg.Users == nil || cfg.Buckets == nil || cfg.Cluster == nil || cfg.Stores == nil || cfg.Scanner == nil || cfg.Rand == nil || cfg.Now == nil {
-		return nil, errors.New("minioadmin: Config.Credentials, Config.RootAccessKey, Config.Users, Config.Buckets, Config.Cluster, Config.Stores, Config.Scanner, Config.Rand and Config.Now are required")
+	if err := kind.Require("minioadmin", cfg, "Credentials", "RootAccessKey", "Users", "Buckets", "Cluster", "Stores", "Scanner", "Rand", "Now"); err != nil {
+		return nil, err
 	}
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	s := &Server{cfg: cfg, deriving: make(chan struct{}, 1), verifier: sigv4.New(sigv4.Config{Lookup: cfg.Credentials, Now: cfg.Now})}

@@ -2,7 +2,6 @@ package s3
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -14,6 +13,7 @@ import (
 	"holdfast/identity/access"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/audit"
+	"holdfast/internal/kind"
 	"holdfast/seal/kms"
 )
 
@@ -105,8 +105,8 @@ type Config struct {
 }
 
 func (c *Config) validate() error {
-	if c.Engine == nil || c.Credentials == nil || c.Directory == nil {
-		return errors.New("s3: Config.Engine, Config.Credentials and Config.Directory are required")
+	if err := kind.Require("s3", c, "Engine", "Credentials", "Directory"); err != nil {
+		return err
 	}
 	c.DefaultOwnership = cmp.Or(c.DefaultOwnership, acl.Enforced)
 	if !c.DefaultOwnership.IsValid() {

@@ -71,7 +71,7 @@ func (s *Server) loadReplicationAuthor(b *object.BucketInfo) *replicationAuthor 
 		return new(replicationAuthor) // matches no account
 	}
 	if author.RulesDigest != rulesDigest(rules) {
-		s.cfg.Logger.Info("replication rules from an earlier release run without permission checks; save the rules again",
+		s.cfg.Logger.Info("permissions are not checked for replication rules saved by an earlier release; save the rules again",
 			"bucket", b.Name)
 		return nil
 	}

@@ -62,7 +62,7 @@ func Decode(doc []byte) (*Registry, error) {
 		return nil, kind.Wrap(kind.Corrupt, err, "customerkey: invalid registry")
 	}
 	if r.Version != formatVersion || len(r.Salt) != saltSize || len(r.Fingerprints) != len(r.Keys) {
-		return nil, kind.New(kind.Corrupt, "customerkey: invalid registry: version %d, salt of %d bytes, %d keys, %d fingerprints",
+		return nil, kind.New(kind.Corrupt, "customerkey: invalid registry (version %d, salt length %d, keys %d, fingerprints %d)",
 			r.Version, len(r.Salt), len(r.Keys), len(r.Fingerprints))
 	}
 	return r, nil

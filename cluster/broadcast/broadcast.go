@@ -69,8 +69,8 @@ type Broadcaster struct {
 
 // New returns a Broadcaster.
 func New(cfg Config) (*Broadcaster, error) {
-	if cfg.Dialer == nil || cfg.View == nil || cfg.InvalidateBucket == nil || cfg.ActiveReads == nil || cfg.InvalidateData == nil || cfg.MarkSuspect == nil || cfg.BucketCacheTTL <= 0 {
-		return nil, errors.New("broadcast: Config.Dialer, Config.View, Config.InvalidateBucket, Config.InvalidateData, Config.MarkSuspect, Config.ActiveReads and Config.BucketCacheTTL are required")
+	if err := kind.Require("broadcast", cfg, "Dialer", "View", "InvalidateBucket", "InvalidateData", "MarkSuspect", "ActiveReads", "BucketCacheTTL"); err != nil {
+		return nil, err
 	}
 	b := &Broadcaster{cfg: cfg, done: make(chan struct{})}
 	b.changes, b.suspects = retryQueue{call: b.DataChanged, broadcaster: b}, retryQueue{call: b.DataSuspect, broadcaster: b}

@@ -122,7 +122,7 @@ func (c *Config) validate() error {
 	case c.Caller == nil:
 		return errors.New("formation: Config.Caller is required")
 	case c.Expect < 0 || c.Expect > maxExpect || len(c.Self.Paths) > maxPaths:
-		return errors.New("formation: --expect or the number of drives is out of range")
+		return errors.New("formation: invalid --expect value or drive count")
 	case c.Expect > 0 && len(c.Self.Paths) == 0:
 		return errors.New("formation: --expect cannot be used on a node without drives, which can only join a cluster")
 	case c.Cluster.IsZero() && len(c.Self.Paths) > 0 && c.Store == nil:

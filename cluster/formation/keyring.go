@@ -34,7 +34,7 @@ func (pa *Participant) AwaitKeyring(ctx context.Context, cluster id.Cluster, acc
 		}
 		if now := time.Now(); now.Sub(loggedAt) >= logInterval {
 			loggedAt = now
-			pa.cfg.Logger.Warn("waiting for a node of the cluster to send the root key", "error", err)
+			pa.cfg.Logger.Warn("waiting for the root key from another node", "error", err)
 		}
 		select {
 		case <-time.After(roundInterval):

@@ -183,7 +183,7 @@ func (pa *Participant) joinExistingCluster() (bool, error) {
 			continue
 		}
 		if by != nil && c != found {
-			return false, fmt.Errorf("formation: --join lists nodes of different clusters: node %s is in cluster %s, node %s in cluster %s",
+			return false, fmt.Errorf("formation: --join lists nodes of different clusters: %s (cluster %s) and %s (cluster %s)",
 				nodeName(by), found, nodeName(s.hello.Self), c)
 		}
 		found, by = c, s.hello.Self

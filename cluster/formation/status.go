@@ -59,7 +59,7 @@ func (pa *Participant) waitReason(now time.Time) string {
 	silent := pa.unreachableAddresses()
 	text := "waiting for " + FormatMissing(1, shortNames(silent), "node") + " to join its cluster; to form a new cluster, set --expect"
 	if pa.cfg.PreviousClusterFile != "" {
-		text = "all drives are empty, but this node previously belonged to a cluster: waiting for " + FormatMissing(1, shortNames(silent), "node") + " of that cluster. Check that the drives are mounted; to form a new cluster, delete " + pa.cfg.PreviousClusterFile + " on all nodes and restart them"
+		text = "all drives are empty, but this node belonged to a cluster: waiting for " + FormatMissing(1, shortNames(silent), "node") + " of that cluster. Check that the drives are mounted; to form a new cluster, delete " + pa.cfg.PreviousClusterFile + " on all nodes and restart them"
 	}
 	switch {
 	case pa.phase() == formpb.Phase_ACCEPTED:

@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -85,8 +84,8 @@ type Recorder struct {
 
 // New returns a Recorder.
 func New(cfg Config) (*Recorder, error) {
-	if cfg.Metadata == nil || cfg.Groups == nil || cfg.BucketUsage == nil || cfg.Capacity == nil || cfg.Now == nil || cfg.Logger == nil {
-		return nil, errors.New("growth: Config.Metadata, Config.Groups, Config.BucketUsage, Config.Capacity, Config.Now and Config.Logger are required")
+	if err := kind.Require("growth", cfg, "Metadata", "Groups", "BucketUsage", "Capacity", "Now", "Logger"); err != nil {
+		return nil, err
 	}
 	return &Recorder{cfg: cfg}, nil
 }

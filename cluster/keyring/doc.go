@@ -30,10 +30,10 @@
 //	next       only during a rotation: the same fields for the new secret, and
 //	           former     box of the current secret under the new one
 //	           authority  certificate of the new secret's peer CA
-//	           introduce  voucher: a certificate for the current CA, signed by the new CA
-//	           successor  voucher: a certificate for the new CA, signed by the current CA
+//	           introduce  a cross-certificate for the current CA, signed by the new CA
+//	           successor  a cross-certificate for the new CA, signed by the current CA
 //	           since      when the rotation started
-//	successor  the successor voucher from the last rotation
+//	successor  the successor cross-certificate from the last rotation
 //	changed    when that rotation finished
 //	former     box of the secret that it dropped; decrypts session tokens for 36 h
 //

@@ -227,7 +227,7 @@ func (k *Keeper) hasStaleSecret() bool {
 }
 
 // errRootMismatch indicates that a record belongs to another cluster or was forged.
-var errRootMismatch = errors.New("keyring: record rejected because its root key differs from this node's")
+var errRootMismatch = errors.New("keyring: root key mismatch in received record")
 
 // AdoptRecord persists an encoded record and then starts using it. A record that is older than the
 // current one is ignored.

@@ -30,8 +30,9 @@ type Record struct {
 	Current  Sealed `json:"current"`
 	// Next describes the new secret during a rotation.
 	Next *Next `json:"next,omitempty"`
-	// Successor is a voucher signed with the previous secret (see package pki). If a node still
-	// uses the previous secret, the voucher proves to that node that the secret has been replaced.
+	// Successor is a cross-certificate signed with the previous secret (see package pki). If a node
+	// still uses the previous secret, the cross-certificate proves to that node that the secret has
+	// been replaced.
 	Successor []byte    `json:"successor,omitempty"`
 	Changed   time.Time `json:"changed,omitzero"` // when the last rotation finished
 	// Former is the previous secret, sealed under the current one. Session tokens that were issued
@@ -55,7 +56,7 @@ type Next struct {
 	Sealed
 	Former    []byte    `json:"former"`    // the current secret, sealed under the new one
 	Authority []byte    `json:"authority"` // DER certificate of the new secret's CA
-	Introduce []byte    `json:"introduce"` // vouchers; see package pki
+	Introduce []byte    `json:"introduce"` // cross-certificates; see package pki
 	Successor []byte    `json:"successor"`
 	Since     time.Time `json:"since"`
 }
@@ -152,7 +153,7 @@ func (r *Record) formatFingerprints() string {
 }
 
 // rotate returns a copy of r that also accepts the new secret, next. If r already accepts that
-// secret, the copy contains renewed vouchers.
+// secret, the copy contains renewed cross-certificates.
 func (r *Record) rotate(current, next, root secret.Cluster, now time.Time, rand io.Reader) (*Record, error) {
 	n := &Next{Since: now.UTC().Truncate(time.Second)}
 	if r.Next != nil {
@@ -210,7 +211,7 @@ func (r *Record) cancel() *Record {
 // trustedSecrets returns the RPC trust settings and the gossip secrets for a node that is
 // configured with s. The first gossip secret is used for encryption.
 func (r *Record) trustedSecrets(s secret.Cluster, keys unsealedKeys) (rpc.Trust, []secret.Cluster) {
-	vouchers := func(all ...[]byte) (some [][]byte) {
+	crossCerts := func(all ...[]byte) (some [][]byte) {
 		for _, v := range all {
 			if len(v) > 0 {
 				some = append(some, v)
@@ -219,12 +220,12 @@ func (r *Record) trustedSecrets(s secret.Cluster, keys unsealedKeys) (rpc.Trust,
 		return some
 	}
 	if r.Next == nil {
-		return rpc.Trust{Own: []rpc.OwnSecret{{Secret: s, Vouchers: vouchers(r.Successor)}}}, []secret.Cluster{s}
+		return rpc.Trust{Own: []rpc.OwnSecret{{Secret: s, CrossCerts: crossCerts(r.Successor)}}}, []secret.Cluster{s}
 	}
-	current := rpc.OwnSecret{Secret: s, Vouchers: vouchers(r.Next.Introduce, r.Successor)}
+	current := rpc.OwnSecret{Secret: s, CrossCerts: crossCerts(r.Next.Introduce, r.Successor)}
 	if keys.former.IsZero() {
 		return rpc.Trust{Own: []rpc.OwnSecret{current}, Accepted: [][]byte{r.Next.Authority}}, []secret.Cluster{s}
 	}
 	current.Secret = keys.former
-	return rpc.Trust{Own: []rpc.OwnSecret{current, {Secret: s, Vouchers: vouchers(r.Next.Successor)}}}, []secret.Cluster{keys.former, s}
+	return rpc.Trust{Own: []rpc.OwnSecret{current, {Secret: s, CrossCerts: crossCerts(r.Next.Successor)}}}, []secret.Cluster{keys.former, s}
 }

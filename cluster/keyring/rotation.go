@@ -193,8 +193,8 @@ func (k *Keeper) updateRecord(ctx context.Context, edit func(*Record, unsealedKe
 }
 
 // Rotate starts a rotation to a new secret, next. During the rotation, both the current and the new
-// secret are accepted. The vouchers that Rotate creates eventually expire. Calling Rotate again
-// with the same secret renews them.
+// secret are accepted. The cross-certificates that Rotate creates eventually expire. Calling Rotate
+// again with the same secret renews them.
 func (k *Keeper) Rotate(ctx context.Context, next secret.Cluster) error {
 	return k.updateRecord(ctx, func(r *Record, o unsealedKeys) (*Record, error) {
 		current := k.cfg.Secret

@@ -2,7 +2,6 @@ package operations
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/audit"
 	"holdfast/internal/id"
+	"holdfast/internal/kind"
 	"holdfast/internal/release"
 	"holdfast/internal/telemetry"
 	"holdfast/meta/replica"
@@ -110,8 +110,8 @@ const (
 )
 
 func (c *Config) validate() error {
-	if c.Metadata == nil || c.Layout == nil || c.Groups == nil {
-		return errors.New("operations: Config.Metadata, Config.Layout and Config.Groups are required")
+	if err := kind.Require("operations", c, "Metadata", "Layout", "Groups"); err != nil {
+		return err
 	}
 	if c.RepairAfter <= 0 {
 		c.RepairAfter = 15 * time.Minute

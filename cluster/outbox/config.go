@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"holdfast/internal/kind"
 	"holdfast/proto/metapb"
 )
 
@@ -57,8 +58,8 @@ type Config struct {
 }
 
 func (c *Config) validate() error {
-	if c.Metadata == nil || c.Groups == nil || c.Receiver == nil {
-		return errors.New("outbox: Config.Metadata, Config.Groups and Config.Receiver are required")
+	if err := kind.Require("outbox", c, "Metadata", "Groups", "Receiver"); err != nil {
+		return err
 	}
 	for _, d := range []struct {
 		field *time.Duration

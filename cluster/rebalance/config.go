@@ -3,7 +3,6 @@ package rebalance
 import (
 	"cmp"
 	"context"
-	"errors"
 	"io"
 	"log/slog"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
+	"holdfast/internal/kind"
 	"holdfast/meta/replica"
 )
 
@@ -55,8 +55,8 @@ type Config struct {
 }
 
 func (c *Config) validate() error {
-	if c.Metadata == nil || c.Shards == nil || c.Drives == nil || c.Layout == nil || c.Groups == nil || c.Members == nil {
-		return errors.New("rebalance: Config.Metadata, Config.Shards, Config.Drives, Config.Layout, Config.Groups and Config.Members are required")
+	if err := kind.Require("rebalance", c, "Metadata", "Shards", "Drives", "Layout", "Groups", "Members"); err != nil {
+		return err
 	}
 	c.ReclaimAfter = cmp.Or(c.ReclaimAfter, time.Minute)
 	if c.StandbyLag == nil {

@@ -26,8 +26,8 @@ const (
 )
 
 var (
-	errDataChanged = errors.New("rebalance: the data was deleted, or another attempt has started")
-	errScanDone    = errors.New("rebalance: all pending data has been found")
+	errDataChanged = errors.New("rebalance: re-encoding was superseded, or the data was deleted")
+	errScanDone    = errors.New("rebalance: scan is complete")
 )
 
 // reencodeResult counts the data IDs that a scan has processed.

@@ -61,7 +61,7 @@ func (r *Rebalancer) checkRetiredDrives(ctx context.Context, verified map[id.Dri
 		}
 		referenced, err := shardmove.AnyGroupReferencesDrive(ctx, r.cfg.Metadata, d.ID, map[id.Drive]uint32{})
 		if err == nil && referenced {
-			r.cfg.Logger.Warn("a drive received data while it was draining; rebuilding that data on other drives", "drive", d.ID)
+			r.cfg.Logger.Warn("data was written to a draining drive; rebuilding it on other drives", "drive", d.ID)
 			err = shardmove.SetDriveState(ctx, r.cfg.Metadata, r.cfg.Now().UnixMilli(), d.ID, d.Removed, metapb.Drive_GONE, metapb.Drive_RETIRED)
 		}
 		verified[d.ID] = err == nil

@@ -176,6 +176,6 @@ func (r *Rebalancer) balanceRoles(ctx context.Context, drives *shardmove.DriveSe
 		r.progress.MovedReplicas++
 		r.mu.Unlock()
 	}
-	r.cfg.Logger.Info("the role of a metadata replica was changed", "group", g.Group, "drive", step.drive, "role", step.role.String())
+	r.cfg.Logger.Info("changed the role of a metadata replica", "group", g.Group, "drive", step.drive, "role", step.role.String())
 	return true, false
 }

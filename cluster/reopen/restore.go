@@ -47,7 +47,7 @@ func (o *Opener) restore(ctx context.Context, t *recoveryTask) error {
 		repeats := o.repeatedFailures(t.drive)
 		defer o.recordRecovery(t.drive, repeats)
 		if backoff := wait.Backoff(repeats, minBackoff, maxBackoff); backoff > 0 {
-			o.cfg.Logger.Warn("a drive failed again soon after it was reopened; backing off", "drive", t.drive, "for", backoff.Round(time.Millisecond).String())
+			o.cfg.Logger.Warn("drive failed again shortly after reopening; backing off", "drive", t.drive, "for", backoff.Round(time.Millisecond).String())
 			if err := wait.Sleep(ctx, backoff); err != nil {
 				return err
 			}
@@ -69,7 +69,7 @@ func (o *Opener) restore(ctx context.Context, t *recoveryTask) error {
 				return nil
 			}
 			warned = time.Now()
-			o.cfg.Logger.Warn("metadata on a drive is corrupt; it will be rebuilt once the drive can safely be taken offline", "drive", t.drive, "waiting", err)
+			o.cfg.Logger.Warn("drive metadata is corrupt; waiting until the drive can be taken offline for a rebuild", "drive", t.drive, "waiting", err)
 		}
 		if err := wait.Sleep(ctx, pause); err != nil {
 			return err
@@ -191,7 +191,7 @@ func (o *Opener) reopen(ctx context.Context, old *drive.Drive, cause error) erro
 	if err := o.cfg.Drives.Release(d); errors.Is(err, replica.ErrClosed) {
 		return err
 	} else if err != nil {
-		log.Warn("replicas did not stop cleanly before their drive was reopened", "drive", d, "error", err)
+		log.Warn("replicas did not stop cleanly before reopening the drive", "drive", d, "error", err)
 	}
 	fresh, err := o.closeAndOpen(ctx, old)
 	if ctx.Err() != nil {
@@ -213,7 +213,7 @@ func (o *Opener) reopen(ctx context.Context, old *drive.Drive, cause error) erro
 		return nil
 	}
 	o.repaired.Add(1)
-	log.Info("a repaired drive is online again; rebuilding its lost metadata replicas from other drives", "drive", d, "path", path, "took", took)
+	log.Info("repaired drive is back online; rebuilding its metadata replicas", "drive", d, "path", path, "took", took)
 	return nil
 }
 

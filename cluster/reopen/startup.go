@@ -22,7 +22,7 @@ func (o *Opener) OpenInBackground(cfg drive.Config, open func(context.Context) (
 			switch {
 			case err == nil:
 				o.cfg.Serve(d)
-				o.cfg.Logger.Info("a drive that could not be opened at startup is now online", "drive", d.ID(), "path", cfg.Path)
+				o.cfg.Logger.Info("drive that failed at startup is now online", "drive", d.ID(), "path", cfg.Path)
 			case kind.Is(err, kind.Full):
 				continue
 			case drive.IsTemporary(err):

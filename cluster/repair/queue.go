@@ -32,7 +32,7 @@ type queueState struct {
 	// They are not retried in every pass, because each attempt reads all shards. Instead, they are
 	// retried with backoff, or when the set of drives changes.
 	postponed map[string]postponement
-	// overflow summarizes the data IDs that did not fit into the postponed map in this pass.
+	// overflow summarizes the data IDs that did not fit into r.postponed in this pass.
 	// prevOverflow does the same for the previous pass.
 	overflow, prevOverflow overflow
 	// abandoned is the number of abandoned data IDs that this pass has left on the queue.

@@ -86,7 +86,7 @@ func (r *Repairer) deleteGarbagePage(ctx context.Context, page []*metapb.DataRec
 		ids = append(ids, d.DataId)
 		ref, err := shardmove.RefFromRecord(d)
 		if err != nil {
-			r.cfg.Logger.Warn("cannot decode the record of deleted data; its shards will be removed later", "error", err)
+			r.cfg.Logger.Warn("cannot decode garbage record; leaving its shards to the orphan sweep", "error", err)
 			continue
 		}
 		for i, drive := range ref.Drives {

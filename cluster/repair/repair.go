@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"slices"
@@ -18,6 +17,7 @@ import (
 	"holdfast/erasure"
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
+	"holdfast/internal/kind"
 	"holdfast/internal/wait"
 	"holdfast/node"
 	"holdfast/node/sketch"
@@ -103,8 +103,8 @@ type Config struct {
 }
 
 func (c *Config) validate() error {
-	if c.Metadata == nil || c.Shards == nil || c.Drives == nil || c.Placer == nil || c.Layout == nil || c.Groups == nil {
-		return fmt.Errorf("repair: Config.Metadata, Config.Shards, Config.Drives, Config.Placer, Config.Layout and Config.Groups are required")
+	if err := kind.Require("repair", c, "Metadata", "Shards", "Drives", "Placer", "Layout", "Groups"); err != nil {
+		return err
 	}
 	c.RepairAfter = cmp.Or(c.RepairAfter, 15*time.Minute)
 	c.ReclaimAfter = cmp.Or(c.ReclaimAfter, time.Minute)

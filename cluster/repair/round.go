@@ -294,7 +294,7 @@ func (r *Repairer) closeQueue(g *groupRound, rebuilt int64, took time.Duration) 
 	if q.busy || g.deferred > 0 || useful > 0 && (g.urgency > 0 || !g.atEnd()) || took >= roundDuration {
 		r.Wake()
 	}
-	// Data IDs that did not fit into the postponed map are read in every pass, so limit those reads
+	// Data IDs that did not fit into r.postponed are read in every pass, so limit those reads
 	// to the scrub rate.
 	if useful == 0 {
 		q.notBefore = r.cfg.Now().Add(min(maxBackoff, time.Duration(float64(q.overflow.bytes)/rate)*time.Second))

@@ -77,7 +77,7 @@ func (c Coordinator) Stat(ctx context.Context, d id.Drive, s node.Shard) (node.S
 // the shards to be unreferenced.
 func (c Coordinator) Delete(ctx context.Context, group uint32, queriedAt time.Time, shards map[id.Drive][]node.Shard) error {
 	if c.Now().Sub(queriedAt) > maxResponseAge {
-		return kind.New(kind.Timeout, "shardmove: cannot delete shards safely because the response from group %d is stale", group)
+		return kind.New(kind.Timeout, "shardmove: stale response from group %d; not deleting shards", group)
 	}
 	err := c.HungCalls.DeleteShards(ctx, c.Drives, shards)
 	for on, deleted := range shards {
@@ -103,7 +103,7 @@ func (c Coordinator) recheckDeleted(ctx context.Context, group uint32, drive id.
 		}
 	}
 	if len(missing) > 0 {
-		c.Logger.Warn("shards were deleted while they were being moved back to a drive; rebuilding them", "group", group, "drive", drive, "shards", len(missing))
+		c.Logger.Warn("shards were deleted during a move; rebuilding them", "group", group, "drive", drive, "shards", len(missing))
 	}
 	return c.QueueRepair(ctx, group, missing)
 }

@@ -152,7 +152,7 @@ func (s *session) waitForScheme(ctx context.Context, plan *operations.SchemePlan
 		case st.Layout < plan.Layout || st.Schemes == nil: // the node has not seen the change yet
 			return false, nil
 		case st.Scheme != want:
-			return false, errors.New(printable(fmt.Sprintf("the change to %s was replaced by a change to %s", want, st.Scheme)))
+			return false, errors.New(printable(fmt.Sprintf("concurrent update: the change to %s was overwritten with %s", want, st.Scheme)))
 		case s.json:
 			return st.Schemes.Done, s.printJSON(st.Schemes)
 		case st.Schemes.Done:

@@ -144,7 +144,7 @@ func checkScrubComplete(st *operations.Status, started *operations.StartResult) 
 	case len(r.Nodes) < len(started.Nodes):
 		return errors.New("a node stopped responding before its scrub finished; run the scrub again when all nodes are back online")
 	case r.Oldest.IsZero():
-		return errors.New("a node was restarted before its scrub finished; wait for it to resume five minutes after startup, or run the scrub again now")
+		return errors.New("a node restarted during the scrub; it resumes after five minutes, or run the scrub again")
 	case len(started.Failed) > 0:
 		return fmt.Errorf("%s did not start the scrub; run it again when all nodes are reachable", pluralize(len(started.Failed), "node"))
 	}

@@ -30,7 +30,7 @@ func checkDataArgs(args, flagged []string) error {
 		}
 	}
 	if len(args) > 0 && len(flagged) > 0 {
-		return fmt.Errorf("data directories are set both as arguments and with --data, HOLDFAST_DATA or --config; remove the argument %q", args[0])
+		return fmt.Errorf("data directories are already set with --data, HOLDFAST_DATA or --config; remove the argument %q", args[0])
 	}
 	return nil
 }
@@ -88,7 +88,7 @@ func expandDataDirs(paths []string) (expanded []string, err error) {
 func warnAboutJoinedPaths(dirs []string, log *slog.Logger) {
 	for _, d := range dirs {
 		if regexp.MustCompile(`[\s,;:]+[/~]`).MatchString(d) {
-			log.Warn("drive path looks like several directories but is used as one drive, without redundancy; use one --data flag per drive in a new cluster", "path", d)
+			log.Warn("drive path looks like a list of directories, but is used as a single drive; pass one --data flag per drive", "path", d)
 		}
 	}
 }

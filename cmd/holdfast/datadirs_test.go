@@ -55,7 +55,7 @@ func TestJoinedPathsLogWarning(t *testing.T) {
 	for dir, want := range map[string]bool{"/a /b /c": true, "/a,/b": true, "/mnt/my disk/a": false, "/mnt/a": false} {
 		var log bytes.Buffer
 		warnAboutJoinedPaths([]string{dir}, slog.New(slog.NewTextHandler(&log, nil)))
-		if strings.Contains(log.String(), "looks like several directories") != want {
+		if strings.Contains(log.String(), "looks like a list of directories") != want {
 			t.Errorf("%q: %q", dir, log.String())
 		}
 	}

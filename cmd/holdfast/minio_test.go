@@ -77,7 +77,7 @@ func TestServerRejectsAmbiguousArguments(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for want, args := range map[string][]string{
 		`unexpected argument "true"`:   {"--console", "true"},
-		"both as arguments and":        {"--data", "./a", "./b"},
+		"already set with --data":      {"--data", "./a", "./b"},
 		"--join and --expect":          {"http://minio{1...4}/data"},
 		"the port of --peer-address":   {"./a", "--expect", "1", "--advertise", "me", "--console-address", ":9001"},
 		`unexpected argument "n2/bad"`: {"--join", "n1", "n2/bad", "--advertise", "me"},

@@ -67,7 +67,7 @@ func (n *networkFlags) networkConfig() (server.Network, error) {
 		errs.add(errors.New("--expect requires --join with the addresses of the other nodes"))
 	}
 	if n.repairAfter <= 0 {
-		errs.add(errors.New("--repair-after must be positive, because a node is briefly unreachable whenever it restarts"))
+		errs.add(errors.New("--repair-after must be positive"))
 	}
 	if !out.Enabled() {
 		return out, errs.join()

@@ -51,7 +51,7 @@ func newTestNodes(t *testing.T, storage int) (all []*testNode) {
 		m := &testNode{Fixture: servertest.New(t, 1, erasure.Scheme{})}
 		m.Config.Address = m.Listen(t)
 		m.Config.Network = server.Network{Expect: storage, Peer: m.Listen(t), Gossip: servertest.ReserveAddress(t), Advertise: "127.0.0.1", Name: "node" + string(rune('1'+n))}
-		m.Config.ElectionTimeout = servertest.Timeout
+		m.Config.LeaderWaitTimeout = servertest.Timeout
 		if join = append(join, m.Config.Network.Peer); n == storage {
 			m.Config.Data, m.Config.Network.Expect, m.Config.Network.Name = nil, 0, "front"
 		}
@@ -275,7 +275,7 @@ func TestClusterSecretRotationUnderLoad(t *testing.T) {
 		m.Config.Secret = oldSecret
 		ctx, cancel := context.WithTimeout(t.Context(), servertest.Timeout)
 		err := server.Run(ctx, m.Config, func(server.Ready) error { return errors.New("the node was admitted") })
-		if cancel(); !errors.Is(err, rpc.ErrSecretReplaced) || !strings.Contains(err.Error(), "start this node with the new secret, using --cluster-secret-file") {
+		if cancel(); !errors.Is(err, rpc.ErrSecretReplaced) || !strings.Contains(err.Error(), "restart this node with the new secret in --cluster-secret-file") {
 			t.Errorf("%s with the old secret: %v", m.Config.Network.Name, err)
 		}
 		m.Config.Secret = next

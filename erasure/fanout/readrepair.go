@@ -105,7 +105,7 @@ func (f *Fanout) repairShard(ref Ref, i int, verdicts map[int]Verdict) error {
 
 // ErrReadRepaired is passed to Config.OnDamage after a read repair, so that the data is checked
 // again.
-var ErrReadRepaired = errors.New("shard was silently corrupted and has just been repaired")
+var ErrReadRepaired = errors.New("repaired a silently corrupted shard")
 
 // rewriteShard rewrites shard i. It replaces each block that fails its checksum or is listed as
 // corrupt in verdicts.

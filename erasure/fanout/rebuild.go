@@ -54,7 +54,7 @@ func (f *Fanout) rebuild(ctx context.Context, ref Ref, missing []int, targets []
 		return err
 	}
 	if len(missing) != len(targets) || len(missing) > ref.Layout.M {
-		return kind.New(kind.InvalidArgument, "fanout: rebuild %s: cannot rebuild %d shards of scheme %s onto %d target drives", ref.Data, len(missing), ref.Layout.Scheme, len(targets))
+		return kind.New(kind.InvalidArgument, "fanout: rebuild %s: invalid request for %d shards (scheme %s, %d targets)", ref.Data, len(missing), ref.Layout.Scheme, len(targets))
 	}
 	if len(missing) == 0 {
 		return nil

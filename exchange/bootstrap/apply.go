@@ -166,7 +166,7 @@ func (a *Applier) loadFile(ctx context.Context) (*File, error) {
 		return f, err
 	}
 	if a.file == nil || a.file.text != f.text {
-		a.Logger.Info("bootstrap file is unchanged since 0.2.0; false, 0 and empty values have no effect until it is edited")
+		a.Logger.Info("bootstrap file was last applied by 0.2.0; ignoring false, 0 and empty values until it changes")
 	}
 	return parseFile([]byte(f.text), true)
 }

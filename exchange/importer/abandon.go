@@ -74,7 +74,7 @@ func (r *remote) checkResumable(ctx context.Context, engine Engine, b *object.Bu
 				return err
 			}
 			if !a.isImported(&e, &info) {
-				return fmt.Errorf("a client changed %q after the import was abandoned; copy version %s to the source, then delete it from this cluster", e.Key, e.VersionID)
+				return fmt.Errorf("%q was modified after the import was abandoned; copy version %s to the source and delete it here", e.Key, e.VersionID)
 			}
 		}
 	}

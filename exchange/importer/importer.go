@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"errors"
 	"io"
 	"log/slog"
 	"net/http"
@@ -14,6 +13,7 @@ import (
 	"holdfast/exchange/client"
 	"holdfast/identity/access"
 	"holdfast/identity/sigv4"
+	"holdfast/internal/kind"
 	"holdfast/internal/secret"
 	"holdfast/meta"
 	"holdfast/meta/documents"
@@ -52,8 +52,8 @@ type Config struct {
 }
 
 func (c *Config) validate() error {
-	if c.Engine == nil || c.Metadata == nil || c.S3 == nil || c.Secret.IsZero() {
-		return errors.New("importer: Config.Engine, Config.Metadata, Config.S3 and Config.Secret are required")
+	if err := kind.Require("importer", c, "Engine", "Metadata", "S3", "Secret"); err != nil {
+		return err
 	}
 	c.PassInterval = cmp.Or(c.PassInterval, 30*time.Second)
 	c.PollInterval = cmp.Or(c.PollInterval, 2*time.Second)

@@ -48,7 +48,7 @@ func (r *jobRunner) checkPrincipals(ctx context.Context, bucket string, doc []by
 	if r.userExport == nil || r.userExport.finalPass != finalPass || time.Since(r.userExport.fetched) > userExportTTL {
 		key, sealed, err := r.from.exportUsers(ctx)
 		if err != nil {
-			return fmt.Errorf("cannot verify that the policy's principals are the same in this cluster: %w", err)
+			return fmt.Errorf("cannot verify the policy's principals: %w", err)
 		}
 		r.userExport = &userExport{key, sealed, time.Now(), finalPass}
 	}

@@ -205,7 +205,7 @@ func (u *userImport) reportExtraPermissions(ctx context.Context, user *access.En
 		}
 	}
 	for _, e := range entities {
-		names := e.InlineNames()
+		names := e.InlinePolicyNames()
 		for _, a := range e.Attached {
 			if isExtra(attachmentRef(e, a.ARN)) {
 				names = append(names, policyNameOf(a.ARN))

@@ -81,7 +81,7 @@ func objectLockSetting() setting {
 // bucketSettings returns the importable settings in the order in which they must be applied.
 func bucketSettings() []setting {
 	needsTarget := func(string, string) error {
-		return errors.New("these rules require targets with the same names; add them with \"holdfast admin target add\" before the switch")
+		return errors.New("the rules refer to missing targets; add them with \"holdfast admin target add\" before the switch")
 	}
 	return []setting{
 		withParser(setting{name: "versioning", permission: policy.GetBucketVersioning, presenceMarker: "<Status>", required: true, convert: convertVersioning}, versioning.Parse),

@@ -17,7 +17,7 @@ import (
 func (r *jobRunner) completeSwitch(ctx context.Context, finalPassJob *Job) error {
 	job, err := r.i.modifyJob(ctx, finalPassJob.Source, func(j *Job) error {
 		if j.State != Switching || !j.SwitchRequestedAt.Equal(finalPassJob.SwitchRequestedAt) || !slices.Equal(j.Buckets, finalPassJob.Buckets) {
-			return errors.New("an operator changed the import during the final pass")
+			return errors.New("the import was modified during the final pass")
 		}
 		if j.Switched.IsZero() {
 			j.Switched = time.Now().UTC()

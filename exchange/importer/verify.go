@@ -32,7 +32,7 @@ func (c *copier) verifyKey(ctx context.Context, history keyHistory, local []obje
 		case at < 0:
 			continue
 		case at < last:
-			return fmt.Errorf("version %s is at a different position in the local version history: %w", v.Name, errMismatch)
+			return fmt.Errorf("version %s is out of order in the local history: %w", v.Name, errMismatch)
 		case local[at].DeleteMarker != v.Marker, local[at].Modified.Sub(v.Modified).Abs() >= timeTolerance:
 			return fmt.Errorf("version %s has a different modification time locally: %w", v.Name, errMismatch)
 		}

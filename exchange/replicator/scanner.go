@@ -102,8 +102,8 @@ type Scanner struct {
 
 // NewScanner returns a Scanner. Call Run to start it.
 func NewScanner(cfg ScannerConfig) (*Scanner, error) {
-	if cfg.Store == nil || cfg.Metadata == nil {
-		return nil, errors.New("replicator: ScannerConfig.Store and ScannerConfig.Metadata are required")
+	if err := kind.Require("replicator", cfg, "Store", "Metadata"); err != nil {
+		return nil, err
 	}
 	cfg.PollInterval = cmp.Or(cfg.PollInterval, 5*time.Second)
 	cfg.StartDelay = cmp.Or(cfg.StartDelay, 5*time.Second)

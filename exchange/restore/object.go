@@ -15,10 +15,10 @@ import (
 )
 
 var (
-	errUnversioned         = errors.New("left unchanged because versioning was not enabled at the time")
+	errUnversioned         = errors.New("skipped: versioning was not enabled at that time")
 	errCustomerKeyRequired = errors.New("the object is encrypted with a customer-provided key (SSE-C); provide the key to restore it")
 	errKeyRequiresTLS      = errors.New("the object is encrypted with a customer-provided key (SSE-C), which requires TLS; use an https endpoint")
-	errExpired             = errors.New("left unchanged because a lifecycle rule may have deleted the version from that time")
+	errExpired             = errors.New("skipped: a lifecycle rule may have deleted the version to restore")
 	errConcurrentChange    = errors.New("the object was modified during the restore; run the command again")
 )
 

@@ -71,8 +71,8 @@ type Config struct {
 }
 
 func (c *Config) validate() error {
-	if c.Metadata == nil || c.Outboxes == nil || c.Secret.IsZero() || c.Buckets == nil || c.Accounts == nil {
-		return errors.New("targets: Config.Metadata, Config.Outboxes, Config.Secret, Config.Buckets and Config.Accounts are required")
+	if err := kind.Require("targets", c, "Metadata", "Outboxes", "Secret", "Buckets", "Accounts"); err != nil {
+		return err
 	}
 	if c.CanDecrypt == nil {
 		c.CanDecrypt = func(context.Context, string, string) (bool, error) { return false, nil }

@@ -3,12 +3,12 @@ package access
 import (
 	"cmp"
 	"crypto/rand"
-	"errors"
 	"io"
 	"log/slog"
 	"time"
 
 	"holdfast/identity/oidc"
+	"holdfast/internal/kind"
 	"holdfast/internal/release"
 	"holdfast/internal/secret"
 	"holdfast/meta/documents"
@@ -55,8 +55,8 @@ type Config struct {
 }
 
 func (c *Config) validate() (err error) {
-	if c.Metadata == nil || c.Secret.IsZero() || c.Root.IsZero() {
-		return errors.New("access: Config.Metadata, Config.Secret and Config.Root are required")
+	if err := kind.Require("access", c, "Metadata", "Secret", "Root"); err != nil {
+		return err
 	}
 	if c.Sessions == nil {
 		only := []secret.Cluster{c.Secret}

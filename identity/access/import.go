@@ -289,7 +289,7 @@ func (j *importJob) entitySteps(k Kind) (steps []importStep) {
 
 // validatePolicies validates the entity's inline policies and, for a role, its trust policy.
 func (e *Entity) validatePolicies() error {
-	for _, name := range e.InlineNames() {
+	for _, name := range e.InlinePolicyNames() {
 		if err := validateStoredPolicy(e.Inline[name], policy.Rules{Name: "inline/" + name}); err != nil {
 			return err
 		}

@@ -157,8 +157,8 @@ func (e *Entity) ARN() string { return ARN(e.Account, e.Kind.String(), e.Path, e
 // TrustPolicy returns the policy that determines who can assume the role.
 func (e *Entity) TrustPolicy() *policy.Policy { return e.trust }
 
-// InlineNames returns the sorted names of the entity's inline policies.
-func (e *Entity) InlineNames() []string {
+// InlinePolicyNames returns the sorted names of the entity's inline policies.
+func (e *Entity) InlinePolicyNames() []string {
 	names := slices.Sorted(maps.Keys(e.Inline))
 	return names
 }
@@ -177,7 +177,7 @@ func (e *Entity) clone() *Entity {
 // compile compiles the policies of a stored entity. An invalid policy is replaced by one that
 // denies everything.
 func (e *Entity) compile(log *slog.Logger) {
-	for _, name := range e.InlineNames() {
+	for _, name := range e.InlinePolicyNames() {
 		e.inlinePolicies = append(e.inlinePolicies, compileOrDenyAll(log, e.Inline[name], policy.Rules{Name: "inline/" + name, MaxSize: maxDocumentLen}))
 	}
 	if e.Kind == Role {

@@ -2,10 +2,10 @@ package audit
 
 import (
 	"cmp"
-	"errors"
 	"log/slog"
 	"time"
 
+	"holdfast/internal/kind"
 	"holdfast/internal/vfs"
 )
 
@@ -58,8 +58,8 @@ type Config struct {
 }
 
 func (c *Config) validate() error {
-	if c.Dir == "" || c.Node == "" {
-		return errors.New("audit: Config.Dir and Config.Node are required")
+	if err := kind.Require("audit", c, "Dir", "Node"); err != nil {
+		return err
 	}
 	if c.Now == nil {
 		c.Now = time.Now

@@ -285,7 +285,7 @@ func (l *Log) persistQueuedCount(batchLines uint64) {
 		l.mu.Unlock()
 	}
 	if err := l.writer.unwritten.store(batchLines); err != nil {
-		l.cfg.Logger.Error("cannot record the number of queued audit lines; a crash could lose them undetected", "error", err)
+		l.cfg.Logger.Error("cannot save the audit queue length; lines lost in a crash may go unnoticed", "error", err)
 	}
 }
 

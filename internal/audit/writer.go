@@ -174,7 +174,7 @@ func (w *writer) openNewestFile(checkpoint trailer) (clean bool, err error) {
 		w.resume(checkpoint)
 		return checkpoint.Event == EventStop, w.writeHeader()
 	case intact:
-		w.cfg.Logger.Warn("the last lines of the audit log were removed or moved while the node was stopped",
+		w.cfg.Logger.Warn("audit log was truncated while the node was stopped",
 			"file", newest, "ends_at", last.Seq, "expected", checkpoint.Seq)
 		w.resume(checkpoint)
 	default: // The end of the chain is unknown. Skip every sequence number that the file could have used.

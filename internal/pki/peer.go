@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"holdfast/internal/id"
+	"holdfast/internal/kind"
 	"holdfast/internal/release"
 )
 
@@ -66,8 +67,8 @@ type Peer struct {
 	issuers []*issuer
 	trusted []trustedAuthority // includes the authorities in issuers
 	// acceptIntroductions is true until SetTrust is first called. While it is true, the node also
-	// trusts any authority that the node's own authority has vouched for with an introduction
-	// voucher. See PeerTrust.
+	// trusts any authority that the node's own authority has signed in an introduction
+	// cross-certificate. See PeerTrust.
 	acceptIntroductions bool
 }
 
@@ -92,8 +93,9 @@ func NewPeer(cfg PeerConfig) (*Peer, error) {
 	switch {
 	case cfg.Node == id.Node{}:
 		return nil, errors.New("pki: PeerConfig.Node is required")
-	case cfg.Now == nil || cfg.Rand == nil || cfg.Program == nil:
-		return nil, errors.New("pki: PeerConfig.Program, PeerConfig.Now and PeerConfig.Rand are required")
+	}
+	if err := kind.Require("pki", cfg, "Program", "Now", "Rand"); err != nil {
+		return nil, err
 	}
 	p := &Peer{cfg: cfg, role: cfg.Role}
 	p.cfg.Secret = nil

@@ -20,18 +20,20 @@ import (
 // only one of them. Each side of a handshake therefore advertises the authorities that it trusts.
 // The client lists them in the TLS server name, and the server lists them as acceptable CAs. If
 // possible, the other side presents a certificate from one of these authorities. Otherwise it
-// relies on a voucher in its certificate chain. A voucher is a certificate that one authority
-// issues for the other.
+// relies on a cross-certificate in its certificate chain. A cross-certificate is a certificate that
+// one authority issues for the other.
 const (
-	// vouchIntroduction is the URI path that marks a certificate as an introduction voucher. The
-	// new authority issues this voucher for the previous authority. It lets a node that has only
-	// the new secret accept peers that still use the previous secret.
-	vouchIntroduction = "/introduction"
-	// vouchSuccessor is the URI path that marks a certificate as a succession voucher. The previous
-	// authority issues this voucher for the new authority. The voucher grants no access. Its only
-	// purpose is to show a node with the previous secret why it is being rejected.
-	vouchSuccessor = "/successor"
-	voucherHost    = "authority"
+	// introductionPath is the URI path that marks a certificate as an introduction
+	// cross-certificate. The new authority issues this cross-certificate for the previous
+	// authority. It lets a node that has only the new secret accept peers that still use the
+	// previous secret.
+	introductionPath = "/introduction"
+	// successorPath is the URI path that marks a certificate as a succession cross-certificate. The
+	// previous authority issues this cross-certificate for the new authority. The cross-certificate
+	// grants no access. Its only purpose is to show a node with the previous secret why it is being
+	// rejected.
+	successorPath = "/successor"
+	crossCertHost = "authority"
 
 	// IntroductionLifetime limits how long a node that has only the new secret accepts peers that
 	// still use the previous secret.
@@ -87,19 +89,20 @@ type trustedAuthority struct {
 // peers, but not to issue certificates.
 func (a *PeerAuthority) Certificate() []byte { return a.cert.Raw }
 
-// IssueIntroduction returns a voucher for the previous authority, signed by this authority. With
-// this voucher, nodes that have only the new secret can trust the previous authority.
+// IssueIntroduction returns a cross-certificate for the previous authority, signed by this
+// authority. With this cross-certificate, nodes that have only the new secret can trust the
+// previous authority.
 func (a *PeerAuthority) IssueIntroduction(previous *PeerAuthority, now time.Time, rand io.Reader) ([]byte, error) {
-	return a.issueVoucher(previous, vouchIntroduction, now, IntroductionLifetime, rand)
+	return a.crossSign(previous, introductionPath, now, IntroductionLifetime, rand)
 }
 
-// IssueSuccession returns a voucher, signed by this authority, which states that successor replaces
-// this authority.
+// IssueSuccession returns a cross-certificate, signed by this authority, which states that
+// successor replaces this authority.
 func (a *PeerAuthority) IssueSuccession(successor *PeerAuthority, now time.Time, rand io.Reader) ([]byte, error) {
-	return a.issueVoucher(successor, vouchSuccessor, now, caLifetime, rand)
+	return a.crossSign(successor, successorPath, now, caLifetime, rand)
 }
 
-func (a *PeerAuthority) issueVoucher(subject *PeerAuthority, voucherPath string, now time.Time, lifetime time.Duration, rand io.Reader) ([]byte, error) {
+func (a *PeerAuthority) crossSign(subject *PeerAuthority, path string, now time.Time, lifetime time.Duration, rand io.Reader) ([]byte, error) {
 	serial, err := newSerial(rand)
 	if err != nil {
 		return nil, err
@@ -115,11 +118,11 @@ func (a *PeerAuthority) issueVoucher(subject *PeerAuthority, voucherPath string,
 		MaxPathLenZero:        true,
 		// crypto/x509 omits this field if the issuer and subject names are equal
 		AuthorityKeyId: a.cert.SubjectKeyId,
-		URIs:           []*url.URL{{Scheme: peerScheme, Host: voucherHost, Path: voucherPath}},
+		URIs:           []*url.URL{{Scheme: peerScheme, Host: crossCertHost, Path: path}},
 	}
 	der, err := x509.CreateCertificate(rand, template, a.cert, &subject.key.PublicKey, a.key)
 	if err != nil {
-		return nil, fmt.Errorf("pki: issue voucher: %w", err)
+		return nil, fmt.Errorf("pki: issue cross-certificate: %w", err)
 	}
 	return der, nil
 }
@@ -127,8 +130,9 @@ func (a *PeerAuthority) issueVoucher(subject *PeerAuthority, voucherPath string,
 // PeerTrust specifies which certificates a node presents and accepts.
 //
 // Until SetTrust is called, a node has a single authority of its own. It also trusts any other
-// authority for which its own has issued an introduction voucher. This is necessary because the
-// node may have been started with the new secret while other nodes still use the previous secret.
+// authority for which its own has issued an introduction cross-certificate. This is necessary
+// because the node may have been started with the new secret while other nodes still use the
+// previous secret.
 type PeerTrust struct {
 	// Own lists the authorities with which this node can issue certificates. If a peer advertises
 	// none of them, the first authority is used.
@@ -140,8 +144,8 @@ type PeerTrust struct {
 
 // OwnAuthority is an authority whose secret this node has.
 type OwnAuthority struct {
-	Secret   []byte   // see NewPeerAuthority
-	Vouchers [][]byte // sent along with each certificate issued under this authority
+	Secret     []byte   // see NewPeerAuthority
+	CrossCerts [][]byte // sent along with each certificate issued under this authority
 }
 
 // SetTrust replaces the authorities that the node uses and accepts.
@@ -156,7 +160,7 @@ func (p *Peer) SetTrust(trust PeerTrust) error {
 		if err != nil {
 			return err
 		}
-		issuers, accepted = append(issuers, &issuer{PeerAuthority: a, chain: o.Vouchers}), append(accepted, trustedAuthority{a.cert, a.fingerprint})
+		issuers, accepted = append(issuers, &issuer{PeerAuthority: a, chain: o.CrossCerts}), append(accepted, trustedAuthority{a.cert, a.fingerprint})
 	}
 	for _, der := range trust.Accepted {
 		c, err := x509.ParseCertificate(der)
@@ -173,7 +177,7 @@ func (p *Peer) SetTrust(trust PeerTrust) error {
 
 // Trusts reports whether the authority with the given fingerprint is currently trusted. Until
 // SetTrust is called, it returns true for every fingerprint, so that authorities introduced by a
-// voucher remain trusted.
+// cross-certificate remain trusted.
 func (p *Peer) Trusts(authority string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -240,19 +244,20 @@ func (p *Peer) findAuthority(chain []*x509.Certificate, now time.Time) (trustedA
 		return known[n], nil
 	}
 	for _, v := range chain[1:min(len(chain), maxChain)] {
-		if signer(v) < 0 || leaf.CheckSignatureFrom(v) != nil || len(v.URIs) != 1 || v.URIs[0].Host != voucherHost || now.After(v.NotAfter) {
+		if signer(v) < 0 || leaf.CheckSignatureFrom(v) != nil || len(v.URIs) != 1 || v.URIs[0].Host != crossCertHost || now.After(v.NotAfter) {
 			continue
 		}
 		switch v.URIs[0].Path {
-		case vouchSuccessor:
+		case successorPath:
 			return trustedAuthority{}, ErrSecretReplaced
-		case vouchIntroduction:
+		case introductionPath:
 			if introductions {
 				return trustedAuthority{v, fingerprint(v)}, nil
 			}
 		}
 	}
-	// Check whether the peer uses the previous authority, which signed one of our vouchers.
+	// Check whether the peer uses the previous authority, which signed one of our
+	// cross-certificates.
 	for _, i := range issuers {
 		for _, der := range i.chain {
 			if v, err := x509.ParseCertificate(der); err == nil && len(leaf.AuthorityKeyId) > 0 && string(v.AuthorityKeyId) == string(leaf.AuthorityKeyId) {

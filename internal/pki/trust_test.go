@@ -11,7 +11,7 @@ import (
 	"holdfast/internal/pki"
 )
 
-// rotation holds the authorities and vouchers for a rotation from secret 1 to secret 2.
+// rotation holds the authorities and cross-certificates for a rotation from secret 1 to secret 2.
 type rotation struct {
 	former, next            *pki.PeerAuthority
 	introduction, successor []byte
@@ -38,8 +38,8 @@ func rotate(t *testing.T, c *clock) (r rotation) {
 	return r
 }
 
-func ownAuthority(secret byte, vouchers ...[]byte) pki.OwnAuthority {
-	return pki.OwnAuthority{Secret: bytes.Repeat([]byte{secret}, 32), Vouchers: vouchers}
+func ownAuthority(secret byte, crossCerts ...[]byte) pki.OwnAuthority {
+	return pki.OwnAuthority{Secret: bytes.Repeat([]byte{secret}, 32), CrossCerts: crossCerts}
 }
 
 // simulateHandshake exchanges and verifies certificates between a client and a server, without TLS.
@@ -124,7 +124,7 @@ func TestHandshakesDuringSecretRotation(t *testing.T) {
 }
 
 // An untrusted authority cannot introduce itself.
-func TestForgedVouchersRejected(t *testing.T) {
+func TestForgedCrossCertsRejected(t *testing.T) {
 	c := &clock{now: start()}
 	r := rotate(t, c)
 	foreign, err := pki.NewPeerAuthority(bytes.Repeat([]byte{3}, 32), c.Now(), rand.Reader)
@@ -135,9 +135,9 @@ func TestForgedVouchersRejected(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, vouchers := range map[string][][]byte{"own": {forged}, "of another": {r.introduction}, "both": {forged, r.introduction}} {
+	for name, crossCerts := range map[string][][]byte{"own": {forged}, "of another": {r.introduction}, "both": {forged, r.introduction}} {
 		p := newPeer(t, 3, c)
-		if err := p.SetTrust(pki.PeerTrust{Own: []pki.OwnAuthority{ownAuthority(3, vouchers...)}}); err != nil {
+		if err := p.SetTrust(pki.PeerTrust{Own: []pki.OwnAuthority{ownAuthority(3, crossCerts...)}}); err != nil {
 			t.Fatal(err)
 		}
 		if ofClient, _ := simulateHandshake(t, newPeer(t, 2, c), p); !errors.Is(ofClient, pki.ErrSecretMismatch) {

@@ -9,6 +9,8 @@ type Peer struct {
 	Active  Level // the cluster's active level as known to the node, or 0
 }
 
+func (p Peer) String() string { return fmt.Sprintf("%s (protocol levels %s)", p.Version, p.Levels) }
+
 // preLevelVersion is the only release that predates protocol levels.
 const preLevelVersion = "0.1.0"
 
@@ -16,27 +18,20 @@ const preLevelVersion = "0.1.0"
 // explains the incompatibility and how to fix it.
 func CheckCompatible(local, peer Peer) error {
 	if peer.Levels.IsZero() {
-		return fmt.Errorf("the peer runs %s, which is incompatible with this node's %s; stop all nodes, then start them with %s",
-			preLevelVersion, local.Version, local.Version)
+		return fmt.Errorf("the peer runs %s, which is incompatible; stop all nodes, then start them with %s", preLevelVersion, local.Version)
 	}
 	if !local.Levels.Overlaps(peer.Levels) {
 		older, newer := local, peer
 		if local.Levels.Min > peer.Levels.Max {
 			older, newer = peer, local
 		}
-		return fmt.Errorf("the peer runs %s (protocol levels %s) and this node runs %s (levels %s), which have no level in common; first upgrade the nodes with %s to a release that supports level %d",
-			peer.Version, peer.Levels, local.Version, local.Levels, older.Version, newer.Levels.Min)
+		return fmt.Errorf("%s is too old for %s; first upgrade it to a release that supports level %d", older, newer, newer.Levels.Min)
 	}
 	if peer.Active != 0 && !local.Levels.Contains(peer.Active) {
-		return unsupportedLevelError(local, peer, peer.Active, "this node")
+		return fmt.Errorf("this node runs %s, but the cluster uses level %d; upgrade it to %s", local, peer.Active, peer.Version)
 	}
 	if local.Active != 0 && !peer.Levels.Contains(local.Active) {
-		return unsupportedLevelError(local, peer, local.Active, "the peer")
+		return fmt.Errorf("the peer runs %s, but the cluster uses level %d; upgrade it to %s", peer, local.Active, local.Version)
 	}
 	return nil
-}
-
-func unsupportedLevelError(local, peer Peer, active Level, outdatedNode string) error {
-	return fmt.Errorf("the cluster uses protocol level %d, which %s does not support: the peer runs %s (levels %s), this node runs %s (levels %s); start %s with the newer version",
-		active, outdatedNode, peer.Version, peer.Levels, local.Version, local.Levels, outdatedNode)
 }

@@ -175,7 +175,7 @@ var errCertificateRejected = fmt.Errorf("%w: the peer does not accept this node'
 
 // ErrFormerSecret means that the peer has not been restarted with the new cluster secret. It wraps
 // ErrSecret.
-var ErrFormerSecret = fmt.Errorf("%w (the previous one): start that node with the new secret, using --cluster-secret-file or HOLDFAST_CLUSTER_SECRET", ErrSecret)
+var ErrFormerSecret = fmt.Errorf("%w (the previous one); restart that node with the new secret", ErrSecret)
 
 // translateHandshakeError maps certificate errors and TLS alerts to this package's errors.
 func translateHandshakeError(err error) error {
@@ -195,7 +195,7 @@ func translateHandshakeError(err error) error {
 	case slices.Contains(certificateAlerts(), alert):
 		return errCertificateRejected
 	case alert == tls.AlertError(120).Error(): // no_application_protocol
-		return fmt.Errorf("%w: the peer runs a later release that does not support this node's protocol; see the peer's log for both versions", ErrVersion)
+		return fmt.Errorf("%w: the peer runs a newer, incompatible release; see its log for details", ErrVersion)
 	}
 	return err
 }

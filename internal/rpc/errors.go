@@ -21,7 +21,7 @@ var (
 	ErrSecret = fmt.Errorf("%w: the peer has a different cluster secret", ErrRefused)
 	// ErrSecretReplaced means that this node missed a rotation of the cluster secret, for example
 	// because it was offline.
-	ErrSecretReplaced = fmt.Errorf("%w: the cluster secret was changed; start this node with the new secret, using --cluster-secret-file or HOLDFAST_CLUSTER_SECRET", ErrRefused)
+	ErrSecretReplaced = fmt.Errorf("%w: the cluster secret was rotated; restart this node with the new secret in --cluster-secret-file", ErrRefused)
 	// ErrCluster means that the peer belongs to a different cluster, or that only the peer belongs
 	// to a cluster.
 	ErrCluster = fmt.Errorf("%w: the peer belongs to another cluster", ErrRefused)

@@ -81,7 +81,7 @@ func (s *Server) Handle(desc *grpc.ServiceDesc, impl any, roles map[string]Roles
 		}
 	}
 	if len(roles) != len(names) {
-		return fmt.Errorf("rpc: %s has %d methods, but roles are given for %d", desc.ServiceName, len(names), len(roles))
+		return fmt.Errorf("rpc: %s has %d methods but %d roles", desc.ServiceName, len(names), len(roles))
 	}
 	for _, name := range names {
 		full := "/" + desc.ServiceName + "/" + name

@@ -24,11 +24,11 @@ type Trust struct {
 	Accepted [][]byte
 }
 
-// OwnSecret holds a cluster secret, and the vouchers to send along with certificates issued from
-// that secret. See pki.PeerAuthority.
+// OwnSecret holds a cluster secret, and the cross-certificates to send along with certificates
+// issued from that secret. See pki.PeerAuthority.
 type OwnSecret struct {
-	Secret   secret.Cluster
-	Vouchers [][]byte
+	Secret     secret.Cluster
+	CrossCerts [][]byte
 }
 
 // NewAuthority derives the peer certificate authority from a cluster secret.
@@ -51,7 +51,7 @@ func (i *Identity) SetTrust(trust Trust) error {
 			return fmt.Errorf("rpc: %w", err)
 		}
 		defer clear(key)
-		peers.Own = append(peers.Own, pki.OwnAuthority{Secret: key, Vouchers: o.Vouchers})
+		peers.Own = append(peers.Own, pki.OwnAuthority{Secret: key, CrossCerts: o.CrossCerts})
 	}
 	if err := i.peer.SetTrust(peers); err != nil {
 		return fmt.Errorf("rpc: %w", err)

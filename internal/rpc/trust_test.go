@@ -49,7 +49,7 @@ func TestDroppedSecretEndsConnections(t *testing.T) {
 	}
 	openChannel(t, fresh, server.Address, echoChannel).Close()
 	<-ended
-	if err := server.Identity.SetTrust(rpc.Trust{Own: []rpc.OwnSecret{{Secret: next, Vouchers: [][]byte{successor}}}}); err != nil {
+	if err := server.Identity.SetTrust(rpc.Trust{Own: []rpc.OwnSecret{{Secret: next, CrossCerts: [][]byte{successor}}}}); err != nil {
 		t.Fatal(err)
 	}
 	<-ended

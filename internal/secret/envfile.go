@@ -26,7 +26,7 @@ func parseAssignment(line string) (name, value string, err error) {
 		name = strings.TrimSpace(rest)
 	}
 	if name == "" {
-		return "", "", errors.New("the name before = is missing; use the format NAME=VALUE")
+		return "", "", errors.New("missing name before =; want NAME=VALUE")
 	}
 	value, err = parseShellValue(strings.TrimSpace(value), strings.TrimLeft(value, " \t") != value)
 	return name, value, err

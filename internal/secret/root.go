@@ -40,7 +40,7 @@ func NewRoot(user, password string) (Root, error) {
 	case user == "" || password == "":
 		return Root{}, fmt.Errorf("secret: the root credentials are incomplete: set both %s and %s", EnvUser, EnvPassword)
 	case !regexp.MustCompile(userPattern).MatchString(user):
-		return Root{}, errors.New("secret: the root user name must have 3 to 128 letters, digits or . _ @ + - and begin with a letter or digit")
+		return Root{}, errors.New("secret: the root user name must be 3 to 128 letters, digits or . _ @ + -, starting with a letter or digit")
 	case len(password) < minPassword || len(password) > maxPassword:
 		return Root{}, fmt.Errorf("secret: the root password must have %d to %d characters", minPassword, maxPassword)
 	case strings.ContainsFunc(password, func(r rune) bool { return r <= ' ' || r > '~' }):

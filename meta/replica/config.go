@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast/internal/id"
+	"holdfast/internal/kind"
 	"holdfast/meta/fsm"
 	"holdfast/proto/metapb"
 )
@@ -116,8 +117,8 @@ type Config struct {
 }
 
 func (c *Config) validate() error {
-	if c.Apply == nil || c.Answer == nil || c.Groups == 0 {
-		return errors.New("replica: Config.Apply, Config.Answer and Config.Groups are required")
+	if err := kind.Require("replica", c, "Apply", "Answer", "Groups"); err != nil {
+		return err
 	}
 	if c.Bootstrap != nil {
 		if err := c.Bootstrap.validate(); err != nil {
@@ -126,8 +127,11 @@ func (c *Config) validate() error {
 	}
 	seen := map[id.Drive]bool{}
 	for _, d := range c.Drives {
-		if d.ID.IsZero() || seen[d.ID] || d.KV == nil || d.OpenLog == nil {
-			return fmt.Errorf("replica: drive %s is listed twice or is missing its ID, KV or OpenLog", d.ID)
+		if err := d.validate(); err != nil {
+			return err
+		}
+		if seen[d.ID] {
+			return fmt.Errorf("replica: duplicate drive %s", d.ID)
 		}
 		seen[d.ID] = true
 	}
@@ -164,3 +168,5 @@ const (
 	// maxProposalBytes is the maximum size of the entries in one proposal message.
 	maxProposalBytes = 1 << 20
 )
+
+func (d *DriveHandle) validate() error { return kind.Require("replica", d, "ID", "KV", "OpenLog") }

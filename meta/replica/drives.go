@@ -18,8 +18,8 @@ const resignTicks = 5
 // some are moved to it. The drive must not already belong to the host. To add a failed drive again,
 // remove it first.
 func (h *Host) AddDrive(ctx context.Context, d DriveHandle) error {
-	if d.ID.IsZero() || d.KV == nil || d.OpenLog == nil {
-		return fmt.Errorf("replica: drive %s is missing its ID, KV or OpenLog", d.ID)
+	if err := d.validate(); err != nil {
+		return err
 	}
 	if ctx.Err() != nil {
 		return fmt.Errorf("replica: add drive %s: %w", d.ID, ctx.Err())

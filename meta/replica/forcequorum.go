@@ -90,7 +90,7 @@ func (l *loop) forceQuorum(group uint32, lost []id.Drive, flushed chan<- error) 
 		}
 	}
 	l.saveLostMembers(r, flushed)
-	l.cfg.Logger.Warn("forced a quorum at the operator's request; the group resumes without its lost replicas", "group", group, "drive", l.drive.ID, "lost", len(r.lostMembers), "last", r.st.last())
+	l.cfg.Logger.Warn("forced a quorum; the group continues without its lost replicas", "group", group, "drive", l.drive.ID, "lost", len(r.lostMembers), "last", r.st.last())
 	// Raft adopts the higher term
 	_ = r.node.Step(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(r.id), To: new(r.id), Term: new(r.hard.term + forcedTermJump)})
 	r.campaignAt = l.tick + 1

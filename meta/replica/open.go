@@ -168,7 +168,7 @@ func (l *loop) restoreReplica(group uint32, recovered *recoveredReplica, state *
 	r := &replica{group: group, id: recovered.raftID, st: &recovered.st, hard: recovered.hard, persisted: recovered.hard, config: state.config, baseConfig: recovered.config}
 	r.st.log, r.st.snapshot = l.log, r.makeSnapshot
 	if r.gap = recovered.gap; r.gap != nil {
-		l.cfg.Logger.Warn("the raft log has a gap from a rejected write; dropped the entries after it",
+		l.cfg.Logger.Warn("raft log has a gap after a failed write; dropped the later entries",
 			"drive", l.drive.ID, "group", group, "last_kept", r.st.last(), "last_dropped", r.gap.floor.index)
 	}
 	if recovered.stateless {

@@ -2,10 +2,10 @@ package wire
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"time"
 
+	"holdfast/internal/kind"
 	"holdfast/internal/rpc"
 )
 
@@ -41,8 +41,8 @@ type Config struct {
 }
 
 func (c *Config) validate() error {
-	if c.Dialer == nil || c.Peers == nil {
-		return errors.New("wire: Config.Dialer and Config.Peers are required")
+	if err := kind.Require("wire", c, "Dialer", "Peers"); err != nil {
+		return err
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)

@@ -190,7 +190,7 @@ func (s *Service) dispatch(ctx context.Context, r *request) ([]byte, error) {
 			drives = append(drives, d.readDrive())
 		}
 		if d.Bad || len(drives) < 2 {
-			return nil, kind.New(kind.InvalidArgument, "wire: force quorum request requires a surviving drive and at least one lost drive")
+			return nil, kind.New(kind.InvalidArgument, "wire: force quorum request must name a surviving drive and a lost drive")
 		}
 		return nil, h.ForceQuorum(ctx, r.group, drives[0], drives[1:])
 	case opNotifyIfRemoved:

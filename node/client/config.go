@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"holdfast/internal/id"
+	"holdfast/internal/kind"
 	"holdfast/internal/rpc"
 )
 
@@ -30,8 +31,8 @@ type Config struct {
 }
 
 func (c *Config) validate() error {
-	if c.Pool == nil || c.Address == "" || c.Drive.IsZero() {
-		return errors.New("client: Config.Pool, Config.Address and Config.Drive are required")
+	if err := kind.Require("client", c, "Pool", "Address", "Drive"); err != nil {
+		return err
 	}
 	for _, d := range []struct {
 		field *time.Duration

@@ -33,7 +33,7 @@ func (d *Drive) ClearLostShards() {
 		return
 	}
 	if err := d.writeFile(lostName, []byte(d.corruptEnd.String())); err != nil {
-		d.log.Warn("cannot record the end of the scrub; it will be repeated after the next start", "error", d.classifyError(err))
+		d.log.Warn("cannot record scrub completion; the scrub will run again after a restart", "error", d.classifyError(err))
 	}
 }
 

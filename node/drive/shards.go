@@ -67,7 +67,7 @@ func (d *Drive) openShards(ctx context.Context) error {
 	if d.clean && !d.fresh && !d.deferred.sweepPending.Load() {
 		return nil
 	}
-	if err := d.blobs.SkipExisting(); err != nil {
+	if err := d.blobs.SkipUsedNumbers(); err != nil {
 		return err
 	}
 	if d.fresh || d.shardLogCorrupt.Load() { // the log may have lost the records of shards stored in blob files

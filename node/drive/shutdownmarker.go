@@ -108,7 +108,7 @@ func (d *Drive) ResumeRaftLog(acceptSummary func(summary []byte) error) *log.Log
 		d.raft, err = log.Resume(d.raftConfig(), before.raftEnd)
 	}
 	if err != nil {
-		d.log.Warn("replaying the whole raft log, because its summary is not usable", "error", err)
+		d.log.Warn("raft log summary is invalid; replaying the entire log", "error", err)
 		d.raft = nil
 		return nil
 	}

@@ -94,7 +94,7 @@ func (s *scenarioRunner) checkNetworkTraffic(ctx context.Context) error {
 		report.Packets, float64(report.Bytes)/1e6, report.Dropped, report.Found[clearName], report.First[clearName])
 	var errs []error
 	if report.Found[clearName] == 0 || report.Dropped > 0 {
-		errs = append(errs, errors.New("packet capture is inconclusive: packets were dropped or the control string is missing"))
+		errs = append(errs, errors.New("inconclusive packet capture: packets were dropped or the control string is missing"))
 	}
 	delete(report.Found, clearName)
 	for name, n := range report.Found {

@@ -13,7 +13,7 @@ import (
 // censusMain implements the census command, which verifies the drives of a stopped cluster.
 func censusMain(drives []string) error {
 	if len(drives) == 0 {
-		return errors.New("the directories of all drives of a stopped cluster are required")
+		return errors.New("usage: census DIR... (all drives of a stopped cluster)")
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()

@@ -242,7 +242,7 @@ func (s *scenarioRunner) inspectDrives(ctx context.Context) (*census.Report, err
 	}
 	s.logf("%s", report)
 	if report.Unsafe > 0 || report.Uneven > 0 {
-		err = fmt.Errorf("%d records are unevenly distributed across nodes, and %d would not survive the loss of a node", report.Uneven, report.Unsafe)
+		err = fmt.Errorf("%d records are unbalanced, and %d would not survive a node failure", report.Uneven, report.Unsafe)
 	}
 	return report, errors.Join(err, report.Err())
 }

@@ -93,7 +93,7 @@ func (s *scenarioRunner) corruptAndHeal(ctx context.Context, title string, m *me
 		}
 		aside, err := os.Stat(filepath.Join(m.drives[0], dir+".damaged"))
 		if err != nil || !os.SameFile(flipped, aside) || !m.isRunning() || m.cmd.Process.Pid != process {
-			return fmt.Errorf("%s was corrupted, but the running node did not replace the drive's %s directory (%v)", path, dir, err)
+			return fmt.Errorf("%s was corrupted, but the %s directory was not replaced: %v", path, dir, err)
 		}
 		rebuilt, err := s.countRebuiltReplicas(begin, driveIDByPath(before, m.drives[0]))
 		if err != nil {
@@ -106,7 +106,7 @@ func (s *scenarioRunner) corruptAndHeal(ctx context.Context, title string, m *me
 			filepath.Base(path), healed.Round(100*time.Millisecond), rebuilt, time.Since(begin).Round(100*time.Millisecond))
 		return nil
 	}
-	return fmt.Errorf("the corrupted files in %s on %s were deleted three times before the corruption was detected", dir, m.host.Name)
+	return fmt.Errorf("corrupted files in %s on %s were deleted before detection in all three attempts", dir, m.host.Name)
 }
 
 // driveIDByPath returns the ID of the live drive at path, or "" if there is none.

@@ -15,7 +15,7 @@ var corruptionMessages = []string{
 	"silently corrupted",
 	"silent corruption",
 	"shards are inconsistent",
-	"corrupt data from intact shards",
+	"cached data is corrupt",
 	"checksum revealed corrupt shards",
 	"corrupt shards are still being rebuilt",
 	"checksum mismatch while reading object",

@@ -248,7 +248,7 @@ func (t *crashTest) readVersions(ctx context.Context, op *keyOperation) ([]strin
 		listed = o
 	}
 	if listed.ETag != newest.ETag || listed.Size != newest.Size {
-		return nil, fmt.Errorf("%s/%s is listed with size %d and ETag %q, but its newest version has size %d and ETag %q", op.bucket, op.key, listed.Size, listed.ETag, newest.Size, newest.ETag)
+		return nil, fmt.Errorf("%s/%s: listing has size %d, ETag %q; want size %d, ETag %q", op.bucket, op.key, listed.Size, listed.ETag, newest.Size, newest.ETag)
 	}
 	sum, err := t.readVersion(ctx, op, newest, "")
 	var gone minio.ErrorResponse

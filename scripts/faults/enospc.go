@@ -43,14 +43,14 @@ const (
 	raftWrite = "pwrite raft/N.log"
 	// gapMessage is logged by a server that finds a gap in a Raft log. The server recovers
 	// automatically, so clients do not notice the gap.
-	gapMessage = "the raft log has a gap"
+	gapMessage = "raft log has a gap after"
 	// replacedMessage is logged by a server that discards a metadata database. Clients notice the
 	// loss only if the Raft log has been truncated.
 	replacedMessage = "metadata on the drive cannot be opened"
 	// lostTableMessage is logged when a database has lost a table, which is the only acceptable
 	// reason for discarding it. This can happen because Badger ignores errors when it writes a
 	// table during compaction. See docs/decisions/badger.md.
-	lostTableMessage = "tables, but the manifest lists"
+	lostTableMessage = "table count mismatch"
 )
 
 // An activity is a piece of work during which an error can be injected: a client operation, a

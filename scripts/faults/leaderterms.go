@@ -43,7 +43,7 @@ func (s *scenarioRunner) checkOneLeaderPerTerm() error {
 			}
 			t := term{r.Group, r.Term}
 			if other, twice := leaders[t]; twice && other != r {
-				return fmt.Errorf("group %d had two leaders in term %d: replica %d on drive %s and %d on %s", r.Group, r.Term, r.RaftID, r.Drive, other.RaftID, other.Drive)
+				return fmt.Errorf("group %d has two leaders in term %d: replica %d (drive %s) and replica %d (drive %s)", r.Group, r.Term, r.RaftID, r.Drive, other.RaftID, other.Drive)
 			}
 			leaders[t], highest = r, max(highest, r.Term)
 		}

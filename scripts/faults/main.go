@@ -127,7 +127,7 @@ func runCommand() error {
 		return do(os.Args[2:])
 	}
 	if serverTests[name].play == nil {
-		return errors.New("expected a command: kill, drives, gone, flip, events, receivers, lost, cluster, bytes, refill, upgrade, sites, rescue, worst, ssd, compose, walk, plants, fuzz or census; add --help for its flags, or use --list to see what each test checks")
+		return errors.New("missing or unknown command; use --list to show the commands")
 	}
 	fs := flag.NewFlagSet(name, flag.ExitOnError)
 	fs.IntVar(&o.rounds, "rounds", 10, "number of times to inject the fault")

@@ -210,7 +210,7 @@ func (t *ssdTest) checkRescue(ctx context.Context, changes *timedChanges, lostAt
 		return errors.Join(runErr, err)
 	}
 	if runErr == nil || len(result.MinorityGroups) == 0 || len(result.LostGroups) > 0 {
-		return fmt.Errorf("the report must warn that recent changes may be missing, and list no lost groups: %s", out)
+		return fmt.Errorf("report should warn about recent changes and list no lost groups: %s", out)
 	}
 	summary, err := changes.verify(lostAt, func(key string) ([]byte, error) {
 		body, err := os.ReadFile(filepath.Join(to, timedBucket, key))

@@ -48,7 +48,7 @@ func recordStartTokens(dir string, s *set.Set) error {
 			return err
 		}
 		if len(start.Next) == 0 {
-			return fmt.Errorf("%s has no pending start token because filling took over 30 s; retry on a less busy machine", drive)
+			return fmt.Errorf("start token of %s expired during setup; retry on a less busy machine", drive)
 		}
 		s.Starts[drive] = start
 	}

@@ -3,7 +3,6 @@ package kms
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"sync"
@@ -49,8 +48,8 @@ const (
 )
 
 func (c *Config) validate() error {
-	if c.Secret.IsZero() || c.Store == nil || c.Rand == nil || c.Now == nil {
-		return errors.New("kms: Config.Secret, Config.Store, Config.Rand and Config.Now are required")
+	if err := kind.Require("kms", c, "Secret", "Store", "Rand", "Now"); err != nil {
+		return err
 	}
 	if c.MaxAge <= 0 {
 		c.MaxAge = defaultMaxAge

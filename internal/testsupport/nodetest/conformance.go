@@ -211,7 +211,7 @@ func testChecksumMismatch(t *testing.T, d node.Drive) {
 			}
 			w.Abort()
 			if err == nil {
-				t.Errorf("a shard of %d bytes was stored although block %d had a bad checksum", length, wrong)
+				t.Errorf("shard of %d bytes was stored despite a bad checksum in block %d", length, wrong)
 			}
 			wantNotFound(t, d, spec)
 		}

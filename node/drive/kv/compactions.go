@@ -275,7 +275,7 @@ func (d *DB) checkCompactionOutputs() error {
 		return nil
 	}
 	if found := d.manifestLog.created; found < made {
-		return d.recordCorruption(kind.New(kind.Corrupt, "kv: compactions in %s should have written %d tables, but the manifest lists %d", d.cfg.Dir, made, found))
+		return d.recordCorruption(kind.New(kind.Corrupt, "kv: table count mismatch in %s: compactions wrote %d, manifest lists %d", d.cfg.Dir, made, found))
 	}
 	return nil
 }

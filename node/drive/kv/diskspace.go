@@ -75,7 +75,7 @@ func (d *DB) redirectNewestLog() {
 		return redirectToMemory(filepath.Join(d.cfg.Dir, fmt.Sprintf("%05d%s", newest, logSuffix)))
 	})
 	if err != nil {
-		d.cfg.Logger.Warn("cannot map a memtable log to memory; a hung disk may stall the process", "dir", d.cfg.Dir, "error", err)
+		d.cfg.Logger.Warn("cannot map the memtable log; a hung disk may stall the process", "dir", d.cfg.Dir, "error", err)
 	}
 }
 

@@ -63,7 +63,7 @@ func (d *DB) reclaimLoop() {
 			d.written.Store(true) // retry
 			if time.Since(warned) >= 10*errorLogInterval {
 				warned = time.Now()
-				d.cfg.Logger.Warn("cannot free the space of deleted metadata yet", "error", err)
+				d.cfg.Logger.Warn("cannot reclaim space from deleted metadata; will retry", "error", err)
 			}
 		}
 		select {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"holdfast/internal/kind"
 	"holdfast/internal/vfs"
 )
 
@@ -96,8 +97,8 @@ const (
 )
 
 func (c *Config) validate() error {
-	if c.FS == nil || c.Dir == "" {
-		return errors.New("log: Config.FS and Config.Dir are required")
+	if err := kind.Require("log", c, "FS", "Dir"); err != nil {
+		return err
 	}
 	if c.SegmentBytes == 0 {
 		c.SegmentBytes = defaultSegmentBytes

@@ -6,7 +6,7 @@ import (
 )
 
 // ErrTailMismatch means that a log does not end at the expected Tail. Use Open to find its end.
-var ErrTailMismatch = errors.New("log: does not end at the expected position")
+var ErrTailMismatch = errors.New("log: unexpected end position")
 
 // Tail identifies the end of a closed log.
 type Tail struct {
