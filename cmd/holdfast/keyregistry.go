@@ -56,8 +56,7 @@ func newKeyRetireCmd() *cobra.Command {
 		Use:   "retire s3://BUCKET --name NAME",
 		Short: "Permanently stop writes with a registered key",
 		Long: `A retired key still reads existing versions, and they can be rotated to another key. It can no longer
-write to the bucket or complete a multipart upload. This cannot be undone. It requires the permission
-s3:ManageCustomerKeys.`,
+write to the bucket. This cannot be undone. It requires the permission s3:ManageCustomerKeys.`,
 		Example: "  holdfast key retire s3://vault --name backup-2026",
 	}
 	cmd.Flags().StringVar(&name, "name", "", keyNameUsage)
