@@ -36,4 +36,5 @@
 //  6. A hung drive delays only its own shards. It is skipped until it recovers (see shardmove.HungCalls).
 //  7. Large groups are processed one at a time. The shards of each are moved right after its
 //     survey, even if drives join or leave in the meantime.
+//  8. Data that is going to be re-encoded, and data with scheme 1+0, moves only off draining drives.
 package rebalance

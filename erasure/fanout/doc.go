@@ -57,6 +57,8 @@
 //     using, and continues one sealed chunk at a time. This keeps slow clients from starving other
 //     clients.
 //
+// GetVerified reads and compares all shards instead. It is the source for re-encoding.
+//
 // # Hard disks
 //
 // A busy hard disk is not a slow drive. If any shard of a request is on a hard disk, the grace

@@ -89,6 +89,7 @@
 //     transaction with 16 MiB memtables. Excess work goes into Release records. Each later command
 //     processes one batch of them, and AckGarbage processes several, even if it lists no data.
 //  8. References are added before any are dropped.
+//  9. The 'K' records hold the totals of exactly the data records up to the 'k' cursor.
 //
 // # Object lock
 //

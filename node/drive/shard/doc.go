@@ -36,4 +36,8 @@
 //
 // Both identify the shard completely, so a block with a different data ID, index or geometry is
 // never mistaken for the requested block.
+//
+// Everywhere on a drive, the first two bytes of a data ID hold the shard's generation, big-endian.
+// They are zero unless the data has been re-encoded, and always zero in manifests. The generation
+// in the data record identifies the current shards. Every complete generation has the same data.
 package shard
