@@ -29,7 +29,8 @@ because versions were dropped from a full backlog.
 
 With --count, the command also scans the metadata of every version in buckets with replication
 rules. It counts the versions that have been replicated and those that will not be: failed versions
-(with the reason), SSE-C versions, and versions that match no rule.`,
+(with the reason) and versions that match no rule. SSE-C is the number of versions with a
+customer-provided key, whatever their status. They fail unless the target has --replicate-sse-c.`,
 		Example: "  holdfast admin replication status\n  holdfast admin replication status --count", Args: cobra.NoArgs,
 		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
 			out := replicationStatus{Targets: []targets.Status{}}

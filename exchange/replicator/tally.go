@@ -30,8 +30,7 @@ type Tally struct {
 	Arrived  int64  `json:"arrived"`  // replicated to or received from another store
 	Waiting  int64  `json:"waiting"`  // pending
 	Failed   int64  `json:"failed"`   // failed permanently
-	// SSEC is the number of SSE-C versions. They are never replicated, because only clients have
-	// their encryption keys.
+	// SSEC is the number of SSE-C versions. They are also counted under their status.
 	SSEC      int64       `json:"sse_c"`
 	Uncovered int64       `json:"uncovered"` // objects that match no rule or predate the rules
 	Examples  []TallyItem `json:"examples"`  // a sample of the failed versions
