@@ -328,7 +328,7 @@ func TestInterruptedSSECTransfer(t *testing.T) {
 	for _, key := range []storetest.CustomerKey{oldKey, newKey} {
 		a, b := newSSECPair(t, false)
 		must(t, b.SetObjectLockConfig(t.Context(), "bucket", new(minio.Compliance), new(uint(1)), new(minio.Days)))
-		var cut atomic.Bool
+		var cut, handled atomic.Bool
 		b.intercept(func(w http.ResponseWriter, r *http.Request) {
 			switch {
 			case cut.Load():
@@ -336,12 +336,13 @@ func TestInterruptedSSECTransfer(t *testing.T) {
 				return
 			case r.ContentLength > 2*object.MinPartSize:
 				r.Body = io.NopCloser(io.LimitReader(r.Body, object.MinPartSize*3/2))
-				defer cut.Store(true)
+				cut.Store(true)
+				defer handled.Store(true)
 			}
 			b.API.ServeHTTP(w, r)
 		})
 		storetest.PutSSECObjects(t, a.Client, "bucket", oldKey)
-		waitFor(t, "the transfer is cut", cut.Load)
+		waitFor(t, "the transfer is cut", handled.Load)
 		if key != oldKey {
 			a.Rotate(t, "bucket", "multipart", oldKey, key)
 		}
