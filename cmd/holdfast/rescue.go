@@ -59,7 +59,8 @@ DIR/_rescue/versions.jsonl lists all versions with their metadata, tags and lock
 
 Objects encrypted with the cluster's own keys (SSE-S3, SSE-KMS) require the cluster secret. Use
 --cluster-secret-file or set ` + envSecret + `. A generated secret is found on the drives.
-SSE-C objects require their keys (--sse-c-key), and are otherwise saved in encrypted form.
+SSE-C objects require their keys (--sse-c-key), and are otherwise saved in encrypted form. Another
+Holdfast cluster accepts them without their keys if you use --to s3:// and its root credentials.
 
 For s3://, set AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. AWS_REGION and
 AWS_CA_BUNDLE are optional.
