@@ -25,7 +25,7 @@ import (
 type sitesOptions struct {
 	clusterOptions
 	partitionDuration time.Duration
-	upgrade           bool
+	upgrade, ssec     bool
 	old               string // binary of the previous release; built if empty
 }
 
@@ -52,6 +52,7 @@ func sitesMain(args []string) error {
 	fs := flag.NewFlagSet("sites", flag.ContinueOnError)
 	fs.DurationVar(&o.partitionDuration, "cut-for", 3*time.Minute, "how long to cut the link between the sites")
 	fs.BoolVar(&o.upgrade, "upgrade", false, "upgrade the sites from the previous release, one at a time, instead of cutting the link")
+	fs.BoolVar(&o.ssec, "sse-c", false, "replicate SSE-C objects under faults, rotate their key, and then lose the first site")
 	fs.StringVar(&o.old, "old", "", "with --upgrade, the holdfast binary of the previous release (default: build from source)")
 	fs.IntVar(&o.writers, "writers", 4, "number of concurrent writers per site")
 	fs.DurationVar(&o.gap, "gap", 150*time.Millisecond, "mean delay between a writer's operations")
@@ -63,8 +64,13 @@ func sitesMain(args []string) error {
 		return err
 	}
 	kind := "sites"
-	if o.upgrade {
+	switch {
+	case o.upgrade && o.ssec:
+		return errors.New("--upgrade and --sse-c cannot be combined")
+	case o.upgrade:
 		kind = "sites --upgrade"
+	case o.ssec:
+		kind = "sites --sse-c"
 	}
 	e := &isolationConfig{binary: o.binary, extraLevel: o.upgrade, seed: o.seed, keep: o.keep, kind: kind, summary: o.summary, requirements: clusterRequirements(false)}
 	return runIsolated(fmt.Sprintf("sites: two clusters, each with %d storage nodes and one front node", o.nodes), e, func(ctx context.Context, dir string) error {
@@ -85,6 +91,9 @@ type sitePair struct {
 
 func (p *sitePair) execute(ctx context.Context, dir string) (err error) {
 	play, o := p.testPartition, p.clusterOptions
+	if p.ssec {
+		play = p.testSealed
+	}
 	if p.upgrade {
 		if play = p.testUpgrade; p.old == "" {
 			p.old, err = buildCommit(ctx, dir, previousRelease)
@@ -102,17 +111,12 @@ func (p *sitePair) execute(ctx context.Context, dir string) (err error) {
 		return err
 	}
 	for i, name := range []string{"home", "away"} {
-		path := filepath.Join(dir, name)
-		if err := os.Mkdir(path, 0o700); err != nil {
-			return err
+		f, err := p.startSite(ctx, dir, name, o)
+		if f != nil {
+			defer f.killAll()
 		}
-		f, err := newFleetInNetwork(ctx, p.net, name, o, path)
 		if err != nil {
 			return err
-		}
-		defer f.killAll()
-		if err := f.formCluster(ctx); err != nil {
-			return fmt.Errorf("form cluster %s: %w", name, err)
 		}
 		p.fleets[i], p.sites[i] = f, &sites.Site{Name: name, Fronts: f.fronts, Bucket: siteBucket}
 		if err := f.fronts.All()[0].Core().MakeBucket(ctx, siteBucket, minio.MakeBucketOptions{ObjectLocking: true}); err != nil {
@@ -134,6 +138,23 @@ func (p *sitePair) execute(ctx context.Context, dir string) (err error) {
 		return err
 	}
 	return nil
+}
+
+// startSite forms a cluster in a new subdirectory of dir. If the fleet is not nil, the caller must
+// kill its nodes, even after an error.
+func (p *sitePair) startSite(ctx context.Context, dir, name string, o clusterOptions) (*fleet, error) {
+	path := filepath.Join(dir, name)
+	if err := os.Mkdir(path, 0o700); err != nil {
+		return nil, err
+	}
+	f, err := newFleetInNetwork(ctx, p.net, name, o, path)
+	if err != nil {
+		return nil, err
+	}
+	if err := f.formCluster(ctx); err != nil {
+		return f, fmt.Errorf("form cluster %s: %w", name, err)
+	}
+	return f, nil
 }
 
 const siteRules = `<ReplicationConfiguration><Role>arn:aws:iam::1:role/r</Role><Rule><ID>all</ID><Priority>1</Priority><Filter/><Status>Enabled</Status>` +
