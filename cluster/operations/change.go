@@ -3,6 +3,7 @@ package operations
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"holdfast/cluster"
 	"holdfast/cluster/shardmove"
@@ -81,6 +82,11 @@ func (o *Operator) checkCanMoveData() error {
 // checkEnoughDrives checks the drives that would remain without those in leaving. It returns an
 // error if they are too few for the erasure scheme or for a group's replicas.
 func (cs *clusterState) checkEnoughDrives(leaving map[id.Drive]bool) error {
+	return cs.checkDrivesRemain(leaving, false)
+}
+
+// checkDrivesRemain implements checkEnoughDrives. forced is set if the drives are not drained first.
+func (cs *clusterState) checkDrivesRemain(leaving map[id.Drive]bool, forced bool) error {
 	before := len(cs.filterDrives(func(d *cluster.DriveView) bool { return !d.Metadata && cs.Disposition(d.ID) == shardmove.Staying }))
 	after := len(cs.filterDrives(func(d *cluster.DriveView) bool {
 		return !d.Metadata && cs.Disposition(d.ID) == shardmove.Staying && !leaving[d.ID]
@@ -93,8 +99,11 @@ func (cs *clusterState) checkEnoughDrives(leaving map[id.Drive]bool) error {
 		return reject(CodeTooFewDrives, "scheme %s needs %d drives; there are %d now, and only %d would remain. Add %s first, with `holdfast admin drive add` or another node",
 			cs.View.Scheme, n, before, after, pluralize(n-after, "drive"))
 	}
-	// In a cluster that UsesRoles, the number of voters adapts to the drives that remain.
-	if n := cs.maxVoters(); after < n && !cs.UsesRoles() {
+	// With metadata drives, the number of voters adapts to the drives that remain. After a scheme
+	// change it does too, but a group cannot give up a voter while any of them is unavailable.
+	adapts := slices.ContainsFunc(cs.View.Drives, func(d cluster.DriveView) bool { return d.Metadata }) ||
+		cs.UsesRoles() && !forced && !slices.ContainsFunc(cs.filterDrives(isInUse), func(d *cluster.DriveView) bool { return leaving[d.ID] && !cs.Alive(d.ID) })
+	if n := cs.maxVoters(); after < n && !adapts {
 		return reject(CodeTooFewDrives, "each metadata group needs %d drives; there are %d now, and only %d would remain. Add %s first", n, before, after, pluralize(n-after, "drive"))
 	}
 	return nil

@@ -158,7 +158,7 @@ func (o *Operator) checkSafeToLose(ctx context.Context, p *clusterState, drives 
 	for _, d := range drives {
 		lost[d.ID] = true
 	}
-	if err := p.checkEnoughDrives(lost); err != nil {
+	if err := p.checkDrivesRemain(lost, true); err != nil {
 		return nil, err
 	}
 	// Until the scheme has been set, no data has less parity than the cluster's scheme.

@@ -255,3 +255,12 @@ func FuzzParseScheme(f *testing.F) {
 		}
 	})
 }
+
+// A drain lowers the number of replicas, but a lost replica can only be replaced.
+func TestForcedRemovalNeedsADriveForEachReplica(t *testing.T) {
+	c, o := newChangeableCluster(t, "3+2", 5, 1, 1, 1, 1, 1)
+	mustSetScheme(t, o, "2+2")
+	c.kill(driveID(4, 0))
+	_, err := o.RemoveDrive(t.Context(), "node4:/mnt/a", true)
+	wantRejection(t, err, CodeTooFewDrives)
+}
