@@ -25,7 +25,7 @@ check check-long: export GOFLAGS := $(shell go env GOFLAGS) -vet=off -ldflags=-w
 # build.
 VERSION ?=
 
-.PHONY: build check check-long test integration limits race fmt vet lint vulns console helm clients faults receivers bytes cluster cluster-all sites rescue compose rolling generate power refill ssd walk worst plants sim seeds seeds-long faults-short faults-long dist dist-check dist-reproduce
+.PHONY: build check check-long test integration limits race fmt vet lint vulns console helm clients faults receivers bytes cluster cluster-all sites rescue compose rolling generate power refill ssd grow walk worst plants sim seeds seeds-long faults-short faults-long dist dist-check dist-reproduce
 
 build:
 	go build -trimpath -ldflags "-s -w -X main.version=$(VERSION)" -o holdfast ./cmd/holdfast
@@ -33,7 +33,7 @@ build:
 # No part of check may fail because the machine is slow. check-long enforces limits on latency,
 # memory and wake-ups, so it needs an idle machine. To run some parts only: make check PARTS="lint race"
 check: PARTS := fmt lint vulns console test integration race seeds clients faults receivers bytes walk worst cluster sites rescue rolling
-check-long: PARTS := limits faults sites rolling cluster-all power refill ssd seeds-long plants helm dist-check compose
+check-long: PARTS := limits faults sites rolling cluster-all power refill ssd grow seeds-long plants helm dist-check compose
 check-long: export TEST_LIMITS := 1
 
 # Property tests use a fixed seed in check, and a random seed in a plain `go test`.
@@ -153,6 +153,10 @@ ssd:
 	go run ./scripts/faults ssd
 	go test -tags integration ./internal/sim -run 'TestMetadataDrives|TestClusterSurvives' -metadata -seeds 6
 
+# Grows one drive into six nodes under load, and changes the scheme in both directions.
+grow:
+	go run ./scripts/faults grow
+
 worst:
 	go run ./scripts/faults worst --nodes 4 --changes 30
 
@@ -170,7 +174,7 @@ plants:
 
 # Runs the short form of every fault scenario, and a quarter of the planted bugs, chosen by the
 # hour. `go run ./scripts/faults --list` describes each scenario.
-faults-short: faults receivers bytes walk worst cluster-all power refill ssd sites rescue
+faults-short: faults receivers bytes walk worst cluster-all power refill ssd grow sites rescue
 	go run ./scripts/faults plants --few
 
 # Simulates whole clusters in one process, with a fake clock and seeded faults: make sim SEEDS=1000

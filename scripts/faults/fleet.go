@@ -147,7 +147,9 @@ func (f *fleet) rootCAs(ctx context.Context) (*x509.CertPool, error) {
 }
 
 // caFile returns the path of the CA certificate for clients.
-func (f *fleet) caFile() string { return filepath.Join(f.frontNodes[0].dir, "certs", "ca.pem") }
+func (f *fleet) caFile() string {
+	return filepath.Join(slices.Concat(f.frontNodes, f.members)[0].dir, "certs", "ca.pem")
+}
 
 // allNodes returns the storage nodes followed by the front nodes.
 func (f *fleet) allNodes() []*member {

@@ -45,6 +45,8 @@ var guarantees = []guarantee{
 		harnessCommand + "worst --nodes 4 --changes 30", harnessCommand + "worst --changes 500"},
 	{"metadata-drives", "Losing one of four metadata drives loses nothing. After losing all of them, revive and rescue recover every object except for the changes of the last seconds.",
 		harnessCommand + "ssd --nodes 4", harnessCommand + "ssd"},
+	{"scheme-changes", "A server with one drive grows to six nodes and changes its scheme in both directions, under load and with nodes killed. Every byte stays intact, and the disk usage and the tolerance match the new scheme.",
+		harnessCommand + "grow", harnessCommand + "grow"},
 	{"rescue", "Given the remaining drives of a failed cluster, the rescue command recovers, byte for byte, exactly those versions that still have their metadata and enough shards.",
 		harnessCommand + "rescue --rounds 4 --changes 60", harnessCommand + "rescue --rounds 100 --changes 1000"},
 	{"listings", "A paginated listing includes every key that was written and no key that was deleted.",
@@ -102,7 +104,7 @@ func commandRequirements(command string) (requirements []requirement) {
 	switch {
 	case ours && strings.HasPrefix(args, "walk"):
 		return walkRequirements()
-	case ours && (strings.HasPrefix(args, "upgrade") || strings.HasPrefix(args, "sites") || strings.HasPrefix(args, "rescue") || strings.HasPrefix(args, "worst") || strings.HasPrefix(args, "ssd") || strings.HasPrefix(args, "bytes")):
+	case ours && (strings.HasPrefix(args, "upgrade") || strings.HasPrefix(args, "sites") || strings.HasPrefix(args, "rescue") || strings.HasPrefix(args, "worst") || strings.HasPrefix(args, "ssd") || strings.HasPrefix(args, "grow") || strings.HasPrefix(args, "bytes")):
 		return clusterRequirements(false)
 	case ours && strings.HasPrefix(args, "cluster"):
 		return clusterRequirements(strings.Contains(args, "--disks"))

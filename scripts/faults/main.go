@@ -37,6 +37,8 @@
 //	go run ./scripts/faults worst                recover a cluster from losing half of its nodes, losing its secret, and
 //	                                             restoring a node from an old backup
 //	go run ./scripts/faults ssd                  lose one metadata drive under load, and then all of them
+//	go run ./scripts/faults grow                 grow from one drive to six nodes under load, change the scheme in both
+//	                                             directions, and kill nodes during re-encoding
 //	go run ./scripts/faults compose              test a cluster of containers; start it through scripts/compose/run
 //	go run ./scripts/faults plants               inject known bugs one at a time and check that a test catches each
 //	go run ./scripts/faults fuzz   --for 1m      run each fuzz target for the given time
@@ -112,7 +114,7 @@ func main() {
 
 // commands maps names to the commands that are not in serverTests.
 var commands = map[string]func(args []string) error{
-	"cluster": clusterMain, "bytes": integrityMain, "refill": refillMain, "upgrade": upgradeMain, "sites": sitesMain, "rescue": rescueMain, "worst": disasterMain, "ssd": ssdMain, "walk": walkMain, "compose": composeMain, "plants": plantsMain, "census": censusMain, "fuzz": fuzzMain, "--list": listMain,
+	"cluster": clusterMain, "bytes": integrityMain, "refill": refillMain, "upgrade": upgradeMain, "sites": sitesMain, "rescue": rescueMain, "worst": disasterMain, "ssd": ssdMain, "grow": growMain, "walk": walkMain, "compose": composeMain, "plants": plantsMain, "census": censusMain, "fuzz": fuzzMain, "--list": listMain,
 	steps.Subcommand: steps.Exec, receivers.KafkaSubcommand: receivers.RunKafka,
 	receivers.StoreSubcommand: func(args []string) error { return receivers.RunStore(args, rootCredentials()) },
 }

@@ -49,6 +49,8 @@ const (
 	// stopTimeout is how long a node may take to shut down. It is longer than the node's own
 	// timeout for finishing in-flight requests.
 	stopTimeout = 60 * time.Second
+	// reclaimAfter is how long the nodes keep shards that are no longer referenced.
+	reclaimAfter = 5 * time.Second
 )
 
 func (m *member) address() string { return m.host.IP + ":" + s3Port }
@@ -63,8 +65,11 @@ func (m *member) launch() error {
 	args := []string{
 		"server", "--address", m.address(), "--peer-address", m.host.IP + ":9001", "--gossip-address", m.host.IP + ":9002",
 		"--advertise", m.host.IP, "--node-name", m.host.Name, "--cluster-secret-file", m.fleet.secretFile, "--metrics-token-file", m.fleet.tokenFile,
-		"--certs-dir", filepath.Join(m.dir, "certs"), "--join", strings.Join(m.fleet.seeds, ","),
-		"--repair-after", m.fleet.repairAfter.String(), "--reclaim-after", "5s", "--drain-timeout", "15s", "--log-format", "json", "--log-level", "detail",
+		"--certs-dir", filepath.Join(m.dir, "certs"),
+		"--repair-after", m.fleet.repairAfter.String(), "--reclaim-after", reclaimAfter.String(), "--drain-timeout", "15s", "--log-format", "json", "--log-level", "detail",
+	}
+	if len(m.fleet.seeds) > 0 { // otherwise the node is a standalone server
+		args = append(args, "--join", strings.Join(m.fleet.seeds, ","))
 	}
 	if m.fleet.expect > 0 && len(m.drives) > 0 {
 		args = append(args, "--expect", strconv.Itoa(m.fleet.expect))
