@@ -4,8 +4,8 @@
 image: ""
 imagePullSecrets: []
 
-# Number of storage nodes, one pod each. Must be 1, or at least 3. With 4, any one node can fail.
-# The erasure coding scheme is chosen at the first start.
+# Number of storage nodes, one pod each. Must be 1, or at least 3. With 3, any one node can fail.
+# The erasure coding scheme is chosen at the first start; "holdfast admin scheme set" changes it.
 replicas: 4
 
 # Persistent volumes for each pod, one per drive. Kubernetes does not allow changing them after the
