@@ -79,6 +79,10 @@ func (l *loop) onControl(m *Message) {
 func (l *loop) onLeadershipDecline(drive id.Drive) {
 	repeated := l.declined[drive]+2*maintenanceTicks > l.tick+declineTTLTicks // a longer gap between two declines means a new crash
 	if l.declined[drive] = l.tick + declineTTLTicks; repeated {
+		// A decline that outlasts the vote delay reports a slow disk.
+		if l.tick > l.crashed[drive] && l.tick <= l.crashed[drive]+reportTTLTicks {
+			l.slowness.startEpisode(l.tick)
+		}
 		return
 	}
 	l.crashed[drive] = l.tick + crashGraceTicks
@@ -108,5 +112,5 @@ func (l *loop) reportToLeader(r *replica) {
 	// healthy too early.
 	sendIf(r.stateless, StateRequest)
 	sendIf(r.hasInvalidState() || r.stateless && l.tick-r.refillWaitTick >= refillTimeoutTicks, ReplicaLost)
-	sendIf(l.slow[drive] && r.config.isVoter(r.id) && !l.isDraining(l.drive.ID) && !l.isFallback(l.drive.ID) && !l.inVoteDelay(), LeadershipOffer)
+	sendIf(l.slowness.peers[drive].confirmed && r.config.isVoter(r.id) && !l.isDraining(l.drive.ID) && !l.isFallback(l.drive.ID) && !l.inVoteDelay(), LeadershipOffer)
 }

@@ -46,7 +46,8 @@
 //     immediately, in rank order. They do the same when a drive is removed, after its leaders have
 //     tried to transfer leadership. A hung disk returns no error, so a leader also transfers
 //     leadership if it stops applying committed entries, if its node responds slowly (latency.go),
-//     or if its disk is slower than those of its followers (slowdisk.go).
+//     or if its disk is slower than those of its followers (slowdisk.go). The last two kinds of
+//     transfer back off if they recur (backoff.go).
 //  10. Any goroutine other than the loop, the applier and the janitor must hold the loop's gate
 //     while it uses the drive. This guarantees that the drive is unused when RemoveDrive returns.
 //

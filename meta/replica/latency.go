@@ -11,7 +11,8 @@ import (
 // Slow node detection. Raft only reacts to missing responses, so a slow node remains the leader of
 // its groups and delays every read. The slow node cannot determine on its own whether another
 // leader would be faster. Other nodes can, because they measure the slow node's latency in the
-// groups that they lead. When they find it slow, they offer to take over its groups.
+// groups that they lead. When they have found it slow for long enough (see backoff.go), they offer
+// to take over its groups.
 
 // latencyWindow holds the most recent latency samples for a drive.
 type latencyWindow struct {
@@ -86,24 +87,34 @@ func (l *loop) recordLatency(r *replica, from id.Drive, readSeq uint64) {
 // the set of drives that respond much more slowly than the others.
 func (l *loop) refreshDriveHealth() {
 	clear(l.slow)
+	l.slowness.advance(l.tick)
 	maps.DeleteFunc(l.declined, func(_ id.Drive, until uint64) bool { return until <= l.tick })
 	maps.DeleteFunc(l.latencies, func(_ id.Drive, g latencyWindow) bool { return l.tick-g.tick > latencyTTLTicks })
+	if typical, known := l.typicalLatency(); known >= 2 {
+		for drive, g := range l.latencies {
+			if g.minimum() >= max(slowThreshold, slowFactor*typical) {
+				l.slow[drive] = true
+				l.slowness.peers[drive] = l.slowness.observe(l.slowness.peers[drive], true, g.tick)
+			}
+		}
+	}
+	maps.DeleteFunc(l.slowness.peers, func(drive id.Drive, _ slowPeriod) bool { return !l.slow[drive] })
+}
+
+// typicalLatency returns the median latency of the other drives, and the number of drives for which
+// it is known.
+func (l *loop) typicalLatency() (median time.Duration, count int) {
 	var known []time.Duration
 	for _, g := range l.latencies {
 		if least := g.minimum(); least > 0 {
 			known = append(known, least)
 		}
 	}
-	if len(known) < 2 {
-		return
+	if len(known) == 0 {
+		return 0, 0
 	}
 	slices.Sort(known)
-	limit := max(slowThreshold, slowFactor*known[(len(known)-1)/2])
-	for drive, g := range l.latencies {
-		if g.minimum() >= limit {
-			l.slow[drive] = true
-		}
-	}
+	return known[(len(known)-1)/2], len(known)
 }
 
 // onLeadershipOffer handles another member's offer to take over as leader. It transfers the
@@ -127,4 +138,17 @@ func (l *loop) hasSlowQuorum(r *replica) bool {
 	return !isQuorum(r.config.conf.Voters, func(raftID uint64) bool {
 		return raftID == r.id || l.latencies[r.config.members[raftID]].minimum() < slowThreshold
 	})
+}
+
+// dropSlowerCandidates removes the candidates that respond measurably more slowly than the fastest
+// candidate without a penalty. The map is keyed by raft ID.
+func (l *loop) dropSlowerCandidates(r *replica, candidates map[uint64]uint64) {
+	latency := func(raftID uint64) time.Duration { return l.latencies[r.config.members[raftID]].minimum() }
+	var fastest time.Duration
+	for raftID := range candidates {
+		if d := latency(raftID); d > 0 && (fastest == 0 || d < fastest) && l.leaderPenalty(r, raftID) == 0 {
+			fastest = d
+		}
+	}
+	maps.DeleteFunc(candidates, func(raftID, _ uint64) bool { return fastest > 0 && latency(raftID) >= fastest+slowThreshold })
 }

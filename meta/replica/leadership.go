@@ -71,14 +71,15 @@ func (l *loop) stepDownReason(r *replica) (reason string, required bool) {
 	case l.isFallback(l.drive.ID):
 		return "drive is not a metadata drive", false
 	case l.tick < l.declined[l.drive.ID]:
-		return "disk is slower than the followers' disks", false
+		return "disk is slower than the followers' disks", l.overridesDeclines(r)
 	case l.tick < l.offerExpiry && l.hasSlowQuorum(r):
 		return "node responds slowly", false
 	}
 	return "", false
 }
 
-// bestTransferTarget returns the best target for a leadership transfer, or raft.None. It ranks the
+// bestTransferTarget returns the best target for a leadership transfer, or raft.None. Unless the
+// transfer is required, the target must be among the members that respond fastest. It ranks the
 // eligible members by:
 //
 //  1. the lowest penalty;
@@ -88,6 +89,9 @@ func (l *loop) stepDownReason(r *replica) (reason string, required bool) {
 func (l *loop) bestTransferTarget(r *replica, required bool) (best uint64) {
 	var bestPenalty, bestMatch uint64
 	voters, matches := r.config.voters(), l.eligibleLeaders(r)
+	if !required {
+		l.dropSlowerCandidates(r, matches)
+	}
 	for k := 1; k <= len(voters); k++ {
 		next := voters[(slices.Index(voters, r.id)+k)%len(voters)]
 		match, eligible := matches[next]
@@ -139,7 +143,7 @@ func (l *loop) leaderPenalty(r *replica, raftID uint64) uint64 {
 func (l *loop) preferredLeader(r *replica) uint64 {
 	r.preferred = raft.None
 	// after a forced quorum, no other member can win an election
-	if len(r.lostMembers) > 0 || l.tick-r.leaderSince < minTenureTicks {
+	if len(r.lostMembers) > 0 || l.tick-r.leaderSince < l.slowness.tenureTicks() {
 		return raft.None
 	}
 	for _, raftID := range r.config.voters() {

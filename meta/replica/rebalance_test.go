@@ -32,7 +32,10 @@ type rebalanceSim struct {
 }
 
 // noShards is a metadata service without object data, so that only replicas are moved.
-type noShards struct{ groups uint32 }
+type noShards struct {
+	rebalance.Shards // nil, because there are no shards to re-encode
+	groups           uint32
+}
 
 func (n noShards) Groups() uint32 { return n.groups }
 func (noShards) Apply(context.Context, uint32, *metapb.Command) (*metapb.Result, error) {
@@ -86,7 +89,7 @@ func newRebalanceSim(t *testing.T, seed uint64, hosts, initialHosts, factor int,
 	var all sync.WaitGroup
 	for i := range hosts {
 		b, err := rebalance.New(rebalance.Config{
-			Metadata: noShards{groups}, Shards: noShards{}, Drives: e.routes, Layout: e, Groups: e.host(i),
+			Metadata: noShards{groups: groups}, Shards: noShards{}, Drives: e.routes, Layout: e, Groups: e.host(i),
 			Members: func(ctx context.Context) map[uint32][]id.Drive { return shardmove.MembersByGroup(e.groupStatuses(ctx)) }, Logger: testLogger(t),
 		})
 		if err != nil {

@@ -1,9 +1,12 @@
 package replica
 
 import (
+	"slices"
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"holdfast/internal/id"
 )
 
 // Slow disk detection. If a quorum of followers is faster than the leader's disk, entries commit
@@ -33,18 +36,32 @@ func (r *replica) startDiskLagSample(index uint64) {
 // which are now durable in the local log.
 func (l *loop) finishDiskLagSample(r *replica, entries []*pb.Entry) {
 	if n := len(entries); n > 0 && r.isLeader() && r.pendingCommit.index != 0 && entries[n-1].GetIndex() >= r.pendingCommit.index {
-		l.diskLatency = l.diskLatency.withSample(time.Since(r.pendingCommit.since), l.tick)
+		lag := time.Since(r.pendingCommit.since)
+		if l.tick-l.diskLatency.tick > latencyTTLTicks { // the disk may have been fast in between
+			l.slowness.disk = slowPeriod{}
+		}
+		l.diskLatency = l.diskLatency.withSample(lag, l.tick)
+		l.slowness.disk = l.slowness.observe(l.slowness.disk, lag >= slowThreshold, l.tick)
 		r.pendingCommit = pendingCommit{}
 	}
 }
 
 // declineIfDiskSlow checks whether the drive's disk is consistently slower than the followers'
-// disks. If so, the drive declines leadership of all groups.
+// disks. If so, the drive declines leadership of all groups. A lag that is small compared with the
+// response times of the other drives does not count, because no other leader would be much faster.
 func (l *loop) declineIfDiskSlow() {
 	behind := l.diskLatency.minimum()
-	if behind < slowThreshold {
+	if typical, _ := l.typicalLatency(); !l.slowness.disk.confirmed || behind < max(slowThreshold, slowFactor*typical) {
 		return
 	}
 	l.cfg.Logger.Warn("transferring metadata leadership because this disk is slower than the others", "drive", l.drive.ID, "behind", behind)
-	l.diskLatency, l.declined[l.drive.ID] = latencyWindow{}, l.tick+slowDiskPenaltyTicks
+	l.diskLatency, l.slowness.disk, l.declined[l.drive.ID] = latencyWindow{}, slowPeriod{}, l.tick+slowDiskPenaltyTicks
+}
+
+// overridesDeclines reports whether r may transfer leadership to a member that has declined it. That
+// is the case if all other voters have declined, and this disk has just been measured as slower than
+// theirs. Otherwise the last disk to become slow would keep its groups until the declines expire.
+func (l *loop) overridesDeclines(r *replica) bool {
+	justMeasured := l.declined[l.drive.ID]+reportTTLTicks > l.tick+slowDiskPenaltyTicks
+	return justMeasured && !slices.ContainsFunc(r.config.memberDrives(r.config.conf.Voters), func(d id.Drive) bool { return l.declined[d] <= l.tick })
 }

@@ -106,6 +106,25 @@ func TestSlowDiskTransfersLeadership(t *testing.T) {
 	})
 }
 
+// The other disks have recovered, but their declines are still in effect.
+func TestLastDiskToBecomeSlowTransfersLeadership(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSim(t, 1, 3, 3, 1)
+		for range 3 {
+			at := s.waitForLeader(1)
+			s.drives[at].Disk.SetSyncTime(200 * time.Millisecond)
+			moved := func() bool { s.putKeys(1, 1); return s.waitForLeader(1) != at }
+			s.waitUntil("another host leads", 30*time.Second, moved)
+			time.Sleep(15 * time.Second)
+			if !moved() {
+				t.Fatal("the group came back to the slow disk")
+			}
+			s.drives[at].Disk.SetSyncTime(0)
+		}
+		s.close()
+	})
+}
+
 // A leadership transfer would not help if all disks are equally slow.
 func TestLeaderStaysWhenAllDisksAreSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
