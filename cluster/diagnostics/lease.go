@@ -1,0 +1,76 @@
+package diagnostics
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"holdfast/internal/kind"
+)
+
+// leaseTimeout is the timeout for acquiring or releasing a lease on another node.
+const leaseTimeout = 3 * time.Second
+
+// lease reserves a node for one speed test. It expires, so that a killed client or coordinator does
+// not block later tests.
+type lease struct {
+	mu      sync.Mutex
+	run     string
+	expires time.Time
+	busy    bool // a step is running
+}
+
+type leaseRequest struct {
+	Run string `json:"run"`
+	// TTL is how long the lease is valid. Zero releases it.
+	TTL time.Duration `json:"ttl"`
+	// Busy is set when a step starts, and is cleared when the step ends.
+	Busy bool `json:"busy"`
+}
+
+func leaseMethod() method[leaseRequest, struct{}] {
+	return method[leaseRequest, struct{}]{"Lease", func(n *Node, _ context.Context, q leaseRequest) (struct{}, error) {
+		return struct{}{}, n.lease.update(q)
+	}}
+}
+
+// update returns kind.Conflict if another run holds the lease, or if q starts a second step of the
+// same run.
+func (l *lease) update(q leaseRequest) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if time.Now().Before(l.expires) && (l.run != q.Run || l.busy && q.Busy) {
+		return kind.New(kind.Conflict, "another speed test is running; try again when it has finished")
+	}
+	l.run, l.expires, l.busy = q.Run, time.Now().Add(q.TTL), q.Busy
+	return nil
+}
+
+// acquireLeases returns the nodes that granted the lease and those that did not respond. If any
+// node is leased to another run, it releases the others and returns kind.Conflict.
+func (n *Node) acquireLeases(ctx context.Context, run string, ttl time.Duration) (leased []member, skipped []Skipped, err error) {
+	all := members(n.cfg.View())
+	for i, callErr := range n.updateLeases(ctx, all, leaseRequest{Run: run, TTL: ttl, Busy: true}) {
+		switch {
+		case callErr == nil:
+			leased = append(leased, all[i])
+		case kind.Is(callErr, kind.Conflict):
+			err = callErr
+		default:
+			skipped = append(skipped, Skipped{"node " + all[i].Name, describeFailure(callErr)})
+		}
+	}
+	if err != nil {
+		n.updateLeases(ctx, leased, leaseRequest{Run: run})
+		return nil, nil, err
+	}
+	return leased, skipped, nil
+}
+
+// updateLeases ignores the cancellation of ctx, so that an interrupted test releases its leases.
+func (n *Node) updateLeases(ctx context.Context, nodes []member, q leaseRequest) []error {
+	return concurrently(nodes, func(m member) error {
+		_, err := leaseMethod().call(context.WithoutCancel(ctx), n, m, leaseTimeout, q)
+		return err
+	})
+}

@@ -1,0 +1,90 @@
+package server
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"net/url"
+
+	"google.golang.org/grpc"
+
+	"holdfast/cluster"
+	"holdfast/cluster/diagnostics"
+	"holdfast/internal/id"
+	"holdfast/internal/kind"
+	"holdfast/internal/telemetry"
+)
+
+// newDiagnostics creates the backend of the speed test and the support bundle. It runs before the
+// other components exist, so that a bundle can include a node that is still starting.
+func (s *server) newDiagnostics(recent *telemetry.RecentLog) (*diagnostics.Node, error) {
+	settings := s.cfg.shareableSettings()
+	return diagnostics.New(diagnostics.Config{
+		View:  func() *cluster.View { return s.directory.View() },
+		Dial:  func(address string) grpc.ClientConnInterface { return s.network.pool.Conn(address) },
+		Drive: s.measurableDrive, Put: s.putProbe, Version: s.cfg.Version, Started: s.startTime,
+		WriteLog:     recent.Dump,
+		WriteMetrics: func(w io.Writer) error { return s.metrics.Dump(w) },
+		WriteSettings: func(w io.Writer) error {
+			out := json.NewEncoder(w)
+			out.SetIndent("", "  ")
+			return out.Encode(settings)
+		},
+	})
+}
+
+func (s *server) measurableDrive(driveID id.Drive) (diagnostics.Drive, bool) {
+	c := s.currentCore()
+	if c == nil {
+		return nil, false
+	}
+	d, _ := c.storage.routes.Drive(driveID)
+	local, ok := d.(diagnostics.Drive)
+	return local, ok
+}
+
+func (s *server) putProbe(ctx context.Context, body io.Reader, size int64) (diagnostics.Object, error) {
+	engine := s.engine.Load()
+	if engine == nil {
+		return nil, kind.New(kind.Unavailable, "the node is starting")
+	}
+	return engine.PutProbe(ctx, body, size)
+}
+
+// shareableSettings returns the settings for a support bundle, keyed by their names in Config. It
+// lists them one by one, so that a new setting is not shared until it has been reviewed. For a
+// secret, it reports only whether one is set.
+func (c *Config) shareableSettings() map[string]any {
+	n := &c.Network
+	settings := map[string]any{
+		"Data": c.Data, "Metadata": c.Metadata, "Address": c.Address, "Scheme": c.Scheme.String(), "OneDisk": c.OneDisk,
+		"Network": map[string]any{
+			"Join": n.Join, "Expect": n.Expect, "Zone": n.Zone, "Name": n.Name, "Peer": n.Peer, "Gossip": n.Gossip,
+			"Advertise": n.Advertise, "RepairAfter": n.RepairAfter.String(), "ReadCache": n.ReadCache,
+		},
+		"TLSCert": c.TLSCert, "TLSKey": c.TLSKey, "CertsDir": c.CertsDir, "OIDCCAFile": c.OIDCCAFile, // paths
+		"PostSignatureV2": c.PostSignatureV2, "PresignSignatureV2": c.PresignSignatureV2, "BlockSSEC": c.BlockSSEC,
+		"TrustedProxies": c.TrustedProxies, "SecretsOverHTTP": c.SecretsOverHTTP, "Domains": c.Domains, "Region": c.Region,
+		"DefaultOwnership": c.DefaultOwnership, "Console": c.Console, "ConsoleAddress": c.ConsoleAddress,
+		"ReclaimAfter": c.ReclaimAfter.String(), "ScrubInterval": c.ScrubInterval.String(),
+		"LifecycleInterval": c.LifecycleInterval.String(), "LifecycleDay": c.LifecycleDay.String(),
+		"ShutdownDelay": c.ShutdownDelay.String(), "DrainTimeout": c.DrainTimeout.String(),
+		"MemoryLimit": c.MemoryLimit, "MetricsTokenIsSet": c.MetricsToken != "", "SecretIsSet": !c.Secret.IsZero(),
+		"Audit":     map[string]any{"Dir": c.Audit.Dir, "TotalBytes": c.Audit.TotalBytes, "Required": c.Audit.Required, "Targets": c.Audit.Targets},
+		"Bootstrap": map[string]any{"Path": c.Bootstrap.Path, "Buckets": c.Bootstrap.Buckets},
+		"SignIn":    map[string]any{"Issuer": urlOrigin(c.SignIn.Issuer), "Role": c.SignIn.Role, "PolicyClaim": c.SignIn.PolicyClaim, "Scopes": c.SignIn.Scopes},
+	}
+	if v := c.Vault; v != nil {
+		settings["Vault"] = map[string]any{"Address": urlOrigin(v.Address), "Namespace": v.Namespace, "Mount": v.Mount, "Key": v.Key}
+	}
+	return settings
+}
+
+// urlOrigin returns the scheme and host of a URL. The other parts can hold credentials.
+func urlOrigin(text string) string {
+	u, err := url.Parse(text)
+	if err != nil || u.Host == "" {
+		return ""
+	}
+	return u.Scheme + "://" + u.Host
+}
