@@ -18,6 +18,7 @@ import (
 	"holdfast/api/permissions"
 	"holdfast/api/s3"
 	"holdfast/cluster"
+	"holdfast/cluster/diagnostics"
 	"holdfast/cluster/growth"
 	"holdfast/cluster/lifecycle"
 	"holdfast/cluster/operations"
@@ -65,6 +66,7 @@ type server struct {
 	bootstrap            atomic.Pointer[bootstrap.Applier]                 // nil without --bootstrap
 	audit                *audit.Log                                        // nil if auditing is disabled
 	accessLogs           *accesslog.Log
+	diagnostics          *diagnostics.Node
 	growth               atomic.Pointer[growth.Recorder] // nil until the engine has started
 	shutdown             shutdownHooks
 
@@ -96,6 +98,8 @@ func Run(ctx context.Context, serverConfig Config, ready func(Ready) error) (err
 	if err := cfg.validate(); err != nil {
 		return err
 	}
+	recentLog := new(telemetry.RecentLog)
+	cfg.Logger = recentLog.Tee(cfg.Logger)
 	if cfg.Domains, err = s3.ParseDomains(cfg.Domains); err != nil {
 		return fmt.Errorf("--domain: %w", err)
 	}
@@ -109,6 +113,9 @@ func Run(ctx context.Context, serverConfig Config, ready func(Ready) error) (err
 		return err
 	}
 	s := &server{cfg: cfg, startTime: time.Now()}
+	if s.diagnostics, err = s.newDiagnostics(recentLog); err != nil {
+		return err
+	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	s.cancelStartup.Store(&cancel)
@@ -439,7 +446,7 @@ func (s *server) startEngine(scheme erasure.Scheme) error {
 	operators, err := admin.New(admin.Config{
 		Credentials: accessStore.Lookup, IsOperator: s.isOperator, ClientInfo: api.Client, Region: s.cfg.Region, Operator: operator, Revival: s.reviver, Lost: lostObjects{s}, Activity: operator, AuditLogs: operator, Growth: growthRecorder, Accounts: accessStore, Buckets: engine, ListBucketUsers: func(ctx context.Context, bucket string) (permissions.BucketUsers, error) {
 			return api.ListBucketUsers(ctx, accessStore, bucket)
-		}, MasterKeys: masters, Secrets: operator, Tokens: accessStore, Imports: imports, Targets: receivers, Replication: replication, Sources: accessStore,
+		}, MasterKeys: masters, Secrets: operator, Tokens: accessStore, Imports: imports, Targets: receivers, Replication: replication, Sources: accessStore, Diagnostics: s.diagnostics,
 		IsSecure: func(r *http.Request) bool { _, secure := api.Client(r); return secure }, CanSendSecrets: api.CanSendSecrets, Audit: s.audit, Logger: s.cfg.Logger,
 	})
 	if err != nil {

@@ -58,6 +58,9 @@ type Config struct {
 	Lost LostVersionFinder
 	// Activity reports client activity in the last hour. If nil, the activity endpoint is disabled.
 	Activity Activity
+	// Diagnostics runs speed tests and collects support bundles. If nil, those endpoints are
+	// disabled.
+	Diagnostics Diagnostics
 	// Accounts manages the cluster's accounts. If nil, the endpoints for accounts are disabled.
 	Accounts Accounts
 	// Buckets gives access to the buckets of all accounts. It is required if Accounts is set. If
@@ -151,6 +154,9 @@ func New(cfg Config) (*Server, error) {
 	}
 	if cfg.Activity != nil {
 		maps.Copy(s.calls, activityCalls(cfg.Activity))
+	}
+	if cfg.Diagnostics != nil {
+		maps.Copy(s.calls, diagnosticsCalls(cfg.Diagnostics))
 	}
 	if cfg.AuditLogs != nil {
 		maps.Copy(s.calls, auditCalls(cfg.AuditLogs))
