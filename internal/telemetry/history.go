@@ -29,9 +29,19 @@ type Sample struct {
 	Received int64     `json:"received_bytes"`
 	Sent     int64     `json:"sent_bytes"`
 	Latency  []int64   `json:"latency"` // request counts per latency bucket, plus an overflow bucket
+	// Operations splits the counts by operation, and omits operations without requests. Older
+	// releases do not report it.
+	Operations map[string]Counts `json:"operations,omitempty"`
 }
 
-// Add adds the counts in other to s.
+// Counts holds a number of requests, and how many of them had status 4xx or 5xx.
+type Counts struct {
+	Requests int64 `json:"requests"`
+	Rejected int64 `json:"rejected,omitempty"`
+	Failed   int64 `json:"failed,omitempty"`
+}
+
+// Add adds the counts in other to s, except for Operations.
 func (s *Sample) Add(other *Sample) {
 	s.Requests, s.Rejected, s.Failed = s.Requests+other.Requests, s.Rejected+other.Rejected, s.Failed+other.Failed
 	s.Received, s.Sent = s.Received+other.Received, s.Sent+other.Sent
@@ -106,6 +116,12 @@ func (m *Metrics) takeSample(timestamp time.Time) {
 	for i := range s.Latency {
 		s.Latency[i] = now.Latency[i] - former.Latency[i]
 	}
+	s.Operations = map[string]Counts{}
+	for op, c := range now.Operations {
+		if f := former.Operations[op]; c != f {
+			s.Operations[op] = Counts{c.Requests - f.Requests, c.Rejected - f.Rejected, c.Failed - f.Failed}
+		}
+	}
 	if m.history.samples = append(m.history.samples, s); len(m.history.samples) > maxSamples {
 		m.history.samples = slices.Delete(m.history.samples, 0, 1)
 	}
@@ -113,17 +129,19 @@ func (m *Metrics) takeSample(timestamp time.Time) {
 
 // totals returns the sum of all series.
 func (r *requestCollector) totals() Sample {
-	s := Sample{Latency: make([]int64, len(latencyBuckets)+1)}
+	s := Sample{Latency: make([]int64, len(latencyBuckets)+1), Operations: map[string]Counts{}}
 	seen := map[string]bool{} // All series of an operation share the byte and latency counters.
 	for k, c := range *r.known.Load() {
 		n := int64(readMetric(c.count).GetCounter().GetValue())
-		s.Requests += n
+		op := s.Operations[k.op]
+		s.Requests, op.Requests = s.Requests+n, op.Requests+n
 		switch {
 		case k.code >= 500:
-			s.Failed += n
+			s.Failed, op.Failed = s.Failed+n, op.Failed+n
 		case k.code >= 400:
-			s.Rejected += n
+			s.Rejected, op.Rejected = s.Rejected+n, op.Rejected+n
 		}
+		s.Operations[k.op] = op
 		if seen[k.op] {
 			continue
 		}

@@ -2,6 +2,7 @@ package telemetry
 
 import (
 	"log/slog"
+	"maps"
 	"testing"
 	"time"
 )
@@ -26,6 +27,10 @@ func TestSamplesCoverOneInterval(t *testing.T) {
 	}
 	if s := h[0]; s.Requests != 3 || s.Rejected != 1 || s.Failed != 1 || s.Received != 7 || s.Sent != 110 {
 		t.Errorf("the first: %+v", s)
+	}
+	want := map[string]Counts{"GetObject": {Requests: 2, Rejected: 1}, "PutObject": {Requests: 1, Failed: 1}}
+	if !maps.Equal(h[0].Operations, want) || len(h[1].Operations) != 0 {
+		t.Errorf("by operation: %v, then %v", h[0].Operations, h[1].Operations)
 	}
 	if median, worst := h[0].Quantile(0.5), h[0].Quantile(0.99); median <= 0.0025 || median > 0.005 || worst != 300 {
 		t.Errorf("median %v s, 99th percentile %v s", median, worst)
