@@ -17,15 +17,15 @@ type lease struct {
 	mu      sync.Mutex
 	run     string
 	expires time.Time
-	busy    bool // a step is running
+	step    Step // empty between steps
 }
 
 type leaseRequest struct {
 	Run string `json:"run"`
 	// TTL is how long the lease is valid. Zero releases it.
 	TTL time.Duration `json:"ttl"`
-	// Busy is set when a step starts, and is cleared when the step ends.
-	Busy bool `json:"busy"`
+	// Step is the step that starts, or empty if a step has ended.
+	Step Step `json:"step"`
 }
 
 func leaseMethod() method[leaseRequest, struct{}] {
@@ -34,23 +34,23 @@ func leaseMethod() method[leaseRequest, struct{}] {
 	}}
 }
 
-// update returns kind.Conflict if another run holds the lease, or if q starts a second step of the
-// same run.
+// update returns kind.Conflict if another run holds the lease, or if the step is already running.
+// It accepts another step of the same run, because a slow node can miss the end of a step.
 func (l *lease) update(q leaseRequest) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if time.Now().Before(l.expires) && (l.run != q.Run || l.busy && q.Busy) {
+	if time.Now().Before(l.expires) && (l.run != q.Run || q.Step != "" && q.Step == l.step) {
 		return kind.New(kind.Conflict, "another speed test is running; try again when it has finished")
 	}
-	l.run, l.expires, l.busy = q.Run, time.Now().Add(q.TTL), q.Busy
+	l.run, l.expires, l.step = q.Run, time.Now().Add(q.TTL), q.Step
 	return nil
 }
 
 // acquireLeases returns the nodes that granted the lease and those that did not respond. If any
 // node is leased to another run, it releases the others and returns kind.Conflict.
-func (n *Node) acquireLeases(ctx context.Context, run string, ttl time.Duration) (leased []member, skipped []Skipped, err error) {
+func (n *Node) acquireLeases(ctx context.Context, run string, step Step, ttl time.Duration) (leased []member, skipped []Skipped, err error) {
 	all := members(n.cfg.View())
-	for i, callErr := range n.updateLeases(ctx, all, leaseRequest{Run: run, TTL: ttl, Busy: true}) {
+	for i, callErr := range n.updateLeases(ctx, all, leaseRequest{Run: run, TTL: ttl, Step: step}) {
 		switch {
 		case callErr == nil:
 			leased = append(leased, all[i])

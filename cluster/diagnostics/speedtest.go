@@ -86,7 +86,7 @@ func (n *Node) RunStep(ctx context.Context, run string, step Step, o Options) (R
 	if run == "" || len(run) > maxRunIDLen {
 		return Report{}, kind.New(kind.InvalidArgument, "run must have 1 to %d characters, got %d", maxRunIDLen, len(run))
 	}
-	nodes, skipped, err := n.acquireLeases(ctx, run, leaseTimeout+o.timeout(step))
+	nodes, skipped, err := n.acquireLeases(ctx, run, step, leaseTimeout+o.timeout(step))
 	if err != nil {
 		return Report{}, err
 	}

@@ -133,11 +133,16 @@ func TestOnlyOneSpeedTestRuns(t *testing.T) {
 		check("after the client has gone", "c", false)
 
 		time.Sleep(betweenSteps)
-		if _, _, err := f.acquireLeases(t.Context(), "killed", time.Minute); err != nil {
+		if _, _, err := f.acquireLeases(t.Context(), "killed", StepCPU, time.Minute); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
 		check("after the coordinator was killed", "d", false)
+
+		if _, _, err := f.acquireLeases(t.Context(), "d", StepCPU, time.Minute); err != nil {
+			t.Fatal(err)
+		}
+		check("after missing the end of a step", "d", false)
 	})
 }
 
