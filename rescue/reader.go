@@ -47,10 +47,11 @@ func (r *reader) readPart(ctx context.Context, v *version, i int, w Sink) error 
 		return err
 	}
 	var first error
-	for _, shards := range generations {
+	for n, shards := range generations {
 		for _, exclude := range shards.exclusionSets() {
 			err := r.tryReadPart(ctx, v, p, shards, exclude, check, w)
-			if err == nil || ctx.Err() != nil || isTargetError(err) {
+			exhausted := errors.Is(err, errTooFewIntactShards)
+			if err == nil || ctx.Err() != nil || isTargetError(err) || exhausted && n == len(generations)-1 {
 				return err
 			}
 			if _, err := w.Seek(begin, io.SeekStart); err != nil {
@@ -59,12 +60,11 @@ func (r *reader) readPart(ctx context.Context, v *version, i int, w Sink) error 
 			if err := w.Truncate(begin); err != nil {
 				return err
 			}
-			if errors.Is(err, errTooFewIntactShards) {
-				first = err
-				break
-			}
 			if first == nil {
 				first = err
+			}
+			if exhausted {
+				break
 			}
 		}
 	}
