@@ -25,7 +25,7 @@ check check-long: export GOFLAGS := $(shell go env GOFLAGS) -vet=off -ldflags=-w
 # build.
 VERSION ?=
 
-.PHONY: build check check-long test integration limits race fmt vet lint vulns console helm clients faults receivers bytes cluster cluster-all sites rescue compose rolling generate power refill ssd grow walk worst plants sim seeds seeds-long faults-short faults-long dist dist-check dist-reproduce
+.PHONY: build check check-long test integration limits race fmt vet lint vulns console helm clients faults receivers bytes cluster cluster-all sites sites-sse-c rescue compose rolling generate power refill ssd grow walk worst plants sim seeds seeds-long faults-short faults-long dist dist-check dist-reproduce
 
 build:
 	go build -trimpath -ldflags "-s -w -X main.version=$(VERSION)" -o holdfast ./cmd/holdfast
@@ -33,7 +33,7 @@ build:
 # No part of check may fail because the machine is slow. check-long enforces limits on latency,
 # memory and wake-ups, so it needs an idle machine. To run some parts only: make check PARTS="lint race"
 check: PARTS := fmt lint vulns console test integration race seeds clients faults receivers bytes walk worst cluster sites rescue rolling
-check-long: PARTS := limits faults sites rolling cluster-all power refill ssd grow seeds-long plants helm dist-check compose
+check-long: PARTS := limits faults sites sites-sse-c rolling cluster-all power refill ssd grow seeds-long plants helm dist-check compose
 check-long: export TEST_LIMITS := 1
 
 # Property tests use a fixed seed in check, and a random seed in a plain `go test`.
@@ -135,6 +135,10 @@ sites:
 	go run ./scripts/faults sites --cut-for 20s
 	go run ./scripts/faults sites --upgrade --writers 2
 	go run ./scripts/faults lost --rounds 1 --writers 2
+
+# Replicates SSE-C objects and a key rotation under faults, and then rebuilds the first site.
+sites-sse-c:
+	go run ./scripts/faults sites --sse-c
 
 # Kills a cluster, removes some of its drives, and rescues the objects from the remaining drives.
 rescue:

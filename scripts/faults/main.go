@@ -31,7 +31,8 @@
 //	go run ./scripts/faults upgrade              perform a rolling upgrade from the previous release under load, with a
 //	                                             rollback halfway (--short: four nodes instead of six)
 //	go run ./scripts/faults sites                cut the link between two replicating clusters for minutes
-//	                                             (--upgrade: upgrade them from the previous release, one at a time)
+//	                                             (--upgrade: upgrade them from the previous release, one at a time;
+//	                                             --sse-c: replicate and rotate SSE-C objects, then lose a site)
 //	go run ./scripts/faults rescue --rounds 8    kill a cluster, remove drives, and recover objects from the rest
 //	                                             (--old release: use drives written by the previous release)
 //	go run ./scripts/faults worst                recover a cluster from losing half of its nodes, losing its secret, and
