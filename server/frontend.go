@@ -18,6 +18,7 @@ import (
 	"holdfast/api/s3"
 	"holdfast/cluster/formation"
 	"holdfast/internal/audit"
+	"holdfast/internal/trace"
 	"holdfast/internal/wait"
 )
 
@@ -50,6 +51,7 @@ type frontend struct {
 	former atomic.Pointer[formation.Participant] // reports which nodes startup is waiting for; nil if standalone
 
 	requests wait.Counter
+	traces   trace.Hub
 }
 
 type handlers struct {
@@ -72,6 +74,16 @@ func (f *frontend) serveAudited(w http.ResponseWriter, r *http.Request, api http
 	}
 	from, _ := f.client(r)
 	auditing.Serve(f.audit, w, r, from, api)
+}
+
+// serveIAM is like serveAudited, but also reports the request to the trace.
+func (f *frontend) serveIAM(w http.ResponseWriter, r *http.Request, api http.Handler) {
+	if !f.traces.HasListeners() {
+		f.serveAudited(w, r, api)
+		return
+	}
+	from, _ := f.client(r)
+	f.traces.Publish(&trace.Request{Audit: auditing.ServeEntry(f.audit, w, r, from, api), Method: r.Method})
 }
 
 func (f *frontend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -104,7 +116,7 @@ func (f *frontend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case forAdmin:
 		f.serveAudited(w, r, h.admin)
 	case forIAM:
-		f.serveAudited(w, r, h.iam)
+		f.serveIAM(w, r, h.iam)
 	default:
 		h.s3.ServeHTTP(w, r)
 	}
@@ -144,7 +156,7 @@ func respondStarting(w http.ResponseWriter, r *http.Request) {
 func newHTTPServer(f *frontend, logger *slog.Logger) *http.Server {
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
-	return &http.Server{
+	srv := &http.Server{
 		Handler:           f,
 		ReadHeaderTimeout: readHeaderTimeout,
 		WriteTimeout:      writeTimeout,
@@ -153,6 +165,8 @@ func newHTTPServer(f *frontend, logger *slog.Logger) *http.Server {
 		Protocols:         protocols,
 		ErrorLog:          slog.NewLogLogger(newHTTPLogHandler(logger), slog.LevelDebug),
 	}
+	srv.RegisterOnShutdown(f.traces.Close) // a trace is a request that never finishes
+	return srv
 }
 
 // drainServer stops accepting requests, waits up to timeout for in-flight requests, and then closes

@@ -48,6 +48,7 @@ type network struct {
 	repairs     repair.Service
 	driveServer *nodeserver.Server // serves the local drives to peers
 	stopWatch   func()
+	roundTrips  roundTrips
 
 	stopNameWatch func() // nil before startGossip
 
@@ -132,10 +133,7 @@ func (n *network) startGossip(ctx context.Context, clusterID id.Cluster, routes 
 	}
 	n.directory, err = cluster.NewDirectory(cluster.DirectoryConfig{
 		Self: n.self, Routes: routes, Gossip: n.gossip, Logger: n.cfg.Logger,
-		Poll: func(ctx context.Context, address string) (nodeclient.Report, error) {
-			return nodeclient.FetchReport(ctx, n.pool.Conn(address))
-		},
-		Remote: n.newRemoteDrive,
+		Poll: n.pollPeer, Remote: n.newRemoteDrive,
 	})
 	if err != nil {
 		return err

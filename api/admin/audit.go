@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"net/url"
-	"time"
 
 	"holdfast/cluster/operations"
 	"holdfast/identity/sigv4"
@@ -42,12 +41,8 @@ func auditCalls(a Audit) map[string]call {
 				}
 				f.Limit = int(min(n, audit.MaxResults))
 			}
-			for name, t := range map[string]*time.Time{"since": &f.Since, "until": &f.Until} {
-				if text := q.Get(name); text != "" {
-					if *t, err = time.Parse(time.RFC3339Nano, text); err != nil {
-						return nil, &operations.RejectedError{Code: operations.CodeInvalid, Reason: name + " must be an RFC 3339 time such as 2026-12-24T18:00:00Z"}
-					}
-				}
+			if err := parsePeriod(q, &f.Since, &f.Until); err != nil {
+				return nil, err
 			}
 			return a.Audit(ctx, f)
 		}},

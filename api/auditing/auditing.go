@@ -52,18 +52,27 @@ func Serve(l *audit.Log, w http.ResponseWriter, r *http.Request, clientAddr stri
 		h.ServeHTTP(w, r)
 		return
 	}
+	ServeEntry(l, w, r, clientAddr, h)
+}
+
+// HasEntry reports whether the request that ctx belongs to has an audit entry to fill in.
+func HasEntry(ctx context.Context) bool { return ctx.Value(contextKey{}) != nil }
+
+// ServeEntry is like Serve, but returns the entry, which it builds even if the log is disabled.
+func ServeEntry(l *audit.Log, w http.ResponseWriter, r *http.Request, clientAddr string, h http.Handler) *audit.Entry {
 	e := &audit.Entry{Trigger: audit.Incoming, RemoteHost: clientAddr, UserAgent: UserAgent(r), API: &audit.API{Name: r.Method, Received: max(0, r.ContentLength)}}
 	out, start := &responseRecorder{ResponseWriter: w, entry: e}, time.Now()
 	h.ServeHTTP(out, r.WithContext(context.WithValue(r.Context(), contextKey{}, e)))
 	took := time.Since(start)
 	e.API.Status, e.API.StatusCode, e.API.Sent, e.API.Took, e.API.TookNS = http.StatusText(out.status), out.status, out.sent, audit.Duration(took), audit.Nanoseconds(took)
-	if !e.Changes {
+	switch {
+	case !l.Enabled():
+	case !e.Changes:
 		l.RecordRead(e)
-		return
-	}
-	if l.RecordChange(e) != nil {
+	case l.RecordChange(e) != nil:
 		panic(http.ErrAbortHandler) // do not acknowledge a change whose audit entry is not durable
 	}
+	return e
 }
 
 // maxUserAgentLen is the maximum number of User-Agent bytes in an audit entry.

@@ -67,7 +67,7 @@ const maxAuditParamLen = 1024
 
 // fillAuditEntry adds the operation, caller and parameters to the request's audit entry.
 func (c *call) fillAuditEntry(err error) {
-	if !c.s.cfg.Audit.Enabled() {
+	if !auditing.HasEntry(c.ctx) {
 		return
 	}
 	e := auditing.EntryFromContext(c.ctx)

@@ -6,6 +6,7 @@ import (
 	"holdfast/identity/policy"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/trace"
 	"holdfast/object"
 	"holdfast/seal"
 )
@@ -48,6 +49,7 @@ func (c *call) run() error {
 // authorize checks that the caller has every permission that the operation requires. Anonymous
 // callers are denied operations that are not implemented.
 func (c *call) authorize() error {
+	defer c.w.span.Enter(trace.Authorization).Leave()
 	first := c.principal == nil
 	c.principal = access.From(c.identity)
 	if c.sourceCluster != nil {

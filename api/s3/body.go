@@ -9,6 +9,7 @@ import (
 
 	"holdfast/internal/budget"
 	"holdfast/internal/kind"
+	"holdfast/internal/trace"
 )
 
 // maxSmallBody is the size in bytes up to which the memory used by a request body is considered
@@ -41,7 +42,9 @@ func (b *requestBody) Read(p []byte) (int, error) {
 	}
 	// This call must follow SetReadDeadline, so that a concurrent Abort either overrides the new
 	// deadline or is detected here.
+	receiving := b.w.span.Enter(trace.Client)
 	n, err := b.Measure(b.ReadCloser, p, now)
+	receiving.Leave()
 	switch {
 	case err == nil || kind.Of(err) == kind.RequestTimeout:
 		return n, err

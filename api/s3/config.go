@@ -14,6 +14,7 @@ import (
 	"holdfast/identity/sigv4"
 	"holdfast/internal/audit"
 	"holdfast/internal/kind"
+	"holdfast/internal/trace"
 	"holdfast/seal/kms"
 )
 
@@ -99,6 +100,8 @@ type Config struct {
 	Metrics Observer
 	// Audit receives one entry per request. It may be nil.
 	Audit *audit.Log
+	// Traces receives the requests that operators are tracing. It may be nil.
+	Traces *trace.Hub
 	// AccessLogs receives a record for each request to a bucket with access logging enabled. It may
 	// be nil.
 	AccessLogs *accesslog.Log

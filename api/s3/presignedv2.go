@@ -5,6 +5,7 @@ import (
 
 	"holdfast/identity/sigv4"
 	"holdfast/internal/kind"
+	"holdfast/internal/trace"
 )
 
 // queryV2 returns the configuration for verifying Signature Version 2 presigned URLs, or nil if
@@ -43,6 +44,7 @@ func (c *call) moveV2CopySourceToHeader() {
 
 // authenticate verifies the request's signature and sets the caller's identity.
 func (c *call) authenticate() (err error) {
+	defer c.w.span.Enter(trace.Authorization).Leave()
 	if c.query.hasSignatureV2() && !c.s.cfg.PresignSignatureV2 {
 		return badRequest("This server does not accept presigned URLs with Signature Version 2 (--presign-signature-v2=false). " +
 			`Presign with version 4: in boto3, use Config(signature_version="s3v4"); in the AWS CLI, run "aws configure set default.s3.signature_version s3v4".`)

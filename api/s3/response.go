@@ -4,6 +4,8 @@ import (
 	"net/http"
 	"strings"
 	"time"
+
+	"holdfast/internal/trace"
 )
 
 // response wraps an http.ResponseWriter to count bytes and to extend the write deadline while data
@@ -15,9 +17,10 @@ type response struct {
 	lastExtended time.Time // when the deadline was last extended
 	status       int       // 0 until the header is sent
 	out          int64
-	started      bool      // the header was passed to net/http
-	writeErr     error     // set if a write failed because the client disconnected or stalled
-	startedAt    time.Time // when the header was written
+	started      bool        // the header was passed to net/http
+	writeErr     error       // set if a write failed because the client disconnected or stalled
+	startedAt    time.Time   // when the header was written
+	span         *trace.Span // nil unless the request is being traced
 }
 
 // Unwrap returns the underlying writer for http.ResponseController.
@@ -41,7 +44,9 @@ func (r *response) Write(b []byte) (int, error) {
 	} else {
 		r.extendDeadline(time.Now())
 	}
+	sending := r.span.Enter(trace.Client)
 	n, err := r.ResponseWriter.Write(b)
+	sending.Leave()
 	r.out += int64(n)
 	if err != nil {
 		r.writeErr = err

@@ -71,6 +71,7 @@ func (s *Server) newCall(w http.ResponseWriter, r *http.Request) *call {
 	c.response = response{ResponseWriter: w, control: http.NewResponseController(w), idle: s.cfg.idleTimeout}
 	c.w, c.requestID[0] = &c.response, c.id
 	c.ctx, c.authorizedAt = object.WithPinnedBuckets(telemetry.WithRequestID(r.Context(), c.id)), c.start
+	c.startTrace()
 	if r.ContentLength == 0 && r.Header["Expect"] != nil && r.ProtoAtLeast(1, 1) {
 		// net/http does not send 100 Continue for an empty body. Without it, boto3 and the AWS CLI
 		// pair later responses on the connection with the wrong requests.
@@ -191,10 +192,12 @@ func (s *Server) finishCall(c *call) {
 	if v != nil && v != http.ErrAbortHandler { //nolint:errorlint // the sentinel of net/http
 		abort = s.respondAfterPanic(c, v)
 	}
-	seconds := time.Since(c.start).Seconds()
+	took := time.Since(c.start)
+	seconds := took.Seconds()
 	s.cfg.Metrics.Observe(c.route.op, c.w.status, seconds, c.body.BytesRead.Load(), c.w.out)
 	s.logRequest(c, seconds)
 	abort = s.recordRequest(c) != nil || abort
+	c.publishTrace(took)
 	if abort {
 		panic(http.ErrAbortHandler)
 	}

@@ -18,6 +18,7 @@ import (
 	"holdfast/internal/kind"
 	"holdfast/internal/rpc"
 	"holdfast/internal/telemetry"
+	"holdfast/internal/trace"
 )
 
 // service is the name of the gRPC service. Its requests and responses are JSON wrapped in a
@@ -36,6 +37,8 @@ const (
 	methodHistory  = "History"
 	methodReplicas = "Replicas"
 	methodAudit    = "Audit"
+	methodTrace    = "Trace"
+	methodRecent   = "RecentRequests"
 )
 
 // addRequest identifies a directory on the receiving node.
@@ -86,6 +89,12 @@ func (s *Service) Register(server *rpc.Server) error {
 			}),
 			jsonMethod(methodAudit, func(o *Operator, _ context.Context, f *audit.Filter) (audit.SearchResult, error) {
 				return o.searchLocalAudit(f)
+			}),
+			jsonMethod(methodTrace, func(o *Operator, ctx context.Context, q *tracePoll) (tracePollResponse, error) {
+				return o.traceSessions.poll(ctx, o.cfg.Traces, q)
+			}),
+			jsonMethod(methodRecent, func(o *Operator, _ context.Context, q *trace.Query) (RecentRequests, error) {
+				return o.localRecentRequests(q), nil
 			}),
 			jsonMethod(methodSecret, func(o *Operator, ctx context.Context, _ *emptyMessage) (keyring.State, error) {
 				return o.localSecretState(ctx)

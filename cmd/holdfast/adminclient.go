@@ -162,27 +162,41 @@ func (c *adminClient) tryEndpoints(ctx context.Context, fn func(endpoint *url.UR
 	return bestErr
 }
 
-func (c *adminClient) callEndpoint(ctx context.Context, endpoint *url.URL, method, path string, args url.Values, body string, result any) error {
+// newRequest returns a signed request to the admin API.
+func (c *adminClient) newRequest(ctx context.Context, endpoint *url.URL, method, path string, args url.Values, body string) (*http.Request, error) {
 	u := *endpoint
 	u.Path, u.RawQuery = admin.Prefix+path, strings.ReplaceAll(args.Encode(), "+", "%20")
 	// an empty body becomes http.NoBody
 	r, err := http.NewRequestWithContext(ctx, method, u.String(), strings.NewReader(body))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	sum := sha256.Sum256([]byte(body))
 	sigv4.Sign(r, c.credentials, c.region, "s3", time.Now(), hex.EncodeToString(sum[:]))
+	return r, nil
+}
+
+// responseError returns the error for a response with the given status and body.
+func (c *adminClient) responseError(ctx context.Context, endpoint *url.URL, status int, body []byte) error {
+	e := &apiError{}
+	if json.Unmarshal(body, e) != nil && status == http.StatusServiceUnavailable {
+		e.Code, e.Message = "ServiceUnavailable", endpoint.String()+" is not ready yet: "+c.notReadyReason(ctx, endpoint)
+	}
+	e.Status = status
+	return e
+}
+
+func (c *adminClient) callEndpoint(ctx context.Context, endpoint *url.URL, method, path string, args url.Values, body string, result any) error {
+	r, err := c.newRequest(ctx, endpoint, method, path, args, body)
+	if err != nil {
+		return err
+	}
 	status, text, err := c.send(endpoint, r)
 	if err != nil {
 		return err
 	}
 	if status >= 300 {
-		e := &apiError{}
-		if json.Unmarshal(text, e) != nil && status == http.StatusServiceUnavailable {
-			e.Code, e.Message = "ServiceUnavailable", endpoint.String()+" is not ready yet: "+c.notReadyReason(ctx, endpoint)
-		}
-		e.Status = status
-		return e
+		return c.responseError(ctx, endpoint, status, text)
 	}
 	if err := json.Unmarshal(text, result); err != nil {
 		return fmt.Errorf("%s sent an invalid response; check that it is the S3 address of a Holdfast node: %w", endpoint, err)

@@ -32,6 +32,20 @@ func healthySeries() map[string]string {
 			all[nodeSeries(series, node)] = values
 		}
 	}
+	for _, node := range []string{"a", "b", "c"} { // a median needs three drives
+		for series, values := range map[string]string{
+			"holdfast_drive_operation_seconds_sum{operation=sync}": "0+10x%d", "holdfast_drive_operation_seconds_count{operation=sync}": "0+1000x%d",
+			"holdfast_peer_round_trip_seconds_sum{peer=p}": "0+0.1x%d", "holdfast_peer_round_trip_seconds_count{peer=p}": "0+60x%d",
+			"holdfast_cpu_wait_seconds_total": "0+1x%d", "process_cpu_seconds_total": "0+30x%d",
+		} {
+			all[nodeSeries(series, node)] = values
+		}
+	}
+	// A busy drive is healthy although its calls take long.
+	all[nodeSeries("holdfast_drive_operation_seconds_sum{operation=sync}", "busy")] = "0+9000x%d"
+	all[nodeSeries("holdfast_drive_operation_seconds_count{operation=sync}", "busy")] = "0+9000x%d"
+	all[nodeSeries("holdfast_drive_operation_seconds_sum{operation=sync}", "d")] = "0+10x%d"
+	all[nodeSeries("holdfast_drive_operation_seconds_count{operation=sync}", "d")] = "0+1000x%d"
 	return all
 }
 
@@ -76,6 +90,9 @@ func TestAlertsFire(t *testing.T) {
 		"ScrubOverdue":         {"holdfast_last_scrub_timestamp_seconds": "1x%d"},
 		"CertificateExpires":   {"holdfast_certificate_expiry_timestamp_seconds": "600000x%d"},
 		"ServerErrors":         {"holdfast_s3_requests_total{code=500}": "0+6x%d"},
+		"DriveSlow":            {"holdfast_drive_operation_seconds_sum{operation=sync}": "0+400x%d"},
+		"PeerSlow":             {"holdfast_peer_round_trip_seconds_sum{peer=p}": "0+30x%d"},
+		"NodeStarved":          {"holdfast_cpu_wait_seconds_total": "0+100x%d"},
 		"AuditLogShort":        {"holdfast_audit_coverage_seconds": "3600x%d"},
 		"AuditChangesShort":    {"holdfast_audit_changes_coverage_seconds": "3600x%d"},
 		"EventsBehind":         {"holdfast_events_backlog_seconds{target=t}": "1000x%d"},

@@ -20,7 +20,7 @@ func checkMetricsDocumented(t *testing.T, lines []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var names []string
+	names := []string{"holdfast_peer_round_trip_seconds"} // the server of this test has no peers
 	for _, line := range lines {
 		name, _, _ := strings.Cut(line, " ")
 		if names = append(names, name); !strings.Contains(string(page), "`"+name+"`") {
@@ -29,7 +29,9 @@ func checkMetricsDocumented(t *testing.T, lines []string) {
 	}
 	referenced := regexp.MustCompile(`holdfast_\w+`).FindAllString(string(rules), -1)
 	for _, name := range append(referenced, regexp.MustCompile("`(holdfast_\\w+)`").FindAllString(string(page), -1)...) {
-		if !slices.Contains(names, strings.Trim(name, "`")) {
+		name = strings.Trim(name, "`")
+		histogram := strings.TrimSuffix(strings.TrimSuffix(name, "_sum"), "_count")
+		if !slices.Contains(names, name) && !slices.Contains(names, histogram) {
 			t.Errorf("there is no metric %s", name)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"holdfast/erasure"
 	"holdfast/internal/budget"
 	"holdfast/internal/kind"
+	"holdfast/internal/trace"
 	"holdfast/internal/wait"
 	"holdfast/node"
 )
@@ -19,6 +20,7 @@ type getOp struct {
 	layout     erasure.Layout
 	codec      *erasure.Codec
 	ctx        context.Context // context for drive calls; canceled after the Get returns
+	span       *trace.Span     // nil unless the request is being traced
 	wake       chan struct{}
 	timer      *time.Timer
 	hedgeDelay time.Duration // delay before a hedged read is issued
@@ -94,7 +96,7 @@ func (f *Fanout) newGetOp(ctx context.Context, ref Ref) (*getOp, func(), error) 
 	}
 	g := &getOp{f: f, ref: ref, layout: ref.Layout, codec: codec, wake: make(chan struct{}, 1), budget: f.getBudget, sinkBlock: -1}
 	reads, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	g.ctx = reads
+	g.ctx, g.span = reads, trace.FromContext(ctx)
 	g.resolveDrives()
 	g.hedgeDelay = max(f.cfg.hedgeInitial, g.hedgeMin())
 	return g, func() {
@@ -234,6 +236,7 @@ func (g *getOp) notify() {
 // awaitStripe blocks until a stripe is ready. If a read is late, it starts a hedged read from
 // another shard.
 func (g *getOp) awaitStripe(ctx context.Context, st *stripeFetch) error {
+	defer g.span.Enter(trace.Drives).Leave()
 	for {
 		g.mu.Lock()
 		ready := st.ready()

@@ -5,6 +5,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/trace"
 	"holdfast/node"
 )
 
@@ -89,7 +90,7 @@ func (p *putOp) nextDrive(s *shardWrite) node.Drive {
 			s.err = kind.New(kind.Unavailable, "drive %s is not responding", want)
 		default:
 			s.drive, s.health, s.pos, s.commitCalled = want, health, 0, false
-			return drive
+			return traceDrive(trace.FromContext(p.ctx), want, drive)
 		}
 	}
 	return nil

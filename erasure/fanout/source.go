@@ -90,7 +90,7 @@ func (g *getOp) resolveDrives() {
 			s.unusable, s.unreachable = true, true
 			continue
 		}
-		s.drive, s.health = drive, g.f.health.forDrive(name)
+		s.drive, s.health = traceDrive(g.span, name, drive), g.f.health.forDrive(name)
 		g.rotational = g.rotational || s.health.isRotational(drive)
 	}
 	g.demoteStuckDrives()

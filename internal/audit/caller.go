@@ -58,9 +58,9 @@ func isReservedName(name string) bool {
 
 func lastElement(path string) string { return path[strings.LastIndexByte(path, '/')+1:] }
 
-// matchesUser reports whether the entry matches name, which is the value of Filter.User and must
+// MatchesUser reports whether the entry matches name, which is the value of Filter.User and must
 // not be empty.
-func (e *Entry) matchesUser(name string) bool {
+func (e *Entry) MatchesUser(name string) bool {
 	if name == e.AccessKey || name == e.ClaimedAccessKey || name == e.NewAccessKey || slices.Contains(e.ParentKeys, name) {
 		return true
 	}

@@ -220,7 +220,7 @@ func (f *Filter) match(e *Entry) bool {
 	if f.Operation != "" && !strings.EqualFold(e.API.Name, f.Operation) || f.Changes && !e.Changes {
 		return false
 	}
-	return (f.User == "" || e.matchesUser(f.User)) && (f.matchesTarget(e.API) || f.matchesSource(e.API))
+	return (f.User == "" || e.MatchesUser(f.User)) && (f.matchesTarget(e.API) || f.matchesSource(e.API))
 }
 
 // matchesTarget reports whether the request was addressed to the filter's bucket and key.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast/internal/kind"
+	"holdfast/internal/trace"
 )
 
 const (
@@ -88,6 +89,7 @@ func (b *Budget) Acquire(ctx context.Context, n int64) error {
 }
 
 func (b *Budget) wait(ctx context.Context, w *waiter) error {
+	defer trace.FromContext(ctx).Enter(trace.Memory).Leave()
 	var expired, tick <-chan time.Time
 	var again func()
 	if b.cfg.MaxWait > 0 {

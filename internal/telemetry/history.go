@@ -101,6 +101,7 @@ func (m *Metrics) RecordHistory(ctx context.Context) {
 // takeSample records the change in the totals since the previous call. If timestamp is zero, it
 // only sets the baseline.
 func (m *Metrics) takeSample(timestamp time.Time) {
+	m.load.takeSample()
 	now := m.requests.totals()
 	m.history.mu.Lock()
 	defer m.history.mu.Unlock()

@@ -47,6 +47,7 @@ type Metrics struct {
 	logger   *slog.Logger
 	requests *requestCollector
 	history  history
+	load     loadMonitor
 }
 
 // New creates a registry and registers the configured collectors.

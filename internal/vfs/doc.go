@@ -4,7 +4,7 @@
 //   - OS is the real file system.
 //   - Mem is in memory, and can simulate a power failure.
 //   - Faulty wraps another FS, and fails, shortens or fakes selected calls.
-//   - Watched wraps another FS, and detects hung calls.
+//   - Watched wraps another FS, detects hung calls and measures latency.
 //
 // All implementations have these semantics:
 //

@@ -4,6 +4,8 @@ import (
 	"io/fs"
 	"sync/atomic"
 	"time"
+
+	"holdfast/internal/latency"
 )
 
 // maxWatchedCalls is the maximum number of concurrent calls that Watched tracks. Calls beyond this
@@ -11,12 +13,14 @@ import (
 const maxWatchedCalls = 64
 
 // Watched wraps a file system and tracks the age of its oldest call in progress, in order to detect
-// a hung disk.
+// a hung disk. It also measures the latency of reads, writes and syncs.
 type Watched struct {
 	FS
 	start      time.Time
 	next       atomic.Uint32
 	startTimes [maxWatchedCalls]atomic.Int64 // nanoseconds since start, or 0 for a free slot
+
+	reads, writes, syncs latency.Histogram
 }
 
 var _ FS = (*Watched)(nil)
@@ -47,7 +51,19 @@ func (w *Watched) trackCall() *atomic.Int64 {
 			return slot
 		}
 	}
-	return new(atomic.Int64)
+	untracked := new(atomic.Int64)
+	untracked.Store(now)
+	return untracked
+}
+
+// finishCall frees a slot that trackCall returned, and records the duration of the call in h.
+func (w *Watched) finishCall(slot *atomic.Int64, h *latency.Histogram) {
+	h.Observe(time.Duration(w.now() - slot.Swap(0)))
+}
+
+// Latency returns the durations of the reads, writes and syncs that have finished.
+func (w *Watched) Latency() latency.Disk {
+	return latency.Disk{Read: w.reads.Snapshot(), Write: w.writes.Snapshot(), Sync: w.syncs.Snapshot()}
 }
 
 // OpenFile implements FS.
@@ -74,7 +90,7 @@ func (w *Watched) Remove(path string) error {
 
 // SyncDir implements FS.
 func (w *Watched) SyncDir(path string) error {
-	defer w.trackCall().Store(0)
+	defer w.finishCall(w.trackCall(), &w.syncs)
 	return w.FS.SyncDir(path)
 }
 
@@ -84,27 +100,27 @@ type watchedFile struct {
 }
 
 func (f *watchedFile) ReadAt(p []byte, off int64) (int, error) {
-	defer f.fs.trackCall().Store(0)
+	defer f.fs.finishCall(f.fs.trackCall(), &f.fs.reads)
 	return f.File.ReadAt(p, off)
 }
 
 func (f *watchedFile) ReadVec(bufs [][]byte, off int64) (int64, error) {
-	defer f.fs.trackCall().Store(0)
+	defer f.fs.finishCall(f.fs.trackCall(), &f.fs.reads)
 	return f.File.ReadVec(bufs, off)
 }
 
 func (f *watchedFile) WriteAt(p []byte, off int64) (int, error) {
-	defer f.fs.trackCall().Store(0)
+	defer f.fs.finishCall(f.fs.trackCall(), &f.fs.writes)
 	return f.File.WriteAt(p, off)
 }
 
 func (f *watchedFile) WriteVec(bufs [][]byte, off int64) (int64, error) {
-	defer f.fs.trackCall().Store(0)
+	defer f.fs.finishCall(f.fs.trackCall(), &f.fs.writes)
 	return f.File.WriteVec(bufs, off)
 }
 
 func (f *watchedFile) Sync() error {
-	defer f.fs.trackCall().Store(0)
+	defer f.fs.finishCall(f.fs.trackCall(), &f.fs.syncs)
 	return f.File.Sync()
 }
 

@@ -12,6 +12,8 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/latency"
+	"holdfast/internal/trace"
 	"holdfast/internal/wait"
 	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
@@ -67,7 +69,8 @@ var ErrFull = kind.New(kind.Full, "the drives of a metadata group are full")
 
 // Client sends commands and queries to groups. It is safe for concurrent use.
 type Client struct {
-	cfg Config
+	cfg     Config
+	commits latency.Histogram
 }
 
 // New returns a Client with the given configuration.
@@ -75,8 +78,11 @@ func New(cfg Config) (*Client, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	return &Client{cfg}, nil
+	return &Client{cfg: cfg}, nil
 }
+
+// CommitLatency returns the durations of the calls to Apply, including those that timed out.
+func (c *Client) CommitLatency() latency.Snapshot { return c.commits.Snapshot() }
 
 // Groups returns the number of object groups, which are numbered from 1.
 func (c *Client) Groups() uint32 { return c.cfg.Host.Groups() }
@@ -105,11 +111,14 @@ func (c *Client) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (
 	}
 	inner, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
+	defer trace.FromContext(ctx).Enter(trace.Metadata).Leave()
+	start := time.Now()
 	var res *metapb.Result
 	err := c.retry(inner, func() (err error) {
 		res, err = c.proposeOnce(inner, p)
 		return err
 	})
+	c.commits.Observe(time.Since(start))
 	if err != nil {
 		return nil, wrapContextError(ctx, err)
 	}
@@ -185,6 +194,7 @@ func (c *Client) proposeOnce(ctx context.Context, p *proposal) (*metapb.Result, 
 func (c *Client) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
 	inner, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
+	defer trace.FromContext(ctx).Enter(trace.Metadata).Leave()
 	var a *metapb.Answer
 	err := c.retry(inner, func() (err error) {
 		a, err = c.cfg.Host.Query(inner, group, q)

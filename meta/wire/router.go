@@ -13,6 +13,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/trace"
 	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
 )
@@ -260,7 +261,9 @@ func (r *Router) callLeader(ctx context.Context, req request) (response, error) 
 			break
 		}
 		one, lost := r.bindToTerm(c, req)
+		done := trace.FromContext(ctx).CallLeader(c.address)
 		a, err := r.do(ctx, c, one)
+		done()
 		if err == nil {
 			r.updateRoute(req.group, c.address, &a)
 			if a.status != statusNotLeader || r.claimsLeadership(c.address, &a) {

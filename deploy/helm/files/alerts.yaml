@@ -128,6 +128,38 @@ groups:
           summary: "over 1% of requests to {{ $labels.instance }} are failing"
           action: "Run holdfast admin status. Status 503 means that nodes or drives are unavailable, or that memory is exhausted."
 
+      # A drive that receives more than twice the usual number of calls is busy, not slow.
+      - alert: HoldfastDriveSlow
+        expr: |
+          (rate(holdfast_drive_operation_seconds_sum{job="holdfast"}[5m]) / (rate(holdfast_drive_operation_seconds_count{job="holdfast"}[5m]) > 0)) > 0.25
+            > on (operation) group_left 5 * quantile by (operation) (0.5,
+              (rate(holdfast_drive_operation_seconds_sum{job="holdfast"}[5m]) / (rate(holdfast_drive_operation_seconds_count{job="holdfast"}[5m]) > 0)))
+          and ignoring (operation) sum without (operation) (rate(holdfast_drive_operation_seconds_count{job="holdfast"}[5m]))
+            <= 2 * scalar(quantile(0.5, sum without (operation) (rate(holdfast_drive_operation_seconds_count{job="holdfast"}[5m]))))
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "a {{ $labels.operation }} on drive {{ $labels.path }} of {{ $labels.instance }} takes {{ $value | humanizeDuration }}, much longer than on other drives"
+          action: "Check the disk with smartctl and iostat. If it is failing, run holdfast admin drive drain."
+
+      - alert: HoldfastPeerSlow
+        expr: |
+          sum by (peer) (rate(holdfast_peer_round_trip_seconds_sum{job="holdfast"}[5m]))
+            / sum by (peer) (rate(holdfast_peer_round_trip_seconds_count{job="holdfast"}[5m])) > 0.1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "a round trip to node {{ $labels.peer }} takes {{ $value | humanizeDuration }}"
+          action: "Run holdfast admin status, which distinguishes a slow link from an overloaded node."
+
+      - alert: HoldfastNodeStarved
+        expr: rate(holdfast_cpu_wait_seconds_total{job="holdfast"}[5m]) > 0.5 > rate(process_cpu_seconds_total{job="holdfast"}[5m])
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} spends more time waiting for a CPU than running"
+          action: "Raise the node's CPU limit, or move other processes off its machine."
+
       - alert: HoldfastEventsBehind
         expr: max by (target) (holdfast_events_backlog_seconds{job="holdfast"}) > 900
         for: 5m

@@ -1,6 +1,7 @@
 package servertest
 
 import (
+	"bufio"
 	"crypto/sha256"
 	"encoding/hex"
 	"io"
@@ -21,7 +22,7 @@ var Root = sigv4.Credentials{AccessKey: "tester", SecretKey: "tester-password"}
 
 // SendRequest signs a request for the given service with creds, sends it, and returns the status
 // code and body of the response. If creds is zero, the request is unsigned. The headers argument
-// holds alternating names and values.
+// holds alternating names and values. Of an endless stream, only the first line is returned.
 func (s *Server) SendRequest(t *testing.T, creds sigv4.Credentials, service, method, target, body string, headers ...string) (int, string) {
 	t.Helper()
 	q, err := http.NewRequest(method, "https://"+s.Address+target, strings.NewReader(body))
@@ -40,7 +41,12 @@ func (s *Server) SendRequest(t *testing.T, creds sigv4.Credentials, service, met
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
+	var text []byte
+	if resp.Header.Get("Content-Type") == "application/x-ndjson" {
+		text, err = bufio.NewReader(resp.Body).ReadSlice('\n')
+	} else {
+		text, err = io.ReadAll(resp.Body)
+	}
 	if err != nil {
 		t.Fatal(err)
 	}

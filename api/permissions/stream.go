@@ -1,0 +1,109 @@
+package permissions
+
+import (
+	"encoding/json"
+	"net/http"
+	"time"
+
+	"holdfast/identity/access"
+	"holdfast/identity/sigv4"
+	"holdfast/internal/kind"
+)
+
+const (
+	// recheckInterval is how long a stream relies on one authorization.
+	recheckInterval = time.Second
+	// streamWriteTimeout is how long a client may stop reading before it is disconnected.
+	streamWriteTimeout = 30 * time.Second
+)
+
+// Stream is an endless response of JSON lines that lasts only while the caller remains authorized.
+// All exported fields are required.
+type Stream struct {
+	Gate        Gate
+	Credentials sigv4.Lookup
+	Writer      http.ResponseWriter
+	Request     *http.Request
+	Identity    sigv4.Identity // the verified signer of Request
+	Action      string
+
+	started bool
+	checked time.Time
+}
+
+// Started reports whether the response header has been sent.
+func (s *Stream) Started() bool { return s.started }
+
+// Send writes and flushes one line for each value. It returns kind.AccessDenied instead if the
+// caller's credentials have expired or no longer allow the action.
+func (s *Stream) Send(values ...any) error {
+	if now := s.Gate.Now(); now.Sub(s.checked).Abs() >= recheckInterval {
+		if err := s.reauthorize(now); err != nil {
+			return err
+		}
+		s.checked = now
+	}
+	return s.SendFinal(values...)
+}
+
+// SendKeepAlive is like Send, but writes only white space, so that proxies keep the connection open.
+func (s *Stream) SendKeepAlive() error {
+	if err := s.Send(); err != nil {
+		return err
+	}
+	if _, err := s.Writer.Write([]byte{' '}); err != nil {
+		return err
+	}
+	return http.NewResponseController(s.Writer).Flush()
+}
+
+// SendFinal is like Send, but does not check the caller. It is for the reason why a stream ends.
+func (s *Stream) SendFinal(values ...any) error {
+	if !s.started {
+		s.started = true
+		h := s.Writer.Header()
+		h.Set("Content-Type", "application/x-ndjson")
+		h.Set("Cache-Control", "no-store")
+		h.Set("X-Content-Type-Options", "nosniff")
+		h.Set("X-Accel-Buffering", "no") // nginx would otherwise hold lines back
+		s.Writer.WriteHeader(http.StatusOK)
+	}
+	control, out := http.NewResponseController(s.Writer), json.NewEncoder(s.Writer)
+	_ = control.SetWriteDeadline(time.Now().Add(streamWriteTimeout)) // not every writer has deadlines
+	for _, v := range values {
+		if err := out.Encode(v); err != nil {
+			return err
+		}
+	}
+	return control.Flush()
+}
+
+// reauthorize repeats the authorization with the caller's current key and policies. The signature
+// cannot be verified again, because it expires after 15 minutes.
+func (s *Stream) reauthorize(now time.Time) error {
+	const tokenName = "X-Amz-Security-Token" //nolint:gosec // not a credential
+	ctx := s.Request.Context()
+	found, known, err := s.Credentials(ctx, s.Identity.AccessKey)
+	if err == nil && known && found.Session != nil {
+		token := s.Request.Header.Get(tokenName)
+		if token == "" {
+			token = s.Request.URL.Query().Get(tokenName)
+		}
+		if found, err = found.Session(ctx, token); kind.Is(err, kind.InvalidToken) {
+			known, err = false, nil
+		}
+	}
+	if err != nil {
+		return kind.Wrap(kind.Unavailable, err, "cannot check the credentials")
+	}
+	current := s.Identity
+	current.Who = found.Who
+	expired := !found.Expires.IsZero() && !now.Before(found.Expires)
+	if !known || found.SecretKey == "" || expired || !access.From(s.Identity).SameSecret(access.From(current)) {
+		return kind.New(kind.AccessDenied, "The credentials have expired, or were deleted, deactivated or changed.")
+	}
+	if denial := s.Gate.Denial(s.Request, current, s.Action); denial != "" {
+		return kind.New(kind.AccessDenied, "%s", denial)
+	}
+	return nil
+}

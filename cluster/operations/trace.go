@@ -1,0 +1,313 @@
+package operations
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"holdfast/cluster"
+	"holdfast/internal/id"
+	"holdfast/internal/kind"
+	"holdfast/internal/trace"
+	"holdfast/internal/wait"
+	"holdfast/proto/metapb"
+)
+
+// Types of a TraceEvent.
+const (
+	TraceRequest   = "request"
+	TraceNodes     = "nodes"     // first event, and repeated whenever the covered nodes change
+	TraceDropped   = "dropped"   // the listener was too slow
+	TraceHeartbeat = "heartbeat" // nothing has happened for a second
+	TraceEnd       = "end"       // last event; sent by the API
+)
+
+// TraceEvent is one line of a trace. Its JSON encoding is a stable interface.
+type TraceEvent struct {
+	Type string `json:"type"`
+	// Entry is set for TraceRequest.
+	*trace.Entry
+	// Nodes and Missing are set for TraceNodes.
+	Nodes   []string      `json:"nodes,omitempty"`
+	Missing []MissingNode `json:"missing,omitempty"`
+	// Dropped is set for TraceDropped. It counts the requests since the previous such event.
+	Dropped int64 `json:"dropped,omitempty"`
+	// Code and Message are set for TraceEnd.
+	Code    string `json:"code,omitempty"`
+	Message string `json:"message,omitempty"`
+}
+
+// MissingNode identifies a node whose requests a trace does not include.
+type MissingNode struct {
+	Node   string `json:"node"`
+	Reason string `json:"reason"`
+}
+
+// Values of MissingNode.Reason.
+const (
+	reasonUnreachable = "unreachable"
+	reasonOlder       = "its release has no trace"
+	reasonListeners   = "too many listeners"
+	reasonInterrupted = "interrupted"
+)
+
+// traceInterval is the longest time between two batches of events, and between two polls of a node.
+const traceInterval = time.Second
+
+// Trace passes the matching requests of all nodes to send, until ctx is done, this node stops or
+// send returns an error. It calls send at least once per second. While send blocks, requests are
+// queued up to a limit and then dropped.
+func (o *Operator) Trace(ctx context.Context, filter trace.Filter, send func([]TraceEvent) error) error {
+	queue, err := o.cfg.Traces.Subscribe(filter)
+	if errors.Is(err, trace.ErrTooManyListeners) {
+		return reject(CodeTooManyTraces, "%d traces are already running; stop one of them", trace.MaxSubscriptions)
+	}
+	if err != nil {
+		return kind.Wrap(kind.Unavailable, err, "operations")
+	}
+	defer queue.Close()
+	t := &clusterTrace{o: o, request: tracePoll{Session: rand.Text(), Filter: filter}, queue: queue, peers: map[id.Node]*tracedPeer{}}
+	defer t.pollers.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	t.startPollers(ctx).Wait() // requests that start after the first event are traced on all nodes
+	var covered TraceEvent
+	for batch := (trace.Batch{}); ; {
+		var events []TraceEvent
+		if now := t.coverage(); !slices.Equal(now.Nodes, covered.Nodes) || !slices.Equal(now.Missing, covered.Missing) {
+			covered, events = now, append(events, now)
+		}
+		if batch.Dropped > 0 {
+			events = append(events, TraceEvent{Type: TraceDropped, Dropped: batch.Dropped})
+		}
+		o.addNames(batch.Entries)
+		for i := range batch.Entries {
+			events = append(events, TraceEvent{Type: TraceRequest, Entry: &batch.Entries[i]})
+		}
+		if len(events) == 0 {
+			events = append(events, TraceEvent{Type: TraceHeartbeat})
+		}
+		if err := send(events); err != nil {
+			return err
+		}
+		if batch, err = queue.Take(ctx, traceInterval); err != nil {
+			return kind.Wrap(kind.Unavailable, err, "operations")
+		}
+		t.startPollers(ctx)
+	}
+}
+
+// clusterTrace is the state of one Trace call. One goroutine per node polls that node, and adds its
+// entries to the same queue as the local ones.
+type clusterTrace struct {
+	o       *Operator
+	request tracePoll
+	queue   *trace.Subscription
+	pollers sync.WaitGroup
+
+	mu    sync.Mutex
+	peers map[id.Node]*tracedPeer
+}
+
+type tracedPeer struct {
+	missing string // why the node is not being traced, or ""
+	gap     bool   // requests may have been missed since coverage was last called
+}
+
+// otherMembers returns the other nodes that are expected to serve requests, alive or not.
+func (o *Operator) otherMembers() (nodes []*cluster.NodeView) {
+	v := o.cfg.Layout.View()
+	for i := range v.Nodes {
+		if n := &v.Nodes[i]; !n.Local && n.ID != o.cfg.Node && (n.Alive || !n.Removed && n.State != metapb.Node_GONE) {
+			nodes = append(nodes, n)
+		}
+	}
+	return nodes
+}
+
+func displayName(n *cluster.NodeView) string { return cmp.Or(n.Name, n.ID.String()[:shortIDLen]) }
+
+// startPollers starts a poller for each node that has none. The result is done once the new pollers
+// have made their first attempt.
+func (t *clusterTrace) startPollers(ctx context.Context) *sync.WaitGroup {
+	attempted := new(sync.WaitGroup)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, n := range t.o.otherMembers() {
+		if t.peers[n.ID] == nil {
+			t.peers[n.ID] = &tracedPeer{missing: reasonUnreachable}
+			attempted.Add(1)
+			t.pollers.Go(func() { t.poll(ctx, n.ID, sync.OnceFunc(attempted.Done)) })
+		}
+	}
+	return attempted
+}
+
+// poll fetches the entries of one node until ctx is done or the node leaves the cluster.
+func (t *clusterTrace) poll(ctx context.Context, node id.Node, attempted func()) {
+	defer attempted()
+	for subscribed := false; ; attempted() {
+		members := t.o.otherMembers()
+		i := slices.IndexFunc(members, func(n *cluster.NodeView) bool { return n.ID == node })
+		if i < 0 {
+			t.mu.Lock()
+			delete(t.peers, node)
+			t.mu.Unlock()
+			return
+		}
+		if ctx.Err() != nil {
+			t.unsubscribe(ctx, members[i])
+			return
+		}
+		response, err := callLiveNode[tracePollResponse](ctx, t.o, members[i], methodTrace, t.request)
+		t.mu.Lock()
+		peer := t.peers[node]
+		peer.missing = missingReason(err)
+		peer.gap = peer.gap || subscribed && (err != nil || response.Subscribed)
+		t.mu.Unlock()
+		if subscribed = err == nil; subscribed {
+			setNode(response.Entries, members[i])
+			t.queue.Add(response.Batch)
+			continue
+		}
+		attempted()
+		_ = wait.Sleep(ctx, traceInterval) // the next iteration handles a cancellation
+	}
+}
+
+// unsubscribe ends the session on a node. If it fails, the session expires after traceLease.
+func (t *clusterTrace) unsubscribe(ctx context.Context, n *cluster.NodeView) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), traceInterval)
+	defer cancel()
+	_, _ = callLiveNode[tracePollResponse](ctx, t.o, n, methodTrace, tracePoll{Session: t.request.Session, Stop: true})
+}
+
+// callLiveNode is like callNode, but applies nodeTimeout, and does not call a node that is down.
+func callLiveNode[A any](ctx context.Context, o *Operator, n *cluster.NodeView, method string, request any) (response A, err error) {
+	if !n.Alive {
+		return response, kind.New(kind.Unavailable, "operations: node %s is unreachable", n.ID)
+	}
+	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
+	defer cancel()
+	return callNode[A](ctx, o, n, method, request)
+}
+
+func missingReason(err error) string {
+	switch {
+	case err == nil:
+		return ""
+	case kind.Is(err, kind.NotImplemented):
+		return reasonOlder
+	case kind.Is(err, kind.Full):
+		return reasonListeners
+	}
+	return reasonUnreachable
+}
+
+// coverage returns a TraceNodes event. A node that has recovered since the previous call is listed
+// as missing once, so that no gap goes unreported.
+func (t *clusterTrace) coverage() TraceEvent {
+	e := TraceEvent{Type: TraceNodes, Nodes: []string{t.o.localNodeName()}}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, n := range t.o.otherMembers() {
+		switch peer := t.peers[n.ID]; {
+		case peer == nil:
+		case peer.missing != "" || peer.gap:
+			e.Missing = append(e.Missing, MissingNode{displayName(n), cmp.Or(peer.missing, reasonInterrupted)})
+			peer.gap = false
+		default:
+			e.Nodes = append(e.Nodes, displayName(n))
+		}
+	}
+	slices.Sort(e.Nodes)
+	sortMissing(e.Missing)
+	return e
+}
+
+func sortMissing(all []MissingNode) {
+	slices.SortFunc(all, func(a, b MissingNode) int { return cmp.Compare(a.Node, b.Node) })
+}
+
+func setNode(entries []trace.Entry, n *cluster.NodeView) {
+	for i := range entries {
+		entries[i].Node = displayName(n)
+	}
+}
+
+// addNames fills in the names of nodes and the paths of drives. An entry without a node is local.
+// Phases are replaced instead of modified, because all subscriptions share them.
+func (o *Operator) addNames(entries []trace.Entry) {
+	if len(entries) == 0 {
+		return
+	}
+	v, local := withStandaloneNode(o.cfg.Layout.View()), o.localNodeName()
+	nodeName := func(match func(cluster.NodeView) bool) string {
+		if i := slices.IndexFunc(v.Nodes, match); i >= 0 {
+			return displayName(&v.Nodes[i])
+		}
+		return ""
+	}
+	for i := range entries {
+		e := &entries[i]
+		if e.Node = cmp.Or(e.Node, local); e.Phases == nil {
+			continue
+		}
+		p := *e.Phases
+		e.Phases = &p
+		if p.SlowestLeader != nil {
+			call := *p.SlowestLeader
+			call.Node = nodeName(func(n cluster.NodeView) bool { return n.PeerAddress == call.Address && n.State != metapb.Node_GONE })
+			p.SlowestLeader = &call
+		}
+		if p.SlowestDrive == nil {
+			continue
+		}
+		call := *p.SlowestDrive
+		drive, _ := id.Parse[id.Drive](call.ID) // an invalid ID matches no drive
+		if j := slices.IndexFunc(v.Drives, func(d cluster.DriveView) bool { return d.ID == drive }); j >= 0 {
+			call.Node, call.Path = nodeName(func(n cluster.NodeView) bool { return n.ID == v.Drives[j].Node }), v.Drives[j].Status.Path
+			p.SlowestDrive = &call
+		}
+	}
+}
+
+// RecentRequests holds slow and failed requests of the last hour. It is a sample: each node retains
+// only a few requests for every ten seconds, and loses them when it restarts.
+type RecentRequests struct {
+	Requests []trace.Entry `json:"requests"` // oldest first
+	// More is set if older matching requests were omitted.
+	More    bool          `json:"more"`
+	Missing []MissingNode `json:"missing,omitempty"`
+}
+
+// RecentRequests returns the retained requests of all nodes that match q.
+func (o *Operator) RecentRequests(ctx context.Context, q *trace.Query) RecentRequests {
+	all := o.localRecentRequests(q)
+	var mu sync.Mutex
+	forEachNode(ctx, o.otherMembers(), func(ctx context.Context, _ int, n *cluster.NodeView) {
+		found, err := callLiveNode[RecentRequests](ctx, o, n, methodRecent, q)
+		mu.Lock()
+		defer mu.Unlock()
+		if err != nil {
+			all.Missing = append(all.Missing, MissingNode{displayName(n), missingReason(err)})
+			return
+		}
+		setNode(found.Requests, n)
+		var omitted bool
+		all.Requests, omitted = trace.Newest(append(all.Requests, found.Requests...))
+		all.More = all.More || found.More || omitted
+	})
+	o.addNames(all.Requests)
+	sortMissing(all.Missing)
+	return all
+}
+
+func (o *Operator) localRecentRequests(q *trace.Query) RecentRequests {
+	entries, more := o.cfg.Traces.Recent(q)
+	return RecentRequests{Requests: append([]trace.Entry{}, entries...), More: more}
+}

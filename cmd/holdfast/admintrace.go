@@ -1,0 +1,277 @@
+package main
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holdfast/cluster/operations"
+	"holdfast/internal/latency"
+	"holdfast/internal/trace"
+)
+
+// traceOptions holds the flags of "admin trace".
+type traceOptions struct {
+	trace.Filter
+	duration time.Duration
+	since    string
+}
+
+func (f *adminCLI) newTraceCmd() *cobra.Command {
+	var o traceOptions
+	cmd := &cobra.Command{
+		Use:   "trace",
+		Short: "Show the requests of all nodes as they finish, and where their time went",
+		Long: `Shows the S3, IAM and STS requests of all nodes as they finish, until you press Ctrl-C. It then
+prints a summary. A denied request shows the missing action. The time of an S3 request is split into:
+
+  memory         waiting for buffers that other requests hold
+  authorization  checking the signature and the policies
+  metadata       queries and commits; names the leader if it is another node
+  drives         waiting for shards; names the slowest drive
+  client         waiting for the client to send or receive the body
+  other          computation, waiting for a CPU, and calls to a KMS
+
+With --since, the command instead shows a sample of the slow and failed requests of the last hour.
+
+` + timeArgHelp,
+		Example: `  holdfast admin trace --errors
+  holdfast admin trace --slower-than 200ms --for 10s
+  holdfast admin trace --since 15m --bucket photos
+  holdfast admin trace --user ann --json | jq 'select(.type == "request")'`,
+		Args: cobra.NoArgs,
+		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
+			switch {
+			case o.SlowerThan < 0 || o.duration < 0:
+				return errors.New("--slower-than and --for must not be negative")
+			case o.since == "":
+				return s.followTrace(ctx, &o)
+			case o.duration > 0:
+				return errors.New("--since shows past requests, so it cannot be combined with --for")
+			}
+			return s.showRecentRequests(ctx, &o)
+		}),
+	}
+	flags := cmd.Flags()
+	boolVar(flags, &o.Errors, "errors", false, "only show failed and denied requests")
+	durationVar(flags, &o.SlowerThan, "slower-than", 0, "only show requests that took at least this long, such as 200ms")
+	flags.StringVar(&o.Bucket, "bucket", "", "only show requests for this `bucket`")
+	flags.StringVar(&o.User, "user", "", "only show requests by this user: `name`, ARN, OIDC subject, or access key (including its sessions)")
+	durationVar(flags, &o.duration, "for", 0, "stop after this long")
+	flags.StringVar(&o.since, "since", "", "show retained requests from this `time` on, and exit")
+	return cmd
+}
+
+func (o *traceOptions) query() url.Values {
+	bucket := strings.TrimSuffix(strings.TrimPrefix(strings.TrimSpace(o.Bucket), "s3://"), "/")
+	return url.Values{
+		"errors": {strconv.FormatBool(o.Errors)}, "slower_than": {o.SlowerThan.String()},
+		"bucket": {bucket}, "user": {strings.TrimSpace(o.User)},
+	}
+}
+
+func (s *session) showRecentRequests(ctx context.Context, o *traceOptions) error {
+	since, err := parseTimeArg(o.since, time.Now())
+	if err != nil {
+		return fmt.Errorf("--since: %w", err)
+	}
+	args := o.query()
+	args.Set("since", since.UTC().Format(time.RFC3339Nano))
+	var found operations.RecentRequests
+	if err := s.client.get(ctx, "trace/recent", args, &found); err != nil {
+		return err
+	}
+	if s.json {
+		return s.printJSON(found)
+	}
+	for i := range found.Requests {
+		if _, err := fmt.Fprintln(s.out, formatTraceEntry(&found.Requests[i])); err != nil {
+			return err
+		}
+	}
+	fmt.Fprintf(s.prompt.out, "%s. Nodes retain only a few slow and failed requests for every 10 seconds of the last hour.\n", pluralize(len(found.Requests), "request"))
+	if found.More {
+		fmt.Fprintln(s.prompt.out, "Older requests were omitted; add a filter to see them.")
+	}
+	printMissingNodes(s.prompt.out, found.Missing)
+	return nil
+}
+
+func printMissingNodes(w io.Writer, missing []operations.MissingNode) {
+	for _, m := range missing {
+		fmt.Fprintln(w, printable("Requests to node "+m.Node+" are missing: "+m.Reason+"."))
+	}
+}
+
+// errTraceSilent cancels a trace whose heartbeats have stopped.
+var errTraceSilent = errors.New("the node stopped responding; set --endpoint to another node")
+
+// followTrace prints events until ctx is done, --for has elapsed or the server ends the stream.
+func (s *session) followTrace(ctx context.Context, o *traceOptions) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	watchdog := time.AfterFunc(getTimeout, func() { cancel(errTraceSilent) })
+	defer watchdog.Stop()
+	body, err := s.client.openStream(ctx, "trace", o.query())
+	if err == nil {
+		defer body.Close()
+		if o.duration > 0 {
+			defer time.AfterFunc(o.duration, func() { cancel(nil) }).Stop()
+		}
+		summary := traceSummary{drives: map[string]time.Duration{}}
+		err = readTraceEvents(body, func(line []byte, e *operations.TraceEvent) error {
+			watchdog.Stop() // a blocked terminal is not the node's fault
+			defer watchdog.Reset(getTimeout)
+			summary.add(e)
+			return s.printTraceEvent(line, e)
+		})
+		if !s.json {
+			summary.print(s.prompt.out)
+		}
+	}
+	switch cause := context.Cause(ctx); {
+	case errors.Is(cause, errTraceSilent):
+		return cause
+	case cause != nil:
+		return nil
+	}
+	return err
+}
+
+// maxTraceLine is the maximum length in bytes of a line of the trace.
+const maxTraceLine = 1 << 20
+
+// readTraceEvents calls fn for each event. It always returns an error, because a trace has no end.
+func readTraceEvents(r io.Reader, fn func(line []byte, e *operations.TraceEvent) error) error {
+	lines := bufio.NewScanner(r)
+	lines.Buffer(nil, maxTraceLine)
+	for lines.Scan() {
+		var e operations.TraceEvent
+		if err := json.Unmarshal(lines.Bytes(), &e); err != nil {
+			return fmt.Errorf("the trace was interrupted: %w", cmp.Or(lines.Err(), err))
+		}
+		if err := fn(lines.Bytes(), &e); err != nil {
+			return err
+		}
+		if e.Type == operations.TraceEnd {
+			return errors.New("the trace ended: " + printable(e.Message))
+		}
+	}
+	return fmt.Errorf("the trace was interrupted: %w", cmp.Or(lines.Err(), io.ErrUnexpectedEOF))
+}
+
+func (s *session) printTraceEvent(line []byte, e *operations.TraceEvent) (err error) {
+	switch {
+	case e.Type == operations.TraceHeartbeat:
+	case s.json:
+		_, err = fmt.Fprintf(s.out, "%s\n", line)
+	case e.Type == operations.TraceRequest && e.Entry != nil:
+		_, err = fmt.Fprintln(s.out, formatTraceEntry(e.Entry))
+	case e.Type == operations.TraceDropped:
+		fmt.Fprintf(s.prompt.out, "Dropped %s because the output is too slow; add a filter.\n", pluralize(e.Dropped, "request"))
+	case e.Type == operations.TraceNodes:
+		fmt.Fprintf(s.prompt.out, "Tracing %s. Press Ctrl-C to stop.\n", printable(strings.Join(e.Nodes, ", ")))
+		printMissingNodes(s.prompt.out, e.Missing)
+	}
+	return err
+}
+
+// formatTraceEntry returns one line for a request. The object comes last, so that its name cannot
+// imitate the other fields.
+func formatTraceEntry(e *trace.Entry) string {
+	var details []string
+	if e.MissingAction != "" {
+		details = append(details, "missing "+e.MissingAction)
+	}
+	for _, text := range []string{e.Phases.String(), e.Cause} {
+		if text != "" {
+			details = append(details, text)
+		}
+	}
+	fields := []string{
+		e.Time.Local().Format("15:04:05.000"), e.Node, orDash(e.RequestID), fmt.Sprintf("%7s", latency.Round(e.Duration)),
+		strings.TrimSpace(strconv.Itoa(e.Status) + " " + e.Error), e.Operation, e.User,
+	}
+	if len(details) > 0 {
+		fields = append(fields, "["+strings.Join(details, "; ")+"]")
+	}
+	switch {
+	case e.Object != "":
+		fields = append(fields, e.Bucket+"/"+e.Object)
+	case e.Bucket != "":
+		fields = append(fields, e.Bucket)
+	}
+	return printable(strings.Join(fields, "  "))
+}
+
+// traceSummary adds up the requests of a trace.
+type traceSummary struct {
+	requests, failed, dropped int64
+	phases                    trace.Phases
+	drives                    map[string]time.Duration // Phases.Drives, by the name of the slowest drive
+}
+
+func (t *traceSummary) add(e *operations.TraceEvent) {
+	if t.dropped += e.Dropped; e.Entry == nil {
+		return
+	}
+	if t.requests++; e.Failed() {
+		t.failed++
+	}
+	p, sum := e.Phases, &t.phases
+	if p == nil {
+		return
+	}
+	sum.Memory, sum.Authorization, sum.Metadata = sum.Memory+p.Memory, sum.Authorization+p.Authorization, sum.Metadata+p.Metadata
+	sum.Drives, sum.Client, sum.Other = sum.Drives+p.Drives, sum.Client+p.Client, sum.Other+p.Other
+	if d := p.SlowestDrive; d != nil {
+		t.drives[d.Name()] += p.Drives
+		if sum.SlowestDrive == nil || t.drives[d.Name()] > sum.SlowestDrive.Duration {
+			sum.SlowestDrive = &trace.DriveCall{ID: d.ID, Node: d.Node, Path: d.Path, Duration: t.drives[d.Name()]}
+		}
+	}
+}
+
+func (t *traceSummary) print(w io.Writer) {
+	fmt.Fprintf(w, "\n%s, %d failed", pluralize(t.requests, "request"), t.failed)
+	if t.dropped > 0 {
+		fmt.Fprintf(w, ", %d more dropped", t.dropped)
+	}
+	if phases := t.phases.String(); phases != "" {
+		fmt.Fprintf(w, ". Total time: %s", printable(phases))
+	}
+	fmt.Fprintln(w, ".")
+}
+
+// openStream sends a GET request to the admin API, and returns the body for the caller to close.
+func (c *adminClient) openStream(ctx context.Context, path string, args url.Values) (body io.ReadCloser, err error) {
+	err = c.tryEndpoints(ctx, func(endpoint *url.URL) error {
+		r, err := c.newRequest(ctx, endpoint, http.MethodGet, path, args, "")
+		if err != nil {
+			return err
+		}
+		resp, err := c.http.Do(r)
+		if err != nil {
+			return explainConnectionError(endpoint, err)
+		}
+		if resp.StatusCode == http.StatusOK {
+			body = resp.Body
+			return nil
+		}
+		defer resp.Body.Close()
+		text, _ := io.ReadAll(io.LimitReader(resp.Body, maxResponseSize)) // the status is enough for an error
+		return c.responseError(ctx, endpoint, resp.StatusCode, text)
+	})
+	return body, err
+}
