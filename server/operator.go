@@ -16,6 +16,7 @@ func (s *server) newOperator() (*operations.Operator, error) {
 	cfg := operations.Config{
 		Metadata: c.meta, Layout: s.directory, Repair: c.repair, Rebalance: c.rebalance, Groups: c.storage.host, Healed: c.storage.opener.RepairCount,
 		Condition: s.condition, RepairAfter: s.cfg.Network.RepairAfter, ReclaimAfter: s.cfg.ReclaimAfter, Secrets: s.cfg.keys, History: s.metrics.History, ReplicationStats: s.replicationStats, Version: s.cfg.Version, Audit: s.audit, Logger: s.cfg.Logger,
+		Traces: &s.frontend.traces,
 	}
 	if len(s.cfg.Data) > 0 { // a front node cannot add drives, because they would be missing after every restart
 		cfg.AddDrive, cfg.Locate = s.addDrive, s.checkNewDrivePath
@@ -33,7 +34,7 @@ func (s *server) newOperator() (*operations.Operator, error) {
 	if n != nil {
 		n.operators.Attach(o)
 	}
-	return o, s.registerSchemeMetrics(o)
+	return o, errors.Join(s.registerSchemeMetrics(o), s.metrics.RegisterLatencies(s.latencies))
 }
 
 // registerSchemeMetrics exports the cluster's scheme and the progress of re-encoding.

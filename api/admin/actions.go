@@ -12,6 +12,7 @@ var routeActions = map[string]string{
 	"GET nodes/drain":  policy.AdminServerInfo,
 	"GET scheme/set":   policy.AdminServerInfo,
 	"GET trace":        policy.AdminServerTrace,
+	"GET trace/recent": policy.AdminServerTrace,
 	"GET bundle":       policy.AdminHealthInfo,
 	"POST speedtest":   policy.AdminSpeedtest,
 	"GET audit":        policy.AdminSearchAudit,

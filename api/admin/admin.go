@@ -61,6 +61,8 @@ type Config struct {
 	// Diagnostics runs speed tests and collects support bundles. If nil, those endpoints are
 	// disabled.
 	Diagnostics Diagnostics
+	// Traces reports the requests of all nodes. If nil, the trace endpoints are disabled.
+	Traces Traces
 	// Accounts manages the cluster's accounts. If nil, the endpoints for accounts are disabled.
 	Accounts Accounts
 	// Buckets gives access to the buckets of all accounts. It is required if Accounts is set. If
@@ -160,6 +162,9 @@ func New(cfg Config) (*Server, error) {
 	}
 	if cfg.AuditLogs != nil {
 		maps.Copy(s.calls, auditCalls(cfg.AuditLogs))
+	}
+	if cfg.Traces != nil {
+		maps.Copy(s.calls, s.traceCalls())
 	}
 	if cfg.Growth != nil {
 		maps.Copy(s.calls, growthCalls(cfg.Growth))

@@ -20,6 +20,9 @@ import (
 // call describes one endpoint of the API.
 type call struct {
 	handle func(ctx context.Context, q url.Values) (any, error)
+	// stream is set instead of handle if the endpoint writes its own response, without a time limit.
+	// It may return an error only before it has started the response.
+	stream func(w http.ResponseWriter, r *http.Request, q url.Values) error
 	// params lists the accepted query parameters. Others are rejected so that a misspelled
 	// parameter is not silently ignored.
 	params  []string
@@ -214,7 +217,12 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, user string) {
 	defer cancel()
 	e := auditing.EntryFromContext(ctx)
 	e.Changes, e.Request = c.mutates, loggableParams(query)
-	result, err := c.handle(ctx, query)
+	var result any
+	if c.stream == nil {
+		result, err = c.handle(ctx, query)
+	} else if err = c.stream(w, r, query); err == nil {
+		return
+	}
 	if c.mutates {
 		s.logCall(r, route, user, query, result, err)
 	}

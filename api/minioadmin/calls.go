@@ -16,6 +16,7 @@ func (s *Server) callTable() map[string]call {
 	return map[string]call{
 		"GET info":          {handle: s.clusterInfo},
 		"GET datausageinfo": {handle: s.dataUsage},
+		"GET trace":         {follow: s.streamTrace},
 
 		"GET list-users":      {handle: s.listUsers, encryptedResponse: true},
 		"GET user-info":       {handle: s.userInfo},

@@ -94,7 +94,7 @@ type Cluster interface {
 	ReplicationStats(ctx context.Context) []telemetry.ReplicationStats
 }
 
-// Config configures a Server. All fields except ClientInfo, Audit and Logger are required.
+// Config configures a Server. All fields except ClientInfo, Traces, Audit and Logger are required.
 type Config struct {
 	// Credentials looks up the secret for an access key.
 	Credentials sigv4.Lookup
@@ -108,6 +108,8 @@ type Config struct {
 	Cluster    Cluster
 	Stores     Stores
 	Scanner    Scanner
+	// Traces streams the requests of all nodes. If nil, "mc admin trace" is rejected.
+	Traces Traces
 	// Rand is the source of randomness, normally crypto/rand.Reader.
 	Rand io.Reader
 	// Now returns the current time.
@@ -147,7 +149,9 @@ func New(cfg Config) (*Server, error) {
 type call struct {
 	handle func(ctx context.Context, r *request) (any, error)
 	// stream is set instead of handle if the endpoint responds with a stream of JSON values.
-	stream            func(ctx context.Context, r *request, emit func(any) error) error
+	stream func(ctx context.Context, r *request, emit func(any) error) error
+	// follow is set instead of handle if the response lasts until the client disconnects.
+	follow            func(out *permissions.Stream, q url.Values) error
 	hasBody           bool // the request has a plaintext body
 	encryptedRequest  bool // the request has an encrypted body
 	encryptedResponse bool // the response body is encrypted
@@ -270,6 +274,10 @@ func (s *Server) serve(ctx context.Context, w http.ResponseWriter, r *http.Reque
 	c, ok := s.calls[r.Method+" "+strings.TrimPrefix(route, "v3/")]
 	if !ok {
 		return nil, 0, newAPIError(http.StatusNotImplemented, "NotImplemented", "This server is Holdfast, which does not implement the MinIO admin call %s %s. See \"holdfast admin --help\".", r.Method, r.URL.Path)
+	}
+	if c.follow != nil {
+		action := routeActions[r.Method+" "+strings.TrimPrefix(route, "v3/")]
+		return nil, 0, c.follow(&permissions.Stream{Gate: s.gate, Credentials: s.cfg.Credentials, Writer: w, Request: r, Identity: identity, Action: action}, q.Values)
 	}
 	if c.stream != nil {
 		return nil, 0, s.streamResponse(r.Context(), w, c, q)

@@ -31,6 +31,7 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 	s.Nodes = p.nodeStatus(reports, s.Groups)
 	s.Drives = p.driveStatus(reports)
 	s.Capacity, s.Metadata = p.capacity(), p.metadataStatus()
+	s.Slow = findSlowdowns(p.View, reports)
 	s.Repair = o.repairStatus(p, reports)
 	s.Rebalance = p.rebalanceStatus(reports, s.Drives)
 	s.Scrub, s.Schemes = p.scrubStatus(reports), p.schemeStatus(reports)

@@ -17,6 +17,7 @@ import (
 	"holdfast/internal/kind"
 	"holdfast/internal/release"
 	"holdfast/internal/telemetry"
+	"holdfast/internal/trace"
 	"holdfast/meta/replica"
 )
 
@@ -83,6 +84,8 @@ type Config struct {
 	ReplicationStats func() []telemetry.ReplicationStats
 	// Audit is this node's audit log, or nil if it has none.
 	Audit *audit.Log
+	// Traces provides this node's finished requests. The default is a hub that receives none.
+	Traces *trace.Hub
 	// RepairAfter is how long a drive may be offline before it is marked as lost, unless the
 	// cluster settings override it. It defaults to 15 minutes.
 	RepairAfter time.Duration
@@ -122,6 +125,9 @@ func (c *Config) validate() error {
 	if c.LevelActive == nil {
 		c.LevelActive = func(release.Level) {}
 	}
+	if c.Traces == nil {
+		c.Traces = new(trace.Hub)
+	}
 	if c.Now == nil {
 		c.Now = time.Now
 	}
@@ -139,6 +145,7 @@ type Operator struct {
 	standaloneUpgradedMs atomic.Int64
 	hasLostShards        atomic.Pointer[func() bool]
 	lastUsage            atomic.Pointer[usageSample]
+	traceSessions        traceSessions
 }
 
 // New returns an Operator.

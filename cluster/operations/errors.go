@@ -36,6 +36,8 @@ const (
 	// CodeNotEmpty: The drive or node still holds data. Drain it first, or use `--force` if it has
 	// failed permanently.
 	CodeNotEmpty = "NotEmpty"
+	// CodeTooManyTraces: The maximum number of traces is running. Stop one of them.
+	CodeTooManyTraces = "TooManyTraces"
 	// CodeGone: The drive or node is already lost or removed. This cannot be undone.
 	CodeGone = "Gone"
 	// CodeStillRunning: The node is still running. Stop it first.

@@ -5,6 +5,7 @@ import (
 
 	"holdfast/cluster"
 	"holdfast/cluster/repair"
+	"holdfast/internal/telemetry"
 )
 
 // Progress is one node's report on its background work. It is sent between nodes as JSON.
@@ -43,6 +44,8 @@ type Condition struct {
 	Problems []string `json:"problems,omitempty"`
 	// Notes are cleanup tasks for the operator that do not affect the node's health.
 	Notes []string `json:"notes,omitempty"`
+	// Load holds recent latencies and CPU use. It is nil for a node that has just started.
+	Load *telemetry.Load `json:"load,omitempty"`
 }
 
 // UnopenedDrive is a data directory whose drive is not open.

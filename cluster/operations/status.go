@@ -28,6 +28,8 @@ type Status struct {
 	Placement []string `json:"placement,omitempty"`
 	// Notes are cleanup tasks for the operator that do not affect the cluster's health.
 	Notes []string `json:"notes,omitempty"`
+	// Slow lists overloaded nodes, slow drives and slow links. They do not affect redundancy.
+	Slow []Slowdown `json:"slow,omitempty"`
 	// RepairedDrives is the number of drives whose metadata tables or Raft log were replaced. Each
 	// node counts from the time it started.
 	RepairedDrives int64 `json:"healed"`

@@ -93,6 +93,7 @@ func printStatus(w io.Writer, s *operations.Status, opts statusOptions) error {
 	fmt.Fprintf(w, ", %s, scheme %s, %s, version %s\n\n", pluralize(drives, "drive"), s.Scheme, pluralize(len(s.Groups), "metadata group"), s.Version)
 	printHealthSummary(w, s)
 	printList(w, "Problems", s.Problems)
+	printList(w, "Slow in the last 30 seconds", slowdownMessages(s.Slow))
 	printList(w, "Placement limits", s.Placement)
 	printList(w, "Notes", s.Notes)
 	fmt.Fprintln(w)
@@ -110,6 +111,13 @@ func printStatus(w io.Writer, s *operations.Status, opts statusOptions) error {
 		}
 	}
 	return nil
+}
+
+func slowdownMessages(all []operations.Slowdown) (messages []string) {
+	for _, s := range all {
+		messages = append(messages, s.Message)
+	}
+	return messages
 }
 
 // printHealthSummary prints a short summary of the cluster's health.

@@ -6,6 +6,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/trace"
 	"holdfast/node"
 )
 
@@ -36,6 +37,7 @@ func (l *lagTimer) elapsed() time.Duration {
 // wait blocks until the wake channel is signaled or ctx is done. While drives are lagging, it also
 // returns when the timeout expires.
 func (l *lagTimer) wait(ctx context.Context, wake <-chan struct{}, timeout time.Duration) error {
+	defer trace.FromContext(ctx).Enter(trace.Drives).Leave()
 	var expired <-chan time.Time
 	if l.active() {
 		if l.timer == nil {
