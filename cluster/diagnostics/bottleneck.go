@@ -50,8 +50,12 @@ func (r *Report) Bottlenecks() []Bottleneck {
 	for _, b := range found {
 		starved[b.Subject] = true
 	}
-	drives := slices.DeleteFunc(slices.Clone(r.Drives), func(d DriveResult) bool { return starved[d.Node] && d.Error == "" })
-	links := slices.DeleteFunc(slices.Clone(r.Links), func(l LinkResult) bool { return starved[l.From] || starved[l.To] })
+	// If a node went down during the test, its drives and links are not to blame either.
+	isDown := func(node string) bool { return r.isSkipped(nodeSubject(node)) }
+	drives := slices.DeleteFunc(slices.Clone(r.Drives), func(d DriveResult) bool { return starved[d.Node] && d.Error == "" || isDown(d.Node) })
+	links := slices.DeleteFunc(slices.Clone(r.Links), func(l LinkResult) bool {
+		return starved[l.From] || starved[l.To] || isDown(l.From) || isDown(l.To)
+	})
 	found = slices.Concat(found, slowDrives(drives), slowLinks(links))
 	if len(found) > 0 || r.Objects == nil {
 		return found

@@ -63,6 +63,7 @@ func TestBottlenecks(t *testing.T) {
 		"all CPUs":     {func(r *Report) { editNodes(r, func(n *NodeRequests) { n.CPUBusy = 0.97 }) }, "[cpu:]"},
 		"metadata":     {func(r *Report) { editNodes(r, func(n *NodeRequests) { n.Commit = 40 * time.Millisecond }) }, "[metadata:]"},
 		"errors":       {func(r *Report) { r.Objects.Nodes[1].Error = "PUT: no quorum" }, "[requests:n1]"},
+		"killed node":  {func(r *Report) { r.Drives[1].Error, r.Skipped = "EOF", []Skipped{{Subject: "node n1"}} }, "[concurrency:]"},
 		"no PUT":       {func(r *Report) { r.Objects = nil }, "[]"},
 	} {
 		for _, nodes := range []int{3, 4} {

@@ -11,6 +11,8 @@ import (
 // leaseTimeout is the timeout for acquiring or releasing a lease on another node.
 const leaseTimeout = 3 * time.Second
 
+var errTestRunning = kind.New(kind.Conflict, "another speed test is running; try again when it has finished")
+
 // lease reserves a node for one speed test. It expires, so that a killed client or coordinator does
 // not block later tests.
 type lease struct {
@@ -40,7 +42,7 @@ func (l *lease) update(q leaseRequest) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if time.Now().Before(l.expires) && (l.run != q.Run || q.Step != "" && q.Step == l.step) {
-		return kind.New(kind.Conflict, "another speed test is running; try again when it has finished")
+		return errTestRunning
 	}
 	l.run, l.expires, l.step = q.Run, time.Now().Add(q.TTL), q.Step
 	return nil
@@ -55,9 +57,9 @@ func (n *Node) acquireLeases(ctx context.Context, run string, step Step, ttl tim
 		case callErr == nil:
 			leased = append(leased, all[i])
 		case kind.Is(callErr, kind.Conflict):
-			err = callErr
+			err = errTestRunning // without the details of the RPC
 		default:
-			skipped = append(skipped, Skipped{"node " + all[i].Name, describeFailure(callErr)})
+			skipped = append(skipped, Skipped{nodeSubject(all[i].Name), describeFailure(callErr)})
 		}
 	}
 	if err != nil {

@@ -77,7 +77,7 @@ func (m method[Q, A]) call(ctx context.Context, n *Node, target member, timeout 
 
 func (n *Node) invoke(ctx context.Context, target member, name string, request []byte) ([]byte, error) {
 	if !target.view.Alive || target.view.PeerAddress == "" {
-		return nil, kind.New(kind.Unavailable, "the node is unreachable")
+		return nil, rpc.ErrNotSent
 	}
 	response, err := rpc.Call[wrapperspb.BytesValue](ctx, n.cfg.Dial(target.view.PeerAddress), "/"+service+"/"+name, wrapperspb.Bytes(request))
 	return response.GetValue(), err
@@ -88,6 +88,8 @@ func describeFailure(err error) string {
 	switch {
 	case err == nil:
 		return ""
+	case errors.Is(err, rpc.ErrNotSent):
+		return "the node is unreachable"
 	case errors.Is(err, context.DeadlineExceeded) || kind.Is(err, kind.Timeout):
 		return "did not respond in time"
 	case kind.Is(err, kind.NotImplemented):

@@ -21,11 +21,18 @@ func (r *Report) Add(step Report) {
 	r.CPUs, r.Drives, r.Links = append(r.CPUs, step.CPUs...), append(r.Drives, step.Drives...), append(r.Links, step.Links...)
 	r.Objects = cmp.Or(step.Objects, r.Objects)
 	for _, s := range step.Skipped {
-		if !slices.Contains(r.Skipped, s) {
+		if !r.isSkipped(s.Subject) {
 			r.Skipped = append(r.Skipped, s)
 		}
 	}
 }
+
+func (r *Report) isSkipped(subject string) bool {
+	return slices.ContainsFunc(r.Skipped, func(s Skipped) bool { return s.Subject == subject })
+}
+
+// nodeSubject returns the Skipped.Subject of a node.
+func nodeSubject(name string) string { return "node " + name }
 
 // Skipped describes a node, drive or step that was not measured.
 type Skipped struct {

@@ -10,8 +10,10 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -122,6 +124,42 @@ func TestSpeedtestFindsSlowDriveAndLeavesNothing(t *testing.T) {
 	waitUntilEmpty()
 	if buckets, err := nodes[0].ListBuckets(t.Context()); err != nil || len(buckets) != 1 {
 		t.Errorf("ListBuckets returned %v, %v", buckets, err)
+	}
+}
+
+// delayedConn delays every write while the flag is set.
+type delayedConn struct {
+	net.Conn
+	delayed *atomic.Bool
+}
+
+func (c delayedConn) Write(p []byte) (int, error) {
+	if c.delayed.Load() {
+		time.Sleep(150 * time.Millisecond)
+	}
+	return c.Conn.Write(p)
+}
+
+func TestSpeedtestFindsSlowNetwork(t *testing.T) {
+	var delayed atomic.Bool
+	_, nodes := startThreeNodes(t, func(n int, f *servertest.Fixture) {
+		if n == 2 {
+			f.Config.Sockets.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+				conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+				return delayedConn{conn, &delayed}, err
+			}
+		}
+	})
+	delayed.Store(true)
+	defer delayed.Store(false)
+	_, text := nodes[0].SendRequest(t, servertest.Root, "s3", "POST", "/-/admin/v1/speedtest?run=a&step=network&milliseconds=100&size=65536&concurrency=1", "")
+	var report diagnostics.Report
+	var out strings.Builder
+	if err := errors.Join(json.Unmarshal([]byte(text), &report), printSpeedtest(&out, &report)); err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(out.String(), "Bottleneck  the network of node node2: ") {
+		t.Errorf("the slow node was not named:\n%s", &out)
 	}
 }
 
