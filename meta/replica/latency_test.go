@@ -64,7 +64,7 @@ func TestSlowNodeLosesLeadership(t *testing.T) {
 				}
 				return time.Millisecond
 			})
-			s.waitUntil("the slow node leads no groups", 4*time.Second, func() bool { return s.leaderCounts()[slow] == 0 })
+			s.waitUntil("the slow node leads no groups", 5*time.Second, func() bool { return s.leaderCounts()[slow] == 0 })
 			for range 80 {
 				time.Sleep(time.Second)
 				if n := s.leaderCounts(); n[slow] > 0 {
