@@ -20,19 +20,19 @@ func (p Placer) SchemeFor(length int64) erasure.Scheme {
 	return p.Directory.View().writeScheme(p.Directory.candidates(), length)
 }
 
-// writeScheme returns the scheme for new data. If too few drives are online for a write quorum, it
-// returns a scheme with fewer data shards and as many parity shards, provided that one fits. The
-// rebalancer widens such data later. Full drives count as online, because a narrower scheme would
-// only fill the other drives faster.
+// writeScheme returns the scheme for new data. If too few drives are online for the write quorum of
+// the cluster's scheme, it returns a scheme with fewer data shards and as many parity shards,
+// provided that one fits. The rebalancer widens such data later. Full drives count as online,
+// because a narrower scheme would only fill the other drives faster.
 func (v *View) writeScheme(candidates []placement.Candidate, length int64) erasure.Scheme {
 	s := v.SchemePolicy().SchemeFor(length)
-	online := 0
+	online, quorum := 0, v.Scheme.WriteQuorum()
 	for i := range candidates {
 		if candidates[i].Healthy {
 			online++
 		}
 	}
-	if online >= s.WriteQuorum() || s.M == 0 || v.Level < release.SchemeChanges {
+	if online >= quorum || s.M == 0 || v.Level < release.SchemeChanges {
 		return s
 	}
 	for i := range candidates {
@@ -40,7 +40,7 @@ func (v *View) writeScheme(candidates []placement.Candidate, length int64) erasu
 			online++
 		}
 	}
-	if k := placement.NarrowWidth(candidates, s.Shards(), s.M) - s.M; k > 0 && online < s.WriteQuorum() {
+	if k := placement.NarrowWidth(candidates, s.Shards(), s.M) - s.M; k > 0 && online < quorum {
 		s.K = k
 	}
 	return s

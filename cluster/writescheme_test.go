@@ -37,6 +37,7 @@ func TestWriteScheme(t *testing.T) {
 		"healthy":                        {nodes: 3, drives: 2, scheme: "4+2", length: large, want: "4+2"},
 		"one drive down leaves a quorum": {nodes: 3, drives: 2, scheme: "4+2", down: []int{0}, length: large, want: "4+2"},
 		"one node down":                  {nodes: 3, drives: 2, scheme: "4+2", down: []int{0, 1}, length: large, want: "2+2"},
+		"small with one node down":       {nodes: 3, drives: 2, scheme: "4+2", down: []int{0, 1}, length: 150 << 10, want: "2+2"},
 		"one larger node down":           {nodes: 3, drives: 4, scheme: "8+4", down: []int{0, 1, 2, 3}, length: large, want: "4+4"},
 		"at most m shards per node":      {nodes: 3, drives: 3, scheme: "4+2", down: []int{0, 1, 2, 3, 4}, length: large, want: "1+2"},
 		"no room for the parity":         {nodes: 3, drives: 2, scheme: "4+2", down: []int{0, 1, 2, 3}, length: large, want: "4+2"},

@@ -166,6 +166,16 @@ func TestStatusAndRemovalUseTheWeakestData(t *testing.T) {
 	wantRejection(t, err, CodeWouldLoseData)
 }
 
+// Data that awaits re-encoding is not rebalanced, so it can still be on the cluster's first nodes.
+func TestPendingDataIsNotAssumedToBeSpread(t *testing.T) {
+	c, o := newChangeableCluster(t, "4+2", 7, 2, 2, 2, 2, 2, 2, 2)
+	c.putObjectOn(driveID(0, 0), driveID(0, 1), driveID(1, 0), driveID(1, 1), driveID(2, 0), driveID(2, 1))
+	mustSetScheme(t, o, "8+4")
+	if nodes := o.Status(t.Context()).Redundancy.MayFail.Nodes; nodes.Reads != 1 {
+		t.Errorf("reads tolerate the loss of %d nodes, want 1", nodes.Reads)
+	}
+}
+
 func TestRemovalWaitsUntilTheSchemesOfAllDataAreKnown(t *testing.T) {
 	c, o := newChangeableCluster(t, "2+2", 5, 2, 2, 2)
 	mustSetScheme(t, o, "3+2")

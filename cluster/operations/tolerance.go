@@ -8,6 +8,7 @@ import (
 
 	"holdfast/cluster"
 	"holdfast/cluster/placement"
+	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/meta/replica"
@@ -111,7 +112,12 @@ func (cs *clusterState) maxMissingShards(s erasure.Scheme, spread placement.Spre
 func (cs *clusterState) shardSpread(s erasure.Scheme) placement.Spread {
 	spread := placement.ComputeSpread(cs.candidates(nil), s.Shards(), s.M)
 	if spread.Placed < s.Shards() && s.Shards() > cs.View.Scheme.Shards() {
-		return placement.ComputeSpread(cs.Candidates(func(id.Drive) bool { return true }), s.Shards(), s.M)
+		spread = placement.ComputeSpread(cs.Candidates(func(id.Drive) bool { return true }), s.Shards(), s.M)
+	}
+	// Data that awaits re-encoding is not rebalanced, so a node or zone can have up to m of its
+	// shards. Data with more is reported as crowded.
+	if slices.ContainsFunc(cs.usage.ByScheme(cs.View.SchemePolicy()), func(a shardmove.SchemeAmount) bool { return a.Scheme == s && a.Pending.Count > 0 }) {
+		spread.MaxOnNode, spread.MaxInZone = max(spread.MaxOnNode, s.M), max(spread.MaxInZone, s.M)
 	}
 	return spread
 }

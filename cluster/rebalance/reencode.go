@@ -34,7 +34,15 @@ func (job *reencoding) newBytes() int64 { return job.to.Layout.ShardLen() * int6
 // reencode writes and verifies the new shards, and swaps them in. The reaper in package repair
 // deletes the old shards later. The attempt is canceled if interrupted returns an error.
 func (r *Rebalancer) reencode(ctx context.Context, job reencoding, interrupted func() error) error {
-	err := r.writeAndVerify(ctx, job, interrupted)
+	stored, err := r.writeAndVerify(ctx, job, interrupted)
+	if !stored {
+		// A failed write removes its own shards. Others with these names can only be from before the
+		// group was revived from a stale replica, and may then be the last copy of the data.
+		return err
+	}
+	if err == nil {
+		err = interrupted()
+	}
 	drives := r.driveSets.Current()
 	// A drive that started to drain in the meantime may already have been found empty.
 	if err == nil && slices.ContainsFunc(job.to.Drives, func(d id.Drive) bool { return drives.Disposition(d) != shardmove.Staying }) {
@@ -53,14 +61,15 @@ func (r *Rebalancer) reencode(ctx context.Context, job reencoding, interrupted f
 }
 
 // writeAndVerify writes all new shards, and then reads them back and compares them with the source.
-func (r *Rebalancer) writeAndVerify(ctx context.Context, job reencoding, interrupted func() error) error {
+// It reports whether the shards were stored, even if the comparison fails.
+func (r *Rebalancer) writeAndVerify(ctx context.Context, job reencoding, interrupted func() error) (stored bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	timeout := min(maxStall, shardmove.TransferTimeout(job.to.Layout.ShardLen()))
 	watchdog := time.AfterFunc(timeout, func() { cancel(errStalled) })
 	defer watchdog.Stop()
 	written, readBack := xxh3.New(), xxh3.New()
-	err := r.writeGeneration(ctx, job, func(b []byte) error {
+	err = r.writeGeneration(ctx, job, func(b []byte) error {
 		_, _ = written.Write(b)
 		if err := interrupted(); err != nil {
 			return err
@@ -71,6 +80,7 @@ func (r *Rebalancer) writeAndVerify(ctx context.Context, job reencoding, interru
 		defer r.recordReencodedBytes(size)
 		return r.limiter.WaitN(ctx, int(size))
 	})
+	stored = err == nil
 	if err == nil {
 		err = r.cfg.Shards.GetVerified(ctx, job.to, func(b []byte) error {
 			_, _ = readBack.Write(b)
@@ -85,9 +95,9 @@ func (r *Rebalancer) writeAndVerify(ctx context.Context, job reencoding, interru
 		}
 	}
 	if err != nil && errors.Is(context.Cause(ctx), errStalled) {
-		return errStalled
+		err = errStalled
 	}
-	return err
+	return stored, err
 }
 
 // writeGeneration decodes the current shards and encodes the data into the new ones. It calls

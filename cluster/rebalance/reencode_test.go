@@ -19,6 +19,7 @@ import (
 	"holdfast/internal/kind"
 	"holdfast/internal/release"
 	"holdfast/internal/testsupport/nodetest"
+	"holdfast/node"
 	"holdfast/object"
 	"holdfast/proto/metapb"
 )
@@ -390,4 +391,69 @@ func TestUnprotectedDataIsNotSpread(t *testing.T) {
 		w.awaitScheme()
 		w.readAll()
 	})
+}
+
+// staleMetadata behaves like a group that is revived from a replica without the latest
+// reservations and swaps.
+type staleMetadata struct{ shardmove.Metadata }
+
+func (m staleMetadata) Apply(ctx context.Context, g uint32, cmd *metapb.Command) (*metapb.Result, error) {
+	if cmd.GetReserveGenerations() != nil || cmd.GetSwapLayout() != nil {
+		return &metapb.Result{Generations: []uint32{1}}, nil
+	}
+	return m.Metadata.Apply(ctx, g, cmd)
+}
+
+func TestUnreadableSourceLeavesOtherGenerationsAlone(t *testing.T) {
+	for _, size := range []int{30_000, 9 << 20} {
+		w := newTestEnv(t, scheme42, 5, 2)
+		w.putObjects(1, size)
+		old := w.refs()[0]
+		w.setScheme(scheme63)
+		cfg := w.config()
+		cfg.Metadata = staleMetadata{cfg.Metadata}
+		w.reencodeOnce(cfg)
+		must(t, w.shards.Delete(t.Context(), old.Data, old.Drives))
+		if result := w.reencodeOnce(cfg); result.failed != 1 {
+			t.Errorf("%d bytes: %+v", size, result)
+		}
+		must(t, w.shards.Close())
+		left := 0
+		for _, d := range w.drives {
+			shards, err := d.List(t.Context(), node.Shard{}, 100)
+			must(t, err)
+			left += len(shards)
+		}
+		if left != scheme63.Shards() {
+			t.Errorf("%d bytes: %d shards of the only generation are left, want %d", size, left, scheme63.Shards())
+		}
+	}
+}
+
+func TestRevertedChangeIsNotSwappedIn(t *testing.T) {
+	w := newTestEnv(t, scheme42, 5, 2)
+	w.putObjects(1, 30_000)
+	w.setScheme(erasure.Scheme{K: 2, M: 1})
+	cfg := w.config()
+	cfg.Shards = faultyWriter{Fanout: w.shards, afterPut: func(fanout.Ref) { w.setScheme(scheme42) }}
+	r, err := New(cfg)
+	must(t, err)
+	group := w.refs()[0].Data.Group()
+	must(t, r.countRecords(t.Context(), group))
+	usage, err := shardmove.QueryGroupSchemeUsage(t.Context(), w.meta, group)
+	must(t, err)
+	if _, err := r.reencodeGroup(t.Context(), group, r.policy(), usage); !errors.Is(err, errLayoutChanged) || w.refs()[0].Layout.Scheme != scheme42 {
+		t.Errorf("the data has scheme %s: %v", w.refs()[0].Layout.Scheme, err)
+	}
+}
+
+func TestReencodingWaitsForLaggingStandbys(t *testing.T) {
+	w := newTestEnv(t, scheme42, 5, 2)
+	w.putObjects(3, 30_000)
+	w.setScheme(scheme63)
+	cfg := w.config()
+	cfg.StandbyLag = func(uint32) time.Duration { return time.Hour }
+	if result := w.reencodeOnce(cfg); result.done != 0 || result.waiting != 3 {
+		t.Errorf("%+v", result)
+	}
 }

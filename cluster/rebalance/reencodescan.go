@@ -23,6 +23,9 @@ const (
 	// Concurrency matters for small data, because its commits share their syncs.
 	reencodeWindow = 16 << 20
 	maxReencodings = 32
+	// maxStandbyLag is the lag of a group's standbys at which re-encoding waits. The old shards are
+	// kept until a standby has stored the swap, so they would otherwise fill the drives.
+	maxStandbyLag = time.Minute
 )
 
 var (
@@ -103,6 +106,7 @@ func (s *reencodeScan) interrupted() error {
 func (s *reencodeScan) processPage(ctx context.Context, page []*metapb.DataRecord) (pending int64, err error) {
 	drives := s.r.driveSets.Current()
 	p := newPlanner(drives, s.r.acceptsShardsFunc(drives))
+	lagging := s.r.cfg.StandbyLag(s.group) > maxStandbyLag
 	for _, rec := range page {
 		ref, err := shardmove.RefFromRecord(rec)
 		if err != nil || s.policy.Accepts(ref.Layout.Scheme, ref.Layout.Length) {
@@ -110,7 +114,7 @@ func (s *reencodeScan) processPage(ctx context.Context, page []*metapb.DataRecor
 		}
 		pending++
 		job, ok := p.planReencoding(ref, s.policy.SchemeFor(ref.Layout.Length))
-		if !ok {
+		if !ok || lagging {
 			s.mu.Lock()
 			s.result.waiting++
 			s.mu.Unlock()

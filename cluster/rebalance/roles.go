@@ -79,6 +79,12 @@ func nextRoleStep(drives *shardmove.DriveSet, g *replica.GroupStatus, now time.T
 	if len(missing)+len(surplus) > 0 && (!g.Stable() || drives.View.Settings.GetRebalancePaused()) {
 		return roleStep{}
 	}
+	// The plan is short while drives are offline or full. It must not become the group's size.
+	target, _ := drives.ReplicaTargets()
+	short := len(wantVoters) < target
+	if short && len(voters) == 1 && len(wantVoters) < 3 {
+		return roleStep{}
+	}
 	// With two voters, the failure of either stops the group. A single voter therefore copies its
 	// state to two future voters before it promotes the first.
 	uncopied := slices.DeleteFunc(slices.Clone(missing), func(d id.Drive) bool { return isCurrentStandby(g, d) })
@@ -94,7 +100,7 @@ func nextRoleStep(drives *shardmove.DriveSet, g *replica.GroupStatus, now time.T
 	catchingUp := func(m replica.MemberStatus) bool {
 		return m.Standby && slices.Contains(wantStandbys, m.Drive) && drives.Alive(m.Drive) && !m.IsCurrentStandby()
 	}
-	if len(missing) > 0 || slices.ContainsFunc(g.Members, catchingUp) {
+	if len(missing) > 0 || short && len(voters) <= target || slices.ContainsFunc(g.Members, catchingUp) {
 		return roleStep{}
 	}
 	// The leader is the last voter to change, because it has to transfer leadership first.

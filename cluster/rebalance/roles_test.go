@@ -236,3 +236,37 @@ func TestSingleReplicasAreNotSpread(t *testing.T) {
 		}
 	}
 }
+
+func TestVotersWaitForEnoughDrives(t *testing.T) {
+	countVoters := func(m *roleModel) int {
+		for range 20 {
+			if step := nextRoleStep(m.drives(), &m.group, m.now); !step.drive.IsZero() {
+				m.setRole(step.drive, step.role)
+			}
+		}
+		return len(shardmove.Voters(&m.group))
+	}
+	growing := newRoleModel(t, 1, 1, 0, 0, 0)
+	growing.view.SchemeSet, growing.view.Scheme = growing.now, erasure.Scheme{K: 2, M: 1}
+	growing.group.Members = nil
+	growing.setRole(growing.view.Drives[0].ID, replica.Voter)
+	growing.view.Drives[2].Alive = false
+	if n := countVoters(growing); n != 1 {
+		t.Errorf("with one of three drives offline, a single voter became %d", n)
+	}
+
+	draining := newRoleModel(t, 1, 1, 0, 0, 0, 0, 0, 0, 0)
+	draining.view.SchemeSet = draining.now
+	voters := shardmove.Voters(&draining.group)
+	for i := range draining.view.Drives {
+		d := &draining.view.Drives[i]
+		if n := slices.Index(voters, d.ID); n < 0 {
+			d.Alive = false
+		} else if n >= 2 {
+			d.State = metapb.Drive_DRAINING
+		}
+	}
+	if n := countVoters(draining); n != 3 {
+		t.Errorf("with two usable drives, a drain left %d voters, want 3", n)
+	}
+}

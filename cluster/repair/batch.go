@@ -13,6 +13,7 @@ import (
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
+	"holdfast/internal/release"
 	"holdfast/node"
 	"holdfast/proto/metapb"
 )
@@ -34,6 +35,9 @@ const (
 	// their syncs.
 	rebuildWindow = 8 << 20
 	maxRebuilds   = node.MaxBackgroundWrites
+	// maxMixedRebuilds replaces maxRebuilds while the cluster may have nodes on which background
+	// writes use the same slots as clients.
+	maxMixedRebuilds = 24
 	// maxSwaps is the number of records that a batch updates concurrently. The commands share the
 	// syncs of the Raft logs.
 	maxSwaps = 512
@@ -137,8 +141,12 @@ func (r *Repairer) forEachRepair(ctx context.Context, records []*metapb.DataReco
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	end := r.cfg.Now().Add(maxBatchDuration)
+	minWeight := int64(rebuildWindow / maxRebuilds)
+	if r.driveSet().View.Level < release.SharedRepair {
+		minWeight = rebuildWindow / maxMixedRebuilds
+	}
 	for _, rec := range records {
-		weight := int64(rebuildWindow / maxRebuilds)
+		weight := minWeight
 		if ref, err := shardmove.RefFromRecord(rec); err == nil { // a rebuild buffers up to two stripes
 			weight = max(weight, min(ref.Layout.ShardLen(), 2*int64(ref.Layout.BlockLen), rebuildWindow))
 		}

@@ -123,3 +123,15 @@ func TestReencodedDataIsRepaired(t *testing.T) {
 	w.repair.runIteration(t.Context())
 	w.checkShardsMatchRecords()
 }
+
+// A group that is revived from a stale replica can reference a generation that has been deleted.
+func TestSweepKeepsOtherGenerationOfUnreadableData(t *testing.T) {
+	w := newTestEnv(t, 6)
+	old, want := w.allRefs()[0], w.countShards()
+	w.writeGeneration(old)
+	must(t, w.repair.cfg.Shards.(*fanout.Fanout).Delete(t.Context(), old.Data, old.Drives))
+	w.reapAndSweep()
+	if n := w.countShards(); n != want {
+		t.Errorf("%d shards exist, want %d", n, want)
+	}
+}

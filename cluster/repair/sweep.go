@@ -11,6 +11,7 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/node"
+	"holdfast/proto/metapb"
 )
 
 // maxSuspects is the maximum number of suspected orphans that can be waiting for their second
@@ -200,11 +201,31 @@ func (r *Repairer) unreferencedShards(ctx context.Context, d id.Drive, group uin
 		return nil, err
 	}
 	for i, s := range shards {
-		if !shardmove.References(records[i], s, d) {
+		if !shardmove.References(records[i], s, d) && !r.mayBeLastCopy(ctx, records[i], s) {
 			unreferenced = append(unreferenced, s)
 		}
 	}
 	return unreferenced, nil
+}
+
+// mayBeLastCopy reports whether s belongs to another generation than its record, and fewer than k
+// shards of the record's generation can be found. A group that was revived from a stale replica can
+// reference deleted shards, and only the newer generation then lets `rescue` recover the data.
+func (r *Repairer) mayBeLastCopy(ctx context.Context, rec *metapb.DataRecord, s node.Shard) bool {
+	if rec.GetPlacement() == nil || shardmove.IsSameGeneration(rec, s) {
+		return false
+	}
+	ref, err := shardmove.RefFromRecord(rec)
+	if err != nil {
+		return true
+	}
+	found := 0
+	for i := 0; i < len(ref.Drives) && found < ref.Layout.K; i++ {
+		if _, err := r.coordinator().Stat(ctx, ref.Drives[i], ref.Layout.Shard(ref.Data, i)); err == nil {
+			found++
+		}
+	}
+	return found < ref.Layout.K
 }
 
 // existingShards filters the given shards, and returns the ones that still exist on drive d. Many
