@@ -17,6 +17,7 @@ const (
 	SlowCPU   = "cpu"
 	SlowDrive = "drive"
 	SlowLink  = "link"
+	SlowNode  = "node" // too slow to report whether its CPU or its network is the cause
 )
 
 // Slowdown describes a part of the cluster that has been slow for the last 30 seconds.
@@ -77,7 +78,7 @@ func findSlowdowns(v *cluster.View, reports []nodeReport) []Slowdown {
 	slices.SortFunc(nodes, func(a, b *nodeLoad) int { return cmp.Compare(a.node.Name, b.node.Name) })
 	var all []Slowdown
 	overloaded := markOverloaded(nodes)
-	for _, found := range [][]Slowdown{overloaded, findSlowDrives(v, nodes), findSlowLinks(nodes)} {
+	for _, found := range [][]Slowdown{overloaded, findStrugglingNodes(reports, nodes), findSlowDrives(v, nodes), findSlowLinks(nodes)} {
 		all = append(all, found[:min(len(found), maxSlowdowns)]...)
 	}
 	return all
@@ -107,6 +108,27 @@ func markOverloaded(nodes []*nodeLoad) (found []Slowdown) {
 		n.overloaded = true
 		name := displayName(n.node)
 		found = append(found, Slowdown{Kind: SlowCPU, Node: name, Message: "node " + name + " is overloaded: " + text})
+	}
+	return found
+}
+
+// findStrugglingNodes describes the nodes that sent no report although they have recently passed
+// health checks slowly. A severely starved node would otherwise look like a stopped one.
+func findStrugglingNodes(reports []nodeReport, responding []*nodeLoad) (found []Slowdown) {
+	for i := range reports {
+		if reports[i].err == nil {
+			continue
+		}
+		n := reports[i].node
+		var checks latency.Snapshot
+		for _, from := range responding {
+			checks = checks.Add(from.Peers[n.PeerAddress])
+		}
+		if checks.CountAbove(linkLimits.absolute) >= max(minSlowCalls, checks.Count()/4) {
+			found = append(found, Slowdown{Kind: SlowNode, Node: displayName(n), Message: fmt.Sprintf(
+				"node %s is overloaded or has a slow network: health checks take %s, and it did not respond in time. "+
+					"To see whether it is overloaded, run `holdfast admin status --endpoint %s`", displayName(n), latency.Round(checks.Mean()), n.S3Address)})
+		}
 	}
 	return found
 }

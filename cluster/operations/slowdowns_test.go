@@ -1,6 +1,7 @@
 package operations
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -100,6 +101,11 @@ func TestFindSlowdowns(t *testing.T) {
 			slowNetwork(f)
 		}, "the network to node n3 is slow"},
 		{"one slow link", false, func(f *loadFixture) { f.setLink(0, 2, 80*ms) }, "the network between n0 and n2 is slow"},
+		{"stopped node", false, func(f *loadFixture) { f.reports[3].err = context.DeadlineExceeded }, ""},
+		{"node too slow to report", false, func(f *loadFixture) {
+			f.setLink(0, 3, 600*ms)
+			f.reports[3].err = context.DeadlineExceeded
+		}, "node n3 is overloaded or has a slow network"},
 		{"saturated node", false, func(f *loadFixture) { f.reports[1].Load.CPUUse = 3.9 }, "node n1 is overloaded: it uses 3.9 of 4"},
 		{"starved node whose drives and links look slow", false, func(f *loadFixture) {
 			slowNetwork(f)
