@@ -15,8 +15,9 @@ const (
 	// implies, because blocks are padded.
 	maxPaddingPercent = 5
 	// maxOrphanPercent limits the size of the other shards. A kill leaves the shards of interrupted
-	// writes and moves to the orphan sweep, which runs only after the scenario has ended.
-	maxOrphanPercent = 10
+	// writes and moves to the orphan sweep, which runs only after the scenario has ended. They take
+	// about 12%, whereas keeping the old shards of the last change would add over 100%.
+	maxOrphanPercent = 33
 )
 
 // checkDiskUsage stops the cluster, and compares all shards on its drives with the size that the
