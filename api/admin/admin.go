@@ -73,6 +73,10 @@ type Config struct {
 	// ListBucketUsers lists the principals that can access a bucket. If nil, the buckets/access
 	// endpoint is disabled.
 	ListBucketUsers func(ctx context.Context, bucket string) (permissions.BucketUsers, error)
+	// Simulator decides simulated requests of the callers that Subjects finds. If either is nil, the
+	// policy/simulate endpoint is disabled.
+	Simulator permissions.Simulator
+	Subjects  Subjects
 	// MasterKeys manages the keys of the built-in KMS. If nil, the endpoints for master keys are
 	// disabled.
 	MasterKeys MasterKeys
@@ -171,6 +175,9 @@ func New(cfg Config) (*Server, error) {
 	}
 	if cfg.ListBucketUsers != nil {
 		maps.Copy(s.calls, bucketAccessCalls(cfg.ListBucketUsers))
+	}
+	if cfg.Simulator != nil && cfg.Subjects != nil {
+		maps.Copy(s.calls, simulationCalls(cfg.Simulator, cfg.Subjects))
 	}
 	if cfg.MasterKeys != nil {
 		maps.Copy(s.calls, masterKeyCalls(cfg.MasterKeys))

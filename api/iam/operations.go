@@ -63,6 +63,7 @@ func operationTable() map[string]operation {
 		"iam UntagPolicy":             {handle: (*call).updatePolicyTags, resource: policyResource, mutates: true},
 		"iam ListPolicyTags":          {handle: (*call).listPolicyTags, resource: policyResource},
 		"iam SimulateCustomPolicy":    {handle: (*call).simulateCustomPolicy},
+		"iam SimulatePrincipalPolicy": {handle: (*call).simulatePrincipalPolicy, resource: policySourceResource},
 	}
 	addProviderOperations(all)
 	for _, k := range []access.Kind{access.User, access.Group, access.Role} {

@@ -39,8 +39,9 @@ func ignoredParams() map[string]string {
 		"ListSigningCertificates Marker": empty, "ListSigningCertificates MaxItems": empty,
 		"ListVirtualMFADevices Marker": empty, "ListVirtualMFADevices MaxItems": empty, "ListVirtualMFADevices AssignmentStatus": empty,
 		"ListServiceSpecificCredentials Marker": empty, "ListServiceSpecificCredentials MaxItems": empty,
-		"SimulateCustomPolicy ContextEntries.member.1.ContextKeyType": "the condition operator determines how values are compared",
-		"ListServiceSpecificCredentials AllUsers":                     empty, "ListServiceSpecificCredentials ServiceName": empty,
+		"SimulateCustomPolicy ContextEntries.member.1.ContextKeyType":    "the condition operator determines how values are compared",
+		"SimulatePrincipalPolicy ContextEntries.member.1.ContextKeyType": "the condition operator determines how values are compared",
+		"ListServiceSpecificCredentials AllUsers":                        empty, "ListServiceSpecificCredentials ServiceName": empty,
 	}
 }
 
@@ -62,6 +63,7 @@ func (f *fixture) validParams(operation string, policyARN, key string) map[strin
 		"MaxSigninSessionDuration": "7200", "ResetMaxSigninSessionDuration": "false", "MinimumSessionTokenSize": "4096",
 		"Url": "https://new.example.com", "ClientID": "app", "ClientIDList.member.1": "app", "ThumbprintList.member.1": strings.Repeat("a1", 20),
 		"ActionNames.member.1": "s3:GetObject", "ResourceArns.member.1": "arn:aws:s3:::photos", "PolicyInputList.member.1": allowAll,
+		"PolicySourceArn": access.ARN(f.accountID(), "user", "/", "ann"), "PermissionsBoundaryPolicyInputList.member.1": allowAll,
 		"ContextEntries.member.1.ContextKeyName": "aws:SourceVpc", "ContextEntries.member.1.ContextKeyValues.member.1": "a",
 		"ResourcePolicy":   `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":"*","Action":"s3:ListBucket","Resource":"arn:aws:s3:::photos"}]}`,
 		"TagKeys.member.1": "team", "Tags.member.1.Key": "team", "Tags.member.1.Value": "blue",

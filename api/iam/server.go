@@ -14,6 +14,7 @@ import (
 
 	"holdfast/api/auditing"
 	"holdfast/api/intake"
+	"holdfast/api/permissions"
 	"holdfast/identity/access"
 	"holdfast/identity/policy"
 	"holdfast/identity/sigv4"
@@ -50,6 +51,9 @@ const (
 type Config struct {
 	// Store holds the IAM data. Required.
 	Store *access.Store
+	// Simulator applies the settings of buckets in SimulatePrincipalPolicy. If it is nil, only the
+	// principal's policies are evaluated.
+	Simulator permissions.Simulator
 	// Now returns the current time. The default is time.Now.
 	Now func() time.Time
 	// ClientInfo returns the client's address and whether it used TLS, taking trusted proxies into

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"holdfast/api/permissions"
 	"holdfast/identity/access"
 	"holdfast/identity/policy"
 )
@@ -15,53 +16,104 @@ const maxSimulatedPairs = 1000
 
 // unsupportedSimulationParams lists parameters that would affect the result of a simulation but are
 // not implemented.
-var unsupportedSimulationParams = []string{"CallerArn", "OrderedOrganizationPolicyInputList", "PermissionsBoundaryPolicyInputList", "ResourceHandlingOption", "ResourceOwner"}
+var unsupportedSimulationParams = []string{"CallerArn", "OrderedOrganizationPolicyInputList", "PolicyExclusionList", "ResourceHandlingOption", "ResourceOwner"}
+
+// simulation holds the parameters of SimulateCustomPolicy and SimulatePrincipalPolicy.
+type simulation struct {
+	actions, resources []string
+	supplied           *policy.Policies // the documents in the request
+	keys               map[string][]string
+	cache              policy.Cache
+	subject            *access.Subject // nil for SimulateCustomPolicy
+	caller             access.Identity // includes the supplied policies
+}
 
 // simulateCustomPolicy evaluates policies without storing them. Policy editors use this operation
 // to validate a document while the user types.
 func (c *call) simulateCustomPolicy() error {
+	sim, err := c.parseSimulation()
+	if err != nil {
+		return err
+	}
+	sim.caller.Principal = policy.Principal{Type: policy.User, Account: c.account, ARN: access.ARN(c.account, "user", "/", "simulated")}
+	sim.caller.Policies, sim.caller.Session = sim.supplied.Identity, sim.supplied.Session
+	return c.writeSimulation(sim)
+}
+
+func (c *call) parseSimulation() (sim *simulation, err error) {
 	for name := range c.form.Values {
 		first, _, _ := strings.Cut(name, ".")
 		if slices.Contains(unsupportedSimulationParams, first) {
-			return apiError(codeNotImplemented, "%s is not implemented.", first)
+			return nil, apiError(codeNotImplemented, "%s is not implemented.", first)
 		}
 	}
-	actions, err := c.listParam("ActionNames", "")
+	sim = &simulation{}
+	if sim.actions, err = c.listParam("ActionNames", ""); err != nil {
+		return nil, err
+	}
+	if sim.resources, err = c.listParam("ResourceArns", ""); err != nil {
+		return nil, err
+	}
+	if len(sim.resources) == 0 {
+		sim.resources = []string{anyResource}
+	}
+	if len(sim.actions) == 0 || len(sim.actions)*len(sim.resources) > maxSimulatedPairs {
+		return nil, apiError(access.CodeValidation, "ActionNames and ResourceArns must form between 1 and %d combinations.", maxSimulatedPairs)
+	}
+	if sim.supplied, err = c.compileSimulatedPolicies(sim.resources[0]); err != nil {
+		return nil, err
+	}
+	if sim.supplied.Session, err = c.compileBoundaries(); err != nil {
+		return nil, err
+	}
+	sim.keys, err = c.contextEntries()
+	return sim, err
+}
+
+// writeSimulation decides the combinations of action and resource on the requested page.
+func (c *call) writeSimulation(sim *simulation) error {
+	page, next, err := c.paginate(len(sim.actions)*len(sim.resources), func(i int) string { return fmt.Sprintf("%04d", i) })
 	if err != nil {
 		return err
 	}
-	resources, err := c.listParam("ResourceArns", "")
-	if err != nil {
-		return err
+	pair := func(i int) (action, arn string) {
+		return sim.actions[i/len(sim.resources)], sim.resources[i%len(sim.resources)]
 	}
-	if len(resources) == 0 {
-		resources = []string{anyResource}
+	outcomes := make([]*permissions.Outcome, len(page))
+	for n, i := range page {
+		if err := c.ctx.Err(); err != nil {
+			return err
+		}
+		action, arn := pair(i)
+		if outcomes[n], err = c.decide(sim, action, arn); err != nil {
+			return err
+		}
 	}
-	if len(actions) == 0 || len(actions)*len(resources) > maxSimulatedPairs {
-		return apiError(access.CodeValidation, "ActionNames and ResourceArns must form between 1 and %d combinations.", maxSimulatedPairs)
-	}
-	p, err := c.compileSimulatedPolicies(resources[0])
-	if err != nil {
-		return err
-	}
-	keys, err := c.contextEntries()
-	if err != nil {
-		return err
-	}
-	who := policy.Principal{Type: policy.User, Account: c.account, ARN: access.ARN(c.account, "user", "/", "simulated")}
-	pairs := make([]int, len(actions)*len(resources))
-	for i := range pairs {
-		pairs[i] = i
-	}
-	cache := new(policy.Cache)
-	return writePage(c, "EvaluationResults", pairs, func(i int) string { return fmt.Sprintf("%04d", i) }, func(i int) {
-		action, arn := actions[i/len(resources)], resources[i%len(resources)]
-		req := policy.Request{Action: action, Resource: simulatedResource(arn, c.account), Principal: who, Keys: keys, Time: c.s.cfg.Now(), Cache: cache}
-		c.out.Open("member")
-		c.out.Elem("EvalActionName", action)
-		c.out.Elem("EvalResourceName", arn)
-		c.out.Elem("EvalDecision", simulatedEffect(policy.Evaluate(&req, p).Effect))
-		c.out.Close("member")
+	c.out.writeElement("EvaluationResults", func() {
+		for n, i := range page {
+			action, arn := pair(i)
+			c.out.Open("member")
+			c.out.Elem("EvalActionName", action)
+			c.out.Elem("EvalResourceName", arn)
+			c.writeOutcome(sim.subject, outcomes[n])
+			c.out.Close("member")
+		}
+	})
+	c.writePageMarker(next)
+	return nil
+}
+
+func (c *call) writeOutcome(subject *access.Subject, o *permissions.Outcome) {
+	c.out.Elem("EvalDecision", simulatedEffect(o.Decision.Effect))
+	c.out.writeElement("MatchedStatements", func() {
+		if o.Decision.Source != nil {
+			c.writeMatchedStatement(subject, o.Decision)
+		}
+	})
+	c.out.writeElement("MissingContextValues", func() {
+		for _, key := range o.MissingKeys {
+			c.out.Elem("member", key)
+		}
 	})
 }
 

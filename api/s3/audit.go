@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"holdfast/api/auditing"
+	"holdfast/api/s3/authz"
 	"holdfast/identity/access"
 	"holdfast/internal/audit"
 	"holdfast/internal/kind"
@@ -87,7 +88,10 @@ func (c *call) auditEntry() *audit.Entry {
 		Trigger: audit.Incoming, Changes: c.isMutating(), API: api, RemoteHost: c.s.sourceIP(c.r), RequestID: c.id, UserAgent: auditing.UserAgent(c.r),
 	}
 	if c.err != nil {
-		e.Error = toAPIError(c.err).code
+		e.Error, e.MissingAction = toAPIError(c.err).code, authz.MissingAction(c.err)
+	}
+	for i := 0; i < len(c.deletes) && e.MissingAction == ""; i++ {
+		e.MissingAction = authz.MissingAction(c.deletes[i].err)
 	}
 	switch {
 	case c.sourceCluster != nil:

@@ -29,8 +29,10 @@ type AuditPage struct {
 	Complete time.Time `json:"complete_since"`
 	// ChangesComplete is like Complete, but considers only the entries that record changes.
 	ChangesComplete time.Time `json:"changes_since,omitzero"`
-	// Missing lists the nodes that did not respond or have no audit log.
+	// Missing lists the nodes that did not respond, cannot apply the filter or have no audit log.
 	Missing []string `json:"missing,omitempty"`
+	// Disabled lists the nodes in Missing that are known to have no audit log.
+	Disabled []string `json:"disabled,omitempty"`
 }
 
 // Audit searches the audit logs of all nodes.
@@ -39,9 +41,9 @@ func (o *Operator) Audit(ctx context.Context, filter audit.Filter) (AuditPage, e
 		filter.Limit = audit.MaxResults
 	}
 	var all []audit.SearchResult
-	var missing []string
+	var missing, disabled []string
 	if o.cfg.Audit == nil {
-		missing = append(missing, o.localNodeName())
+		missing, disabled = []string{o.localNodeName()}, []string{o.localNodeName()}
 	} else {
 		found, err := o.cfg.Audit.Search(filter)
 		if err != nil {
@@ -54,7 +56,10 @@ func (o *Operator) Audit(ctx context.Context, filter audit.Filter) (AuditPage, e
 		found, err := callNode[audit.SearchResult](ctx, o, n, methodAudit, filter)
 		mu.Lock()
 		defer mu.Unlock()
-		if err != nil { // the node is down, runs an older release, or has no audit log
+		if kind.Is(err, kind.NotFound) {
+			disabled = append(disabled, cmp.Or(n.Name, n.ID.String()))
+		}
+		if err != nil || filter.WasIgnored(&found) { // the node is down, runs an older release, or has no audit log
 			missing = append(missing, cmp.Or(n.Name, n.ID.String()))
 			return
 		}
@@ -67,7 +72,8 @@ func (o *Operator) Audit(ctx context.Context, filter audit.Filter) (AuditPage, e
 	}
 	page := mergeAuditResults(all, filter.Limit)
 	slices.Sort(missing)
-	page.Missing = missing
+	slices.Sort(disabled)
+	page.Missing, page.Disabled = missing, disabled
 	return page, nil
 }
 

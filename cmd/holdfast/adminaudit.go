@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/url"
@@ -26,10 +27,10 @@ func (f *adminCLI) newAuditCmd() *cobra.Command {
 
 // auditQuery holds the filters of "audit search".
 type auditQuery struct {
-	bucket, key, user, operation, since, until string
-	changes                                    bool
-	limit                                      int
-	period                                     []string // since and until as they were parsed, for display
+	bucket, key, user, operation, since, until, status, requestID string
+	changes                                                       bool
+	limit                                                         int
+	period                                                        []string // since and until as they were parsed, for display
 }
 
 func (f *adminCLI) newAuditSearchCmd() *cobra.Command {
@@ -38,16 +39,21 @@ func (f *adminCLI) newAuditSearchCmd() *cobra.Command {
 		Use:   "search",
 		Short: "Search the audit logs of all nodes for requests and changes",
 		Long: `Searches the audit logs of all nodes (see the server's --audit-log) and shows the most recent
-matching entries. With --json, prints the full entries.
+matching entries. For a denied request, STATUS includes the missing action. With --json, prints the
+full entries. Fails if no node has an audit log.
 
 ` + timeArgHelp,
 		Example: `  holdfast admin audit search --bucket photos --key 2026/summer.jpg --changes
   holdfast admin audit search --user backup --since 7d
+  holdfast admin audit search --status 403 --since 1h
   holdfast admin audit search --operation DeleteObject --since 2026-12-20 --until "2026-12-21 12:00"`,
 		Args: cobra.NoArgs,
 		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
 			found, err := s.searchAudit(ctx, &q, time.Now())
 			if err != nil {
+				return err
+			}
+			if err := checkAuditSearched(found); err != nil {
 				return err
 			}
 			if s.json {
@@ -64,6 +70,8 @@ matching entries. With --json, prints the full entries.
 	flags.StringVar(&q.key, "key", "", "only show requests for object keys with this `prefix`")
 	flags.StringVar(&q.user, "user", "", "only show requests by this user: `name`, ARN, OIDC subject, or access key (including its sessions)")
 	flags.StringVar(&q.operation, "operation", "", "only show the operation with this `name`, such as DeleteObject")
+	flags.StringVar(&q.status, "status", "", "only show responses with this HTTP `status`, such as 403 or 5xx")
+	flags.StringVar(&q.requestID, "request-id", "", "only show the request with this `ID` (x-amz-request-id)")
 	flags.StringVar(&q.since, "since", "", "earliest `time`")
 	flags.StringVar(&q.until, "until", "", "latest `time`")
 	boolVar(flags, &q.changes, "changes", false, "omit read-only requests")
@@ -78,7 +86,7 @@ func (s *session) searchAudit(ctx context.Context, q *auditQuery, now time.Time)
 		return nil, fmt.Errorf("--limit %d is too low: use at least 1", q.limit)
 	}
 	args := url.Values{}
-	for name, value := range map[string]string{"bucket": q.bucket, "key": q.key, "user": q.user, "operation": q.operation} {
+	for name, value := range map[string]string{"bucket": q.bucket, "key": q.key, "user": q.user, "operation": q.operation, "status": q.status, "request_id": strings.TrimSpace(q.requestID)} {
 		if value != "" {
 			args.Set(name, value)
 		}
@@ -107,7 +115,7 @@ func (s *session) searchAudit(ctx context.Context, q *auditQuery, now time.Time)
 			return nil, err
 		}
 		all.More, all.Complete, all.Missing = page.More, page.Complete, page.Missing
-		all.ChangesComplete = page.ChangesComplete
+		all.ChangesComplete, all.Disabled = page.ChangesComplete, page.Disabled
 		before, last := len(all.Lines), time.Time{}
 		for _, line := range page.Lines {
 			if seen[string(line)] {
@@ -131,6 +139,27 @@ func (s *session) searchAudit(ctx context.Context, q *auditQuery, now time.Time)
 	}
 }
 
+// checkAuditSearched returns an error if no log was searched, so that an empty result is not taken
+// as proof that nothing happened.
+func checkAuditSearched(page *operations.AuditPage) error {
+	if len(page.Missing) == 0 || len(page.Lines) > 0 || !page.Complete.IsZero() {
+		return nil
+	}
+	unknown := slices.DeleteFunc(slices.Clone(page.Missing), func(node string) bool { return slices.Contains(page.Disabled, node) })
+	if len(unknown) > 0 {
+		return fmt.Errorf("no audit log could be searched: start the nodes with --audit-log DIR, and check that these nodes respond: %s", printable(strings.Join(unknown, ", ")))
+	}
+	return errors.New("no node has an audit log: start the nodes with --audit-log DIR")
+}
+
+// formatRequestDuration formats the duration of a request in milliseconds.
+func formatRequestDuration(api *audit.API) string {
+	if api.StatusCode == 0 { // not a request
+		return "-"
+	}
+	return fmt.Sprintf("%.1f ms", float64(api.TookNS)/float64(time.Millisecond))
+}
+
 // formatRequestArgs formats the arguments of an admin request as sorted name=value pairs.
 func formatRequestArgs(request map[string]string) string {
 	var all []string
@@ -151,7 +180,7 @@ func parseAuditEntry(line json.RawMessage) *audit.Entry {
 // printAuditEntries prints the search results as a table. For multi-object requests, it shows only
 // the objects whose keys start with keyPrefix.
 func (s *session) printAuditEntries(page *operations.AuditPage, keyPrefix string) error {
-	t := newTable("TIME", "ACCOUNT", "USER", "OPERATION", "OBJECT", "VERSION", ">STATUS", "FROM", "NODE")
+	t := newTable("TIME", "ACCOUNT", "USER", "OPERATION", "OBJECT", "VERSION", "STATUS", ">DURATION", "FROM", "NODE")
 	for _, line := range page.Lines {
 		e := parseAuditEntry(line)
 		status := strconv.Itoa(e.API.StatusCode)
@@ -181,7 +210,11 @@ func (s *session) printAuditEntries(page *operations.AuditPage, keyPrefix string
 			case o.Removed:
 				version += " (removed)"
 			}
-			t.addRow(e.Time.Local().Format(time.DateTime), cmp.Or(e.Account, "-"), e.Caller(), e.API.Name, printable(name), version, strings.TrimSpace(status+" "+o.Error), e.RemoteHost, e.Node)
+			result := strings.TrimSpace(status + " " + o.Error)
+			if o.Error == "AccessDenied" && e.MissingAction != "" {
+				result += " (" + e.MissingAction + ")"
+			}
+			t.addRow(e.Time.Local().Format(time.DateTime), cmp.Or(e.Account, "-"), e.Caller(), e.API.Name, printable(name), version, result, formatRequestDuration(e.API), e.RemoteHost, e.Node)
 		}
 	}
 	if len(page.Lines) > 0 {
@@ -203,7 +236,7 @@ func (s *session) printAuditEntries(page *operations.AuditPage, keyPrefix string
 		notes = append(notes, "Entries for changes go back to "+formatZonedTime(since)+".")
 	}
 	if len(page.Missing) > 0 {
-		notes = append(notes, "Nodes not searched because they are unreachable or have no audit log (--audit-log): "+strings.Join(page.Missing, ", "))
+		notes = append(notes, "Nodes not searched because they are unreachable, run an older release or have no audit log (--audit-log): "+strings.Join(page.Missing, ", "))
 	}
 	_, err := fmt.Fprintln(s.out, strings.Join(notes, "\n"))
 	return err

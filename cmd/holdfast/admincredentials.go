@@ -38,7 +38,8 @@ func packagePaths() installedPaths {
 
 // loadCredentials returns the credentials for signing requests. It tries the flags first, and then
 // the environment. Next it tries the files of a server that was started in the current directory,
-// and finally the files of the installed OS package.
+// and the files of the installed OS package. If it finds no root credentials, it uses the AWS
+// environment variables.
 func (f *adminCLI) loadCredentials() (sigv4.Credentials, error) {
 	if f.accessKey != "" || f.secretKeyFile != "" {
 		if f.accessKey == "" || f.secretKeyFile == "" {
@@ -52,18 +53,23 @@ func (f *adminCLI) loadCredentials() (sigv4.Credentials, error) {
 	}
 	file := f.credentialsFile
 	if file == "" && os.Getenv(secret.EnvUser) == "" && os.Getenv(secret.EnvPassword) == "" {
+		awsCredentials := awsCredentialsFromEnv()
+		hasAWSCredentials := awsCredentials.AccessKey != "" && awsCredentials.SecretKey != ""
+		inContainer := os.Getenv(envName(secretsDirFlag)) != "" || hasMinIOCredentials() // the server's container
 		switch {
 		case fileExists(devCredentials):
 			file = devCredentials
 		case fileContains(composeCredentials, secret.EnvUser):
 			file = composeCredentials
+		case hasAWSCredentials && !isReadable(f.installed.credentials) && !inContainer:
+			return awsCredentials, nil
 		case fileExists(f.installed.credentials):
 			file, f.usesPackageCredentials = f.installed.credentials, true
-		case os.Getenv(envName(secretsDirFlag)) != "" || hasMinIOCredentials(): // in the server's container
+		case inContainer:
 			root, err := loadServerCredentials("", os.Getenv(envName(secretsDirFlag)))
 			return sigv4.Credentials{AccessKey: root.User, SecretKey: root.Password()}, err
 		default:
-			return sigv4.Credentials{}, fmt.Errorf("no root credentials found: pass the nodes' credentials file with --credentials-file, or set %s and %s", secret.EnvUser, secret.EnvPassword)
+			return sigv4.Credentials{}, fmt.Errorf("no root credentials found: pass the nodes' credentials file with --credentials-file, or set %s and %s; administrators set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", secret.EnvUser, secret.EnvPassword)
 		}
 	}
 	root, err := loadRootCredentials(file)
@@ -80,6 +86,11 @@ func (f *adminCLI) loadCredentials() (sigv4.Credentials, error) {
 func fileContains(path, substr string) bool {
 	b, err := os.ReadFile(path)
 	return err == nil && strings.Contains(string(b), substr)
+}
+
+func isReadable(path string) bool {
+	f, err := os.Open(filepath.FromSlash(path))
+	return err == nil && f.Close() == nil
 }
 
 func fileExists(path string) bool {

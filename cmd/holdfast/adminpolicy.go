@@ -73,12 +73,13 @@ func (f *adminCLI) newKeyToggleCmd(verb, status, short string) *cobra.Command {
 
 func (f *adminCLI) newPolicyCmd() *cobra.Command {
 	return newCommandGroup("policy", "Manage policies, which grant permissions to users, groups and roles", `Creates policies from JSON documents in the AWS policy format, and attaches them to users, groups
-and roles. Several policies are built in, such as AmazonS3FullAccess and AmazonS3ReadOnlyAccess.`, `  holdfast admin policy create photos photos.json
+and roles. Several policies are built in, such as AmazonS3FullAccess and AmazonS3ReadOnlyAccess.
+The built-in policies ClusterViewer and ClusterOperator make administrators; only root can attach them.`, `  holdfast admin policy create photos photos.json
   holdfast admin policy attach photos --user ann
   holdfast admin policy attach AmazonS3ReadOnlyAccess --group staff`,
 		f.newIAMListCmd("list", "List the policies", "Lists the account's policies and the built-in ones.", "policy list", "ListPolicies", nil,
 			[]string{"NAME=PolicyName", "ARN=Arn", "ATTACHED=AttachmentCount"}),
-		f.newPolicyCreateCmd(), f.newPolicyShowCmd(),
+		f.newPolicyCreateCmd(), f.newPolicyShowCmd(), f.newPolicySimulateCmd(),
 		f.newPolicyAttachmentCmd("attach", "Attach a policy to a user, a group or a role", "Attach", "now has"),
 		f.newPolicyAttachmentCmd("detach", "Detach a policy from a user, a group or a role", "Detach", "no longer has"),
 		&cobra.Command{

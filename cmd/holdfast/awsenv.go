@@ -22,6 +22,10 @@ func firstEnv(names ...string) string {
 
 func awsEndpointFromEnv() string { return firstEnv("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL") }
 
+func awsCredentialsFromEnv() sigv4.Credentials {
+	return sigv4.Credentials{AccessKey: firstEnv("AWS_ACCESS_KEY_ID"), SecretKey: firstEnv("AWS_SECRET_ACCESS_KEY"), SessionToken: firstEnv("AWS_SESSION_TOKEN")}
+}
+
 // s3ClientFromEnv returns an S3 client and its region, configured from the standard AWS environment
 // variables. requiredBy is the command or flag that an error message names.
 func s3ClientFromEnv(requiredBy string, maxIdleConns int) (*client.Client, string, error) {
@@ -31,9 +35,7 @@ func s3ClientFromEnv(requiredBy string, maxIdleConns int) (*client.Client, strin
 	if address == "" {
 		address = "https://s3." + region + ".amazonaws.com"
 	}
-	credentials := sigv4.Credentials{
-		AccessKey: firstEnv("AWS_ACCESS_KEY_ID"), SecretKey: firstEnv("AWS_SECRET_ACCESS_KEY"), SessionToken: firstEnv("AWS_SESSION_TOKEN"),
-	}
+	credentials := awsCredentialsFromEnv()
 	if credentials.AccessKey == "" || credentials.SecretKey == "" {
 		return nil, "", errors.New(requiredBy + " requires AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; for a store other than AWS, also set AWS_ENDPOINT_URL")
 	}

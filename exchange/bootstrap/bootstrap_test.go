@@ -13,6 +13,7 @@ import (
 
 	"holdfast/exchange/bootstrap"
 	"holdfast/exchange/client"
+	"holdfast/identity/access"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/testsupport/storetest"
 )
@@ -241,5 +242,20 @@ func TestFileRevertsSettings(t *testing.T) {
 	must(t, err)
 	if owner, _, err := s.Access.FindByID(t.Context(), k.User); err != nil || owner.Name != "bob" {
 		t.Errorf("key owner is %+v, %v", owner, err)
+	}
+}
+
+func TestFileGrantsAdministrativePolicyOnlyIfItDoesNotDefineIt(t *testing.T) {
+	const user = "users:\n  ann: {policies: [ClusterOperator], access_keys: [{access_key: ann-key, secret_key_file: SECRET}]}\n"
+	const own = "policies:\n  ClusterOperator: {Version: 2012-10-17, Statement: [{Effect: Allow, Action: \"admin:*\", Resource: \"*\"}]}\n"
+	for text, want := range map[string]bool{user: true, own + user: false} {
+		s := storetest.New(t)
+		a, log := newApplier(s, writeSource(t, text, "the-secret-of-ann"))
+		complete := a.Apply(t.Context())
+		key, _, err := s.Access.Lookup(t.Context(), "ann-key")
+		must(t, err)
+		if complete != want || key.Who.(*access.Identity).IsAdministrator() != want {
+			t.Errorf("%s: want an administrator: %t\n%s", text, want, log)
+		}
 	}
 }

@@ -61,6 +61,10 @@ func (a *Applier) entitySteps(account string, k access.Kind, name string, polici
 			if err != nil {
 				return false, err
 			}
+			// A file from an earlier release may define its own policy with such a name.
+			if c, _ := policy.FindCanned(m.ARN()); c.IsAdministrative() && a.file.Policies[p] != "" {
+				return false, &access.Error{Code: access.CodeInvalidInput, Message: "The name " + p + " is reserved for a built-in policy. Rename the policy in the file."}
+			}
 			e, err := a.Users.Get(ctx, account, k, name)
 			if err != nil || slices.Contains(e.Attached, access.Attachment{ARN: m.ARN(), ID: m.ID}) {
 				return false, err

@@ -50,9 +50,10 @@ type Decision struct {
 	// By is the source of the decision: "root", "acl", or a kind of policy such as "bucket policy".
 	// For an implicit deny, it is the kind of policy that failed to allow the request.
 	By        string
-	Policy    string // name of the policy
-	Sid       string // Sid of the statement, if any
-	Statement int    // index of the statement, or -1
+	Policy    string  // name of the policy
+	Sid       string  // Sid of the statement, if any
+	Statement int     // index of the statement, or -1
+	Source    *Policy // the policy that contains the statement, or nil
 }
 
 // Allowed reports whether the request is allowed.
@@ -83,7 +84,7 @@ type statementMatch struct {
 }
 
 func (m statementMatch) decision(effect Effect) Decision {
-	return Decision{Effect: effect, By: m.policy.kind.String(), Policy: m.policy.name, Sid: m.policy.statements[m.index].sid, Statement: m.index}
+	return Decision{Effect: effect, By: m.policy.kind.String(), Policy: m.policy.name, Sid: m.policy.statements[m.index].sid, Statement: m.index, Source: m.policy}
 }
 
 func implicitDecision(effect Effect, by string) Decision {

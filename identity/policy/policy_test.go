@@ -155,7 +155,7 @@ func TestDecisionIdentifiesStatement(t *testing.T) {
 	named := compile(t, `{"Statement":[{"Effect":"Allow","Action":"s3:PutObject","Resource":"*"},{"Sid":"Get","Effect":"Allow","Action":"s3:GetObject","Resource":"*"}]}`, Rules{Name: "readers"})
 	r := Request{Action: GetObject, Resource: Resource{Bucket: "own", Key: "k", BucketOwner: mainAccount}, Principal: testPrincipals()["alice"]}
 	d := Evaluate(&r, &Policies{Identity: []*Policy{named}})
-	if want := (Decision{Effect: Allow, By: "identity policy", Policy: "readers", Sid: "Get", Statement: 1}); d != want || d.Reason(GetObject) != "" {
+	if want := (Decision{Effect: Allow, By: "identity policy", Policy: "readers", Sid: "Get", Statement: 1, Source: d.Source}); d != want || d.Source.name != "readers" || d.Reason(GetObject) != "" {
 		t.Errorf("got %+v, want %+v", d, want)
 	}
 	d = Evaluate(&r, &Policies{})
@@ -302,7 +302,8 @@ func FuzzCompile(f *testing.F) {
 		}
 		for i := range requests {
 			one := Evaluate(&requests[i], &Policies{Bucket: p, Identity: []*Policy{p}})
-			if two := Evaluate(&requests[i], &Policies{Bucket: again, Identity: []*Policy{again}}); one != two {
+			two := Evaluate(&requests[i], &Policies{Bucket: again, Identity: []*Policy{again}})
+			if one.Source, two.Source = nil, nil; one != two {
 				t.Fatalf("%+v, and printed %+v", one, two)
 			}
 		}

@@ -52,6 +52,8 @@ type Request struct {
 
 	Cache    *policy.Cache // optional; speeds up many decisions for the same request
 	Resolver Resolver
+	// Observe, if set, is called with the input and the result of each policy evaluation.
+	Observe func(policy.Request, policy.Policies, policy.Decision)
 }
 
 // A Resolver provides the inputs of a Request on demand.

@@ -231,6 +231,9 @@ func (e *evaluation) evaluatePolicies(ctx context.Context, action string, res po
 	req := policy.Request{Action: action, Resource: res, Principal: e.Principal.Principal, Time: e.Resolver.Time(), Cache: e.Cache}
 	req.Keys = collectConditionKeys(e.Resolver, action, &p, input)
 	d := policy.Evaluate(&req, &p)
+	if e.Observe != nil {
+		e.Observe(req, p, d)
+	}
 	if d.Allowed() {
 		e.decision.ByACL = e.decision.ByACL || d.By == policy.ByACL
 		return nil
@@ -238,9 +241,9 @@ func (e *evaluation) evaluatePolicies(ctx context.Context, action string, res po
 	e.logger.LogAttrs(ctx, slog.LevelDebug, "denied", slog.String("action", action), slog.String("resource", res.String()),
 		slog.String("principal", e.Principal.ARN), slog.String("effect", d.Effect.String()), slog.String("by", d.By), slog.String("sid", d.Sid))
 	if e.Principal.Type == policy.Anonymous || e.Principal.Account.ID != res.BucketOwner {
-		return accessDenied()
+		return WithMissingAction(accessDenied(), action)
 	}
-	return kind.New(kind.AccessDenied, "User: %s is not authorized to perform: %s on resource: %q %s", e.Principal.ARN, action, res.String(), d.Reason(action))
+	return WithMissingAction(kind.New(kind.AccessDenied, "User: %s is not authorized to perform: %s on resource: %q %s", e.Principal.ARN, action, res.String(), d.Reason(action)), action)
 }
 
 // ExistingTagPrefix is the prefix of the condition keys for the tags of an existing object.

@@ -23,10 +23,14 @@ func (a *Authorizer) AuthorizeMasterKey(r Request, action string, sse seal.SSE) 
 	req := policy.Request{Action: action, Resource: policy.Resource{ARN: a.keyNames.ARN(sse.KeyID)}, Principal: r.Principal.Principal, Time: a.now()}
 	req.Keys = collectConditionKeys(r.Resolver, action, &p, ConditionInput{})
 	d := policy.Evaluate(&req, &p)
+	if r.Observe != nil {
+		r.Observe(req, p, d)
+	}
 	if canUseMasterKey(&a.keyNames, r.Principal, sse.KeyID, &d) {
 		return Decision{}
 	}
-	return Decision{Err: kind.New(kind.AccessDenied, "User: %s is not authorized to perform: %s on the resource associated with this ciphertext or key %s", r.Principal.ARN, action, d.Reason(action))}
+	err := kind.New(kind.AccessDenied, "User: %s is not authorized to perform: %s on the resource associated with this ciphertext or key %s", r.Principal.ARN, action, d.Reason(action))
+	return Decision{Err: WithMissingAction(err, action)}
 }
 
 // canUseMasterKey reports whether principal may use a master key, given the policy decision d.

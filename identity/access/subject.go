@@ -1,0 +1,137 @@
+package access
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"holdfast/identity/policy"
+)
+
+// Subject is a caller whose requests are simulated. Its Identity is a copy that may be modified.
+type Subject struct {
+	Identity
+	// Origins describes where each of the identity's policies comes from.
+	Origins map[*policy.Policy]Origin
+	// Unusable is the reason why the subject's requests fail before they are authorized, or "".
+	Unusable string
+}
+
+// Origin identifies a policy, and the entity through which it applies to a Subject.
+type Origin struct {
+	Name string `json:"name,omitempty"`
+	ARN  string `json:"arn,omitempty"` // empty unless the policy is managed
+	// HolderKind is "user", "group", "role", "access key" or "bucket".
+	HolderKind string `json:"holder_kind"`
+	Holder     string `json:"holder"`
+}
+
+// IsBuiltIn reports whether the policy is built in.
+func (o Origin) IsBuiltIn() bool { return strings.HasPrefix(o.ARN, "arn:aws:iam::aws:") }
+
+// FindSubject returns the caller that name denotes in an account. The name is "anonymous", "root",
+// a user name, user/NAME, group/NAME, role/NAME, role/NAME/SESSION, the ARN of any of these, or an
+// access key ID. ARNs and access keys determine their own account. A group stands for a member who
+// has no other policies.
+func (s *Store) FindSubject(ctx context.Context, account, name string) (*Subject, error) {
+	n, err := s.currentSnapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if rest, ok := strings.CutPrefix(name, "arn:aws:sts::"); ok && strings.Contains(rest, ":assumed-role/") {
+		account, name, _ = strings.Cut(rest, ":assumed-")
+	} else if owner, kind, entity, ok := ParseARN(name); ok {
+		account, name = owner, strings.TrimSuffix(kind+"/"+entity, "/")
+	}
+	a := n.accounts[account]
+	switch {
+	case name == "anonymous":
+		return &Subject{Origins: map[*policy.Policy]Origin{}}, nil
+	case a == nil:
+		return nil, errNotFound("account", account)
+	case name == "root":
+		return n.newSubject(rootIdentity(a, nil), nil), nil
+	}
+	for k := range traits {
+		if rest, ok := strings.CutPrefix(name, traits[k].name+"/"); ok {
+			return s.entitySubject(n, a, Kind(k), rest)
+		}
+	}
+	if subject, err := s.entitySubject(n, a, User, name); err == nil {
+		return subject, nil
+	}
+	if k, ok := n.tables[tableKeys].docs[name].value.(*Key); ok {
+		return s.keySubject(n, k), nil
+	}
+	if isSessionKey(name) {
+		return nil, newError(CodeInvalidInput, "Sessions are not stored, so they cannot be simulated. Specify the session's user or role/NAME.")
+	}
+	// The name is not quoted, because it may be a secret key that was mistaken for an access key.
+	return nil, &Error{Code: CodeNoSuchEntity, Message: "No user or access key has this name in account " + a.Name + ".", Missing: "user"}
+}
+
+func (s *Store) entitySubject(snap *snapshot, a *Account, k Kind, name string) (*Subject, error) {
+	session := ""
+	if k == Role {
+		name, session, _ = strings.Cut(name, "/")
+	}
+	e, err := snap.entity(a.ID, k, name)
+	if err != nil {
+		return nil, err
+	}
+	if k != Role || a.Disabled {
+		return snap.newSubject(snap.userIdentity(a, e, nil), e), nil
+	}
+	identity := s.sessionIdentity(snap, &claims{Account: a.ID, Entity: e.ID, Name: cmp.Or(session, "simulated"), Issued: s.cfg.Now().Unix()})
+	identity.adminGrants = snap.adminGrants(identity.Policies) // as in a session from an identity provider
+	return snap.newSubject(identity, e), nil
+}
+
+func (s *Store) keySubject(snap *snapshot, k *Key) *Subject {
+	identity := snap.keyIdentity(k)
+	if identity == nil {
+		return &Subject{Origins: map[*policy.Policy]Origin{}, Unusable: "the owner of the access key is deleted, or its account is disabled"}
+	}
+	subject := snap.newSubject(identity, snap.byID[k.User])
+	for _, p := range k.policies {
+		subject.Origins[p] = Origin{HolderKind: "access key", Holder: k.AccessKey}
+	}
+	if !k.isUsable(s.cfg.Now()) {
+		subject.Unusable = "the access key is disabled or has expired"
+	}
+	return subject
+}
+
+// newSubject returns the Subject for the identity of e. e is nil for a root user.
+func (s *snapshot) newSubject(identity *Identity, e *Entity) *Subject {
+	subject := &Subject{Identity: *identity, Origins: map[*policy.Policy]Origin{}}
+	if identity.Account.Disabled {
+		subject.Unusable = "the account is disabled"
+	}
+	if e == nil {
+		return subject
+	}
+	holders := []*Entity{e}
+	for _, id := range e.Groups {
+		if g := s.byID[id]; g != nil {
+			holders = append(holders, g)
+		}
+	}
+	for _, h := range holders {
+		for i, name := range slices.Sorted(maps.Keys(h.Inline)) {
+			subject.Origins[h.inlinePolicies[i]] = Origin{Name: name, HolderKind: h.Kind.String(), Holder: h.Name}
+		}
+		for _, a := range h.Attached {
+			m, err := s.managedPolicy(h.Account, a.ARN)
+			if err != nil || m.ID != a.ID {
+				continue
+			}
+			if _, seen := subject.Origins[m.compiled]; !seen {
+				subject.Origins[m.compiled] = Origin{Name: m.Name, ARN: a.ARN, HolderKind: h.Kind.String(), Holder: h.Name}
+			}
+		}
+	}
+	return subject
+}

@@ -1,0 +1,60 @@
+package policy
+
+import (
+	"slices"
+	"strings"
+)
+
+// StatementJSON returns the deciding statement as one line of JSON, or "" if no statement decided.
+func (d Decision) StatementJSON() string {
+	if d.Source == nil {
+		return ""
+	}
+	return string(d.Source.statements[d.Statement].appendJSON(nil))
+}
+
+// Reads reports whether a condition of the deciding statement depends on a lower-case key.
+func (d Decision) Reads(key string) bool {
+	return d.Source != nil && slices.ContainsFunc(d.Source.statements[d.Statement].conditions, func(c condition) bool { return slices.Contains(c.reads, key) })
+}
+
+// MissingConditionKeys returns the condition keys that could change the decision about r, but have
+// no value in r. Only statements that match the principal, action and resource of r count.
+func MissingConditionKeys(r *Request, p *Policies) (keys []string) {
+	e := newEnv(r)
+	for _, one := range slices.Concat(p.Identity, p.Session, []*Policy{p.Bucket}) {
+		if one == nil {
+			continue
+		}
+		for _, s := range one.statements {
+			conditions := s.conditions
+			if s.conditions = nil; s.match(&e) == gradeNone {
+				continue
+			}
+			for i := range conditions {
+				c := &conditions[i]
+				missing := len(e.lookupKey(c.key)) == 0 || e.readsUnknownAddress([]string{c.key})
+				if missing && !slices.ContainsFunc(keys, func(k string) bool { return strings.EqualFold(k, c.key) }) {
+					keys = append(keys, c.keyText)
+				}
+			}
+		}
+	}
+	return keys
+}
+
+// S3Action describes an action of Amazon S3.
+type S3Action struct {
+	Name               string
+	OnBucket, OnObject bool // neither is set for an action on the account
+}
+
+// FindS3Action returns the S3 action with the given name, ignoring case.
+func FindS3Action(name string) (S3Action, bool) {
+	i := slices.IndexFunc(s3Actions, func(a s3Action) bool { return strings.EqualFold(a.name, name) })
+	if i < 0 {
+		return S3Action{}, false
+	}
+	a := s3Actions[i]
+	return S3Action{a.name, a.level&onBucket != 0, a.level&onObject != 0}, true
+}
