@@ -444,7 +444,7 @@ func (s *server) startEngine(scheme erasure.Scheme) error {
 	}
 	s.onShutdown(stageJobs, startBackground(jobs...))
 	operators, err := admin.New(admin.Config{
-		Credentials: accessStore.Lookup, IsOperator: s.isOperator, ClientInfo: api.Client, Region: s.cfg.Region, Operator: operator, Revival: s.reviver, Lost: lostObjects{s}, Activity: operator, Traces: operator, AuditLogs: operator, Growth: growthRecorder, Accounts: accessStore, Buckets: engine, ListBucketUsers: func(ctx context.Context, bucket string) (permissions.BucketUsers, error) {
+		Credentials: accessStore.Lookup, IsOperator: s.isOperator, ClientInfo: api.Client, Simulator: api, Subjects: accessStore, Region: s.cfg.Region, Operator: operator, Revival: s.reviver, Lost: lostObjects{s}, Activity: operator, Traces: operator, AuditLogs: operator, Growth: growthRecorder, Accounts: accessStore, Buckets: engine, ListBucketUsers: func(ctx context.Context, bucket string) (permissions.BucketUsers, error) {
 			return api.ListBucketUsers(ctx, accessStore, bucket)
 		}, MasterKeys: masters, Secrets: operator, Tokens: accessStore, Imports: imports, Targets: receivers, Replication: replication, Sources: accessStore, Diagnostics: s.diagnostics,
 		IsSecure: func(r *http.Request) bool { _, secure := api.Client(r); return secure }, CanSendSecrets: api.CanSendSecrets, Audit: s.audit, Logger: s.cfg.Logger,
@@ -452,7 +452,7 @@ func (s *server) startEngine(scheme erasure.Scheme) error {
 	if err != nil {
 		return err
 	}
-	identities, err := iam.New(iam.Config{Store: accessStore, ClientInfo: api.Client, CanSendSecrets: api.CanSendSecrets, Audit: s.audit, Logger: s.cfg.Logger})
+	identities, err := iam.New(iam.Config{Store: accessStore, Simulator: api, ClientInfo: api.Client, CanSendSecrets: api.CanSendSecrets, Audit: s.audit, Logger: s.cfg.Logger})
 	if err != nil {
 		return err
 	}

@@ -25,9 +25,14 @@ func createdKeyID(key sigv4.Credentials, err error) string {
 
 func auditCalls(a Audit) map[string]call {
 	return map[string]call{
-		"GET audit": {params: []string{"bucket", "key", "whole", "user", "operation", "since", "until", "changes", "limit"}, handle: func(ctx context.Context, q url.Values) (any, error) {
-			f := audit.Filter{Bucket: q.Get("bucket"), Key: q.Get("key"), User: q.Get("user"), Operation: q.Get("operation")}
+		"GET audit": {params: []string{"bucket", "key", "whole", "user", "operation", "since", "until", "changes", "limit", "status", "request_id"}, handle: func(ctx context.Context, q url.Values) (any, error) {
+			f := audit.Filter{Bucket: q.Get("bucket"), Key: q.Get("key"), User: q.Get("user"), Operation: q.Get("operation"), RequestID: q.Get("request_id")}
 			var err error
+			if text := q.Get("status"); text != "" {
+				if f.Status, err = audit.ParseStatus(text); err != nil {
+					return nil, &operations.RejectedError{Code: operations.CodeInvalid, Reason: err.Error()}
+				}
+			}
 			if f.Whole, err = boolParam(q, "whole"); err != nil {
 				return nil, err
 			}

@@ -33,11 +33,14 @@
 //	GET  replication/sources                       clusters that may replicate to this cluster
 //	POST replication/sources/add source=S buckets=A,B [lift_locks=true]   returns the secret key of a new source
 //	POST replication/sources/remove source=S
+//	GET  permissions                               the routes and actions that the caller may use
+//	GET  policy/simulate user=U action=A resource=R [account=N] [context=JSON]   the statement that decides
 //	POST oidc/test                                 roles that the token in the body may assume
 //
 // A drive is identified by its ID, an ID prefix, or NODE:PATH. A node is identified by its name or
 // ID. Errors have the form {"code": …, "message": …}. The codes are defined in cluster/operations and
 // are stable.
 //
+// Root may use every route, and administrators the routes that actions.go assigns to their policy.
 // Every mutating call is logged with its caller and its result, and is safe to retry.
 package admin

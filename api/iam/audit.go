@@ -54,7 +54,7 @@ func (c *call) entitySnapshot() json.RawMessage {
 // secret.
 var auditedParams = []string{
 	"UserName", "NewUserName", "GroupName", "NewGroupName", "RoleName", "PolicyName", "PolicyArn", "AccessKeyId", "Status", "VersionId", "Path", "NewPath",
-	"RoleArn", "RoleSessionName", "DurationSeconds", parameterProvider, "Url", "ClientID",
+	"RoleArn", "RoleSessionName", parameterPolicySource, "DurationSeconds", parameterProvider, "Url", "ClientID",
 }
 
 // parameterKey is the name of the parameter that holds an access key ID. In a failed request, the

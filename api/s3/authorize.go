@@ -146,7 +146,7 @@ func (c *call) hideNotFound(err error) error {
 	rules := c.s.authzBucket(&b)
 	if c.applyDecision(c.s.authorizer.AuthorizeNotFound(c.ctx, c.authzRequest(), &rules, key)) != nil {
 		c.errorHeaders = nil
-		return standardError(kind.AccessDenied)
+		return authz.WithMissingAction(standardError(kind.AccessDenied), policy.ListBucket)
 	}
 	return err
 }

@@ -42,7 +42,8 @@ Connection settings:
                responds is used.
   CA           --ca, unless the nodes' certificates are signed by a public CA
   credentials  HOLDFAST_ROOT_USER and HOLDFAST_ROOT_PASSWORD, or --credentials-file, or
-               --access-key with --secret-key-file
+               --access-key with --secret-key-file. If no root credentials are found:
+               AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN
 
 Without these settings, the command looks for a "holdfast dev" server that you started in the
 current directory, on any port, or uses the ca.pem and .env files next to docker-compose.yml. If

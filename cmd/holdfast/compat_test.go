@@ -158,7 +158,9 @@ GET buckets/usage?name=bucket
 GET buckets/access?name=bucket
 GET usage?prefix=history&after=&users=true
 GET usage/days
-GET audit?bucket=history&key=key&whole=true&user=root&operation=PutObject&since=&until=&changes=true&limit=1
+GET policy/simulate?account=&user=root&action=s3:GetObject&resource=bucket/k&context=
+GET permissions
+GET audit?bucket=history&key=key&whole=true&user=root&operation=PutObject&since=&until=&changes=true&limit=1&status=&request_id=
 GET lost?bucket=history&after=
 POST lost/give-up?bucket=history&cluster={cluster}
 GET metadata
@@ -256,6 +258,7 @@ group remove team ann
 policy create reading {policy}
 policy list
 policy attach reading --user ann
+policy simulate --user ann --action s3:GetObject --resource bucket/k
 policy detach reading --user ann
 policy delete reading
 group delete team

@@ -37,6 +37,9 @@ type Filter struct {
 	Operation string    `json:"operation,omitempty"`
 	Since     time.Time `json:"since,omitzero"`
 	Until     time.Time `json:"until,omitzero"`
+	// Status is a result of ParseStatus. Releases before 0.4.0 ignore it and RequestID.
+	Status    string `json:"status,omitempty"`
+	RequestID string `json:"request_id,omitempty"`
 	// Changes, if set, excludes read-only requests.
 	Changes bool `json:"changes,omitempty"`
 	// Limit is the maximum number of lines, up to MaxResults. The newest matches are returned.
@@ -199,7 +202,7 @@ func (s *searcher) searchFile(file string) (first storedLine, matches []json.Raw
 // requiredSubstrings returns the strings that a line must contain to match the filter. A line that
 // lacks any of them can be skipped without being parsed.
 func (f *Filter) requiredSubstrings() (substrings [][]byte) {
-	for _, text := range []string{f.Bucket, f.Key, path.Base(f.User)} {
+	for _, text := range []string{f.Bucket, f.Key, f.RequestID, path.Base(f.User)} {
 		if text == "" || text == "." || text == "/" {
 			continue
 		}
@@ -217,7 +220,7 @@ func (f *Filter) match(e *Entry) bool {
 	if e.API == nil || !f.Since.IsZero() && e.Time.Before(f.Since) || !f.Until.IsZero() && e.Time.After(f.Until) {
 		return false
 	}
-	if f.Operation != "" && !strings.EqualFold(e.API.Name, f.Operation) || f.Changes && !e.Changes {
+	if f.Operation != "" && !strings.EqualFold(e.API.Name, f.Operation) || f.Changes && !e.Changes || !f.matchesOutcome(e) {
 		return false
 	}
 	return (f.User == "" || e.MatchesUser(f.User)) && (f.matchesTarget(e.API) || f.matchesSource(e.API))
