@@ -244,9 +244,9 @@ func (t *traceSummary) add(e *operations.TraceEvent) {
 }
 
 func (t *traceSummary) print(w io.Writer) {
-	fmt.Fprintf(w, "\n%s, %d failed", pluralize(t.requests, "request"), t.failed)
+	fmt.Fprintf(w, "\n%s, %s failed", pluralize(t.requests, "request"), formatCount(t.failed))
 	if t.dropped > 0 {
-		fmt.Fprintf(w, ", %d more dropped", t.dropped)
+		fmt.Fprintf(w, ", %s more dropped", formatCount(t.dropped))
 	}
 	if phases := t.phases.String(); phases != "" {
 		fmt.Fprintf(w, ". Total time: %s", printable(phases))
