@@ -100,8 +100,8 @@ func TestTraceShowsPhasesAndDenialsButNoSecrets(t *testing.T) {
 	if !strings.Contains(recent, `"status":403`) {
 		t.Errorf("no denied request was retained: %s", recent)
 	}
-	if strings.Contains(minioText, `\u001b`) {
-		t.Errorf("mc would print an escape character:\n%s", minioText)
+	if strings.Contains(minioText, `\u001b`) || !strings.Contains(minioText, `"X-Holdfast-Missing-Action":["s3:PutObject"]`) {
+		t.Errorf("mc would print an escape character, or no missing action:\n%s", minioText)
 	}
 	for line := range strings.Lines(nativeText) {
 		var e operations.TraceEvent
@@ -115,7 +115,7 @@ func TestTraceShowsPhasesAndDenialsButNoSecrets(t *testing.T) {
 			if p.Authorization == 0 || p.Metadata == 0 || p.Client == 0 || p.SlowestDrive == nil || p.SlowestDrive.Path == "" || e.RequestID == "" || e.Node == "" {
 				t.Errorf("incomplete entry: %s", line)
 			}
-		case strings.HasPrefix(e.Object, "denied") && e.User != "ann":
+		case strings.HasPrefix(e.Object, "denied") && (e.User != "ann" || e.MissingAction != "s3:PutObject"):
 			t.Errorf("denied request: %s", line)
 		}
 	}
