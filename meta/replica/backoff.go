@@ -6,13 +6,16 @@ import "holdfast/internal/id"
 // any moment, but no transfer helps for long. A drive therefore counts as slow only after it has
 // been measured as slow without interruption for some time. That time grows whenever another drive
 // becomes slow, and shrinks again while none does. The first slow drive or node thus loses its
-// groups within seconds, and one that stays slow loses them within about a minute in any case.
+// groups within seconds, and a later one after about a minute at most.
+//
+// Transfers back to the preferred leader do not back off. Only leaders measure latency, so a slow
+// node can go unnoticed while the leaders are concentrated on a few drives.
 
 const (
 	// minSlowTicks is how long a drive must be slow if no other drive has been slow recently. Each
 	// backoff level quadruples it.
 	minSlowTicks = 10
-	// maxBackoffLevel limits that time to 64 s, and the minimum tenure of a leader to 8 minutes.
+	// maxBackoffLevel limits that time to 64 s.
 	maxBackoffLevel = 3
 	// episodeTicks is the time within which slow drives count as one episode. The backoff level
 	// rises only afterward, so that it does not delay the other drives of the same node.
@@ -66,9 +69,6 @@ func (b *transferBackoff) advance(tick uint64) {
 		b.level, b.changed = b.level-1, tick
 	}
 }
-
-// tenureTicks returns how long a new leader waits before it transfers leadership to balance load.
-func (b *transferBackoff) tenureTicks() uint64 { return minTenureTicks << b.level }
 
 // slowness holds a loop's periods of slow measurements, and the backoff that they share.
 type slowness struct {

@@ -87,14 +87,15 @@ func TestTransfersBackOffWhenAllNodesAreShortOfCPU(t *testing.T) {
 			s := newStarvedSim(t, delayWrites)
 			early, late := s.starve(2*time.Minute), s.starve(6*time.Minute)
 			t.Logf("delayWrites=%t: %d transfers in 2 minutes, %d in the next 6", delayWrites, early, late)
-			if late > 3*starvedGroups { // typically 6, or 55 without the backoff
+			if late > 3*starvedGroups { // typically 8, or 55 without the backoff
 				t.Errorf("delayWrites=%t: %d transfers of %d groups in 6 minutes", delayWrites, late, starvedGroups)
 			}
 
-			slow := s.waitForLeader(1)
 			for host := range s.delays {
 				s.delays[host].Store(0)
 			}
+			time.Sleep(70 * time.Second) // the preferred leaders return, but the backoff remains
+			slow := s.waitForLeader(1)
 			s.delays[slow].Store(int64(200 * time.Millisecond))
 			s.waitUntil("the slow node leads no groups", 90*time.Second, func() bool { return s.leaderCounts()[slow] == 0 })
 		})

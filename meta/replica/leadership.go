@@ -143,7 +143,7 @@ func (l *loop) leaderPenalty(r *replica, raftID uint64) uint64 {
 func (l *loop) preferredLeader(r *replica) uint64 {
 	r.preferred = raft.None
 	// after a forced quorum, no other member can win an election
-	if len(r.lostMembers) > 0 || l.tick-r.leaderSince < l.slowness.tenureTicks() {
+	if len(r.lostMembers) > 0 || l.tick-r.leaderSince < minTenureTicks {
 		return raft.None
 	}
 	for _, raftID := range r.config.voters() {
