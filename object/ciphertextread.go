@@ -1,11 +1,14 @@
 package object
 
 import (
+	"cmp"
 	"context"
 	"io"
 
 	"google.golang.org/protobuf/proto"
 
+	"holdfast/erasure/fanout"
+	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/object/ciphertext"
 	"holdfast/proto/metapb"
@@ -71,11 +74,73 @@ func (v *SealedVersion) WriteFrames(ctx context.Context, w io.Writer, skipped, c
 			p = v.Records[skipped+i]
 		}
 		// Read the ciphertext as if it were the data of an unencrypted part.
-		raw, length := proto.CloneOf(p), seal.SealedLen(int64(p.Size))
-		raw.Size = uint64(length)
-		if err := ciphertext.WriteFrame(w, p, func(w io.Writer) error { return e.streamPart(ctx, nil, raw, 0, length, w, nil) }); err != nil {
+		raw := proto.CloneOf(p)
+		raw.Size = uint64(seal.SealedLen(int64(p.Size)))
+		if err := ciphertext.WriteFrame(w, p, func(w io.Writer) error { return e.streamCiphertext(ctx, raw, w) }); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// streamCiphertext writes the stored bytes of a part to w. Neither this cluster nor the receiver
+// can authenticate them, so it bypasses the cache and compares all reachable shards. It starts
+// rebuilding the shards that it finds to be corrupt.
+func (e *Engine) streamCiphertext(ctx context.Context, p *metapb.Part, w io.Writer) error {
+	if len(p.DataId) == 0 {
+		return e.streamPart(ctx, nil, p, 0, int64(p.Size), w, nil)
+	}
+	out := &countingWriter{w: w}
+	for lookups := 1; ; lookups++ {
+		err := e.streamComparedStripes(ctx, p, out)
+		if !kind.Is(err, kind.Corrupt) && !kind.Is(err, kind.Unavailable) || lookups == maxPlacementLookups {
+			return err
+		}
+		if p, _ = e.refreshPlacement(ctx, p); p == nil {
+			return err
+		}
+	}
+}
+
+// streamComparedStripes writes the rest of a part to out, which has received its first out.n bytes.
+func (e *Engine) streamComparedStripes(ctx context.Context, p *metapb.Part, out *countingWriter) error {
+	ref, err := shardRefForPart(p)
+	if err != nil {
+		return err
+	}
+	verdicts := map[int]fanout.Verdict{} // stripes with corrupt shards, by stripe number
+	for err == nil && out.n < ref.Layout.Length {
+		err = e.streamComparedStripe(ctx, ref, e.suspects.containsPart(p), out, verdicts)
+	}
+	if len(verdicts) > 0 {
+		e.cfg.Logger.Error("parity revealed corrupt shards; rebuilding them", "data", ref.Data)
+		e.cfg.Shards.StartReadRepair(ref, verdicts)
+	}
+	return err
+}
+
+// streamComparedStripe writes the bytes from offset out.n to the end of their stripe. It returns
+// kind.Corrupt if the shards are inconsistent and parity cannot identify the corrupt ones, or if
+// the data is suspect and a shard is unreadable.
+func (e *Engine) streamComparedStripe(ctx context.Context, ref fanout.Ref, suspect bool, out *countingWriter, verdicts map[int]fanout.Verdict) error {
+	ctx, cancel := context.WithCancel(ctx) // cancels the reads on drives that did not respond
+	defer cancel()
+	number := ref.Layout.Stripe(out.n)
+	s, err := e.cfg.Shards.ReadStripe(ctx, ref, number)
+	if err != nil {
+		// Unlike ReadStripe, Get distinguishes lost shards from offline drives.
+		return cmp.Or(e.cfg.Shards.Get(ctx, ref, out.n, 1, func([]byte) error { return nil }), err)
+	}
+	defer s.Close()
+	data, verdict, ok := s.Decode()
+	if !ok || suspect && len(verdict.Intact)+len(verdict.Corrupt) < ref.Layout.Shards() {
+		e.MarkSuspect([]id.Data{ref.Data})
+		return kind.New(kind.Corrupt, "the shards of %s are inconsistent; read the object with its key to repair them", ref.Data)
+	}
+	if len(verdict.Corrupt) > 0 {
+		verdicts[number] = verdict
+	}
+	s.ReleaseBlocks()
+	_, err = out.Write(data[out.n-int64(number)*ref.Layout.StripeLen():])
+	return err
 }

@@ -160,6 +160,10 @@ func (s *RawStripe) decodeByMajority() (data []byte, v Verdict, ok bool) {
 	return data, v, err == nil
 }
 
+// Decode returns the data of the stripe for a caller that cannot verify it. The result ok is false
+// if the blocks are inconsistent and the corrupt ones cannot be identified.
+func (s *RawStripe) Decode() (data []byte, v Verdict, ok bool) { return s.decodeUnambiguous(true) }
+
 // decodeUnambiguous returns the data of the stripe if only one decoding is possible. This is the
 // case if all blocks agree or if only K blocks are readable. If allowMajority is true, it is enough
 // that more than K blocks agree.
