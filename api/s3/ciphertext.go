@@ -83,6 +83,11 @@ func (c *call) serveCiphertext(version string) error {
 // putCiphertext implements PutObject for the ciphertext of an SSE-C version. The response has the
 // same meaning as for a replica.
 func (c *call) putCiphertext(attributes object.Attributes) error {
+	for _, name := range []string{ifMatch, ifNoneMatch} {
+		if _, ok := c.r.Header[name]; ok {
+			return unsupportedCondition(name, "An upload of ciphertext cannot be conditional")
+		}
+	}
 	if err := c.authorizeCiphertext(); err != nil {
 		return err
 	}

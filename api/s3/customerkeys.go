@@ -83,6 +83,10 @@ func (c *call) listCustomerKeyUploads() error { return c.listKeyUsage(true) }
 
 // listKeyUsage lists the SSE-C versions or uploads, and tries the request's keys on each of them.
 func (c *call) listKeyUsage(uploads bool) error {
+	// A policy may have allowed the request only because a delimiter hides the keys in subfolders.
+	if c.query.has("delimiter") {
+		return invalidArgumentValue("delimiter", c.query.get("delimiter"), "This listing does not support a delimiter.")
+	}
 	if err := c.parseSourceCustomerKey(); err != nil {
 		return err
 	}

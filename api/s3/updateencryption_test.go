@@ -85,3 +85,12 @@ func TestAuditEntryDescribesKeyChange(t *testing.T) {
 		}
 	}
 }
+
+// A policy can allow a listing because of its delimiter, so the delimiter must not be ignored.
+func TestKeyUsageRejectsDelimiter(t *testing.T) {
+	b := newTestServer(t).createDocsBucket("key")
+	for _, listing := range []string{"customer-key-versions", "customer-key-uploads"} {
+		b.wantStatus(200, b.do(get, "/docs?"+listing, ""))
+		b.wantError(400, "InvalidArgument", b.do(get, "/docs?"+listing+"&delimiter=%2F", ""))
+	}
+}
