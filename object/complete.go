@@ -32,7 +32,7 @@ func (e *Engine) tryCompleteUpload(ctx context.Context, r CompleteRequest) (PutR
 	if len(r.Parts) > MaxParts {
 		return PutResult{}, kind.New(kind.InvalidPart, "An upload must be completed with 1 to %d parts", MaxParts)
 	}
-	t, u, parts, err := e.lookupUpload(ctx, r.Bucket, r.Key, r.UploadID, true)
+	t, u, parts, err := e.lookupClientUpload(ctx, r.Bucket, r.Key, r.UploadID, true)
 	if kind.Is(err, kind.NoSuchUpload) {
 		return e.replayCompletion(ctx, t, r)
 	}

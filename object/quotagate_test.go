@@ -267,9 +267,7 @@ func TestMultipartImportCountsOnce(t *testing.T) {
 		must(t, s.FillData(t.Context(), multipart(1, 500)))
 		s.wantBytes(900, 100)
 
-		left, err := s.CreateUpload(t.Context(), CreateUploadRequest{Bucket: "b", Key: "left", Initiator: AdoptionInitiator})
-		must(t, err)
-		s.mustPart(left, 1, 50)
+		s.startInternalUpload("left", AdoptionInitiator, 50)
 		s.wantBytes(900, 100)
 	})
 }

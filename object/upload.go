@@ -81,6 +81,16 @@ func (e *Engine) lookupUpload(ctx context.Context, bucket, key, uploadID string,
 	return t, a.Upload, a.Parts, nil
 }
 
+// lookupClientUpload is like lookupUpload, but does not find the uploads that receive a replica or
+// an import. A client that added parts to them or completed them would falsify the version.
+func (e *Engine) lookupClientUpload(ctx context.Context, bucket, key, uploadID string, withParts bool) (target, *metapb.Upload, []*metapb.Part, error) {
+	t, u, parts, err := e.lookupUpload(ctx, bucket, key, uploadID, withParts)
+	if err == nil && (u.Initiator == ReplicationInitiator || u.Initiator == AdoptionInitiator) {
+		return t, nil, nil, errNoSuchUpload()
+	}
+	return t, u, parts, err
+}
+
 // PutPart stores a part. If the same part number is uploaded more than once, the last upload wins.
 func (e *Engine) PutPart(ctx context.Context, r PartRequest) (PartInfo, error) {
 	info, _, err := e.putPart(ctx, r, nil)
@@ -95,7 +105,7 @@ func (e *Engine) putPart(ctx context.Context, r PartRequest, onPreview PreviewFu
 	if r.Size > MaxPutSize {
 		return PartInfo{}, nil, kind.New(kind.EntityTooLarge, "Your proposed upload exceeds the maximum allowed size")
 	}
-	t, u, _, err := e.lookupUpload(ctx, r.Bucket, r.Key, r.UploadID, false)
+	t, u, _, err := e.lookupClientUpload(ctx, r.Bucket, r.Key, r.UploadID, false)
 	if err != nil {
 		return PartInfo{}, nil, err
 	}
