@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"time"
 
 	"holdfast/internal/kind"
 	"holdfast/internal/release"
@@ -82,6 +83,9 @@ func (e *Engine) admitEnvelope(ctx context.Context, t target, a *Adoption) (*met
 	}
 	if d.Version != a.ID || d.Size != a.Size || d.ETag != a.ETag {
 		return nil, kind.New(kind.InvalidArgument, "The ciphertext belongs to version %s, not to %s", d.Version, a.ID)
+	}
+	if err := e.checkNotFuture("key rotation", time.UnixMilli(d.RewrappedMs)); err != nil {
+		return nil, err
 	}
 	bound, err := e.cfg.BindingKey.Rebind(d.Envelope, d.Bucket, t.kmsLocation(a.ID).Binding)
 	if err != nil {

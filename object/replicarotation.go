@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"time"
 
 	"holdfast/bucket/replication"
 	"holdfast/internal/kind"
@@ -65,9 +64,6 @@ func (e *Engine) followRotation(ctx context.Context, t target, a *Adoption, chan
 		return errOtherCiphertext()
 	case m.Replication != replication.Replica && !changeOriginals:
 		return kind.New(kind.InvalidRequest, "The old key still opens the destination's version, which is not a replica. Add the source with --lift-locks there")
-	}
-	if err := e.checkNotFuture("key rotation", time.UnixMilli(d.RewrappedMs)); err != nil {
-		return err
 	}
 	env, err := e.admitEnvelope(ctx, t, a)
 	if err != nil {

@@ -3,9 +3,11 @@ package object
 import (
 	"context"
 
+	"holdfast/bucket/replication"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/internal/release"
+	"holdfast/object/ciphertext"
 	"holdfast/proto/metapb"
 	"holdfast/seal"
 )
@@ -83,6 +85,9 @@ func (r *RewrapRequest) checkApplies(m *metapb.Manifest) error {
 		return kind.New(kind.InvalidRequest, "The UpdateObjectEncryption operation doesn't support unencrypted source objects. To encrypt the object, copy it.")
 	case isSSEC(m.Envelope) && r.NewKey == nil:
 		return kind.New(kind.InvalidRequest, "The encryption type of an SSE-C object cannot be changed in place. To change its key, send both keys in the SSE-C copy headers.")
+	// A rule that excludes SSE-KMS objects would drop the version without reporting a failure.
+	case m.Replication == replication.Pending && sseFromEnvelope(m.Envelope).Method == seal.SSES3 && r.SSE.Method == seal.SSEKMS:
+		return kind.New(kind.InvalidRequest, "A version cannot change from SSE-S3 to SSE-KMS while its replication status is PENDING. Retry after it has been replicated.")
 	}
 	return nil
 }
@@ -118,6 +123,10 @@ func (e *Engine) rewrapEnvelope(ctx context.Context, t target, m *metapb.Manifes
 func (e *Engine) opensEnvelope(ctx context.Context, t target, env *metapb.Envelope, version []byte, key *seal.CustomerKey) (bool, error) {
 	if key == nil {
 		return false, nil
+	}
+	// Unwrapping reports a bad binding as a wrong key, although the key may be the right one.
+	if v, err := id.FromBytes[id.Version](version); err == nil && e.cfg.BindingKey.Verify(ciphertext.Envelope(env), t.kmsLocation(v).Binding) != nil {
+		return false, kind.New(kind.Corrupt, "the envelope is not bound to this version")
 	}
 	objectKey, err := e.unwrapObjectKey(ctx, env, key, t, version)
 	objectKey.Zero()

@@ -84,7 +84,10 @@ func (c *copier) verifyVersion(ctx context.Context, v *version, local *object.Ve
 	if err := c.syncTagsAndLocks(ctx, v, a, &here, &keyResult{}); err != nil {
 		return err
 	}
-	return c.to.FollowRotation(ctx, a)
+	if err = c.to.FollowRotation(ctx, a); kind.Is(err, kind.InvalidRequest) {
+		return fmt.Errorf("%w; to switch without this rotation, pass --force", err)
+	}
+	return err
 }
 
 // syncTagsAndLocks gives the local version here the tags and locks of the source's version a.

@@ -118,7 +118,7 @@ func (p *Peer) replicateEvent(ctx context.Context, event *metapb.Event, out *out
 			p.logDenial(bucket, denial)
 		}
 		switch {
-		case errors.Is(err, errNotNewest):
+		case errors.Is(err, errNotNewest), errors.Is(err, errNoReplica):
 		case denied && alreadyReplicated(&info, event.Name):
 		case denied:
 			*out = outcome{replication.Failed, r, code, err.Error(), err}

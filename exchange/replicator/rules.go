@@ -104,13 +104,22 @@ func wasModified(info *object.Info) bool {
 }
 
 // isMetadataOnly reports whether only the tags, locks and envelope of a version should be sent.
-// There are two such cases:
+// There are three such cases:
 //
 //   - The version is a modified replica. Its original may have been permanently deleted and must
 //     not be recreated.
 //   - A scan found a version that changed after it was replicated. The event for the change may
 //     have been dropped.
+//   - A version without a status has had its key rotated. The destination may have the version, from
+//     an earlier rule or because it was imported from there. If not, the version predates the rule.
 func isMetadataOnly(rule *replication.Rule, info *object.Info, event string) bool {
 	arrived := event == eventExisting && info.Replication == replication.Completed && rule.ExistingObjects != replication.On
-	return wasModified(info) && (info.Replication == replication.Replica || arrived)
+	return wasModified(info) && (info.Replication == replication.Replica || arrived) ||
+		isUntrackedRotation(info) && event != eventPut && rule.ExistingObjects != replication.On
+}
+
+// isUntrackedRotation reports whether the SSE-C key of a version was rotated, and no status records
+// whether the destination has the version.
+func isUntrackedRotation(info *object.Info) bool {
+	return info.Replication == "" && info.Sealed && info.RewrappedMs > 0
 }

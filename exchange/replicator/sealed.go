@@ -2,6 +2,7 @@ package replicator
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -12,6 +13,10 @@ import (
 	"holdfast/object"
 	"holdfast/object/ciphertext"
 )
+
+// errNoReplica indicates that a rotation was skipped because the destination has no replica that
+// could receive it. The version's status does not change.
+var errNoReplica = errors.New("the destination has no replica to rotate")
 
 func errNotEligible(reason string) error { return &permanentError{"SrcObjectNotEligible", reason} }
 
@@ -46,14 +51,17 @@ func (p *Peer) replicateSealed(ctx context.Context, destBucket string, isHoldfas
 }
 
 // replicateRotation sends the envelope of an SSE-C version together with the tags and locks in
-// info. It has no effect if the destination does not have the version.
+// info. It returns errNoReplica if the destination does not have the version.
 func (p *Peer) replicateRotation(ctx context.Context, destBucket string, info *object.Info) error {
 	v, err := p.openSealed(ctx, info)
 	if err != nil {
 		return err
 	}
 	v.Info = *info
-	_, err = p.sendSealed(ctx, destBucket, v, 0, 0)
+	missing, err := p.sendSealed(ctx, destBucket, v, 0, 0)
+	if err == nil && missing > 0 {
+		return errNoReplica
+	}
 	return err
 }
 

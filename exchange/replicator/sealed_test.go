@@ -154,6 +154,10 @@ func TestMovedReplicaEnvelopeDoesNotOpen(t *testing.T) {
 	if _, err := b.Engine.OpenSealed(t.Context(), "elsewhere", "k", ""); !kind.Is(err, kind.Corrupt) {
 		t.Errorf("exporting the moved envelope: %v", err)
 	}
+	page, err := b.Engine.ListKeyUsage(t.Context(), object.KeyUsageRequest{Bucket: "elsewhere", Limit: 1, Key: oldKey.Parsed(t)})
+	if err != nil || len(page.Uses) != 1 || page.Uses[0].Untested == "" {
+		t.Errorf("key usage must report the moved envelope as untested: %+v, %v", page.Uses, err)
+	}
 }
 
 func (s *site) manifest(t *testing.T, bucket, key string) *metapb.Manifest {

@@ -67,6 +67,9 @@ func (p *Peer) replicateVersion(ctx context.Context, destBucket string, isHoldfa
 // replicateMetadata sends the tags and locks of a version without its data. It has no effect if the
 // destination does not have the version.
 func (p *Peer) replicateMetadata(ctx context.Context, destBucket string, isHoldfast bool, info *object.Info, event string) error {
+	if isUntrackedRotation(info) && (!isHoldfast || !p.permissions.SSEC) {
+		return errNoReplica
+	}
 	if !isHoldfast {
 		if err := p.checkNewest(ctx, info); err != nil {
 			return err
@@ -81,7 +84,7 @@ func (p *Peer) replicateMetadata(ctx context.Context, destBucket string, isHoldf
 	offer.VersionID, offer.Size = info.Identity.String(), max(1, info.Size)
 	// The change may have originated at the destination, so backdate it. With equal timestamps the
 	// stricter lock would win, and the local lock could override the destination's lock.
-	if event == eventExisting {
+	if event == eventExisting && !offer.Changed.IsZero() {
 		offer.Changed = offer.Changed.Add(-time.Millisecond)
 	}
 	if info.Sealed && info.RewrappedMs > 0 && p.permissions.SSEC {
