@@ -1,7 +1,9 @@
 package operations
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -17,6 +19,17 @@ type Activity struct {
 	// started.
 	Points  []ActivityPoint `json:"points"`
 	Missing []string        `json:"missing,omitempty"` // names of nodes that did not respond
+	// Operations and Nodes split the requests, and are sorted by name. Operations does not include
+	// the requests to nodes of older releases.
+	Operations []ActivitySeries `json:"operations"`
+	Nodes      []ActivitySeries `json:"nodes"`
+}
+
+// ActivitySeries holds the requests for one operation or to one node.
+type ActivitySeries struct {
+	Name   string           `json:"name"`
+	Total  telemetry.Counts `json:"total"`
+	Points []int64          `json:"points"` // number of requests in each of Activity.Points
 }
 
 // ActivityPoint holds the request totals for one interval.
@@ -32,38 +45,92 @@ type ActivityPoint struct {
 	P99    float64 `json:"p99_seconds"`
 }
 
+// nodeHistory is the request history of one node.
+type nodeHistory struct {
+	name    string
+	samples []telemetry.Sample
+}
+
 // Activity returns the combined request history of all nodes that respond.
 func (o *Operator) Activity(ctx context.Context) Activity {
-	a := Activity{IntervalSeconds: int(telemetry.SampleInterval / time.Second), Points: []ActivityPoint{}}
-	sums := map[int64]*telemetry.Sample{}
-	add := func(samples []telemetry.Sample) {
-		for i := range samples {
-			at := samples[i].At.Unix()
-			if sums[at] == nil {
-				sums[at] = &samples[i]
-			} else {
-				sums[at].Add(&samples[i])
-			}
-		}
+	histories := []nodeHistory{{o.cfg.Node.String()[:shortIDLen], o.localHistory()}}
+	nodes := o.cfg.Layout.View().Nodes
+	if i := slices.IndexFunc(nodes, func(n cluster.NodeView) bool { return n.ID == o.cfg.Node }); i >= 0 {
+		histories[0].name = cmp.Or(nodes[i].Name, histories[0].name)
 	}
-	add(o.localHistory())
 	var mu sync.Mutex
+	var missing []string
 	forEachNode(ctx, o.otherLiveNodes(), func(ctx context.Context, _ int, n *cluster.NodeView) {
 		samples, err := callNode[[]telemetry.Sample](ctx, o, n, methodHistory, emptyMessage{})
 		mu.Lock()
 		defer mu.Unlock()
 		if err != nil {
-			a.Missing = append(a.Missing, n.Name)
+			missing = append(missing, n.Name)
 			return
 		}
-		add(samples)
+		histories = append(histories, nodeHistory{cmp.Or(n.Name, n.ID.String()[:shortIDLen]), samples})
 	})
-	for _, s := range sums {
+	a := combineHistories(histories)
+	a.Missing = slices.Sorted(slices.Values(missing))
+	return a
+}
+
+// combineHistories adds up the samples with equal timestamps. It does not modify them, because the
+// local samples share memory with the node's history.
+func combineHistories(histories []nodeHistory) Activity {
+	sums := map[int64]*telemetry.Sample{}
+	for _, h := range histories {
+		for i := range h.samples {
+			s := &h.samples[i]
+			if sums[s.At.Unix()] == nil {
+				sums[s.At.Unix()] = &telemetry.Sample{At: s.At, Latency: make([]int64, len(s.Latency))}
+			}
+			sums[s.At.Unix()].Add(s)
+		}
+	}
+	a := Activity{IntervalSeconds: int(telemetry.SampleInterval / time.Second), Points: []ActivityPoint{}}
+	times := slices.Sorted(maps.Keys(sums))
+	for _, at := range times {
+		s := sums[at]
 		a.Points = append(a.Points, ActivityPoint{s.At, s.Requests, s.Rejected, s.Failed, s.Received, s.Sent, s.Quantile(0.5), s.Quantile(0.99)})
 	}
-	slices.SortFunc(a.Points, func(x, y ActivityPoint) int { return x.At.Compare(y.At) })
-	slices.Sort(a.Missing)
+	operations, nodes := seriesSet{}, seriesSet{}
+	for _, h := range histories {
+		for i := range h.samples {
+			s := &h.samples[i]
+			point, _ := slices.BinarySearch(times, s.At.Unix())
+			nodes.add(h.name, point, len(times), telemetry.Counts{Requests: s.Requests, Rejected: s.Rejected, Failed: s.Failed})
+			for name, counts := range s.Operations {
+				operations.add(name, point, len(times), counts)
+			}
+		}
+	}
+	a.Operations, a.Nodes = operations.sorted(), nodes.sorted()
 	return a
+}
+
+// seriesSet holds series by name.
+type seriesSet map[string]*ActivitySeries
+
+// add adds c to one point of a series, which it creates with the given length if necessary.
+func (set seriesSet) add(name string, point, length int, c telemetry.Counts) {
+	s := set[name]
+	if s == nil {
+		s = &ActivitySeries{Name: name, Points: make([]int64, length)}
+		set[name] = s
+	}
+	s.Points[point] += c.Requests
+	s.Total.Requests += c.Requests
+	s.Total.Rejected += c.Rejected
+	s.Total.Failed += c.Failed
+}
+
+func (set seriesSet) sorted() []ActivitySeries {
+	list := make([]ActivitySeries, 0, len(set))
+	for _, name := range slices.Sorted(maps.Keys(set)) {
+		list = append(list, *set[name])
+	}
+	return list
 }
 
 func (o *Operator) localHistory() []telemetry.Sample {
