@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -11,23 +12,43 @@ import (
 
 // headerAllowedActions is the header that lets a client query its own permissions. In a request, it
 // lists actions such as s3:PutObject. In the response, including an error response, it lists which
-// of these actions are allowed for the request's bucket and prefix. The console uses it to hide
-// actions that would be denied.
+// of these actions are allowed for the request's bucket and its key or prefix. The console uses it
+// to hide actions that would be denied.
 const headerAllowedActions = "X-Holdfast-May"
 
 // maxAllowedActionsLen is the maximum length of headerAllowedActions in bytes. It is enough to list
 // every action.
-const maxAllowedActionsLen = 400
+const maxAllowedActionsLen = 1024
 
-// queryableActions maps the actions that headerAllowedActions supports to their requirements.
-var queryableActions = map[string]authz.Requirement{
-	"s3:CreateBucket":               {Action: policy.CreateBucket},
-	"s3:DeleteBucket":               {Action: policy.DeleteBucket, Scope: authz.ScopeBucket},
-	"s3:GetBucketPolicy":            {Action: policy.GetBucketPolicy, Scope: authz.ScopeBucket},
-	"s3:GetEncryptionConfiguration": {Action: policy.GetEncryptionConfiguration, Scope: authz.ScopeBucket},
-	"s3:GetLifecycleConfiguration":  {Action: policy.GetLifecycleConfiguration, Scope: authz.ScopeBucket},
-	"s3:PutObject":                  {Action: policy.PutObject, Scope: authz.ScopeKey},
-	"s3:DeleteObject":               {Action: policy.DeleteObject, Scope: authz.ScopeKey},
+// queryableActions maps the actions that headerAllowedActions supports to their scopes. The scope of
+// an object action is its key, so the result does not depend on the object's tags or ACL.
+var queryableActions = map[string]authz.Scope{
+	policy.CreateBucket: authz.ScopeAccount,
+
+	policy.DeleteBucket:                     authz.ScopeBucket,
+	policy.GetBucketPolicy:                  authz.ScopeBucket,
+	policy.PutBucketPolicy:                  authz.ScopeBucket,
+	policy.DeleteBucketPolicy:               authz.ScopeBucket,
+	policy.GetEncryptionConfiguration:       authz.ScopeBucket,
+	policy.PutEncryptionConfiguration:       authz.ScopeBucket,
+	policy.GetLifecycleConfiguration:        authz.ScopeBucket,
+	policy.PutLifecycleConfiguration:        authz.ScopeBucket,
+	policy.PutBucketCORS:                    authz.ScopeBucket,
+	policy.PutBucketVersioning:              authz.ScopeBucket,
+	policy.PutBucketNotification:            authz.ScopeBucket,
+	policy.PutBucketObjectLockConfiguration: authz.ScopeBucket,
+	policy.PutReplicationConfiguration:      authz.ScopeBucket,
+
+	policy.GetObject:               authz.ScopeKey,
+	policy.GetObjectVersion:        authz.ScopeKey,
+	policy.PutObject:               authz.ScopeKey,
+	policy.DeleteObject:            authz.ScopeKey,
+	policy.DeleteObjectVersion:     authz.ScopeKey,
+	policy.PutObjectTagging:        authz.ScopeKey,
+	policy.PutObjectVersionTagging: authz.ScopeKey,
+	policy.PutObjectLegalHold:      authz.ScopeKey,
+	policy.PutObjectRetention:      authz.ScopeKey,
+	policy.AbortMultipartUpload:    authz.ScopeKey,
 }
 
 // setAllowedActionsHeader sets headerAllowedActions in the response if the request has it.
@@ -43,7 +64,7 @@ func (c *call) setAllowedActionsHeader() {
 	}
 	allowed := []string{}
 	for name := range strings.SplitSeq(requested, ",") {
-		if n, ok := queryableActions[name]; ok && !slices.Contains(allowed, name) && c.isActionAllowed(&n, b) {
+		if scope, ok := queryableActions[name]; ok && !slices.Contains(allowed, name) && c.isActionAllowed(name, scope, b) {
 			allowed = append(allowed, name)
 		}
 	}
@@ -63,13 +84,15 @@ func (c *call) folderFilter() *authz.BucketFilter {
 	return c.s.authorizer.NewBucketFilter(c.authzRequest(), policy.ListAllMyBuckets)
 }
 
-// isActionAllowed reports whether the caller meets the requirement for a sample key under the
-// request's prefix. An account-level action is allowed if the policies permit it for at least one
-// bucket name.
-func (c *call) isActionAllowed(requirement *authz.Requirement, b *object.BucketInfo) bool {
-	if requirement.Scope != authz.ScopeAccount {
-		return b != nil && c.authorizeKeyAction(requirement.Action, requirement.Scope, c.query.get("prefix")+"x") == nil
+// isActionAllowed reports whether the caller may perform an action on the request's key, or else on
+// a sample key under the request's prefix. An account-level action is allowed if the policies permit
+// it for at least one bucket name.
+func (c *call) isActionAllowed(action string, scope authz.Scope, b *object.BucketInfo) bool {
+	if scope != authz.ScopeAccount {
+		r := c.authzRequest()
+		r.Key, r.Version = cmp.Or(c.key, c.query.get("prefix")+"x"), ""
+		return b != nil && c.s.authorizer.AuthorizeAction(c.ctx, r, action, scope).Err == nil
 	}
-	own := c.s.authorizer.NewBucketFilter(c.authzRequest(), requirement.Action)
-	return c.authorizeResource(requirement.Action, policy.Resource{}, nil, false) == nil || own.AllowsAnyBucket()
+	own := c.s.authorizer.NewBucketFilter(c.authzRequest(), action)
+	return c.authorizeResource(action, policy.Resource{}, nil, false) == nil || own.AllowsAnyBucket()
 }
