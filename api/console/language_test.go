@@ -72,7 +72,7 @@ func TestGerman(t *testing.T) {
 	checkNoEnglish(t, p, "the folder")
 	p.Click("film.mov")
 	p.WaitForText("1,5 MiB (1.572.864 Bytes)")
-	for _, page := range []string{"object/photos/film.mov", "settings/photos", "access/photos", "buckets", "keys", "cluster", "users", "users/groups", "users/policies", "user/ann", "activity", "activity/log"} {
+	for _, page := range []string{"object/photos/film.mov", "settings/photos", "access/photos", "buckets", "keys", "cluster", "users", "users/groups", "users/policies", "user/ann", "activity", "activity/trace", "activity/log"} {
 		p.Eval("location.hash = '#/"+page+"'", nil)
 		p.WaitUntil("document.querySelector('main h1')")
 		checkNoEnglish(t, p, page)

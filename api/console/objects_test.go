@@ -175,7 +175,7 @@ func testNavigation(t *testing.T, s *testEnv, p *browsertest.Page) {
 		return "walk/" + string([]byte{'a' + byte(n/26), 'a' + byte(n%26)}) + ".txt", strings.Repeat("x", n)
 	})
 	p.Click("Buckets")
-	p.Fill("Find buckets by prefix", "s3://photos/wa")
+	p.Fill("Find buckets", "s3://photos/wa")
 	p.WaitForText("walk/")
 	p.Press("l", 'l') // the search field keeps the focus
 	p.Press("k", 'k')

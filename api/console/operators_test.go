@@ -64,7 +64,7 @@ func TestGrantFolderAccess(t *testing.T) {
 	ann.WaitForText("summer.jpg")
 	ann.WaitUntil("!findByName('Upload', 'button')") // the user has read-only access
 	ann.Eval("location.hash = '#/cluster'", nil)
-	ann.WaitForText("You do not have permission to see the cluster. This action requires the server's root credentials.")
+	ann.WaitForText("You do not have permission to see the cluster. This requires the policy ClusterViewer or the server's root credentials.")
 	ann.WaitUntil("!findByName('Cluster', 'nav a') && !findByName('Users', 'nav a')")
 	s.screenshot(ann, "closed")
 

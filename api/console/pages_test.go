@@ -253,7 +253,8 @@ func testBucketSettings(t *testing.T, s *testEnv, p *browsertest.Page) {
 // testActivity checks that the charts show the requests of the previous subtests.
 func testActivity(_ *testing.T, s *testEnv, p *browsertest.Page) {
 	p.Click("Activity")
-	p.WaitUntil("document.querySelectorAll('.chart path.line0').length == 4")
+	p.WaitUntil("document.querySelectorAll('.chart').length == 6")
+	p.WaitUntil("[...document.querySelectorAll('.chart tbody tr')].some((r) => /^UploadPart\\s+[1-9]/.test(r.innerText))")
 	p.WaitUntil("document.querySelector('.chart [role=img]').ariaLabel.match(/highest ([0-9.]+)/)[1] > 0")
 	s.screenshot(p, "activity")
 }
@@ -307,10 +308,10 @@ func testLargeFolder(t *testing.T, s *testEnv, p *browsertest.Page) {
 	p.WaitForText("1 object on this page")
 	p.Click("Previous")
 	p.WaitForText("200 objects on this page")
-	p.Fill("Find objects in this folder by prefix", "1")
-	p.WaitForText("100 objects on this page")
+	p.Fill("Find objects in this folder", "1")
+	p.WaitForText("119 objects on this page")
 	p.Press("9", '9') // the search field still has the focus
-	p.WaitForText("10 objects on this page")
+	p.WaitForText("12 objects on this page")
 	s.screenshot(p, "search")
 	p.Click("photos")
 	p.Click("Select many/")

@@ -1,4 +1,4 @@
-// Client for the admin API, which only the primary root user can call.
+// Client for the admin API, which only administrators can call.
 
 import { t } from '../language.js';
 import { send } from './request.js';
@@ -96,6 +96,11 @@ export async function pollAdmin(session, what, signal) {
  */
 
 /**
+ * An unreachable drive. Its data is rebuilt from given_up_at, unless too_few_drives is set.
+ * @typedef {{drive: string, given_up_at: string, too_few_drives?: boolean}} OfflineDrive
+ */
+
+/**
  * The parts of the cluster's status that the console shows.
  * @typedef {object} Status
  * @property {string} scheme
@@ -109,16 +114,18 @@ export async function pollAdmin(session, what, signal) {
  *   zones?: Tolerance}}} redundancy
  * @property {{queued: number, failed_rebuilds: number, repair_after_seconds: number,
  *   rebuilt_bytes?: number, bytes_per_second?: number, eta_seconds?: number, limit_bytes_per_second?: number,
- *   waiting?: {drive: string, given_up_at: string, node?: string, path?: string}[]}} repair
+ *   waiting?: OfflineDrive[]}} repair
  * @property {{paused: boolean, limit_bytes_per_second: number, surveyed: boolean,
  *   moved_bytes: number, left_shards: number, left_bytes: number, left_replicas: number,
  *   waiting_shards: number, bytes_per_second: number, eta_seconds?: number}} rebalance
- * @property {{running: boolean, done_shards: number, total_shards: number, damaged_shards: number,
+ * @property {{running: boolean, paused?: boolean, done_shards: number, total_shards: number, damaged_shards: number,
  *   wrong_shards?: number, undecided_data?: number, damaged_objects?: number, incomplete?: boolean,
  *   last_complete?: string, nodes?: {began?: string}[]}} scrub
  * @property {{total_bytes: number, free_bytes: number, away_bytes: number, usable_bytes: number,
  *   usable_free_bytes: number, small_object_overhead_bytes?: number}} capacity
  * @property {import('../pages/scheme.js').Schemes} [schemes]
+ * @property {{copies: number, wanted_copies: number, lag_ms: number}} [metadata]
+ * @property {{kind: string, node: string, drive?: string, message: string}[]} [slow]
  * @property {string[]} [placement]
  * @property {string[]} [trouble]
  */

@@ -1,6 +1,7 @@
 // Streams objects into a ZIP archive.
 
 import { t } from '../language.js';
+import { foldName, safePath, splitExtension } from './filenames.js';
 import { findKey, readBody } from './object.js';
 import { withRetry } from './retry.js';
 import { ApiError, readChunk } from './request.js';
@@ -18,21 +19,6 @@ const ahead = 8;
 const maxFailedReads = 5;
 
 /**
- * Normalizes a name for comparison on file systems that ignore case and Unicode normalization.
- * @param {string} name
- */
-const foldName = (name) => name.normalize('NFC').toLowerCase();
-
-/**
- * Sanitizes a name so that it cannot escape the extraction directory on any operating system.
- * @param {string} name
- */
-function sanitizeName(name) {
-  const parts = name.replace(/[\\\0-\x1f\x7f]/g, '_').split('/').filter(Boolean).map((part) => (/^\.\.?$/.test(part) ? part.replaceAll('.', '_') : part));
-  return parts.join('/').replace(/^([a-z]):/i, '$1_') || '_';
-}
-
-/**
  * Assigns each object a name in the archive, omitting the common prefix. Names that would collide
  * on some file system get a numeric suffix. An empty object whose key ends with a slash becomes a
  * folder.
@@ -41,7 +27,7 @@ function sanitizeName(name) {
  * @returns {Member[]}
  */
 export function members(entries, shared) {
-  const all = entries.map((entry) => ({ entry, name: sanitizeName(entry.key.slice(shared)), folder: entry.key.endsWith('/') && entry.size === 0 }));
+  const all = entries.map((entry) => ({ entry, name: safePath(entry.key.slice(shared)), folder: entry.key.endsWith('/') && entry.size === 0 }));
   const taken = new Set(); // includes all folders, because a file cannot share a folder's name
   for (const { name, folder } of all) {
     const parts = foldName(name).split('/');
@@ -49,17 +35,23 @@ export function members(entries, shared) {
       taken.add(parts.slice(0, i).join('/'));
     }
   }
-  return all.map(({ entry, name, folder }) => {
+  const folders = new Set();
+  /** The next suffix to try for each name. @type {Map<string, number>} */
+  const suffixes = new Map();
+  return all.flatMap(({ entry, name, folder }) => {
+    const folded = foldName(name);
     if (folder) {
-      return { entry, name: name + '/' };
+      return folders.has(folded) ? [] : (folders.add(folded), [{ entry, name: name + '/' }]);
     }
-    const [, stem, end] = /** @type {RegExpMatchArray} */ (name.match(/^(.*?[^/])(\.[^./]*)?$/s));
+    const [stem, extension] = splitExtension(name);
     let free = name;
-    for (let n = 2; taken.has(foldName(free)); n++) {
-      free = `${stem} (${n})${end ?? ''}`;
+    let n = suffixes.get(folded) ?? 2;
+    while (taken.has(foldName(free))) {
+      free = `${stem} (${n++})${extension}`;
     }
+    suffixes.set(folded, n);
     taken.add(foldName(free));
-    return { entry, name: free };
+    return [{ entry, name: free }];
   });
 }
 

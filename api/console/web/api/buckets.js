@@ -49,7 +49,7 @@ export async function loadBucketDetails(session, names, signal) {
 const versioningOf = async (session, bucket) => readSetting(session, bucket, 'versioning').then((root) => text(root, 'Status') || 'Off', () => undefined);
 
 /**
- * Adds the bucket sizes, which only root can read.
+ * Adds the bucket sizes, which only administrators can read.
  * @param {Session} session
  * @param {string[]} names
  * @param {Map<string, About>} all

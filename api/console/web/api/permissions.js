@@ -1,19 +1,28 @@
 // The user's permissions, as needed by the navigation and some buttons. They only hide inaccessible
 // pages; the server enforces access.
 
-import { store } from '../store.js';
+import { store, useStore } from '../store.js';
 import { readAdmin } from './admin.js';
 import { callIAM } from './iam.js';
 import { ApiError } from './request.js';
 
 /** @typedef {import('./sign.js').Session} Session */
 /**
- * @typedef {{cluster: boolean, users: boolean, keys: boolean}} Permissions keys is the permission to
- *   manage one's own access keys
+ * @typedef {object} Permissions
+ * @property {boolean} root the user has the cluster's root credentials
+ * @property {string[]} routes the admin routes that any other user may call, such as "GET status"
+ * @property {boolean} users the user may list users
+ * @property {boolean} keys the user may manage their own access keys
  */
 
 /** The signed-in user's permissions, or null until they are loaded. */
 export const permissions = store(/** @type {Permissions | null} */ (null));
+
+/** Returns a function that reports whether the user may call an admin route, such as "POST scrub". */
+export function useAdminRoutes() {
+  const may = useStore(permissions);
+  return (/** @type {string} */ route) => Boolean(may?.root || may?.routes.includes(route));
+}
 
 /**
  * Resolves to false only if the call is denied. After any other error the page stays visible and
@@ -22,13 +31,31 @@ export const permissions = store(/** @type {Permissions | null} */ (null));
  */
 const isAllowed = (call) => call.then(() => true, (error) => !(error instanceof ApiError && error.denied));
 
-/** @param {Session} session */
-export async function loadPermissions(session) {
-  const root = session.arn.endsWith(':root');
-  const [cluster, users, keys] = await Promise.all([
-    root && isAllowed(readAdmin(session, 'activity')),
-    root && !session.token || isAllowed(callIAM(session, 'ListUsers', { MaxItems: '1' })),
-    !root && isAllowed(callIAM(session, 'ListAccessKeys', { MaxItems: '1' })),
+/** How long to wait before the admin routes are requested again after a failure, in milliseconds. */
+const retryDelay = 10_000;
+
+/**
+ * Loads the permissions. While the server is unavailable, it retries until signal is aborted,
+ * because that is when an administrator needs the cluster page.
+ * @param {Session} session
+ * @param {AbortSignal} signal
+ */
+export async function loadPermissions(session, signal) {
+  const accountRoot = session.arn.endsWith(':root');
+  /** @param {unknown} error */
+  const withoutRoutes = async (error) => {
+    // Older servers deny the request or lack the route. Their only administrator is root.
+    if (!(error instanceof ApiError && [403, 404].includes(error.status))) {
+      setTimeout(() => signal.aborted || loadPermissions(session, signal), retryDelay);
+    }
+    return { root: accountRoot && await isAllowed(readAdmin(session, 'activity')), routes: [] };
+  };
+  const [{ root, routes }, users, keys] = await Promise.all([
+    readAdmin(session, 'permissions').catch(withoutRoutes),
+    accountRoot && !session.token || isAllowed(callIAM(session, 'ListUsers', { MaxItems: '1' })),
+    !accountRoot && isAllowed(callIAM(session, 'ListAccessKeys', { MaxItems: '1' })),
   ]);
-  permissions.set({ cluster, users, keys });
+  if (!signal.aborted) {
+    permissions.set({ root, routes, users, keys });
+  }
 }

@@ -39,12 +39,12 @@ export async function readXML(session, request) {
 /**
  * Lists one page of buckets. If the user can access only parts of a bucket, folders lists them.
  * @param {Session} session
- * @param {{prefix?: string, after?: string}} page
+ * @param {{prefix?: string, after?: string, most?: number, signal?: AbortSignal}} page
  */
-export async function listBuckets(session, { prefix = '', after = '' }) {
-  const query = { 'max-buckets': '200', ...(prefix && { prefix }), ...(after && { 'continuation-token': after }) };
+export async function listBuckets(session, { prefix = '', after = '', most = pageSize, signal }) {
+  const query = { 'max-buckets': String(most), ...(prefix && { prefix }), ...(after && { 'continuation-token': after }) };
   // This header also makes the server list the accessible folders.
-  const root = await readXML(session, { path: '/', query, headers: { 'x-holdfast-may': 's3:CreateBucket' } });
+  const root = await readXML(session, { path: '/', query, signal, headers: { 'x-holdfast-may': 's3:CreateBucket' } });
   return {
     buckets: children(child(root, 'Buckets'), 'Bucket').map((b) => ({ name: text(b, 'Name'), created: text(b, 'CreationDate'), folders: children(b, 'Folder').map((f) => decode(f.textContent ?? '')) })),
     after: text(root, 'ContinuationToken'),
@@ -62,9 +62,9 @@ export async function createBucket(session, bucket, { lock = false }) {
 export const deleteBucket = (session, bucket) => send(session, { method: 'DELETE', path: pathOf(bucket) });
 
 /** The number of entries shown per page. */
-const pageSize = 200;
+export const pageSize = 200;
 /** The maximum number of entries that the server returns per request. */
-const maxListKeys = 1000;
+export const maxListKeys = 1000;
 
 /** @typedef {{prefix: string, delimiter?: string, after?: string, most?: number, signal?: AbortSignal}} Page */
 

@@ -10,6 +10,7 @@ export const texts = {
   piece: { one: 'Datenblock', other: 'Datenblöcke' }, problem: { one: 'Problem', other: 'Probleme' },
   'lost drive': { one: 'verlorenes Laufwerk', other: 'verlorene Laufwerke' }, 'metadata replica': { one: 'Metadatenreplikat', other: 'Metadatenreplikate' },
   'failed attempt': { one: 'fehlgeschlagener Versuch', other: 'fehlgeschlagene Versuche' }, 'corrupt shard': { one: 'beschädigter Shard', other: 'beschädigte Shards' },
+  'unreachable drive': { one: 'nicht erreichbares Laufwerk', other: 'nicht erreichbare Laufwerke' }, request: { one: 'Anfrage', other: 'Anfragen' }, name: { one: 'Name', other: 'Namen' },
 
   // Common labels
   Access: 'Zugriff', Actions: 'Aktionen', Activity: 'Aktivität', Add: 'Hinzufügen', 'All objects': 'Alle Objekte', Back: 'Zurück', Bucket: 'Bucket', Buckets: 'Buckets',
@@ -70,11 +71,11 @@ export const texts = {
   'The server\'s response is not valid XML.': 'Die Antwort des Servers ist kein gültiges XML.',
   'Browsers cannot open names that have "." or ".." between slashes. Use a command-line client for this object.': 'Browser können keine Namen öffnen, die „.“ oder „..“ zwischen Schrägstrichen haben. Für dieses Objekt bitte ein Kommandozeilenprogramm verwenden.',
   'Nothing was saved, because {1} changed since you opened this page. {2}': 'Nichts gespeichert: Seit dem Öffnen der Seite hat sich etwas geändert, nämlich {1}. {2}',
+  'This requires the policy {1} or the server\'s root credentials.': 'Dafür sind die Richtlinie {1} oder die Root-Zugangsdaten des Servers nötig.',
 
   // Buckets
   'Create bucket': 'Bucket erstellen', 'No buckets yet': 'Noch keine Buckets', 'A bucket holds objects. Create one to upload your first file.': 'Ein Bucket enthält Objekte. Für die erste Datei einen Bucket erstellen.',
-  'No bucket found': 'Kein Bucket gefunden', 'No bucket name starts with “{1}”.': 'Der Name keines Buckets beginnt mit „{1}“.',
-  'Find buckets by prefix': 'Buckets suchen, deren Name beginnt mit', 'Name prefix or bucket/folder/': 'Anfang des Namens oder Bucket/Ordner/',
+  'No bucket found': 'Kein Bucket gefunden',
   'list buckets': 'Buckets aufzulisten', 'Open a bucket by name': 'Bucket über seinen Namen öffnen', 'You can include a folder, as in bucket/folder/.': 'Ein Ordner kann folgen, etwa bucket/ordner/.',
   'Possibly public': 'Vielleicht öffentlich', 'Settings of {1}': 'Einstellungen von {1}', On: 'An', Off: 'Aus', Suspended: 'Ausgesetzt', 'Object lock': 'Objektsperre',
   'You cannot change the name later.': 'Der Name lässt sich später nicht ändern.',
@@ -85,14 +86,23 @@ export const texts = {
 
   // Objects
   'No objects here': 'Keine Objekte', 'Drop files here, or choose Upload.': 'Dateien hierher ziehen oder „Hochladen“ wählen.', 'Show deleted objects': 'Gelöschte Objekte suchen',
-  'No names in this folder start with this prefix. The search is case-sensitive.': 'In diesem Ordner beginnt kein Name so. Groß- und Kleinschreibung zählt.',
-  'Find by prefix': 'Nach dem Anfang des Namens suchen', 'Find objects in this folder by prefix': 'Objekte in diesem Ordner suchen, deren Name beginnt mit',
+ 
   'Show deleted and earlier versions': 'Gelöschte und frühere Versionen zeigen', 'list the objects in this bucket': 'die Objekte dieses Buckets aufzulisten',
   'The bucket <a>settings</a> allow anonymous access.': 'Zugriff ist ohne Anmeldung möglich, siehe <a>Einstellungen</a>.',
   'Select {1}': '{1} auswählen', 'Select all on this page': 'Alles auf dieser Seite auswählen', '{1}, {2} on this page': '{1}, {2} auf dieser Seite', '(the folder itself)': '(der Ordner selbst)', '(no name)': '(ohne Namen)',
   'Could not determine whether this bucket allows anonymous access.': 'Der Server hat nicht mitgeteilt, ob Zugriff ohne Anmeldung möglich ist.',
   Selection: 'Auswahl', '{1} selected': '{1} ausgewählt', 'Clear selection': 'Auswahl aufheben', 'Restore objects': 'Objekte wiederherstellen', 'Move or copy': 'Verschieben oder kopieren',
   'New folder': 'Neuer Ordner', 'Create folder': 'Ordner erstellen', 'Use another name: browsers cannot open “.” and “..”.': 'Bitte einen anderen Namen wählen: Browser können „.“ und „..“ nicht öffnen.',
+
+  // Search
+  'Find buckets': 'Buckets suchen', 'Name or bucket/folder/': 'Name oder bucket/ordner/', 'No bucket name contains “{1}”.': 'Kein Bucket-Name enthält „{1}“.',
+  'Find objects in this folder': 'Objekte in diesem Ordner suchen', 'Include subfolders': 'Auch Unterordner', 'No name in this folder contains this text.': 'Kein Name in diesem Ordner enthält diesen Text.',
+  'Searching: {1} checked': 'Suche läuft: {1} geprüft', 'The search has checked {1}. There may be more matches.': 'Die Suche hat {1} geprüft. Es kann weitere Treffer geben.', 'Continue search': 'Weitersuchen',
+
+  // Other clients
+  'Other clients': 'Andere Clients', Endpoint: 'Endpunkt', 'AWS CLI': 'AWS CLI', 'at {1}': 'auf {1}', 'Copy: {1}': '{1} kopieren',
+  'The browser does not allow copying. Select the text instead.': 'Der Browser erlaubt das Kopieren nicht. Bitte den Text markieren.',
+  'Replace <code>my.key</code> with the file that holds the SSE-C key.': '<code>my.key</code> durch die Datei mit dem SSE-C-Schlüssel ersetzen.',
 
   // Uploads and downloads
   'Upload to {1}': 'In {1} hochladen', 'Upload {1} files': '{1} Dateien hochladen', 'Choose files': 'Dateien auswählen', 'Choose a folder': 'Ordner auswählen', 'Bucket root': 'Oberste Ebene des Buckets',
@@ -226,8 +236,9 @@ export const texts = {
   'New objects are encrypted with': 'Neue Objekte werden verschlüsselt mit', 'Existing objects are not affected.': 'Vorhandene Objekte bleiben, wie sie sind.', 'None, unless requested on upload': 'Nichts, außer wenn der Upload es verlangt',
   'SSE-S3: a cluster-managed key': 'SSE-S3: Schlüssel, den der Cluster verwahrt', 'SSE-KMS: a master key of your choice': 'SSE-KMS: selbst benannter Hauptschlüssel', 'Master key': 'Hauptschlüssel', 'The default key': 'Der Standardschlüssel',
   'Reject uploads with SSE-C': 'Uploads mit SSE-C ablehnen', 'Clients cannot upload with their own keys. Existing SSE-C objects remain readable.': 'Clients können keine eigenen Schlüssel verwenden. Vorhandene Objekte mit eigenem Schlüssel bleiben lesbar.',
-  '{1} in {2}{3}{4}. {5}': '{1}, {2}{3}{4}. {5}', ', and {1} in unfinished uploads': ', dazu {1} in unfertigen Uploads', ' with {1} versions': ' mit {1} Versionen', Quota: 'Kontingent', 'Quota: {1}': 'Kontingent: {1}', 'No quota': 'Kein Kontingent', 'Only the root credentials can see this': 'Nur mit den Root-Zugangsdaten sichtbar', 'Maximum size in GiB': 'Höchste Größe in GiB',
+  '{1} in {2}{3}{4}. {5}': '{1}, {2}{3}{4}. {5}', ', and {1} in unfinished uploads': ', dazu {1} in unfertigen Uploads', ' with {1} versions': ' mit {1} Versionen', Quota: 'Kontingent', 'Quota: {1}': 'Kontingent: {1}', 'No quota': 'Kein Kontingent', 'Maximum size in GiB': 'Höchste Größe in GiB',
   'Leave it empty for no quota. All versions and unfinished uploads count. Uploads over the quota are rejected.': 'Leer lassen für kein Kontingent. Alle Versionen und unfertigen Uploads zählen. Uploads darüber hinaus werden abgelehnt.',
+  'Only administrators can see this': 'Nur für Administratoren sichtbar',
 
   // Bucket rules
   'the rules': 'die Regeln', 'see the rules of {1}': 'diese Regeln zu sehen: {1}', 'Add rule<span> to {1}</span>': '<span>{1}: </span>Regel hinzufügen', 'Edit<span> rule {1}</span>': '<span>Regel {1}: </span>Bearbeiten', 'Delete rule {1}': 'Regel {1} löschen', 'Delete this rule?': 'Diese Regel löschen?',
@@ -273,6 +284,11 @@ export const texts = {
   'Built in: every cluster has this policy, and you cannot change it.': 'Vorgegeben: Jeder Cluster hat diese Richtlinie, und sie lässt sich nicht ändern.',
   'A change takes effect within two seconds, for one user, group or role.': 'Eine Änderung wirkt innerhalb von zwei Sekunden, für einen Benutzer, eine Gruppe oder eine Rolle.', 'A change takes effect within two seconds, for {1} users, groups and roles.': 'Eine Änderung wirkt innerhalb von zwei Sekunden, für {1} Benutzer, Gruppen und Rollen.',
   'The user or group loses the permissions that this policy grants.': 'Der Benutzer oder die Gruppe verliert die Rechte darin.', 'A policy can only be deleted if it is not attached to any user, group or role.': 'Das geht nur, wenn kein Benutzer, keine Gruppe und keine Rolle sie hat.',
+  'Cluster administration': 'Cluster-Verwaltung', 'Edit cluster administration': 'Cluster-Verwaltung bearbeiten', Edit: 'Bearbeiten', 'No administrative policy is attached.': 'Keine Verwaltungsrichtlinie zugewiesen.',
+  'Can see the cluster, its requests, the audit log and all users. This gives no access to object data.': 'Darf den Cluster, seine Anfragen, das Audit-Protokoll und alle Benutzer sehen. Das gibt keinen Zugriff auf Objektdaten.',
+  'Can also add and remove drives and nodes, and change the cluster\'s settings. This gives no access to object data.': 'Darf außerdem Laufwerke und Knoten hinzufügen und entfernen und die Einstellungen des Clusters ändern. Das gibt keinen Zugriff auf Objektdaten.',
+  'All existing access keys of this user gain these permissions.': 'Alle vorhandenen Zugriffsschlüssel dieses Benutzers erhalten diese Berechtigungen.',
+  'All members and their existing access keys gain these permissions.': 'Alle Mitglieder und ihre vorhandenen Zugriffsschlüssel erhalten diese Berechtigungen.',
 
   // Access keys
   'Access keys': 'Zugriffsschlüssel', 'My access keys': 'Meine Zugriffsschlüssel', 'Create access key': 'Zugriffsschlüssel erstellen', 'New access key': 'Neuer Zugriffsschlüssel', 'manage these access keys': 'diese Zugriffsschlüssel zu verwalten',
@@ -293,7 +309,7 @@ export const texts = {
   'Reads survive the loss of any {1}{2}': 'Lesbar trotz Ausfall: {1}{2}', ', writes the loss of {1}': ', schreibbar: {1}', '; writes stop': '; Schreiben geht dann nicht', 'Some data may already be unreadable': 'Manche Daten sind vielleicht schon nicht mehr lesbar', 'Writes are already failing': 'Schreiben schlägt schon fehl',
   '{1} of data to repair': '{1} zu reparieren', '{1} offline with {2}': '{1} offline mit {2}', '{1} offline': '{1} offline', 'an unknown number of shards': 'eine unbekannte Zahl von Shards',
   'Object names rarely start with a slash. To match a folder, use folder/': 'Kaum ein Name beginnt mit einem Schrägstrich: Die Objekte eines Ordners beginnen mit ordner/', '{1} being rebuilt': '{1} in Wiederherstellung', '{1} not responding': '{1} ohne Antwort', 'some metadata has too few replicas': 'manche Metadaten haben zu wenige Replikate', 'The nodes are still checking their data': 'Die Knoten prüfen ihre Daten noch',
-  Drives: 'Laufwerke', Drive: 'Laufwerk', Nodes: 'Knoten', Used: 'Belegt', Shards: 'Shards', 'Used space of {1}': 'Belegter Platz von {1}', 'Front node': 'Front', Lost: 'Verloren', Unreachable: 'Nicht erreichbar', Slow: 'Langsam', Online: 'Online', Offline: 'Offline',
+  Drives: 'Laufwerke', Nodes: 'Knoten', Used: 'Belegt', Shards: 'Shards', 'Used space of {1}': 'Belegter Platz von {1}', 'Front node': 'Front', Lost: 'Verloren', Unreachable: 'Nicht erreichbar', Slow: 'Langsam', Online: 'Online', Offline: 'Offline',
   Drain: 'Räumen', 'Drain {1}?': '{1} räumen?', 'Drain<span> {1}</span>': '<span>{1}: </span>Räumen', Draining: 'Wird geräumt', Drained: 'Geräumt', 'Drained: safe to stop': 'Geräumt: kann abgeschaltet werden', 'Drained: safe to unplug': 'Geräumt: kann entfernt werden',
   'Cancel drain': 'Räumen abbrechen', 'Cancel drain<span> of {1}</span>': '<span>{1}: </span>Räumen abbrechen', 'Cancel the drain of {1}?': 'Räumen von {1} abbrechen?', 'It will accept new data again. Data that has already been moved is not moved back.': 'Es nimmt wieder neue Daten auf. Was schon verschoben ist, bleibt dort.',
   '{1}{2} and {3} to move{4}': '{1}{2} und {3} zu verschieben{4}', 'All of its data ({1}) will be moved to other drives without affecting clients. Once it is empty, you can remove it.': 'Alle Daten ({1}) werden auf andere Laufwerke verschoben. Clients merken davon nichts. Danach ist das Entfernen möglich.',
@@ -305,7 +321,7 @@ export const texts = {
   'An empty directory on a dedicated file system. Also add it to the node\'s data setting, or it will not be used after a restart.': 'Ein leeres Verzeichnis auf einem eigenen Dateisystem. Es muss auch in die Einstellungen des Knotens (data), sonst wird es nach dem nächsten Start nicht benutzt.',
   'This node runs an older version that cannot report the directory\'s file system.': 'Dieser Knoten hat eine ältere Version und kann nicht angeben, wo das Verzeichnis liegt.', 'Add the drive anyway': 'Laufwerk trotzdem dort hinzufügen',
   'Background work': 'Hintergrundarbeit', Repair: 'Reparatur', Rebalance: 'Umverteilung', Scrub: 'Datenprüfung', Start: 'Starten', Pause: 'Anhalten', Paused: 'Angehalten', Resume: 'Fortsetzen', 'Rebalance resumed': 'Umverteilung fortgesetzt', 'Rebalance paused': 'Umverteilung angehalten', 'Scrub started': 'Datenprüfung gestartet', '{1}: done': '{1}: Fortschritt',
-  'Nothing to repair': 'Nichts zu reparieren', '{1} of data to repair{2}': '{1} zu reparieren{2}', '{1} is unreachable; rebuilding starts at {2}': '{1} ist nicht erreichbar; die Daten werden ab {2} wiederhergestellt', '{1} so far, retrying automatically': 'Bisher {1}, wird automatisch wiederholt',
+  'Nothing to repair': 'Nichts zu reparieren', '{1} of data to repair{2}': '{1} zu reparieren{2}', '{1} so far, retrying automatically': 'Bisher {1}, wird automatisch wiederholt',
   'Data is balanced': 'Alle Daten liegen richtig', 'Checking data placement': 'Verteilung der Daten wird geprüft', '{1} of data': '{1} Daten', ' and ': ' und ', '{1} to move': '{1} zu verschieben', '. {1} waiting for a drive with free space': '. Warten auf ein Laufwerk mit Platz: {1}',
   'Last completed on {1}': 'Zuletzt abgeschlossen am {1}', 'No scrub has completed since startup': 'Seit dem Start nicht abgeschlossen', '{1} of {2} verified{3}{4}{5}': '{1} von {2} geprüft{3}{4}{5}', '; {1} found': '; {1} gefunden', '; {1} with silent corruption': '; {1} mit falschen Bytes gespeichert',
   'Start deep scrub': 'Gründliche Prüfung starten', 'Found corruption in {1}. See the node logs for the names, then restore from a backup or upload again.': '{1} beschädigt. Die Namen stehen in den Protokollen der Knoten: aus einer Sicherung wiederherstellen oder neu schreiben.',
@@ -315,6 +331,14 @@ export const texts = {
   'Use 0 for no limit. A lower rate delays the return to full redundancy.': '0 für unbegrenzt. Eine niedrigere Rate verzögert die Rückkehr zur vollen Redundanz.',
   'Rebalance rate limit per node, in MiB per second': 'Höchstens verschobene Daten je Knoten, in MiB pro Sekunde', 'Use 0 for the default. A higher rate slows down clients.': '0 für die Voreinstellung. Eine höhere Rate bremst Clients.',
   'Minutes that a drive can be unreachable before its data is rebuilt': 'Minuten ohne Verbindung, bis die Daten eines Laufwerks wiederhergestellt werden', 'Use 0 for the default. Allow enough time for a node to restart.': '0 für die Voreinstellung. Es sollte länger sein als der Neustart eines Knotens.',
+  'Nodes and drives': 'Knoten und Laufwerke', Overloaded: 'Überlastet', 'version {1}': 'Version {1}', 'As a result': 'Folgen', 'Slow in the last 30 seconds': 'In den letzten 30 Sekunden langsam',
+  'Node {1} has been unreachable since {2}.': 'Knoten {1} ist seit {2} nicht erreichbar.', 'Node {1} is unreachable.': 'Knoten {1} ist nicht erreichbar.',
+  'Start it, or check its log and its network.': 'Bitte starten oder sein Protokoll und sein Netzwerk prüfen.', 'Change the waiting time': 'Wartezeit ändern', 'If it will not come back': 'Bei dauerhaftem Ausfall',
+  'The data of {1} will be rebuilt on other drives from {2}': '{1}: Die Daten werden ab {2} auf anderen Laufwerken wiederhergestellt',
+  'The data of {1} cannot be rebuilt, because too few other drives are left': '{1}: Die Daten lassen sich nicht wiederherstellen, weil zu wenige andere Laufwerke übrig sind',
+  'Pause the scrub': 'Datenprüfung anhalten', 'Resume the scrub': 'Datenprüfung fortsetzen', 'Scrub paused': 'Datenprüfung angehalten', 'Scrub resumed': 'Datenprüfung fortgesetzt',
+  'Metadata standbys': 'Metadaten-Standbys', 'Current copies on data drives: {1} of {2}': 'Aktuelle Kopien auf Datenlaufwerken: {1} von {2}',
+  'They lag by up to {1}. Changes made within that time would be lost with the metadata drives': 'Sie liegen bis zu {1} zurück. Änderungen aus dieser Zeit gingen mit den Metadatenlaufwerken verloren',
 
   // Scheme
   Scheme: 'Schema', 'Scheme {1}': 'Schema {1}', 'Change scheme': 'Schema ändern', 'Change the scheme to {1}?': 'Schema auf {1} ändern?', 'The scheme is now {1}': 'Das Schema ist jetzt {1}',
@@ -332,6 +356,18 @@ export const texts = {
   'Last hour': 'Letzte Stunde', 'Audit log': 'Wer was getan hat', 'see the activity': 'die Aktivität zu sehen', 'S3 requests in the last hour, across all nodes.': 'Anfragen von S3-Clients in der letzten Stunde, auf allen Knoten zusammen.', 'These nodes did not respond and are not included: {1}': 'Diese Knoten haben nicht geantwortet und fehlen: {1}',
   'No data yet': 'Noch keine Zahlen', 'Data appears within 30 seconds after the server starts.': 'Die ersten erscheinen spätestens eine halbe Minute nach dem Start des Servers.',
   Requests: 'Anfragen', All: 'Alle', Throughput: 'Durchsatz', Uploads: 'Uploads', Downloads: 'Downloads', Latency: 'Latenz', Median: 'Median', '99th percentile': '99. Perzentil', Errors: 'Fehler', 'Rejected (4xx)': 'Abgelehnt (4xx)', 'Failed (5xx)': 'Fehlgeschlagen (5xx)', '{1}: now {2}, highest {3}': '{1}: jetzt {2}, höchstens {3}', '{1} in the last hour. {2}': '{1} der letzten Stunde. {2}',
+  'Requests by operation': 'Anfragen nach Operation', 'Requests by node': 'Anfragen nach Knoten', Other: 'Sonstiges', 'Peak at {1}: {2}': 'Spitze um {1}: {2}',
+
+  // Trace
+  'Live trace': 'Live-Trace', 'Requests to all nodes, as they finish.': 'Anfragen an alle Knoten, sobald sie beendet sind.', 'see the requests': 'die Anfragen zu sehen', Apply: 'Anwenden',
+  'Slower than, in ms': 'Langsamer als, in ms', 'Only errors': 'Nur Fehler', Connecting: 'Verbindung wird aufgebaut', 'Tracing {1}': 'Trace läuft: {1}', '{1} received': '{1} empfangen', 'Showing the latest {1}': 'Die letzten {1} werden angezeigt',
+  '{1} skipped, because the browser could not keep up': '{1} übersprungen, weil der Browser zu langsam war', 'Waiting for requests': 'Warten auf Anfragen',
+  'The connection to the server was interrupted.': 'Die Verbindung zum Server wurde unterbrochen.', 'The requests to these nodes are missing: {1}': 'Die Anfragen an diese Knoten fehlen: {1}',
+  'Waiting for memory': 'Warten auf Arbeitsspeicher', Authorization: 'Autorisierung', Metadata: 'Metadaten', Client: 'Client', Cause: 'Ursache', 'Missing permission': 'Fehlende Berechtigung', Duration: 'Dauer',
+  'Slowest drive': 'Langsamstes Laufwerk', 'Slowest metadata leader': 'Langsamster Metadaten-Leader', 'Longest phase': 'Längste Phase',
+  'Requests from {1} to {2}': 'Anfragen von {1} bis {2}', 'All requests in the audit log': 'Alle Anfragen im Audit-Protokoll', 'No slow or failed requests': 'Keine langsamen oder fehlgeschlagenen Anfragen',
+  'This is a sample. Each node keeps a few of its slow, rejected and failed requests for one hour.': 'Dies ist eine Stichprobe. Jeder Knoten behält eine Stunde lang einige langsame, abgelehnte und fehlgeschlagene Anfragen.',
+  'The sample omits status 404, and successful requests that took less than 100 ms.': 'Die Stichprobe enthält weder Status 404 noch erfolgreiche Anfragen unter 100 ms.',
 
   // Audit log
   History: 'Verlauf', 'Requests for this object.': 'Wer mit diesem Objekt was getan hat.', 'Changes made on all nodes.': 'Wer was geändert hat, auf allen Knoten.', Refresh: 'Aktualisieren', 'see the audit log': 'das Audit-Protokoll zu sehen', From: 'Von', To: 'Bis', 'User or access key': 'Benutzer oder Zugriffsschlüssel', 'Key prefix': 'Objektname beginnt mit',

@@ -2,6 +2,7 @@
 
 import { html, locale, t, useState } from '../language.js';
 import { callIAM, lastUse, listKeys, userParameters } from '../api/iam.js';
+import { useIAMPermissions } from '../api/iamactions.js';
 import { text } from '../api/xml.js';
 import { Confirm, Dialog } from '../ui/dialog.js';
 import { formatTime } from '../ui/format.js';
@@ -32,6 +33,7 @@ export const MyKeys = ({ session }) => html`<${Head} title="My access keys" lead
  */
 export function AccessKeys({ session, user }) {
   const { data, error, reload } = useLoad(() => load(session, user), [session, user]);
+  const may = useIAMPermissions(session, ['CreateAccessKey', 'UpdateAccessKey', 'DeleteAccessKey'], user ? 'user/' + user : session.arn);
   const [creating, setCreating] = useState(false);
   const [made, setMade] = useState(/** @type {{id: string, secret: string, ends: string, asked: boolean} | null} */ (null));
   const [deleting, setDeleting] = useState('');
@@ -50,26 +52,26 @@ export function AccessKeys({ session, user }) {
   };
   /** @param {Key} key */
   const turn = ({ id, active }) => call('UpdateAccessKey', { AccessKeyId: id, Status: active ? 'Inactive' : 'Active' }).catch(setFailed);
-  return html`<section class="card flush"><div class="bar top"><h2>Access keys</h2>${!error && html`<${Button} kind="plain" icon="plus" onClick=${() => setCreating(true)}>Create access key</${Button}>`}</div>
+  return html`<section class="card flush"><div class="bar top"><h2>Access keys</h2>${!error && may('CreateAccessKey') && html`<${Button} kind="plain" icon="plus" onClick=${() => setCreating(true)}>Create access key</${Button}>`}</div>
     ${Boolean(error ?? failed) && html`<div class="inset"><${Failure} error=${error ?? failed} what="manage these access keys" /></div>`}
     ${data && data.length > 0 && html`<table class="tall"><thead><tr><th>Access key</th><th>State</th><th class="wide">Last used</th><th class="wide">Expiration</th><th class="wide">Created</th><th class="tools"><span class="hidden">Actions</span></th></tr></thead>
-      <tbody>${data.map((key) => html`<${Row} key=${key.id} of=${key} own=${key.id === session.accessKey} turn=${turn} remove=${setDeleting} />`)}</tbody></table>`}
+      <tbody>${data.map((key) => html`<${Row} key=${key.id} of=${key} own=${key.id === session.accessKey} may=${may} turn=${turn} remove=${setDeleting} />`)}</tbody></table>`}
     ${!data?.length && !error && html`<p class="inset muted" aria-busy=${!data}>${data ? t`No access keys. ${user ? t`The user cannot sign in without one.` : ''}` : '…'}</p>`}
     ${creating && html`<${Create} create=${create} close=${() => setCreating(false)} />`}${made && html`<${NewKeyDialog} ...${made} close=${() => setMade(null)} />`}
     ${deleting && html`<${Confirm} title=${t`Delete ${deleting}?`} action="Delete" close=${() => setDeleting('')} submit=${() => call('DeleteAccessKey', { AccessKeyId: deleting })}>
       <p>${deleting === session.accessKey ? t`You are signed in with this key. You will need to sign in with a different key to keep using the console.` : t`Applications that use this key will stop working. To check the impact first, disable the key instead.`}</p></${Confirm}>`}</section>`;
 }
 
-/** @param {{of: Key, own: boolean, turn: (key: Key) => void, remove: (id: string) => void}} props */
-function Row({ of: key, own, turn, remove }) {
+/** @param {{of: Key, own: boolean, may: (action: string) => boolean, turn: (key: Key) => void, remove: (id: string) => void}} props */
+function Row({ of: key, own, may, turn, remove }) {
   const { id, active, created, ends, used } = key;
   const over = Boolean(ends) && Date.parse(ends) < Date.now();
   const last = used === undefined ? '–' : used ? formatTime(used) : t`Never`;
   return html`<tr><td class="name"><code>${id}</code>${own && html` <${Badge}>This session</${Badge}>`}<span class="sub">${used ? t`Used ${last}` : used === '' ? t`Never used` : ''}${ends && t`, expires ${formatTime(ends)}`}</span></td>
     <td><${Badge} kind=${over ? 'bad' : active ? 'good' : ''}>${over ? t`Expired` : active ? t`Active` : t`Disabled`}</${Badge}></td>
     <td class="wide muted">${last}</td><td class="wide muted">${ends ? date(ends) : t`Never`}</td><td class="wide muted">${date(created)}</td>
-    <td class="tools"><${Button} kind="plain" onClick=${() => turn(key)}>${active ? t`Disable` : t`Enable`}<span class="hidden"> ${id}</span></${Button}>
-      <${Button} kind="plain" icon="trash" label=${t`Delete ${id}`} onClick=${() => remove(id)} /></td></tr>`;
+    <td class="tools">${may('UpdateAccessKey') && html`<${Button} kind="plain" onClick=${() => turn(key)}>${active ? t`Disable` : t`Enable`}<span class="hidden"> ${id}</span></${Button}>`}
+      ${may('DeleteAccessKey') && html`<${Button} kind="plain" icon="trash" label=${t`Delete ${id}`} onClick=${() => remove(id)} />`}</td></tr>`;
 }
 
 /** @param {{create: (ends: string) => Promise<void>, close: () => void}} props */

@@ -2,9 +2,8 @@
 
 import { html, t, useState } from '../language.js';
 import { readAdmin } from '../api/admin.js';
-import { permissions } from '../api/permissions.js';
+import { useAdminRoutes } from '../api/permissions.js';
 import { link, open } from '../route.js';
-import { useStore } from '../store.js';
 import { formatExactTime, formatTime } from '../ui/format.js';
 import { useLoad } from '../ui/load.js';
 import { Badge, Button, Check, Crumbs, Empty, Failure, Field, Head, Loading, Name, Note } from '../ui/components.js';
@@ -30,10 +29,10 @@ const size = 100;
 export const historyOf = (bucket, key) => link('activity', 'log', new URLSearchParams({ bucket, key, whole: 'true' }).toString());
 
 /**
- * A button that links to an object's history. It is shown only to operators.
+ * A button that links to an object's history. It is shown only to administrators.
  * @param {{bucket: string, object: string}} props
  */
-export const History = ({ bucket, object }) => useStore(permissions)?.cluster && html`<${Button} icon="versions" href=${historyOf(bucket, object)}>History</${Button}>`;
+export const History = ({ bucket, object }) => useAdminRoutes()('GET audit') && html`<${Button} icon="versions" href=${historyOf(bucket, object)}>History</${Button}>`;
 
 /**
  * Converts a filter to a server query. Most requests are reads, so they are excluded unless the

@@ -2,9 +2,8 @@
 
 import { html, t } from '../language.js';
 import { readAdmin } from '../api/admin.js';
-import { permissions } from '../api/permissions.js';
+import { useAdminRoutes } from '../api/permissions.js';
 import { link } from '../route.js';
-import { useStore } from '../store.js';
 import { useLoad } from '../ui/load.js';
 import { Badge, Button, Crumbs, Empty, Failure, Head, Loading, Name, Note } from '../ui/components.js';
 
@@ -20,10 +19,10 @@ import { Badge, Button, Crumbs, Empty, Failure, Head, Loading, Name, Note } from
 
 /**
  * A button on the bucket settings page that links to the access list. It is shown only to
- * operators.
+ * administrators.
  * @param {{bucket: string}} props
  */
-export const AccessButton = ({ bucket }) => useStore(permissions)?.cluster && html`<${Button} icon="users" href=${link('access', bucket)}>Who has access</${Button}>`;
+export const AccessButton = ({ bucket }) => useAdminRoutes()('GET buckets/access') && html`<${Button} icon="users" href=${link('access', bucket)}>Who has access</${Button}>`;
 
 /** @param {Access} a */
 const right = (a) => (a.read ? (a.write ? t`Read and write` : t`Read`) : t`Write`);

@@ -4,6 +4,7 @@ import { html, t, useEffect, useState } from '../language.js';
 import { usePermissions } from '../api/allowedactions.js';
 import { loadBucketDetails } from '../api/buckets.js';
 import { createBucket, listBuckets } from '../api/s3.js';
+import { findBuckets } from '../api/search.js';
 import { link, open } from '../route.js';
 import { Dialog } from '../ui/dialog.js';
 import { bytes, count, formatTime } from '../ui/format.js';
@@ -12,6 +13,7 @@ import { useLoad } from '../ui/load.js';
 import { Pager, usePager } from '../ui/pager.js';
 import { Badge, Button, Check, Empty, Failure, Field, Head, Loading, Name } from '../ui/components.js';
 import { useScroll } from '../ui/position.js';
+import { ContinueSearch, Searching } from '../ui/search.js';
 import { openPath } from './objects.js';
 
 /** @typedef {import('../api/sign.js').Session} Session */
@@ -26,11 +28,16 @@ const versioningStates = { Enabled: t`On`, Suspended: t`Suspended`, Off: t`Off` 
 export function Buckets({ session }) {
   const [typed, setTyped] = useState('');
   const path = typed.trim().replace(/^s3:\/\//, '');
-  const [prefix] = path.split('/');
+  const [text] = path.toLowerCase().split('/');
+  const [scanned, setScanned] = useState(0);
   const [creating, setCreating] = useState(false);
   const may = usePermissions(session);
-  const pager = usePager(prefix);
-  const { data, error, loading } = useLoad(() => listBuckets(session, { prefix, after: pager.after }), [session, prefix, pager.after]);
+  const pager = usePager(text);
+  const { data, error, loading } = useLoad((signal) => {
+    const { after } = pager;
+    setScanned(0);
+    return text ? findBuckets(session, { text, after, signal, progress: setScanned }) : listBuckets(session, { after, signal });
+  }, [session, text, pager.after]);
   useScroll(!!data);
   useEffect(() => {
     const timer = path.includes('/') ? setTimeout(() => openPath(path), debounceDelay) : 0;
@@ -38,19 +45,20 @@ export function Buckets({ session }) {
   }, [path]);
   return html`<${Head} title="Buckets">${may('s3:CreateBucket') && html`<${Button} kind="primary" icon="plus" onClick=${() => setCreating(true)}>Create bucket</${Button}>`}</${Head}>
     <div class="bar"><div class="search"><${Icon} name="search" />
-      <input type="search" aria-label="Find buckets by prefix" placeholder="Name prefix or bucket/folder/" value=${typed} onInput=${(/** @type {any} */ e) => setTyped(e.target.value)} /></div></div>
-    ${error ? html`<${Failure} error=${error} what="list buckets" /><${OpenByName} />` : html`<${Table} session=${session} data=${data} loading=${loading} prefix=${prefix} pager=${pager} />`}
+      <input type="search" aria-label="Find buckets" placeholder="Name or bucket/folder/" value=${typed} onInput=${(/** @type {any} */ e) => setTyped(e.target.value)} /></div></div>
+    ${data && html`<${ContinueSearch} result=${data} pager=${pager} />`}
+    ${error ? html`<${Failure} error=${error} what="list buckets" /><${OpenByName} />` : html`<${Table} session=${session} data=${data} loading=${loading} text=${text} scanned=${scanned} pager=${pager} />`}
     ${creating && html`<${Create} session=${session} close=${() => setCreating(false)} />`}`;
 }
 
-/** @param {{session: Session, data: Awaited<ReturnType<typeof listBuckets>> | undefined, loading: boolean, prefix: string, pager: import('../ui/pager.js').Paging}} props */
-function Table({ session, data, loading, prefix, pager }) {
-  const { data: about } = useLoad(async (signal) => (data?.buckets.length ? loadBucketDetails(session, data.buckets.map((b) => b.name), signal) : undefined), [session, data]);
+/** @param {{session: Session, data: Awaited<ReturnType<typeof listBuckets>> | undefined, loading: boolean, text: string, scanned: number, pager: import('../ui/pager.js').Paging}} props */
+function Table({ session, data, loading, text, scanned, pager }) {
+  const { data: about } = useLoad(async (signal) => (data?.buckets.length ? loadBucketDetails(session, data.buckets.map((b) => b.name).sort(), signal) : undefined), [session, data]);
   if (!data) {
-    return loading && html`<${Loading} />`;
+    return loading && (scanned ? html`<${Searching} scanned=${scanned} />` : html`<${Loading} />`);
   }
-  if (!data.buckets.length) {
-    return html`<div class="card">${prefix ? html`<${Empty} icon="search" title="No bucket found"><p>No bucket name starts with “${prefix}”.</p></${Empty}>`
+  if (!data.buckets.length && pager.page === 1 && !data.after) {
+    return html`<div class="card">${text ? html`<${Empty} icon="search" title="No bucket found"><p>No bucket name contains “${text}”.</p></${Empty}>`
       : html`<${Empty} icon="bucket" title="No buckets yet"><p>A bucket holds objects. Create one to upload your first file.</p></${Empty}>`}</div>`;
   }
   const all = [...about?.values() ?? []];
@@ -65,7 +73,7 @@ function Table({ session, data, loading, prefix, pager }) {
         ${sized && html`<td class="number wide">${size !== undefined && bytes(size)}</td><td class="number wide">${objects !== undefined && count(objects)}</td>`}
         ${versioned && html`<td class="wide muted">${versioningStates[versioning ?? '']}</td>`}
         <td class="wide muted date">${formatTime(created)}</td>
-        <td class="tools">${!folders.length && html`<${Button} kind="plain" icon="settings" label=${t`Settings of ${name}`} href=${link('settings', name)} />`}</td></tr>`;
+        <td class="tools">${!folders.length && (versioning !== undefined || session.arn.endsWith(':root')) && html`<${Button} kind="plain" icon="settings" label=${t`Settings of ${name}`} href=${link('settings', name)} />`}</td></tr>`;
     })}</tbody>
   </table><${Pager} pager=${pager} next=${data.after} /></div>`;
 }

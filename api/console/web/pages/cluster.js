@@ -2,6 +2,7 @@
 
 import { html, t, useEffect, useState } from '../language.js';
 import { changeAdmin, pollAdmin } from '../api/admin.js';
+import { useAdminRoutes } from '../api/permissions.js';
 import { recordHealth } from '../health.js';
 import { bytes, plural } from '../ui/format.js';
 import { clock, Latest } from '../ui/stale.js';
@@ -10,10 +11,10 @@ import { Button, Failure, Head, Loading, Note, formatServerMessage } from '../ui
 import { toast } from '../ui/toast.js';
 import { AddDrive } from './adddrive.js';
 import { redundancy, tolerance } from './clustertext.js';
-import { Drives, driveTarget, Nodes } from './drives.js';
+import { Nodes } from './drives.js';
 import { Problems } from './problems.js';
 import { ConfirmOperation } from './operation.js';
-import { Work } from './jobs.js';
+import { Work, WorkSettings } from './jobs.js';
 import { Scheme } from './scheme.js';
 
 /** @typedef {import('../api/admin.js').Status} Status */
@@ -25,23 +26,28 @@ const refresh = 2000;
 export function Cluster({ session }) {
   const { data, error, reload } = useLoad((signal) => /** @type {Promise<Status>} */ (pollAdmin(session, 'status', signal)), [session], refresh);
   const [adding, setAdding] = useState(false);
+  const [configuring, setConfiguring] = useState(false);
+  const mayCall = useAdminRoutes();
   const [operation, setOperation] = useState(/** @type {import('./operation.js').Operation | null} */ (null));
   useEffect(() => { if (data || error) { recordHealth(data, error); } }, [data, error]);
   if (!data) {
     return html`<${Head} title="Cluster" />${error ? html`<${Failure} error=${error} what="see the cluster" />` : html`<${Loading} />`}`;
   }
   const act = { session, status: data, reload, ask: setOperation };
-  const resume = () => changeAdmin(session, 'rebalance/resume').then(reload, (problem) => toast(problem.message));
+  const configure = () => setConfiguring(true);
+  const run = (/** @type {string} */ route) => changeAdmin(session, route).then(reload, (problem) => toast(problem.message));
   const nodes = data.nodes.filter((n) => n.state !== 'gone').length;
   const at = Date.parse(data.at) - session.offset;
   return html`<${Head} title="Cluster" lead=${t`${plural(nodes, 'node')}, scheme ${data.scheme}, version ${data.version}`}>
-      <${Button} icon="plus" disabled=${Boolean(error)} onClick=${() => setAdding(true)}>Add drive</${Button}></${Head}>
+      ${mayCall('POST drives/add') && html`<${Button} icon="plus" disabled=${Boolean(error)} onClick=${() => setAdding(true)}>Add drive</${Button}>`}</${Head}>
     <${Latest} error=${error} at=${at}>
-      <${Problems} status=${data} add=${() => setAdding(true)} resume=${resume} remove=${(/** @type {import('../api/admin.js').Drive} */ d) => setOperation({ ...driveTarget(d, data.nodes.length > 1), what: 'remove' })} />
+      <${Problems} status=${data} add=${() => setAdding(true)} configure=${configure} run=${run} ask=${setOperation} />
+      <${Nodes} ...${act} />
       <${Health} status=${data} was=${error ? t` at ${clock(at)}` : ''} />
-      <div class="stack"><${Work} ...${act} /><${Scheme} ...${act} /><${Drives} ...${act} /><${Nodes} ...${act} /></div>
+      <div class="stack"><${Work} ...${act} configure=${configure} /><${Scheme} ...${act} /></div>
     </${Latest}>
     ${operation && html`<${ConfirmOperation} session=${session} status=${data} operation=${operation} close=${() => setOperation(null)} done=${reload} />`}
+    ${configuring && html`<${WorkSettings} ...${act} close=${() => setConfiguring(false)} />`}
     ${adding && html`<${AddDrive} ...${act} close=${() => setAdding(false)} />`}`;
 }
 

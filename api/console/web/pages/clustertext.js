@@ -1,7 +1,7 @@
 // Display text for cluster, node and drive states.
 
 import { t } from '../language.js';
-import { count, plural } from '../ui/format.js';
+import { count, formatTime, plural } from '../ui/format.js';
 
 /** @typedef {import('../api/admin.js').Status} Status */
 /** @typedef {[kind: string, text: string]} Label a badge style and its text */
@@ -22,6 +22,20 @@ export function redundancy(s) {
     s.groups.some((g) => g.trouble?.length) && t`some metadata has too few replicas`,
   ].filter(Boolean);
   return why.length ? why.join(', ') : t`The nodes are still checking their data`;
+}
+
+/**
+ * Describes whether and when the data of unreachable drives will be rebuilt.
+ * @param {import('../api/admin.js').OfflineDrive[]} waiting
+ * @returns {string[]}
+ */
+export function rebuildOutlook(waiting) {
+  const times = waiting.filter((w) => !w.too_few_drives).map((w) => Date.parse(w.given_up_at));
+  const stuck = waiting.length - times.length;
+  return [
+    ...(times.length ? [t`The data of ${plural(times.length, 'unreachable drive')} will be rebuilt on other drives from ${formatTime(Math.min(...times))}`] : []),
+    ...(stuck ? [t`The data of ${plural(stuck, 'unreachable drive')} cannot be rebuilt, because too few other drives are left`] : []),
+  ];
 }
 
 /** Display text for each type of failure domain. */

@@ -16,8 +16,8 @@ const fresh = { id: '', enabled: true, origins: [], methods: ['GET', 'HEAD'], he
 /** @param {CorsRule} r */
 const summary = (r) => t`may ${r.methods.map((m) => methods[m] ?? m).join(', ')}`;
 
-/** @param {{session: import('../api/sign.js').Session, bucket: string}} props */
-export const Cors = ({ session, bucket }) => html`<${Rules} title="Other websites (CORS)" none="None: browsers block requests from other websites" fresh=${fresh} form=${RuleForm} summary=${summary}
+/** @param {{session: import('../api/sign.js').Session, bucket: string, editable?: boolean}} props */
+export const Cors = ({ session, bucket, editable }) => html`<${Rules} title="Other websites (CORS)" none="None: browsers block requests from other websites" editable=${editable} fresh=${fresh} form=${RuleForm} summary=${summary}
   about=${(/** @type {CorsRule} */ r) => r.origins.join(', ')} load=${() => readCors(session, bucket)} save=${(/** @type {CorsRule[]} */ rules) => writeCors(session, bucket, rules)} />`;
 
 /**

@@ -1,6 +1,7 @@
 // Dialogs for deleting objects, versions and whole folders.
 
 import { html, t, useEffect, useState } from '../language.js';
+import { usePermissions } from '../api/allowedactions.js';
 import { readSetting } from '../api/bucket.js';
 import { countFolders, deleteChosen, summarizeFailures } from '../api/bulk.js';
 import { deleteObjects, walk } from '../api/s3.js';
@@ -96,6 +97,7 @@ export function DeleteObjects({ session, bucket, chosen: given, close, done }) {
   const [deleted, setDeleted] = useState(0);
   const [allVersions, setAllVersions] = useState(false);
   const { data: versioning } = useLoad(async () => /** @type {keyof typeof consequences} */ (text(await readSetting(session, bucket, 'versioning'), 'Status')), [session, bucket]);
+  const may = usePermissions(session, bucket, chosen[0].folder ?? chosen[0].key);
   const folders = chosen.flatMap((c) => c.folder ?? []);
   const versions = chosen.some((c) => c.version);
   const restorable = versioning === 'Enabled' && !versions && !allVersions;
@@ -117,7 +119,7 @@ export function DeleteObjects({ session, bucket, chosen: given, close, done }) {
     <${Chosen} chosen=${chosen} />
     ${folders.length > 0 && html`<${Contents} session=${session} bucket=${bucket} folders=${folders} />`}
     <p>${allVersions ? t`All versions will be permanently deleted, including versions of previously deleted objects. This cannot be undone.` : describeConsequences(chosen, versioning ?? 'unknown')}</p>
-    ${versioning && !versions && html`<${Check} label="Also delete all earlier versions" checked=${allVersions} onChange=${(/** @type {any} */ e) => setAllVersions(e.target.checked)} />`}
+    ${versioning && !versions && may('s3:DeleteObjectVersion') && html`<${Check} label="Also delete all earlier versions" checked=${allVersions} onChange=${(/** @type {any} */ e) => setAllVersions(e.target.checked)} />`}
     ${deleted > 0 && html`<p role="status">${count(deleted)} deleted so far</p>`}
   </${Confirm}>`;
 }

@@ -3,12 +3,16 @@
 import { html, t, useState } from '../language.js';
 import { listCustomInline } from '../api/grants.js';
 import { callIAM, deleteEntity, listAttached, listGroups, listGroupsOf, listMembers, listPolicies, listUsers } from '../api/iam.js';
+import { useIAMPermissions } from '../api/iamactions.js';
+import { permissions } from '../api/permissions.js';
 import { link, open } from '../route.js';
+import { useStore } from '../store.js';
 import { Confirm, Dialog } from '../ui/dialog.js';
 import { Icon } from '../ui/icons.js';
 import { useLoad } from '../ui/load.js';
 import { Badge, Button, Crumbs, Failure, Field, Head } from '../ui/components.js';
 import { AccessKeys } from './accesskeys.js';
+import { Administration, isAdministrative } from './administration.js';
 import { Grants } from './grants.js';
 
 /** @typedef {import('../api/sign.js').Session} Session */
@@ -27,15 +31,21 @@ function Entity({ session, kind, name }) {
   const user = kind === 'User';
   const who = { [kind + 'Name']: name };
   const [list, title] = user ? ['users', t`Users`] : ['groups', t`Groups`];
+  const root = useStore(permissions)?.root;
+  const may = useIAMPermissions(session, [`Delete${kind}`, `Put${kind}Policy`, `Attach${kind}Policy`, `Detach${kind}Policy`], `${kind.toLowerCase()}/${name}`);
+  const mayGroups = useIAMPermissions(session, ['AddUserToGroup', 'RemoveUserFromGroup'], user ? 'group/*' : 'group/' + name);
+  const changed = () => setChanges(changes + 1);
   const policies = {
+    mayAdd: may(`Attach${kind}Policy`), mayRemove: (/** @type {string} */ arn) => may(`Detach${kind}Policy`) && !isAdministrative(arn),
     title: t`Policies`, one: t`Policy`, more: t`Add policy`, none: t`No policies`,
     load: async () => [...(await listAttached(session, kind, name)).map((p) => ({ text: p.name, value: p.arn, href: link('policy', p.arn) })),
       ...(await listCustomInline(session, kind, name)).map((p) => ({ text: p, value: p, href: link('policy', `${kind}/${name}/${p}`), fixed: true }))],
-    all: async () => (await listPolicies(session)).map((p) => ({ text: p.name, value: p.arn })),
+    all: async () => (await listPolicies(session)).filter((p) => !isAdministrative(p.arn)).map((p) => ({ text: p.name, value: p.arn })),
     add: (/** @type {string} */ arn) => callIAM(session, `Attach${kind}Policy`, { ...who, PolicyArn: arn }),
     remove: (/** @type {string} */ arn) => callIAM(session, `Detach${kind}Policy`, { ...who, PolicyArn: arn }),
   };
   const fellows = {
+    mayAdd: mayGroups('AddUserToGroup'), mayRemove: () => mayGroups('RemoveUserFromGroup'),
     title: user ? t`Groups` : t`Members`, one: user ? t`Group` : t`User`, more: user ? t`Add group` : t`Add user`, none: user ? t`Not in any group` : t`No members`,
     load: async () => (user ? await listGroupsOf(session, name) : await listMembers(session, name)).map((e) => ({ text: e.name, value: e.name, href: link(user ? 'group' : 'user', e.name) })),
     all: async () => (user ? await listGroups(session) : await listUsers(session)).map((e) => ({ text: e.name, value: e.name })),
@@ -47,10 +57,11 @@ function Entity({ session, kind, name }) {
     open('users', list);
   };
   return html`<${Head} title=${name} crumbs=${html`<${Crumbs} list=${[{ text: title, href: link('users', list) }]} />`}>
-      <${Button} kind="danger" icon="trash" onClick=${() => setDeleting(true)}>Delete</${Button}></${Head}>
+      ${may(`Delete${kind}`) && html`<${Button} kind="danger" icon="trash" onClick=${() => setDeleting(true)}>Delete</${Button}>`}</${Head}>
     <div class="stack">${user && html`<${AccessKeys} session=${session} user=${name} />`}
-      <${Grants} session=${session} kind=${kind} name=${name} changed=${() => setChanges(changes + 1)} />
-      <${Members} key=${name + 'policies' + changes} ...${policies} /><${Members} key=${name + 'others'} ...${fellows} /></div>
+      <${Grants} session=${session} kind=${kind} name=${name} editable=${may(`Put${kind}Policy`)} changed=${changed} />
+      <${Members} key=${name + 'policies' + changes} ...${policies} /><${Members} key=${name + 'others'} ...${fellows} />
+      ${root && html`<${Administration} key=${name + 'administration' + changes} session=${session} kind=${kind} name=${name} changed=${changed} />`}</div>
     ${deleting && html`<${Confirm} title=${t`Delete ${name}?`} action="Delete" close=${() => setDeleting(false)} submit=${remove}>
       <p>${user ? t`Applications that use this user's access keys will stop working. Objects that the user uploaded are kept.` : t`Its members lose the permissions that they have through this group.`}</p></${Confirm}>`}`;
 }
@@ -59,17 +70,18 @@ function Entity({ session, kind, name }) {
  * An editable list of attached policies, groups or members.
  * @param {{title: string, one: string, more: string, none: string, load: () => Promise<Item[]>,
  *   all: () => Promise<{text: string, value: string}[]>, add: (value: string) => Promise<unknown>,
- *   remove: (value: string) => Promise<unknown>}} props
+ *   remove: (value: string) => Promise<unknown>, mayAdd: boolean,
+ *   mayRemove: (value: string) => boolean}} props
  */
-function Members({ title, one, more, none, load, all, add, remove }) {
+function Members({ title, one, more, none, load, all, add, remove, mayAdd, mayRemove }) {
   const { data, error, reload } = useLoad(load, []);
   const [adding, setAdding] = useState(false);
   const [failed, setFailed] = useState(/** @type {unknown} */ (null));
   /** @param {string} value */
   const take = (value) => remove(value).then(() => { setFailed(null); reload(); }, setFailed);
-  return html`<section class="card"><div class="bar"><h2>${title}</h2><${Button} kind="plain" icon="plus" label=${more} onClick=${() => setAdding(true)}>Add</${Button}></div>
+  return html`<section class="card"><div class="bar"><h2>${title}</h2>${mayAdd && html`<${Button} kind="plain" icon="plus" label=${more} onClick=${() => setAdding(true)}>Add</${Button}>`}</div>
     <${Failure} error=${error ?? failed} what="see this list" />
-    <ul class="items">${data?.map((i) => html`<li key=${i.value}><a href=${i.href}>${i.text}</a>${i.fixed ? html`<${Badge}>Inline</${Badge}>` : html`<${Button} kind="plain" icon="close" label=${t`Remove ${i.text}`} onClick=${() => take(i.value)} />`}</li>`)}</ul>
+    <ul class="items">${data?.map((i) => html`<li key=${i.value}><a href=${i.href}>${i.text}</a>${i.fixed ? html`<${Badge}>Inline</${Badge}>` : mayRemove(i.value) && html`<${Button} kind="plain" icon="close" label=${t`Remove ${i.text}`} onClick=${() => take(i.value)} />`}</li>`)}</ul>
     ${!data?.length && html`<p class="muted" aria-busy=${!data}>${data ? none : '…'}</p>`}
     ${adding && html`<${Add} one=${one} title=${more} all=${all} known=${(data ?? []).map((i) => i.value)} add=${async (/** @type {string} */ v) => { await add(v); reload(); }} close=${() => setAdding(false)} />`}</section>`;
 }

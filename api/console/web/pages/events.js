@@ -24,8 +24,8 @@ const summary = (r) => {
   return r.prefix || r.suffix ? t`${events} of ${`${r.prefix}…${r.suffix}`}` : t`${events} of all objects`;
 };
 
-/** @param {{session: import('../api/sign.js').Session, bucket: string}} props */
-export const Events = ({ session, bucket }) => html`<${Rules} title="Events" none="No rules: no notifications are sent" fresh=${fresh} summary=${summary}
+/** @param {{session: import('../api/sign.js').Session, bucket: string, editable?: boolean}} props */
+export const Events = ({ session, bucket, editable }) => html`<${Rules} title="Events" none="No rules: no notifications are sent" editable=${editable} fresh=${fresh} summary=${summary}
   form=${(/** @type {any} */ props) => html`<${RuleForm} session=${session} ...${props} />`}
   about=${(/** @type {EventRule} */ r) => r.target} load=${() => readEvents(session, bucket)} save=${(/** @type {EventRule[]} */ rules) => writeEvents(session, bucket, rules)} />`;
 

@@ -12,20 +12,20 @@ import { Badge, Button, Check, Failure, Field } from '../ui/components.js';
 /** @typedef {import('../api/sign.js').Session} Session */
 /** @typedef {{session: Session, kind: 'User' | 'Group', name: string}} Owner */
 
-/** @param {Owner & {changed: () => void}} props */
-export function Grants({ session, kind, name, changed }) {
+/** @param {Owner & {editable: boolean, changed: () => void}} props */
+export function Grants({ session, kind, name, editable, changed }) {
   const { data, error, reload } = useLoad(async () => ({ list: await listGrants(session, kind, name), keys: await hasOwnKeys(session, kind, name) }), [session, kind, name]);
   const [giving, setGiving] = useState(false);
   const [failed, setFailed] = useState(/** @type {unknown} */ (null));
   const refresh = async () => { await reload(); changed(); };
   const act = (/** @type {Promise<unknown>} */ change) => change.then(() => { setFailed(null); return refresh(); }).catch(setFailed);
   const take = (/** @type {string} */ policy) => act(callIAM(session, `Delete${kind}Policy`, { [kind + 'Name']: name, PolicyName: policy }));
-  return html`<section class="card"><div class="bar"><h2>Buckets and folders</h2>${!error && html`<${Button} kind="plain" icon="plus" onClick=${() => setGiving(true)}>Give access</${Button}>`}</div>
+  return html`<section class="card"><div class="bar"><h2>Buckets and folders</h2>${!error && editable && html`<${Button} kind="plain" icon="plus" onClick=${() => setGiving(true)}>Give access</${Button}>`}</div>
     <${Failure} error=${error ?? failed} what="see or change this access" />
     <ul class="items">${data?.list.map((g) => html`<li key=${g.policy}><a href=${link('objects', g.bucket, ...(g.folder ? [g.folder] : []))}><bdi>${g.bucket}${g.folder && `/${g.folder}`}</bdi></a><${Badge} kind=${g.write ? 'warn' : ''}>${g.write ? t`Read and write` : t`Read`}</${Badge}>
-      <${Button} kind="plain" icon="close" label=${t`Revoke access to ${g.bucket}/${g.folder}`} onClick=${() => take(g.policy)} /></li>`)}</ul>
+      ${editable && html`<${Button} kind="plain" icon="close" label=${t`Revoke access to ${g.bucket}/${g.folder}`} onClick=${() => take(g.policy)} />`}</li>`)}</ul>
     ${!data?.list.length && !error && html`<p class="muted" aria-busy=${!data}>${data ? t`No access is granted here. Policies may still allow access.` : '…'}</p>`}
-    ${data && html`<div class="below"><${Check} label=${kind === 'User' ? t`Can create and delete their own access keys` : t`Members can create and delete their own access keys`} checked=${data.keys} onChange=${(/** @type {any} */ e) => act(setOwnKeys(session, kind, name, e.target.checked))} /></div>`}
+    ${data && html`<div class="below"><${Check} label=${kind === 'User' ? t`Can create and delete their own access keys` : t`Members can create and delete their own access keys`} checked=${data.keys} disabled=${!editable} onChange=${(/** @type {any} */ e) => act(setOwnKeys(session, kind, name, e.target.checked))} /></div>`}
     ${giving && html`<${Give} session=${session} kind=${kind} name=${name} close=${() => setGiving(false)} done=${refresh} />`}</section>`;
 }
 

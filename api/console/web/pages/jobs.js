@@ -2,17 +2,19 @@
 
 import { html, t, useState } from '../language.js';
 import { changeAdmin } from '../api/admin.js';
+import { useAdminRoutes } from '../api/permissions.js';
 import { Dialog } from '../ui/dialog.js';
-import { bytes, duration, formatTime, plural } from '../ui/format.js';
+import { bytes, duration, formatTime, latency, plural } from '../ui/format.js';
 import { Button, Field, Note, Row } from '../ui/components.js';
 import { toast } from '../ui/toast.js';
+import { rebuildOutlook } from './clustertext.js';
 import { progress } from './progress.js';
 
 /** @typedef {import('./drives.js').Act} Act */
 
-/** @param {Act} props */
-export function Work({ session, status, reload }) {
-  const [setting, setSetting] = useState(false);
+/** @param {Act & {configure: () => void}} props */
+export function Work({ session, status, reload, configure }) {
+  const mayCall = useAdminRoutes();
   /** @param {string} what @param {string} done @param {Record<string, string>} [query] */
   const run = async (what, done, query) => {
     try {
@@ -23,20 +25,22 @@ export function Work({ session, status, reload }) {
     }
     await reload();
   };
-  const { repair, rebalance: r, scrub } = status;
+  const { repair, rebalance: r, scrub, metadata } = status;
   const repairing = progress('repair', repair.queued);
   const moving = progress('rebalance', r.left_shards + r.left_replicas);
-  return html`<section class="card"><div class="bar"><h2>Background work</h2><${Button} kind="plain" icon="settings" onClick=${() => setSetting(true)}>Settings</${Button}></div>
+  return html`<section class="card"><div class="bar"><h2>Background work</h2>${(mayCall('POST repair/rate') || mayCall('POST rebalance/rate')) && html`<${Button} kind="plain" icon="settings" onClick=${configure}>Settings</${Button}>`}</div>
     <div class="rows">
       <${Job} title="Repair" busy=${repair.queued > 0} done=${repairing.part} text=${repairText(status, repairing.text)} />
       <${Job} title="Rebalance" busy=${r.left_shards + r.left_replicas > 0} done=${moving.part} text=${rebalanceText(r, moving.text)}>
-        ${r.paused ? html`<${Button} onClick=${() => run('rebalance/resume', t`Rebalance resumed`)}>Resume</${Button}>` : html`<${Button} kind="plain" onClick=${() => run('rebalance/pause', t`Rebalance paused`)}>Pause</${Button}>`}</${Job}>
-      <${Job} title="Scrub" busy=${scrub.running} done=${scrub.total_shards ? scrub.done_shards / scrub.total_shards : 0} text=${scrubText(status)}>
-        ${!scrub.running && html`<${Button} kind="plain" onClick=${() => run('scrub', t`Scrub started`)}>Start</${Button}>
+        ${r.paused ? mayCall('POST rebalance/resume') && html`<${Button} onClick=${() => run('rebalance/resume', t`Rebalance resumed`)}>Resume</${Button}>` : mayCall('POST rebalance/pause') && html`<${Button} kind="plain" onClick=${() => run('rebalance/pause', t`Rebalance paused`)}>Pause</${Button}>`}</${Job}>
+      <${Job} title="Scrub" busy=${scrub.running} done=${scrub.total_shards ? scrub.done_shards / scrub.total_shards : 0} text=${(scrub.paused ? t`Paused` + '. ' : '') + scrubText(status)}>
+        ${scrub.paused ? mayCall('POST scrub/resume') && html`<${Button} label="Resume the scrub" onClick=${() => run('scrub/resume', t`Scrub resumed`)}>Resume</${Button}>`
+          : scrub.running && mayCall('POST scrub/pause') && html`<${Button} kind="plain" label="Pause the scrub" onClick=${() => run('scrub/pause', t`Scrub paused`)}>Pause</${Button}>`}
+        ${!scrub.running && !scrub.paused && mayCall('POST scrub') && html`<${Button} kind="plain" onClick=${() => run('scrub', t`Scrub started`)}>Start</${Button}>
           <${Button} kind="plain" onClick=${() => run('scrub', t`Scrub started`, { deep: 'true' })}>Start deep scrub</${Button}>`}</${Job}>
+      ${metadata && html`<${Row} title="Metadata standbys"><span class="small">${standbyText(metadata)}</span></${Row}>`}
     </div>
-    <${Findings} scrub=${scrub} />
-    ${setting && html`<${Settings} session=${session} status=${status} reload=${reload} close=${() => setSetting(false)} />`}</section>`;
+    <${Findings} scrub=${scrub} /></section>`;
 }
 
 /** @param {{title: string, busy: boolean, done: number, text: unknown, children?: unknown}} props */
@@ -45,14 +49,14 @@ const Job = ({ title, busy, done, text, children }) => html`<${Row} title=${titl
 
 /** @param {import('../api/admin.js').Status} s @param {string} time */
 function repairText({ repair, redundancy }, time) {
-  const next = repair.waiting?.[0];
+  const waiting = repair.waiting ?? [];
   const rate = repair.bytes_per_second ? `, ${bytes(repair.bytes_per_second)}/s` : '';
   const left = rate + (repair.eta_seconds ? t`, about ${duration(repair.eta_seconds)} left` : time);
   return [
-    repair.queued > 0 ? t`${plural(repair.queued, 'piece')} of data to repair${left}` : !redundancy.lost_drives && t`Nothing to repair`,
+    repair.queued > 0 ? t`${plural(repair.queued, 'piece')} of data to repair${left}` : !redundancy.lost_drives && !waiting.length && t`Nothing to repair`,
     repair.queued > 0 && repair.rebuilt_bytes && t`${bytes(repair.rebuilt_bytes)} rebuilt so far`,
     redundancy.lost_drives > 0 && t`${plural(redundancy.lost_drives, 'lost drive')} being rebuilt`,
-    next && t`${next.path ?? next.drive} is unreachable; rebuilding starts at ${formatTime(next.given_up_at)}`,
+    ...rebuildOutlook(waiting),
     repair.failed_rebuilds > 0 && t`${plural(repair.failed_rebuilds, 'failed attempt')} so far, retrying automatically`,
   ].filter(Boolean).join('. ');
 }
@@ -77,8 +81,14 @@ function scrubText({ scrub, at }) {
   }
   const began = Math.min(...(scrub.nodes ?? []).map((n) => Date.parse(n.began ?? '')).filter((t) => t > 0));
   const done = scrub.done_shards / scrub.total_shards;
-  const left = done > 0 ? ((Date.parse(at) - began) / 1000) * (1 / done - 1) : Infinity;
+  const left = done > 0 && !scrub.paused ? ((Date.parse(at) - began) / 1000) * (1 / done - 1) : Infinity;
   return t`${plural(scrub.done_shards, 'shard')} of ${plural(scrub.total_shards, 'shard')} verified${isFinite(left) && left > 0 ? t`, about ${duration(left)} left` : ''}${scrub.damaged_shards ? t`; ${plural(scrub.damaged_shards, 'corrupt shard')} found` : ''}${wrong}`;
+}
+
+/** @param {NonNullable<import('../api/admin.js').Status['metadata']>} metadata */
+function standbyText({ copies, wanted_copies: wanted, lag_ms: lag }) {
+  const state = t`Current copies on data drives: ${copies} of ${wanted}`;
+  return lag > 0 ? `${state}. ${t`They lag by up to ${latency(lag / 1000)}. Changes made within that time would be lost with the metadata drives`}` : state;
 }
 
 /**
@@ -96,7 +106,7 @@ function Findings({ scrub }) {
 }
 
 /** @param {Act & {close: () => void}} props */
-function Settings({ session, status, reload, close }) {
+export function WorkSettings({ session, status, reload, close }) {
   const mib = 1 << 20;
   const [former] = useState({ rate: String(Math.round(status.rebalance.limit_bytes_per_second / mib)), after: String(Math.round(status.repair.repair_after_seconds / 60)),
     repairRate: String((status.repair.limit_bytes_per_second ?? 0) / mib) });

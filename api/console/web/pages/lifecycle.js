@@ -20,8 +20,8 @@ function summary(r) {
   return parts && parts[0].toUpperCase() + parts.slice(1);
 }
 
-/** @param {{session: import('../api/sign.js').Session, bucket: string}} props */
-export const Lifecycle = ({ session, bucket }) => html`<${Rules} title="Lifecycle" none="No rules: nothing is deleted automatically" fresh=${fresh} form=${RuleForm} summary=${summary}
+/** @param {{session: import('../api/sign.js').Session, bucket: string, editable?: boolean}} props */
+export const Lifecycle = ({ session, bucket, editable }) => html`<${Rules} title="Lifecycle" none="No rules: nothing is deleted automatically" editable=${editable} fresh=${fresh} form=${RuleForm} summary=${summary}
   about=${(/** @type {Rule} */ r) => (r.prefix ? r.prefix + '…' : t`All objects`)} load=${() => readRules(session, bucket)} save=${(/** @type {Rule[]} */ rules) => writeRules(session, bucket, rules)} />`;
 
 /** @param {{rule: Rule, save: (rule: Rule) => Promise<void>, close: () => void}} props */

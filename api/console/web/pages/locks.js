@@ -11,14 +11,14 @@ import { Badge, Button, Check, Field } from '../ui/components.js';
 /** @typedef {import('../api/object.js').Lock} Lock */
 /** @typedef {{session: import('../api/sign.js').Session, name: import('../api/object.js').Name, lock: Lock, done: () => void}} Props */
 
-/** @param {Props} props */
-export function Locks({ session, name, lock, done }) {
+/** @param {Props & {editable?: boolean}} props */
+export function Locks({ session, name, lock, editable, done }) {
   const [editing, setEditing] = useState(false);
   const { data } = useLoad(() => readXML(session, { path: pathOf(name.bucket), query: { 'object-lock': '' } }), [session, name.bucket]);
   if (!data) {
     return null; // the bucket has no object lock
   }
-  return html`<section class="card"><div class="bar"><h2>Locks</h2><${Button} kind="plain" onClick=${() => setEditing(true)}>Edit<span class="hidden"> locks</span></${Button}></div>
+  return html`<section class="card"><div class="bar"><h2>Locks</h2>${editable && html`<${Button} kind="plain" onClick=${() => setEditing(true)}>Edit<span class="hidden"> locks</span></${Button}>`}</div>
     <div class="actions">
       ${lock.hold && html`<${Badge} kind="warn">Legal hold</${Badge}>`}
       ${lock.mode && html`<${Badge} kind="warn">${lock.mode === 'COMPLIANCE' ? t`Compliance` : t`Governance`} until ${formatTime(lock.until)}</${Badge}>`}

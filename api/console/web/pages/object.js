@@ -1,6 +1,7 @@
 // The page for one object or version: details, tags, locks and actions.
 
 import { html, t, useState } from '../language.js';
+import { useObjectPermissions } from '../api/allowedactions.js';
 import { keyring } from '../api/customerkey.js';
 import { fileName } from '../api/download.js';
 import { findKey, lockOf, NeedsKey, registeredKeyName } from '../api/object.js';
@@ -12,6 +13,7 @@ import { bytes, formatTime, plural } from '../ui/format.js';
 import { useLoad } from '../ui/load.js';
 import { Button, Crumbs, Failure, Head, Loading, Name, Note } from '../ui/components.js';
 import { History } from './audit.js';
+import { ConnectObject } from './connect.js';
 import { DeleteObjects } from './delete.js';
 import { AddKey } from './keys.js';
 import { Locks } from './locks.js';
@@ -37,6 +39,7 @@ export function ObjectPage({ session, parts }) {
   // The name is optional, so an error, such as a missing permission, is not shown.
   const { data: keyName } = useLoad(async (signal) => (usesCustomerKey ? registeredKeyName(session, name, signal) : ''), [session, bucket, key, version, usesCustomerKey, data]);
   const folder = key.slice(0, key.slice(0, -1).lastIndexOf('/') + 1);
+  const may = useObjectPermissions(session, bucket, key);
   const close = () => setDialog('');
   const size = Number(data?.headers.get('content-length') ?? 0);
   const marker = all?.versions.find((v) => v.marker && (version ? v.version === version : v.latest));
@@ -44,17 +47,18 @@ export function ObjectPage({ session, parts }) {
   return html`<${Head} title=${html`<${Name} text=${fileName(key)} />`} crumbs=${html`<${Crumbs} list=${crumbs(bucket, folder)} />`}>
       ${data && html`<${Button} icon="link" onClick=${() => setDialog('share')} disabled=${!!data.customerKey}>Share</${Button}>
         <${Button} kind="primary" icon="download" onClick=${() => addDownload(session, { ...name, size, customerKey: data.customerKey })}>Download</${Button}>`}
-      ${data && !version && html`<${Button} icon="copy" onClick=${() => setDialog('move')}>Move or copy</${Button}>`}
+      ${data && !version && may('s3:PutObject') && html`<${Button} icon="copy" onClick=${() => setDialog('move')}>Move or copy</${Button}>`}
       <${History} bucket=${bucket} object=${key} />
-      ${!marker && !(error instanceof ApiError && error.status === 404) && html`<${Button} kind="danger" icon="trash" onClick=${() => setDialog('delete')}>Delete</${Button}>`}</${Head}>
+      ${may(version ? 's3:DeleteObjectVersion' : 's3:DeleteObject') && !marker && !(error instanceof ApiError && error.status === 404) && html`<${Button} kind="danger" icon="trash" onClick=${() => setDialog('delete')}>Delete</${Button}>`}</${Head}>
     <div class="stack">
-      ${error instanceof NeedsKey ? html`<${Locked} tried=${keys.length} keyName=${keyName} />` : error && marker && all ? html`<${Deleted} session=${session} bucket=${bucket} versions=${all.versions} at=${marker} done=${() => (version ? open('object', bucket, key) : changed())} />`
+      ${error instanceof NeedsKey ? html`<${Locked} tried=${keys.length} keyName=${keyName} />` : error && marker && all ? html`<${Deleted} session=${session} bucket=${bucket} versions=${all.versions} at=${marker} mayRestore=${may('s3:DeleteObjectVersion') || may('s3:PutObject')} done=${() => (version ? open('object', bucket, key) : changed())} />`
         : error ? html`<${Failure} error=${error} what="read this object" />` : !data && html`<${Loading} />`}
       ${data && html`<${Preview} session=${session} name=${name} headers=${data.headers} size=${size} customerKey=${data.customerKey} />
         <${Facts} headers=${data.headers} size=${size} customerKey=${data.customerKey} keyName=${keyName} />
-        <${Tags} session=${session} name=${name} />
-        <${Locks} session=${session} name=${name} lock=${lockOf(data.headers)} done=${reload} />`}
-      ${all && html`<${Versions} session=${session} bucket=${bucket} ...${all} shown=${version} done=${changed} />`}
+        <${Tags} session=${session} name=${name} editable=${may(version ? 's3:PutObjectVersionTagging' : 's3:PutObjectTagging')} />
+        <${Locks} session=${session} name=${name} lock=${lockOf(data.headers)} editable=${may('s3:PutObjectLegalHold') || may('s3:PutObjectRetention')} done=${reload} />`}
+      ${(data || usesCustomerKey) && html`<${ConnectObject} session=${session} name=${name} customerKey=${usesCustomerKey} />`}
+      ${all && html`<${Versions} session=${session} bucket=${bucket} ...${all} shown=${version} mayRestore=${may('s3:PutObject')} done=${changed} />`}
     </div>
     ${dialog === 'share' && html`<${Share} session=${session} bucket=${bucket} chosen=${[{ key, version }]} close=${close} />`}
     ${dialog === 'move' && html`<${MoveObjects} session=${session} bucket=${bucket} folder=${folder} chosen=${[{ key }]} close=${close} done=${(/** @type {string | undefined} */ to) => (to ? open('object', bucket, to) : changed())} />`}

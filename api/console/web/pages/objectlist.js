@@ -20,7 +20,7 @@ const order = store(/** @type {{by: Column, down: boolean}} */ ({ by: 'name', do
 /** @param {Entry[]} entries @param {{by: Column, down: boolean}} order */
 function sorted(entries, { by, down }) {
   if (by === 'name') {
-    return down ? entries.toReversed() : entries; // the server already sorts by name
+    return down ? entries.toReversed() : entries; // the server sorts by name, and a search by relevance
   }
   const all = entries.toSorted((a, b) => (by === 'size' ? a.size - b.size : Date.parse(a.modified) - Date.parse(b.modified)));
   return down ? all.reverse() : all;
@@ -37,17 +37,18 @@ function Sort({ by, class: extra, children }) {
 
 /**
  * @param {{session: Session, bucket: string, folder: string, data: {folders: string[], entries: Entry[], after: string}, picked: Set<string>,
- *   setPicked: (picked: Set<string>) => void, pager: import('../ui/pager.js').Paging, searched: boolean, versions: boolean, showVersions: () => void}} props
+ *   setPicked: (picked: Set<string>) => void, pager: import('../ui/pager.js').Paging, searched: boolean, versions: boolean, showVersions: () => void,
+ *   may: import('../api/allowedactions.js').May}} props
  */
-export function List({ session, bucket, folder, data, picked, setPicked, pager, searched, versions, showVersions }) {
+export function List({ session, bucket, folder, data, picked, setPicked, pager, searched, versions, showVersions, may }) {
   const how = useStore(order);
   const { after } = data;
   // Hide the folder's own placeholder object.
   const all = versions ? data.entries : data.entries.filter((e) => e.key !== folder || e.size > 0);
-  if (!data.folders.length && !all.length && pager.page === 1) {
+  if (!data.folders.length && !all.length && pager.page === 1 && !after) {
     const deleted = !versions && html`<${Button} onClick=${showVersions}>Show deleted objects</${Button}>`;
-    return html`<div class="card">${searched ? html`<${Empty} icon="search" title="Nothing found"><p>No names in this folder start with this prefix. The search is case-sensitive.</p>${deleted}</${Empty}>`
-      : html`<${Empty} icon="upload" title="No objects here"><p>Drop files here, or choose Upload.</p>${deleted}</${Empty}>`}</div>`;
+    return html`<div class="card">${searched ? html`<${Empty} icon="search" title="Nothing found"><p>No name in this folder contains this text.</p>${deleted}</${Empty}>`
+      : html`<${Empty} icon="upload" title="No objects here">${may('s3:PutObject') && html`<p>Drop files here, or choose Upload.</p>`}${deleted}</${Empty}>`}</div>`;
   }
   const folders = how.by === 'name' && how.down ? data.folders.toReversed() : data.folders;
   const entries = sorted(all, how);
@@ -57,19 +58,19 @@ export function List({ session, bucket, folder, data, picked, setPicked, pager, 
   /** @param {string} id @param {string} name */
   const tick = (id, name) => html`<td class="tick"><input type="checkbox" aria-label=${t`Select ${name}`} checked=${picked.has(id)} onChange=${() => toggle(id)} /></td>`;
   return html`<div class="card flush"><table>
-    <thead><tr><th class="tick"><input type="checkbox" aria-label="Select all on this page" checked=${picked.size === ids.length} onChange=${() => setPicked(new Set(picked.size === ids.length ? [] : ids))} /></th>
+    <thead><tr><th class="tick"><input type="checkbox" aria-label="Select all on this page" checked=${ids.length > 0 && picked.size === ids.length} onChange=${() => setPicked(new Set(picked.size === ids.length ? [] : ids))} /></th>
       <${Sort} by="name">Name</${Sort}><${Sort} by="size" class="number wide">Size</${Sort}><${Sort} by="modified" class="wide">Modified</${Sort}><th class="tools"><span class="hidden">Download</span></th></tr></thead>
     <tbody>
       ${folders.map((f, i) => html`<tr key=${ids[i]}>${tick(ids[i], f.slice(folder.length))}
         <td class="name"><a href=${link('objects', bucket, f)}><${Icon} name="folder" class="folder" /><${Name} text=${f.slice(folder.length)} /></a></td><td class="wide"></td><td class="wide"></td><td></td></tr>`)}
-      ${entries.map((e, i) => html`<${Row} key=${ids[folders.length + i]} ...${{ session, bucket, folder, entry: e, tick: tick(ids[folders.length + i], e.key.slice(folder.length)) }} />`)}
+      ${entries.map((e, i) => html`<${Row} key=${ids[folders.length + i]} ...${{ session, bucket, folder, may, entry: e, tick: tick(ids[folders.length + i], e.key.slice(folder.length)) }} />`)}
     </tbody></table>
     <${Pager} pager=${pager} next=${after} /></div>
     <p class="small muted">${plural(folders.length, 'folder')}, ${plural(entries.length, versions ? 'version' : 'object')} on this page</p>`;
 }
 
-/** @param {{session: Session, bucket: string, folder: string, entry: Entry, tick: unknown}} props */
-function Row({ session, bucket, folder, entry, tick }) {
+/** @param {{session: Session, bucket: string, folder: string, entry: Entry, tick: unknown, may: import('../api/allowedactions.js').May}} props */
+function Row({ session, bucket, folder, entry, tick, may }) {
   const { key, size, modified, version, latest, marker } = entry;
   const name = key.slice(folder.length) || t`(the folder itself)`;
   const state = version && html` ${marker ? html`<${Badge} kind="warn">Deleted</${Badge}>` : latest && html`<${Badge} kind="good">Current</${Badge}>`}`;
@@ -77,7 +78,7 @@ function Row({ session, bucket, folder, entry, tick }) {
     <td class="name"><a href=${link('object', bucket, key, ...(version ? [version] : []))}><${Icon} name=${marker ? 'trash' : 'file'} /><span><${Name} text=${name} />${state}
       <span class="sub">${marker ? '' : bytes(size) + ' · '}${formatTime(modified)}</span></span></a></td>
     <td class="number wide">${!marker && bytes(size)}</td><td class="wide muted date">${formatTime(modified)}</td>
-    <td class="tools">${!marker && html`<${Button} kind="plain" icon="download" label=${t`Download ${name}`} onClick=${() => download(session, { bucket, key, size, version })} />`}</td></tr>`;
+    <td class="tools">${!marker && may(version ? 's3:GetObjectVersion' : 's3:GetObject') && html`<${Button} kind="plain" icon="download" label=${t`Download ${name}`} onClick=${() => download(session, { bucket, key, size, version })} />`}</td></tr>`;
 }
 
 /**

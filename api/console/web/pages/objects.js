@@ -4,6 +4,7 @@ import { html, t, useCallback, useEffect, useLayoutEffect, useRef, useState } fr
 import { isPublic } from '../api/buckets.js';
 import { usePermissions, useCanViewSettings } from '../api/allowedactions.js';
 import { listObjects, listVersions } from '../api/s3.js';
+import { findObjects } from '../api/search.js';
 import { link, open } from '../route.js';
 import { store, useStore } from '../store.js';
 import { useDrop } from '../ui/drop.js';
@@ -12,6 +13,8 @@ import { useLoad } from '../ui/load.js';
 import { usePager } from '../ui/pager.js';
 import { Badge, Button, Check, Crumbs, Failure, Head, Loading, Name } from '../ui/components.js';
 import { useScroll } from '../ui/position.js';
+import { ContinueSearch, Searching } from '../ui/search.js';
+import { ConnectFolder } from './connect.js';
 import { NewFolder } from './newfolder.js';
 import { List } from './objectlist.js';
 import { Picked, TaskDialog } from './selection.js';
@@ -24,6 +27,9 @@ import { filesOf, UploadDialog } from './upload.js';
  * changes folders.
  */
 const withVersions = store('');
+
+/** Whether a search includes subfolders. */
+const withSubfolders = store(false);
 
 /** @param {string} bucket @param {string} prefix */
 export function crumbs(bucket, prefix) {
@@ -41,9 +47,16 @@ export function Objects({ session, parts }) {
   const [files, setFiles] = useState(/** @type {import('./upload.js').Chosen[] | null} */ (null));
   const [making, setMaking] = useState(false);
   const [task, setTask] = useState(/** @type {import('./selection.js').Task | null} */ (null));
-  const pager = usePager([bucket, prefix, versions].join('\n'));
-  const { data, error, loading, reload } = useLoad(
-    (signal) => (versions ? listVersions : listObjects)(session, bucket, { prefix, delimiter: '/', after: pager.after, signal }), [session, bucket, prefix, versions, pager.after]);
+  const text = prefix.slice(folder.length);
+  const deep = useStore(withSubfolders);
+  const [scanned, setScanned] = useState(0);
+  const pager = usePager([bucket, prefix, versions, deep].join('\n'));
+  const { data, error, loading, reload } = useLoad((signal) => {
+    const { after } = pager;
+    setScanned(0);
+    return text ? findObjects(session, bucket, { folder, versions, deep }, { text, after, signal, progress: setScanned })
+      : (versions ? listVersions : listObjects)(session, bucket, { prefix, delimiter: '/', after, signal });
+  }, [session, bucket, prefix, versions, deep, pager.after]);
   // Clear the selection before the new list is painted.
   useLayoutEffect(() => setPicked(new Set()), [data]);
   useScroll(!!data);
@@ -56,13 +69,16 @@ export function Objects({ session, parts }) {
       ${maySettings && html`<${Button} icon="settings" href=${link('settings', bucket)}>Settings</${Button}>`}
       ${may('s3:PutObject') && html`<${Button} icon="folder" onClick=${() => setMaking(true)}>New folder</${Button}>
         <${Button} kind="primary" icon="upload" onClick=${() => setFiles([])}>Upload</${Button}>`}</${Head}>
-    ${picked.size > 0 ? html`<${Picked} ...${{ session, bucket, versions, picked }} clear=${() => setPicked(new Set())} begin=${setTask} />` : html`<div class="bar">
+    <${ConnectFolder} session=${session} bucket=${bucket} folder=${folder} />
+    ${picked.size > 0 ? html`<${Picked} ...${{ session, bucket, versions, picked, may }} clear=${() => setPicked(new Set())} begin=${setTask} />` : html`<div class="bar">
       <${Search} bucket=${bucket} folder=${folder} prefix=${prefix} />
+      ${text && html`<${Check} label="Include subfolders" checked=${deep} onChange=${(/** @type {any} */ e) => withSubfolders.set(e.target.checked)} />`}
       <${Check} label="Show deleted and earlier versions" checked=${versions} onChange=${(/** @type {any} */ e) => show(e.target.checked)} /></div>`}
-    <div class=${over ? 'dropping' : ''}>
+    <div class=${over && may('s3:PutObject') ? 'dropping' : ''}>
       <${Failure} error=${error} what="list the objects in this bucket" />
-      ${!error && !data && loading && html`<${Loading} />`}
-      ${data && html`<${List} ...${{ session, bucket, folder, data, picked, setPicked, pager, searched: prefix !== folder, versions, showVersions: () => show(true) }} />`}
+      ${!error && !data && loading && (scanned ? html`<${Searching} scanned=${scanned} />` : html`<${Loading} />`)}
+      ${data && html`<${ContinueSearch} result=${data} pager=${pager} />`}
+      ${data && html`<${List} ...${{ session, bucket, folder, data, picked, setPicked, pager, may, searched: text !== '', versions, showVersions: () => show(true) }} />`}
     </div>
     ${files && html`<${UploadDialog} key=${files} session=${session} bucket=${bucket} folder=${folder} files=${files} close=${() => setFiles(null)} done=${reload} />`}
     ${task && html`<${TaskDialog} key="task" ...${task} session=${session} bucket=${bucket} folder=${folder} close=${() => setTask(null)} done=${reload} />`}
@@ -98,7 +114,7 @@ export function openPath(path) {
 }
 
 /**
- * Searches by prefix, the only search that S3 supports. Typing a slash enters the folder.
+ * The search field. Typing a slash enters the folder.
  * @param {{bucket: string, folder: string, prefix: string}} props
  */
 function Search({ bucket, folder, prefix }) {
@@ -120,5 +136,5 @@ function Search({ bucket, folder, prefix }) {
     dispatchEvent(new Event('hashchange'));
   };
   return html`<div class="search"><${Icon} name="search" /><input type="search" ref=${input} value=${prefix.slice(folder.length)} onInput=${search}
-    aria-label="Find objects in this folder by prefix" placeholder="Find by prefix" /></div>`;
+    aria-label="Find objects in this folder" placeholder="Find by name" /></div>`;
 }

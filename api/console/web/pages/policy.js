@@ -3,6 +3,7 @@
 import { html, t, useState } from '../language.js';
 import { writeIfUnchanged } from '../api/conflict.js';
 import { callIAM, readInline } from '../api/iam.js';
+import { useIAMPermissions } from '../api/iamactions.js';
 import { pretty, readPolicy, updatePolicy } from '../api/policy.js';
 import { text } from '../api/xml.js';
 import { link, open } from '../route.js';
@@ -55,6 +56,9 @@ function Editor({ session, id, policy, reload }) {
   const [deleting, setDeleting] = useState(false);
   const inline = inlineName(id);
   const builtIn = id.startsWith('arn:aws:iam::aws:');
+  const [change, erase] = inline ? [`Put${inline.kind}Policy`, `Delete${inline.kind}Policy`] : [id ? 'CreatePolicyVersion' : 'CreatePolicy', 'DeletePolicy'];
+  const may = useIAMPermissions(session, [change, erase], inline ? `${inline.kind.toLowerCase()}/${inline.owner}` : id || 'policy/*');
+  const editable = !builtIn && (!id || may(change));
   /** @param {Event} event */
   const save = async (event) => {
     event.preventDefault();
@@ -80,12 +84,12 @@ function Editor({ session, id, policy, reload }) {
   const lead = builtIn ? t`Built in: every cluster has this policy, and you cannot change it.` : policy.attached > 0 && (policy.attached === 1 ? t`A change takes effect within two seconds, for one user, group or role.`
     : t`A change takes effect within two seconds, for ${count(policy.attached)} users, groups and roles.`);
   return html`<${Head} title=${policy.name || t`New policy`} lead=${lead} crumbs=${html`<${Crumbs} list=${[{ text: t`Policies`, href: link('users', 'policies') }]} />`}>
-      ${id && !builtIn && html`<${Button} kind="danger" icon="trash" onClick=${() => setDeleting(true)}>Delete</${Button}>`}</${Head}>
+      ${id && !builtIn && may(erase) && html`<${Button} kind="danger" icon="trash" onClick=${() => setDeleting(true)}>Delete</${Button}>`}</${Head}>
     <form class="card form" onSubmit=${save}>
       ${!id && html`<${Field} label="Name" value=${name} required autocomplete="off" onInput=${(/** @type {any} */ e) => setName(e.target.value)} />`}
-      <${PolicyEditor} session=${session} value=${document} change=${setDocument} check=${setFault} readonly=${builtIn} />
+      <${PolicyEditor} session=${session} value=${document} change=${setDocument} check=${setFault} readonly=${!editable} />
       <${Failure} error=${error} what="change policies" />
-      ${!builtIn && html`<div class="actions"><${Button} kind="primary" type="submit" disabled=${fault !== '' || !document.trim()}>Save policy</${Button}></div>`}
+      ${editable && html`<div class="actions"><${Button} kind="primary" type="submit" disabled=${fault !== '' || !document.trim()}>Save policy</${Button}></div>`}
     </form>
     ${deleting && html`<${Confirm} title=${t`Delete ${policy.name}?`} action="Delete" close=${() => setDeleting(false)} submit=${remove}>
       <p>${inline ? t`The user or group loses the permissions that this policy grants.` : t`A policy can only be deleted if it is not attached to any user, group or role.`}</p></${Confirm}>`}`;

@@ -1,29 +1,63 @@
-// The list of cluster problems, with a button for each one that the console can fix.
+// The list of cluster problems. Each offers its safe remedy first.
 
-import { html } from '../language.js';
+import { html, t } from '../language.js';
+import { useAdminRoutes } from '../api/permissions.js';
+import { groupProblems } from '../api/problems.js';
 import { Button, Note, formatServerMessage } from '../ui/components.js';
+import { formatTime } from '../ui/format.js';
+import { rebuildOutlook } from './clustertext.js';
+import { driveTarget, nodeTarget } from './drives.js';
 
 /** @typedef {import('../api/admin.js').Status} Status */
-/** @typedef {{add: () => void, resume: () => void, remove: (drive: import('../api/admin.js').Drive) => void}} Remedies */
+/**
+ * add and configure open the dialogs for a new drive and for the repair settings. run calls an
+ * admin route.
+ * @typedef {{status: Status, add: () => void, configure: () => void, run: (route: string) => void,
+ *   ask: import('./drives.js').Act['ask']}} Remedies
+ */
 
 /**
- * Returns the button that addresses a problem, if any.
- * @param {string} text
- * @param {Status} status
- * @param {Remedies} can
+ * The actions for missing drives. Marking them as lost cannot be undone, so it takes an extra step.
+ * @param {Remedies & {waiting: import('../api/admin.js').OfflineDrive[], target: Omit<import('./operation.js').Operation, 'what'>}} props
  */
-function remedy(text, status, can) {
-  if (text.includes('admin rebalance resume')) {
-    return html`<${Button} onClick=${can.resume}>Resume</${Button}>`;
-  }
-  if (/\badd (drives|more|some)\b/i.test(text)) {
-    return html`<${Button} onClick=${can.add}>Add drive</${Button}>`;
-  }
-  const [, id] = text.match(/^drive ([0-9a-f]+) .*is (?:unreachable|offline)/) ?? [];
-  const drive = id && status.drives.find((d) => d.id.startsWith(id));
-  return drive && html`<${Button} onClick=${() => can.remove(drive)}>Mark as lost<span class="hidden"> ${drive.path}</span></${Button}>`;
+function OutageActions({ waiting, target, add, configure, ask }) {
+  const mayCall = useAdminRoutes();
+  const stuck = waiting.some((w) => w.too_few_drives);
+  return html`${(stuck || target.kind === 'drive') && mayCall('POST drives/add') && html`<${Button} onClick=${add}>Add drive</${Button}>`}
+    ${waiting.length > 0 && !stuck && mayCall('POST repair/after') && html`<${Button} onClick=${configure}>Change the waiting time</${Button}>`}
+    ${mayCall(`POST ${target.kind}s/remove`) && html`<details><summary>If it will not come back</summary>
+      <${Button} kind="danger" onClick=${() => ask({ ...target, what: 'remove' })}>Mark as lost<span class="hidden"> ${target.name}</span></${Button}></details>`}`;
 }
 
-/** @param {{status: Status} & Remedies} props */
-export const Problems = ({ status, ...can }) => Boolean(status.trouble?.length) && html`<div class="gap"><${Note} kind="warn"><b>Problems</b>
-  <ul class="problems">${status.trouble?.map((text) => html`<li><span>${formatServerMessage(text)}</span>${remedy(text, status, can)}</li>`)}</ul></${Note}></div>`;
+/** @param {Remedies & {node: import('../api/admin.js').Node}} props */
+function UnreachableNode({ node, ...remedies }) {
+  const { drives, repair } = remedies.status;
+  const waiting = repair.waiting?.filter((w) => drives.some((d) => d.id === w.drive && d.node === node.id)) ?? [];
+  const target = nodeTarget(node);
+  const since = formatTime(node.since ?? '');
+  return html`<li><span>${since ? t`Node ${target.name} has been unreachable since ${since}.` : t`Node ${target.name} is unreachable.`} <b>${t`Start it, or check its log and its network.`}</b>
+      ${' '}${rebuildOutlook(waiting).map((text) => text + '. ')}</span>
+    <${OutageActions} ...${remedies} waiting=${waiting} target=${target} /></li>`;
+}
+
+/** @param {Remedies & {text: string, drive?: import('../api/admin.js').Drive}} props */
+function Message({ text, drive, ...remedies }) {
+  const { status, run, add } = remedies;
+  const mayCall = useAdminRoutes();
+  const [, paused] = text.match(/admin (rebalance|scrub) resume/) ?? [];
+  const waiting = status.repair.waiting?.filter((w) => w.drive === drive?.id) ?? [];
+  return html`<li><span>${formatServerMessage(text)}</span>
+    ${drive ? html`<${OutageActions} ...${remedies} waiting=${waiting} target=${driveTarget(drive, status.nodes.length > 1)} />`
+    : paused ? mayCall(`POST ${paused}/resume`) && html`<${Button} onClick=${() => run(paused + '/resume')}>Resume</${Button}>`
+      : /\badd (drives|more|some)\b/i.test(text) && mayCall('POST drives/add') && html`<${Button} onClick=${add}>Add drive</${Button}>`}</li>`;
+}
+
+/** @param {Remedies} remedies */
+export function Problems(remedies) {
+  const { problems, consequences } = groupProblems(remedies.status);
+  const { slow = [] } = remedies.status;
+  return html`${problems.length > 0 && html`<div class="gap"><${Note} kind=${consequences.length ? 'bad' : 'warn'}><b>Problems</b>
+      <ul class="problems">${problems.map((p) => html`<${p.node ? UnreachableNode : Message} key=${p.node ? p.node.id : p.drive?.id ?? p.text} ...${p} ...${remedies} />`)}</ul>
+      ${consequences.length > 0 && html`<p class="below"><b>As a result</b></p><ul>${consequences.map((text) => html`<li>${formatServerMessage(text)}</li>`)}</ul>`}</${Note}></div>`}
+    ${slow.length > 0 && html`<div class="gap"><${Note} kind="warn"><b>Slow in the last 30 seconds</b><ul>${slow.map((s) => html`<li>${formatServerMessage(s.message)}</li>`)}</ul></${Note}></div>`}`;
+}

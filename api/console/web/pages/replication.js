@@ -11,11 +11,11 @@ import { Rules } from '../ui/rules.js';
 /** @param {ReplicationRule} r */
 const summary = (r) => `${r.prefix ? t`objects with the prefix ${r.prefix}` : t`all objects`}${r.deletions ? t`, with deletions` : ''}${r.existing ? t`, including existing objects` : ''}`;
 
-/** @param {{session: import('../api/sign.js').Session, bucket: string}} props */
-export function Replication({ session, bucket }) {
+/** @param {{session: import('../api/sign.js').Session, bucket: string, editable?: boolean}} props */
+export function Replication({ session, bucket, editable }) {
   /** @type {ReplicationRule} */
   const fresh = { id: '', enabled: true, target: '', bucket, prefix: '', deletions: true, existing: true, priority: 0 };
-  return html`<${Rules} title="Replication" none="No rules: objects are not replicated" fresh=${fresh} form=${RuleForm} summary=${summary}
+  return html`<${Rules} title="Replication" none="No rules: objects are not replicated" editable=${editable} fresh=${fresh} form=${RuleForm} summary=${summary}
     about=${(/** @type {ReplicationRule} */ r) => t`To ${r.target && r.target + ': '}${r.bucket}`} load=${() => readReplication(session, bucket)} save=${(/** @type {ReplicationRule[]} */ rules) => writeReplication(session, bucket, rules)} />`;
 }
 

@@ -42,9 +42,9 @@ export function RestoreObjects({ session, bucket, chosen: given, close, done }) 
 /**
  * The notice on the page of a deleted object. versions lists all of its versions, newest first, and
  * at is the delete marker being viewed.
- * @param {{session: Session, bucket: string, versions: Entry[], at: Entry, done: () => void}} props
+ * @param {{session: Session, bucket: string, versions: Entry[], at: Entry, mayRestore?: boolean, done: () => void}} props
  */
-export function Deleted({ session, bucket, versions, at, done }) {
+export function Deleted({ session, bucket, versions, at, mayRestore, done }) {
   const [busy, setBusy] = useState(false);
   const [error, setError] = useState(/** @type {unknown} */ (null));
   const latest = versions[0];
@@ -67,6 +67,6 @@ export function Deleted({ session, bucket, versions, at, done }) {
     return html`<${Note} icon="trash"><b>Deleted on ${formatTime(at.modified)}.</b> The object has since been recreated. See the current version below.</${Note}>`;
   }
   return html`<${Note} icon="trash"><b>Deleted on ${formatTime(latest.modified)}</b>
-    ${versions.some((v) => !v.marker) ? html`<p>An earlier version is still available.</p><div class="actions"><${Button} kind="primary" onClick=${restore} disabled=${busy}>Restore</${Button}></div>`
+    ${versions.some((v) => !v.marker) ? html`<p>An earlier version is still available.</p>${mayRestore && html`<div class="actions"><${Button} kind="primary" onClick=${restore} disabled=${busy}>Restore</${Button}></div>`}`
       : html`<p>No earlier version is left, so nothing can be restored.</p>`}</${Note}><${Failure} error=${error} />`;
 }

@@ -3,6 +3,7 @@
 
 import { html, t, useState } from '../language.js';
 import { changeAdmin, readAdmin } from '../api/admin.js';
+import { useAdminRoutes } from '../api/permissions.js';
 import { Dialog } from '../ui/dialog.js';
 import { bytes, count, duration, plural } from '../ui/format.js';
 import { Button, Check, Field, Note, Row, formatServerMessage } from '../ui/components.js';
@@ -34,6 +35,7 @@ const states = { current: t`Current scheme`, small: t`Small objects`, narrow: t`
 export function Scheme({ session, status, reload }) {
   const [changing, setChanging] = useState(false);
   const [plan, setPlan] = useState(/** @type {Plan | null} */ (null));
+  const mayCall = useAdminRoutes();
   const s = status.schemes;
   if (!s) {
     return null;
@@ -41,11 +43,11 @@ export function Scheme({ session, status, reload }) {
   const { part } = progress('re-encoding', s.left_bytes);
   const extra = status.capacity.small_object_overhead_bytes ?? 0;
   const toggleWidth = () => changeAdmin(session, 'scheme/width', { width: s.full_width ? 'by-size' : 'full' }).then(reload, (problem) => toast(problem.message));
-  return html`<section class="card"><div class="bar"><h2>Scheme ${status.scheme}</h2><${Button} kind="plain" icon="settings" onClick=${() => setChanging(true)}>Change scheme</${Button}></div>
+  return html`<section class="card"><div class="bar"><h2>Scheme ${status.scheme}</h2>${mayCall('POST scheme/set') && html`<${Button} kind="plain" icon="settings" onClick=${() => setChanging(true)}>Change scheme</${Button}>`}</div>
     <div class="rows">
       <${Row} title="Re-encoding">${s.left_count > 0 && html`<progress max="1" value=${part} aria-label=${t`${t`Re-encoding`}: done`}></progress>`}
         <span class="small">${reencodingText(s, status.rebalance.paused)}</span></${Row}>
-      <${Row} title="Small objects" actions=${html`<${Button} kind="plain" onClick=${toggleWidth}>${s.full_width ? t`Use fewer shards` : t`Use all shards`}</${Button}>`}>
+      <${Row} title="Small objects" actions=${mayCall('POST scheme/width') && html`<${Button} kind="plain" onClick=${toggleWidth}>${s.full_width ? t`Use fewer shards` : t`Use all shards`}</${Button}>`}>
         <span class="small">${s.full_width ? t`They use all shards of the scheme.` : t`They have fewer data shards, which saves disk operations and takes ${bytes(extra)} of extra space.`}</span></${Row}>
     </div>
     ${s.data.length > 0 && html`<div class="below"><table><thead><tr><th>Scheme</th><th>State</th><th>Objects or parts</th><th>Size</th><th>On the drives</th></tr></thead>

@@ -21,20 +21,24 @@ import { ShareLink } from './sharelink.js';
 /**
  * The toolbar for the selection.
  * @param {{session: Session, bucket: string, versions: boolean, picked: Set<string>,
- *   clear: () => void, begin: (task: Task) => void}} props
+ *   clear: () => void, begin: (task: Task) => void, may: import('../api/allowedactions.js').May}} props
  */
-export function Picked({ session, bucket, versions, picked, clear, begin }) {
+export function Picked({ session, bucket, versions, picked, clear, begin, may }) {
   const chosen = [...picked].map((id) => /** @type {Choice} */ (JSON.parse(id)));
   const [{ key, size = 0, version, folder, marker }] = chosen;
   const single = chosen.length === 1 && folder === undefined && !marker;
+  // The permissions apply to the current folder. A subfolder may have different ones.
+  const hasFolder = chosen.some((c) => c.folder !== undefined);
+  const mayRead = hasFolder || may(versions ? 's3:GetObjectVersion' : 's3:GetObject');
+  const mayDelete = may(versions && !hasFolder ? 's3:DeleteObjectVersion' : 's3:DeleteObject');
   /** @param {string} dialog */
   const to = (dialog) => () => begin({ dialog, chosen });
   return html`<div class="bar picked" role="toolbar" aria-label="Selection"><b role="status">${count(chosen.length)} selected</b>
-    ${chosen.some((c) => !c.marker) && html`<${Button} icon="download" onClick=${single ? () => download(session, { bucket, key, size, version }) : to('archive')}>Download</${Button}>`}
-    ${(single || !versions) && html`<${Button} icon="link" onClick=${to('share')}>Share</${Button}>`}
-    ${!versions && html`<${Button} icon="copy" onClick=${to('move')}>Move or copy</${Button}>`}
-    ${versions && chosen.some((c) => c.folder !== undefined || c.marker) && html`<${Button} icon="versions" onClick=${to('restore')}>Restore objects</${Button}>`}
-    <${Button} kind="danger" icon="trash" onClick=${to('delete')}>Delete</${Button}>
+    ${mayRead && chosen.some((c) => !c.marker) && html`<${Button} icon="download" onClick=${single ? () => download(session, { bucket, key, size, version }) : to('archive')}>Download</${Button}>`}
+    ${mayRead && (single || !versions) && html`<${Button} icon="link" onClick=${to('share')}>Share</${Button}>`}
+    ${!versions && mayRead && may('s3:PutObject') && html`<${Button} icon="copy" onClick=${to('move')}>Move or copy</${Button}>`}
+    ${versions && (may('s3:DeleteObjectVersion') || may('s3:PutObject')) && chosen.some((c) => c.folder !== undefined || c.marker) && html`<${Button} icon="versions" onClick=${to('restore')}>Restore objects</${Button}>`}
+    ${mayDelete && html`<${Button} kind="danger" icon="trash" onClick=${to('delete')}>Delete</${Button}>`}
     <${Button} kind="plain" icon="close" label="Clear selection" onClick=${clear} /></div>`;
 }
 

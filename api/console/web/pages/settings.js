@@ -6,6 +6,7 @@ import { deleteSetting, readEncryption, readSetting } from '../api/bucket.js';
 import { isPublic } from '../api/buckets.js';
 import { writeIfUnchanged } from '../api/conflict.js';
 import { usePermissions } from '../api/allowedactions.js';
+import { useAdminRoutes } from '../api/permissions.js';
 import { pretty } from '../api/policy.js';
 import { ApiError, send } from '../api/request.js';
 import { deleteBucket, pathOf } from '../api/s3.js';
@@ -43,28 +44,29 @@ export function Settings({ session, parts }) {
   const [deleting, setDeleting] = useState(false);
   const card = { session, bucket };
   const may = usePermissions(session, bucket);
+  const mayCall = useAdminRoutes();
   return html`<${Head} title="Settings" crumbs=${html`<${Crumbs} list=${[{ text: t`Buckets`, href: link('buckets') }, { text: bucket, href: link('objects', bucket) }]} />`}>
       <${AccessButton} bucket=${bucket} />
       ${may('s3:DeleteBucket') && html`<${Button} kind="danger" icon="trash" onClick=${() => setDeleting(true)}>Delete bucket</${Button}>`}</${Head}>
     <div class="stack">
       <${Group} title="Access">
-        <${Setting} ...${card} title="Policy" load=${() => policy(session, bucket)} form=${BucketPolicy}
+        <${Setting} ...${card} title="Policy" load=${() => policy(session, bucket)} form=${BucketPolicy} editable=${may('s3:PutBucketPolicy')}
           show=${(/** @type {string} */ v) => html`<${ShowPolicy} ...${card} document=${v} />`}
-          clear=${(/** @type {string} */ v) => v && (() => deleteSetting(session, bucket, 'policy'))} />
-        <${Cors} ...${card} />
+          clear=${(/** @type {string} */ v) => v && may('s3:DeleteBucketPolicy') && (() => deleteSetting(session, bucket, 'policy'))} />
+        <${Cors} ...${card} editable=${may('s3:PutBucketCORS')} />
       </${Group}>
       <${Group} title="Protection">
-        <${Setting} ...${card} title="Versioning" load=${async () => text(await readSetting(session, bucket, 'versioning'), 'Status')} form=${VersioningForm}
+        <${Setting} ...${card} title="Versioning" load=${async () => text(await readSetting(session, bucket, 'versioning'), 'Status')} form=${VersioningForm} editable=${may('s3:PutBucketVersioning')}
           show=${(/** @type {string} */ v) => (v === 'Enabled' ? t`On: replaced and deleted objects can be restored` : v === 'Suspended' ? t`Suspended: existing versions are kept, but new uploads are not versioned` : t`Off: replaced and deleted objects cannot be restored`)} />
-        <${Setting} ...${card} title="Object lock" load=${() => readSetting(session, bucket, 'object-lock')} form=${LockForm} show=${showLock} fixed=${(/** @type {Element | undefined} */ v) => !v} />
-        <${Setting} ...${card} title="Encryption" load=${() => readEncryption(session, bucket)} form=${EncryptionForm} show=${showEncryption} />
-        <${Setting} ...${card} title="Size and quota" load=${() => usage(session, bucket)} form=${QuotaForm} show=${showUsage} mark=${(/** @type {any} */ u) => u?.quota_bytes} />
+        <${Setting} ...${card} title="Object lock" load=${() => readSetting(session, bucket, 'object-lock')} form=${LockForm} editable=${may('s3:PutBucketObjectLockConfiguration')} show=${showLock} fixed=${(/** @type {Element | undefined} */ v) => !v} />
+        <${Setting} ...${card} title="Encryption" load=${() => readEncryption(session, bucket)} form=${EncryptionForm} editable=${may('s3:PutEncryptionConfiguration')} show=${showEncryption} />
+        <${Setting} ...${card} title="Size and quota" load=${() => usage(session, bucket)} form=${QuotaForm} editable=${mayCall('POST buckets/quota')} show=${showUsage} mark=${(/** @type {any} */ u) => u?.quota_bytes} />
       </${Group}>
       <${Group} title="Automation">
-        <${Lifecycle} ...${card} />
-        <${Events} ...${card} />
-        <${Replication} ...${card} />
-        <${UnfinishedUploads} ...${card} />
+        <${Lifecycle} ...${card} editable=${may('s3:PutLifecycleConfiguration')} />
+        <${Events} ...${card} editable=${may('s3:PutBucketNotification')} />
+        <${Replication} ...${card} editable=${may('s3:PutReplicationConfiguration')} />
+        <${UnfinishedUploads} ...${card} editable=${may('s3:AbortMultipartUpload')} />
       </${Group}>
     </div>
     ${deleting && html`<${DeleteBucket} ...${card} close=${() => setDeleting(false)} />`}`;
@@ -77,10 +79,10 @@ const Group = ({ title, children }) => html`<section class="card"><h2>${title}</
  * A setting with an edit form. mark returns the part of the value that the form changes.
  * @param {{session: Session, bucket: string, title: string, load: () => Promise<any>,
  *   show: (value: any) => unknown, form: (props: Form) => unknown, fixed?: (value: any) => boolean,
- *   clear?: (value: any) => false | '' | (() => Promise<unknown>),
+ *   clear?: (value: any) => false | '' | undefined | (() => Promise<unknown>), editable?: boolean,
  *   mark?: (value: any) => unknown}} props
  */
-function Setting({ session, bucket, title, load, show, form, fixed, clear, mark = (value) => value }) {
+function Setting({ session, bucket, title, load, show, form, editable, fixed, clear, mark = (value) => value }) {
   const { data, error, loading, reload } = useLoad(load, [session, bucket]);
   const [editing, setEditing] = useState(false);
   const [clearing, setClearing] = useState(false);
@@ -89,7 +91,7 @@ function Setting({ session, bucket, title, load, show, form, fixed, clear, mark 
   const save = (/** @type {() => Promise<unknown>} */ write) => writeIfUnchanged(
     { seen: mark(data), read: async () => mark(await load()), reload, what: t`this setting`, again: t`Close this form to see the change, or save again to replace it.` }, write);
   const actions = html`${remove && html`<${Button} kind="plain" onClick=${() => setClearing(true)}>Delete<span class="hidden"> ${title}</span></${Button}>`}
-    ${ready && !fixed?.(data) && html`<${Button} kind="plain" onClick=${() => setEditing(true)}>Edit<span class="hidden"> ${title}</span></${Button}>`}`;
+    ${ready && editable && !fixed?.(data) && html`<${Button} kind="plain" onClick=${() => setEditing(true)}>Edit<span class="hidden"> ${title}</span></${Button}>`}`;
   return html`<${Row} title=${title} actions=${actions}>${error ? html`<${Failure} error=${error} what="see this setting" />` : ready && show(data)}
     ${editing && html`<${form} session=${session} bucket=${bucket} value=${data} close=${() => setEditing(false)} save=${save} />`}
     ${clearing && remove && html`<${Confirm} title=${t`Delete the policy of ${bucket}?`} action="Delete" close=${() => setClearing(false)} submit=${() => save(remove)}>
@@ -104,7 +106,7 @@ function ShowPolicy({ session, bucket, document }) {
 }
 
 /**
- * Returns the bucket's usage, or null for users other than root, who cannot read it.
+ * Returns the bucket's usage, or null if the user is not an administrator.
  * @param {Session} session
  * @param {string} bucket
  */
@@ -116,7 +118,7 @@ const usage = (session, bucket) => readAdmin(session, 'buckets/usage', { name: b
 });
 
 /** @param {{objects: number, versions: number, bytes: number, upload_bytes?: number, quota_bytes?: number} | null} u */
-const showUsage = (u) => (u ? t`${bytes(u.bytes)} in ${plural(u.objects, 'object')}${u.versions > u.objects ? t` with ${count(u.versions)} versions` : ''}${u.upload_bytes ? t`, and ${bytes(u.upload_bytes)} in unfinished uploads` : ''}. ${u.quota_bytes ? t`Quota: ${bytes(u.quota_bytes)}` : t`No quota`}` : t`Only the root credentials can see this`);
+const showUsage = (u) => (u ? t`${bytes(u.bytes)} in ${plural(u.objects, 'object')}${u.versions > u.objects ? t` with ${count(u.versions)} versions` : ''}${u.upload_bytes ? t`, and ${bytes(u.upload_bytes)} in unfinished uploads` : ''}. ${u.quota_bytes ? t`Quota: ${bytes(u.quota_bytes)}` : t`No quota`}` : t`Only administrators can see this`);
 
 /** @param {import('../api/bucket.js').Encryption} e */
 const showEncryption = (e) => `${e.algorithm ? `${algorithms[e.algorithm] ?? e.algorithm}${e.key && t` with ${e.key}`}` : t`Off, unless requested on upload`}${e.blocked ? t`. Uploads with SSE-C are rejected` : ''}`;

@@ -11,12 +11,12 @@ import { Badge, Button, Failure } from '../ui/components.js';
 
 const most = 10;
 
-/** @param {{session: import('../api/sign.js').Session, name: import('../api/object.js').Name}} props */
-export function Tags({ session, name }) {
+/** @param {{session: import('../api/sign.js').Session, name: import('../api/object.js').Name, editable?: boolean}} props */
+export function Tags({ session, name, editable }) {
   const { data, error, reload } = useLoad(() => getTags(session, name), [session, name.bucket, name.key, name.version]);
   const [editing, setEditing] = useState(false);
   const save = (/** @type {Tag[]} */ tags) => writeIfUnchanged({ seen: data, read: () => getTags(session, name), reload, what: t`the tags`, again: t`Close this form to see the changes, or save again to overwrite them.` }, () => putTags(session, name, tags));
-  return html`<section class="card"><div class="bar"><h2>Tags</h2>${data && html`<${Button} kind="plain" onClick=${() => setEditing(true)}>Edit<span class="hidden"> tags</span></${Button}>`}</div>
+  return html`<section class="card"><div class="bar"><h2>Tags</h2>${data && editable && html`<${Button} kind="plain" onClick=${() => setEditing(true)}>Edit<span class="hidden"> tags</span></${Button}>`}</div>
     <${Failure} error=${error} what="read the tags" />
     <div class="actions">${data?.map(({ key, value }) => html`<${Badge}>${key}${value && ` = ${value}`}</${Badge}>`)}${data?.length === 0 && html`<span class="muted">No tags</span>`}</div>
     ${editing && data && html`<${TagDialog} tags=${data} most=${most} save=${save} close=${() => setEditing(false)} />`}</section>`;

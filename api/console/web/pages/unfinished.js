@@ -27,8 +27,8 @@ async function read(session, bucket, after) {
   return { after: page.after, uploads: page.uploads.map((u, i) => ({ ...u, size: sizes[i] })) };
 }
 
-/** @param {{session: Session, bucket: string}} props */
-export function UnfinishedUploads({ session, bucket }) {
+/** @param {{session: Session, bucket: string, editable?: boolean}} props */
+export function UnfinishedUploads({ session, bucket, editable }) {
   const pager = usePager(bucket);
   const { data, error, reload } = useLoad(() => read(session, bucket, pager.after), [session, bucket, pager.after]);
   const [deleting, setDeleting] = useState(/** @type {Upload | null} */ (null));
@@ -40,7 +40,7 @@ export function UnfinishedUploads({ session, bucket }) {
     <${Failure} error=${error} what="see unfinished uploads" />
     <p>${data?.uploads.length ? t`Unfinished uploads use space until they are completed or deleted. To resume one that was started in this browser, upload the same file again.` : data && t`None`}</p>
     <ul class="items">${data?.uploads.map((u) => html`<li key=${u.id}><span><b><${Name} text=${u.key} /></b> <span class="muted" title=${formatTime(u.began)}>${u.size === undefined ? t`size unknown without its SSE-C key` : bytes(u.size)}, started ${duration((Date.now() - Date.parse(u.began)) / 1000)} ago</span></span>
-      ${isInProgress(bucket, u.key) ? html`<${Badge}>In progress</${Badge}>` : html`<${Button} kind="plain" icon="trash" label=${t`Delete the unfinished upload of ${u.key}`} onClick=${() => setDeleting(u)} />`}</li>`)}</ul>
+      ${isInProgress(bucket, u.key) ? html`<${Badge}>In progress</${Badge}>` : editable && html`<${Button} kind="plain" icon="trash" label=${t`Delete the unfinished upload of ${u.key}`} onClick=${() => setDeleting(u)} />`}</li>`)}</ul>
     ${data && html`<${Pager} pager=${pager} next=${data.after} />`}
     ${deleting && html`<${Confirm} title="Delete this unfinished upload?" action="Delete" close=${() => setDeleting(null)} submit=${() => remove(deleting)}>
       <p>The uploaded parts of <bdi>${deleting.key}</bdi> will be deleted. If the upload is still in progress, it will fail.</p></${Confirm}>`}</${Row}>`;

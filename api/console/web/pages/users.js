@@ -2,6 +2,7 @@
 
 import { html, t, useState } from '../language.js';
 import { callIAM, listGroups, listPolicies, listUsers } from '../api/iam.js';
+import { useIAMPermissions } from '../api/iamactions.js';
 import { link, open } from '../route.js';
 import { Dialog } from '../ui/dialog.js';
 import { formatTime, plural } from '../ui/format.js';
@@ -32,8 +33,10 @@ export function Users({ session, parts }) {
   const [creating, setCreating] = useState(false);
   const { data, error } = useLoad(() => kind.list(session), [session, name]);
   const rows = data?.filter((r) => r.name.toLowerCase().includes(find.trim().toLowerCase()));
+  const action = 'Create' + kind.page[0].toUpperCase() + kind.page.slice(1);
+  const may = useIAMPermissions(session, [action], kind.page + '/*');
   const create = () => (name === 'policies' ? open('policy', '') : setCreating(true));
-  return html`<${Head} title=${kind.title} lead=${kind.text}>${!error && html`<${Button} kind="primary" icon="plus" onClick=${create}>${kind.create}</${Button}>`}</${Head}>
+  return html`<${Head} title=${kind.title} lead=${kind.text}>${!error && may(action) && html`<${Button} kind="primary" icon="plus" onClick=${create}>${kind.create}</${Button}>`}</${Head}>
     <${Tabs} current=${name} />
     <${Failure} error=${error} what=${kind.what} />
     ${!data && !error && html`<${Loading} />`}

@@ -27,8 +27,8 @@ export async function versionsOf(session, bucket, key, signal) {
   return { versions, more: after !== '' && versions.length === entries.length };
 }
 
-/** @param {{session: Session, bucket: string, versions: Entry[], more: boolean, shown?: string, done: () => Promise<unknown>}} props */
-export function Versions({ session, bucket, versions, more, shown, done }) {
+/** @param {{session: Session, bucket: string, versions: Entry[], more: boolean, shown?: string, mayRestore?: boolean, done: () => Promise<unknown>}} props */
+export function Versions({ session, bucket, versions, more, shown, mayRestore, done }) {
   const [restoring, setRestoring] = useState(/** @type {Entry | null} */ (null));
   if (versions.length < 2) {
     return null; // there is no other version to choose
@@ -48,7 +48,7 @@ export function Versions({ session, bucket, versions, more, shown, done }) {
       <td class="name"><a href=${link('object', bucket, e.key, e.version ?? '')} aria-current=${e.version === shown ? 'true' : undefined}><${Icon} name=${e.marker ? 'trash' : 'versions'} />
         <span>${formatExactTime(e.modified)} ${e.marker && html`<${Badge} kind="warn">Deleted</${Badge}>`} ${e.latest && !e.marker && html`<${Badge} kind="good">Current</${Badge}>`}</span></a></td>
       <td class="number">${!e.marker && bytes(e.size)}</td>
-      <td class="tools">${!e.latest && !e.marker && html`<${Button} kind="plain" onClick=${() => setRestoring(e)}>Restore<span class="hidden"> the version from ${formatExactTime(e.modified)}</span></${Button}>`}</td></tr>`)}</tbody></table>
+      <td class="tools">${mayRestore && !e.latest && !e.marker && html`<${Button} kind="plain" onClick=${() => setRestoring(e)}>Restore<span class="hidden"> the version from ${formatExactTime(e.modified)}</span></${Button}>`}</td></tr>`)}</tbody></table>
     ${more && html`<p class="foot">Only the latest versions are shown. To see all of them, select “Show deleted and earlier versions” on the bucket page.</p>`}
     ${restoring && html`<${Dialog} title="Restore this version?" action="Restore" close=${() => setRestoring(null)} submit=${submit}>
       <p>A copy of the version from ${formatExactTime(restoring.modified)} becomes the current version. All other versions are kept.</p></${Dialog}>`}</section>`;

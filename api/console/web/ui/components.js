@@ -60,6 +60,10 @@ function accessDeniedHint({ code, message }) {
     return t`Your access key is no longer valid. Sign in again.`;
   }
   const [, right] = message.match(/to perform: ([\w-]+:\w+)/) ?? [];
+  const [, policy] = message.match(/root credentials or the policy (\w+)/) ?? [];
+  if (policy) {
+    return t`This requires the policy ${policy} or the server's root credentials.`;
+  }
   if (message.includes('root credentials')) {
     return t`This action requires the server's root credentials.`;
   }

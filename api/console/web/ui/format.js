@@ -39,6 +39,9 @@ export function formatTime(time) {
 /** Formats a time including seconds, so that versions can be distinguished. @param {string} time */
 export const formatExactTime = (time) => new Date(time).toLocaleString(locale, { dateStyle: 'medium', timeStyle: 'medium' });
 
+/** Formats the duration of a request. @param {number} seconds */
+export const latency = (seconds) => (seconds >= 1 ? `${decimal(seconds)} s` : `${(seconds * 1000).toLocaleString(locale, { maximumSignificantDigits: 2 })} ms`);
+
 /** @param {number} seconds */
 export function duration(seconds) {
   if (!isFinite(seconds)) {

@@ -3,7 +3,7 @@
 
 import { html, t, useEffect, wordFor } from '../language.js';
 import { pollAdmin } from '../api/admin.js';
-import { loadPermissions, permissions } from '../api/permissions.js';
+import { loadPermissions, permissions, useAdminRoutes } from '../api/permissions.js';
 import { recordHealth, problems } from '../health.js';
 import { link } from '../route.js';
 import { useStore } from '../store.js';
@@ -15,20 +15,22 @@ import { useLoad } from './load.js';
 /** How often to poll for cluster problems while the cluster page is not open, in milliseconds. */
 const refresh = 30_000;
 
-/**
- * The permission that each page requires.
- * @type {Record<string, keyof import('../api/permissions.js').Permissions>}
- */
-const needs = { cluster: 'cluster', activity: 'cluster', users: 'users', mykeys: 'keys' };
-
 /** @param {{pages: Record<string, {title: string, icon?: string}>, current: string, session: Session}} props */
 export function Navigation({ pages, current, session }) {
   const may = useStore(permissions);
-  useEffect(() => { permissions.set(null); loadPermissions(session); }, [session]);
-  const open = (/** @type {string} */ key) => !needs[key] || may?.[needs[key]];
+  const mayCall = useAdminRoutes();
+  useEffect(() => {
+    const abort = new AbortController();
+    permissions.set(null);
+    loadPermissions(session, abort.signal);
+    return () => abort.abort();
+  }, [session]);
+  /** Whether each restricted page is accessible. @type {Record<string, boolean>} */
+  const allowed = { cluster: mayCall('GET status'), activity: mayCall('GET activity'), users: Boolean(may?.users), mykeys: Boolean(may?.keys) };
+  const open = (/** @type {string} */ key) => allowed[key] ?? true;
   return html`<nav aria-label="Pages">${Object.entries(pages).filter(([key, p]) => p.icon && open(key)).map(([key, p]) =>
     html`<a href=${link(key)} aria-current=${key === current ? 'page' : undefined}><${Icon} name=${p.icon} />${p.title}${key === 'cluster' && html`<${Mark} />`}</a>`)}
-    ${may?.cluster && current !== 'cluster' && html`<${Watch} session=${session} />`}</nav>`;
+    ${allowed.cluster && current !== 'cluster' && html`<${Watch} session=${session} />`}</nav>`;
 }
 
 /** Polls for cluster problems. @param {{session: Session}} props */

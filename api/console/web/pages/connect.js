@@ -1,0 +1,32 @@
+// The endpoint, path and command with which other clients reach a folder or an object.
+
+import { html, t } from '../language.js';
+import { downloadCommand, listCommand, s3Path } from '../api/commands.js';
+import { Button } from '../ui/components.js';
+import { toast } from '../ui/toast.js';
+
+/** @typedef {import('../api/sign.js').Session} Session */
+
+/** @param {{term: string, text: string}} props */
+function Copyable({ term, text }) {
+  const copy = () => navigator.clipboard.writeText(text).then(() => toast(t`Copied`), () => toast(t`The browser does not allow copying. Select the text instead.`));
+  return html`<dt>${term}</dt><dd><code><bdi dir="ltr">${text}</bdi></code><${Button} kind="plain" icon="copy" label=${t`Copy: ${term}`} onClick=${copy} /></dd>`;
+}
+
+/** @param {{at: import('../api/commands.js').Location, command: string}} props */
+const Addresses = ({ at, command }) => html`<dl class="facts copyable"><${Copyable} term=${t`Endpoint`} text=${at.endpoint} /><${Copyable} term=${t`Path`} text=${s3Path(at)} />
+  ${command && html`<${Copyable} term=${t`AWS CLI`} text=${command} />`}</dl>`;
+
+/** @param {{session: Session, bucket: string, folder: string}} props */
+export function ConnectFolder({ session, bucket, folder }) {
+  const at = { endpoint: location.origin, region: session.region, bucket, key: folder };
+  return html`<details class="connect"><summary><code><bdi dir="ltr">${s3Path(at)}</bdi></code> <span class="muted">${t`at ${at.endpoint}`}</span></summary>
+    <div class="card"><${Addresses} at=${at} command=${listCommand(at)} /></div></details>`;
+}
+
+/** @param {{session: Session, name: import('../api/object.js').Name, customerKey: boolean}} props */
+export function ConnectObject({ session, name, customerKey }) {
+  const at = { endpoint: location.origin, region: session.region, ...name, customerKey };
+  return html`<section class="card"><h2>Other clients</h2><${Addresses} at=${at} command=${downloadCommand(at)} />
+    ${customerKey && html`<p class="small muted">Replace <code>my.key</code> with the file that holds the SSE-C key.</p>`}</section>`;
+}
