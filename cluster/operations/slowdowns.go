@@ -128,7 +128,7 @@ func findStrugglingNodes(reports []nodeReport, responding []*nodeLoad) (found []
 		if checks.CountAbove(linkLimits.absolute) >= max(minSlowCalls, checks.Count()/4) {
 			found = append(found, Slowdown{Kind: SlowNode, Node: displayName(n), Message: fmt.Sprintf(
 				"node %s is overloaded or has a slow network: health checks take %s, and it did not respond in time. "+
-					"To see whether it is overloaded, run `holdfast admin status --endpoint %s`", displayName(n), latency.Round(checks.Mean()), plaintext.ShellWord(n.S3Address))})
+					"To see whether it is overloaded, run `holdfast admin status --endpoint %s`", displayName(n), latency.Round(checks.Mean()), plaintext.ShellWord(n.S3Address, "HOST:PORT"))})
 		}
 	}
 	return found
