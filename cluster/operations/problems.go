@@ -189,7 +189,7 @@ func (o *Operator) listProblems(p *clusterState, reports []nodeReport, s *Status
 			}
 			addProblem("%s is unreachable since %s UTC%s; %s", name, d.Since.UTC().Format(time.DateTime), formatReason(d.Status.Reason), then)
 		case d.Status.ReadOnly && d.Metadata:
-			addProblem("metadata %s is full, so uploads fail: %s. Delete objects, or add a larger metadata drive and drain this one", name, d.Status.Reason)
+			addProblem("metadata %s is full, so uploads to its groups fail: %s. Delete objects, or add a larger metadata drive and drain this one", name, d.Status.Reason)
 		case d.Status.ReadOnly:
 			addProblem("%s is full: %s. Delete objects, add drives, or move other files off its file system", name, d.Status.Reason)
 		case p.Disposition(d.ID) == shardmove.Leaving && p.View.Settings.GetRebalancePaused():

@@ -176,6 +176,16 @@ func TestPendingDataIsNotAssumedToBeSpread(t *testing.T) {
 	}
 }
 
+func TestSchemeWithoutDataDoesNotMakeDataUnreadable(t *testing.T) {
+	c, o := newChangeableCluster(t, "4+2", 5, 2, 2, 2)
+	c.putObjectOn()
+	mustSetScheme(t, o, "5+1")
+	c.kill(driveID(1, 0), driveID(1, 1))
+	if drives := o.Status(t.Context()).Redundancy.MayFail.Drives; drives.Reads != 0 {
+		t.Errorf("reads tolerate the loss of %d more drives, want 0", drives.Reads)
+	}
+}
+
 func TestRemovalWaitsUntilTheSchemesOfAllDataAreKnown(t *testing.T) {
 	c, o := newChangeableCluster(t, "2+2", 5, 2, 2, 2)
 	mustSetScheme(t, o, "3+2")

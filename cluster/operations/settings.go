@@ -76,7 +76,7 @@ func (o *Operator) SetRebalanceRate(ctx context.Context, rate int64) (Settings, 
 // removes the limit.
 func (o *Operator) SetRepairRate(ctx context.Context, rate int64) (Settings, error) {
 	if rate != 0 && (rate < minRate || rate > maxRate) {
-		return Settings{}, reject(CodeInvalid, "the rate is out of range: use %d to %d bytes per second, or 0 for no limit", minRate, int64(maxRate))
+		return Settings{}, reject(CodeInvalid, "the rate is out of range: use %d to %d bytes per second, or the default for no limit", minRate, int64(maxRate))
 	}
 	p, err := o.latestState(ctx)
 	if err != nil {

@@ -64,8 +64,13 @@ func (cs *clusterState) tolerance(domain failureDomain, repairsQueued bool) Tole
 // readTolerance returns how many failure domains can fail without making any data unreadable.
 func (cs *clusterState) readTolerance(domain failureDomain, repairsQueued bool) int {
 	var all []int
+	amounts := cs.usage.ByScheme(cs.View.SchemePolicy())
 	for _, s := range cs.schemesInUse() {
-		all = append(all, cs.schemeReadTolerance(s, domain, repairsQueued))
+		n := cs.schemeReadTolerance(s, domain, repairsQueued)
+		if cs.usage.Counted && !slices.ContainsFunc(amounts, func(a shardmove.SchemeAmount) bool { return a.Scheme == s && a.Count > 0 }) {
+			n = max(0, n) // no data has the cluster's scheme yet, so none can be unreadable
+		}
+		all = append(all, n)
 	}
 	return slices.Min(all)
 }

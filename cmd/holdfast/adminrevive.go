@@ -114,7 +114,7 @@ func printLostGroups(w io.Writer, report *revive.LossReport) {
 		fmt.Fprint(w, `
 A standby is a copy on a data drive that normally lags by a few seconds. Recovering from a standby
 loses the writes and deletions that it had not received, EVEN IF THEY WERE ACKNOWLEDGED. Afterward,
-run "holdfast admin scrub" to find restored objects whose data was already deleted.
+run "holdfast admin scrub start" to find restored objects whose data was already deleted.
 `)
 	}
 	if recoverable > 0 {

@@ -188,8 +188,10 @@ func (s *keySession) call(ctx context.Context, method string, query url.Values, 
 }
 
 // scan calls visit for each page of the incomplete uploads, and then for each page of the versions.
-// In this order, an upload that is completed during the scan cannot be missed.
+// In this order, an upload that is completed during the scan cannot be missed. It fails if a prefix
+// matches nothing, because a mistyped prefix would otherwise make any key appear to be unused.
 func (s *keySession) scan(ctx context.Context, header http.Header, visit func(*customerkey.UsagePage) error) error {
+	matched := 0
 	for _, listing := range []string{"customer-key-uploads", "customer-key-versions"} {
 		query := url.Values{listing: {""}, "prefix": {s.prefix}}
 		for {
@@ -203,12 +205,16 @@ func (s *keySession) scan(ctx context.Context, header http.Header, visit func(*c
 			if err := visit(&page); err != nil {
 				return err
 			}
+			matched += len(page.Uses) + page.Skipped
 			if page.NextKey == "" {
 				break
 			}
 			query.Set("key-marker", page.NextKey)
 			query.Set("id-marker", page.NextID)
 		}
+	}
+	if matched == 0 && s.prefix != "" {
+		return fmt.Errorf("no object in bucket %s has the prefix %q", printable(s.bucket), s.prefix)
 	}
 	return nil
 }

@@ -40,7 +40,12 @@ func loadCustomerKey(path string) (*seal.CustomerKey, error) {
 }
 
 func readKeyFile(path string) ([]byte, error) {
-	if info, err := os.Stat(path); err != nil || info.Mode()&fs.ModeNamedPipe == 0 {
+	info, err := os.Stat(path)
+	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
+		// Omit the path, which may be a key that was passed by mistake.
+		return nil, fmt.Errorf("cannot open the key file: %w; pass the name of a file, not the key itself", pathErr.Err)
+	}
+	if err != nil || info.Mode()&fs.ModeNamedPipe == 0 {
 		return keyfile.ReadBytes(path)
 	}
 	f, err := os.Open(path)

@@ -144,6 +144,8 @@ func (s *keySession) rotate(ctx context.Context, oldKey, newKey *seal.CustomerKe
 		return exitIncomplete
 	case report.OtherKey > 0 && report.Rotated+report.AlreadyDone == 0:
 		return errors.New("every SSE-C version has another key: check that you specified the right key file")
+	case report.OtherKey > 0 && report.Rotated == 0 && !r.labelOnly && !s.json:
+		fmt.Fprintln(s.out, "Nothing was rotated, and some versions have another key. If you did not expect that, check --old.")
 	}
 	return nil
 }

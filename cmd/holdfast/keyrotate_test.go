@@ -150,6 +150,9 @@ func TestLifeOfCustomerKey(t *testing.T) {
 	f.run(ctx, "rotate s3://vault --old @old --new @new", 0, "rotated 1 already done 2 under another key 1 refused 0")
 	f.run(ctx, "usage s3://vault --file @old", 0, "y2026 retired 0 0 B 0 y2027 active 3 12 B 0", "opens nothing")
 	f.run(ctx, "rotate s3://vault --old @new --new @old", 1, "retired")
+	f.run(ctx, "rotate s3://vault --old @old --new @new", 0, "Nothing was rotated", "check --old")
+	f.run(ctx, "usage s3://vault/a/* --file @new", 1, `no object in bucket vault has the prefix "a/*"`)
+	f.run(ctx, "rotate s3://vault/typo --old @old --new @new", 1, "has the prefix")
 	for key, opens := range map[string]bool{"old": false, "new": true} {
 		info, err := f.StatObject(ctx, "vault", awkward, minio.StatObjectOptions{VersionID: early.VersionID, ServerSideEncryption: f.keys[key]})
 		if (err == nil) != opens || opens && info.ETag != early.ETag {
@@ -218,6 +221,7 @@ func TestKeyCommandsRejectInvalidArguments(t *testing.T) {
 		"rotate s3://vault --old @old":                       "--new is required",
 		"rotate s3://vault --old @old --new @old":            "the same key",
 		"usage s3://vault --file=":                           "--file",
+		"usage s3://vault --file canary" + key[6:]:           "not the key itself",
 		"usage https://vault":                                "use s3://BUCKET",
 		"register s3://vault/photos --name a --file @old":    "whole bucket",
 		"register s3://vault --file @old --name " + key[:43]: "key name must be",

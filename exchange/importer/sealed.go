@@ -42,7 +42,7 @@ func (c *copier) openSealed(ctx context.Context, method string, v *version) (a *
 	} else if !ok {
 		return nil, nil, errCustomerKeyRequired
 	}
-	res, err := c.from.Do(ctx, method, c.bucket, v.Key, url.Values{"versionId": {v.Name}}, http.Header{ciphertext.Header: {ciphertext.Query}}, nil) //nolint:bodyclose // closed below
+	res, err := c.from.Do(ctx, method, c.bucket, v.Key, url.Values{"versionId": {v.Name}}, http.Header{ciphertext.Header: {ciphertext.Query}}, nil) //nolint:bodyclose // the caller closes it
 	switch refusal, _ := errors.AsType[*client.Error](err); {
 	case refusal != nil && refusal.Status == http.StatusNotFound:
 		return nil, nil, fmt.Errorf("%w: %w", errSourceChanged, err)

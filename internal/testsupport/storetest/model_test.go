@@ -95,7 +95,7 @@ var settingActions = map[string]string{
 	"object-lock": "PutBucketObjectLockConfiguration", "ownershipControls": "PutBucketOwnershipControls", "policy": "PutBucketPolicy", "policy-ids": "PutBucketPolicy",
 	"policy-binds-root": "PutBucketPolicy", "requestPayment": "PutBucketRequestPayment", "publicAccessBlock": "PutBucketPublicAccessBlock", "replication": "PutReplicationConfiguration",
 	"replication-target": "PutReplicationConfiguration", "replication-author": "PutReplicationConfiguration", "replication-by": "PutReplicationConfiguration", "tagging": "PutBucketTagging", "versioning": "PutBucketVersioning", "versioning-no-mfa-delete": "PutBucketVersioning",
-	"notification": "PutBucketNotification", "acl": "PutBucketAcl",
+	"notification": "PutBucketNotification", "acl": "PutBucketAcl", "customer-keys": "ManageCustomerKeys",
 }
 
 // checkRequest returns the guarantees that a request violated.
