@@ -25,13 +25,13 @@ func (n *Node) testCPUs(ctx context.Context, nodes []member, o Options, report *
 // cpuMethod measures how fast one thread computes. The rate drops if the node is throttled or
 // competes for the CPU, which would otherwise look like slow drives and a slow network.
 func cpuMethod() method[time.Duration, int64] {
-	return method[time.Duration, int64]{"CPU", func(_ *Node, ctx context.Context, duration time.Duration) (int64, error) {
+	return exclusiveMethod("CPU", func(_ *Node, ctx context.Context, duration time.Duration) (int64, error) {
 		block, start, hashed := make([]byte, 64<<10), time.Now(), int64(0)
 		for ; time.Since(start) < duration && ctx.Err() == nil; hashed += int64(len(block)) {
 			block[0] = md5.Sum(block)[0] //nolint:gosec // see the import
 		}
 		return quantity.PerSecond(hashed, time.Since(start)), ctx.Err()
-	}}
+	})
 }
 
 // cpuUsage holds the CPU counters at one point in time.

@@ -53,18 +53,23 @@ func drivesMethod() method[driveRequest, drive.Speed] {
 	return method[driveRequest, drive.Speed]{"Drive", (*Node).measureDrive}
 }
 
-// measureDrive returns when ctx is done, even if the disk hangs. A hung drive goes offline and
-// rejects further tests, which limits the number of abandoned goroutines.
+// measureDrive returns when ctx is done, even if the disk hangs. The drive stays reserved until
+// the measurement really ends.
 func (n *Node) measureDrive(ctx context.Context, q driveRequest) (drive.Speed, error) {
 	d, ok := n.cfg.Drive(q.Drive)
 	if !ok {
 		return drive.Speed{}, kind.New(kind.Unavailable, "the drive is offline")
+	}
+	release, err := n.reserve(q.Drive)
+	if err != nil {
+		return drive.Speed{}, err
 	}
 	var speed drive.Speed
 	done := make(chan error, 1)
 	go func() {
 		var err error
 		speed, err = d.MeasureSpeed(ctx, q.Duration)
+		release()
 		done <- err
 	}()
 	select {

@@ -8,8 +8,12 @@ import (
 	"holdfast/internal/kind"
 )
 
-// leaseTimeout is the timeout for acquiring or releasing a lease on another node.
-const leaseTimeout = 3 * time.Second
+const (
+	// leaseTimeout is the timeout for acquiring or releasing a lease on another node.
+	leaseTimeout = 3 * time.Second
+	// maxRunTime is how long a run can start steps. It allows over a minute for each step.
+	maxRunTime = 5 * time.Minute
+)
 
 var errTestRunning = kind.New(kind.Conflict, "another speed test is running; try again when it has finished")
 
@@ -18,6 +22,7 @@ var errTestRunning = kind.New(kind.Conflict, "another speed test is running; try
 type lease struct {
 	mu      sync.Mutex
 	run     string
+	started time.Time
 	expires time.Time
 	step    Step // empty between steps
 }
@@ -36,12 +41,16 @@ func leaseMethod() method[leaseRequest, struct{}] {
 	}}
 }
 
-// update returns kind.Conflict if another run holds the lease, or if the step is already running.
-// It accepts another step of the same run, because a slow node can miss the end of a step.
+// update returns kind.Conflict if another run holds the lease, if the step is already running, or
+// if the run has exceeded maxRunTime. It accepts another step of the same run, because a slow node
+// can miss the end of a step.
 func (l *lease) update(q leaseRequest) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if time.Now().Before(l.expires) && (l.run != q.Run || q.Step != "" && q.Step == l.step) {
+	switch now := time.Now(); {
+	case !now.Before(l.expires):
+		l.started = now
+	case l.run != q.Run, q.Step != "" && (q.Step == l.step || now.Sub(l.started) > maxRunTime):
 		return errTestRunning
 	}
 	l.run, l.expires, l.step = q.Run, time.Now().Add(q.TTL), q.Step

@@ -86,7 +86,7 @@ func findMember(all []member, nodeID string) (member, error) {
 
 // pingMethod measures the round trip to each of the nodes with the given IDs.
 func pingMethod() method[[]string, []LinkResult] {
-	return method[[]string, []LinkResult]{"Ping", func(n *Node, ctx context.Context, ids []string) ([]LinkResult, error) {
+	return exclusiveMethod("Ping", func(n *Node, ctx context.Context, ids []string) ([]LinkResult, error) {
 		ctx, cancel := context.WithTimeout(ctx, gracePeriod)
 		defer cancel()
 		all := members(n.cfg.View())
@@ -104,12 +104,12 @@ func pingMethod() method[[]string, []LinkResult] {
 			}
 			return LinkResult{RoundTrip: median(samples)}
 		}), nil
-	}}
+	})
 }
 
 // sendMethod measures the rate at which the node can send to another.
 func sendMethod() method[sendRequest, int64] {
-	return method[sendRequest, int64]{"Send", func(n *Node, ctx context.Context, q sendRequest) (int64, error) {
+	return exclusiveMethod("Send", func(n *Node, ctx context.Context, q sendRequest) (int64, error) {
 		peer, err := findMember(members(n.cfg.View()), q.To)
 		if err != nil {
 			return 0, err
@@ -136,5 +136,5 @@ func sendMethod() method[sendRequest, int64] {
 			return 0, err
 		}
 		return quantity.PerSecond(sent.Load(), time.Since(start)), nil
-	}}
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -58,6 +59,7 @@ func (c *Config) validate() error {
 type Node struct {
 	cfg        Config
 	lease      lease
+	reserved   sync.Map      // resources that a measurement is using; see reserve
 	collecting chan struct{} // semaphore held while the files of a bundle are collected
 }
 

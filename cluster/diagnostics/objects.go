@@ -77,7 +77,7 @@ func (n *Node) testObjects(ctx context.Context, nodes []member, o Options, repor
 }
 
 func objectsMethod() method[objectsRequest, NodeRequests] {
-	return method[objectsRequest, NodeRequests]{"Objects", (*Node).measureObjects}
+	return exclusiveMethod("Objects", (*Node).measureObjects)
 }
 
 // measureObjects writes objects, reads each of them at most once so that no read is served from the
