@@ -132,6 +132,8 @@ func accountCalls(accounts Accounts, ownsBuckets func(ctx context.Context, accou
 // accessErrorResponse maps an access.Error to an HTTP status, error code and message.
 func accessErrorResponse(e *access.Error) (status int, code, message string) {
 	switch e.Code {
+	case access.CodeAccessDenied:
+		status = http.StatusForbidden
 	case access.CodeNoSuchEntity:
 		status = http.StatusNotFound
 	case access.CodeAlreadyExists, access.CodeDeleteConflict, access.CodeLimitExceeded, access.CodeConcurrent:

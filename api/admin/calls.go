@@ -70,7 +70,13 @@ func operatorCalls(o Operator) map[string]call {
 			if err != nil {
 				return nil, err
 			}
-			return o.SetScheme(ctx, q.Get("scheme"), allowWeaker)
+			// A weaker scheme can lose data, which only root may accept.
+			root := callerFromContext(ctx).root
+			plan, err := o.SetScheme(ctx, q.Get("scheme"), allowWeaker && root)
+			if r, ok := errors.AsType[*operations.RejectedError](err); ok && r.Code == operations.CodeLowerTolerance && !root {
+				return nil, &access.Error{Code: access.CodeAccessDenied, Message: "A scheme that tolerates fewer failures requires the server's root credentials."}
+			}
+			return plan, err
 		}),
 		"POST scheme/width": mutatingCall([]string{"width"}, func(ctx context.Context, q url.Values) (any, error) {
 			width := q.Get("width")

@@ -104,10 +104,10 @@ func newSimulationResult(subject *access.Subject, o *permissions.Outcome, forRoo
 		origin.Name = d.Policy
 	}
 	result.Statement = &Statement{Policy: origin, Number: d.Statement + 1, Sid: d.Sid, Document: json.RawMessage(d.StatementJSON())}
-	// Some bucket policies use the Referer header as a password, which would give access to objects.
-	if !forRoot && d.By == policy.Bucket.String() && d.Reads("aws:referer") {
+	// Some bucket policies use a header or a prefix as a password, which would give access to objects.
+	if !forRoot && d.By == policy.Bucket.String() {
 		result.Statement.Document = nil
-		result.Notes = append(result.Notes, "The statement has a condition on aws:Referer, so only root can see its text.")
+		result.Notes = append(result.Notes, "Only root can see the text of a statement in a bucket policy.")
 	}
 	return result
 }

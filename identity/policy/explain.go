@@ -13,11 +13,6 @@ func (d Decision) StatementJSON() string {
 	return string(d.Source.statements[d.Statement].appendJSON(nil))
 }
 
-// Reads reports whether a condition of the deciding statement depends on a lower-case key.
-func (d Decision) Reads(key string) bool {
-	return d.Source != nil && slices.ContainsFunc(d.Source.statements[d.Statement].conditions, func(c condition) bool { return slices.Contains(c.reads, key) })
-}
-
 // MissingConditionKeys returns the condition keys that could change the decision about r, but have
 // no value in r. Only statements that match the principal, action and resource of r count.
 func MissingConditionKeys(r *Request, p *Policies) (keys []string) {
