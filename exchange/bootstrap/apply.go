@@ -42,6 +42,8 @@ type Users interface {
 	Attach(ctx context.Context, account string, k access.Kind, name, arn string) error
 	AddUserToGroup(ctx context.Context, account, group, user string) error
 	UserGroups(ctx context.Context, u *access.Entity) ([]*access.Entity, error)
+	Members(ctx context.Context, group *access.Entity) ([]*access.Entity, error)
+	Keys(ctx context.Context, account, user string) ([]*access.Key, error)
 	PutKey(ctx context.Context, account, user string, spec access.KeySpec) error
 	Key(ctx context.Context, accessKey string) (*access.Key, error)
 	FindByID(ctx context.Context, id string) (*access.Entity, bool, error)

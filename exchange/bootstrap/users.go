@@ -62,14 +62,24 @@ func (a *Applier) entitySteps(account string, k access.Kind, name string, polici
 				return false, err
 			}
 			// A file from an earlier release may define its own policy with such a name.
-			if c, _ := policy.FindCanned(m.ARN()); c.IsAdministrative() && a.file.Policies[p] != "" {
+			if isAdministrative(m.ARN()) && a.file.Policies[p] != "" {
 				return false, &access.Error{Code: access.CodeInvalidInput, Message: "The name " + p + " is reserved for a built-in policy. Rename the policy in the file."}
 			}
 			e, err := a.Users.Get(ctx, account, k, name)
 			if err != nil || slices.Contains(e.Attached, access.Attachment{ARN: m.ARN(), ID: m.ID}) {
 				return false, err
 			}
-			return true, a.Users.Attach(ctx, account, k, name, m.ARN())
+			checked := access.WithPrecondition(ctx, func() error {
+				if !isAdministrative(m.ARN()) {
+					return nil
+				}
+				current, err := a.Users.Get(ctx, account, k, name) // it may have been replaced
+				if err != nil {
+					return err
+				}
+				return a.checkPromotion(ctx, current)
+			})
+			return true, a.Users.Attach(checked, account, k, name, m.ARN())
 		}})
 	}
 	return steps
@@ -84,7 +94,8 @@ func (a *Applier) ensureMembership(ctx context.Context, account, group, user str
 	if err != nil || slices.ContainsFunc(groups, func(g *access.Entity) bool { return g.Name == group }) {
 		return false, err
 	}
-	return true, a.Users.AddUserToGroup(ctx, account, group, user)
+	checked := access.WithPrecondition(ctx, func() error { return a.checkNewMember(ctx, account, group, user) })
+	return true, a.Users.AddUserToGroup(checked, account, group, user)
 }
 
 // ensureAccessKey ensures that the access key exists, belongs to the given user and has the secret

@@ -68,9 +68,13 @@ func (s *snapshot) adminGrants(policies []*policy.Policy) (grants []*policy.Poli
 //   - The session comes from AssumeRole. A trust policy can delegate to other policies and to
 //     users that are not protected.
 //   - The session is restricted by a managed policy that can be edited later.
+//   - The session is older than the promotion of its role, whose trust policy was not protected then.
 func (s *snapshot) sessionAdminGrants(identity *Identity, c *claims) []*policy.Policy {
 	isEditable := func(a Attachment) bool { return s.canned[a.ARN] == nil }
 	if identity.Type == policy.AssumedRole && c.Web == nil || slices.ContainsFunc(c.Managed, isEditable) {
+		return nil
+	}
+	if e := s.byID[c.Entity]; e != nil && c.Issued < e.Promoted {
 		return nil
 	}
 	return s.adminGrants(identity.Policies)

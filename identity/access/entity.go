@@ -230,6 +230,9 @@ func (s *Store) Attach(ctx context.Context, account string, k Kind, name, arn st
 		if err != nil {
 			return err
 		}
+		if k == Role && m.administrative && !n.isAdministrator(e) {
+			e.Promoted = s.cfg.Now().Unix()
+		}
 		e.Attached = slices.DeleteFunc(e.Attached, func(a Attachment) bool { return a.ARN == arn })
 		e.Attached = append(e.Attached, Attachment{arn, m.ID})
 		if len(e.Attached) > maxAttached {

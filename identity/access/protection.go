@@ -24,8 +24,9 @@ type callerKey struct{}
 
 // caller describes who requested a change. The zero value has no privileges.
 type caller struct {
-	root   bool
-	userID string
+	root         bool
+	userID       string
+	precondition func() error // see WithPrecondition
 }
 
 // WithCaller returns a context for changes that identity requested. Without it, and unless identity
@@ -38,6 +39,14 @@ func (s *Store) WithCaller(ctx context.Context, identity *Identity) context.Cont
 // requested.
 func AsRoot(ctx context.Context) context.Context {
 	return context.WithValue(ctx, callerKey{}, caller{root: true})
+}
+
+// WithPrecondition returns a context in which a change is committed only if check returns nil and
+// no IAM data has changed since. check may read from the Store, and may be called several times.
+func WithPrecondition(ctx context.Context, check func() error) context.Context {
+	who, _ := ctx.Value(callerKey{}).(caller)
+	who.precondition = check
+	return context.WithValue(ctx, callerKey{}, who)
 }
 
 // protectedRecords lists the protected records of a snapshot.

@@ -298,10 +298,16 @@ func (s *Store) transact(ctx context.Context, build func(e *changeSet) error) er
 		if err := s.checkProtection(who, n, e.changes); err != nil {
 			return err
 		}
+		if who.precondition != nil {
+			if err := who.precondition(); err != nil {
+				return err
+			}
+		}
 		marker := &metapb.DocumentChange{Collection: changesCollection, Name: changesName, Value: []byte{1}}
 		// Make the first attempt conditional on all IAM data being unchanged. If it succeeds, the
-		// new snapshot can be computed without reading the tables again.
-		optimistic := try == 0
+		// new snapshot can be computed without reading the tables again. The checks above depend on
+		// documents that the changes do not touch, so a caller that they restrict keeps the condition.
+		optimistic := try == 0 || !who.root || who.precondition != nil
 		if optimistic {
 			marker.IfRevision, marker.IfAbsent = n.changeRevision, n.changeRevision == 0
 		}

@@ -129,3 +129,12 @@ func EvaluateAdmin(r *Request, grants []*Policy, p *Policies) Decision {
 	}
 	return granted
 }
+
+// deniesAdminAction reports whether s is a Deny that names the action with an "admin:" entry. Such a
+// statement applies whatever its resource, because policies written for MinIO use arn:aws:s3:::*.
+func (s *statement) deniesAdminAction(lowerAction string) bool {
+	const prefix = "admin:"
+	return !s.allow && !s.notAction && strings.HasPrefix(lowerAction, prefix) && slices.ContainsFunc(s.actions, func(a action) bool {
+		return strings.HasPrefix(strings.ToLower(a.text), prefix) && matchTokens(a.pattern.tokens, lowerAction)
+	})
+}

@@ -221,7 +221,7 @@ func (s *statement) match(e *env) matchGrade {
 			return gradeNone
 		}
 	}
-	if s.matchesAction(e.action) == s.notAction || !s.matchesResource(e) {
+	if s.matchesAction(e.action) == s.notAction || !s.matchesResource(e) && !s.deniesAdminAction(e.action) {
 		return gradeNone
 	}
 	for i := range s.conditions {
