@@ -47,6 +47,8 @@ const (
 	bodyMemoryTimeout = 10 * time.Second
 	// callTimeout limits the duration of a call, including the wait for key derivation.
 	callTimeout = time.Minute
+	// maxScans limits the concurrent streaming calls, each of which can scan a whole bucket.
+	maxScans = 4
 )
 
 // Users stores users, policies and access keys. It is implemented by *access.Store.
@@ -127,6 +129,7 @@ type Server struct {
 	verifier *sigv4.Verifier
 	gate     permissions.Gate
 	deriving chan struct{} // semaphore that serializes key derivation
+	scans    chan struct{} // semaphore with maxScans slots
 	bodies   *intake.Intake
 	calls    map[string]call
 }
@@ -137,7 +140,7 @@ func New(cfg Config) (*Server, error) {
 		return nil, err
 	}
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
-	s := &Server{cfg: cfg, deriving: make(chan struct{}, 1), verifier: sigv4.New(sigv4.Config{Lookup: cfg.Credentials, Now: cfg.Now})}
+	s := &Server{cfg: cfg, deriving: make(chan struct{}, 1), scans: make(chan struct{}, maxScans), verifier: sigv4.New(sigv4.Config{Lookup: cfg.Credentials, Now: cfg.Now})}
 	// Reserve four times the body's length, to hold its encrypted, decrypted and parsed forms.
 	s.bodies = intake.New(intake.Config{TotalBytes: bodyMemory, MaxBodySize: maxBody, MemoryFor: func(n int64) int64 { return 4 * n }, MaxWait: bodyMemoryTimeout})
 	s.calls = s.callTable()
@@ -298,9 +301,12 @@ func (s *Server) serve(ctx context.Context, w http.ResponseWriter, r *http.Reque
 			return nil, 0, newAPIError(http.StatusBadRequest, "InvalidRequest", "Cannot read the request body: %v", err)
 		}
 	}
-	key, _, err := s.cfg.Credentials(ctx, identity.AccessKey)
+	key, known, err := permissions.SignerCredentials(r.WithContext(ctx), s.cfg.Credentials, identity.AccessKey)
 	if err != nil {
 		return nil, 0, err
+	}
+	if !known {
+		return nil, 0, newAPIError(http.StatusForbidden, "AccessDenied", "The credentials were deleted or deactivated.")
 	}
 	if c.encryptedRequest {
 		err = s.withDerivationLock(ctx, func() (err error) { q.body, err = openBody(key.SecretKey, q.body); return err })
@@ -341,6 +347,12 @@ func (s *Server) serve(ctx context.Context, w http.ResponseWriter, r *http.Reque
 // value has been written, an error can no longer be sent to the client. Such an error is logged,
 // and the response is truncated.
 func (s *Server) streamResponse(ctx context.Context, w http.ResponseWriter, c call, req *request) error {
+	select {
+	case s.scans <- struct{}{}:
+		defer func() { <-s.scans }()
+	default:
+		return newAPIError(http.StatusTooManyRequests, "SlowDown", "This node is already running %d replication scans. Try again when one has finished.", maxScans)
+	}
 	out, started := json.NewEncoder(w), false
 	err := c.stream(ctx, req, func(v any) error {
 		started = true

@@ -81,29 +81,36 @@ func (s *Stream) SendFinal(values ...any) error {
 // reauthorize repeats the authorization with the caller's current key and policies. The signature
 // cannot be verified again, because it expires after 15 minutes.
 func (s *Stream) reauthorize(now time.Time) error {
-	const tokenName = "X-Amz-Security-Token" //nolint:gosec // not a credential
-	ctx := s.Request.Context()
-	found, known, err := s.Credentials(ctx, s.Identity.AccessKey)
-	if err == nil && known && found.Session != nil {
-		token := s.Request.Header.Get(tokenName)
-		if token == "" {
-			token = s.Request.URL.Query().Get(tokenName)
-		}
-		if found, err = found.Session(ctx, token); kind.Is(err, kind.InvalidToken) {
-			known, err = false, nil
-		}
-	}
+	found, known, err := SignerCredentials(s.Request, s.Credentials, s.Identity.AccessKey)
 	if err != nil {
 		return kind.Wrap(kind.Unavailable, err, "cannot check the credentials")
 	}
 	current := s.Identity
 	current.Who = found.Who
 	expired := !found.Expires.IsZero() && !now.Before(found.Expires)
-	if !known || found.SecretKey == "" || expired || !access.From(s.Identity).SameSecret(access.From(current)) {
+	if !known || expired || !access.From(s.Identity).SameSecret(access.From(current)) {
 		return kind.New(kind.AccessDenied, "The credentials have expired, or were deleted, deactivated or changed.")
 	}
 	if denial := s.Gate.Denial(s.Request, current, s.Action); denial != "" {
 		return kind.New(kind.AccessDenied, "%s", denial)
 	}
 	return nil
+}
+
+// SignerCredentials returns the current credentials of the access key that signed r. If the key
+// belongs to a session, they come from the request's session token.
+func SignerCredentials(r *http.Request, lookup sigv4.Lookup, accessKey string) (found sigv4.Credentials, known bool, err error) {
+	const tokenName = "X-Amz-Security-Token" //nolint:gosec // not a credential
+	ctx := r.Context()
+	found, known, err = lookup(ctx, accessKey)
+	if err == nil && known && found.Session != nil {
+		token := r.Header.Get(tokenName)
+		if token == "" {
+			token = r.URL.Query().Get(tokenName)
+		}
+		if found, err = found.Session(ctx, token); kind.Is(err, kind.InvalidToken) {
+			known, err = false, nil
+		}
+	}
+	return found, known && found.SecretKey != "", err
 }
