@@ -40,6 +40,16 @@ func SetClaimedKey(e *audit.Entry, r *http.Request, lookup sigv4.Lookup) {
 	e.ClaimedAccessKey = redactKeyID(r.Context(), lookup, sigv4.ClaimedKey(r))
 }
 
+// SetCachedClaimedKey is like SetClaimedKey, but never waits. It redacts a key that lookup cannot
+// find in its cache.
+func SetCachedClaimedKey(e *audit.Entry, r *http.Request, lookup sigv4.Lookup) {
+	SetClaimedKey(e, r, func(ctx context.Context, accessKey string) (sigv4.Credentials, bool, error) {
+		ctx, cancel := context.WithCancel(ctx)
+		cancel()
+		return lookup(ctx, accessKey)
+	})
+}
+
 // SetAdminCall records the operation name and the caller in the audit entry of an admin API
 // request. It does so even if the request will be rejected. If authentication failed, id is the
 // zero value.

@@ -25,7 +25,7 @@ func (c *call) publishTrace(took time.Duration) {
 		r.FirstByte = c.w.startedAt.Sub(c.start)
 	}
 	if r.Audit.AccessKey == "" && !c.s.cfg.Audit.Enabled() { // otherwise auditEntry has done this
-		auditing.SetClaimedKey(r.Audit, c.r, c.s.cfg.Credentials)
+		auditing.SetCachedClaimedKey(r.Audit, c.r, c.s.cfg.Credentials)
 	}
 	// The message of a 4xx error is omitted, because it can quote any part of the request.
 	if status := effectiveStatus(c); status >= http.StatusInternalServerError && status != http.StatusNotImplemented {
