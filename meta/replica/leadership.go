@@ -47,13 +47,16 @@ func (l *loop) maybeTransferLeadership(r *replica, forceReason string) {
 	if reason != "" {
 		next = l.bestTransferTarget(r, required)
 	}
-	busy := r.config.isJoint() || len(r.sending) > 0 // a new leader would have to restart the snapshots
-	if next == raft.None || !required && busy || l.tick < l.crashed[r.config.members[next]] {
+	if next == raft.None || !required && r.isBusy() || l.tick < l.crashed[r.config.members[next]] {
 		return
 	}
 	l.cfg.Logger.Log(context.Background(), telemetry.LevelDetail, "transferring leadership", "group", r.group, "drive", l.drive.ID, "to", r.config.members[next], "why", reason)
 	l.transferLeadership(r, next)
 }
+
+// isBusy reports whether a leader is changing members or sending snapshots, which a new leader
+// would have to restart.
+func (r *replica) isBusy() bool { return r.config.isJoint() || len(r.sending) > 0 }
 
 // stepDownReason returns the reason why the leader r should step down, or "" if there is none. If
 // required is true, any eligible member may take over. Otherwise the new leader must have a
@@ -71,7 +74,7 @@ func (l *loop) stepDownReason(r *replica) (reason string, required bool) {
 	case l.isFallback(l.drive.ID):
 		return "drive is not a metadata drive", false
 	case l.tick < l.declined[l.drive.ID]:
-		return "disk is slower than the followers' disks", l.overridesDeclines(r)
+		return "disk is slower than the followers' disks", l.overridesDeclines(r) && !r.isBusy()
 	case l.tick < l.offerExpiry && l.hasSlowQuorum(r):
 		return "node responds slowly", false
 	}
