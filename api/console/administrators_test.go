@@ -53,7 +53,7 @@ func TestNamedAdministrator(t *testing.T) {
 	bob := s.openSignedIn(t, keys.AccessKey, keys.SecretKey)
 	bob.Click("Cluster")
 	checkButtons(t, bob, "cluster", "Nodes and drives")
-	checkButtons(t, bob, "object/photos/2026%2Fsummer.jpg", "No tags", "Share", "Download", "Edit tags", "Copy: Endpoint", "Copy: Path", "Copy: AWS CLI")
+	checkButtons(t, bob, "object/photos/2026%2Fsummer.jpg", "No tags", "Share", "Download", "Edit tags", "Copy: Endpoint", "Copy: Path", "Copy: AWS CLI (bash or zsh)")
 	checkButtons(t, bob, "settings/photos", "No quota", "Edit Versioning")
 	checkButtons(t, bob, "user/ann", "No policies")
 	checkButtons(t, bob, "objects/photos/2026%2F", "1 object on this page", "Download summer.jpg")

@@ -23,12 +23,13 @@ func TestNames(t *testing.T) {
 	if err := s.MakeBucket(t.Context(), "photos", minio.MakeBucketOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	for _, key := range []string{"Summer's End.JPG", "winter.jpg", "2026/Gru\u0308\u00dfe.txt"} {
+	for _, key := range []string{"Summers End.JPG", "winter.jpg", "2026/Gru\u0308\u00dfe.txt"} {
 		s.storeObject(t, key, "x", "text/plain")
 	}
 	p := s.openSignedIn(t, servertest.Root.AccessKey, servertest.Root.SecretKey)
 	t.Run("Archive", func(t *testing.T) { testArchiveNames(t, p.WithTest(t)) })
 	t.Run("Commands", func(t *testing.T) { testCommandQuoting(t, p.WithTest(t)) })
+	t.Run("UnsafeCommands", func(t *testing.T) { testUnsafeCommands(t, p.WithTest(t)) })
 	t.Run("Search", func(t *testing.T) { testSearch(s, p.WithTest(t)) })
 	t.Run("LongSearch", func(t *testing.T) { testLongSearch(s, p.WithTest(t)) })
 	for _, problem := range p.Errors() {
@@ -66,13 +67,13 @@ func testArchiveNames(t *testing.T, p *browsertest.Page) {
 	}
 }
 
-// testCommandQuoting checks that a shell passes every key to the AWS CLI unchanged.
+// testCommandQuoting checks that a shell passes keys to the AWS CLI unchanged.
 func testCommandQuoting(t *testing.T, p *browsertest.Page) {
 	bash, err := exec.LookPath("bash")
 	if err != nil {
 		t.Skip("bash is not installed")
 	}
-	for _, key := range []string{"plain.txt", "it's a \"b\"", "$HOME `echo x` $(echo y); *", "-rf", "~ {a,b} !! \\", "line\nbreak\x1b[0m'\\n\u202e7"} {
+	for _, key := range []string{"plain.txt", "$HOME `echo x` $(echo y); *", "-rf", "~ {a,b} !! \\", "line\nbreak\x1b[0m\\n\u202e7"} {
 		for version, want := range map[string]string{"": "s3://photos/" + key, "v1": "--key=" + key} {
 			at := map[string]string{"endpoint": "https://[::1]:9000", "region": "r", "bucket": "photos", "key": key, "version": version}
 			var command string
@@ -82,6 +83,26 @@ func testCommandQuoting(t *testing.T, p *browsertest.Page) {
 			if err != nil || !slices.Contains(args, want) || args[1] != at["endpoint"] || strings.ContainsAny(command, "\n\x1b\u202e") {
 				t.Errorf("%q has the arguments %q, want %q: %v", command, args, want, err)
 			}
+		}
+	}
+}
+
+// testUnsafeCommands checks that nothing is offered that could run a command if it is pasted into a
+// Windows shell, or that hides characters.
+func testUnsafeCommands(t *testing.T, p *browsertest.Page) {
+	offered := func(function, key string) (text string) {
+		at := map[string]string{"endpoint": "https://store", "region": "r", "bucket": "photos", "key": key}
+		p.Eval("import('/-/console/api/commands.js').then((m) => m."+function+"("+toJSON(t, at)+"))", &text)
+		return text
+	}
+	for _, c := range "'\"\u2018\u2019\u201a\u201b\u201c\u201d\u201e&|<>^%" {
+		if key := "a" + string(c) + "b"; offered("downloadCommand", key)+offered("listCommand", key) != "" {
+			t.Errorf("a command is offered for %q", key)
+		}
+	}
+	for key, want := range map[string]string{"a&b": "s3://photos/a&b", "a\nb": "", "a\u202eb": ""} {
+		if got := offered("copyablePath", key); got != want {
+			t.Errorf("path of %q: got %q, want %q", key, got, want)
 		}
 	}
 }
@@ -102,8 +123,8 @@ func testSearch(s *testEnv, p *browsertest.Page) {
 	p.WaitForText("0 folders, 1 object on this page")
 	p.Click("Include subfolders")
 	p.Fill("Find objects in this folder", "s end")
-	p.Click("Summer's End.JPG")
-	p.WaitForText(`s3 cp 's3://photos/Summer'\''s End.JPG' './Summer'\''s End.JPG'`)
+	p.Click("Summers End.JPG")
+	p.WaitForText(`s3 cp 's3://photos/Summers End.JPG' './Summers End.JPG'`)
 	s.screenshot(p, "object-command")
 }
 

@@ -100,7 +100,7 @@ export const texts = {
   'Searching: {1} checked': 'Suche läuft: {1} geprüft', 'The search has checked {1}. There may be more matches.': 'Die Suche hat {1} geprüft. Es kann weitere Treffer geben.', 'Continue search': 'Weitersuchen',
 
   // Other clients
-  'Other clients': 'Andere Clients', Endpoint: 'Endpunkt', 'AWS CLI': 'AWS CLI', 'at {1}': 'auf {1}', 'Copy: {1}': '{1} kopieren',
+  'Other clients': 'Andere Clients', Endpoint: 'Endpunkt', 'AWS CLI (bash or zsh)': 'AWS CLI (bash oder zsh)', 'at {1}': 'auf {1}', 'Copy: {1}': '{1} kopieren',
   'The browser does not allow copying. Select the text instead.': 'Der Browser erlaubt das Kopieren nicht. Bitte den Text markieren.',
   'Replace <code>my.key</code> with the file that holds the SSE-C key.': '<code>my.key</code> durch die Datei mit dem SSE-C-Schlüssel ersetzen.',
 

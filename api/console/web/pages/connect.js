@@ -1,7 +1,7 @@
 // The endpoint, path and command with which other clients reach a folder or an object.
 
 import { html, t } from '../language.js';
-import { downloadCommand, listCommand, s3Path } from '../api/commands.js';
+import { copyablePath, downloadCommand, listCommand, s3Path } from '../api/commands.js';
 import { Button } from '../ui/components.js';
 import { toast } from '../ui/toast.js';
 
@@ -14,8 +14,9 @@ function Copyable({ term, text }) {
 }
 
 /** @param {{at: import('../api/commands.js').Location, command: string}} props */
-const Addresses = ({ at, command }) => html`<dl class="facts copyable"><${Copyable} term=${t`Endpoint`} text=${at.endpoint} /><${Copyable} term=${t`Path`} text=${s3Path(at)} />
-  ${command && html`<${Copyable} term=${t`AWS CLI`} text=${command} />`}</dl>`;
+const Addresses = ({ at, command }) => html`<dl class="facts copyable"><${Copyable} term=${t`Endpoint`} text=${at.endpoint} />
+  ${copyablePath(at) && html`<${Copyable} term=${t`Path`} text=${copyablePath(at)} />`}
+  ${command && html`<${Copyable} term=${t`AWS CLI (bash or zsh)`} text=${command} />`}</dl>`;
 
 /** @param {{session: Session, bucket: string, folder: string}} props */
 export function ConnectFolder({ session, bucket, folder }) {
@@ -28,5 +29,5 @@ export function ConnectFolder({ session, bucket, folder }) {
 export function ConnectObject({ session, name, customerKey }) {
   const at = { endpoint: location.origin, region: session.region, ...name, customerKey };
   return html`<section class="card"><h2>Other clients</h2><${Addresses} at=${at} command=${downloadCommand(at)} />
-    ${customerKey && html`<p class="small muted">Replace <code>my.key</code> with the file that holds the SSE-C key.</p>`}</section>`;
+    ${customerKey && downloadCommand(at) && html`<p class="small muted">Replace <code>my.key</code> with the file that holds the SSE-C key.</p>`}</section>`;
 }
