@@ -305,7 +305,7 @@ func classifyBodyError(err error) error {
 	case errors.Is(err, context.Canceled):
 		return kind.Wrap(kind.Canceled, err, "client disconnected")
 	}
-	return kind.Wrap(kind.IncompleteBody, err, "The request body could not be read completely")
+	return kind.Wrap(kind.IncompleteBody, err, "cannot read the request body")
 }
 
 // exactReader reads a fixed number of bytes from src. Before it returns the last bytes, it reads
@@ -360,7 +360,7 @@ func (r *exactReader) expectEOF() error {
 	var one [1]byte
 	switch n, err := r.src.Read(one[:]); {
 	case n > 0:
-		return kind.New(kind.InvalidRequest, "The body is longer than its declared length")
+		return kind.New(kind.InvalidRequest, "the body is longer than its declared length")
 	case err == nil || errors.Is(err, io.EOF):
 		return nil
 	default:

@@ -38,9 +38,9 @@ func (e *Engine) OpenSealed(ctx context.Context, bucket, key, version string) (*
 	case err != nil:
 		return nil, err
 	case m.Origin != nil:
-		return nil, kind.New(kind.InvalidRequest, "The data of this version has not been imported yet. Read it once with its key.")
+		return nil, kind.New(kind.InvalidRequest, "the version has not been imported yet; read it once with its key")
 	case !isSSEC(m.Envelope):
-		return nil, kind.New(kind.InvalidRequest, "The version does not use SSE-C.")
+		return nil, kind.New(kind.InvalidRequest, "the version does not use SSE-C")
 	}
 	v := &SealedVersion{Info: infoFromManifest(t, m), Records: m.Parts, engine: e, target: t}
 	binding := t.kmsLocation(v.Identity).Binding

@@ -52,7 +52,7 @@ func (d *SealedData) describes(m *metapb.Manifest) bool {
 }
 
 func errOtherCiphertext() error {
-	return kind.New(kind.InvalidRequest, "The replica was encrypted separately. Rotate its key at the destination")
+	return kind.New(kind.InvalidRequest, "the replica was encrypted separately; rotate its key at the destination")
 }
 
 // acceptSealed stores the parts that a sender has pushed, and creates the version once it is
@@ -82,7 +82,7 @@ func (e *Engine) admitEnvelope(ctx context.Context, t target, a *Adoption) (*met
 		return nil, kind.New(kind.InvalidRequest, `The destination cannot accept SSE-C versions until its upgrade is finished. Run "holdfast admin upgrade finish" there`)
 	}
 	if d.Version != a.ID || d.Size != a.Size || d.ETag != a.ETag {
-		return nil, kind.New(kind.InvalidArgument, "The ciphertext belongs to version %s, not to %s", d.Version, a.ID)
+		return nil, kind.New(kind.InvalidArgument, "the ciphertext belongs to version %s, want %s", d.Version, a.ID)
 	}
 	if err := e.checkNotFuture("key rotation", time.UnixMilli(d.RewrappedMs)); err != nil {
 		return nil, err
@@ -154,7 +154,7 @@ func (e *Engine) storeFrames(ctx context.Context, t target, d *SealedData, parts
 		case err != nil:
 			return nil, classifyBodyError(err)
 		case n == d.Parts, n == 0 && !bytes.Equal(p.StreamId, d.Stream), n > 0 && p.Number <= parts[n-1].Number:
-			return nil, kind.New(kind.BadDigest, "The SSE-C transfer has an unexpected part %d.", p.Number)
+			return nil, kind.New(kind.BadDigest, "unexpected part %d in SSE-C transfer", p.Number)
 		}
 		s, err := e.storeFrame(ctx, t, p, stream)
 		if err == nil {

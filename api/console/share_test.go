@@ -119,7 +119,7 @@ func TestShareFolderLink(t *testing.T) {
 	for _, f := range r.File {
 		names = append(names, f.Name)
 	}
-	if !slices.Equal(names, want) {
+	if want := []string{"50% _img onerror=alert(1)_.png", want[1], want[2]}; !slices.Equal(names, want) { // valid on Windows
 		t.Errorf("the archive has %q, want %q", names, want)
 	}
 

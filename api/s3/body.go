@@ -56,7 +56,7 @@ func (b *requestBody) Read(p []byte) (int, error) {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return n, kind.Wrap(kind.RequestTimeout, err, "timed out reading the request body")
 	}
-	return n, kind.Wrap(kind.IncompleteBody, err, "The request body could not be read completely")
+	return n, kind.Wrap(kind.IncompleteBody, err, "cannot read the request body")
 }
 
 // setTimeLimit limits the total time of subsequent reads to d. A zero d removes the limit.

@@ -116,13 +116,14 @@ func (cs *clusterState) toleranceByRole(repairsQueued bool) (data, metadata *Tol
 	for i := range cs.groups {
 		g := &cs.groups[i]
 		spare := cs.groupTolerance(g, driveDomain)
-		readyOn := map[bool]int{}
+		readyOn := map[bool]int{} // true for metadata drives, false for data drives
 		for _, m := range voters(g) {
 			if m.Ready() {
 				readyOn[cs.IsMetadata(m.Drive)]++
 			}
 		}
-		// A group does not depend on a kind of drive if it can spare all its voters there.
+		// A group limits the tolerance for a kind of drive only if it has more voters on such drives
+		// than it can lose.
 		if readyOn[false] > spare {
 			onData = min(onData, spare)
 		}

@@ -81,7 +81,7 @@ func Read[T any](ctx context.Context, querier Querier, collection string) ([]T, 
 
 func decode(collection string, d *metapb.Document, dst any) error {
 	if err := json.Unmarshal(d.Value, dst); err != nil {
-		return kind.Wrap(kind.Corrupt, err, "decode document %[2]q in collection %[1]s", collection, d.Name)
+		return kind.Wrap(kind.Corrupt, err, "cannot decode document %q in collection %s", d.Name, collection)
 	}
 	return nil
 }

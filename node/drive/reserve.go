@@ -159,7 +159,7 @@ func WaitForSpace(ctx context.Context, cfg Config) error {
 	for {
 		select {
 		case <-ctx.Done():
-			return kind.Wrap(kind.Canceled, ctx.Err(), "drive: wait for free space on %s", cfg.Path)
+			return kind.Wrap(kind.Canceled, ctx.Err(), "drive: canceled while waiting for free space on %s", cfg.Path)
 		case <-tick.C:
 		}
 		if err := CheckSpace(cfg); !kind.Is(err, kind.Full) {

@@ -176,5 +176,5 @@ func Parse(encoded string) (*Descriptor, error) {
 }
 
 func invalid(format string, args ...any) error {
-	return kind.New(kind.InvalidArgument, "Invalid SSE-C transfer: "+format, args...)
+	return kind.New(kind.InvalidArgument, "invalid SSE-C transfer: "+format, args...)
 }

@@ -90,7 +90,7 @@ func ReadFrame(body io.Reader) (*metapb.Part, io.Reader, error) {
 	p := new(metapb.Part)
 	if (proto.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(record, p) != nil || p.Number < 1 || p.Number > maxParts ||
 		p.Size > maxPartSize || len(p.WrappedKey) != wrappedKeySize || len(p.StreamId) != id.Size || !isValidChecksum(p.Checksum) {
-		return nil, nil, kind.New(kind.BadDigest, "The SSE-C transfer has a malformed part record.")
+		return nil, nil, kind.New(kind.BadDigest, "malformed part record in SSE-C transfer")
 	}
 	return partRecord(p), &streamReader{body: body, crc: crc, number: p.Number, remaining: seal.SealedLen(int64(p.Size))}, nil
 }
@@ -128,7 +128,7 @@ func (r *streamReader) verify() error {
 	case len(want) < crcSize:
 		return io.ErrUnexpectedEOF
 	case !bytes.Equal(want, r.crc.Sum(nil)):
-		return kind.New(kind.BadDigest, "The ciphertext of part %d does not match its checksum.", r.number)
+		return kind.New(kind.BadDigest, "ciphertext checksum mismatch in part %d", r.number)
 	}
 	return io.EOF
 }

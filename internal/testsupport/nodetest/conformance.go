@@ -462,8 +462,6 @@ func testList(t *testing.T, d node.Drive) {
 	}
 }
 
-// testConcurrent writes, reads and deletes shards concurrently. Some of the shards have the same
-// data ID.
 func testPrefetch(t *testing.T, d node.Drive) {
 	empty, small, large := testSpec(1, 0), testSpec(2, 100), testSpec(3, 2*testBlockLen)
 	for _, spec := range []node.Spec{empty, small, large} {
@@ -476,6 +474,8 @@ func testPrefetch(t *testing.T, d node.Drive) {
 	checkShard(t, d, large, 0)
 }
 
+// testConcurrent writes, reads and deletes shards concurrently. Some of the shards have the same
+// data ID.
 func testConcurrent(t *testing.T, d node.Drive) {
 	var wg sync.WaitGroup
 	errs := make(chan error, 64)
