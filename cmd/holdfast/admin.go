@@ -83,7 +83,7 @@ type session struct {
 }
 
 // withSession returns a cobra RunE function that sets up a session and calls fn with it.
-func (f *adminCLI) withSession(fn func(ctx context.Context, s *session, args []string) error) func(*cobra.Command, []string) error {
+func (cli *adminCLI) withSession(fn func(ctx context.Context, s *session, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		// Read only the shared flags from the environment. Flags such as --force must be given on
 		// the command line.
@@ -96,21 +96,21 @@ func (f *adminCLI) withSession(fn func(ctx context.Context, s *session, args []s
 		for _, text := range envWarnings(os.Environ(), true) {
 			fmt.Fprintln(cmd.ErrOrStderr(), "holdfast: warning:", text)
 		}
-		if f.interval < minInterval {
-			return fmt.Errorf("--interval %s is too short: use at least %s", f.interval, minInterval)
+		if cli.interval < minInterval {
+			return fmt.Errorf("--interval %s is too short: use at least %s", cli.interval, minInterval)
 		}
 		if !connection.Changed("endpoint") {
-			f.endpoints = []string{cmp.Or(findDevEndpoint(devDir), defaultEndpoint)}
+			cli.endpoints = []string{cmp.Or(findDevEndpoint(devDir), defaultEndpoint)}
 		}
-		client, err := f.connect()
+		client, err := cli.connect()
 		if err != nil {
 			return err
 		}
 		defer client.close()
-		s := &session{adminCLI: f, client: client, out: newScreen(cmd.OutOrStdout()), prompt: prompter{cmd.InOrStdin(), cmd.ErrOrStderr()}}
+		s := &session{adminCLI: cli, client: client, out: newScreen(cmd.OutOrStdout()), prompt: prompter{cmd.InOrStdin(), cmd.ErrOrStderr()}}
 		err = fn(cmd.Context(), s, args)
 		var apiErr *apiError
-		if f.json && errors.As(err, &apiErr) { // Scripts read the error code from stdout.
+		if cli.json && errors.As(err, &apiErr) { // Scripts read the error code from stdout.
 			if printErr := s.printJSON(apiErr); printErr != nil {
 				return printErr
 			}

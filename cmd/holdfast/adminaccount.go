@@ -14,7 +14,7 @@ import (
 	"holdfast/api/admin"
 )
 
-func (f *adminCLI) newAccountCmd() *cobra.Command {
+func (cli *adminCLI) newAccountCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "account",
 		Short: "Manage accounts, which isolate buckets, users and policies",
@@ -28,18 +28,18 @@ other account has its own root user, who has full access within that account and
   holdfast admin account disable research`,
 		Args: cobra.NoArgs,
 	}
-	cmd.AddCommand(f.newAccountListCmd(), f.newAccountCreateCmd(), f.newAccountNewKeyCmd(), f.newAccountEmailCmd(),
-		f.newAccountToggleCmd("disable", "Disable an account: reject all requests with its keys and sessions", true),
-		f.newAccountToggleCmd("enable", "Enable a disabled account", false), f.newAccountDeleteCmd())
+	cmd.AddCommand(cli.newAccountListCmd(), cli.newAccountCreateCmd(), cli.newAccountNewKeyCmd(), cli.newAccountEmailCmd(),
+		cli.newAccountToggleCmd("disable", "Disable an account: reject all requests with its keys and sessions", true),
+		cli.newAccountToggleCmd("enable", "Enable a disabled account", false), cli.newAccountDeleteCmd())
 	return cmd
 }
 
-func (f *adminCLI) newAccountListCmd() *cobra.Command {
+func (cli *adminCLI) newAccountListCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the accounts", Long: "Lists all accounts. The first account is listed first; the others are sorted by name.",
 		Example: "  holdfast admin account list\n  holdfast admin account list --json | jq -r .accounts[].name",
 		Args:    cobra.NoArgs,
-		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, _ []string) error {
 			var all struct {
 				Accounts []admin.Account `json:"accounts"`
 			}
@@ -66,7 +66,7 @@ func (f *adminCLI) newAccountListCmd() *cobra.Command {
 	}
 }
 
-func (f *adminCLI) newAccountCreateCmd() *cobra.Command {
+func (cli *adminCLI) newAccountCreateCmd() *cobra.Command {
 	var email, id string
 	cmd := &cobra.Command{
 		Use:   "create NAME",
@@ -77,7 +77,7 @@ lose it, create a new key with "holdfast admin account new-key".`,
   holdfast admin account create research --email research@example.com
   holdfast admin account create moved --id 123456789012`,
 		Args: cobra.ExactArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			return s.createRootKey(ctx, "accounts/create", url.Values{"name": args[:1], "email": {email}, "id": {id}})
 		}),
 	}
@@ -86,13 +86,13 @@ lose it, create a new key with "holdfast admin account new-key".`,
 	return cmd
 }
 
-func (f *adminCLI) newAccountNewKeyCmd() *cobra.Command {
+func (cli *adminCLI) newAccountNewKeyCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "new-key ACCOUNT", Short: "Create and print a new access key for an account's root user",
 		Long:    `Creates an access key for the root user of an account. Existing keys stay valid. The secret key is shown only once.`,
 		Example: "  holdfast admin account new-key research",
 		Args:    cobra.ExactArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			return s.createRootKey(ctx, "accounts/key", url.Values{"name": args[:1]})
 		}),
 	}
@@ -113,22 +113,22 @@ func (s *session) createRootKey(ctx context.Context, path string, args url.Value
 	return nil
 }
 
-func (f *adminCLI) newAccountEmailCmd() *cobra.Command {
+func (cli *adminCLI) newAccountEmailCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "email ACCOUNT ADDRESS", Short: "Set an account's e-mail address", Args: cobra.ExactArgs(2),
 		Long:    `Sets the e-mail address that ACLs can use to refer to the account. Use "" to remove it.`,
 		Example: "  holdfast admin account email research research@example.com",
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			return s.updateAccount(ctx, url.Values{"name": args[:1], "email": args[1:]})
 		}),
 	}
 }
 
-func (f *adminCLI) newAccountToggleCmd(use, short string, disabled bool) *cobra.Command {
+func (cli *adminCLI) newAccountToggleCmd(use, short string, disabled bool) *cobra.Command {
 	return &cobra.Command{
 		Use: use + " ACCOUNT", Short: short, Long: short + ". Takes effect on all nodes within 2 seconds. The account's buckets are not affected.",
 		Example: "  holdfast admin account " + use + " research", Args: cobra.ExactArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			return s.updateAccount(ctx, url.Values{"name": args, "disabled": {strconv.FormatBool(disabled)}})
 		}),
 	}
@@ -150,12 +150,12 @@ func (s *session) updateAccount(ctx context.Context, args url.Values) error {
 	return nil
 }
 
-func (f *adminCLI) newAccountDeleteCmd() *cobra.Command {
+func (cli *adminCLI) newAccountDeleteCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "delete ACCOUNT", Short: "Delete an empty account", Args: cobra.ExactArgs(1),
 		Long:    "Deletes an account and its root user's keys. Fails if the account still has buckets, users, groups, roles or policies.",
 		Example: "  holdfast admin account delete research",
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			var deleted admin.Account
 			err := s.client.post(ctx, "accounts/delete", url.Values{"name": args}, &deleted)
 			var apiErr *apiError

@@ -19,9 +19,9 @@ import (
 	"holdfast/internal/audit"
 )
 
-func (f *adminCLI) newAuditCmd() *cobra.Command {
+func (cli *adminCLI) newAuditCmd() *cobra.Command {
 	cmd := &cobra.Command{Use: "audit", Short: "Search the audit logs", Example: "  holdfast admin audit search --bucket photos --changes", Args: cobra.NoArgs}
-	cmd.AddCommand(f.newAuditSearchCmd())
+	cmd.AddCommand(cli.newAuditSearchCmd())
 	return cmd
 }
 
@@ -33,7 +33,7 @@ type auditQuery struct {
 	period                                                        []string // since and until as they were parsed, for display
 }
 
-func (f *adminCLI) newAuditSearchCmd() *cobra.Command {
+func (cli *adminCLI) newAuditSearchCmd() *cobra.Command {
 	var q auditQuery
 	cmd := &cobra.Command{
 		Use:   "search",
@@ -48,7 +48,7 @@ full entries. Fails if no node has an audit log.
   holdfast admin audit search --status 403 --since 1h
   holdfast admin audit search --operation DeleteObject --since 2026-12-20 --until "2026-12-21 12:00"`,
 		Args: cobra.NoArgs,
-		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, _ []string) error {
 			found, err := s.searchAudit(ctx, &q, time.Now())
 			if err != nil {
 				return err

@@ -15,7 +15,7 @@ import (
 	"holdfast/internal/quantity"
 )
 
-func (f *adminCLI) newBucketCmd() *cobra.Command {
+func (cli *adminCLI) newBucketCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "bucket",
 		Short: "List buckets, show their size, set quotas and restore objects",
@@ -27,18 +27,18 @@ to an earlier point in time. For all other bucket settings, use the S3 API.`,
   holdfast admin bucket restore photos --to yesterday --dry-run`,
 		Args: cobra.NoArgs,
 	}
-	cmd.AddCommand(f.newBucketListCmd(), f.newBucketUsageCmd(), f.newBucketQuotaCmd(), f.newBucketRestoreCmd())
+	cmd.AddCommand(cli.newBucketListCmd(), cli.newBucketUsageCmd(), cli.newBucketQuotaCmd(), cli.newBucketRestoreCmd())
 	return cmd
 }
 
-func (f *adminCLI) newBucketListCmd() *cobra.Command {
+func (cli *adminCLI) newBucketListCmd() *cobra.Command {
 	var prefix string
 	cmd := &cobra.Command{
 		Use: "list", Short: "List the buckets of all accounts",
 		Long:    "Lists the buckets of all accounts, sorted by name, with each owner's canonical ID. With --json,\nprints one JSON object per page of results.",
 		Example: "  holdfast admin bucket list\n  holdfast admin bucket list --prefix photo",
 		Args:    cobra.NoArgs,
-		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, _ []string) error {
 			t := newTable("NAME", "OWNER", "CREATED")
 			for args := (url.Values{"prefix": {prefix}}); ; {
 				var page admin.BucketPage
@@ -68,7 +68,7 @@ func (f *adminCLI) newBucketListCmd() *cobra.Command {
 	return cmd
 }
 
-func (f *adminCLI) newBucketUsageCmd() *cobra.Command {
+func (cli *adminCLI) newBucketUsageCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "usage BUCKET", Short: "Show the number of objects in a bucket and their size",
 		Long: `Shows the number of objects and versions in a bucket, and their size before encryption and erasure
@@ -76,7 +76,7 @@ coding. The numbers are exact and are returned immediately, even for large bucke
 multipart uploads are shown separately.`,
 		Example: "  holdfast admin bucket usage photos\n  holdfast admin bucket usage photos --json | jq .bytes",
 		Args:    cobra.ExactArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			var u admin.BucketUsage
 			if err := s.client.get(ctx, "buckets/usage", url.Values{"name": args}, &u); err != nil {
 				return err
@@ -86,7 +86,7 @@ multipart uploads are shown separately.`,
 	}
 }
 
-func (f *adminCLI) newBucketQuotaCmd() *cobra.Command {
+func (cli *adminCLI) newBucketQuotaCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "quota BUCKET SIZE|none", Short: "Limit the size of a bucket",
 		Long: `Limits the total size of all versions and incomplete multipart uploads in a bucket, measured before
@@ -97,7 +97,7 @@ quota.
 Use "none" to remove the quota.`,
 		Example: "  holdfast admin bucket quota photos 500GiB\n  holdfast admin bucket quota photos none",
 		Args:    cobra.ExactArgs(2),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			size := int64(0)
 			if !strings.EqualFold(args[1], "none") {
 				var err error

@@ -41,7 +41,7 @@ type bundleNode struct {
 	Error string `json:"error,omitempty"`
 }
 
-func (f *adminCLI) newBundleCmd() *cobra.Command {
+func (cli *adminCLI) newBundleCmd() *cobra.Command {
 	var path string
 	var profileTime time.Duration
 	cmd := &cobra.Command{
@@ -56,7 +56,7 @@ and the names of hosts, buckets, objects and users. Only you can read the file, 
 is never overwritten.`,
 		Example: "  holdfast admin bundle\n  holdfast admin bundle --file slow-uploads.zip --cpu-profile 20s",
 		Args:    cobra.NoArgs,
-		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, _ []string) error {
 			if profileTime < 0 || profileTime > diagnostics.MaxProfileTime {
 				return fmt.Errorf("--cpu-profile must be between 0s and %s, got %s", diagnostics.MaxProfileTime, profileTime)
 			}

@@ -12,7 +12,7 @@ import (
 
 // newCACmd returns the command that prints the CA certificates for clients to trust. The command is
 // needed because the container image has no shell for printing the certificate file.
-func (f *adminCLI) newCACmd() *cobra.Command {
+func (cli *adminCLI) newCACmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "ca",
 		Short: "Print the CA certificates that clients need",
@@ -27,11 +27,11 @@ In pods deployed by the Helm chart, HOLDFAST_CA points to the cluster's CA.`,
 			if err := applyEnv(cmd.InheritedFlags()); err != nil {
 				return err
 			}
-			file := f.ca
+			file := cli.ca
 			// Do not fall back to ./ca.pem, because the output of this command is usually
 			// redirected to that file.
-			if file == "" && fileExists(f.installed.credentials) {
-				file = f.installed.ca
+			if file == "" && fileExists(cli.installed.credentials) {
+				file = cli.installed.ca
 			}
 			if file == "" {
 				return errors.New("no CA file is configured; set --ca or HOLDFAST_CA to ca.pem in the server's --certs-dir")

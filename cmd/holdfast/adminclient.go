@@ -65,9 +65,9 @@ func (e *apiError) Error() string {
 // isPermanent reports whether retrying the request cannot help.
 func (e *apiError) isPermanent() bool { return e.Status < 500 }
 
-func (f *adminCLI) connect() (*adminClient, error) {
-	c := &adminClient{region: f.region}
-	for _, text := range splitHosts(f.endpoints) {
+func (cli *adminCLI) connect() (*adminClient, error) {
+	c := &adminClient{region: cli.region}
+	for _, text := range splitHosts(cli.endpoints) {
 		u, err := parseEndpoint(text)
 		if err != nil {
 			return nil, fmt.Errorf("--endpoint %s: %w", text, err)
@@ -78,10 +78,10 @@ func (f *adminCLI) connect() (*adminClient, error) {
 		return nil, errors.New("--endpoint is empty: use https://HOST:PORT")
 	}
 	var err error
-	if c.credentials, err = f.loadCredentials(); err != nil {
+	if c.credentials, err = cli.loadCredentials(); err != nil {
 		return nil, err
 	}
-	roots, err := f.rootCAs()
+	roots, err := cli.rootCAs()
 	if err != nil {
 		return nil, err
 	}

@@ -40,18 +40,18 @@ func packagePaths() installedPaths {
 // the environment. Next it tries the files of a server that was started in the current directory,
 // and the files of the installed OS package. If it finds no root credentials, it uses the AWS
 // environment variables.
-func (f *adminCLI) loadCredentials() (sigv4.Credentials, error) {
-	if f.accessKey != "" || f.secretKeyFile != "" {
-		if f.accessKey == "" || f.secretKeyFile == "" {
+func (cli *adminCLI) loadCredentials() (sigv4.Credentials, error) {
+	if cli.accessKey != "" || cli.secretKeyFile != "" {
+		if cli.accessKey == "" || cli.secretKeyFile == "" {
 			return sigv4.Credentials{}, errors.New("--access-key and --secret-key-file must be set together")
 		}
-		text, err := keyfile.ReadLine(f.secretKeyFile)
+		text, err := keyfile.ReadLine(cli.secretKeyFile)
 		if err != nil {
 			return sigv4.Credentials{}, fmt.Errorf("--secret-key-file: %w", err)
 		}
-		return sigv4.Credentials{AccessKey: f.accessKey, SecretKey: text}, nil
+		return sigv4.Credentials{AccessKey: cli.accessKey, SecretKey: text}, nil
 	}
-	file := f.credentialsFile
+	file := cli.credentialsFile
 	if file == "" && os.Getenv(secret.EnvUser) == "" && os.Getenv(secret.EnvPassword) == "" {
 		awsCredentials := awsCredentialsFromEnv()
 		hasAWSCredentials := awsCredentials.AccessKey != "" && awsCredentials.SecretKey != ""
@@ -61,10 +61,10 @@ func (f *adminCLI) loadCredentials() (sigv4.Credentials, error) {
 			file = devCredentials
 		case fileContains(composeCredentials, secret.EnvUser):
 			file = composeCredentials
-		case hasAWSCredentials && !isReadable(f.installed.credentials) && !inContainer:
+		case hasAWSCredentials && !isReadable(cli.installed.credentials) && !inContainer:
 			return awsCredentials, nil
-		case fileExists(f.installed.credentials):
-			file, f.usesPackageCredentials = f.installed.credentials, true
+		case fileExists(cli.installed.credentials):
+			file, cli.usesPackageCredentials = cli.installed.credentials, true
 		case inContainer:
 			root, err := loadServerCredentials("", os.Getenv(envName(secretsDirFlag)))
 			return sigv4.Credentials{AccessKey: root.User, SecretKey: root.Password()}, err
@@ -73,7 +73,7 @@ func (f *adminCLI) loadCredentials() (sigv4.Credentials, error) {
 		}
 	}
 	root, err := loadRootCredentials(file)
-	if errors.Is(err, fs.ErrPermission) && f.usesPackageCredentials {
+	if errors.Is(err, fs.ErrPermission) && cli.usesPackageCredentials {
 		err = fmt.Errorf("%w; run the command with sudo", err)
 	}
 	if err != nil {
@@ -101,16 +101,16 @@ func fileExists(path string) bool {
 // rootCAs returns the CA certificates to trust, or nil to use the system pool. If --ca is set, only
 // that file is trusted. Otherwise, any readable CA files in the default locations are added to the
 // system pool.
-func (f *adminCLI) rootCAs() (*x509.CertPool, error) {
-	if f.ca != "" {
+func (cli *adminCLI) rootCAs() (*x509.CertPool, error) {
+	if cli.ca != "" {
 		pool := x509.NewCertPool()
-		if err := pki.AddCertificates(pool, f.ca); err != nil {
+		if err := pki.AddCertificates(pool, cli.ca); err != nil {
 			return nil, fmt.Errorf("--ca: %w", err)
 		}
 		return pool, nil
 	}
 	var pool *x509.CertPool
-	for _, file := range []string{devCA, composeCA, f.installed.ca} {
+	for _, file := range []string{devCA, composeCA, cli.installed.ca} {
 		if !fileExists(file) {
 			continue
 		}

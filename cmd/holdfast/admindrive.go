@@ -13,7 +13,7 @@ import (
 	"holdfast/cluster/operations"
 )
 
-func (f *adminCLI) newDriveCmd() *cobra.Command {
+func (cli *adminCLI) newDriveCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "drive",
 		Short: "Add, drain and remove drives",
@@ -29,12 +29,12 @@ To replace a failed drive, mount an empty drive at the same path and restart the
   holdfast admin drive remove 3fa2b1c0 --force      # the drive has failed permanently`,
 		Args: cobra.NoArgs,
 	}
-	cmd.AddCommand(f.newDriveAddCmd(), f.newDrainCmd("drive"), f.newUndrainCmd("drive"), f.newRemoveCmd("drive"),
-		f.newStatusListCmd("drive", driveTable, func(s *operations.Status) any { return s.Drives }))
+	cmd.AddCommand(cli.newDriveAddCmd(), cli.newDrainCmd("drive"), cli.newUndrainCmd("drive"), cli.newRemoveCmd("drive"),
+		cli.newStatusListCmd("drive", driveTable, func(s *operations.Status) any { return s.Drives }))
 	return cmd
 }
 
-func (f *adminCLI) newNodeCmd() *cobra.Command {
+func (cli *adminCLI) newNodeCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "node",
 		Short: "Drain and remove nodes",
@@ -45,14 +45,14 @@ To add a node, start it with --join.`,
   holdfast admin node remove node4 --force      # the node has failed permanently`,
 		Args: cobra.NoArgs,
 	}
-	cmd.AddCommand(f.newDrainCmd("node"), f.newUndrainCmd("node"), f.newRemoveCmd("node"),
-		f.newStatusListCmd("node", nodeTable, func(s *operations.Status) any { return s.Nodes }))
+	cmd.AddCommand(cli.newDrainCmd("node"), cli.newUndrainCmd("node"), cli.newRemoveCmd("node"),
+		cli.newStatusListCmd("node", nodeTable, func(s *operations.Status) any { return s.Nodes }))
 	return cmd
 }
 
 // newStatusListCmd returns a "list" command that prints only the node table or the drive table of
 // "admin status".
-func (f *adminCLI) newStatusListCmd(kind string, buildTable func(*operations.Status, statusOptions) *table, jsonValue func(*operations.Status) any) *cobra.Command {
+func (cli *adminCLI) newStatusListCmd(kind string, buildTable func(*operations.Status, statusOptions) *table, jsonValue func(*operations.Status) any) *cobra.Command {
 	var l statusOptions
 	cmd := &cobra.Command{
 		Use:   "list",
@@ -60,7 +60,7 @@ func (f *adminCLI) newStatusListCmd(kind string, buildTable func(*operations.Sta
 		Example: "  holdfast admin " + kind + " list\n" +
 			"  holdfast admin " + kind + " list --json | jq -r '.[].id'",
 		Args: cobra.NoArgs,
-		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, _ []string) error {
 			return s.pollStatus(ctx, false, func(st *operations.Status) (bool, error) {
 				if s.json {
 					return true, s.printJSON(jsonValue(st))
@@ -73,7 +73,7 @@ func (f *adminCLI) newStatusListCmd(kind string, buildTable func(*operations.Sta
 	return cmd
 }
 
-func (f *adminCLI) newDriveAddCmd() *cobra.Command {
+func (cli *adminCLI) newDriveAddCmd() *cobra.Command {
 	var node string
 	var skipConfirm bool
 	cmd := &cobra.Command{
@@ -90,7 +90,7 @@ Also add the directory to the node's --data setting, so that the node finds it a
 		Example: `  holdfast admin drive add /mnt/g                   # on the node at --endpoint
   holdfast admin drive add /mnt/g --node node2`,
 		Args: cobra.ExactArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			q := url.Values{"path": args}
 			switch {
 			case node != "":
@@ -115,7 +115,7 @@ Also add the directory to the node's --data setting, so that the node finds it a
 }
 
 // newDrainCmd returns the "drive drain" or "node drain" command, depending on kind.
-func (f *adminCLI) newDrainCmd(kind string) *cobra.Command {
+func (cli *adminCLI) newDrainCmd(kind string) *cobra.Command {
 	var wait bool
 	cmd := &cobra.Command{
 		Use:   "drain " + argPlaceholder(kind),
@@ -129,7 +129,7 @@ If you interrupt the command, the drain continues; run the command again to foll
 			"  holdfast admin " + kind + " drain " + argExample(kind) + "\n" +
 			"  holdfast admin " + kind + " undrain " + argExample(kind) + "          # cancel the drain",
 		Args: cobra.ExactArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			c, err := s.changeLayout(ctx, kind+"s/drain", url.Values{kind: args})
 			if err != nil || !wait {
 				return err
@@ -141,21 +141,21 @@ If you interrupt the command, the drain continues; run the command again to foll
 	return cmd
 }
 
-func (f *adminCLI) newUndrainCmd(kind string) *cobra.Command {
+func (cli *adminCLI) newUndrainCmd(kind string) *cobra.Command {
 	return &cobra.Command{
 		Use:     "undrain " + argPlaceholder(kind),
 		Short:   "Cancel the drain of a " + kind,
 		Long:    "Cancels a drain. The cluster uses the " + kind + " again and moves data back to it.",
 		Example: "  holdfast admin " + kind + " undrain " + argExample(kind),
 		Args:    cobra.ExactArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			_, err := s.changeLayout(ctx, kind+"s/undrain", url.Values{kind: args})
 			return err
 		}),
 	}
 }
 
-func (f *adminCLI) newRemoveCmd(kind string) *cobra.Command {
+func (cli *adminCLI) newRemoveCmd(kind string) *cobra.Command {
 	var force bool
 	var cluster string
 	cmd := &cobra.Command{
@@ -174,7 +174,7 @@ is restored.`,
 		Example: "  holdfast admin " + kind + " remove " + argExample(kind) + "\n" +
 			"  holdfast admin " + kind + " remove " + argExample(kind) + " --force",
 		Args: cobra.ExactArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			q := url.Values{kind: args}
 			if cluster != "" {
 				q.Set("cluster", cluster)

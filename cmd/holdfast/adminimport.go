@@ -17,7 +17,7 @@ import (
 	"holdfast/internal/secret"
 )
 
-func (f *adminCLI) newImportCmd() *cobra.Command {
+func (cli *adminCLI) newImportCmd() *cobra.Command {
 	return newCommandGroup("import", "Import buckets from Holdfast, MinIO or another S3 store", `Copies buckets from another store, including all versions, while clients continue to use that store:
 
   1. Add the old store as a source: "holdfast admin import source add".
@@ -38,17 +38,17 @@ The old store is never modified. The imported buckets are read-only for clients 
   holdfast admin import switch old
   holdfast admin import verify old
   holdfast admin import finish old`,
-		f.newImportSourceCmd(), f.newImportPlanCmd(), f.newImportUsersCmd(), f.newImportStartCmd(), f.newImportStatusCmd(),
-		f.newImportActionCmd("stop", "Pause an import", "Pauses an import. Objects that have already been copied are kept. To resume, run\n\"holdfast admin import start\"."),
-		f.newImportSkipCmd(), f.newImportSwitchCmd(), f.newImportVerifyCmd(), f.newImportFinishCmd())
+		cli.newImportSourceCmd(), cli.newImportPlanCmd(), cli.newImportUsersCmd(), cli.newImportStartCmd(), cli.newImportStatusCmd(),
+		cli.newImportActionCmd("stop", "Pause an import", "Pauses an import. Objects that have already been copied are kept. To resume, run\n\"holdfast admin import start\"."),
+		cli.newImportSkipCmd(), cli.newImportSwitchCmd(), cli.newImportVerifyCmd(), cli.newImportFinishCmd())
 }
 
-func (f *adminCLI) newImportSourceCmd() *cobra.Command {
+func (cli *adminCLI) newImportSourceCmd() *cobra.Command {
 	return newCommandGroup("source", "Add and list import sources", "Adds and lists the stores from which buckets are imported. Their secret keys are stored encrypted.",
-		"  holdfast admin import source list", f.newImportSourceAddCmd(), f.newImportSourceListCmd())
+		"  holdfast admin import source list", cli.newImportSourceAddCmd(), cli.newImportSourceListCmd())
 }
 
-func (f *adminCLI) newImportSourceAddCmd() *cobra.Command {
+func (cli *adminCLI) newImportSourceAddCmd() *cobra.Command {
 	var address, credentials, ca, region string
 	cmd := &cobra.Command{
 		Use: "add NAME", Short: "Add a store to import from",
@@ -64,7 +64,7 @@ cluster, use the environment variables HOLDFAST_CREDENTIALS_FILE, HOLDFAST_CA an
 		Example: "  holdfast admin import source add old --url https://minio:9000 --credentials-file old.env --ca old-ca.pem",
 		Args:    cobra.ExactArgs(1),
 	}
-	send := f.withSession(func(ctx context.Context, s *session, args []string) error {
+	send := cli.withSession(func(ctx context.Context, s *session, args []string) error {
 		keys, err := loadSourceKeys(credentials, ca)
 		if err != nil {
 			return err
@@ -109,10 +109,10 @@ func loadSourceKeys(credentialsFile, caFile string) (keys admin.SourceKeys, err 
 	return keys, nil
 }
 
-func (f *adminCLI) newImportSourceListCmd() *cobra.Command {
+func (cli *adminCLI) newImportSourceListCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the import sources", Long: "Lists the import sources with their URLs and access keys.", Example: "  holdfast admin import source list", Args: cobra.NoArgs,
-		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, _ []string) error {
 			var all []importer.Source
 			if err := s.client.get(ctx, "imports/sources", nil, &all); err != nil {
 				return err
@@ -129,12 +129,12 @@ func (f *adminCLI) newImportSourceListCmd() *cobra.Command {
 	}
 }
 
-func (f *adminCLI) newImportPlanCmd() *cobra.Command {
+func (cli *adminCLI) newImportPlanCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "plan SOURCE [BUCKET...]", Short: "Show what an import would copy",
 		Long:    "Counts the keys, versions and bytes in the source's buckets for up to 40 seconds, and lists anything\nthat cannot be imported or will behave differently. For MinIO, this includes users and policies.\nMakes no changes.",
 		Example: "  holdfast admin import plan old\n  holdfast admin import plan old photos backups", Args: cobra.MinimumNArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			if !s.json {
 				fmt.Fprintln(s.out, "Scanning the source. This takes up to 40 seconds.")
 			}
@@ -191,7 +191,7 @@ func importQuery(args []string) url.Values {
 	return q
 }
 
-func (f *adminCLI) newImportStartCmd() *cobra.Command {
+func (cli *adminCLI) newImportStartCmd() *cobra.Command {
 	var parallel int
 	var rate string
 	cmd := &cobra.Command{
@@ -203,7 +203,7 @@ The import runs in the cluster and makes repeated passes until the switch. Each 
 changed at the source. Until the switch, clients can read the imported buckets but cannot write to
 them.`,
 		Example: "  holdfast admin import start old\n  holdfast admin import start old photos --parallel 8 --rate 50MiB", Args: cobra.MinimumNArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			q := importQuery(args)
 			bytes := int64(0)
 			if rate != "" && rate != "0" {
@@ -228,10 +228,10 @@ them.`,
 
 // newImportActionCmd returns a command that performs an action on an import and prints the
 // resulting state. verb is the name of the action.
-func (f *adminCLI) newImportActionCmd(verb, short, long string) *cobra.Command {
+func (cli *adminCLI) newImportActionCmd(verb, short, long string) *cobra.Command {
 	return &cobra.Command{
 		Use: verb + " SOURCE", Short: short, Long: long, Example: "  holdfast admin import " + verb + " old", Args: cobra.ExactArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			var j importer.Job
 			if err := s.client.post(ctx, "imports/"+verb, url.Values{"source": args}, &j); err != nil {
 				return err
@@ -241,14 +241,14 @@ func (f *adminCLI) newImportActionCmd(verb, short, long string) *cobra.Command {
 	}
 }
 
-func (f *adminCLI) newImportSkipCmd() *cobra.Command {
+func (cli *adminCLI) newImportSkipCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "skip SOURCE BUCKET...", Short: "Exclude buckets from an import",
 		Long: `Excludes buckets from an import, for example because a bucket with the same name already exists in
 this cluster. Objects that have already been copied are kept, and the buckets become writable. To
 include them again, pass them to "holdfast admin import start".`,
 		Example: "  holdfast admin import skip old photos", Args: cobra.MinimumNArgs(2),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			var j importer.Job
 			if err := s.client.post(ctx, "imports/skip", importQuery(args), &j); err != nil {
 				return err
@@ -258,7 +258,7 @@ include them again, pass them to "holdfast admin import start".`,
 	}
 }
 
-func (f *adminCLI) newImportSwitchCmd() *cobra.Command {
+func (cli *adminCLI) newImportSwitchCmd() *cobra.Command {
 	var force, compare bool
 	cmd := &cobra.Command{
 		Use: "switch SOURCE", Short: "Run a final pass and enable writes to the imported buckets",
@@ -285,7 +285,7 @@ differences, and --force overrides the check.
 If some keys cannot be copied, the command lists them and waits while further passes retry them. Use
 --force to switch without them.`,
 		Example: "  holdfast admin import switch old\n  holdfast admin import switch old --compare", Args: cobra.ExactArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			var j importer.Job
 			q := url.Values{"source": args, "force": {strconv.FormatBool(force)}}
 			if compare { // Send the parameter only when it is set, because older nodes do not support it.
@@ -302,7 +302,7 @@ If some keys cannot be copied, the command lists them and waits while further pa
 	return cmd
 }
 
-func (f *adminCLI) newImportFinishCmd() *cobra.Command {
+func (cli *adminCLI) newImportFinishCmd() *cobra.Command {
 	var abandon bool
 	cmd := &cobra.Command{
 		Use: "finish SOURCE", Short: "Remove an import and its source after the switch",
@@ -311,7 +311,7 @@ kept.
 
 Fails if the data of any imported object still exists only in the old store.`,
 		Example: "  holdfast admin import finish old", Args: cobra.ExactArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			var done struct {
 				Finished bool `json:"finished"`
 			}

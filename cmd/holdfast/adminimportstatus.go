@@ -14,7 +14,7 @@ import (
 	"holdfast/internal/wait"
 )
 
-func (f *adminCLI) newImportStatusCmd() *cobra.Command {
+func (cli *adminCLI) newImportStatusCmd() *cobra.Command {
 	var watch bool
 	cmd := &cobra.Command{
 		Use: "status [SOURCE]", Short: "Show the progress of imports",
@@ -28,7 +28,7 @@ SSE-C is the number of versions at the source that are encrypted with a customer
 the client has that key, so each version is copied when a client reads it. If the source is a
 Holdfast cluster and was added with root credentials, these versions are copied without their keys.`,
 		Example: "  holdfast admin import status\n  holdfast admin import status old --watch", Args: cobra.MaximumNArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			source := strings.Join(args, "")
 			if watch {
 				return s.watchImport(ctx, source, func(*importer.Status) bool { return false })

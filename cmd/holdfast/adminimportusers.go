@@ -15,7 +15,7 @@ import (
 	"holdfast/exchange/importer"
 )
 
-func (f *adminCLI) newImportUsersCmd() *cobra.Command {
+func (cli *adminCLI) newImportUsersCmd() *cobra.Command {
 	var root string
 	var dryRun bool
 	cmd := &cobra.Command{
@@ -40,7 +40,7 @@ The source's root user is not copied. To copy its additional access keys or serv
 its name to --root. They become keys of a user with that name, who can access all buckets but has no
 administrative permissions.`,
 		Example: "  holdfast admin import users old\n  holdfast admin import users old --root minioadmin", Args: cobra.ExactArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			q := url.Values{"source": args}
 			if root != "" { // Send the parameter only when it is set, because 0.2.0 nodes do not support it.
 				q.Set("root", root)

@@ -12,7 +12,7 @@ import (
 	"holdfast/exchange/importer"
 )
 
-func (f *adminCLI) newImportVerifyCmd() *cobra.Command {
+func (cli *adminCLI) newImportVerifyCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "verify SOURCE", Short: "Compare the imported buckets with the source",
 		Long: `Compares every version in the imported buckets with the source: ID, order, size, ETag, timestamp,
@@ -26,7 +26,7 @@ makes no changes, because clients may have modified or deleted objects in the me
 The command also lists source buckets that are not being imported, for example because they were
 created after the import started.`,
 		Example: "  holdfast admin import verify old", Args: cobra.ExactArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			var j importer.Job
 			if err := s.client.post(ctx, "imports/verify", url.Values{"source": args}, &j); err != nil {
 				return err

@@ -18,7 +18,7 @@ import (
 // with a non-zero status.
 var errUnreadable = errors.New("some versions cannot be read")
 
-func (f *adminCLI) newLostCmd() *cobra.Command {
+func (cli *adminCLI) newLostCmd() *cobra.Command {
 	var bucket, cluster string
 	cmd := &cobra.Command{
 		Use:   "lost",
@@ -37,7 +37,7 @@ versions were marked as lost; 1 if some are "away".`,
 		Example: `  holdfast admin lost
   holdfast admin lost --bucket photos --json | jq -r '.versions[].key'`,
 		Args: cobra.NoArgs,
-		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, _ []string) error {
 			all, err := s.fetchLostVersions(ctx, bucket, cluster)
 			if err != nil {
 				return err

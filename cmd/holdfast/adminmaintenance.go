@@ -16,7 +16,7 @@ import (
 	"holdfast/internal/quantity"
 )
 
-func (f *adminCLI) newRebalanceCmd() *cobra.Command {
+func (cli *adminCLI) newRebalanceCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rebalance",
 		Short: "Monitor, pause and throttle data movement between drives",
@@ -28,17 +28,17 @@ limit the rate. The limit also applies to re-encoding after a scheme change, but
 		Args: cobra.NoArgs,
 	}
 	cmd.AddCommand(
-		f.newTaskStatusCmd("rebalance", "Show the progress of data movement", printRebalance),
-		f.newSettingCmd("pause", "Pause data movement", "rebalance pause", "rebalance/pause", "Pauses the movement of shards and metadata replicas on all nodes until you run\n\"holdfast admin rebalance resume\". Drains and re-encoding are also paused.\nRepairs continue."),
-		f.newSettingCmd("resume", "Resume data movement", "rebalance resume", "rebalance/resume", "Resumes data movement from where it was paused."),
-		f.newRebalanceRateCmd(),
+		cli.newTaskStatusCmd("rebalance", "Show the progress of data movement", printRebalance),
+		cli.newSettingCmd("pause", "Pause data movement", "rebalance pause", "rebalance/pause", "Pauses the movement of shards and metadata replicas on all nodes until you run\n\"holdfast admin rebalance resume\". Drains and re-encoding are also paused.\nRepairs continue."),
+		cli.newSettingCmd("resume", "Resume data movement", "rebalance resume", "rebalance/resume", "Resumes data movement from where it was paused."),
+		cli.newRebalanceRateCmd(),
 	)
 	return cmd
 }
 
 // newTaskStatusCmd returns the "status" subcommand for a background task (rebalance, repair or
 // scrub). The subcommand prints its output with printFn and supports --watch.
-func (f *adminCLI) newTaskStatusCmd(task, short string, printFn func(io.Writer, *operations.Status) error) *cobra.Command {
+func (cli *adminCLI) newTaskStatusCmd(task, short string, printFn func(io.Writer, *operations.Status) error) *cobra.Command {
 	var watch bool
 	cmd := &cobra.Command{
 		Use:     "status",
@@ -46,7 +46,7 @@ func (f *adminCLI) newTaskStatusCmd(task, short string, printFn func(io.Writer, 
 		Long:    short + ".\nShows totals for all nodes that respond. With --json, prints the full cluster status.",
 		Example: "  holdfast admin " + task + " status\n  holdfast admin " + task + " status --watch\n  holdfast admin " + task + " status --json | jq ." + task,
 		Args:    cobra.NoArgs,
-		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, _ []string) error {
 			return s.showStatus(ctx, watch, printFn)
 		}),
 	}
@@ -55,14 +55,14 @@ func (f *adminCLI) newTaskStatusCmd(task, short string, printFn func(io.Writer, 
 }
 
 // newSettingCmd returns a command that takes no arguments and changes a cluster setting.
-func (f *adminCLI) newSettingCmd(use, short, example, path, long string) *cobra.Command {
+func (cli *adminCLI) newSettingCmd(use, short, example, path, long string) *cobra.Command {
 	return &cobra.Command{
 		Use: use, Short: short, Long: long, Example: "  holdfast admin " + example, Args: cobra.NoArgs,
-		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error { return s.updateSetting(ctx, path, nil) }),
+		RunE: cli.withSession(func(ctx context.Context, s *session, _ []string) error { return s.updateSetting(ctx, path, nil) }),
 	}
 }
 
-func (f *adminCLI) newRebalanceRateCmd() *cobra.Command {
+func (cli *adminCLI) newRebalanceRateCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "rate BYTES-PER-SECOND",
 		Short: "Limit the rate at which each node moves data",
@@ -72,7 +72,7 @@ clients.`,
 		Example: `  holdfast admin rebalance rate 200MiB
   holdfast admin rebalance rate default`,
 		Args: cobra.ExactArgs(1),
-		RunE: f.withSession(setRate("rebalance/rate")),
+		RunE: cli.withSession(setRate("rebalance/rate")),
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 	"holdfast/api/admin"
 )
 
-func (f *adminCLI) newMasterKeyCmd() *cobra.Command {
+func (cli *adminCLI) newMasterKeyCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "master-key",
 		Short: "Manage master keys for SSE-S3 and SSE-KMS",
@@ -31,26 +31,26 @@ A master key cannot be deleted, because its objects would become unreadable. Dis
 		Args: cobra.NoArgs,
 	}
 	cmd.AddCommand(
-		f.newMasterKeyListCmd(),
-		f.newMasterKeyActionCmd("create", "Create a master key", `Creates a random 256-bit master key. Requests can refer to it as NAME, alias/NAME, or
+		cli.newMasterKeyListCmd(),
+		cli.newMasterKeyActionCmd("create", "Create a master key", `Creates a random 256-bit master key. Requests can refer to it as NAME, alias/NAME, or
 arn:aws:kms:REGION:ACCOUNT:key/NAME, where REGION is the server's region and ACCOUNT is the ID of
 the first account.`),
-		f.newMasterKeyActionCmd("rotate", "Create a new version of a master key", `Creates a new version of a master key, which is used for new objects. Existing objects keep their
+		cli.newMasterKeyActionCmd("rotate", "Create a new version of a master key", `Creates a new version of a master key, which is used for new objects. Existing objects keep their
 key version and remain readable. Takes effect on all nodes within 5 seconds, or within 5 minutes for
 buckets that use bucket keys.`),
-		f.newMasterKeyActionCmd("disable", "Disable a master key", `Disables a master key. Reads and writes that need it fail with KMS.DisabledException. Takes effect
+		cli.newMasterKeyActionCmd("disable", "Disable a master key", `Disables a master key. Reads and writes that need it fail with KMS.DisabledException. Takes effect
 on all nodes within 5 seconds, or within 5 minutes for buckets that use bucket keys.`),
-		f.newMasterKeyActionCmd("enable", "Enable a disabled master key", "Enables a disabled master key."),
+		cli.newMasterKeyActionCmd("enable", "Enable a disabled master key", "Enables a disabled master key."),
 	)
 	return cmd
 }
 
-func (f *adminCLI) newMasterKeyListCmd() *cobra.Command {
+func (cli *adminCLI) newMasterKeyListCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the master keys", Long: "Lists the master keys, sorted by name. The keys sse-s3 and aws/s3 are created on first use.",
 		Example: "  holdfast admin master-key list\n  holdfast admin master-key list --json | jq -r .master_keys[].name",
 		Args:    cobra.NoArgs,
-		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, _ []string) error {
 			var all struct {
 				MasterKeys []admin.MasterKey `json:"master_keys"`
 			}
@@ -80,10 +80,10 @@ func formatMasterKeyState(k *admin.MasterKey) string {
 	return "enabled"
 }
 
-func (f *adminCLI) newMasterKeyActionCmd(verb, short, long string) *cobra.Command {
+func (cli *adminCLI) newMasterKeyActionCmd(verb, short, long string) *cobra.Command {
 	return &cobra.Command{
 		Use: verb + " NAME", Short: short, Long: long, Example: "  holdfast admin master-key " + verb + " payroll", Args: cobra.ExactArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			var k admin.MasterKey
 			if err := s.client.post(ctx, "master-keys/"+verb, url.Values{"name": args}, &k); err != nil {
 				return err

@@ -20,20 +20,20 @@ import (
 // 20,000 bytes.
 const maxTokenFileSize = 64 << 10
 
-func (f *adminCLI) newOIDCCmd() *cobra.Command {
+func (cli *adminCLI) newOIDCCmd() *cobra.Command {
 	return newCommandGroup("oidc", "Manage OpenID Connect identity providers and test their tokens", `Manages the identity providers whose users can sign in. A role's trust policy determines which of
 these users can assume the role. Create roles with "holdfast admin role". See docs/oidc.md for a
 step-by-step guide.`, `  holdfast admin oidc create https://id.example.com/realms/staff holdfast
   holdfast admin oidc test token.jwt`,
-		f.newIAMListCmd("list", "List the identity providers", "Lists the identity providers of the account.", "oidc list", "ListOpenIDConnectProviders", nil, []string{"ARN=Arn"}),
-		f.newIAMActionCmd("create ISSUER CLIENT-ID", "Register an identity provider", "Registers an identity provider. Its tokens are accepted if they were issued for CLIENT-ID.",
+		cli.newIAMListCmd("list", "List the identity providers", "Lists the identity providers of the account.", "oidc list", "ListOpenIDConnectProviders", nil, []string{"ARN=Arn"}),
+		cli.newIAMActionCmd("create ISSUER CLIENT-ID", "Register an identity provider", "Registers an identity provider. Its tokens are accepted if they were issued for CLIENT-ID.",
 			"oidc create https://id.example.com/realms/staff holdfast", "CreateOpenIDConnectProvider", "Registered %s with client ID %s.", "Url", "ClientIDList.member.1"),
-		f.newIAMActionCmd("delete ARN", "Delete an identity provider", "Deletes an identity provider. Its users can no longer sign in, but existing sessions remain valid\nuntil they expire.",
+		cli.newIAMActionCmd("delete ARN", "Delete an identity provider", "Deletes an identity provider. Its users can no longer sign in, but existing sessions remain valid\nuntil they expire.",
 			"oidc delete arn:aws:iam::123456789012:oidc-provider/id.example.com/realms/staff", "DeleteOpenIDConnectProvider", "Deleted %s.", "OpenIDConnectProviderArn"),
-		f.newOIDCTestCmd())
+		cli.newOIDCTestCmd())
 }
 
-func (f *adminCLI) newOIDCTestCmd() *cobra.Command {
+func (cli *adminCLI) newOIDCTestCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "test TOKEN-FILE", Short: "Show which roles a token can assume, and why others are denied",
 		Long: `Verifies a token and checks it against every role that trusts its provider. For each role that the
@@ -49,7 +49,7 @@ Exit status:
   kubectl create token backup --namespace apps --audience holdfast | holdfast admin oidc test -`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return f.withSession(func(ctx context.Context, s *session, args []string) error {
+			return cli.withSession(func(ctx context.Context, s *session, args []string) error {
 				token, err := readToken(args[0], cmd.InOrStdin())
 				if err != nil {
 					return err

@@ -15,23 +15,23 @@ import (
 // accessKeyColumns lists the columns of a table of access keys.
 var accessKeyColumns = []string{"ACCESS KEY=AccessKeyId", "STATE=Status", "CREATED=CreateDate", "EXPIRES=Expiration", "OWN POLICY=HasPolicy"}
 
-func (f *adminCLI) newAccessKeyCmd() *cobra.Command {
+func (cli *adminCLI) newAccessKeyCmd() *cobra.Command {
 	return newCommandGroup("key", "Manage users' access keys", "Manages the access keys that users sign requests with. A user can have two keys, so that you can\nrotate them without downtime.",
 		`  holdfast admin key create ann
   holdfast admin key disable ann AKIA…`,
-		f.withRootFlag(f.newIAMListCmd("list USER", "List a user's keys", "Lists the access keys of a user, or of the account's root user with --root. Secret keys are not\nshown. OWN POLICY (HasPolicy in JSON) shows whether the key is further restricted by its own policy.", "key list ann", "ListAccessKeys", []string{"UserName"},
+		cli.withRootFlag(cli.newIAMListCmd("list USER", "List a user's keys", "Lists the access keys of a user, or of the account's root user with --root. Secret keys are not\nshown. OWN POLICY (HasPolicy in JSON) shows whether the key is further restricted by its own policy.", "key list ann", "ListAccessKeys", []string{"UserName"},
 			accessKeyColumns)),
-		f.newKeyCreateCmd(),
-		f.withRootFlag(f.newKeyToggleCmd("disable", "Inactive", "Disable a key: reject requests signed with it")),
-		f.withRootFlag(f.newKeyToggleCmd("enable", "Active", "Enable a disabled key")),
-		f.withRootFlag(f.newKeyDeleteCmd()))
+		cli.newKeyCreateCmd(),
+		cli.withRootFlag(cli.newKeyToggleCmd("disable", "Inactive", "Disable a key: reject requests signed with it")),
+		cli.withRootFlag(cli.newKeyToggleCmd("enable", "Active", "Enable a disabled key")),
+		cli.withRootFlag(cli.newKeyDeleteCmd()))
 }
 
-func (f *adminCLI) newKeyDeleteCmd() *cobra.Command {
+func (cli *adminCLI) newKeyDeleteCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "delete USER KEY", Short: "Delete a key", Long: "Deletes an access key. This cannot be undone.",
 		Example: "  holdfast admin key delete ann AKIA…", Args: cobra.ExactArgs(2),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			if _, _, err := s.client.callIAM(ctx, "DeleteAccessKey", url.Values{"UserName": args[:1], "AccessKeyId": args[1:]}); err != nil {
 				return err
 			}
@@ -44,11 +44,11 @@ func (f *adminCLI) newKeyDeleteCmd() *cobra.Command {
 	}
 }
 
-func (f *adminCLI) newKeyCreateCmd() *cobra.Command {
+func (cli *adminCLI) newKeyCreateCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "create USER", Short: "Create and print an access key for a user", Example: "  holdfast admin key create ann", Args: cobra.ExactArgs(1),
 		Long: "Creates an access key. The secret key is shown only once.",
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			_, created, err := s.client.callIAM(ctx, "CreateAccessKey", url.Values{"UserName": args})
 			if err != nil {
 				return err
@@ -59,10 +59,10 @@ func (f *adminCLI) newKeyCreateCmd() *cobra.Command {
 	}
 }
 
-func (f *adminCLI) newKeyToggleCmd(verb, status, short string) *cobra.Command {
+func (cli *adminCLI) newKeyToggleCmd(verb, status, short string) *cobra.Command {
 	return &cobra.Command{
 		Use: verb + " USER KEY", Short: short, Long: short + ". Takes effect on all nodes within 2 seconds.", Example: "  holdfast admin key " + verb + " ann AKIA…", Args: cobra.ExactArgs(2),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			if _, _, err := s.client.callIAM(ctx, "UpdateAccessKey", url.Values{"UserName": args[:1], "AccessKeyId": args[1:], "Status": {status}}); err != nil {
 				return err
 			}
@@ -71,20 +71,20 @@ func (f *adminCLI) newKeyToggleCmd(verb, status, short string) *cobra.Command {
 	}
 }
 
-func (f *adminCLI) newPolicyCmd() *cobra.Command {
+func (cli *adminCLI) newPolicyCmd() *cobra.Command {
 	return newCommandGroup("policy", "Manage policies, which grant permissions to users, groups and roles", `Creates policies from JSON documents in the AWS policy format, and attaches them to users, groups
 and roles. Several policies are built in, such as AmazonS3FullAccess and AmazonS3ReadOnlyAccess.
 The built-in policies ClusterViewer and ClusterOperator make administrators; only root can attach them.`, `  holdfast admin policy create photos photos.json
   holdfast admin policy attach photos --user ann
   holdfast admin policy attach AmazonS3ReadOnlyAccess --group staff`,
-		f.newIAMListCmd("list", "List the policies", "Lists the account's policies and the built-in ones.", "policy list", "ListPolicies", nil,
+		cli.newIAMListCmd("list", "List the policies", "Lists the account's policies and the built-in ones.", "policy list", "ListPolicies", nil,
 			[]string{"NAME=PolicyName", "ARN=Arn", "ATTACHED=AttachmentCount"}),
-		f.newPolicyCreateCmd(), f.newPolicyShowCmd(), f.newPolicySimulateCmd(),
-		f.newPolicyAttachmentCmd("attach", "Attach a policy to a user, a group or a role", "Attach", "now has"),
-		f.newPolicyAttachmentCmd("detach", "Detach a policy from a user, a group or a role", "Detach", "no longer has"),
+		cli.newPolicyCreateCmd(), cli.newPolicyShowCmd(), cli.newPolicySimulateCmd(),
+		cli.newPolicyAttachmentCmd("attach", "Attach a policy to a user, a group or a role", "Attach", "now has"),
+		cli.newPolicyAttachmentCmd("detach", "Detach a policy from a user, a group or a role", "Detach", "no longer has"),
 		&cobra.Command{
 			Use: "delete NAME", Short: "Delete a policy", Long: "Deletes a policy. Fails if it is still attached to a user, group or role.", Example: "  holdfast admin policy delete photos", Args: cobra.ExactArgs(1),
-			RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+			RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 				arn, err := s.resolvePolicyARN(ctx, args[0])
 				if err == nil {
 					err = s.prunePolicyVersions(ctx, arn, 0)
@@ -100,11 +100,11 @@ The built-in policies ClusterViewer and ClusterOperator make administrators; onl
 		})
 }
 
-func (f *adminCLI) newPolicyCreateCmd() *cobra.Command {
+func (cli *adminCLI) newPolicyCreateCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "create NAME FILE", Short: "Create or update a policy from a JSON file", Example: "  holdfast admin policy create photos photos.json", Args: cobra.ExactArgs(2),
 		Long: "Creates a policy from a JSON file. If the policy already exists, the file becomes its new default\nversion. Takes effect on all nodes within 2 seconds.",
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			document, err := readPolicy(args[1])
 			if err != nil {
 				return err
@@ -129,12 +129,12 @@ func (f *adminCLI) newPolicyCreateCmd() *cobra.Command {
 	}
 }
 
-func (f *adminCLI) newPolicyAttachmentCmd(verb, short, action, resultPhrase string) *cobra.Command {
+func (cli *adminCLI) newPolicyAttachmentCmd(verb, short, action, resultPhrase string) *cobra.Command {
 	var user, group, role string
 	cmd := &cobra.Command{
 		Use: verb + " NAME --user USER|--group GROUP|--role ROLE", Short: short, Long: short + ". Takes effect on all nodes within 2 seconds.",
 		Example: "  holdfast admin policy " + verb + " AmazonS3ReadOnlyAccess --user ann", Args: cobra.ExactArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			kind, name := "", ""
 			for k, n := range map[string]string{"User": user, "Group": group, "Role": role} {
 				switch {

@@ -22,12 +22,12 @@ type policyDetails struct {
 	Document json.RawMessage `json:"Document"`
 }
 
-func (f *adminCLI) newPolicyShowCmd() *cobra.Command {
+func (cli *adminCLI) newPolicyShowCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "show NAME", Short: "Show a policy's document and where it is attached", Args: cobra.ExactArgs(1),
 		Long:    "Shows the default version of a policy, and the users, groups and roles that it is attached to.",
 		Example: "  holdfast admin policy show photos\n  holdfast admin policy show photos --json | jq .Document > photos.json",
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			p, err := s.fetchPolicy(ctx, args[0])
 			if err != nil {
 				return err

@@ -15,7 +15,7 @@ import (
 	"holdfast/internal/quantity"
 )
 
-func (f *adminCLI) newRepairCmd() *cobra.Command {
+func (cli *adminCLI) newRepairCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "repair",
 		Short: "Monitor repairs and configure when they start",
@@ -27,7 +27,7 @@ and rebuilds its data on other drives.`,
   holdfast admin repair after 30m`,
 		Args: cobra.NoArgs,
 	}
-	cmd.AddCommand(f.newTaskStatusCmd("repair", "Show repair progress and unreachable drives", printRepair), f.newRepairRateCmd(), &cobra.Command{
+	cmd.AddCommand(cli.newTaskStatusCmd("repair", "Show repair progress and unreachable drives", printRepair), cli.newRepairRateCmd(), &cobra.Command{
 		Use:   "after DURATION",
 		Short: "Set how long a drive can be unreachable before its data is rebuilt",
 		Long: `Sets how long a drive can be unreachable before its data is rebuilt on other drives, for example 30m
@@ -36,7 +36,7 @@ or 2h. The setting applies to the whole cluster. Use "default" to return to each
 		Example: `  holdfast admin repair after 2h
   holdfast admin repair after default`,
 		Args: cobra.ExactArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			var d time.Duration
 			if !strings.EqualFold(args[0], "default") {
 				var err error
@@ -53,7 +53,7 @@ or 2h. The setting applies to the whole cluster. Use "default" to return to each
 	return cmd
 }
 
-func (f *adminCLI) newRepairRateCmd() *cobra.Command {
+func (cli *adminCLI) newRepairRateCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "rate BYTES-PER-SECOND",
 		Short: "Limit the rate at which each node rebuilds data",
@@ -63,7 +63,7 @@ effect immediately. A lower rate extends the time during which redundancy is red
 		Example: `  holdfast admin repair rate 50MiB
   holdfast admin repair rate default`,
 		Args: cobra.ExactArgs(1),
-		RunE: f.withSession(setRate("repair/rate")),
+		RunE: cli.withSession(setRate("repair/rate")),
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 	"holdfast/internal/plaintext"
 )
 
-func (f *adminCLI) newReplicationCmd() *cobra.Command {
+func (cli *adminCLI) newReplicationCmd() *cobra.Command {
 	return newCommandGroup("replication", "Replicate buckets to another store", `Replicates buckets to another Holdfast cluster or any other S3 store:
 
   1. If the destination is a Holdfast cluster, register this cluster there:
@@ -24,15 +24,15 @@ A rule specifies the target and the destination bucket with the ARN arn:aws:s3::
 there is only one target, you can also use arn:aws:s3:::BUCKET.`,
 		`  holdfast admin replication target add dr --url https://dr.example.com:9000 --target-credentials dr.env --target-ca dr-ca.pem
   holdfast admin replication status`,
-		f.newReplicationSourceCmd(), f.newReplicationTargetCmd(), f.newReplicationStatusCmd())
+		cli.newReplicationSourceCmd(), cli.newReplicationTargetCmd(), cli.newReplicationStatusCmd())
 }
 
-func (f *adminCLI) newReplicationTargetCmd() *cobra.Command {
+func (cli *adminCLI) newReplicationTargetCmd() *cobra.Command {
 	return newCommandGroup("target", "Add, test and remove replication targets", "Adds, tests and removes the stores that buckets are replicated to.",
-		"  holdfast admin replication target test dr", f.newReplicationTargetAddCmd(), f.newTargetTestCmd(), f.newTargetAllowCmd(), f.newTargetDenyCmd(), f.newTargetRemoveCmd())
+		"  holdfast admin replication target test dr", cli.newReplicationTargetAddCmd(), cli.newTargetTestCmd(), cli.newTargetAllowCmd(), cli.newTargetDenyCmd(), cli.newTargetRemoveCmd())
 }
 
-func (f *adminCLI) newReplicationTargetAddCmd() *cobra.Command {
+func (cli *adminCLI) newReplicationTargetAddCmd() *cobra.Command {
 	t := targets.Target{Kind: targets.S3}
 	var files targetFiles
 	cmd := &cobra.Command{
@@ -49,7 +49,7 @@ With --replicate-sse-c, a Holdfast target also receives SSE-C objects and their 
 including those that were skipped earlier. Neither cluster needs the keys. Repeat the flag whenever
 you replace the target.`,
 		Example: "  holdfast admin replication target add dr --url https://dr.example.com:9000 --target-credentials dr.env --target-ca dr-ca.pem", Args: cobra.ExactArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			body, err := files.marshalSecrets(&t)
 			if err != nil {
 				return err

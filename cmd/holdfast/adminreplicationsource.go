@@ -16,15 +16,15 @@ import (
 	"holdfast/internal/release"
 )
 
-func (f *adminCLI) newReplicationSourceCmd() *cobra.Command {
+func (cli *adminCLI) newReplicationSourceCmd() *cobra.Command {
 	return newCommandGroup("source", "Manage the clusters that can replicate to this cluster", `Registers the clusters that can replicate to buckets in this cluster, and generates their
 credentials. Ordinary users cannot write replicas, regardless of their policies.`,
 		`  holdfast admin replication source add home --buckets photos > home.env
   holdfast admin replication source list`,
-		f.newReplicationSourceAddCmd(), f.newReplicationSourceListCmd(), f.newReplicationSourceRemoveCmd())
+		cli.newReplicationSourceAddCmd(), cli.newReplicationSourceListCmd(), cli.newReplicationSourceRemoveCmd())
 }
 
-func (f *adminCLI) newReplicationSourceAddCmd() *cobra.Command {
+func (cli *adminCLI) newReplicationSourceAddCmd() *cobra.Command {
 	var buckets []string
 	var lift bool
 	cmd := &cobra.Command{
@@ -42,7 +42,7 @@ retention is then replicated too. Compliance retention is never shortened. The f
 source rotate the SSE-C keys of versions that were written in this cluster.`,
 		Example: `  (umask 077; holdfast admin replication source add home --buckets photos,videos > home.env)
   holdfast admin replication source add home --buckets music`, Args: cobra.ExactArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			var added admin.AddedSource
 			q := url.Values{"source": args, "buckets": {strings.Join(buckets, ",")}, "lift_locks": {strconv.FormatBool(lift)}}
 			if err := s.client.post(ctx, "replication/sources/add", q, &added); err != nil {
@@ -64,11 +64,11 @@ source rotate the SSE-C keys of versions that were written in this cluster.`,
 	return cmd
 }
 
-func (f *adminCLI) newReplicationSourceListCmd() *cobra.Command {
+func (cli *adminCLI) newReplicationSourceListCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the clusters that can replicate to this cluster", Long: "Lists the sources and their buckets, and any clusters that were rejected in the last hour.",
 		Example: "  holdfast admin replication source list", Args: cobra.NoArgs,
-		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, _ []string) error {
 			var all admin.SourceList
 			if err := s.client.get(ctx, "replication/sources", nil, &all); err != nil {
 				return err
@@ -89,11 +89,11 @@ func (f *adminCLI) newReplicationSourceListCmd() *cobra.Command {
 	}
 }
 
-func (f *adminCLI) newReplicationSourceRemoveCmd() *cobra.Command {
+func (cli *adminCLI) newReplicationSourceRemoveCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "remove NAME", Short: "Stop accepting replicas from a cluster", Long: "Deletes a source and its credentials. Objects that it has already replicated are kept.",
 		Example: "  holdfast admin replication source remove home", Args: cobra.ExactArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			var done map[string]string
 			if err := s.client.post(ctx, "replication/sources/remove", url.Values{"source": args}, &done); err != nil {
 				return err

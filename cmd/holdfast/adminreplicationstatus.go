@@ -19,7 +19,7 @@ type replicationStatus struct {
 	Versions []*replicator.Tally `json:"versions,omitempty"` // set only with --count
 }
 
-func (f *adminCLI) newReplicationStatusCmd() *cobra.Command {
+func (cli *adminCLI) newReplicationStatusCmd() *cobra.Command {
 	var count bool
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show the replication lag of each target",
@@ -32,7 +32,7 @@ rules. It counts the versions that have been replicated and those that will not 
 (with the reason) and versions that match no rule. SSE-C is the number of versions with a
 customer-provided key, whatever their status. They fail unless the target has --replicate-sse-c.`,
 		Example: "  holdfast admin replication status\n  holdfast admin replication status --count", Args: cobra.NoArgs,
-		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, _ []string) error {
 			out := replicationStatus{Targets: []targets.Status{}}
 			all, err := s.fetchTargets(ctx, "")
 			if err != nil {

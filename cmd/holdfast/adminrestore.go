@@ -24,7 +24,7 @@ type restoreFlags struct {
 	parallel        int
 }
 
-func (f *adminCLI) newBucketRestoreCmd() *cobra.Command {
+func (cli *adminCLI) newBucketRestoreCmd() *cobra.Command {
 	q := &restoreFlags{}
 	cmd := &cobra.Command{
 		Use:   "restore BUCKET --to TIME",
@@ -60,7 +60,7 @@ restored, or if no object matches --prefix.`,
   holdfast admin bucket restore photos --to "2026-12-20 18:00"
   holdfast admin bucket restore photos --prefix 2026/ --to 2h --keep-new`,
 		Args: cobra.ExactArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			return s.restoreBucket(ctx, args[0], q, time.Now())
 		}),
 	}

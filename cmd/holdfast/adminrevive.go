@@ -20,7 +20,7 @@ import (
 // metadata groups that have no leader.
 var errLeaderlessGroups = errors.New("some metadata groups have no leader")
 
-func (f *adminCLI) newReviveCmd() *cobra.Command {
+func (cli *adminCLI) newReviveCmd() *cobra.Command {
 	var code string
 	cmd := &cobra.Command{
 		Use:   "revive",
@@ -41,7 +41,7 @@ Exit status: 0 if all groups are available; 1 otherwise.`,
 		Example: `  holdfast admin revive                          # show the missing drives and a confirmation code
   holdfast admin revive --confirm 5a1f0c…-3b…    # recover without those drives`,
 		Args: cobra.NoArgs,
-		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, _ []string) error {
 			var l revive.LossReport
 			var err error
 			if code == "" {

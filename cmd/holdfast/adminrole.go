@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func (f *adminCLI) newRoleCmd() *cobra.Command {
+func (cli *adminCLI) newRoleCmd() *cobra.Command {
 	return newCommandGroup("role", "Manage roles, which users and applications assume temporarily", `Manages the roles of the account that your credentials belong to. A role's trust policy specifies
 who can assume the role, and its other policies specify what the temporary credentials can do.
 
@@ -20,13 +20,13 @@ Users of the account assume a role with "aws sts assume-role". Pods and external
 with a token from an identity provider; see "holdfast admin oidc --help".`, `  holdfast admin role create backup trust.json
   holdfast admin policy attach AmazonS3ReadOnlyAccess --role backup
   holdfast admin role show backup`,
-		f.newIAMListCmd("list", "List the roles", "Lists the roles by name.", "role list", "ListRoles", nil, []string{"NAME=RoleName", "ARN=Arn", "CREATED=CreateDate"}),
-		f.newRoleCreateCmd(), f.newRoleShowCmd(),
-		f.newIAMDeleteCmd("role", "backup", "Role", "Deletes a role. Fails if the role still has policies, unless you use --force to remove them first.\nThe role's credentials stop working within 2 seconds.",
+		cli.newIAMListCmd("list", "List the roles", "Lists the roles by name.", "role list", "ListRoles", nil, []string{"NAME=RoleName", "ARN=Arn", "CREATED=CreateDate"}),
+		cli.newRoleCreateCmd(), cli.newRoleShowCmd(),
+		cli.newIAMDeleteCmd("role", "backup", "Role", "Deletes a role. Fails if the role still has policies, unless you use --force to remove them first.\nThe role's credentials stop working within 2 seconds.",
 			"remove the role's policies first", roleDependencies))
 }
 
-func (f *adminCLI) newRoleCreateCmd() *cobra.Command {
+func (cli *adminCLI) newRoleCreateCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "create NAME TRUST-FILE", Short: "Create a role or update its trust policy", Args: cobra.ExactArgs(2),
 		Long: `Creates a role with no permissions. TRUST-FILE contains its trust policy in the AWS JSON format. If
@@ -39,7 +39,7 @@ assume the role:
 
 To find a user's ARN, run "holdfast admin user list".`,
 		Example: "  holdfast admin role create backup trust.json",
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			document, err := readPolicy(args[1])
 			if err != nil {
 				return err
@@ -70,11 +70,11 @@ type roleDetails struct {
 	Trust json.RawMessage `json:"AssumeRolePolicyDocument"`
 }
 
-func (f *adminCLI) newRoleShowCmd() *cobra.Command {
+func (cli *adminCLI) newRoleShowCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "show NAME", Short: "Show a role and its policies", Long: "Shows a role's ARN, its policies, and the trust policy that specifies who can assume it.",
 		Example: "  holdfast admin role show backup", Args: cobra.ExactArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			r, err := s.fetchRole(ctx, args[0])
 			if err != nil {
 				return err

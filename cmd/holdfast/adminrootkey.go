@@ -11,7 +11,7 @@ import (
 // withRootFlag adds the --root flag to an access key command whose first argument is USER. If the
 // flag is set, the argument is omitted and the command sends an empty user name. IAM interprets an
 // empty name as the calling user.
-func (f *adminCLI) withRootFlag(cmd *cobra.Command) *cobra.Command {
+func (cli *adminCLI) withRootFlag(cmd *cobra.Command) *cobra.Command {
 	root := cmd.Flags().Bool("root", false, "manage the keys of the account's root user; omit USER")
 	checkArgs, run := cmd.Args, cmd.RunE
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
@@ -24,7 +24,7 @@ func (f *adminCLI) withRootFlag(cmd *cobra.Command) *cobra.Command {
 		if !*root {
 			return run(cmd, args)
 		}
-		if err := f.withSession(requireRoot)(cmd, nil); err != nil {
+		if err := cli.withSession(requireRoot)(cmd, nil); err != nil {
 			return err
 		}
 		return run(cmd, append([]string{""}, args...))

@@ -15,7 +15,7 @@ import (
 	"holdfast/cluster/operations"
 )
 
-func (f *adminCLI) newSchemeCmd() *cobra.Command {
+func (cli *adminCLI) newSchemeCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "scheme",
 		Short: "Change the erasure coding scheme, and follow the re-encoding",
@@ -26,16 +26,16 @@ the cluster serves requests. "holdfast admin rebalance" pauses and throttles the
   holdfast admin scheme status --watch`,
 		Args: cobra.NoArgs,
 	}
-	status := f.newTaskStatusCmd("scheme", "Show how much data has each scheme, and the progress of re-encoding", printSchemes)
+	status := cli.newTaskStatusCmd("scheme", "Show how much data has each scheme, and the progress of re-encoding", printSchemes)
 	status.Example += "s" // the JSON field is .schemes
-	cmd.AddCommand(f.newSchemeSetCmd(), status, f.newSchemeWidthCmd())
+	cmd.AddCommand(cli.newSchemeSetCmd(), status, cli.newSchemeWidthCmd())
 	return cmd
 }
 
 // schemeSetOptions holds the flags of "scheme set".
 type schemeSetOptions struct{ dryRun, wait, yes bool }
 
-func (f *adminCLI) newSchemeSetCmd() *cobra.Command {
+func (cli *adminCLI) newSchemeSetCmd() *cobra.Command {
 	var o schemeSetOptions
 	cmd := &cobra.Command{
 		Use:   "set K+M",
@@ -50,7 +50,7 @@ that tolerates fewer failures must be confirmed, at the prompt or with --yes.`,
   holdfast admin scheme set 8+4 --wait
   holdfast admin scheme set 4+2 --yes`,
 		Args: cobra.MinimumNArgs(1), // "8 + 4" is three arguments
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			return s.setScheme(ctx, strings.Join(args, " "), o)
 		}),
 	}
@@ -60,7 +60,7 @@ that tolerates fewer failures must be confirmed, at the prompt or with --yes.`,
 	return cmd
 }
 
-func (f *adminCLI) newSchemeWidthCmd() *cobra.Command {
+func (cli *adminCLI) newSchemeWidthCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "width by-size|full",
 		Short: "Choose whether small objects have fewer data shards",
@@ -70,7 +70,7 @@ fewer disk operations, and takes more space. It has as many parity shards as any
 With full, all objects use the whole scheme, and the existing small objects are re-encoded.`,
 		Example: "  holdfast admin scheme width full\n  holdfast admin scheme width by-size",
 		Args:    cobra.ExactArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			var settings operations.Settings
 			if err := s.client.post(ctx, "scheme/width", url.Values{"width": {strings.ToLower(args[0])}}, &settings); err != nil {
 				return err

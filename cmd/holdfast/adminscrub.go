@@ -14,9 +14,9 @@ import (
 	"holdfast/cluster/operations"
 )
 
-func (f *adminCLI) newScrubCmd() *cobra.Command {
+func (cli *adminCLI) newScrubCmd() *cobra.Command {
 	var wait, deep bool
-	run := f.withSession(func(ctx context.Context, s *session, _ []string) error { return s.startScrub(ctx, deep, wait) })
+	run := cli.withSession(func(ctx context.Context, s *session, _ []string) error { return s.startScrub(ctx, deep, wait) })
 	flags := func(c *cobra.Command) {
 		boolVar(c.Flags(), &deep, "deep", false, "also read every object, except SSE-C objects, and verify its checksum")
 		boolVar(c.Flags(), &wait, "wait", false, "show progress and wait until the scrub is complete")
@@ -59,13 +59,13 @@ inconsistent; 0 otherwise.`,
 		RunE:    run,
 	}
 	flags(start)
-	cmd.AddCommand(start, f.newTaskStatusCmd("scrub", "Show scrub progress and when the last scrub finished", printScrub), f.newScrubRateCmd(),
-		f.newSettingCmd("pause", "Pause scrubbing", "scrub pause", "scrub/pause", "Pauses periodic and requested scrubs on all nodes until you run \"holdfast admin scrub resume\".\nRepairs continue."),
-		f.newSettingCmd("resume", "Resume scrubbing", "scrub resume", "scrub/resume", "Resumes the scrubs from where they were paused."))
+	cmd.AddCommand(start, cli.newTaskStatusCmd("scrub", "Show scrub progress and when the last scrub finished", printScrub), cli.newScrubRateCmd(),
+		cli.newSettingCmd("pause", "Pause scrubbing", "scrub pause", "scrub/pause", "Pauses periodic and requested scrubs on all nodes until you run \"holdfast admin scrub resume\".\nRepairs continue."),
+		cli.newSettingCmd("resume", "Resume scrubbing", "scrub resume", "scrub/resume", "Resumes the scrubs from where they were paused."))
 	return cmd
 }
 
-func (f *adminCLI) newScrubRateCmd() *cobra.Command {
+func (cli *adminCLI) newScrubRateCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "rate BYTES-PER-SECOND",
 		Short: "Limit the rate at which a scrub reads each drive",
@@ -74,7 +74,7 @@ Takes effect within seconds. With "default", the rate is 32 MiB/s, or higher if 
 read the fullest drive in half of --scrub-interval.`,
 		Example: "  holdfast admin scrub rate 100MiB\n  holdfast admin scrub rate default",
 		Args:    cobra.ExactArgs(1),
-		RunE:    f.withSession(setRate("scrub/rate")),
+		RunE:    cli.withSession(setRate("scrub/rate")),
 	}
 }
 

@@ -22,7 +22,7 @@ const (
 	exitRestartNeeded exitStatus = 3 // some nodes still need the new secret
 )
 
-func (f *adminCLI) newSecretCmd() *cobra.Command {
+func (cli *adminCLI) newSecretCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "secret",
 		Short: "Rotate the cluster secret",
@@ -40,22 +40,22 @@ re-encrypted.`,
   holdfast admin secret finish`,
 		Args: cobra.NoArgs,
 	}
-	cmd.AddCommand(f.newSecretStatusCmd(), f.newSecretRotateCmd(),
-		f.newSecretEndRotationCmd("finish", "Finish the rotation and reject the old secret", `Finishes the rotation. The cluster then rejects nodes that still have the old secret, and their logs
+	cmd.AddCommand(cli.newSecretStatusCmd(), cli.newSecretRotateCmd(),
+		cli.newSecretEndRotationCmd("finish", "Finish the rotation and reject the old secret", `Finishes the rotation. The cluster then rejects nodes that still have the old secret, and their logs
 explain what to do. Fails if any node is unreachable or is still configured with the old secret.
 
 Temporary credentials (STS) remain valid until they expire, which takes at most 36 hours. If the old
 secret has leaked, use --end-sessions, because anyone who has the secret can forge temporary
 credentials.`,
 			"finish even if nodes are unreachable or have the old secret; the cluster rejects them until they restart with the new one"),
-		f.newSecretEndRotationCmd("cancel", "Cancel the rotation and keep the old secret", `Cancels an unfinished rotation. The cluster keeps the old secret and rejects the new one. Fails if
+		cli.newSecretEndRotationCmd("cancel", "Cancel the rotation and keep the old secret", `Cancels an unfinished rotation. The cluster keeps the old secret and rejects the new one. Fails if
 any node is unreachable or is already configured with the new secret.`,
 			"cancel even if nodes are unreachable or have the new secret; the cluster rejects them until they restart with the old one"),
 	)
 	return cmd
 }
 
-func (f *adminCLI) newSecretStatusCmd() *cobra.Command {
+func (cli *adminCLI) newSecretStatusCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "status", Short: "Show which secret each node has",
 		Long: `Shows the fingerprint of the secret that each node is configured with, and the next step.
@@ -67,7 +67,7 @@ Exit status:
   3  Some nodes still need to be restarted with the new secret.`,
 		Example: "  holdfast admin secret status\n  holdfast admin secret status --json | jq -r '.nodes[] | select(.secret != \"new\") | .name'",
 		Args:    cobra.NoArgs,
-		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, _ []string) error {
 			var st operations.SecretStatus
 			if err := s.client.get(ctx, "secret", nil, &st); err != nil {
 				return err
@@ -86,7 +86,7 @@ Exit status:
 	}
 }
 
-func (f *adminCLI) newSecretRotateCmd() *cobra.Command {
+func (cli *adminCLI) newSecretRotateCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "rotate FILE", Short: "Accept a new secret in addition to the current one",
 		Long: `Reads the new secret from FILE. If FILE does not exist, it is created with a random secret and mode
@@ -95,7 +95,7 @@ func (f *adminCLI) newSecretRotateCmd() *cobra.Command {
 If restarting all nodes takes longer than a week, run the command again. It is safe to repeat.`,
 		Example: "  holdfast admin secret rotate new.secret",
 		Args:    cobra.ExactArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			next, created, err := secret.LoadOrCreate(args[0], rand.Reader)
 			if err != nil {
 				return err
@@ -119,11 +119,11 @@ If restarting all nodes takes longer than a week, run the command again. It is s
 	}
 }
 
-func (f *adminCLI) newSecretEndRotationCmd(verb, short, long, forceHelp string) *cobra.Command {
+func (cli *adminCLI) newSecretEndRotationCmd(verb, short, long, forceHelp string) *cobra.Command {
 	var force, endSessions bool
 	cmd := &cobra.Command{
 		Use: verb, Short: short, Long: long, Example: "  holdfast admin secret " + verb, Args: cobra.NoArgs,
-		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, _ []string) error {
 			var st operations.SecretStatus
 			args := url.Values{"force": {strconv.FormatBool(force)}}
 			if endSessions {

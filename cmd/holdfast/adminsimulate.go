@@ -13,7 +13,7 @@ import (
 	"holdfast/api/admin"
 )
 
-func (f *adminCLI) newPolicySimulateCmd() *cobra.Command {
+func (cli *adminCLI) newPolicySimulateCmd() *cobra.Command {
 	var account, user, action, resource string
 	var conditions []string
 	cmd := &cobra.Command{
@@ -27,7 +27,7 @@ part of the resource after the bucket is the prefix. The exit status is 0 even i
 denied.`,
 		Example: `  holdfast admin policy simulate --user ann --action s3:GetObject --resource photos/cat.jpg
   holdfast admin policy simulate --user role/etl --action s3:ListBucket --resource logs/2026/ --context aws:SourceIp=10.0.0.7`,
-		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, _ []string) error {
 			if user, action = strings.TrimSpace(user), strings.TrimSpace(action); user == "" || action == "" {
 				return errors.New("set --user and --action")
 			}

@@ -17,7 +17,7 @@ import (
 	"holdfast/internal/quantity"
 )
 
-func (f *adminCLI) newSpeedtestCmd() *cobra.Command {
+func (cli *adminCLI) newSpeedtestCmd() *cobra.Command {
 	var options diagnostics.Options
 	var size string
 	cmd := &cobra.Command{
@@ -34,7 +34,7 @@ Drives that are nearly full are skipped.
 PUT and GET run inside the nodes, so they do not include HTTP or the network to your clients.`,
 		Example: "  holdfast admin speedtest\n  holdfast admin speedtest --size 64KiB --concurrency 32",
 		Args:    cobra.NoArgs,
-		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) (err error) {
+		RunE: cli.withSession(func(ctx context.Context, s *session, _ []string) (err error) {
 			if options.ObjectSize, err = quantity.ParseBytes(size); err != nil {
 				return fmt.Errorf("--size: %w", err)
 			}

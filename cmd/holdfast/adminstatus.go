@@ -24,7 +24,7 @@ var errReducedRedundancy = errors.New("redundancy is not full")
 // statusOptions selects the optional parts of the status output.
 type statusOptions struct{ all, groups bool }
 
-func (f *adminCLI) newStatusCmd() *cobra.Command {
+func (cli *adminCLI) newStatusCmd() *cobra.Command {
 	var l statusOptions
 	var watch bool
 	cmd := &cobra.Command{
@@ -40,7 +40,7 @@ Exit status: 0 if the cluster has full redundancy; 1 if it does not, or if no no
   holdfast admin status --groups --all
   holdfast admin status --json | jq -r '.drives[] | select(.alive | not) | .id'`,
 		Args: cobra.NoArgs,
-		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, _ []string) error {
 			full := true
 			err := s.showStatus(ctx, watch, func(w io.Writer, st *operations.Status) error {
 				full = st.Redundancy.Full

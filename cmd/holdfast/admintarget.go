@@ -18,7 +18,7 @@ import (
 	"holdfast/internal/secret"
 )
 
-func (f *adminCLI) newTargetCmd() *cobra.Command {
+func (cli *adminCLI) newTargetCmd() *cobra.Command {
 	return newCommandGroup("target", "Send bucket events to webhooks and message queues", `Manages the targets that receive bucket events: webhooks, Kafka, NATS, AMQP (RabbitMQ) and Redis.
 
 To use a target, a bucket owner adds its ARN, arn:aws:sqs:REGION::NAME, to the bucket's notification
@@ -29,13 +29,13 @@ use a target, unless you grant access to other accounts with "holdfast admin tar
   holdfast admin target list
   holdfast admin target status orders
   holdfast admin target remove orders`,
-		f.newTargetAddCmd(), f.newTargetListCmd(), f.newTargetStatusCmd(), f.newTargetTestCmd(), f.newTargetAllowCmd(), f.newTargetDenyCmd(), f.newTargetRemoveCmd())
+		cli.newTargetAddCmd(), cli.newTargetListCmd(), cli.newTargetStatusCmd(), cli.newTargetTestCmd(), cli.newTargetAllowCmd(), cli.newTargetDenyCmd(), cli.newTargetRemoveCmd())
 }
 
 // targetFiles holds the paths of a target's credentials and TLS files.
 type targetFiles struct{ credentials, ca, cert, key string }
 
-func (f *adminCLI) newTargetAddCmd() *cobra.Command {
+func (cli *adminCLI) newTargetAddCmd() *cobra.Command {
 	var t targets.Target
 	var files targetFiles
 	cmd := &cobra.Command{
@@ -62,7 +62,7 @@ AWS_SECRET_ACCESS_KEY are also accepted.`,
   holdfast admin target add log --kind kafka --url kafka://kafka1:9092,kafka2:9092 --topic s3-events
   holdfast admin target add old --kind redis --url redis://redis:6379/0 --topic uploads --format minio`,
 		Args: cobra.ExactArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			body, err := files.marshalSecrets(&t)
 			if err != nil {
 				return err
@@ -164,11 +164,11 @@ func (s *session) fetchTargets(ctx context.Context, name string) ([]targets.Stat
 	return nil, fmt.Errorf("target %q does not exist; run \"holdfast admin target list\" to see all targets", name)
 }
 
-func (f *adminCLI) newTargetListCmd() *cobra.Command {
+func (cli *adminCLI) newTargetListCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the targets and their ARNs", Long: "Lists the targets and the ARNs to use for them in notification configurations.",
 		Example: "  holdfast admin target list", Args: cobra.NoArgs,
-		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, _ []string) error {
 			all, err := s.fetchTargets(ctx, "")
 			if err != nil {
 				return err
@@ -189,7 +189,7 @@ func (f *adminCLI) newTargetListCmd() *cobra.Command {
 	}
 }
 
-func (f *adminCLI) newTargetStatusCmd() *cobra.Command {
+func (cli *adminCLI) newTargetStatusCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "status [NAME]", Short: "Show the delivery status and backlog of targets",
 		Long: `Shows, for each target, the time of the last delivery, the number of pending events and the age of
@@ -197,7 +197,7 @@ the oldest one, the number of dropped events, and the last error.
 
 Events are dropped if a target does not accept them for so long that a bucket's backlog fills up.`,
 		Example: "  holdfast admin target status\n  holdfast admin target status orders", Args: cobra.MaximumNArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			name := ""
 			if len(args) > 0 {
 				name = args[0]
@@ -234,11 +234,11 @@ Events are dropped if a target does not accept them for so long that a bucket's 
 	}
 }
 
-func (f *adminCLI) newTargetTestCmd() *cobra.Command {
+func (cli *adminCLI) newTargetTestCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "test NAME", Short: "Send a test event to a target", Long: `Sends an s3:TestEvent to a target and reports whether it was delivered.`,
 		Example: "  holdfast admin target test orders", Args: cobra.ExactArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			var done map[string]string
 			if err := s.client.post(ctx, "targets/test", url.Values{"target": args}, &done); err != nil {
 				return err
@@ -248,7 +248,7 @@ func (f *adminCLI) newTargetTestCmd() *cobra.Command {
 	}
 }
 
-func (f *adminCLI) newTargetAllowCmd() *cobra.Command {
+func (cli *adminCLI) newTargetAllowCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "allow NAME ACCOUNT [BUCKET...]", Short: "Allow an account's buckets to use a target",
 		Long: `Allows an account to use the target in the notification and replication rules of its buckets.
@@ -257,7 +257,7 @@ Deliveries use the target's credentials.
 If you specify buckets, the account can replicate only to those buckets in the destination store,
 plus any that you allowed earlier.`,
 		Example: "  holdfast admin target allow orders research\n  holdfast admin target allow dr research research-copies", Args: cobra.MinimumNArgs(2),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			q := url.Values{"target": args[:1], "account": args[1:2]}
 			if len(args) > 2 {
 				q.Set("buckets", strings.Join(args[2:], ","))
@@ -267,12 +267,12 @@ plus any that you allowed earlier.`,
 	}
 }
 
-func (f *adminCLI) newTargetDenyCmd() *cobra.Command {
+func (cli *adminCLI) newTargetDenyCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "deny NAME ACCOUNT", Short: "Revoke an account's access to a target",
 		Long:    "Revokes the access granted by \"holdfast admin target allow\". The account's rules are kept, and their\nevents are queued but not delivered.",
 		Example: "  holdfast admin target deny orders research", Args: cobra.ExactArgs(2),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			return s.updateGrants(ctx, "targets/deny", url.Values{"target": args[:1], "account": args[1:]})
 		}),
 	}
@@ -302,14 +302,14 @@ func formatGrants(grants []targets.Grant) string {
 	return strings.Join(texts, ", ")
 }
 
-func (f *adminCLI) newTargetRemoveCmd() *cobra.Command {
+func (cli *adminCLI) newTargetRemoveCmd() *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use: "remove NAME", Short: "Remove a target",
 		Long: `Deletes a target and its credentials. From then on, events are discarded for buckets whose
 notification configuration still refers to the target.`,
 		Example: "  holdfast admin target remove orders", Args: cobra.ExactArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			var done map[string]string
 			if err := s.client.post(ctx, "targets/remove", url.Values{"target": args, "force": {strconv.FormatBool(force)}}, &done); err != nil {
 				return err

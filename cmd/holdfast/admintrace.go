@@ -28,7 +28,7 @@ type traceOptions struct {
 	since    string
 }
 
-func (f *adminCLI) newTraceCmd() *cobra.Command {
+func (cli *adminCLI) newTraceCmd() *cobra.Command {
 	var o traceOptions
 	cmd := &cobra.Command{
 		Use:   "trace",
@@ -51,7 +51,7 @@ With --since, the command instead shows a sample of the slow and failed requests
   holdfast admin trace --since 15m --bucket photos
   holdfast admin trace --user ann --json | jq 'select(.type == "request")'`,
 		Args: cobra.NoArgs,
-		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, _ []string) error {
 			switch {
 			case o.SlowerThan < 0 || o.duration < 0:
 				return errors.New("--slower-than and --for must not be negative")

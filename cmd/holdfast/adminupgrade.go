@@ -16,7 +16,7 @@ import (
 // the command exits with a non-zero status.
 var errUnsafeToStop = errors.New("it is not safe to stop a node now")
 
-func (f *adminCLI) newUpgradeCmd() *cobra.Command {
+func (cli *adminCLI) newUpgradeCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "upgrade",
 		Short: "Upgrade the nodes one by one, without downtime",
@@ -44,7 +44,7 @@ Exit status: 0 if you can stop any one node now; 1 if you cannot, or if no node 
 		Example: `  holdfast admin upgrade status
   holdfast admin upgrade status --json | jq -r .step`,
 		Args: cobra.NoArgs,
-		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, _ []string) error {
 			var u operations.Upgrade
 			if err := s.client.get(ctx, "upgrade", nil, &u); err != nil {
 				return err
@@ -68,7 +68,7 @@ Exit status: 0 if you can stop any one node now; 1 if you cannot, or if no node 
 with older versions cannot join. Fails if any node, even a stopped one, still has an older version.`,
 		Example: "  holdfast admin upgrade finish",
 		Args:    cobra.NoArgs,
-		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, _ []string) error {
 			var done operations.FinishResult
 			if err := s.client.post(ctx, "upgrade/finish", nil, &done); err != nil {
 				return err

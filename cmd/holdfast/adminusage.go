@@ -32,7 +32,7 @@ type usageRow struct {
 	Growth *int64 `json:"grown_bytes,omitempty"`
 }
 
-func (f *adminCLI) newUsageCmd() *cobra.Command {
+func (cli *adminCLI) newUsageCmd() *cobra.Command {
 	var prefix string
 	var byAccount, byUser, asCSV bool
 	cmd := &cobra.Command{
@@ -53,7 +53,7 @@ imported, or stored before version 0.3.0.`,
   holdfast admin usage --by-user --prefix backup-
   holdfast admin usage --csv > usage.csv`,
 		Args: cobra.NoArgs,
-		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, _ []string) error {
 			if asCSV && s.json {
 				return errors.New("use --csv or --json, not both")
 			}

@@ -19,10 +19,10 @@ func newCommandGroup(use, short, long, example string, subcommands ...*cobra.Com
 // newIAMActionCmd returns a command that calls one IAM action. Each positional argument is sent as
 // the corresponding IAM parameter in paramNames. On success, the command formats successFormat with
 // the same arguments and prints the result.
-func (f *adminCLI) newIAMActionCmd(use, short, long, example, action, successFormat string, paramNames ...string) *cobra.Command {
+func (cli *adminCLI) newIAMActionCmd(use, short, long, example, action, successFormat string, paramNames ...string) *cobra.Command {
 	return &cobra.Command{
 		Use: use, Short: short, Long: long, Example: "  holdfast admin " + example, Args: cobra.ExactArgs(len(paramNames)),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			form, values := url.Values{}, make([]any, len(args))
 			for i, p := range paramNames {
 				form.Set(p, args[i])
@@ -47,10 +47,10 @@ func (s *session) printResult(result any, format string, args ...any) error {
 
 // newIAMListCmd returns a command that calls an IAM list action and prints one table row per
 // result. See iamTable for the format of columns.
-func (f *adminCLI) newIAMListCmd(use, short, long, example, action string, paramNames, columns []string) *cobra.Command {
+func (cli *adminCLI) newIAMListCmd(use, short, long, example, action string, paramNames, columns []string) *cobra.Command {
 	return &cobra.Command{
 		Use: use, Short: short, Long: long, Example: "  holdfast admin " + example, Args: cobra.ExactArgs(len(paramNames)),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			form := url.Values{}
 			for i, p := range paramNames {
 				form.Set(p, args[i])
@@ -85,25 +85,25 @@ func iamTable(members []iamFields, columns []string) *table {
 	return t
 }
 
-func (f *adminCLI) newUserCmd() *cobra.Command {
+func (cli *adminCLI) newUserCmd() *cobra.Command {
 	return newCommandGroup("user", "Manage users", `Manages the users of the account that your credentials belong to. A new user has no permissions
 until you attach a policy or add the user to a group. You can also manage users with AWS tools,
 through the IAM API on the S3 endpoint.`, `  holdfast admin user create ann
   holdfast admin key create ann
   holdfast admin policy attach AmazonS3ReadOnlyAccess --user ann`,
-		f.newIAMListCmd("list", "List the users", "Lists the users by name.", "user list", "ListUsers", nil, []string{"NAME=UserName", "ARN=Arn", "CREATED=CreateDate"}),
-		f.newIAMActionCmd("create NAME", "Create a user", "Creates a user with no access keys and no permissions.", "user create ann", "CreateUser", "Created user %s with no access keys and no permissions.", "UserName"),
-		f.newUserShowCmd(), f.newUserDisableCmd(), f.newUserEnableCmd(),
-		f.newIAMDeleteCmd("user", "ann", "User", `Deletes a user. Fails if the user still has access keys, policies or group memberships, unless you
+		cli.newIAMListCmd("list", "List the users", "Lists the users by name.", "user list", "ListUsers", nil, []string{"NAME=UserName", "ARN=Arn", "CREATED=CreateDate"}),
+		cli.newIAMActionCmd("create NAME", "Create a user", "Creates a user with no access keys and no permissions.", "user create ann", "CreateUser", "Created user %s with no access keys and no permissions.", "UserName"),
+		cli.newUserShowCmd(), cli.newUserDisableCmd(), cli.newUserEnableCmd(),
+		cli.newIAMDeleteCmd("user", "ann", "User", `Deletes a user. Fails if the user still has access keys, policies or group memberships, unless you
 use --force to remove them first. Objects that the user uploaded are kept.`, "remove the user's keys, policies and group memberships first", userDependencies))
 }
 
 // newIAMDeleteCmd returns a command that deletes a user or a role.
-func (f *adminCLI) newIAMDeleteCmd(noun, example, kind, long, forceHelp string, deps []iamDependency) *cobra.Command {
+func (cli *adminCLI) newIAMDeleteCmd(noun, example, kind, long, forceHelp string, deps []iamDependency) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use: "delete NAME", Short: "Delete a " + noun, Long: long, Example: "  holdfast admin " + noun + " delete " + example + " --force", Args: cobra.ExactArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			if force {
 				if err := s.removeDependencies(ctx, kind+"Name", args[0], deps); err != nil {
 					return err
@@ -155,14 +155,14 @@ func (s *session) removeDependencies(ctx context.Context, nameParam, name string
 	return nil
 }
 
-func (f *adminCLI) newGroupCmd() *cobra.Command {
+func (cli *adminCLI) newGroupCmd() *cobra.Command {
 	return newCommandGroup("group", "Manage groups of users", "Manages groups and their members. Users inherit the permissions of their groups.", `  holdfast admin group create staff
   holdfast admin group add staff ann
   holdfast admin policy attach AmazonS3FullAccess --group staff`,
-		f.newIAMListCmd("list", "List the groups", "Lists the groups by name.", "group list", "ListGroups", nil, []string{"NAME=GroupName", "ARN=Arn", "CREATED=CreateDate"}),
-		f.newIAMListCmd("show NAME", "List the users in a group", "Lists the users in a group.", "group show staff", "GetGroup", []string{"GroupName"}, []string{"USER=UserName", "ARN=Arn"}),
-		f.newIAMActionCmd("create NAME", "Create a group", "Creates a group with no members and no permissions.", "group create staff", "CreateGroup", "Created group %s.", "GroupName"),
-		f.newIAMActionCmd("delete NAME", "Delete a group", "Deletes a group. Fails if the group still has members or policies.", "group delete staff", "DeleteGroup", "Deleted group %s.", "GroupName"),
-		f.newIAMActionCmd("add GROUP USER", "Add a user to a group", "Adds a user to a group. The user gains the group's permissions within 2 seconds.", "group add staff ann", "AddUserToGroup", "Group %s now has user %s.", "GroupName", "UserName"),
-		f.newIAMActionCmd("remove GROUP USER", "Remove a user from a group", "Removes a user from a group. The user loses the group's permissions within 2 seconds.", "group remove staff ann", "RemoveUserFromGroup", "Group %s no longer has user %s.", "GroupName", "UserName"))
+		cli.newIAMListCmd("list", "List the groups", "Lists the groups by name.", "group list", "ListGroups", nil, []string{"NAME=GroupName", "ARN=Arn", "CREATED=CreateDate"}),
+		cli.newIAMListCmd("show NAME", "List the users in a group", "Lists the users in a group.", "group show staff", "GetGroup", []string{"GroupName"}, []string{"USER=UserName", "ARN=Arn"}),
+		cli.newIAMActionCmd("create NAME", "Create a group", "Creates a group with no members and no permissions.", "group create staff", "CreateGroup", "Created group %s.", "GroupName"),
+		cli.newIAMActionCmd("delete NAME", "Delete a group", "Deletes a group. Fails if the group still has members or policies.", "group delete staff", "DeleteGroup", "Deleted group %s.", "GroupName"),
+		cli.newIAMActionCmd("add GROUP USER", "Add a user to a group", "Adds a user to a group. The user gains the group's permissions within 2 seconds.", "group add staff ann", "AddUserToGroup", "Group %s now has user %s.", "GroupName", "UserName"),
+		cli.newIAMActionCmd("remove GROUP USER", "Remove a user from a group", "Removes a user from a group. The user loses the group's permissions within 2 seconds.", "group remove staff ann", "RemoveUserFromGroup", "Group %s no longer has user %s.", "GroupName", "UserName"))
 }

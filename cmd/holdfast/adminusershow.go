@@ -63,11 +63,11 @@ type userGroup struct {
 // errEmptyUserName is returned for an empty name, which IAM would interpret as the calling user.
 var errEmptyUserName = errors.New("the user name is empty")
 
-func (f *adminCLI) newUserShowCmd() *cobra.Command {
+func (cli *adminCLI) newUserShowCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "show NAME", Short: "Show a user's policies, groups and access keys", Example: "  holdfast admin user show ann", Args: cobra.ExactArgs(1),
 		Long: "Shows a user's policies, groups and access keys. Secret keys are not shown. A user is enabled if at\nleast one access key is active.",
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			u, err := s.fetchUser(ctx, args[0])
 			if err != nil {
 				return err
@@ -139,24 +139,24 @@ func (s *session) printUser(u *userDetails) error {
 	return iamTable(u.Keys, accessKeyColumns).write(s.out)
 }
 
-func (f *adminCLI) newUserDisableCmd() *cobra.Command {
-	return f.newUserToggleCmd("disable", "Inactive", "Disable all access keys of a user", `Disables all access keys of a user, and the user's sessions with them. Policies and group
+func (cli *adminCLI) newUserDisableCmd() *cobra.Command {
+	return cli.newUserToggleCmd("disable", "Inactive", "Disable all access keys of a user", `Disables all access keys of a user, and the user's sessions with them. Policies and group
 memberships are kept. Takes effect on all nodes within 2 seconds.
 
 Role sessions that the user has already started remain valid until they expire. An access key that
 you create later is active.`)
 }
 
-func (f *adminCLI) newUserEnableCmd() *cobra.Command {
-	return f.newUserToggleCmd("enable", "Active", "Enable a disabled user", `Enables the access keys that "user disable" disabled. Keys that were disabled individually stay
+func (cli *adminCLI) newUserEnableCmd() *cobra.Command {
+	return cli.newUserToggleCmd("enable", "Active", "Enable a disabled user", `Enables the access keys that "user disable" disabled. Keys that were disabled individually stay
 disabled, except for a key whose ID is the user's name, as MinIO users have. Takes effect on all
 nodes within 2 seconds.`)
 }
 
-func (f *adminCLI) newUserToggleCmd(verb, status, short, long string) *cobra.Command {
+func (cli *adminCLI) newUserToggleCmd(verb, status, short, long string) *cobra.Command {
 	return &cobra.Command{
 		Use: verb + " NAME", Short: short, Long: long, Example: "  holdfast admin user " + verb + " ann", Args: cobra.ExactArgs(1),
-		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+		RunE: cli.withSession(func(ctx context.Context, s *session, args []string) error {
 			if args[0] == "" {
 				return errEmptyUserName
 			}
