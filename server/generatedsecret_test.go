@@ -57,7 +57,7 @@ func TestSecretIsNeverGeneratedForExistingData(t *testing.T) {
 	for _, step := range []struct{ remove, want string }{
 		{"nothing", "the cluster secret is missing"},
 		{"keyring.json", "the cluster secret is missing"}, // like a drive of release 0.1.0
-		{".", "all drives are empty"},
+		{".", "are empty; mount them"},
 	} {
 		if err := os.RemoveAll(filepath.Join(dir, step.remove)); err != nil {
 			t.Fatal(err)
