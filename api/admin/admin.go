@@ -224,7 +224,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	case err != nil:
 		s.cfg.Logger.ErrorContext(r.Context(), "cannot authenticate admin request", "error", err)
-		writeError(w, http.StatusServiceUnavailable, "ServiceUnavailable", "Please try again.")
+		writeError(w, http.StatusServiceUnavailable, "ServiceUnavailable", "This node cannot check your credentials, because it is overloaded or cannot reach the other nodes. Try again, or use another node as the endpoint.")
 		return
 	case identity.Anonymous:
 		writeError(w, http.StatusForbidden, "AccessDenied", "Sign the request with the credentials of root or an administrator (SigV4, service s3).")

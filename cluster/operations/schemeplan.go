@@ -33,7 +33,7 @@ func (cs *clusterState) withScheme(scheme erasure.Scheme, numVoters int) *cluste
 	if numVoters == 0 {
 		numVoters, _ = next.ReplicaTargets()
 	}
-	// One group stands for all, because placement spreads each of them in the same way.
+	// Check only one group, because placement spreads all groups in the same way.
 	g := replica.GroupStatus{Group: 1}
 	drives, _ := next.PlanRoles(&g, numVoters, 0, func(id.Drive) bool { return true })
 	for _, d := range drives {

@@ -79,7 +79,8 @@ func nextRoleStep(drives *shardmove.DriveSet, g *replica.GroupStatus, now time.T
 	if len(missing)+len(surplus) > 0 && (!g.Stable() || drives.View.Settings.GetRebalancePaused()) {
 		return roleStep{}
 	}
-	// The plan is short while drives are offline or full. It must not become the group's size.
+	// While drives are offline or full, the plan can have fewer voters than the target. Wait for
+	// the drives instead of settling on that number.
 	target, _ := drives.ReplicaTargets()
 	short := len(wantVoters) < target
 	if short && len(voters) == 1 && len(wantVoters) < 3 {

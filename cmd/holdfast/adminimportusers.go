@@ -69,7 +69,7 @@ administrative permissions.`,
 	return cmd
 }
 
-// printImportedUsers prints the result of an import of users, or of its dry run.
+// printImportedUsers prints the result of a user import or dry run.
 func printImportedUsers(w io.Writer, u *importer.ImportedUsers, dryRun bool) {
 	summary, heading := "Copied %s. %d already existed.\n", "Applied these changes from the source:"
 	if dryRun {

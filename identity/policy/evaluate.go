@@ -63,6 +63,9 @@ func (d Decision) Allowed() bool { return d.Effect == Allow }
 func (d Decision) Reason(action string) string {
 	switch d.Effect {
 	case ExplicitDeny:
+		if strings.HasPrefix(d.By, "identity") {
+			return "with an explicit deny in an " + d.By
+		}
 		return "with an explicit deny in a " + d.By
 	case ImplicitDeny:
 		return "because no " + d.By + " allows the " + action + " action"

@@ -162,6 +162,10 @@ func TestDecisionIdentifiesStatement(t *testing.T) {
 	if want := "because no identity policy allows the s3:GetObject action"; d.Reason(GetObject) != want || d.Statement != -1 {
 		t.Errorf("got %+v", d)
 	}
+	d = Evaluate(&r, &Policies{Identity: []*Policy{DenyAll(Identity, "")}})
+	if want := "with an explicit deny in an identity policy"; d.Reason(GetObject) != want {
+		t.Errorf("got %+v", d)
+	}
 	d = Evaluate(&r, &Policies{Bucket: DenyAll(Bucket, "")})
 	if want := "with an explicit deny in a bucket policy"; d.Reason(GetObject) != want {
 		t.Errorf("got %+v", d)
