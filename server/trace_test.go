@@ -123,9 +123,10 @@ func TestTraceShowsPhasesAndDenialsButNoSecrets(t *testing.T) {
 
 func TestTraceEndsWithPermissionAndWithServer(t *testing.T) {
 	s := servertest.New(t, 1, erasure.Scheme{K: 1}).Start(t)
-	if _, err := s.Operator.FinishUpgrade(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	servertest.Eventually(t, "the newest protocol level", func() bool { // the server also raises it by itself
+		_, err := s.Operator.FinishUpgrade(t.Context())
+		return err == nil
+	})
 	viewers := map[string]sigv4.Credentials{}
 	for _, name := range []string{"detached", "deleted"} {
 		viewers[name] = s.CreateUser(t, name, servertest.PolicyDocument(`{"Effect":"Allow","Action":"*","Resource":"*"}`))

@@ -119,11 +119,12 @@ func (n *Node) measureObjects(ctx context.Context, q objectsRequest) (result Nod
 
 // runRequests calls request concurrently, with indexes from 0, until the duration has passed, the
 // limit is reached or a request fails. Requests that are still running after the grace period are
-// canceled, which is an error only if none has succeeded.
+// canceled, which is an error only if none has succeeded. If ctx is canceled, running requests may
+// still finish, because a canceled PUT can leave shards behind for the orphan sweep.
 func runRequests(ctx context.Context, o Options, limit int, request func(ctx context.Context, i int) error) (Requests, error) {
-	deadline, cancel := context.WithTimeout(ctx, o.Duration+gracePeriod)
+	deadline, cancel := context.WithTimeout(context.WithoutCancel(ctx), o.Duration+gracePeriod)
 	defer cancel()
-	workers, ctx := errgroup.WithContext(deadline)
+	workers, ctx := errgroup.WithContext(ctx)
 	var mu sync.Mutex
 	var latencies []time.Duration
 	var started atomic.Int64
@@ -135,7 +136,7 @@ func runRequests(ctx context.Context, o Options, limit int, request func(ctx con
 				if i >= limit || i > 0 && requestStart.Sub(start) >= o.Duration {
 					return nil
 				}
-				if err := request(ctx, i); err != nil {
+				if err := request(deadline, i); err != nil {
 					return err
 				}
 				mu.Lock()
