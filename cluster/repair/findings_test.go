@@ -175,8 +175,9 @@ func TestFindingsPersistDuringNextScrub(t *testing.T) {
 	w.corruptSilently(0, 2, 3)
 	w.repair.scrub(t.Context(), true)
 	var atStart Stats
+	var once sync.Once
 	w.repair.cfg.ScrubDrive = func(context.Context, id.Drive) error {
-		atStart = w.repair.Stats()
+		once.Do(func() { atStart = w.repair.Stats() })
 		return nil
 	}
 	w.repair.scrub(t.Context(), true)
