@@ -81,7 +81,7 @@ func TestRewrapBetweenEncryptionModes(t *testing.T) {
 	}
 }
 
-// Recording a key's name on a replica must not outrank a rotation that has yet to arrive.
+// Recording a key's name on a replica must not take precedence over a pending rotation.
 func TestRewrapTimeAdvancesOnlyWithNewKey(t *testing.T) {
 	s := newStore(t)
 	old := newCustomerKey(t, 1)

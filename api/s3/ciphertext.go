@@ -41,7 +41,8 @@ func (c *call) authorizeCiphertext() error {
 	return err
 }
 
-// setCiphertextSupportHeader reports whether the caller can upload ciphertext, if the request asks.
+// setCiphertextSupportHeader sets the response header that indicates whether the caller can upload
+// ciphertext. It does so only for requests that query this capability.
 func (c *call) setCiphertextSupportHeader(h *headers) {
 	switch {
 	case c.header(ciphertext.Header) == "" || !c.s.cfg.Engine.SupportsCiphertext():

@@ -107,7 +107,7 @@ func pingMethod() method[[]string, []LinkResult] {
 	})
 }
 
-// sendMethod measures the rate at which the node can send to another.
+// sendMethod returns the RPC that measures the rate at which a node can send to a peer.
 func sendMethod() method[sendRequest, int64] {
 	return exclusiveMethod("Send", func(n *Node, ctx context.Context, q sendRequest) (int64, error) {
 		peer, err := findMember(members(n.cfg.View()), q.To)
