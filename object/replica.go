@@ -233,6 +233,9 @@ func (e *Engine) applyReplicaTagsAndLocks(ctx context.Context, t target, r *Repl
 	}
 	cmd := e.newCommand(t)
 	cmd.Needs = max(cmd.Needs, uint32(release.Replication))
+	if e.protocolLevel() >= release.ReplicaTies {
+		cmd.Needs = max(cmd.Needs, uint32(release.ReplicaTies))
+	}
 	cmd.Op = &metapb.Command_UpdateVersion{UpdateVersion: u}
 	_, err := e.commit(ctx, t, cmd)
 	return err

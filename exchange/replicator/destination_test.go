@@ -2,6 +2,7 @@ package replicator_test
 
 import (
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -12,6 +13,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/sse"
 
+	"holdfast/exchange/client"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/testsupport/storetest"
 	"holdfast/object"
@@ -207,5 +209,27 @@ func TestReplicasFollowUploadRules(t *testing.T) {
 		if status, text := s.send(s.signedRequest(s.source, http.MethodPut, "/bucket/bad", "x", headerReplica, replicaDescriptor(2+n, fields))); status != http.StatusBadRequest {
 			t.Errorf("%s: %d %s", fields, status, text)
 		}
+	}
+}
+
+// TestGatewayErrorIsNotReportedAsDenial covers a proxy that fails the first request to the
+// destination bucket.
+func TestGatewayErrorIsNotReportedAsDenial(t *testing.T) {
+	a, b := newSitePair(t, false)
+	a.waitForStatus(t, "before", "COMPLETED", minio.StatObjectOptions{})
+	proxy := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodHead {
+			w.WriteHeader(http.StatusBadGateway)
+			return
+		}
+		b.API.ServeHTTP(w, r)
+	})
+	b.Handler.Store(&proxy)
+	info, err := a.Engine.Stat(t.Context(), "bucket", "before", "")
+	must(t, err)
+	event := &metapb.Event{Name: object.ReplicaExisting, Key: "before", VersionId: info.Identity[:], Source: &metapb.EventSource{Bucket: "bucket"}}
+	_, err = a.ssecPeer.SendAll(t.Context(), []*metapb.Event{event}) // this peer has not probed the destination yet
+	if !errors.Is(err, client.ErrUnavailable) {
+		t.Errorf("got %v, want %v", err, client.ErrUnavailable)
 	}
 }

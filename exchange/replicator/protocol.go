@@ -32,8 +32,8 @@ func (p *Peer) supportsReplicaProtocol(ctx context.Context, bucket string) (bool
 		return known.isHoldfast, nil
 	}
 	res, err := p.store.Do(ctx, http.MethodHead, bucket, "", nil, http.Header{headerReplica: {"?"}}, nil)
-	// HEAD responses carry no error details, so retry with GET
-	if refused := new(client.Error); errors.As(err, &refused) && refused.Code == "" {
+	// HEAD responses carry no error details, so retry a rejected request with GET.
+	if refused := new(client.Error); errors.As(err, &refused) && refused.Code == "" && refused.Status < http.StatusInternalServerError {
 		if _, getErr := p.store.DoDocument(ctx, http.MethodGet, bucket, "", url.Values{"max-keys": {"0"}}, nil); getErr != nil {
 			err = getErr
 		}

@@ -207,7 +207,11 @@ func waitUntilEqual(t *testing.T, a, b *site) {
 			return
 		}
 		if time.Now().After(end) {
-			t.Fatalf("one has\n%s\nthe other\n%s", strings.Join(x, "\n"), strings.Join(y, "\n"))
+			same := 0
+			for same < min(len(x), len(y)) && x[same] == y[same] {
+				same++
+			}
+			t.Fatalf("the sites have %d and %d versions; the first difference is\n%q\n%q", len(x), len(y), x[same:min(same+1, len(x))], y[same:min(same+1, len(y))])
 		}
 	}
 }

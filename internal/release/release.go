@@ -112,6 +112,9 @@ const (
 	// NamedAdministrators is the level at which users can hold an administrative policy, because
 	// every node prevents callers other than root from changing such users.
 	NamedAdministrators Level = 4
+	// ReplicaTies is the level at which two clusters converge even if both change the tags or locks of
+	// a version in the same millisecond.
+	ReplicaTies Level = 4
 )
 
 // The range of levels that this program supports.

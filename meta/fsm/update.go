@@ -7,6 +7,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/release"
 	"holdfast/proto/metapb"
 )
 
@@ -39,7 +40,8 @@ func (a *applier) updateVersion(c *metapb.UpdateVersion) (*metapb.Result, error)
 		}
 		return nil, reject(kind.MethodNotAllowed, "The specified method is not allowed against this resource.")
 	}
-	if c.Replica && !isNewerUpdate(c, m) {
+	exactTies := c.Replica && a.cmd.Needs >= uint32(release.ReplicaTies)
+	if c.Replica && !isNewerUpdate(c, m, exactTies) {
 		m.Parts, m.PartRecords = nil, 0
 		return &metapb.Result{Found: true, Manifest: m}, nil
 	}
@@ -50,7 +52,7 @@ func (a *applier) updateVersion(c *metapb.UpdateVersion) (*metapb.Result, error)
 		}
 	}
 	if c.Envelope == nil {
-		applyUpdate(m, c)
+		applyUpdate(m, c, exactTies)
 	} else if changed, err := replaceEnvelope(m, c, a.cmd.NowMs); err != nil || !changed {
 		m.Parts, m.PartRecords = nil, 0
 		return &metapb.Result{Found: true, Manifest: m}, err
@@ -77,16 +79,30 @@ func (a *applier) updateVersion(c *metapb.UpdateVersion) (*metapb.Result, error)
 }
 
 // isNewerUpdate reports whether an update replicated from another cluster is newer than the local
-// state. Ties are broken by content, so that both clusters converge.
-func isNewerUpdate(c *metapb.UpdateVersion, m *metapb.Manifest) bool {
-	hold := func(on bool) int {
-		if on {
-			return 1
-		}
-		return 0
+// state. Ties are broken by content, so that both clusters converge. Without exactTies, some fields
+// are ignored, as they were before release.ReplicaTies.
+func isNewerUpdate(c *metapb.UpdateVersion, m *metapb.Manifest, exactTies bool) bool {
+	order := cmp.Or(
+		cmp.Compare(c.ChangedMs, m.ChangedMs),
+		cmp.Compare(c.GetTags(), m.Tags),
+		cmp.Compare(c.GetRetention().GetUntilMs(), m.GetRetention().GetUntilMs()),
+		compareBool(c.GetLegalHold(), m.LegalHold),
+	)
+	if order == 0 && exactTies {
+		order = cmp.Or(cmp.Compare(c.GetRetention().GetMode(), m.GetRetention().GetMode()), compareBool(c.HoldReleased, m.HoldReleased))
 	}
-	return cmp.Or(cmp.Compare(c.ChangedMs, m.ChangedMs), cmp.Compare(c.GetTags(), m.Tags), cmp.Compare(c.GetRetention().GetUntilMs(), m.GetRetention().GetUntilMs()),
-		cmp.Compare(hold(c.GetLegalHold()), hold(m.LegalHold))) > 0
+	return order > 0
+}
+
+// compareBool is like cmp.Compare, with false ordered before true.
+func compareBool(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return 1
+	}
+	return -1
 }
 
 func checkUpdate(c *metapb.UpdateVersion) error {
@@ -102,7 +118,7 @@ func checkUpdate(c *metapb.UpdateVersion) error {
 	return checkRetention(c.Retention)
 }
 
-func applyUpdate(m *metapb.Manifest, c *metapb.UpdateVersion) {
+func applyUpdate(m *metapb.Manifest, c *metapb.UpdateVersion, exactTies bool) {
 	if c.Tags != nil {
 		m.Tags = *c.Tags
 	}
@@ -123,7 +139,10 @@ func applyUpdate(m *metapb.Manifest, c *metapb.UpdateVersion) {
 	if c.Replication != nil {
 		setReplicationStatus(m, c)
 	}
-	if c.ChangedMs > 0 { // keep the time strictly increasing, so that other clusters apply updates in order
+	switch {
+	case exactTies: // a later time than the sender's could hide the sender's next change
+		m.ChangedMs = c.ChangedMs
+	case c.ChangedMs > 0: // keep the time strictly increasing, so that other clusters apply updates in order
 		m.ChangedMs = max(c.ChangedMs, m.ChangedMs+1)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"holdfast/internal/id"
+	"holdfast/internal/release"
 	"holdfast/internal/testsupport/slowtest"
 	"holdfast/meta/fsm"
 	"holdfast/proto/metapb"
@@ -162,6 +163,7 @@ func (c *commandGenerator) nextCommand(mode metapb.Versioning) *metapb.Command {
 		cmd.Op = &metapb.Command_DeleteVersion{DeleteVersion: d}
 	case 6, 7:
 		cmd.Op = &metapb.Command_UpdateVersion{UpdateVersion: c.update()}
+		cmd.Needs = uint32(release.ReplicaTies) * uint32(c.IntN(2))
 	case 8:
 		c.startUpload(cmd, mode)
 	case 9, 10:
@@ -174,7 +176,7 @@ func (c *commandGenerator) nextCommand(mode metapb.Versioning) *metapb.Command {
 }
 
 func (c *commandGenerator) update() *metapb.UpdateVersion {
-	u := &metapb.UpdateVersion{VersionId: c.version(), Retention: c.retention(), BypassGovernance: c.oneIn(2), Replica: c.oneIn(3), Locks: metapb.Locks(c.IntN(3)), ChangedMs: c.now * c.Int64N(2)}
+	u := &metapb.UpdateVersion{VersionId: c.version(), Retention: c.retention(), BypassGovernance: c.oneIn(2), Replica: c.oneIn(3), Locks: metapb.Locks(c.IntN(3)), ChangedMs: c.Int64N(4)}
 	if c.oneIn(3) {
 		u.VersionId, u.NullVersion = nil, c.oneIn(2)
 	}

@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"holdfast/internal/release"
 	"holdfast/proto/metapb"
 )
 
@@ -22,7 +23,8 @@ func (c *command) updateVersion(u *metapb.UpdateVersion) {
 		return
 	}
 	old := c.versions[i]
-	if u.Replica && !isNewerUpdate(u, old) || u.Envelope != nil && !canReplaceEnvelope(old, u, c.NowMs) {
+	exactTies := u.Replica && c.Needs >= uint32(release.ReplicaTies)
+	if u.Replica && !isNewerUpdate(u, old, exactTies) || u.Envelope != nil && !canReplaceEnvelope(old, u, c.NowMs) {
 		return
 	}
 	u = mergeReplicaLocks(old, u, c.NowMs)
@@ -31,6 +33,9 @@ func (c *command) updateVersion(u *metapb.UpdateVersion) {
 	}
 	m := proto.CloneOf(old)
 	applyUpdate(m, u)
+	if exactTies {
+		m.ChangedMs = u.ChangedMs
+	}
 	if detailsSize(m) > maxDetailsSize {
 		return
 	}
@@ -87,15 +92,19 @@ func weakensRetention(old, updated *metapb.Retention, nowMs int64, bypassGoverna
 }
 
 // isNewerUpdate reports whether the replicated update u is newer than the local state m.
-func isNewerUpdate(u *metapb.UpdateVersion, m *metapb.Manifest) bool {
-	hold := func(on bool) int {
+func isNewerUpdate(u *metapb.UpdateVersion, m *metapb.Manifest, exactTies bool) bool {
+	rank := func(on bool) int {
 		if on {
 			return 1
 		}
 		return 0
 	}
-	return cmp.Or(cmp.Compare(u.ChangedMs, m.ChangedMs), cmp.Compare(u.GetTags(), m.Tags),
-		cmp.Compare(u.GetRetention().GetUntilMs(), m.GetRetention().GetUntilMs()), cmp.Compare(hold(u.GetLegalHold()), hold(m.LegalHold))) > 0
+	order := cmp.Or(cmp.Compare(u.ChangedMs, m.ChangedMs), cmp.Compare(u.GetTags(), m.Tags),
+		cmp.Compare(u.GetRetention().GetUntilMs(), m.GetRetention().GetUntilMs()), cmp.Compare(rank(u.GetLegalHold()), rank(m.LegalHold)))
+	if order == 0 && exactTies {
+		order = cmp.Or(cmp.Compare(u.GetRetention().GetMode(), m.GetRetention().GetMode()), cmp.Compare(rank(u.HoldReleased), rank(m.HoldReleased)))
+	}
+	return order > 0
 }
 
 // mergeReplicaLocks adjusts a replicated update so that it does not weaken the locks of m more than
