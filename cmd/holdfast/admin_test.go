@@ -191,7 +191,7 @@ func TestFormatTolerance(t *testing.T) {
 		{1, 1, "loss of any 1 node"}, {2, 1, "loss of any 2 nodes for reads, any 1 for writes"}, {1, 0, "loss of any 1 node for reads, none for writes"},
 		{0, 0, "no node failure: losing one stops reads or writes"}, {-1, -1, "no node failure: reads and writes may already fail"},
 		{2, -1, "loss of any 2 nodes for reads; writes already fail"}, {0, -1, "no node failure: writes already fail"},
-		{-1, 2, "no node failure: some data may already be unreadable"}, {0, 1, "loss of any 1 node for writes, none for reads"},
+		{-1, 2, "no node failure: some data may already be unreadable"}, {0, 1, "no node failure: losing one stops reads"}, {2, 4, "loss of any 2 nodes"},
 	} {
 		if got := formatTolerance("node", operations.Tolerance{Reads: c.r, Writes: c.w}); got != c.want {
 			t.Errorf("%d, %d: %s", c.r, c.w, got)

@@ -143,7 +143,8 @@ func (s *session) confirmWeakerScheme(ctx context.Context, plan *operations.Sche
 	return err
 }
 
-// waitForScheme shows progress until the change is complete. It fails if another change replaces it.
+// waitForScheme shows progress until the change is complete. It fails if another change replaces
+// it, or if only lost data is left.
 func (s *session) waitForScheme(ctx context.Context, plan *operations.SchemePlan) error {
 	progress, want := progressLine{s: s}, plan.After.Scheme
 	defer progress.finish()
@@ -153,6 +154,8 @@ func (s *session) waitForScheme(ctx context.Context, plan *operations.SchemePlan
 			return false, nil
 		case st.Scheme != want:
 			return false, errors.New(printable(fmt.Sprintf("concurrent update: the change to %s was overwritten with %s", want, st.Scheme)))
+		case isBlockedByLostData(st):
+			return false, fmt.Errorf(`cannot re-encode %s: too few shards are left; see "holdfast admin lost"`, formatDataCount(st.Schemes.LeftCount))
 		case s.json:
 			return st.Schemes.Done, s.printJSON(st.Schemes)
 		case st.Schemes.Done:
@@ -162,6 +165,12 @@ func (s *session) waitForScheme(ctx context.Context, plan *operations.SchemePlan
 		}
 		return st.Schemes.Done, nil
 	})
+}
+
+// isBlockedByLostData reports whether the change is complete except for data that cannot be read.
+func isBlockedByLostData(st *operations.Status) bool {
+	s := st.Schemes
+	return s.GroupsLeft == 0 && s.LeftCount > 0 && s.LeftCount <= min(s.Failed, st.Repair.LostData)
 }
 
 func printSchemePlan(w io.Writer, p *operations.SchemePlan) error {
@@ -198,7 +207,7 @@ func printSchemePlan(w io.Writer, p *operations.SchemePlan) error {
 }
 
 func formatFailureCount(t operations.Tolerance) string {
-	if reads, writes := max(0, t.Reads), max(0, t.Writes); reads != writes {
+	if reads, writes := max(0, t.Reads), max(0, t.Writes); writes < reads {
 		return fmt.Sprintf("%d for reads, %d for writes", reads, writes)
 	}
 	return strconv.Itoa(max(0, t.Reads))

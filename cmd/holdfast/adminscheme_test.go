@@ -92,3 +92,13 @@ func TestSchemeWaitIgnoresAStaleStatus(t *testing.T) {
 		t.Errorf("exit %d\n%s%s", code, out, errs)
 	}
 }
+
+func TestSchemeWaitFailsIfOnlyLostDataIsLeft(t *testing.T) {
+	stuck := reencodingStatus(2)
+	stuck.Schemes.Failed, stuck.Repair.LostData = 2, 2
+	statuses := []*operations.Status{stuck, reencodingStatus(0)}
+	startFakeAdminServer(t, &fakeCluster{status: func(n int) *operations.Status { return statuses[min(n, len(statuses))-1] }})
+	if code, out, errs := runAdmin(t, "scheme", "set", "8+4", "--wait"); code != 1 || !strings.Contains(errs, "cannot re-encode 2 objects or parts") {
+		t.Errorf("exit %d\n%s%s", code, out, errs)
+	}
+}

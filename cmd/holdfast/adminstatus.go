@@ -235,12 +235,12 @@ func formatTolerance(unit string, t operations.Tolerance) string {
 		return "no " + unit + " failure: writes already fail"
 	case t.Reads == 0 && t.Writes == 0:
 		return "no " + unit + " failure: losing one stops reads or writes"
-	case t.Reads == t.Writes:
+	case t.Reads == 0:
+		return "no " + unit + " failure: losing one stops reads"
+	case t.Reads <= t.Writes: // it does not help that writes survive more failures than the data does
 		return lossOf(t.Reads)
 	case t.Writes == 0:
 		return lossOf(t.Reads) + " for reads, none for writes"
-	case t.Reads == 0:
-		return lossOf(t.Writes) + " for writes, none for reads"
 	}
 	return fmt.Sprintf("%s for reads, any %d for writes", lossOf(t.Reads), t.Writes)
 }
