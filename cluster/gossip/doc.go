@@ -28,7 +28,7 @@
 //	format u8 = 1 | cluster ID (16) | node ID (16) | flags u8 | name | zone | peer address | S3 address
 //	| lowest protocol level u16 | highest protocol level u16 | version
 //
-// Each string is a one-byte length followed by that many bytes. Trailing data comes from a newer
-// release and is ignored. The second line is omitted by release 0.1.0, and whenever it would exceed
-// memberlist's limit of 512 bytes.
+// Each string is a one-byte length followed by that many bytes. Any data after the last field was
+// added by a newer release and is ignored. The protocol levels and the version are omitted by
+// release 0.1.0, and also if the metadata would otherwise exceed memberlist's limit of 512 bytes.
 package gossip

@@ -20,8 +20,9 @@
 //
 // # Files
 //
-// keyring.json in every data directory and the document keyring/record in the system group each
-// contain a Record as JSON. A box is an encrypted key. Boxes and certificates are in base64.
+// The keyring Record is stored as JSON in two places: the file keyring.json in every data
+// directory, and the document keyring/record in the system group. In the table below, a box is an
+// encrypted key. Boxes and certificates are encoded in base64.
 //
 //	format     1
 //	sequence   incremented by each change; the copy with the highest value wins
@@ -42,10 +43,11 @@
 //	             context: "root/" or "former-secret/", followed by the cluster ID as text
 //	fingerprint  HKDF-SHA256(secret, no salt, info = "holdfast/cluster/v1/fingerprint", length = 6), as hexadecimal digits
 //
-// A data directory without this file was written by release 0.1.0. Its root key is the cluster's
+// A data directory without keyring.json was written by release 0.1.0. Its root key is the cluster's
 // original secret.
 //
-// generated.secret exists only on a standalone server that was created without a cluster secret. It
-// holds the secret as one line of base64. It is durable in every data directory before the first
-// record is written, and is copied to drives that are added or replaced later.
+// The file generated.secret exists only on a standalone server that was created without a cluster
+// secret. It holds the generated secret as one line of base64. The file is synced to every data
+// directory before the first keyring record is written, and is copied to drives that are added or
+// replaced later.
 package keyring

@@ -7,9 +7,10 @@ import (
 	"holdfast/meta/documents"
 )
 
-// The scrub and the sweep take days, so they save their positions and resume after a restart. The
-// positions are JSON documents in the system group's `repair` collection. Each has a single writer.
-// If a position is missing or unreadable, the scan starts over.
+// The scrub and the sweep take days, so they save their positions and resume after a restart. (The
+// sweep is the scan that deletes unreferenced shards.) The positions are JSON documents in the
+// system group's `repair` collection, and each document has a single writer. If a position is
+// missing or unreadable, the scan starts over.
 //
 //	scrub-NODE   due_ms: start of the next scrub. standing: unresolved findings of earlier scrubs.
 //	             During a scrub, share: its groups; group and after: the last completed data ID;

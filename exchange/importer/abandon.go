@@ -21,9 +21,9 @@ import (
 //	ended    when the import was abandoned, RFC 3339
 //	writers  true if every later upload by a client records its writer
 //
-// This marker allows a new import from the same source even though the bucket has objects, unless
-// clients have written to the bucket in the meantime. An import that opens the bucket for writes
-// removes the marker.
+// An import normally requires an empty bucket. The `import-abandoned` document allows a new import
+// from the same source even though the bucket has objects, unless clients have written to the
+// bucket in the meantime. The document is removed when the new import opens the bucket for writes.
 
 // abandonedSetting is the name of the bucket document that marks an abandoned import.
 const abandonedSetting = "import-abandoned"

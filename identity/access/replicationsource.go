@@ -76,9 +76,9 @@ type RejectedSource struct {
 //	lift_locks        true if the source may remove legal holds and governance retention
 //	created, changed  RFC 3339
 //
-// The collection `replication-refused` records attempts to replicate with the key of a user. Its
-// documents have the fields `bucket`, `access_key` and `at`. Their name is the FNV-1a hash (32 bits)
-// of the bucket's name modulo 64, in decimal.
+// The collection `replication-refused` records replication attempts that were rejected because they
+// used a user's access key. Each document has the fields `bucket`, `access_key` and `at`. The
+// document's name is the 32-bit FNV-1a hash of the bucket name, modulo 64, in decimal.
 
 type sourceDoc struct {
 	Name      string            `json:"name"`

@@ -32,9 +32,11 @@
 //	sent-TARGET.json  {"seq":N}: the number of the last line that the target has received
 //
 // The log ID consists of 16 random base32 digits. It is generated once per directory, and does not
-// change when the node is renamed. Lines written by release 0.3.0 have no log ID. If another
-// program empties the current file, the node writes a new "file" event and continues to use the
-// file. NUMBER can therefore be lower than the sequence number of the file's first line.
+// change when the node is renamed. Lines written by release 0.3.0 have no log ID.
+//
+// If another program truncates the current file to zero length, the node writes a new "file" event
+// and continues to use the file. The NUMBER in the file's name is then lower than the sequence
+// number of its first line.
 //
 // The fields accessKey, user and account identify an authenticated caller. An access key that was
 // presented but not verified is recorded in claimedAccessKey. Release 0.3.0 recorded such a key in

@@ -64,11 +64,13 @@
 //	| 'W' | collection                          | raft index (8) of its last change           |
 //	+-----+-------------------------------------+---------------------------------------------+
 //
-// Values are at most 320 KiB, except that a Bucket with all its settings may be 512 KiB. Parts
-// beyond the first 256 KiB of a manifest go into 'm' records, which the manifest counts in
-// part_records. A stored part omits its placement, which queries read from 'd', and omits its
-// stream ID if that equals the data ID. The current version has no 'i' or 'n' record. In the common
-// case a new key therefore takes two records, and overwriting it reads one.
+// Values are at most 320 KiB, except that a Bucket with all its settings may be 512 KiB. If a
+// manifest exceeds 256 KiB, its remaining parts are stored in 'm' records, and its part_records
+// field holds the number of these records.
+//
+// To save space, a stored part omits its placement, which queries read from the 'd' record. It also
+// omits its stream ID if that equals the data ID. The current version has no 'i' or 'n' record, so
+// a new key usually needs only two records, and an overwrite needs to read only one record.
 //
 // # Invariants
 //

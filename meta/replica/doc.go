@@ -53,27 +53,28 @@
 //
 // # Durability
 //
-// The log retains every record that it reported as durable, or else reports corruption. The KV
-// retains only a prefix of its transactions: those it has flushed. A replica therefore consists of its
-// state in the KV plus the log entries after its applied index. This leads to the following rules:
+// The log retains every record that it reported as durable, or else reports corruption. After a
+// crash, the KV retains only the transactions that it had flushed, and loses all later
+// transactions. A replica therefore consists of its state in the KV plus the log entries after its
+// applied index. This leads to the following rules:
 //
 //   - The log is truncated only up to the entries that the KV has flushed. Idle replicas that still
 //     depend on older segments first rewrite their Raft state at the end of the log.
 //   - A snapshot is acknowledged only after it has been installed and flushed. Until then, the log
 //     retains the replica's earlier Raft state.
 //   - If a replica's log is corrupt or missing, or ends before the applied index in the KV, the
-//     replica may have lost a vote and does not start. A tombstone for its raft ID is written to a
-//     new log on the drive, and MoveReplica creates a replacement. Its state stays in the KV until
-//     then.
+//     replica does not start, because the record of a vote may have been lost. A tombstone for its
+//     raft ID is written to a new log on the drive. The replica's state stays in the KV until
+//     MoveReplica creates a replacement.
 //   - If a replica's log is intact but its state is lost, it continues as the same member. It votes
 //     and accepts entries, but cannot lead. The leader sends it a snapshot, and it then applies the
 //     later entries from its own log.
-//   - An empty replica is created only for a heartbeat in which the leader states that the
-//     recipient is a learner without any entries. A wiped replica therefore cannot return as if it
-//     had never voted.
-//   - If a replica is lost, or its state is invalid although the KV tables are intact, it notifies
-//     the leader, which may be in another process (see Control). MoveReplica must be called to
-//     replace it.
+//   - An empty replica is created only in response to a heartbeat that identifies the recipient as
+//     a learner without any entries. This prevents a replica whose data was erased from rejoining
+//     the group with no record of its earlier votes.
+//   - If a replica is lost, or its state is invalid although the KV tables are intact, a control
+//     message is sent to the leader, which may be in another process (see Control). The replica
+//     must then be replaced by calling MoveReplica.
 //
 // # The raft log
 //
@@ -93,10 +94,11 @@
 //	               | leave automatically u8
 //	               version 2, used only if the group has standbys, adds: | standbys u32 × raft ID u64
 //
-// Later sections replace earlier ones, with one exception. Rewriting a replica can take several
-// records, and its old records stay valid until the last new one is written. Therefore, a base
-// whose entry is already in the log drops only the entries up to that entry, and entries that are
-// already in the log have no effect.
+// A later section normally replaces the earlier sections of the same replica. However, rewriting a
+// replica's Raft state can take several records, and the old records must stay valid until the
+// rewrite is complete. Therefore, if a base refers to an entry that is already in the log, only the
+// entries up to that entry are dropped. Likewise, appending an entry that is already in the log has
+// no effect.
 //
 // After the log has been truncated, the first remaining section of a replica may have no base. Its
 // entries then start at or before the applied index in the KV. A new group starts on each of its
@@ -116,15 +118,16 @@
 //	"ra" | group u32                        raft ID u64 | applied index u64 | term of that entry u64
 //	"rf" | group u32                        raft ID u64 | lost members
 //
-// After a forced quorum, "rf" lists the lost members on whose behalf the replica votes. Each is a
-// raft ID (u64), followed by a byte that is 1 for a lost member and 0 for its placeholder.
+// If an operator has forced a quorum, "rf" lists the lost members on whose behalf the replica
+// votes. Each item is a raft ID (u64), followed by one byte. The byte is 1 for a lost member, and 0
+// for a placeholder, which is a member without storage that temporarily replaces a lost member.
 //
 // Badger's own write-ahead logs (*.mem) are empty. Data that Badger has not yet flushed to its
-// tables exists only in the drive's logs. The state of a replica is therefore its range plus the
-// commands after the applied index in its raft log.
+// tables exists only in the drive's logs. To reconstruct the state of a replica, read the keys with
+// its range ID, then apply the commands in its raft log that follow the applied index.
 //
-// An unused snapshot or a dropped replica leaves an orphaned range. The janitor deletes it, at the
-// latest after the next start.
+// When a snapshot is not used or a replica is dropped, its range of keys is orphaned. The janitor,
+// a background goroutine, deletes such ranges, at the latest after the next start.
 //
 // # Snapshots
 //

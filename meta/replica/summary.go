@@ -10,10 +10,10 @@ import (
 )
 
 // The log summary avoids a replay at startup. Replaying the raft log recovers the state of each
-// replica and the positions of its entries, but the log can hold gigabytes while a member catches
-// up. A loop therefore summarizes this information when it exits. If the drive is closed cleanly,
-// it stores the summary, and the next start loads it instead of replaying the log. All integers are
-// unsigned varints:
+// replica and the positions of its entries, but can be slow, because the log can grow to gigabytes
+// while a member catches up. Each drive's Raft loop therefore summarizes this information when it
+// exits. If the drive is closed cleanly, the summary is stored, and is loaded at the next start
+// instead of replaying the log. All integers are unsigned varints:
 //
 //	summary     version = 1 | count × tombstone | count × replica
 //	tombstone   group | raft ID | 1 if the replica was lost, otherwise 0

@@ -40,13 +40,14 @@
 // The shard log has two kinds of records.
 //
 // A record of kind 1 stores a shard. If the shard is in a blob file, the record holds only the
-// header. If garbage collection copied the record, the header's origin is the position of the
-// original.
+// header. If the record is a copy made by garbage collection, the origin field of the header holds
+// the position of the original record.
 //
 //	header (80) | block 0 | trailer (64) | block 1 | trailer (64) | …
 //
-// A record of kind 2 deletes shards, and has one 40-byte entry for each. If garbage collection
-// copied the entry, its origin is the position of the original. Otherwise the origin is zero.
+// A record of kind 2 deletes shards, and has one 40-byte entry per shard. If an entry is a copy
+// made by garbage collection, its origin field holds the position of the original. Otherwise the
+// origin is zero.
 //
 //	data ID (16) | shard index u8 | zeros (7) | origin segment u64 | origin offset u64
 //

@@ -5,13 +5,14 @@
 // A sketch is a 4 KiB summary of a shard. The shards of an object can be checked for consistency by
 // comparing their sketches, without transferring the shards.
 //
-// Reed-Solomon coding is linear in each byte, so applying the same linear combination to the rows
-// of every shard yields another codeword. A sketch is such a combination: each 4 KiB row of each
-// block is multiplied by a random weight, and the results are added in GF(2^8). The weights are
-// derived from a seed shared by all shards in one comparison.
+// Reed-Solomon coding is linear in each byte, so applying the same linear combination to every
+// shard yields another codeword. A sketch is such a combination. Each block is divided into rows of
+// 4 KiB, each row is multiplied by a random weight, and the results are added in GF(2^8). The
+// weights are derived from a seed that is the same for all shards being compared.
 //
-// The sketches of correct shards therefore form a codeword. A shard with one corrupt row is always
-// detected. Otherwise, each corrupt byte column goes undetected with a probability of 1 in 255.
+// The sketches of intact shards therefore form a codeword. Corruption in a single row of a shard is
+// always detected. If several rows are corrupt, each affected byte column goes undetected with a
+// probability of 1 in 255.
 package sketch
 
 import (

@@ -17,8 +17,8 @@
 //	…       slot  block 1, and so on
 //
 // A slot is BlockLen + 64 bytes, rounded up to a multiple of 4096. Blocks are written with O_DIRECT
-// from the caller's buffer, whose spare capacity holds the trailer. They are read through the page
-// cache. On a hard disk, they are usually written through the page cache too.
+// from the caller's buffer, and the trailer is placed in the buffer's spare capacity. On hard
+// disks, however, blocks are usually written through the page cache. Reads use the page cache.
 //
 // # Invariants
 //

@@ -25,8 +25,8 @@
 //	     56 shards verified u64
 //	"sz"                          filler with no meaning, see package kv
 //
-// Digests and the scrub pass are not derived from the log. If they are lost, the next pass
-// recreates them. Releases up to 0.3.0 ignore these keys.
+// Unlike the other keys, the scrub keys "sd" and "ss" are not derived from the log. If they are
+// lost, the next scrub pass recreates them. Releases up to 0.3.0 ignore these keys.
 //
 // # Invariants
 //

@@ -32,19 +32,20 @@
 //
 // # Torn writes and corruption
 //
-// A batch is acknowledged after its fdatasync, and only then is the next batch written. A power
-// failure can therefore leave any mix of old and new pages, but only after the last acknowledged
-// record. Every record stores how much of the segment was synced when its batch was written. At the
-// first invalid record, there are two cases:
+// Records are written in batches. A batch is acknowledged after its fdatasync, and only then is the
+// next batch written. A power failure can therefore leave any mix of old and new pages, but only
+// after the last acknowledged record. Every record stores how much of the segment was synced when
+// its batch was written. When recovery reaches the first invalid record, there are two cases:
 //
 //   - If a later record or segment proves that this position had been synced, acknowledged data was
 //     lost. The log is corrupt.
-//   - Otherwise it is the torn tail of an unacknowledged batch. The tail is discarded and its
-//     headers are zeroed.
+//   - Otherwise the record is part of an unacknowledged batch that was only partly written (a torn
+//     write). The rest of the log is discarded, and the record headers in it are zeroed.
 //
-// When the queue is empty, the writer appends a mark record without syncing it, so that the last
-// batch soon has such proof too. Closing syncs the mark. The only undetectable case is corruption of
-// the very last batch combined with a power failure in the seconds after it was written.
+// No later record proves that the last batch was synced, so the writer appends a mark record when
+// its queue is empty. The mark is not synced explicitly until the log is closed. Corruption can
+// therefore go undetected only if it affects the last batch, and the power fails within seconds
+// after that batch was written.
 //
 // # Invariants
 //

@@ -34,10 +34,11 @@
 //	48      8     checksum of the payload
 //	56      8     checksum of bytes 0 to 55
 //
-// Both identify the shard completely, so a block with a different data ID, index or geometry is
-// never mistaken for the requested block.
+// The header and the trailer each identify the shard completely, so a block with a different data
+// ID, index or geometry is never mistaken for the requested block.
 //
-// Everywhere on a drive, the first two bytes of a data ID hold the shard's generation, big-endian.
-// They are zero unless the data has been re-encoded, and always zero in manifests. The generation
-// in the data record identifies the current shards. Every complete generation has the same data.
+// When data is re-encoded, its new shards get a new generation number. Wherever a drive stores a
+// data ID, the first two bytes hold the shard's generation, big-endian. These bytes are zero for
+// data that was never re-encoded, and are always zero in manifests. The data's placement record
+// specifies the current generation. Any complete generation of shards decodes to the same data.
 package shard
