@@ -26,13 +26,14 @@ func growMain(args []string) error {
 	fs.StringVar(&o.binary, "holdfast", "", "path of the holdfast binary (default: build from source)")
 	fs.BoolVar(&o.keep, "keep", false, "keep the drives and logs if the run fails")
 	fs.StringVar(&o.summary, "summary", "", "append the report to this file")
+	awaitSweep := fs.Bool("await-sweep", false, "wait half an hour for the orphan sweep, and then allow no orphan shards")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
 	e := &isolationConfig{binary: o.binary, seed: o.seed, keep: o.keep, kind: "grow", summary: o.summary, requirements: clusterRequirements(false)}
 	return runIsolated("grow: one drive grows to 6 nodes with 2 drives each", e, func(ctx context.Context, dir string) error {
 		o.binary, o.seed = e.binary, e.seed
-		t := &growTest{page: report.New("grow", o.seed, 0), rand: rand.New(rand.NewPCG(o.seed, 0))}
+		t := &growTest{page: report.New("grow", o.seed, 0), rand: rand.New(rand.NewPCG(o.seed, 0)), awaitSweep: *awaitSweep}
 		err := t.execute(ctx, o, dir)
 		if t.load != nil {
 			t.page.SetStats(report.LoadStats(t.load))
@@ -57,6 +58,8 @@ type growTest struct {
 	rand  *rand.Rand
 	fleet *fleet
 	load  *load.Load
+
+	awaitSweep bool
 }
 
 func (t *growTest) execute(ctx context.Context, o clusterOptions, dir string) (err error) {
@@ -116,7 +119,7 @@ func (t *growTest) underLoad(ctx context.Context, step scenario) error {
 // with a status that SDKs do not retry. The ledger reports the valid requests that got a 4xx status.
 func checkRetryable(phase *load.Report) error {
 	if failed := slices.Concat(phase.Failed, phase.Hung); len(failed) > 0 {
-		return fmt.Errorf("%d operations failed or hung, the first: %s", len(failed), failed[0])
+		return fmt.Errorf("%d operations failed or hung; first failure: %s", len(failed), failed[0])
 	}
 	for label := range phase.Errors {
 		if cause, _, _ := strings.Cut(label, " "); !slices.Contains([]string{"500", "503", "connection", "timeout"}, cause) {
@@ -146,7 +149,7 @@ func (t *growTest) becomeCluster(ctx context.Context) error {
 	}
 	for i := range s.Drives {
 		if d := &s.Drives[i]; d.Path != first.drives[0] && d.Shards+int64(d.Replicas) > 0 {
-			return fmt.Errorf("with scheme 1+0, the new drive %s has received %d shards and %d replicas", d.Path, d.Shards, d.Replicas)
+			return fmt.Errorf("new drive %s has %d shards and %d replicas, want none with scheme 1+0", d.Path, d.Shards, d.Replicas)
 		}
 	}
 	if s.Schemes.Suggested != "4+2" {
@@ -262,7 +265,7 @@ func (t *growTest) awaitStatus(ctx context.Context, description string, conditio
 		case err != nil:
 			return nil, err
 		default:
-			return nil, fmt.Errorf("timed out waiting until %s: %+v, %+v, %+v, problems: %v", description, s.Schemes, s.Rebalance, s.Redundancy, s.Problems)
+			return nil, fmt.Errorf("timed out waiting until %s (schemes: %+v, rebalance: %+v, redundancy: %+v, problems: %v)", description, s.Schemes, s.Rebalance, s.Redundancy, s.Problems)
 		}
 		if err := errors.Join(t.fleet.checkCrashes(), sleep(ctx, 500*time.Millisecond)); err != nil {
 			return nil, err

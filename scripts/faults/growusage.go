@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"holdfast/cluster/operations"
 	"holdfast/erasure"
@@ -14,10 +15,12 @@ const (
 	// maxPaddingPercent is how much the shards of the objects may exceed the size that the scheme
 	// implies, because blocks are padded.
 	maxPaddingPercent = 5
-	// maxOrphanPercent limits the size of the other shards. A kill leaves the shards of interrupted
-	// writes and moves to the orphan sweep, which runs only after the scenario has ended. They take
-	// about 12%, whereas keeping the old shards of the last change would add over 100%.
+	// maxOrphanPercent limits the size of the other shards before the orphan sweep has run. Killed
+	// nodes leave the shards of interrupted writes and moves behind. These take 10 to 20%, whereas
+	// keeping the old shards of the last change would add over 100%.
 	maxOrphanPercent = 33
+	// sweepTime is long enough for the two rounds in which the sweep finds and deletes an orphan.
+	sweepTime = 31 * time.Minute
 )
 
 // checkDiskUsage stops the cluster, and compares all shards on its drives with the size that the
@@ -31,7 +34,12 @@ func (t *growTest) checkDiskUsage(ctx context.Context) (erasure.Scheme, error) {
 		return erasure.Scheme{}, err
 	}
 	// The rebalancer deletes the old copies of moved shards after --reclaim-after.
-	if err := errors.Join(sleep(ctx, 2*reclaimAfter), f.forEachNode((*member).stop)); err != nil {
+	delay, orphanPercent := 2*reclaimAfter, int64(maxOrphanPercent)
+	if t.awaitSweep {
+		delay, orphanPercent = sweepTime, 0
+		t.page.Logf("waiting %s for the orphan sweep", delay)
+	}
+	if err := errors.Join(sleep(ctx, delay), f.forEachNode((*member).stop)); err != nil {
 		return erasure.Scheme{}, err
 	}
 	found, err := census.Verify(ctx, census.Config{Drives: f.drivePaths()})
@@ -53,7 +61,7 @@ func (t *growTest) checkDiskUsage(ctx context.Context) (erasure.Scheme, error) {
 	switch {
 	case found.Unsafe > 0:
 		return erasure.Scheme{}, fmt.Errorf("%d records would not survive the loss of a node", found.Unsafe)
-	case found.Bytes < want || found.Bytes > want+want*maxPaddingPercent/100 || found.OrphanBytes > want*maxOrphanPercent/100,
+	case found.Bytes < want || found.Bytes > want+want*maxPaddingPercent/100 || found.OrphanBytes > want*orphanPercent/100,
 		small > int64(found.Records*found.Scheme.M)*erasure.SealedChunk:
 		return erasure.Scheme{}, errors.New(summary)
 	}
