@@ -179,6 +179,9 @@ const (
 	// quietTime is how long the disks must be quiet before a measurement. It also gives the nodes
 	// time to elect leaders and connect to each other after a start.
 	quietTime = 3 * time.Second
+	// minioQuietTime replaces quietTime in a MinIO cluster. Its nodes serve requests before they have
+	// connected to all drives, and retry the connections every 15 seconds.
+	minioQuietTime = 20 * time.Second
 	// quietBytes is the most that quiet disks write between two polls. It is more than a rebuild
 	// writes at heldRate, and less than the move of a replica writes.
 	quietBytes = 8 << 20
@@ -187,7 +190,10 @@ const (
 // awaitQuiet waits until the metadata replicas have stopped moving.
 func (d *deployment) awaitQuiet(ctx context.Context) error {
 	var previous harddisk.Counts
-	quietSince := time.Now()
+	quietSince, required := time.Now(), quietTime
+	if d.product.minio && d.layout.nodes > 1 {
+		required = minioQuietTime
+	}
 	return d.poll(ctx, "wait for the metadata replicas to settle", func() (bool, error) {
 		counts, err := d.disks.Counts()
 		var status jobStatus
@@ -198,7 +204,7 @@ func (d *deployment) awaitQuiet(ctx context.Context) error {
 			quietSince = time.Now()
 		}
 		previous = counts
-		return time.Since(quietSince) >= quietTime, ignoreUnavailable(err)
+		return time.Since(quietSince) >= required, ignoreUnavailable(err)
 	})
 }
 
