@@ -229,7 +229,7 @@ func (m Membership) registerDrive(ctx context.Context, result *JoinResult, statu
 			m.Logger.Info("a drive that was declared lost is back online", "drive", status.ID, "path", status.Path)
 			want.Drive.State = metapb.Drive_ACTIVE
 		case len(record.Node) > 0 && string(record.Node) != string(want.Drive.Node):
-			m.Logger.Info("a drive was moved here from another node", "drive", status.ID, "path", status.Path, "from", fmt.Sprintf("%x", record.Node))
+			m.Logger.Info("a drive was moved to this node from another node", "drive", status.ID, "path", status.Path, "from", fmt.Sprintf("%x", record.Node))
 		}
 		if status.TotalBytes == 0 || status.Out { // capacity is unknown
 			want.Drive.CapacityBytes = record.CapacityBytes
@@ -251,7 +251,7 @@ func roleChangeError(path string, isMetadata bool) error {
 	if isMetadata {
 		role = "metadata"
 	}
-	return kind.New(kind.InvalidArgument, "%s is a %s drive, and its role cannot be changed; list it in --%[2]s", path, role)
+	return kind.New(kind.InvalidArgument, "cannot change the role of %s, which is a %s drive; specify it with --%[2]s", path, role)
 }
 
 // classifyMissingDrives finds the drives that are in the layout but not present locally, and adds
@@ -267,7 +267,7 @@ func (m Membership) classifyMissingDrives(ctx context.Context, result *JoinResul
 				continue // belongs to another node
 			}
 			if !usedPaths[filepath.Clean(old.Path)] {
-				m.Logger.Warn("a drive is missing; mount its disk, or an empty replacement, and restart the server", "drive", drive, "path", old.Path)
+				m.Logger.Warn("a drive is missing; mount the original disk or an empty replacement, then restart the server", "drive", drive, "path", old.Path)
 				result.Absent = append(result.Absent, drive)
 				continue
 			}
@@ -358,7 +358,7 @@ func (m Membership) ensureClusterRecord(ctx context.Context) (erasure.Scheme, er
 		}
 		// In a cluster, the level is checked when the node registers.
 		if level, known := release.Level(c.Level), release.Levels().Max; m.Node.ID == (id.Node{}) && level > known {
-			return erasure.Scheme{}, fmt.Errorf("the drives use protocol level %d, but %s supports only levels up to %d; start the newer release", level, release.Version, known)
+			return erasure.Scheme{}, fmt.Errorf("the drives use protocol level %d, but release %s supports at most level %d; use a newer release", level, release.Version, known)
 		}
 		s := erasure.Scheme{K: int(c.K), M: int(c.M)}
 		return s, s.Validate()

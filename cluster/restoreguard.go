@@ -220,7 +220,7 @@ func (g *RestoreGuard) writeStartFile(dir string, tokens startTokens) bool {
 		err = vfs.ReplaceFile(g.FS, dir, startFile, text)
 	}
 	if err != nil {
-		g.Logger.Warn("cannot write the start token to a drive", "path", dir, "error", err)
+		g.Logger.Warn("cannot write the restore detection token to a drive", "path", dir, "error", err)
 	}
 	return err == nil
 }

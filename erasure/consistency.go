@@ -9,7 +9,7 @@ import (
 
 // ErrInconsistentShards is returned when the blocks of a stripe are inconsistent and the corrupt
 // ones cannot be identified.
-var ErrInconsistentShards = errors.New("shards are inconsistent, and too few remain to identify the corrupt ones")
+var ErrInconsistentShards = errors.New("inconsistent shards: not enough redundancy to identify the corrupt shards")
 
 // maxCandidateSets is the maximum number of block combinations that FindCorruptBlocks tests. It
 // limits the search to a few seconds, even for schemes with many more shards than the defaults.

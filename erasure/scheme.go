@@ -46,7 +46,7 @@ func Parse(text string) (Scheme, error) {
 func Default(drives int) (Scheme, error) {
 	switch {
 	case drives < 1 || drives == 2:
-		return Scheme{}, fmt.Errorf("erasure: %d drives are not supported: use 1, or 3 or more", drives)
+		return Scheme{}, fmt.Errorf("erasure: unsupported drive count %d: must be 1 or at least 3", drives)
 	case drives == 1:
 		return Scheme{K: 1}, nil
 	case drives <= 7:

@@ -59,7 +59,7 @@ func (e *Engine) checkCommitDeadline(ctx context.Context, stored storedPart) err
 		return nil
 	}
 	e.discardShards(ctx, stored.part)
-	return kind.New(kind.Unavailable, "storing the request body took too long; retry the request")
+	return kind.New(kind.Unavailable, "the upload timed out before it could be committed; retry the request")
 }
 
 // storeBody writes a body to shards, or inline in the part record if it is small. On error it
@@ -214,7 +214,7 @@ func (e *Engine) dropRemovedDrives(p *metapb.Placement, drives []id.Drive, maxMi
 		}
 	}
 	if len(removed) > 0 && countMissingDrives(drives)+len(removed) > maxMissing {
-		return kind.New(kind.Unavailable, "too many drives left the cluster during the write; retry the request")
+		return kind.New(kind.Unavailable, "too many drives were retired or lost during the write; retry the request")
 	}
 	for _, i := range removed {
 		p.Drives[i] = nil

@@ -93,7 +93,7 @@ func (e *Engine) commitBucketDeletion(ctx context.Context, b *metapb.Bucket) (*m
 	defer cancel()
 	openErr := e.forEachGroup(ctx, func(ctx context.Context, group uint32) error { return e.reopenBucketInGroup(ctx, group, b) })
 	if openErr != nil {
-		e.cfg.Logger.Warn("cannot re-enable writes after a canceled bucket deletion; the next write will retry", "bucket", b.Name, "error", openErr)
+		e.cfg.Logger.Warn("cannot re-enable writes after a canceled bucket deletion; will retry on the next write", "bucket", b.Name, "error", openErr)
 	}
 	return nil, err
 }

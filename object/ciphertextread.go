@@ -38,14 +38,14 @@ func (e *Engine) OpenSealed(ctx context.Context, bucket, key, version string) (*
 	case err != nil:
 		return nil, err
 	case m.Origin != nil:
-		return nil, kind.New(kind.InvalidRequest, "the version has not been imported yet; read it once with its key")
+		return nil, kind.New(kind.InvalidRequest, "the version has not been imported yet; read the version with its SSE-C key to import it")
 	case !isSSEC(m.Envelope):
 		return nil, kind.New(kind.InvalidRequest, "the version does not use SSE-C")
 	}
 	v := &SealedVersion{Info: infoFromManifest(t, m), Records: m.Parts, engine: e, target: t}
 	binding := t.kmsLocation(v.Identity).Binding
 	if err := e.cfg.BindingKey.Verify(ciphertext.Envelope(m.Envelope), binding); err != nil {
-		return nil, kind.New(kind.Corrupt, "the envelope of %q belongs to another object", key)
+		return nil, kind.New(kind.Corrupt, "the encryption envelope of %q does not match the object", key)
 	}
 	v.Descriptor, err = ciphertext.Describe(m, binding)
 	return v, err
@@ -113,7 +113,7 @@ func (e *Engine) streamComparedStripes(ctx context.Context, p *metapb.Part, out 
 		err = e.streamComparedStripe(ctx, ref, e.suspects.containsPart(p), out, verdicts)
 	}
 	if len(verdicts) > 0 {
-		e.cfg.Logger.Error("parity revealed corrupt shards; rebuilding them", "data", ref.Data)
+		e.cfg.Logger.Error("parity check found corrupt shards; rebuilding them", "data", ref.Data)
 		e.cfg.Shards.StartReadRepair(ref, verdicts)
 	}
 	return err
@@ -135,7 +135,7 @@ func (e *Engine) streamComparedStripe(ctx context.Context, ref fanout.Ref, suspe
 	data, verdict, ok := s.Decode()
 	if !ok || suspect && len(verdict.Intact)+len(verdict.Corrupt) < ref.Layout.Shards() {
 		e.MarkSuspect([]id.Data{ref.Data})
-		return kind.New(kind.Corrupt, "the shards of %s are inconsistent; read the object with its key to repair them", ref.Data)
+		return kind.New(kind.Corrupt, "the shards of %s are inconsistent; read the object with its SSE-C key to repair them", ref.Data)
 	}
 	if len(verdict.Corrupt) > 0 {
 		verdicts[number] = verdict

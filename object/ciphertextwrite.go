@@ -52,7 +52,7 @@ func (d *SealedData) describes(m *metapb.Manifest) bool {
 }
 
 func errOtherCiphertext() error {
-	return kind.New(kind.InvalidRequest, "the replica was encrypted separately; rotate its key at the destination")
+	return kind.New(kind.InvalidRequest, "cannot apply the key rotation: the replica has different ciphertext; rotate its SSE-C key on the destination cluster")
 }
 
 // acceptSealed stores the parts that a sender has pushed, and creates the version once it is
@@ -106,7 +106,7 @@ func (e *Engine) admitEnvelope(ctx context.Context, t target, a *Adoption) (*met
 // refuseVersion converts a denial into an error that applies to only one version. A sender treats
 // status 403 as a problem with its credentials, and would stop sending the other versions.
 func refuseVersion(denial error) error {
-	return kind.New(kind.InvalidRequest, "The destination refused this version: %v", denial)
+	return kind.New(kind.InvalidRequest, "The destination rejected this version: %v", denial)
 }
 
 // adoptSealed stores an SSE-C version that is not multipart.

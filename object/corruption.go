@@ -53,7 +53,7 @@ func (e *Engine) readAroundCorruption(ctx context.Context, k *seal.DataKey, stre
 		}
 		return out.n, opener.Close()
 	}
-	return 0, kind.New(kind.Corrupt, "stripe %d of %s failed authentication with every combination of shards", number, ref.Data)
+	return 0, kind.New(kind.Corrupt, "cannot decrypt stripe %d of %s: authentication failed for all shard combinations", number, ref.Data)
 }
 
 // corruptDataIDs lists the data IDs in which a read found corrupt shards.
@@ -74,7 +74,7 @@ func (e *Engine) repairShards(ref fanout.Ref, verdicts map[int]fanout.Verdict, c
 	if len(corrupt) == 0 {
 		e.cfg.Logger.Warn("cached data is corrupt; evicting its blocks from the read cache", "data", ref.Data)
 	} else {
-		e.cfg.Logger.Error("object checksum revealed corrupt shards; rebuilding them", "data", ref.Data, "shards", corrupt)
+		e.cfg.Logger.Error("checksum verification found corrupt shards; rebuilding them", "data", ref.Data, "shards", corrupt)
 	}
 	e.cfg.Shards.StartReadRepair(ref, verdicts)
 }

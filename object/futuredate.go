@@ -27,6 +27,6 @@ func (e *Engine) checkNotFuture(subject string, date time.Time) error {
 	if date.Sub(e.cfg.Now()) <= maxClockSkew {
 		return nil
 	}
-	return kind.New(kind.InvalidBucketState, "The %s is dated %s, which is more than %.0f minutes in the future. Check the clocks of both sites",
+	return kind.New(kind.InvalidBucketState, "The %s timestamp %s is more than %.0f minutes in the future. Check the clocks on both clusters",
 		subject, date.UTC().Format(time.RFC3339), maxClockSkew.Minutes())
 }

@@ -12,7 +12,7 @@ import (
 
 // ErrDataLost is returned, wrapped in kind.Corrupt, when reading data that an operator has marked
 // as lost.
-var ErrDataLost = errors.New("the object's data was on failed drives and has been marked as lost")
+var ErrDataLost = errors.New("object data is marked as lost after drive failures")
 
 // checkDataNotLost returns ErrDataLost if bytes [off, off+n) overlap a lost part. A part is
 // permanently lost if its record references too few drives to read it.

@@ -103,7 +103,7 @@ func (t *replicaJSON) encode() (string, error) {
 // and is nil if none was sent.
 func ParseReplica(bucket, key, encoded string, body io.Reader) (*Replica, error) {
 	invalid := func(reason string) error {
-		return kind.New(kind.InvalidArgument, "invalid replica description: %s; check that both clusters run the same version", reason)
+		return kind.New(kind.InvalidArgument, "invalid replica metadata: %s; check that both clusters run the same release", reason)
 	}
 	encoded, sealed := strings.CutPrefix(encoded, sealedPrefix)
 	b, err := base64.StdEncoding.DecodeString(encoded)

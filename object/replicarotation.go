@@ -63,7 +63,7 @@ func (e *Engine) followRotation(ctx context.Context, t target, a *Adoption, chan
 	case !d.describes(m):
 		return errOtherCiphertext()
 	case m.Replication != replication.Replica && !changeOriginals:
-		return kind.New(kind.InvalidRequest, "The old key still opens the destination's version, which is not a replica. Add the source with --lift-locks there")
+		return kind.New(kind.InvalidRequest, "The key rotation cannot be applied because the destination version is not a replica, so the old key remains valid. Add the replication source with --lift-locks on the destination cluster")
 	}
 	env, err := e.admitEnvelope(ctx, t, a)
 	if err != nil {
@@ -71,7 +71,7 @@ func (e *Engine) followRotation(ctx context.Context, t target, a *Adoption, chan
 	}
 	switch _, err = e.commitEnvelope(ctx, t, m, env); kind.Of(err) {
 	case kind.AccessDenied:
-		return kind.New(kind.InvalidRequest, "The old key still opens the destination's version, because it is under retention or a legal hold")
+		return kind.New(kind.InvalidRequest, "The key rotation cannot be applied because the destination version is under retention or a legal hold. The old key remains valid")
 	case kind.Conflict:
 		return kind.Wrap(kind.Unavailable, err, "the key was rotated concurrently; retry the request")
 	}

@@ -126,7 +126,7 @@ func (e *Engine) opensEnvelope(ctx context.Context, t target, env *metapb.Envelo
 	}
 	// Unwrapping reports a bad binding as a wrong key, although the key may be the right one.
 	if v, err := id.FromBytes[id.Version](version); err == nil && e.cfg.BindingKey.Verify(ciphertext.Envelope(env), t.kmsLocation(v).Binding) != nil {
-		return false, kind.New(kind.Corrupt, "the envelope is not bound to this version")
+		return false, kind.New(kind.Corrupt, "the encryption envelope does not match this object version")
 	}
 	objectKey, err := e.unwrapObjectKey(ctx, env, key, t, version)
 	objectKey.Zero()

@@ -317,7 +317,7 @@ func unusedQuota(u *metapb.Usage) uint64 {
 }
 
 func errQuotaExceeded() error {
-	return kind.New(kind.QuotaExceeded, "The bucket's quota does not allow this request.")
+	return kind.New(kind.QuotaExceeded, "The request would exceed the bucket quota.")
 }
 
 // bytesAdded returns the number of bytes that cmd adds to the versions of its bucket. It returns 0

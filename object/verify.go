@@ -101,7 +101,7 @@ func (e *Engine) verifyVersion(ctx context.Context, t target, entry *metapb.Entr
 	case isSSEC(m.Envelope):
 		stats.KeyUnavailable++
 		if slices.ContainsFunc(m.Parts, e.suspects.containsPart) {
-			e.cfg.Logger.Warn("SSE-C object has inconsistent shards; read it with its key to rebuild the corrupt ones",
+			e.cfg.Logger.Warn("SSE-C object has inconsistent shards; read the object with its key to repair them",
 				"bucket", t.bucketName, "key", t.key, "version", newVersionEntry(entry).VersionID)
 		}
 		return nil

@@ -49,9 +49,9 @@ func (i listIdentity) verifyOrCreate(dir string) error {
 	case err != nil:
 		return err
 	case stored.Cluster != i.Cluster:
-		return fmt.Errorf("%s belongs to a rescue of cluster %s, not cluster %s: choose another directory", dir, stored.Cluster, i.Cluster)
+		return fmt.Errorf("%s contains a version list for cluster %s, not cluster %s; choose a different directory", dir, stored.Cluster, i.Cluster)
 	case stored.Store != i.Store:
-		return fmt.Errorf("%s belongs to a rescue to %q, not %q: choose another directory with --list", dir, stored.Store, i.Store)
+		return fmt.Errorf("%s contains a version list for destination %q, not %q; choose a different directory with --list", dir, stored.Store, i.Store)
 	}
 	return nil
 }

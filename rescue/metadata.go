@@ -126,7 +126,7 @@ func replayCommands(base, logSource *disk.Replica, apply func(index uint64, cmd 
 	return logSource.Commands(base.Applied, func(index uint64, b []byte) error {
 		cmd := &metapb.Command{}
 		if err := proto.Unmarshal(b, cmd); err != nil {
-			return fmt.Errorf("command %d of group %d: %w", index, base.Group, err)
+			return fmt.Errorf("decode command %d of group %d: %w", index, base.Group, err)
 		}
 		return apply(index, cmd)
 	})

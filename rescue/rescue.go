@@ -123,7 +123,7 @@ func createScratchDir(listDir string) (string, error) {
 			return scratch, nil
 		}
 	}
-	return "", fmt.Errorf("cannot create a temporary directory: %w; set TMPDIR to a writable directory", err)
+	return "", fmt.Errorf("cannot create a temporary directory (set TMPDIR to a writable directory): %w", err)
 }
 
 func openDrives(paths []string, scratch string) (drives []*disk.Drive, err error) {
@@ -138,7 +138,7 @@ func openDrives(paths []string, scratch string) (drives []*disk.Drive, err error
 				return drives, fmt.Errorf("%s belongs to cluster %s, but %s belongs to cluster %s; rescue one cluster at a time", d.Path, d.Cluster, other.Path, other.Cluster)
 			}
 			if d.ID == other.ID {
-				return drives, fmt.Errorf("%s and %s are the same drive or copies of it: specify only one of them", d.Path, other.Path)
+				return drives, fmt.Errorf("%s and %s have the same drive ID; specify each drive only once", d.Path, other.Path)
 			}
 		}
 	}

@@ -156,7 +156,7 @@ func (r *run) putSaved(ctx context.Context, item *Item) (err error) {
 	return err
 }
 
-var errNeedSingleKey = errors.New("the object used SSE-C: specify exactly one --sse-c-key to re-encrypt it")
+var errNeedSingleKey = errors.New("re-encrypting an SSE-C object requires exactly one --sse-c-key")
 
 // newItem returns an Item that reads the saved file of e.
 func (s *savedDir) newItem(ctx context.Context, e *Entry) (*Item, error) {

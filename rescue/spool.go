@@ -73,7 +73,7 @@ func (s *spool) xorKeyStream(p []byte, offset int64) {
 // Write implements io.Writer.
 func (s *spool) Write(p []byte) (written int, err error) {
 	if s.offset != s.size {
-		return 0, fmt.Errorf("spool: cannot write at offset %d of %d bytes", s.offset, s.size)
+		return 0, fmt.Errorf("spool: write offset %d must equal the current size of %d bytes", s.offset, s.size)
 	}
 	for chunk := range slices.Chunk(p, spoolBufferSize) {
 		s.buffer = append(s.buffer[:0], chunk...)

@@ -72,7 +72,7 @@ func newTooFewShardsError(shards *shardSet) error {
 	if shards == nil {
 		return fmt.Errorf("%w: found none", errTooFewShards)
 	}
-	return fmt.Errorf("%w: found %d of %d, need %d", errTooFewShards, shards.numAvailable(), shards.Shards(), shards.K)
+	return fmt.Errorf("%w: found %d of %d shards, need %d", errTooFewShards, shards.numAvailable(), shards.Shards(), shards.K)
 }
 
 // numAvailable returns the number of shards that have at least one copy.
@@ -160,7 +160,7 @@ func (ss *shardSet) readStripe(n int, exclude []int) ([][]byte, error) {
 		if got >= ss.K {
 			return nil, errTooManyExcluded
 		}
-		return nil, fmt.Errorf("%w in stripe %d of %d: found %d, need %d", errTooFewIntactShards, n+1, ss.Stripes(), got, ss.K)
+		return nil, fmt.Errorf("%w: stripe %d of %d has %d intact shards, need %d", errTooFewIntactShards, n+1, ss.Stripes(), got, ss.K)
 	}
 	want := make([]bool, len(blocks))
 	missing := false

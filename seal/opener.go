@@ -29,7 +29,7 @@ type Opener struct {
 func NewOpener(k *DataKey, streamID [16]byte, size, off, n int64, out io.Writer) *Opener {
 	o := &Opener{out: out, remaining: n}
 	if !isValidRange(off, n, size) {
-		o.err = fmt.Errorf("seal: invalid range %d+%d for a stream of %d bytes", off, n, size)
+		o.err = fmt.Errorf("seal: invalid range (offset %d, length %d) for a stream of %d bytes", off, n, size)
 		return o
 	}
 	if o.c, o.err = newChunkCipher(k, streamID, size); o.err != nil {

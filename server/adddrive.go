@@ -19,10 +19,10 @@ func (s *server) addDrive(ctx context.Context, path string) (id.Drive, error) {
 		return id.Drive{}, err
 	}
 	st.serve(d)
-	s.cfg.Logger.Info("drive added; also list it in --data, or it will be missing after a restart", "drive", d.ID(), "path", path)
+	s.cfg.Logger.Info("drive added; add its path to --data to keep using the drive after a restart", "drive", d.ID(), "path", path)
 	state, err := s.register(ctx)
 	if err == nil && slices.Contains(state.Removed, d.ID()) {
-		err = kind.New(kind.InvalidArgument, "the drive in %s was removed from the cluster; to reuse it, empty the directory once the drive is retired and the node is stopped", path)
+		err = kind.New(kind.InvalidArgument, "cannot add removed drive %s; to reuse the directory, empty it after the drive is retired and the node is stopped", path)
 	}
 	return d.ID(), err
 }
@@ -37,7 +37,7 @@ func (s *storage) attachDrive(ctx context.Context, path string) (*drive.Drive, e
 		return nil, kind.New(kind.InvalidArgument, "%s is not an absolute path", path)
 	}
 	if !pathExists(path) && LooksLikePathList(path, false) {
-		return nil, kind.New(kind.InvalidArgument, "%s is not a directory: add one drive at a time", path)
+		return nil, kind.New(kind.InvalidArgument, "%s is not a directory; specify only one drive path", path)
 	}
 	mark := rootKeyFingerprint(s.cfg.root)
 	found := inspectDrive(path, mark).markFailedIfUnwritable()
@@ -52,7 +52,7 @@ func (s *storage) attachDrive(ctx context.Context, path string) (*drive.Drive, e
 	case open != nil && filepath.Clean(open.Status().Path) == path:
 		return open, nil
 	case open != nil:
-		return nil, kind.New(kind.InvalidArgument, "%s has the same drive ID as %s: one is a copy of the other", path, open.Status().Path)
+		return nil, kind.New(kind.InvalidArgument, "duplicate drive: %s has the same drive ID as %s", path, open.Status().Path)
 	}
 	config := s.driveConfig(path)
 	config.Create, config.Mark = found.empty, mark
@@ -66,7 +66,7 @@ func (s *storage) attachDrive(ctx context.Context, path string) (*drive.Drive, e
 	s.unopened.remove(path)
 	if s.cfg.keys != nil {
 		if err := s.cfg.keys.AddDir(path); err != nil { // retried at the next start
-			s.cfg.Logger.Warn("cannot copy the encrypted root key to the new drive; it will be copied at the next start", "path", path, "error", err)
+			s.cfg.Logger.Warn("cannot copy the encrypted root key to the new drive; will retry at the next start", "path", path, "error", err)
 		}
 	}
 	if s.cfg.OnDriveAdded != nil && !slices.Contains(s.cfg.driveDirs(), path) {

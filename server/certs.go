@@ -65,7 +65,7 @@ func warnUncoveredDomains(leaf *x509.Certificate, domains []string, logger *slog
 	for _, d := range domains {
 		for _, name := range []string{d, "*." + d} {
 			if err := leaf.VerifyHostname(strings.Replace(name, "*", "bucket", 1)); err != nil {
-				logger.Warn("the certificate does not cover a --domain name, so clients will reject it for that name", "name", name, "covered", leaf.DNSNames)
+				logger.Warn("the certificate is not valid for a --domain name; clients using that name will fail TLS verification", "name", name, "covered", leaf.DNSNames)
 			}
 		}
 	}

@@ -71,7 +71,7 @@ func (s *storage) close() error {
 		stuck, err = s.host.Stop(ctx)
 	}
 	for _, d := range stuck { // these drives stay open because their replicas still use them
-		s.cfg.Logger.Warn("the metadata replicas of a drive did not stop in time; they will be recovered at the next start",
+		s.cfg.Logger.Warn("timed out stopping a drive's metadata replicas; recovery will run at the next start",
 			"drive", d, "after", replicaStopTimeout.String())
 	}
 	return errors.Join(err, s.closeDrives(driveCloseTimeout, stuck...))
@@ -101,7 +101,7 @@ func (s *storage) closeDrives(timeout time.Duration, skip ...id.Drive) error {
 			case <-ctx.Done():
 				errs[i] = fmt.Errorf("close timed out after %s", timeout)
 			}
-			s.cfg.Logger.Warn("a drive was not closed cleanly; it will be recovered from its logs at the next start", "drive", d.ID(), "reason", errs[i])
+			s.cfg.Logger.Warn("cannot close a drive cleanly; log recovery will run at the next start", "drive", d.ID(), "reason", errs[i])
 			errs[i] = nil
 		})
 	}

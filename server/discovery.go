@@ -67,7 +67,7 @@ func (s *server) discoverCluster(ctx context.Context) (*discovery, error) {
 	n, expect, had := s.network, s.cfg.Network.Expect, ""
 	if b := readClusterFile(&s.cfg); p.fresh && len(s.cfg.Data) > 0 && b.cluster != "" {
 		expect, had = 0, b.path
-		s.cfg.Logger.Warn("all drives are empty, but this node belonged to a cluster; mount them, or delete the cluster file to start over", "cluster", b.cluster, "file", b.path)
+		s.cfg.Logger.Warn("all drives of this previously initialized node are empty; mount the drives, or delete the cluster file to reinitialize the node", "cluster", b.cluster, "file", b.path)
 	}
 	files := formation.FileStore{FS: vfs.OS{}, Dirs: s.cfg.driveDirs()}
 	b := &discovery{}

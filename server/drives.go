@@ -23,9 +23,9 @@ type dirState struct {
 }
 
 var (
-	errTwoDrives = errors.New("two drives are not supported: use 1, or 3 or more")
+	errTwoDrives = errors.New("two drives are not supported; use one drive or at least three")
 	// errSecretMismatch is returned for a drive that was created with a different cluster secret.
-	errSecretMismatch = errors.New("created with a different cluster secret; the data can be read only with the original secret")
+	errSecretMismatch = errors.New("drive was created with a different cluster secret; use the original secret")
 )
 
 // drivePlan specifies which data directories to format, open or skip.
@@ -70,7 +70,7 @@ func planDrives(dirs []dirState, standalone bool) (drivePlan, error) {
 		}
 	}
 	if len(problems) > 0 {
-		return drivePlan{}, errors.New("the data directories cannot be used:\n  " + strings.Join(problems, "\n  "))
+		return drivePlan{}, errors.New("cannot use the data directories:\n  " + strings.Join(problems, "\n  "))
 	}
 	p.fresh = len(p.open) == 0
 	dataDirs := slices.DeleteFunc(slices.Clone(dirs), func(d dirState) bool { return d.metadata })

@@ -176,7 +176,7 @@ func drainServer(srv *http.Server, timeout time.Duration, logger *slog.Logger) e
 	defer cancel()
 	err := srv.Shutdown(ctx)
 	if errors.Is(err, context.DeadlineExceeded) {
-		logger.Warn("closed connections that were still active after --drain-timeout", "deadline", timeout)
+		logger.Warn("--drain-timeout expired; closing the remaining connections", "deadline", timeout)
 		err = srv.Close()
 	}
 	return err

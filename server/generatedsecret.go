@@ -10,8 +10,8 @@ import (
 	"holdfast/internal/vfs"
 )
 
-var errSecretMissing = errors.New("the cluster secret is missing, and the drives already belong to a server; " +
-	"set its secret with --cluster-secret-file or HOLDFAST_CLUSTER_SECRET")
+var errSecretMissing = errors.New("the cluster secret is required to open existing drives; " +
+	"set --cluster-secret-file or HOLDFAST_CLUSTER_SECRET")
 
 // loadOrGenerateSecret sets c.Secret if the operator supplied none, and reports whether the secret
 // is new. A new secret exists only in memory until openStorage has found that all drives are empty.
@@ -36,11 +36,11 @@ func (s *storage) warnAboutGeneratedSecret() {
 			continue
 		}
 		if !s.cfg.secretIsGenerated {
-			log.Warn("the generated cluster secret is still stored on a drive; back it up and delete the file", "path", path)
+			log.Warn("the generated cluster secret is still stored on a drive; back up the file before deleting it", "path", path)
 			continue
 		}
-		log.Warn("the cluster secret was generated and is stored only on the drives; keep a copy elsewhere", "path", path)
-		log.Warn("SSE-S3 does not protect a stolen drive while the cluster secret is on it; move the secret elsewhere and set --cluster-secret-file")
+		log.Warn("the generated cluster secret is stored only on the drives; back it up to a separate location", "path", path)
+		log.Warn("SSE-S3 does not protect stolen drives that contain the cluster secret; move the secret off the drives and set --cluster-secret-file")
 		return
 	}
 }

@@ -41,7 +41,7 @@ func TestGeneratedSecretSurvivesLossOfFirstDrive(t *testing.T) {
 		t.Errorf("the replacement drive has no copy of the secret: %v", err)
 	}
 	log := f.Log.String()
-	if !strings.Contains(log, "keep a copy") || !strings.Contains(log, "stolen drive") || strings.Contains(log, first.Reveal()) {
+	if !strings.Contains(log, "back it up") || !strings.Contains(log, "stolen drive") || strings.Contains(log, first.Reveal()) {
 		t.Error("the log must have both warnings and must not contain the secret")
 	}
 }
@@ -57,7 +57,7 @@ func TestSecretIsNeverGeneratedForExistingData(t *testing.T) {
 	for _, step := range []struct{ remove, want string }{
 		{"nothing", "the cluster secret is missing"},
 		{"keyring.json", "the cluster secret is missing"}, // like a drive of release 0.1.0
-		{".", "are empty; mount them"},
+		{".", "are empty; mount the drives"},
 	} {
 		if err := os.RemoveAll(filepath.Join(dir, step.remove)); err != nil {
 			t.Fatal(err)

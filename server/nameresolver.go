@@ -50,7 +50,7 @@ func (r nameResolver) resolve(ctx context.Context, host string) (string, error) 
 		case firstAnswer.IsZero():
 			firstAnswer = time.Now()
 		case time.Since(firstAnswer) >= staleDNSTimeout:
-			r.logger.Warn("the advertised address is not local, assuming NAT; set --advertise to an IP address to start faster", "name", host, "address", ips[0])
+			r.logger.Warn("the advertised address is not local (assuming NAT); set --advertise to an IP address to avoid the startup delay", "name", host, "address", ips[0])
 			return ips[0].String(), nil
 		}
 		if time.Since(logged) >= waitLogInterval {

@@ -22,7 +22,7 @@ func (s *storage) awaitFirstDrive(ctx context.Context, configs []drive.Config, d
 		}
 		pending = append(pending, i)
 		if kind.Is(err, kind.Full) {
-			s.cfg.Logger.Error("cannot open a drive, because its file system is full; waiting for free space", "path", configs[i].Path, "error", err)
+			s.cfg.Logger.Error("cannot open a drive: file system is full; waiting for free space", "path", configs[i].Path, "error", err)
 		} else {
 			s.cfg.Logger.Error("cannot open a drive because of a transient error; will retry", "path", configs[i].Path, "error", err)
 		}

@@ -38,7 +38,7 @@ func (s *storage) scanQuarantine() {
 	known := s.quarantined.Swap(&paths)
 	for _, path := range paths {
 		if known == nil || !slices.Contains(*known, path) {
-			s.cfg.Logger.Warn("a directory holds corrupt metadata that was moved aside; "+quarantineAdvice, "path", path)
+			s.cfg.Logger.Warn("corrupt metadata was moved to a quarantine directory; "+quarantineAdvice, "path", path)
 		}
 	}
 }

@@ -21,7 +21,7 @@ func (s *server) newRollbackGuard(st *storage) func(release.Level) {
 				continue
 			}
 			if err := d.RaiseFormat(); err != nil {
-				s.cfg.Logger.Warn("cannot raise the format of a drive; will retry at the next start", "drive", d.ID(), "error", err)
+				s.cfg.Logger.Warn("cannot upgrade the format version of a drive; will retry at the next start", "drive", d.ID(), "error", err)
 			}
 		}
 	})

@@ -23,7 +23,7 @@ func openKeyring(cfg *config) (err error) {
 	keys := keyring.Config{Secret: cfg.Secret, SecretIsGenerated: cfg.secretIsGenerated, Dirs: cfg.driveDirs(), Logger: cfg.Logger}
 	if cfg.keys, err = keyring.Open(keys); err != nil {
 		if drive.IsDeviceError(err) && cfg.Network.Enabled() { // the operator probably replaced the wrong disk
-			err = fmt.Errorf("%w; replace this disk, because it is failing and the node's other drives are empty", err)
+			err = fmt.Errorf("%w; replace the failing disk (the node's other drives are empty)", err)
 		}
 		return err
 	}
@@ -65,7 +65,7 @@ func (s *server) awaitRootKey(ctx context.Context, participant *formation.Partic
 	}
 	if k.Root().IsZero() {
 		if len(s.cfg.Data) > 0 && !s.cfg.newCluster {
-			s.cfg.Logger.Warn("the drives were created with a different cluster secret; checking with the other nodes whether it was rotated", "error", k.UnsealError())
+			s.cfg.Logger.Warn("the cluster secret does not match the drives; querying the other nodes in case the secret was rotated", "error", k.UnsealError())
 		}
 		if err := participant.AwaitKeyring(ctx, cluster, k.AdoptRecord); err != nil {
 			return errors.Join(err, k.UnsealError())

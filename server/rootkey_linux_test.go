@@ -22,7 +22,7 @@ func TestFailingDiskWithEmptyDrivesIsExplained(t *testing.T) {
 		t.Fatal(err)
 	}
 	cfg := config{Config: Config{Data: []string{fails, empty}, Secret: shared, Network: Network{Expect: 4}}}
-	if err := openKeyring(&cfg); err == nil || !strings.Contains(err.Error(), fails) || !strings.Contains(err.Error(), "replace this disk") {
+	if err := openKeyring(&cfg); err == nil || !strings.Contains(err.Error(), fails) || !strings.Contains(err.Error(), "replace the failing disk") {
 		t.Error(err)
 	}
 }

@@ -51,7 +51,7 @@ func monitorThreadID() (int, error) {
 		return 0, err
 	}
 	if len(all) < 2 {
-		return 0, fmt.Errorf("cannot find the monitor thread among %d threads", len(all))
+		return 0, fmt.Errorf("cannot find the Go runtime's sysmon thread (thread count: %d)", len(all))
 	}
 	return all[1], nil
 }

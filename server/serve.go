@@ -221,7 +221,7 @@ func (s *server) initCore(c *core, host client.Host) (err error) {
 		}
 		if s.cfg.Network.ReadCache > 0 {
 			if config.Cache, err = cache.New(s.cfg.Network.ReadCache); err != nil {
-				return errors.Join(fmt.Errorf("--read-cache (0 disables it): %w", err), st.close())
+				return errors.Join(fmt.Errorf("cannot create the read cache (set --read-cache to 0 to disable it): %w", err), st.close())
 			}
 		}
 	}

@@ -162,12 +162,12 @@ func TestUnmountedDrivesDoNotCreateNewCluster(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	f.CheckStartFails(t, "mount them")
+	f.CheckStartFails(t, "mount the drives")
 	file := filepath.Join(f.Config.CertsDir, server.ClusterFile)
 	if err := errors.Join(os.Remove(file), os.Mkdir(file, 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	f.CheckStartFails(t, "mount them") // even if the cluster file is unreadable
+	f.CheckStartFails(t, "mount the drives") // even if the cluster file is unreadable
 	if err := os.Remove(file); err != nil {
 		t.Fatal(err)
 	}

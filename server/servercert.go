@@ -79,7 +79,7 @@ func issueCertificate(cfg *config) (getCertificate func(*tls.ClientHelloInfo) (*
 	}
 	if err != nil {
 		if errors.Is(err, fs.ErrPermission) {
-			err = fmt.Errorf("%w; set --certs-dir to a directory that this user can write to", err)
+			err = fmt.Errorf("%w; set --certs-dir to a writable directory", err)
 		}
 		return nil, "", fmt.Errorf("certificates in %s: %w", dir, err)
 	}

@@ -28,7 +28,7 @@ func (s *storage) warnSharedFileSystems() {
 	}
 	if len(together) > 0 {
 		slices.Sort(together)
-		s.cfg.Logger.Warn("several drives are on one file system and would fail together; use a separate disk for each drive", "paths", strings.Join(together, "; "))
+		s.cfg.Logger.Warn("multiple drives share a file system, which is a single point of failure; use a separate disk for each drive", "paths", strings.Join(together, "; "))
 	}
 }
 
@@ -46,7 +46,7 @@ func (s *storage) warnSharedDisks(paths map[uint64][]string) {
 	for disk, drives := range onDisk {
 		if len(drives) > 1 {
 			slices.Sort(drives)
-			s.cfg.Logger.Warn("several drives are on one disk and would fail together; use a separate disk for each drive", "disk", disk, "paths", strings.Join(drives, ", "))
+			s.cfg.Logger.Warn("multiple drives share a disk, which is a single point of failure; use a separate disk for each drive", "disk", disk, "paths", strings.Join(drives, ", "))
 		}
 	}
 }

@@ -20,7 +20,7 @@ func TestSharedDiskWarningIsLoggedOnce(t *testing.T) {
 		if err := f.Start(t).Stop(); err != nil {
 			t.Fatal(err)
 		}
-		lines, want := strings.Count(log.String(), "several drives are on one file system"), 1
+		lines, want := strings.Count(log.String(), "multiple drives share a file system"), 1
 		if meant {
 			want = 0
 		}

@@ -128,7 +128,7 @@ func TestServerSurvivesDeletedDrive(t *testing.T) {
 	waitForStatus(t, r, "the drive is offline", func(s operations.Status) bool {
 		for _, d := range s.Drives {
 			if d.Path == gone {
-				return d.Out && strings.Contains(d.Reason, "files of the drive are missing")
+				return d.Out && strings.Contains(d.Reason, "drive files are missing")
 			}
 		}
 		return false

@@ -216,7 +216,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, user string) {
 		return
 	}
 	if c.mutates && s.cfg.Audit.RejectsChanges() {
-		writeError(w, http.StatusServiceUnavailable, "ServiceUnavailable", "Changes are rejected because the audit log cannot be written. Free disk space for it and retry the command.")
+		writeError(w, http.StatusServiceUnavailable, "ServiceUnavailable", "Changes are rejected because the audit log cannot be written. Free disk space for the audit log and retry the command.")
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), callTimeout)

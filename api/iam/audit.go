@@ -12,7 +12,7 @@ import (
 // runMutation runs a mutating operation and records it in the audit log and the server log.
 func (c *call) runMutation(op *operation) error {
 	if c.s.cfg.Audit.RejectsChanges() {
-		return apiError(codeUnavailable, "Changes are rejected because the audit log cannot be written. Free disk space for it.")
+		return apiError(codeUnavailable, "Changes are rejected because the audit log cannot be written. Free disk space for the audit log.")
 	}
 	e := auditing.EntryFromContext(c.ctx)
 	e.Changes, e.Before = true, c.entitySnapshot()

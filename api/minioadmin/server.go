@@ -318,7 +318,7 @@ func (s *Server) serve(ctx context.Context, w http.ResponseWriter, r *http.Reque
 		}
 	}
 	if c.mutates && s.cfg.Audit.RejectsChanges() {
-		return nil, 0, newAPIError(http.StatusServiceUnavailable, "ServiceUnavailable", "Changes are rejected because the audit log cannot be written. Free disk space for it.")
+		return nil, 0, newAPIError(http.StatusServiceUnavailable, "ServiceUnavailable", "Changes are rejected because the audit log cannot be written. Free disk space for the audit log.")
 	}
 	e := auditing.EntryFromContext(ctx)
 	e.Changes, e.Request = c.mutates, q.auditParams()

@@ -89,7 +89,7 @@ func (s *Stream) reauthorize(now time.Time) error {
 	current.Who = found.Who
 	expired := !found.Expires.IsZero() && !now.Before(found.Expires)
 	if !known || expired || !access.From(s.Identity).SameSecret(access.From(current)) {
-		return kind.New(kind.AccessDenied, "The credentials have expired, or were deleted, deactivated or changed.")
+		return kind.New(kind.AccessDenied, "The credentials have expired or are no longer valid.")
 	}
 	if denial := s.Gate.Denial(s.Request, current, s.Action); denial != "" {
 		return kind.New(kind.AccessDenied, "%s", denial)

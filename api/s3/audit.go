@@ -16,7 +16,7 @@ import (
 // checkAuditAvailable rejects mutating requests while a required audit log cannot be written.
 func (c *call) checkAuditAvailable() error {
 	if c.s.cfg.Audit.RejectsChanges() && c.isMutating() {
-		return kind.New(kind.Unavailable, "Changes are rejected because the audit log cannot be written. Ask the operator to free disk space for it.")
+		return kind.New(kind.Unavailable, "Write requests are rejected because the audit log cannot be written. Contact the administrator to free disk space for the audit log.")
 	}
 	return nil
 }

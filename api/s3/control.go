@@ -77,7 +77,7 @@ func (c *call) runControl() (err error) {
 	arn, tags := strings.CutPrefix(c.r.URL.Path, controlTags)
 	route := controlRoutes[c.r.Method]
 	if !tags || route == nil {
-		return kind.New(kind.NotImplemented, "This S3 Control operation is not implemented. Only ListTagsForResource, TagResource and UntagResource are supported, for buckets")
+		return kind.New(kind.NotImplemented, "This S3 Control operation is not implemented. Only ListTagsForResource, TagResource and UntagResource on buckets are supported.")
 	}
 	c.route = route
 	if c.bucket, err = bucketFromARN(arn); err != nil {

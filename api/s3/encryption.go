@@ -34,7 +34,7 @@ func (c *call) detectSSECHeader(name string) error {
 		c.customerSent = true
 	case strings.HasPrefix(name, prefixSourceShort):
 		right := strings.ToLower(prefixSourceCustomer + name[len(prefixSourceShort):])
-		return kind.New(kind.SSECMisspelledHeaders, "The header %s is not valid. For the key of the copy source, use %s", strings.ToLower(name), right)
+		return kind.New(kind.SSECMisspelledHeaders, "The header %s is not valid. To specify the encryption key of the copy source, use %s", strings.ToLower(name), right)
 	}
 	return nil
 }

@@ -140,7 +140,7 @@ var apiErrors = map[kind.Kind]apiError{
 	kind.Importing:              {code: "ServiceUnavailable", status: 503, message: "This bucket is being imported from another store. Write to that store until \"holdfast admin import switch\" has finished."},
 	kind.InvalidLogTarget:       {code: "InvalidTargetBucketForLogging", status: 400, message: "The target bucket for logging does not exist", useErrorMessage: true},
 	kind.NoWebsite:              {code: "NoSuchWebsiteConfiguration", status: 404, message: "The specified bucket does not have a website configuration"},
-	kind.QuotaExceeded:          {code: "QuotaExceeded", status: 403, message: "The bucket's quota does not allow this request."},
+	kind.QuotaExceeded:          {code: "QuotaExceeded", status: 403, message: "The request would exceed the bucket quota."},
 	kind.MalformedPolicy:        {code: "MalformedPolicy", status: 400, message: "Policy has invalid resource", useErrorMessage: true},
 	kind.IllegalVersioning:      {code: "IllegalVersioningConfigurationException", status: 400, message: "The Versioning element must be specified"},
 	kind.UnexpectedContent:      {code: "UnexpectedContent", status: 400, message: "This request does not support content"},

@@ -62,7 +62,7 @@ func (c *call) serveObject(open openFunc) error {
 	case err != nil:
 		return err
 	case n != rd.Length:
-		return fmt.Errorf("s3: the engine sent only %d of %d bytes", n, rd.Length)
+		return fmt.Errorf("s3: short write of object data: wrote %d of %d bytes", n, rd.Length)
 	case !c.w.started:
 		c.w.WriteHeader(status)
 	}

@@ -164,7 +164,7 @@ func defaultRetention(b *object.BucketInfo, c *call) (lock.Retention, error) {
 	}
 	config, err := lock.Parse(string(doc))
 	if err != nil {
-		return lock.Retention{}, kind.Wrap(kind.Corrupt, err, "the object lock configuration of bucket %q cannot be read", b.Name)
+		return lock.Retention{}, kind.Wrap(kind.Corrupt, err, "cannot parse the object lock configuration of bucket %q", b.Name)
 	}
 	// The bucket's creation time protects against a system clock that is set in the past.
 	return config.Default.Retention(c.s.cfg.Now(), b.Created), nil

@@ -295,7 +295,7 @@ func (c *call) authorizeReplicationKey(r *replication.Rule, key string) error {
 // is therefore rejected if its permissions cannot be looked up later.
 func (c *call) recordKMSPrincipal(b *object.BucketInfo, change *object.BucketChange) error {
 	if !c.principal.IsSessionIndependent() {
-		return kind.New(kind.AccessDenied, "Replication rules for SSE-KMS objects cannot be set by a session or an access key that has its own policies or tags. Use the credentials of a user.")
+		return kind.New(kind.AccessDenied, "Replication rules for SSE-KMS objects cannot be set with a session or access key that has its own policies or tags. Use IAM user credentials.")
 	}
 	conf, err := defaultEncryption(b)
 	if err != nil {
@@ -336,7 +336,7 @@ func (c *call) releaseReplicationTargets(b *object.BucketInfo) {
 	}
 	for i := range config.Rules {
 		if err := c.s.cfg.Replicas.Release(c.ctx, replicationTarget(b, &config.Rules[i])); err != nil {
-			c.s.cfg.Logger.Warn("cannot remove the target that the deleted replication rules used", "bucket", c.bucket, "error", err)
+			c.s.cfg.Logger.Warn("cannot remove the target of a deleted replication rule", "bucket", c.bucket, "error", err)
 		}
 	}
 }

@@ -58,14 +58,14 @@ func (c *call) authorizeSourceCluster() error {
 		return err
 	}
 	if err != nil || !c.sourceCluster.CanReplicateTo(b.Name, b.Owner) {
-		return kind.New(kind.AccessDenied, "The replication source %s may not deliver to this bucket. Run on the receiving cluster: holdfast admin replication source add %s --buckets %s",
+		return kind.New(kind.AccessDenied, "The replication source %s is not authorized to replicate to this bucket. To authorize it, run on the destination cluster: holdfast admin replication source add %s --buckets %s",
 			c.sourceCluster.Name, plaintext.ShellWord(c.sourceCluster.Name, "NAME"), plaintext.ShellWord(c.bucket, "BUCKET"))
 	}
 	return c.rejectIfImporting()
 }
 
 func (c *call) sourceDeniedError() error {
-	return kind.New(kind.AccessDenied, "The credentials of replication source %s can only be used to deliver replicas, with a signed replica header and without a presigned URL.", c.sourceCluster.Name)
+	return kind.New(kind.AccessDenied, "The credentials of replication source %s are valid only for replication requests. These requests must include a signed replica header and must not use a presigned URL.", c.sourceCluster.Name)
 }
 
 // rejectUserReplica rejects a replica that was sent with a user's access key, which is how release

@@ -101,7 +101,7 @@ func (s *simulation) decideS3() error {
 // unknownActionError names the right action if the client specified an operation instead.
 func (s *simulation) unknownActionError() error {
 	if list := s.c.s.authorizer.Requirements(s.Action[min(len(s.Action), len("s3:")):]); len(list) > 0 {
-		return kind.New(kind.InvalidArgument, "%s is an operation, not an action. It requires %s.", s.Action, list[0].Action)
+		return kind.New(kind.InvalidArgument, "%s is an API operation, not a policy action. Specify the action %s instead.", s.Action, list[0].Action)
 	}
 	return kind.New(kind.InvalidArgument, "%.100q is not an S3 action.", s.Action)
 }
@@ -157,7 +157,7 @@ func (s *simulation) noteObjectState() {
 
 func (s *simulation) decideMasterKey() error {
 	if !strings.EqualFold(s.Action, policy.KMSDecrypt) && !strings.EqualFold(s.Action, policy.KMSGenerateDataKey) {
-		return kind.New(kind.InvalidArgument, "Only the KMS actions %s and %s are used, got %.100q.", policy.KMSDecrypt, policy.KMSGenerateDataKey, s.Action)
+		return kind.New(kind.InvalidArgument, "The KMS action must be %s or %s, got %.100q.", policy.KMSDecrypt, policy.KMSGenerateDataKey, s.Action)
 	}
 	key, err := s.c.s.cfg.KMSNames.ParseKeyID(s.Resource)
 	if err != nil {

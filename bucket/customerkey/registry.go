@@ -101,7 +101,7 @@ func (l *List) Find(name string) *Key {
 func (l *List) CheckWrite(name string) error {
 	switch k := l.Find(name); {
 	case k != nil && k.IsRetired():
-		return kind.New(kind.AccessDenied, "The SSE-C key %q is retired. It can read existing objects, but cannot write to this bucket.", name)
+		return kind.New(kind.AccessDenied, "The SSE-C key %q is retired and can only be used to read existing objects in this bucket.", name)
 	case k == nil && l.Enforced:
 		return kind.New(kind.AccessDenied, "This bucket accepts only registered SSE-C keys, and this key is not registered. Check the key, or register it with: holdfast key register")
 	}
@@ -126,7 +126,7 @@ func (r *Registry) Register(name string, fingerprint []byte, now time.Time) erro
 	}
 	switch known := r.NameOf(fingerprint); {
 	case known != "" && r.Find(known).IsRetired():
-		return kind.New(kind.InvalidRequest, "This key was retired as %q, and cannot be registered again.", known)
+		return kind.New(kind.InvalidRequest, "This key cannot be registered again because it is retired (key name %q).", known)
 	case known == name:
 		return nil
 	case known != "":

@@ -195,7 +195,7 @@ func encodeIDs(ids []id.Data) []byte {
 
 func decodeIDs(b []byte) ([]id.Data, error) {
 	if len(b)%id.Size != 0 {
-		return nil, kind.New(kind.InvalidArgument, "broadcast: invalid data ID list of %d bytes", len(b))
+		return nil, kind.New(kind.InvalidArgument, "broadcast: invalid data ID list length: %d bytes", len(b))
 	}
 	data := make([]id.Data, 0, len(b)/id.Size)
 	for d := range slices.Chunk(b, id.Size) {

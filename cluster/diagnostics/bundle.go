@@ -55,7 +55,7 @@ type NodeFiles struct {
 // profileTime, unless that is 0.
 func (n *Node) Collect(ctx context.Context, nodeID string, profileTime time.Duration) (NodeFiles, error) {
 	if profileTime < 0 || profileTime > MaxProfileTime {
-		return NodeFiles{}, kind.New(kind.InvalidArgument, "the CPU profile must take between 0s and %s, got %s", MaxProfileTime, profileTime)
+		return NodeFiles{}, kind.New(kind.InvalidArgument, "CPU profile duration must be between 0s and %s, got %s", MaxProfileTime, profileTime)
 	}
 	target, err := findMember(members(n.cfg.View()), nodeID)
 	if err != nil {

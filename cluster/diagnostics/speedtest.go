@@ -84,7 +84,7 @@ func (n *Node) RunStep(ctx context.Context, run string, step Step, o Options) (R
 		return Report{}, kind.New(kind.InvalidArgument, "step must be one of %v, got %q", Steps(), step)
 	}
 	if run == "" || len(run) > maxRunIDLen {
-		return Report{}, kind.New(kind.InvalidArgument, "run must have 1 to %d characters, got %d", maxRunIDLen, len(run))
+		return Report{}, kind.New(kind.InvalidArgument, "run ID must be 1 to %d characters long, got %d", maxRunIDLen, len(run))
 	}
 	nodes, skipped, err := n.acquireLeases(ctx, run, step, leaseTimeout+o.timeout(step))
 	if err != nil {

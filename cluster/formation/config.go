@@ -124,7 +124,7 @@ func (c *Config) validate() error {
 	case c.Expect < 0 || c.Expect > maxExpect || len(c.Self.Paths) > maxPaths:
 		return errors.New("formation: invalid --expect value or drive count")
 	case c.Expect > 0 && len(c.Self.Paths) == 0:
-		return errors.New("formation: --expect cannot be used on a node without drives, which can only join a cluster")
+		return errors.New("formation: --expect requires at least one drive; use only --join on a node without drives")
 	case c.Cluster.IsZero() && len(c.Self.Paths) > 0 && c.Store == nil:
 		return errors.New("formation: Config.Store is required")
 	case c.Expect > 0 && c.ChooseParams == nil:

@@ -95,5 +95,5 @@ func (pa *Participant) fetchKeyring(ctx context.Context, cluster id.Cluster, acc
 			return found, err
 		}
 	}
-	return found, errors.New("no cluster node is known; specify one with --join")
+	return found, errors.New("no known cluster nodes; specify a node address with --join")
 }

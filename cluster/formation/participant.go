@@ -214,7 +214,7 @@ func (pa *Participant) recordHello(h *formpb.Hello) (id.Node, error) {
 		return n, nil
 	}
 	if pa.peers[n] == nil && len(pa.peers) >= maxAddresses {
-		return n, fmt.Errorf("formation: more than %d nodes", maxAddresses)
+		return n, fmt.Errorf("formation: too many nodes (maximum %d)", maxAddresses)
 	}
 	pa.peers[n] = &peerState{hello: h, receivedAt: time.Now()}
 	pa.addAddress(h.Self.PeerAddress)

@@ -20,7 +20,7 @@ func (pa *Participant) onHello(peer id.Node, h *formpb.Hello) (*formpb.Hello, er
 		return nil, err
 	}
 	if n != peer {
-		return nil, fmt.Errorf("formation: node %s claims to be node %s", peer, n)
+		return nil, fmt.Errorf("formation: node ID mismatch: authenticated as %s, but the Hello message specifies %s", peer, n)
 	}
 	a := pa.buildHello()
 	a.Verdict = pa.planVerdict(h.PlanId, h.Cluster)

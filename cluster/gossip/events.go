@@ -51,7 +51,7 @@ func (g *Gossip) logMemberChange(m *memberlist.Node, n Node, alive, left bool) {
 	case left:
 		g.cfg.Logger.Info("a node has left", "node", n.ID, "name", n.Name, "address", m.Address())
 	default:
-		g.cfg.Logger.Warn("a node does not respond to gossip", "node", n.ID, "name", n.Name, "address", m.Address())
+		g.cfg.Logger.Warn("a node is not responding to gossip probes", "node", n.ID, "name", n.Name, "address", m.Address())
 	}
 }
 

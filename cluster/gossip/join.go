@@ -118,7 +118,7 @@ func (g *Gossip) joinTargets(seeds []string) map[string]bool {
 
 // errClosed is logged in place of an EOF from a join attempt. memberlist returns EOF both when the
 // peer cannot decrypt the request and when the peer is shutting down.
-var errClosed = errors.New("the peer closed the connection without responding; check that it is a running Holdfast node with the same cluster secret")
+var errClosed = errors.New("connection closed by peer without a response; check that the peer is a running Holdfast node with the same cluster secret")
 
 // join tries to join the node at address. Failures are not logged if the node left gracefully.
 func (g *Gossip) join(address string, leftGracefully bool) {

@@ -26,7 +26,7 @@ func TestNodesStayAliveDuringSecretRotation(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		for n := 1; n <= 3; n++ {
-			if dead := w.logs[n].count("does not respond to gossip") + w.logs[n].count("different cluster secret"); dead > 0 {
+			if dead := w.logs[n].count("not responding to gossip") + w.logs[n].count("different cluster secret"); dead > 0 {
 				t.Errorf("node %d lost others:\n%s", n, w.logs[n])
 			}
 		}

@@ -47,7 +47,7 @@ func TestGracefulLeaveIsNotReportedAsFailure(t *testing.T) {
 						t.Errorf("%d sees %+v", by, m)
 					}
 				}
-				if l := w.logs[by]; l.count("a node has left") != 1 || l.count("does not respond to gossip") > 0 || l.count("cannot connect to the gossip") > 0 {
+				if l := w.logs[by]; l.count("a node has left") != 1 || l.count("not responding to gossip") > 0 || l.count("cannot connect to the gossip") > 0 {
 					t.Errorf("node %d says\n%s", by, l)
 				}
 			}
@@ -82,7 +82,7 @@ func TestClosedConnectionIsNotReportedAsSecretMismatch(t *testing.T) {
 		}()
 		w.start(2, nil)
 		w.waitFor(time.Minute, "the log says so", func() bool { return w.logs[2].count("cannot connect to the gossip") > 0 })
-		if text := w.logs[2].String(); !strings.Contains(text, "closed the connection") || strings.Contains(text, "with a different cluster secret") {
+		if text := w.logs[2].String(); !strings.Contains(text, "closed by peer") || strings.Contains(text, "with a different cluster secret") {
 			t.Error(text)
 		}
 	})

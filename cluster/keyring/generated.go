@@ -71,7 +71,7 @@ func saveFirstSecret(fsys vfs.FS, dir string, s secret.Cluster) error {
 	}
 	defer lock.Close()
 	if found := readSecret(fsys, dir); !found.IsZero() && !found.Equal(s) {
-		return fmt.Errorf("keyring: %s contains the %s of another server; use an empty directory", dir, SecretFileName)
+		return fmt.Errorf("keyring: %s already contains a %s file with a different secret; use an empty directory", dir, SecretFileName)
 	}
 	if err := saveSecret(fsys, dir, s); err != nil {
 		return err

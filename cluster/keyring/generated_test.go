@@ -51,7 +51,7 @@ func TestConcurrentFirstStartKeepsGeneratedSecret(t *testing.T) {
 	if _, err := winner.EnsureRecord(id.Cluster{1}, true); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := loser.EnsureRecord(id.Cluster{2}, true); err == nil || !strings.Contains(err.Error(), "another server") {
+	if _, err := loser.EnsureRecord(id.Cluster{2}, true); err == nil || !strings.Contains(err.Error(), "with a different secret") {
 		t.Errorf("got %v, want an error about another server", err)
 	}
 	if !keyring.LoadGeneratedSecret(vfs.OS{}, []string{dir}).Equal(s) {

@@ -250,7 +250,7 @@ func (k *Keeper) AdoptRecord(raw []byte) error {
 		return err
 	case err != nil: // this node's secret was dropped while it was running
 		o.root = root
-		k.cfg.Logger.Error("other nodes reject this node because the cluster secret was rotated; restart it with the new secret", "fingerprint", r.formatFingerprints())
+		k.cfg.Logger.Error("this node is rejected by its peers because the cluster secret was rotated; restart the node with the new secret", "fingerprint", r.formatFingerprints())
 	case !root.IsZero() && !o.root.Equal(root):
 		return errRootMismatch
 	}

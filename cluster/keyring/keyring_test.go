@@ -139,7 +139,7 @@ func TestRotationPreservesRootKey(t *testing.T) {
 		t.Errorf("after the end: %+v", s)
 	}
 	mustState(t, one)
-	if !one.Root().Equal(root) || !strings.Contains(a.log.String(), "start it with the new secret") {
+	if !one.Root().Equal(root) || !strings.Contains(a.log.String(), "restart the node with the new secret") {
 		t.Errorf("a node with the old secret lost the root key or logged no error:\n%s", a.log)
 	}
 	for s, opens := range map[secret.Cluster]bool{former: false, next: true} {

@@ -20,7 +20,7 @@ const (
 )
 
 // ErrSecretMismatch is returned if this node's secret cannot unseal the record.
-var ErrSecretMismatch = errors.New("keyring: this node has a different cluster secret")
+var ErrSecretMismatch = errors.New("keyring: cluster secret mismatch")
 
 // Record is the key material shared by all nodes. It contains no plaintext keys.
 type Record struct {

@@ -67,7 +67,7 @@ func (g *groupScan) applyAction(ctx context.Context, b *bucket, key string, cmd 
 		return false, err
 	}
 	if g.cfg.Audit.RejectsChanges() {
-		return false, kind.New(kind.Unavailable, "lifecycle: the audit log cannot be written")
+		return false, kind.New(kind.Unavailable, "lifecycle: cannot write the audit log")
 	}
 	cmd.Bucket, cmd.Key = b.Id, key
 	g.commands.Add(1)

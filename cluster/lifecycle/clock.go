@@ -46,7 +46,7 @@ func (r *Runner) checkClock(now time.Time) error {
 	}
 	if r.clock.warnedAt.IsZero() || time.Since(r.clock.warnedAt) > clockWarningInterval {
 		r.clock.warnedAt = time.Now()
-		r.cfg.Logger.Error("lifecycle rules are suspended on this node because its clock jumped or disagrees with most other nodes. "+
+		r.cfg.Logger.Error("lifecycle rules are suspended on this node because its clock jumped or is out of sync with most other nodes. "+
 			"Correct the clocks of all nodes; if this node's clock is correct, restart the node",
 			"time", now.UTC(), "set_by", moved.Round(time.Second).String(), "differs_from_most", alone)
 	}

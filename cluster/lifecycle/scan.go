@@ -206,7 +206,7 @@ func (g *groupScan) loadBucket(ctx context.Context, name string) (*bucket, error
 		// A parse error is unexpected, because rules are validated before they are stored.
 		if rules, err = lifecycle.Parse(string(doc)); err != nil {
 			g.updateStats(func(s *Stats) { s.Failed++ })
-			g.cfg.Logger.Warn("ignoring a bucket's unreadable lifecycle rules; set them again", "bucket", name, "error", err)
+			g.cfg.Logger.Warn("ignoring a bucket's invalid lifecycle configuration; set the configuration again", "bucket", name, "error", err)
 			return nil, nil
 		}
 	}
@@ -226,7 +226,7 @@ func (g *groupScan) loadBucket(ctx context.Context, name string) (*bucket, error
 	}
 	if doc := rec.Documents[eventsDocument]; len(doc) > 0 {
 		if b.events, err = notification.Parse(string(doc)); err != nil {
-			g.cfg.Logger.Warn("cannot parse a bucket's notification configuration; expiration events are not sent until it is set again", "bucket", name, "error", err)
+			g.cfg.Logger.Warn("cannot parse a bucket's notification configuration; set the configuration again to resume expiration events", "bucket", name, "error", err)
 		}
 	}
 	return b, nil

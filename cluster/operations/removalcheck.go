@@ -11,7 +11,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-var errDrivesNeeded = errors.New("operations: data cannot be read without these drives")
+var errDrivesNeeded = errors.New("operations: data depends on the drives being removed")
 
 // checkNoDataDependsOn returns an error if any data would become unreadable if the unreachable
 // drives in lost were removed. It complements checkLossTolerance, which assumes that shards are

@@ -125,7 +125,7 @@ func (o *Operator) planScheme(ctx context.Context, p *clusterState, s erasure.Sc
 		return SchemePlan{}, err
 	}
 	if p.maxVoters() == 0 {
-		return SchemePlan{}, kind.New(kind.Unavailable, "no metadata group reported its members")
+		return SchemePlan{}, kind.New(kind.Unavailable, "cannot determine the members of any metadata group")
 	}
 	next := p.withScheme(s, 0)
 	plan := SchemePlan{Before: p.withScheme(p.View.Scheme, p.maxVoters()).outlook(), After: next.outlook()}

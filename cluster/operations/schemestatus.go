@@ -104,7 +104,7 @@ func (o *Operator) querySchemeUsage(ctx context.Context, level release.Level) sh
 // requireSchemeUsage sets p.usage, and returns an error if it is not complete.
 func (o *Operator) requireSchemeUsage(ctx context.Context, p *clusterState) error {
 	if p.usage = o.querySchemeUsage(ctx, p.View.Level); !p.usage.Counted {
-		return kind.New(kind.Unavailable, "usage by scheme is not available yet; try again later")
+		return kind.New(kind.Unavailable, "usage statistics per erasure coding scheme are not available yet; try again later")
 	}
 	return nil
 }

@@ -191,7 +191,7 @@ func (g *group) dropEvents(box *outboxState, page []*metapb.Event) (more bool, e
 	if err := g.commitAck(g.ctx, ack); err != nil {
 		return false, err
 	}
-	g.runner.cfg.Logger.Warn("dropping events because their target was removed; remove it from the bucket's notification configuration",
+	g.runner.cfg.Logger.Warn("dropping events for a removed target; delete the target from the bucket's notification configuration",
 		"target", box.target, "bucket", page[0].GetSource().GetBucket(), "events", len(page))
 	g.runner.counts.update(box.target, func(c *TargetStats) { c.Dropped += uint64(len(page)) })
 	g.mu.Lock()

@@ -77,7 +77,7 @@ type surveyResult struct {
 const fullDriveBackoff = time.Minute
 
 var (
-	errNotLeader     = errors.New("rebalance: this node no longer leads the group")
+	errNotLeader     = errors.New("rebalance: this node is no longer the group's leader")
 	errLayoutChanged = errors.New("rebalance: the layout has changed")
 )
 

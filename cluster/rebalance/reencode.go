@@ -88,7 +88,7 @@ func (r *Rebalancer) writeAndVerify(ctx context.Context, job reencoding, interru
 			return nil
 		})
 		if err == nil && readBack.Sum128() != written.Sum128() {
-			err = kind.New(kind.Corrupt, "they differ from the source")
+			err = kind.New(kind.Corrupt, "checksum does not match the source data")
 		}
 		if err != nil {
 			err = fmt.Errorf("verify the new shards: %w", err)

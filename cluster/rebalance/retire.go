@@ -61,7 +61,7 @@ func (r *Rebalancer) checkRetiredDrives(ctx context.Context, verified map[id.Dri
 		}
 		referenced, err := shardmove.AnyGroupReferencesDrive(ctx, r.cfg.Metadata, d.ID, map[id.Drive]uint32{})
 		if err == nil && referenced {
-			r.cfg.Logger.Warn("data was written to a draining drive; rebuilding it on other drives", "drive", d.ID)
+			r.cfg.Logger.Warn("data was written to a draining drive; rebuilding the data on other drives", "drive", d.ID)
 			err = shardmove.SetDriveState(ctx, r.cfg.Metadata, r.cfg.Now().UnixMilli(), d.ID, d.Removed, metapb.Drive_GONE, metapb.Drive_RETIRED)
 		}
 		verified[d.ID] = err == nil
@@ -106,7 +106,7 @@ func (r *Rebalancer) retireEmptyDrives(ctx context.Context, lastGroup map[id.Dri
 		case lost:
 			err = shardmove.SetDriveState(ctx, r.cfg.Metadata, r.cfg.Now().UnixMilli(), d.ID, r.driveSets.Current().Removed(d.ID), metapb.Drive_RETIRED, metapb.Drive_GONE)
 			if err == nil {
-				r.cfg.Logger.Info("all data of a lost drive has been rebuilt", "drive", d.ID)
+				r.cfg.Logger.Info("finished rebuilding the data of a lost drive", "drive", d.ID)
 				return // the layout has changed, so the remaining checks would be stale
 			}
 		default: // mark the drive as removed, or it would register again

@@ -174,7 +174,7 @@ func (r *Rebalancer) balanceRoles(ctx context.Context, drives *shardmove.DriveSe
 	if err := r.cfg.SetRole(ctx, g.Group, step.drive, step.role); err != nil {
 		// after a leader change, the new leader takes over
 		if ctx.Err() == nil && !kind.Is(err, kind.NotLeader) {
-			r.cfg.Logger.Warn("cannot change the role of a metadata replica yet; retrying", "group", g.Group, "drive", step.drive, "role", step.role.String(), "error", err)
+			r.cfg.Logger.Warn("cannot change the role of a metadata replica; will retry", "group", g.Group, "drive", step.drive, "role", step.role.String(), "error", err)
 		}
 		return false, false
 	}

@@ -209,7 +209,7 @@ func (o *Opener) reopen(ctx context.Context, old *drive.Drive, cause error) erro
 		return nil
 	}
 	if !corrupt {
-		log.Info("a drive is online again after its file system was full", "drive", d, "path", path, "took", took)
+		log.Info("a drive is back online after running out of disk space", "drive", d, "path", path, "took", took)
 		return nil
 	}
 	o.repaired.Add(1)

@@ -86,7 +86,7 @@ func (r *Repairer) deleteGarbagePage(ctx context.Context, page []*metapb.DataRec
 		ids = append(ids, d.DataId)
 		ref, err := shardmove.RefFromRecord(d)
 		if err != nil {
-			r.cfg.Logger.Warn("cannot decode garbage record; leaving its shards to the orphan sweep", "error", err)
+			r.cfg.Logger.Warn("cannot decode a garbage collection record; its shards will be deleted later as orphans", "error", err)
 			continue
 		}
 		for i, drive := range ref.Drives {

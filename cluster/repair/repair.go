@@ -278,7 +278,7 @@ func (r *Repairer) ReportDamage(s node.Shard, d id.Drive, err error) {
 	}
 	r.mu.Unlock()
 	if !known {
-		r.cfg.Logger.Warn("a shard is damaged or missing; rebuilding it", "shard", s, "drive", d, "error", err)
+		r.cfg.Logger.Warn("shard is corrupt or missing; rebuilding it", "shard", s, "drive", d, "error", err)
 		r.Wake()
 	}
 }

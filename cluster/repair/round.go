@@ -24,7 +24,7 @@ const (
 	minTakenPerRound = 4
 )
 
-var errNotLeader = errors.New("repair: this node no longer leads the group")
+var errNotLeader = errors.New("repair: this node is no longer the group's leader")
 
 // queueCursor reads a group's repair queue page by page, up to maxPagesPerIteration pages.
 type queueCursor struct {

@@ -176,6 +176,6 @@ func (r *Repairer) scrubData(ctx context.Context, rec *metapb.DataRecord) (intac
 // suspect so that readers check it.
 func (r *Repairer) reportInconsistent(data id.Data, err error) {
 	r.cfg.MarkSuspect(data)
-	r.cfg.Logger.Error("shards are inconsistent and too few remain to identify the corrupt ones; run \"holdfast admin scrub start --deep\" or read the object with its key",
+	r.cfg.Logger.Error("cannot identify the corrupt shards: too few shards remain; run \"holdfast admin scrub start --deep\" or read the object with its encryption key",
 		"data", data, "error", err)
 }

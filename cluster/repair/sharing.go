@@ -73,7 +73,7 @@ func (r *Repairer) help(ctx context.Context, batch []*metapb.DataRecord) (*metap
 	busy := slices.ContainsFunc(slices.Collect(maps.Values(r.queues)), func(q *queueState) bool { return q.busy })
 	r.mu.Unlock()
 	if busy || !r.awaitRateLimit(ctx, r.cfg.Now().Add(roundDuration)) || !r.batchSlots.TryAcquire(1) {
-		return nil, kind.New(kind.Unavailable, "repair: the node cannot take another batch")
+		return nil, kind.New(kind.Unavailable, "repair: node is too busy to accept a repair batch")
 	}
 	defer r.batchSlots.Release(1)
 	ctx, cancel := context.WithCancel(node.Background(ctx))

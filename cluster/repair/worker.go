@@ -210,7 +210,7 @@ func (r *Repairer) repairData(ctx context.Context, rec *metapb.DataRecord) (inta
 		return false, err
 	}
 	if len(found.inconsistent) > 0 {
-		r.cfg.Logger.Error("rebuilt shards that were silently corrupted", "data", ref.Data, "shards", found.inconsistent)
+		r.cfg.Logger.Error("detected silent corruption and rebuilt the affected shards", "data", ref.Data, "shards", found.inconsistent)
 	}
 	r.countRebuilt(ref, len(missing))
 	return len(missing) == len(found.bad) && len(found.unreachable) == 0, nil

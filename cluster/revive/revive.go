@@ -331,7 +331,7 @@ func (r *Reviver) recoverGroups(ctx context.Context, confirmed []LostGroup) (*Lo
 			return now, err
 		}
 		if over {
-			return now, kind.New(kind.Timeout, "some groups have not recovered yet; try again: %v", cmp.Or(err, resetErr, errNoElection))
+			return now, kind.New(kind.Timeout, "timed out waiting for metadata groups to recover (try again): %v", cmp.Or(err, resetErr, errNoElection))
 		}
 		if err := wait.Sleep(ctx, pollInterval); err != nil {
 			return now, err

@@ -172,7 +172,7 @@ func GroupReferencesDrive(ctx context.Context, m Metadata, group uint32, d id.Dr
 		q.GetScanData().Limit = 1
 		return q
 	}
-	found := errors.New("shardmove: drive is referenced by a record") // stops the scan
+	found := errors.New("shardmove: drive is still referenced by a data record") // stops the scan
 	err := EachPage(ctx, m, group, one, func([]*metapb.DataRecord) error { return found })
 	if errors.Is(err, found) {
 		return true, nil

@@ -82,7 +82,7 @@ func MembersByGroup(groups []replica.GroupStatus) map[uint32][]id.Drive {
 func HasReplica(members map[uint32][]id.Drive, numGroups uint32, d id.Drive) (bool, error) {
 	for g := range numGroups + 1 {
 		if len(members[g]) == 0 {
-			return false, kind.New(kind.Unavailable, "members of group %d are unknown", g)
+			return false, kind.New(kind.Unavailable, "cannot determine the members of metadata group %d", g)
 		}
 		if slices.Contains(members[g], d) {
 			return true, nil

@@ -694,7 +694,7 @@ func TestScrubWait(t *testing.T) {
 		says     string
 	}{
 		"complete":                {true, func(*operations.Status) {}, 0, "completed on all nodes"},
-		"a node restarted":        {true, restarted, 1, "a node restarted during the scrub"},
+		"a node restarted":        {true, restarted, 1, "scrub interrupted by a node restart"},
 		"a node does not respond": {false, func(*operations.Status) {}, 1, "1 node did not start the scrub"},
 	} {
 		f := &fakeCluster{allNodesUp: c.allThere, status: func(look int) *operations.Status {

@@ -83,7 +83,7 @@ full entries. Fails if no node has an audit log.
 // or there are no more.
 func (s *session) searchAudit(ctx context.Context, q *auditQuery, now time.Time) (*operations.AuditPage, error) {
 	if q.limit < 1 {
-		return nil, fmt.Errorf("--limit %d is too low: use at least 1", q.limit)
+		return nil, fmt.Errorf("--limit must be at least 1, got %d", q.limit)
 	}
 	args := url.Values{}
 	for name, value := range map[string]string{"bucket": q.bucket, "key": q.key, "user": q.user, "operation": q.operation, "status": q.status, "request_id": strings.TrimSpace(q.requestID)} {
@@ -147,7 +147,7 @@ func checkAuditSearched(page *operations.AuditPage) error {
 	}
 	unknown := slices.DeleteFunc(slices.Clone(page.Missing), func(node string) bool { return slices.Contains(page.Disabled, node) })
 	if len(unknown) > 0 {
-		return fmt.Errorf("no audit log could be searched: start the nodes with --audit-log DIR, and check that these nodes respond: %s", printable(strings.Join(unknown, ", ")))
+		return fmt.Errorf("cannot search any audit log; check that --audit-log is set and that these nodes are reachable: %s", printable(strings.Join(unknown, ", ")))
 	}
 	return errors.New("no node has an audit log: start the nodes with --audit-log DIR")
 }

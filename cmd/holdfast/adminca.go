@@ -34,7 +34,7 @@ In pods deployed by the Helm chart, HOLDFAST_CA points to the cluster's CA.`,
 				file = cli.installed.ca
 			}
 			if file == "" {
-				return errors.New("no CA file is configured; set --ca or HOLDFAST_CA to ca.pem in the server's --certs-dir")
+				return errors.New("no CA file is configured; set --ca or HOLDFAST_CA to the path of ca.pem in the server's --certs-dir directory")
 			}
 			text, err := os.ReadFile(file)
 			if errors.Is(err, fs.ErrPermission) {

@@ -108,7 +108,7 @@ func parseEndpoint(text string) (*url.URL, error) {
 	case err != nil:
 		return nil, err
 	case u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.User != nil:
-		return nil, errors.New("not a valid endpoint; use https://HOST:PORT")
+		return nil, errors.New("invalid endpoint; use https://HOST:PORT")
 	}
 	return &url.URL{Scheme: u.Scheme, Host: u.Host}, nil
 }
@@ -246,13 +246,13 @@ func explainConnectionError(endpoint *url.URL, err error) error {
 	}
 	switch {
 	case errors.As(err, &unknown):
-		return fmt.Errorf("the certificate of %s is not trusted: set --ca to the cluster's ca.pem (%w)", endpoint, err)
+		return fmt.Errorf("the certificate of %s is not trusted (set --ca to the cluster's ca.pem): %w", endpoint, err)
 	case errors.As(err, &name):
-		return fmt.Errorf("the certificate of %s does not match the host name: use one of the certificate's names in --endpoint (%w)", endpoint, err)
+		return fmt.Errorf("the certificate of %s does not match the host name (use a name from the certificate in --endpoint): %w", endpoint, err)
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
-		return fmt.Errorf("the certificate of %s has expired or is not yet valid; replace it, or check the clocks of both machines (%w)", endpoint, err)
+		return fmt.Errorf("the certificate of %s has expired or is not yet valid (renew it, or check the client and server clocks): %w", endpoint, err)
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("%s did not respond in time; set --endpoint to another node", endpoint)
+		return fmt.Errorf("request to %s timed out; set --endpoint to another node", endpoint)
 	}
-	return fmt.Errorf("cannot connect to %s; check that the node is running, or set --endpoint to another node (%w)", endpoint, err)
+	return fmt.Errorf("cannot connect to %s (check that the node is running, or set --endpoint to another node): %w", endpoint, err)
 }

@@ -69,7 +69,7 @@ func (cli *adminCLI) loadCredentials() (sigv4.Credentials, error) {
 			root, err := loadServerCredentials("", os.Getenv(envName(secretsDirFlag)))
 			return sigv4.Credentials{AccessKey: root.User, SecretKey: root.Password()}, err
 		default:
-			return sigv4.Credentials{}, fmt.Errorf("no root credentials found: pass the nodes' credentials file with --credentials-file, or set %s and %s; administrators set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", secret.EnvUser, secret.EnvPassword)
+			return sigv4.Credentials{}, fmt.Errorf("no credentials found; use --credentials-file or set %s and %s for root, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY for an administrator", secret.EnvUser, secret.EnvPassword)
 		}
 	}
 	root, err := loadRootCredentials(file)

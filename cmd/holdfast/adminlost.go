@@ -16,7 +16,7 @@ import (
 
 // errUnreadable is returned after unreadable versions have been listed, so that the command exits
 // with a non-zero status.
-var errUnreadable = errors.New("some versions cannot be read")
+var errUnreadable = errors.New("some object versions cannot be read")
 
 func (cli *adminCLI) newLostCmd() *cobra.Command {
 	var bucket, cluster string

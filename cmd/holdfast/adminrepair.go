@@ -44,7 +44,7 @@ or 2h. The setting applies to the whole cluster. Use "default" to return to each
 					return err
 				}
 				if d < time.Second {
-					return fmt.Errorf("%s is too short: use at least 1s", args[0])
+					return fmt.Errorf("duration must be at least 1s, got %s", args[0])
 				}
 			}
 			return s.updateSetting(ctx, "repair/after", url.Values{"seconds": {strconv.FormatInt(int64(d/time.Second), 10)}})

@@ -117,7 +117,7 @@ func (s *session) restoreBucket(ctx context.Context, bucket string, flags *resto
 	shown := &restoreProgress{screen: s.out, quiet: s.json, start: now, last: now}
 	cfg.Progress = shown.reportScan
 	if shown.total, err = restore.Count(ctx, cfg); client.IsCode(err, "AccessDenied") {
-		return fmt.Errorf("cannot list the versions in bucket %s: use credentials of the account that owns the bucket (%w)", bucket, err)
+		return fmt.Errorf("cannot list object versions in bucket %s (use the bucket owner's credentials): %w", bucket, err)
 	} else if err != nil {
 		return err
 	}
@@ -144,7 +144,7 @@ func (s *session) checkBucketExistedAt(ctx context.Context, cfg restore.Config) 
 		created, err = s.fetchBucketCreationTime(ctx, cfg.Bucket)
 	}
 	if err == nil && cfg.RestoreTime.Before(created.Truncate(time.Second)) {
-		return fmt.Errorf("--to %s: the bucket was created later, at %s", formatZonedTime(cfg.RestoreTime), formatZonedTime(created))
+		return fmt.Errorf("--to %s is before the bucket's creation time (%s)", formatZonedTime(cfg.RestoreTime), formatZonedTime(created))
 	}
 	return err
 }
@@ -156,7 +156,7 @@ func (s *session) fetchBucketCreationTime(ctx context.Context, bucket string) (t
 	var apiErr *apiError
 	switch {
 	case errors.As(err, &apiErr) && apiErr.Code == "AccessDenied":
-		return time.Time{}, fmt.Errorf("bucket %s is not among the buckets that these credentials can list; use credentials of the account that owns the bucket", bucket)
+		return time.Time{}, fmt.Errorf("cannot find bucket %s with these credentials; use the bucket owner's credentials", bucket)
 	case err != nil:
 		return time.Time{}, err
 	case len(page.Buckets) == 0 || page.Buckets[0].Name != bucket: // an exact match sorts first

@@ -122,7 +122,7 @@ func TestBucketRestore(t *testing.T) {
 			t.Errorf("%s/new: %v", kind, err)
 		}
 	}
-	for _, c := range [][]string{{"--to is required"}, {"invalid time", "--to", "soon"}, {"in the future", "--to", "2100-01-01"}, {"was created later", "--to", "2020-01-01"}} {
+	for _, c := range [][]string{{"--to is required"}, {"invalid time", "--to", "soon"}, {"in the future", "--to", "2100-01-01"}, {"before the bucket's creation time", "--to", "2020-01-01"}} {
 		if code, out, errs := runAdmin(t, append([]string{"bucket", "restore", "photos"}, c[1:]...)...); code == 0 || !strings.Contains(out+errs, c[0]) {
 			t.Errorf("%q: %d %s%s", c, code, out, errs)
 		}

@@ -45,11 +45,11 @@ func TestBucketRestoreInAnotherAccount(t *testing.T) {
 			t.Errorf("%q: exit %d, %s%s; want exit %d and %q", args, code, out, errs, wantCode, want)
 		}
 	}
-	restore(1, "credentials of the account that owns the bucket")
+	restore(1, "the bucket owner's credentials")
 
 	t.Setenv(secret.EnvUser, account.AccessKey)
 	t.Setenv(secret.EnvPassword, account.SecretKey)
-	restore(1, "was created later", "--to", "2020-01-01")
+	restore(1, "before the bucket's creation time", "--to", "2020-01-01")
 	restore(1, `no object in bucket photos has the prefix "2025/"`, "--prefix", "2025/")
 	restore(1, "leading slash", "--prefix", "/2026/")
 	restore(1, "wildcards", "--prefix", "2026/*")

@@ -153,7 +153,7 @@ func (s *session) waitForScheme(ctx context.Context, plan *operations.SchemePlan
 		case st.Layout < plan.Layout || st.Schemes == nil: // the node has not seen the change yet
 			return false, nil
 		case st.Scheme != want:
-			return false, errors.New(printable(fmt.Sprintf("concurrent update: the change to %s was overwritten with %s", want, st.Scheme)))
+			return false, errors.New(printable(fmt.Sprintf("the scheme change to %s was superseded by a concurrent change to %s", want, st.Scheme)))
 		case isBlockedByLostData(st):
 			return false, fmt.Errorf(`cannot re-encode %s: too few shards are left; see "holdfast admin lost"`, formatDataCount(st.Schemes.LeftCount))
 		case s.json:

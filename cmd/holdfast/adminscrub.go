@@ -137,16 +137,16 @@ func (s *session) startScrub(ctx context.Context, deep, wait bool) error {
 func checkScrubComplete(st *operations.Status, started *operations.StartResult) error {
 	switch r := &st.Scrub; {
 	case r.Incomplete && slices.ContainsFunc(st.Nodes, func(n operations.NodeStatus) bool { return strings.HasPrefix(n.Version, "0.2.0") }):
-		return errors.New("the scrub cannot compare shards on nodes running 0.2.0; run it again after all nodes are upgraded")
+		return errors.New("cannot compare shards on nodes running version 0.2.0; upgrade all nodes and run the scrub again")
 	case r.Incomplete:
-		return errors.New("the scrub could not read all data: a drive did not respond, or its corrupt metadata was repaired during the scrub " +
+		return errors.New("scrub incomplete: a drive was unresponsive or its metadata was being repaired " +
 			`(see its node's log); run the scrub again when "holdfast admin status" shows all drives online`)
 	case len(r.Nodes) < len(started.Nodes):
 		return errors.New("a node stopped responding before its scrub finished; run the scrub again when all nodes are back online")
 	case r.Oldest.IsZero():
-		return errors.New("a node restarted during the scrub; it resumes after five minutes, or run the scrub again")
+		return errors.New("scrub interrupted by a node restart; wait five minutes for the scrub to resume, or run it again")
 	case len(started.Failed) > 0:
-		return fmt.Errorf("%s did not start the scrub; run it again when all nodes are reachable", pluralize(len(started.Failed), "node"))
+		return fmt.Errorf("cannot start the scrub on %s; try again when all nodes are reachable", pluralize(len(started.Failed), "node"))
 	}
 	return nil
 }

@@ -64,7 +64,7 @@ func encodeConditionKeys(pairs []string) (string, error) {
 	for _, pair := range pairs {
 		key, value, ok := strings.Cut(pair, "=")
 		if key = strings.ToLower(strings.TrimSpace(key)); !ok || !strings.Contains(key, ":") {
-			return "", fmt.Errorf("--context %q: use KEY=VALUE, as in aws:SourceIp=10.0.0.7", pair)
+			return "", fmt.Errorf("invalid --context %q: use KEY=VALUE, such as aws:SourceIp=10.0.0.7", pair)
 		}
 		keys[key] = append(keys[key], strings.TrimSpace(value))
 	}

@@ -76,7 +76,7 @@ func (s *session) speedtest(ctx context.Context, o diagnostics.Options) error {
 	line.finish()
 	switch {
 	case ctx.Err() != nil:
-		return errors.New("interrupted; the nodes stop the test and delete its data")
+		return errors.New("speed test interrupted; the test data will be deleted automatically")
 	case err != nil && (s.json || len(report.CPUs) == 0):
 		return err
 	case s.json:

@@ -58,7 +58,7 @@ With --since, the command instead shows a sample of the slow and failed requests
 			case o.since == "":
 				return s.followTrace(ctx, &o)
 			case o.duration > 0:
-				return errors.New("--since shows past requests, so it cannot be combined with --for")
+				return errors.New("--since and --for cannot be used together")
 			}
 			return s.showRecentRequests(ctx, &o)
 		}),

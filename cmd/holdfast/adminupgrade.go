@@ -14,7 +14,7 @@ import (
 
 // errUnsafeToStop is returned by "admin upgrade status" if no node can be stopped safely, so that
 // the command exits with a non-zero status.
-var errUnsafeToStop = errors.New("it is not safe to stop a node now")
+var errUnsafeToStop = errors.New("no node can be stopped safely at this time")
 
 func (cli *adminCLI) newUpgradeCmd() *cobra.Command {
 	cmd := &cobra.Command{

@@ -48,7 +48,7 @@ func TestInvalidConfigFileReportsLine(t *testing.T) {
 		"zone: a\nzoen: b\n":             `line 2: unknown setting "zoen" (did you mean "zone"?)`,
 		"log_level: debug\n":             `did you mean "log-level"?`,
 		"zone: a\nzone: b\n":             "given twice (first on line 1",
-		"zone: a\n---\n---\nregion: b\n": "line 3 starts a second YAML document",
+		"zone: a\n---\n---\nregion: b\n": "line 3: multiple YAML documents",
 		"zone: a\n\tregion: b\n":         "use spaces",
 		"zone = a\n":                     "as NAME: VALUE",
 		"zone: &a [*a]\n":                "contains itself",

@@ -30,7 +30,7 @@ func checkDataArgs(args, flagged []string) error {
 		}
 	}
 	if len(args) > 0 && len(flagged) > 0 {
-		return fmt.Errorf("data directories are already set with --data, HOLDFAST_DATA or --config; remove the argument %q", args[0])
+		return fmt.Errorf("unexpected argument %q: data directories are already set with --data, HOLDFAST_DATA or --config", args[0])
 	}
 	return nil
 }
@@ -52,7 +52,7 @@ func resolveDriveDirs(flag string, paths []string) ([]string, error) {
 			return nil, fmt.Errorf("--%s %w", flag, err)
 		}
 		if d == "" || !fileExists(d) && server.LooksLikePathList(filepath.Clean(d), firstStart) {
-			return nil, fmt.Errorf("--%s %q is not a directory; create it first, or repeat --%[1]s for each drive (in %[3]s, separate the paths with commas)", flag, d, envName(flag))
+			return nil, fmt.Errorf("--%s %q is not a directory; create it, or specify multiple drives with repeated --%[1]s flags or a comma-separated list in %[3]s", flag, d, envName(flag))
 		}
 		path, err := filepath.Abs(d) // The cluster stores this path, so it must not depend on the working directory.
 		if err != nil {

@@ -49,7 +49,7 @@ func rangeValues(first, last string) (values []string, err error) {
 	high, err2 := strconv.ParseUint(last, 10, 31)
 	if err == nil && err2 == nil {
 		if low > high || high-low >= maxExpandedPaths {
-			return nil, fmt.Errorf("a range must be ascending and contain at most %d numbers, such as 1...4", maxExpandedPaths)
+			return nil, fmt.Errorf("invalid range: must be ascending with at most %d values (for example, 1...4)", maxExpandedPaths)
 		}
 		width := 0
 		if first[0] == '0' {

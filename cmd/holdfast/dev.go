@@ -82,7 +82,7 @@ All drives are directories on the same disk, so the data is lost if that disk fa
 // that the user passed --drives.
 func (f *devFlags) config(drivesSet bool) (cfg server.Config, fromEnvironment bool, err error) {
 	if f.drives < 1 || f.drives > maxDevDrives {
-		return server.Config{}, false, fmt.Errorf("--drives %d is out of range: use 1 to %d", f.drives, maxDevDrives)
+		return server.Config{}, false, fmt.Errorf("invalid --drives %d: must be between 1 and %d", f.drives, maxDevDrives)
 	}
 	if cfg, err = f.baseConfig(); err != nil {
 		return server.Config{}, false, err
@@ -124,7 +124,7 @@ func (f *devFlags) loadOrSaveDriveCount(drivesSet bool) error {
 	n, err := strconv.Atoi(strings.TrimSpace(string(text)))
 	switch {
 	case err != nil || n < 1 || n > maxDevDrives:
-		return fmt.Errorf("%s is corrupt: it must contain the number of drives (1 to %d); fix the file, or use a different --dir", path, maxDevDrives)
+		return fmt.Errorf("invalid drive count in %s: must be between 1 and %d; fix the file or use a different --dir", path, maxDevDrives)
 	case drivesSet && n != f.drives:
 		return fmt.Errorf("%s was created with %d drives and cannot be started with --drives %d; omit --drives, or use a different --dir", f.dir, n, f.drives)
 	}

@@ -100,7 +100,7 @@ func printDurability(w io.Writer, c durability.Cluster, schemes string) error {
 			fmt.Sprintf("%.1e", e.Object), fmt.Sprintf("%.0f", math.Floor(-math.Log10(e.Object))), fmt.Sprintf("%.1e", e.Any))
 	}
 	if len(t.rows) == 0 {
-		return errors.New("too few drives for the default schemes; specify one with --scheme")
+		return errors.New("too few drives for the default erasure coding schemes; specify a scheme with --scheme")
 	}
 	if err := t.write(w); err != nil {
 		return err

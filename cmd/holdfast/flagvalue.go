@@ -139,7 +139,7 @@ func expandHome(path string) (string, error) {
 	}
 	dir, err := os.UserHomeDir()
 	if err != nil {
-		return "", fmt.Errorf("%s: cannot find the home directory (%w); use an absolute path", path, err)
+		return "", fmt.Errorf("%s: cannot determine the home directory (use an absolute path): %w", path, err)
 	}
 	return dir + rest, nil
 }

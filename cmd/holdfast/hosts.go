@@ -81,7 +81,7 @@ func (a *addressFlag) Set(text string) error {
 	host, port, err := net.SplitHostPort(text)
 	switch {
 	case strings.Contains(text, "/"):
-		return errors.New("use HOST:PORT, without https:// or a path")
+		return errors.New("address must be HOST:PORT, without a scheme or path")
 	case text == "":
 		*a.address = ""
 		return nil

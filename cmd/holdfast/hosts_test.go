@@ -18,7 +18,7 @@ func TestAddressFlagFormats(t *testing.T) {
 			t.Errorf("%q: %q, %v; want %q", given, got, err, want)
 		}
 	}
-	if err := newDevCmd().Flags().Parse([]string{"--address", "http://127.0.0.1:9000"}); err == nil || !strings.Contains(err.Error(), "without https://") {
+	if err := newDevCmd().Flags().Parse([]string{"--address", "http://127.0.0.1:9000"}); err == nil || !strings.Contains(err.Error(), "without a scheme") {
 		t.Errorf("a URL: %v", err)
 	}
 }
@@ -45,7 +45,7 @@ func TestHostListsAcceptCommasAndSpaces(t *testing.T) {
 		t.Errorf("%q, %v", n.Join, err)
 	}
 	for want, args := range map[string][]string{
-		"without https://":      {"--join", "https://n1:9001", "--advertise", "me"},
+		"without a scheme":      {"--join", "https://n1:9001", "--advertise", "me"},
 		"HOST or HOST:PORT":     {"--join", "9001", "--advertise", "me"},
 		"a host without a port": {"--join", "n1", "--advertise", "http://n1:9000"},
 	} {
@@ -71,7 +71,7 @@ func TestSettingsAreNormalized(t *testing.T) {
 	for want, args := range map[string][]string{
 		"use the format DATA+PARITY, for example 4+2": {"--scheme", "EC:2"},
 		`scheme "4:2" is invalid`:                     {"--scheme", "4:2"},
-		"clients cannot sign":                         {"--region", "eu/north"},
+		"invalid in a request signature":              {"--region", "eu/north"},
 		"use at least 64MiB":                          {"--memory-limit", "63MiB"},
 	} {
 		f, err := parseServerFlags(t, "", args...)

@@ -61,11 +61,11 @@ func withKeySession(cmd *cobra.Command, run func(ctx context.Context, s *keySess
 			return err
 		}
 		if s.prefix != "" && !strings.Contains(cmd.Use, "PREFIX") {
-			return fmt.Errorf("keys are registered for a whole bucket: use s3://%s", s.bucket)
+			return fmt.Errorf("this command does not accept a prefix; use s3://%s", s.bucket)
 		}
 		// Without an endpoint, the keys would be sent to AWS.
 		if awsEndpointFromEnv() == "" {
-			return errors.New("AWS_ENDPOINT_URL is not set: set it to the address of a Holdfast node, such as " + defaultEndpoint)
+			return errors.New("AWS_ENDPOINT_URL must be set to the address of a Holdfast node, such as " + defaultEndpoint)
 		}
 		if s.store, _, err = s3ClientFromEnv("holdfast key "+cmd.Name(), keyConcurrency); err != nil {
 			return err
@@ -179,7 +179,7 @@ func (s *keySession) call(ctx context.Context, method string, query url.Values, 
 	case err != nil && !client.IsCode(err, "MalformedPOSTRequest", "PreconditionFailed", "MethodNotAllowed", "NotImplemented", "RequestIsNotMultiPartContent"):
 		return fmt.Errorf("%s: %w", s.location(), err)
 	case err != nil || json.Unmarshal(body, result) != nil:
-		return fmt.Errorf("%s does not support this command: it requires Holdfast 0.4.0 or later", s.store.Address())
+		return fmt.Errorf("the server at %s does not support this command; Holdfast 0.4.0 or later is required", s.store.Address())
 	}
 	if !s.connected { // written only before concurrent requests start
 		s.connected = true
@@ -200,7 +200,7 @@ func (s *keySession) scan(ctx context.Context, header http.Header, visit func(*c
 				return err
 			}
 			if page.Uses == nil {
-				return fmt.Errorf("%s sent an invalid listing: check that it is the S3 address of a Holdfast node", s.store.Address())
+				return fmt.Errorf("invalid listing from %s; check that the address is the S3 endpoint of a Holdfast node", s.store.Address())
 			}
 			if err := visit(&page); err != nil {
 				return err

@@ -43,7 +43,7 @@ func readKeyFile(path string) ([]byte, error) {
 	info, err := os.Stat(path)
 	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
 		// Omit the path, which may be a key that was passed by mistake.
-		return nil, fmt.Errorf("cannot open the key file: %w; pass the name of a file, not the key itself", pathErr.Err)
+		return nil, fmt.Errorf("cannot open the key file (expected a file name, not the key itself): %w", pathErr.Err)
 	}
 	if err != nil || info.Mode()&fs.ModeNamedPipe == 0 {
 		return keyfile.ReadBytes(path)

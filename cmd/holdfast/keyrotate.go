@@ -143,7 +143,7 @@ func (s *keySession) rotate(ctx context.Context, oldKey, newKey *seal.CustomerKe
 	case report.Refused > 0, report.UploadCount > 0:
 		return exitIncomplete
 	case report.OtherKey > 0 && report.Rotated+report.AlreadyDone == 0:
-		return errors.New("every SSE-C version has another key: check that you specified the right key file")
+		return errors.New("the key does not match any SSE-C object version; check that the key file is correct")
 	case report.OtherKey > 0 && report.Rotated == 0 && !r.labelOnly && !s.json:
 		fmt.Fprintln(s.out, "Nothing was rotated, and some versions have another key. If you did not expect that, check --old.")
 	}
@@ -157,7 +157,7 @@ func (r *rotation) run(ctx context.Context) error {
 	group.SetLimit(keyConcurrency)
 	err := r.scan(ctx, r.header, func(page *customerkey.UsagePage) error {
 		if r.labelOnly && page.KeyName == "" {
-			return errors.New("the key is not registered: first run holdfast key register")
+			return errors.New("the key is not registered; run \"holdfast key register\" first")
 		}
 		if err := page.Registry.CheckWrite(page.KeyName); err != nil {
 			return fmt.Errorf("cannot rotate to this key: %w", err)

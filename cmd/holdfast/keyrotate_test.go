@@ -140,7 +140,7 @@ func TestLifeOfCustomerKey(t *testing.T) {
 	f.run(ctx, "rotate s3://vault --old @old --new @new", 1, "not registered")
 	f.run(ctx, "register s3://vault/ --name y2027 --file @new", 0)
 	f.run(ctx, "retire s3://vault --name y2026", 0)
-	f.run(ctx, "rotate s3://vault/foreign --old @old --new @new", 1, "has another key")
+	f.run(ctx, "rotate s3://vault/foreign --old @old --new @new", 1, "does not match any SSE-C")
 	f.run(ctx, "rotate s3://vault --old @old --new @new", 1, "rotated 2 already done 0 under another key 1 refused 1 not SSE-C 1",
 		"held, version", "Object Lock", "unfinished, upload "+upload)
 
@@ -223,7 +223,7 @@ func TestKeyCommandsRejectInvalidArguments(t *testing.T) {
 		"usage s3://vault --file=":                           "--file",
 		"usage s3://vault --file canary" + key[6:]:           "not the key itself",
 		"usage https://vault":                                "use s3://BUCKET",
-		"register s3://vault/photos --name a --file @old":    "whole bucket",
+		"register s3://vault/photos --name a --file @old":    "does not accept a prefix",
 		"register s3://vault --file @old --name " + key[:43]: "key name must be",
 		"retire s3://vault":                                  "--name is required",
 	} {
@@ -232,5 +232,5 @@ func TestKeyCommandsRejectInvalidArguments(t *testing.T) {
 	t.Setenv("AWS_ENDPOINT_URL", strings.Replace(os.Getenv("AWS_ENDPOINT_URL"), "https:", "http:", 1))
 	f.run(t.Context(), "usage s3://vault --file @old", 1, "without TLS")
 	t.Setenv("AWS_ENDPOINT_URL", "")
-	f.run(t.Context(), "usage s3://vault --file missing.key", 1, "AWS_ENDPOINT_URL is not set") // the missing file prevents any request
+	f.run(t.Context(), "usage s3://vault --file missing.key", 1, "AWS_ENDPOINT_URL must be set") // the missing file prevents any request
 }

@@ -98,7 +98,7 @@ func withDefaultPort(address, defaultPort string) (string, error) {
 		return net.JoinHostPort(strings.Trim(address, "[]"), defaultPort), nil
 	}
 	if n, err := strconv.Atoi(given); err != nil || n < 1 || n > 65535 || host == "" {
-		return "", errors.New("not a valid HOST or HOST:PORT")
+		return "", errors.New("invalid address: must be HOST or HOST:PORT")
 	}
 	return address, nil
 }
@@ -144,7 +144,7 @@ func pickLocalAddress(localAddrs, peers []string, sourceIP func(other string) ne
 			return ip.String(), nil
 		}
 	}
-	return "", fmt.Errorf("this machine has %d addresses (%s): set --advertise to the one that other nodes can reach", len(localAddrs), strings.Join(localAddrs, ", "))
+	return "", fmt.Errorf("found %d local addresses (%s); set --advertise to an address that other nodes can reach", len(localAddrs), strings.Join(localAddrs, ", "))
 }
 
 // peerLookupTimeout is the timeout for resolving a peer's host name.

@@ -164,7 +164,7 @@ func (r *rescueFlags) run(ctx context.Context, drives []string, screen *screen) 
 	var report *rescue.Report
 	if len(drives) == 1 && rescue.IsRescueDir(drives[0]) {
 		if cfg.Target == nil {
-			return nil, fmt.Errorf("%s contains previously rescued objects; use --to to specify where to send them", drives[0])
+			return nil, fmt.Errorf("--to is required because %s contains previously rescued objects", drives[0])
 		}
 		report, err = rescue.Resend(ctx, drives[0], cfg)
 	} else {

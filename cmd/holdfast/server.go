@@ -151,7 +151,7 @@ func (f *serverFlags) checkConsoleAddress(isCluster bool) error {
 		return fmt.Errorf("--console-address %s is invalid: use HOST:PORT or :PORT", f.consoleAddress)
 	}
 	if _, peer, _ := net.SplitHostPort(f.peer); isCluster && port == peer && port != "0" {
-		return fmt.Errorf("--console-address %s uses the port of --peer-address; replace it with --console", f.consoleAddress)
+		return fmt.Errorf("--console-address %s conflicts with the port of --peer-address; use --console instead of --console-address", f.consoleAddress)
 	}
 	return nil
 }
@@ -230,7 +230,7 @@ const envSecret = envPrefix + "CLUSTER_SECRET"
 func generatedSecretError(dataDirs []string) error {
 	for _, dir := range dataDirs {
 		if path := filepath.Join(dir, keyring.SecretFileName); fileExists(path) {
-			return fmt.Errorf("a cluster node requires --cluster-secret-file; copy %s to every node, and set the flag to the copy", path)
+			return fmt.Errorf("--cluster-secret-file is required in a cluster; copy %s to every node and pass its path", path)
 		}
 	}
 	return nil

@@ -110,7 +110,7 @@ func (s *settings) normalize() error {
 		s.region = defaultRegion
 	}
 	if strings.ContainsAny(s.region, "/,\"' ") { // not valid in a signature's credential scope
-		return fmt.Errorf("--region %s is invalid, because clients cannot sign requests with it; use a name such as %s", s.region, defaultRegion)
+		return fmt.Errorf("--region %s contains characters that are invalid in a request signature; use a name such as %s", s.region, defaultRegion)
 	}
 	return nil
 }

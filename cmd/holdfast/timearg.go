@@ -38,7 +38,7 @@ const (
 // the order of day and month differs between countries.
 var dateLayouts = []string{"2006-1-2", "2006/1/2", "2006.1.2", "20060102", "2.1.2006", "2 Jan 2006", "2 January 2006", "Jan 2 2006", "January 2 2006", "2/Jan/2006"}
 
-var errTimeSyntax = errors.New("use a format such as 2026-12-24, 2026-12-24 18:00, 2026-12-24T18:00:00Z, yesterday, or 2d (two days ago)")
+var errTimeSyntax = errors.New("invalid time; use a format such as 2026-12-24, 2026-12-24 18:00, 2026-12-24T18:00:00Z, yesterday, or 2d (two days ago)")
 
 // parseTimeArg parses an absolute or relative time from the command line, as described by
 // timeArgHelp. The zone of now is the local zone. Text that could mean more than one instant is
@@ -138,7 +138,7 @@ func parseDate(text string) (time.Time, error) {
 		return day, nil
 	}
 	if submatches(`^\d\d?[/-]\d\d?[/-]\d+$`, text) != nil {
-		return time.Time{}, errors.New("the order of day and month is ambiguous; write the date as in 2026-12-24")
+		return time.Time{}, errors.New("ambiguous order of day and month; use the format YYYY-MM-DD")
 	}
 	return time.Time{}, errTimeSyntax
 }
@@ -173,11 +173,11 @@ func applyZone(wall time.Time, zone string, local *time.Location) (time.Time, er
 	}
 	switch all := matchingInstants(wall, local); len(all) {
 	case 0:
-		return time.Time{}, errors.New("this time does not exist, because the clocks were set forward")
+		return time.Time{}, errors.New("invalid local time: skipped by a daylight saving time transition")
 	case 1:
 		return all[0], nil
 	default:
-		return time.Time{}, fmt.Errorf("this time occurs twice, because the clocks were set back; add the offset %s or %s", all[0].Format("-07:00"), all[1].Format("-07:00"))
+		return time.Time{}, fmt.Errorf("ambiguous local time at a daylight saving time transition; add the UTC offset %s or %s", all[0].Format("-07:00"), all[1].Format("-07:00"))
 	}
 }
 

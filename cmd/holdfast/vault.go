@@ -37,7 +37,7 @@ func (v *vaultFlags) bind(f *pflag.FlagSet) {
 func (v *vaultFlags) config() (*server.Vault, error) {
 	if v.address == "" {
 		if v.key != "" || v.tokenFile != "" || v.roleID != "" || v.secretIDFile != "" {
-			return nil, errors.New("--vault-address is missing: the other --vault-* flags require it")
+			return nil, errors.New("--vault-address is required when any other --vault-* flag is set")
 		}
 		return nil, nil
 	}

@@ -114,7 +114,7 @@ func TestSSEKMSMigrationToVault(t *testing.T) {
 
 func TestVaultFlagValidation(t *testing.T) {
 	for want, f := range map[string]vaultFlags{
-		"--vault-address is missing":    {key: "firm"},
+		"--vault-address is required":   {key: "firm"},
 		"--vault-key":                   {address: "https://127.0.0.1:8200"},
 		"set either --vault-token-file": {address: "https://127.0.0.1:8200", key: "firm"},
 		"must start with https://":      {address: "http://vault.example.org:8200", key: "firm", roleID: "r", secretIDFile: ""},

@@ -56,7 +56,7 @@ func (c *Cluster) Estimate() (Estimate, error) {
 	case c.Scheme.K < 1 || m < 0:
 		return Estimate{}, errors.New("durability: the scheme needs at least one data shard")
 	case c.Drives < n:
-		return Estimate{}, errors.New("durability: the scheme has more shards than there are drives; use more drives or a smaller scheme")
+		return Estimate{}, errors.New("durability: the shard count exceeds the drive count; use more drives or a scheme with fewer shards")
 	case c.Nodes < 1 || c.Nodes > c.Drives:
 		return Estimate{}, errors.New("durability: the number of nodes must be between 1 and the number of drives")
 	case !(c.AFR > 0 && c.AFR < 10) || !(c.NodeAFR >= 0 && c.NodeAFR < 10) || c.Repair <= 0 || !(c.Objects >= 1):

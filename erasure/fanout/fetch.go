@@ -420,6 +420,6 @@ func (st *stripeFetch) releaseExcept(keep int) {
 func (g *getOp) reportDamage(shard int, err error) {
 	s := &g.shards[shard]
 	g.f.stats.damaged.Add(1)
-	g.f.cfg.Logger.Warn("a shard is damaged or missing", "shard", s.spec.Shard, "drive", g.ref.Drives[shard], "error", err)
+	g.f.cfg.Logger.Warn("shard is corrupt or missing", "shard", s.spec.Shard, "drive", g.ref.Drives[shard], "error", err)
 	g.f.cfg.OnDamage(s.spec.Shard, g.ref.Drives[shard], fmt.Errorf("drive %s: %w", g.ref.Drives[shard], err))
 }

@@ -192,6 +192,6 @@ func (f *Fanout) WaitForReadRepair(ctx context.Context, data id.Data) error {
 	case <-done.(chan struct{}):
 		return nil
 	case <-ctx.Done():
-		return kind.Wrap(kind.Canceled, ctx.Err(), "fanout: waiting for read repair of %s", data)
+		return kind.Wrap(kind.Canceled, ctx.Err(), "fanout: canceled while waiting for read repair of %s", data)
 	}
 }

@@ -232,7 +232,7 @@ func (o *rebuildOp) decodeInconsistentStripe(ctx context.Context, n int, rebuilt
 	}
 	corrupt, err := g.codec.FindCorruptBlocks(blocks)
 	if err != nil {
-		return kind.Wrap(kind.Corrupt, err, "cannot identify the corrupt block with %d of %d blocks readable", st.quota, len(blocks))
+		return kind.Wrap(kind.Corrupt, err, "cannot identify the corrupt block: %d of %d blocks are readable", st.quota, len(blocks))
 	}
 	for _, i := range corrupt {
 		blocks[i] = nil

@@ -168,7 +168,7 @@ func (a *Applier) loadFile(ctx context.Context) (*File, error) {
 		return f, err
 	}
 	if a.file == nil || a.file.text != f.text {
-		a.Logger.Info("bootstrap file was last applied by 0.2.0; ignoring false, 0 and empty values until it changes")
+		a.Logger.Info("bootstrap file was last applied by Holdfast 0.2.0; ignoring false, zero and empty values until the file changes")
 	}
 	return parseFile([]byte(f.text), true)
 }
@@ -268,7 +268,7 @@ func (a *Applier) ensureBucket(ctx context.Context, name string, b *Bucket) (boo
 		h.Set("X-Amz-Bucket-Object-Lock-Enabled", "true")
 	}
 	if res, err = a.S3.Do(ctx, http.MethodPut, name, "", nil, h, nil); client.IsCode(err, "InvalidBucketName") {
-		return false, fmt.Errorf("%w Bucket names must consist of 3 to 63 lower-case letters, digits, dots and hyphens", err)
+		return false, fmt.Errorf("invalid bucket name (use 3 to 63 lowercase letters, digits, dots and hyphens): %w", err)
 	} else if err != nil {
 		return false, err
 	}

@@ -151,7 +151,7 @@ func TestLoadReportsInvalidEntries(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		"buckets: {a\n": "line 1", "buckets: {}\n---\nbuckets: {a: {}}\n": "starts a second YAML document",
+		"buckets: {a\n": "line 1", "buckets: {}\n---\nbuckets: {a: {}}\n": "multiple YAML documents",
 		"policies:\n  p: &p\n    Statement: *p\n": "contains itself", "policies:\n  p:\n    Action: a\n    Action: b\n": "line 4: Action is given twice",
 	} {
 		if _, err := bootstrap.Load(writeSource(t, text, "").Path); err == nil || !strings.Contains(err.Error(), want) {

@@ -102,7 +102,7 @@ func parseEncryption(v yamlfile.Value) (*encryption.Config, error) {
 	case word == "kms" && strings.HasPrefix(strings.ToLower(text), string(encryption.SSEKMS)):
 		return &encryption.Config{Algorithm: encryption.SSEKMS, KeyID: text[len(text)-len(key):]}, nil
 	}
-	return nil, fmt.Errorf("line %d: must be AES256, aws:kms, aws:kms:KEY or none", v.Line())
+	return nil, fmt.Errorf("line %d: encryption must be AES256, aws:kms, aws:kms:KEY or none", v.Line())
 }
 
 func parseExpiration(v yamlfile.Value) (e Expiration, err error) {

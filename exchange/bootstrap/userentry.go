@@ -93,7 +93,7 @@ func (f *File) readSecrets() {
 // readSecret loads the secret key from SecretKeyFile.
 func (k *AccessKey) readSecret() (err error) {
 	if k.AccessKey == "" || k.SecretKeyFile == "" {
-		return errors.New("an access key needs access_key and secret_key_file")
+		return errors.New("access_key and secret_key_file are required for each access key")
 	}
 	if k.secret, err = keyfile.ReadLineAllowGroup(k.SecretKeyFile); err != nil {
 		return fmt.Errorf("access key %s: secret_key_file: %w", k.AccessKey, err)

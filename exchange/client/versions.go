@@ -78,7 +78,7 @@ func (c *Client) WalkVersions(ctx context.Context, bucket, prefix, startAfter st
 			v := &page.Versions[i]
 			if len(all) > 0 && v.Key != all[0].Key {
 				if v.Key < all[0].Key {
-					return fmt.Errorf("the store listed %q after %q: listings must be sorted in UTF-8 byte order", v.Key, all[0].Key)
+					return fmt.Errorf("listing is not sorted in UTF-8 byte order: got %q after %q", v.Key, all[0].Key)
 				}
 				if err := flush(); err != nil {
 					return err

@@ -46,7 +46,7 @@ const maxClockSkew = time.Hour
 func (r *remote) checkResumable(ctx context.Context, engine Engine, b *object.BucketInfo) error {
 	var a abandonMarker
 	if text := b.Documents[abandonedSetting]; len(text) == 0 || json.Unmarshal(text, &a) != nil || a.Source != r.name {
-		return errors.New("a bucket with this name already exists and has objects")
+		return errors.New("a bucket with this name already exists and is not empty")
 	}
 	s := &localLister{engine: engine, bucket: b.Name}
 	for {
@@ -74,7 +74,7 @@ func (r *remote) checkResumable(ctx context.Context, engine Engine, b *object.Bu
 				return err
 			}
 			if !a.isImported(&e, &info) {
-				return fmt.Errorf("%q was modified after the import was abandoned; copy version %s to the source and delete it here", e.Key, e.VersionID)
+				return fmt.Errorf("object %q was modified after the import was abandoned; move version %s from this cluster to the source", e.Key, e.VersionID)
 			}
 		}
 	}

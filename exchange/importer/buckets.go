@@ -50,7 +50,7 @@ func (i *Importer) checkDestination(ctx context.Context, src *remote, bucket str
 		return err == nil, err
 	}
 	if other, importing := b.Documents[Setting]; importing {
-		return false, fmt.Errorf("the bucket is being imported from %s", other)
+		return false, fmt.Errorf("the bucket is already being imported from source %s", other)
 	}
 	if src.owner != "" && b.Owner != src.owner {
 		return false, errors.New("a bucket with this name already exists and belongs to another account")

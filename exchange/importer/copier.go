@@ -105,7 +105,7 @@ func (c *copier) syncExistingVersion(ctx context.Context, v *version, local []ob
 	at := slices.IndexFunc(local, func(e object.VersionEntry) bool { return e.Identity == v.ID })
 	switch {
 	case at < 0:
-		return fmt.Errorf("version %s is missing from the local history", v.Name)
+		return fmt.Errorf("source version %s not found in the local bucket", v.Name)
 	case local[at].Customer:
 		if err := c.fillStub(ctx, v, true, result); !errors.Is(err, errCustomerKeyRequired) {
 			return err

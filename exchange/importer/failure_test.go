@@ -192,7 +192,7 @@ func TestStalePassPreservesClientWrites(t *testing.T) {
 	close(free)
 	waitForStatus(t, i, "the failure", func(s *importer.Status) bool {
 		m := s.BucketStates[0]
-		return m.Last.Failed > 0 || strings.Contains(m.WaitReason, "has objects")
+		return m.Last.Failed > 0 || strings.Contains(m.WaitReason, "is not empty")
 	})
 	if _, err := to.StatObject(t.Context(), "photos", "new", minio.StatObjectOptions{}); err != nil {
 		t.Errorf("the client's object: %v", err)

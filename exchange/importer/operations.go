@@ -458,7 +458,7 @@ func (i *Importer) Status(ctx context.Context, source string) ([]Status, error) 
 		out = append(out, s)
 	}
 	if source != "" && len(out) == 0 {
-		return nil, kind.New(kind.NotFound, "There is no import from %q.", source)
+		return nil, kind.New(kind.NotFound, "No import exists for source %q.", source)
 	}
 	return out, nil
 }

@@ -54,7 +54,7 @@ func (r *jobRunner) checkPrincipals(ctx context.Context, bucket string, doc []by
 	}
 	conflicts, err := r.i.cfg.Users.ConflictingPrincipals(ctx, r.userExport.key, r.userExport.sealed, named)
 	if err == nil && len(conflicts) > 0 {
-		err = fmt.Errorf("%s is a different identity in this cluster; rename one of the two and run \"holdfast admin import users\"", strings.Join(conflicts, ", "))
+		err = fmt.Errorf("principal names refer to different identities in the source and this cluster: %s; rename them in either cluster and run \"holdfast admin import users\"", strings.Join(conflicts, ", "))
 	}
 	return err
 }

@@ -80,7 +80,7 @@ func (i *Importer) RunFetchWorkers(ctx context.Context) {
 func (i *Importer) Fetch(ctx context.Context, v *object.RemoteVersion, customerKey *seal.CustomerKey, wholeObject bool) (*object.RemoteObject, error) {
 	from, err := i.cachedRemote(ctx, v.Origin.Source)
 	if kind.Is(err, kind.NotFound) {
-		return nil, kind.New(kind.NoSuchKey, "The data of this object was not copied from %q before the import was finished.", v.Origin.Source)
+		return nil, kind.New(kind.NoSuchKey, "The object data is unavailable because it was not copied from source %q before the import ended.", v.Origin.Source)
 	}
 	if err != nil {
 		return nil, err
@@ -159,13 +159,13 @@ func (i *Importer) toClientError(err error, src *remote, customerKey *seal.Custo
 	var s3Err *client.Error
 	switch {
 	case errors.Is(err, client.ErrUnavailable):
-		return kind.Wrap(kind.Unavailable, err, "the data of this object has not been imported yet, and source %q is unavailable", src.name)
+		return kind.Wrap(kind.Unavailable, err, "cannot read object data that has not been imported yet: source %q is unavailable", src.name)
 	case errors.Is(err, errSourceChanged):
-		return kind.Wrap(kind.NoSuchKey, err, "the data of this object no longer exists at source %q", src.name)
+		return kind.Wrap(kind.NoSuchKey, err, "object data no longer exists at import source %q", src.name)
 	case errors.As(err, &s3Err) && customerKey != nil:
 		return seal.ErrWrongKey()
 	case errors.As(err, &s3Err):
-		return kind.Wrap(kind.Unavailable, err, "source %q rejected the request for the data of this object, which is still being imported", src.name)
+		return kind.Wrap(kind.Unavailable, err, "cannot read object data that has not been imported yet: source %q rejected the request", src.name)
 	}
 	return err
 }

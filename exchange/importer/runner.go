@@ -92,7 +92,7 @@ func (r *jobRunner) beginRound(ctx context.Context) (Job, context.Context, conte
 func (r *jobRunner) loop(ctx context.Context) {
 	defer close(r.done)
 	log := r.i.cfg.Logger.With("source", r.name)
-	log.Info("this node is now running the import")
+	log.Info("running import on this node")
 	for ctx.Err() == nil {
 		job, round, cancel, ok := r.beginRound(ctx)
 		if !ok {
@@ -117,7 +117,7 @@ func (r *jobRunner) loop(ctx context.Context) {
 			r.sleep(round, r.i.cfg.PassInterval)
 		case job.State == Switching && (failed == 0 || job.Force):
 			if err := r.completeSwitch(round, &job); err != nil {
-				log.Warn("cannot finish the import switch; will retry", "error", err)
+				log.Warn("cannot switch imported buckets to this cluster; will retry", "error", err)
 				_ = wait.Sleep(round, initialBackoff)
 				break
 			}

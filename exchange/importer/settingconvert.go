@@ -64,7 +64,7 @@ func (i *Importer) checkMasterKey(ctx context.Context, doc []byte) error {
 		return err
 	}
 	if err := i.cfg.CheckMasterKey(ctx, c.KeyID); err != nil {
-		return fmt.Errorf("the master key %q is unusable here (%w): create it with \"holdfast admin master-key create\"", c.KeyID, err)
+		return fmt.Errorf("cannot use master key %q (create it with \"holdfast admin master-key create\"): %w", c.KeyID, err)
 	}
 	return nil
 }

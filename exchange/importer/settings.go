@@ -81,7 +81,7 @@ func objectLockSetting() setting {
 // bucketSettings returns the importable settings in the order in which they must be applied.
 func bucketSettings() []setting {
 	needsTarget := func(string, string) error {
-		return errors.New("the rules refer to missing targets; add them with \"holdfast admin target add\" before the switch")
+		return errors.New("the rules reference targets that do not exist; run \"holdfast admin target add\" before \"holdfast admin import switch\"")
 	}
 	return []setting{
 		withParser(setting{name: "versioning", permission: policy.GetBucketVersioning, presenceMarker: "<Status>", required: true, convert: convertVersioning}, versioning.Parse),
@@ -131,7 +131,7 @@ func checkPolicy(bucket, doc string) error {
 func permissionError(err error, permission string) error {
 	var s3Err *client.Error
 	if errors.As(err, &s3Err) && s3Err.Status == http.StatusForbidden {
-		return fmt.Errorf("the source credentials lack the permission %s (%w)", permission, err)
+		return fmt.Errorf("the source credentials lack the %s permission: %w", permission, err)
 	}
 	return nil
 }

@@ -119,7 +119,7 @@ func (r *jobRunner) removeSetting(ctx context.Context, state *BucketState, s *se
 	}
 	res, err := r.local.Do(ctx, method, state.Bucket, "", url.Values{s.name: {""}}, header, body)
 	if err != nil {
-		return fmt.Errorf("the setting was removed at the source but cannot be removed locally: %w", err)
+		return fmt.Errorf("cannot remove a setting that was deleted at the source: %w", err)
 	}
 	state.ImportedSettings = slices.DeleteFunc(state.ImportedSettings, func(name string) bool { return name == s.name })
 	return res.Body.Close()

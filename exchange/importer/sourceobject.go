@@ -147,7 +147,7 @@ func (r *remote) requestHeaders(v *version) (http.Header, error) {
 		return h, nil
 	}
 	if !r.Secure() {
-		return nil, kind.New(kind.InvalidRequest, "This object is still stored at %q and is encrypted with your key, which can only be sent over TLS. The source must be added with an https:// address.", r.name)
+		return nil, kind.New(kind.InvalidRequest, "This SSE-C object has not been imported yet, and reading it from source %q requires TLS. Add the source with an https:// address.", r.name)
 	}
 	return h, v.customer.ExportHeaders(func(algorithm, key, keyMD5 string) {
 		const prefix = "X-Amz-Server-Side-Encryption-Customer-"

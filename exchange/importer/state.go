@@ -150,5 +150,5 @@ const Setting = "import"
 // retry after this error, so a write that arrives during the switch to this cluster eventually
 // succeeds.
 func WriteBlockedError(source string) error {
-	return kind.New(kind.Importing, "This bucket is being imported from %q. Write to that store until \"holdfast admin import switch\" has completed.", source)
+	return kind.New(kind.Importing, "This bucket is being imported from source %q. Send writes to the source until \"holdfast admin import switch\" has completed.", source)
 }

@@ -30,7 +30,7 @@ func (i *Importer) loadJob(ctx context.Context, source string) (*Job, error) {
 }
 
 func jobNotFoundError(source string) error {
-	return kind.New(kind.NotFound, "There is no import from %q. Start one with: holdfast admin import start %s", source, plaintext.ShellWord(source, "SOURCE"))
+	return kind.New(kind.NotFound, "No import exists for source %q. Start one with: holdfast admin import start %s", source, plaintext.ShellWord(source, "SOURCE"))
 }
 
 // modifyJob calls the modify callback on an existing job and stores the result.

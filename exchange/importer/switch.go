@@ -40,7 +40,7 @@ func (r *jobRunner) completeSwitch(ctx context.Context, finalPassJob *Job) error
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		r.i.cfg.Logger.Warn("cannot open all imported buckets for writes; will retry", "source", job.Source, "error", err)
+		r.i.cfg.Logger.Warn("cannot enable writes on all imported buckets; will retry", "source", job.Source, "error", err)
 		_ = wait.Sleep(ctx, initialBackoff)
 	}
 }

@@ -32,9 +32,9 @@ func (c *copier) verifyKey(ctx context.Context, history keyHistory, local []obje
 		case at < 0:
 			continue
 		case at < last:
-			return fmt.Errorf("version %s is out of order in the local history: %w", v.Name, errMismatch)
+			return fmt.Errorf("local version %s is out of order: %w", v.Name, errMismatch)
 		case local[at].DeleteMarker != v.Marker, local[at].Modified.Sub(v.Modified).Abs() >= timeTolerance:
-			return fmt.Errorf("version %s has a different modification time locally: %w", v.Name, errMismatch)
+			return fmt.Errorf("check modification time of version %s: %w", v.Name, errMismatch)
 		}
 		if last = at; v.Marker {
 			continue
@@ -68,7 +68,7 @@ func (c *copier) verifyVersion(ctx context.Context, v *version, local *object.Ve
 	// The metadata of an SSE-C object can be read only as part of its ciphertext.
 	same := a.Origin.GetCustomer() || maps.Equal(a.Headers, here.Headers) && maps.Equal(a.Metadata, here.Metadata)
 	if !same || here.Size != v.Size || here.ETag != v.ETag {
-		return fmt.Errorf("version %s has different metadata locally: %w", v.Name, errMismatch)
+		return fmt.Errorf("check metadata of version %s: %w", v.Name, errMismatch)
 	}
 	if a.Sealed == nil || a.Sealed.RewrappedMs <= here.RewrappedMs {
 		return c.syncTagsAndLocks(ctx, v, a, &here, result)
@@ -85,7 +85,7 @@ func (c *copier) verifyVersion(ctx context.Context, v *version, local *object.Ve
 		return err
 	}
 	if err = c.to.FollowRotation(ctx, a); kind.Is(err, kind.InvalidRequest) {
-		return fmt.Errorf("%w; to switch without this rotation, pass --force", err)
+		return fmt.Errorf("%w; use --force to switch without applying the SSE-C key rotation", err)
 	}
 	return err
 }
@@ -110,7 +110,7 @@ func (c *copier) syncTagsAndLocks(ctx context.Context, v *version, a *object.Ado
 	case u.Tags == nil && u.Retention == nil && u.LegalHold == nil:
 		return nil
 	case c.verifyOnly:
-		return fmt.Errorf("version %s has different tags or locks locally: %w", v.Name, errMismatch)
+		return fmt.Errorf("check tags and Object Lock settings of version %s: %w", v.Name, errMismatch)
 	}
 	result.updated++
 	_, err := c.to.Update(ctx, u)

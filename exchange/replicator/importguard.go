@@ -51,6 +51,6 @@ func (p *Peer) protectImportSource(ctx context.Context, destBucket string, info 
 	case s3Err.Status == http.StatusNotFound || s3Err.Status == http.StatusMethodNotAllowed:
 		return nil
 	}
-	return fmt.Errorf("%w: writing to unversioned bucket %s would destroy data that has not been imported; run: mc version enable ALIAS/%s",
+	return fmt.Errorf("%w: cannot overwrite data that has not been imported yet in unversioned bucket %s; run: mc version enable ALIAS/%s",
 		outbox.ErrBucketRejected, destBucket, plaintext.ShellWord(destBucket, "BUCKET"))
 }

@@ -113,8 +113,8 @@ func (p *Peer) Test(ctx context.Context) error {
 		return err
 	}
 	if res.Header.Get(headerReplica) == replicaRefused {
-		err = errors.New("the target is a Holdfast cluster, which accepts replicas only from registered sources, but this access key belongs to a user. " +
-			"On that cluster, run: holdfast admin replication source add NAME --buckets BUCKET. Then add the target again with the credentials that it prints")
+		err = errors.New("the target requires replication source credentials, not a user's access key; " +
+			"create them on that cluster with: holdfast admin replication source add NAME --buckets BUCKET")
 	}
 	return errors.Join(err, res.Body.Close())
 }

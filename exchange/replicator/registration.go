@@ -96,7 +96,7 @@ func callSourcesAPI(ctx context.Context, dest *client.Client, action string, que
 	}
 	defer res.Body.Close()
 	if err := json.NewDecoder(io.LimitReader(res.Body, client.MaxDocumentSize)).Decode(&creds); err != nil {
-		return creds, fmt.Errorf("%w: invalid response to the replication source request", client.ErrUnavailable)
+		return creds, fmt.Errorf("%w: invalid response from the replication source API", client.ErrUnavailable)
 	}
 	return creds, nil
 }

@@ -16,7 +16,7 @@ import (
 
 // errNoReplica indicates that a rotation was skipped because the destination has no replica that
 // could receive it. The version's status does not change.
-var errNoReplica = errors.New("the destination has no replica to rotate")
+var errNoReplica = errors.New("cannot rotate the SSE-C key: replica not found at the destination")
 
 func errNotEligible(reason string) error { return &permanentError{"SrcObjectNotEligible", reason} }
 

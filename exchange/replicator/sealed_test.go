@@ -304,7 +304,7 @@ func TestRotationAndLockChangesDuringOutage(t *testing.T) {
 	restore()
 	a.awaitStatus(t, "then held", replication.Completed, "")
 	a.awaitStatus(t, "released", replication.Completed, "")
-	a.awaitStatus(t, "held there", replication.Failed, "The old key still opens")
+	a.awaitStatus(t, "held there", replication.Failed, "The key rotation cannot be applied")
 	storetest.RequireSameSSECObjects(t, a.Client, b.Client, "bucket", newKey, "then held", "released")
 	if !b.opens(t, "held there", oldKey) {
 		t.Error("the envelope of a locked replica was replaced")

@@ -15,7 +15,7 @@ import (
 )
 
 var (
-	errUnversioned         = errors.New("skipped: versioning was not enabled at that time")
+	errUnversioned         = errors.New("skipped: versioning was not enabled at the requested time")
 	errCustomerKeyRequired = errors.New("the object is encrypted with a customer-provided key (SSE-C); provide the key to restore it")
 	errKeyRequiresTLS      = errors.New("the object is encrypted with a customer-provided key (SSE-C), which requires TLS; use an https endpoint")
 	errExpired             = errors.New("skipped: a lifecycle rule may have deleted the version to restore")

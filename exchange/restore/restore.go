@@ -223,7 +223,7 @@ func (r *restorer) checkBucket(ctx context.Context) error {
 	return r.loadLifecycleRules(ctx)
 }
 
-var errSuspended = errors.New("bucket versioning is suspended, so a restore would permanently overwrite objects; enable versioning first")
+var errSuspended = errors.New("cannot restore while bucket versioning is suspended (objects would be permanently overwritten); enable versioning first")
 
 // loadLifecycleRules reads the bucket's lifecycle rules to determine how soon they can delete a
 // noncurrent version.

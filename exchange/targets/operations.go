@@ -99,7 +99,7 @@ func (t *Targets) Add(ctx context.Context, target Target, creds Credentials) (*S
 	}
 	if target.ReplicateSSEC {
 		if err := t.resendSkipped(ctx, target.Name); err != nil {
-			return nil, fmt.Errorf("targets: cannot queue the skipped SSE-C versions; add the target again: %w", err)
+			return nil, fmt.Errorf("targets: cannot queue skipped SSE-C versions (add the target again to retry): %w", err)
 		}
 	}
 	return t.newStatus(target), nil

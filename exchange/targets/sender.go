@@ -53,7 +53,7 @@ func newMessageSender(target *Target, creds *Credentials) (sender, error) {
 	case Redis:
 		return newRedisSender(target, creds)
 	}
-	return nil, errors.New("this version does not support targets of kind " + target.Kind)
+	return nil, errors.New("this Holdfast version does not support target kind " + target.Kind)
 }
 
 // stripURL removes the URL from a net/http error, because the URL may contain a token.

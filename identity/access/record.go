@@ -195,7 +195,7 @@ func (e *Entity) trustRules() policy.Rules {
 func compileOrDenyAll(log *slog.Logger, doc string, rules policy.Rules) *policy.Policy {
 	p, err := policy.Compile([]byte(doc), rules)
 	if err != nil {
-		log.Error("stored policy cannot be read; it denies all requests until it is replaced", "policy", rules.Name, "error", err)
+		log.Error("cannot parse stored policy; treating it as deny-all until it is replaced", "policy", rules.Name, "error", err)
 		return policy.DenyAll(rules.Kind, rules.Name)
 	}
 	return p
@@ -305,7 +305,7 @@ func (s *Store) decodeDocument(tableIndex int, name string, value []byte) any {
 		v = &Entity{}
 	}
 	if err := json.Unmarshal(value, v); err != nil {
-		s.cfg.Logger.Error("IAM record cannot be read; skipping it", "collection", collections[tableIndex], "name", name)
+		s.cfg.Logger.Error("skipping unreadable IAM record", "collection", collections[tableIndex], "name", name)
 		return nil
 	}
 	switch v := v.(type) {

@@ -184,7 +184,7 @@ func acquireLock(ctx context.Context, lock chan struct{}) (release func(), err e
 	case lock <- struct{}{}:
 		return func() { <-lock }, nil
 	case <-ctx.Done():
-		return nil, kind.Wrap(kind.Unavailable, ctx.Err(), "access: waiting for concurrent IAM operations")
+		return nil, kind.Wrap(kind.Unavailable, ctx.Err(), "access: canceled while waiting for the IAM lock")
 	}
 }
 

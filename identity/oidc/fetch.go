@@ -44,7 +44,7 @@ func (v *Verifier) fetchKeys(ctx context.Context, p *Provider) ([]crypto.PublicK
 		return nil, fmt.Errorf("%s is not a valid OpenID Connect discovery document", discoveryURL)
 	}
 	if !SameIssuer(settings.Issuer, p.Issuer) {
-		return nil, fmt.Errorf("%s belongs to the issuer %.300q; register the provider with that URL", discoveryURL, settings.Issuer)
+		return nil, fmt.Errorf("issuer mismatch: %s specifies issuer %.300q; register the provider with that issuer URL", discoveryURL, settings.Issuer)
 	}
 	u, err := url.Parse(settings.Keys)
 	local := strings.HasPrefix(p.Issuer, "http://") // ParseIssuer allows plain HTTP only for loopback hosts
@@ -132,6 +132,6 @@ func (v *Verifier) certificateVerifier(host string, thumbprints []string) func(t
 				}
 			}
 		}
-		return fmt.Errorf("%w; set --oidc-ca to the provider's CA, or register the thumbprint of one of its certificates: %s", err, strings.Join(have, ", "))
+		return fmt.Errorf("%w; set --oidc-ca to the provider's CA, or register one of these certificate thumbprints: %s", err, strings.Join(have, ", "))
 	}
 }

@@ -47,7 +47,7 @@ func ParseIssuer(text string) (string, error) {
 	case strings.ContainsAny(text, "*\"\\") || strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' }):
 		return "", errors.New("the issuer contains characters that are not allowed in an ARN; percent-encode them")
 	case slices.Contains(reservedKeyPrefixes, strings.ToLower(strings.Trim(u.Host+u.Path, "/"))):
-		return "", fmt.Errorf("the issuer cannot be %s, which conflicts with the %s: condition keys; use the fully qualified host name", u.Host, u.Host)
+		return "", fmt.Errorf("issuer %s conflicts with the reserved condition key prefix \"%s:\"; use the fully qualified host name", u.Host, u.Host)
 	case u.Scheme == "http" && !netutil.IsLoopbackHost(u.Hostname()):
 		return "", errors.New("the issuer must start with https://; plain HTTP is only allowed for localhost")
 	case u.Scheme != "https" && u.Scheme != "http":

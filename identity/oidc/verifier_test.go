@@ -178,7 +178,7 @@ func TestInvalidProviderResponsesAreRejected(t *testing.T) {
 		"redirects to": func(w http.ResponseWriter, r *http.Request) {
 			http.Redirect(w, r, elsewhere.Issuer+"/keys", http.StatusFound)
 		},
-		"belongs to the issuer": func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintf(w, `{"issuer":%q}`, elsewhere.Issuer) },
+		"issuer mismatch": func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintf(w, `{"issuer":%q}`, elsewhere.Issuer) },
 		"not an https:// URL": func(w http.ResponseWriter, _ *http.Request) {
 			fmt.Fprintf(w, `{"issuer":%q,"jwks_uri":"http://169.254.1.1/keys"}`, idp.Issuer)
 		},

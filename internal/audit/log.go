@@ -11,7 +11,7 @@ import (
 )
 
 // ErrNotWritten is returned if Config.Required is set and a change could not be logged durably.
-var ErrNotWritten = errors.New("audit: log cannot be written")
+var ErrNotWritten = errors.New("audit: cannot write log")
 
 var errWriteTimeout = errors.New("disk write timed out")
 
@@ -285,7 +285,7 @@ func (l *Log) persistQueuedCount(batchLines uint64) {
 		l.mu.Unlock()
 	}
 	if err := l.writer.unwritten.store(batchLines); err != nil {
-		l.cfg.Logger.Error("cannot save the audit queue length; lines lost in a crash may go unnoticed", "error", err)
+		l.cfg.Logger.Error("cannot save audit queue length; loss of queued lines in a crash may not be detected", "error", err)
 	}
 }
 

@@ -22,7 +22,7 @@ type Meter struct {
 // Measure reads from r into p, and records the byte count and the time spent waiting.
 func (m *Meter) Measure(r io.Reader, p []byte, now time.Time) (int, error) {
 	if m.Aborted.Load() {
-		return 0, kind.New(kind.RequestTimeout, "upload is too slow and the server is low on memory")
+		return 0, kind.New(kind.RequestTimeout, "upload aborted: transfer rate is too low while the server is low on memory")
 	}
 	m.since.Store(now.UnixNano())
 	n, err := r.Read(p)

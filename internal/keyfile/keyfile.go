@@ -123,7 +123,7 @@ func readBytes(path string, forbidden fs.FileMode) ([]byte, error) {
 		return nil, fmt.Errorf("%s is not a regular file", path)
 	}
 	if perm := info.Mode().Perm(); perm&forbiddenPermissions(info, forbidden) != 0 && !isModeSetByPlatform(f, info) {
-		return nil, fmt.Errorf("%s has mode %04o: %w; run: chmod %o %s", path, perm, ErrInsecureMode, 0o666&^forbidden, path)
+		return nil, fmt.Errorf("insecure permissions on %s (mode %04o): %w; run: chmod %o %s", path, perm, ErrInsecureMode, 0o666&^forbidden, path)
 	}
 	b, err := io.ReadAll(io.LimitReader(f, MaxSize+1))
 	if err != nil {
@@ -131,7 +131,7 @@ func readBytes(path string, forbidden fs.FileMode) ([]byte, error) {
 	}
 	if len(b) > MaxSize {
 		clear(b)
-		return nil, fmt.Errorf("%s is larger than %d bytes, too large for a secret; check the path", path, MaxSize)
+		return nil, fmt.Errorf("secret file %s exceeds the maximum size of %d bytes; check the path", path, MaxSize)
 	}
 	return b, nil
 }
@@ -155,7 +155,7 @@ func readLine(path string, forbidden fs.FileMode) (string, error) {
 	case line == "":
 		return "", fmt.Errorf("%s is empty", path)
 	case strings.ContainsAny(line, "\r\n"):
-		return "", fmt.Errorf("%s has several lines; it must contain the secret and nothing else", path)
+		return "", fmt.Errorf("secret file %s must contain exactly one line", path)
 	case strings.ContainsFunc(line, unicode.IsControl):
 		return "", fmt.Errorf("%s is not a text file", path)
 	}

@@ -160,7 +160,7 @@ func TestReadLineRequiresSingleLine(t *testing.T) {
 			t.Errorf("%q became %q, %v", saved, line, err)
 		}
 	}
-	for saved, want := range map[string]string{"": "is empty", " \r\n": "is empty", "canary\ncanary": "several lines", "can\x00ary": "not a text file"} {
+	for saved, want := range map[string]string{"": "is empty", " \r\n": "is empty", "canary\ncanary": "exactly one line", "can\x00ary": "not a text file"} {
 		path := filepath.Join(t.TempDir(), "secret")
 		if err := keyfile.Create(path, []byte(saved), keyfile.Private); err != nil {
 			t.Fatal(err)

@@ -34,14 +34,14 @@ var (
 	// ErrSecretMismatch means that the certificate was not issued with this cluster's secret.
 	ErrSecretMismatch = errors.New("pki: cluster secret mismatch")
 	// ErrPeerTime means that the certificate is not valid according to this node's clock.
-	ErrPeerTime = errors.New("pki: the certificate is not valid at this time; check the clocks of both nodes")
+	ErrPeerTime = errors.New("pki: the certificate has expired or is not yet valid; check the clocks of both nodes")
 	// ErrNotPeer means that the certificate does not identify a node.
 	ErrNotPeer = errors.New("pki: not a node certificate")
 	// ErrSecretReplaced means that the cluster secret was rotated and this node still has the
 	// previous one.
 	ErrSecretReplaced = errors.New("pki: this node was started with the previous cluster secret")
 	// ErrFormerSecret means that the peer still has the previous cluster secret.
-	ErrFormerSecret = fmt.Errorf("%w: the peer was started with the former cluster secret, which is no longer accepted", ErrSecretMismatch)
+	ErrFormerSecret = fmt.Errorf("%w: the peer still uses the previous cluster secret", ErrSecretMismatch)
 )
 
 // PeerConfig configures the identity that this node presents to other nodes.

@@ -106,7 +106,7 @@ func parseKeyPair(chain, key []byte) (tls.Certificate, error) {
 	// Check whether the key matches a later certificate in the chain.
 	for i, c := range certs[1:] {
 		if _, mismatch := tls.X509KeyPair(certPEM(c.Raw), key); mismatch == nil {
-			return tls.Certificate{}, fmt.Errorf("the server's certificate must come first in the chain, found at position %d", i+2)
+			return tls.Certificate{}, fmt.Errorf("the server certificate must be first in the chain, but is at position %d", i+2)
 		}
 	}
 	return tls.Certificate{}, err

@@ -97,7 +97,7 @@ func TestLoadKeyPairErrors(t *testing.T) {
 		"found a private key":         {key, key},
 		"openssl x509 -inform der":    {decodePEM(cert), key},
 		"no certificate in PEM form":  {nil, key},
-		"is UTF-32":                   {append([]byte{0xFF, 0xFE, 0, 0}, cert...), key},
+		"UTF-32 is not supported":     {append([]byte{0xFF, 0xFE, 0, 0}, cert...), key},
 		"larger than":                 {bytes.Repeat(cert, 4000), key},
 	} {
 		_, err := loadPair(t, pair[0], pair[1])

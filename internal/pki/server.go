@@ -184,7 +184,7 @@ func (s *Server) loadFromDisk() (*activeCert, error) {
 	chain, err := readPEM(s.certPath())
 	if errors.Is(err, fs.ErrNotExist) {
 		if _, err := os.Lstat(s.keyPath()); err == nil {
-			return nil, fmt.Errorf("pki: found %s, but no %s in the same directory", s.keyPath(), filepath.Base(s.certPath()))
+			return nil, fmt.Errorf("pki: private key %s has no certificate: %s is missing from the same directory", s.keyPath(), filepath.Base(s.certPath()))
 		}
 		return nil, nil
 	}

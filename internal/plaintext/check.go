@@ -12,7 +12,7 @@ func ValidateUTF8(text []byte) error {
 	for at, n := 0, 0; at < len(text); at += n {
 		var r rune
 		if r, n = utf8.DecodeRune(text[at:]); r == utf8.RuneError && n == 1 {
-			return fmt.Errorf("%s: the file is not UTF-8; save it as UTF-8", Position(text, at))
+			return fmt.Errorf("%s: invalid UTF-8; save the file as UTF-8", Position(text, at))
 		}
 	}
 	return nil

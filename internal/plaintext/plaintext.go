@@ -11,10 +11,10 @@ import (
 )
 
 // ErrUTF16 is returned for text that has a UTF-16 byte order mark but is truncated or malformed.
-var ErrUTF16 = errors.New("the text has a UTF-16 byte order mark but is not valid UTF-16; save it as UTF-8")
+var ErrUTF16 = errors.New("invalid UTF-16 after a UTF-16 byte order mark; save the file as UTF-8")
 
 // ErrUTF32 is returned for text that has a UTF-32 byte order mark.
-var ErrUTF32 = errors.New("the text is UTF-32; save it as UTF-8")
+var ErrUTF32 = errors.New("UTF-32 is not supported; save the file as UTF-8")
 
 // ToUTF8 removes a byte order mark, and converts the text if the mark indicates UTF-16. Other input
 // is returned unchanged, even if it is not valid UTF-8. The result may alias b.

@@ -18,20 +18,20 @@ const preLevelVersion = "0.1.0"
 // explains the incompatibility and how to fix it.
 func CheckCompatible(local, peer Peer) error {
 	if peer.Levels.IsZero() {
-		return fmt.Errorf("the peer runs %s, which is incompatible; stop all nodes, then start them with %s", preLevelVersion, local.Version)
+		return fmt.Errorf("the peer runs incompatible version %s; stop all nodes and restart them with version %s", preLevelVersion, local.Version)
 	}
 	if !local.Levels.Overlaps(peer.Levels) {
 		older, newer := local, peer
 		if local.Levels.Min > peer.Levels.Max {
 			older, newer = peer, local
 		}
-		return fmt.Errorf("%s is too old for %s; first upgrade it to a release that supports level %d", older, newer, newer.Levels.Min)
+		return fmt.Errorf("version %s is incompatible with version %s; first upgrade the older node to a release that supports protocol level %d", older, newer, newer.Levels.Min)
 	}
 	if peer.Active != 0 && !local.Levels.Contains(peer.Active) {
-		return fmt.Errorf("this node runs %s, but the cluster uses level %d; upgrade it to %s", local, peer.Active, peer.Version)
+		return fmt.Errorf("local version %s does not support the cluster's protocol level %d; upgrade this node to %s", local, peer.Active, peer.Version)
 	}
 	if local.Active != 0 && !peer.Levels.Contains(local.Active) {
-		return fmt.Errorf("the peer runs %s, but the cluster uses level %d; upgrade it to %s", peer, local.Active, local.Version)
+		return fmt.Errorf("peer version %s does not support the cluster's protocol level %d; upgrade the peer to %s", peer, local.Active, local.Version)
 	}
 	return nil
 }

@@ -171,11 +171,11 @@ func (c *creds) handshake(ctx context.Context, raw net.Conn, newTLSConn func(net
 
 // errCertificateRejected means that the peer rejected this node's certificate. The TLS alert (RFC
 // 8446, section 6.2) does not include the reason.
-var errCertificateRejected = fmt.Errorf("%w: the peer does not accept this node's certificate; it has a different cluster secret, or the clocks differ", ErrRefused)
+var errCertificateRejected = fmt.Errorf("%w: the peer rejected this node's certificate; check that both nodes have the same cluster secret and synchronized clocks", ErrRefused)
 
 // ErrFormerSecret means that the peer has not been restarted with the new cluster secret. It wraps
 // ErrSecret.
-var ErrFormerSecret = fmt.Errorf("%w (the previous one); restart that node with the new secret", ErrSecret)
+var ErrFormerSecret = fmt.Errorf("%w (the secret was rotated); restart the peer with the new secret", ErrSecret)
 
 // translateHandshakeError maps certificate errors and TLS alerts to this package's errors.
 func translateHandshakeError(err error) error {
@@ -185,7 +185,7 @@ func translateHandshakeError(err error) error {
 	case errors.Is(err, pki.ErrFormerSecret):
 		return ErrFormerSecret
 	case errors.Is(err, pki.ErrSecretMismatch):
-		return fmt.Errorf("%w: its certificate was not issued with this node's secret", ErrSecret)
+		return fmt.Errorf("%w: the peer's certificate was not issued with this node's cluster secret", ErrSecret)
 	}
 	var remote *net.OpError
 	if !errors.As(err, &remote) || remote.Op != "remote error" || remote.Err == nil {

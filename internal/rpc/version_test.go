@@ -30,7 +30,7 @@ func TestRelease010RejectedWithExplanation(t *testing.T) {
 		}
 	}()
 	named := func(text string) bool {
-		return strings.Contains(text, "runs 0.1.0") && strings.Contains(text, "stop all nodes, then start them")
+		return strings.Contains(text, "runs 0.1.0") && strings.Contains(text, "stop all nodes and restart them")
 	}
 	node := rpctest.New(t, nil).Serve(t)
 	_, unary := callString(t, node, &rpctest.Node{Address: l.Addr().String()}, greet, "x")

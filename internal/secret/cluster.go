@@ -23,7 +23,7 @@ const Size = 32
 const minDistinct = 8
 
 // ErrInvalid is returned for text that is not a cluster secret.
-var ErrInvalid = errors.New("secret: not a cluster secret, which must be 32 random bytes in base64 (44 characters); create one with: holdfast secret new")
+var ErrInvalid = errors.New("secret: invalid cluster secret: must be 32 random bytes in base64 (44 characters); run \"holdfast secret new\" to generate a secret")
 
 // Cluster is the secret that all nodes of a cluster share.
 type Cluster struct{ redactedBytes }
@@ -33,7 +33,7 @@ type Cluster struct{ redactedBytes }
 func Parse(text string) (Cluster, error) {
 	text = strings.Trim(strings.TrimSpace(text), `"'`)
 	if raw, err := hex.DecodeString(text); err == nil && len(raw) == Size {
-		return Cluster{}, fmt.Errorf("%w (the value is hexadecimal)", ErrInvalid)
+		return Cluster{}, fmt.Errorf("%w (got hexadecimal instead of base64)", ErrInvalid)
 	}
 	text = strings.NewReplacer("-", "+", "_", "/").Replace(text)
 	if len(text) == base64.RawStdEncoding.EncodedLen(Size) {
@@ -51,7 +51,7 @@ func Parse(text string) (Cluster, error) {
 		seen[x] = true
 	}
 	if len(seen) < minDistinct {
-		return Cluster{}, fmt.Errorf("%w (the value is not random)", ErrInvalid)
+		return Cluster{}, fmt.Errorf("%w (got too few distinct byte values)", ErrInvalid)
 	}
 	return Cluster{newRedactedBytes(b)}, nil
 }

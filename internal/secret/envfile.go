@@ -26,7 +26,7 @@ func parseAssignment(line string) (name, value string, err error) {
 		name = strings.TrimSpace(rest)
 	}
 	if name == "" {
-		return "", "", errors.New("missing name before =; want NAME=VALUE")
+		return "", "", errors.New("missing name before \"=\"; use the format NAME=VALUE")
 	}
 	value, err = parseShellValue(strings.TrimSpace(value), strings.TrimLeft(value, " \t") != value)
 	return name, value, err
@@ -61,7 +61,7 @@ func parseShellValue(text string, leadingSpace bool) (string, error) {
 		}
 		value.WriteByte(c)
 	}
-	return "", fmt.Errorf("the closing %c is missing", quote)
+	return "", fmt.Errorf("unterminated quoted value: missing closing %c", quote)
 }
 
 // shellQuote quotes text so that both parseShellValue and a shell read it back unchanged.

@@ -59,10 +59,10 @@ func TestRootFileErrorsIncludeLine(t *testing.T) {
 		`HOLDFAST_ROOT_PASSWORD='canary-canary"`:     "the closing ' is missing",
 		`HOLDFAST_ROOT_PASSWORD="canary"canary`:      "unexpected text after the closing quote",
 		`HOLDFAST_ROOT_PASSWORD: canary-canary`:      `missing "="`,
-		`=canary-canary`:                             "missing name before =",
+		`=canary-canary`:                             "missing name before",
 		`HOLDFAST_ROOT_USER=canary`:                  "line 2: HOLDFAST_ROOT_USER is set twice",
 		`HOLDFAST_ROOT_PASWORD=canary-canary`:        "only HOLDFAST_ROOT_USER=… and HOLDFAST_ROOT_PASSWORD=… are allowed",
-		`exportHOLDFAST_ROOT_PASSWORD=canary-canary`: "unknown name",
+		`exportHOLDFAST_ROOT_PASSWORD=canary-canary`: "unknown variable",
 	} {
 		_, err := loadText(t, "HOLDFAST_ROOT_USER=admin\n"+text+"\n")
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "canary") {

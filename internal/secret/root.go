@@ -93,7 +93,7 @@ func LoadRoot(path string) (Root, error) {
 		case err != nil:
 			return Root{}, fmt.Errorf("secret: %s line %d: %w", path, n, err)
 		case name != EnvUser && name != EnvPassword && strings.Contains(name, "ROOT"):
-			return Root{}, fmt.Errorf("secret: %s line %d: unknown name; only %s=… and %s=… are allowed", path, n, EnvUser, EnvPassword)
+			return Root{}, fmt.Errorf("secret: %s line %d: unknown variable; want %s or %s", path, n, EnvUser, EnvPassword)
 		// Skip unrelated settings, such as those in a docker-compose .env file.
 		case name == "", name != EnvUser && name != EnvPassword:
 		case values[name] != "":

@@ -29,7 +29,7 @@ func LoadValues(path string, names ...string) (map[string]string, error) {
 			return nil, fmt.Errorf("secret: %s line %d: %w", path, n, err)
 		case name == "": // blank line or comment
 		case !slices.Contains(names, name):
-			return nil, fmt.Errorf("secret: %s line %d: the name must be one of %s", path, n, strings.Join(names, ", "))
+			return nil, fmt.Errorf("secret: %s line %d: unknown variable; want one of %s", path, n, strings.Join(names, ", "))
 		case twice:
 			return nil, fmt.Errorf("secret: %s line %d: %s is set twice", path, n, name)
 		default:
@@ -40,7 +40,7 @@ func LoadValues(path string, names ...string) (map[string]string, error) {
 		return nil, fmt.Errorf("secret: %s has no value for %s", path, strings.Join(slices.Sorted(maps.Keys(found)), " and "))
 	}
 	if len(found) == 0 {
-		return nil, fmt.Errorf("secret: %s does not set any of %s", path, strings.Join(names, "=…, "))
+		return nil, fmt.Errorf("secret: %s must set at least one of %s", path, strings.Join(names, ", "))
 	}
 	return found, nil
 }

@@ -12,7 +12,7 @@ import (
 // Otherwise the caller would silently run without credentials.
 func TestLoadValuesRejectsAllEmpty(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "keys")
-	for text, want := range map[string]string{"TOKEN=\n": "no value for TOKEN", "USER=a\nPASSWORD=\n": "", "# nothing\n": "does not set any of"} {
+	for text, want := range map[string]string{"TOKEN=\n": "no value for TOKEN", "USER=a\nPASSWORD=\n": "", "# nothing\n": "must set at least one of"} {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -55,7 +55,7 @@ func Parse(text []byte) (Value, error) {
 			return Value{}, trimErrorPrefix(err)
 		}
 		if !(Value{&next}).IsNull() {
-			return Value{}, fmt.Errorf("line %d starts a second YAML document; put everything into the first one", next.Line)
+			return Value{}, fmt.Errorf("line %d: multiple YAML documents are not supported; merge them into a single document", next.Line)
 		}
 	}
 	left := maxValues
@@ -85,7 +85,7 @@ func validateNode(n *yaml.Node, ancestors []*yaml.Node, remaining *int) error {
 	for i, c := range n.Content {
 		if n.Kind == yaml.MappingNode && i%2 == 0 && c.Kind == yaml.ScalarNode && c.Tag != "!!merge" {
 			if before, twice := lines[c.Value]; twice {
-				return fmt.Errorf("line %d: %s is given twice (first on line %d)", c.Line, c.Value, before)
+				return fmt.Errorf("line %d: duplicate key %s (first defined on line %d)", c.Line, c.Value, before)
 			}
 			lines[c.Value] = c.Line
 		}

@@ -41,7 +41,7 @@ func TestAmbiguousFilesRejected(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		"a: 1\nb: {a: 1, c: 2,\n  a: 3}\n": "line 3: a is given twice (first on line 2",
-		"a: 1\n---\nb: 2\n":                "second YAML document",
+		"a: 1\n---\nb: 2\n":                "multiple YAML documents",
 		"a: &a\n  b: *a\n":                 "the anchor a contains itself",
 		"a:\n\tb: 1\n":                     "use spaces",
 		"a: {":                             "line 1",

@@ -20,7 +20,7 @@ var ErrUnsupportedLevel = errors.New("fsm: command is from a newer release")
 // happens only if an older release is started after the level was raised.
 func checkRequiredLevel(cmd *metapb.Command) error {
 	if known := release.Levels().Max; release.Level(cmd.Needs) > known {
-		return fmt.Errorf("%w: it requires protocol level %d, but %s supports only levels up to %d; upgrade this node",
+		return fmt.Errorf("%w: protocol level %d is required, but %s supports at most level %d; upgrade this node",
 			ErrUnsupportedLevel, cmd.Needs, release.FullVersion(), known)
 	}
 	return nil

@@ -5,7 +5,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-var errQuota error = &rejection{kind.QuotaExceeded, "The bucket's quota does not allow this request."}
+var errQuota error = &rejection{kind.QuotaExceeded, "The request would exceed the bucket quota."}
 
 // usageDelta is a command's change to the usage of its bucket.
 type usageDelta struct{ objects, versions, markers, bytes int64 }

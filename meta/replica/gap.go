@@ -36,7 +36,7 @@ type logGap struct {
 // there afterward and the log exceeds its size limit, the replica is marked as lost.
 const gapFillTicks = 300
 
-var errGapUnfilled = errors.New("replica: raft log is full and still has a gap")
+var errGapUnfilled = errors.New("replica: raft log exceeded its size limit before missing entries were restored")
 
 // olderThan reports whether a log that ends at e is less up to date than a log that ends at other,
 // by Raft's election rule.

@@ -77,7 +77,7 @@ func (l *loop) deleteRange(rangeID uint64) {
 				return
 			}
 			if err := l.deleteKeys(keys); err != nil {
-				l.cfg.Logger.Warn("cannot delete an obsolete range", "drive", l.drive.ID, "error", err)
+				l.cfg.Logger.Warn("cannot delete an obsolete metadata key range", "drive", l.drive.ID, "error", err)
 				return
 			}
 			from = keys[len(keys)-1] // seeking from the start would scan all deleted keys again

@@ -16,7 +16,7 @@ import (
 
 var (
 	errConfChangePending = kind.New(kind.Conflict, "another membership change is in progress for the group")
-	errNoReplicaToMove   = errors.New("replica: group has no replica on either drive")
+	errNoReplicaToMove   = errors.New("replica: group has no replica on the source or destination drive")
 )
 
 // moveStallTimeout is how long a move may go without progress before it fails, so that other moves
@@ -142,7 +142,7 @@ func (h *Host) moveStep(ctx context.Context, v *groupView, from, to id.Drive) (d
 		return false, kind.New(kind.Conflict, "cannot move the leader of group %d until its lost replicas are rebuilt", group)
 	// Creating the new replica would delete the old replica long before the new one can vote.
 	case !started && from == to && !v.hasQuorumWithout(old, false):
-		return false, kind.New(kind.Conflict, "group %d would lose its quorum while the replica on drive %s is rebuilt", group, from)
+		return false, kind.New(kind.Conflict, "cannot rebuild a replica of group %d on drive %s: the group would lose its quorum", group, from)
 	case learner == 0 && from == to && !v.hasQuorumWithout(old, true):
 		return false, nil
 	case learner == 0 && v.LeaderRaftID == old && len(c.conf.Voters) > 1:

@@ -117,7 +117,7 @@ func (h *Host) handleReadFailure(lead *leadership, err error) error {
 	case errors.Is(err, ErrReadLost), before != nil && now.Sub(*before) < readFailureGrace:
 		return ErrReadLost
 	case before != nil && now.Sub(*before) < readFailureWindow:
-		return kind.Wrap(kind.Unavailable, err, "replica: the metadata of group %d on drive %s cannot be read until it is rebuilt", r.group, lead.l.drive.ID)
+		return kind.Wrap(kind.Unavailable, err, "replica: metadata of group %d on drive %s is unreadable and must be rebuilt", r.group, lead.l.drive.ID)
 	case !r.lastReadFailure.CompareAndSwap(before, &now):
 		return ErrReadLost
 	}

@@ -77,7 +77,7 @@ func (h *Host) demotionStep(v *groupView, voter uint64, role Role) error {
 	case len(v.config.conf.Voters) == 1:
 		return kind.New(kind.Conflict, "cannot remove the only voter of group %d", v.Group)
 	case slices.ContainsFunc(v.Members, unavailable):
-		return kind.New(kind.Conflict, "cannot remove a voter of group %d while one is unavailable", v.Group)
+		return kind.New(kind.Conflict, "cannot remove a voter from group %d while any voter is unavailable", v.Group)
 	case !v.Stable():
 	case voter == v.LeaderRaftID:
 		h.requestStepDown(v.Group)

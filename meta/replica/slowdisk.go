@@ -54,7 +54,7 @@ func (l *loop) declineIfDiskSlow() {
 	if typical, _ := l.typicalLatency(); !l.slowness.disk.confirmed || behind < max(slowThreshold, slowFactor*typical) {
 		return
 	}
-	l.cfg.Logger.Warn("transferring metadata leadership because this disk is slower than the others", "drive", l.drive.ID, "behind", behind)
+	l.cfg.Logger.Warn("transferring metadata leadership because of high disk latency", "drive", l.drive.ID, "behind", behind)
 	l.diskLatency, l.slowness.disk, l.declined[l.drive.ID] = latencyWindow{}, slowPeriod{}, l.tick+slowDiskPenaltyTicks
 }
 

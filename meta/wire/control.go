@@ -70,7 +70,7 @@ func controlFromRaft(m *pb.Message) (*replica.Control, error) {
 		case len(text) == 0:
 			c.Kind = replica.ReplicaLost
 		case len(text) < id.Size:
-			return nil, fmt.Errorf("%w: drive ID is only %d bytes", errMalformedFrame, len(text))
+			return nil, fmt.Errorf("%w: drive ID is too short: %d bytes", errMalformedFrame, len(text))
 		case len(text) == id.Size:
 			c.Kind, c.Drive = replica.RemovalCheckRequest, id.Drive(text)
 		default:

@@ -158,7 +158,7 @@ func (s *Service) dispatch(ctx context.Context, r *request) ([]byte, error) {
 		d := newDecoder(r.payload)
 		term := d.Uint64()
 		if d.Bad || term == 0 {
-			return nil, kind.New(kind.InvalidArgument, "wire: command is missing its term")
+			return nil, kind.New(kind.InvalidArgument, "wire: missing or invalid Raft term in proposal")
 		}
 		res, err := h.ProposeInTerm(ctx, r.group, term, r.payload[d.Off:])
 		if err != nil {
@@ -190,7 +190,7 @@ func (s *Service) dispatch(ctx context.Context, r *request) ([]byte, error) {
 			drives = append(drives, d.readDrive())
 		}
 		if d.Bad || len(drives) < 2 {
-			return nil, kind.New(kind.InvalidArgument, "wire: force quorum request must name a surviving drive and a lost drive")
+			return nil, kind.New(kind.InvalidArgument, "wire: force quorum request must specify a surviving drive and at least one lost drive")
 		}
 		return nil, h.ForceQuorum(ctx, r.group, drives[0], drives[1:])
 	case opNotifyIfRemoved:

@@ -92,7 +92,7 @@ func (t *Transport) logSendFailure(address string, err error) {
 func (t *Transport) driveAddress(drive id.Drive) (string, error) {
 	address, ok := t.cfg.Peers.NodeAddress(drive)
 	if !ok {
-		return "", fmt.Errorf("wire: no known node holds drive %s", drive)
+		return "", fmt.Errorf("wire: cannot find the node address for drive %s", drive)
 	}
 	return address, nil
 }

@@ -181,7 +181,7 @@ func (r *Remote) List(ctx context.Context, after node.Shard, limit int) ([]node.
 // drive.
 func (r *Remote) ReadBlock(ctx context.Context, want node.Spec, n, off int, dst []byte) (sum uint64, err error) {
 	if n < 0 || n >= want.Blocks() || off < 0 || off+len(dst) > want.BlockSize(n) {
-		return 0, kind.New(kind.InvalidArgument, "client: bytes %d to %d of block %d of %s are out of range", off, off+len(dst), n, want.Shard)
+		return 0, kind.New(kind.InvalidArgument, "client: invalid byte range %d-%d for block %d of shard %s", off, off+len(dst), n, want.Shard)
 	}
 	if err := r.checkOnline(); err != nil {
 		return 0, err

@@ -112,7 +112,7 @@ func (d *Drive) openBadger(ctx context.Context) error {
 		return fmt.Errorf("drive: open database: %w", err)
 	}
 	if err != nil {
-		d.log.Error("metadata on the drive cannot be opened; rebuilding it", "error", err)
+		d.log.Error("cannot open the metadata database; rebuilding it", "error", err)
 		if db, err = d.replaceBadger(ctx, dir, err); err != nil {
 			return err
 		}
@@ -232,7 +232,7 @@ func (d *Drive) replaceBadger(ctx context.Context, dir string, cause error) (*kv
 	d.fresh = true
 	db, err := d.openKV(ctx, dir)
 	if err != nil {
-		return nil, fmt.Errorf("drive: open replacement database (the old one failed with %w): %w", cause, err)
+		return nil, fmt.Errorf("drive: open replacement database: %w (original error: %w)", err, cause)
 	}
 	return db, nil
 }

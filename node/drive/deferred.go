@@ -75,7 +75,7 @@ func (d *Drive) verifyTablesAfterOpen(ctx context.Context) {
 	case kind.Is(err, kind.Corrupt):
 		d.db.ReportCorruption(err)
 	default:
-		d.log.Warn("cannot verify metadata after startup; the next scrub will verify it", "error", d.classifyError(err))
+		d.log.Warn("cannot verify metadata after startup; will retry in the next scrub", "error", d.classifyError(err))
 	}
 }
 

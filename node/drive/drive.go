@@ -29,7 +29,7 @@ var (
 	// ErrWrongCluster means that the drive belongs to a different cluster.
 	ErrWrongCluster = errors.New("drive: belongs to another cluster")
 	// ErrFormat means that the drive was written by a newer release, in an unsupported format.
-	ErrFormat = errors.New("drive: format is newer than this program supports")
+	ErrFormat = errors.New("drive: unsupported format version")
 	// ErrLocked means that another process is using the drive.
 	ErrLocked = errors.New("drive: in use by another process")
 	// ErrNotFormatted means that the directory has not been formatted as a drive. If Config.Create

@@ -26,7 +26,7 @@ func (d *Drive) Fail(err error) {
 		return
 	}
 	close(d.offline)
-	d.log.Error("a drive failed and is offline", "error", err)
+	d.log.Error("drive failed and was taken offline", "error", err)
 	if d.IsRecoverable() && d.cfg.OnReopenNeeded != nil {
 		go d.cfg.OnReopenNeeded(d.ID(), err)
 	}
@@ -78,7 +78,7 @@ func (d *Drive) checkHung() error {
 	hangs := took >= d.cfg.hangTimeout
 	if d.wasHung.Swap(hangs) != hangs {
 		if hangs {
-			d.log.Error("disk is not responding; check it, and replace it if it does not recover", "for", took.Round(time.Second).String())
+			d.log.Error("disk is not responding; replace the disk if the problem persists", "for", took.Round(time.Second).String())
 		} else {
 			d.log.Info("disk is responding again")
 		}

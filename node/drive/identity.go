@@ -59,16 +59,16 @@ func ReadIdentity(fsys vfs.FS, path string) (Identity, error) {
 		return Identity{}, fmt.Errorf("drive: parse %s in %s: %w", identityName, path, err)
 	}
 	if f.Format < 1 || f.Format > raisedFormatVersion {
-		return Identity{}, fmt.Errorf("%w: %s has format %d, but the highest supported format is %d",
+		return Identity{}, fmt.Errorf("%w: %s has format version %d (maximum supported: %d)",
 			ErrFormat, path, f.Format, raisedFormatVersion)
 	}
 	cluster, err := id.Parse[id.Cluster](f.Cluster)
 	if err != nil {
-		return Identity{}, fmt.Errorf("drive: invalid cluster ID in %s of %s: %w", identityName, path, err)
+		return Identity{}, fmt.Errorf("drive: invalid cluster ID in file %s in directory %s: %w", identityName, path, err)
 	}
 	drive, err := id.Parse[id.Drive](f.Drive)
 	if err != nil {
-		return Identity{}, fmt.Errorf("drive: invalid drive ID in %s of %s: %w", identityName, path, err)
+		return Identity{}, fmt.Errorf("drive: invalid drive ID in file %s in directory %s: %w", identityName, path, err)
 	}
 	return Identity{Format: f.Format, Cluster: cluster, Drive: drive, Created: f.Created, Mark: f.Mark}, nil
 }
@@ -151,7 +151,7 @@ func isSystemEntry(name string) bool {
 // format turns an empty directory into a drive. It writes drive.json as the last step.
 func (d *Drive) format() (Identity, error) {
 	if d.cfg.Cluster.IsZero() {
-		return Identity{}, fmt.Errorf("drive: format %s: no cluster ID given", d.cfg.Path)
+		return Identity{}, fmt.Errorf("drive: cannot format %s: cluster ID is required", d.cfg.Path)
 	}
 	names, err := d.cfg.FS.ReadDir(d.cfg.Path)
 	if err != nil {

@@ -47,7 +47,7 @@ func (d *Drive) verifyRecord(e index.Entry, digest *sketch.Sketch) error {
 		return err
 	}
 	if got := op.Shard; recordKind != kindShard || got.Spec != e.Spec || got.Blob != e.Blob {
-		return fmt.Errorf("%w: found the record of %s, want %s", shard.ErrCorrupt, got.Shard, e.Shard)
+		return fmt.Errorf("%w: shard record mismatch: got %s, want %s", shard.ErrCorrupt, got.Shard, e.Shard)
 	}
 	if e.Blob != 0 {
 		return nil

@@ -48,7 +48,7 @@ func (c *pendingCommits) wait(ctx context.Context, shards []node.Shard) error {
 		select {
 		case <-committed:
 		case <-ctx.Done():
-			return kind.Wrap(kind.Timeout, ctx.Err(), "drive: waiting for pending shard commits")
+			return kind.Wrap(kind.Timeout, ctx.Err(), "drive: timed out waiting for pending shard commits")
 		}
 	}
 }

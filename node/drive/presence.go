@@ -89,13 +89,13 @@ func (d *Drive) checkDirIdentity() error {
 	got, err := ReadIdentity(d.cfg.FS, d.cfg.Path)
 	switch {
 	case errors.Is(err, ErrNotFormatted):
-		return fmt.Errorf("the files of the drive are missing: %s was deleted, emptied or unmounted", d.cfg.Path)
+		return fmt.Errorf("drive files are missing from %s; check that the drive is mounted", d.cfg.Path)
 	case isTransientError(err):
 		return nil
 	case err != nil:
 		return fmt.Errorf("the drive's identity file is no longer readable: %w", err)
 	case got.Drive != d.identity.Drive || got.Cluster != d.identity.Cluster:
-		return fmt.Errorf("%s now holds a different drive (%s in cluster %s)", d.cfg.Path, got.Drive, got.Cluster)
+		return fmt.Errorf("drive identity changed in %s: found drive %s of cluster %s", d.cfg.Path, got.Drive, got.Cluster)
 	}
 	info, err := d.cfg.FS.Stat(d.cfg.Path)
 	if err == nil && deviceID(info) != d.presence.device {
@@ -104,7 +104,7 @@ func (d *Drive) checkDirIdentity() error {
 	// A manually deleted lock file is harmless as long as no other process has created a new one.
 	lock, err := d.cfg.FS.Stat(filepath.Join(d.cfg.Path, lockName))
 	if err == nil && os.SameFile(d.presence.lock, d.presence.lock) && !os.SameFile(d.presence.lock, lock) {
-		return fmt.Errorf("%s was replaced by a copy, or another process is using it", d.cfg.Path)
+		return fmt.Errorf("lock file in %s was replaced; check whether the directory was replaced or is in use by another process", d.cfg.Path)
 	}
 	return nil
 }

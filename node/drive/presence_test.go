@@ -56,17 +56,17 @@ func TestReplacedDirectoryTakesDriveOffline(t *testing.T) {
 		name, says string
 		displace   func(t *testing.T, path string, m *remountedFS)
 	}{
-		{"deleted", "files of the drive are missing", func(t *testing.T, path string, _ *remountedFS) { check(t, os.RemoveAll(path)) }},
-		{"emptied", "files of the drive are missing", func(t *testing.T, path string, _ *remountedFS) {
+		{"deleted", "drive files are missing", func(t *testing.T, path string, _ *remountedFS) { check(t, os.RemoveAll(path)) }},
+		{"emptied", "drive files are missing", func(t *testing.T, path string, _ *remountedFS) {
 			check(t, os.Rename(path, path+".old"))
 			check(t, os.Mkdir(path, 0o700))
 		}},
-		{"another drive", "holds a different drive", func(t *testing.T, path string, _ *remountedFS) {
+		{"another drive", "drive identity changed", func(t *testing.T, path string, _ *remountedFS) {
 			closeDrive(t, open(t, testConfig(path+".other")))
 			check(t, os.Rename(path, path+".old"))
 			check(t, os.Rename(path+".other", path))
 		}},
-		{"copied", "replaced by a copy", func(t *testing.T, path string, _ *remountedFS) {
+		{"copied", "was replaced", func(t *testing.T, path string, _ *remountedFS) {
 			check(t, os.Rename(path, path+".old"))
 			check(t, os.CopyFS(path, os.DirFS(path+".old")))
 		}},
@@ -199,7 +199,7 @@ func TestMissingFileErrorReportsDeletedDrive(t *testing.T) {
 	check(t, os.RemoveAll(cfg.Path))
 	d.space.invalidate()
 	_ = d.failIfLowOnSpace()
-	if why := d.Status().Reason; !strings.Contains(why, "files of the drive are missing") {
+	if why := d.Status().Reason; !strings.Contains(why, "drive files are missing") {
 		t.Errorf("reason: %s", why)
 	}
 }

@@ -103,7 +103,7 @@ func (d *Drive) requireFreeBytes(minFree int64) error {
 		return fmt.Errorf("drive: checking free space on %s: %w", d.cfg.Path, err)
 	}
 	if free < minFree {
-		return kind.New(kind.Full, "drive: %s: %s; at least %s are needed", d.cfg.Path, d.space.formatFree(), quantity.FormatBytes(minFree))
+		return kind.New(kind.Full, "drive: not enough space on %s: %s, need at least %s", d.cfg.Path, d.space.formatFree(), quantity.FormatBytes(minFree))
 	}
 	return nil
 }

@@ -42,7 +42,7 @@ type scrubPacing struct {
 }
 
 // errStepFull stops the scan of the log when a step has collected enough work.
-var errStepFull = errors.New("drive: scrub step is full")
+var errStepFull = errors.New("drive: scrub step reached its work limit")
 
 // ScrubStep implements node.Scrubber. It reads the shard log from front to back, and the blob files
 // in the order of their records. A full drive returns kind.Full, because it cannot store digests.

@@ -123,7 +123,7 @@ func (d *Drive) ReadBlock(ctx context.Context, want node.Spec, n, off int, dst [
 	}
 	defer d.endOp()
 	if n < 0 || n >= want.Blocks() || off < 0 || off+len(dst) > want.BlockSize(n) {
-		return 0, fmt.Errorf("drive: bytes %d to %d of block %d of %s: out of range", off, off+len(dst), n, want.Shard)
+		return 0, fmt.Errorf("drive: invalid byte range %d-%d for block %d of shard %s", off, off+len(dst), n, want.Shard)
 	}
 	defer d.background.begin(ctx).end()
 	err = d.withEntry(ctx, want.Shard, func(e index.Entry) (err error) {
@@ -282,7 +282,7 @@ func (d *Drive) append(ctx context.Context, recordKind uint8, payload [][]byte, 
 	case err := <-done:
 		return err
 	case <-ctx.Done(): // the record may or may not become durable
-		return kind.Wrap(kind.Timeout, ctx.Err(), "drive %s: waiting for the shard log to sync", d.ID())
+		return kind.Wrap(kind.Timeout, ctx.Err(), "drive %s: timed out waiting for the shard log to sync", d.ID())
 	}
 }
 

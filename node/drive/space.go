@@ -61,7 +61,7 @@ func (s *spaceTracker) init(cfg Config) error {
 		return fmt.Errorf("drive: checking free space on %s: %w", s.path, err)
 	}
 	if s.last.Total == 0 {
-		return fmt.Errorf("drive: the file system of %s does not report its size; use one that does, such as ext4 or XFS", s.path)
+		return fmt.Errorf("drive: cannot determine the file system size of %s; use a file system such as ext4 or XFS", s.path)
 	}
 	if s.reserve == 0 {
 		s.reserve = min(max(s.last.Total/100, minReserve), maxReserve)

@@ -34,7 +34,7 @@ func TestFileSystemWithoutSizeIsNotFull(t *testing.T) {
 	fsys := vfs.NewFaulty(vfs.OS{}, nil)
 	fsys.SetFaults(func(vfs.Call) vfs.Fault { return vfs.Fault{Space: &vfs.Space{}} })
 	err := CheckSpace(Config{FS: fsys, Path: t.TempDir()})
-	if err == nil || kind.Is(err, kind.Full) || !strings.Contains(err.Error(), "does not report its size") {
+	if err == nil || kind.Is(err, kind.Full) || !strings.Contains(err.Error(), "cannot determine the file system size") {
 		t.Errorf("got %v, want an error about the missing size", err)
 	}
 }

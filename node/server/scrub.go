@@ -15,7 +15,7 @@ func (g *driveGate) withScrubber(ctx context.Context, fn func(node.Scrubber) err
 	return g.do(ctx, func(d node.Drive) error {
 		s, ok := d.(node.Scrubber)
 		if !ok {
-			return kind.New(kind.NotImplemented, "server: drive %s does not support scrub passes", g.name)
+			return kind.New(kind.NotImplemented, "server: drive %s does not support scrubbing", g.name)
 		}
 		return fn(s)
 	})

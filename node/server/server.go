@@ -189,7 +189,7 @@ func (g *driveGate) do(ctx context.Context, fn func(node.Drive) error) error {
 	select {
 	case slots <- struct{}{}:
 	case <-ctx.Done():
-		return kind.Wrap(kind.Timeout, ctx.Err(), "server: waiting for a call slot (limit %d) on drive %s", cap(slots), g.name)
+		return kind.Wrap(kind.Timeout, ctx.Err(), "server: timed out waiting for a request slot (limit: %d concurrent requests) on drive %s", cap(slots), g.name)
 	}
 	defer func() { <-slots }()
 	return fn(g.drive)

@@ -100,7 +100,7 @@ func (d *Drive) readIdentityFile() error {
 		return fmt.Errorf("drive.json: %w", err)
 	}
 	if f.Format > maxFormatVersion {
-		return fmt.Errorf("drive.json has format %d, but this release supports only up to %d: use a newer release", f.Format, maxFormatVersion)
+		return fmt.Errorf("drive.json has unsupported format version %d (maximum supported: %d); use a newer release", f.Format, maxFormatVersion)
 	}
 	d.Mark = f.Mark
 	if d.ID, err = id.Parse[id.Drive](f.Drive); err != nil {

@@ -198,7 +198,7 @@ func (r *Replica) visitEntries(afterIndex uint64, commands bool, visit func(inde
 		}
 		b := make([]byte, min(e.length, maxCommandSize))
 		if _, err := file.ReadAt(b, int64(e.pos.offset)+logHeaderSize+int64(e.offset)); err != nil {
-			return fmt.Errorf("%s: command %d of group %d: %w", r.Drive.Path, e.index, r.Group, err)
+			return fmt.Errorf("%s: decode command %d of group %d: %w", r.Drive.Path, e.index, r.Group, err)
 		}
 		if err := visit(e.index, b); err != nil {
 			return err

@@ -206,14 +206,14 @@ func (d *Drive) readValue(item *badger.Item) ([]byte, error) {
 		return v, err
 	}
 	if len(v) != 4 {
-		return nil, errors.New("corrupt header in a multi-piece value")
+		return nil, errors.New("corrupt header in a split database value")
 	}
 	length := int(binary.LittleEndian.Uint32(v))
 	whole := make([]byte, 0, min(length, 64*pieceBytes))
 	for n := uint16(0); len(whole) < length; n++ {
 		piece, err := d.get(binary.BigEndian.AppendUint16(append([]byte(piecePrefix), item.Key()...), n))
 		if err != nil || len(piece) == 0 {
-			return nil, errors.Join(errors.New("missing or corrupt piece in a multi-piece value"), err)
+			return nil, errors.Join(errors.New("missing or corrupt chunk in a split database value"), err)
 		}
 		whole = append(whole, piece...)
 	}

@@ -67,5 +67,5 @@ func checkCorruptionMarker(path string) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	return errors.Join(err, fmt.Errorf("a server marked the database as corrupt: %s", bytes.TrimSpace(reason)))
+	return errors.Join(err, fmt.Errorf("the database is marked as corrupt: %s", bytes.TrimSpace(reason)))
 }

@@ -37,7 +37,7 @@ func (o *options) validateClusterFlags() error {
 	case o.drives < 0:
 		return fmt.Errorf("invalid --drives %d: must be at least 1", o.drives)
 	case o.start == "" || o.b.endpoint != "":
-		return errors.New("--nodes requires --start, and --other-cmd for a second server")
+		return errors.New("--nodes requires --start and cannot be combined with --other-endpoint")
 	}
 	return nil
 }

@@ -166,7 +166,7 @@ func parseFlags(args []string) (*options, error) {
 	case o.payload != "unsigned" && o.payload != "trailer":
 		return nil, fmt.Errorf("invalid --payload %s: must be unsigned or trailer", o.payload)
 	case o.rounds < 1 || o.smallN < 1 || o.largeN < 1 || o.verifyEvery < 1 || o.small < headLen || o.large < headLen:
-		return nil, fmt.Errorf("counts must be positive and object sizes at least %d bytes", headLen)
+		return nil, fmt.Errorf("--rounds, --small-objects, --large-objects and --verify must be positive; --small and --large must be at least %d bytes", headLen)
 	}
 	return o, o.validateClusterFlags()
 }

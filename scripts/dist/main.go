@@ -73,7 +73,7 @@ func run(ctx context.Context, args []string) (err error) {
 	for p := range strings.SplitSeq(*only, ",") {
 		system, arch, ok := strings.Cut(p, "/")
 		if !ok {
-			return fmt.Errorf("--only %s: want SYSTEM/ARCHITECTURE, such as linux/amd64", p)
+			return fmt.Errorf("invalid --only value %s: must be OS/ARCH, such as linux/amd64", p)
 		}
 		if err := b.buildPlatform(ctx, system, arch, manual); err != nil {
 			return fmt.Errorf("%s: %w", p, err)

@@ -63,7 +63,7 @@ func testBitFlips(ctx context.Context, st *serverTest) error {
 		return err
 	}
 	if err := st.load.Verify(ctx, "at rest"); err != nil {
-		return fmt.Errorf("verifying data after repair with two drives deleted: %w", err)
+		return fmt.Errorf("verify repaired data after deleting two drives: %w", err)
 	}
 	return st.srv.stop()
 }
@@ -133,6 +133,6 @@ const identityFile = "drive.json"
 // according to the end of its log.
 func (s *server) hasRejectedDrive(drive string) bool {
 	last := tailFile(filepath.Join(s.dir, "holdfast.log"), 1000)
-	_, why, found := strings.Cut(last, "the data directories cannot be used")
+	_, why, found := strings.Cut(last, "cannot use the data directories")
 	return found && strings.Contains(why, drive)
 }

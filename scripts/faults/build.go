@@ -70,7 +70,7 @@ func buildWithExtraLevel(ctx context.Context, tempDir, outputPath string) error 
 	return buildServer(ctx, outputPath, "-overlay="+overlay)
 }
 
-var errNoCommit = errors.New("commit not found in this clone; fetch it or specify a different one")
+var errNoCommit = errors.New("commit not found in this clone; run git fetch or specify a different commit")
 
 // buildCommit builds the server at the given Git commit and returns the path of the binary.
 // Temporary files are written to tempDir. The binary is cached by commit, Go version and platform,

@@ -94,11 +94,11 @@ func (s *scenarioRunner) checkNetworkTraffic(ctx context.Context) error {
 		report.Packets, float64(report.Bytes)/1e6, report.Dropped, report.Found[clearName], report.First[clearName])
 	var errs []error
 	if report.Found[clearName] == 0 || report.Dropped > 0 {
-		errs = append(errs, errors.New("inconclusive packet capture: packets were dropped or the control string is missing"))
+		errs = append(errs, errors.New("packet capture is inconclusive: packets were dropped or the known plaintext marker was not found"))
 	}
 	delete(report.Found, clearName)
 	for name, n := range report.Found {
-		errs = append(errs, fmt.Errorf("%s was found in %d packets between nodes, first from %s", name, n, report.First[name]))
+		errs = append(errs, fmt.Errorf("found %s in %d packets between nodes (first packet: %s)", name, n, report.First[name]))
 	}
 	return errors.Join(errs...)
 }

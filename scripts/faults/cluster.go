@@ -61,7 +61,7 @@ func (o *clusterOptions) parse(args []string) error {
 	case fs.NArg() > 0:
 		return fmt.Errorf("unexpected argument %q; see \"cluster --help\"", fs.Arg(0))
 	case o.nodes < 4 || o.drives < 1 || o.writers < 1:
-		return errors.New("--nodes must be at least 4, and --drives and --writers at least 1")
+		return errors.New("--nodes must be at least 4; --drives and --writers must be at least 1")
 	case o.gap < time.Millisecond:
 		return errors.New("--gap must be at least 1ms")
 	}
@@ -242,7 +242,7 @@ func (s *scenarioRunner) inspectDrives(ctx context.Context) (*census.Report, err
 	}
 	s.logf("%s", report)
 	if report.Unsafe > 0 || report.Uneven > 0 {
-		err = fmt.Errorf("%d records are unbalanced, and %d would not survive a node failure", report.Uneven, report.Unsafe)
+		err = fmt.Errorf("unexpected shard placement: %d records are unevenly distributed, %d records cannot tolerate a node failure", report.Uneven, report.Unsafe)
 	}
 	return report, errors.Join(err, report.Err())
 }

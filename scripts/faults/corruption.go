@@ -106,7 +106,7 @@ func (s *scenarioRunner) corruptAndHeal(ctx context.Context, title string, m *me
 			filepath.Base(path), healed.Round(100*time.Millisecond), rebuilt, time.Since(begin).Round(100*time.Millisecond))
 		return nil
 	}
-	return fmt.Errorf("corrupted files in %s on %s were deleted before detection in all three attempts", dir, m.host.Name)
+	return fmt.Errorf("cannot test corruption in %s on %s: the corrupted file was deleted before detection in all 3 attempts", dir, m.host.Name)
 }
 
 // driveIDByPath returns the ID of the live drive at path, or "" if there is none.
@@ -155,7 +155,7 @@ func (s *scenarioRunner) scrubUntilHealed(ctx context.Context, m *member, healed
 				return false, nil
 			}
 			if waited > timeout {
-				return false, fmt.Errorf("%s was corrupted, but no drive was healed within %s (%v)", path, timeout, err)
+				return false, fmt.Errorf("corruption of %s was not repaired within %s (last error: %v)", path, timeout, err)
 			}
 		}
 		if err := sleep(ctx, 200*time.Millisecond); err != nil {

@@ -12,11 +12,11 @@ import (
 // corruptionMessages holds substrings of the messages that a node logs when it detects silent
 // corruption.
 var corruptionMessages = []string{
-	"silently corrupted",
 	"silent corruption",
 	"shards are inconsistent",
+	"identify the corrupt shards",
 	"cached data is corrupt",
-	"checksum revealed corrupt shards",
+	"checksum verification found corrupt shards",
 	"corrupt shards are still being rebuilt",
 	"checksum mismatch while reading object",
 	"does not match its stored checksum",

@@ -256,7 +256,7 @@ func (t *crashTest) readVersions(ctx context.Context, op *keyOperation) ([]strin
 		return all, nil
 	}
 	if err == nil && (len(all) == 0 || sum != all[0]) {
-		err = fmt.Errorf("digest mismatch for %s/%s: got %s with versions %v", op.bucket, op.key, sum, all)
+		err = fmt.Errorf("digest mismatch for %s/%s: got %s, want the first of the version digests %v", op.bucket, op.key, sum, all)
 	}
 	return all, err
 }

@@ -145,7 +145,7 @@ func (d *disasterTest) testStaleRestore(ctx context.Context) error {
 	case <-m.done:
 		m.exitExpected = true
 	case <-time.After(startTimeout):
-		return fmt.Errorf("%s started from an outdated backup", m.host.Name)
+		return fmt.Errorf("%s did not exit after being restored from an outdated backup", m.host.Name)
 	}
 	if text := tailFile(m.logPath(), 4000); !strings.Contains(text, mixedBackupsMessage) {
 		return fmt.Errorf("the log of %s does not contain %q:\n%s", m.host.Name, mixedBackupsMessage, text)

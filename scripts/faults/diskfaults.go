@@ -209,7 +209,7 @@ func (m *member) waitDrivesInService(ctx context.Context) error {
 			return nil
 		}
 		if sleep(ctx, 200*time.Millisecond) != nil {
-			return fmt.Errorf("%s: a drive is still out of service after %s: %s (%w)", m.host.Name, startTimeout, out, err)
+			return fmt.Errorf("%s: drive still out of service after %s (drive: %s): %w", m.host.Name, startTimeout, out, err)
 		}
 	}
 }

@@ -24,7 +24,7 @@ const (
 	// removalStopTimeout is how long the server may take to shut down after a drive was removed.
 	removalStopTimeout = 15 * time.Second
 	// removalReason is the text that the status must show for a removed drive.
-	removalReason = "the files of the drive are missing"
+	removalReason = "drive files are missing"
 	// minDegradedWrites is the number of writes that must be acknowledged while the drive is
 	// offline.
 	minDegradedWrites = 20

@@ -46,7 +46,7 @@ const (
 	gapMessage = "raft log has a gap after"
 	// replacedMessage is logged by a server that discards a metadata database. Clients notice the
 	// loss only if the Raft log has been truncated.
-	replacedMessage = "metadata on the drive cannot be opened"
+	replacedMessage = "cannot open the metadata database; rebuilding"
 	// lostTableMessage is logged when a database has lost a table, which is the only acceptable
 	// reason for discarding it. This can happen because Badger ignores errors when it writes a
 	// table during compaction. See docs/decisions/badger.md.
@@ -175,7 +175,7 @@ func (t *crashTest) findFailurePoints(ctx context.Context) ([]failurePoint, erro
 			return nil, fmt.Errorf("%s: %w", a.name, err)
 		}
 		if a.serves && kinds[raftWrite] == 0 {
-			return nil, fmt.Errorf("%s has no step %q, only %v; update raftWrite", a.name, raftWrite, kinds)
+			return nil, fmt.Errorf("%s: step %q not found in %v; update the raftWrite constant", a.name, raftWrite, kinds)
 		}
 		for kind, count := range kinds {
 			for n := range min(count, maxStepsPerKind) {

@@ -39,7 +39,7 @@ func (o *integrityOptions) parse(args []string) error {
 		return err
 	}
 	if fs.NArg() > 0 || o.clients < 1 {
-		return errors.New("the bytes command takes no positional arguments, and --clients must be at least 1")
+		return errors.New("invalid arguments for \"bytes\": positional arguments are not allowed, and --clients must be at least 1")
 	}
 	if o.old == "" || o.old == lastRelease {
 		return nil

@@ -138,10 +138,10 @@ func (m *member) waitUntil(ctx context.Context, state string, timeout time.Durat
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-m.done:
-			return fmt.Errorf("%s exited (%s) before it was %s:\n%s", m.host.Name, m.cmd.ProcessState, state, tailFile(m.logPath(), 1500))
+			return fmt.Errorf("%s exited (%s) before reaching state \"%s\":\n%s", m.host.Name, m.cmd.ProcessState, state, tailFile(m.logPath(), 1500))
 		case <-deadline.C:
 			_, body := m.fetch("/-/ready")
-			return fmt.Errorf("%s did not become %s within %s: %s", m.host.Name, state, timeout, bytes.TrimSpace(body))
+			return fmt.Errorf("%s did not reach state \"%s\" within %s: %s", m.host.Name, state, timeout, bytes.TrimSpace(body))
 		case <-tick.C:
 		}
 	}

@@ -59,7 +59,7 @@ func (t *serverTest) flipBitOnline(ctx context.Context, round int) error {
 		case now != process:
 			return fmt.Errorf("the server restarted after %s was corrupted", what)
 		case after != before+1:
-			return fmt.Errorf("corruption of %s at offset %d not repaired after %d scrubs (healed drives = %d, want 1)", what, off, scrubs+1, after-before)
+			return fmt.Errorf("corruption of %s at offset %d was not repaired after %d scrubs: got %d healed drives, want 1", what, off, scrubs+1, after-before)
 		case statErr != nil || !os.SameFile(flipped, aside):
 			return fmt.Errorf("%s was corrupted, but the drive's %s directory was not replaced: %w", what, part, statErr)
 		}

@@ -220,7 +220,7 @@ func plantsMain(args []string) error {
 	}
 	fmt.Printf("plants: caught %d of %d bugs\n", caught, tried)
 	if caught < tried || tried == 0 {
-		return errors.New("a planted bug was not caught")
+		return errors.New("not all injected bugs were detected")
 	}
 	return nil
 }
@@ -248,9 +248,9 @@ func (p *plantedBug) runDetectingTest(ctx context.Context, dir string) (string, 
 		}
 	}
 	if err != nil {
-		return "", fmt.Errorf("go test failed without a failing test: %w\n%s", err, out[:min(len(out), 1500)])
+		return "", fmt.Errorf("go test exited with an error but reported no test failure: %w\n%s", err, out[:min(len(out), 1500)])
 	}
-	return "", errors.New("all tests passed despite the planted bug")
+	return "", errors.New("all tests passed despite the injected bug")
 }
 
 // writeOverlay writes the edited sources and an overlay file for the go command to dir, and returns
@@ -263,7 +263,7 @@ func (p *plantedBug) writeOverlay(dir string) (string, error) {
 			return "", err
 		}
 		if !strings.Contains(string(source), c.from) {
-			return "", fmt.Errorf("cannot plant the bug: %s no longer contains the code to replace", c.file)
+			return "", fmt.Errorf("cannot inject bug: code to replace not found in %s", c.file)
 		}
 		path, err := filepath.Abs(c.file)
 		if err != nil {

@@ -75,11 +75,11 @@ func (t *deliveryTest) checkStatus(ctx context.Context) (*reportedStatus, error)
 		t.backlogSeen[p.name]++
 		for _, c := range missing {
 			if (p.allKeys || p.newestOnly) && status[c.Version] == "COMPLETED" && c.Event == receivers.Put {
-				wrong = append(wrong, fmt.Errorf("%s %s: %s is marked COMPLETED but was not delivered", p.name, p.describeMode(), c))
+				wrong = append(wrong, fmt.Errorf("target %s %s: change %s is marked COMPLETED but was not delivered", p.name, p.describeMode(), c))
 			}
 		}
 		mismatch := func(what string) {
-			wrong = append(wrong, fmt.Errorf("%s %s: status is %s, but %d changes were not delivered, for example %s", p.name, p.describeMode(), what, len(missing), missing[0]))
+			wrong = append(wrong, fmt.Errorf("target %s %s: %s despite %d undelivered changes (for example, %s)", p.name, p.describeMode(), what, len(missing), missing[0]))
 		}
 		oldest := slices.MinFunc(missing, func(a, b receivers.Change) int { return a.Acked.Compare(b.Acked) })
 		// This is a lower bound on the lag, because a change is applied before it is acknowledged.
@@ -153,7 +153,7 @@ func (t *deliveryTest) startTargetTests(ctx context.Context) (finish func() erro
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			wrong = errors.Join(wrong, fmt.Errorf("target %s %s, but its connection test returned %v", p.name, p.describeMode(), err))
+			wrong = errors.Join(wrong, fmt.Errorf("unexpected connection test result (target %s %s): %v", p.name, p.describeMode(), err))
 		})
 	}
 	return func() error { cancel(); all.Wait(); return wrong }

@@ -101,7 +101,7 @@ func (t *rescueTest) execute(ctx context.Context) error {
 		}
 	}
 	if t.compared < minRecovered {
-		return fmt.Errorf("only %d versions were compared", t.compared)
+		return fmt.Errorf("too few versions were compared: got %d", t.compared)
 	}
 	t.page.RecordCheck("recovered %d versions over all rounds (%d stored), byte for byte; nothing unexpected was recovered, and the drives are unchanged", t.compared, len(t.versions))
 	return nil
@@ -226,7 +226,7 @@ func (t *rescueTest) runRound(ctx context.Context, round int) error {
 	// If two of a group's three replicas are lost, recent changes may be lost too, so the command
 	// may report an incomplete result even though it recovered everything.
 	if whole := recovered == len(t.versions); whole != (runErr == nil) && (!whole || lost < 2) {
-		return fmt.Errorf("recovered %d of %d versions, but the command returned: %w", recovered, len(t.versions), runErr)
+		return fmt.Errorf("rescue exit status is inconsistent with recovering %d of %d versions: %w", recovered, len(t.versions), runErr)
 	}
 	after, err := hashDirectories(dirs)
 	if err == nil && after != before {

@@ -107,9 +107,9 @@ func (s *server) waitUntil(ctx context.Context, state string, timeout time.Durat
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-s.done:
-			return fmt.Errorf("the server exited (%s) before it was %s", s.cmd.ProcessState, state)
+			return fmt.Errorf("the server exited (%s) before reaching state \"%s\"", s.cmd.ProcessState, state)
 		case <-deadline.C:
-			return fmt.Errorf("the server was not %s within %s", state, timeout)
+			return fmt.Errorf("the server did not reach state \"%s\" within %s", state, timeout)
 		case <-tick.C:
 		}
 	}

@@ -255,7 +255,7 @@ func (l *siteLossTest) runImportCommand(ctx context.Context, args ...string) err
 			return err
 		}
 		if !strings.Contains(string(out), "still being copied") || time.Now().After(deadline) {
-			return fmt.Errorf("import verify found differences:\n%s", out)
+			return fmt.Errorf("\"holdfast admin import verify\" found differences:\n%s", out)
 		}
 		if err := sleep(ctx, time.Second); err != nil {
 			return err

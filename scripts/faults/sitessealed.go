@@ -120,7 +120,7 @@ func (t *sealedTest) replicateUnderCapture(ctx context.Context) error {
 		return err
 	}
 	if seen.Found[plainName] == 0 || seen.Dropped > 0 {
-		return fmt.Errorf("packet capture is inconclusive: %d packets dropped, control string in %d", seen.Dropped, seen.Found[plainName])
+		return fmt.Errorf("packet capture is inconclusive: %d packets dropped, known plaintext marker found in %d packets", seen.Dropped, seen.Found[plainName])
 	}
 	if delete(seen.First, plainName); len(seen.First) > 0 {
 		return fmt.Errorf("secrets were found in the traffic: %v", seen.First)
@@ -252,7 +252,7 @@ func (t *sealedTest) checkSite(ctx context.Context, f *fleet) error {
 		inUse = inUse || k.Name == "old" && k.Versions > 0
 	}
 	if err == nil && inUse {
-		err = fmt.Errorf("the old key is still in use: %+v, %+v", usage.Keys, usage.File)
+		err = fmt.Errorf("the old key is still in use (usage by key: %+v, key file usage: %+v)", usage.Keys, usage.File)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", filepath.Base(f.dir), err)
@@ -267,7 +267,7 @@ func (t *sealedTest) searchFiles(f *fleet) error {
 		return err
 	}
 	if len(hits[plainName]) == 0 {
-		return fmt.Errorf("the search of %s is inconclusive: the control string is missing", f.dir)
+		return fmt.Errorf("search of %s is inconclusive: the known plaintext marker was not found", f.dir)
 	}
 	if delete(hits, plainName); len(hits) > 0 {
 		return fmt.Errorf("secrets were found in files: %v", hits)

@@ -99,7 +99,7 @@ func (t *ssdTest) execute(ctx context.Context, dir string) (err error) {
 	}
 	t.page.RecordFault("all metadata drives are lost")
 	if err := t.loseAll(ctx); err != nil {
-		return fmt.Errorf("all metadata drives are lost: %w", err)
+		return fmt.Errorf("test the loss of all metadata drives: %w", err)
 	}
 	return t.underLoad(ctx, "the replicas move to the new metadata drives", t.awaitPlacement)
 }
@@ -125,7 +125,7 @@ func (t *ssdTest) verifyLedger(ctx context.Context, phase string) error {
 	}
 	ledger := t.load.Ledger()
 	if violations := ledger.Violations(); len(violations) > 0 {
-		return fmt.Errorf("%d violations, the first: %s", len(violations), violations[0])
+		return fmt.Errorf("found %d consistency violations; first violation: %s", len(violations), violations[0])
 	}
 	t.page.RecordCheck("%d nodes, %s: all %d keys are intact after %d acknowledged writes", len(t.fleet.members), phase, ledger.KeyCount(), ledger.Acked.Load())
 	return nil
@@ -143,7 +143,7 @@ func (t *ssdTest) awaitPlacement(ctx context.Context) error {
 			return nil
 		}
 		if time.Now().After(end) {
-			return errors.Join(fmt.Errorf("the replicas are not in place after %s: %+v", redundancyTimeout, s), err)
+			return errors.Join(fmt.Errorf("replica placement did not finish within %s (status: %+v)", redundancyTimeout, s), err)
 		}
 		if err := errors.Join(t.fleet.checkCrashes(), sleep(ctx, time.Second)); err != nil {
 			return err
@@ -210,7 +210,7 @@ func (t *ssdTest) checkRescue(ctx context.Context, changes *timedChanges, lostAt
 		return errors.Join(runErr, err)
 	}
 	if runErr == nil || len(result.MinorityGroups) == 0 || len(result.LostGroups) > 0 {
-		return fmt.Errorf("report should warn about recent changes and list no lost groups: %s", out)
+		return fmt.Errorf("unexpected rescue report (want a warning about recent changes and no lost groups): %s", out)
 	}
 	summary, err := changes.verify(lostAt, func(key string) ([]byte, error) {
 		body, err := os.ReadFile(filepath.Join(to, timedBucket, key))

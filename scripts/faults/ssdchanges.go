@@ -104,7 +104,7 @@ func (c *timedChanges) verify(lostAt time.Time, read func(key string) ([]byte, e
 			kept--
 		}
 		if kept == 0 && got != nil {
-			return "", fmt.Errorf("%s has %d bytes that were never written to it", key, len(got))
+			return "", fmt.Errorf("content of %s (%d bytes) does not match any written value", key, len(got))
 		}
 		for i, change := range changes {
 			if change.acked.IsZero() {

@@ -92,7 +92,7 @@ func (s *scenarioRunner) syscallFaultScenario(fault syscallFault, m *member) sce
 func probeStrace(ctx context.Context) error {
 	out, err := exec.CommandContext(ctx, "strace", "-qq", "-e", "trace=fsync", "-e", "inject=fsync:error=EIO", "true").CombinedOutput()
 	if err != nil {
-		return fmt.Errorf("strace cannot inject errors: %w %s", err, strings.TrimSpace(string(out)))
+		return fmt.Errorf("cannot inject errors with strace: %w: %s", err, strings.TrimSpace(string(out)))
 	}
 	return nil
 }

@@ -275,7 +275,7 @@ func (f *fleet) waitSafeToStop(ctx context.Context, timeout time.Duration) error
 			if err == nil {
 				err = fmt.Errorf("%v", u.Wait)
 			}
-			return fmt.Errorf("still unsafe to stop a node after %s: %w", timeout, err)
+			return fmt.Errorf("timed out after %s waiting until a node can be stopped safely: %w", timeout, err)
 		}
 	}
 }

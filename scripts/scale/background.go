@@ -84,7 +84,7 @@ func (m *benchmark) readMetric(ctx context.Context, name string) (float64, error
 			return strconv.ParseFloat(value, 64)
 		}
 	}
-	return 0, fmt.Errorf("metric %s not found: %s, %w", name, res.Status, lines.Err())
+	return 0, fmt.Errorf("metric %s not found (HTTP status %s): %w", name, res.Status, lines.Err())
 }
 
 // measureBucketDeletion measures how long a client takes to delete all objects and then the bucket.

@@ -78,7 +78,7 @@ func (f *filler) fill(ctx context.Context, total int) (stats fillStats, err erro
 		}
 	}
 	if have > total {
-		return stats, fmt.Errorf("%s already has %d objects; use a different --dir to measure %d", f.dir, have, total)
+		return stats, fmt.Errorf("%s already has %d objects, more than the requested %d; use a different --dir", f.dir, have, total)
 	}
 	if have == total {
 		return stats, nil

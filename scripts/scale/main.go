@@ -39,7 +39,7 @@ func main() {
 	defer stop()
 	levels, err := parseObjectCounts(*objects)
 	if err == nil && (*binary == "" || *dir == "" || *size < 0 || *writers < 1) {
-		err = errors.New("--server and --dir are required, --size must not be negative, and --writers must be at least 1")
+		err = errors.New("invalid flags: need --server, --dir, --size >= 0 and --writers >= 1")
 	}
 	if err == nil {
 		err = run(ctx, &filler{binary: *binary, dir: *dir, size: *size, writers: *writers}, levels, strings.Split(*skip, ","), *empty)

@@ -175,7 +175,7 @@ func (m *benchmark) measureGet(ctx context.Context) error {
 			have += more
 		}
 		if string(got[:have]) != string(m.filler.objectBody(n)) {
-			return fmt.Errorf("%s: content mismatch: got %q, %w", objectKey(n), got[:have], err)
+			return fmt.Errorf("%s: content mismatch (got %q): %w", objectKey(n), got[:have], err)
 		}
 		return nil
 	})
@@ -218,7 +218,7 @@ func (m *benchmark) measureList(ctx context.Context) error {
 		return func(int) error {
 			r, err := m.Client.ListObjectsV2(bucket, prefix, after(), "", delimiter, page)
 			if got := len(r.Contents) + len(r.CommonPrefixes); err == nil && got < least {
-				err = fmt.Errorf("listing page has only %d entries", got)
+				err = fmt.Errorf("listing page has too few entries: got %d", got)
 			}
 			return err
 		}

@@ -115,7 +115,7 @@ func (f *filler) recordResponse(r set.Request, prefixes ...string) {
 			return !slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(field, p) })
 		})
 		if len(fields) == 0 {
-			f.err = fmt.Errorf("%s %s %s: no response field matches %q: %d %s", r.Method, r.Target, r.Body, prefixes, resp.Status, resp.Body)
+			f.err = fmt.Errorf("%s %s %s: no response field matches %q (status %d, body: %s)", r.Method, r.Target, r.Body, prefixes, resp.Status, resp.Body)
 		}
 	}
 	f.s.Answers = append(f.s.Answers, set.Answer{Request: r, Status: resp.Status, Fields: fields})

@@ -282,7 +282,7 @@ func (b *Builtin) openRecord(raw []byte) *masterKey {
 	for _, v := range m.decoded.versions {
 		k, err := wrapParams{domain: domainMaster, name: m.decoded.name, version: v.number}.unwrap(b.wrappingKey, v.wrapped[:])
 		if err != nil {
-			m.loadErr = fmt.Errorf("master key %q version %d: %w (wrong cluster secret?)", m.decoded.name, v.number, err)
+			m.loadErr = fmt.Errorf("cannot decrypt master key %q version %d (check the cluster secret): %w", m.decoded.name, v.number, err)
 			return m
 		}
 		m.versionKeys[v.number] = k

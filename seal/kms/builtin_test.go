@@ -278,7 +278,7 @@ func TestWrongClusterSecret(t *testing.T) {
 	noError(t, err)
 	_, err = k.GenerateDataKey(t.Context(), "one", contextA)
 	wantCode(t, err, kms.InvalidState)
-	if !strings.Contains(err.Error(), "wrong cluster secret?") {
+	if !strings.Contains(err.Error(), "check the cluster secret") {
 		t.Error(err)
 	}
 }

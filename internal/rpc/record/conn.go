@@ -39,7 +39,7 @@ const (
 )
 
 // ErrRecord is returned for a record that is malformed or fails authentication.
-var ErrRecord = errors.New("rpc: received a malformed or tampered record")
+var ErrRecord = errors.New("rpc: record is malformed or failed authentication")
 
 // Conn encrypts a connection between two nodes.
 type Conn struct {

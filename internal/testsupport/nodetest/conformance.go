@@ -106,8 +106,11 @@ func checkShard(t *testing.T, d node.Drive, spec node.Spec, salt uint64) {
 
 func tryCheckShard(d node.Drive, spec node.Spec, salt uint64) error {
 	ctx := context.Background()
-	if have, err := d.Stat(ctx, spec.Shard); err != nil || have != spec {
-		return fmt.Errorf("Stat returned unexpected spec %+v or failed: %w", have, err)
+	switch have, err := d.Stat(ctx, spec.Shard); {
+	case err != nil:
+		return fmt.Errorf("stat: %w", err)
+	case have != spec:
+		return fmt.Errorf("stat: got %+v, want %+v", have, spec)
 	}
 	if err := d.Verify(ctx, spec.Shard, nil); err != nil {
 		return fmt.Errorf("verify: %w", err)
@@ -147,7 +150,7 @@ func wantNotFound(t *testing.T, d node.Drive, spec node.Spec) {
 		wantKind(t, readFirstByte(d, spec), kind.NotFound, "read")
 	}
 	if specs, err := d.List(ctx, node.Shard{}, 1000); err != nil || slices.Contains(specs, spec) {
-		t.Errorf("List = %v, %v; want no error and the shard to be absent", specs, err)
+		t.Errorf("List = %v, %v; want a listing without the shard and a nil error", specs, err)
 	}
 }
 

@@ -177,7 +177,7 @@ func (d *Drive) Verify(ctx context.Context, s node.Shard, digest *sketch.Sketch)
 		return err
 	}
 	if st.spec.Shard != s {
-		return kind.New(kind.Corrupt, "nodetest: shard %s: record mismatch", s)
+		return kind.New(kind.Corrupt, "nodetest: shard %s: stored record belongs to a different shard", s)
 	}
 	digest.Reset()
 	for n := range st.spec.Blocks() {

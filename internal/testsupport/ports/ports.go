@@ -33,7 +33,7 @@ func Reserve(host string) (address string, release func(), err error) {
 			return address, release, nil
 		}
 	}
-	return "", nil, fmt.Errorf("ports: none of %d ports is free on %s: %w", numPairs, host, err)
+	return "", nil, fmt.Errorf("ports: no free port among %d candidates on %s: %w", numPairs, host, err)
 }
 
 func reservePair(host string, lockPort int) (string, func(), error) {

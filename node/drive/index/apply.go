@@ -228,7 +228,7 @@ func (idx *Index) writeStats(c *batchChanges) error {
 		}
 	}
 	if err := c.txn.Set([]byte(stateKey), c.state.encode()); err != nil {
-		return fmt.Errorf("index: write position: %w", err)
+		return fmt.Errorf("index: write log position: %w", err)
 	}
 	return nil
 }

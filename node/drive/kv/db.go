@@ -158,7 +158,7 @@ func (d *DB) refreshIfChanged() {
 	}
 	if d.CorruptionErr() == nil && now.Sub(d.lastErrorLog) >= errorLogInterval {
 		d.lastErrorLog = now
-		d.cfg.Logger.Error("cannot refresh the metadata tables; check the file system and the open file and memory map limits", "dir", d.cfg.Dir, "error", err)
+		d.cfg.Logger.Error("cannot refresh the metadata tables; check the file system, the open file limit and vm.max_map_count", "dir", d.cfg.Dir, "error", err)
 	}
 }
 
@@ -322,7 +322,7 @@ func (d *DB) verifyCompacted(s *tableSet, wasCompacted func(id uint64) bool) err
 				continue
 			}
 			if err := h.verify(); err != nil {
-				return d.recordCorruption(fmt.Errorf("kv: a corrupt table has already been compacted: %w", err))
+				return d.recordCorruption(fmt.Errorf("kv: compaction input table is corrupt: %w", err))
 			}
 		}
 	}

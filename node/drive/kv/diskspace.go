@@ -35,9 +35,9 @@ func (d *DB) CheckSpace() error {
 func (d *DB) logLimitChange(wasLimited bool) bool {
 	err := d.ballast.Limited()
 	if err != nil && !wasLimited {
-		d.cfg.Logger.Warn("the drive is close to a quota and accepts only reads and deletions", "error", err)
+		d.cfg.Logger.Warn("disk quota is almost exhausted; the drive accepts only reads and deletions", "error", err)
 	} else if err == nil && wasLimited {
-		d.cfg.Logger.Info("the drive is no longer close to a quota")
+		d.cfg.Logger.Info("disk quota no longer limits writes to the drive")
 	}
 	return err != nil
 }

@@ -245,7 +245,7 @@ func (d *DB) checkSpareSpace(n int64) error {
 	case !short || d.cfg.Compactions.closing.Load() || d.CorruptionErr() != nil:
 		return errReclaimDone
 	case n > spare:
-		return fmt.Errorf("kv: compacting %s needs %s, but only %s is available; delete more objects or add space",
+		return fmt.Errorf("kv: cannot compact %s: %s required, %s available; delete objects or add capacity",
 			d.cfg.Dir, quantity.FormatBytes(n), quantity.FormatBytes(max(0, spare)))
 	}
 	return nil

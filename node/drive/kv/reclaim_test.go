@@ -41,7 +41,7 @@ func TestRewriteLastLevelWritesNothingUnlessResultFits(t *testing.T) {
 	defer d.Close()
 
 	spare.Store(2*o.MemTableSize + liveBytes/2) // enough for the flush, but not for the merge
-	if err := d.rewriteLastLevel(); err == nil || !strings.Contains(err.Error(), "delete more objects") {
+	if err := d.rewriteLastLevel(); err == nil || !strings.Contains(err.Error(), "delete objects") {
 		t.Errorf("with %d bytes to spare: %v, want an error about space", spare.Load(), err)
 	}
 	spare.Store(2*o.MemTableSize + 2*liveBytes)

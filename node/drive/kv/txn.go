@@ -193,7 +193,7 @@ func (t *Txn) resolveMismatch(key []byte, foundVersion uint64, tableVersion keyV
 			return nil
 		}
 	}
-	return t.failCorrupt(kind.New(kind.Corrupt, "kv: stale lookup: a table has version %d in %s, but the lookup returned %d", tableVersion.ts, t.db.cfg.Dir, foundVersion))
+	return t.failCorrupt(kind.New(kind.Corrupt, "kv: stale lookup: found version %d in a table in %s, but the lookup returned version %d", tableVersion.ts, t.db.cfg.Dir, foundVersion))
 }
 
 func (t *Txn) handleReadError(err error) error {

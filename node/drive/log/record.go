@@ -134,7 +134,7 @@ func (i headInfo) encode() []byte {
 
 func decodeHeadInfo(b []byte) (headInfo, error) {
 	if len(b) != headInfoLen {
-		return headInfo{}, fmt.Errorf("%w: invalid segment head size %d", ErrCorrupt, len(b))
+		return headInfo{}, fmt.Errorf("%w: invalid segment head record size: %d bytes", ErrCorrupt, len(b))
 	}
 	i := headInfo{
 		version: binary.LittleEndian.Uint32(b),

@@ -43,7 +43,7 @@ func (l *Log) recover(startPos Pos, replay func(Pos, uint8, []byte) error) error
 	for i := start; i < len(r.ids); i++ {
 		if i > 0 && r.ids[i] != r.ids[i-1]+1 {
 			if !r.cfg.AllowGaps {
-				return fmt.Errorf("%w: a segment is missing between %d and %d", ErrCorrupt, r.ids[i-1], r.ids[i])
+				return fmt.Errorf("%w: missing segment between segments %d and %d", ErrCorrupt, r.ids[i-1], r.ids[i])
 			}
 			r.chain.known = false
 		}
@@ -67,7 +67,7 @@ func (r *recovery) ensureAppendsAfter(pos Pos) {
 	if pos.Less(end) {
 		return
 	}
-	r.cfg.Logger.Error("the end of the log was lost", "dir", r.cfg.Dir, "found", end.String(), "seen", pos.String())
+	r.cfg.Logger.Error("log is truncated; the most recent records are missing", "dir", r.cfg.Dir, "found", end.String(), "seen", pos.String())
 	w.sealed, w.prevEnd = true, pos
 	r.files.update(w.seg, w.pos, true)
 	if r.cfg.Salvage != nil {
@@ -213,7 +213,7 @@ func (r *recovery) checkSequence(h header, payload []byte, p Pos) error {
 		return fmt.Errorf("%w: checksum chain broken at %s", ErrCorrupt, p)
 	}
 	if (h.form == formHead) != (p.Offset == 0) {
-		return fmt.Errorf("%w: missing or misplaced segment head at %s", ErrCorrupt, p)
+		return fmt.Errorf("%w: missing or misplaced segment head record at %s", ErrCorrupt, p)
 	}
 	if h.form != formHead {
 		return nil

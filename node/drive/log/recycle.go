@@ -48,7 +48,7 @@ func (ss *segmentSet) recycleOrDelete(s *segment) error {
 		if info, err := ss.fs.Stat(path); err == nil && info.Size() == ss.spareSize {
 			name := fmt.Sprintf("%s%06d", sparePrefix, s.id)
 			if err := ss.fs.Rename(path, ss.sparePath(name)); err != nil {
-				return fmt.Errorf("log: rename segment %d to a spare: %w", s.id, err)
+				return fmt.Errorf("log: recycle segment %d: %w", s.id, err)
 			}
 			ss.spares = append(ss.spares, name)
 			return nil

@@ -40,7 +40,7 @@ func (l *Log) resumeAt(end Tail) error {
 		return err
 	}
 	if len(r.ids) == 0 || r.ids[len(r.ids)-1] != end.At.Segment {
-		return fmt.Errorf("%w: the last segment is not %d", ErrTailMismatch, end.At.Segment)
+		return fmt.Errorf("%w: expected the log to end in segment %d", ErrTailMismatch, end.At.Segment)
 	}
 	if n := uint64(len(r.ids)); !l.cfg.AllowGaps && r.ids[0]+n-1 != end.At.Segment {
 		return fmt.Errorf("%w: a segment is missing", ErrTailMismatch)

@@ -129,7 +129,7 @@ func (m *measurement) compareCPU(label string, a, b pageRequest) error {
 			before := m.CPU()
 			for range max(1, m.pages/turns) {
 				if got, err := p.fetch(m.Client); err != nil || got != p.want {
-					return fmt.Errorf("%s: page of %s has %d entries, want %d: %v", label, p.name, got, p.want, err)
+					return fmt.Errorf("%s: list bucket %s: got %d entries, want %d (error: %v)", label, p.name, got, p.want, err)
 				}
 			}
 			cpu[n] += m.CPU() - before
@@ -218,7 +218,7 @@ func (m *measurement) compareLatencyDuring(label string, a, b pageRequest, backg
 		for n, p := range []pageRequest{a, b} {
 			start := time.Now()
 			if got, err := p.fetch(m.Client); err != nil || got != p.want {
-				return fmt.Errorf("%s: page of %s has %d entries, want %d: %v", label, p.name, got, p.want, err)
+				return fmt.Errorf("%s: list bucket %s: got %d entries, want %d (error: %v)", label, p.name, got, p.want, err)
 			}
 			took[n] = append(took[n], time.Since(start))
 		}

@@ -48,7 +48,7 @@ func main() {
 
 func run(ctx context.Context, binary string, stalledUploads, sentBytes, timedUploads int) error {
 	if sentBytes < 0 || sentBytes >= uploadSize {
-		return fmt.Errorf("--sent must be less than %d", uploadSize)
+		return fmt.Errorf("--sent must be non-negative and less than %d bytes", uploadSize)
 	}
 	dir, err := os.MkdirTemp("", "holdfast-stalled-")
 	if err != nil {

@@ -67,7 +67,7 @@ func (t *transferClient) verifyDownloads(ctx context.Context, key string, want [
 	for _, how := range []tmtypes.GetObjectType{tmtypes.GetObjectParts, tmtypes.GetObjectRanges} {
 		got, err := t.download(ctx, key, how, nil)
 		if err == nil && !bytes.Equal(got, want) {
-			err = fmt.Errorf("%s by %s: content mismatch: read %d bytes, uploaded %d", key, how, len(got), len(want))
+			err = fmt.Errorf("download %s (mode %s): content mismatch: read %d bytes, uploaded %d", key, how, len(got), len(want))
 		}
 		if err != nil {
 			return err

@@ -279,7 +279,7 @@ func (c *client) list(ctx context.Context) error {
 			}
 		}
 		if dirs != 50 || keys != 50 {
-			return fmt.Errorf("list (v1 %t): %d prefixes and %d keys, want 50 and 50", v1, dirs, keys)
+			return fmt.Errorf("list objects (v1=%t): got %d prefixes and %d keys, want 50 of each", v1, dirs, keys)
 		}
 	}
 	all := 0

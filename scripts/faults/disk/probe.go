@@ -30,7 +30,7 @@ func Probe() error {
 	}
 	_, errLost := os.Stat(lost)
 	if content, err := os.ReadFile(kept); string(content) != "kept" || !errors.Is(errLost, os.ErrNotExist) {
-		return fmt.Errorf("disk: simulated power cut failed (synced file: %q, %w; unsynced file: %v)", content, err, errLost)
+		return fmt.Errorf("disk: unexpected state after simulated power cut (synced file: content %q, read error: %w; unsynced file: stat error: %v)", content, err, errLost)
 	}
 	return nil
 }

@@ -190,7 +190,7 @@ func readVersion(ctx context.Context, core *minio.Core, bucket, key, versionID s
 		return 0, v, err
 	}
 	if _, err := fmt.Sscanf(string(text[:min(10, len(text))]), "%010d", &value); err != nil || len(text) != smallBody && len(text) != largeBody {
-		return 0, v, fmt.Errorf("history: read a body of %d bytes that no client wrote", len(text))
+		return 0, v, fmt.Errorf("history: response body (%d bytes) does not match any written value", len(text))
 	}
 	return value, version{value, info.VersionID, info.ETag}, nil
 }

@@ -105,7 +105,7 @@ func (h *History) check(htmlPath string) (Result, error) {
 		return v, fmt.Errorf("history: linearizability check of %d operations timed out after %s", v.Operations, checkTimeout)
 	}
 	if err := porcupine.VisualizePath(model, info, htmlPath); err != nil {
-		return v, fmt.Errorf("history: not linearizable, and the visualization could not be written: %w", err)
+		return v, fmt.Errorf("history: not linearizable; cannot write the visualization: %w", err)
 	}
 	return v, fmt.Errorf("history: not linearizable; see %s for the counterexample", htmlPath)
 }

@@ -77,7 +77,7 @@ func Probe() error {
 	cmd := exec.Command("true")
 	cmd.SysProcAttr = namespaceAttrs()
 	if err := cmd.Run(); err != nil {
-		return fmt.Errorf("this user cannot create namespaces: %w", err)
+		return fmt.Errorf("cannot create namespaces as the current user: %w", err)
 	}
 	return nil
 }

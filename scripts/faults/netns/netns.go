@@ -41,7 +41,7 @@ func New(ctx context.Context) (*Net, error) {
 	}
 	for _, program := range requiredPrograms() {
 		if _, err := exec.LookPath(program); err != nil {
-			return nil, fmt.Errorf("netns: %w (Debian: apt-get install iproute2 iptables)", err)
+			return nil, fmt.Errorf("netns: required program not found (on Debian, install iproute2 and iptables): %w", err)
 		}
 	}
 	return &Net{}, run(ctx,

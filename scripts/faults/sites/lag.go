@@ -116,7 +116,7 @@ func (m *LagMonitor) Result(minPeakLag time.Duration) (string, error) {
 	case len(m.mismatches) > 0:
 		return summary, fmt.Errorf("the reported lag was incorrect in %d of %d samples, for example: %s", len(m.mismatches), m.samples, slices.MaxFunc(m.mismatches, func(a, b string) int { return len(a) - len(b) }))
 	case m.longest < minPeakLag:
-		return summary, fmt.Errorf("%s reported a maximum lag of %s, which is less than the outage", m.From.Name, m.longest)
+		return summary, fmt.Errorf("%s reported a maximum lag of %s, which is too low for the duration of the outage", m.From.Name, m.longest)
 	}
 	return summary, nil
 }

@@ -126,7 +126,7 @@ func (s *SealedSet) Check(ctx context.Context, c *minio.Core, retiredKey encrypt
 func (s *SealedSet) checkVersion(ctx context.Context, c *minio.Core, v *sealedVersion, retiredKey encrypt.ServerSide) error {
 	_, err := c.StatObject(ctx, s.Bucket, v.name, minio.StatObjectOptions{VersionID: v.id, ServerSideEncryption: retiredKey})
 	if minio.ToErrorResponse(err).StatusCode != http.StatusForbidden {
-		return errors.Join(errors.New("the retired key was not denied"), err)
+		return errors.Join(errors.New("request with the retired SSE-C key did not return status 403"), err)
 	}
 	want := s.content(v)
 	whole := minio.GetObjectOptions{VersionID: v.id, ServerSideEncryption: v.key}
@@ -147,7 +147,7 @@ func (s *SealedSet) checkRead(ctx context.Context, c *minio.Core, v *sealedVersi
 	defer body.Close()
 	got, err := io.ReadAll(body)
 	if err == nil && (!bytes.Equal(got, want) || info.ETag != v.etag) {
-		err = fmt.Errorf("got %d bytes with ETag %s, which differ from the %d bytes with ETag %s", len(got), info.ETag, len(want), v.etag)
+		err = fmt.Errorf("content or ETag mismatch: got %d bytes with ETag %s, want %d bytes with ETag %s", len(got), info.ETag, len(want), v.etag)
 	}
 	return err
 }

@@ -288,7 +288,7 @@ func (c *Client) fetchToken(ctx context.Context) (secret.Text, time.Time, error)
 func readSecretFile(path string) (string, error) {
 	text, err := keyfile.ReadLineAllowGroup(path)
 	if err == nil && strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		err = fmt.Errorf("%s must contain only a token, but has whitespace or non-ASCII characters", path)
+		err = fmt.Errorf("%s must not contain whitespace, control characters or non-ASCII characters", path)
 	}
 	if err != nil {
 		return "", fmt.Errorf("vault: read secret file: %w", err)

@@ -104,7 +104,7 @@ func newDataKey(key []byte, mode byte, ciphertext string) (kms.DataKey, error) {
 // Decrypt implements kms.KMS.
 func (c *Client) Decrypt(ctx context.Context, keyID string, blob []byte, encContext seal.Context) (*seal.KMSKey, error) {
 	if !isValidSegment(keyID) || len(blob) < 2 || len(blob) > seal.MaxKMSBlob || blob[0] != kms.FormatVault || !isValidCiphertext(string(blob[2:])) {
-		return nil, corruptBlobError(errors.New("vault: invalid key name or blob format"))
+		return nil, corruptBlobError(errors.New("vault: invalid key name or malformed wrapped data key"))
 	}
 	in := decryptRequest{Ciphertext: string(blob[2:])}
 	switch blob[1] {
@@ -113,7 +113,7 @@ func (c *Client) Decrypt(ctx context.Context, keyID string, blob []byte, encCont
 	case modeAssociated:
 		in.AAD = hashContext(encContext)
 	default:
-		return nil, corruptBlobError(fmt.Errorf("vault: unknown blob mode %d", blob[1]))
+		return nil, corruptBlobError(fmt.Errorf("vault: wrapped data key has unknown mode %d", blob[1]))
 	}
 	key, err := c.transitDecrypt(ctx, keyID, in)
 	if in.AAD != nil && kms.CodeOf(err) == kms.Internal {

@@ -57,7 +57,7 @@ export function tolerance(what, { reads, writes }) {
   if (writes < 0) {
     return t`Writes are already failing`;
   }
-  if (reads === writes) {
+  if (reads === writes || (reads > 0 && reads < writes)) {
     return reads === 0 ? failureDomains[what].none : t`Any ${failureDomains[what].count(reads)} can fail`;
   }
   const after = writes > 0 ? t`, writes the loss of ${count(writes)}` : t`; writes stop`;
