@@ -108,7 +108,8 @@ func (m Membership) join(ctx context.Context, scheme erasure.Scheme) (JoinResult
 			usedPaths[filepath.Clean(s.Path)] = true
 		}
 		present[s.ID] = true
-		// An older node would place shards on the drive. KeepRegistered adds it after the upgrade.
+		// Skip a new metadata drive until the cluster is upgraded, because an older node would
+		// place shards on it. KeepRegistered registers the drive after the upgrade.
 		if m.isMetadataDrive(s) && known[s.ID] == nil && fsm.ClusterLevel(a.GetLayout().GetCluster()) < release.MetadataDrives {
 			continue
 		}
@@ -123,9 +124,10 @@ func (m Membership) join(ctx context.Context, scheme erasure.Scheme) (JoinResult
 	return st, m.classifyMissingDrives(ctx, &st, known, present, usedPaths)
 }
 
-// checkStandalone returns an error if a standalone server was started on one node of a cluster.
-// That is possible if this node has a quorum, as it does until a grown cluster's scheme is raised.
-// The server would mistake the drives of the other nodes for its own, and mark them as lost.
+// checkStandalone returns an error if a standalone server was started on the drives of a cluster
+// node. The server would mistake the drives of the other nodes for its own, and mark them as lost.
+// Such a start is possible if this node alone has a quorum, which is the case after a server has
+// been expanded to a cluster and before its scheme is raised.
 func (m Membership) checkStandalone(known map[id.Drive]*metapb.Drive) error {
 	if m.Node.ID != (id.Node{}) {
 		return nil
@@ -245,7 +247,8 @@ func (m Membership) isMetadataDrive(status node.Status) bool {
 	return slices.ContainsFunc(m.MetadataPaths, func(path string) bool { return filepath.Clean(path) == filepath.Clean(status.Path) })
 }
 
-// roleChangeError returns the error for a drive that is listed under the wrong flag.
+// roleChangeError returns the error for a data drive that was specified with --metadata, or a
+// metadata drive that was specified with --data.
 func roleChangeError(path string, isMetadata bool) error {
 	role := "data"
 	if isMetadata {

@@ -25,7 +25,7 @@ func TestMetadataDriveJoinsAtItsLevelAndKeepsItsRole(t *testing.T) {
 	if !g.drive(t, driveID("ssd")).Metadata || g.drive(t, driveID("disk")).Metadata {
 		t.Error("the drives have the wrong roles")
 	}
-	for want, paths := range map[string][]string{"/ssd is a metadata drive": nil, "/disk is a data drive": {"/ssd", "/disk"}} {
+	for want, paths := range map[string][]string{"/ssd, which is a metadata drive": nil, "/disk, which is a data drive": {"/ssd", "/disk"}} {
 		m.MetadataPaths = paths
 		if _, err := m.Join(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("with --metadata %v: %v", paths, err)

@@ -30,7 +30,7 @@ func (p Placer) Place(data id.Data, n int) (chosen, spares []id.Drive) {
 	if p.Directory != nil {
 		candidates, view := p.Directory.candidates(), p.Directory.View()
 		if n == 1 {
-			candidates = view.ConfineUnprotected(candidates)
+			candidates = view.UnprotectedCandidates(candidates)
 		}
 		return placement.Choose(candidates, data, n, view.Scheme.M)
 	}

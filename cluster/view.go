@@ -25,7 +25,7 @@ type View struct {
 	// callers must avoid features that older nodes do not understand.
 	Level   release.Level
 	Cluster id.Cluster
-	// Scheme is the scheme for new data. Existing data can have other schemes.
+	// Scheme is the erasure coding scheme for new data. Existing data may use other schemes.
 	Scheme erasure.Scheme
 	// SchemeSet is when an operator last set the scheme, or zero if it is the initial scheme.
 	SchemeSet time.Time
@@ -119,7 +119,7 @@ func (v *View) IsFallback(d id.Drive) bool {
 	return v.hasMetadataDrive && v.findDrive(d) != nil && !v.IsMetadata(d)
 }
 
-// LargeWriteScheme returns the scheme that large data would get on the healthy candidates.
+// LargeWriteScheme returns the scheme that a large write would use, given the healthy candidates.
 func (v *View) LargeWriteScheme(candidates []placement.Candidate) erasure.Scheme {
 	return v.writeScheme(candidates, node.MaxShards*erasure.SealedChunk)
 }

@@ -10,7 +10,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// SchemePolicy returns the policy that determines the scheme of data.
+// SchemePolicy returns the policy that selects the erasure coding scheme for each write.
 func (v *View) SchemePolicy() erasure.Policy {
 	return erasure.Policy{Scheme: v.Scheme, FullWidth: v.Settings.GetFullWidth() || v.Level < release.SchemeChanges}
 }
@@ -21,8 +21,8 @@ func (p Placer) SchemeFor(length int64) erasure.Scheme {
 }
 
 // writeScheme returns the scheme for new data. If too few drives are online for the write quorum of
-// the cluster's scheme, it returns a scheme with fewer data shards and as many parity shards,
-// provided that one fits. The rebalancer widens such data later. Full drives count as online,
+// the cluster's scheme, it falls back to a scheme with fewer data shards and the same number of
+// parity shards, if possible. The rebalancer widens such data later. Full drives count as online,
 // because a narrower scheme would only fill the other drives faster.
 func (v *View) writeScheme(candidates []placement.Candidate, length int64) erasure.Scheme {
 	s := v.SchemePolicy().SchemeFor(length)
@@ -46,11 +46,11 @@ func (v *View) writeScheme(candidates []placement.Candidate, length int64) erasu
 	return s
 }
 
-// ConfineUnprotected returns the candidates for data with scheme 1+0. Every drive that holds such
-// data is a single point of failure, so drives that joined later stay empty until the scheme is
-// raised. The result has the active drives that hold shards. It also has the oldest active drives,
-// unless all shards are elsewhere.
-func (v *View) ConfineUnprotected(candidates []placement.Candidate) []placement.Candidate {
+// UnprotectedCandidates filters the candidates for data with scheme 1+0. Every drive that holds
+// such data is a single point of failure, so drives that joined later stay empty until the scheme
+// has parity. The result contains the active drives that already hold shards. It also contains the
+// oldest active drives, unless only newer drives hold shards.
+func (v *View) UnprotectedCandidates(candidates []placement.Candidate) []placement.Candidate {
 	var active []*DriveView
 	var oldest time.Time
 	for i := range candidates {

@@ -82,7 +82,7 @@ func TestConfineUnprotected(t *testing.T) {
 		v := uniformView(2, 2, erasure.Scheme{K: 1})
 		c.edit(v.Drives)
 		var got []byte
-		for _, d := range v.ConfineUnprotected(v.Candidates()) {
+		for _, d := range v.UnprotectedCandidates(v.Candidates()) {
 			got = append(got, d.ID[0])
 		}
 		if !slices.Equal(got, c.want) {

@@ -4,9 +4,9 @@ import "context"
 
 type readEndKey struct{}
 
-// WithReadEnd returns a context that announces to Drive.ReadBlock that the caller will continue to
-// read the shard in order, up to but not including block end. A hard disk then reads several blocks
-// per seek, and none that the caller does not need. An end of 0 announces nothing.
+// WithReadEnd returns a context with a read-ahead hint for Drive.ReadBlock: the caller will read
+// the shard sequentially, up to but not including block end. On a hard disk, the drive then reads
+// several blocks per seek, but does not read past that range. An end of 0 means no hint.
 func WithReadEnd(ctx context.Context, end int) context.Context {
 	if end == 0 {
 		return ctx

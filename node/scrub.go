@@ -14,11 +14,11 @@ import (
 // reading them again. A shard without a digest is not necessarily corrupt, and must be checked with
 // Drive.Verify.
 type Scrubber interface {
-	// ScrubStep verifies the next few megabytes, unless the requested pass is complete or has to
-	// wait. A pass advances only while it is called. Any number of callers can share a pass, and it
-	// resumes after a restart.
+	// ScrubStep verifies the next few megabytes, unless the requested pass is complete or must
+	// wait. A pass advances only during calls to ScrubStep. It can be shared by any number of
+	// callers, and resumes after a restart.
 	ScrubStep(ctx context.Context, req ScrubRequest) (ScrubStep, error)
-	// Digests returns what the given pass, or a later one, has found out about each shard.
+	// Digests returns the verification result for each shard from the given pass or a later one.
 	Digests(ctx context.Context, pass uint64, shards []Shard) ([]ShardDigest, error)
 }
 
@@ -28,10 +28,10 @@ type ScrubRequest struct {
 	// that pass started less than MaxAge ago, and starts a new pass otherwise.
 	Pass   uint64
 	MaxAge time.Duration
-	// Finish selects an unfinished pass regardless of its age. Otherwise a pass that takes longer
-	// than MaxAge could be restarted forever.
+	// Finish makes the drive continue an unfinished pass regardless of its age. Without it, a pass
+	// that takes longer than MaxAge could be restarted forever.
 	Finish bool
-	// BytesPerSecond limits the read rate of all callers together. It must be positive.
+	// BytesPerSecond limits the combined read rate of all callers. It must be positive.
 	BytesPerSecond int64
 }
 

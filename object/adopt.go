@@ -155,8 +155,8 @@ func (e *Engine) newBackdatedCommand(t target, a *Adoption) (cmd *metapb.Command
 	return cmd, modifiedMs
 }
 
-// requiredLevel returns the protocol level that the adoption's commands require, in a cluster that
-// has at least the level Replication.
+// requiredLevel returns the protocol level that the adoption's commands require. It assumes that
+// the cluster is at level release.Replication or higher.
 func (a *Adoption) requiredLevel() release.Level {
 	if a.Sealed != nil {
 		return release.CiphertextReplication
@@ -196,9 +196,9 @@ func (e *Engine) adoptSinglePart(ctx context.Context, t target, a *Adoption, con
 		return err
 	}
 	defer key.Zero()
-	checksum := requestChecksum(metapb.Checksum_CRC64NVME)
+	checksum := newChecksumRequest(metapb.Checksum_CRC64NVME)
 	if source := e.adoptedChecksum(a); source != nil {
-		checksum = requestChecksum(source.Algorithm)
+		checksum = newChecksumRequest(source.Algorithm)
 		checksum.Want = func() (string, error) { return source.Value, nil }
 	}
 	s, err := e.storeFromSource(ctx, &a.Parts[0], bodySpec{group: t.group, number: 1, contentMD5: want, checksum: checksum, objectKey: key, etagIsMD5: hasMD5ETag(envelope), onlyPart: true})
@@ -207,7 +207,7 @@ func (e *Engine) adoptSinglePart(ctx context.Context, t target, a *Adoption, con
 	}
 	if s.part.Size != uint64(a.Size) {
 		e.discardShards(ctx, s.part)
-		return errSourceSizeMismatch(int64(s.part.Size), a.Size)
+		return sourceSizeMismatchError(int64(s.part.Size), a.Size)
 	}
 	m := newManifest(a.ID, a.Attributes, s.part)
 	m.Envelope = envelope
@@ -243,7 +243,7 @@ func (e *Engine) commitAdoption(ctx context.Context, t target, a *Adoption, m *m
 	return err
 }
 
-func errSourceSizeMismatch(got, want int64) error {
+func sourceSizeMismatchError(got, want int64) error {
 	return kind.New(kind.IncompleteBody, "object: source sent %d bytes, expected %d", got, want)
 }
 
@@ -354,7 +354,7 @@ func (e *Engine) verifyAdoptedParts(a *Adoption, u *metapb.Upload, parts []*meta
 		return a.Sealed.Checksum, a.Sealed.checkComplete(parts)
 	}
 	if size := totalPartSize(parts); size != a.Size {
-		return nil, errSourceSizeMismatch(size, a.Size)
+		return nil, sourceSizeMismatchError(size, a.Size)
 	}
 	r := &CompleteRequest{Parts: make([]CompletePart, len(parts))}
 	if u.ChecksumAlgorithm != metapb.Checksum_NONE { // see adoptedChecksum

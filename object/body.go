@@ -45,8 +45,8 @@ type storedPart struct {
 //
 // The orphan sweep deletes shards that are unreferenced in two checks 15 minutes apart
 // (sweepInterval in package repair). A commit after that would reference deleted shards. A write
-// must therefore fail if slow drives or a paused process delay it for too long. The limit leaves
-// the rest of the 15 minutes for the proposal to complete.
+// must therefore fail if slow drives or a paused process delay it for too long. The remainder of
+// the 15 minutes is left for the proposal to complete.
 const maxCommitDelay = 5 * time.Minute
 
 // checkCommitDeadline returns an error if it is too late to commit the part, because the orphan
@@ -202,9 +202,9 @@ func (e *Engine) writeShards(ctx context.Context, w *partWriter, data id.Data) e
 	return e.dropRemovedDrives(w.part.Placement, drives, scheme.M-spec.Margin)
 }
 
-// dropRemovedDrives removes drives from p that left the cluster during the write, which may have
-// taken hours. Such a drive has already been drained, so the new shards would not be moved off it,
-// and it may have been unplugged. The missing shards are queued for repair when the record is
+// dropRemovedDrives clears the entries of p for drives that left the cluster during the write. A
+// write can take hours, so such a drive may already be drained and unplugged, and the new shards
+// would never be moved off it. The missing shards are queued for repair when the record is
 // committed.
 func (e *Engine) dropRemovedDrives(p *metapb.Placement, drives []id.Drive, maxMissing int) error {
 	var removed []int
@@ -223,8 +223,8 @@ func (e *Engine) dropRemovedDrives(p *metapb.Placement, drives []id.Drive, maxMi
 }
 
 // countMissingDrives returns the number of shards that have no drive.
-func countMissingDrives(chosen []id.Drive) (n int) {
-	for _, d := range chosen {
+func countMissingDrives(drives []id.Drive) (n int) {
+	for _, d := range drives {
 		if d.IsZero() {
 			n++
 		}

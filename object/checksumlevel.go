@@ -24,8 +24,9 @@ func (e *Engine) requireLevelForChecksum(ctx context.Context, a metapb.Checksum_
 	return err
 }
 
-// adoptedChecksum returns the source checksum of a, or nil if it cannot be verified and stored.
-// Without it, the version gets the default checksum.
+// adoptedChecksum returns the checksum that the adopted version had in its source, or nil if that
+// checksum cannot be verified and stored. If the result is nil, the version gets the default
+// checksum.
 func (e *Engine) adoptedChecksum(a *Adoption) *ChecksumValue {
 	c := a.Checksum
 	switch {

@@ -51,10 +51,10 @@ func (e *Engine) OpenSealed(ctx context.Context, bucket, key, version string) (*
 	return v, err
 }
 
-// WriteFrames writes count parts to w, starting after the first skipped parts. See package
-// ciphertext for the format.
+// WriteFrames writes the frames of count parts to w, starting with the part at index skipped. See
+// package ciphertext for the format.
 func (v *SealedVersion) WriteFrames(ctx context.Context, w io.Writer, skipped, count int) error {
-	// Look up the shards only now, because they may have moved while earlier parts were sent.
+	// Look up the placements again, because shards may have moved while earlier parts were sent.
 	e, from := v.engine, uint64(totalPartSize(v.Records[:skipped]))
 	q := &metapb.GetVersion{PlaceFrom: from, PlaceTo: from + uint64(totalPartSize(v.Records[skipped:skipped+count]))}
 	m, err := e.queryVersion(ctx, v.target, v.Identity.String(), q)
@@ -84,8 +84,8 @@ func (v *SealedVersion) WriteFrames(ctx context.Context, w io.Writer, skipped, c
 }
 
 // streamCiphertext writes the stored bytes of a part to w. Neither this cluster nor the receiver
-// can authenticate them, so it bypasses the cache and compares all reachable shards. It starts
-// rebuilding the shards that it finds to be corrupt.
+// can authenticate the ciphertext, so streamCiphertext bypasses the cache and checks all reachable
+// shards against each other. It starts rebuilding any corrupt shards that it finds.
 func (e *Engine) streamCiphertext(ctx context.Context, p *metapb.Part, w io.Writer) error {
 	if len(p.DataId) == 0 {
 		return e.streamPart(ctx, nil, p, 0, int64(p.Size), w, nil)
@@ -102,7 +102,7 @@ func (e *Engine) streamCiphertext(ctx context.Context, p *metapb.Part, w io.Writ
 	}
 }
 
-// streamComparedStripes writes the rest of a part to out, which has received its first out.n bytes.
+// streamComparedStripes writes the ciphertext of a part to out, starting at offset out.n.
 func (e *Engine) streamComparedStripes(ctx context.Context, p *metapb.Part, out *countingWriter) error {
 	ref, err := shardRefForPart(p)
 	if err != nil {
@@ -119,7 +119,7 @@ func (e *Engine) streamComparedStripes(ctx context.Context, p *metapb.Part, out 
 	return err
 }
 
-// streamComparedStripe writes the bytes from offset out.n to the end of their stripe. It returns
+// streamComparedStripe writes the rest of the stripe that contains offset out.n. It returns
 // kind.Corrupt if the shards are inconsistent and parity cannot identify the corrupt ones, or if
 // the data is suspect and a shard is unreadable.
 func (e *Engine) streamComparedStripe(ctx context.Context, ref fanout.Ref, suspect bool, out *countingWriter, verdicts map[int]fanout.Verdict) error {

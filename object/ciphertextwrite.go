@@ -18,18 +18,18 @@ import (
 type SealedData struct {
 	*ciphertext.Descriptor
 	Body io.Reader // frames, as defined by package ciphertext; nil if no data was sent
-	// Blocked, if not nil, is returned instead of creating a version. It does not prevent a key
-	// rotation, so that a leaked key can still be retired.
+	// Blocked, if not nil, is the error to return instead of creating a version. Key rotations are
+	// still applied, so that a leaked key can be retired.
 	Blocked error
 }
 
 // SupportsCiphertext reports whether all nodes can store SSE-C versions from other clusters.
 func (e *Engine) SupportsCiphertext() bool { return e.protocolLevel() >= release.CiphertextReplication }
 
-// RestoreSealed stores an SSE-C version that was rescued without its key. Like a normal upload, it
-// becomes the newest version of its key. It keeps its version ID, to which the envelope is bound.
-// If a.Sealed does not provide all the data, RestoreSealed returns the position of the first
-// missing part. It returns 0 once the version is stored.
+// RestoreSealed stores an SSE-C version that was rescued without its encryption key. As with a
+// normal upload, the version becomes the newest one of its object. It keeps its version ID, because
+// the envelope is bound to that ID. If a.Sealed does not provide all the data, RestoreSealed
+// returns the position of the first missing part. It returns 0 once the version is stored.
 func (e *Engine) RestoreSealed(ctx context.Context, a *Adoption) (missingPart int, err error) {
 	t, err := e.resolveTarget(ctx, a.Bucket, a.Key)
 	if err != nil {
@@ -37,21 +37,21 @@ func (e *Engine) RestoreSealed(ctx context.Context, a *Adoption) (missingPart in
 	}
 	d := a.Sealed
 	a.ID, a.ETag, a.Size, a.Multipart, a.Modified, a.restore = d.Version, d.ETag, d.Size, d.Multipart, e.cfg.Now(), true
-	if existing, err := e.queryVersion(ctx, t, a.ID.String(), &metapb.GetVersion{PlaceTo: 1}); existing != nil && !d.describes(existing) {
-		return 0, errOtherCiphertext()
+	if existing, err := e.queryVersion(ctx, t, a.ID.String(), &metapb.GetVersion{PlaceTo: 1}); existing != nil && !d.matchesManifest(existing) {
+		return 0, errCiphertextMismatch()
 	} else if !kind.Is(err, kind.NoSuchVersion) {
 		return 0, err
 	}
 	return e.acceptSealed(ctx, t, a)
 }
 
-// describes reports whether m stores the ciphertext that d describes. Equal version IDs do not
-// prove this, because an import with the client's key encrypts the data again.
-func (d *SealedData) describes(m *metapb.Manifest) bool {
+// matchesManifest reports whether m stores the ciphertext that d describes. Comparing version IDs
+// is not enough, because an import that has the client's key re-encrypts the data.
+func (d *SealedData) matchesManifest(m *metapb.Manifest) bool {
 	return isSSEC(m.Envelope) && len(m.Parts) > 0 && bytes.Equal(m.Parts[0].StreamId, d.Stream)
 }
 
-func errOtherCiphertext() error {
+func errCiphertextMismatch() error {
 	return kind.New(kind.InvalidRequest, "cannot apply the key rotation: the replica has different ciphertext; rotate its SSE-C key on the destination cluster")
 }
 
@@ -96,16 +96,16 @@ func (e *Engine) admitEnvelope(ctx context.Context, t target, a *Adoption) (*met
 	switch err = e.admitReplicaKey(ctx, t, d.KeyName, env); {
 	case !kind.Is(err, kind.AccessDenied):
 	case a.replica || a.restore:
-		err = refuseVersion(err)
+		err = errVersionRejected(err)
 	default:
 		err = nil
 	}
 	return env, err
 }
 
-// refuseVersion converts a denial into an error that applies to only one version. A sender treats
-// status 403 as a problem with its credentials, and would stop sending the other versions.
-func refuseVersion(denial error) error {
+// errVersionRejected converts an access denial into an error that affects only one version. The
+// sender would treat status 403 as a credentials problem and stop sending all other versions.
+func errVersionRejected(denial error) error {
 	return kind.New(kind.InvalidRequest, "The destination rejected this version: %v", denial)
 }
 
@@ -143,8 +143,8 @@ func (d *SealedData) checkComplete(parts []*metapb.Part) error {
 	return nil
 }
 
-// storeFrames stores the parts in d.Body, passes each to commit, and appends them to parts, which
-// holds the parts that were stored earlier.
+// storeFrames stores each part in d.Body and calls commit for it. The parts argument holds the
+// parts stored earlier, and storeFrames returns it with the new parts appended.
 func (e *Engine) storeFrames(ctx context.Context, t target, d *SealedData, parts []*metapb.Part, commit func(storedPart) error) ([]*metapb.Part, error) {
 	for d.Body != nil {
 		p, stream, err := ciphertext.ReadFrame(d.Body)
@@ -197,8 +197,9 @@ func (e *Engine) storeUploadFrames(ctx context.Context, t target, d *SealedData,
 	})
 }
 
-// acceptSealedParts is like acceptReplicaParts, for ciphertext. Parts keep their numbers, to which
-// their keys are bound. They arrive in order, so their count is the position at which to resume.
+// acceptSealedParts is like acceptReplicaParts, but for ciphertext. Parts keep their numbers,
+// because their keys are bound to those numbers. Parts arrive in order, so the count of stored
+// parts determines where the transfer resumes.
 func (e *Engine) acceptSealedParts(ctx context.Context, t target, a *Adoption, envelope *metapb.Envelope) (missingPart int, err error) {
 	d := a.Sealed
 	u, parts, done, err := e.openReplicaUpload(ctx, t, a, d.Body != nil)

@@ -99,7 +99,7 @@ func (r CopyRequest) encryption() encryptionSpec { return encryptionSpec{r.Custo
 // it.
 func (r CopyRequest) canShareData(t target, src resolvedVersion) bool {
 	sameKey := t.bucket == src.bucket && t.key == src.target.key
-	return src.remote == nil && sameKey && r.encryption().sameMethod(src.manifest.Envelope) && (r.ChecksumAlgorithm == metapb.Checksum_NONE || r.ChecksumAlgorithm == src.checksumAlgorithm())
+	return src.remote == nil && sameKey && r.encryption().usesSameMethod(src.manifest.Envelope) && (r.ChecksumAlgorithm == metapb.Checksum_NONE || r.ChecksumAlgorithm == src.checksumAlgorithm())
 }
 
 func (v resolvedVersion) checksumAlgorithm() metapb.Checksum_Algorithm {
@@ -144,12 +144,12 @@ func (e *Engine) copyData(ctx context.Context, t target, src resolvedVersion, r 
 	body := e.newSourcePipe(ctx, src, 0, src.Size)
 	defer body.Close()
 	return e.putVersion(ctx, PutRequest{Bucket: r.Bucket, Key: r.Key, Body: body, Size: src.Size, Customer: r.Customer, SSE: r.SSE,
-		Condition: r.Condition, Attributes: r.Attributes, Checksum: requestChecksum(algorithm), Events: r.Events}, version, beforeCommit)
+		Condition: r.Condition, Attributes: r.Attributes, Checksum: newChecksumRequest(algorithm), Events: r.Events}, version, beforeCommit)
 }
 
-// requestChecksum returns a Checksum that asks for the given algorithm to be computed, with no
-// expected value. It returns nil if the algorithm is NONE.
-func requestChecksum(algorithm metapb.Checksum_Algorithm) *Checksum {
+// newChecksumRequest returns a Checksum that requests the given algorithm and has no expected
+// value. It returns nil if the algorithm is NONE.
+func newChecksumRequest(algorithm metapb.Checksum_Algorithm) *Checksum {
 	if algorithm == metapb.Checksum_NONE {
 		return nil
 	}

@@ -118,9 +118,9 @@ func (e *Engine) lookupKeyName(ctx context.Context, t target, key *seal.Customer
 }
 
 // checkKeyMayWrite returns kind.AccessDenied if env is an SSE-C envelope whose key the bucket does
-// not accept for writes. It identifies the key by the name in env, unless the caller has the key.
-// Writes call it when they start, and again before they commit, because a key may be retired while
-// a body is being received.
+// not accept for writes. If key is nil, the key is identified by the name stored in env. The check
+// runs when a write starts and again before it commits, because a key may be retired while the body
+// is being received.
 func (e *Engine) checkKeyMayWrite(ctx context.Context, t target, env *metapb.Envelope, key *seal.CustomerKey) error {
 	if !isSSEC(env) {
 		return nil
@@ -138,8 +138,9 @@ func (e *Engine) checkKeyMayWrite(ctx context.Context, t target, env *metapb.Env
 	return r.CheckWrite(name)
 }
 
-// checkKeyMayComplete is like checkKeyMayWrite, for the completion of an upload. The request need
-// not include the key, so the error explains how to complete an upload whose key has no name.
+// checkKeyMayComplete is like checkKeyMayWrite, but for completing an upload. The key is optional
+// in that request. If it is omitted and the upload has no registered key name, the error explains
+// how to complete the upload.
 func (e *Engine) checkKeyMayComplete(ctx context.Context, t target, u *metapb.Upload, key *seal.CustomerKey) error {
 	err := e.checkKeyMayWrite(ctx, t, u.Envelope, key)
 	if kind.Is(err, kind.AccessDenied) && key == nil && u.Envelope.GetKeyName() == "" {

@@ -60,7 +60,7 @@ func TestObjectChecksumIsDerivedFromParts(t *testing.T) {
 		must(t, err)
 		var named []CompletePart
 		var whole []byte
-		for i, sum := range []*Checksum{requestChecksum(metapb.Checksum_CRC32), nil, requestChecksum(metapb.Checksum_CRC64NVME), requestChecksum(metapb.Checksum_SHA256)} {
+		for i, sum := range []*Checksum{newChecksumRequest(metapb.Checksum_CRC32), nil, newChecksumRequest(metapb.Checksum_CRC64NVME), newChecksumRequest(metapb.Checksum_SHA256)} {
 			body := s.randomBytes(MinPartSize + i)
 			whole = append(whole, body...)
 			p := s.uploadPartWithChecksum(PartRequest{Key: name, UploadID: u.UploadID, Number: i + 1, Customer: way.Customer, Checksum: sum}, body)
@@ -99,7 +99,7 @@ func TestCompleteAcceptsLegacyParts(t *testing.T) {
 	s := newStore(t)
 	must(t, s.enableKMS().Create(t.Context(), "mine"))
 	for name, way := range encryptionModes(t) {
-		for _, sent := range []*Checksum{nil, requestChecksum(metapb.Checksum_CRC32)} {
+		for _, sent := range []*Checksum{nil, newChecksumRequest(metapb.Checksum_CRC32)} {
 			up, err := s.CreateUpload(t.Context(), CreateUploadRequest{Bucket: "b", Key: name, Customer: way.Customer, SSE: way.SSE})
 			must(t, err)
 			at, u, _, err := s.Engine.lookupUpload(t.Context(), "b", name, up.UploadID, false)

@@ -31,7 +31,7 @@ func BenchmarkDefaultChecksum(b *testing.B) {
 			b.SetBytes(int64(2 * row.block))
 			for b.Loop() {
 				without = min(without, digest(nil))
-				with = min(with, digest(requestChecksum(metapb.Checksum_CRC64NVME)))
+				with = min(with, digest(newChecksumRequest(metapb.Checksum_CRC64NVME)))
 			}
 			b.ReportMetric(with/without, "x")
 			b.ReportMetric((with-without)/float64(row.block), "added-s/GB") // equivalent to ns/B

@@ -27,8 +27,8 @@ type encryptionSpec struct {
 
 func (s encryptionSpec) isUnencrypted() bool { return s.customer == nil && s.sse.Method == 0 }
 
-// sameMethod reports whether s uses the same encryption method as env.
-func (s encryptionSpec) sameMethod(env *metapb.Envelope) bool {
+// usesSameMethod reports whether s uses the same encryption method as env.
+func (s encryptionSpec) usesSameMethod(env *metapb.Envelope) bool {
 	return s.isUnencrypted() == (env == nil) && seal.Method(env.GetMethod()) == s.sse.Method
 }
 
@@ -178,15 +178,15 @@ func unwrapDataKey(key *seal.ObjectKey, p *metapb.Part) (*seal.DataKey, [16]byte
 	return k, stream, nil
 }
 
-// smallSealer is an object key or data key that can encrypt small values.
-type smallSealer interface {
+// valueSealer is an object key or data key that can encrypt small values.
+type valueSealer interface {
 	*seal.ObjectKey | *seal.DataKey
 	SealSmall(label string, plaintext []byte, rand io.Reader) ([]byte, error)
 }
 
 // encodeChecksum returns the stored form of a checksum. If key is not nil, the checksum is
 // encrypted.
-func encodeChecksum[K smallSealer](key K, label string, sum []byte, rand io.Reader) (plain, sealed []byte, err error) {
+func encodeChecksum[K valueSealer](key K, label string, sum []byte, rand io.Reader) (plain, sealed []byte, err error) {
 	if key == nil {
 		return sum, nil, nil
 	}

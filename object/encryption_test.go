@@ -156,12 +156,12 @@ func TestKMSIsRequiredOnlyForPlaintextAndChecksums(t *testing.T) {
 			continue
 		}
 		s.cfg.Keys = up
-		way.Bucket, way.Key, way.Body, way.Size, way.Checksum = "b", name, bytes.NewReader([]byte("body")), 4, requestChecksum(metapb.Checksum_CRC32C)
+		way.Bucket, way.Key, way.Body, way.Size, way.Checksum = "b", name, bytes.NewReader([]byte("body")), 4, newChecksumRequest(metapb.Checksum_CRC32C)
 		res, err := s.Put(t.Context(), way)
 		must(t, err)
 		u, err := s.CreateUpload(t.Context(), CreateUploadRequest{Bucket: "b", Key: "parts", SSE: way.SSE})
 		must(t, err)
-		part := PartRequest{Bucket: "b", Key: "parts", UploadID: u.UploadID, Number: 1, Body: bytes.NewReader([]byte("part")), Size: 4, Checksum: requestChecksum(metapb.Checksum_CRC32C)}
+		part := PartRequest{Bucket: "b", Key: "parts", UploadID: u.UploadID, Number: 1, Body: bytes.NewReader([]byte("part")), Size: 4, Checksum: newChecksumRequest(metapb.Checksum_CRC32C)}
 		p, err := s.PutPart(t.Context(), part)
 		must(t, err)
 

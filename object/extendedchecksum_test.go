@@ -39,7 +39,7 @@ func forExtendedAlgorithms(t *testing.T, f func(t *testing.T, a metapb.Checksum_
 func TestExtendedChecksumsAreSealedUnderSSEC(t *testing.T) {
 	s, key := newStore(t), newCustomerKey(t, 1)
 	forExtendedAlgorithms(t, func(t *testing.T, a metapb.Checksum_Algorithm, digest []byte) {
-		_, err := s.Put(t.Context(), PutRequest{Bucket: "b", Key: "k", Body: bytes.NewReader([]byte("abc")), Size: 3, Customer: key, Checksum: requestChecksum(a)})
+		_, err := s.Put(t.Context(), PutRequest{Bucket: "b", Key: "k", Body: bytes.NewReader([]byte("abc")), Size: 3, Customer: key, Checksum: newChecksumRequest(a)})
 		must(t, err)
 		_, r, err := s.get(GetRequest{Key: "k", Customer: key})
 		must(t, err)
@@ -67,7 +67,7 @@ func TestExtendedChecksumsRequireFinishedUpgrade(t *testing.T) {
 	s.holdAtLevel(release.ExtendedChecksums - 1)
 	forExtendedAlgorithms(t, func(t *testing.T, a metapb.Checksum_Algorithm, _ []byte) {
 		ctx, errs := t.Context(), map[string]error{}
-		put := PutRequest{Bucket: "b", Key: "k", Body: bytes.NewReader(nil), Checksum: requestChecksum(a)}
+		put := PutRequest{Bucket: "b", Key: "k", Body: bytes.NewReader(nil), Checksum: newChecksumRequest(a)}
 		_, errs["Put"] = s.Put(ctx, put)
 		_, errs["PutWithTail"] = s.PutWithTail(ctx, put, func() ([]byte, error) { return nil, nil })
 		_, errs["Copy"] = s.Copy(ctx, CopyRequest{Source: CopySource{Bucket: "b", Key: "source"}, Bucket: "b", Key: "k", ChecksumAlgorithm: a})

@@ -337,7 +337,7 @@ func (e *Engine) streamPart(ctx context.Context, key *seal.ObjectKey, p *metapb.
 				break // fall back to a normal read, which reports a better error
 			}
 		}
-		// drop stripes that turned out to be intact
+		// Drop the stripes that turned out to be intact.
 		maps.DeleteFunc(verdicts, func(_ int, v fanout.Verdict) bool { return len(v.Corrupt) == 0 })
 		if off == end {
 			if len(verdicts) == 0 && n == int64(p.Size) {

@@ -16,14 +16,14 @@ type KeyUsageRequest struct {
 	KeyAfter, IDAfter string // NextKey and NextID of the previous page
 	Limit             int    // at least 1
 	Uploads           bool   // list incomplete uploads instead of versions
-	// Key and SourceKey, if not nil, are tried on every envelope.
+	// Key and SourceKey, if not nil, are tested against each envelope to see if they unwrap it.
 	Key, SourceKey *seal.CustomerKey
 }
 
-// ListKeyUsage returns a page of the versions or uploads that use SSE-C, with the keys that they
-// use. It reads only metadata. A page can be empty even though more pages follow.
+// ListKeyUsage returns a page of SSE-C versions or uploads and reports which key each one uses. It
+// reads only metadata. A page can be empty even though more pages follow.
 func (e *Engine) ListKeyUsage(ctx context.Context, r KeyUsageRequest) (page customerkey.UsagePage, err error) {
-	// The leader of a group would return no envelopes if it ran an older release.
+	// A group leader that runs an older release would not return envelopes.
 	if err := e.requireLevelForKeys(ctx, release.RegisteredKeys); err != nil {
 		return page, err
 	}

@@ -208,7 +208,7 @@ func (e *Engine) MarkVersionLost(ctx context.Context, version *LostVersion, driv
 			c.Swaps = append(c.Swaps, &metapb.Swap{Index: uint32(i), From: raw, To: to})
 		}
 		_, err := e.cfg.Metadata.Apply(ctx, t.group, &metapb.Command{NowMs: e.cfg.Now().UnixMilli(), Op: &metapb.Command_SwapDrives{SwapDrives: c}})
-		// ignore data that was deleted or repaired in the meantime
+		// Ignore data that was deleted or repaired in the meantime.
 		if err != nil && !kind.Is(err, kind.NotFound) && !kind.Is(err, kind.Conflict) {
 			return err
 		}

@@ -11,10 +11,10 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Probe is an object that exists only to be measured. Its data takes the same path as the data of
-// any object, but no record references it. It therefore belongs to no bucket, and has no effect on
-// listings, usage, quotas, events or replication. If the process dies before Delete, the orphan
-// sweep removes the shards.
+// Probe is a temporary object for measuring performance. Its data is written and read like the data
+// of a normal object, but no record references it. It therefore belongs to no bucket and has no
+// effect on listings, usage, quotas, events or replication. If the process exits before Delete is
+// called, the orphan sweep removes the shards.
 type Probe struct {
 	engine *Engine
 	target target
@@ -22,8 +22,8 @@ type Probe struct {
 	commit time.Duration
 }
 
-// PutProbe does the work of Put for a Probe. In place of the new version, it commits the deletion
-// of a version that does not exist, which is replicated like any command and changes nothing.
+// PutProbe stores body as a Probe, following the same steps as Put. Instead of committing a new
+// version, it deletes a nonexistent one. That command is replicated as usual but changes nothing.
 func (e *Engine) PutProbe(ctx context.Context, body io.Reader, size int64) (*Probe, error) {
 	bucket, err := id.Random[id.Bucket](e.cfg.Rand)
 	if err != nil {
@@ -32,7 +32,7 @@ func (e *Engine) PutProbe(ctx context.Context, body io.Reader, size int64) (*Pro
 	const key = "probe"
 	t := target{bucket: bucket, key: key, group: meta.GroupForKey(e.cfg.Metadata.Groups(), bucket, key)}
 	stored, err := e.storeBody(ctx, bodySpec{group: t.group, number: 1, body: body, size: size,
-		checksum: requestChecksum(metapb.Checksum_CRC64NVME), etagIsMD5: true, onlyPart: true})
+		checksum: newChecksumRequest(metapb.Checksum_CRC64NVME), etagIsMD5: true, onlyPart: true})
 	if err != nil {
 		return nil, err
 	}
@@ -45,10 +45,10 @@ func (e *Engine) PutProbe(ctx context.Context, body io.Reader, size int64) (*Pro
 	return &Probe{engine: e, target: t, part: stored.part, commit: time.Since(start)}, nil
 }
 
-// CommitTime returns the part of PutProbe's time that was spent on the metadata.
+// CommitTime returns the time that PutProbe spent committing its metadata command.
 func (p *Probe) CommitTime() time.Duration { return p.commit }
 
-// Get does the work of Engine.Get: it queries the metadata group, and writes the data to w.
+// Get queries the metadata group and writes the probe's data to w, like Engine.Get.
 func (p *Probe) Get(ctx context.Context, w io.Writer) error {
 	if _, err := p.engine.queryVersion(ctx, p.target, "", &metapb.GetVersion{}); err != nil && !kind.Is(err, kind.NoSuchKey) {
 		return err

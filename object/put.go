@@ -36,7 +36,7 @@ func (e *Engine) putVersion(ctx context.Context, r PutRequest, version id.Versio
 	}
 	defer objectKey.Zero()
 	if r.Checksum == nil {
-		r.Checksum = requestChecksum(metapb.Checksum_CRC64NVME)
+		r.Checksum = newChecksumRequest(metapb.Checksum_CRC64NVME)
 	}
 	if err := e.requireLevelForChecksum(ctx, r.Checksum.Algorithm); err != nil {
 		return PutResult{}, err

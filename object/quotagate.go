@@ -34,7 +34,7 @@ const (
 	// quotaPollInterval is how often a write rechecks the quota while it waits for the outcome of
 	// concurrent writes.
 	quotaPollInterval = 10 * time.Millisecond
-	// maxQuotaGates is the number of cached gates at which unused gates are evicted.
+	// maxQuotaGates is the cache size at which unused gates are evicted.
 	maxQuotaGates = 1024
 )
 

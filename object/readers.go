@@ -41,8 +41,8 @@ func (r *activeReads) snapshot() []*activeRead {
 	return slices.Collect(maps.Keys(r.reads))
 }
 
-// FilterInUse returns the IDs in ids that belong to objects that this process is currently reading.
-// The ID of a superseded generation matches only the reads that started with that generation.
+// FilterInUse returns the subset of ids that this process is currently reading. The ID of a
+// superseded generation matches only the reads that started with that generation.
 func (e *Engine) FilterInUse(ids []id.Data) (inUse []id.Data) {
 	wanted := make(map[id.Data]struct{}, len(ids))
 	for _, d := range ids {

@@ -46,9 +46,9 @@ func (e *Engine) onChecksumMismatch(ctx context.Context, version resolvedVersion
 	}
 }
 
-// start runs the repair function in the background. It does nothing if the same data is already
-// being repaired or if the concurrency limit has been reached. The returned channel is closed once
-// the data is not being repaired.
+// start runs the repair function in the background, unless the same data is already being repaired
+// or the concurrency limit has been reached. It returns a channel that is closed when the repair of
+// the data finishes. If no repair is running, the channel is already closed.
 func (r *readRepair) start(data id.Data, repair func(context.Context)) <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -109,8 +109,8 @@ func errUpgradeIncomplete() error {
 // Replica describes the current state of a version in another cluster.
 type Replica struct {
 	Adoption
-	// First is the position of Parts[0], from 1. Count is the total number of parts, or 0 if the object
-	// is not multipart.
+	// First is the 1-based position of Parts[0]. Count is the total number of parts, or 0 if the
+	// object is not multipart.
 	First, Count int
 	Changed      time.Time // last change to tags or locks; zero if none
 	// MinRetention, if not nil, is the minimum retention for a new version, regardless of its

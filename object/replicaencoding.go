@@ -28,7 +28,7 @@ type replicaJSON struct {
 	Size       int64  `json:"size,omitempty"`
 	Count      int    `json:"parts,omitempty"` // total number of parts; 0 if not multipart
 	First      int    `json:"first_part,omitempty"`
-	// sizes of the parts in this request, starting at First
+	// Sizes holds the sizes of the parts in this request, starting with part First.
 	Sizes        []int64           `json:"part_sizes,omitempty"`
 	Encryption   bool              `json:"encryption,omitempty"`
 	Algorithm    string            `json:"checksum_algorithm,omitempty"`
@@ -94,8 +94,8 @@ func newReplicaJSON(info *Info) *replicaJSON {
 	return t
 }
 
-func (t *replicaJSON) encode() (string, error) {
-	b, err := json.Marshal(t)
+func (r *replicaJSON) encode() (string, error) {
+	b, err := json.Marshal(r)
 	return base64.StdEncoding.EncodeToString(b), err
 }
 

@@ -56,9 +56,9 @@ func (e *Engine) acceptReplicaParts(ctx context.Context, t target, r *Replica) (
 	return e.completeReplicaUpload(ctx, t, &r.Adoption, u, parts, key)
 }
 
-// openReplicaUpload returns the upload that is receiving a version, and its parts. If there is no
-// such upload, it creates one if create is set, and returns nil otherwise. The result done is true
-// if a concurrent request has completed the version since the caller checked for it.
+// openReplicaUpload returns the upload that is receiving a version, along with its parts. If there
+// is no such upload, it creates one if create is set, and returns nil otherwise. The done result
+// reports whether a concurrent request completed the version after the caller last checked.
 func (e *Engine) openReplicaUpload(ctx context.Context, t target, a *Adoption, create bool) (u *metapb.Upload, parts []*metapb.Part, done bool, err error) {
 	uploadID, err := e.findReplicaUpload(ctx, t, a.ID)
 	if err == nil && uploadID == "" && create {
@@ -79,8 +79,8 @@ func (e *Engine) openReplicaUpload(ctx context.Context, t target, a *Adoption, c
 	return u, parts, false, err
 }
 
-// completeReplicaUpload creates the version from the parts of u. It returns 1 if at least one part
-// differs from the source, so that all parts must be resent.
+// completeReplicaUpload creates the version from the parts of u. If any part differs from the
+// source, it aborts the upload and returns 1, so that the sender resends all parts.
 func (e *Engine) completeReplicaUpload(ctx context.Context, t target, a *Adoption, u *metapb.Upload, parts []*metapb.Part, key *seal.ObjectKey) (missingPart int, err error) {
 	condition := a.configureOrdering(&t)
 	err = e.completeAdoptionUpload(ctx, t, a, u, parts, key, condition)

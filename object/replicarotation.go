@@ -18,8 +18,8 @@ func isNewerEnvelope(env, old *metapb.Envelope) bool {
 
 // updateReplica applies the key rotation, tags and locks of r to the existing local version.
 //
-// A rotation and a change of locks can arrive together. The rotation preceded a lock that was added
-// and followed a lock that was lifted, so it is tried both before and after the locks are updated.
+// A key rotation and a lock change can arrive together. The rotation must be applied before a lock
+// is added, but after a lock is removed, so it is tried both before and after the lock update.
 func (e *Engine) updateReplica(ctx context.Context, t target, r *Replica) error {
 	err := e.followRotation(ctx, t, &r.Adoption, r.LiftLocks)
 	if err != nil && !kind.Is(err, kind.InvalidRequest) {
@@ -42,11 +42,11 @@ func (e *Engine) FollowRotation(ctx context.Context, a *Adoption) error {
 }
 
 // followRotation replaces the envelope of the local version if a.Sealed has a newer one. It returns
-// kind.InvalidRequest if it refuses to.
+// kind.InvalidRequest if the replacement is not allowed.
 //
-// This cluster cannot check the new envelope, and a false envelope destroys the version. A locked
-// version therefore keeps its envelope. So does a version that is not a replica, unless the sender
-// may change originals.
+// This cluster cannot verify the new envelope, and an invalid envelope would make the version
+// permanently unreadable. The envelope of a locked version is therefore never replaced. If the
+// version is not a replica, its envelope is replaced only if changeOriginals is set.
 func (e *Engine) followRotation(ctx context.Context, t target, a *Adoption, changeOriginals bool) error {
 	d := a.Sealed
 	if d == nil || d.RewrappedMs == 0 {
@@ -60,8 +60,8 @@ func (e *Engine) followRotation(ctx context.Context, t target, a *Adoption, chan
 		return err
 	case !isNewerEnvelope(&metapb.Envelope{RewrappedMs: d.RewrappedMs, Salt: d.Envelope.Salt}, m.Envelope):
 		return nil
-	case !d.describes(m):
-		return errOtherCiphertext()
+	case !d.matchesManifest(m):
+		return errCiphertextMismatch()
 	case m.Replication != replication.Replica && !changeOriginals:
 		return kind.New(kind.InvalidRequest, "The key rotation cannot be applied because the destination version is not a replica, so the old key remains valid. Add the replication source with --lift-locks on the destination cluster")
 	}

@@ -12,12 +12,12 @@ import (
 	"holdfast/seal"
 )
 
-// RewrapRequest holds the parameters of Rewrap. Set either both customer keys or SSE.
+// RewrapRequest holds the parameters of Rewrap. Set either OldKey and NewKey, or SSE.
 type RewrapRequest struct {
 	Bucket, Key, VersionID string
 	OldKey, NewKey         *seal.CustomerKey
 	SSE                    seal.SSE // new SSE-KMS settings; the encryption context is preserved
-	// Authorize checks that the caller may change the version that was found.
+	// Authorize is called with the resolved version to check that the caller may change it.
 	Authorize func(*Info) error
 	Events    EventsFunc // used only for SSE-C, because other replicas have their own master keys
 }
@@ -25,8 +25,8 @@ type RewrapRequest struct {
 // Rewrap wraps the object key of a version under a different key, in place. The version's ID, ETag,
 // timestamps and data do not change. It returns kind.AccessDenied if the version is locked.
 //
-// If only NewKey opens the version, Rewrap succeeds without a change, so that it can be repeated.
-// If OldKey and NewKey are the same, it records the key's registered name.
+// Rewrap is idempotent: if the version is already wrapped under NewKey instead of OldKey, it
+// succeeds without making a change. If OldKey equals NewKey, it records the key's registered name.
 func (e *Engine) Rewrap(ctx context.Context, r RewrapRequest) (Info, error) {
 	if err := e.requireLevelForKeys(ctx, release.KeyRotation); err != nil {
 		return Info{}, err
@@ -53,7 +53,7 @@ func (e *Engine) tryRewrap(ctx context.Context, r *RewrapRequest) (Info, error) 
 		err = r.Authorize(&info)
 	}
 	if err == nil {
-		err = r.checkApplies(m)
+		err = r.checkApplicable(m)
 	}
 	if err != nil {
 		return info, err
@@ -76,8 +76,8 @@ func (e *Engine) tryRewrap(ctx context.Context, r *RewrapRequest) (Info, error) 
 	return infoFromManifest(t, m), nil
 }
 
-// checkApplies returns an error unless r can be applied to the encryption type of m.
-func (r *RewrapRequest) checkApplies(m *metapb.Manifest) error {
+// checkApplicable returns an error if r cannot be applied to the version m.
+func (r *RewrapRequest) checkApplicable(m *metapb.Manifest) error {
 	switch {
 	case m.Origin != nil:
 		return kind.New(kind.InvalidRequest, "The encryption of this version cannot be updated until its data has been imported. Read the version once to import it.")
@@ -85,14 +85,14 @@ func (r *RewrapRequest) checkApplies(m *metapb.Manifest) error {
 		return kind.New(kind.InvalidRequest, "The UpdateObjectEncryption operation doesn't support unencrypted source objects. To encrypt the object, copy it.")
 	case isSSEC(m.Envelope) && r.NewKey == nil:
 		return kind.New(kind.InvalidRequest, "The encryption type of an SSE-C object cannot be changed in place. To change its key, send both keys in the SSE-C copy headers.")
-	// A rule that excludes SSE-KMS objects would drop the version without reporting a failure.
+	// If the replication rule excludes SSE-KMS objects, the version would silently be skipped.
 	case m.Replication == replication.Pending && sseFromEnvelope(m.Envelope).Method == seal.SSES3 && r.SSE.Method == seal.SSEKMS:
 		return kind.New(kind.InvalidRequest, "A version cannot change from SSE-S3 to SSE-KMS while its replication status is PENDING. Retry after it has been replicated.")
 	}
 	return nil
 }
 
-// rewrapEnvelope returns the envelope that replaces the envelope of m.
+// rewrapEnvelope returns a new envelope for m, with the object key wrapped as specified by r.
 func (e *Engine) rewrapEnvelope(ctx context.Context, t target, m *metapb.Manifest, r *RewrapRequest) (*metapb.Envelope, error) {
 	key, err := e.unwrapObjectKey(ctx, m.Envelope, r.OldKey, t, m.VersionId)
 	if err != nil {
@@ -110,21 +110,21 @@ func (e *Engine) rewrapEnvelope(ctx context.Context, t target, m *metapb.Manifes
 		return nil, err
 	}
 	env.RewrappedMs = m.Envelope.RewrappedMs + 1
-	// If the key stays the same, the time barely advances, so that this envelope loses against a
-	// real rotation that another site has not delivered yet.
+	// If the key is unchanged, advance the timestamp by only 1 ms, so that a real rotation that has
+	// not yet arrived from another site takes precedence.
 	if !r.OldKey.Equal(r.NewKey) {
 		env.RewrappedMs = max(env.RewrappedMs, e.cfg.Now().UnixMilli())
 	}
 	return env, e.checkKeyMayWrite(ctx, t, env, nil)
 }
 
-// opensEnvelope reports whether key opens env, which belongs to the given version of t. A nil key
-// opens nothing. An error means that the envelope is unreadable, regardless of the key.
+// opensEnvelope reports whether key decrypts env, the envelope of the given version of t. It
+// returns false if key is nil. An error means that the envelope cannot be read with any key.
 func (e *Engine) opensEnvelope(ctx context.Context, t target, env *metapb.Envelope, version []byte, key *seal.CustomerKey) (bool, error) {
 	if key == nil {
 		return false, nil
 	}
-	// Unwrapping reports a bad binding as a wrong key, although the key may be the right one.
+	// Verify the binding first, because unwrapping would misreport a bad binding as a wrong key.
 	if v, err := id.FromBytes[id.Version](version); err == nil && e.cfg.BindingKey.Verify(ciphertext.Envelope(env), t.kmsLocation(v).Binding) != nil {
 		return false, kind.New(kind.Corrupt, "the encryption envelope does not match this object version")
 	}

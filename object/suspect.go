@@ -11,9 +11,9 @@ import (
 // the limit are reported again by the next scrub.
 const maxSuspectData = 100_000
 
-// suspectData is a set of data IDs whose shards are inconsistent, but for which it is unknown which
-// shards are corrupt. A read has the object's encryption key and can use it to identify the corrupt
-// shards, so reads of such data check all shards.
+// suspectData is the set of data IDs that have inconsistent shards, where the corrupt shards have
+// not been identified. Reads of such data check all shards, because a read has the object's
+// encryption key and can use it to identify the corrupt ones.
 type suspectData struct {
 	mu  sync.Mutex
 	ids map[id.Data]struct{}
@@ -43,12 +43,12 @@ func (e *Engine) ClearSuspect(data ...id.Data) {
 	}
 }
 
-func (d *suspectData) containsPart(p *metapb.Part) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if len(d.ids) == 0 || len(p.DataId) != id.Size {
+func (s *suspectData) containsPart(p *metapb.Part) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.ids) == 0 || len(p.DataId) != id.Size {
 		return false
 	}
-	_, ok := d.ids[id.Data(p.DataId)]
+	_, ok := s.ids[id.Data(p.DataId)]
 	return ok
 }

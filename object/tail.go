@@ -31,7 +31,7 @@ func (e *Engine) PutWithTail(ctx context.Context, r PutRequest, readTail func() 
 	}
 	defer objectKey.Zero()
 	if r.Checksum == nil {
-		r.Checksum = requestChecksum(metapb.Checksum_CRC64NVME)
+		r.Checksum = newChecksumRequest(metapb.Checksum_CRC64NVME)
 	}
 	if err := e.requireLevelForChecksum(ctx, r.Checksum.Algorithm); err != nil {
 		return PutResult{}, err

@@ -20,7 +20,7 @@ func TestBodyWithTailIsOneObject(t *testing.T) {
 			body := s.randomBytes(300_000 + tail)
 			rest := func() ([]byte, error) { return body[300_000:], nil }
 			res, err := s.PutWithTail(t.Context(), PutRequest{Bucket: "b", Key: "k", Body: bytes.NewReader(body[:300_000]), Size: 300_000, Customer: c,
-				Checksum: requestChecksum(metapb.Checksum_SHA256), Attributes: Attributes{Tags: "a=1"}}, rest)
+				Checksum: newChecksumRequest(metapb.Checksum_SHA256), Attributes: Attributes{Tags: "a=1"}}, rest)
 			must(t, err)
 			if sum := md5.Sum(body); c == nil && res.ETag != hex.EncodeToString(sum[:]) { //nolint:gosec // see above
 				t.Errorf("%s, tail of %d: ETag %s", name, tail, res.ETag)

@@ -81,8 +81,8 @@ func (e *Engine) lookupUpload(ctx context.Context, bucket, key, uploadID string,
 	return t, a.Upload, a.Parts, nil
 }
 
-// lookupClientUpload is like lookupUpload, but does not find the uploads that receive a replica or
-// an import. A client that added parts to them or completed them would falsify the version.
+// lookupClientUpload is like lookupUpload, but hides the uploads created by replication or import.
+// A client could otherwise tamper with the version by adding parts or completing the upload.
 func (e *Engine) lookupClientUpload(ctx context.Context, bucket, key, uploadID string, withParts bool) (target, *metapb.Upload, []*metapb.Part, error) {
 	t, u, parts, err := e.lookupUpload(ctx, bucket, key, uploadID, withParts)
 	if err == nil && (u.Initiator == ReplicationInitiator || u.Initiator == AdoptionInitiator) {
@@ -183,11 +183,11 @@ func choosePartChecksum(u *metapb.Upload, requested *Checksum) (_ *Checksum, nee
 	none := u.ChecksumAlgorithm == metapb.Checksum_NONE
 	switch {
 	case none && requested == nil:
-		return requestChecksum(metapb.Checksum_CRC64NVME), false, nil
+		return newChecksumRequest(metapb.Checksum_CRC64NVME), false, nil
 	case none:
 		return requested, requested.Algorithm != metapb.Checksum_CRC64NVME, nil
 	case requested == nil:
-		return requestChecksum(u.ChecksumAlgorithm), false, nil
+		return newChecksumRequest(u.ChecksumAlgorithm), false, nil
 	case requested.Algorithm != u.ChecksumAlgorithm:
 		return nil, false, kind.New(kind.InvalidRequest, "Checksum Type mismatch occurred, expected checksum Type: %s, actual checksum Type: %s", lowercaseAlgorithm(u.ChecksumAlgorithm), lowercaseAlgorithm(requested.Algorithm))
 	}

@@ -108,7 +108,7 @@ func (e *Engine) verifyVersion(ctx context.Context, t target, entry *metapb.Entr
 	}
 	f := resolvedVersion{target: t, manifest: m, Info: infoFromManifest(t, m)}
 	if m.Envelope != nil {
-		// the KMS key is disabled or deleted
+		// These errors mean that the KMS key is disabled or deleted.
 		if err := e.loadManagedKey(ctx, &f); kind.Is(err, kind.InvalidRequest) || kind.Is(err, kind.AccessDenied) {
 			stats.KeyUnavailable++
 			return nil
@@ -211,7 +211,7 @@ func (e *Engine) verifySpan(ctx context.Context, span md5Span, sink io.Writer, c
 		return nil // no MD5 was stored
 	}
 	md5Matched := span.matches(sum)
-	// suspect data may have corrupt parity even if the MD5 matches
+	// Suspect data may have corrupt parity even if the MD5 matches.
 	if md5Matched && !slices.ContainsFunc(span.parts, e.suspects.containsPart) {
 		return nil
 	}

@@ -13,7 +13,7 @@ func TestReadDetectsCorruptionWithAnyChecksum(t *testing.T) {
 	for _, a := range []metapb.Checksum_Algorithm{metapb.Checksum_CRC64NVME, metapb.Checksum_CRC32, metapb.Checksum_SHA256} {
 		s := newStore(t)
 		body := s.randomBytes(400_000)
-		_, err := s.Put(t.Context(), PutRequest{Bucket: "b", Key: "k", Body: bytes.NewReader(body), Size: int64(len(body)), Checksum: requestChecksum(a)})
+		_, err := s.Put(t.Context(), PutRequest{Bucket: "b", Key: "k", Body: bytes.NewReader(body), Size: int64(len(body)), Checksum: newChecksumRequest(a)})
 		must(t, err)
 		s.corruptBlock(0, 0)
 		if got, _, err := s.get(GetRequest{Key: "k"}); err == nil && !bytes.Equal(got, body) {
@@ -38,7 +38,7 @@ func TestReadVerifiesCompositeChecksum(t *testing.T) {
 		for n, size := range []int{5 << 20, 5<<20 + 1, 0} {
 			body := s.randomBytes(size)
 			whole = append(whole, body...)
-			parts = append(parts, s.uploadPartWithChecksum(PartRequest{Key: "k", UploadID: up, Number: n + 1, Checksum: requestChecksum(a)}, body))
+			parts = append(parts, s.uploadPartWithChecksum(PartRequest{Key: "k", UploadID: up, Number: n + 1, Checksum: newChecksumRequest(a)}, body))
 		}
 		_, err := s.CompleteUpload(t.Context(), CompleteRequest{Bucket: "b", Key: "k", UploadID: up, Parts: parts})
 		must(t, err)

@@ -179,7 +179,7 @@ func (e *Engine) listVersionEntries(ctx context.Context, b bucketRecord, r ListV
 	})
 }
 
-// versionMarker returns the marker of a page that starts after en. See resolveVersionMarker.
+// versionMarker returns the marker that resumes a listing after en. See resolveVersionMarker.
 func versionMarker(en *metapb.Entry) string {
 	return hex.EncodeToString(en.Current.GetVersionId()) + "." + strconv.FormatUint(en.Current.GetSequence(), 36)
 }

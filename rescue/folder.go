@@ -132,7 +132,7 @@ func candidatePaths(entry *Entry) (paths []string) {
 	}
 	sum := sha256.Sum256([]byte(entry.Key))
 	last := path.Join(AuxDirName, "keys", entry.Bucket, hex.EncodeToString(sum[:]), entry.Version)
-	// a key can have several null versions
+	// A key can have several null versions, so the last fallback includes the modification time.
 	return append(paths, last, fmt.Sprintf("%s-%d", last, entry.Modified.UnixMilli()))
 }
 
@@ -154,7 +154,7 @@ func (f *Folder) linkNoReplace(src, dst string) error {
 	}
 	err := f.root.Link(src, dst) // unlike rename, link never overwrites
 	if errors.Is(err, fs.ErrExist) {
-		if f.sameContent(src, dst) { // saved by a run that stopped before updating the list
+		if f.haveSameContent(src, dst) { // saved by a run that stopped before updating the list
 			return nil
 		}
 		return err
@@ -170,7 +170,7 @@ func (f *Folder) linkNoReplace(src, dst string) error {
 	return errors.Join(file.Close(), f.root.Rename(src, dst))
 }
 
-func (f *Folder) sameContent(a, b string) bool {
+func (f *Folder) haveSameContent(a, b string) bool {
 	one, err := f.root.Open(a)
 	if err != nil {
 		return false

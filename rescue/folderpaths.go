@@ -95,7 +95,7 @@ func (f *Folder) vacatePlainPath(entry *Entry) {
 		return
 	}
 	old := Entry{Bucket: entry.Bucket, Key: entry.Key, Version: h.version, Modified: h.modified}
-	// on failure, Put saves the version at a fallback path
+	// If the move fails, Put saves the new version at a fallback path.
 	if f.linkNoReplace(plainPath(entry), noncurrentPath(&old)) == nil {
 		_ = f.root.Remove(plainPath(entry))
 		entry.movedOlderFile = true

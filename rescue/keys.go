@@ -156,8 +156,8 @@ func (k *keyUnwrapper) unwrapKey(ctx context.Context, v *version) error {
 	if env.Method != 0 {
 		return k.unwrapManagedKey(ctx, v, kms.ObjectLocation{Binding: binding, BucketName: v.bucket.Name})
 	}
-	// SSE-C objects must be recoverable without the cluster secret. The bucket of a replica is then
-	// not authenticated, but its key and version ID still are.
+	// SSE-C objects must be recoverable without the cluster secret. Without the secret, the bucket
+	// of a replicated version cannot be authenticated, but its object key and version ID still are.
 	stored := ciphertext.Envelope(env)
 	if k.binding != nil && k.binding.Verify(stored, binding) != nil {
 		return errMoved

@@ -37,7 +37,8 @@ type versionList struct {
 	lock           *os.File
 
 	mu sync.Mutex
-	// maps each recovered version to the number of newer versions, as recorded in the list file
+	// recovered maps each recovered version to the number of newer versions of its key, as recorded
+	// in the list file.
 	recovered    map[xxh3.Uint128]int
 	newer        map[xxh3.Uint128]int    // updated numbers of newer versions, where they differ from the list file
 	reasons      map[xxh3.Uint128]string // why a version was only partially recovered

@@ -49,7 +49,7 @@ func readMetadata(drives []*disk.Drive) (*metadata, error) {
 	}
 	m := &metadata{buckets: map[id.Bucket]*metapb.Bucket{}}
 	for number, all := range replicas {
-		if mayMissCommits(all) {
+		if mayLackCommits(all) {
 			m.minority = append(m.minority, number)
 		}
 	}
@@ -74,9 +74,9 @@ func readMetadata(drives []*disk.Drive) (*metadata, error) {
 	return m, nil
 }
 
-// mayMissCommits reports whether the missing voters of a group could form a quorum. If so, they
-// may hold commits that none of the available replicas has.
-func mayMissCommits(available []*disk.Replica) bool {
+// mayLackCommits reports whether the missing voters of a group could form a quorum. If so, they may
+// hold commits that none of the available replicas has.
+func mayLackCommits(available []*disk.Replica) bool {
 	for _, newest := range slices.SortedFunc(slices.Values(available), func(a, b *disk.Replica) int { return compareLogPositions(b.Last, a.Last) }) {
 		if voters := newest.Voters(); len(voters) > 0 {
 			quorum := len(voters)/2 + 1

@@ -145,7 +145,8 @@ func (r *run) resend(ctx context.Context, s *savedDir, entries []Entry) error {
 	return nil
 }
 
-// putSaved sends a saved version to the target. Only a Store can accept one whose key is missing.
+// putSaved sends a saved version to the target. A version that is still encrypted is sent only if
+// the target is a Store.
 func (r *run) putSaved(ctx context.Context, item *Item) (err error) {
 	if _, isStore := r.cfg.Target.(*Store); isStore || item.State != Sealed {
 		err = r.cfg.Target.Put(ctx, item)

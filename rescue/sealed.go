@@ -34,8 +34,8 @@ func (v *version) binding() seal.Binding {
 	return seal.Binding{Bucket: v.bucketID, Key: v.key, Version: id.Version(v.manifest.VersionId)}
 }
 
-// describeSealed returns the description with which v can be sent without its key. It returns nil
-// unless keyErr, the result of unwrapKey, means that only the SSE-C key is missing.
+// describeSealed returns the information needed to send v as ciphertext. It returns nil unless
+// keyErr, the error from unwrapKey, indicates that only the SSE-C key is missing.
 func (v *version) describeSealed(keyErr error) *sealedVersion {
 	if keyErr != errNoKey { //nolint:errorlint // it is never wrapped
 		return nil
@@ -47,8 +47,8 @@ func (v *version) describeSealed(keyErr error) *sealedVersion {
 	return &sealedVersion{d, v.manifest.Parts}
 }
 
-// acceptsSealed reports whether the store can receive an item in the Sealed state. If the operator
-// can change that, it adds a hint to the item's reason.
+// acceptsSealed reports whether the store can receive an item in the Sealed state. If it cannot,
+// but could with different options or credentials, acceptsSealed appends a hint to item.Reason.
 func (s *Store) acceptsSealed(ctx context.Context, item *Item) (bool, error) {
 	if item.sealed == nil {
 		return false, nil
@@ -95,9 +95,9 @@ func (s *Store) uploadSealed(ctx context.Context, bucket, key string, item *Item
 	}
 }
 
-// sendSealedParts sends the part after the first skipped parts, or the whole object if it is not
-// multipart. It returns the value of ciphertext.Header in the response.
-func (s *Store) sendSealedParts(ctx context.Context, bucket, key string, item *Item, header http.Header, skipped int) (answer string, err error) {
+// sendSealedParts sends the part at index skipped, or the whole object if it is not multipart. It
+// returns the value of ciphertext.Header in the response.
+func (s *Store) sendSealedParts(ctx context.Context, bucket, key string, item *Item, header http.Header, skipped int) (response string, err error) {
 	d, parts := item.sealed.descriptor, item.sealed.parts
 	if d.Skipped = skipped; d.Multipart {
 		parts = parts[skipped : skipped+1]
@@ -119,10 +119,10 @@ func (s *Store) sendSealedParts(ctx context.Context, bucket, key string, item *I
 		h, err := s.client.PutFrom(ctx, bucket, key, nil, header, ciphertext.BodySize(parts), func(w io.Writer) error {
 			return writeFrames(w, parts, f.contents())
 		})
-		answer = h.Get(ciphertext.Header)
+		response = h.Get(ciphertext.Header)
 		return err
 	})
-	return answer, err
+	return response, err
 }
 
 // writeFrames writes the given parts to w. The reader src holds their ciphertext, concatenated.

@@ -79,7 +79,7 @@ func (s *spool) Write(p []byte) (written int, err error) {
 		s.buffer = append(s.buffer[:0], chunk...)
 		s.xorKeyStream(s.buffer, s.size)
 		if _, err := s.file.WriteAt(s.buffer, s.size); err != nil {
-			// some bytes may have reached the disk, so do not reuse the key stream
+			// Some bytes may have reached the disk, so do not reuse the key stream.
 			s.starts = append(s.starts, s.size)
 			return written, err
 		}

@@ -66,7 +66,7 @@ func NewStore(c *client.Client, region, bucket, prefix, scratchDir string) *Stor
 	return &Store{client: c, region: region, bucket: bucket, prefix: prefix, scratch: scratchDir, sent: sentKeys{dir: scratchDir}, buckets: map[string]*targetBucket{}}
 }
 
-// Close closes the file of sent keys.
+// Close closes the file that records which keys have been sent.
 func (s *Store) Close() error { return s.sent.close() }
 
 // Sync implements Target. It does nothing, because acknowledged uploads are already durable.

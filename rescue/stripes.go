@@ -32,10 +32,9 @@ type shardSet struct {
 	shards [][]disk.Shard // by shard index; a shard can have copies on several drives
 }
 
-// find returns the generations of dataID that have enough shards to decode the data, starting with
-// the most complete one. There are several if the cluster stopped while it re-encoded the data. The
-// length argument is the size of the data in bytes. It returns an error if there is no such
-// generation.
+// find returns the generations of dataID that have enough shards to decode the data, most complete
+// first, or an error if there are none. Several generations can exist if the cluster stopped while
+// re-encoding the data. The length argument is the size of the data in bytes.
 func (s *shardFinder) find(dataID id.Data, length int64) ([]*shardSet, error) {
 	var found []*shardSet
 	for _, drive := range s.drives {

@@ -13,7 +13,7 @@ import (
 const ReboundVersion = 3
 
 const (
-	// purposeBinding derives the binding key from the cluster's root key.
+	// purposeBinding is the label for deriving the binding key from the cluster's root key.
 	purposeBinding = "sse-c-binding"
 	domainBinding  = "holdfast/sse-c-binding/v1"
 )
@@ -36,8 +36,9 @@ func NewBindingKey(root RootKey) (*BindingKey, error) {
 	return &BindingKey{newRedactedKey(b)}, nil
 }
 
-// Rebind returns the envelope to store for version b, given a version 1 envelope that was created
-// for the same key and version ID in the bucket origin. It needs no customer key.
+// Rebind binds an envelope from another bucket to the object version b, and returns the envelope to
+// store. e must be a version 1 envelope that was created in the origin bucket for the same object
+// key and version ID. Rebind does not need the customer key.
 func (k *BindingKey) Rebind(e Envelope, origin id.Bucket, b Binding) (Envelope, error) {
 	if err := e.Validate(); err != nil {
 		return Envelope{}, err
@@ -47,27 +48,27 @@ func (k *BindingKey) Rebind(e Envelope, origin id.Bucket, b Binding) (Envelope, 
 	}
 	e.Version, e.OriginBucket = ReboundVersion, origin[:]
 	var err error
-	e.BindingTag, err = k.tag(e, b)
+	e.BindingTag, err = k.bindingTag(e, b)
 	return e, err
 }
 
-// Verify checks that an envelope was accepted for version b. It returns kind.SSECWrongKey if the
-// envelope belongs to another version, as Unwrap does. Envelopes of other formats pass, because
-// their key derivation already covers b.
+// Verify checks that a rebound envelope is bound to the object version b. Like Unwrap, it returns
+// kind.SSECWrongKey if the envelope belongs to another object version. It returns nil for envelopes
+// in other formats, because their key derivation already includes b.
 func (k *BindingKey) Verify(e Envelope, b Binding) error {
 	if e.Version != ReboundVersion {
 		return nil
 	}
-	want, err := k.tag(e, b)
+	want, err := k.bindingTag(e, b)
 	if err == nil && !hmac.Equal(want, e.BindingTag) {
 		err = ErrWrongKey()
 	}
 	return err
 }
 
-// Original returns the version 1 envelope that e was created from, and the binding with which
-// Unwrap opens it. Envelopes of other formats are returned unchanged. Original does not
-// authenticate the origin bucket, so call BindingKey.Verify first.
+// Original returns the version 1 envelope that e was created from, and the binding to pass to
+// Unwrap. Envelopes in other formats are returned unchanged. Original does not authenticate the
+// origin bucket, so call BindingKey.Verify first.
 func (e Envelope) Original(b Binding) (Envelope, Binding, error) {
 	if e.Version != ReboundVersion {
 		return e, b, nil
@@ -79,7 +80,7 @@ func (e Envelope) Original(b Binding) (Envelope, Binding, error) {
 	return Envelope{Version: EnvelopeVersion, Salt: e.Salt, WrappedKey: e.WrappedKey, Commitment: e.Commitment}, b, nil
 }
 
-func (k *BindingKey) tag(e Envelope, b Binding) ([]byte, error) {
+func (k *BindingKey) bindingTag(e Envelope, b Binding) ([]byte, error) {
 	if k == nil {
 		return nil, ErrZeroed
 	}

@@ -145,7 +145,7 @@ func TestSmallValueIsBoundToKeyAndLabel(t *testing.T) {
 		OpenSmall(string, []byte) ([]byte, error)
 	}
 	for name, k := range map[string]small{"object": o, "data": d} {
-		for _, plain := range [][]byte{{}, []byte("x"), seededBytes("p", 32), seededBytes("p", seal.MaxSmall)} {
+		for _, plain := range [][]byte{{}, []byte("x"), seededBytes("p", 32), seededBytes("p", seal.MaxSmallSize)} {
 			sealed, err := k.SealSmall("crc", plain, newSeededRand("r"))
 			if err != nil || len(sealed) != len(plain)+29 {
 				t.Fatalf("%s: %d bytes, %v", name, len(sealed), err)
@@ -169,7 +169,7 @@ func TestSmallValueIsBoundToKeyAndLabel(t *testing.T) {
 				}
 			}
 		}
-		if _, err := k.SealSmall("crc", make([]byte, seal.MaxSmall+1), newSeededRand("r")); err == nil {
+		if _, err := k.SealSmall("crc", make([]byte, seal.MaxSmallSize+1), newSeededRand("r")); err == nil {
 			t.Error("oversized value was sealed")
 		}
 		if _, err := k.OpenSmall("crc", append([]byte{2}, make([]byte, 40)...)); !errors.Is(err, seal.ErrFormat) {

@@ -48,7 +48,7 @@ type Envelope struct {
 	Salt       []byte
 	WrappedKey []byte
 	Commitment []byte
-	// OriginBucket and BindingTag are set only in format ReboundVersion.
+	// OriginBucket and BindingTag are set only if Version is ReboundVersion.
 	OriginBucket, BindingTag []byte
 }
 

@@ -13,11 +13,13 @@ const (
 	domainFingerprint = "holdfast/key-fingerprint/v1"
 )
 
-// Fingerprint returns a value that identifies the key among the fingerprints with the same salt:
+// Fingerprint returns a salted hash that identifies the key. Two fingerprints are comparable only
+// if they use the same salt. The fingerprint is computed as:
 //
 //	HKDF-SHA256(secret = customer key, salt, info = LP("holdfast/key-fingerprint/v1"), length = 32)
 //
-// It can be stored. It opens no envelope, and fingerprints with different salts cannot be linked.
+// It is safe to store: it cannot be used to open an envelope, and fingerprints with different salts
+// cannot be linked to each other.
 func (c *CustomerKey) Fingerprint(salt []byte) ([]byte, error) {
 	s, err := c.material()
 	if err != nil {
@@ -33,7 +35,8 @@ func (c *CustomerKey) Fingerprint(salt []byte) ([]byte, error) {
 	return fingerprint, nil
 }
 
-// Equal reports whether c and other are the same key. A nil or zeroed key equals no key.
+// Equal reports whether c and other are the same key. It returns false if either key is nil or has
+// been zeroed.
 func (c *CustomerKey) Equal(other *CustomerKey) bool {
 	a, errA := c.material()
 	b, errB := other.material()

@@ -12,8 +12,8 @@ import (
 
 const domainSmall = "holdfast/small/v1"
 
-// MaxSmall is the maximum plaintext size in bytes for SealSmall.
-const MaxSmall = 4096
+// MaxSmallSize is the maximum plaintext size in bytes for SealSmall.
+const MaxSmallSize = 4096
 
 // SealSmall encrypts a short value, such as a checksum of the plaintext. The encryption key is
 // derived from k and label, so the same label is required for decryption.
@@ -54,8 +54,8 @@ func (d *DataKey) OpenSmall(label string, sealed []byte) ([]byte, error) {
 }
 
 func sealSmall(key []byte, label string, plaintext []byte, rand io.Reader) ([]byte, error) {
-	if len(plaintext) > MaxSmall {
-		return nil, fmt.Errorf("seal: value of %d bytes exceeds the SealSmall limit of %d", len(plaintext), MaxSmall)
+	if len(plaintext) > MaxSmallSize {
+		return nil, fmt.Errorf("seal: value of %d bytes exceeds the SealSmall limit of %d", len(plaintext), MaxSmallSize)
 	}
 	aead, nonceKey, err := deriveSmallKeys(key, label)
 	if err != nil {
@@ -82,7 +82,7 @@ func openSmall(key []byte, label string, sealed []byte) ([]byte, error) {
 	if len(sealed) > 0 && sealed[0] != FormatVersion {
 		return nil, fmt.Errorf("%w: sealed value version %d", ErrFormat, sealed[0])
 	}
-	if len(sealed) < 1+nonceSize+Overhead || len(sealed) > 1+nonceSize+MaxSmall+Overhead {
+	if len(sealed) < 1+nonceSize+Overhead || len(sealed) > 1+nonceSize+MaxSmallSize+Overhead {
 		return nil, kind.New(kind.Corrupt, "seal: sealed value has invalid length %d", len(sealed))
 	}
 	aead, _, err := deriveSmallKeys(key, label)

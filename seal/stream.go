@@ -20,10 +20,10 @@ const (
 	Overhead = 16
 	// SealedChunkSize is the stored size in bytes of a full chunk.
 	SealedChunkSize = ChunkSize + Overhead
-	// MaxStream is the maximum plaintext size of a stream in bytes. It equals the maximum size of
-	// an S3 object. A stream of this size has about 80 million chunks, far below the chunk
+	// MaxStreamSize is the maximum plaintext size of a stream in bytes. It equals the maximum size
+	// of an S3 object. A stream of this size has about 80 million chunks, far below the chunk
 	// counter's limit of 2^88.
-	MaxStream = 5 << 40
+	MaxStreamSize = 5 << 40
 )
 
 const domainStream = "holdfast/stream/v1"
@@ -43,7 +43,7 @@ func SealedLen(n int64) int64 { return n + (lastChunk(n)+1)*Overhead }
 // PlainLen returns the plaintext length for n bytes of ciphertext, or an error if n is not a valid
 // ciphertext length.
 func PlainLen(n int64) (int64, error) {
-	if n >= Overhead && n <= SealedLen(MaxStream) {
+	if n >= Overhead && n <= SealedLen(MaxStreamSize) {
 		chunks := (n + SealedChunkSize - 1) / SealedChunkSize
 		if plain := n - chunks*Overhead; plain >= 0 && SealedLen(plain) == n {
 			return plain, nil
@@ -54,7 +54,7 @@ func PlainLen(n int64) (int64, error) {
 
 // isValidRange reports whether [off, off+n) lies within a stream of size bytes.
 func isValidRange(off, n, size int64) bool {
-	return off >= 0 && n >= 0 && size >= 0 && size <= MaxStream && off <= size && n <= size-off
+	return off >= 0 && n >= 0 && size >= 0 && size <= MaxStreamSize && off <= size && n <= size-off
 }
 
 // Locate finds the ciphertext for the plaintext range [off, off+n). size is the plaintext length of
@@ -91,7 +91,7 @@ type chunkCipher struct {
 // even if one data key were used for two streams. The stream ID is also included in the additional
 // data.
 func newChunkCipher(k *DataKey, streamID [16]byte, size int64) (*chunkCipher, error) {
-	if size < 0 || size > MaxStream {
+	if size < 0 || size > MaxStreamSize {
 		return nil, fmt.Errorf("seal: invalid stream size %d", size)
 	}
 	key, err := k.keyBytes()

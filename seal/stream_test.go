@@ -48,12 +48,12 @@ func TestSealedLenAndPlainLenAreInverse(t *testing.T) {
 			wantKind(t, err, kind.Corrupt)
 		}
 	}
-	for _, n := range []int64{math.MinInt64, math.MaxInt64, seal.SealedLen(seal.MaxStream) + 1} {
+	for _, n := range []int64{math.MinInt64, math.MaxInt64, seal.SealedLen(seal.MaxStreamSize) + 1} {
 		if got, err := seal.PlainLen(n); err == nil {
 			t.Errorf("PlainLen(%d) = %d", n, got)
 		}
 	}
-	if got, err := seal.PlainLen(seal.SealedLen(seal.MaxStream)); got != seal.MaxStream || err != nil {
+	if got, err := seal.PlainLen(seal.SealedLen(seal.MaxStreamSize)); got != seal.MaxStreamSize || err != nil {
 		t.Errorf("the largest stream: %d, %v", got, err)
 	}
 }
@@ -114,7 +114,7 @@ func TestLocateOutOfRange(t *testing.T) {
 }
 
 func TestLocateInMaxStream(t *testing.T) {
-	off, length, first, skip := seal.Locate(seal.MaxStream-1, 1, seal.MaxStream)
+	off, length, first, skip := seal.Locate(seal.MaxStreamSize-1, 1, seal.MaxStreamSize)
 	if first != 83886079 || off != first*full || length != full || skip != chunk-1 {
 		t.Errorf("last byte: %d %d %d %d", off, length, first, skip)
 	}
@@ -257,7 +257,7 @@ func TestSealReaderOmitsFinalChunkOnSourceError(t *testing.T) {
 }
 
 func TestSealReaderRejectsInvalidSizes(t *testing.T) {
-	for _, size := range []int64{-1, seal.MaxStream + 1, math.MaxInt64} {
+	for _, size := range []int64{-1, seal.MaxStreamSize + 1, math.MaxInt64} {
 		d := seal.DataKeyFromBytes(seededBytes("d", 32), seededID("s"))
 		if n, err := seal.NewSealReader(d, seededID("s"), bytes.NewReader(nil), size).Read(make([]byte, full)); n != 0 || err == nil {
 			t.Errorf("size %d: %d, %v", size, n, err)

@@ -78,7 +78,7 @@ func (s *server) newImporter(engine *object.Engine, api *s3.Server, accessStore 
 
 // newBootstrap creates the component that applies the --bootstrap file.
 func (s *server) newBootstrap(engine *object.Engine, api *s3.Server, accessStore *access.Store) *bootstrap.Applier {
-	a := &bootstrap.Applier{Source: s.cfg.Bootstrap, S3: client.NewLocal(api, s.rootCredentials(), s.cfg.Region), Users: accessStore, Quotas: engine, Explain: ExplainPermission, Logger: s.cfg.Logger}
+	a := &bootstrap.Applier{Source: s.cfg.Bootstrap, S3: client.NewLocal(api, s.rootCredentials(), s.cfg.Region), Users: accessStore, Quotas: engine, Explain: ExplainPermissionError, Logger: s.cfg.Logger}
 	a.Metadata, a.Node = s.core.meta, standaloneNodeID(s.core.storage.cluster)
 	if s.network != nil {
 		a.Node = s.network.self.ID

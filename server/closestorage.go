@@ -17,8 +17,8 @@ import (
 // Shutdown timeouts. It is safe to stop waiting for a hung disk, because every acknowledged write
 // is in the logs, and the logs are replayed at the next start.
 const (
-	// replicaStopTimeout is how long shutdown waits for the metadata replicas to stop. The same
-	// timeout applies separately to stopping a drive repair, which happens first.
+	// replicaStopTimeout is how long shutdown waits for the metadata replicas to stop. Before that,
+	// shutdown waits up to the same time for any drive repair to stop.
 	replicaStopTimeout = 5 * time.Second
 	// driveCloseTimeout is how long shutdown waits for all drives to flush their memtables and
 	// close. Flushing can take more than ten seconds on a busy machine. A drive that does not

@@ -173,11 +173,11 @@ type Ready struct {
 type config struct {
 	Config
 	// keys manages the root key, from which all other keys are derived (see openKeyring). The root
-	// field holds the key itself, and is zero until the key is known.
+	// field holds the root key itself, and is zero until that key is known.
 	keys       *keyring.Keeper
 	root       secret.Cluster
 	newCluster bool // no formatted drive was found at startup
-	// secretIsGenerated is true if Secret was generated at this start or an earlier one.
+	// secretIsGenerated is true if the server generated Secret, either now or at an earlier start.
 	secretIsGenerated bool
 	// shardBufferBytes is the value for fanout.Config.BufferLimit. It is derived from the cgroup's
 	// memory limit.

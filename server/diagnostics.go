@@ -15,14 +15,14 @@ import (
 	"holdfast/internal/telemetry"
 )
 
-// newDiagnostics creates the backend of the speed test and the support bundle. It runs before the
-// other components exist, so that a bundle can include a node that is still starting.
+// newDiagnostics creates the backend for speed tests and support bundles. It is called before the
+// other components are created, so that a bundle can include a node that is still starting.
 func (s *server) newDiagnostics(recent *telemetry.RecentLog) (*diagnostics.Node, error) {
 	settings := s.cfg.shareableSettings()
 	return diagnostics.New(diagnostics.Config{
 		View:  func() *cluster.View { return s.directory.View() },
 		Dial:  func(address string) grpc.ClientConnInterface { return s.network.pool.Conn(address) },
-		Drive: s.measurableDrive, Put: s.putProbe, Version: s.cfg.Version, Started: s.startTime,
+		Drive: s.speedTestDrive, Put: s.putProbe, Version: s.cfg.Version, Started: s.startTime,
 		WriteLog:     recent.Dump,
 		WriteMetrics: func(w io.Writer) error { return s.metrics.Dump(w) },
 		WriteSettings: func(w io.Writer) error {
@@ -33,7 +33,7 @@ func (s *server) newDiagnostics(recent *telemetry.RecentLog) (*diagnostics.Node,
 	})
 }
 
-func (s *server) measurableDrive(driveID id.Drive) (diagnostics.Drive, bool) {
+func (s *server) speedTestDrive(driveID id.Drive) (diagnostics.Drive, bool) {
 	c := s.currentCore()
 	if c == nil {
 		return nil, false
@@ -51,9 +51,9 @@ func (s *server) putProbe(ctx context.Context, body io.Reader, size int64) (diag
 	return engine.PutProbe(ctx, body, size)
 }
 
-// shareableSettings returns the settings for a support bundle, keyed by their names in Config. It
-// lists them one by one, so that a new setting is not shared until it has been reviewed. For a
-// secret, it reports only whether one is set.
+// shareableSettings returns the settings to include in a support bundle, keyed by Config field
+// name. It uses an explicit allowlist, so that a new setting is not shared until it has been
+// reviewed. For each secret, it reports only whether the secret is set.
 func (c *Config) shareableSettings() map[string]any {
 	n := &c.Network
 	settings := map[string]any{
@@ -80,9 +80,10 @@ func (c *Config) shareableSettings() map[string]any {
 	return settings
 }
 
-// urlOrigin returns the scheme and host of a URL. The other parts can hold credentials.
-func urlOrigin(text string) string {
-	u, err := url.Parse(text)
+// urlOrigin returns the scheme and host of a URL. It omits the other parts, which may contain
+// credentials.
+func urlOrigin(rawURL string) string {
+	u, err := url.Parse(rawURL)
 	if err != nil || u.Host == "" {
 		return ""
 	}

@@ -13,13 +13,13 @@ import (
 	"holdfast/internal/plaintext"
 )
 
-// hiddenFromService lists the directories that the server cannot access when it runs under the
+// protectedHomeDirs lists the directories that the server cannot access when it runs under the
 // packaged systemd unit, which sets ProtectHome.
-var hiddenFromService = []string{"/home", "/root", "/run/user"}
+var protectedHomeDirs = []string{"/home", "/root", "/run/user"}
 
-// ExplainPermission extends a file permission error with the name of the current user and a command
-// that fixes the problem. It returns other errors unchanged.
-func ExplainPermission(err error) error {
+// ExplainPermissionError extends a file permission error with the name of the current user and a
+// command that fixes the problem. It returns other errors unchanged.
+func ExplainPermissionError(err error) error {
 	var pathErr *fs.PathError
 	if !errors.Is(err, fs.ErrPermission) || !errors.As(err, &pathErr) {
 		return err
@@ -34,7 +34,7 @@ func permissionHelp(path string) string {
 		username = u.Username
 	}
 	if os.Getenv("INVOCATION_ID") != "" { // set by systemd
-		for _, dir := range hiddenFromService {
+		for _, dir := range protectedHomeDirs {
 			if isWithinDir(path, dir) {
 				return fmt.Sprintf("the systemd service cannot access anything below %s: use another directory", dir)
 			}

@@ -76,7 +76,7 @@ func (f *frontend) serveAudited(w http.ResponseWriter, r *http.Request, api http
 	auditing.Serve(f.audit, w, r, from, api)
 }
 
-// serveIAM is like serveAudited, but also reports the request to the trace.
+// serveIAM is like serveAudited, but also publishes the request to any trace listeners.
 func (f *frontend) serveIAM(w http.ResponseWriter, r *http.Request, api http.Handler) {
 	if !f.traces.HasListeners() {
 		f.serveAudited(w, r, api)
@@ -131,8 +131,8 @@ func isBrowserRootRequest(r *http.Request) bool {
 
 // setBodyDeadline limits the time to receive the request body. The deadline is needed even if the
 // handler ignores the body, because net/http reads some of the remaining body before it releases
-// the connection. No deadline is set if the request has no body. net/http clears the deadline only
-// at the end of a body, so it would never be cleared.
+// the connection. A request without a body gets no deadline, because net/http clears the deadline
+// only when it reaches the end of a body.
 func (f *frontend) setBodyDeadline(w http.ResponseWriter, r *http.Request) {
 	if r.Body != nil && r.Body != http.NoBody {
 		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(cmp.Or(f.bodyTimeout, bodyTimeout)))

@@ -13,8 +13,9 @@ import (
 var errSecretMissing = errors.New("the cluster secret is required to open existing drives; " +
 	"set --cluster-secret-file or HOLDFAST_CLUSTER_SECRET")
 
-// loadOrGenerateSecret sets c.Secret if the operator supplied none, and reports whether the secret
-// is new. A new secret exists only in memory until openStorage has found that all drives are empty.
+// loadOrGenerateSecret sets c.Secret if the operator did not supply one, and reports whether the
+// secret was newly generated. A new secret is not persisted until openStorage has confirmed that
+// all drives are empty.
 func (c *config) loadOrGenerateSecret() (isNew bool, err error) {
 	if !c.Secret.IsZero() {
 		return false, nil

@@ -55,8 +55,8 @@ func TestSecretIsNeverGeneratedForExistingData(t *testing.T) {
 	dir := f.Config.Data[0]
 	f.Config.Secret = secret.Cluster{}
 	for _, step := range []struct{ remove, want string }{
-		{"nothing", "the cluster secret is missing"},
-		{"keyring.json", "the cluster secret is missing"}, // like a drive of release 0.1.0
+		{"nothing", "the cluster secret is required"},
+		{"keyring.json", "the cluster secret is required"}, // like a drive of release 0.1.0
 		{".", "are empty; mount the drives"},
 	} {
 		if err := os.RemoveAll(filepath.Join(dir, step.remove)); err != nil {

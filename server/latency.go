@@ -14,14 +14,15 @@ import (
 	nodeclient "holdfast/node/client"
 )
 
-// roundTrips holds the durations of the successful polls of other nodes. The polls run even on an
-// idle cluster and do not wait for a disk, so they measure the network.
+// roundTrips holds a histogram of round-trip times for each peer, taken from successful status
+// polls. The polls run even on an idle cluster and never wait for a disk, so they measure network
+// latency.
 type roundTrips struct {
 	mu        sync.Mutex
 	byAddress map[string]*latency.Histogram
 }
 
-// pollPeer fetches the status of the node at address, and records the round trip.
+// pollPeer fetches the status of the node at address and records the round-trip time.
 func (n *network) pollPeer(ctx context.Context, address string) (nodeclient.Report, error) {
 	start := time.Now()
 	report, err := nodeclient.FetchReport(ctx, n.pool.Conn(address))
@@ -43,7 +44,8 @@ func (r *roundTrips) observe(address string, d time.Duration) {
 	r.byAddress[address].Observe(d)
 }
 
-// snapshot returns the round trips to the nodes in v, and discards the histograms of other nodes.
+// snapshot returns the round-trip histograms for the nodes in v. It discards the histograms of
+// nodes that are no longer in v.
 func (r *roundTrips) snapshot(v *cluster.View) (peers []telemetry.PeerLatency) {
 	names := map[string]string{}
 	for i := range v.Nodes {
@@ -60,7 +62,7 @@ func (r *roundTrips) snapshot(v *cluster.View) (peers []telemetry.PeerLatency) {
 	return peers
 }
 
-// latencies returns this node's latency histograms. The core must exist.
+// latencies returns this node's latency histograms. It must not be called before initCore.
 func (s *server) latencies() telemetry.Latencies {
 	c := s.currentCore()
 	all := telemetry.Latencies{Commits: c.meta.CommitLatency()}

@@ -34,9 +34,9 @@ func (s *server) hasLostShards(st *storage) bool {
 	return s.directory.View().Level >= release.LostShardScrubs && len(st.drivesWithLostShards()) > 0
 }
 
-// findLostShards starts a cluster-wide scrub if a local drive has lost any shards. It retries until
-// every node has completed a scrub.
-func (s *server) findLostShards(ctx context.Context) {
+// watchLostShards periodically checks the local drives for lost shards, and starts a cluster-wide
+// scrub if there are any. It retries until every node has completed a scrub.
+func (s *server) watchLostShards(ctx context.Context) {
 	st := s.currentCore().storage
 	s.operator.SetLostShardsCheck(func() bool { return s.hasLostShards(st) })
 	var search lossSearch

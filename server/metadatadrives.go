@@ -29,8 +29,8 @@ func (c *Config) validateMetadataDirs() error {
 	return nil
 }
 
-// dataDriveIDs returns the open data drives. A new cluster is formed from these drives alone. Its
-// replicas then move to the metadata drives, as they do in an existing cluster.
+// dataDriveIDs returns the IDs of the open data drives. A new cluster is formed from these drives
+// only. Its replicas then move to the metadata drives, as they do in an existing cluster.
 func (s *storage) dataDriveIDs() (ids []id.Drive) {
 	for _, d := range s.drives {
 		if !s.cfg.isMetadataDir(d.Status().Path) {
@@ -40,7 +40,8 @@ func (s *storage) dataDriveIDs() (ids []id.Drive) {
 	return ids
 }
 
-// currentView returns the view of the cluster, which is empty until the directory is set.
+// currentView returns the current cluster view, or an empty view if the cluster directory has not
+// been set yet.
 func (s *storage) currentView() *cluster.View {
 	if s.setup != nil {
 		return s.setup.view()
@@ -62,7 +63,8 @@ func (s *server) dataDriveStatuses(c *core) (statuses []node.Status) {
 	return statuses
 }
 
-// metadataDriveNotes returns a note if the metadata drives are waiting for an upgrade to finish.
+// metadataDriveNotes returns a status note if the metadata drives cannot be used until an upgrade
+// has finished.
 func (s *server) metadataDriveNotes() []string {
 	if level := s.directory.View().Level; len(s.cfg.Metadata) == 0 || level >= release.MetadataDrives {
 		return nil

@@ -119,7 +119,7 @@ func (s *server) describeMissingMembers() string {
 	if f == nil { // standalone server
 		return s.reviver.MissingDrivesSummary()
 	}
-	switch silent := f.UnreachableNodes(); len(silent) {
+	switch silent := f.UnreachableAddresses(); len(silent) {
 	case 0:
 		return s.reviver.MissingDrivesSummary()
 	case 1:

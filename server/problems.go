@@ -85,9 +85,9 @@ func clockProblem(now time.Time, peerClocks []time.Time) string {
 	return fmt.Sprintf("its clock is %s %s the other nodes. Synchronize it, for example with chrony; at 15 minutes of skew, client requests are rejected", median.Abs(), side)
 }
 
-// maxExpiryWarning is the length of the period before a certificate expires during which the status
-// shows a warning. The period is shorter for short-lived certificates, because they are renewed
-// closer to their expiry.
+// maxExpiryWarning is the maximum time before a certificate expires that the status starts to show
+// a warning. Short-lived certificates get a shorter warning period, because they are renewed closer
+// to their expiry.
 const maxExpiryWarning = 14 * 24 * time.Hour
 
 // certificateProblem returns a warning if the certificate is not currently valid or expires soon,

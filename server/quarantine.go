@@ -11,7 +11,7 @@ import (
 const (
 	// quarantinePollInterval is the time between scans for quarantined directories.
 	quarantinePollInterval = 10 * time.Second
-	// quarantineAdvice tells the operator when it is safe to delete quarantined metadata.
+	// quarantineAdvice is the message that explains when quarantined metadata is safe to delete.
 	quarantineAdvice = "delete it once status shows full redundancy and no objects are missing; until then it may be the last copy of some metadata"
 )
 

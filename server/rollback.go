@@ -7,10 +7,10 @@ import (
 	"holdfast/internal/release"
 )
 
-// newRollbackGuard returns a function for operations.Config.LevelActive on a standalone server. It
-// raises the format of the drives once the protocol level is too high for release 0.3.0. That
-// release and earlier ones check the level only in a cluster, but do not start if any drive has a
-// newer format.
+// newRollbackGuard returns the operations.Config.LevelActive callback for a standalone server. Once
+// the protocol level is too high for release 0.3.0, the callback raises the format version of the
+// drives to prevent a rollback. Releases up to 0.3.0 do not check the level on a standalone server,
+// but they fail to start if any drive has a newer format.
 func (s *server) newRollbackGuard(st *storage) func(release.Level) {
 	raiseFormats := sync.OnceFunc(func() {
 		st.mu.Lock()

@@ -13,7 +13,7 @@ import (
 	"holdfast/node/drive"
 )
 
-// openKeyring loads the root key from the data directories. If the key is not there, a later
+// openKeyring loads the root key from the data directories. If the key is not found, a later
 // startup step either generates it (for a new cluster) or fetches it from the other nodes.
 func openKeyring(cfg *config) (err error) {
 	secretIsNew, err := cfg.loadOrGenerateSecret()
@@ -41,7 +41,8 @@ func openKeyring(cfg *config) (err error) {
 			cfg.keys.UseSecretAsRoot()
 		}
 	}
-	// Existing data requires its own secret, and only a record can prove that a stored one is right.
+	// Existing data must be opened with its original secret. A new secret cannot match, and a
+	// secret loaded from the drives cannot be verified without a keyring record.
 	if hasRecord := cfg.keys.Record() != nil; hasRecord && secretIsNew || !hasRecord && cfg.secretIsGenerated && !cfg.newCluster {
 		return errSecretMissing
 	}
@@ -85,10 +86,10 @@ func (s *server) onSecretReplaced(err error) {
 	}
 }
 
-// ignoreCancellation filters the error from a failed startup. It returns nil if the server was
+// filterStartupError filters the error from a failed startup. It returns nil if the server was
 // asked to stop. If startup was aborted because the cluster secret was replaced, it returns the
 // cause of the abort. Otherwise it returns err.
-func ignoreCancellation(ctx context.Context, err error) error {
+func filterStartupError(ctx context.Context, err error) error {
 	if cause := context.Cause(ctx); errors.Is(cause, rpc.ErrSecretReplaced) {
 		return cause
 	}

@@ -95,9 +95,9 @@ func tuneMemory(ctx context.Context, limit, maxHeap int64) {
 }
 
 // adjustMemoryLimit keeps the default memory limit at least 50% above the size of the live heap,
-// but no higher than maxHeap. A fixed limit would not work for small writes on a node with many
-// drives, because building the database tables would exceed it. The garbage collector would then
-// run continuously. In measurements, this used a third of the CPU.
+// but no higher than maxHeap. A fixed limit is too low when a node with many drives builds database
+// tables for small writes. The garbage collector then runs continuously, which used a third of the
+// CPU in benchmarks.
 func adjustMemoryLimit(ctx context.Context, maxHeap int64) {
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	for set := min(defaultMemoryLimit, maxHeap); ; {

@@ -6,9 +6,9 @@ import (
 	"holdfast/erasure"
 )
 
-// checkSchemeFlag compares --scheme with the cluster's scheme. After "scheme set", the flag is
-// outdated in every configuration file, and must not keep the nodes from restarting. Otherwise a
-// difference means that the operator expects the flag to change the scheme.
+// checkSchemeFlag returns an error if --scheme differs from the cluster's scheme, because the flag
+// cannot change the scheme of an existing cluster. If the scheme was changed with "scheme set", it
+// only logs a warning, so that an outdated flag does not prevent the nodes from restarting.
 func (s *server) checkSchemeFlag() error {
 	flag, view := s.cfg.Scheme, s.directory.View()
 	switch {

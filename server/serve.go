@@ -133,16 +133,16 @@ func Run(ctx context.Context, serverConfig Config, ready func(Ready) error) (err
 		return err
 	}
 	if err := s.open(ctx); err != nil {
-		return ignoreCancellation(ctx, err)
+		return filterStartupError(ctx, err)
 	}
 	if info.CA, err = s.selectCertificate(); err != nil { // the root key is known now
 		return err
 	}
 	if err := s.join(ctx); err != nil {
-		return ignoreCancellation(ctx, err)
+		return filterStartupError(ctx, err)
 	}
 	if err := s.core.meta.WaitReady(ctx); err != nil {
-		return ignoreCancellation(ctx, err)
+		return filterStartupError(ctx, err)
 	}
 	s.cancelStartup.Store(nil)
 	info.Drives, info.Scheme = len(s.core.storage.drives), s.directory.View().Scheme
@@ -437,7 +437,7 @@ func (s *server) startEngine(scheme erasure.Scheme) error {
 	s.growth.Store(growthRecorder)
 	jobs := append([]func(context.Context){imports.RunFetchWorkers, deliver}, s.auditShippingJobs(receivers)...)
 	if len(s.cfg.Data) > 0 {
-		jobs = append(jobs, operator.AutoFinishUpgrades, growthRecorder.Run, imports.Run, replication.Run, s.awaitMounts, s.core.storage.watchQuarantine, s.findLostShards)
+		jobs = append(jobs, operator.AutoFinishUpgrades, growthRecorder.Run, imports.Run, replication.Run, s.awaitMounts, s.core.storage.watchQuarantine, s.watchLostShards)
 	}
 	if !s.cfg.Bootstrap.IsZero() {
 		jobs = append(jobs, s.newBootstrap(engine, api, accessStore).Run)

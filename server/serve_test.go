@@ -145,7 +145,7 @@ func TestWrongClusterSecretIsRejected(t *testing.T) {
 	}
 	ours := f.Config
 	f.Config.Secret, f.Config.CertsDir = servertest.New(t, 1, erasure.Scheme{}).Config.Secret, filepath.Join(f.Dir, "other-certs")
-	f.CheckStartFails(t, "different cluster secret")
+	f.CheckStartFails(t, "cluster secret mismatch")
 	f.Config = ours
 	f.Start(t)
 }

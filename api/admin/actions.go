@@ -72,8 +72,8 @@ var routeActions = map[string]string{
 	"POST master-keys/disable": policy.AdminKMSSetKeyStatus,
 	"POST master-keys/enable":  policy.AdminKMSSetKeyStatus,
 
-	// An import writes objects, bucket policies and users with root's permissions, and its plans
-	// read the source with stored credentials.
+	// An import writes objects, bucket policies and users with root's permissions. Planning an
+	// import reads from the source using stored credentials.
 	"GET imports":              policy.AdminImportInfo,
 	"GET imports/sources":      policy.AdminImportBuckets,
 	"GET imports/plan":         policy.AdminImportBuckets,

@@ -61,7 +61,7 @@ type Config struct {
 	// Diagnostics runs speed tests and collects support bundles. If nil, those endpoints are
 	// disabled.
 	Diagnostics Diagnostics
-	// Traces reports the requests of all nodes. If nil, the trace endpoints are disabled.
+	// Traces provides request traces from all nodes. If nil, the trace endpoints are disabled.
 	Traces Traces
 	// Accounts manages the cluster's accounts. If nil, the endpoints for accounts are disabled.
 	Accounts Accounts
@@ -73,8 +73,8 @@ type Config struct {
 	// ListBucketUsers lists the principals that can access a bucket. If nil, the buckets/access
 	// endpoint is disabled.
 	ListBucketUsers func(ctx context.Context, bucket string) (permissions.BucketUsers, error)
-	// Simulator decides simulated requests of the callers that Subjects finds. If either is nil, the
-	// policy/simulate endpoint is disabled.
+	// Simulator evaluates simulated requests, and Subjects looks up their callers. If either is
+	// nil, the policy/simulate endpoint is disabled.
 	Simulator permissions.Simulator
 	Subjects  Subjects
 	// MasterKeys manages the keys of the built-in KMS. If nil, the endpoints for master keys are
@@ -148,7 +148,7 @@ func New(cfg Config) (*Server, error) {
 	s := &Server{cfg: cfg, calls: map[string]call{}}
 	// Reserve three times the body's length, to hold both the raw body and its parsed form.
 	s.bodies = intake.New(intake.Config{TotalBytes: bodyMemory, MaxBodySize: maxBody, MemoryFor: func(n int64) int64 { return 3 * n }, MaxWait: bodyMemoryTimeout})
-	s.calls[permissionsCall] = call{handle: s.callerPermissions}
+	s.calls[permissionsRoute] = call{handle: s.callerPermissions}
 	if cfg.Operator != nil {
 		maps.Copy(s.calls, operatorCalls(cfg.Operator))
 	}

@@ -106,7 +106,7 @@ func (f *fakeOperator) StartScrub(_ context.Context, deep bool) (operations.Star
 	return operations.StartResult{Nodes: []string{"node1"}}, f.recordCall("scrub deep=%t", deep)
 }
 
-func (f *fakeOperator) Upgrade(context.Context) operations.Upgrade {
+func (f *fakeOperator) UpgradeStatus(context.Context) operations.Upgrade {
 	return operations.Upgrade{Level: 1, Step: operations.StepNone}
 }
 func (f *fakeOperator) FinishUpgrade(context.Context) (operations.FinishResult, error) {
@@ -176,7 +176,7 @@ func TestUnauthenticatedCallsAreRejected(t *testing.T) {
 func TestNonOperatorGetsAccessDenied(t *testing.T) {
 	f := newServer(t)
 	f.cfg.IsOperator = func(string) bool { return false }
-	delete(f.calls, permissionsCall)
+	delete(f.calls, permissionsRoute)
 	f.calls["GET undeclared"] = f.calls["GET status"]
 	for name := range f.calls {
 		method, what, _ := strings.Cut(name, " ")

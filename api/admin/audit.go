@@ -46,7 +46,7 @@ func auditCalls(a Audit) map[string]call {
 				}
 				f.Limit = int(min(n, audit.MaxResults))
 			}
-			if err := parsePeriod(q, &f.Since, &f.Until); err != nil {
+			if err := parseTimeRange(q, &f.Since, &f.Until); err != nil {
 				return nil, err
 			}
 			return a.Audit(ctx, f)

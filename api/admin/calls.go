@@ -40,7 +40,7 @@ func operatorCalls(o Operator) map[string]call {
 	return map[string]call{
 		"GET status": {handle: func(ctx context.Context, _ url.Values) (any, error) { return o.Status(ctx), nil }},
 
-		"GET upgrade": {handle: func(ctx context.Context, _ url.Values) (any, error) { return o.Upgrade(ctx), nil }},
+		"GET upgrade": {handle: func(ctx context.Context, _ url.Values) (any, error) { return o.UpgradeStatus(ctx), nil }},
 		"POST upgrade/finish": mutatingCall(nil, func(ctx context.Context, _ url.Values) (any, error) {
 			return o.FinishUpgrade(ctx)
 		}),
@@ -56,12 +56,12 @@ func operatorCalls(o Operator) map[string]call {
 		"POST drives/add": mutatingCall([]string{"node", "path"}, func(ctx context.Context, q url.Values) (any, error) {
 			return o.AddDrive(ctx, q.Get("node"), q.Get("path"))
 		}),
-		"POST drives/drain":   namedTargetCall("drive", o.DrainDrive),
-		"POST drives/undrain": namedTargetCall("drive", o.UndrainDrive),
+		"POST drives/drain":   driveOrNodeCall("drive", o.DrainDrive),
+		"POST drives/undrain": driveOrNodeCall("drive", o.UndrainDrive),
 		"POST drives/remove":  removeCall("drive", o.RemoveDrive),
 		"POST drives/lose":    removeWithDataLossCall("drive", o.RemoveDriveWithDataLoss),
-		"POST nodes/drain":    namedTargetCall("node", o.DrainNode),
-		"POST nodes/undrain":  namedTargetCall("node", o.UndrainNode),
+		"POST nodes/drain":    driveOrNodeCall("node", o.DrainNode),
+		"POST nodes/undrain":  driveOrNodeCall("node", o.UndrainNode),
 		"POST nodes/remove":   removeCall("node", o.RemoveNode),
 		"POST nodes/lose":     removeWithDataLossCall("node", o.RemoveNodeWithDataLoss),
 
@@ -70,7 +70,7 @@ func operatorCalls(o Operator) map[string]call {
 			if err != nil {
 				return nil, err
 			}
-			// A weaker scheme can lose data, which only root may accept.
+			// Only root may allow a weaker scheme, because it increases the risk of data loss.
 			root := callerFromContext(ctx).root
 			plan, err := o.SetScheme(ctx, q.Get("scheme"), allowWeaker && root)
 			if r, ok := errors.AsType[*operations.RejectedError](err); ok && r.Code == operations.CodeLowerTolerance && !root {
@@ -134,7 +134,7 @@ func withSecretResponse(c call) call {
 	return c
 }
 
-func namedTargetCall(param string, apply func(context.Context, string) (operations.Change, error)) call {
+func driveOrNodeCall(param string, apply func(context.Context, string) (operations.Change, error)) call {
 	return mutatingCall([]string{param}, func(ctx context.Context, q url.Values) (any, error) { return apply(ctx, q.Get(param)) })
 }
 
@@ -212,7 +212,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, user string) {
 		return
 	}
 	if c.returnsSecret && !s.cfg.CanSendSecrets(r) {
-		writeError(w, http.StatusBadRequest, "InvalidRequest", access.SecretsNeedTLS)
+		writeError(w, http.StatusBadRequest, "InvalidRequest", access.MsgSecretsRequireTLS)
 		return
 	}
 	if c.mutates && s.cfg.Audit.RejectsChanges() {

@@ -22,7 +22,8 @@ type Diagnostics interface {
 
 func diagnosticsCalls(d Diagnostics) map[string]call {
 	return map[string]call{
-		// A speed test changes nothing, but is logged like a change because it slows clients down.
+		// A speed test modifies nothing, but is logged as a mutating call because it slows down
+		// client requests.
 		"POST speedtest": mutatingCall([]string{"run", "step", "milliseconds", "size", "concurrency"}, func(ctx context.Context, q url.Values) (any, error) {
 			duration, durationErr := millisecondsParam(q)
 			size, sizeErr := nonNegativeParam(q, "size")
@@ -37,7 +38,7 @@ func diagnosticsCalls(d Diagnostics) map[string]call {
 			}
 			return report, err
 		}),
-		// Without a node, the response lists the nodes to request.
+		// If no node is specified, the response lists the nodes from which a bundle can be fetched.
 		"GET bundle": {params: []string{"node", "milliseconds"}, handle: func(ctx context.Context, q url.Values) (any, error) {
 			if !q.Has("node") {
 				return map[string]any{"nodes": d.Members()}, nil

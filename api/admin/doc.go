@@ -41,6 +41,7 @@
 // ID. Errors have the form {"code": …, "message": …}. The codes are defined in cluster/operations and
 // are stable.
 //
-// Root may use every route, and administrators the routes that actions.go assigns to their policy.
-// Every mutating call is logged with its caller and its result, and is safe to retry.
+// The root user may use every route. Administrators may use the routes whose actions (see
+// actions.go) their policies allow. Every mutating call is logged with its caller and its result,
+// and is safe to retry.
 package admin

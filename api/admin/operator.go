@@ -73,7 +73,7 @@ type TaskStarter interface {
 
 // Upgrader reports the progress of an upgrade and finalizes the upgrade.
 type Upgrader interface {
-	Upgrade(ctx context.Context) operations.Upgrade
+	UpgradeStatus(ctx context.Context) operations.Upgrade
 	FinishUpgrade(ctx context.Context) (operations.FinishResult, error)
 }
 

@@ -14,8 +14,8 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// permissionsCall is the only route that every authenticated caller may use.
-const permissionsCall = "GET permissions"
+// permissionsRoute is the only route that every authenticated caller may use.
+const permissionsRoute = "GET permissions"
 
 // CallerPermissions is the response to GET permissions. It describes the caller's access to this
 // API.
@@ -48,9 +48,10 @@ func (s *Server) authorize(w http.ResponseWriter, r *http.Request, route string,
 		name = http.MethodGet + " " + route
 	}
 	_, exists := s.calls[name]
-	// An administrator may learn that a route does not exist.
-	if open := name == permissionsCall || !exists && access.From(identity).IsAdministrator(); !open {
-		if denial := s.gate().Denial(r, identity, routeActions[name]); denial != "" {
+	// Skip the check for unknown routes if the caller is an administrator, so that the response
+	// reports the unknown route instead of AccessDenied.
+	if open := name == permissionsRoute || !exists && access.From(identity).IsAdministrator(); !open {
+		if denial := s.gate().DenialMessage(r, identity, routeActions[name]); denial != "" {
 			auditing.EntryFromContext(r.Context()).MissingAction = routeActions[name]
 			writeError(w, http.StatusForbidden, "AccessDenied", denial)
 			return nil
@@ -68,7 +69,7 @@ func (s *Server) callerPermissions(ctx context.Context, _ url.Values) (any, erro
 	p := CallerPermissions{Root: c.root, Actions: []string{}, Routes: []string{}}
 	for _, name := range slices.Sorted(maps.Keys(s.calls)) {
 		action := routeActions[name]
-		if name == permissionsCall || s.gate().Denial(c.request, c.identity, action) != "" {
+		if name == permissionsRoute || s.gate().DenialMessage(c.request, c.identity, action) != "" {
 			continue
 		}
 		if p.Routes = append(p.Routes, name); action != "" && !slices.Contains(p.Actions, action) {
@@ -85,7 +86,7 @@ func (s *Server) Permissions() []permissions.Row {
 	for _, name := range slices.Sorted(maps.Keys(s.calls)) {
 		method, route, _ := strings.Cut(name, " ")
 		row := permissions.AdminRow("Administration", method+" "+Prefix+route, routeActions[name])
-		if name == permissionsCall {
+		if name == permissionsRoute {
 			row.Permission, row.Resource = "none", permissions.AnySignedCaller
 		}
 		rows = append(rows, row)

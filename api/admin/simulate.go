@@ -14,7 +14,8 @@ import (
 	"holdfast/identity/policy"
 )
 
-// Subjects finds the callers of simulated requests. It is implemented by *access.Store.
+// Subjects looks up the principals on whose behalf requests are simulated. It is implemented by
+// *access.Store.
 type Subjects interface {
 	FirstAccount() access.Account
 	FindAccount(ctx context.Context, name string) (access.Account, error)
@@ -29,9 +30,9 @@ type SimulationResult struct {
 	Action   string `json:"action"`
 	Resource string `json:"resource"`
 	Reason   string `json:"reason"`
-	// Statement is the deciding statement. It is nil if no statement decided.
+	// Statement is the policy statement that determined the decision, or nil if there is none.
 	Statement *Statement `json:"statement,omitempty"`
-	// MissingContext lists the condition keys that could change the decision, but had no value.
+	// MissingContext lists the condition keys that had no value but could affect the decision.
 	MissingContext []string `json:"missing_context,omitempty"`
 	Notes          []string `json:"notes,omitempty"`
 }
@@ -104,7 +105,8 @@ func newSimulationResult(subject *access.Subject, o *permissions.Outcome, forRoo
 		origin.Name = d.Policy
 	}
 	result.Statement = &Statement{Policy: origin, Number: d.Statement + 1, Sid: d.Sid, Document: json.RawMessage(d.StatementJSON())}
-	// Some bucket policies use a header or a prefix as a password, which would give access to objects.
+	// Show bucket policy statements only to root. Some policies use a header value or a prefix as a
+	// password, so revealing their text would give access to objects.
 	if !forRoot && d.By == policy.Bucket.String() {
 		result.Statement.Document = nil
 		result.Notes = append(result.Notes, "Only root can see the text of a statement in a bucket policy.")

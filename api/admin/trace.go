@@ -13,7 +13,7 @@ import (
 	"holdfast/internal/trace"
 )
 
-// Traces reports the requests of all nodes. It is implemented by *operations.Operator.
+// Traces provides request traces from all nodes. It is implemented by *operations.Operator.
 type Traces interface {
 	Trace(ctx context.Context, f trace.Filter, send func([]operations.TraceEvent) error) error
 	RecentRequests(ctx context.Context, q *trace.Query) operations.RecentRequests
@@ -29,7 +29,7 @@ func (s *Server) traceCalls() map[string]call {
 			if query.Filter, err = parseTraceFilter(q); err != nil {
 				return nil, err
 			}
-			if err := parsePeriod(q, &query.Since, &query.Until); err != nil {
+			if err := parseTimeRange(q, &query.Since, &query.Until); err != nil {
 				return nil, err
 			}
 			return s.cfg.Traces.RecentRequests(ctx, &query), nil
@@ -48,8 +48,8 @@ func parseTraceFilter(q url.Values) (f trace.Filter, err error) {
 	return f, err
 }
 
-// parsePeriod parses the optional parameters since and until.
-func parsePeriod(q url.Values, since, until *time.Time) (err error) {
+// parseTimeRange parses the optional "since" and "until" query parameters.
+func parseTimeRange(q url.Values, since, until *time.Time) (err error) {
 	for name, t := range map[string]*time.Time{"since": since, "until": until} {
 		if text := q.Get(name); text != "" {
 			if *t, err = time.Parse(time.RFC3339Nano, text); err != nil {

@@ -58,7 +58,8 @@ func Serve(l *audit.Log, w http.ResponseWriter, r *http.Request, clientAddr stri
 // HasEntry reports whether the request that ctx belongs to has an audit entry to fill in.
 func HasEntry(ctx context.Context) bool { return ctx.Value(contextKey{}) != nil }
 
-// ServeEntry is like Serve, but returns the entry, which it builds even if the log is disabled.
+// ServeEntry is like Serve, but also returns the audit entry. The entry is built even if the log is
+// disabled.
 func ServeEntry(l *audit.Log, w http.ResponseWriter, r *http.Request, clientAddr string, h http.Handler) *audit.Entry {
 	e := &audit.Entry{Trigger: audit.Incoming, RemoteHost: clientAddr, UserAgent: UserAgent(r), API: &audit.API{Name: r.Method, Received: max(0, r.ContentLength)}}
 	out, start := &responseRecorder{ResponseWriter: w, entry: e}, time.Now()
@@ -81,6 +82,6 @@ const maxUserAgentLen = 200
 // UserAgent returns the User-Agent header of r, truncated for the audit log.
 func UserAgent(r *http.Request) string {
 	name := r.UserAgent()
-	// if this splits a UTF-8 sequence, the JSON encoder substitutes U+FFFD
+	// If truncation splits a UTF-8 sequence, the JSON encoder substitutes U+FFFD.
 	return name[:min(len(name), maxUserAgentLen)]
 }

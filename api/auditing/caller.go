@@ -40,8 +40,8 @@ func SetClaimedKey(e *audit.Entry, r *http.Request, lookup sigv4.Lookup) {
 	e.ClaimedAccessKey = redactKeyID(r.Context(), lookup, sigv4.ClaimedKey(r))
 }
 
-// SetCachedClaimedKey is like SetClaimedKey, but never waits. It redacts a key that lookup cannot
-// find in its cache.
+// SetCachedClaimedKey is like SetClaimedKey, but does not block. If the key is not in the cache
+// used by lookup, it is redacted.
 func SetCachedClaimedKey(e *audit.Entry, r *http.Request, lookup sigv4.Lookup) {
 	SetClaimedKey(e, r, func(ctx context.Context, accessKey string) (sigv4.Credentials, bool, error) {
 		ctx, cancel := context.WithCancel(ctx)
@@ -61,7 +61,7 @@ func SetAdminCall(r *http.Request, name string, id sigv4.Identity, isRoot bool, 
 	e.API.Name = name
 	switch {
 	case isRoot:
-		e.SetOperator(id.AccessKey)
+		e.SetRootCaller(id.AccessKey)
 	case id.AccessKey != "":
 		SetCaller(e, id.AccessKey, access.From(id))
 	default:

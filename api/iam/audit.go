@@ -12,7 +12,7 @@ import (
 // runMutation runs a mutating operation and records it in the audit log and the server log.
 func (c *call) runMutation(op *operation) error {
 	if c.s.cfg.Audit.RejectsChanges() {
-		return apiError(codeUnavailable, "Changes are rejected because the audit log cannot be written. Free disk space for the audit log.")
+		return newAPIError(codeUnavailable, "Changes are rejected because the audit log cannot be written. Free disk space for the audit log.")
 	}
 	e := auditing.EntryFromContext(c.ctx)
 	e.Changes, e.Before = true, c.entitySnapshot()
@@ -57,9 +57,9 @@ var auditedParams = []string{
 	"RoleArn", "RoleSessionName", parameterPolicySource, "DurationSeconds", parameterProvider, "Url", "ClientID",
 }
 
-// parameterKey is the name of the parameter that holds an access key ID. In a failed request, the
+// parameterAccessKeyID is the name of the parameter that holds an access key ID. In a failed request, the
 // parameter may hold a secret key that the client sent by mistake.
-const parameterKey = "AccessKeyId"
+const parameterAccessKeyID = "AccessKeyId"
 
 // maxAuditParamLen is the maximum length in bytes of a parameter in an audit entry. Longer values
 // are truncated, so that they cannot cause the entry to be dropped.
@@ -88,8 +88,8 @@ func (c *call) fillAuditEntry(err error) {
 			e.Request[name] = kind.TruncateMessage(v, maxAuditParamLen)
 		}
 	}
-	if given := c.form.Get(parameterKey); err != nil && given != "" {
-		e.Request[parameterKey], _ = auditing.RedactKeyArgument(c.ctx, c.s.cfg.Store.Lookup, given, err)
+	if given := c.form.Get(parameterAccessKeyID); err != nil && given != "" {
+		e.Request[parameterAccessKeyID], _ = auditing.RedactKeyArgument(c.ctx, c.s.cfg.Store.Lookup, given, err)
 	}
 }
 

@@ -58,7 +58,7 @@ func (c *call) rejectUnsupportedParams() error {
 		first, _, _ := strings.Cut(name, ".")
 		for _, u := range unsupportedParams {
 			if first == u {
-				return apiError(codeNotImplemented, "%s is not implemented.", u)
+				return newAPIError(codeNotImplemented, "%s is not implemented.", u)
 			}
 		}
 	}

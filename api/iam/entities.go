@@ -54,7 +54,7 @@ func (c *call) secondsParam(name string) (int, error) {
 	}
 	n, err := strconv.Atoi(v)
 	if err != nil || n <= 0 {
-		return 0, apiError(access.CodeValidation, "Value '%s' at '%s' must be a positive number of seconds.", v, name)
+		return 0, newAPIError(access.CodeValidation, "Value '%s' at '%s' must be a positive number of seconds.", v, name)
 	}
 	return n, nil
 }
@@ -162,7 +162,7 @@ func (c *call) getUser() error {
 			})
 			return nil
 		case c.caller.Name == "":
-			return apiError(access.CodeValidation, "Must specify userName when calling with non-User credentials")
+			return newAPIError(access.CodeValidation, "Must specify userName when calling with non-User credentials")
 		}
 		c.form.Set("UserName", c.caller.Name)
 	}
@@ -267,7 +267,7 @@ func (c *call) updateRole() error {
 	}
 	reset := c.param("ResetMaxSigninSessionDuration") == "true"
 	if reset && signin > 0 {
-		return apiError(access.CodeValidation, "MaxSigninSessionDuration and ResetMaxSigninSessionDuration cannot be specified together.")
+		return newAPIError(access.CodeValidation, "MaxSigninSessionDuration and ResetMaxSigninSessionDuration cannot be specified together.")
 	}
 	c.out.hasResult = true
 	return c.modifyRole(func(e *access.Entity) {

@@ -28,7 +28,7 @@ const (
 	codeBadSignature     = "SignatureDoesNotMatch"
 )
 
-func apiError(code, format string, args ...any) error {
+func newAPIError(code, format string, args ...any) error {
 	return &access.Error{Code: code, Message: fmt.Sprintf(format, args...)}
 }
 

@@ -40,7 +40,7 @@ func (c *call) param(name string) string { return c.form.Get(name) }
 func (c *call) requiredParam(name string) (string, error) {
 	v := c.form.Get(name)
 	if v == "" {
-		return "", apiError(access.CodeValidation, "1 validation error detected: Value null at '%s' failed to satisfy constraint: Member must not be null", name)
+		return "", newAPIError(access.CodeValidation, "1 validation error detected: Value null at '%s' failed to satisfy constraint: Member must not be null", name)
 	}
 	return v, nil
 }
@@ -66,7 +66,7 @@ func (c *call) listParam(name, suffix string) ([]string, error) {
 			return out, nil
 		}
 		if i > maxMembers {
-			return nil, apiError(access.CodeValidation, "%s has more than %d members.", name, maxMembers)
+			return nil, newAPIError(access.CodeValidation, "%s has more than %d members.", name, maxMembers)
 		}
 		out = append(out, c.form.Get(key))
 	}
@@ -128,7 +128,7 @@ func (c *call) paginate(n int, nameAt func(i int) string) (indexes []int, nextMa
 	limit := defaultItems
 	if v := c.param("MaxItems"); v != "" {
 		if limit, err = strconv.Atoi(v); err != nil || limit < 1 || limit > maxItems {
-			return nil, "", apiError(access.CodeValidation, "Value '%s' at 'maxItems' failed to satisfy constraint: Member must have value between 1 and %d", v, maxItems)
+			return nil, "", newAPIError(access.CodeValidation, "Value '%s' at 'maxItems' failed to satisfy constraint: Member must have value between 1 and %d", v, maxItems)
 		}
 	}
 	order := func(a, b string) int {
@@ -142,7 +142,7 @@ func (c *call) paginate(n int, nameAt func(i int) string) (indexes []int, nextMa
 	if v := c.param("Marker"); v != "" {
 		after, err := base64.RawURLEncoding.DecodeString(v)
 		if err != nil {
-			return nil, "", apiError(access.CodeValidation, "Invalid Marker.")
+			return nil, "", newAPIError(access.CodeValidation, "Invalid Marker.")
 		}
 		for len(indexes) > 0 && order(nameAt(indexes[0]), string(after)) <= 0 {
 			indexes = indexes[1:]

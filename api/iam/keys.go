@@ -21,7 +21,7 @@ func (c *call) keyOwner() (string, error) {
 	case c.caller.IsRoot():
 		return "", nil
 	case c.caller.Name == "":
-		return "", apiError(access.CodeValidation, "Must specify userName when calling with non-User credentials")
+		return "", newAPIError(access.CodeValidation, "Must specify userName when calling with non-User credentials")
 	}
 	return c.caller.Name, nil
 }
@@ -38,7 +38,7 @@ func (c *call) createAccessKey() error {
 	var expires time.Time
 	if c.form.Has(parameterExpiration) { // reject an empty value, which may come from an unset shell variable
 		if expires, err = time.Parse(time.RFC3339, c.param(parameterExpiration)); err != nil || expires.IsZero() {
-			return apiError(access.CodeValidation, "Expiration must be a time such as 2026-12-24T18:00:00Z")
+			return newAPIError(access.CodeValidation, "Expiration must be a time such as 2026-12-24T18:00:00Z")
 		}
 	}
 	if deadline := c.maxKeyExpiry(); !deadline.IsZero() && (expires.IsZero() || expires.After(deadline)) {
@@ -103,7 +103,7 @@ func (c *call) updateAccessKey() error {
 		return err
 	}
 	if status != "Active" && status != "Inactive" {
-		return apiError(access.CodeValidation, "Value '%s' at 'status' failed to satisfy constraint: Member must satisfy enum value set: [Active, Inactive]", status)
+		return newAPIError(access.CodeValidation, "Value '%s' at 'status' failed to satisfy constraint: Member must satisfy enum value set: [Active, Inactive]", status)
 	}
 	if c.param(parameterAllKeys) == "true" {
 		return c.updateAllAccessKeys(user, status == "Active")
@@ -126,11 +126,12 @@ const parameterAllKeys = "AllKeys"
 
 func (c *call) updateAllAccessKeys(user string, active bool) error {
 	if c.param("UserName") == "" || c.form.Has("AccessKeyId") {
-		return apiError(access.CodeValidation, "AllKeys requires UserName, and cannot be combined with a key ID")
+		return newAPIError(access.CodeValidation, "AllKeys requires UserName, and cannot be combined with a key ID")
 	}
-	// The store selects the keys in its transaction, so their expiry cannot be checked in advance.
+	// The store selects the keys inside its transaction, so their expiry times cannot be checked
+	// here.
 	if deadline := c.maxKeyExpiry(); active && !deadline.IsZero() {
-		return apiError(codeAccessDenied, "These credentials expire at %s, and can enable only individual access keys.", deadline.UTC().Format(time.RFC3339))
+		return newAPIError(codeAccessDenied, "These credentials expire at %s, and can enable only individual access keys.", deadline.UTC().Format(time.RFC3339))
 	}
 	return c.s.cfg.Store.SetUserActive(c.ctx, c.account, user, active)
 }
@@ -159,7 +160,7 @@ func (c *call) requestedKey() (*access.Key, *access.Entity, error) {
 		return nil, nil, err
 	}
 	if k.Account != c.account {
-		return nil, nil, apiError(access.CodeNoSuchEntity, "The Access Key with id %s cannot be found.", name)
+		return nil, nil, newAPIError(access.CodeNoSuchEntity, "The Access Key with id %s cannot be found.", name)
 	}
 	owner, _, err := c.s.cfg.Store.FindByID(c.ctx, k.User)
 	return k, owner, err

@@ -28,11 +28,11 @@ import (
 func (c *call) checkIAMCaller(op *operation) error {
 	switch {
 	case isOwnSession(c.caller):
-		return apiError(codeAccessDenied, "Session credentials of a user or root cannot call IAM. Sign with an access key, or assume a role.")
+		return newAPIError(codeAccessDenied, "Session credentials of a user or root cannot call IAM. Sign with an access key, or assume a role.")
 	case len(c.caller.Session) > 0 && op.mutates && !c.revokesKey():
 		return c.restrictedCredentialsError()
 	case !c.caller.Ends.IsZero() && slices.Contains(issuerTrustActions, c.action):
-		return apiError(codeAccessDenied, "Credentials that expire cannot call %s, because the provider's tokens would outlive them. "+
+		return newAPIError(codeAccessDenied, "Credentials that expire cannot call %s, because the provider's tokens would outlive them. "+
 			"Sign with an access key that does not expire.", c.action)
 	}
 	return nil
@@ -54,7 +54,7 @@ func (c *call) revokesKey() bool {
 }
 
 func (c *call) restrictedCredentialsError() error {
-	return apiError(codeAccessDenied, "An access key or session that has its own policy cannot call %s, because the result would not "+
+	return newAPIError(codeAccessDenied, "An access key or session that has its own policy cannot call %s, because the result would not "+
 		"be limited by that policy. Use a user or role with the required permissions instead.", c.action)
 }
 
@@ -83,6 +83,6 @@ func (c *call) checkCanEnableKey(user, accessKey string) error {
 			return nil
 		}
 	}
-	return apiError(codeAccessDenied, "These credentials expire at %s, and can enable only access keys that expire by then.",
+	return newAPIError(codeAccessDenied, "These credentials expire at %s, and can enable only access keys that expire by then.",
 		deadline.UTC().Format(time.RFC3339))
 }

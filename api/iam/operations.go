@@ -27,8 +27,8 @@ func operationTable() map[string]operation {
 		"iam ListSSHPublicKeys":              {handle: emptyListHandler(access.User, "SSHPublicKeys"), resource: userOrCallerResource},
 		"iam ListSigningCertificates":        {handle: emptyListHandler(access.User, "Certificates"), resource: userOrCallerResource},
 		"iam ListServiceSpecificCredentials": {handle: emptyListHandler(access.User, "ServiceSpecificCredentials"), resource: userOrCallerResource},
-		"iam GetLoginProfile":                {handle: (*call).noLoginProfile, resource: userOrCallerResource},
-		"iam DeleteLoginProfile":             {handle: (*call).noLoginProfile, resource: userOrCallerResource},
+		"iam GetLoginProfile":                {handle: (*call).loginProfileNotFound, resource: userOrCallerResource},
+		"iam DeleteLoginProfile":             {handle: (*call).loginProfileNotFound, resource: userOrCallerResource},
 
 		"iam GetUser":             {handle: (*call).getUser, resource: userOrCallerResource},
 		"iam UpdateUser":          {handle: renameHandler(access.User), resource: entityResource(access.User), mutates: true},
@@ -87,9 +87,10 @@ func emptyListHandler(k access.Kind, element string) func(*call) error {
 	}
 }
 
-// noLoginProfile reports that the user has no login profile, because users have no passwords.
-func (c *call) noLoginProfile() error {
-	return apiError(access.CodeNoSuchEntity, "Login Profile for User %s cannot be found.", cmp.Or(c.param("UserName"), c.caller.Name))
+// loginProfileNotFound implements GetLoginProfile and DeleteLoginProfile. It always returns NoSuchEntity,
+// because users have no passwords.
+func (c *call) loginProfileNotFound() error {
+	return newAPIError(access.CodeNoSuchEntity, "Login Profile for User %s cannot be found.", cmp.Or(c.param("UserName"), c.caller.Name))
 }
 
 // kindTitle returns the capitalized name of k as it appears in operation names, such as "User".

@@ -20,13 +20,13 @@ const maxOwnSessionDuration = 7 * 24 * time.Hour
 // valid only while the caller's access key is valid.
 func (c *call) assumeWithoutRole() error {
 	if c.caller.Temporary {
-		return apiError(codeAccessDenied, "RoleArn is required when AssumeRole is called with session credentials.")
+		return newAPIError(codeAccessDenied, "RoleArn is required when AssumeRole is called with session credentials.")
 	}
 	for name := range c.form.Values {
 		// Session tags affect authorization, so a trust policy must allow them. Only roles have
 		// trust policies.
 		if strings.HasPrefix(name, "Tags.") {
-			return apiError(codeInvalidParameter, "Only role sessions can have tags. Remove the parameter %.40s.", name)
+			return newAPIError(codeInvalidParameter, "Only role sessions can have tags. Remove the parameter %.40s.", name)
 		}
 	}
 	var t access.SessionOptions

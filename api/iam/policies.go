@@ -41,7 +41,7 @@ func (c *call) getInlinePolicy(k access.Kind) error {
 	}
 	doc, ok := e.Inline[name]
 	if !ok {
-		return apiError(access.CodeNoSuchEntity, "The %s policy with name %s cannot be found.", k, name)
+		return newAPIError(access.CodeNoSuchEntity, "The %s policy with name %s cannot be found.", k, name)
 	}
 	c.out.hasResult = true
 	c.out.Elem(kindTitle(k)+"Name", e.Name)
@@ -183,7 +183,7 @@ func (c *call) wantsOnlyBoundaries() (bool, error) {
 	case "PermissionsBoundary":
 		return true, nil
 	default:
-		return false, apiError(access.CodeValidation, "Value '%s' at 'policyUsageFilter' failed to satisfy constraint: Member must satisfy enum value set: [PermissionsPolicy, PermissionsBoundary]", v)
+		return false, newAPIError(access.CodeValidation, "Value '%s' at 'policyUsageFilter' failed to satisfy constraint: Member must satisfy enum value set: [PermissionsPolicy, PermissionsBoundary]", v)
 	}
 }
 
@@ -192,7 +192,7 @@ func (c *call) wantsOnlyBoundaries() (bool, error) {
 func (c *call) listPolicies() error {
 	scope := c.param("Scope")
 	if scope != "" && scope != "All" && scope != "AWS" && scope != "Local" {
-		return apiError(access.CodeValidation, "Value '%s' at 'scope' failed to satisfy constraint: Member must satisfy enum value set: [All, AWS, Local]", scope)
+		return newAPIError(access.CodeValidation, "Value '%s' at 'scope' failed to satisfy constraint: Member must satisfy enum value set: [All, AWS, Local]", scope)
 	}
 	none, err := c.wantsOnlyBoundaries()
 	if err != nil {
@@ -286,7 +286,7 @@ func (c *call) getPolicyVersion() error {
 	}
 	v, ok := m.Version(name)
 	if !ok {
-		return apiError(access.CodeNoSuchEntity, "Policy %s version %s does not exist or is not attachable.", m.ARN(), name)
+		return newAPIError(access.CodeNoSuchEntity, "Policy %s version %s does not exist or is not attachable.", m.ARN(), name)
 	}
 	c.out.writeElement("PolicyVersion", func() { c.writeVersion(m, v, true) })
 	return nil

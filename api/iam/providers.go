@@ -49,7 +49,7 @@ func (c *call) issuerParam() (string, error) {
 	}
 	issuer, err := oidc.ParseIssuer(text)
 	if err != nil {
-		return "", apiError(access.CodeValidation, "Invalid Open ID Connect Provider URL (%v)", err)
+		return "", newAPIError(access.CodeValidation, "Invalid Open ID Connect Provider URL (%v)", err)
 	}
 	return issuer, nil
 }

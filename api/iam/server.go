@@ -51,8 +51,8 @@ const (
 type Config struct {
 	// Store holds the IAM data. Required.
 	Store *access.Store
-	// Simulator applies the settings of buckets in SimulatePrincipalPolicy. If it is nil, only the
-	// principal's policies are evaluated.
+	// Simulator lets SimulatePrincipalPolicy take bucket settings into account. If it is nil, only
+	// the principal's policies are evaluated.
 	Simulator permissions.Simulator
 	// Now returns the current time. The default is time.Now.
 	Now func() time.Time
@@ -174,15 +174,15 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (c *call) serve(w http.ResponseWriter) error {
 	reserved, err := c.s.forms.Reserve(c.ctx, w, c.r)
 	if err != nil {
-		return apiError(codeUnavailable, "The server is handling too many requests. Try again later.")
+		return newAPIError(codeUnavailable, "The server is handling too many requests. Try again later.")
 	}
 	defer reserved.Release()
 	body, err := reserved.ReadAll(c.r.Body)
 	if kind.Is(err, kind.RequestTimeout) {
-		return apiError(codeUnavailable, "The request body was sent too slowly while the server was busy. Try again.")
+		return newAPIError(codeUnavailable, "The request body was sent too slowly while the server was busy. Try again.")
 	}
 	if err != nil {
-		return apiError(codeRequestTooLarge, "The request body exceeds %d bytes or is incomplete.", maxBody)
+		return newAPIError(codeRequestTooLarge, "The request body exceeds %d bytes or is incomplete.", maxBody)
 	}
 	if err := c.authenticate(body); err != nil {
 		if c.parseForm(body) == nil { // audit the operation name, but not the unauthenticated parameters
@@ -207,7 +207,7 @@ func (c *call) serve(w http.ResponseWriter) error {
 		return err
 	}
 	if op.returnsSecret && !c.s.cfg.CanSendSecrets(c.r) {
-		return apiError(access.CodeInvalidInput, "%s", access.SecretsNeedTLS)
+		return newAPIError(access.CodeInvalidInput, "%s", access.MsgSecretsRequireTLS)
 	}
 	if !op.mutates {
 		return op.handle(c)
@@ -216,7 +216,7 @@ func (c *call) serve(w http.ResponseWriter) error {
 }
 
 func missingSignatureError() error {
-	return apiError(codeMissingToken, "The request must contain a valid signature for iam or sts.")
+	return newAPIError(codeMissingToken, "The request must contain a valid signature for iam or sts.")
 }
 
 // authenticate verifies the signature and identifies the caller. An unsigned request is treated as
@@ -250,20 +250,20 @@ func (c *call) parseForm(body []byte) error {
 	if c.r.Method == http.MethodGet {
 		text = c.r.URL.RawQuery
 	} else if c.r.Method != http.MethodPost {
-		return apiError(codeInvalidAction, "The request must be a form-encoded POST.")
+		return newAPIError(codeInvalidAction, "The request must be a form-encoded POST.")
 	} else if c.accessKey == "" && c.r.URL.RawQuery != "" {
 		text = strings.Trim(c.r.URL.RawQuery+"&"+text, "&")
 	}
 	if strings.Count(text, "&") >= maxParameters {
-		return apiError(codeMalformedQuery, "The form has more than %d parameters.", maxParameters)
+		return newAPIError(codeMalformedQuery, "The form has more than %d parameters.", maxParameters)
 	}
 	form, err := url.ParseQuery(text)
 	if err != nil {
-		return apiError(codeMalformedQuery, "The form is malformed.")
+		return newAPIError(codeMalformedQuery, "The form is malformed.")
 	}
 	for name, values := range form {
 		if len(values) > 1 {
-			return apiError(codeMalformedQuery, "The parameter %s is specified more than once.", name)
+			return newAPIError(codeMalformedQuery, "The parameter %s is specified more than once.", name)
 		}
 	}
 	c.form, c.action = formValues{Values: form}, form.Get("Action")
@@ -275,10 +275,10 @@ func (c *call) parseForm(body []byte) error {
 func (c *call) unknownActionError() error {
 	for _, verb := range actionVerbs {
 		if rest, ok := strings.CutPrefix(c.action, verb); ok && rest != "" && rest[0] >= 'A' && rest[0] <= 'Z' && len(c.action) < 64 {
-			return apiError(codeNotImplemented, "%s is not implemented.", c.action)
+			return newAPIError(codeNotImplemented, "%s is not implemented.", c.action)
 		}
 	}
-	return apiError(codeInvalidAction, "The requested operation does not exist.")
+	return newAPIError(codeInvalidAction, "The requested operation does not exist.")
 }
 
 // actionVerbs lists the verbs that AWS operation names start with.
@@ -317,15 +317,15 @@ func (c *call) authorizeResource(target resource) error {
 
 func (c *call) accessDeniedError(action, arn string, d policy.Decision) error {
 	auditing.EntryFromContext(c.ctx).MissingAction = action
-	return apiError(codeAccessDenied, "User: %s is not authorized to perform: %s on resource: %s %s", c.caller.CallerARN(), action, arn, d.Reason(action))
+	return newAPIError(codeAccessDenied, "User: %s is not authorized to perform: %s on resource: %s %s", c.caller.CallerARN(), action, arn, d.Reason(action))
 }
 
 // logChange logs a mutating operation and its caller. It omits policy documents and secrets.
 func (c *call) logChange(err error) {
 	attrs := []slog.Attr{slog.String("action", c.action), slog.String("principal", c.caller.ARN), slog.String("peer", c.r.RemoteAddr)}
-	for _, name := range []string{"UserName", "GroupName", "RoleName", "PolicyName", "PolicyArn", "RoleArn", parameterKey, "Status", parameterProvider, "Url", "ClientID"} {
+	for _, name := range []string{"UserName", "GroupName", "RoleName", "PolicyName", "PolicyArn", "RoleArn", parameterAccessKeyID, "Status", parameterProvider, "Url", "ClientID"} {
 		v := c.form.Get(name)
-		if name == parameterKey && v != "" && err != nil {
+		if name == parameterAccessKeyID && v != "" && err != nil {
 			v, err = auditing.RedactKeyArgument(c.ctx, c.s.cfg.Store.Lookup, v, err)
 		}
 		if v != "" && len(v) <= 256 {

@@ -37,14 +37,14 @@ func (c *call) simulateCustomPolicy() error {
 	}
 	sim.caller.Principal = policy.Principal{Type: policy.User, Account: c.account, ARN: access.ARN(c.account, "user", "/", "simulated")}
 	sim.caller.Policies, sim.caller.Session = sim.supplied.Identity, sim.supplied.Session
-	return c.writeSimulation(sim)
+	return c.runSimulation(sim)
 }
 
 func (c *call) parseSimulation() (sim *simulation, err error) {
 	for name := range c.form.Values {
 		first, _, _ := strings.Cut(name, ".")
 		if slices.Contains(unsupportedSimulationParams, first) {
-			return nil, apiError(codeNotImplemented, "%s is not implemented.", first)
+			return nil, newAPIError(codeNotImplemented, "%s is not implemented.", first)
 		}
 	}
 	sim = &simulation{}
@@ -58,7 +58,7 @@ func (c *call) parseSimulation() (sim *simulation, err error) {
 		sim.resources = []string{anyResource}
 	}
 	if len(sim.actions) == 0 || len(sim.actions)*len(sim.resources) > maxSimulatedPairs {
-		return nil, apiError(access.CodeValidation, "ActionNames and ResourceArns must form between 1 and %d combinations.", maxSimulatedPairs)
+		return nil, newAPIError(access.CodeValidation, "ActionNames and ResourceArns must form between 1 and %d combinations.", maxSimulatedPairs)
 	}
 	if sim.supplied, err = c.compileSimulatedPolicies(sim.resources[0]); err != nil {
 		return nil, err
@@ -70,8 +70,9 @@ func (c *call) parseSimulation() (sim *simulation, err error) {
 	return sim, err
 }
 
-// writeSimulation decides the combinations of action and resource on the requested page.
-func (c *call) writeSimulation(sim *simulation) error {
+// runSimulation evaluates the (action, resource) pairs on the requested page and writes the
+// results.
+func (c *call) runSimulation(sim *simulation) error {
 	page, next, err := c.paginate(len(sim.actions)*len(sim.resources), func(i int) string { return fmt.Sprintf("%04d", i) })
 	if err != nil {
 		return err
@@ -85,7 +86,7 @@ func (c *call) writeSimulation(sim *simulation) error {
 			return err
 		}
 		action, arn := pair(i)
-		if outcomes[n], err = c.decide(sim, action, arn); err != nil {
+		if outcomes[n], err = c.simulateAction(sim, action, arn); err != nil {
 			return err
 		}
 	}
@@ -142,7 +143,7 @@ func (c *call) compileSimulatedPolicies(resource string) (*policy.Policies, erro
 func compileSimulatedPolicy(text string, rules policy.Rules) (*policy.Policy, error) {
 	p, err := policy.Compile([]byte(text), rules)
 	if e, ok := policy.AsError(err); ok {
-		return nil, apiError(access.CodeInvalidInput, "%s", e.ClientMessage())
+		return nil, newAPIError(access.CodeInvalidInput, "%s", e.ClientMessage())
 	}
 	return p, err
 }

@@ -16,7 +16,8 @@ const (
 	parameterBoundary     = "PermissionsBoundaryPolicyInputList"
 )
 
-// policySourceResource returns the user, group or role whose requests are simulated.
+// policySourceResource returns the resource for the user, group or role whose requests are
+// simulated.
 func policySourceResource(c *call) (resource, error) {
 	if k, name, err := c.policySource(); err == nil {
 		return c.resolveEntityResource(k, name)
@@ -31,11 +32,12 @@ func (c *call) policySource() (access.Kind, string, error) {
 			return k, name, nil
 		}
 	}
-	return 0, "", apiError(access.CodeInvalidInput, "%s must be the ARN of a user, group or role in account %s.", parameterPolicySource, c.account)
+	return 0, "", newAPIError(access.CodeInvalidInput, "%s must be the ARN of a user, group or role in account %s.", parameterPolicySource, c.account)
 }
 
-// simulatePrincipalPolicy decides requests of a user, group or role without performing them. Unlike
-// AWS, it also applies the policy, ACLs and ownership of a bucket in the caller's account.
+// simulatePrincipalPolicy evaluates requests on behalf of a user, group or role without executing
+// them. Unlike AWS, it also applies the bucket's policy, ACLs and ownership setting if the bucket
+// belongs to the caller's account.
 func (c *call) simulatePrincipalPolicy() error {
 	k, name, err := c.policySource()
 	if err != nil {
@@ -52,7 +54,7 @@ func (c *call) simulatePrincipalPolicy() error {
 	sim.subject, sim.caller = subject, subject.Identity
 	sim.caller.Policies = slices.Concat(subject.Policies, sim.supplied.Identity)
 	sim.caller.Session = sim.supplied.Session
-	return c.writeSimulation(sim)
+	return c.runSimulation(sim)
 }
 
 // compileBoundaries compiles the request's permissions boundaries. They restrict permissions in the
@@ -69,9 +71,10 @@ func (c *call) compileBoundaries() (boundaries []*policy.Policy, err error) {
 	return boundaries, err
 }
 
-// decide returns the outcome for one action and resource. It uses only the policies if the request
-// has no principal, replaces the bucket policy, or could not be made, as for the resource "*".
-func (c *call) decide(sim *simulation, action, arn string) (*permissions.Outcome, error) {
+// simulateAction returns the outcome for one action and resource. It evaluates only the policies,
+// ignoring stored bucket settings, if the simulation has no principal, supplies its own bucket
+// policy, or does not correspond to a valid request (for example, if the resource is "*").
+func (c *call) simulateAction(sim *simulation, action, arn string) (*permissions.Outcome, error) {
 	if sim.subject != nil && sim.supplied.Bucket == nil && c.s.cfg.Simulator != nil {
 		outcome, err := c.s.cfg.Simulator.Simulate(c.ctx, &permissions.Simulation{
 			Caller: &sim.caller, Action: action, Resource: arn, Context: sim.keys,
@@ -92,7 +95,8 @@ func (c *call) decide(sim *simulation, action, arn string) (*permissions.Outcome
 	return &permissions.Outcome{Decision: policy.Evaluate(&r, &p), MissingKeys: policy.MissingConditionKeys(&r, &p)}, nil
 }
 
-// writeMatchedStatement writes the deciding statement. Sid and StatementNumber are extensions.
+// writeMatchedStatement writes the policy statement that determined the decision. The Sid and
+// StatementNumber elements are Holdfast extensions.
 func (c *call) writeMatchedStatement(subject *access.Subject, d policy.Decision) {
 	id, source := d.Policy, "none"
 	var origin access.Origin

@@ -72,13 +72,13 @@ func (c *call) sessionDuration(defaultDuration, maxDuration time.Duration) (time
 	case n == 0:
 		return min(defaultDuration, maxDuration), nil
 	case d < minSessionDuration:
-		return 0, apiError(access.CodeValidation, "1 validation error detected: Value '%d' at 'durationSeconds' failed to satisfy constraint: Member must have value greater than or equal to %d", n, int(minSessionDuration/time.Second))
+		return 0, newAPIError(access.CodeValidation, "1 validation error detected: Value '%d' at 'durationSeconds' failed to satisfy constraint: Member must have value greater than or equal to %d", n, int(minSessionDuration/time.Second))
 	case d > maxDuration:
 		limit := "the maximum duration of this kind of session"
 		if c.form.Has("RoleArn") {
 			limit = "the MaxSessionDuration set for this role" // AWS's wording
 		}
-		return 0, apiError(access.CodeValidation, "The requested DurationSeconds exceeds %s. The limit for this session is %d seconds.", limit, int(maxDuration/time.Second))
+		return 0, newAPIError(access.CodeValidation, "The requested DurationSeconds exceeds %s. The limit for this session is %d seconds.", limit, int(maxDuration/time.Second))
 	}
 	return d, nil
 }
@@ -96,7 +96,7 @@ func (c *call) writeCredentials(s *access.Session) {
 // getSessionToken creates a session for the caller, who must use long-term credentials.
 func (c *call) getSessionToken() error {
 	if c.caller.Temporary {
-		return apiError(codeAccessDenied, "Cannot call GetSessionToken with session credentials")
+		return newAPIError(codeAccessDenied, "Cannot call GetSessionToken with session credentials")
 	}
 	defaultDuration, longest := defaultTokenDuration, maxTokenDuration
 	if c.caller.IsRoot() {
@@ -157,7 +157,7 @@ func (c *call) assumeRole() error {
 	// The store reports an invalid tag using an IAM error code. Translate that code to its STS
 	// equivalent.
 	if e, refused := access.AsError(err); refused && e.Code == access.CodeInvalidInput {
-		return apiError(codeInvalidParameter, "%s", e.Message)
+		return newAPIError(codeInvalidParameter, "%s", e.Message)
 	}
 	if err != nil {
 		return err
@@ -190,7 +190,7 @@ func (c *call) parseSessionOptions() (opts access.SessionOptions, err error) {
 		violation = "Member must have length less than or equal to " + strconv.Itoa(maxSessionName)
 	}
 	if violation != "" {
-		return opts, apiError(access.CodeValidation, "1 validation error detected: Value '%s' at 'roleSessionName' failed to satisfy constraint: %s", opts.Name, violation)
+		return opts, newAPIError(access.CodeValidation, "1 validation error detected: Value '%s' at 'roleSessionName' failed to satisfy constraint: %s", opts.Name, violation)
 	}
 	if c.form.Has("Policy") { // an accidentally empty policy must not grant full access
 		if opts.Policy, err = c.policyParam("Policy"); err != nil {
@@ -216,7 +216,7 @@ func (c *call) minTokenSizeParam() (int, error) {
 	}
 	n, err := strconv.Atoi(v)
 	if err != nil || n < 0 || n > maxPaddedToken {
-		return 0, apiError(access.CodeValidation, "Value '%s' at 'minimumSessionTokenSize' failed to satisfy constraint: Member must have value between 0 and %d", v, maxPaddedToken)
+		return 0, newAPIError(access.CodeValidation, "Value '%s' at 'minimumSessionTokenSize' failed to satisfy constraint: Member must have value between 0 and %d", v, maxPaddedToken)
 	}
 	return n, nil
 }
@@ -225,9 +225,9 @@ func (c *call) minTokenSizeParam() (int, error) {
 func (c *call) authorizeRole(arn, action string) (*access.Entity, error) {
 	account, kind, name, ok := access.ParseARN(arn)
 	if !ok || kind != "role" {
-		return nil, apiError(access.CodeValidation, "%s is invalid", arn)
+		return nil, newAPIError(access.CodeValidation, "%s is invalid", arn)
 	}
-	refused := apiError(codeAccessDenied, "User: %s is not authorized to perform: %s on resource: %s", c.caller.ARN, action, arn)
+	refused := newAPIError(codeAccessDenied, "User: %s is not authorized to perform: %s on resource: %s", c.caller.ARN, action, arn)
 	role, err := c.s.cfg.Store.Get(c.ctx, account, access.Role, name)
 	if err != nil {
 		if access.IsNotFound(err) {

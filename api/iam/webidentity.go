@@ -42,11 +42,11 @@ func (c *call) assumeRoleWithWebIdentity() error {
 		return err
 	}
 	if c.param("ProviderId") != "" {
-		return apiError(codeInvalidParameter, "ProviderId applies only to OAuth 2.0 access tokens. Omit it for OpenID Connect tokens.")
+		return newAPIError(codeInvalidParameter, "ProviderId applies only to OAuth 2.0 access tokens. Omit it for OpenID Connect tokens.")
 	}
 	for name := range c.form.Values { // session tags affect authorization, so the caller must not set them
 		if strings.HasPrefix(name, "Tag") {
-			return apiError(codeInvalidParameter, "The session tags come from the token. Remove the parameter %.40s.", name)
+			return newAPIError(codeInvalidParameter, "The session tags come from the token. Remove the parameter %.40s.", name)
 		}
 	}
 	if c.param("RoleArn") == "" && c.s.cfg.Store.HasPolicyClaim() {
@@ -62,7 +62,7 @@ func (c *call) assumeRoleWithWebIdentity() error {
 	}
 	account, kind, name, ok := access.ParseARN(arn)
 	if !ok || kind != access.Role.String() {
-		return apiError(access.CodeValidation, "%.200s is invalid", arn)
+		return newAPIError(access.CodeValidation, "%.200s is invalid", arn)
 	}
 	if terms.Bearer, err = c.s.cfg.Store.VerifyBearer(c.ctx, account, raw); err != nil {
 		return err
@@ -73,7 +73,7 @@ func (c *call) assumeRoleWithWebIdentity() error {
 		return err
 	}
 	if err != nil || role.ARN() != arn || !c.trustsBearer(role, terms.Bearer) {
-		return apiError(codeAccessDenied, "Not authorized to perform %s", policy.AssumeRoleWithWebIdentity)
+		return newAPIError(codeAccessDenied, "Not authorized to perform %s", policy.AssumeRoleWithWebIdentity)
 	}
 	if terms.Duration, err = c.sessionDuration(defaultRoleDuration, time.Duration(role.MaxSession)*time.Second); err != nil {
 		return err

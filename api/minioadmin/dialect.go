@@ -10,16 +10,16 @@ import (
 )
 
 // adminResource is stored as the Resource of a statement that has only admin: actions. MinIO allows
-// such a statement to omit the element, but IAM does not. In Holdfast, such a statement can only
-// deny. An Allow is kept so that clients read back the policy that they wrote; otherwise Terraform
-// would report a difference in every plan.
+// such a statement to omit the element, but IAM does not. In Holdfast, such a statement takes
+// effect only if it is a Deny. An Allow statement is still stored, so that clients read back the
+// policy that they wrote; otherwise Terraform would report a difference in every plan.
 const adminResource = policy.AdminResource
 
-// jsonObject is a policy or a statement.
+// jsonObject is a decoded JSON object, such as a policy or one of its statements.
 type jsonObject = map[string]any
 
-// fromMinIOPolicy converts the syntax that only MinIO accepts to IAM's syntax. It never changes the
-// permissions that a policy grants. An invalid document is left for validation to reject.
+// fromMinIOPolicy converts MinIO-specific policy syntax to IAM syntax. It never changes the
+// permissions that a policy grants. It does not validate the document, which is checked later.
 func fromMinIOPolicy(doc []byte) []byte {
 	return editPolicy(doc, func(p jsonObject) bool {
 		id, changed := p["ID"]
@@ -49,9 +49,10 @@ func toMinIOPolicy(doc []byte) []byte {
 	})
 }
 
-// keyPolicy returns the policy to store for a service account, or "" if the account inherits the
-// permissions of its user. Clients request that with a policy whose elements are all empty.
-func keyPolicy(doc json.RawMessage) string {
+// serviceAccountPolicy returns the policy to store for a service account, or "" if the account
+// inherits the permissions of its user. Clients request inheritance by sending a policy whose
+// elements are all empty.
+func serviceAccountPolicy(doc json.RawMessage) string {
 	var p jsonObject
 	blank := len(doc) == 0 || json.Unmarshal(doc, &p) == nil
 	for _, v := range p {

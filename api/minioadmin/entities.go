@@ -30,7 +30,7 @@ type userMapping struct {
 func (s *Server) policyEntities(ctx context.Context, r *request) (any, error) {
 	out := map[string]any{"timestamp": s.cfg.Now().UTC()}
 	if r.Has("user") {
-		u, err := s.getExact(ctx, access.User, r.Get("user"))
+		u, err := s.getEntityExactCase(ctx, access.User, r.Get("user"))
 		if err != nil {
 			return nil, err
 		}
@@ -41,7 +41,7 @@ func (s *Server) policyEntities(ctx context.Context, r *request) (any, error) {
 		out["userMappings"] = []userMapping{{u.Name, attachedPolicyNames(u), groupMappings(groups...)}}
 	}
 	if r.Has("group") {
-		g, err := s.getExact(ctx, access.Group, r.Get("group"))
+		g, err := s.getEntityExactCase(ctx, access.Group, r.Get("group"))
 		if err != nil {
 			return nil, err
 		}
@@ -61,9 +61,9 @@ func groupMappings(groups ...*access.Entity) (mappings []groupMapping) {
 	return mappings
 }
 
-// policyMappings returns the users and groups of the named policy. If the name is empty, it returns
-// the users and groups of every attached policy, sorted by policy name.
-func (s *Server) policyMappings(ctx context.Context, only string) (mappings []policyMapping, err error) {
+// policyMappings returns the users and groups that the named policy is attached to. If policyName
+// is empty, it returns a mapping for every attached policy, sorted by policy name.
+func (s *Server) policyMappings(ctx context.Context, policyName string) (mappings []policyMapping, err error) {
 	byPolicy := map[string]policyMapping{}
 	for _, k := range []access.Kind{access.User, access.Group} {
 		entities, err := s.cfg.Users.List(ctx, s.operatorAccountID(), k, "")
@@ -83,7 +83,7 @@ func (s *Server) policyMappings(ctx context.Context, only string) (mappings []po
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(byPolicy)) {
-		if only == "" || name == only {
+		if policyName == "" || name == policyName {
 			mappings = append(mappings, byPolicy[name])
 		}
 	}

@@ -32,9 +32,9 @@ func (s *Server) listGroups(ctx context.Context, _ *request) (any, error) {
 	return names, err
 }
 
-// getExact returns the user or group with the given name, whose case must match. MinIO treats names
-// that differ in case as different entities, but Holdfast does not.
-func (s *Server) getExact(ctx context.Context, k access.Kind, name string) (*access.Entity, error) {
+// getEntityExactCase returns the user or group with the given name, using a case-sensitive match.
+// Names are case-sensitive in MinIO, but not in Holdfast.
+func (s *Server) getEntityExactCase(ctx context.Context, k access.Kind, name string) (*access.Entity, error) {
 	e, err := s.cfg.Users.Get(ctx, s.operatorAccountID(), k, name)
 	if err != nil || e.Name == name {
 		return e, err
@@ -58,7 +58,7 @@ func (s *Server) updateGroup(ctx context.Context, r *request) (any, error) {
 		return nil, err
 	}
 	for _, user := range body.Members {
-		if _, err := s.getExact(ctx, access.User, user); err != nil {
+		if _, err := s.getEntityExactCase(ctx, access.User, user); err != nil {
 			return nil, err
 		}
 	}
@@ -70,7 +70,7 @@ func (s *Server) updateGroup(ctx context.Context, r *request) (any, error) {
 			return nil, err
 		}
 	}
-	g, err := s.getExact(ctx, access.Group, body.Group)
+	g, err := s.getEntityExactCase(ctx, access.Group, body.Group)
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +102,7 @@ func (s *Server) deleteEmptyGroup(ctx context.Context, g *access.Entity) error {
 func (s *Server) setGroupStatus(ctx context.Context, r *request) (any, error) {
 	switch r.Get("status") {
 	case enabled:
-		_, err := s.getExact(ctx, access.Group, r.Get("group"))
+		_, err := s.getEntityExactCase(ctx, access.Group, r.Get("group"))
 		return nil, err
 	case disabled:
 		return nil, newAPIError(http.StatusNotImplemented, "NotImplemented", "Holdfast cannot disable a group. Detach its policies instead.")

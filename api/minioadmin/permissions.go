@@ -24,7 +24,7 @@ func (s *Server) authorize(r *http.Request, route string) (sigv4.Identity, sigv4
 		err = newAPIError(http.StatusForbidden, "AccessDenied", "Sign the request with the credentials of root or an administrator.")
 	case !exists && access.From(identity).IsAdministrator(): // clients must learn that a route or an API version does not exist
 	default:
-		if denial := s.gate.Denial(r, identity, routeActions[name]); denial != "" {
+		if denial := s.gate.DenialMessage(r, identity, routeActions[name]); denial != "" {
 			auditing.EntryFromContext(r.Context()).MissingAction = routeActions[name]
 			err = newAPIError(http.StatusForbidden, "AccessDenied", "%s", denial)
 		}

@@ -110,7 +110,7 @@ type Config struct {
 	Cluster    Cluster
 	Stores     Stores
 	Scanner    Scanner
-	// Traces streams the requests of all nodes. If nil, "mc admin trace" is rejected.
+	// Traces streams request traces from all nodes. If nil, "mc admin trace" is rejected.
 	Traces Traces
 	// Rand is the source of randomness, normally crypto/rand.Reader.
 	Rand io.Reader
@@ -153,7 +153,7 @@ type call struct {
 	handle func(ctx context.Context, r *request) (any, error)
 	// stream is set instead of handle if the endpoint responds with a stream of JSON values.
 	stream func(ctx context.Context, r *request, emit func(any) error) error
-	// follow is set instead of handle if the response lasts until the client disconnects.
+	// follow is set instead of handle if the endpoint streams until the client disconnects.
 	follow            func(out *permissions.Stream, q url.Values) error
 	hasBody           bool // the request has a plaintext body
 	encryptedRequest  bool // the request has an encrypted body

@@ -15,12 +15,12 @@ import (
 	"holdfast/internal/trace"
 )
 
-// Traces streams the requests of all nodes. It is implemented by *operations.Operator.
+// Traces streams request traces from all nodes. It is implemented by *operations.Operator.
 type Traces interface {
 	Trace(ctx context.Context, f trace.Filter, send func([]operations.TraceEvent) error) error
 }
 
-// traceTypeS3 is the number by which clients recognize an S3 call.
+// traceTypeS3 is the MinIO trace type that identifies an S3 call.
 const traceTypeS3 = 4
 
 // traceInfo is one line of MinIO's trace. Clients print its strings without escaping them.
@@ -55,8 +55,8 @@ type traceInfo struct {
 	} `json:"http"`
 }
 
-// streamTrace implements "mc admin trace". When the stream ends, clients reconnect, and exit
-// if they are no longer authorized.
+// streamTrace implements "mc admin trace". Clients reconnect when the stream ends, and exit if the
+// new request is denied.
 func (s *Server) streamTrace(out *permissions.Stream, q url.Values) error {
 	if s.cfg.Traces == nil || q.Get("s3") == "false" && q.Get("all") != "true" {
 		return newAPIError(http.StatusNotImplemented, "NotImplemented", "This server is Holdfast, which traces only S3 calls. Omit --call.")
@@ -96,8 +96,8 @@ func (s *Server) streamTrace(out *permissions.Stream, q url.Values) error {
 	return err
 }
 
-// newTraceInfo converts an entry. The protocol has no fields for the caller and the phases, so they
-// are sent as headers, which "mc admin trace --verbose" displays.
+// newTraceInfo converts e to MinIO's trace format. That format has no fields for the caller or the
+// request phases, so they are sent as headers, which "mc admin trace --verbose" displays.
 func newTraceInfo(e *trace.Entry) *traceInfo {
 	path := url.URL{Path: "/" + e.Bucket}
 	if e.Object != "" {
@@ -123,7 +123,8 @@ func newTraceInfo(e *trace.Entry) *traceInfo {
 	return t
 }
 
-// newTraceNotice presents a message as a failed call, because the protocol has no other lines.
+// newTraceNotice returns a trace entry that carries a message for the user. The entry is formatted
+// as a failed call, because MinIO's trace protocol has no entry type for messages.
 func (s *Server) newTraceNotice(name, node, message string) *traceInfo {
 	t := newTraceInfo(&trace.Entry{Time: s.cfg.Now(), Node: node, Operation: "holdfast:" + name, Status: http.StatusServiceUnavailable})
 	t.Path = escapeText(message)

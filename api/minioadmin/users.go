@@ -94,7 +94,7 @@ func (s *Server) addUser(ctx context.Context, r *request) (any, error) {
 	_, err := s.cfg.Users.Create(ctx, access.Entity{Kind: access.User, Account: s.operatorAccountID(), Name: name})
 	created := err == nil
 	if e, ok := access.AsError(err); ok && e.Code == access.CodeAlreadyExists {
-		_, err = s.getExact(ctx, access.User, name)
+		_, err = s.getEntityExactCase(ctx, access.User, name)
 	}
 	if err != nil {
 		return nil, err
@@ -111,7 +111,7 @@ func (s *Server) addUser(ctx context.Context, r *request) (any, error) {
 
 func (s *Server) removeUser(ctx context.Context, r *request) (any, error) {
 	name := r.Get("accessKey")
-	if _, err := s.getExact(ctx, access.User, name); err != nil {
+	if _, err := s.getEntityExactCase(ctx, access.User, name); err != nil {
 		return nil, err
 	}
 	return nil, s.cfg.Users.Delete(ctx, s.operatorAccountID(), access.User, name, true)
@@ -122,7 +122,7 @@ func (s *Server) setUserStatus(ctx context.Context, r *request) (any, error) {
 	if status != enabled && status != disabled {
 		return nil, newAPIError(http.StatusBadRequest, "InvalidArgument", "The status must be enabled or disabled.")
 	}
-	if _, err := s.getExact(ctx, access.User, name); err != nil {
+	if _, err := s.getEntityExactCase(ctx, access.User, name); err != nil {
 		return nil, err
 	}
 	return nil, s.cfg.Users.SetUserActive(ctx, s.operatorAccountID(), name, status == enabled)
@@ -223,7 +223,7 @@ func (s *Server) addServiceAccount(ctx context.Context, r *request) (any, error)
 	if err := r.decode(&body); err != nil {
 		return nil, err
 	}
-	given := &access.KeySpec{AccessKey: body.AccessKey, SecretKey: body.SecretKey, Policy: keyPolicy(body.Policy)}
+	given := &access.KeySpec{AccessKey: body.AccessKey, SecretKey: body.SecretKey, Policy: serviceAccountPolicy(body.Policy)}
 	given.Name, given.Description = body.Name, body.Description
 	var expires time.Time
 	if body.Expiration != nil && body.Expiration.Unix() > 0 {
@@ -281,7 +281,7 @@ func (s *Server) updateServiceAccount(ctx context.Context, r *request) (any, err
 		want.Expires = &time.Time{}
 	}
 	if len(body.Policy) > 0 && string(body.Policy) != "null" {
-		doc := keyPolicy(body.Policy)
+		doc := serviceAccountPolicy(body.Policy)
 		want.Policy = &doc
 	}
 	switch body.Status {

@@ -12,9 +12,10 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// Gate authorizes the requests of the admin APIs.
+// Gate authorizes requests to the admin APIs.
 type Gate struct {
-	// IsRoot reports whether an access key is the server's root key. If nil, every key is.
+	// IsRoot reports whether an access key is the server's root key. If nil, every key is treated
+	// as the root key.
 	IsRoot func(accessKey string) bool
 	// ClientInfo returns the client's address and whether it used TLS, for policy conditions. If
 	// nil, the address is unknown, and conditions on it fail closed.
@@ -23,14 +24,14 @@ type Gate struct {
 	Now func() time.Time
 }
 
-// SignedByRoot reports whether id is a verified signature of the server's root key.
+// SignedByRoot reports whether the request that id describes was signed with the server's root key.
 func (g Gate) SignedByRoot(id sigv4.Identity) bool {
 	return id.AccessKey != "" && !id.Anonymous && (g.IsRoot == nil || g.IsRoot(id.AccessKey))
 }
 
-// Denial returns "" if the caller may perform an admin action, and otherwise the message for the
-// client. An empty action requires the root credentials.
-func (g Gate) Denial(r *http.Request, id sigv4.Identity, action string) string {
+// DenialMessage returns the error message for the client if the caller may not perform an admin
+// action, or "" if the action is allowed. An empty action requires the root credentials.
+func (g Gate) DenialMessage(r *http.Request, id sigv4.Identity, action string) string {
 	if g.SignedByRoot(id) {
 		return ""
 	}
@@ -63,8 +64,8 @@ func (g Gate) conditionKeys(r *http.Request) map[string][]string {
 	return keys
 }
 
-// AdminRow returns the Row of an admin route that requires action. An empty action means that the
-// route declares none.
+// AdminRow returns the Row for an admin route that requires action. If action is empty, the route
+// is listed as Undeclared and requires root.
 func AdminRow(api, route, action string) Row {
 	return Row{API: api, Route: route, Permission: cmp.Or(action, Undeclared), Resource: cmp.Or(policy.AdminPolicyFor(action), RootOnly)}
 }

@@ -16,7 +16,8 @@ type Row struct {
 	Headers []string
 }
 
-// Values in the rows of admin routes. Their Resource is one of these or the name of a policy.
+// Special values used in the rows of admin routes. The Resource of such a row is RootOnly,
+// AnySignedCaller or the name of a policy.
 const (
 	RootOnly        = "root"
 	AnySignedCaller = "any signed caller"

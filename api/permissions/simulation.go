@@ -7,25 +7,26 @@ import (
 	"holdfast/identity/policy"
 )
 
-// Simulator decides a request without performing it. It is implemented by *s3.Server.
+// Simulator evaluates whether a request would be allowed, without executing it. It is implemented
+// by *s3.Server.
 type Simulator interface {
 	// Simulate returns an error of kind InvalidArgument if the action is unknown or does not apply
 	// to the resource, and of kind NoSuchBucket if the bucket does not exist.
 	Simulate(ctx context.Context, s *Simulation) (*Outcome, error)
 }
 
-// Simulation describes a request that is only authorized.
+// Simulation describes a hypothetical request whose authorization is to be evaluated.
 type Simulation struct {
 	Caller *access.Identity
 	Action string
 	// Resource is an ARN or "*". For S3 it can also be BUCKET or BUCKET/KEY, and for KMS the name of
 	// a master key.
 	Resource string
-	// Context holds the values of lower-case condition keys. It overrides the defaults, which
-	// describe a request over TLS that is signed in its header and has an unknown source address.
+	// Context maps lower-case condition keys to values that override the defaults. By default, the
+	// request uses TLS, is signed in the Authorization header and has an unknown source address.
 	Context map[string][]string
-	// OwnAccountOnly treats the buckets of other accounts than the caller's as nonexistent, so that
-	// the outcome does not reveal their settings.
+	// OwnAccountOnly treats buckets outside the caller's account as nonexistent, so that the
+	// outcome does not reveal their settings.
 	OwnAccountOnly bool
 	// HideTags ignores the stored tags of objects and buckets. Set it if the client supplied a
 	// policy, whose conditions could otherwise read those tags.

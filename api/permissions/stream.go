@@ -11,14 +11,14 @@ import (
 )
 
 const (
-	// recheckInterval is how long a stream relies on one authorization.
+	// recheckInterval is how often a stream checks that the caller is still authorized.
 	recheckInterval = time.Second
 	// streamWriteTimeout is how long a client may stop reading before it is disconnected.
 	streamWriteTimeout = 30 * time.Second
 )
 
-// Stream is an endless response of JSON lines that lasts only while the caller remains authorized.
-// All exported fields are required.
+// Stream is a long-lived response of newline-delimited JSON values. It ends when the caller is no
+// longer authorized. All exported fields are required.
 type Stream struct {
 	Gate        Gate
 	Credentials sigv4.Lookup
@@ -57,7 +57,8 @@ func (s *Stream) SendKeepAlive() error {
 	return http.NewResponseController(s.Writer).Flush()
 }
 
-// SendFinal is like Send, but does not check the caller. It is for the reason why a stream ends.
+// SendFinal is like Send, but skips the authorization check. Use it to tell the client why the
+// stream is ending.
 func (s *Stream) SendFinal(values ...any) error {
 	if !s.started {
 		s.started = true
@@ -91,7 +92,7 @@ func (s *Stream) reauthorize(now time.Time) error {
 	if !known || expired || !access.From(s.Identity).SameSecret(access.From(current)) {
 		return kind.New(kind.AccessDenied, "The credentials have expired or are no longer valid.")
 	}
-	if denial := s.Gate.Denial(s.Request, current, s.Action); denial != "" {
+	if denial := s.Gate.DenialMessage(s.Request, current, s.Action); denial != "" {
 		return kind.New(kind.AccessDenied, "%s", denial)
 	}
 	return nil

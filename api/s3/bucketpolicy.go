@@ -13,8 +13,8 @@ import (
 	"holdfast/object"
 )
 
-// headerConfirmSelf makes the bucket policy also apply to the owner's root user. A resulting
-// lockout cannot be undone, so the header is honored only if the root user sends it.
+// headerConfirmSelf makes the bucket policy also apply to the owner's root user. This can lock the
+// root user out permanently, so the header is honored only if the root user sends it.
 const headerConfirmSelf = "X-Amz-Confirm-Remove-Self-Bucket-Access"
 
 // settingPolicyIDs is the name of the bucket document that stores the JSON encoding of policyIDs.
@@ -105,7 +105,7 @@ const maxPolicyBody = 2 * policy.MaxRaw
 // putBucketPolicy implements PutBucketPolicy.
 func (c *call) putBucketPolicy() error {
 	if c.payload.DecodedLength > maxPolicyBody {
-		return malformedPolicy(policy.TooLongError(policy.Bucket, c.payload.DecodedLength))
+		return toMalformedPolicyError(policy.TooLongError(policy.Bucket, c.payload.DecodedLength))
 	}
 	body, err := c.readBody(maxPolicyBody, checksumOptional)
 	if err != nil {
@@ -113,7 +113,7 @@ func (c *call) putBucketPolicy() error {
 	}
 	text, err := policy.DecodeText([]byte(body), policy.Bucket)
 	if err != nil {
-		return malformedPolicy(err)
+		return toMalformedPolicyError(err)
 	}
 	b, err := c.bucketInfo()
 	if err != nil {
@@ -121,14 +121,14 @@ func (c *call) putBucketPolicy() error {
 	}
 	p, err := policy.Compile(text, bucketPolicyRules(c.bucket, c.s.accountID(b.Owner), true))
 	if err != nil {
-		return malformedPolicy(err)
+		return toMalformedPolicyError(err)
 	}
 	if len(text) > maxVerbatimPolicy {
 		text = policy.Compact(text)
 	}
 	ids, err := c.resolvePrincipalIDs(p, text)
 	if err != nil {
-		return malformedPolicy(err)
+		return toMalformedPolicyError(err)
 	}
 	if err := c.s.rulesFor(b).block.CheckPolicy(p.IsPublic()); err != nil {
 		return err
@@ -167,8 +167,8 @@ func (c *call) resolvePrincipalIDs(p *policy.Policy, text []byte) ([]byte, error
 	return json.Marshal(policyIDs{sha256Hex(text), ids})
 }
 
-// malformedPolicy converts a validation error from package policy to kind.MalformedPolicy.
-func malformedPolicy(err error) error {
+// toMalformedPolicyError converts a validation error from package policy to kind.MalformedPolicy.
+func toMalformedPolicyError(err error) error {
 	if e, ok := policy.AsError(err); ok {
 		return kind.New(kind.MalformedPolicy, "%s", e.ClientMessage())
 	}

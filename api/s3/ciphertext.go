@@ -12,30 +12,32 @@ import (
 	"holdfast/object/ciphertext"
 )
 
-// ciphertextStore reads and writes SSE-C versions without their keys, for imports and rescues.
+// ciphertextStore reads and writes SSE-C versions without their keys. It is used to import and
+// rescue objects.
 type ciphertextStore interface {
 	SupportsCiphertext() bool
 	OpenSealed(ctx context.Context, bucket, key, version string) (*object.SealedVersion, error)
 	RestoreSealed(ctx context.Context, a *object.Adoption) (missing int, err error)
 }
 
-// mayTransferCiphertext reports whether the caller is an unrestricted root user that has signed the
-// request for ciphertext.
+// canTransferCiphertext reports whether the caller is an unrestricted root user and the request's
+// signature covers the ciphertext header.
 //
-// No policy can grant this. An action would be included in s3:Get* and s3:*, whose holders could
-// then read the metadata of SSE-C objects without the key, and keep envelopes that outlast a
-// rotation. The signature is required so that the holder of a presigned URL cannot add the header.
-func (c *call) mayTransferCiphertext() bool {
+// This permission is deliberately not a policy action, because s3:Get* and s3:* would match it.
+// Callers with those permissions could then read the metadata of SSE-C objects without the key, and
+// keep envelopes that remain usable after a key rotation. The header must be signed so that the
+// holder of a presigned URL cannot add it.
+func (c *call) canTransferCiphertext() bool {
 	who := c.principal
 	return who.IsRoot() && !who.Temporary && len(who.Session) == 0 &&
 		!c.identity.Presigned && c.identity.IsHeaderSigned(strings.ToLower(ciphertext.Header))
 }
 
-// authorizeCiphertext checks the permission that a transfer of ciphertext needs in addition to the
-// permissions of its operation.
+// authorizeCiphertext checks that the caller may transfer ciphertext to or from the bucket. This
+// check is in addition to the operation's normal authorization.
 func (c *call) authorizeCiphertext() error {
 	b, err := c.bucketInfo()
-	if err == nil && (!c.mayTransferCiphertext() || c.s.accountID(b.Owner) != c.principal.Account.ID) {
+	if err == nil && (!c.canTransferCiphertext() || c.s.accountID(b.Owner) != c.principal.Account.ID) {
 		return kind.New(kind.AccessDenied, "Only the root user of the bucket's account can transfer SSE-C objects without their keys.")
 	}
 	return err
@@ -46,7 +48,7 @@ func (c *call) authorizeCiphertext() error {
 func (c *call) setCiphertextSupportHeader(h *headers) {
 	switch {
 	case c.header(ciphertext.Header) == "" || !c.s.cfg.Engine.SupportsCiphertext():
-	case c.mayTransferCiphertext():
+	case c.canTransferCiphertext():
 		h.set(ciphertext.Header, ciphertext.Accepted)
 	default:
 		h.set(ciphertext.Header, ciphertext.Refused)
@@ -81,12 +83,12 @@ func (c *call) serveCiphertext(version string) error {
 	return v.WriteFrames(c.ctx, c.w, 0, len(v.Records))
 }
 
-// putCiphertext implements PutObject for the ciphertext of an SSE-C version. The response has the
-// same meaning as for a replica.
+// putCiphertext implements PutObject for the ciphertext of an SSE-C version. It reports the
+// transfer state in the same way as putReplica.
 func (c *call) putCiphertext(attributes object.Attributes) error {
 	for _, name := range []string{ifMatch, ifNoneMatch} {
 		if _, ok := c.r.Header[name]; ok {
-			return unsupportedCondition(name, "An upload of ciphertext cannot be conditional")
+			return unsupportedConditionError(name, "An upload of ciphertext cannot be conditional")
 		}
 	}
 	if err := c.authorizeCiphertext(); err != nil {
@@ -114,7 +116,8 @@ func (c *call) putCiphertext(attributes object.Attributes) error {
 	return nil
 }
 
-// applySSECBlock prevents sealed from creating a version if the bucket blocks SSE-C.
+// applySSECBlock marks sealed as blocked if the bucket blocks SSE-C, so that no new version is
+// created from it.
 func (c *call) applySSECBlock(sealed *object.SealedData, conf *encryption.Config) {
 	if c.checkSSECAllowed(conf) != nil {
 		sealed.Blocked = kind.New(kind.InvalidRequest, "The destination bucket blocks SSE-C")

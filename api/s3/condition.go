@@ -92,14 +92,14 @@ const (
 	ifSize      = authz.HeaderIfSize
 )
 
-// unsupportedCondition returns the AWS error for a conditional header that writes do not support.
+// unsupportedConditionError returns the AWS error for a conditional header that writes do not support.
 // The reason also appears in the error message, because clients do not display the error's details.
-func unsupportedCondition(header, reason string) error {
+func unsupportedConditionError(header, reason string) error {
 	return kind.WithDetails(kind.New(kind.NotImplemented, "A header you provided implies functionality that is not implemented. %s", reason), "Header", header, "additionalMessage", reason)
 }
 
-func unsupportedConditionValue(name string) error {
-	return unsupportedCondition(name, "We don't accept the provided value of "+name+" header for this API")
+func unsupportedConditionValueError(name string) error {
+	return unsupportedConditionError(name, "We don't accept the provided value of "+name+" header for this API")
 }
 
 // parseSingleETag parses the If-Match header of a write or delete, which must be one ETag or "*".
@@ -107,7 +107,7 @@ func parseSingleETag(values []string) (string, error) {
 	list := parseETagList(values, false)
 	switch {
 	case len(list) != 1:
-		return "", unsupportedConditionValue(ifMatch)
+		return "", unsupportedConditionValueError(ifMatch)
 	case !validHeaderValue(list[0]):
 		return "", badArgument("%s contains characters that are not valid in an ETag.", ifMatch)
 	}
@@ -127,10 +127,10 @@ func (c *call) parseWriteCondition() (object.Condition, error) {
 	}
 	switch {
 	case len(match) > 0 && len(noneMatch) > 0:
-		return cond, unsupportedCondition(ifMatch+","+ifNoneMatch, "Multiple conditional request headers present in the request")
+		return cond, unsupportedConditionError(ifMatch+","+ifNoneMatch, "Multiple conditional request headers present in the request")
 	case len(noneMatch) > 0:
 		if len(noneMatch) > 1 || strings.TrimSpace(noneMatch[0]) != "*" {
-			return cond, unsupportedConditionValue(ifNoneMatch)
+			return cond, unsupportedConditionValueError(ifNoneMatch)
 		}
 		cond.IfNoneMatch = "*"
 	case len(match) > 0:

@@ -100,7 +100,7 @@ type Config struct {
 	Metrics Observer
 	// Audit receives one entry per request. It may be nil.
 	Audit *audit.Log
-	// Traces receives the requests that operators are tracing. It may be nil.
+	// Traces receives finished requests for tracing. It may be nil.
 	Traces *trace.Hub
 	// AccessLogs receives a record for each request to a bucket with access logging enabled. It may
 	// be nil.

@@ -9,8 +9,9 @@ import (
 	"holdfast/object"
 )
 
-// The operations on registered keys extend the S3 API, and respond with JSON. Changes use POST,
-// because a store that does not know the sub-resource would treat a PUT as CreateBucket.
+// The operations on registered SSE-C keys are Holdfast extensions to the S3 API and respond with
+// JSON. Mutating operations use POST, because a server that does not recognize the sub-resource
+// would treat a PUT as CreateBucket.
 
 // listCustomerKeys returns the bucket's registered keys, without their fingerprints.
 func (c *call) listCustomerKeys() error {
@@ -25,7 +26,7 @@ func (c *call) listCustomerKeys() error {
 	return c.sendKeyList(r.List)
 }
 
-// registerCustomerKey registers the key in the SSE-C headers.
+// registerCustomerKey registers the key that the request's SSE-C headers contain.
 func (c *call) registerCustomerKey() error {
 	if err := c.parseReadEncryption(); err != nil {
 		return err
@@ -57,7 +58,8 @@ func (c *call) changeCustomerKeys(change object.CustomerKeyChange) error {
 	return c.sendKeyList(list)
 }
 
-// addKeyChangeToAudit records which change to the registered keys was requested, if any.
+// addKeyChangeToAudit adds the details of a requested key registry change, if any, to the audit
+// entry.
 func (c *call) addKeyChangeToAudit(api *audit.API) {
 	switch c.route.op {
 	case "RegisterCustomerKey", "RetireCustomerKey":
@@ -81,9 +83,11 @@ func (c *call) listCustomerKeyVersions() error { return c.listKeyUsage(false) }
 
 func (c *call) listCustomerKeyUploads() error { return c.listKeyUsage(true) }
 
-// listKeyUsage lists the SSE-C versions or uploads, and tries the request's keys on each of them.
+// listKeyUsage lists the bucket's SSE-C versions or uploads, and reports whether the keys in the
+// request can decrypt each one.
 func (c *call) listKeyUsage(uploads bool) error {
-	// A policy may have allowed the request only because a delimiter hides the keys in subfolders.
+	// This listing does not group keys by delimiter. Ignoring the parameter would bypass a policy
+	// that requires a delimiter in order to hide the keys in subfolders.
 	if c.query.has("delimiter") {
 		return invalidArgumentValue("delimiter", c.query.get("delimiter"), "This listing does not support a delimiter.")
 	}

@@ -25,7 +25,8 @@ type Engine interface {
 	keyManager
 }
 
-// keyManager rotates the keys of versions, and manages the registered SSE-C keys of buckets.
+// keyManager rotates the encryption keys of object versions and manages each bucket's registered
+// SSE-C keys.
 type keyManager interface {
 	Rewrap(ctx context.Context, r object.RewrapRequest) (object.Info, error)
 	ChangeCustomerKeys(ctx context.Context, bucket string, change object.CustomerKeyChange) (customerkey.List, error)

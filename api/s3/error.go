@@ -191,8 +191,8 @@ func (c *call) sendError(err error) {
 	r := toAPIError(err)
 	if c.w.writeErr != nil || c.ctx.Err() != nil && r.status >= http.StatusInternalServerError {
 		// Report the disconnect instead of the engine's error. A stalled request body also cancels
-		// the context, but it does not get here: it causes a 4xx error, which the client can still
-		// read.
+		// the context, but never reaches this branch because it causes a 4xx error, which the
+		// client can still read.
 		err = kind.Wrap(kind.Canceled, err, "client disconnected")
 		r = toAPIError(err)
 	}

@@ -177,7 +177,8 @@ func (c *call) setObjectHeaders(h *headers, rd *object.Reader, overrides []heade
 	if rd.StorageClass != "" && rd.StorageClass != "STANDARD" {
 		h.set("x-amz-storage-class", rd.StorageClass)
 	}
-	// Clients do not download an object of an archive class unless it is marked as restored.
+	// Clients do not download an object in an archive storage class unless it is marked as
+	// restored.
 	if rd.StorageClass == "GLACIER" || rd.StorageClass == "DEEP_ARCHIVE" {
 		h.set("x-amz-restore", `ongoing-request="false"`)
 	}

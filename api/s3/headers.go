@@ -85,8 +85,8 @@ func (c *call) copyQueryToHeaders() error {
 	bodiless := false
 	for _, p := range c.query {
 		if c.identity.Presigned && c.r.Method == http.MethodPut && (strings.EqualFold(p.name, "If-Match") || strings.EqualFold(p.name, "If-None-Match")) {
-			// Without this header, a URL that was presigned only to create an object would allow
-			// overwrites.
+			// Treat the condition as a header. Otherwise a URL that was presigned only to create an
+			// object would allow overwrites.
 			c.r.Header[textproto.CanonicalMIMEHeaderKey(p.name)] = []string{p.value}
 			continue
 		}
@@ -131,7 +131,7 @@ func isEmptyBodyChecksum(name, value string) bool {
 }
 
 // unsupportedHeaders lists the headers of S3 features that are not implemented. They are rejected,
-// because ignoring them would make clients believe that the feature took effect.
+// because silently ignoring them would wrongly indicate that the feature took effect.
 var unsupportedHeaders = []struct{ header, feature string }{
 	{"X-Amz-Website-Redirect-Location", "Website redirection (x-amz-website-redirect-location)"},
 	{"X-Amz-Write-Offset-Bytes", "Appending to objects (x-amz-write-offset-bytes)"},

@@ -17,8 +17,8 @@ const detailWorkers = 16
 // It returns the details of the n entries of a page, or nil if the client did not request them. The
 // entry function returns the key and version of an entry, or an empty key if it is not an object.
 //
-// The extension can be neither ignored nor rejected. "mc find --tags" would find nothing, and
-// "mc mirror --watch", which sends the same request, would stop working.
+// The extension must be implemented: ignoring it would make "mc find --tags" return no results, and
+// rejecting it would break "mc mirror --watch", which sends the same request.
 func (c *call) listDetails(n int, entry func(i int) (key, version string)) ([]s3xml.EntryDetails, error) {
 	if c.query.get("metadata") != "true" {
 		return nil, nil
@@ -62,8 +62,9 @@ func (c *call) listDetails(n int, entry func(i int) (key, version string)) ([]s3
 	return details, nil
 }
 
-// readableDetails returns the details of r.Object that the caller could also read with HeadObject
-// and GetObjectTagging. This excludes the metadata of an SSE-C object, which requires its key.
+// readableDetails returns the details of r.Object that the caller is allowed to read with
+// HeadObject and GetObjectTagging. It omits the metadata of an SSE-C object, because reading that
+// requires the customer's key.
 func (c *call) readableDetails(r authz.Request) (d s3xml.EntryDetails, err error) {
 	allows := func(operation string) bool {
 		r.Operation = operation

@@ -191,7 +191,6 @@ func setLockHeaders(h *headers, p *object.Protection) {
 }
 
 // toLockRetention converts a stored retention to its API form. toStoredRetention is the inverse.
-
 func toLockRetention(r *object.Retention) lock.Retention {
 	if r == nil {
 		return lock.Retention{}

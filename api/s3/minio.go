@@ -69,18 +69,18 @@ func (c *call) serveMinIO() error {
 	return kind.New(kind.NotImplemented, `This server is Holdfast, which does not implement this MinIO API. Use "holdfast admin"; metrics are at /-/metrics.`)
 }
 
-// queryListen is the query parameter of MinIO's request for a stream of events.
+// queryListen is the query parameter that identifies a MinIO event stream request.
 const queryListen = "events"
 
-// rejectListenRequest returns an error if the request is for a stream of events. It must run before
-// authentication, because MinIO's clients sign the repeated parameter without sorting its values.
-// They would otherwise report a signature mismatch.
+// rejectListenRequest returns an error if the request is for an event stream. It must run before
+// authentication, because MinIO clients sign the repeated "events" parameter without sorting its
+// values, and would otherwise get a signature mismatch instead of this error.
 func (c *call) rejectListenRequest() error {
 	if c.r.Method != get || c.level == levelObject || !c.query.has(queryListen) {
 		return nil
 	}
 	c.route = c.s.router.unknown
-	return unsupportedExtension(`event stream (mc watch, mc mirror --watch). Send the events to a target with "mc event add"`)
+	return unsupportedExtensionError(`event stream (mc watch, mc mirror --watch). Send the events to a target with "mc event add"`)
 }
 
 // unsupportedMinIOQueries lists, for each level, the query parameters that select a MinIO extension
@@ -97,24 +97,25 @@ func (c *call) rejectMinIOExtension() error {
 	for i := range c.query {
 		if name := c.query[i].name; slices.Contains(unsupportedMinIOQueries[c.level], name) {
 			c.route = c.s.router.unknown
-			return unsupportedExtension(name + " parameter")
+			return unsupportedExtensionError(name + " parameter")
 		}
 	}
 	switch {
 	// DeleteBucket ignores this header, because it already fails if the bucket is not empty.
 	case c.route.op == "DeleteObject" && c.isHeaderTrue("X-Minio-Force-Delete"):
-		return unsupportedExtension(`forced delete (mc rm --purge). Use "mc rm --versions --force"`)
+		return unsupportedExtensionError(`forced delete (mc rm --purge). Use "mc rm --versions --force"`)
 	case (c.r.Method == get || c.r.Method == head) && c.isHeaderTrue("X-Minio-Extract"):
-		return unsupportedExtension("access to the files in a ZIP archive (mc --zip). Download the archive instead")
-	// For other clients this header is ordinary metadata, which they may be copying.
+		return unsupportedExtensionError("access to the files in a ZIP archive (mc --zip). Download the archive instead")
+	// Reject the header only from MinIO clients. Other clients treat it as ordinary metadata, and
+	// may be copying it from another object.
 	case c.route.op == opPutObject && c.isHeaderTrue("X-Amz-Meta-Snowball-Auto-Extract") && strings.HasPrefix(c.header("User-Agent"), "MinIO ("):
-		return unsupportedExtension("extraction of Snowball archives. Upload the files individually")
+		return unsupportedExtensionError("extraction of Snowball archives. Upload the files individually")
 	}
 	return nil
 }
 
-// unsupportedExtension returns a NotImplemented error. The text names the extension, and may be
-// followed by a remedy.
-func unsupportedExtension(text string) error {
-	return kind.New(kind.NotImplemented, "Holdfast does not implement MinIO's %s.", text)
+// unsupportedExtensionError returns a NotImplemented error for a MinIO extension. The description
+// names the extension and may also suggest an alternative.
+func unsupportedExtensionError(description string) error {
+	return kind.New(kind.NotImplemented, "Holdfast does not implement MinIO's %s.", description)
 }

@@ -31,7 +31,7 @@ func (c *call) conditionKey(key string, input authz.ConditionInput) []string {
 	}
 	if header, ok := keyHeaders[key]; ok {
 		if c.route.op == opUpdateEncryption && (header == headerSSE || header == headerSSE+"-Aws-Kms-Key-Id") {
-			return c.newEncryptionConditionKey(key)
+			return c.updateEncryptionConditionKey(key)
 		}
 		return c.r.Header[header]
 	}

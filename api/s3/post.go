@@ -32,7 +32,7 @@ func (c *call) postObject() error {
 	}
 	c.body.setTimeLimit(0) // no time limit for the file
 	if _, ok := f.fields["key"]; !ok {
-		return missingField("key")
+		return missingFieldError("key")
 	}
 	if err := f.expandFilename(); err != nil {
 		return err
@@ -94,7 +94,7 @@ func (c *call) rejectInvalidForm(boundary string) (err error) {
 	return standardError(kind.PostNoForm)
 }
 
-func missingField(name string) error {
+func missingFieldError(name string) error {
 	return invalidArgumentValue(name, "", "Bucket POST must contain a field named '%s'.  If it is specified, please check the order of the fields.", name)
 }
 
@@ -113,12 +113,12 @@ func (c *call) verifyForm(f *postForm) (*postPolicy, error) {
 	var err error
 	switch {
 	case !signed && (v4 || v2 || v2Key):
-		return nil, missingField("policy")
+		return nil, missingFieldError("policy")
 	case !signed:
 		c.identity = sigv4.Identity{Anonymous: true}
 		return nil, nil
 	case v4 && len(missing) > 0:
-		return nil, missingField(missing[0])
+		return nil, missingFieldError(missing[0])
 	case v4:
 		c.identity, err = c.s.verifier.VerifyPost(c.ctx, sigv4.Form{Algorithm: get("x-amz-algorithm"), Credential: get("x-amz-credential"),
 			Date: get("x-amz-date"), Signature: get("x-amz-signature"), Token: get("x-amz-security-token"), Policy: policy})
@@ -127,9 +127,9 @@ func (c *call) verifyForm(f *postForm) (*postPolicy, error) {
 	case !c.s.cfg.PostSignatureV2:
 		return nil, badRequest("The authorization mechanism you have provided is not supported. Please use AWS4-HMAC-SHA256.")
 	case !v2:
-		return nil, missingField("Signature")
+		return nil, missingFieldError("Signature")
 	case !v2Key:
-		return nil, missingField("AWSAccessKeyId")
+		return nil, missingFieldError("AWSAccessKeyId")
 	default:
 		c.identity, err = c.s.verifier.VerifyPostV2(c.ctx, get("awsaccesskeyid"), get("signature"), get("x-amz-security-token"), policy)
 	}
@@ -176,7 +176,7 @@ func (c *call) convertFieldsToHeaders(f *postForm) error {
 			continue
 		}
 		if !validHeaderValue(value) {
-			return badArgument("The field %s contains characters that are not valid in a header.", printable(name))
+			return badArgument("The field %s contains characters that are not valid in a header.", sanitizeForError(name))
 		}
 		h[canonical] = []string{value}
 	}

@@ -310,7 +310,7 @@ func (f *postForm) expandFilename() error {
 	return nil
 }
 
-// missingFields returns those of the given field names that are absent from the form.
+// missingFields returns the subset of names that are absent from the form.
 func (f *postForm) missingFields(names ...string) []string {
 	return slices.DeleteFunc(names, func(name string) bool {
 		_, ok := f.fields[strings.ToLower(name)]

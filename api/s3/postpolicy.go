@@ -55,7 +55,7 @@ func parsePostPolicy(text string) (*postPolicy, error) {
 	}
 	for name := range doc {
 		if name != "expiration" && name != "conditions" {
-			return nil, invalidPolicy("Unexpected: '%s'", printable(name))
+			return nil, invalidPolicy("Unexpected: '%s'", sanitizeForError(name))
 		}
 	}
 	p := &postPolicy{}
@@ -88,7 +88,7 @@ func parsePolicyExpiry(raw json.RawMessage) (time.Time, error) {
 			return t, nil
 		}
 	}
-	return time.Time{}, invalidPolicy("Invalid 'expiration' value: '%s'", printable(s))
+	return time.Time{}, invalidPolicy("Invalid 'expiration' value: '%s'", sanitizeForError(s))
 }
 
 // addCondition parses one condition: {"field": "value"} or ["operator", a, b].
@@ -129,7 +129,7 @@ func (p *postPolicy) addCondition(raw json.RawMessage) error {
 		}
 		p.hasLengthRange, p.min, p.max = true, low, high
 	default:
-		return invalidPolicy("Invalid Condition: unknown operation '%s'.", printable(operator))
+		return invalidPolicy("Invalid Condition: unknown operation '%s'.", sanitizeForError(operator))
 	}
 	return nil
 }
@@ -173,7 +173,7 @@ func (p *postPolicy) check(fields map[string]string, now time.Time) error {
 	var extra []string
 	for name := range fields {
 		if !isExemptField(name) && !slices.ContainsFunc(p.conditions, func(c postCondition) bool { return c.field == name }) {
-			extra = append(extra, printable(name))
+			extra = append(extra, sanitizeForError(name))
 		}
 	}
 	if len(extra) > 0 {
@@ -251,8 +251,8 @@ func (p *postPolicy) checkSize(size int64, complete bool) error {
 	return nil
 }
 
-// printable truncates and escapes a client-supplied string for use in an error message.
-func printable(s string) string {
+// sanitizeForError truncates and escapes a client-supplied string for use in an error message.
+func sanitizeForError(s string) string {
 	const most = 64
 	if len(s) > most {
 		s = s[:most]

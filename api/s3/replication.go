@@ -70,8 +70,8 @@ func (c *call) putReplica() error {
 	return nil
 }
 
-// openTransferBody opens the body of a version from another cluster. It returns nil if the request
-// has no body.
+// openTransferBody opens the request body of a version that is sent by another cluster. It returns
+// nil if the request has no body.
 func (c *call) openTransferBody() (io.Reader, error) {
 	switch {
 	case c.payload.DecodedLength > ciphertext.MaxBodySize:
@@ -83,8 +83,8 @@ func (c *call) openTransferBody() (io.Reader, error) {
 	return body, err
 }
 
-// sendTransferState responds with the position of the first missing part, or with replicaDone if
-// missing is 0.
+// sendTransferState sends a 200 response in which the given header holds the number of the first
+// missing part, or replicaDone if missing is 0.
 func (c *call) sendTransferState(header string, missing int) {
 	h := newHeaders(c.w.Header())
 	h.set(header, replicaDone)

@@ -13,7 +13,7 @@ func (c *call) sendEmpty(status int) {
 // sendDocument sends a serialized XML document with status 200.
 func (c *call) sendDocument(doc []byte) { c.sendXML(200, &xmlio.Writer{B: doc}) }
 
-// sendEncoded sends a document that package s3xml encoded, and frees its buffer.
+// sendEncoded sends a document encoded by package s3xml and frees its buffer.
 func (c *call) sendEncoded(status int, x *xmlio.Writer) {
 	defer x.Free()
 	c.sendXML(status, x)

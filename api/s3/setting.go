@@ -86,7 +86,6 @@ func asWritableParser[T xmlio.Writable](parse func(string) (T, error)) func(stri
 }
 
 // getSetting returns the GET handler for the named setting.
-
 func getSetting(name string) func(*call) error {
 	return func(c *call) error {
 		b, err := c.bucketInfo()

@@ -16,7 +16,8 @@ import (
 	"holdfast/seal"
 )
 
-// simulation authorizes a call that has no client, and records the deciding evaluation.
+// simulation holds the state of a simulated request. It authorizes a synthetic call and records the
+// policy evaluation that determines the outcome.
 type simulation struct {
 	resolver
 	*permissions.Simulation
@@ -24,8 +25,8 @@ type simulation struct {
 	observed bool
 }
 
-// Simulate implements permissions.Simulator. S3, KMS and admin actions are decided by the code that
-// authorizes real requests.
+// Simulate implements permissions.Simulator. It evaluates S3, KMS and admin actions with the same
+// code that authorizes real requests.
 func (s *Server) Simulate(ctx context.Context, request *permissions.Simulation) (*permissions.Outcome, error) {
 	c := &call{
 		s: s, ctx: ctx, r: &http.Request{Method: get, URL: &url.URL{}}, route: &route{}, document: &bodyText{}, principal: request.Caller,
@@ -37,13 +38,13 @@ func (s *Server) Simulate(ctx context.Context, request *permissions.Simulation) 
 	var err error
 	switch service, _, _ := strings.Cut(strings.ToLower(request.Action), ":"); service {
 	case "s3":
-		err = sim.decideS3()
+		err = sim.evaluateS3()
 	case "kms":
-		err = sim.decideMasterKey()
+		err = sim.evaluateKMS()
 	case "admin":
-		sim.decideAdmin()
+		sim.evaluateAdmin()
 	case "iam", "sts":
-		sim.decideIAM()
+		sim.evaluateIAM()
 	default:
 		err = kind.New(kind.InvalidArgument, "The action %.100q must start with s3:, kms:, iam:, sts: or admin:, as in s3:GetObject.", request.Action)
 	}
@@ -65,7 +66,8 @@ func (s *simulation) authzRequest() authz.Request {
 	return r
 }
 
-// observe records the first evaluation. Later ones only choose between AccessDenied and NoSuchKey.
+// observe records the first policy evaluation. Later evaluations are ignored, because they only
+// determine whether the error is AccessDenied or NoSuchKey.
 func (s *simulation) observe(r policy.Request, p policy.Policies, d policy.Decision) {
 	if !s.observed {
 		s.observed, s.outcome.Resource, s.outcome.Decision = true, r.Resource.String(), d
@@ -73,9 +75,9 @@ func (s *simulation) observe(r policy.Request, p policy.Policies, d policy.Decis
 	}
 }
 
-func (s *simulation) note(text string) { s.outcome.Notes = append(s.outcome.Notes, text) }
+func (s *simulation) addNote(text string) { s.outcome.Notes = append(s.outcome.Notes, text) }
 
-func (s *simulation) decideS3() error {
+func (s *simulation) evaluateS3() error {
 	action, known := policy.FindS3Action(s.Action)
 	if !known {
 		return s.unknownActionError()
@@ -86,19 +88,20 @@ func (s *simulation) decideS3() error {
 	}
 	c := s.c
 	s.outcome.Action, c.route.op = action.Name, c.s.authorizer.OperationFor(action.Name)
-	err = c.s.authorizer.AuthorizeOnly(c.ctx, s.authzRequest(), action.Name, scope).Err
+	err = c.s.authorizer.SimulateAction(c.ctx, s.authzRequest(), action.Name, scope).Err
 	switch {
 	case !s.observed: // a lookup failed
 		return err
 	case err != nil && s.outcome.Decision.Allowed():
 		s.outcome.Decision, s.outcome.Reason = policy.Decision{Statement: -1}, err.Error()
 	case c.route.op == "GetObject":
-		s.noteObjectState()
+		s.addObjectNotes()
 	}
 	return nil
 }
 
-// unknownActionError names the right action if the client specified an operation instead.
+// unknownActionError returns the error for an unknown S3 action. If the client specified the name
+// of an API operation, the error suggests the corresponding action.
 func (s *simulation) unknownActionError() error {
 	if list := s.c.s.authorizer.Requirements(s.Action[min(len(s.Action), len("s3:")):]); len(list) > 0 {
 		return kind.New(kind.InvalidArgument, "%s is an API operation, not a policy action. Specify the action %s instead.", s.Action, list[0].Action)
@@ -106,7 +109,8 @@ func (s *simulation) unknownActionError() error {
 	return kind.New(kind.InvalidArgument, "%.100q is not an S3 action.", s.Action)
 }
 
-// setTarget parses the resource, and looks up its bucket if the action requires one that exists.
+// setTarget sets the call's bucket and key from the simulated resource, and returns the scope of
+// the action. If the action requires an existing bucket, setTarget also looks up the bucket.
 func (s *simulation) setTarget(action policy.S3Action) (authz.Scope, error) {
 	c := s.c
 	c.bucket, c.key, _ = strings.Cut(strings.TrimPrefix(strings.TrimPrefix(s.Resource, "arn:aws:s3:::"), "s3://"), "/")
@@ -137,8 +141,9 @@ func (s *simulation) setTarget(action policy.S3Action) (authz.Scope, error) {
 	return scope, err
 }
 
-// noteObjectState adds notes about the other permissions that reading the object requires.
-func (s *simulation) noteObjectState() {
+// addObjectNotes adds a note to the outcome if an allowed read would still fail, because the object
+// does not exist or the caller cannot use its master key.
+func (s *simulation) addObjectNotes() {
 	c := s.c
 	if !s.outcome.Decision.Allowed() {
 		return
@@ -147,15 +152,15 @@ func (s *simulation) noteObjectState() {
 	b, _ := s.Bucket() // cached by setTarget
 	switch err, sse := c.objectLookup.Err, c.objectLookup.Info.SSE; {
 	case authz.IsObjectMissing(err) && c.s.authorizer.AuthorizeNotFound(c.ctx, s.authzRequest(), &b, c.key).Err != nil:
-		s.note("The object does not exist. The caller lacks s3:ListBucket, and therefore gets 403 instead of 404.")
+		s.addNote("The object does not exist. The caller lacks s3:ListBucket, and therefore gets 403 instead of 404.")
 	case authz.IsObjectMissing(err):
-		s.note("The object does not exist.")
+		s.addNote("The object does not exist.")
 	case err == nil && c.s.authorizer.AuthorizeMasterKey(s.authzRequest(), policy.KMSDecrypt, sse).Err != nil:
-		s.note("The request still fails, because the caller lacks kms:Decrypt for the object's master key " + sse.KeyID + ".")
+		s.addNote("The request still fails, because the caller lacks kms:Decrypt for the object's master key " + sse.KeyID + ".")
 	}
 }
 
-func (s *simulation) decideMasterKey() error {
+func (s *simulation) evaluateKMS() error {
 	if !strings.EqualFold(s.Action, policy.KMSDecrypt) && !strings.EqualFold(s.Action, policy.KMSGenerateDataKey) {
 		return kind.New(kind.InvalidArgument, "The KMS action must be %s or %s, got %.100q.", policy.KMSDecrypt, policy.KMSGenerateDataKey, s.Action)
 	}
@@ -169,17 +174,17 @@ func (s *simulation) decideMasterKey() error {
 	return nil
 }
 
-func (s *simulation) decideAdmin() {
+func (s *simulation) evaluateAdmin() {
 	s.outcome.Resource, s.outcome.Decision = "*", s.Caller.AuthorizeAdmin(s.Action, s.c.recordedKeys, s.Time())
 	if s.outcome.Decision.By == policy.Identity.String() && s.outcome.Decision.Effect == policy.ImplicitDeny {
-		s.note("Only the policies " + policy.ClusterViewer + " and " + policy.ClusterOperator + " can allow admin actions. The server's root key needs no policy.")
+		s.addNote("Only the policies " + policy.ClusterViewer + " and " + policy.ClusterOperator + " can allow admin actions. The server's root key needs no policy.")
 	}
 	if s.outcome.Decision.Allowed() && s.Caller.Type == policy.AssumedRole {
-		s.note("A role has admin actions only in sessions from an identity provider.")
+		s.addNote("A role has admin actions only in sessions from an identity provider.")
 	}
 }
 
-func (s *simulation) decideIAM() {
+func (s *simulation) evaluateIAM() {
 	s.c.s.authorizer.AuthorizeResource(s.c.ctx, s.authzRequest(), s.Action, policy.Resource{ARN: s.outcome.Resource}, nil, false)
-	s.note("Trust policies, resource tags and the protection of administrators are not simulated.")
+	s.addNote("Trust policies, resource tags and the protection of administrators are not simulated.")
 }

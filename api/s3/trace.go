@@ -8,16 +8,16 @@ import (
 	"holdfast/internal/trace"
 )
 
-// startTrace measures the request's phases if an operator is listening.
+// startTrace starts timing the request's phases if any trace listener is connected.
 func (c *call) startTrace() {
 	if c.s.cfg.Traces.HasListeners() {
 		c.ctx, c.w.span = trace.Start(c.ctx)
 	}
 }
 
-// publishTrace reports the finished request to the trace.
+// publishTrace publishes the finished request to the trace hub.
 func (c *call) publishTrace(took time.Duration) {
-	if c.delegated || !c.s.cfg.Traces.Wants(c.w.status, took) {
+	if c.delegated || !c.s.cfg.Traces.ShouldPublish(c.w.status, took) {
 		return
 	}
 	r := &trace.Request{Audit: c.auditEntry(), Method: c.r.Method, Span: c.w.span}

@@ -13,14 +13,14 @@ import (
 
 const (
 	opUpdateEncryption = "UpdateObjectEncryption"
-	// eventEncryption is the event for a key rotation. It is replicated, but there is no
-	// notification for it.
+	// eventEncryption is the event for a key rotation. It triggers replication, but no event
+	// notification.
 	eventEncryption = "ObjectEncryption:Update"
 )
 
-// updateObjectEncryption implements UpdateObjectEncryption. As on AWS, the body moves an SSE-S3 or
-// SSE-KMS version to an SSE-KMS key. As an extension, the SSE-C headers of a copy change the key of
-// an SSE-C version.
+// updateObjectEncryption implements UpdateObjectEncryption. As on AWS, it switches an SSE-S3 or
+// SSE-KMS version to the SSE-KMS key specified in the body. As an extension, it also rotates the
+// key of an SSE-C version. The old and new keys are sent in the same headers as for CopyObject.
 func (c *call) updateObjectEncryption() error {
 	if c.identity.Version == sigv4.VersionTwo {
 		return badRequest("Requests that modify an object encryption configuration require Signature Version 4.")
@@ -59,7 +59,8 @@ func (c *call) updateObjectEncryption() error {
 	return nil
 }
 
-// encryptionChecksumMode requires a checksum if the request has a body, as AWS does.
+// encryptionChecksumMode returns the checksum mode for UpdateObjectEncryption. As on AWS, a
+// checksum is required if the request has a body.
 func (c *call) encryptionChecksumMode() checksumMode {
 	if c.payload.DecodedLength == 0 {
 		return checksumOptional
@@ -67,7 +68,8 @@ func (c *call) encryptionChecksumMode() checksumMode {
 	return checksumRequired
 }
 
-// authorizeRewrap checks the permissions that depend on the version that was found.
+// authorizeRewrap checks the permissions that depend on the version being rewrapped: access to that
+// exact version, and kms:Decrypt on its current master key.
 func (c *call) authorizeRewrap(info *object.Info) error {
 	if err := c.reauthorizeObject(info); err != nil {
 		return err
@@ -106,9 +108,10 @@ func (c *call) parseNewEncryption(body string) (seal.SSE, error) {
 	return seal.SSE{Method: seal.SSEKMS, KeyID: name, BucketKey: bucketKey}, err
 }
 
-// newEncryptionConditionKey returns the value of an encryption condition key for
-// UpdateObjectEncryption, which has the method and the master key in its body.
-func (c *call) newEncryptionConditionKey(key string) []string {
+// updateEncryptionConditionKey returns the value of an encryption condition key for
+// UpdateObjectEncryption. That operation specifies the encryption method and the master key in the
+// request body instead of in headers.
+func (c *call) updateEncryptionConditionKey(key string) []string {
 	body, err := c.readBodyOnce(encryption.MaxBytes, c.encryptionChecksumMode())
 	if err != nil {
 		return nil

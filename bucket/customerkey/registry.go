@@ -1,5 +1,5 @@
-// Package customerkey holds the registry of a bucket's SSE-C keys, and the JSON documents that
-// report their use.
+// Package customerkey implements the per-bucket registry of SSE-C keys, and defines the JSON
+// documents that report key usage.
 //
 // A registry maps names to salted fingerprints (see seal.CustomerKey.Fingerprint). A version stores
 // only the name of its key. A name therefore refers to the same key for the life of the bucket: a
@@ -17,11 +17,11 @@ import (
 )
 
 const (
-	// MaxKeys is the maximum number of keys per bucket, including retired keys. Every SSE-C write
-	// reads the registry, which keeps it small.
+	// MaxKeys is the maximum number of keys per bucket, including retired keys. The limit keeps the
+	// registry small, because every SSE-C write reads it.
 	MaxKeys = 250
-	// MaxName is the maximum length of a key's name in bytes. It is shorter than a key in base64 or
-	// hexadecimal, so that a key that is pasted in place of a name is never stored.
+	// MaxName is the maximum length of a key name in bytes. The limit is below the length of a
+	// base64- or hex-encoded key, so a key that is mistakenly passed as a name is never stored.
 	MaxName = 40
 
 	formatVersion = 1
@@ -74,11 +74,11 @@ func (r *Registry) Encode() ([]byte, error) {
 	return json.Marshal(r)
 }
 
-// CheckName returns an error unless name can be the name of a key.
+// CheckName returns an error if name is not a valid key name.
 func CheckName(name string) error {
 	isInvalid := func(c rune) bool { return !isAlphanumeric(c) && !strings.ContainsRune("._-", c) }
 	if name == "" || len(name) > MaxName || !isAlphanumeric(rune(name[0])) || strings.ContainsFunc(name, isInvalid) {
-		// The name is not repeated, because a user may have pasted a key in its place.
+		// Omit the name from the error, because the user may have pasted a key by mistake.
 		return kind.New(kind.InvalidArgument, "A key name must be 1 to %d ASCII letters, digits, '.', '_' or '-', and start with a letter or digit.", MaxName)
 	}
 	return nil
@@ -118,8 +118,8 @@ func (r *Registry) NameOf(fingerprint []byte) string {
 	return ""
 }
 
-// Register adds a key. Repeating a registration changes nothing, unless the key has been retired,
-// which is an error.
+// Register adds a key to the registry. Registering the same key under the same name again is a
+// no-op. Registering a retired key is an error.
 func (r *Registry) Register(name string, fingerprint []byte, now time.Time) error {
 	if err := CheckName(name); err != nil {
 		return err
@@ -156,8 +156,8 @@ func (l *List) Retire(name string, now time.Time) error {
 	return nil
 }
 
-// SetEnforced sets whether writes must use a registered key. Enforcement requires a key that is not
-// retired, because it would otherwise stop all SSE-C writes.
+// SetEnforced sets whether writes must use a registered key. Enabling enforcement requires at least
+// one active key, because otherwise all SSE-C writes would be rejected.
 func (l *List) SetEnforced(enforced bool) error {
 	if enforced && !slices.ContainsFunc(l.Keys, func(k Key) bool { return !k.IsRetired() }) {
 		return kind.New(kind.InvalidRequest, "This bucket has no active key. First register one with: holdfast key register")

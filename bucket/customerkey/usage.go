@@ -8,20 +8,22 @@ type Use struct {
 	Size      int64  `json:"size"` // 0 for an upload
 	// KeyName is the name that the SSE-C key had when it was used, or "" if it was not registered.
 	KeyName string `json:"keyName,omitempty"`
-	// Claimed is set if KeyName was reported by another site, and not verified in this cluster.
+	// Claimed is set if KeyName was reported by another site and has not been verified in this
+	// cluster.
 	Claimed bool `json:"claimed,omitempty"`
-	// OpensWithKey and OpensWithSourceKey report whether the request's SSE-C key and its
-	// copy-source key open the envelope.
+	// OpensWithKey and OpensWithSourceKey report whether the envelope can be decrypted with the
+	// request's SSE-C key and with its copy-source key, respectively.
 	OpensWithKey       bool `json:"opensWithKey,omitempty"`
 	OpensWithSourceKey bool `json:"opensWithSourceKey,omitempty"`
-	// Untested is the reason why the keys could not be tried, if any.
+	// Untested explains why the keys could not be tested. It is empty if they were tested.
 	Untested string `json:"untested,omitempty"`
 }
 
 // UsagePage is a page of the SSE-C versions or uploads of a bucket, sorted by object key.
 type UsagePage struct {
 	Registry List `json:"registry"`
-	// KeyName and SourceKeyName are the registered names of the request's keys, if they have any.
+	// KeyName and SourceKeyName are the registered names of the request's keys. A name is empty if
+	// the key is not registered.
 	KeyName       string `json:"keyName,omitempty"`
 	SourceKeyName string `json:"sourceKeyName,omitempty"`
 	Uses          []Use  `json:"uses"`

@@ -58,7 +58,7 @@ func invalidArgumentError(format string, args ...any) error {
 	return kind.New(kind.InvalidArgument, format, args...)
 }
 
-func argumentDetailError(name, value, format string, args ...any) error {
+func invalidArgumentValueError(name, value, format string, args ...any) error {
 	return kind.WithDetails(invalidArgumentError(format, args...), "ArgumentName", name, "ArgumentValue", value)
 }
 
@@ -77,11 +77,11 @@ func parseRule(e xmlio.Element, k Kind) (r Rule, err error) {
 		return r, invalidArgumentError("The maximum value for ID is %d characters", maxID)
 	}
 	if strings.Count(r.ARN, ":") < 5 || !strings.HasPrefix(r.ARN, "arn:") {
-		return r, argumentDetailError(names.arn, r.ARN, "%s", msgNoARN)
+		return r, invalidArgumentValueError(names.arn, r.ARN, "%s", msgNoARN)
 	}
 	var ok bool
 	if r.Target, ok = parseTargetARN(r.ARN, names.service); !ok {
-		return r, argumentDetailError(names.arn, r.ARN, "%s", msgARN)
+		return r, invalidArgumentValueError(names.arn, r.ARN, "%s", msgARN)
 	}
 	for _, e := range f["Event"] {
 		name := e.TrimmedText()
@@ -89,7 +89,7 @@ func parseRule(e xmlio.Element, k Kind) (r Rule, err error) {
 			if reason := unsupportedReason(name); reason != "" {
 				return r, kind.New(kind.NotImplemented, "The event %s is not supported: %s.", name, reason)
 			}
-			return r, argumentDetailError("Event", name, "%s", msgEvent)
+			return r, invalidArgumentValueError("Event", name, "%s", msgEvent)
 		}
 		if !slices.Contains(r.Events, name) {
 			r.Events = append(r.Events, name)
@@ -161,13 +161,13 @@ func parseFilter(e xmlio.Element) (filters []Filter, err error) {
 			case "suffix":
 				one.Suffix = true
 			default:
-				return nil, argumentDetailError("FilterRule.Name", one.Name, "filter rule name must be either prefix or suffix")
+				return nil, invalidArgumentValueError("FilterRule.Name", one.Name, "filter rule name must be either prefix or suffix")
 			}
 			if slices.ContainsFunc(filters, func(other Filter) bool { return other.Suffix == one.Suffix }) {
-				return nil, argumentDetailError("FilterRule.Name", one.Name, "Cannot specify more than one %s rule in a filter.", strings.ToLower(one.Name))
+				return nil, invalidArgumentValueError("FilterRule.Name", one.Name, "Cannot specify more than one %s rule in a filter.", strings.ToLower(one.Name))
 			}
 			if len(one.Value) > maxValue {
-				return nil, argumentDetailError("FilterRule.Value", one.Value, "Size of filter rule value cannot exceed %d bytes in UTF-8 representation", maxValue)
+				return nil, invalidArgumentValueError("FilterRule.Value", one.Value, "Size of filter rule value cannot exceed %d bytes in UTF-8 representation", maxValue)
 			}
 			filters = append(filters, one)
 		}
@@ -182,7 +182,7 @@ func (c *Config) validate() error {
 	for i := range c.Rules {
 		r := &c.Rules[i]
 		if r.ID != "" && ids[r.ID] {
-			return argumentDetailError("Id", r.ID, "Same ID used for multiple configurations. IDs must be unique")
+			return invalidArgumentValueError("Id", r.ID, "Same ID used for multiple configurations. IDs must be unique")
 		}
 		ids[r.ID] = true
 		for j := range c.Rules[:i] {

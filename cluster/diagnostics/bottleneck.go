@@ -10,16 +10,17 @@ import (
 )
 
 const (
-	// outlierFactor is how many times slower than its peers a component must be to be reported.
-	// Equal hardware under load varies by up to a factor of two.
+	// outlierFactor is the slowdown, relative to its peers, at which a component is reported as an
+	// outlier. Identical hardware varies by up to a factor of two under load.
 	outlierFactor = 3
 	// minExtraLatency is the smallest difference in latency that is reported.
 	minExtraLatency = 10 * time.Millisecond
-	// saturatedCPU is the CPU usage from which the CPU is the limit.
+	// saturatedCPU is the CPU utilization at or above which the CPU is considered the bottleneck.
 	saturatedCPU = 0.85
-	// saturatedShare is the share of the measured rate of the drives or the network from which they
-	// are the limit. PUT never reaches all of it, because it also writes metadata and waits for syncs.
-	saturatedShare = 0.5
+	// saturatedUtilization is the fraction of the measured drive or network throughput at or above
+	// which that resource is considered the bottleneck. PUT never reaches the full throughput,
+	// because it also writes metadata and waits for syncs.
+	saturatedUtilization = 0.5
 )
 
 // Kinds of bottleneck.
@@ -32,25 +33,26 @@ const (
 	kindConcurrency = "concurrency"
 )
 
-// Bottleneck describes a component that limits the cluster.
+// Bottleneck describes a component that limits the cluster's performance.
 type Bottleneck struct {
-	// Kind is cpu, drive, network, metadata, requests (they fail) or concurrency (nothing is saturated).
+	// Kind is "cpu", "drive", "network", "metadata", "requests" (if requests fail) or "concurrency"
+	// (if no resource is saturated).
 	Kind string `json:"kind"`
 	// Subject names the node, drive or link. It is empty if the limit applies to the whole cluster.
 	Subject string `json:"subject,omitempty"`
 	Message string `json:"message"`
 }
 
-// Bottlenecks returns the components that fail or are much slower than their peers. If there are
-// none, it returns the resource that limits PUT, provided that PUT was measured.
+// Bottlenecks returns the components that failed or are much slower than their peers. If there are
+// none and PUT was measured, it returns the resource that limits PUT throughput.
 func (r *Report) Bottlenecks() []Bottleneck {
 	found := r.slowCPUs()
-	// A node that is short of CPU also measures its drives and links as slow.
+	// Ignore slow drives and links on a CPU-starved node, because starvation skews those results.
 	starved := map[string]bool{}
 	for _, b := range found {
 		starved[b.Subject] = true
 	}
-	// If a node went down during the test, its drives and links are not to blame either.
+	// Also ignore the drives and links of nodes that went down during the test.
 	isDown := func(node string) bool { return r.isSkipped(nodeSubject(node)) }
 	drives := slices.DeleteFunc(slices.Clone(r.Drives), func(d DriveResult) bool { return starved[d.Node] && d.Error == "" || isDown(d.Node) })
 	links := slices.DeleteFunc(slices.Clone(r.Links), func(l LinkResult) bool {
@@ -60,11 +62,11 @@ func (r *Report) Bottlenecks() []Bottleneck {
 	if len(found) > 0 || r.Objects == nil {
 		return found
 	}
-	return []Bottleneck{r.putLimit()}
+	return []Bottleneck{r.putBottleneck()}
 }
 
-// typicalRate returns the upper quartile of the measured rates. The median would not do, because
-// one slow node in a cluster of three is part of most links.
+// typicalRate returns the upper quartile of the measured rates. The median is unsuitable because,
+// in a three-node cluster, a single slow node affects most of the links.
 func typicalRate(rates []int64) int64 {
 	rates = slices.DeleteFunc(slices.Sorted(slices.Values(rates)), func(rate int64) bool { return rate == 0 })
 	if len(rates) == 0 {
@@ -73,7 +75,7 @@ func typicalRate(rates []int64) int64 {
 	return rates[len(rates)*3/4]
 }
 
-// typicalLatency is like typicalRate, and returns the lower quartile.
+// typicalLatency returns the lower quartile of the measured latencies. See typicalRate.
 func typicalLatency(latencies []time.Duration) time.Duration {
 	latencies = slices.DeleteFunc(slices.Sorted(slices.Values(latencies)), func(d time.Duration) bool { return d == 0 })
 	if len(latencies) == 0 {
@@ -82,16 +84,16 @@ func typicalLatency(latencies []time.Duration) time.Duration {
 	return latencies[(len(latencies)-1)/4]
 }
 
-// compareRate describes a rate that is an outlier, and returns "" for any other.
-func compareRate(verb string, rate, typical int64) string {
+// describeSlowRate returns a description of rate if it is an outlier, and "" otherwise.
+func describeSlowRate(verb string, rate, typical int64) string {
 	if rate == 0 || rate*outlierFactor > typical {
 		return ""
 	}
 	return fmt.Sprintf("%s %s/s, compared with %s/s for the others", verb, quantity.FormatBytes(rate), quantity.FormatBytes(typical))
 }
 
-// compareLatency is like compareRate.
-func compareLatency(noun string, latency, typical time.Duration) string {
+// describeHighLatency is like describeSlowRate.
+func describeHighLatency(noun string, latency, typical time.Duration) string {
 	if latency < max(outlierFactor*typical, typical+minExtraLatency) {
 		return ""
 	}
@@ -113,14 +115,15 @@ func (r *Report) slowCPUs() (found []Bottleneck) {
 	}
 	typical := typicalRate(rates)
 	for _, c := range r.CPUs {
-		if evidence := compareRate("it hashes", c.Rate, typical); evidence != "" {
+		if evidence := describeSlowRate("it hashes", c.Rate, typical); evidence != "" {
 			found = append(found, Bottleneck{kindCPU, c.Node, fmt.Sprintf("node %s is short of CPU: %s", c.Node, evidence)})
 		}
 	}
 	return found
 }
 
-// slowDrives compares hard disks only with hard disks, and other drives only with each other.
+// slowDrives returns the drives that failed or are much slower than their peers. Rotational and
+// non-rotational drives are compared separately.
 func slowDrives(drives []DriveResult) (found []Bottleneck) {
 	for _, rotational := range []bool{false, true} {
 		peers := slices.DeleteFunc(slices.Clone(drives), func(d DriveResult) bool { return d.Rotational != rotational })
@@ -131,7 +134,7 @@ func slowDrives(drives []DriveResult) (found []Bottleneck) {
 		}
 		write, read, sync := typicalRate(writes), typicalRate(reads), typicalLatency(syncs)
 		for _, d := range peers {
-			evidence := cmp.Or(d.Error, compareRate("it writes", d.Write, write), compareLatency("a sync", d.Sync, sync), compareRate("it reads", d.Read, read))
+			evidence := cmp.Or(d.Error, describeSlowRate("it writes", d.Write, write), describeHighLatency("a sync", d.Sync, sync), describeSlowRate("it reads", d.Read, read))
 			if evidence != "" {
 				found = append(found, Bottleneck{kindDrive, d.Name(), fmt.Sprintf("drive %s: %s", d.Name(), evidence)})
 			}
@@ -140,8 +143,8 @@ func slowDrives(drives []DriveResult) (found []Bottleneck) {
 	return found
 }
 
-// slowLinks reports a node if its links to most other nodes are slow, and otherwise each pair of
-// nodes with a slow link.
+// slowLinks returns the network bottlenecks. If a node's links to most of its peers are slow, the
+// node itself is reported. Other slow links are reported once per pair of nodes.
 func slowLinks(links []LinkResult) (found []Bottleneck) {
 	var rates []int64
 	var roundTrips []time.Duration
@@ -152,7 +155,7 @@ func slowLinks(links []LinkResult) (found []Bottleneck) {
 	}
 	rate, roundTrip := typicalRate(rates), typicalLatency(roundTrips)
 	evidence := func(l LinkResult) string {
-		return cmp.Or(l.Error, compareLatency("a round trip", l.RoundTrip, roundTrip), compareRate("it carries", l.Rate, rate))
+		return cmp.Or(l.Error, describeHighLatency("a round trip", l.RoundTrip, roundTrip), describeSlowRate("it carries", l.Rate, rate))
 	}
 	slow := slices.DeleteFunc(slices.Clone(links), func(l LinkResult) bool { return evidence(l) == "" })
 	for _, l := range slow {
@@ -175,8 +178,8 @@ func slowLinks(links []LinkResult) (found []Bottleneck) {
 	return found
 }
 
-// putLimit returns the resource that limits PUT in a cluster without outliers.
-func (r *Report) putLimit() Bottleneck {
+// putBottleneck returns the resource that limits PUT throughput in a cluster without outliers.
+func (r *Report) putBottleneck() Bottleneck {
 	var busy []float64
 	var commits, puts []time.Duration
 	for _, n := range r.Objects.Nodes {
@@ -185,13 +188,13 @@ func (r *Report) putLimit() Bottleneck {
 		}
 		busy, commits, puts = append(busy, n.CPUBusy), append(commits, n.Commit), append(puts, n.Put.Median)
 	}
-	drives, network := r.putShares()
+	drives, network := r.putUtilization()
 	switch {
 	case median(busy) >= saturatedCPU:
 		return Bottleneck{Kind: kindCPU, Message: fmt.Sprintf("the CPUs: they are %.0f%% busy during PUT", 100*median(busy))}
-	case drives >= max(network, saturatedShare):
+	case drives >= max(network, saturatedUtilization):
 		return Bottleneck{Kind: kindDrive, Message: fmt.Sprintf("the drives: PUT uses %.0f%% of their write rate, including parity", 100*min(drives, 1))}
-	case network >= saturatedShare:
+	case network >= saturatedUtilization:
 		return Bottleneck{Kind: kindNetwork, Message: fmt.Sprintf("the network: PUT uses %.0f%% of its rate, including parity", 100*min(network, 1))}
 	case 2*median(commits) > median(puts):
 		return Bottleneck{Kind: kindMetadata, Message: fmt.Sprintf("metadata commits: they take %s of the %s per PUT, and depend on the sync and round trip times",
@@ -200,9 +203,9 @@ func (r *Report) putLimit() Bottleneck {
 	return Bottleneck{Kind: kindConcurrency, Message: "none at this load; raise --concurrency or --size to find the limit"}
 }
 
-// putShares returns the shares of the drives' and the network's measured rates that PUT used. A
-// share is 0 if the rate is unknown.
-func (r *Report) putShares() (drives, network float64) {
+// putUtilization returns the fractions of the measured drive and network throughput that PUT used.
+// A fraction is 0 if the corresponding throughput is unknown.
+func (r *Report) putUtilization() (drives, network float64) {
 	o := r.Objects
 	shardRate := float64(o.Put) * float64(o.DataShards+o.ParityShards) / float64(max(o.DataShards, 1))
 	var driveRate int64

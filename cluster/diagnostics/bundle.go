@@ -18,7 +18,7 @@ import (
 	"holdfast/internal/wait"
 )
 
-// The files that a bundle has for each node.
+// Names of the per-node files in a support bundle.
 const (
 	fileVersion    = "version.json"
 	fileSettings   = "settings.json"
@@ -28,17 +28,19 @@ const (
 	fileCPU        = "cpu.pprof"
 )
 
-// FileNames returns the names of the files that a bundle has for each node.
+// FileNames returns the names of the per-node files in a support bundle.
 func FileNames() []string {
 	return []string{fileVersion, fileSettings, fileLog, fileMetrics, fileGoroutines, fileCPU}
 }
 
 const (
-	// MaxProfileTime lets a request end within the admin API's timeout of one minute.
+	// MaxProfileTime is the maximum duration of a CPU profile. It is short enough for the request
+	// to finish within the admin API's one-minute timeout.
 	MaxProfileTime = 30 * time.Second
-	// collectTimeout is how long a node may take in addition to the CPU profile.
+	// collectTimeout is the time allowed for collecting a node's files, excluding the CPU profile.
 	collectTimeout = 15 * time.Second
-	// The limits for the files add up to less than rpc.MaxMessage after base64 encoding.
+	// File size limits in bytes. The total for all files is below rpc.MaxMessage, even after base64
+	// encoding.
 	maxSmallFile, maxFile, maxMetricsFile = 128 << 10, 1 << 20, 2 << 20
 )
 
@@ -51,8 +53,8 @@ type NodeFiles struct {
 	Error string `json:"error,omitempty"`
 }
 
-// Collect returns the files of the node with the given ID. It profiles the node's CPU for
-// profileTime, unless that is 0.
+// Collect returns the support bundle files of the node with the given ID. If profileTime is not 0,
+// the files include a CPU profile of that duration.
 func (n *Node) Collect(ctx context.Context, nodeID string, profileTime time.Duration) (NodeFiles, error) {
 	if profileTime < 0 || profileTime > MaxProfileTime {
 		return NodeFiles{}, kind.New(kind.InvalidArgument, "CPU profile duration must be between 0s and %s, got %s", MaxProfileTime, profileTime)
@@ -80,8 +82,8 @@ func (n *Node) collectLocal(ctx context.Context, profileTime time.Duration) (Nod
 	f := NodeFiles{Files: map[string][]byte{}}
 	f.add(fileVersion, maxSmallFile, n.writeVersion)
 	f.add(fileSettings, maxSmallFile, n.cfg.WriteSettings)
-	// Format 1 groups equal stacks. Format 2 must not be used: it prints function arguments, which
-	// can be parts of keys.
+	// debug=1 groups identical stacks. Do not use debug=2, because it prints function arguments,
+	// which can contain key material.
 	f.add(fileGoroutines, maxFile, func(w io.Writer) error { return pprof.Lookup("goroutine").WriteTo(w, 1) })
 	if profileTime > 0 {
 		f.add(fileCPU, maxFile, func(w io.Writer) error {

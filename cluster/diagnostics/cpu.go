@@ -12,18 +12,19 @@ import (
 	"holdfast/internal/quantity"
 )
 
-// maxCPUTestTime covers ten periods of a cgroup's CPU quota.
+// maxCPUTestTime is the maximum duration of the CPU test. It spans ten cgroup CPU quota periods.
 const maxCPUTestTime = time.Second
 
 func (n *Node) testCPUs(ctx context.Context, nodes []member, o Options, report *Report) {
-	report.CPUs = concurrently(nodes, func(m member) CPUResult {
+	report.CPUs = mapConcurrently(nodes, func(m member) CPUResult {
 		rate, err := cpuMethod().call(ctx, n, m, o.timeout(StepCPU), min(o.Duration, maxCPUTestTime))
 		return CPUResult{Node: m.Name, Rate: rate, Error: describeFailure(err)}
 	})
 }
 
-// cpuMethod measures how fast one thread computes. The rate drops if the node is throttled or
-// competes for the CPU, which would otherwise look like slow drives and a slow network.
+// cpuMethod returns the RPC that measures single-threaded hashing speed. The speed drops if the
+// node is throttled or its CPU is contended. Without this test, such a node would appear to have
+// slow drives and a slow network.
 func cpuMethod() method[time.Duration, int64] {
 	return exclusiveMethod("CPU", func(_ *Node, ctx context.Context, duration time.Duration) (int64, error) {
 		block, start, hashed := make([]byte, 64<<10), time.Now(), int64(0)
@@ -56,8 +57,8 @@ func readCPUUsage() cpuUsage {
 	return u
 }
 
-// busySince returns the fraction of the CPU time that was used since an earlier reading. It takes
-// the higher of the process's and the machine's usage, because either can be the limit.
+// busySince returns the CPU utilization since an earlier reading, from 0 to 1. It returns the
+// higher of the process and machine utilization, because either can be the bottleneck.
 func (u cpuUsage) busySince(earlier cpuUsage) (busy float64) {
 	if available := u.at.Sub(earlier.at) * time.Duration(runtime.GOMAXPROCS(0)); available > 0 {
 		busy = float64(u.process-earlier.process) / float64(available)

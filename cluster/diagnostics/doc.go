@@ -8,6 +8,6 @@
 // for that ID, so that two tests cannot run at the same time. The client collects the results in a
 // Report, and Report.Bottlenecks interprets them.
 //
-// A bundle contains only the files that bundle.go lists. None of them is derived from the heap or
-// from function arguments, where keys and object data are.
+// A bundle contains only the files listed in bundle.go. It never includes heap contents or function
+// arguments, because they can contain keys and object data.
 package diagnostics

@@ -22,7 +22,7 @@ func isInUse(d *cluster.DriveView) bool {
 	return d.State != metapb.Drive_GONE && d.State != metapb.Drive_RETIRED
 }
 
-// testDrives measures all drives at the same time, so that the results include the limit of a
+// testDrives measures all drives concurrently, so that the results reflect the bandwidth limit of a
 // shared controller.
 func (n *Node) testDrives(ctx context.Context, nodes []member, o Options, report *Report) {
 	owners := map[id.Node]member{}
@@ -32,7 +32,7 @@ func (n *Node) testDrives(ctx context.Context, nodes []member, o Options, report
 	drives := slices.DeleteFunc(slices.Clone(n.cfg.View().Drives), func(d cluster.DriveView) bool {
 		return !isInUse(&d) || owners[d.Node].view == nil
 	})
-	for _, result := range concurrently(drives, func(d cluster.DriveView) Report {
+	for _, result := range mapConcurrently(drives, func(d cluster.DriveView) Report {
 		owner := owners[d.Node]
 		speed, err := drivesMethod().call(ctx, n, owner, o.timeout(StepDrives), driveRequest{d.ID, o.Duration})
 		result := DriveResult{
@@ -53,8 +53,8 @@ func drivesMethod() method[driveRequest, drive.Speed] {
 	return method[driveRequest, drive.Speed]{"Drive", (*Node).measureDrive}
 }
 
-// measureDrive returns when ctx is done, even if the disk hangs. The drive stays reserved until
-// the measurement really ends.
+// measureDrive measures the speed of a local drive. It returns as soon as ctx is done, even if the
+// disk hangs, but the drive stays reserved until the measurement has finished.
 func (n *Node) measureDrive(ctx context.Context, q driveRequest) (drive.Speed, error) {
 	d, ok := n.cfg.Drive(q.Drive)
 	if !ok {

@@ -11,14 +11,15 @@ import (
 const (
 	// leaseTimeout is the timeout for acquiring or releasing a lease on another node.
 	leaseTimeout = 3 * time.Second
-	// maxRunTime is how long a run can start steps. It allows over a minute for each step.
+	// maxRunTime is the time after which a run can no longer start new steps. It allows more than a
+	// minute per step.
 	maxRunTime = 5 * time.Minute
 )
 
 var errTestRunning = kind.New(kind.Conflict, "another speed test is running; try again when it has finished")
 
-// lease reserves a node for one speed test. It expires, so that a killed client or coordinator does
-// not block later tests.
+// lease reserves a node for one speed test. Leases expire so that a crashed client or coordinator
+// cannot block later tests.
 type lease struct {
 	mu      sync.Mutex
 	run     string
@@ -29,9 +30,9 @@ type lease struct {
 
 type leaseRequest struct {
 	Run string `json:"run"`
-	// TTL is how long the lease is valid. Zero releases it.
+	// TTL is how long the lease is valid. A zero TTL releases the lease.
 	TTL time.Duration `json:"ttl"`
-	// Step is the step that starts, or empty if a step has ended.
+	// Step is the step that is starting. It is empty if the request marks the end of a step.
 	Step Step `json:"step"`
 }
 
@@ -41,9 +42,10 @@ func leaseMethod() method[leaseRequest, struct{}] {
 	}}
 }
 
-// update returns kind.Conflict if another run holds the lease, if the step is already running, or
-// if the run has exceeded maxRunTime. It accepts another step of the same run, because a slow node
-// can miss the end of a step.
+// update acquires, renews or releases the lease. It returns kind.Conflict if another run holds the
+// lease, if the step is already running, or if the run has exceeded maxRunTime. A run may start a
+// new step while its previous step is still recorded, because a slow node can miss the request that
+// ends a step.
 func (l *lease) update(q leaseRequest) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -57,8 +59,9 @@ func (l *lease) update(q leaseRequest) error {
 	return nil
 }
 
-// acquireLeases returns the nodes that granted the lease and those that did not respond. If any
-// node is leased to another run, it releases the others and returns kind.Conflict.
+// acquireLeases requests a lease from every node. It returns the nodes that granted one and the
+// nodes that did not respond. If any node is leased to another run, it releases the acquired leases
+// and returns kind.Conflict.
 func (n *Node) acquireLeases(ctx context.Context, run string, step Step, ttl time.Duration) (leased []member, skipped []Skipped, err error) {
 	all := members(n.cfg.View())
 	for i, callErr := range n.updateLeases(ctx, all, leaseRequest{Run: run, TTL: ttl, Step: step}) {
@@ -78,9 +81,10 @@ func (n *Node) acquireLeases(ctx context.Context, run string, step Step, ttl tim
 	return leased, skipped, nil
 }
 
-// updateLeases ignores the cancellation of ctx, so that an interrupted test releases its leases.
+// updateLeases sends q to the given nodes and returns one error value per node. It ignores the
+// cancellation of ctx, so that an interrupted test still releases its leases.
 func (n *Node) updateLeases(ctx context.Context, nodes []member, q leaseRequest) []error {
-	return concurrently(nodes, func(m member) error {
+	return mapConcurrently(nodes, func(m member) error {
 		_, err := leaseMethod().call(context.WithoutCancel(ctx), n, m, leaseTimeout, q)
 		return err
 	})

@@ -15,18 +15,21 @@ import (
 )
 
 const (
-	// pingCount is the number of round trips per link. The first one may have to connect.
+	// pingCount is the number of round trips per link. The first may include connection setup.
 	pingCount = 5
-	// maxRounds limits the number of peers that a node sends to, and so the time of the step. It
-	// covers every link in a cluster of eight nodes.
+	// maxRounds is the maximum number of peers that each node sends to, which limits the duration
+	// of the step. Seven rounds cover every link in an eight-node cluster.
 	maxRounds = 7
-	// minRoundTime lets TCP reach its rate on a local network.
+	// minRoundTime is the minimum duration of a round. It is long enough for TCP to reach full
+	// throughput on a local network.
 	minRoundTime = 250 * time.Millisecond
 	// roundGracePeriod is how long a round may take beyond its duration.
 	roundGracePeriod = 3 * time.Second
-	// Messages double from minMessage to maxMessage bytes, so that some arrive even on a slow link.
-	minMessage, maxMessage = 16 << 10, 1 << 20
-	// messagesInFlight keeps a link busy while responses travel back.
+	// The message size doubles from minMessageSize to maxMessageSize bytes, so that some messages
+	// arrive in time even on a slow link.
+	minMessageSize, maxMessageSize = 16 << 10, 1 << 20
+	// messagesInFlight is the number of concurrent messages per link. Sending several keeps the
+	// link busy while responses are in transit.
 	messagesInFlight = 4
 )
 
@@ -35,8 +38,9 @@ type sendRequest struct {
 	Duration time.Duration `json:"duration"`
 }
 
-// testNetwork measures the round trip of every idle link. It then measures the rates in rounds, in
-// each of which every node sends to one node and receives from one.
+// testNetwork measures the round-trip time of every link while the network is idle. It then
+// measures throughput in rounds. In each round, every node sends to one peer and receives from one
+// peer.
 func (n *Node) testNetwork(ctx context.Context, nodes []member, o Options, report *Report) {
 	if len(nodes) < 2 {
 		return
@@ -45,7 +49,7 @@ func (n *Node) testNetwork(ctx context.Context, nodes []member, o Options, repor
 	for _, m := range nodes {
 		ids = append(ids, m.ID)
 	}
-	links := concurrently(nodes, func(from member) []LinkResult { // indexed by sender and receiver
+	links := mapConcurrently(nodes, func(from member) []LinkResult { // indexed by sender and receiver
 		row, err := pingMethod().call(ctx, n, from, 2*gracePeriod, ids)
 		if err != nil || len(row) != len(nodes) {
 			row = slices.Repeat([]LinkResult{{Error: cmp.Or(describeFailure(err), "invalid response")}}, len(nodes))
@@ -84,13 +88,13 @@ func findMember(all []member, nodeID string) (member, error) {
 	return all[i], nil
 }
 
-// pingMethod measures the round trip to each of the nodes with the given IDs.
+// pingMethod returns the RPC that measures the round-trip time to the nodes with the given IDs.
 func pingMethod() method[[]string, []LinkResult] {
 	return exclusiveMethod("Ping", func(n *Node, ctx context.Context, ids []string) ([]LinkResult, error) {
 		ctx, cancel := context.WithTimeout(ctx, gracePeriod)
 		defer cancel()
 		all := members(n.cfg.View())
-		return concurrently(ids, func(nodeID string) LinkResult {
+		return mapConcurrently(ids, func(nodeID string) LinkResult {
 			peer, err := findMember(all, nodeID)
 			var samples []time.Duration
 			for err == nil && !peer.view.Local && len(samples) < pingCount {
@@ -114,7 +118,7 @@ func sendMethod() method[sendRequest, int64] {
 		if err != nil {
 			return 0, err
 		}
-		payload := make([]byte, maxMessage)
+		payload := make([]byte, maxMessageSize)
 		rand.Read(payload) // incompressible
 		ctx, cancel := context.WithTimeout(ctx, q.Duration+roundGracePeriod/2)
 		defer cancel()
@@ -123,7 +127,7 @@ func sendMethod() method[sendRequest, int64] {
 		start := time.Now()
 		for range messagesInFlight {
 			senders.Go(func() error {
-				for size := minMessage; size == minMessage || time.Since(start) < q.Duration; size = min(2*size, maxMessage) {
+				for size := minMessageSize; size == minMessageSize || time.Since(start) < q.Duration; size = min(2*size, maxMessageSize) {
 					if _, err := n.invoke(ctx, peer, methodDiscard, payload[:size]); err != nil {
 						return err
 					}

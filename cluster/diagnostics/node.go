@@ -84,7 +84,7 @@ type member struct {
 	view *cluster.NodeView
 }
 
-// members returns the nodes that are running or are expected to return, sorted by name.
+// members returns the nodes that are running or only temporarily offline, sorted by name.
 func members(v *cluster.View) (all []member) {
 	uses := map[string]int{}
 	for i := range v.Nodes {
@@ -102,7 +102,7 @@ func members(v *cluster.View) (all []member) {
 	return all
 }
 
-// Members returns the nodes that are running or are expected to return, sorted by name.
+// Members returns the nodes that are running or only temporarily offline, sorted by name.
 func (n *Node) Members() (all []Member) {
 	for _, m := range members(n.cfg.View()) {
 		all = append(all, m.Member)

@@ -18,11 +18,13 @@ import (
 )
 
 const (
-	// maxNodeBytes and maxNodeObjects limit what one node writes, and so the time to delete it.
+	// maxNodeBytes and maxNodeObjects limit the amount of data that one node writes, which also
+	// limits the cleanup time.
 	maxNodeBytes, maxNodeObjects = 2 << 30, 1024
 	// spareSpaceDivisor limits the test to a quarter of any file system's spare space.
 	spareSpaceDivisor = 4
-	// deleteConcurrency lets a node delete maxNodeObjects in a few seconds even if a drive hangs.
+	// deleteConcurrency is the number of parallel deletes. It is high enough to delete
+	// maxNodeObjects objects in a few seconds, even if a drive hangs.
 	deleteConcurrency = 128
 )
 
@@ -62,7 +64,7 @@ func (n *Node) testObjects(ctx context.Context, nodes []member, o Options, repor
 		return
 	}
 	result := &ObjectsResult{DataShards: view.Scheme.K, ParityShards: view.Scheme.M}
-	result.Nodes = concurrently(nodes, func(m member) NodeRequests {
+	result.Nodes = mapConcurrently(nodes, func(m member) NodeRequests {
 		requests, err := objectsMethod().call(ctx, n, m, o.timeout(StepObjects), objectsRequest{o, int(count)})
 		requests.Node, requests.Error = m.Name, cmp.Or(describeFailure(err), requests.Error)
 		return requests
@@ -80,8 +82,8 @@ func objectsMethod() method[objectsRequest, NodeRequests] {
 	return exclusiveMethod("Objects", (*Node).measureObjects)
 }
 
-// measureObjects writes objects, reads each of them at most once so that no read is served from the
-// read cache, and deletes them.
+// measureObjects writes, reads and then deletes test objects. Each object is read at most once, so
+// that no read is served from the read cache.
 func (n *Node) measureObjects(ctx context.Context, q objectsRequest) (result NodeRequests, _ error) {
 	body := make([]byte, q.ObjectSize)
 	rand.Read(body)
@@ -117,10 +119,11 @@ func (n *Node) measureObjects(ctx context.Context, q objectsRequest) (result Nod
 	return result, nil
 }
 
-// runRequests calls request concurrently, with indexes from 0, until the duration has passed, the
-// limit is reached or a request fails. Requests that are still running after the grace period are
-// canceled, which is an error only if none has succeeded. If ctx is canceled, running requests may
-// still finish, because a canceled PUT can leave shards behind for the orphan sweep.
+// runRequests calls request concurrently with increasing indexes, starting at 0. It stops when
+// o.Duration has elapsed, limit requests have started or a request fails. Requests still running
+// after the grace period are canceled; this is reported as an error only if no request succeeded.
+// Canceling ctx does not interrupt running requests, because an interrupted PUT can leave orphaned
+// shards.
 func runRequests(ctx context.Context, o Options, limit int, request func(ctx context.Context, i int) error) (Requests, error) {
 	deadline, cancel := context.WithTimeout(context.WithoutCancel(ctx), o.Duration+gracePeriod)
 	defer cancel()

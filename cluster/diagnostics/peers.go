@@ -14,11 +14,12 @@ import (
 	"holdfast/internal/rpc"
 )
 
-// service is the name of the gRPC service. Its messages are JSON in a BytesValue, except for those
-// of methodDiscard.
+// service is the name of the gRPC service. All methods except methodDiscard exchange JSON messages
+// wrapped in a BytesValue.
 const service = "holdfast.Diagnose"
 
-// methodDiscard accepts any bytes and returns none. The network test calls it.
+// methodDiscard is the name of the RPC that discards its payload and returns an empty response. It
+// is used by the network test.
 const methodDiscard = "Discard"
 
 // method is an operation that a node performs for the coordinating node.
@@ -30,8 +31,8 @@ type method[Q, A any] struct {
 // Register adds the service to a server. Any node of the cluster may call it.
 func (n *Node) Register(server *rpc.Server) error {
 	desc := &grpc.ServiceDesc{ServiceName: service, HandlerType: (*any)(nil), Methods: []grpc.MethodDesc{
-		leaseMethod().describe(), cpuMethod().describe(), drivesMethod().describe(), pingMethod().describe(),
-		sendMethod().describe(), objectsMethod().describe(), collectMethod().describe(),
+		leaseMethod().descriptor(), cpuMethod().descriptor(), drivesMethod().descriptor(), pingMethod().descriptor(),
+		sendMethod().descriptor(), objectsMethod().descriptor(), collectMethod().descriptor(),
 		rpc.Unary(methodDiscard, func(*Node, context.Context, *wrapperspb.BytesValue) (*wrapperspb.BytesValue, error) {
 			return &wrapperspb.BytesValue{}, nil
 		}),
@@ -43,7 +44,7 @@ func (n *Node) Register(server *rpc.Server) error {
 	return server.Handle(desc, n, roles)
 }
 
-func (m method[Q, A]) describe() grpc.MethodDesc {
+func (m method[Q, A]) descriptor() grpc.MethodDesc {
 	return rpc.Unary(m.name, func(n *Node, ctx context.Context, message *wrapperspb.BytesValue) (*wrapperspb.BytesValue, error) {
 		var request Q
 		if err := json.Unmarshal(message.Value, &request); err != nil {
@@ -98,9 +99,9 @@ func describeFailure(err error) string {
 	return err.Error()
 }
 
-// concurrently returns the results of fn for all items. There is no limit other than the number of
-// items, because the nodes of a test must be loaded at the same time.
-func concurrently[T, R any](items []T, fn func(T) R) []R {
+// mapConcurrently calls fn for each item in parallel and returns the results in order. Concurrency
+// is not limited, because a test must put load on all nodes at the same time.
+func mapConcurrently[T, R any](items []T, fn func(T) R) []R {
 	results := make([]R, len(items))
 	var calls sync.WaitGroup
 	for i, item := range items {

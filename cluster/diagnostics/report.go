@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Report holds the results of a speed test. Rates are in bytes per second. A result with an Error
-// has no valid measurements, unless its type specifies otherwise.
+// Report holds the results of a speed test. Rates are in bytes per second. If a result's Error
+// field is set, its measurements are invalid unless documented otherwise.
 type Report struct {
 	CPUs    []CPUResult    `json:"cpus,omitempty"`
 	Drives  []DriveResult  `json:"drives,omitempty"`
@@ -68,17 +68,18 @@ type LinkResult struct {
 	From      string        `json:"from"`
 	To        string        `json:"to"`
 	RoundTrip time.Duration `json:"round_trip_ns"`
-	// Rate is 0 if it was not measured. In a large cluster, each node sends to only some others.
+	// Rate is 0 if the link was not measured. In a large cluster, each node sends to only a subset
+	// of its peers.
 	Rate  int64  `json:"bytes_per_second"`
 	Error string `json:"error,omitempty"`
 }
 
 // ObjectsResult holds the speed of PUT and GET.
 type ObjectsResult struct {
-	// DataShards and ParityShards are the cluster's scheme.
+	// DataShards and ParityShards describe the cluster's erasure coding scheme.
 	DataShards   int `json:"data_shards"`
 	ParityShards int `json:"parity_shards"`
-	// Put and Get are the rates of all nodes together.
+	// Put and Get are the combined rates of all nodes.
 	Put   int64          `json:"put_bytes_per_second"`
 	Get   int64          `json:"get_bytes_per_second"`
 	Nodes []NodeRequests `json:"nodes"`
@@ -90,7 +91,7 @@ type NodeRequests struct {
 	Node string   `json:"node"`
 	Put  Requests `json:"put"`
 	Get  Requests `json:"get"`
-	// Commit is the median time that a PUT spent on the metadata.
+	// Commit is the median time that a PUT spent committing metadata.
 	Commit time.Duration `json:"commit_ns"`
 	// CPUBusy is the fraction of the node's CPU time that was in use during the PUTs.
 	CPUBusy float64 `json:"cpu_busy"`

@@ -24,18 +24,22 @@ const (
 func Steps() []Step { return []Step{StepCPU, StepDrives, StepNetwork, StepObjects} }
 
 const (
-	// With maxDuration, every step ends within the admin API's timeout of one minute.
+	// Limits on Options.Duration. The maximum is low enough for every step to finish within the
+	// admin API's one-minute timeout.
 	minDuration, maxDuration = 100 * time.Millisecond, 15 * time.Second
-	// An object of minObjectSize is stored as shards. Each node holds one of maxObjectSize in memory.
+	// Limits on Options.ObjectSize. The minimum is large enough for objects to be stored as shards.
+	// The maximum limits memory use, because each node holds one object in memory.
 	minObjectSize, maxObjectSize = 16 << 10, 64 << 20
-	// maxConcurrency limits the buffers that a test takes from clients.
+	// maxConcurrency is the upper limit for Options.Concurrency. It limits how much buffer memory a
+	// test takes away from client requests.
 	maxConcurrency = 64
-	// maxRunIDLen limits the memory of a lease.
+	// maxRunIDLen is the maximum length in bytes of a run ID, which each lease keeps in memory.
 	maxRunIDLen = 64
 	// gracePeriod is how long operations in progress may continue after the end of a measurement.
 	gracePeriod = 4 * time.Second
-	// betweenSteps is how long the nodes wait for the next step of a run before they accept another.
-	betweenSteps = 5 * time.Second
+	// nextStepTimeout is how long nodes wait for the next step of a run before they accept a
+	// different run.
+	nextStepTimeout = 5 * time.Second
 )
 
 // Options holds the settings of a speed test.
@@ -101,7 +105,7 @@ func (n *Node) RunStep(ctx context.Context, run string, step Step, o Options) (R
 	case StepObjects:
 		n.testObjects(ctx, nodes, o, &report)
 	}
-	next := leaseRequest{Run: run, TTL: betweenSteps}
+	next := leaseRequest{Run: run, TTL: nextStepTimeout}
 	if step == StepObjects || ctx.Err() != nil {
 		next.TTL = 0
 	}

@@ -129,10 +129,10 @@ func TestOnlyOneSpeedTestRuns(t *testing.T) {
 		check("after an interruption", "b", false)
 		check("between steps", "c", true)
 		check("next step", "b", false)
-		time.Sleep(betweenSteps)
+		time.Sleep(nextStepTimeout)
 		check("after the client has gone", "c", false)
 
-		time.Sleep(betweenSteps)
+		time.Sleep(nextStepTimeout)
 		if _, _, err := f.acquireLeases(t.Context(), "killed", StepCPU, time.Minute); err != nil {
 			t.Fatal(err)
 		}

@@ -15,13 +15,13 @@
 //
 //  1. A plan is committed once its coordinator has persisted the commit, which happens only after
 //     every node in the plan has persisted its acceptance.
-//  2. A node is bound by the plan it accepted until the coordinator reports that it was aborted, or
-//     any node reports that it was committed. Responses to requests sent before the acceptance are
-//     ignored, because they may be stale.
-//  3. No plan is proposed while --expect or more --join addresses are unreachable, because those
-//     nodes may already be a cluster.
-//  4. Fewer than 2 × --expect nodes therefore form at most one cluster, regardless of crashes. An
-//     interrupted formation resumes on the next start.
+//  2. A node that has accepted a plan is bound by it until the coordinator reports an abort or any
+//     node reports a commit. Responses to requests sent before the acceptance are ignored, because
+//     they may be stale.
+//  3. No plan is proposed while the number of unreachable --join addresses is at least --expect,
+//     because the nodes at those addresses may already have formed a cluster.
+//  4. A set of fewer than 2 × --expect nodes therefore forms at most one cluster, regardless of
+//     crashes. An interrupted formation resumes on the next start.
 //
 // # Files
 //

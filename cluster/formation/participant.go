@@ -49,8 +49,8 @@ type addressState struct {
 	err  error
 	self bool // the address belongs to this node
 	node id.Node
-	// gossipAddress is the node's gossip address. nextRefresh is the time at which the address
-	// should be requested again.
+	// gossipAddress is the node's gossip address. nextRefresh is when to query the node for its
+	// gossip address again.
 	gossipAddress string
 	nextRefresh   time.Time
 }

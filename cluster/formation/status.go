@@ -47,9 +47,9 @@ func (pa *Participant) WaitReason() string {
 	return pa.waitReason(time.Now())
 }
 
-// UnreachableNodes returns the --join addresses for which the most recent RPC failed. Ports are
+// UnreachableAddresses returns the --join addresses for which the most recent RPC failed. Ports are
 // omitted if the host names are unique.
-func (pa *Participant) UnreachableNodes() []string {
+func (pa *Participant) UnreachableAddresses() []string {
 	pa.mu.Lock()
 	defer pa.mu.Unlock()
 	return shortNames(pa.unreachableAddresses())

@@ -10,8 +10,7 @@ import (
 // occur in quick succession. Further changes are summarized.
 const maxLoggedChanges = 4
 
-// streak counts a node's consecutive state changes, as long as they are less than logInterval
-// apart.
+// A streak counts consecutive state changes of a node that are less than logInterval apart.
 type streak struct {
 	changes int
 	last    time.Time

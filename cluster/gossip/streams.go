@@ -158,9 +158,9 @@ func (s *stream) isOversized() bool {
 		s.header[0] == encryptedType && binary.BigEndian.Uint32(s.header[1:]) > maxStreamBytes-headerBytes
 }
 
-// charge adds data, which s has just received, to the usage that the limits apply to. It returns
-// the streams that were evicted as a result, and the caller must close them. If s itself was
-// evicted or closed, charge returns an error and the data must be discarded.
+// charge counts data, which s has just received, against the limits. It returns the streams that
+// were evicted as a result, and the caller must close them. If s itself was evicted or closed,
+// charge returns an error and the data must be discarded.
 func (l *streamLimiter) charge(s *stream, data []byte) (evicted []*stream, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

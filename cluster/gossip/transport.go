@@ -15,17 +15,17 @@ const maxBindAttempts = 10
 
 // listen opens the TCP and UDP sockets for the given configuration. If the configured port is 0, it
 // updates the configuration with the port that was chosen.
-func listen(o *memberlist.Config) (memberlist.Transport, error) {
-	cfg := &memberlist.NetTransportConfig{BindAddrs: []string{o.BindAddr}, BindPort: o.BindPort, Logger: log.New(o.LogOutput, "", log.LstdFlags)}
+func listen(conf *memberlist.Config) (memberlist.Transport, error) {
+	cfg := &memberlist.NetTransportConfig{BindAddrs: []string{conf.BindAddr}, BindPort: conf.BindPort, Logger: log.New(conf.LogOutput, "", log.LstdFlags)}
 	t, err := memberlist.NewNetTransport(cfg)
-	for attempt := 1; err != nil && o.BindPort == 0 && attempt < maxBindAttempts; attempt++ {
+	for attempt := 1; err != nil && conf.BindPort == 0 && attempt < maxBindAttempts; attempt++ {
 		t, err = memberlist.NewNetTransport(cfg)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if o.BindPort == 0 {
-		o.BindPort, o.AdvertisePort = t.GetAutoBindPort(), t.GetAutoBindPort()
+	if conf.BindPort == 0 {
+		conf.BindPort, conf.AdvertisePort = t.GetAutoBindPort(), t.GetAutoBindPort()
 	}
 	return t, nil
 }

@@ -13,7 +13,7 @@
 // # Invariants
 //
 //  1. A node learns the new secret only from its own configuration. Anyone who has the old secret
-//     can act as a node until it is dropped, but cannot use that access to remain one.
+//     can act as a node until that secret is dropped, but cannot obtain the new secret that way.
 //  2. The record in the system group is authoritative. Each node writes a copy to its data
 //     directories before using it, because a node needs the root key before it can query the group.
 //  3. The root key never changes. A record with a different root key is rejected.

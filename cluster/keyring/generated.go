@@ -59,8 +59,9 @@ func saveSecret(fsys vfs.FS, dir string, s secret.Cluster) error {
 	return nil
 }
 
-// saveFirstSecret writes s to a data directory of a new server. It never replaces another secret,
-// and holds the drive's lock, so that two servers that start concurrently cannot both succeed.
+// saveFirstSecret writes s to a data directory of a new server. It fails if the directory contains
+// a different secret. It holds the drive's lock while writing, so that two servers that start
+// concurrently cannot both succeed.
 func saveFirstSecret(fsys vfs.FS, dir string, s secret.Cluster) error {
 	if err := vfs.MkdirAllSync(fsys, dir); err != nil {
 		return fmt.Errorf("keyring: create %s: %w", dir, err)

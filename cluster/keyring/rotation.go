@@ -20,8 +20,8 @@ const (
 )
 
 const (
-	// refreshInterval is the time between background reads of the record. It does not delay
-	// operator commands, because they always reread the record.
+	// refreshInterval is the time between background reads of the record. Operator commands do not
+	// depend on this interval, because they always reread the record.
 	refreshInterval = 5 * time.Second
 	// refreshTimeout is the timeout for one background read.
 	refreshTimeout = 10 * time.Second

@@ -53,8 +53,8 @@ func (r *Runner) checkClock(now time.Time) error {
 	return errUntrustedClock
 }
 
-// disagreesWithMajority reports whether the local clock fails to agree with a majority of the
-// reachable nodes, including the local node. A node agrees if its clock is within maxSkew of now.
+// disagreesWithMajority reports whether at least half of the reachable nodes have a clock that
+// differs from now by more than maxSkew. The local node counts as reachable and as agreeing.
 func (r *Runner) disagreesWithMajority(now time.Time) bool {
 	if r.cfg.Clocks == nil {
 		return false

@@ -126,7 +126,7 @@ func (k *keyScan) applyRules(ctx context.Context, e *metapb.Entry, v *lifecycle.
 		return false, nil
 	}
 	// keep the version until it has been replicated
-	if e.Details.GetReplication() == replication.Pending && k.bucket.isReplicated(v) {
+	if e.Details.GetReplication() == replication.Pending && k.bucket.matchesReplicationRule(v) {
 		return false, nil
 	}
 	c := e.Current
@@ -169,10 +169,10 @@ func (k *keyScan) applyRules(ctx context.Context, e *metapb.Entry, v *lifecycle.
 	return k.applyAction(ctx, k.bucket, e.Key, cmd, tally)
 }
 
-// isReplicated reports whether an enabled replication rule covers v. Versions are kept while their
-// replication is pending, so without this check, a pending version would be kept forever if its
-// replication rule were removed.
-func (b *bucket) isReplicated(v *lifecycle.Version) bool {
+// matchesReplicationRule reports whether an enabled replication rule covers v. Versions are kept
+// while their replication is pending. Without this check, a pending version would be kept forever
+// if its replication rule were removed.
+func (b *bucket) matchesReplicationRule(v *lifecycle.Version) bool {
 	return slices.ContainsFunc(b.replicationRules, func(r replication.Rule) bool { return r.Enabled && r.Matches(v.Key, v.Size, v.Tags, v.DeleteMarker) })
 }
 

@@ -23,9 +23,9 @@ type Runner struct {
 	activeGroups map[uint32]bool
 }
 
-// maxRuleless limits the size of the cache that lists buckets without lifecycle rules. A cache miss
-// costs one query.
-const maxRuleless = 10_000
+// maxRulelessBuckets is the capacity of the cache of buckets that have no lifecycle rules. A cache
+// miss costs one query.
+const maxRulelessBuckets = 10_000
 
 var (
 	errNotLeader     = errors.New("lifecycle: this node is no longer the group's leader")

@@ -111,7 +111,7 @@ func (g *groupScan) nextBucket(ctx context.Context) (*bucket, error) {
 		for len(g.upcoming) > 0 {
 			known := g.upcoming[0]
 			g.upcoming = g.upcoming[1:]
-			if g.hasCachedNoRules(known) {
+			if g.isKnownRuleless(known) {
 				g.finishBucket(known.Name)
 				continue
 			}
@@ -211,7 +211,7 @@ func (g *groupScan) loadBucket(ctx context.Context, name string) (*bucket, error
 		}
 	}
 	if rules == nil || !rules.HasActiveRules() {
-		g.cacheNoRules(rec)
+		g.markRuleless(rec)
 		return nil, nil
 	}
 	byTags := slices.ContainsFunc(rules.Rules, func(r lifecycle.Rule) bool { return r.Enabled && len(r.Filter.Tags) > 0 })
@@ -267,17 +267,17 @@ func (g *groupScan) checkBucketUnchanged(ctx context.Context, b *bucket) error {
 	return nil
 }
 
-// cacheNoRules records in the cache that the bucket has no rules at its current revision.
-func (r *Runner) cacheNoRules(rec *metapb.Bucket) {
+// markRuleless records in the cache that the bucket has no rules at its current revision.
+func (r *Runner) markRuleless(rec *metapb.Bucket) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.ruleless) >= maxRuleless {
+	if len(r.ruleless) >= maxRulelessBuckets {
 		clear(r.ruleless)
 	}
 	r.ruleless[string(rec.Id)] = rec.Revision
 }
 
-func (r *Runner) hasCachedNoRules(rec *metapb.Bucket) bool {
+func (r *Runner) isKnownRuleless(rec *metapb.Bucket) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	revision, ok := r.ruleless[string(rec.Id)]

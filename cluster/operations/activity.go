@@ -19,13 +19,13 @@ type Activity struct {
 	// started.
 	Points  []ActivityPoint `json:"points"`
 	Missing []string        `json:"missing,omitempty"` // names of nodes that did not respond
-	// Operations and Nodes split the requests, and are sorted by name. Operations does not include
-	// the requests to nodes of older releases.
+	// Operations and Nodes break the requests down by operation and by node. Both are sorted by
+	// name. Operations omits the requests served by nodes that run older releases.
 	Operations []ActivitySeries `json:"operations"`
 	Nodes      []ActivitySeries `json:"nodes"`
 }
 
-// ActivitySeries holds the requests for one operation or to one node.
+// ActivitySeries holds the request counts for one operation or one node.
 type ActivitySeries struct {
 	Name   string           `json:"name"`
 	Total  telemetry.Counts `json:"total"`
@@ -112,7 +112,8 @@ func combineHistories(histories []nodeHistory) Activity {
 // seriesSet holds series by name.
 type seriesSet map[string]*ActivitySeries
 
-// add adds c to one point of a series, which it creates with the given length if necessary.
+// add adds c to the named series at the index point. If the series does not exist, add creates it
+// with the given length.
 func (set seriesSet) add(name string, point, length int, c telemetry.Counts) {
 	s := set[name]
 	if s == nil {

@@ -59,7 +59,7 @@ func (o *Operator) Audit(ctx context.Context, filter audit.Filter) (AuditPage, e
 		if kind.Is(err, kind.NotFound) {
 			disabled = append(disabled, cmp.Or(n.Name, n.ID.String()))
 		}
-		if err != nil || filter.WasIgnored(&found) { // the node is down, runs an older release, or has no audit log
+		if err != nil || filter.WasIgnoredIn(&found) { // the node is down, runs an older release, or has no audit log
 			missing = append(missing, cmp.Or(n.Name, n.ID.String()))
 			return
 		}

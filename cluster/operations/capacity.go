@@ -53,8 +53,8 @@ func (cs *clusterState) capacity() (c Capacity) {
 	return c
 }
 
-// writeScheme returns the scheme that large data gets now. It is narrower than the cluster's scheme
-// while too few drives are online.
+// writeScheme returns the scheme that is currently used for large writes. It is narrower than the
+// cluster's scheme while too few drives are online.
 func (cs *clusterState) writeScheme() erasure.Scheme {
 	return cs.View.LargeWriteScheme(cs.Candidates(cs.AcceptsShards))
 }
@@ -74,7 +74,7 @@ func (cs *clusterState) placementPools() (pools []placement.Pool, width int) {
 	index := map[fileSystem]int{}
 	candidates := cs.candidates(nil)
 	if cs.isUnprotected() {
-		candidates = cs.View.ConfineUnprotected(candidates)
+		candidates = cs.View.UnprotectedCandidates(candidates)
 	}
 	for _, c := range candidates {
 		if !c.Healthy || !cs.Alive(c.ID) {

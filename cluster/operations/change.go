@@ -38,7 +38,7 @@ func (cs *clusterState) newNodeChange(n *cluster.NodeView, changed bool, state, 
 
 // applyChange calls decide with the latest cluster state. If the resulting change conflicts with a
 // concurrent change, it calls decide again.
-func (o *Operator) applyChange(ctx context.Context, decide func(p *clusterState) (Change, error)) (Change, error) {
+func (o *Operator) applyChange(ctx context.Context, decide func(cs *clusterState) (Change, error)) (Change, error) {
 	for try := 1; ; try++ {
 		p, err := o.latestState(ctx)
 		if err != nil {
@@ -79,14 +79,15 @@ func (o *Operator) checkCanMoveData() error {
 	return nil
 }
 
-// checkEnoughDrives checks the drives that would remain without those in leaving. It returns an
-// error if they are too few for the erasure scheme or for a group's replicas.
+// checkEnoughDrives returns an error if removing the drives in leaving would leave too few drives
+// for the erasure scheme or for a group's replicas.
 func (cs *clusterState) checkEnoughDrives(leaving map[id.Drive]bool) error {
-	return cs.checkDrivesRemain(leaving, false)
+	return cs.checkRemainingDrives(leaving, false)
 }
 
-// checkDrivesRemain implements checkEnoughDrives. forced is set if the drives are not drained first.
-func (cs *clusterState) checkDrivesRemain(leaving map[id.Drive]bool, forced bool) error {
+// checkRemainingDrives implements checkEnoughDrives. forced indicates that the drives are removed
+// without being drained first.
+func (cs *clusterState) checkRemainingDrives(leaving map[id.Drive]bool, forced bool) error {
 	before := len(cs.filterDrives(func(d *cluster.DriveView) bool { return !d.Metadata && cs.Disposition(d.ID) == shardmove.Staying }))
 	after := len(cs.filterDrives(func(d *cluster.DriveView) bool {
 		return !d.Metadata && cs.Disposition(d.ID) == shardmove.Staying && !leaving[d.ID]
@@ -99,8 +100,9 @@ func (cs *clusterState) checkDrivesRemain(leaving map[id.Drive]bool, forced bool
 		return reject(CodeTooFewDrives, "scheme %s needs %d drives; there are %d now, and only %d would remain. Add %s first, with `holdfast admin drive add` or another node",
 			cs.View.Scheme, n, before, after, pluralize(n-after, "drive"))
 	}
-	// With metadata drives, the number of voters adapts to the drives that remain. After a scheme
-	// change it does too, but a group cannot give up a voter while any of them is unavailable.
+	// The number of voters adapts to the remaining drives if the cluster has metadata drives. It
+	// also adapts after a scheme change, but a group cannot remove a voter while any of its voters
+	// is unavailable.
 	adapts := slices.ContainsFunc(cs.View.Drives, func(d cluster.DriveView) bool { return d.Metadata }) ||
 		cs.UsesRoles() && !forced && !slices.ContainsFunc(cs.filterDrives(isInUse), func(d *cluster.DriveView) bool { return leaving[d.ID] && !cs.Alive(d.ID) })
 	if n := cs.maxVoters(); after < n && !adapts {

@@ -19,7 +19,8 @@ type clusterState struct {
 	*shardmove.DriveSet
 	groups []replica.GroupStatus
 	advice map[id.Drive]string // operator advice for drives that failed to open
-	// usage is the data per scheme. It is empty unless the operation has queried it.
+	// usage holds the amount of data stored with each scheme. It is empty unless the operation has
+	// queried it.
 	usage shardmove.SchemeUsage
 }
 

@@ -27,9 +27,9 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 	reports := o.collectReports(ctx, p)
 	p.usage = <-usage
 	unplaced := p.applyNodeConditions(reports)
-	s.Groups = p.groupStatus()
-	s.Nodes = p.nodeStatus(reports, s.Groups)
-	s.Drives = p.driveStatus(reports)
+	s.Groups = p.groupStatuses()
+	s.Nodes = p.nodeStatuses(reports, s.Groups)
+	s.Drives = p.driveStatuses(reports)
 	s.Capacity, s.Metadata = p.capacity(), p.metadataStatus()
 	s.Slow = findSlowdowns(p.View, reports)
 	s.Repair = o.repairStatus(p, reports)
@@ -64,10 +64,10 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 }
 
 // isFullyRedundant reports whether all nodes agree that all data and metadata have full redundancy.
-func isFullyRedundant(p *clusterState, reports []nodeReport, s *Status) bool {
+func isFullyRedundant(cs *clusterState, reports []nodeReport, s *Status) bool {
 	for i := range reports {
 		r := &reports[i]
-		if r.err != nil || r.Unreached > 0 || !r.Idle && (r.Works || slices.ContainsFunc(p.nodeDrives(r.node.ID), isInUse)) {
+		if r.err != nil || r.Unreached > 0 || !r.Idle && (r.Works || slices.ContainsFunc(cs.nodeDrives(r.node.ID), isInUse)) {
 			return false
 		}
 	}
@@ -76,10 +76,10 @@ func isFullyRedundant(p *clusterState, reports []nodeReport, s *Status) bool {
 			return false
 		}
 	}
-	return !s.Metadata.lacksCopies() && len(s.Groups) > 0 && len(p.View.Drives) > 0 && s.Repair.Queued == 0 && s.Redundancy.OfflineDrives == 0 && s.Redundancy.LostDrives == 0
+	return !s.Metadata.lacksCopies() && len(s.Groups) > 0 && len(cs.View.Drives) > 0 && s.Repair.Queued == 0 && s.Redundancy.OfflineDrives == 0 && s.Redundancy.LostDrives == 0
 }
 
-func (cs *clusterState) nodeStatus(reports []nodeReport, groups []GroupStatus) []NodeStatus {
+func (cs *clusterState) nodeStatuses(reports []nodeReport, groups []GroupStatus) []NodeStatus {
 	at := map[id.Node]*nodeReport{}
 	for i := range reports {
 		at[reports[i].node.ID] = &reports[i]
@@ -153,7 +153,7 @@ func (cs *clusterState) driveStateName(d *cluster.DriveView) string {
 	return StateActive
 }
 
-func (cs *clusterState) driveStatus(reports []nodeReport) []DriveStatus {
+func (cs *clusterState) driveStatuses(reports []nodeReport) []DriveStatus {
 	replicas, standbys := cs.replicaCounts(), map[id.Drive]int{}
 	for i := range cs.groups {
 		for _, d := range shardmove.Standbys(&cs.groups[i]) {
@@ -202,7 +202,7 @@ func (cs *clusterState) replicaCounts() map[id.Drive]int {
 	return n
 }
 
-func (cs *clusterState) groupStatus() []GroupStatus {
+func (cs *clusterState) groupStatuses() []GroupStatus {
 	all := make([]GroupStatus, 0, len(cs.groups))
 	for i := range cs.groups {
 		g := &cs.groups[i]
@@ -252,9 +252,9 @@ func (o *Operator) repairDelay(s *metapb.Settings) time.Duration {
 	return o.cfg.RepairAfter
 }
 
-func (o *Operator) repairStatus(p *clusterState, reports []nodeReport) RepairStatus {
-	after := o.repairDelay(p.View.Settings)
-	s := RepairStatus{AfterSeconds: int64(after / time.Second), LimitPerNode: int64(p.View.Settings.GetRepairBytesPerSecond())}
+func (o *Operator) repairStatus(cs *clusterState, reports []nodeReport) RepairStatus {
+	after := o.repairDelay(cs.View.Settings)
+	s := RepairStatus{AfterSeconds: int64(after / time.Second), LimitPerNode: int64(cs.View.Settings.GetRepairBytesPerSecond())}
 	for i := range reports {
 		r := &reports[i].Repair
 		s.Queued += r.Queued
@@ -272,14 +272,14 @@ func (o *Operator) repairStatus(p *clusterState, reports []nodeReport) RepairSta
 	if s.BytesPerSecond > 0 {
 		s.EtaSeconds = (s.LeftBytes + s.BytesPerSecond - 1) / s.BytesPerSecond
 	}
-	for i := range p.View.Drives {
-		d := &p.View.Drives[i]
+	for i := range cs.View.Drives {
+		d := &cs.View.Drives[i]
 		switch {
 		case d.State == metapb.Drive_GONE:
-			s.Lost = append(s.Lost, LostDrive{Drive: d.ID.String(), Node: p.nodeName(d.Node), Path: d.Status.Path, Removed: d.Removed})
-		case isInUse(d) && !p.Alive(d.ID):
-			s.Waiting = append(s.Waiting, OfflineDrive{Drive: d.ID.String(), Node: p.nodeName(d.Node), Path: d.Status.Path, Since: d.Since.UTC(),
-				GivenUp: d.Since.Add(after).UTC(), TooFewDrives: !p.CanRebuild(d.ID), Shards: d.Status.Shards, Error: d.Status.Reason})
+			s.Lost = append(s.Lost, LostDrive{Drive: d.ID.String(), Node: cs.nodeName(d.Node), Path: d.Status.Path, Removed: d.Removed})
+		case isInUse(d) && !cs.Alive(d.ID):
+			s.Waiting = append(s.Waiting, OfflineDrive{Drive: d.ID.String(), Node: cs.nodeName(d.Node), Path: d.Status.Path, Since: d.Since.UTC(),
+				GivenUp: d.Since.Add(after).UTC(), TooFewDrives: !cs.CanRebuild(d.ID), Shards: d.Status.Shards, Error: d.Status.Reason})
 		}
 	}
 	return s
@@ -334,16 +334,16 @@ func (cs *clusterState) rebalanceStatus(reports []nodeReport, drives []DriveStat
 	return s
 }
 
-func (f *ScrubFindings) add(o *ScrubFindings) {
-	f.Verified += o.Verified
-	f.Damaged += o.Damaged
-	f.SilentlyCorrupt += o.SilentlyCorrupt
-	f.Undecided += o.Undecided
-	f.Unread += o.Unread
-	f.ReadObjects += o.ReadObjects
-	f.DamagedObjects += o.DamagedObjects
-	f.ClosedObjects += o.ClosedObjects
-	f.UnreadObjects += o.UnreadObjects
+func (f *ScrubFindings) add(other *ScrubFindings) {
+	f.Verified += other.Verified
+	f.Damaged += other.Damaged
+	f.SilentlyCorrupt += other.SilentlyCorrupt
+	f.Undecided += other.Undecided
+	f.Unread += other.Unread
+	f.ReadObjects += other.ReadObjects
+	f.DamagedObjects += other.DamagedObjects
+	f.ClosedObjects += other.ClosedObjects
+	f.UnreadObjects += other.UnreadObjects
 }
 
 func (cs *clusterState) scrubStatus(reports []nodeReport) ScrubStatus {
@@ -385,7 +385,8 @@ func (cs *clusterState) placementProblems(excluded map[id.Drive]bool) []string {
 	return placement.RedundancyWarnings(cs.candidates(excluded), s.K, s.M, cs.maxVoters(), cs.nodeName)
 }
 
-// isUnprotected reports whether data is confined to the first drives; see View.ConfineUnprotected.
+// isUnprotected reports whether the scheme is 1+0, which has no redundancy. Data is then confined
+// to the first drives; see View.UnprotectedCandidates.
 func (cs *clusterState) isUnprotected() bool { return cs.View.Scheme.Shards() == 1 }
 
 // fileSystem identifies a file system on a node.

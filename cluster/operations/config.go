@@ -70,8 +70,8 @@ type Config struct {
 	Dial func(address string) grpc.ClientConnInterface
 	// Secrets rotates the cluster secret. It is nil if this node does not support rotation.
 	Secrets Secrets
-	// LevelActive, if not nil, is called with the cluster's protocol level when this node has raised
-	// it, and periodically by AutoFinishUpgrades.
+	// LevelActive, if not nil, is called with the cluster's protocol level after this node raises
+	// the level. AutoFinishUpgrades also calls it periodically.
 	LevelActive func(release.Level)
 	// Healed, if not nil, returns the number of local drives that have had their metadata tables or
 	// Raft log replaced.
@@ -84,7 +84,7 @@ type Config struct {
 	ReplicationStats func() []telemetry.ReplicationStats
 	// Audit is this node's audit log, or nil if it has none.
 	Audit *audit.Log
-	// Traces provides this node's finished requests. The default is a hub that receives none.
+	// Traces publishes the requests that this node has completed. It defaults to an unused hub.
 	Traces *trace.Hub
 	// RepairAfter is how long a drive may be offline before it is marked as lost, unless the
 	// cluster settings override it. It defaults to 15 minutes.

@@ -8,7 +8,7 @@ import (
 
 // removalCheck decides whether drives may be marked as lost. It returns an error to reject the
 // removal. Otherwise it returns any warnings for the operator.
-type removalCheck func(ctx context.Context, p *clusterState, drives []*cluster.DriveView) (warnings []string, err error)
+type removalCheck func(ctx context.Context, cs *clusterState, drives []*cluster.DriveView) (warnings []string, err error)
 
 // RemoveDriveWithDataLoss removes a drive that has failed permanently, even if data is lost as a
 // result. The operator must confirm the removal by supplying the cluster ID.

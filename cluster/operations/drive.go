@@ -136,13 +136,13 @@ const metadataScanTimeout = 10 * time.Second
 
 // isDriveEmpty reports whether the drive is unused. It is unused if no data record references it
 // and it holds no replica of any group.
-func (o *Operator) isDriveEmpty(ctx context.Context, p *clusterState, d *cluster.DriveView) (bool, error) {
-	for i := range p.groups {
-		if len(p.groups[i].Members) == 0 {
-			return false, kind.New(kind.Unavailable, "cannot determine whether the drive is empty, because metadata group %d is not responding; try again", p.groups[i].Group)
+func (o *Operator) isDriveEmpty(ctx context.Context, cs *clusterState, d *cluster.DriveView) (bool, error) {
+	for i := range cs.groups {
+		if len(cs.groups[i].Members) == 0 {
+			return false, kind.New(kind.Unavailable, "cannot determine whether the drive is empty, because metadata group %d is not responding; try again", cs.groups[i].Group)
 		}
 	}
-	if p.replicaCounts()[d.ID] > 0 {
+	if cs.replicaCounts()[d.ID] > 0 {
 		return false, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, metadataScanTimeout)
@@ -153,36 +153,37 @@ func (o *Operator) isDriveEmpty(ctx context.Context, p *clusterState, d *cluster
 
 // checkSafeToLose returns an error if marking the drives as lost would make their data impossible
 // to rebuild.
-func (o *Operator) checkSafeToLose(ctx context.Context, p *clusterState, drives []*cluster.DriveView) (warnings []string, err error) {
+func (o *Operator) checkSafeToLose(ctx context.Context, cs *clusterState, drives []*cluster.DriveView) (warnings []string, err error) {
 	lost := map[id.Drive]bool{}
 	for _, d := range drives {
 		lost[d.ID] = true
 	}
-	if err := p.checkDrivesRemain(lost, true); err != nil {
+	if err := cs.checkRemainingDrives(lost, true); err != nil {
 		return nil, err
 	}
-	// Until the scheme has been set, no data has less parity than the cluster's scheme.
-	if err := o.requireSchemeUsage(ctx, p); err != nil && !p.View.SchemeSet.IsZero() {
+	// Ignore the error if the scheme has never been changed, because all data then has at least as
+	// much parity as the cluster's scheme.
+	if err := o.requireSchemeUsage(ctx, cs); err != nil && !cs.View.SchemeSet.IsZero() {
 		return nil, err
 	}
 	var queued int64
-	unknown, reports := false, o.collectReports(ctx, p)
+	unknown, reports := false, o.collectReports(ctx, cs)
 	for i := range reports {
 		queued += reports[i].Repair.Queued
 		unknown = unknown || reports[i].err != nil
 	}
-	moving := p.rebalanceStatus(reports, nil)
-	if err := p.checkLossTolerance(lost, queued, unknown, moving.Surveyed && moving.LeftShards == 0 && moving.CrowdedData == 0); err != nil {
+	moving := cs.rebalanceStatus(reports, nil)
+	if err := cs.checkLossTolerance(lost, queued, unknown, moving.Surveyed && moving.LeftShards == 0 && moving.CrowdedData == 0); err != nil {
 		return nil, err
 	}
-	return o.checkNoDataDependsOn(ctx, p, lost, reports)
+	return o.checkNoDataDependsOn(ctx, cs, lost, reports)
 }
 
-// markDrivesLost marks the drives as lost, provided that the layout has not changed since p was
+// markDrivesLost marks the drives as lost, provided that the layout has not changed since cs was
 // read. Without that condition, two concurrent removals could each pass the safety check and
 // together lose data.
-func (o *Operator) markDrivesLost(ctx context.Context, p *clusterState, drives []*cluster.DriveView) error {
-	version, err := p.View.Version, error(nil)
+func (o *Operator) markDrivesLost(ctx context.Context, cs *clusterState, drives []*cluster.DriveView) error {
+	version, err := cs.View.Version, error(nil)
 	for _, d := range drives {
 		if version, err = shardmove.CompleteRemoval(ctx, o.cfg.Metadata, o.cfg.Now().UnixMilli(), d.ID, metapb.Drive_GONE, version); err != nil {
 			return err
@@ -213,8 +214,8 @@ func (o *Operator) AddDrive(ctx context.Context, node, path string) (Change, err
 	if n.Local || n.ID == o.cfg.Node {
 		drive, err = o.addLocalDrive(ctx, path)
 	} else {
-		var a addResponse
-		a, err = callNode[addResponse](ctx, o, n, methodAddDrive, addRequest{path})
+		var a addDriveResponse
+		a, err = callNode[addDriveResponse](ctx, o, n, methodAddDrive, directoryRequest{path})
 		drive = a.Drive
 	}
 	if err != nil {

@@ -20,12 +20,12 @@ type MetadataStatus struct {
 	Drives int   `json:"drives"`
 	Total  int64 `json:"total_bytes"`
 	Free   int64 `json:"free_bytes"`
-	// Copies is the lowest number of current replicas that any group has on data drives.
+	// Copies is the minimum, over all groups, of the number of up-to-date replicas on data drives.
 	// WantedCopies is the number that each group should have.
 	Copies       int `json:"copies"`
 	WantedCopies int `json:"wanted_copies"`
-	// LagMs is the largest lag of any responsive standby. Changes made within this time would be
-	// lost with the metadata drives.
+	// LagMs is the largest lag of any responsive standby. If the metadata drives failed, the
+	// changes made within this time would be lost.
 	LagMs int64 `json:"lag_ms"`
 	// GroupsMoving is the number of groups whose leader is not on a metadata drive, or that do not
 	// have the planned number of voters.
@@ -47,7 +47,7 @@ func (cs *clusterState) metadataStatus() *MetadataStatus {
 			s.Total, s.Free = s.Total+d.Status.TotalBytes, s.Free+d.Status.FreeBytes
 		}
 	}
-	wantedVoters, wantedCopies := cs.ReplicaTargets()
+	wantedVoters, wantedCopies := cs.DesiredReplicaCounts()
 	s.WantedCopies = wantedCopies
 	for i := range cs.groups {
 		g := &cs.groups[i]
@@ -66,20 +66,21 @@ func (cs *clusterState) metadataStatus() *MetadataStatus {
 	return s
 }
 
-// countDataCopies returns the number of current replicas that a group has on data drives.
+// countDataCopies returns the number of up-to-date replicas that a group has on data drives.
 func (cs *clusterState) countDataCopies(g *replica.GroupStatus) (n int) {
 	for _, m := range g.Members {
-		if !cs.IsMetadata(m.Drive) && (m.Voter && m.Healthy() || m.IsCurrentStandby()) {
+		if !cs.IsMetadata(m.Drive) && (m.Voter && m.Healthy() || m.IsCaughtUpStandby()) {
 			n++
 		}
 	}
 	return n
 }
 
-// lacksCopies reports whether any group has too few current replicas on data drives.
+// lacksCopies reports whether any group has too few up-to-date replicas on data drives.
 func (s *MetadataStatus) lacksCopies() bool { return s != nil && s.Copies < s.WantedCopies }
 
-// metadataCopyProblems returns a message if groups that have a leader lack copies on data drives.
+// metadataCopyProblems returns a message if any group has a leader but too few replicas on data
+// drives.
 func (cs *clusterState) metadataCopyProblems(s *MetadataStatus) []string {
 	if !s.lacksCopies() {
 		return nil
@@ -109,8 +110,8 @@ func (cs *clusterState) metadataSpaceProblems() (problems []string) {
 	return problems
 }
 
-// toleranceByRole returns how many data drives may fail if no metadata drive does, and how many
-// metadata drives may fail if no data drive does.
+// toleranceByRole returns the fault tolerance for data drives and for metadata drives. Each result
+// assumes that no drive of the other kind fails.
 func (cs *clusterState) toleranceByRole(repairsQueued bool) (data, metadata *Tolerance) {
 	onData, onMetadata := len(cs.filterDrives(isDataDrive)), len(cs.filterDrives(func(d *cluster.DriveView) bool { return d.Metadata && cs.Alive(d.ID) && isInUse(d) }))
 	for i := range cs.groups {

@@ -27,7 +27,7 @@ func newClusterWithMetadataDrives(t *testing.T, nodes, data, metadata int) *fake
 		}
 	}
 	drives := shardmove.NewDriveSet(c.View())
-	numVoters, copies := drives.ReplicaTargets()
+	numVoters, copies := drives.DesiredReplicaCounts()
 	for i := range c.status {
 		g := &c.status[i]
 		voters, standbys := drives.PlanRoles(g, numVoters, copies, func(id.Drive) bool { return true })

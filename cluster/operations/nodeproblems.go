@@ -14,8 +14,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// applyNodeConditions records in cs why each unopened drive is not open. The reasons come from the
-// nodes' reports, because status polls do not include unopened drives.
+// applyNodeConditions records in cs the reason why each unopened drive is unavailable. The reasons
+// come from the nodes' reports, because status polls do not include unopened drives.
 //
 // It returns a message for each unopened directory that is not in the layout, and for each other
 // problem that a node reported.
@@ -59,11 +59,11 @@ func findOfflineDrive(drives []cluster.DriveView, n id.Node, path string) (found
 
 // versionMismatchProblems checks whether the nodes run different software versions. If they do, it
 // returns a message that lists each node's version.
-func versionMismatchProblems(p *clusterState, reports []nodeReport) []string {
+func versionMismatchProblems(cs *clusterState, reports []nodeReport) []string {
 	names := map[string][]string{}
 	for i := range reports {
 		if r := &reports[i]; r.err == nil && r.Version != "" {
-			names[r.Version] = append(names[r.Version], p.nodeName(r.node.ID))
+			names[r.Version] = append(names[r.Version], cs.nodeName(r.node.ID))
 		}
 	}
 	if len(names) < 2 {

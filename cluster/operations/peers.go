@@ -41,13 +41,13 @@ const (
 	methodRecent   = "RecentRequests"
 )
 
-// addRequest identifies a directory on the receiving node.
-type addRequest struct {
+// directoryRequest identifies a directory on the receiving node.
+type directoryRequest struct {
 	Path string `json:"path"`
 }
 
-// addResponse holds the ID of the added drive.
-type addResponse struct {
+// addDriveResponse holds the ID of the added drive.
+type addDriveResponse struct {
 	Drive id.Drive `json:"drive"`
 }
 
@@ -76,11 +76,13 @@ func (s *Service) Register(server *rpc.Server) error {
 			jsonMethod(methodKick, func(o *Operator, _ context.Context, _ *emptyMessage) (emptyMessage, error) {
 				return emptyMessage{}, o.triggerLocalRebalance()
 			}),
-			jsonMethod(methodAddDrive, func(o *Operator, ctx context.Context, q *addRequest) (addResponse, error) {
+			jsonMethod(methodAddDrive, func(o *Operator, ctx context.Context, q *directoryRequest) (addDriveResponse, error) {
 				d, err := o.addLocalDrive(ctx, q.Path)
-				return addResponse{d}, err
+				return addDriveResponse{d}, err
 			}),
-			jsonMethod(methodPlace, func(o *Operator, _ context.Context, q *addRequest) (Location, error) { return o.locateLocal(q.Path) }),
+			jsonMethod(methodPlace, func(o *Operator, _ context.Context, q *directoryRequest) (Location, error) {
+				return o.locateLocal(q.Path)
+			}),
 			jsonMethod(methodHistory, func(o *Operator, _ context.Context, _ *emptyMessage) ([]telemetry.Sample, error) {
 				return o.localHistory(), nil
 			}),
@@ -175,14 +177,14 @@ type nodeReport struct {
 }
 
 // collectReports fetches the Progress of every node that is alive or has drives in use.
-func (o *Operator) collectReports(ctx context.Context, p *clusterState) []nodeReport {
-	nodes := p.activeStorageNodes()
-	for i := range p.View.Nodes { // add front nodes and drained nodes
-		if n := &p.View.Nodes[i]; (n.Alive || n.Local) && !slices.Contains(nodes, n) {
+func (o *Operator) collectReports(ctx context.Context, cs *clusterState) []nodeReport {
+	nodes := cs.activeStorageNodes()
+	for i := range cs.View.Nodes { // add front nodes and drained nodes
+		if n := &cs.View.Nodes[i]; (n.Alive || n.Local) && !slices.Contains(nodes, n) {
 			nodes = append(nodes, n)
 		}
 	}
-	working := len(p.activeStorageNodes())
+	working := len(cs.activeStorageNodes())
 	all := make([]nodeReport, len(nodes))
 	forEachNode(ctx, nodes, func(ctx context.Context, i int, n *cluster.NodeView) {
 		all[i].node = n

@@ -32,7 +32,7 @@ func (o *Operator) Locate(ctx context.Context, node, path string) (Location, err
 	if n.Local || n.ID == o.cfg.Node {
 		return o.locateLocal(path)
 	}
-	place, err := callNode[Location](ctx, o, n, methodPlace, addRequest{path})
+	place, err := callNode[Location](ctx, o, n, methodPlace, directoryRequest{path})
 	return place, asRejection(err)
 }
 

@@ -124,18 +124,18 @@ const diskAdvice = "Check the disk, then replace it or restart the node"
 
 // listProblems returns human-readable descriptions of the cluster's problems and their remedies,
 // most severe first.
-func (o *Operator) listProblems(p *clusterState, reports []nodeReport, s *Status) (problems []string) {
+func (o *Operator) listProblems(cs *clusterState, reports []nodeReport, s *Status) (problems []string) {
 	addProblem := func(format string, args ...any) { problems = append(problems, fmt.Sprintf(format, args...)) }
-	if n := p.groupsWithoutQuorum(); n > 0 {
-		addProblem("%d of %d metadata groups have lost their quorum: bring the missing nodes and drives back. Only if they are permanently lost, see `holdfast admin revive`", n, len(p.groups))
-	} else if t := s.Redundancy.MayFail.Drives; t.Reads < 0 && len(p.View.Drives) > 0 {
-		if p.metadataTolerance(driveDomain) < 0 && p.readTolerance(driveDomain, false) >= 0 {
+	if n := cs.groupsWithoutQuorum(); n > 0 {
+		addProblem("%d of %d metadata groups have lost their quorum: bring the missing nodes and drives back. Only if they are permanently lost, see `holdfast admin revive`", n, len(cs.groups))
+	} else if t := s.Redundancy.MayFail.Drives; t.Reads < 0 && len(cs.View.Drives) > 0 {
+		if cs.metadataTolerance(driveDomain) < 0 && cs.readTolerance(driveDomain, false) >= 0 {
 			addProblem("requests for some objects are blocked, because their metadata group has no leader. An election takes seconds if a quorum of its replicas is reachable; otherwise bring the missing nodes and drives back")
 		} else {
 			addProblem("too many drives are missing: some data may be unreadable until they are back")
 		}
-	} else if t.Writes < 0 && len(p.View.Drives) > 0 {
-		addProblem("writes fail, because too few drives can accept data: scheme %[2]s needs %[1]d. Bring drives back, or add more", p.View.Scheme.WriteQuorum(), p.View.Scheme)
+	} else if t.Writes < 0 && len(cs.View.Drives) > 0 {
+		addProblem("writes fail, because too few drives can accept data: scheme %[2]s needs %[1]d. Bring drives back, or add more", cs.View.Scheme.WriteQuorum(), cs.View.Scheme)
 	}
 	if n := s.Repair.LostData; n > 0 {
 		addProblem("%d objects or parts cannot be read, because too few of their shards are left: `holdfast admin lost` lists them. Bring their drives back, or restore or delete them", n)
@@ -160,43 +160,43 @@ func (o *Operator) listProblems(p *clusterState, reports []nodeReport, s *Status
 			if r.node.Alive {
 				cause = "did not respond in time"
 			}
-			addProblem("node %s %s: start it, or check its log and its network. The stats shown here do not include it", p.nodeName(r.node.ID), cause)
+			addProblem("node %s %s: start it, or check its log and its network. The stats shown here do not include it", cs.nodeName(r.node.ID), cause)
 		} else if r.Losses {
-			addProblem("a drive of node %s has lost shards. A scrub is identifying them so that they can be rebuilt from other drives", p.nodeName(r.node.ID))
+			addProblem("a drive of node %s has lost shards. A scrub is identifying them so that they can be rebuilt from other drives", cs.nodeName(r.node.ID))
 		}
-		if n := reports[i].Unreached - countUnreachableDrives(p.View); n > 0 {
-			addProblem("node %s cannot reach %d drives that other nodes can. This is normal for a few seconds after their node restarts; otherwise check the network", p.nodeName(reports[i].node.ID), n)
+		if n := reports[i].Unreached - countUnreachableDrives(cs.View); n > 0 {
+			addProblem("node %s cannot reach %d drives that other nodes can. This is normal for a few seconds after their node restarts; otherwise check the network", cs.nodeName(reports[i].node.ID), n)
 		}
 		for _, c := range reports[i].Corrupt {
 			addProblem("metadata on drive %s:%s is corrupt and waiting to be rebuilt: %s. If this persists, bring missing drives back; if none is missing, check the disk and restart the node",
-				p.nodeName(reports[i].node.ID), c.Path, c.Reason)
+				cs.nodeName(reports[i].node.ID), c.Path, c.Reason)
 		}
 	}
-	for i := range p.View.Drives {
-		d := &p.View.Drives[i]
-		name := fmt.Sprintf("drive %s (%s:%s)", d.ID.String()[:shortIDLen], p.nodeName(d.Node), d.Status.Path)
-		n := p.nodeByID(d.Node)
+	for i := range cs.View.Drives {
+		d := &cs.View.Drives[i]
+		name := fmt.Sprintf("drive %s (%s:%s)", d.ID.String()[:shortIDLen], cs.nodeName(d.Node), d.Status.Path)
+		n := cs.nodeByID(d.Node)
 		switch {
 		case d.State == metapb.Drive_GONE && !d.Removed:
 			addProblem("%s is lost%s; its data is being rebuilt on other drives", name, formatReason(d.Status.Reason))
 		case !isInUse(d):
 		case d.Status.Out && n != nil && n.Alive:
-			addProblem("%s is offline: %s. %s", name, d.Status.Reason, cmp.Or(p.advice[d.ID], diskAdvice))
+			addProblem("%s is offline: %s. %s", name, d.Status.Reason, cmp.Or(cs.advice[d.ID], diskAdvice))
 		case !d.Alive:
-			then := fmt.Sprintf("if it is not back within %s, its data will be rebuilt on other drives", formatDuration(o.repairDelay(p.View.Settings)))
-			if !p.CanRebuild(d.ID) {
-				then = fmt.Sprintf("bring it back or replace it, because too few other drives are left to rebuild its data with scheme %s", p.View.Scheme)
+			then := fmt.Sprintf("if it is not back within %s, its data will be rebuilt on other drives", formatDuration(o.repairDelay(cs.View.Settings)))
+			if !cs.CanRebuild(d.ID) {
+				then = fmt.Sprintf("bring it back or replace it, because too few other drives are left to rebuild its data with scheme %s", cs.View.Scheme)
 			}
 			addProblem("%s is unreachable since %s UTC%s; %s", name, d.Since.UTC().Format(time.DateTime), formatReason(d.Status.Reason), then)
 		case d.Status.ReadOnly && d.Metadata:
 			addProblem("metadata %s is full, so uploads to its groups fail: %s. Delete objects, or add a larger metadata drive and drain this one", name, d.Status.Reason)
 		case d.Status.ReadOnly:
 			addProblem("%s is full: %s. Delete objects, add drives, or move other files off its file system", name, d.Status.Reason)
-		case p.Disposition(d.ID) == shardmove.Leaving && p.View.Settings.GetRebalancePaused():
+		case cs.Disposition(d.ID) == shardmove.Leaving && cs.View.Settings.GetRebalancePaused():
 			addProblem("%s cannot be drained, because data movement is paused; run `holdfast admin rebalance resume`", name)
 		}
 	}
-	problems = slices.Concat(problems, p.summarizeGroupProblems(), p.metadataCopyProblems(s.Metadata))
+	problems = slices.Concat(problems, cs.summarizeGroupProblems(), cs.metadataCopyProblems(s.Metadata))
 	if n := s.Rebalance.WaitingShards; n > 0 {
 		addProblem("%d shards cannot move, because no drive can accept them: bring drives back, or add more", n)
 	}

@@ -13,10 +13,9 @@ import (
 
 var errDrivesNeeded = errors.New("operations: data depends on the drives being removed")
 
-// checkNoDataDependsOn returns an error if any data would become unreadable if the unreachable
-// drives in lost were removed. It complements checkLossTolerance, which assumes that shards are
-// spread evenly. That assumption does not hold for data that was written while other drives were
-// offline.
+// checkNoDataDependsOn returns an error if removing the unreachable drives in lost would make any
+// data unreadable. It complements checkLossTolerance, which assumes that shards are spread evenly.
+// That assumption does not hold for data that was written while other drives were offline.
 //
 // In a large cluster, the check times out before all records have been scanned. The removal is then
 // allowed with a warning if both of these conditions hold:
@@ -25,15 +24,15 @@ var errDrivesNeeded = errors.New("operations: data depends on the drives being r
 //   - No node knows of data that is missing shards or is concentrated on one node.
 //
 // Otherwise the operator must confirm that the risk is acceptable.
-func (o *Operator) checkNoDataDependsOn(ctx context.Context, p *clusterState, lost map[id.Drive]bool, reports []nodeReport) (warnings []string, err error) {
-	scheme := p.weakestScheme()
-	drives, nodes := p.countUnavailable(lost)
+func (o *Operator) checkNoDataDependsOn(ctx context.Context, cs *clusterState, lost map[id.Drive]bool, reports []nodeReport) (warnings []string, err error) {
+	scheme := cs.weakestScheme()
+	drives, nodes := cs.countUnavailable(lost)
 	if unwritten := scheme.Shards() - scheme.WriteQuorum(); drives+unwritten <= scheme.M {
 		return nil, nil // a drive never holds two shards of the same data
 	}
 	limited, cancel := context.WithTimeout(ctx, metadataScanTimeout)
 	defer cancel()
-	switch err := o.scanForDependentData(limited, p, lost); {
+	switch err := o.scanForDependentData(limited, cs, lost); {
 	case err == nil:
 		return nil, nil
 	case errors.Is(err, errDrivesNeeded):
@@ -42,7 +41,7 @@ func (o *Operator) checkNoDataDependsOn(ctx context.Context, p *clusterState, lo
 	case limited.Err() == nil || ctx.Err() != nil:
 		return nil, kind.Wrap(kind.Unavailable, err, "cannot check whether any objects depend on the drives being removed; try again")
 	}
-	if risk := p.dataLossRisk(drives, nodes, reports); risk != "" {
+	if risk := cs.dataLossRisk(drives, nodes, reports); risk != "" {
 		return nil, reject(CodeWouldLoseData, "data could be lost: there are too many objects to check them all, and %s. "+
 			"Bring missing drives back, or wait for the repair (`holdfast admin repair status`). If they are permanently lost, accept the risk with --lose-data", risk)
 	}
@@ -86,17 +85,17 @@ func (cs *clusterState) dataLossRisk(drives, nodes int, reports []nodeReport) st
 // scanForDependentData looks for data that depends on the unreachable drives in lost, by scanning
 // the data records that reference those drives. It returns errDrivesNeeded as soon as it finds such
 // data. It returns nil only after a complete scan.
-func (o *Operator) scanForDependentData(ctx context.Context, p *clusterState, lost map[id.Drive]bool) error {
+func (o *Operator) scanForDependentData(ctx context.Context, cs *clusterState, lost map[id.Drive]bool) error {
 	checkPage := func(page []*metapb.DataRecord) error {
 		for _, d := range page {
-			if ref, err := shardmove.RefFromRecord(d); err == nil && p.dependsOn(ref, lost) {
+			if ref, err := shardmove.RefFromRecord(d); err == nil && cs.dependsOn(ref, lost) {
 				return errDrivesNeeded
 			}
 		}
 		return nil
 	}
 	for d := range lost {
-		for group := uint32(1); group <= o.cfg.Metadata.Groups() && !p.Alive(d); group++ {
+		for group := uint32(1); group <= o.cfg.Metadata.Groups() && !cs.Alive(d); group++ {
 			if err := shardmove.EachPage(ctx, o.cfg.Metadata, group, shardmove.NewDataScan(d), checkPage); err != nil {
 				return err
 			}

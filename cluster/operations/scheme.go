@@ -17,20 +17,21 @@ import (
 
 // SchemePlan describes the effect of changing the cluster's scheme.
 type SchemePlan struct {
-	// Changed is false if the cluster already has the scheme and its number of metadata replicas.
+	// Changed is false if the cluster already uses the scheme and has the number of metadata
+	// replicas that the scheme requires.
 	Changed bool `json:"changed"`
-	// Layout is the first layout version that is known to have the scheme. A dry run omits it.
+	// Layout is the first layout version known to include the scheme. It is omitted in a dry run.
 	Layout uint64        `json:"layout_version,omitempty"`
 	Before SchemeOutlook `json:"before"`
 	After  SchemeOutlook `json:"after"`
-	// Weaker is set if the new scheme tolerates fewer failures, so that it has to be confirmed.
+	// Weaker is set if the new scheme tolerates fewer failures. Such a change must be confirmed.
 	Weaker bool `json:"weaker"`
 	// Count is the number of objects or parts to re-encode, and Bytes is their size. WriteBytes is
 	// the size of their new shards.
 	Count      int64 `json:"count"`
 	Bytes      int64 `json:"bytes"`
 	WriteBytes int64 `json:"write_bytes"`
-	// TemporaryBytes is the most space that old shards take while they wait to be deleted.
+	// TemporaryBytes is the peak space occupied by old shards that are awaiting deletion.
 	TemporaryBytes int64 `json:"temporary_bytes"`
 	// EtaSeconds is the time that re-encoding takes at the rebalance rate limit.
 	EtaSeconds int64    `json:"eta_seconds"`
@@ -40,8 +41,8 @@ type SchemePlan struct {
 // minRedundantDrives is the number of drives that the metadata needs to tolerate a failure.
 const minRedundantDrives = 3
 
-// parseScheme parses a scheme such as "8+4". It ignores white space, and accepts a space in place
-// of the plus sign, which is how an unescaped query string is decoded.
+// parseScheme parses a scheme such as "8+4". It ignores white space. It also accepts a space in
+// place of the plus sign, because an unescaped plus sign in a query string decodes to a space.
 func parseScheme(text string) (erasure.Scheme, error) {
 	k, m, ok := strings.Cut(text, "+")
 	if !ok {
@@ -114,24 +115,24 @@ func (cs *clusterState) checkSchemeLevel() error {
 	return nil
 }
 
-func (o *Operator) planScheme(ctx context.Context, p *clusterState, s erasure.Scheme) (SchemePlan, error) {
-	if err := p.checkSchemeLevel(); err != nil {
+func (o *Operator) planScheme(ctx context.Context, cs *clusterState, s erasure.Scheme) (SchemePlan, error) {
+	if err := cs.checkSchemeLevel(); err != nil {
 		return SchemePlan{}, err
 	}
-	if err := p.checkSchemeFits(s); err != nil {
+	if err := cs.checkSchemeFits(s); err != nil {
 		return SchemePlan{}, err
 	}
-	if err := o.requireSchemeUsage(ctx, p); err != nil {
+	if err := o.requireSchemeUsage(ctx, cs); err != nil {
 		return SchemePlan{}, err
 	}
-	if p.maxVoters() == 0 {
+	if cs.maxVoters() == 0 {
 		return SchemePlan{}, kind.New(kind.Unavailable, "cannot determine the members of any metadata group")
 	}
-	next := p.withScheme(s, 0)
-	plan := SchemePlan{Before: p.withScheme(p.View.Scheme, p.maxVoters()).outlook(), After: next.outlook()}
-	plan.Changed = s != p.View.Scheme || !p.UsesRoles() && plan.After.Replicas != plan.Before.Replicas
-	plan.Weaker = plan.Changed && (s.M < p.View.Scheme.M || toleratesLess(&plan.After.MayFail, &plan.Before.MayFail))
-	before, after := p.usage.Pending(next.View.SchemePolicy())
+	next := cs.withScheme(s, 0)
+	plan := SchemePlan{Before: cs.withScheme(cs.View.Scheme, cs.maxVoters()).outlook(), After: next.outlook()}
+	plan.Changed = s != cs.View.Scheme || !cs.UsesRoles() && plan.After.Replicas != plan.Before.Replicas
+	plan.Weaker = plan.Changed && (s.M < cs.View.Scheme.M || toleratesLess(&plan.After.MayFail, &plan.Before.MayFail))
+	before, after := cs.usage.Pending(next.View.SchemePolicy())
 	if plan.Changed && plan.After.UsableFreeBytes < 0 && after.Stored > before.Stored {
 		return SchemePlan{}, reject(CodeNoSpace, "with scheme %s the drives hold %s of objects, which is %s too little; add drives first",
 			s, quantity.FormatBytes(plan.After.UsableBytes), quantity.FormatBytes(-plan.After.UsableFreeBytes))
@@ -142,7 +143,7 @@ func (o *Operator) planScheme(ctx context.Context, p *clusterState, s erasure.Sc
 		waiting := (o.cfg.ReclaimAfter + reclaimMargin).Seconds() / float64(plan.EtaSeconds)
 		plan.TemporaryBytes = int64(float64(before.Stored) * min(1, waiting))
 	}
-	plan.Warnings = p.schemeWarnings(next, &plan)
+	plan.Warnings = cs.schemeWarnings(next, &plan)
 	return plan, nil
 }
 
@@ -161,7 +162,8 @@ func (cs *clusterState) checkSchemeFits(s erasure.Scheme) error {
 	return nil
 }
 
-// drivesNeeded returns the number of data drives that a cluster needs for a scheme that was set.
+// drivesNeeded returns the number of data drives that a cluster needs if an operator has changed
+// its scheme to s.
 func drivesNeeded(s erasure.Scheme) int {
 	if s.M == 0 {
 		return s.Shards()

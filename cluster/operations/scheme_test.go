@@ -159,7 +159,7 @@ func TestStatusAndRemovalUseTheWeakestData(t *testing.T) {
 	if pending, parity := o.SchemeTotals(t.Context()); pending != 100 || parity != 0 {
 		t.Errorf("totals: %d bytes pending, parity %d", pending, parity)
 	}
-	if u := o.Upgrade(t.Context()); u.MayStop {
+	if u := o.UpgradeStatus(t.Context()); u.MayStop {
 		t.Error("a node may be stopped")
 	}
 	_, err := o.RemoveDrive(t.Context(), "node0:/mnt/a", true)

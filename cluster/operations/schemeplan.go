@@ -12,13 +12,14 @@ import (
 	"holdfast/meta/replica"
 )
 
-// SchemeOutlook describes a cluster in which all data has one scheme and all drives are online.
+// SchemeOutlook describes the projected capacity and fault tolerance of a cluster, assuming that
+// all data uses one scheme and all drives are online.
 type SchemeOutlook struct {
 	Scheme   string  `json:"scheme"`
 	MayFail  MayFail `json:"may_fail"`
 	Replicas int     `json:"replicas"` // voters per metadata group
-	// UsableBytes is the total size of the objects that fit, including the existing ones.
-	// UsableFreeBytes is what remains of it, and is negative if the existing objects do not fit.
+	// UsableBytes is the total capacity for object data, including the existing objects.
+	// UsableFreeBytes is the unused capacity. It is negative if the existing objects do not fit.
 	UsableBytes     int64 `json:"usable_bytes"`
 	UsableFreeBytes int64 `json:"usable_free_bytes"`
 }
@@ -31,7 +32,7 @@ func (cs *clusterState) withScheme(scheme erasure.Scheme, numVoters int) *cluste
 	v.Scheme, v.Drives = scheme, cs.emptiedDrives()
 	next := &clusterState{DriveSet: shardmove.NewDriveSet(&v), usage: cs.usage}
 	if numVoters == 0 {
-		numVoters, _ = next.ReplicaTargets()
+		numVoters, _ = next.DesiredReplicaCounts()
 	}
 	// Check only one group, because placement spreads all groups in the same way.
 	g := replica.GroupStatus{Group: 1}
@@ -43,8 +44,9 @@ func (cs *clusterState) withScheme(scheme erasure.Scheme, numVoters int) *cluste
 	return next
 }
 
-// emptiedDrives returns the staying drives as they would be online and without shards. Drives do not
-// report the size of their shards, so the stored bytes are divided by the number of shards.
+// emptiedDrives returns copies of the staying drives, modified to appear online and free of shards.
+// Drives do not report the size of their shards, so the size is estimated from each drive's share
+// of the total shard count.
 func (cs *clusterState) emptiedDrives() (drives []cluster.DriveView) {
 	var stored, shards int64
 	for _, a := range cs.usage.ByScheme(cs.View.SchemePolicy()) {
@@ -73,7 +75,8 @@ func (cs *clusterState) emptiedDrives() (drives []cluster.DriveView) {
 	return drives
 }
 
-// outlook describes a state that withScheme returned.
+// outlook returns the projected capacity and fault tolerance of cs, which must be a result of
+// withScheme.
 func (cs *clusterState) outlook() SchemeOutlook {
 	policy, s := cs.View.SchemePolicy(), cs.View.Scheme
 	before, after := cs.usage.Pending(policy)
@@ -89,8 +92,8 @@ func (cs *clusterState) outlook() SchemeOutlook {
 	}
 }
 
-// toleratesLess reports whether the cluster survives fewer failures of any kind with a than with b.
-// It does not count the failures that writes survive but reads do not.
+// toleratesLess reports whether a tolerates fewer failures than b in any kind of failure domain.
+// For this comparison, the write tolerance is capped at the read tolerance.
 func toleratesLess(a, b *MayFail) bool {
 	less := func(x, y *Tolerance) bool {
 		return x != nil && y != nil && (x.Reads < y.Reads || min(x.Reads, x.Writes) < min(y.Reads, y.Writes))
@@ -100,10 +103,11 @@ func toleratesLess(a, b *MayFail) bool {
 }
 
 const (
-	// minSuggestedGain is the factor by which a scheme must increase the usable capacity to be
-	// suggested for that reason. A smaller gain is not worth rewriting all data.
+	// minSuggestedGain is the minimum factor by which a scheme must increase the usable capacity to
+	// be suggested for its capacity. A smaller gain does not justify rewriting all data.
 	minSuggestedGain = 1.1
-	// minSafeParity is the parity below which more parity is suggested even though it costs space.
+	// minSafeParity is the lowest number of parity shards that is considered safe. If the current
+	// scheme has fewer, a safer scheme is suggested even if it reduces the capacity.
 	minSafeParity = 2
 )
 
@@ -119,7 +123,7 @@ func (cs *clusterState) suggestScheme() (scheme, benefit string) {
 	if err != nil || cs.maxVoters() == 0 || slices.ContainsFunc(cs.View.Drives, unsettled) {
 		return "", ""
 	}
-	if wanted, _ := cs.ReplicaTargets(); s == current && wanted == cs.maxVoters() {
+	if wanted, _ := cs.DesiredReplicaCounts(); s == current && wanted == cs.maxVoters() {
 		return "", ""
 	}
 	now := cs.withScheme(current, cs.maxVoters()).outlook()
@@ -147,7 +151,8 @@ func (cs *clusterState) suggestScheme() (scheme, benefit string) {
 	return "", ""
 }
 
-// reclaimMargin is how long after ReclaimAfter the old shards of re-encoded data may still exist.
+// reclaimMargin is the time added to ReclaimAfter when estimating how long the old shards of
+// re-encoded data remain on disk.
 const reclaimMargin = 10 * time.Second
 
 // reencodingRate returns the highest rate at which the cluster can write new shards, in bytes per

@@ -12,24 +12,25 @@ import (
 	"holdfast/internal/release"
 )
 
-// SchemeStatus describes the schemes of the stored data, and the progress of re-encoding. Counts are
-// of objects or parts, and sizes exclude parity unless stated otherwise. Inline objects have no
-// scheme, and are not included.
+// SchemeStatus describes the schemes of the stored data and the progress of re-encoding. Counts
+// refer to objects or parts, and sizes exclude parity unless stated otherwise. Inline objects have
+// no scheme and are not included.
 type SchemeStatus struct {
 	// Done is set if all data and all metadata groups conform to the cluster's scheme.
 	Done bool `json:"done"`
-	// Counted is set if the amounts are complete and current. They are not while a group is
-	// unavailable, and shortly after an upgrade.
+	// Counted is set if the counts and sizes are complete and up to date. It is false while a group
+	// is unavailable and for a short time after an upgrade.
 	Counted bool `json:"counted"`
-	// Data starts with the scheme that has the fewest parity shards.
+	// Data lists the amount of data per scheme, starting with the scheme that has the least parity.
 	Data      []SchemeData `json:"data"`
 	LeftCount int64        `json:"left_count"`
 	LeftBytes int64        `json:"left_bytes"`
 	// BytesPerSecond is the rate at which new shards are written, including parity.
 	BytesPerSecond int64 `json:"bytes_per_second"`
 	EtaSeconds     int64 `json:"eta_seconds,omitempty"`
-	// Waiting counts the data that needs a drive that is offline or full. Failed counts the data
-	// whose last attempt failed, and LastError is the cause of one such failure.
+	// Waiting is the number of objects or parts that are blocked by an offline or full drive.
+	// Failed is the number whose last re-encoding attempt failed, and LastError is the cause of one
+	// such failure.
 	Waiting   int64  `json:"waiting_count,omitempty"`
 	Failed    int64  `json:"failed_count,omitempty"`
 	LastError string `json:"last_error,omitempty"`
@@ -39,7 +40,7 @@ type SchemeStatus struct {
 	GroupsLeft int `json:"groups_left"`
 	// FullWidth is set if small objects use all data shards of the scheme.
 	FullWidth bool `json:"full_width"`
-	// WriteScheme is the narrower scheme that new data gets while too few drives are online.
+	// WriteScheme is the narrower scheme used for new data while too few drives are online.
 	WriteScheme string `json:"write_scheme,omitempty"`
 	// Suggested is a scheme that fits the cluster better, and Benefit describes its advantage.
 	Suggested string `json:"suggested,omitempty"`
@@ -72,21 +73,21 @@ type ReencodeReport struct {
 }
 
 const (
-	// usageTimeout limits the query for the data per scheme, so that a group without a leader does
-	// not delay the status.
+	// usageTimeout is the timeout for querying the usage per scheme. It keeps a group without a
+	// leader from delaying the status.
 	usageTimeout = 2 * time.Second
 	// maxUsageAge is how long SchemeTotals reuses the result of a query.
 	maxUsageAge = 5 * time.Second
 )
 
-// usageSample is the data per scheme as of the latest query.
+// usageSample holds the result and the time of the latest query for the usage per scheme.
 type usageSample struct {
 	usage shardmove.SchemeUsage
 	at    time.Time
 }
 
-// querySchemeUsage returns the data per scheme. If the query fails, it returns the previous result,
-// marked as not counted.
+// querySchemeUsage returns the amount of data stored with each scheme. If the query fails, it
+// returns the previous result with Counted set to false.
 func (o *Operator) querySchemeUsage(ctx context.Context, level release.Level) shardmove.SchemeUsage {
 	if level < release.SchemeChanges {
 		return shardmove.SchemeUsage{}
@@ -101,16 +102,17 @@ func (o *Operator) querySchemeUsage(ctx context.Context, level release.Level) sh
 	return usage
 }
 
-// requireSchemeUsage sets p.usage, and returns an error if it is not complete.
-func (o *Operator) requireSchemeUsage(ctx context.Context, p *clusterState) error {
-	if p.usage = o.querySchemeUsage(ctx, p.View.Level); !p.usage.Counted {
+// requireSchemeUsage queries the usage per scheme and stores it in cs.usage. It returns an error if
+// the result is incomplete.
+func (o *Operator) requireSchemeUsage(ctx context.Context, cs *clusterState) error {
+	if cs.usage = o.querySchemeUsage(ctx, cs.View.Level); !cs.usage.Counted {
 		return kind.New(kind.Unavailable, "usage statistics per erasure coding scheme are not available yet; try again later")
 	}
 	return nil
 }
 
-// SchemeTotals returns the number of bytes that have to be re-encoded, and the lowest number of
-// parity shards of any data. The result can be maxUsageAge old.
+// SchemeTotals returns the number of bytes that await re-encoding, and the lowest parity of any
+// scheme in use. The result is cached for up to maxUsageAge.
 func (o *Operator) SchemeTotals(ctx context.Context) (pendingBytes int64, minParity int) {
 	v := o.cfg.Layout.View()
 	p := clusterState{DriveSet: &shardmove.DriveSet{View: v}}
@@ -139,7 +141,8 @@ func (cs *clusterState) weakestScheme() erasure.Scheme {
 	return slices.MinFunc(cs.schemesInUse(), func(a, b erasure.Scheme) int { return a.M - b.M })
 }
 
-// schemeStatus returns nil until the protocol level allows other schemes than the cluster's.
+// schemeStatus returns the schemes in use and the progress of re-encoding. It returns nil if the
+// cluster's protocol level does not support scheme changes.
 func (cs *clusterState) schemeStatus(reports []nodeReport) *SchemeStatus {
 	if cs.View.Level < release.SchemeChanges {
 		return nil
@@ -186,12 +189,12 @@ func (cs *clusterState) schemeData() []SchemeData {
 }
 
 // replicaProgress returns the number of voters that each group should have, and the number of
-// groups that have another number or no leader.
+// groups that have a different number of voters or no leader.
 func (cs *clusterState) replicaProgress() (wanted, groupsLeft int) {
 	if !cs.UsesRoles() {
 		return cs.maxVoters(), 0
 	}
-	wanted, _ = cs.ReplicaTargets()
+	wanted, _ = cs.DesiredReplicaCounts()
 	for i := range cs.groups {
 		if len(voters(&cs.groups[i])) != wanted {
 			groupsLeft++

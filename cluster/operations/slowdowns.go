@@ -33,23 +33,28 @@ type Slowdown struct {
 }
 
 const (
-	// minSlowCalls is the number of slow calls below which a drive or link is never reported.
+	// minSlowCalls is the minimum number of slow calls required to report a drive or link as slow.
 	minSlowCalls = 5
-	// slowFactor is how many times the typical latency a slow drive or link takes.
+	// slowFactor is the factor by which the latency of a drive or link must exceed the typical
+	// latency to count as slow.
 	slowFactor = 5
-	// busyFactor is how many times the typical number of calls a busy drive receives. The calls of
-	// such a drive, for example the target of a rebuild, queue up although the disk is healthy.
+	// busyFactor is the factor by which a drive's call count must exceed the typical count for the
+	// drive to be considered busy. Calls queue up on a busy drive, such as the target of a rebuild,
+	// even if its disk is healthy.
 	busyFactor = 2
-	// minCPUWait is the average number of threads that wait for a CPU on a starved node.
+	// minCPUWait is the threshold for considering a node starved of CPU, measured as the average
+	// number of threads waiting for a CPU.
 	minCPUWait = 0.5
-	// maxCPUUse is the share of its cores from which a node is considered saturated.
+	// maxCPUUse is the CPU utilization, as a fraction of all cores, at which a node is considered
+	// saturated.
 	maxCPUUse = 0.9
 	// maxSlowdowns limits the number of slowdowns of each kind in the status.
 	maxSlowdowns = 10
 )
 
-// latencyLimits holds two thresholds, both from latency.Bounds. Calls above relative are slow only
-// in comparison with similar drives or links. Calls above absolute are always slow.
+// latencyLimits holds two thresholds, each of which must be an element of latency.Bounds. A latency
+// above the relative threshold counts as slow only if similar drives or links are much faster. A
+// latency above the absolute threshold counts as slow without such a comparison.
 type latencyLimits struct{ relative, absolute time.Duration }
 
 var (
@@ -63,8 +68,8 @@ type nodeLoad struct {
 	*telemetry.Load
 	node       *cluster.NodeView
 	overloaded bool
-	// outlier is set if the node is overloaded and most nodes are not equally so. All of its calls
-	// then look slow, whatever the state of its drives and links.
+	// outlier is set if the node is overloaded and most other nodes are less loaded. All calls on
+	// such a node appear slow, even if its drives and links are healthy.
 	outlier bool
 }
 
@@ -85,7 +90,8 @@ func findSlowdowns(v *cluster.View, reports []nodeReport) []Slowdown {
 	return all
 }
 
-// markOverloaded sets the overloaded and outlier fields, and describes the overloaded nodes.
+// markOverloaded sets the overloaded and outlier fields of each node, and returns a Slowdown for
+// each overloaded node.
 func markOverloaded(nodes []*nodeLoad) (found []Slowdown) {
 	var waits []float64
 	for _, n := range nodes {
@@ -113,8 +119,9 @@ func markOverloaded(nodes []*nodeLoad) (found []Slowdown) {
 	return found
 }
 
-// findStrugglingNodes describes the nodes that sent no report although they have recently passed
-// health checks slowly. A severely starved node would otherwise look like a stopped one.
+// findStrugglingNodes returns a Slowdown for each node that sent no report but has recently been
+// responding slowly to health checks. Without this check, a severely overloaded node would appear
+// to be stopped.
 func findStrugglingNodes(reports []nodeReport, responding []*nodeLoad) (found []Slowdown) {
 	for i := range reports {
 		if reports[i].err == nil {
@@ -134,8 +141,8 @@ func findStrugglingNodes(reports []nodeReport, responding []*nodeLoad) (found []
 	return found
 }
 
-// lowerQuantile sorts values and returns the one at 1/divisor of the range, rounding down. It
-// returns zero if there are no values.
+// lowerQuantile sorts values in place and returns the 1/divisor quantile, rounding the index down.
+// It returns zero if values is empty.
 func lowerQuantile[T cmp.Ordered](values []T, divisor int) (quantile T) {
 	if len(values) == 0 {
 		return quantile
@@ -144,15 +151,15 @@ func lowerQuantile[T cmp.Ordered](values []T, divisor int) (quantile T) {
 	return values[(len(values)-1)/divisor]
 }
 
-// measuredDrive holds the recent calls of an online drive.
+// measuredDrive is an online drive together with the latencies of its recent calls.
 type measuredDrive struct {
 	*cluster.DriveView
 	owner      *nodeLoad
 	operations [3]latency.Snapshot
 }
 
-// driveClass identifies drives whose latencies are comparable. The drives of an outlier are
-// comparable only with each other.
+// driveClass identifies a set of drives whose latencies are comparable. The drives of an outlier
+// node form separate classes.
 type driveClass struct {
 	rotational, metadata bool
 	outlier              id.Node
@@ -166,14 +173,14 @@ func (d *measuredDrive) class() driveClass {
 	return c
 }
 
-func (d *measuredDrive) calls() (n int64) {
+func (d *measuredDrive) callCount() (n int64) {
 	for _, s := range d.operations {
 		n += s.Count()
 	}
 	return n
 }
 
-// typicalDrive holds the medians of a class of drives.
+// typicalDrive holds the median latencies and the median call count of a class of drives.
 type typicalDrive struct {
 	calls int64
 	means [3]time.Duration // zero if no drive made enough calls
@@ -183,7 +190,7 @@ func newTypicalDrive(drives []*measuredDrive) (t typicalDrive) {
 	var calls []int64
 	var means [3][]time.Duration
 	for _, d := range drives {
-		calls = append(calls, d.calls())
+		calls = append(calls, d.callCount())
 		for op, s := range d.operations {
 			if s.Count() >= minSlowCalls {
 				means[op] = append(means[op], s.Mean())
@@ -225,14 +232,15 @@ func findSlowDrives(v *cluster.View, nodes []*nodeLoad) (found []Slowdown) {
 	return found
 }
 
-// describeSlowness describes the drive's first slow operation, or returns "" if there is none. A
-// quarter of the calls must be slow, so that a single stall does not count.
+// describeSlowness returns a description of the first type of operation that is slow on the drive,
+// or "" if there is none. At least a quarter of the calls must be slow, so that a single stall is
+// not reported.
 func (d *measuredDrive) describeSlowness(typical *typicalDrive) string {
 	limits := flashLimits
 	if d.Status.Rotational {
 		limits = hardDiskLimits
 	}
-	busy := d.calls() > busyFactor*typical.calls
+	busy := d.callCount() > busyFactor*typical.calls
 	for op, s := range d.operations {
 		often := func(limit time.Duration) bool { return s.CountAbove(limit) >= max(minSlowCalls, s.Count()/4) }
 		text := fmt.Sprintf("a %s takes %s", latency.DiskOperations[op], latency.Round(s.Mean()))
@@ -246,24 +254,23 @@ func (d *measuredDrive) describeSlowness(typical *typicalDrive) string {
 	return ""
 }
 
-// link holds the round trips that one node measured to another.
+// link holds the round-trip times measured from one node to another.
 type link struct {
 	from, to *nodeLoad
 	latency.Snapshot
 }
 
-// isSlow reports whether most round trips are slow. Occasional slow ones are normal, because they
-// include the scheduling delays of both nodes.
-// The comparison uses the quick round trips for the same reason: typicalQuick is the lower quartile
-// of a healthy link.
-func (l *link) isSlow(typicalQuick time.Duration) bool {
+// isSlow reports whether most round trips on the link are slow. Occasional slow round trips are
+// normal, because they include the scheduling delays of both nodes. For the same reason, links are
+// compared by their lower quartiles. typicalQuartile is the lower quartile of a healthy link.
+func (l *link) isSlow(typicalQuartile time.Duration) bool {
 	mostly := func(limit time.Duration) bool { return l.CountAbove(limit) >= max(minSlowCalls, l.Count()*2/3) }
-	return mostly(linkLimits.relative) && l.LowerQuartile() >= slowFactor*typicalQuick ||
+	return mostly(linkLimits.relative) && l.LowerQuartile() >= slowFactor*typicalQuartile ||
 		mostly(linkLimits.absolute) && !l.from.overloaded && !l.to.overloaded
 }
 
-// findSlowLinks reports a node if several nodes measured it and all of them found it slow. It
-// reports each other slow link once.
+// findSlowLinks returns a Slowdown for each slow link. If several nodes have measured their links
+// to a node and all of these links are slow, it returns a single Slowdown for that node instead.
 func findSlowLinks(nodes []*nodeLoad) (found []Slowdown) {
 	var links []link
 	var means, quartiles []time.Duration

@@ -233,8 +233,8 @@ type RebalanceStatus struct {
 type ScrubStatus struct {
 	Running bool `json:"running"`
 	Paused  bool `json:"paused,omitempty"`
-	// LimitPerDrive is the rate limit in bytes per second. LimitDefault is set unless an operator
-	// has chosen it.
+	// LimitPerDrive is the rate limit in bytes per second. LimitDefault is set if no operator has
+	// changed the limit.
 	LimitPerDrive int64 `json:"limit_bytes_per_second,omitempty"`
 	LimitDefault  bool  `json:"limit_is_default,omitempty"`
 	// Done is the number of shards checked by the running scrubs. It also includes the shards of
@@ -244,8 +244,8 @@ type ScrubStatus struct {
 	ScrubFindings
 	// Incomplete is set if the last scrub of any node could not read everything.
 	Incomplete bool `json:"incomplete,omitempty"`
-	// Oldest is the time since which every node has completed a scrub, that is, the oldest of the
-	// nodes' last completion times. It is omitted if any node has never completed a scrub.
+	// Oldest is the earliest of the times at which the nodes last completed a scrub. It is omitted
+	// if any node has never completed a scrub.
 	Oldest time.Time   `json:"last_complete,omitzero"`
 	Nodes  []NodeScrub `json:"nodes,omitempty"`
 }
@@ -304,7 +304,7 @@ type Capacity struct {
 	// (Total - Free), after subtracting its parity overhead.
 	Usable     int64 `json:"usable_bytes"`
 	UsableFree int64 `json:"usable_free_bytes"`
-	// SmallObjectOverhead is the part of the used space that small objects take in addition, because
-	// they have fewer data shards.
+	// SmallObjectOverhead is the extra space that small objects use because they are stored with
+	// fewer data shards.
 	SmallObjectOverhead int64 `json:"small_object_overhead_bytes,omitempty"`
 }

@@ -19,7 +19,7 @@ import (
 // calculation makes two assumptions. First, the shards of every object are spread evenly over the
 // nodes and zones. Second, some object had a shard on every offline or lost drive.
 //
-// The result is the lowest for any scheme that data has. It may be optimistic until rebalancing
+// The result is the minimum over all schemes in use. It may be optimistic until rebalancing
 // finishes, because data that was written during a node outage is spread over fewer nodes.
 
 // failureDomain returns the name of the failure domain that contains a drive. The domain is the
@@ -112,15 +112,15 @@ func (cs *clusterState) maxMissingShards(s erasure.Scheme, spread placement.Spre
 }
 
 // shardSpread returns the distribution of an object's shards over the active drives, including
-// unreachable drives. Data of an earlier scheme that needs more drives is still on those that are
-// being drained.
+// unreachable drives. If s is an earlier, wider scheme that does not fit on the active drives, the
+// draining drives are included too, because they still hold shards of that scheme.
 func (cs *clusterState) shardSpread(s erasure.Scheme) placement.Spread {
 	spread := placement.ComputeSpread(cs.candidates(nil), s.Shards(), s.M)
 	if spread.Placed < s.Shards() && s.Shards() > cs.View.Scheme.Shards() {
 		spread = placement.ComputeSpread(cs.Candidates(func(id.Drive) bool { return true }), s.Shards(), s.M)
 	}
-	// Data that awaits re-encoding is not rebalanced, so a node or zone can have up to m of its
-	// shards. Data with more is reported as crowded.
+	// Data that awaits re-encoding is not rebalanced, so a node or zone can hold up to m of its
+	// shards. Data that exceeds this limit is reported as crowded.
 	if slices.ContainsFunc(cs.usage.ByScheme(cs.View.SchemePolicy()), func(a shardmove.SchemeAmount) bool { return a.Scheme == s && a.Pending.Count > 0 }) {
 		spread.MaxOnNode, spread.MaxInZone = max(spread.MaxOnNode, s.M), max(spread.MaxInZone, s.M)
 	}
@@ -139,8 +139,9 @@ func (cs *clusterState) writeTolerance(domain failureDomain) int {
 			onNode[c.Node]++
 		}
 	}
-	// In the worst case the largest domains fail first. Among single drives, those of the smallest
-	// nodes matter most, because a narrower scheme uses only some drives of a large node.
+	// In the worst case, the largest domains fail first. If the domains are single drives, the
+	// drives of the smallest nodes fail first, because a narrower scheme uses only some of the
+	// drives of a large node.
 	order := slices.SortedFunc(maps.Values(members), func(a, b []*placement.Candidate) int {
 		x, y := a[0].Node, b[0].Node
 		return cmp.Or(len(b)-len(a), onNode[x]-onNode[y], bytes.Compare(x[:], y[:]))

@@ -55,7 +55,7 @@ const (
 	reasonInterrupted = "interrupted"
 )
 
-// traceInterval is the longest time between two batches of events, and between two polls of a node.
+// traceInterval is the maximum time between batches of events, and between polls of a node.
 const traceInterval = time.Second
 
 // Trace passes the matching requests of all nodes to send, until ctx is done, this node stops or
@@ -78,7 +78,7 @@ func (o *Operator) Trace(ctx context.Context, filter trace.Filter, send func([]T
 	var covered TraceEvent
 	for batch := (trace.Batch{}); ; {
 		var events []TraceEvent
-		if now := t.coverage(); !slices.Equal(now.Nodes, covered.Nodes) || !slices.Equal(now.Missing, covered.Missing) {
+		if now := t.coverageEvent(); !slices.Equal(now.Nodes, covered.Nodes) || !slices.Equal(now.Missing, covered.Missing) {
 			covered, events = now, append(events, now)
 		}
 		if batch.Dropped > 0 {
@@ -118,7 +118,8 @@ type tracedPeer struct {
 	gap     bool   // requests may have been missed since coverage was last called
 }
 
-// otherMembers returns the other nodes that are expected to serve requests, alive or not.
+// otherMembers returns the other nodes that are expected to serve requests, including those that
+// are currently down.
 func (o *Operator) otherMembers() (nodes []*cluster.NodeView) {
 	v := o.cfg.Layout.View()
 	for i := range v.Nodes {
@@ -131,8 +132,8 @@ func (o *Operator) otherMembers() (nodes []*cluster.NodeView) {
 
 func displayName(n *cluster.NodeView) string { return cmp.Or(n.Name, n.ID.String()[:shortIDLen]) }
 
-// startPollers starts a poller for each node that has none. The result is done once the new pollers
-// have made their first attempt.
+// startPollers starts a poller for each node that does not have one yet. The returned WaitGroup
+// completes once every new poller has made its first attempt.
 func (t *clusterTrace) startPollers(ctx context.Context) *sync.WaitGroup {
 	attempted := new(sync.WaitGroup)
 	t.mu.Lock()
@@ -170,7 +171,7 @@ func (t *clusterTrace) poll(ctx context.Context, node id.Node, attempted func())
 		peer.gap = peer.gap || subscribed && (err != nil || response.Subscribed)
 		t.mu.Unlock()
 		if subscribed = err == nil; subscribed {
-			setNode(response.Entries, members[i])
+			setNodeName(response.Entries, members[i])
 			t.queue.Add(response.Batch)
 			continue
 		}
@@ -208,9 +209,10 @@ func missingReason(err error) string {
 	return reasonUnreachable
 }
 
-// coverage returns a TraceNodes event. A node that has recovered since the previous call is listed
-// as missing once, so that no gap goes unreported.
-func (t *clusterTrace) coverage() TraceEvent {
+// coverageEvent returns a TraceNodes event that lists the nodes included in the trace and the nodes
+// missing from it. A node that has recovered since the previous call is listed as missing one more
+// time, so that every gap is reported.
+func (t *clusterTrace) coverageEvent() TraceEvent {
 	e := TraceEvent{Type: TraceNodes, Nodes: []string{t.o.localNodeName()}}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -233,14 +235,15 @@ func sortMissing(all []MissingNode) {
 	slices.SortFunc(all, func(a, b MissingNode) int { return cmp.Compare(a.Node, b.Node) })
 }
 
-func setNode(entries []trace.Entry, n *cluster.NodeView) {
+func setNodeName(entries []trace.Entry, n *cluster.NodeView) {
 	for i := range entries {
 		entries[i].Node = displayName(n)
 	}
 }
 
-// addNames fills in the names of nodes and the paths of drives. An entry without a node is local.
-// Phases are replaced instead of modified, because all subscriptions share them.
+// addNames fills in the node names and drive paths of the entries. An entry without a node is
+// attributed to the local node. addNames copies each entry's Phases before modifying it, because
+// the value is shared by all subscriptions.
 func (o *Operator) addNames(entries []trace.Entry) {
 	if len(entries) == 0 {
 		return
@@ -297,9 +300,9 @@ func (o *Operator) RecentRequests(ctx context.Context, q *trace.Query) RecentReq
 			all.Missing = append(all.Missing, MissingNode{displayName(n), missingReason(err)})
 			return
 		}
-		setNode(found.Requests, n)
+		setNodeName(found.Requests, n)
 		var omitted bool
-		all.Requests, omitted = trace.Newest(append(all.Requests, found.Requests...))
+		all.Requests, omitted = trace.NewestEntries(append(all.Requests, found.Requests...))
 		all.More = all.More || found.More || omitted
 	})
 	o.addNames(all.Requests)

@@ -16,7 +16,7 @@ import (
 
 func publishRequest(ctx context.Context, o *Operator, bucket string) {
 	_, span := trace.Start(ctx)
-	span.CallDrive(driveID(0, 1))()
+	span.StartDriveCall(driveID(0, 1))()
 	o.cfg.Traces.Publish(&trace.Request{Span: span, Audit: &audit.Entry{API: &audit.API{Bucket: bucket, StatusCode: 503}}})
 }
 

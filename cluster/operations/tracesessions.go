@@ -10,11 +10,12 @@ import (
 	"holdfast/internal/trace"
 )
 
-// traceLease is how long a node keeps a session that is not polled. It ends the cost of tracing if
-// the listener's node crashes.
+// traceLease is how long a node keeps a session that is not being polled. The expiry stops the
+// tracing overhead if the listener's node crashes.
 const traceLease = 10 * time.Second
 
-// tracePoll requests the next entries of a session. It creates the session if necessary.
+// tracePoll is a request for the next entries of a session. The receiver creates the session if it
+// does not exist.
 type tracePoll struct {
 	Session string       `json:"session"`
 	Filter  trace.Filter `json:"filter"`

@@ -59,8 +59,8 @@ type ProgramStatus struct {
 // the upgrade automatically. The delay gives operators time to notice problems and roll back.
 const rollbackWindow = 24 * time.Hour
 
-// Upgrade reports the version of each node and the next step of the upgrade.
-func (o *Operator) Upgrade(ctx context.Context) Upgrade {
+// UpgradeStatus returns the version of each node and the next step of the upgrade.
+func (o *Operator) UpgradeStatus(ctx context.Context) Upgrade {
 	u := o.upgradeState(withStandaloneNode(o.cfg.Layout.View()))
 	s := o.Status(ctx)
 	u.setMayStop(&s)

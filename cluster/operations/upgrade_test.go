@@ -66,7 +66,7 @@ func TestMayStopRequiresHealthyCluster(t *testing.T) {
 		for _, k := range v.workers[:4] {
 			k.progress = p
 		}
-		return v.operators[0].Upgrade(t.Context())
+		return v.operators[0].UpgradeStatus(t.Context())
 	}
 	if u := survey(rebalance.Progress{Surveyed: true}); !u.MayStop || u.WritesPause {
 		t.Errorf("while all are there: %+v", u)
@@ -83,7 +83,7 @@ func TestMayStopRequiresHealthyCluster(t *testing.T) {
 	}
 	survey(rebalance.Progress{Surveyed: true})
 	v.kill(driveID(3, 0), driveID(3, 1))
-	if u := v.operators[0].Upgrade(t.Context()); u.MayStop || len(u.Wait) == 0 {
+	if u := v.operators[0].UpgradeStatus(t.Context()); u.MayStop || len(u.Wait) == 0 {
 		t.Errorf("while a node is away: %+v", u)
 	}
 }

@@ -79,8 +79,8 @@ func (c *Config) validate() error {
 }
 
 const (
-	// pageEvents is the maximum number of events per call to Deliver.
-	pageEvents = 256
+	// maxEventsPerPage is the maximum number of events per call to Deliver.
+	maxEventsPerPage = 256
 	// maxBufferedPerOutbox and maxBufferedPerGroup limit the number of events kept in memory. The
 	// buffered events take up to about 5 MB per group. Events that do not fit are read from the
 	// group's tables.

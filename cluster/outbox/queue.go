@@ -46,7 +46,7 @@ func (s *outboxState) addEvent(e *metapb.Event, canBuffer bool) (delta int) {
 
 // bufferedPage returns up to one page of buffered events.
 func (s *outboxState) bufferedPage() []*metapb.Event {
-	return s.buffered[:min(len(s.buffered), pageEvents)]
+	return s.buffered[:min(len(s.buffered), maxEventsPerPage)]
 }
 
 // advanceTo marks all events before the given position as delivered. It returns the number of

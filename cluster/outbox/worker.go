@@ -140,7 +140,7 @@ func (g *group) nextPage(box *outboxState) ([]*metapb.Event, error) {
 		return page, nil
 	}
 	a, err := g.runner.cfg.Metadata.Query(g.ctx, g.number, &metapb.Query{Op: &metapb.Query_ReadOutbox{ReadOutbox: &metapb.ReadOutbox{
-		Bucket: box.bucket[:], Target: box.target, From: from, Limit: pageEvents}}})
+		Bucket: box.bucket[:], Target: box.target, From: from, Limit: maxEventsPerPage}}})
 	if err != nil {
 		return nil, err
 	}

@@ -17,8 +17,8 @@ type Pool struct {
 const batchDivisor = 16
 
 // Capacity estimates how many bytes per shard can be written before too few drives have free space
-// for a write. Each write has the given number of shards, and parity is how many of them may be
-// lost.
+// for a write. Each write consists of the given number of shards, including the given number of
+// parity shards.
 //
 // Capacity simulates filling the pools. Each pool fills at the average rate at which Choose selects
 // its drives. The rates are recomputed when pools become full.

@@ -7,8 +7,8 @@
 // proportional to its weight. Each shard in turn is assigned to the best healthy drive, according
 // to these preferences:
 //
-//  1. a drive whose node has fewer shards of the data ID than may be lost, if there are enough such
-//     drives;
+//  1. a drive whose node holds fewer than m shards of the data ID, where m is the number of shards
+//     that may be lost, if there are enough such drives;
 //  2. the drive whose zone has the fewest shards;
 //  3. the drive whose node has the fewest shards;
 //  4. the drive with the lowest score.

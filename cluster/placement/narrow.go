@@ -1,8 +1,8 @@
 package placement
 
 // NarrowWidth returns the largest number of shards, up to n, that the healthy drives can hold
-// without putting more of them on a node than usual. m is the number of shards that may be lost. A
-// node may hold m shards, or as many as it would hold of n if all drives were healthy.
+// without exceeding the per-node limit. That limit is the one that would apply to n shards if all
+// drives were healthy (see maxPerNode). m is the number of shards that may be lost.
 func NarrowWidth(drives []Candidate, n, m int) int {
 	var all, healthy []domainCount
 	for i := range drives {

@@ -28,13 +28,13 @@ func Replicas(drives []Candidate, group uint32, replicationFactor int) []id.Driv
 	return plan[group]
 }
 
-// ReplicaPlan returns the result of Replicas for groups 0 to groups-1. It runs in O(groups × factor
-// × drives) time.
-func ReplicaPlan(drives []Candidate, groups uint32, factor int) [][]id.Drive {
+// ReplicaPlan returns the result of Replicas for groups 0 to groups-1. It runs in
+// O(groups × replicationFactor × drives) time.
+func ReplicaPlan(drives []Candidate, groups uint32, replicationFactor int) [][]id.Drive {
 	d := newReplicaAssigner(drives)
 	plan := make([][]id.Drive, groups)
 	for g := range groups {
-		plan[g] = d.assign(g, factor)
+		plan[g] = d.assign(g, replicationFactor)
 	}
 	return plan
 }
@@ -70,13 +70,13 @@ func newReplicaAssigner(candidates []Candidate) *replicaAssigner {
 	return d
 }
 
-func (a *replicaAssigner) assign(group uint32, factor int) []id.Drive {
+func (a *replicaAssigner) assign(group uint32, replicationFactor int) []id.Drive {
 	n := len(a.drives)
-	factor = max(0, min(factor, n))
-	if factor == 0 {
+	replicationFactor = max(0, min(replicationFactor, n))
+	if replicationFactor == 0 {
 		return nil
 	}
-	a.nodeLimit = maxPerNode(a.nodes, factor, faultTolerance(factor))
+	a.nodeLimit = maxPerNode(a.nodes, replicationFactor, faultTolerance(replicationFactor))
 	for i := range a.drives {
 		a.scores[i] = groupScore(group, a.drives[i].ID)
 	}
@@ -87,9 +87,9 @@ func (a *replicaAssigner) assign(group uint32, factor int) []id.Drive {
 		a.nodes[i].shards = 0
 	}
 	a.groupsLeft = groupsPerRound - int(group)%groupsPerRound
-	a.roundTotal = (int(group) + a.groupsLeft) * factor
-	taken := make([]int, 0, factor)
-	for range factor {
+	a.roundTotal = (int(group) + a.groupsLeft) * replicationFactor
+	taken := make([]int, 0, replicationFactor)
+	for range replicationFactor {
 		best := -1
 		for i := range a.drives {
 			if !slices.Contains(taken, i) && (best < 0 || a.ranksHigher(i, best)) {
@@ -102,16 +102,16 @@ func (a *replicaAssigner) assign(group uint32, factor int) []id.Drive {
 		a.load[best]++
 	}
 	a.chooseLeader(taken)
-	out := make([]id.Drive, factor)
+	out := make([]id.Drive, replicationFactor)
 	for k, i := range taken {
 		out[k] = a.drives[i].ID
 	}
 	return out
 }
 
-// ReduceReplicas lowers a number of replicas per group if it would put a quorum on one node, which
-// happens if that node has most of the drives. With fewer replicas, the cluster can survive the loss
-// of that node.
+// ReduceReplicas returns the number of replicas per group, reduced if one node would otherwise hold
+// a quorum. That can happen if the node has most of the drives. With fewer replicas, the cluster
+// can survive the loss of that node.
 func ReduceReplicas(drivesPerNode []int, replicas int) int {
 	for len(drivesPerNode) >= 3 && replicas > minReducedReplicas && quorumOnOneNode(drivesPerNode, replicas) {
 		replicas -= 2
@@ -119,7 +119,7 @@ func ReduceReplicas(drivesPerNode []int, replicas int) int {
 	return replicas
 }
 
-// minReducedReplicas is the minimum to which ReduceReplicas lowers the number of replicas.
+// minReducedReplicas is the number of replicas at which ReduceReplicas stops reducing.
 const minReducedReplicas = 5
 
 // quorumOnOneNode reports whether one node would hold a majority of a group's replicas. It assumes

@@ -17,23 +17,23 @@ type RoleRequest struct {
 	// DataCopies is the minimum number of replicas on data drives. If fewer voters are on data
 	// drives, standbys make up the difference.
 	DataCopies int
-	// Held lists the drives that already have a replica, most valuable first. A data drive in Held
-	// is preferred over an equally good one, so that no replica is copied needlessly.
+	// Held lists the drives that already have a replica, in order of preference. A data drive in
+	// Held is preferred over an otherwise equal drive, so that no replica is copied needlessly.
 	Held []id.Drive
 }
 
 // Roles returns the drives for a group's voters, with the preferred leader first, and for its
 // standbys. It returns fewer than requested if too few drives are healthy.
 //
-// Voters are placed on metadata drives, unless that would let the loss of one node or zone cost the
-// group its quorum. Data drives take the remaining voters.
+// Voters are placed on metadata drives, unless the failure of one node or zone could then cause a
+// loss of quorum. The remaining voters are placed on data drives.
 func Roles(req RoleRequest) (voters, standbys []id.Drive) {
 	unhealthy := func(c Candidate) bool { return !c.Healthy }
 	metadata, data := slices.DeleteFunc(slices.Clone(req.Metadata), unhealthy), slices.DeleteFunc(slices.Clone(req.Data), unhealthy)
 	limits := newDomainLimits(slices.Concat(metadata, data), req.Voters)
 	var chosen []Candidate
 	for _, d := range Replicas(metadata, req.Group, req.Voters) {
-		if c := metadata[indexOfDrive(metadata, d)]; limits.excess(chosen, &c) == 0 {
+		if c := metadata[indexOfDrive(metadata, d)]; limits.penalty(chosen, &c) == 0 {
 			chosen = append(chosen, c)
 		}
 	}
@@ -54,7 +54,7 @@ func indexOfDrive(drives []Candidate, d id.Drive) int {
 	return slices.IndexFunc(drives, func(c Candidate) bool { return c.ID == d })
 }
 
-// domainLimits holds how many replicas of a group one node and one zone should have at most.
+// domainLimits holds the maximum number of a group's replicas per node and per zone.
 type domainLimits struct{ node, zone int }
 
 func newDomainLimits(drives []Candidate, replicas int) domainLimits {
@@ -67,9 +67,9 @@ func newDomainLimits(drives []Candidate, replicas int) domainLimits {
 	return domainLimits{maxPerNode(nodes, replicas, tolerance), maxPerNode(zones, replicas, tolerance)}
 }
 
-// excess returns 0 if c can join the chosen drives within the limits. Exceeding the node limit
-// counts for more than exceeding the zone limit.
-func (l domainLimits) excess(chosen []Candidate, c *Candidate) (n int) {
+// penalty returns the penalty for adding c to the chosen drives, or 0 if the limits would still be
+// met. Exceeding the node limit has a higher penalty than exceeding the zone limit.
+func (l domainLimits) penalty(chosen []Candidate, c *Candidate) (n int) {
 	inZone, onNode := countNeighbors(chosen, c)
 	if onNode >= l.node {
 		n += 2
@@ -92,7 +92,8 @@ func countNeighbors(chosen []Candidate, c *Candidate) (inZone, onNode int) {
 	return inZone, onNode
 }
 
-// fill appends the best of the given drives to chosen until it has n elements.
+// fill appends the highest-ranked drives to chosen until chosen has n elements or no drives remain.
+// It returns the extended slice.
 func (req *RoleRequest) fill(chosen, drives []Candidate, n int, limits domainLimits) []Candidate {
 	for len(chosen) < n {
 		var best *Candidate
@@ -125,5 +126,5 @@ func (req *RoleRequest) rank(chosen []Candidate, c *Candidate, limits domainLimi
 		held = i
 	}
 	inZone, onNode := countNeighbors(chosen, c)
-	return []int{limits.excess(chosen, c), isData, inZone, onNode, held}
+	return []int{limits.penalty(chosen, c), isData, inZone, onNode, held}
 }

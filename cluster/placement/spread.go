@@ -84,7 +84,7 @@ func RedundancyWarnings(drives []Candidate, k, m, replicationFactor int, nodeNam
 		switch left := shards.Drives - has; {
 		case shards.MaxOnNode > m:
 			warn("losing node %[3]s would stop reads: it has %[1]d of %[2]d shards, and only %[4]d can be missing. Add nodes, or more drives to the other nodes", shards.MaxOnNode, n, nodeName(shards.Node), m)
-		case left < k+1 && m > 0 && NarrowWidth(withoutNode(drives, largest), n, m) <= m:
+		case left < k+1 && m > 0 && NarrowWidth(withNodeFailed(drives, largest), n, m) <= m:
 			warn("losing node %s would stop writes, but not reads: the other nodes have %d drives, and a write needs %d. Add nodes, or more drives to the other nodes", nodeName(largest), left, k+1)
 		}
 		if lost := replicas.MaxOnNode; lost > 0 && 2*(replicas.Placed-lost) <= replicas.Placed {
@@ -94,8 +94,8 @@ func RedundancyWarnings(drives []Candidate, k, m, replicationFactor int, nodeNam
 	return out
 }
 
-// withoutNode returns a copy of drives in which the drives of a node are not healthy.
-func withoutNode(drives []Candidate, node id.Node) []Candidate {
+// withNodeFailed returns a copy of drives with the drives of the given node marked as unhealthy.
+func withNodeFailed(drives []Candidate, node id.Node) []Candidate {
 	drives = slices.Clone(drives)
 	for i := range drives {
 		drives[i].Healthy = drives[i].Healthy && drives[i].Node != node

@@ -30,7 +30,8 @@ type Config struct {
 	Layout   shardmove.Layout
 	// Groups manages the metadata replicas and reports which groups this node leads.
 	Groups shardmove.Groups
-	// SetRole is replica.Host.SetRole. It is called only if the cluster has or had metadata drives.
+	// SetRole changes the role of a group's replica; see replica.Host.SetRole. It is called only if
+	// the cluster has or once had metadata drives.
 	SetRole func(ctx context.Context, group uint32, drive id.Drive, role replica.Role) error
 	// Members maps each group in the cluster to the drives that hold its replicas. Groups that do
 	// not respond are omitted.
@@ -38,11 +39,12 @@ type Config struct {
 	// ReclaimAfter is how long the old copy of a moved shard is kept. Readers that looked up the
 	// shard before the move may still need that copy. The default is 1 minute.
 	ReclaimAfter time.Duration
-	// StandbyLag is replica.Host.StandbyLag. If set, its result is added to ReclaimAfter, because a
-	// group that is recovered from a standby may still reference the old copy.
+	// StandbyLag returns how far a group's standbys lag behind; see replica.Host.StandbyLag. If it
+	// is not nil, the lag is added to ReclaimAfter, because a group that is recovered from a
+	// standby may still reference the old copy.
 	StandbyLag func(group uint32) time.Duration
-	// LeaderState is replica.Host.LeaderState. If set, groups that have not changed are not queried
-	// for data to re-encode.
+	// LeaderState returns a group's term and applied index; see replica.Host.LeaderState. If it is
+	// not nil, groups that have not changed are not queried for data to re-encode.
 	LeaderState func(group uint32) (term, applied uint64)
 	// pollInterval is how often the layout and the pause setting are checked for changes. The
 	// default is 1 second.

@@ -40,9 +40,9 @@ func (l *leftoverSet) add(item leftover, due time.Time) {
 	}
 }
 
-// pendingOnTarget reports whether the target drive of a move still has an old copy of the shard. If
+// existsOnTarget reports whether the target drive of a move still has an old copy of the shard. If
 // so, the move must wait until that copy has been deleted.
-func (l *leftoverSet) pendingOnTarget(ref fanout.Ref, m relocation) bool {
+func (l *leftoverSet) existsOnTarget(ref fanout.Ref, m relocation) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	_, pending := l.deleteAt[leftover{relocatedShard(ref, m), m.to}]

@@ -34,14 +34,14 @@ func (p *planner) forScheme(s erasure.Scheme) *planner {
 		return p
 	}
 	if v := p.drives.View; p.confined == nil {
-		p.confined = &planner{drives: p.drives, accepts: p.accepts, staying: v.ConfineUnprotected(p.staying), usable: v.ConfineUnprotected(p.usable)}
+		p.confined = &planner{drives: p.drives, accepts: p.accepts, staying: v.UnprotectedCandidates(p.staying), usable: v.UnprotectedCandidates(p.usable)}
 	}
 	return p.confined
 }
 
-// staysInPlace reports whether the shards of ref move only if their drive is drained. Spreading
-// data with scheme 1+0 would only add points of failure, and data that is going to be re-encoded
-// gets new drives anyway.
+// staysInPlace reports whether the shards of ref are exempt from rebalancing, unless their drive is
+// drained. Spreading data with scheme 1+0 would only add points of failure, and data that is about
+// to be re-encoded will be written to new drives anyway.
 func (p *planner) staysInPlace(ref fanout.Ref) bool {
 	l, policy := ref.Layout, p.drives.View.SchemePolicy()
 	if l.Shards() == 1 {
@@ -55,8 +55,9 @@ func (p *planner) staysInPlace(ref fanout.Ref) bool {
 	return !slices.ContainsFunc(wanted, id.Drive.IsZero)
 }
 
-// planReencoding chooses the sources and the targets for giving data the scheme s. It returns false
-// if the data has to wait for a drive. A full drive is substituted, but an offline drive is not.
+// planReencoding chooses the source and target drives for re-encoding ref with scheme s. It returns
+// false if the job must wait for a drive. It finds a substitute for a full drive, but not for an
+// offline drive.
 func (p *planner) planReencoding(ref fanout.Ref, s erasure.Scheme) (job reencoding, ok bool) {
 	p = p.forScheme(s)
 	job.from = ref

@@ -36,8 +36,7 @@ type Progress struct {
 	// is moving.
 	Eta time.Duration
 	// MovedReplicas is the number of replicas moved since startup. LeftReplicas is the number of
-	// this node's groups in which a replica move is pending or in progress. Only groups that this
-	// node leads are counted.
+	// groups led by this node in which a replica move is pending or in progress.
 	MovedReplicas, LeftReplicas int64
 	// Drives holds the remaining work for each drive from which shards or replicas have to be
 	// moved.

@@ -233,7 +233,7 @@ func (r *Rebalancer) groupsToSurvey(current fingerprint) (groups []uint32) {
 		// shard on the draining drive after the last survey.
 		maxAge = min(maxAge, maxRetryInterval)
 	}
-	r.expireReencodedSurveys()
+	r.expireCrowdedSurveys()
 	for _, g := range led {
 		s, ok := r.surveys[g]
 		if upToDate := ok && s.key == current && r.cfg.Now().Sub(s.at) < maxAge && (s.done || paused); !upToDate {
@@ -245,9 +245,10 @@ func (r *Rebalancer) groupsToSurvey(current fingerprint) (groups []uint32) {
 	return groups
 }
 
-// expireReencodedSurveys repeats the surveys that found crowded data, if data has been re-encoded
-// since. Re-encoding spreads the data without changing the fingerprint.
-func (r *Rebalancer) expireReencodedSurveys() {
+// expireCrowdedSurveys expires each survey that found crowded data in a group whose data has since
+// been re-encoded. This is needed because re-encoding spreads the data without changing the
+// fingerprint.
+func (r *Rebalancer) expireCrowdedSurveys() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for g := range r.reencoded {

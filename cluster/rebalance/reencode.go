@@ -16,35 +16,39 @@ import (
 	"holdfast/internal/kind"
 )
 
-// maxStall is the longest time that re-encoding waits for its drives to transfer one stripe or to
-// commit the shards.
-const maxStall = 10 * time.Minute
+// stallTimeout is the maximum time that a re-encoding attempt waits for its drives to transfer one
+// stripe or to commit the shards.
+const stallTimeout = 10 * time.Minute
 
 var errStalled = errors.New("a drive is not responding")
 
-// reencoding is one attempt to give data another scheme.
+// reencoding describes one attempt to re-encode data with a different scheme.
 type reencoding struct {
 	from fanout.Ref // the current shards; those on lost drives are omitted
 	to   fanout.Ref // the new shards, in a generation that is reserved for this attempt
 }
 
-// newBytes returns the size of the new shards.
-func (job *reencoding) newBytes() int64 { return job.to.Layout.ShardLen() * int64(len(job.to.Drives)) }
+// targetBytes returns the size of the new shards.
+func (job *reencoding) targetBytes() int64 {
+	return job.to.Layout.ShardLen() * int64(len(job.to.Drives))
+}
 
 // reencode writes and verifies the new shards, and swaps them in. The reaper in package repair
 // deletes the old shards later. The attempt is canceled if interrupted returns an error.
 func (r *Rebalancer) reencode(ctx context.Context, job reencoding, interrupted func() error) error {
 	stored, err := r.writeAndVerify(ctx, job, interrupted)
 	if !stored {
-		// A failed write removes its own shards. Others with these names can only be from before the
-		// group was revived from a stale replica, and may then be the last copy of the data.
+		// Do not delete anything, because a failed write removes its own shards. Any other shards
+		// with the same names were written before the group was revived from a stale replica, and
+		// may be the last copy of the data.
 		return err
 	}
 	if err == nil {
 		err = interrupted()
 	}
 	drives := r.driveSets.Current()
-	// A drive that started to drain in the meantime may already have been found empty.
+	// Abort if a target drive has started draining in the meantime, because the drain may already
+	// consider that drive empty.
 	if err == nil && slices.ContainsFunc(job.to.Drives, func(d id.Drive) bool { return drives.Disposition(d) != shardmove.Staying }) {
 		err = errLayoutChanged
 	}
@@ -65,7 +69,7 @@ func (r *Rebalancer) reencode(ctx context.Context, job reencoding, interrupted f
 func (r *Rebalancer) writeAndVerify(ctx context.Context, job reencoding, interrupted func() error) (stored bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	timeout := min(maxStall, shardmove.TransferTimeout(job.to.Layout.ShardLen()))
+	timeout := min(stallTimeout, shardmove.TransferTimeout(job.to.Layout.ShardLen()))
 	watchdog := time.AfterFunc(timeout, func() { cancel(errStalled) })
 	defer watchdog.Stop()
 	written, readBack := xxh3.New(), xxh3.New()

@@ -35,8 +35,7 @@ type reencodeState struct {
 
 func (r *Rebalancer) policy() erasure.Policy { return r.driveSets.Current().View.SchemePolicy() }
 
-// reencodeLoop re-encodes the data that does not have the scheme that it should have, one group at
-// a time.
+// reencodeLoop re-encodes data whose scheme does not match the policy, one group at a time.
 func (r *Rebalancer) reencodeLoop(ctx context.Context) {
 	states := map[uint32]*reencodeState{}
 	debounce := debouncer{}
@@ -63,7 +62,8 @@ func (r *Rebalancer) reencodeLoop(ctx context.Context) {
 	}
 }
 
-// countRecords makes a group count the records that it stored before it kept totals by scheme.
+// countRecords backfills a group's per-scheme totals with the records that were stored before the
+// group started maintaining those totals.
 func (r *Rebalancer) countRecords(ctx context.Context, group uint32) error {
 	if usage, err := shardmove.QueryGroupSchemeUsage(ctx, r.cfg.Metadata, group); err != nil || usage.Counted {
 		return err
@@ -81,8 +81,8 @@ func (r *Rebalancer) countRecords(ctx context.Context, group uint32) error {
 	return errNotLeader
 }
 
-// reencodeIfDue checks a group for pending data and re-encodes it. If data is left behind, it backs
-// off until the drives or the policy change.
+// reencodeIfDue checks a group for pending data and re-encodes it. If some data remains pending, it
+// retries with backoff. The backoff is reset when the drives or the policy change.
 func (r *Rebalancer) reencodeIfDue(ctx context.Context, group uint32, s *reencodeState, key fingerprint) {
 	policy := r.policy()
 	_, applied := r.cfg.LeaderState(group)

@@ -18,13 +18,13 @@ import (
 )
 
 const (
-	// reencodeWindow limits the total size of the stripes of concurrent attempts, each of which
-	// buffers up to two stripes of either generation. maxReencodings limits their number.
-	// Concurrency matters for small data, because its commits share their syncs.
+	// reencodeWindow limits the combined stripe size of all concurrent attempts. Each attempt
+	// buffers up to two stripes of each generation. maxReencodings limits the number of concurrent
+	// attempts. Concurrency helps with small objects, because concurrent commits share a disk sync.
 	reencodeWindow = 16 << 20
 	maxReencodings = 32
-	// maxStandbyLag is the lag of a group's standbys at which re-encoding waits. The old shards are
-	// kept until a standby has stored the swap, so they would otherwise fill the drives.
+	// maxStandbyLag is the standby lag above which re-encoding pauses in a group. Old shards are
+	// kept until a standby has stored the swap, so without a pause they would fill the drives.
 	maxStandbyLag = time.Minute
 )
 
@@ -55,9 +55,9 @@ type reencodeScan struct {
 	result reencodeResult
 }
 
-// reencodeGroup scans a group for the data that usage reports as pending. The scan starts at the
-// lowest data ID of that data, and stops when it has found as much as was reported. Data that was
-// written during a short outage therefore costs a short scan.
+// reencodeGroup scans a group and re-encodes the data that usage reports as pending. The scan
+// starts at the lowest pending data ID, and stops once it has found the reported amount of data.
+// Data that was written during a short outage therefore requires only a short scan.
 func (r *Rebalancer) reencodeGroup(ctx context.Context, group uint32, policy erasure.Policy, usage shardmove.SchemeUsage) (reencodeResult, error) {
 	var first []byte
 	var left int64
@@ -85,13 +85,13 @@ func (r *Rebalancer) reencodeGroup(ctx context.Context, group uint32, policy era
 		err = nil
 	}
 	if err == nil {
-		err = s.interrupted()
+		err = s.checkInterrupted()
 	}
 	return s.result, err
 }
 
-// interrupted returns an error if the scan and its attempts must stop.
-func (s *reencodeScan) interrupted() error {
+// checkInterrupted returns an error if the scan and its attempts must stop.
+func (s *reencodeScan) checkInterrupted() error {
 	switch {
 	case !s.r.leads(s.group):
 		return errNotLeader
@@ -101,7 +101,7 @@ func (s *reencodeScan) interrupted() error {
 	return nil
 }
 
-// processPage starts an attempt for each pending record that has the drives for it, and returns the
+// processPage starts an attempt for each pending record whose drives are available, and returns the
 // number of pending records.
 func (s *reencodeScan) processPage(ctx context.Context, page []*metapb.DataRecord) (pending int64, err error) {
 	drives := s.r.driveSets.Current()
@@ -134,7 +134,7 @@ func (s *reencodeScan) processPage(ctx context.Context, page []*metapb.DataRecor
 func (s *reencodeScan) startBatch(ctx context.Context) error {
 	batch := s.batch
 	s.batch, s.batchBytes = nil, 0
-	if err := s.interrupted(); err != nil || len(batch) == 0 {
+	if err := s.checkInterrupted(); err != nil || len(batch) == 0 {
 		return err
 	}
 	ids := make([][]byte, len(batch))
@@ -156,16 +156,17 @@ func (s *reencodeScan) startBatch(ctx context.Context) error {
 		}
 		s.tasks.Go(func() {
 			defer s.window.Release(weight)
-			if err := s.r.reencode(ctx, job, s.interrupted); err == nil || ctx.Err() == nil {
-				s.record(&job, err)
+			if err := s.r.reencode(ctx, job, s.checkInterrupted); err == nil || ctx.Err() == nil {
+				s.recordOutcome(&job, err)
 			}
 		})
 	}
 	return nil
 }
 
-// weight returns the share of the window that an attempt occupies. Under a low rate limit the
-// window holds one second of work, so that shard moves do not time out behind it.
+// weight returns the share of reencodeWindow that an attempt occupies. Under a low rate limit, the
+// weight is scaled up so that the window holds only one second of work. Otherwise shard moves could
+// time out while waiting for the rate limiter.
 func (s *reencodeScan) weight(job *reencoding) int64 {
 	from, to := job.from.Layout, job.to.Layout
 	stripe := int64(max(from.BlockSize(0)*from.Shards(), to.BlockSize(0)*to.Shards()))
@@ -173,9 +174,9 @@ func (s *reencodeScan) weight(job *reencoding) int64 {
 	return min(reencodeWindow, max(stripe, reencodeWindow/maxReencodings))
 }
 
-// record counts the outcome of an attempt. It logs only the first failure of a scan as a warning,
+// recordOutcome counts the outcome of an attempt. It logs only the first failure of a scan as a warning,
 // because one bad drive can make most attempts fail.
-func (s *reencodeScan) record(job *reencoding, err error) {
+func (s *reencodeScan) recordOutcome(job *reencoding, err error) {
 	if errors.Is(err, errDataChanged) || errors.Is(err, errLayoutChanged) || errors.Is(err, errNotLeader) {
 		return
 	}
@@ -183,7 +184,7 @@ func (s *reencodeScan) record(job *reencoding, err error) {
 	defer s.mu.Unlock()
 	if err == nil {
 		s.result.done++
-		s.r.recordReencoded(job.newBytes())
+		s.r.recordReencoded(job.targetBytes())
 		return
 	}
 	log := s.r.cfg.Logger.Debug

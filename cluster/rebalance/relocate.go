@@ -53,7 +53,7 @@ func (r *Rebalancer) moveGroups(ctx context.Context, groups []uint32, key finger
 // minimizes the impact on readers that hold an older record.
 func (r *Rebalancer) moveData(ctx context.Context, p *planner, ref fanout.Ref, moves []relocation) (moved int64) {
 	for _, m := range moves {
-		if m.to.IsZero() || r.leftovers.pendingOnTarget(ref, m) || r.hung.IsHung(m.to) || r.hung.IsHung(m.from) && !m.draining {
+		if m.to.IsZero() || r.leftovers.existsOnTarget(ref, m) || r.hung.IsHung(m.to) || r.hung.IsHung(m.from) && !m.draining {
 			continue
 		}
 		err := r.relocate(ctx, p, ref, m)

@@ -14,9 +14,9 @@ import (
 	"holdfast/meta/replica"
 )
 
-// These constants apply to replica moves between two drives that both stay in the cluster. The
-// source must have at least this many more replicas than the target. A new move must improve the
-// balance, but a resumed move may leave it unchanged.
+// Minimum difference between the replica counts of the source and the target drive, for a move
+// between two drives that both stay in the cluster. A new move must improve the balance, but a
+// resumed move may leave it unchanged.
 const (
 	minGainToStart  = 2
 	minGainToResume = 1

@@ -14,11 +14,12 @@ import (
 	"holdfast/meta/replica"
 )
 
-// standbyOfflineTimeout is how long the drive of a standby may be offline before another drive gets
-// a standby. The drive itself is not marked as lost if too few drives remain for its shards.
+// standbyOfflineTimeout is how long a standby's drive may be offline before the standby is replaced
+// by one on another drive. A separate timeout is needed because the offline drive is not marked as
+// lost if too few drives remain for its shards.
 const standbyOfflineTimeout = 15 * time.Minute
 
-// roleStep is the next change to the members of a group whose number of replicas can change.
+// roleStep is the next membership change for a group with a variable number of replicas.
 type roleStep struct {
 	done  bool     // the group has the planned members
 	drive id.Drive // zero if the group has to wait
@@ -31,7 +32,7 @@ func managesRoles(drives *shardmove.DriveSet, g *replica.GroupStatus) bool {
 	if !drives.UsesRoles() {
 		return false
 	}
-	want, dataCopies := drives.ReplicaTargets()
+	want, dataCopies := drives.DesiredReplicaCounts()
 	voters := shardmove.Voters(g)
 	return dataCopies > 0 || len(voters) != want ||
 		len(shardmove.Standbys(g)) > 0 || slices.ContainsFunc(voters, drives.IsMetadata)
@@ -40,7 +41,7 @@ func managesRoles(drives *shardmove.DriveSet, g *replica.GroupStatus) bool {
 // planRoles returns the drives that should hold the voters and standbys of a group. The plan
 // includes metadata drives that are offline or full, so that an outage does not move replicas.
 func planRoles(drives *shardmove.DriveSet, g *replica.GroupStatus, now time.Time) (voters, standbys []id.Drive) {
-	numVoters, dataCopies := drives.ReplicaTargets()
+	numVoters, dataCopies := drives.DesiredReplicaCounts()
 	current, currentStandbys := shardmove.Voters(g), shardmove.Standbys(g)
 	return drives.PlanRoles(g, numVoters, dataCopies, func(d id.Drive) bool {
 		switch {
@@ -81,13 +82,13 @@ func nextRoleStep(drives *shardmove.DriveSet, g *replica.GroupStatus, now time.T
 	}
 	// While drives are offline or full, the plan can have fewer voters than the target. Wait for
 	// the drives instead of settling on that number.
-	target, _ := drives.ReplicaTargets()
+	target, _ := drives.DesiredReplicaCounts()
 	short := len(wantVoters) < target
 	if short && len(voters) == 1 && len(wantVoters) < 3 {
 		return roleStep{}
 	}
-	// With two voters, the failure of either stops the group. A single voter therefore copies its
-	// state to two future voters before it promotes the first.
+	// A group with two voters becomes unavailable if either fails. A single voter therefore copies
+	// its state to two future voters before it promotes the first of them.
 	uncopied := slices.DeleteFunc(slices.Clone(missing), func(d id.Drive) bool { return isCurrentStandby(g, d) })
 	copied := without(missing, uncopied)
 	if i := slices.IndexFunc(uncopied, drives.AcceptsReplicas); i >= 0 && len(voters) == 1 && len(missing) > 1 && len(copied) < 2 {
@@ -99,7 +100,7 @@ func nextRoleStep(drives *shardmove.DriveSet, g *replica.GroupStatus, now time.T
 		}
 	}
 	catchingUp := func(m replica.MemberStatus) bool {
-		return m.Standby && slices.Contains(wantStandbys, m.Drive) && drives.Alive(m.Drive) && !m.IsCurrentStandby()
+		return m.Standby && slices.Contains(wantStandbys, m.Drive) && drives.Alive(m.Drive) && !m.IsCaughtUpStandby()
 	}
 	if len(missing) > 0 || short && len(voters) <= target || slices.ContainsFunc(g.Members, catchingUp) {
 		return roleStep{}
@@ -116,7 +117,7 @@ func nextRoleStep(drives *shardmove.DriveSet, g *replica.GroupStatus, now time.T
 }
 
 func isCurrentStandby(g *replica.GroupStatus, d id.Drive) bool {
-	return slices.ContainsFunc(g.Members, func(m replica.MemberStatus) bool { return m.Drive == d && m.IsCurrentStandby() })
+	return slices.ContainsFunc(g.Members, func(m replica.MemberStatus) bool { return m.Drive == d && m.IsCaughtUpStandby() })
 }
 
 // without returns the drives that are in none of the excluded lists.
@@ -125,8 +126,8 @@ func without(drives []id.Drive, excluded ...[]id.Drive) []id.Drive {
 	return slices.DeleteFunc(slices.Clone(drives), func(d id.Drive) bool { return slices.Contains(all, d) })
 }
 
-// maxConcurrentRoleChanges is the number of groups whose members change concurrently. Each change
-// spends several Raft ticks waiting, however small the group is.
+// maxConcurrentRoleChanges is the maximum number of groups whose membership changes concurrently.
+// Each change waits for several Raft ticks, regardless of the size of the group.
 const maxConcurrentRoleChanges = 4
 
 // balanceAllRoles calls balanceRoles for each group. It reports whether it made any change, and
@@ -143,7 +144,7 @@ func (r *Rebalancer) balanceAllRoles(ctx context.Context, groups []*replica.Grou
 			}
 			if changed {
 				changes.Add(1)
-				r.leaveEvenVoterCount(ctx, g.Group)
+				r.rebalanceIfVotersEven(ctx, g.Group)
 			}
 			return nil
 		})
@@ -152,9 +153,9 @@ func (r *Rebalancer) balanceAllRoles(ctx context.Context, groups []*replica.Grou
 	return changes.Load() > 0, left.Load()
 }
 
-// leaveEvenVoterCount makes the next change to a group immediately if it has an even number of
-// voters. Such a group needs more replicas for a quorum without tolerating more failures.
-func (r *Rebalancer) leaveEvenVoterCount(ctx context.Context, group uint32) {
+// rebalanceIfVotersEven immediately applies a group's next membership change if the group has an
+// even number of voters. An even number enlarges the quorum without improving fault tolerance.
+func (r *Rebalancer) rebalanceIfVotersEven(ctx context.Context, group uint32) {
 	for _, g := range r.cfg.Groups.Status(ctx).Groups {
 		if n := len(shardmove.Voters(&g)); g.Group == group && n > 0 && n%2 == 0 && r.leads(group) {
 			r.balanceRoles(ctx, r.driveSets.Current(), &g)
@@ -169,7 +170,7 @@ func (r *Rebalancer) balanceRoles(ctx context.Context, drives *shardmove.DriveSe
 	if step.drive.IsZero() {
 		return false, step.done
 	}
-	ctx, cancel := shardmove.WhileHealthy(ctx, func() bool { return step.role == replica.NoRole || r.driveSets.Current().Alive(step.drive) })
+	ctx, cancel := shardmove.WithTargetHealth(ctx, func() bool { return step.role == replica.NoRole || r.driveSets.Current().Alive(step.drive) })
 	defer cancel()
 	if err := r.cfg.SetRole(ctx, g.Group, step.drive, step.role); err != nil {
 		// after a leader change, the new leader takes over

@@ -20,8 +20,8 @@ type recovery struct {
 	repeats int // result of repeatedFailures before that reopen
 }
 
-// repeatedFailures is called when drive d has just failed. It returns the number of consecutive
-// times that the drive has failed within stablePeriod of being reopened.
+// repeatedFailures returns the number of consecutive times that drive d has failed within
+// stablePeriod of being reopened. It must be called just after d has failed.
 func (o *Opener) repeatedFailures(d id.Drive) int {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -19,9 +19,10 @@ import (
 )
 
 const (
-	// maxBatchBytes and maxBatchLen are the size of the shards to rebuild, and the number of data
-	// IDs, at which a batch is full. A hard disk reads maxBatchBytes in the time of about 20 seeks.
-	// Larger shards are not prefetched, because they are read sequentially anyway.
+	// maxBatchBytes limits the total size of the shards that one batch rebuilds, and maxBatchLen
+	// limits the number of data IDs in a batch. On a hard disk, reading maxBatchBytes takes as long
+	// as about 20 seeks. Shards larger than maxBatchBytes are not prefetched, because they are read
+	// sequentially anyway.
 	maxBatchBytes = 32 << 20
 	maxBatchLen   = 1024
 	// batchesInFlight is the number of batches that a node processes concurrently. One can be read
@@ -31,15 +32,15 @@ const (
 	// that responds slowly from blocking the worker. The rest of the batch stays queued.
 	maxBatchDuration = time.Minute
 	// rebuildWindow is the number of bytes per source drive that the repairs of a node may buffer,
-	// and maxRebuilds is the number of repairs that may run concurrently. Concurrent commits share
-	// their syncs.
+	// and maxRebuilds is the number of repairs that may run concurrently. Concurrency allows
+	// several commits to share one disk sync.
 	rebuildWindow = 8 << 20
 	maxRebuilds   = node.MaxBackgroundWrites
-	// maxMixedRebuilds replaces maxRebuilds while the cluster may have nodes on which background
-	// writes use the same slots as clients.
-	maxMixedRebuilds = 24
-	// maxSwaps is the number of records that a batch updates concurrently. The commands share the
-	// syncs of the Raft logs.
+	// maxMixedVersionRebuilds replaces maxRebuilds while the cluster may include older nodes, on
+	// which background writes compete with client writes for the same slots.
+	maxMixedVersionRebuilds = 24
+	// maxSwaps is the number of records that a batch updates concurrently. Concurrency allows
+	// several commands to share one sync of the Raft log.
 	maxSwaps = 512
 )
 
@@ -64,8 +65,8 @@ func (r *Repairer) rateLimit() int64 {
 // second of work.
 func (r *Repairer) batchBytes() int64 { return min(maxBatchBytes, r.rateLimit()) }
 
-// awaitRateLimit blocks until the rate limit allows another batch. It returns false if that is not
-// the case by the deadline. It polls, so that a new limit takes effect during the wait.
+// awaitRateLimit blocks until the rate limit allows another batch. It returns false if the deadline
+// passes first. It polls the limit, so that a change takes effect during the wait.
 func (r *Repairer) awaitRateLimit(ctx context.Context, deadline time.Time) bool {
 	for left := deadline.Sub(r.cfg.Now()); left > 0; left -= time.Second {
 		delay := r.limiter.Reserve(0)
@@ -104,8 +105,9 @@ func (r *Repairer) repairBatch(ctx context.Context, batch []*metapb.DataRecord) 
 	return intact
 }
 
-// prefetch makes each drive read its surviving shards of a batch in the order of their position,
-// and charges the batch to the rate limit. Errors are ignored: the repairs then read from disk.
+// prefetch makes each drive read the batch's surviving shards in on-disk order, and counts the
+// batch against the rate limit. Errors are ignored, because the repairs can still read the shards
+// from disk.
 func (r *Repairer) prefetch(ctx context.Context, batch []*metapb.DataRecord) {
 	byDrive := map[id.Drive][]node.Shard{}
 	for _, rec := range batch {
@@ -143,7 +145,7 @@ func (r *Repairer) forEachRepair(ctx context.Context, records []*metapb.DataReco
 	end := r.cfg.Now().Add(maxBatchDuration)
 	minWeight := int64(rebuildWindow / maxRebuilds)
 	if r.driveSet().View.Level < release.SharedRepair {
-		minWeight = rebuildWindow / maxMixedRebuilds
+		minWeight = rebuildWindow / maxMixedVersionRebuilds
 	}
 	for _, rec := range records {
 		weight := minWeight
@@ -168,9 +170,10 @@ type onePassPlan struct {
 	targets []id.Drive
 }
 
-// planOnePass reports whether data can be rebuilt without first checking its shards. Every missing
-// shard must have a target, and all other drives must be available. If exactly k shards remain,
-// the lost drives must be unreachable, because they could otherwise supply a shard to verify with.
+// planOnePass returns a plan for rebuilding the data without first checking its shards, and reports
+// whether that is possible. Every missing shard must have a target, and all other drives must be
+// available. If exactly k shards remain, the lost drives must be unreachable, because they could
+// otherwise supply an extra shard for verification.
 func (r *Repairer) planOnePass(rec *metapb.DataRecord) (onePassPlan, bool) {
 	ref, err := shardmove.RefFromRecord(rec)
 	if err != nil || ref.Layout.Length == 0 {
@@ -193,9 +196,10 @@ func (r *Repairer) planOnePass(rec *metapb.DataRecord) (onePassPlan, bool) {
 	return onePassPlan{rec, ref, missing, targets}, len(missing) == len(lacking)
 }
 
-// rebuildInOnePass rebuilds the missing shards of a batch while it checks and compares all other
-// shards, and then updates the records together. It calls done concurrently with the result of each
-// update. It returns the records that need repairData, which handles all other kinds of damage.
+// rebuildInOnePass rebuilds the missing shards of a batch, verifying and comparing the other shards
+// in the same pass. It then updates the records concurrently, and passes the result of each update
+// to done, which must be safe for concurrent use. It returns the records that it could not rebuild.
+// The caller should pass them to repairData, which handles all other kinds of damage.
 func (r *Repairer) rebuildInOnePass(ctx context.Context, batch []*metapb.DataRecord, done func(*metapb.DataRecord, error)) (rest []*metapb.DataRecord) {
 	var mu sync.Mutex
 	var written []onePassPlan

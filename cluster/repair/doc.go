@@ -15,10 +15,10 @@
 // scrubs its share of the groups and sweeps its own drives. The leader of the system group marks
 // drives as lost.
 //
-// The worker merges the queues of its groups in write order and cuts them into batches (round.go).
-// Each drive reads its part of a batch in disk order, and the shards of lost drives are rebuilt in
-// the same pass that checks the others (batch.go). Data with the fewest shards goes first
-// (survey.go).
+// The worker merges the queues of its groups in write order and splits them into batches
+// (round.go). Each drive reads its part of a batch in disk order. The shards of lost drives are
+// rebuilt in the same pass that checks the surviving shards (batch.go). Data with the most missing
+// shards is repaired first (survey.go).
 //
 // The worker processes the queues for a few seconds at a time, so a rebuild that takes days does
 // not delay other work. If no drive can receive the shards of a lost drive, the affected data is

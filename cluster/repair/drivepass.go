@@ -25,11 +25,12 @@ import (
 // reads the shards of that data ID and determines which of them are corrupt.
 
 const (
-	// maxRemotePasses is the number of other nodes' drives whose passes a scrub advances at a time.
-	// Those nodes advance the passes too, once their own scrubs start.
+	// maxRemotePasses limits the number of passes on remote drives that a scrub runs concurrently.
+	// The nodes that own the drives also advance these passes once their own scrubs start.
 	maxRemotePasses = 64
-	// passReusePercent is the maximum age of a pass that a periodic scrub relies on, in percent of
-	// the scrub interval. The nodes scrub at different times, but share one pass per interval.
+	// passReusePercent is the maximum age of a pass that a periodic scrub may reuse, as a
+	// percentage of the scrub interval. Nodes scrub at different times, but share one pass per
+	// interval.
 	passReusePercent = 90
 	// passTimeout is the timeout for one step of a pass. A step can include a shard of 5 GiB, which
 	// takes minutes to read while the drive yields to clients.
@@ -38,7 +39,8 @@ const (
 	digestTimeout = time.Minute
 	// maxStepAttempts is the number of consecutive failures after which a pass is abandoned.
 	maxStepAttempts = 3
-	// digestCostBytes is what fetching a digest counts toward the scrub's rate limit.
+	// digestCostBytes is the number of bytes counted against the scrub's rate limit for each digest
+	// that is fetched.
 	digestCostBytes = 1 << 10
 	// passProgressShare is the part of a scrub's reported progress that the passes account for.
 	passProgressShare = 0.9
@@ -50,9 +52,9 @@ type drivePass struct {
 	offline bool   // the pass did not complete because the drive was unreachable
 }
 
-// runPasses makes all drives complete a sufficiently recent pass. It returns nil if passes cannot
-// be used. A deep scrub does not use them, because comparing with new random weights also detects
-// the rare corruption that a digest misses.
+// runPasses ensures that every drive has completed a sufficiently recent pass. It returns nil if
+// passes cannot be used. A deep scrub does not use passes. It compares the shards using new random
+// weights instead, which also detects the rare corruption that a digest misses.
 func (r *Repairer) runPasses(ctx context.Context, pos *scrubPosition, reportProgress func(part float64)) map[id.Drive]drivePass {
 	view := r.driveSet().View
 	if pos.Deep || view.Level < release.DrivePasses {
@@ -106,23 +108,23 @@ func (r *Repairer) runPasses(ctx context.Context, pos *scrubPosition, reportProg
 
 // runPass advances the pass of one drive until it is complete, and returns its number. It returns 0
 // if the drive cannot complete a pass.
-func (r *Repairer) runPass(ctx context.Context, name id.Drive, pos *scrubPosition, reportProgress func(fraction float64)) uint64 {
+func (r *Repairer) runPass(ctx context.Context, d id.Drive, pos *scrubPosition, reportProgress func(fraction float64)) uint64 {
 	var number uint64
 	for failures := 0; ; {
 		r.waitWhileScrubPaused(ctx)
-		drive, ok := r.scrubber(name)
-		if !ok || !r.reachable(name) || ctx.Err() != nil {
+		drive, ok := r.scrubber(d)
+		if !ok || !r.reachable(d) || ctx.Err() != nil {
 			return 0
 		}
 		req := node.ScrubRequest{Pass: number, MaxAge: r.maxPassAge(pos), Finish: pos.Requested.IsZero(), BytesPerSecond: r.driveScrubRate()}
 		var step node.ScrubStep
-		err := r.hung.Call(ctx, name, passTimeout, func(ctx context.Context) (err error) {
+		err := r.hung.Call(ctx, d, passTimeout, func(ctx context.Context) (err error) {
 			step, err = drive.ScrubStep(ctx, req)
 			return err
 		})
 		if err != nil {
 			if failures++; failures == maxStepAttempts {
-				r.cfg.Logger.Info("cannot scrub a drive sequentially; checking its shards one by one", "drive", name, "error", err)
+				r.cfg.Logger.Info("cannot scrub a drive sequentially; checking its shards one by one", "drive", d, "error", err)
 				return 0
 			}
 			sleepOrWake(ctx, time.Second, nil)
@@ -130,12 +132,13 @@ func (r *Repairer) runPass(ctx context.Context, name id.Drive, pos *scrubPositio
 		}
 		failures, number = 0, step.Pass
 		reportProgress(step.Fraction)
-		// The node that scrubs the group of a corrupt shard may not do so for weeks. In a requested
-		// scrub it does so right after the passes, and counts the damage then.
+		// In a periodic scrub, report corrupt shards now, because their groups may not be scrubbed
+		// for weeks. A requested scrub checks the groups right after the passes, and counts the
+		// damage at that point.
 		if pos.Requested.IsZero() {
 			for _, s := range step.Corrupt {
 				r.updateStats(func(st *Stats) { st.Damaged++ })
-				r.ReportDamage(s, name, errBadShard)
+				r.ReportDamage(s, d, errBadShard)
 			}
 		}
 		if step.Complete {
@@ -147,8 +150,8 @@ func (r *Repairer) runPass(ctx context.Context, name id.Drive, pos *scrubPositio
 	}
 }
 
-func (r *Repairer) scrubber(name id.Drive) (node.Scrubber, bool) {
-	drive, _ := r.cfg.Drives.Drive(name)
+func (r *Repairer) scrubber(d id.Drive) (node.Scrubber, bool) {
+	drive, _ := r.cfg.Drives.Drive(d)
 	s, ok := drive.(node.Scrubber)
 	return s, ok
 }
@@ -212,9 +215,9 @@ func (r *Repairer) fetchDigests(ctx context.Context, passes map[id.Drive]drivePa
 	return set
 }
 
-// confirmByDigests reports whether the digests show that no shard of a record needs to be read
-// again, and counts the shards if so. Shards on offline drives count as unread. Shards that were
-// written after their drive's pass started are left to the next scrub.
+// confirmByDigests reports whether the digests prove that none of a record's shards needs to be
+// read again. If so, it adds the shards to the stats. Shards on offline drives count as unread.
+// Shards that were written after their drive's pass started are left to the next scrub.
 func (r *Repairer) confirmByDigests(set digestSet, rec *metapb.DataRecord) bool {
 	ref, err := shardmove.RefFromRecord(rec)
 	if err != nil || set.passes == nil {

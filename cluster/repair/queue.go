@@ -32,7 +32,7 @@ type queueState struct {
 	// They are not retried in every pass, because each attempt reads all shards. Instead, they are
 	// retried with backoff, or when the set of drives changes.
 	postponed map[string]postponement
-	// overflow summarizes the data IDs that did not fit into r.postponed in this pass.
+	// overflow summarizes the data IDs that did not fit into the postponed map in this pass.
 	// prevOverflow does the same for the previous pass.
 	overflow, prevOverflow overflow
 	// abandoned is the number of abandoned data IDs that this pass has left on the queue.
@@ -253,20 +253,21 @@ func (q *queueState) startPass(urgency int) {
 	q.abandoned, q.overflow.lost = 0, 0
 }
 
-// finishPass prepares the next pass. A pass over urgent data is followed by a less urgent one
-// without a new survey, so data that cannot be repaired does not block the rest.
+// finishPass starts the next pass once the current pass is complete. A pass over urgent data is
+// followed by a pass over less urgent data without a new survey, so that data that cannot be
+// repaired does not block the rest of the queue.
 func (q *queueState) finishPass() {
 	if q.urgency > 0 && q.remaining.count > 0 {
 		q.prevAbandoned = q.abandoned
 		q.startPass(q.nextUrgent)
 		return
 	}
-	q.endPass()
+	q.finishFullPass()
 }
 
-// endPass resets the state after a full pass. It drops the postponed data IDs that the pass did not
+// finishFullPass resets the state after a full pass. It drops the postponed data IDs that the pass did not
 // visit, because their data has been deleted.
-func (q *queueState) endPass() {
+func (q *queueState) finishFullPass() {
 	maps.DeleteFunc(q.postponed, func(_ string, p postponement) bool { return p.pass != q.passes })
 	q.passes, q.survey = q.passes+1, survey{}
 	q.prevOverflow, q.overflow = q.overflow, overflow{}

@@ -37,7 +37,7 @@ func TestOverflowDoesNotShortenVerificationWait(t *testing.T) {
 		c.groups, w.repair.cfg.Now = maxPostponed, w.clock.now // capacity of one per group
 		w.repair.postpone(c.records[0], why)
 		w.repair.postpone(c.records[1], why)
-		w.repair.queues[1].endPass()
+		w.repair.queues[1].finishFullPass()
 		w.clock.advance(time.Hour)
 		if got := w.repair.verificationWait(id.Data(c.records[2].DataId)); got != want {
 			t.Errorf("%v: other data has waited for %s, want %s", why, got, want)

@@ -68,7 +68,8 @@ type Config struct {
 	// ReclaimAfter is the minimum time that the shards of a deleted version are kept. Readers that
 	// looked up the version before its deletion may still need them. The default is 1 minute.
 	ReclaimAfter time.Duration
-	// StandbyLag is replica.Host.StandbyLag. If set, its result is added to ReclaimAfter.
+	// StandbyLag returns how far a group's standbys lag behind; see replica.Host.StandbyLag. If it
+	// is not nil, the lag is added to ReclaimAfter.
 	StandbyLag func(group uint32) time.Duration
 	// ActiveReads reports which of the given data IDs are being read on any node. It returns an
 	// error if a node does not respond. Data that is being read is not deleted until the reads
@@ -84,8 +85,8 @@ type Config struct {
 	// ScrubInterval is the time from the start of one scrub to the start of the next. The default
 	// is DefaultScrubInterval. A negative value disables periodic scrubs.
 	ScrubInterval time.Duration
-	// scrubBytesPerSecond is the lowest rate per drive that a scrub chooses by itself. The default
-	// is 32 MiB/s.
+	// scrubBytesPerSecond is the minimum scrub rate per drive, unless an operator has set a rate.
+	// The default is 32 MiB/s.
 	scrubBytesPerSecond int64
 	// ReadObjects reads and verifies a group's objects, except for objects that require a customer
 	// key. A deep scrub calls it with a rate-limited sink, to which it writes the object data.
@@ -253,7 +254,8 @@ func (r *Repairer) Run(ctx context.Context) {
 	<-ctx.Done()
 	close(r.stopped)
 	wg.Wait()
-	// Wait for the batches of other nodes. The slots are not released, so no new batch can start.
+	// Wait for the batches that this node is processing for other nodes. The slots are never
+	// released, so no new batch can start.
 	_ = r.batchSlots.Acquire(context.WithoutCancel(ctx), batchesInFlight)
 	r.hung.Wait()
 }

@@ -13,14 +13,14 @@ import (
 )
 
 const (
-	// roundDuration is the time after which a round starts no more batches. It limits how long
-	// damage reports and lost drives have to wait.
+	// roundDuration is the time after which a round starts no more batches. It limits the delay
+	// before new damage reports and lost drives are handled.
 	roundDuration = 5 * time.Second
 	// maxSkippedPerRound is how many data IDs of a group a round may leave unrepaired. It limits
 	// the scan rate while the queued repairs are waiting for a drive.
 	maxSkippedPerRound = 4 * pageSize
 	// minTakenPerRound is the number of data IDs that a round takes from each group before it
-	// follows the write order. A short queue therefore does not have to wait for the long ones.
+	// switches to write order. It keeps long queues from starving short ones.
 	minTakenPerRound = 4
 )
 
@@ -76,8 +76,8 @@ type round struct {
 	r   *Repairer
 	end time.Time
 
-	// turn guards groups. It is held during queries, so it is a channel: waiting for a mutex would
-	// stop the clock of a simulation.
+	// turn is a lock that guards groups. It is a channel rather than a mutex because it is held
+	// during queries, and a goroutine that waits for a mutex would stop the fake clock in tests.
 	turn   chan struct{}
 	groups []*groupRound
 }
@@ -85,7 +85,8 @@ type round struct {
 func (rd *round) lock()   { rd.turn <- struct{}{} }
 func (rd *round) unlock() { <-rd.turn }
 
-// runRound runs one round. It returns the groups whose queue length is known, and the total length.
+// runRound runs one round. It returns the groups whose queue length is known, and the combined
+// backlog of all groups that this node leads.
 func (r *Repairer) runRound(ctx context.Context) (checked []uint32, total backlog) {
 	var open []*groupRound
 	led, urgency := r.ledGroups(), 0
@@ -96,7 +97,8 @@ func (r *Repairer) runRound(ctx context.Context) (checked []uint32, total backlo
 			open, urgency = append(open, g), max(urgency, g.urgency)
 		}
 	}
-	// Groups with less urgent data sit out. An empty queue is kept, so that its pass can end.
+	// Skip the groups with less urgent data. Keep a group whose queue is exhausted, so that its
+	// pass can finish.
 	open = slices.DeleteFunc(open, func(g *groupRound) bool { return g.urgency < urgency && !g.atEnd() })
 	rebuilt, began := r.Stats().Rebuilt, r.cfg.Now()
 	(&round{r: r, end: began.Add(roundDuration), turn: make(chan struct{}, 1), groups: open}).run(ctx)
@@ -152,7 +154,7 @@ func (rd *round) run(ctx context.Context) {
 		wg.Go(func() {
 			for rd.hasWork(ctx) && r.awaitRateLimit(ctx, rd.end) {
 				batch := rd.nextBatch(ctx)
-				rd.record(batch, r.repairBatch(ctx, batch))
+				rd.recordBatch(batch, r.repairBatch(ctx, batch))
 			}
 		})
 	}
@@ -163,7 +165,7 @@ func (rd *round) run(ctx context.Context) {
 					batch := rd.nextBatch(ctx)
 					var intact dataSet
 					intact, ok = r.shareBatch(ctx, helper, batch)
-					rd.record(batch, intact)
+					rd.recordBatch(batch, intact)
 				}
 			})
 		}
@@ -246,8 +248,8 @@ func (r *Repairer) visit(ctx context.Context, g *groupRound, rec *metapb.DataRec
 	return true
 }
 
-// record stores the outcome of a batch.
-func (rd *round) record(batch []*metapb.DataRecord, intact dataSet) {
+// recordBatch stores the outcome of a batch.
+func (rd *round) recordBatch(batch []*metapb.DataRecord, intact dataSet) {
 	rd.lock()
 	defer rd.unlock()
 	for _, rec := range batch {
@@ -284,7 +286,7 @@ func (r *Repairer) closeQueue(g *groupRound, rebuilt int64, took time.Duration) 
 	q := r.queueLocked(g.group)
 	q.after, q.remaining, q.nextUrgent = g.after, q.remaining.plus(g.visited), max(q.nextUrgent, g.nextUrgent)
 	for _, rec := range g.repaired {
-		q.dequeued(rec.DataId, r.backlogOf(rec))
+		q.recordDequeued(rec.DataId, r.backlogOf(rec))
 	}
 	useful := int64(len(g.repaired))
 	if g.taken > 0 {
@@ -294,7 +296,7 @@ func (r *Repairer) closeQueue(g *groupRound, rebuilt int64, took time.Duration) 
 	if q.busy || g.deferred > 0 || useful > 0 && (g.urgency > 0 || !g.atEnd()) || took >= roundDuration {
 		r.Wake()
 	}
-	// Data IDs that did not fit into r.postponed are read in every pass, so limit those reads
+	// Data IDs that did not fit into q.postponed are read in every pass, so limit those reads
 	// to the scrub rate.
 	if useful == 0 {
 		q.notBefore = r.cfg.Now().Add(min(maxBackoff, time.Duration(float64(q.overflow.bytes)/rate)*time.Second))

@@ -36,8 +36,8 @@ type scrubState struct {
 	stopAutomatic func()
 }
 
-// Scrub starts a scrub, unless an equally or more thorough one is running on request. A deep scrub
-// also reads every object that does not require a customer key.
+// Scrub starts a scrub, unless a requested scrub that is at least as thorough is already running. A
+// deep scrub also reads every object that does not require a customer key.
 func (r *Repairer) Scrub(deep bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -90,11 +90,13 @@ const (
 	// checkpointInterval is how often a scrub saves its position. It limits the work that is
 	// repeated after a restart.
 	checkpointInterval = time.Minute
-	// minEstimateTime is how long a scrub must run before its speed is judged. It starts by
-	// verifying the metadata, which does not count as progress.
+	// minEstimateTime is how long a scrub must run before its duration is estimated. An earlier
+	// estimate would be unreliable, because a scrub first verifies the metadata, which does not
+	// count as progress.
 	minEstimateTime = 6 * time.Hour
-	// minRestFraction is the shortest pause between periodic scrubs, as a divisor of the interval.
-	minRestFraction = 10
+	// minPauseDivisor determines the minimum pause between periodic scrubs. The pause is the scrub
+	// interval divided by this value.
+	minPauseDivisor = 10
 )
 
 // scrubPosition holds the progress of a node's scrub and its results so far.
@@ -102,8 +104,8 @@ type scrubPosition struct {
 	DueMs int64     `json:"due_ms,omitempty"` // start of the next scrub in Unix milliseconds; set between scrubs
 	Deep  bool      `json:"deep,omitempty"`
 	Began time.Time `json:"began,omitzero"`
-	// Requested is when the requested scrub began that this one continues or repeats. It is zero
-	// for a periodic scrub.
+	// Requested is the start time of the original requested scrub, which this scrub may be resuming
+	// or repeating. It is zero for a periodic scrub.
 	Requested time.Time `json:"requested,omitzero"`
 	Passing   bool      `json:"passing,omitempty"` // the drives' passes have started, but no group has
 	// Share lists the groups that were assigned to this node when the scrub started. The assignment
@@ -202,7 +204,7 @@ func (r *Repairer) scrubLoop(ctx context.Context) {
 		complete := r.scrubFrom(run, &pos)
 		stop()
 		r.mu.Lock()
-		if next = max(every-r.cfg.Now().Sub(pos.Began), every/minRestFraction); !complete {
+		if next = max(every-r.cfg.Now().Sub(pos.Began), every/minPauseDivisor); !complete {
 			next = min(every, scrubRetryDelay)
 			if lastIncomplete {
 				next = min(every, max(scrubRetryDelay, retryBackoffFactor*r.cfg.Now().Sub(began)))

@@ -37,7 +37,7 @@ func (r *Repairer) scrubGroup(ctx context.Context, pos *scrubPosition, reportPro
 		if !intact {
 			r.reported[id.Data(d.DataId)] = struct{}{}
 		}
-		if !decided && len(undecided) < maxUndecided {
+		if !decided && len(undecided) < maxInconclusive {
 			undecided = append(undecided, d)
 		}
 	}
@@ -94,9 +94,9 @@ func (r *Repairer) scrubGroup(ctx context.Context, pos *scrubPosition, reportPro
 	return err
 }
 
-// maxUndecided is the maximum number of inconsistent data IDs per group that are checked again at
+// maxInconclusive is the maximum number of inconsistent data IDs per group that are checked again at
 // the end of a deep scrub.
-const maxUndecided = 10_000
+const maxInconclusive = 10_000
 
 // estimateRecordsPerGroup estimates the number of data records in a group from the number of shards
 // on all drives. The result is at least 1.

@@ -21,20 +21,20 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// A helper is a node that processes batches for the leader of a group. Every storage node is the
-// helper of one group, so a cluster can have more nodes at work than it has groups. A helper only
-// performs one-pass rebuilds and keeps no state. The leader remains responsible for the queue, and
-// repairs whatever the helper did not.
+// A helper is a node that processes batches for the leader of a group. Each storage node is the
+// helper of one group, so more nodes can take part in a repair than there are groups. A helper
+// performs only one-pass rebuilds and keeps no state. The leader remains responsible for the queue,
+// and performs any repairs that the helper did not complete.
 //
-// The request and the response of the RPC are a metapb.Answer. The request holds the data records
-// of the batch, and the response holds the IDs of the data that is now intact.
+// The RPC uses metapb.Answer for both the request and the response. The request holds the data
+// records of the batch, and the response holds the IDs of the data that is now intact.
 const (
 	serviceName   = "holdfast.Repair"
 	methodRebuild = "Rebuild"
 
 	// batchesPerHelper is the number of batches that a leader sends to a helper concurrently.
 	batchesPerHelper = 2
-	// helperBackoff is how long a leader does without a helper that was busy or failed.
+	// helperBackoff is how long a leader skips a helper that was busy or returned an error.
 	helperBackoff = time.Minute
 )
 
@@ -63,12 +63,12 @@ func (s *Service) rebuild(ctx context.Context, batch *metapb.Answer) (*metapb.An
 	case len(batch.Data) > maxBatchLen:
 		return nil, kind.New(kind.InvalidArgument, "repair: batch has %d records; the limit is %d", len(batch.Data), maxBatchLen)
 	}
-	return r.help(ctx, batch.Data)
+	return r.serveBatch(ctx, batch.Data)
 }
 
-// help performs the one-pass rebuilds of another node's batch, unless this node is busy or is not
-// running. It returns the IDs of the data that is now intact.
-func (r *Repairer) help(ctx context.Context, batch []*metapb.DataRecord) (*metapb.Answer, error) {
+// serveBatch performs the one-pass rebuilds in a batch received from another node, and returns the
+// IDs of the data that is now intact. It fails if this node is busy or its Repairer is not running.
+func (r *Repairer) serveBatch(ctx context.Context, batch []*metapb.DataRecord) (*metapb.Answer, error) {
 	r.mu.Lock()
 	busy := slices.ContainsFunc(slices.Collect(maps.Values(r.queues)), func(q *queueState) bool { return q.busy })
 	r.mu.Unlock()
@@ -102,8 +102,8 @@ func (r *Repairer) help(ctx context.Context, batch []*metapb.DataRecord) (*metap
 	return intact, nil
 }
 
-// availableHelpers returns the helpers of the groups that this node leads. It returns none if this
-// node can process the whole backlog at once.
+// availableHelpers returns the helpers of the groups that this node leads. It returns nil if the
+// whole backlog fits into the batches that this node can process concurrently.
 func (r *Repairer) availableHelpers() (helpers []cluster.NodeView) {
 	view, left := r.driveSet().View, r.totalBacklog()
 	if r.cfg.Dial == nil || view.Level < release.SharedRepair || left.count <= int64(batchesInFlight*r.cfg.batchLen) && left.bytes <= batchesInFlight*r.batchBytes() {

@@ -15,10 +15,12 @@ type backlog struct {
 	bytes int64 // size of the shards to rebuild
 }
 
-func (b backlog) plus(o backlog) backlog { return backlog{b.count + o.count, b.bytes + o.bytes} }
+func (b backlog) plus(other backlog) backlog {
+	return backlog{b.count + other.count, b.bytes + other.bytes}
+}
 
-func (b backlog) minus(o backlog) backlog {
-	return backlog{max(0, b.count-o.count), max(0, b.bytes-o.bytes)}
+func (b backlog) minus(other backlog) backlog {
+	return backlog{max(0, b.count-other.count), max(0, b.bytes-other.bytes)}
 }
 
 // backlogOf returns the work needed for a queued record. If the record shows no missing shard, one
@@ -41,8 +43,8 @@ func (r *Repairer) totalBacklog() (total backlog) {
 	return total
 }
 
-// urgencyOf returns the number of shards that a record shows to be missing, beyond the first. It
-// returns 0 for data that cannot be rebuilt.
+// urgencyOf returns the urgency of a queued record, which is its number of missing shards minus
+// one. It returns 0 if no shard is missing or the data cannot be rebuilt.
 func (r *Repairer) urgencyOf(rec *metapb.DataRecord) int {
 	ref, err := shardmove.RefFromRecord(rec)
 	if err != nil {
@@ -103,8 +105,8 @@ func (r *Repairer) advanceSurvey(ctx context.Context, c queueCursor) error {
 	return c.err
 }
 
-// dequeued subtracts a repaired data ID from the measurements of the queue.
-func (q *queueState) dequeued(dataID []byte, work backlog) {
+// recordDequeued subtracts the work for a repaired data ID from the queue's backlog counters.
+func (q *queueState) recordDequeued(dataID []byte, work backlog) {
 	q.remaining, q.length = q.remaining.minus(work), q.length.minus(work)
 	if bytes.Compare(dataID, q.survey.after) <= 0 {
 		q.survey.counted = q.survey.counted.minus(work)

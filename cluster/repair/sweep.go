@@ -208,9 +208,10 @@ func (r *Repairer) unreferencedShards(ctx context.Context, d id.Drive, group uin
 	return unreferenced, nil
 }
 
-// mayBeLastCopy reports whether s belongs to another generation than its record, and fewer than k
-// shards of the record's generation can be found. A group that was revived from a stale replica can
-// reference deleted shards, and only the newer generation then lets `rescue` recover the data.
+// mayBeLastCopy reports whether s may be needed to recover its data. That is the case if s belongs
+// to a different generation from rec, and fewer than k shards of rec's generation can be found. A
+// group that was revived from a stale replica can reference deleted shards. The `rescue` command
+// can then recover the data only from the newer generation.
 func (r *Repairer) mayBeLastCopy(ctx context.Context, rec *metapb.DataRecord, s node.Shard) bool {
 	if rec.GetPlacement() == nil || shardmove.IsSameGeneration(rec, s) {
 		return false

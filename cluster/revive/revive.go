@@ -88,8 +88,9 @@ type LostGroup struct {
 	From id.Drive `json:"from,omitzero"`
 	// Standbys is the number of standbys that are online with intact state.
 	Standbys int `json:"standbys,omitempty"`
-	// FromStandby is set if the replica on From is a standby. LastChange is then the time of the
-	// last change that it has, if known. Later changes are lost, even if they were acknowledged.
+	// FromStandby is set if the replica on From is a standby. In that case, LastChange is the time
+	// of the last change that the standby stored, if known. Later changes are lost, even if they
+	// were acknowledged.
 	FromStandby bool      `json:"from_standby,omitempty"`
 	LastChange  time.Time `json:"last_change,omitzero"`
 	// Gone lists the drives whose replicas will be abandoned.

@@ -11,8 +11,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// ReserveGenerations returns a new generation for each data ID of a group, or 0 if the data has
-// been deleted. Earlier attempts to re-encode the data can no longer succeed afterwards.
+// ReserveGenerations reserves a new generation for each of the given data IDs in a group, and
+// returns the generations. The generation is 0 for data that has been deleted. A reservation
+// invalidates all earlier attempts to re-encode the data.
 func (c Coordinator) ReserveGenerations(ctx context.Context, group uint32, ids [][]byte) ([]uint32, error) {
 	res, err := c.Metadata.Apply(ctx, group, &metapb.Command{NowMs: c.Now().UnixMilli(), Needs: uint32(release.SchemeChanges),
 		Op: &metapb.Command_ReserveGenerations{ReserveGenerations: &metapb.ReserveGenerations{DataIds: ids}}})
@@ -41,8 +42,8 @@ func (c Coordinator) SwapLayout(ctx context.Context, ref fanout.Ref) error {
 	return nil
 }
 
-// CancelReencoding cancels the attempts to re-encode data that have written any of the given shards
-// and can still be swapped in. A shard that is unreferenced afterwards stays so.
+// CancelReencoding cancels any re-encoding attempt that wrote one of the given shards and could
+// still be swapped in. If a shard is unreferenced after the call, it will remain unreferenced.
 func (c Coordinator) CancelReencoding(ctx context.Context, group uint32, shards []node.Shard) error {
 	records, err := LookupRecords(ctx, c.Metadata, group, shards)
 	if err != nil {
@@ -61,7 +62,8 @@ func (c Coordinator) CancelReencoding(ctx context.Context, group uint32, shards 
 	return err
 }
 
-// IsSameGeneration reports whether rec has a layout, and shard s belongs to its generation.
+// IsSameGeneration reports whether shard s belongs to the generation of rec. It returns false if
+// rec has no layout.
 func IsSameGeneration(rec *metapb.DataRecord, s node.Shard) bool {
 	l := rec.GetPlacement().GetLayout()
 	return l != nil && l.Generation == uint32(s.Data.Generation())

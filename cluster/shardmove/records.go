@@ -121,7 +121,7 @@ func LookupRecords(ctx context.Context, m Metadata, group uint32, shards []node.
 		data := shards[i].Data.Base()
 		ids[i] = data[:]
 	}
-	records, err := getData(ctx, m, group, ids)
+	records, err := fetchRecords(ctx, m, group, ids)
 	if err != nil {
 		return nil, err
 	}
@@ -136,7 +136,7 @@ func LookupRecords(ctx context.Context, m Metadata, group uint32, shards []node.
 	if len(superseded) == 0 {
 		return records, nil
 	}
-	garbage, err := getData(ctx, m, group, superseded)
+	garbage, err := fetchRecords(ctx, m, group, superseded)
 	for n, rec := range garbage {
 		if rec.GetPlacement() != nil {
 			records[positions[n]] = rec
@@ -145,7 +145,7 @@ func LookupRecords(ctx context.Context, m Metadata, group uint32, shards []node.
 	return records, err
 }
 
-func getData(ctx context.Context, m Metadata, group uint32, ids [][]byte) ([]*metapb.DataRecord, error) {
+func fetchRecords(ctx context.Context, m Metadata, group uint32, ids [][]byte) ([]*metapb.DataRecord, error) {
 	a, err := m.Query(ctx, group, &metapb.Query{Op: &metapb.Query_GetData{GetData: &metapb.GetData{DataIds: ids}}})
 	if err != nil {
 		return nil, err

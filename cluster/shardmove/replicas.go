@@ -46,14 +46,14 @@ func LedGroups(groups Groups, first, last uint32) (led []uint32) {
 // MoveReplica moves a replica, and cancels the move if its target stays unhealthy for
 // unhealthyTargetTimeout.
 func MoveReplica(ctx context.Context, mover Mover, group uint32, from, to id.Drive, targetHealthy func() bool) error {
-	ctx, cancel := WhileHealthy(ctx, targetHealthy)
+	ctx, cancel := WithTargetHealth(ctx, targetHealthy)
 	defer cancel()
 	return mover.MoveReplica(ctx, group, from, to)
 }
 
-// WhileHealthy returns a context that is canceled when the target of a new replica has been
-// unhealthy for unhealthyTargetTimeout.
-func WhileHealthy(ctx context.Context, targetHealthy func() bool) (context.Context, context.CancelFunc) {
+// WithTargetHealth returns a copy of ctx that is canceled once targetHealthy has returned false for
+// unhealthyTargetTimeout. The target is the drive that receives a new replica.
+func WithTargetHealth(ctx context.Context, targetHealthy func() bool) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {
 		for last := time.Now(); time.Since(last) < unhealthyTargetTimeout && wait.Sleep(ctx, time.Second) == nil; {

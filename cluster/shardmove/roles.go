@@ -25,15 +25,15 @@ func (s *DriveSet) IsMetadata(d id.Drive) bool {
 func (s *DriveSet) AcceptsReplicas(d id.Drive) bool { return s.drives[d].state == cluster.DriveActive }
 
 // UsesRoles reports whether an operator has set the scheme, or the cluster has or once had a
-// metadata drive. Only then do the number of voters and standbys of a group change.
+// metadata drive. If not, the number of voters and standbys in each group stays fixed.
 func (s *DriveSet) UsesRoles() bool {
 	return !s.View.SchemeSet.IsZero() || slices.ContainsFunc(s.View.Drives, func(d cluster.DriveView) bool { return d.Metadata })
 }
 
-// ReplicaTargets returns how many voters each group should have in a cluster that UsesRoles, and
-// how many of its replicas should be on data drives. dataCopies is 0 if no metadata drive stays in
-// the cluster, because all voters are then on data drives.
-func (s *DriveSet) ReplicaTargets() (voters, dataCopies int) {
+// DesiredReplicaCounts returns how many voters each group should have, and how many of its replicas
+// should be on data drives. It applies only if UsesRoles is true. dataCopies is 0 if no metadata
+// drive remains in the cluster, because all voters are then on data drives.
+func (s *DriveSet) DesiredReplicaCounts() (voters, dataCopies int) {
 	metadata, data, paths := 0, 0, map[string]bool{}
 	for i := range s.View.Drives {
 		d := &s.View.Drives[i]
@@ -64,8 +64,8 @@ func (s *DriveSet) ReplicaTargets() (voters, dataCopies int) {
 	return voters, min(data, s.View.Scheme.M+1)
 }
 
-// DrivesPerNode returns the number of staying data drives on each node that has any, in ascending
-// order.
+// DrivesPerNode returns the number of data drives on each node, in ascending order. It counts only
+// drives whose disposition is Staying, and omits nodes that have none.
 func (s *DriveSet) DrivesPerNode() []int {
 	counts, standalone := map[id.Node]int{}, s.hasOneNode()
 	for i := range s.View.Drives {
@@ -114,8 +114,8 @@ func (s *DriveSet) PlanRoles(g *replica.GroupStatus, numVoters, dataCopies int, 
 	})
 }
 
-// ReplacementVoter returns the drive that should take over the group's voter from oldDrive, in a
-// cluster that UsesRoles. The drive may hold a standby of the group.
+// ReplacementVoter returns the drive that should replace oldDrive as a voter of the group. It
+// applies only if UsesRoles is true. The returned drive may already hold a standby of the group.
 func (s *DriveSet) ReplacementVoter(g *replica.GroupStatus, oldDrive id.Drive, accepts func(id.Drive) bool) (best id.Drive, ok bool) {
 	current := Voters(g)
 	others := slices.DeleteFunc(slices.Clone(current), func(d id.Drive) bool { return d == oldDrive })

@@ -36,7 +36,7 @@ func (a *Amount) add(u *metapb.SchemeUsage, s erasure.Scheme) {
 	a.Count, a.Bytes, a.Stored = a.Count+int64(u.Count), a.Bytes+int64(u.Bytes), a.Stored+s.StoredBytes(int64(u.Bytes))
 }
 
-// SchemeAmount is the data that has one scheme.
+// SchemeAmount is the amount of data that is stored with one scheme.
 type SchemeAmount struct {
 	Scheme erasure.Scheme
 	Amount
@@ -79,7 +79,7 @@ func classScheme(u *metapb.SchemeUsage) erasure.Scheme {
 	return erasure.Scheme{K: int(u.K), M: int(u.M)}
 }
 
-// classLength returns a length that belongs to the size class of u.
+// classLength returns a representative data length for the size class of u.
 func classLength(u *metapb.SchemeUsage) int64 { return int64(u.SizeClass) * erasure.SealedChunk }
 
 // IsPending reports whether the data of a class has to be re-encoded under policy p.
@@ -107,8 +107,8 @@ func (u SchemeUsage) ByScheme(p erasure.Policy) []SchemeAmount {
 	return all
 }
 
-// Pending returns the data that has to be re-encoded under policy p, as it is stored before and
-// after re-encoding. The rebalance rate limits the speed at which after.Stored bytes are written.
+// Pending returns the amount of data that has to be re-encoded under policy p, measured before and
+// after re-encoding. The rebalance rate limit applies to the bytes written, which is after.Stored.
 func (u SchemeUsage) Pending(p erasure.Policy) (before, after Amount) {
 	for _, c := range u.Classes {
 		if IsPending(c, p) {
@@ -119,8 +119,8 @@ func (u SchemeUsage) Pending(p erasure.Policy) (before, after Amount) {
 	return before, after
 }
 
-// SmallDataOverhead returns the number of bytes that small data takes because it has fewer data
-// shards than the cluster's scheme. Re-encoding frees them if Policy.FullWidth is set.
+// SmallDataOverhead returns the extra bytes used by small data that is stored with fewer data
+// shards than the cluster's scheme has. Re-encoding frees these bytes if Policy.FullWidth is set.
 func (u SchemeUsage) SmallDataOverhead(p erasure.Policy) (bytes int64) {
 	for _, c := range u.Classes {
 		if !IsPending(c, p) {

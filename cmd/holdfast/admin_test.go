@@ -695,7 +695,7 @@ func TestScrubWait(t *testing.T) {
 	}{
 		"complete":                {true, func(*operations.Status) {}, 0, "completed on all nodes"},
 		"a node restarted":        {true, restarted, 1, "scrub interrupted by a node restart"},
-		"a node does not respond": {false, func(*operations.Status) {}, 1, "1 node did not start the scrub"},
+		"a node does not respond": {false, func(*operations.Status) {}, 1, "cannot start the scrub on 1 node"},
 	} {
 		f := &fakeCluster{allNodesUp: c.allThere, status: func(look int) *operations.Status {
 			s := healthyStatus()

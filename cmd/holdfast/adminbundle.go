@@ -17,9 +17,10 @@ import (
 )
 
 const (
-	// bundleTimeout limits the time to collect from all nodes.
+	// bundleTimeout is the timeout for collecting diagnostics from all nodes.
 	bundleTimeout = 5 * time.Minute
-	// bundleConcurrency is the number of nodes collected at a time. Each takes a few MiB of memory.
+	// bundleConcurrency is the number of nodes that are queried concurrently. Each query uses a few
+	// MiB of memory.
 	bundleConcurrency = 16
 )
 
@@ -109,8 +110,8 @@ func (s *session) writeBundle(ctx context.Context, path string, profileTime time
 	return nil
 }
 
-// collectBundle adds the status and the files of all nodes to the archive. Whatever cannot be
-// fetched is recorded in the manifest, because bundles are needed most when something is broken.
+// collectBundle adds the cluster status and the files of all nodes to the archive. Fetch errors are
+// only recorded in the manifest, because bundles are needed most when something is broken.
 func (s *session) collectBundle(ctx context.Context, archive *bundleArchive, manifest *bundleManifest, profileTime time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, bundleTimeout)
 	defer cancel()

@@ -169,7 +169,7 @@ func (cli *adminCLI) newImportPlanCmd() *cobra.Command {
 					fmt.Fprintf(s.out, "\n%s: the switch requires --force until these settings are fixed\n", all[i].Name)
 				}
 			}
-			// The buckets can be imported even if the credentials may not export users.
+			// Buckets can be imported even if the credentials lack permission to export users.
 			var users *importer.ImportedUsers
 			if err := s.client.getSlow(ctx, "imports/plan/users", url.Values{"source": args[:1]}, &users); err != nil {
 				fmt.Fprintf(s.out, "\nThe users were not compared: %s\n", printable(err.Error()))

@@ -79,8 +79,7 @@ func (s *session) summarizeLostVersions(versions []object.LostVersion, markLost 
 }
 
 // fetchLostVersions scans for unreadable versions and returns the results of all pages. If
-// clusterID is not empty, an unreadable version is also marked as permanently lost if its drives
-// were removed.
+// clusterID is not empty, it also marks unreadable versions on removed drives as permanently lost.
 func (s *session) fetchLostVersions(ctx context.Context, bucket, clusterID string) (*admin.LostPage, error) {
 	all := &admin.LostPage{Versions: []object.LostVersion{}}
 	line := &progressLine{s: s}

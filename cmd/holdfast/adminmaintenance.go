@@ -72,12 +72,13 @@ clients.`,
 		Example: `  holdfast admin rebalance rate 200MiB
   holdfast admin rebalance rate default`,
 		Args: cobra.ExactArgs(1),
-		RunE: cli.withSession(setRate("rebalance/rate")),
+		RunE: cli.withSession(rateSetter("rebalance/rate")),
 	}
 }
 
-// setRate returns a command function that sends its argument to the rate setting at path.
-func setRate(path string) func(context.Context, *session, []string) error {
+// rateSetter returns a command function that changes the rate setting at path to the value of the
+// command's argument.
+func rateSetter(path string) func(context.Context, *session, []string) error {
 	return func(ctx context.Context, s *session, args []string) error {
 		n, err := parseRate(args[0])
 		if err != nil {

@@ -45,7 +45,7 @@ const promptTimeout = time.Minute
 // response within promptTimeout, it returns true, so that the command proceeds as it would in a
 // script.
 //
-// The timeout keeps scripts working that have a terminal but no user, as under "ssh -t". Do not use
+// The timeout is for unattended scripts that run with a terminal, as under "ssh -t". Do not use
 // confirm for a step that destroys data.
 func (p prompter) confirm(ctx context.Context, question string) (bool, error) {
 	fmt.Fprintf(p.out, "If you do not answer within %s, the command continues.\n", formatDuration(promptTimeout))

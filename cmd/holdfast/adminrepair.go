@@ -63,7 +63,7 @@ effect immediately. A lower rate extends the time during which redundancy is red
 		Example: `  holdfast admin repair rate 50MiB
   holdfast admin repair rate default`,
 		Args: cobra.ExactArgs(1),
-		RunE: cli.withSession(setRate("repair/rate")),
+		RunE: cli.withSession(rateSetter("repair/rate")),
 	}
 }
 

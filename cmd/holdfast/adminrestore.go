@@ -149,7 +149,8 @@ func (s *session) checkBucketExistedAt(ctx context.Context, cfg restore.Config) 
 	return err
 }
 
-// fetchBucketCreationTime queries the admin API, which also reports the buckets of other accounts.
+// fetchBucketCreationTime returns the time at which a bucket was created. It uses the admin API,
+// which also lists the buckets of other accounts.
 func (s *session) fetchBucketCreationTime(ctx context.Context, bucket string) (time.Time, error) {
 	var page admin.BucketPage
 	err := s.client.get(ctx, "buckets", url.Values{"prefix": {bucket}}, &page)

@@ -88,7 +88,7 @@ func (cli *adminCLI) newRoleShowCmd() *cobra.Command {
 				return err
 			}
 			_, err = fmt.Fprintf(s.out, "name      %s\narn       %s\ncreated   %s\nsessions  up to %s\npolicies  %s\n\nTrust policy:\n%s\n", r.Name, r.ARN, r.Created,
-				formatDuration(time.Duration(seconds)*time.Second), orDash(r.policyList()), trust.String())
+				formatDuration(time.Duration(seconds)*time.Second), orDash(r.formatNames()), trust.String())
 			return err
 		}),
 	}

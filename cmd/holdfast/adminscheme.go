@@ -78,7 +78,7 @@ With full, all objects use the whole scheme, and the existing small objects are 
 			if s.json {
 				return s.printJSON(&settings)
 			}
-			_, err := fmt.Fprintf(s.out, "Width  %s\n", formatWidth(settings.FullWidth))
+			_, err := fmt.Fprintf(s.out, "Width  %s\n", formatSchemeWidth(settings.FullWidth))
 			return err
 		}),
 	}
@@ -96,7 +96,7 @@ func (s *session) setScheme(ctx context.Context, scheme string, o schemeSetOptio
 		}
 	}
 	if o.dryRun {
-		return s.reportPlan(&plan, "Dry run; no changes were made.")
+		return s.printPlanOrMessage(&plan, "Dry run; no changes were made.")
 	}
 	if plan.Weaker && !o.yes && !s.json { // with --json, the server's error code reaches the script
 		if err := s.confirmWeakerScheme(ctx, &plan); err != nil {
@@ -116,14 +116,14 @@ func (s *session) setScheme(ctx context.Context, scheme string, o schemeSetOptio
 	if !o.wait && result.Count > 0 {
 		message += ` To follow the re-encoding, run "holdfast admin scheme status --watch".`
 	}
-	if err := s.reportPlan(&result, message); err != nil || !o.wait {
+	if err := s.printPlanOrMessage(&result, message); err != nil || !o.wait {
 		return err
 	}
 	return s.waitForScheme(ctx, &result)
 }
 
-// reportPlan prints the plan with --json, and the message otherwise.
-func (s *session) reportPlan(plan *operations.SchemePlan, message string) error {
+// printPlanOrMessage prints the plan as JSON if --json is set. Otherwise it prints the message.
+func (s *session) printPlanOrMessage(plan *operations.SchemePlan, message string) error {
 	if s.json {
 		return s.printJSON(plan)
 	}
@@ -143,8 +143,8 @@ func (s *session) confirmWeakerScheme(ctx context.Context, plan *operations.Sche
 	return err
 }
 
-// waitForScheme shows progress until the change is complete. It fails if another change replaces
-// it, or if only lost data is left.
+// waitForScheme shows progress until the scheme change is complete. It returns an error if another
+// change supersedes this one, or if all data that remains to be re-encoded is lost.
 func (s *session) waitForScheme(ctx context.Context, plan *operations.SchemePlan) error {
 	progress, want := progressLine{s: s}, plan.After.Scheme
 	defer progress.finish()
@@ -155,7 +155,7 @@ func (s *session) waitForScheme(ctx context.Context, plan *operations.SchemePlan
 		case st.Scheme != want:
 			return false, errors.New(printable(fmt.Sprintf("the scheme change to %s was superseded by a concurrent change to %s", want, st.Scheme)))
 		case isBlockedByLostData(st):
-			return false, fmt.Errorf(`cannot re-encode %s: too few shards are left; see "holdfast admin lost"`, formatDataCount(st.Schemes.LeftCount))
+			return false, fmt.Errorf(`cannot re-encode %s: too few shards are left; see "holdfast admin lost"`, formatObjectPartCount(st.Schemes.LeftCount))
 		case s.json:
 			return st.Schemes.Done, s.printJSON(st.Schemes)
 		case st.Schemes.Done:
@@ -167,7 +167,7 @@ func (s *session) waitForScheme(ctx context.Context, plan *operations.SchemePlan
 	})
 }
 
-// isBlockedByLostData reports whether the change is complete except for data that cannot be read.
+// isBlockedByLostData reports whether a scheme change is complete except for unreadable data.
 func isBlockedByLostData(st *operations.Status) bool {
 	s := st.Schemes
 	return s.GroupsLeft == 0 && s.LeftCount > 0 && s.LeftCount <= min(s.Failed, st.Repair.LostData)
@@ -180,7 +180,7 @@ func printSchemePlan(w io.Writer, p *operations.SchemePlan) error {
 	}
 	tolerance := func(name string, pick func(*operations.MayFail) *operations.Tolerance) {
 		if pick(&p.Before.MayFail) != nil && pick(&p.After.MayFail) != nil {
-			row(name, func(o *operations.SchemeOutlook) string { return formatFailureCount(*pick(&o.MayFail)) })
+			row(name, func(o *operations.SchemeOutlook) string { return formatToleratedFailures(*pick(&o.MayFail)) })
 		}
 	}
 	row("Scheme", func(o *operations.SchemeOutlook) string { return o.Scheme })
@@ -197,7 +197,7 @@ func printSchemePlan(w io.Writer, p *operations.SchemePlan) error {
 	if p.Count == 0 {
 		fmt.Fprintf(w, "\nTo re-encode     nothing\n")
 	} else {
-		fmt.Fprintf(w, "\nTo re-encode     %s in %s, written as %s of shards\n", formatBytes(p.Bytes), formatDataCount(p.Count), formatBytes(p.WriteBytes))
+		fmt.Fprintf(w, "\nTo re-encode     %s in %s, written as %s of shards\n", formatBytes(p.Bytes), formatObjectPartCount(p.Count), formatBytes(p.WriteBytes))
 		fmt.Fprintf(w, "Temporary space  up to %s\n", formatBytes(p.TemporaryBytes))
 		fmt.Fprintf(w, "Time             %s at the rebalance rate, longer if the drives are slower\n", formatDuration(time.Duration(p.EtaSeconds)*time.Second))
 	}
@@ -206,21 +206,21 @@ func printSchemePlan(w io.Writer, p *operations.SchemePlan) error {
 	return err
 }
 
-func formatFailureCount(t operations.Tolerance) string {
+func formatToleratedFailures(t operations.Tolerance) string {
 	if reads, writes := max(0, t.Reads), max(0, t.Writes); writes < reads {
 		return fmt.Sprintf("%d for reads, %d for writes", reads, writes)
 	}
 	return strconv.Itoa(max(0, t.Reads))
 }
 
-func formatDataCount(n int64) string {
+func formatObjectPartCount(n int64) string {
 	if n == 1 {
 		return "1 object or part"
 	}
 	return formatCount(n) + " objects or parts"
 }
 
-func formatWidth(full bool) string {
+func formatSchemeWidth(full bool) string {
 	if full {
 		return "full: all objects use the whole scheme"
 	}
@@ -232,7 +232,7 @@ func formatReencoding(st *operations.Status) string {
 	s := st.Schemes
 	var parts []string
 	if s.LeftCount > 0 {
-		parts = append(parts, fmt.Sprintf("%s in %s to re-encode", formatBytes(s.LeftBytes), formatDataCount(s.LeftCount)))
+		parts = append(parts, fmt.Sprintf("%s in %s to re-encode", formatBytes(s.LeftBytes), formatObjectPartCount(s.LeftCount)))
 	}
 	switch {
 	case s.Done:
@@ -282,7 +282,8 @@ func printSchemeSummary(line func(head, text string), st *operations.Status) {
 	printSchemeAdvice(line, s)
 }
 
-// maxSummarySchemes is the number of schemes that "admin status" lists. The weakest come first.
+// maxSummarySchemes is the maximum number of schemes that "admin status" lists. Schemes with the
+// least parity are listed first.
 const maxSummarySchemes = 4
 
 func printSchemeAdvice(line func(head, text string), s *operations.SchemeStatus) {
@@ -302,7 +303,7 @@ func printSchemes(w io.Writer, st *operations.Status) error {
 		return nil
 	}
 	line("Scheme", fmt.Sprintf("%s, with %s per metadata group", st.Scheme, pluralize(s.Replicas, "replica")))
-	line("Width", formatWidth(s.FullWidth))
+	line("Width", formatSchemeWidth(s.FullWidth))
 	line("Re-encoding", formatReencoding(st))
 	if s.LastError != "" {
 		line("Last error", s.LastError)

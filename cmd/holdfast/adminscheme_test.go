@@ -63,7 +63,7 @@ func TestSchemeCommands(t *testing.T) {
 		{"set 4+1", 1, nil, "add --yes to confirm"},
 		{"set 4+1 --json", 1, nil, `"code":"LowerTolerance"`},
 		{"set 4 + 1 --yes", 0, []string{"scheme 4 + 1"}, "The scheme is now"},
-		{"set 4+1 --yes --wait", 1, []string{"scheme 4+1"}, "overwritten with 8+4"},
+		{"set 4+1 --yes --wait", 1, []string{"scheme 4+1"}, "concurrent change to 8+4"},
 		{"width Full", 0, []string{"full width true"}, "all objects use the whole scheme"},
 		{"width by-size", 0, []string{"full width false"}, "fewer data shards"},
 		{"width off", 1, nil, `must be by-size or full, got "off"`},

@@ -74,7 +74,7 @@ Takes effect within seconds. With "default", the rate is 32 MiB/s, or higher if 
 read the fullest drive in half of --scrub-interval.`,
 		Example: "  holdfast admin scrub rate 100MiB\n  holdfast admin scrub rate default",
 		Args:    cobra.ExactArgs(1),
-		RunE:    cli.withSession(setRate("scrub/rate")),
+		RunE:    cli.withSession(rateSetter("scrub/rate")),
 	}
 }
 

@@ -132,7 +132,7 @@ func TestSimulateNamesDecidingStatement(t *testing.T) {
 		t.Errorf("a viewer can read the expected Referer:\n%s", out)
 	}
 	for args, want := range map[string]string{
-		"ann s3:HeadObject photos/a": "It requires s3:GetObject", "ann s3:GetObjekt photos/a": "not an S3 action", "ann s3:GetObject photos": "photos/KEY",
+		"ann s3:HeadObject photos/a": "Specify the action s3:GetObject", "ann s3:GetObjekt photos/a": "not an S3 action", "ann s3:GetObject photos": "photos/KEY",
 		"ann s3:GetObject nothing/a": "does not exist", "anne s3:GetObject photos/a": "No user", "ann s3:DeleteBucket photos/a": "applies to a bucket",
 	} {
 		a := strings.Fields(args)

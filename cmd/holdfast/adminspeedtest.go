@@ -88,8 +88,8 @@ func (s *session) speedtest(ctx context.Context, o diagnostics.Options) error {
 	return errors.Join(printSpeedtest(s.out, &report), err)
 }
 
-// showElapsed shows text until stop is called. On a terminal, it adds the elapsed time. With --json
-// it shows nothing.
+// showElapsed displays text until stop is called. On a terminal, it appends the elapsed time. It
+// displays nothing if --json is set.
 func (p *progressLine) showElapsed(text string) (stop func()) {
 	if !p.s.json {
 		p.show(text)
@@ -160,8 +160,8 @@ func driveSpeedTable(r *diagnostics.Report) *table {
 	return t
 }
 
-// linkSpeedTable omits the working links whose rate was not measured, because a large cluster has
-// thousands.
+// linkSpeedTable returns a table of the network links between nodes. It omits working links whose
+// rate was not measured, because a large cluster has thousands of them.
 func linkSpeedTable(r *diagnostics.Report) *table {
 	t := newTable("FROM", "TO", ">RATE", ">ROUND TRIP", "ERROR")
 	for _, l := range r.Links {

@@ -346,7 +346,7 @@ func driveTable(s *operations.Status, opts statusOptions) *table {
 	return t
 }
 
-// formatDriveType returns the role of a drive, and whether it is on a hard disk.
+// formatDriveType returns the role of a drive, followed by ",hdd" if the drive is on a hard disk.
 func formatDriveType(d *operations.DriveStatus) string {
 	role := "data"
 	if d.Metadata {

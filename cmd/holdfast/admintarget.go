@@ -136,8 +136,8 @@ func (t *targetFiles) marshalSecrets(target *targets.Target) ([]byte, error) {
 	return json.Marshal(s)
 }
 
-// loadS3Keys reads the access key and secret key of an S3 target from a file. Other kinds of target
-// use the variables USER and PASSWORD. Here those variables are only a fallback, because an
+// loadS3Keys reads the access key and secret key of an S3 target from a file. It falls back to the
+// variables USER and PASSWORD, which other kinds of target use. They are tried last because an
 // environment file may use the same names for something else.
 func loadS3Keys(path string) (accessKey, secretKey string, err error) {
 	if accessKey, secretKey, err = secret.LoadKeys(path); err == nil {

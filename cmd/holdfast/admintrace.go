@@ -114,14 +114,14 @@ func printMissingNodes(w io.Writer, missing []operations.MissingNode) {
 	}
 }
 
-// errTraceSilent cancels a trace whose heartbeats have stopped.
-var errTraceSilent = errors.New("the node stopped responding; set --endpoint to another node")
+// errHeartbeatTimeout is the error for a trace that has stopped receiving heartbeats.
+var errHeartbeatTimeout = errors.New("the node stopped responding; set --endpoint to another node")
 
 // followTrace prints events until ctx is done, --for has elapsed or the server ends the stream.
 func (s *session) followTrace(ctx context.Context, o *traceOptions) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	watchdog := time.AfterFunc(getTimeout, func() { cancel(errTraceSilent) })
+	watchdog := time.AfterFunc(getTimeout, func() { cancel(errHeartbeatTimeout) })
 	defer watchdog.Stop()
 	body, err := s.client.openStream(ctx, "trace", o.query())
 	if err == nil {
@@ -141,7 +141,7 @@ func (s *session) followTrace(ctx context.Context, o *traceOptions) error {
 		}
 	}
 	switch cause := context.Cause(ctx); {
-	case errors.Is(cause, errTraceSilent):
+	case errors.Is(cause, errHeartbeatTimeout):
 		return cause
 	case cause != nil:
 		return nil
@@ -152,7 +152,8 @@ func (s *session) followTrace(ctx context.Context, o *traceOptions) error {
 // maxTraceLine is the maximum length in bytes of a line of the trace.
 const maxTraceLine = 1 << 20
 
-// readTraceEvents calls fn for each event. It always returns an error, because a trace has no end.
+// readTraceEvents calls fn for each event in r. It always returns a non-nil error, because a trace
+// stream is not expected to end.
 func readTraceEvents(r io.Reader, fn func(line []byte, e *operations.TraceEvent) error) error {
 	lines := bufio.NewScanner(r)
 	lines.Buffer(nil, maxTraceLine)
@@ -187,8 +188,8 @@ func (s *session) printTraceEvent(line []byte, e *operations.TraceEvent) (err er
 	return err
 }
 
-// formatTraceEntry returns one line for a request. The object comes last, so that its name cannot
-// imitate the other fields.
+// formatTraceEntry formats a request as a single line. The object name comes last, so that a
+// crafted name cannot be mistaken for other fields.
 func formatTraceEntry(e *trace.Entry) string {
 	var details []string
 	if e.MissingAction != "" {
@@ -215,7 +216,7 @@ func formatTraceEntry(e *trace.Entry) string {
 	return printable(strings.Join(fields, "  "))
 }
 
-// traceSummary adds up the requests of a trace.
+// traceSummary accumulates statistics about the requests in a trace.
 type traceSummary struct {
 	requests, failed, dropped int64
 	phases                    trace.Phases

@@ -18,7 +18,7 @@ type policyNames struct {
 	Inline   []string `json:"InlinePolicies"`
 }
 
-func (p policyNames) policyList() string {
+func (p policyNames) formatNames() string {
 	return strings.Join(slices.Concat(p.Attached, p.Inline), ", ")
 }
 
@@ -128,10 +128,10 @@ func (s *session) printUser(u *userDetails) error {
 	}
 	var groups []string
 	for _, g := range u.Groups {
-		groups = append(groups, fmt.Sprintf("%s (%s)", g.Name, cmp.Or(g.policyList(), "no policies")))
+		groups = append(groups, fmt.Sprintf("%s (%s)", g.Name, cmp.Or(g.formatNames(), "no policies")))
 	}
 	_, err := fmt.Fprintf(s.out, "name      %s\narn       %s\ncreated   %s\nstate     %s\npolicies  %s\ngroups    %s\n",
-		u.Name, u.ARN, u.Created, state, orDash(u.policyList()), orDash(strings.Join(groups, ", ")))
+		u.Name, u.ARN, u.Created, state, orDash(u.formatNames()), orDash(strings.Join(groups, ", ")))
 	if err != nil || len(u.Keys) == 0 {
 		return err
 	}

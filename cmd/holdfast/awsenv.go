@@ -27,7 +27,7 @@ func awsCredentialsFromEnv() sigv4.Credentials {
 }
 
 // s3ClientFromEnv returns an S3 client and its region, configured from the standard AWS environment
-// variables. requiredBy is the command or flag that an error message names.
+// variables. requiredBy names the command or flag that needs the client, for use in error messages.
 func s3ClientFromEnv(requiredBy string, maxIdleConns int) (*client.Client, string, error) {
 	region := firstEnv("AWS_REGION", "AWS_DEFAULT_REGION")
 	region = cmp.Or(region, defaultRegion)

@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// maxBundleBytes is the size from which no more nodes are added to a bundle.
+	// maxBundleBytes limits the size of a bundle. Once it is reached, no more nodes are added.
 	maxBundleBytes = 256 << 20
-	// maxBundleNameLen limits the part of a directory's name that comes from the node's name.
+	// maxBundleNameLen is the length to which a node name is truncated in a directory name.
 	maxBundleNameLen = 40
 )
 
@@ -32,8 +32,8 @@ type bundleArchive struct {
 	committed bool
 }
 
-// createBundleArchive creates a private file, and fails if it exists. If path is empty or is a
-// directory, the file is named after the time.
+// createBundleArchive creates a bundle file that only its owner can access. It fails if the file
+// already exists. If path is empty or is a directory, it generates a timestamped file name.
 func createBundleArchive(path string, now time.Time) (*bundleArchive, error) {
 	if filepath.Base(path) == "-" {
 		return nil, errors.New("--file must name a file; a bundle cannot be written to standard output")
@@ -53,7 +53,7 @@ func createBundleArchive(path string, now time.Time) (*bundleArchive, error) {
 	return a, nil
 }
 
-// Write receives the output of the ZIP writer.
+// Write writes the output of the ZIP writer to the file and updates the archive's size.
 func (a *bundleArchive) Write(p []byte) (int, error) {
 	a.size += int64(len(p))
 	return a.file.Write(p)
@@ -77,8 +77,8 @@ func (a *bundleArchive) addJSON(name string, value any) error {
 	return a.add(name, append(text, '\n'))
 }
 
-// addNode adds the files of a node and returns its entry for the manifest. It ignores files with
-// unknown names, so a server cannot choose a path.
+// addNode adds a node's files to the archive and returns the node's manifest entry. It ignores
+// files with unknown names, so that a server cannot write to arbitrary paths in the archive.
 func (a *bundleArchive) addNode(number int, member diagnostics.Member, files diagnostics.NodeFiles) (bundleNode, error) {
 	node := bundleNode{Member: member, Problems: files.Problems, Error: files.Error}
 	if node.Error == "" && a.size >= maxBundleBytes {
@@ -98,8 +98,8 @@ func (a *bundleArchive) addNode(number int, member diagnostics.Member, files dia
 	return node, nil
 }
 
-// bundleDirectory returns a directory name that is safe on every operating system. The number keeps
-// names distinct, and keeps them from being reserved on Windows.
+// bundleDirectory returns a directory name that is safe on every operating system. The numeric
+// prefix makes the name unique and avoids names that are reserved on Windows.
 func bundleDirectory(number int, nodeName string) string {
 	safe := strings.Map(func(r rune) rune {
 		if 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || r == '-' {

@@ -18,7 +18,7 @@ func checkSubcommand(root *cobra.Command, args []string) error {
 	if !cmd.HasSubCommands() || cmd.Runnable() && cmd.ValidateArgs([]string{""}) == nil {
 		return nil
 	}
-	// The flags of the intended command are unknown to the group.
+	// Ignore unknown flags, because they may belong to the subcommand that the user intended.
 	cmd.FParseErrWhitelist.UnknownFlags = true
 	err := cmd.ParseFlags(rest)
 	cmd.FParseErrWhitelist.UnknownFlags = false
@@ -37,9 +37,9 @@ var commandSynonyms = [][]string{
 	{"list", "ls"}, {"create", "add", "new", "make"}, {"delete", "remove", "rm", "del"}, {"show", "status", "info", "get", "describe"},
 }
 
-// suggestCommand returns the command that the user probably meant by name, or nil. It looks for a
-// synonym among the subcommands of group, then for a similar name, and then for a single command
-// with exactly that name at the next levels.
+// suggestCommand returns the command that the user probably meant when typing name, or nil. It
+// searches the subcommands of group for a synonym and then for a similar name. If neither exists,
+// it searches the deeper levels for a unique exact match.
 func suggestCommand(group *cobra.Command, name string) *cobra.Command {
 	if len(name) > maxSuggestionInput {
 		return nil
@@ -83,11 +83,11 @@ type argumentError struct{ problem, usage string }
 
 func (e *argumentError) Error() string { return e.problem + "; usage: " + e.usage }
 
-// nameArgumentsInErrors makes cmd and its subcommands report a wrong number of arguments by name.
-// Cobra reports only the numbers.
-func nameArgumentsInErrors(cmd *cobra.Command) {
+// improveArgumentErrors changes cmd and its subcommands so that their errors name the missing or
+// unexpected arguments. Cobra's own errors report only the argument count.
+func improveArgumentErrors(cmd *cobra.Command) {
 	for _, sub := range cmd.Commands() {
-		nameArgumentsInErrors(sub)
+		improveArgumentErrors(sub)
 	}
 	check := cmd.Args
 	if check == nil {
@@ -105,10 +105,11 @@ func nameArgumentsInErrors(cmd *cobra.Command) {
 	}
 }
 
-// checkArgumentCount returns an *argumentError if args does not match the usage line use. In that
-// line, [NAME] is optional, NAME... can be repeated, and the first flag with a value ends the list.
-func checkArgumentCount(cmd *cobra.Command, use string, args []string) error {
-	_, operands, _ := strings.Cut(use, " ")
+// checkArgumentCount returns an *argumentError if args does not match usageLine. In usageLine,
+// [NAME] is optional and NAME... can be repeated. The positional arguments end at the first flag
+// that takes a value.
+func checkArgumentCount(cmd *cobra.Command, usageLine string, args []string) error {
+	_, operands, _ := strings.Cut(usageLine, " ")
 	var required []string
 	allowed := 0
 	for word := range strings.FieldsSeq(operands) {

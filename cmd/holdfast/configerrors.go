@@ -17,11 +17,11 @@ type errorList []error
 
 func (l *errorList) add(err error) { *l = append(*l, err) }
 
-// join returns the errors as one, or nil if there are none.
+// join combines the errors into a single error. It returns nil if there are none.
 func (l *errorList) join() error { return errors.Join(*l...) }
 
-// listConfigErrors formats errs, and the errors joined in them, as one list. It returns a single
-// error unchanged, and nil if there are none.
+// listConfigErrors flattens errs, including joined errors, and formats them as a list. If there is
+// only one error, it is returned unchanged. If there are none, the result is nil.
 func listConfigErrors(errs ...error) error {
 	all := splitJoined(errors.Join(errs...))
 	if len(all) <= 1 {
@@ -30,7 +30,7 @@ func listConfigErrors(errs ...error) error {
 	var text strings.Builder
 	fmt.Fprintf(&text, "the configuration has %d errors:", len(all))
 	for _, err := range all {
-		text.WriteString("\n  - " + strings.ReplaceAll(server.ExplainPermission(err).Error(), "\n", "\n    "))
+		text.WriteString("\n  - " + strings.ReplaceAll(server.ExplainPermissionError(err).Error(), "\n", "\n    "))
 	}
 	return errors.New(text.String())
 }
@@ -51,8 +51,8 @@ func splitJoined(err error) (all []error) {
 	return all
 }
 
-// setFlag sets a flag from a variable or a configuration file. Unlike the error of flags.Set, its
-// error mentions neither command-line syntax nor package strconv.
+// setFlag sets a flag from an environment variable or a configuration file. Unlike flags.Set, it
+// returns errors that do not mention command-line syntax or package strconv.
 func setFlag(flags *pflag.FlagSet, name, text string) error {
 	err := flags.Set(name, text)
 	var invalid *pflag.InvalidValueError

@@ -53,7 +53,7 @@ type configFileError struct{ error }
 
 func (e configFileError) Unwrap() error { return e.error }
 
-// applySetting sets the flag that one entry of the configuration file names.
+// applySetting sets a flag from one entry of the configuration file.
 func applySetting(flags *pflag.FlagSet, value yamlfile.Entry) error {
 	name := value.Name
 	flag := flags.Lookup(name)

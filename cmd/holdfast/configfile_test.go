@@ -47,7 +47,7 @@ func TestInvalidConfigFileReportsLine(t *testing.T) {
 	for file, want := range map[string]string{
 		"zone: a\nzoen: b\n":             `line 2: unknown setting "zoen" (did you mean "zone"?)`,
 		"log_level: debug\n":             `did you mean "log-level"?`,
-		"zone: a\nzone: b\n":             "given twice (first on line 1",
+		"zone: a\nzone: b\n":             "duplicate key zone (first defined on line 1",
 		"zone: a\n---\n---\nregion: b\n": "line 3: multiple YAML documents",
 		"zone: a\n\tregion: b\n":         "use spaces",
 		"zone = a\n":                     "as NAME: VALUE",
@@ -59,7 +59,7 @@ func TestInvalidConfigFileReportsLine(t *testing.T) {
 		"config: other\n":                 `unknown setting "config"`,
 		"- a\n":                           "--config",
 		"zone: \"unterminated\n":          "--config",
-		"zone: a\nnode-name: M\xfcller\n": "line 2, column 13: the file is not UTF-8",
+		"zone: a\nnode-name: M\xfcller\n": "line 2, column 13: invalid UTF-8",
 	} {
 		if _, err := parseServerFlags(t, file); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", file, err, want)

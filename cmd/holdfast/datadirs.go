@@ -17,10 +17,10 @@ const dataFlag = "data"
 // metadataFlag is the name of the flag that lists the directories of the metadata drives.
 const metadataFlag = "metadata"
 
-// checkDataArgs validates data directories that were given as arguments. flagged holds the values
+// checkDataArgs validates data directories that were given as arguments. flagDirs holds the values
 // of --data. The check is strict, because a stray word, as in "--console true", would otherwise be
-// formatted as a drive.
-func checkDataArgs(args, flagged []string) error {
+// treated as a directory and formatted as a drive.
+func checkDataArgs(args, flagDirs []string) error {
 	for _, arg := range args {
 		switch {
 		case strings.Contains(arg, "://"):
@@ -29,7 +29,7 @@ func checkDataArgs(args, flagged []string) error {
 			return fmt.Errorf("unexpected argument %q; the path of a new data directory must start with / or ./", arg)
 		}
 	}
-	if len(args) > 0 && len(flagged) > 0 {
+	if len(args) > 0 && len(flagDirs) > 0 {
 		return fmt.Errorf("unexpected argument %q: data directories are already set with --data, HOLDFAST_DATA or --config", args[0])
 	}
 	return nil

@@ -13,7 +13,7 @@ import (
 func TestDataDirsRejectJoinedPaths(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, name := range []string{"/a /b /c", "a b c", "a\nb", "/a,/b", "/a;/b", "/a:/b", "/mnt/disk{1,2}", "/mnt/*", `"/a"`, "http://n1/a", "my disk", ""} {
-		if dirs, err := resolveDataDirs([]string{name}); err == nil || !strings.Contains(err.Error(), "repeat --data for each drive") {
+		if dirs, err := resolveDataDirs([]string{name}); err == nil || !strings.Contains(err.Error(), "repeated --data flags") {
 			t.Errorf("%q became %q, %v", name, dirs, err)
 		}
 		if name == "" {

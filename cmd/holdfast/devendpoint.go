@@ -17,7 +17,7 @@ const (
 	// devEndpointFile is the file in --dir that holds the URL of the server. The server locks the
 	// file while it runs, so a file that is stale or was copied from elsewhere has no effect.
 	devEndpointFile = "endpoint"
-	// maxEndpointSize limits the bytes that are read from that file.
+	// maxEndpointSize is the maximum number of bytes read from devEndpointFile.
 	maxEndpointSize = 1024
 )
 
@@ -32,7 +32,8 @@ func publishDevEndpoint(dir, endpoint string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The only other holder can be findDevEndpoint, which releases its lock immediately.
+	// This does not block for long: only findDevEndpoint also takes the lock, and it releases the
+	// lock immediately.
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX); err != nil {
 		return nil, errors.Join(&os.PathError{Op: "lock", Path: path, Err: err}, f.Close())
 	}

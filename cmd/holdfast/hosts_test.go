@@ -45,7 +45,7 @@ func TestHostListsAcceptCommasAndSpaces(t *testing.T) {
 		t.Errorf("%q, %v", n.Join, err)
 	}
 	for want, args := range map[string][]string{
-		"without a scheme":      {"--join", "https://n1:9001", "--advertise", "me"},
+		"without https://":      {"--join", "https://n1:9001", "--advertise", "me"},
 		"HOST or HOST:PORT":     {"--join", "9001", "--advertise", "me"},
 		"a host without a port": {"--join", "n1", "--advertise", "http://n1:9000"},
 	} {

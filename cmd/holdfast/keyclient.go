@@ -21,13 +21,13 @@ import (
 )
 
 const (
-	// keyConcurrency is the number of concurrent requests of a rotation. The server commits
-	// concurrent changes with one fsync, so throughput depends on it.
+	// keyConcurrency is the number of concurrent requests during a key rotation. Concurrency raises
+	// throughput, because the server commits concurrent changes with a single fsync.
 	keyConcurrency = 64
-	// keyRequestTimeout limits one request, including its response body.
+	// keyRequestTimeout is the timeout for one request, including reading the response body.
 	keyRequestTimeout = 2 * time.Minute
-	// A request is attempted up to maxKeyAttempts times, which spans about 25 s and so outlasts a
-	// leader election or the restart of a node.
+	// maxKeyAttempts is the maximum number of attempts per request. The retries take about 25 s,
+	// which is longer than a leader election or a node restart.
 	maxKeyAttempts = 10
 	minKeyBackoff  = 200 * time.Millisecond
 	maxKeyBackoff  = 5 * time.Second
@@ -36,7 +36,8 @@ const (
 	headerSourceKeyPrefix = "X-Amz-Copy-Source-Server-Side-Encryption-Customer-"
 )
 
-// keyConnectionHelp describes the settings that all "holdfast key" commands with a bucket share.
+// keyConnectionHelp describes the connection settings of the "holdfast key" commands that operate
+// on a bucket.
 const keyConnectionHelp = `Set AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY as for the AWS CLI. AWS_REGION,
 AWS_CA_BUNDLE and AWS_SESSION_TOKEN are optional. Profiles are not read.`
 
@@ -50,7 +51,8 @@ type keySession struct {
 	keys           []*seal.CustomerKey
 }
 
-// withKeySession makes cmd call run with a session for the location in its only argument.
+// withKeySession configures cmd to take an S3 location as its only argument, and to call run with
+// a session for that location.
 func withKeySession(cmd *cobra.Command, run func(ctx context.Context, s *keySession) error) *cobra.Command {
 	s := &keySession{}
 	cmd.Args = cobra.ExactArgs(1)
@@ -104,7 +106,8 @@ func (s *keySession) location() string {
 	return printable("s3://" + s.bucket + "/" + s.prefix)
 }
 
-// loadKey reads the key file that a flag specifies. The key is zeroed when the command finishes.
+// loadKey reads a key from the file at path, which is the value of the named flag. The key is
+// zeroed when the command finishes.
 func (s *keySession) loadKey(flag, path string) (*seal.CustomerKey, error) {
 	switch {
 	case path == "":
@@ -187,8 +190,8 @@ func (s *keySession) call(ctx context.Context, method string, query url.Values, 
 	return nil
 }
 
-// scan calls visit for each page of the incomplete uploads, and then for each page of the versions.
-// In this order, an upload that is completed during the scan cannot be missed. It fails if a prefix
+// scan calls visit for each page of incomplete uploads, and then for each page of versions. This
+// order ensures that an upload completed during the scan is not missed. scan fails if the prefix
 // matches nothing, because a mistyped prefix would otherwise make any key appear to be unused.
 func (s *keySession) scan(ctx context.Context, header http.Header, visit func(*customerkey.UsagePage) error) error {
 	matched := 0

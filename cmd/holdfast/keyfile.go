@@ -56,8 +56,8 @@ func readKeyFile(path string) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(f, keyfile.MaxSize))
 }
 
-// parseKeyFile parses the content of a key file. Exactly 32 bytes are always the key itself, as for
-// "aws s3 cp". No encoding of a key is that short, so the forms cannot be confused.
+// parseKeyFile parses the content of a key file. Content of exactly 32 bytes is used as the raw
+// key, as in "aws s3 cp". This is unambiguous because every encoded key is longer.
 func parseKeyFile(content []byte) (*seal.CustomerKey, error) {
 	if len(content) == customerKeySize {
 		return customerKeyFromBytes(content)

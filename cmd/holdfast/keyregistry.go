@@ -34,7 +34,7 @@ permission s3:ManageCustomerKeys.
 	cmd.Flags().StringVar(&name, "name", "", keyNameUsage)
 	pathVar(cmd.Flags(), &file, "file", "", "key `file` (required)")
 	return withKeySession(cmd, func(ctx context.Context, s *keySession) error {
-		name, err := checkKeyNameFlag(name)
+		name, err := parseKeyNameFlag(name)
 		if err != nil {
 			return err
 		}
@@ -61,7 +61,7 @@ write to the bucket. This cannot be undone. It requires the permission s3:Manage
 	}
 	cmd.Flags().StringVar(&name, "name", "", keyNameUsage)
 	return withKeySession(cmd, func(ctx context.Context, s *keySession) error {
-		name, err := checkKeyNameFlag(name)
+		name, err := parseKeyNameFlag(name)
 		if err != nil {
 			return err
 		}
@@ -101,7 +101,7 @@ func newKeyListCmd() *cobra.Command {
 	})
 }
 
-func checkKeyNameFlag(name string) (string, error) {
+func parseKeyNameFlag(name string) (string, error) {
 	if name = strings.TrimSpace(name); name == "" {
 		return "", errors.New("--name is required: specify the name of the key, such as backup-2027")
 	}
@@ -111,12 +111,12 @@ func checkKeyNameFlag(name string) (string, error) {
 	return name, nil
 }
 
-func (s *keySession) changeKeys(ctx context.Context, query url.Values, header http.Header, done string) error {
+func (s *keySession) changeKeys(ctx context.Context, query url.Values, header http.Header, heading string) error {
 	var list customerkey.List
 	if err := s.call(ctx, http.MethodPost, query, header, &list); err != nil {
 		return err
 	}
-	return s.printKeyList(&list, done)
+	return s.printKeyList(&list, heading)
 }
 
 func (s *keySession) printKeyList(list *customerkey.List, heading string) error {

@@ -18,8 +18,8 @@ import (
 	"holdfast/seal"
 )
 
-// maxRotationProblems is the maximum number of refused versions, and of uploads, that a report
-// lists individually.
+// maxRotationProblems limits the length of the two lists in a rotation report: rejected versions
+// and incomplete uploads.
 const maxRotationProblems = 100
 
 // rotationReport is the result of "holdfast key rotate" and "holdfast key label".
@@ -29,7 +29,7 @@ type rotationReport struct {
 	OtherKey    int64 `json:"otherKey"`
 	Refused     int64 `json:"refused"`
 	NotSSEC     int64 `json:"notSSEC"`
-	// UploadCount is the number of incomplete uploads that use the old key, or might.
+	// UploadCount is the number of incomplete uploads that use or may use the old key.
 	UploadCount int64             `json:"uploadCount"`
 	Uploads     []rotationProblem `json:"uploads"`
 	Problems    []rotationProblem `json:"problems"` // refused versions
@@ -107,7 +107,7 @@ permissions as "holdfast key rotate", and versions under retention or legal hold
 	})
 }
 
-// rotation is one pass over the versions of a bucket.
+// rotation holds the state of one key rotation pass over the versions in a bucket.
 type rotation struct {
 	*keySession
 	header    http.Header
@@ -130,7 +130,7 @@ func (s *keySession) rotate(ctx context.Context, oldKey, newKey *seal.CustomerKe
 	if ctx.Err() != nil {
 		err = errors.New("interrupted")
 	}
-	if err != nil && r.report.checked() == 0 {
+	if err != nil && r.report.numChecked() == 0 {
 		return err
 	}
 	r.report.Finished = err == nil
@@ -150,8 +150,9 @@ func (s *keySession) rotate(ctx context.Context, oldKey, newKey *seal.CustomerKe
 	return nil
 }
 
-// run rotates the versions while it lists them. The first request is always a listing that only
-// Holdfast supports. This matters because another store could treat a rotation as an empty upload.
+// run lists the versions and rotates their keys concurrently. The first request is always a listing
+// that only Holdfast supports, because another store could mistake a rotation request for an empty
+// upload.
 func (r *rotation) run(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(keyConcurrency)
@@ -173,7 +174,8 @@ func (r *rotation) run(ctx context.Context) error {
 	return cmp.Or(group.Wait(), err)
 }
 
-// needsRotation reports whether u is a version that must be rotated. Otherwise it counts u.
+// needsRotation reports whether u is a version whose key must be rotated. If not, it records u in
+// the report.
 func (r *rotation) needsRotation(u *customerkey.Use, newName string) bool {
 	pending := u.OpensWithSourceKey && (!r.labelOnly || u.KeyName != newName || u.Claimed)
 	if pending && u.UploadID == "" {
@@ -187,7 +189,7 @@ func (r *rotation) needsRotation(u *customerkey.Use, newName string) bool {
 				report.Uploads = appendProblem(report.Uploads, u, u.Untested)
 			}
 		case u.Untested != "":
-			report.refuse(u, u.Untested)
+			report.addRefusal(u, u.Untested)
 		case u.OpensWithKey:
 			report.AlreadyDone++
 		default:
@@ -206,7 +208,7 @@ func (r *rotation) rotateVersion(ctx context.Context, u *customerkey.Use) error 
 		r.record(func(report *rotationReport) { report.Rotated++ })
 	case client.IsCode(err, "NoSuchKey", "NoSuchVersion"): // deleted since it was listed
 	case client.IsCode(err, "AccessDenied", "InvalidRequest", "OperationAborted", "ConditionalRequestConflict") && errors.As(err, &response):
-		r.record(func(report *rotationReport) { report.refuse(u, response.Message) })
+		r.record(func(report *rotationReport) { report.addRefusal(u, response.Message) })
 	default:
 		return fmt.Errorf("%s: %w", printable(u.Key), err)
 	}
@@ -220,7 +222,7 @@ func (r *rotation) record(update func(*rotationReport)) {
 	update(&r.report)
 	r.progress.show(func() string {
 		rate := int64(float64(r.report.Rotated) / time.Since(r.progress.start).Seconds())
-		return fmt.Sprintf("Checked %s: %s %s (%s per second), %s refused", pluralize(r.report.checked(), "version"),
+		return fmt.Sprintf("Checked %s: %s %s (%s per second), %s refused", pluralize(r.report.numChecked(), "version"),
 			formatCount(r.report.Rotated), r.verb(), formatCount(rate), formatCount(r.report.Refused))
 	})
 }
@@ -232,11 +234,11 @@ func (r *rotation) verb() string {
 	return "rotated"
 }
 
-func (r *rotationReport) checked() int64 {
+func (r *rotationReport) numChecked() int64 {
 	return r.Rotated + r.AlreadyDone + r.OtherKey + r.Refused + r.NotSSEC
 }
 
-func (r *rotationReport) refuse(u *customerkey.Use, reason string) {
+func (r *rotationReport) addRefusal(u *customerkey.Use, reason string) {
 	r.Refused++
 	r.Problems = appendProblem(r.Problems, u, reason)
 }

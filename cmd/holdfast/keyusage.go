@@ -135,8 +135,8 @@ func (s *keySession) collectKeyUsage(ctx context.Context, key *seal.CustomerKey)
 	return report, err
 }
 
-// usageRows returns a row for each registered key, followed by the names that only other sites
-// have registered.
+// usageRows returns a row for each registered key, followed by a row for each key name that is
+// registered only at other sites.
 func usageRows(registry *customerkey.List, byName map[string]keyTotals) []namedKeyUsage {
 	rows := []namedKeyUsage{}
 	for _, k := range registry.Keys {

@@ -70,6 +70,6 @@ Clients can supply their own encryption key with each request (SSE-C), which Hol
 	root.AddCommand(newComposeCmd())
 	root.Version = versionLine()
 	root.SetVersionTemplate("{{.Version}}\n")
-	nameArgumentsInErrors(root)
+	improveArgumentErrors(root)
 	return root
 }

@@ -270,7 +270,7 @@ func TestDevPersistsDriveCount(t *testing.T) {
 // created.
 func TestServerRejectsInvalidFlags(t *testing.T) {
 	for want, args := range map[string][]string{
-		"repeat --data for each drive": {"--data", "/mnt/a,/mnt/b"},
+		"repeated --data flags":        {"--data", "/mnt/a,/mnt/b"},
 		`--data "" is not a directory`: {"--data", ""},
 		"is specified twice":           {"--data", "/mnt/a", "--data", "/mnt/a/"},
 		"a host without a port":        {"--data", "/mnt/a", "--join", "n1", "--advertise", "n2:9001"},

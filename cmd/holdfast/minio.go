@@ -11,15 +11,17 @@ import (
 	"holdfast/internal/secret"
 )
 
-// This file lets the image replace MinIO's in an existing service definition.
+// This file lets the Holdfast image replace the MinIO image in an existing service definition.
 
-// MinIO's variables for the root credentials. With the suffix _FILE, each names a file instead.
+// MinIO's environment variables for the root credentials. Each has a variant with the suffix _FILE
+// that specifies a file instead.
 const (
 	minioEnvUser     = "MINIO_ROOT_USER"
 	minioEnvPassword = "MINIO_ROOT_PASSWORD"
 )
 
-// trimMinIOCommand removes the program name from "minio server", which MinIO's image also accepts.
+// trimMinIOCommand removes the leading "minio" if args starts with "minio server". MinIO's image
+// accepts the command with or without the program name.
 func trimMinIOCommand(args []string) []string {
 	if len(args) > 1 && args[0] == "minio" && args[1] == "server" {
 		return args[1:]
@@ -49,8 +51,9 @@ func loadMinIOCredentials() (secret.Root, error) {
 	return root, nil
 }
 
-// readMinIOVariable returns the content of the file that name_FILE specifies, or else the value of
-// name. A relative file name refers to a Docker secret, if one exists.
+// readMinIOVariable returns the value of the named environment variable. If the variable's _FILE
+// variant is set, it returns the content of that file instead. A relative file name refers to the
+// Docker secret with that name, if one exists.
 func readMinIOVariable(name string) (string, error) {
 	file := os.Getenv(name + "_FILE")
 	if file == "" {
@@ -70,8 +73,8 @@ func readMinIOVariable(name string) (string, error) {
 	return value, nil
 }
 
-// minioEnvAdvice pairs prefixes of MinIO's variables with the way to get the same result. The first
-// match applies.
+// minioEnvAdvice maps prefixes of MinIO's environment variables to advice on the Holdfast
+// equivalent. The first matching prefix is used.
 var minioEnvAdvice = [][2]string{
 	{"MINIO_ACCESS_KEY", "set HOLDFAST_ROOT_USER instead"},
 	{"MINIO_SECRET_KEY", "set HOLDFAST_ROOT_PASSWORD instead"},

@@ -24,7 +24,7 @@ func TestReadPolicyReportsErrorPosition(t *testing.T) {
 		"{\n  \"Version\": \"2012-10-17\",\n}": "line 3, column 1: invalid JSON",
 		"{\n  “Version”: 1}":                   "line 2, column 3: invalid JSON",
 		"{“a”: 1}":                             "use straight quotes",
-		"{\"Sid\": \"M\xfcller\"}":             "line 1, column 11: the file is not UTF-8",
+		"{\"Sid\": \"M\xfcller\"}":             "line 1, column 11: invalid UTF-8",
 		"{} {}":                                "line 1, column 4",
 		"{\"a\":":                              "invalid JSON: unexpected end",
 		" \n":                                  "the file is empty",

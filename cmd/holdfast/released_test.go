@@ -57,7 +57,7 @@ func TestReleasedDataOpens(t *testing.T) {
 				if err := finishUpgrade(t.Context(), c); err != nil { // enables the newer formats and behavior
 					return err
 				}
-				o, err := set.Put(t.Context(), c, "open", "later", 300_000)
+				o, err := set.PutSSEC(t.Context(), c, "open", "later", 300_000)
 				later = append(later, o)
 				return err
 			})

@@ -36,7 +36,7 @@ func checkReleasedLevel(ctx context.Context, s *set.Set, c *set.Client) error {
 func checkReleasedStarts(s *set.Set, dir string) error {
 	var errs []error
 	for drive, old := range s.Starts {
-		got, err := set.ReadStart(filepath.Join(dir, drive))
+		got, err := set.ReadStartTokens(filepath.Join(dir, drive))
 		switch {
 		case err != nil:
 			errs = append(errs, err)

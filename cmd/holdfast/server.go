@@ -69,7 +69,9 @@ Durations: 30s, 15m, 12h, 7d.`,
   # with your own certificate, and a reverse proxy that terminates TLS
   holdfast server --tls-cert cert.pem --tls-key key.pem --trusted-proxy 10.0.0.0/8 …`,
 		Args: cobra.ArbitraryArgs,
-		RunE: func(cmd *cobra.Command, args []string) error { return server.ExplainPermission(f.serve(cmd, args)) },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return server.ExplainPermissionError(f.serve(cmd, args))
+		},
 	}
 	flags := cmd.Flags()
 	flags.StringArrayVar(&f.data, dataFlag, nil, "data `directory`, one per drive; repeatable")
@@ -136,15 +138,15 @@ func (f *serverFlags) config(args []string) (server.Config, error) {
 	if isCluster || secretFile != "" || os.Getenv(envSecret) != "" { // otherwise the server generates one
 		cfg.Secret, err = loadClusterSecret(secretFile)
 		if secretFile == "" && os.Getenv(envSecret) == "" {
-			err = cmp.Or(generatedSecretError(cfg.Data), err)
+			err = cmp.Or(checkNoGeneratedSecret(cfg.Data), err)
 		}
 		errs.add(err)
 	}
 	return cfg, errs.join()
 }
 
-// checkConsoleAddress validates --console-address. MinIO's usual console port is the default port
-// for traffic between nodes.
+// checkConsoleAddress validates --console-address. In a cluster, its port must differ from the peer
+// port. A conflict is likely, because MinIO's usual console port is Holdfast's default peer port.
 func (f *serverFlags) checkConsoleAddress(isCluster bool) error {
 	_, port, err := net.SplitHostPort(f.consoleAddress)
 	if err != nil {
@@ -211,7 +213,8 @@ func credentialsFromEnv() (user, password string) {
 	return unquote(os.Getenv(secret.EnvUser)), strings.TrimSpace(os.Getenv(secret.EnvPassword))
 }
 
-// loadSecretForDrives is like loadClusterSecret, but falls back to the generated secret on drives.
+// loadSecretForDrives is like loadClusterSecret, but falls back to the generated secret that is
+// stored on the given drives.
 func loadSecretForDrives(file string, drives []string) (secret.Cluster, error) {
 	if file == "" && os.Getenv(envSecret) == "" {
 		if s := keyring.LoadGeneratedSecret(vfs.OS{}, drives); !s.IsZero() {
@@ -225,9 +228,10 @@ func loadSecretForDrives(file string, drives []string) (secret.Cluster, error) {
 // name.
 const envSecret = envPrefix + "CLUSTER_SECRET"
 
-// generatedSecretError returns an error if a single server that generated its secret is started as
-// a cluster node without it. A new secret would not open its drives.
-func generatedSecretError(dataDirs []string) error {
+// checkNoGeneratedSecret returns an error if a data directory contains a secret that was generated
+// by a standalone server. The server must keep using that secret as a cluster node, because a new
+// secret would not open its drives.
+func checkNoGeneratedSecret(dataDirs []string) error {
 	for _, dir := range dataDirs {
 		if path := filepath.Join(dir, keyring.SecretFileName); fileExists(path) {
 			return fmt.Errorf("--cluster-secret-file is required in a cluster; copy %s to every node and pass its path", path)

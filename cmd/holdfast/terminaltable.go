@@ -6,7 +6,8 @@ import (
 	"unicode"
 )
 
-// style is the parameter of an ANSI "select graphic rendition" sequence. The empty style is plain.
+// style is the parameter of an ANSI "select graphic rendition" sequence. An empty style means plain
+// text.
 type style string
 
 const (
@@ -20,7 +21,7 @@ const (
 	// minWrapWidth is the width below which a cell is not wrapped, so that "3 min 20 s" stays on
 	// one line.
 	minWrapWidth = 20
-	// overflowIndent precedes the cells for which a row has no room.
+	// overflowIndent is the indentation for cells that do not fit on their row's line.
 	overflowIndent = "    "
 )
 
@@ -131,8 +132,8 @@ func (t *terminalTable) paint(text string, s style) string {
 	return "\x1b[" + string(s) + "m" + text + "\x1b[0m"
 }
 
-// cellStyle returns the color of a cell. Only columns that report a condition are colored, so an
-// object named "failed" is not.
+// cellStyle returns the color of a cell. Only status columns are colored, so that an object named
+// "failed", for example, is not highlighted.
 func cellStyle(header, cell string) style {
 	switch header {
 	case "ERROR", "LAST ERROR", "PROBLEMS":

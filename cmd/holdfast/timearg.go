@@ -22,7 +22,8 @@ accepted only if it is the local zone.`
 const (
 	// clockPattern splits a time into date, hour, minute, second, fraction, AM or PM, and the rest.
 	clockPattern = `(?i)^(.+?)(?:T|:|,? (?:at )?)(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d{1,9}))?)?(?: ?([AP]M)\b)?(.*)$`
-	// trailingYearPattern matches a year after the clock, before or after the zone, as date prints it.
+	// trailingYearPattern matches a year that follows the time of day, as in the output of date(1).
+	// The year may come before or after the zone.
 	trailingYearPattern = `^(|.*?[^ ]) (\d{4})( .*|)$`
 	// offsetPattern matches a UTC offset. It skips the zone name that Go, Java and JavaScript add.
 	offsetPattern = `(?i)^(?:UTC|GMT)?([+-])(2[0-3]|[01]?\d)(?::?([0-5]\d))?(?: [A-Z]{3,5}| [+-]\d+| \(.*\)|\[.*\])?$`
@@ -67,14 +68,14 @@ func parseTimeArg(arg string, now time.Time) (time.Time, error) {
 	return t, nil
 }
 
-func trimEnclosing(text, first, last string) string {
-	if strings.HasPrefix(text, first) && strings.HasSuffix(text, last) {
-		return text[len(first) : len(text)-len(last)]
+func trimEnclosing(text, prefix, suffix string) string {
+	if strings.HasPrefix(text, prefix) && strings.HasSuffix(text, suffix) {
+		return text[len(prefix) : len(text)-len(suffix)]
 	}
 	return text
 }
 
-// submatches returns the match of pattern in text and its groups, or nil.
+// submatches compiles pattern and returns the result of FindStringSubmatch on text.
 func submatches(pattern, text string) []string {
 	return regexp.MustCompile(pattern).FindStringSubmatch(text)
 }
@@ -143,8 +144,8 @@ func parseDate(text string) (time.Time, error) {
 	return time.Time{}, errTimeSyntax
 }
 
-// applyZone returns the instant at which clocks in the named zone show the date and time of wall,
-// which is in UTC. An empty zone means local time.
+// applyZone interprets the date and time of wall in the named zone. The location of wall must be
+// UTC. An empty zone means local time.
 func applyZone(wall time.Time, zone string, local *time.Location) (time.Time, error) {
 	if m := submatches(offsetPattern, zone); m != nil {
 		offset := digitsValue(m[2])*3600 + digitsValue(m[3])*60
@@ -181,13 +182,13 @@ func applyZone(wall time.Time, zone string, local *time.Location) (time.Time, er
 	}
 }
 
-// withOffset returns the instant at which clocks that are offset seconds ahead of UTC show wall.
+// withOffset interprets the date and time of wall in a fixed zone, offset seconds east of UTC.
 func withOffset(wall time.Time, offset int) time.Time {
 	return wall.Add(-time.Duration(offset) * time.Second).In(time.FixedZone("", offset))
 }
 
-// matchingInstants returns the instants at which clocks in zone show wall, earliest first. Around a
-// change to or from daylight saving time, there can be none or two.
+// matchingInstants returns the instants whose local time in zone equals wall, earliest first.
+// Around a daylight saving time transition, there can be zero or two such instants.
 func matchingInstants(wall time.Time, zone *time.Location) (all []time.Time) {
 	for _, days := range []int{-1, 1} {
 		_, offset := wall.AddDate(0, 0, days).In(zone).Zone()
@@ -199,7 +200,8 @@ func matchingInstants(wall time.Time, zone *time.Location) (all []time.Time) {
 	return all
 }
 
-// startOfDay returns the first instant in zone of the given day, which is midnight UTC.
+// startOfDay returns the first instant of a calendar day in zone. The day argument specifies the
+// date as midnight UTC.
 func startOfDay(day time.Time, zone *time.Location) time.Time {
 	if all := matchingInstants(day, zone); len(all) > 0 {
 		return all[0]

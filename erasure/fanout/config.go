@@ -84,8 +84,8 @@ const (
 	// wait is extended by slowDriveGraceFraction of the time that the write has taken.
 	slowDriveGrace         = 500 * time.Millisecond
 	slowDriveGraceFraction = 0.5
-	// rotationalGrace replaces slowDriveGrace for a write to hard disks. A healthy hard disk can be
-	// that far behind the others, and abandoning its shard would add a repair to its load.
+	// rotationalGrace replaces slowDriveGrace for a write to hard disks. A healthy hard disk can
+	// lag the others by this much, and abandoning its shard would add a repair to its load.
 	rotationalGrace = 3 * time.Second
 	// rotationalHedgeMin and rotationalHedgeMax replace hedgeMin and hedgeMax for a read from hard
 	// disks. Their latency varies from microseconds for a cached block to hundreds of milliseconds

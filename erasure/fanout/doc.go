@@ -61,10 +61,11 @@
 //
 // # Hard disks
 //
-// A busy hard disk is not a slow drive. If any shard of a request is on a hard disk, the grace
-// period of a write and the limits of the hedge delay are longer (see rotationalGrace), and the
-// delay restarts whenever the disk completes another read. Get also announces its last stripe to
-// the drives, so that they can read several blocks per seek.
+// Hard disks get longer timeouts, so that a busy disk is not mistaken for a slow drive. If any
+// shard of a request is on a hard disk, the write grace period and the hedge delay limits are
+// increased (see rotationalGrace). The hedge delay also restarts whenever the disk completes
+// another read. Get passes the end of its range to the drives as a hint, so that they can read
+// several blocks per seek.
 //
 // # Errors
 //

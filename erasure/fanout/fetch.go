@@ -14,7 +14,7 @@ type span struct{ from, to int }
 
 func (s span) empty() bool            { return s.from >= s.to }
 func (s span) covers(other span) bool { return s.from <= other.from && other.to <= s.to }
-func (s span) hull(other span) span {
+func (s span) union(other span) span {
 	if s.empty() {
 		return other
 	}
@@ -175,7 +175,7 @@ func (st *stripeFetch) start() {
 	direct := st.quota == 0
 	for i := range st.want {
 		if !st.want[i].empty() {
-			st.decodeSpan = st.decodeSpan.hull(st.want[i])
+			st.decodeSpan = st.decodeSpan.union(st.want[i])
 			direct = direct && st.g.shards[i].isPreferred()
 		}
 	}

@@ -36,8 +36,9 @@ func (h *healthTracker) forDrive(d id.Drive) *driveHealth {
 	return v.(*driveHealth)
 }
 
-// statusPeriod is the number of requests between two queries of a drive's status. The status of a
-// remote drive is unknown at first, and the query is too expensive to repeat for each request.
+// statusPeriod is the number of requests between queries of a drive's status. The query must be
+// repeated because a remote drive's status is initially unknown, but it is too expensive to run for
+// every request.
 const statusPeriod = 64
 
 // isRotational reports whether the drive is on a hard disk.

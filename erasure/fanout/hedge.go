@@ -30,9 +30,9 @@ func (st *stripeFetch) hedge() (next time.Duration) {
 	return next
 }
 
-// timeUntilLate returns how much longer a read that has already waited may take. A hard disk that
-// completes other reads is working through its queue, so the threshold counts from its last
-// completed read, up to a total wait of hedgeMax.
+// timeUntilLate returns the time remaining until the read counts as late. A hard disk that is
+// completing other reads is busy rather than stuck, so the threshold is measured from its last
+// completed read. The total wait is then limited to hedgeMax.
 func (r *blockRead) timeUntilLate(waited, threshold time.Duration) time.Duration {
 	last := r.g.shards[r.shard].health.lastRead.Load()
 	if last == nil {

@@ -181,7 +181,7 @@ func (p *putOp) deleteAllShards(ctx context.Context, drives []id.Drive) {
 	}
 }
 
-// uncertainShard is a shard whose Commit failed, but which may nevertheless be durable.
+// uncertainShard is a shard that may be durable even though its Commit failed.
 type uncertainShard struct {
 	drive node.Drive
 	shard node.Shard

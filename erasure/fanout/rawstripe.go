@@ -160,8 +160,8 @@ func (s *RawStripe) decodeByMajority() (data []byte, v Verdict, ok bool) {
 	return data, v, err == nil
 }
 
-// Decode returns the data of the stripe for a caller that cannot verify it. The result ok is false
-// if the blocks are inconsistent and the corrupt ones cannot be identified.
+// Decode returns the data of the stripe. It is for callers that cannot verify the data themselves.
+// ok is false if the blocks are inconsistent and the corrupt ones cannot be identified.
 func (s *RawStripe) Decode() (data []byte, v Verdict, ok bool) { return s.decodeUnambiguous(true) }
 
 // decodeUnambiguous returns the data of the stripe if only one decoding is possible. This is the

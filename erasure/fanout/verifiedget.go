@@ -8,14 +8,15 @@ import (
 	"holdfast/internal/kind"
 )
 
-// maxLateVerifiedReads is the number of late reads on a drive at which GetVerified fails without
-// trying. It cannot avoid a hung drive as Get does, and each attempt would leave a read behind.
+// maxLateVerifiedReads limits the outstanding late reads on a drive. At this limit, GetVerified
+// fails immediately. Unlike Get, it cannot skip a hung drive, so each attempt would add another
+// blocked read.
 const maxLateVerifiedReads = 16 * maxStuck
 
 // GetVerified passes all of the data to sink in order, like Get. It bypasses the cache and reads
-// every shard that has a drive. A stripe reaches sink only if all of these blocks are readable and
-// consistent, so the result contradicts no stored shard. If they are inconsistent, the error wraps
-// erasure.ErrInconsistentShards.
+// every stored shard. A stripe reaches sink only if all of its stored blocks are readable and
+// consistent, so the result matches every stored shard. If the blocks are inconsistent, the error
+// wraps erasure.ErrInconsistentShards.
 func (f *Fanout) GetVerified(ctx context.Context, ref Ref, sink func(b []byte) error) error {
 	if err := ref.validate(); err != nil || ref.Layout.Length == 0 {
 		return err
@@ -55,8 +56,8 @@ func (f *Fanout) GetVerified(ctx context.Context, ref Ref, sink func(b []byte) e
 	})
 }
 
-// verifiedBlocks returns the blocks of a stripe that was read whole, including all data blocks. It
-// fails unless the expected number of blocks have arrived and are consistent.
+// verifiedBlocks returns the blocks of a fully read stripe, reconstructing any missing data blocks.
+// It fails unless the expected number of blocks have arrived and are consistent.
 func (st *stripeFetch) verifiedBlocks(expected int) ([][]byte, error) {
 	g := st.g
 	read, arrived := make([][]byte, len(g.shards)), 0
@@ -71,7 +72,8 @@ func (st *stripeFetch) verifiedBlocks(expected int) ([][]byte, error) {
 	if arrived < expected {
 		return nil, kind.New(kind.Unavailable, "only %d of %d blocks are readable", arrived, expected)
 	}
-	// Decode the missing data blocks and all further blocks from the first K.
+	// Use the first K available blocks to reconstruct the missing data blocks. Also reconstruct the
+	// other available blocks, for comparison.
 	blocks, want, sources := make([][]byte, len(read)), make([]bool, len(read)), 0
 	for i, b := range read {
 		switch {

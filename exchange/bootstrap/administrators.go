@@ -10,9 +10,9 @@ import (
 	"holdfast/identity/policy"
 )
 
-// The file names users and groups that may already exist, and any IAM administrator can change them
-// until they are promoted. A promotion is therefore applied only if the file lists all credentials
-// that would gain from it.
+// The users and groups in the bootstrap file may already exist, and any IAM administrator can
+// modify them until they are promoted to administrators. A promotion is therefore applied only if
+// the file lists all credentials that would gain administrative permissions.
 
 func isAdministrative(arn string) bool {
 	c, _ := policy.FindCanned(arn)
@@ -23,7 +23,8 @@ func unlistedError(format string, args ...any) error {
 	return &access.Error{Code: access.CodeInvalidInput, Message: fmt.Sprintf(format, args...)}
 }
 
-// listedUser returns the file's entry for a user, or the zero value. Names ignore case.
+// listedUser returns the bootstrap file's entry for a user, or the zero value if there is none.
+// Names are case-insensitive, and entries whose names differ only in case are merged.
 func (a *Applier) listedUser(name string) (all User) {
 	for listed, u := range a.file.Users {
 		if strings.EqualFold(listed, name) {
@@ -33,8 +34,8 @@ func (a *Applier) listedUser(name string) (all User) {
 	return all
 }
 
-// checkPromotion returns an error unless the file lists all keys of a user, or all members of a
-// group and their keys.
+// checkPromotion returns an error if e cannot safely be made an administrator. For a user, the file
+// must list all of the user's keys. For a group, it must list all members and their keys.
 func (a *Applier) checkPromotion(ctx context.Context, e *access.Entity) error {
 	if e.Kind == access.User {
 		return a.checkKeysListed(ctx, e.Account, e.Name)

@@ -71,7 +71,8 @@ type Applier struct {
 	S3     *client.Client // authenticated as root
 	Users  Users
 	Quotas Quotas
-	// Metadata records the files of release 0.2.0, and Node is the ID of this node. See isLegacy.
+	// Metadata stores the hashes of bootstrap files from release 0.2.0, and Node is the ID of this
+	// node. See isLegacy.
 	Metadata documents.Group
 	Node     id.Node
 	// Explain, if not nil, adds troubleshooting hints to an error.

@@ -133,11 +133,11 @@ func TestLoadReportsInvalidEntries(t *testing.T) {
 	for text, want := range map[string]string{
 		"buckets:\n  a: {version: true}\n  b: {}\n":                                                     "bucket a: line 2: unknown setting \"version\"",
 		"buckets:\n  a: {quota: much}\n  b: {}\n":                                                       "bucket a: quota",
-		"buckets:\n  a: {encryption: ROT13}\n  b: {}\n":                                                 "bucket a: encryption: line 2: must be AES256",
+		"buckets:\n  a: {encryption: ROT13}\n  b: {}\n":                                                 "bucket a: encryption: line 2: encryption must be AES256",
 		"buckets:\n  a: {expire: {days: 1.5}}\n  b: {}\n":                                               "bucket a: expire: days: line 2: want a non-negative whole number",
 		"buckets:\n  a: {expire: {days: -1}}\n  b: {}\n":                                                "bucket a: expire: days: line 2: want a non-negative whole number",
 		"buckets:\n  b: {}\nusers: [a, b]\n":                                                            "the file: users: line 3",
-		"buckets:\n  b: {}\nusers:\n  u: {access_keys: [{access_key: k}]}\n":                            "user u: an access key needs",
+		"buckets:\n  b: {}\nusers:\n  u: {access_keys: [{access_key: k}]}\n":                            "user u: access_key and secret_key_file are required",
 		"buckets:\n  b: {}\nusers:\n  u: {access_keys: [hidden]}\n":                                     "user u: access_keys: line 4: want names with values",
 		"buckets:\n  b: {}\npolicies:\n  p: text\n":                                                     "policy p: line 4",
 		"buckets:\n  b: {}\nusers:\n  u: {access_keys: [{access_key: k, secret_key_file: /missing}]}\n": "user u: access key k: secret_key_file: open /missing",
@@ -152,7 +152,7 @@ func TestLoadReportsInvalidEntries(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		"buckets: {a\n": "line 1", "buckets: {}\n---\nbuckets: {a: {}}\n": "multiple YAML documents",
-		"policies:\n  p: &p\n    Statement: *p\n": "contains itself", "policies:\n  p:\n    Action: a\n    Action: b\n": "line 4: Action is given twice",
+		"policies:\n  p: &p\n    Statement: *p\n": "contains itself", "policies:\n  p:\n    Action: a\n    Action: b\n": "line 4: duplicate key Action",
 	} {
 		if _, err := bootstrap.Load(writeSource(t, text, "").Path); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", text, err, want)

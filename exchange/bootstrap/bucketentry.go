@@ -27,8 +27,8 @@ type Expiration struct {
 	Days, Noncurrent, Uploads int64
 }
 
-// parseBucket parses the settings of a bucket. If legacy is set, they have the meaning that they had
-// in release 0.2.0.
+// parseBucket parses the settings of a bucket. If legacy is set, it interprets them as release
+// 0.2.0 did.
 func parseBucket(v yamlfile.Value, legacy bool) (b Bucket, err error) {
 	err = parseFields(v, map[string]func(yamlfile.Value) error{
 		"versioning":  func(v yamlfile.Value) error { on, err := v.Bool(); b.Versioning = &on; return err },
@@ -107,7 +107,7 @@ func parseEncryption(v yamlfile.Value) (*encryption.Config, error) {
 
 func parseExpiration(v yamlfile.Value) (e Expiration, err error) {
 	days := func(n *int64) func(yamlfile.Value) error {
-		return func(v yamlfile.Value) (err error) { *n, err = v.Count(); return err }
+		return func(v yamlfile.Value) (err error) { *n, err = v.NonNegativeInt(); return err }
 	}
 	err = parseFields(v, map[string]func(yamlfile.Value) error{
 		"prefix": func(v yamlfile.Value) (err error) { e.Prefix, err = v.Text(); return err },

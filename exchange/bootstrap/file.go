@@ -54,7 +54,7 @@ func Load(path string) (*File, error) {
 	return f, nil
 }
 
-// parseFile implements Load. If legacy is set, the file has the meaning that it had in release 0.2.0.
+// parseFile implements Load. If legacy is set, it interprets the file as release 0.2.0 did.
 func parseFile(text []byte, legacy bool) (*File, error) {
 	f := &File{text: string(text), Buckets: map[string]Bucket{}, Policies: map[string]string{}, Groups: map[string]Group{}, Users: map[string]User{}}
 	root, err := yamlfile.Parse(text)

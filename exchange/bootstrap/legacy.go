@@ -27,9 +27,9 @@ type legacyRecord struct {
 	SHA256 string `json:"sha256"`
 }
 
-// isLegacy reports whether text is an unedited bootstrap file of release 0.2.0. The format has no
-// version, so each node records the first file that it reads during the upgrade from that release.
-// The records of all nodes apply, so that a node that replaces another can use the same file.
+// isLegacy reports whether text is an unedited bootstrap file from release 0.2.0. The format has no
+// version field, so each node records the first file that it reads during the upgrade from that
+// release. A match with any node's record counts, so that a replacement node can use the same file.
 func (a *Applier) isLegacy(ctx context.Context, text string) (bool, error) {
 	records, err := documents.Read[legacyRecord](ctx, a.Metadata, legacyCollection)
 	if err != nil {

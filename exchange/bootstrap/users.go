@@ -61,7 +61,7 @@ func (a *Applier) entitySteps(account string, k access.Kind, name string, polici
 			if err != nil {
 				return false, err
 			}
-			// A file from an earlier release may define its own policy with such a name.
+			// A file from an earlier release may define a policy whose name is now reserved.
 			if isAdministrative(m.ARN()) && a.file.Policies[p] != "" {
 				return false, &access.Error{Code: access.CodeInvalidInput, Message: "The name " + p + " is reserved for a built-in policy. Rename the policy in the file."}
 			}

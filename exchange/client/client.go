@@ -149,9 +149,9 @@ func (c *Client) Do(ctx context.Context, method, bucket, key string, query url.V
 	return c.send(ctx, method, bucket, key, query, header, r, int64(len(body)), hex.EncodeToString(sum[:]))
 }
 
-// ServiceHeader sends ListBuckets with the given header, and returns the value of the same header in
-// the response. Holdfast reports its extensions this way. The value is empty if the store rejects
-// the request.
+// ServiceHeader sends a ListBuckets request with the given header, and returns the value of the
+// same header in the response. Holdfast uses such headers to advertise its extensions. The value is
+// empty if the store rejects the request.
 func (c *Client) ServiceHeader(ctx context.Context, name, value string) (string, error) {
 	res, err := c.Do(ctx, http.MethodGet, "", "", nil, http.Header{name: {value}}, nil)
 	switch {
@@ -169,8 +169,8 @@ func (c *Client) PutStream(ctx context.Context, bucket, key string, query url.Va
 	return c.send(ctx, http.MethodPut, bucket, key, query, header, body, size, "UNSIGNED-PAYLOAD")
 }
 
-// PutFrom is like PutStream, but calls write to produce the body. It returns the response headers,
-// after write has returned.
+// PutFrom is like PutStream, but calls write to produce the body. It waits for write to finish and
+// returns the response headers.
 func (c *Client) PutFrom(ctx context.Context, bucket, key string, query url.Values, header http.Header, size int64, write func(io.Writer) error) (http.Header, error) {
 	r, w := io.Pipe()
 	written := make(chan struct{})

@@ -50,7 +50,7 @@ func (r *remote) checkResumable(ctx context.Context, engine Engine, b *object.Bu
 	}
 	s := &localLister{engine: engine, bucket: b.Name}
 	for {
-		versions, err := s.peekKey(ctx)
+		versions, err := s.peekVersions(ctx)
 		if err != nil || len(versions) == 0 {
 			return err
 		}
@@ -80,9 +80,10 @@ func (r *remote) checkResumable(ctx context.Context, engine Engine, b *object.Bu
 	}
 }
 
-// isImported reports whether a recent version that the source no longer has came from the import.
-// The date alone does not prove this, because clocks differ. Uploads by clients also have a writer,
-// and replicas have a replication status. Delete markers have no writer, but hold no data to lose.
+// isImported reports whether a recent local version was created by the import. It is called for
+// versions that the source no longer has. The timestamp alone is not enough, because clocks can
+// differ. The version must also lack a writer, which client uploads have, and must not be a
+// replica. Delete markers never have a writer, but are accepted because they hold no data.
 func (a *abandonMarker) isImported(e *object.VersionEntry, info *object.Info) bool {
 	switch {
 	case isImportedNullVersion(e, info.ExactModified):

@@ -138,7 +138,7 @@ func countStubs(ctx context.Context, engine Engine, bucket string) (remaining Re
 func forEachStub(ctx context.Context, engine Engine, bucket string, fn func(*object.VersionEntry)) error {
 	here := &localLister{engine: engine, bucket: bucket}
 	for {
-		versions, err := here.peekKey(ctx)
+		versions, err := here.peekVersions(ctx)
 		if err != nil || len(versions) == 0 {
 			return err
 		}

@@ -97,7 +97,7 @@ func (i *Importer) checkImportable(ctx context.Context, j *Job) error {
 	return nil
 }
 
-// checkBlockers returns an error if a bucket setting or the users differ from the source in a way
+// checkBlockers returns an error if the bucket settings or users differ from the source in a way
 // that would break clients or expose data after the switch.
 func (i *Importer) checkBlockers(ctx context.Context, j *Job) error {
 	from, err := i.connect(ctx, j.Source)
@@ -106,12 +106,12 @@ func (i *Importer) checkBlockers(ctx context.Context, j *Job) error {
 	}
 	defer from.Close()
 	for _, name := range j.Buckets {
-		// An unreachable source is left to the final pass, which reports the error and waits.
+		// Ignore an unreachable source here. The final pass reports that error and waits.
 		if _, blockers, _ := i.previewSettings(ctx, from, name); len(blockers) > 0 {
 			return invalidArgument("A setting of the bucket %q cannot be imported: %s. To switch anyway, pass --force.", name, strings.TrimSuffix(blockers[0], "."))
 		}
 	}
-	return i.checkUsersCurrent(ctx, from)
+	return i.checkUsersUpToDate(ctx, from)
 }
 
 // unselectedBuckets returns the source buckets that are neither imported nor skipped.

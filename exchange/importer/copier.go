@@ -99,8 +99,8 @@ func (c *copier) syncKey(ctx context.Context, history keyHistory, local []object
 	return result
 }
 
-// syncExistingVersion handles a source version that is at most as recent as the newest local
-// version. If the matching local version has no data yet, syncExistingVersion may copy the data.
+// syncExistingVersion handles a source version that is no newer than the newest local version. If
+// the matching local version has no data yet, syncExistingVersion may copy the data.
 func (c *copier) syncExistingVersion(ctx context.Context, v *version, local []object.VersionEntry, result *keyResult) error {
 	at := slices.IndexFunc(local, func(e object.VersionEntry) bool { return e.Identity == v.ID })
 	switch {
@@ -179,8 +179,8 @@ func (c *copier) checkStillImporting(ctx context.Context) error {
 }
 
 // copyVersion copies v from the source and stores it after prev, which must be the newest local
-// version. The ciphertext of an SSE-C version is copied even during the switch, because the key of
-// a stub could not be rotated.
+// version. The ciphertext of an SSE-C version is copied even during the switch, because a stub's
+// SSE-C key cannot be rotated.
 func (c *copier) copyVersion(ctx context.Context, v *version, prev id.Version, result *keyResult) (err error) {
 	var stub, a *object.Adoption
 	var done func()
@@ -226,8 +226,9 @@ func (c *copier) createStub(ctx context.Context, a *object.Adoption, prev id.Ver
 	return c.to.Adopt(ctx, a)
 }
 
-// fillStub copies the data of a version that was previously imported without data. If sealed is
-// set, the version uses SSE-C, and errCustomerKeyRequired means that it must remain a stub.
+// fillStub copies the data of a version that was previously imported without data. The sealed
+// argument indicates that the version uses SSE-C. In that case, fillStub returns
+// errCustomerKeyRequired if the version must remain a stub.
 func (c *copier) fillStub(ctx context.Context, v *version, sealed bool, result *keyResult) (err error) {
 	var a *object.Adoption
 	var done func()

@@ -45,7 +45,7 @@ func (u *userImport) createEntity(ctx context.Context, k access.Kind, name strin
 // belongs to an unrelated local user.
 func (u *userImport) syncUser(ctx context.Context, name string) error {
 	ref := entityRef(access.User, name)
-	e, err := optional(u.to.Get(ctx, u.account, access.User, name))
+	e, err := ignoreNotFound(u.to.Get(ctx, u.account, access.User, name))
 	switch {
 	case err != nil:
 		return err
@@ -90,8 +90,8 @@ func (u *userImport) syncUsers(ctx context.Context) error {
 	return u.syncRootKeyUser(ctx)
 }
 
-// syncRootKeyUser creates the user that receives the service accounts of the source's root user, if
-// there are any.
+// syncRootKeyUser creates the local user who will own the service accounts of the source's root
+// user. It does nothing if there are no such service accounts.
 func (u *userImport) syncRootKeyUser(ctx context.Context) error {
 	if u.root == "" || !u.from.hasServiceAccounts(u.root) {
 		return nil
@@ -142,10 +142,10 @@ func (u *userImport) syncGroup(ctx context.Context, name string) error {
 	return nil
 }
 
-// findOrCreateGroup returns the local group that stands in for a source group, or nil if there is
-// none.
+// findOrCreateGroup returns the local group that corresponds to a source group, creating it if
+// necessary. It returns nil if the group was not created or conflicts with an existing group.
 func (u *userImport) findOrCreateGroup(ctx context.Context, name string) (*access.Entity, error) {
-	g, err := optional(u.to.Get(ctx, u.account, access.Group, name))
+	g, err := ignoreNotFound(u.to.Get(ctx, u.account, access.Group, name))
 	if err != nil {
 		return nil, err
 	}
@@ -155,7 +155,7 @@ func (u *userImport) findOrCreateGroup(ctx context.Context, name string) (*acces
 	u.out.Kept++
 	if ref := entityRef(access.Group, name); u.ledger.owns(ref, g.ID) {
 		u.wanted[ref] = true
-		if shared, err := u.hasLocalMembers(ctx, g); err != nil || !shared || u.hasSourcePolicies(g) {
+		if shared, err := u.hasLocalMembers(ctx, g); err != nil || !shared || u.policiesMatchSource(g) {
 			return g, err
 		}
 		u.keepAttachments(g)
@@ -170,8 +170,9 @@ func (u *userImport) findOrCreateGroup(ctx context.Context, name string) (*acces
 	return nil, nil //nolint:nilnil // the conflict is recorded
 }
 
-// hasSourcePolicies reports whether an import would neither attach nor detach a policy of group g.
-func (u *userImport) hasSourcePolicies(g *access.Entity) bool {
+// policiesMatchSource reports whether the policies of group g are up to date, so that an import
+// would not attach or detach any.
+func (u *userImport) policiesMatchSource(g *access.Entity) bool {
 	missing := u.policyARNs(u.from.groupPolicies[g.Name].Policy)
 	for _, a := range g.Attached {
 		if u.ledger.has(attachmentRef(g, a.ARN)) && !missing[a.ARN] {
@@ -233,8 +234,9 @@ func isAttached(e *access.Entity, arn string) bool {
 	return slices.ContainsFunc(e.Attached, func(a access.Attachment) bool { return a.ARN == arn })
 }
 
-// counterIfNew returns a throwaway counter if this run created e, and nil otherwise. It keeps the
-// policies and groups of new entities out of the list of changes.
+// counterIfNew returns the count argument for apply: a dummy counter if this run created e, and nil
+// otherwise. The dummy counter prevents the policies and groups of a new entity from being listed
+// as changes.
 func (u *userImport) counterIfNew(e *access.Entity) *int {
 	if u.created[e.ID] {
 		return new(int)

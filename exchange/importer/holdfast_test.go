@@ -145,7 +145,7 @@ func TestPolicyWithConflictingPrincipalIsRejected(t *testing.T) {
 	_, err = i.Start(ctx, "old", nil, 0, 0)
 	must(t, err)
 	s := waitForStatus(t, i, "two passes", hasCompletedPasses(2))
-	if text := strings.Join(s.BucketStates[0].Settings, ""); !strings.HasPrefix(text, "policy: arn:aws:iam::"+to.Access.FirstAccount().ID+":user/ann is a different identity in this cluster") {
+	if text := strings.Join(s.BucketStates[0].Settings, ""); !strings.HasPrefix(text, "policy: principal names refer to different identities in the source and this cluster: arn:aws:iam::"+to.Access.FirstAccount().ID+":user/ann;") {
 		t.Errorf("the reason is %q", text)
 	}
 	if _, err := to.clientAs(t, "ann-here", "secret-of-ann").StatObject(ctx, "kept", "k", minio.StatObjectOptions{}); err == nil {

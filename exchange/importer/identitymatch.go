@@ -29,7 +29,7 @@ func (u *userImport) isSameUser(ctx context.Context, name string, e *access.Enti
 			return true, nil
 		}
 	}
-	// Names are case-insensitive here, but not in MinIO.
+	// Names are case-insensitive in Holdfast, but not in MinIO.
 	return e.Name == name && len(keys)+len(e.Attached)+len(e.Inline)+len(e.Groups) == 0, nil
 }
 
@@ -69,8 +69,8 @@ func isSameDocument(a, b string) bool {
 	return a == b || x != nil && y != nil && canonicalJSON(x) == canonicalJSON(y)
 }
 
-// canonicalJSON formats a decoded JSON value. It treats arrays as sets, and an array with one
-// element like that element.
+// canonicalJSON returns a canonical string for a decoded JSON value. Arrays are treated as sets,
+// and a single-element array is equivalent to its element.
 func canonicalJSON(v any) string {
 	var items []string
 	switch v := v.(type) {
@@ -91,9 +91,9 @@ func canonicalJSON(v any) string {
 	return strconv.Quote(fmt.Sprint(v))
 }
 
-// isSameOrEarlierCopy reports whether this release or an earlier one would have imported the source
-// policy as local. An empty string matches an absent policy.
-func isSameOrEarlierCopy(local string, source json.RawMessage) bool {
+// isImportedCopy reports whether the local policy equals the result of importing the source policy
+// with this or an earlier release. An empty local policy matches an absent source policy.
+func isImportedCopy(local string, source json.RawMessage) bool {
 	if len(source) == 0 || string(source) == "null" {
 		return local == ""
 	}
@@ -102,8 +102,9 @@ func isSameOrEarlierCopy(local string, source json.RawMessage) bool {
 	return slices.ContainsFunc(copies, func(doc string) bool { return doc != "" && isSameDocument(local, doc) })
 }
 
-// matchesCannedPolicy reports whether the named built-in policy can stand in for a source policy.
-// It must allow nothing beyond the original, and every S3 action of the converted policy.
+// matchesCannedPolicy reports whether the named built-in policy can replace a source policy. The
+// built-in policy must not allow more than the original policy does, and must allow every S3 action
+// that the converted policy allows.
 func matchesCannedPolicy(original, converted, cannedName string) bool {
 	canned, _ := policy.FindCanned(cannedName)
 	here, _ := unconditionalActions(canned.Document)

@@ -37,7 +37,7 @@ func (u *userImport) syncKeys(ctx context.Context) error {
 	}
 	for _, name := range sortedKeys(u.from.serviceAccounts) {
 		// Release 0.2.0 imported the root user's service accounts as root keys.
-		if here, err := optional(u.to.Key(ctx, name)); err != nil {
+		if here, err := ignoreNotFound(u.to.Key(ctx, name)); err != nil {
 			return err
 		} else if here != nil && here.Account == u.account && here.User == "" {
 			u.addBlocker("access key %s is a key of the root user in this cluster and has full access: delete it as root and import again", name)
@@ -85,15 +85,16 @@ func (u *userImport) convertServiceAccount(name string) *sourceKey {
 	return key
 }
 
-// syncKey creates or updates an access key. If the key is invalid here, it is not marked as wanted,
-// so that an earlier copy is removed instead of staying valid with its old secret or policy.
+// syncKey creates or updates an access key. A key that is invalid in this cluster is not marked as
+// wanted, so that an earlier copy is removed instead of staying valid with its old secret or
+// policy.
 func (u *userImport) syncKey(ctx context.Context, key *sourceKey) error {
 	name, ref := key.AccessKey, keyRef(key.AccessKey)
 	if err := u.to.ValidateKey(key.KeySpec); err != nil {
 		u.addBlocker("access key %s was not imported: %v", name, err)
 		return nil
 	}
-	here, err := optional(u.to.Key(ctx, name))
+	here, err := ignoreNotFound(u.to.Key(ctx, name))
 	if err != nil {
 		return err
 	}
@@ -105,7 +106,7 @@ func (u *userImport) syncKey(ctx context.Context, key *sourceKey) error {
 	case !u.ledger.owns(ref, keyID(here)):
 		u.wanted[ref] = true
 		u.out.Kept++
-		if !same || here.Active && key.Disabled || !isSameOrEarlierCopy(here.Policy, u.from.serviceAccounts[name].SessionPolicy) {
+		if !same || here.Active && key.Disabled || !isImportedCopy(here.Policy, u.from.serviceAccounts[name].SessionPolicy) {
 			u.addBlocker("access key %s differs from the source and was left unchanged, because it may have been created here: delete it and import again", name)
 		}
 		return nil
@@ -133,22 +134,23 @@ func (u *userImport) createKey(ctx context.Context, key *sourceKey, description 
 	return err
 }
 
-// updateKey updates an imported key. The same argument reports whether everything except for the
-// status already matches. A key that an operator disabled in this cluster stays disabled.
-func (u *userImport) updateKey(ctx context.Context, key *sourceKey, here *access.Key, same bool) error {
+// updateKey updates an imported key. The unchanged argument indicates that the key already matches
+// the source, except possibly for its status. A key that an operator disabled in this cluster stays
+// disabled.
+func (u *userImport) updateKey(ctx context.Context, key *sourceKey, existing *access.Key, unchanged bool) error {
 	entry := u.ledger.entries[keyRef(key.AccessKey)]
 	u.wanted[entry.entryRef] = true
-	active := !key.Disabled && (here.Active || entry.Disabled)
+	active := !key.Disabled && (existing.Active || entry.Disabled)
 	if !active && !key.Disabled {
 		u.addNote("access key %s is active at the source, but was disabled in this cluster", key.AccessKey)
 	}
 	change := access.KeyChange{SecretKey: key.SecretKey, Policy: &key.Policy, Expires: &key.expires}
 	verb := "update"
 	switch {
-	case active == here.Active && same:
+	case active == existing.Active && unchanged:
 		u.out.Kept++
 		return nil
-	case active == here.Active:
+	case active == existing.Active:
 	case active:
 		verb, change.Active, entry.Disabled = "enable", &active, false
 	default:

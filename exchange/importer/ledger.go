@@ -56,8 +56,9 @@ type ledgerEntry struct {
 	Root     bool   `json:"root,omitempty"`
 }
 
-// ledger holds the entries of one source. An entry is stored after its item was created, so a crash
-// in between leaves an item that counts as local and is never removed.
+// ledger records the IAM items that were imported from one source. Each entry is stored after its
+// item is created. After a crash between these steps, the item is treated as locally created and is
+// never removed.
 type ledger struct {
 	metadata documents.Group
 	source   string
@@ -110,7 +111,7 @@ func (l *ledger) put(ctx context.Context, e *ledgerEntry) error {
 	return documents.Put(ctx, l.metadata, ledgerCollection, l.documentName(e.entryRef), e)
 }
 
-// delete removes an entry. If its item still exists, the item counts as local from then on.
+// delete removes an entry. If its item still exists, the item is then treated as locally created.
 func (l *ledger) delete(ctx context.Context, ref entryRef) error {
 	delete(l.entries, ref)
 	if l.dryRun {

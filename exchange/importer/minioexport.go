@@ -107,7 +107,7 @@ func (e *minioExport) hasDeny(policyName string) bool {
 	return slices.ContainsFunc(statements, func(s statement) bool { return s["Effect"] == "Deny" && !isAdminOnly(toStrings(s["Action"])) })
 }
 
-// mappedPolicies returns the names of the policies that a user or group has.
+// mappedPolicies returns the names of the policies that are attached to at least one user or group.
 func (e *minioExport) mappedPolicies() map[string]bool {
 	names := map[string]bool{}
 	for _, mappings := range []map[string]exportedMapping{e.userPolicies, e.groupPolicies} {

@@ -114,7 +114,7 @@ type PlannedBucket struct {
 
 	Settings []string `json:"settings,omitempty"` // settings that will not be imported, with reasons
 	Notes    []string `json:"notes,omitempty"`    // settings that will be rewritten
-	// Blockers repeats the entries of Settings that prevent the switch unless it is forced.
+	// Blockers lists the entries of Settings that prevent the switch unless it is forced.
 	Blockers []string `json:"blockers,omitempty"`
 }
 

@@ -131,7 +131,7 @@ type localLister struct {
 // of key itself. Versions are ordered oldest first.
 func (l *localLister) advanceTo(ctx context.Context, key string) (skipped [][]object.VersionEntry, versions []object.VersionEntry, err error) {
 	for {
-		h, err := l.peekKey(ctx)
+		h, err := l.peekVersions(ctx)
 		switch {
 		case err != nil:
 			return nil, nil, err
@@ -147,8 +147,8 @@ func (l *localLister) advanceTo(ctx context.Context, key string) (skipped [][]ob
 	}
 }
 
-// peekKey returns the versions of the next key, newest first, without consuming them.
-func (l *localLister) peekKey(ctx context.Context) ([]object.VersionEntry, error) {
+// peekVersions returns the versions of the next key, newest first, without consuming them.
+func (l *localLister) peekVersions(ctx context.Context) ([]object.VersionEntry, error) {
 	for {
 		n := slices.IndexFunc(l.buffered, func(e object.VersionEntry) bool { return e.Key != l.buffered[0].Key })
 		if n > 0 {

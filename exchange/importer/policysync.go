@@ -10,10 +10,11 @@ import (
 	"holdfast/identity/policy"
 )
 
-// maxPolicyNames is the number of local names that are tried for a policy.
+// maxPolicyNames is the maximum number of local names to try for an imported policy.
 const maxPolicyNames = 5
 
-// builtInAccount owns the built-in policies, whose names MinIO also uses.
+// builtInAccount is the account that owns the built-in policies. MinIO has policies with the same
+// names.
 const builtInAccount = "aws"
 
 func policyRef(name string) entryRef { return entryRef{Kind: entryPolicy, Name: name} }
@@ -28,13 +29,13 @@ func (u *userImport) syncPolicies(ctx context.Context) error {
 	return nil
 }
 
-// syncPolicy finds, creates or updates the local policy that stands in for a source policy. If the
-// name belongs to a different local policy, it uses NAME-SOURCE, but only if a user or group needs
-// the policy.
+// syncPolicy finds, creates or updates the local policy that corresponds to a source policy. If a
+// different local policy already has the name, the source policy is imported as NAME-SOURCE, but
+// only if it is attached to a user or group.
 func (u *userImport) syncPolicy(ctx context.Context, name string, mapped bool) error {
 	original := u.from.policies[name]
 	doc := convertForImport(original, false)
-	here, err := optional(u.to.PolicyByName(ctx, u.account, name))
+	here, err := ignoreNotFound(u.to.PolicyByName(ctx, u.account, name))
 	switch {
 	case err != nil:
 		return err
@@ -59,7 +60,7 @@ func (u *userImport) syncPolicy(ctx context.Context, name string, mapped bool) e
 		return nil
 	}
 	for _, local := range u.candidateNames(name, mapped) {
-		if done, err := u.usePolicy(ctx, name, local, doc.text); err != nil || done {
+		if done, err := u.tryMapPolicy(ctx, name, local, doc.text); err != nil || done {
 			if local != name && u.policies[name] != "" {
 				u.addNote("policy %s is named %s here, because the local policy %s grants different permissions", name, local, name)
 			}
@@ -83,24 +84,24 @@ func (u *userImport) candidateNames(name string, mapped bool) []string {
 	return append([]string{name}, slices.DeleteFunc(others, func(s string) bool { return u.from.policies[s] != nil })...)
 }
 
-// usePolicy makes the local policy with the given name stand in for a source policy. It returns
-// false if that local policy differs and must not be changed.
-func (u *userImport) usePolicy(ctx context.Context, name, local, doc string) (bool, error) {
-	here, err := optional(u.to.PolicyByName(ctx, u.account, local))
+// tryMapPolicy maps the named source policy to the local policy localName, creating or updating the
+// local policy if necessary. It returns false if the local policy differs and must not be changed.
+func (u *userImport) tryMapPolicy(ctx context.Context, name, localName, doc string) (bool, error) {
+	here, err := ignoreNotFound(u.to.PolicyByName(ctx, u.account, localName))
 	if err != nil || here != nil && here.Account == builtInAccount {
 		return false, err
 	}
 	if here == nil {
-		entry := &ledgerEntry{entryRef: policyRef(local), Origin: name}
-		created, err := u.create(ctx, entry, "create policy "+local, &u.out.Policies, func() error {
-			m, err := u.to.CreatePolicy(ctx, access.ManagedPolicy{Account: u.account, Name: local, Description: "imported"}, doc)
+		entry := &ledgerEntry{entryRef: policyRef(localName), Origin: name}
+		created, err := u.create(ctx, entry, "create policy "+localName, &u.out.Policies, func() error {
+			m, err := u.to.CreatePolicy(ctx, access.ManagedPolicy{Account: u.account, Name: localName, Description: "imported"}, doc)
 			if err == nil {
 				entry.ID, entry.Version = m.ID, m.Default
 			}
 			return err
 		})
 		if created {
-			u.policies[name] = access.ARN(u.account, "policy", "/", local)
+			u.policies[name] = access.ARN(u.account, "policy", "/", localName)
 		}
 		return true, err
 	}
@@ -114,10 +115,10 @@ func (u *userImport) usePolicy(ctx context.Context, name, local, doc string) (bo
 		u.out.Kept++
 	case entry.Origin == name && (exclusive || u.switched):
 		entry.Version = fmt.Sprint("v", here.Last+1)
-		_, err = u.create(ctx, &entry, "update policy "+local, nil, func() error { return u.to.ReplacePolicy(ctx, u.account, here.ARN(), doc) })
-	case isSameOrEarlierCopy(current.Document, u.from.policies[name]):
+		_, err = u.create(ctx, &entry, "update policy "+localName, nil, func() error { return u.to.ReplacePolicy(ctx, u.account, here.ARN(), doc) })
+	case isImportedCopy(current.Document, u.from.policies[name]):
 		u.out.Kept++
-		u.addNote("policy %s already exists without the entries that MinIO implies: delete it and import again if users lack access", local)
+		u.addNote("policy %s already exists without the entries that MinIO implies: delete it and import again if users lack access", localName)
 	default:
 		return false, nil
 	}
@@ -125,8 +126,9 @@ func (u *userImport) usePolicy(ctx context.Context, name, local, doc string) (bo
 	return true, err
 }
 
-// isExclusivePolicy reports whether the import may change or delete a policy. This requires that
-// the import created it, that it was not edited here, and that it applies to no local identity.
+// isExclusivePolicy reports whether a policy is managed only by the import, which may then change
+// or delete it. The policy must have been created by the import, must not have been edited locally,
+// and must not apply to any locally created identity.
 func (u *userImport) isExclusivePolicy(ctx context.Context, m *access.ManagedPolicy) (bool, error) {
 	if ref := policyRef(m.Name); !u.ledger.owns(ref, m.ID) || u.ledger.entries[ref].Version != m.Default {
 		return false, nil

@@ -9,7 +9,7 @@ import (
 	"holdfast/identity/policy"
 )
 
-// importedPolicy is a MinIO policy as the import stores it.
+// importedPolicy is a MinIO policy that has been converted for import.
 type importedPolicy struct {
 	translatedPolicy
 	remarks []string
@@ -17,10 +17,10 @@ type importedPolicy struct {
 
 func (p *importedPolicy) notes() []string { return append(p.translatedPolicy.notes(), p.remarks...) }
 
-// convertForImport translates a MinIO policy and adds the permissions for tags that MinIO does not
-// check. There, s3:PutObject is enough to upload an object with tags, and s3:GetObject is enough to
-// copy the tags of an object. The added statements apply only to uploads and copies, so they allow
-// neither reading nor changing the tags of existing objects.
+// convertForImport translates a MinIO policy and adds the tagging permissions that MinIO does not
+// check. In MinIO, s3:PutObject is enough to upload an object with tags, and s3:GetObject is enough
+// to copy the tags of an object. The added statements apply only to uploads and copies, so they do
+// not allow reading or changing the tags of existing objects.
 func convertForImport(doc []byte, isBucketPolicy bool) importedPolicy {
 	p := importedPolicy{translatedPolicy: translateMinIOPolicy(doc, isBucketPolicy)}
 	top, statements := decodeStatements(p.text)
@@ -80,22 +80,23 @@ func (s statement) matches(action string) bool {
 	return matchesAction(toStrings(s["Action"]), action)
 }
 
-// allowsWithout reports whether a statement allows one action but not the other.
+// allowsWithout reports whether any of the statements allows action without also allowing other.
 func allowsWithout(statements []statement, action, other string) bool {
 	return slices.ContainsFunc(statements, func(s statement) bool { return s["Effect"] == "Allow" && s.matches(action) && !s.matches(other) })
 }
 
-// uploadTagStatements returns the statements that allow tags on uploads and copies. The key
-// s3:ObjectCreationOperation is set only for those requests, which also need s3:PutObject and, for
-// copies, s3:GetObject. One statement without further conditions is therefore enough for a user
-// policy. A bucket policy needs one for each original, to keep its principals and conditions.
+// uploadTagStatements returns the statements that allow tags on uploads and copies. The condition
+// key s3:ObjectCreationOperation is set only for those requests, and they also need s3:PutObject
+// and, for copies, s3:GetObject. A user policy therefore needs only one statement, with no further
+// conditions. A bucket policy needs one for each original statement, to preserve that statement's
+// principals and conditions.
 func uploadTagStatements(statements []statement, isBucketPolicy bool) (added []statement) {
 	var resources []string
 	for _, s := range statements {
 		one := []statement{s}
 		uploads := allowsWithout(one, policy.PutObject, policy.PutObjectTagging)
-		// Anonymous clients cannot copy objects, and they are the only ones to whom MinIO applies
-		// bucket policies.
+		// Ignore copies for bucket policies. MinIO applies these policies only to anonymous
+		// clients, which cannot copy objects.
 		if !uploads && (isBucketPolicy || !allowsWithout(one, policy.GetObject, policy.GetObjectTagging)) {
 			continue
 		}

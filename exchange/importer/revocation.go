@@ -42,9 +42,9 @@ func (u *userImport) keepAttachments(e *access.Entity) {
 	}
 }
 
-// retainLocallyUsed protects the imported users and groups that the source no longer has, if keys,
-// members or inline policies were added to them in this cluster. They keep their permissions, but
-// lose their imported keys and members.
+// retainLocallyUsed keeps imported users and groups that were deleted at the source but are in use
+// locally. An entity is in use if keys, members or inline policies were added to it in this
+// cluster. It keeps its permissions, but loses its imported keys and members.
 func (u *userImport) retainLocallyUsed(ctx context.Context) error {
 	for _, ref := range slices.Concat(u.ledger.sortedRefs(entryUser), u.ledger.sortedRefs(entryGroup)) {
 		_, user := u.from.users[ref.Name]
@@ -98,7 +98,8 @@ func (u *userImport) removeUnwanted(ctx context.Context) error {
 			if done && r.do != nil {
 				done, err = u.apply(ref, r.description, nil, r.do)
 			}
-			// In a dry run the item still exists, and would count as local without its entry.
+			// Keep the entry in a dry run. The item still exists, and without its entry it would be
+			// treated as locally created.
 			if done && !u.ledger.dryRun {
 				err = u.ledger.delete(ctx, ref)
 			}
@@ -110,7 +111,8 @@ func (u *userImport) removeUnwanted(ctx context.Context) error {
 	return nil
 }
 
-// A removal removes one imported item. It is zero if there is nothing to remove.
+// A removal is an operation that removes one imported item. The zero value means that there is
+// nothing to remove.
 type removal struct {
 	description string
 	do          func() error
@@ -119,7 +121,7 @@ type removal struct {
 func (u *userImport) findRemoval(ctx context.Context, ref entryRef) (removal, error) {
 	switch ref.Kind {
 	case entryKey:
-		k, err := optional(u.to.Key(ctx, ref.Name))
+		k, err := ignoreNotFound(u.to.Key(ctx, ref.Name))
 		if k == nil || !u.ledger.owns(ref, keyID(k)) {
 			return removal{}, err
 		}
@@ -150,7 +152,7 @@ func (u *userImport) findRemoval(ctx context.Context, ref entryRef) (removal, er
 }
 
 func (u *userImport) findPolicyRemoval(ctx context.Context, ref entryRef) (removal, error) {
-	m, err := optional(u.to.PolicyByName(ctx, u.account, ref.Name))
+	m, err := ignoreNotFound(u.to.PolicyByName(ctx, u.account, ref.Name))
 	if m == nil || !u.ledger.owns(ref, m.ID) {
 		return removal{}, err
 	}
@@ -163,8 +165,8 @@ func (u *userImport) findPolicyRemoval(ctx context.Context, ref entryRef) (remov
 	return removal{"delete policy " + m.Name, func() error { return u.to.DeletePolicy(ctx, u.account, m.ARN(), true) }}, nil
 }
 
-// reportLocalExtras reports the keys and permissions that the source's users and groups have only
-// in this cluster. They were either added here, or imported by a release that kept no ledger.
+// reportLocalExtras reports the keys and permissions of imported users and groups that exist only
+// in this cluster. They were either added locally or imported by a release that kept no ledger.
 func (u *userImport) reportLocalExtras(ctx context.Context) error {
 	users, err := u.to.List(ctx, u.account, access.User, "")
 	if err != nil {
@@ -176,7 +178,8 @@ func (u *userImport) reportLocalExtras(ctx context.Context) error {
 			return err
 		}
 		for _, k := range keys {
-			// Of an unrelated user, report only the key that a user of MinIO would have.
+			// For a user who is not part of the import, report only an access key that equals the
+			// user name, as the key of a MinIO user does.
 			if ref := keyRef(k.AccessKey); (u.users[e.Name] != nil || k.AccessKey == e.Name) && !u.from.hasKey(k.AccessKey) && !u.ledger.owns(ref, keyID(k)) {
 				u.addNote("access key %s of user %s exists only in this cluster: keep it if it was created here, or delete it if it was deleted at the source", k.AccessKey, e.Name)
 			}

@@ -33,9 +33,9 @@ func (c *copier) canCopySealed(ctx context.Context) (bool, error) {
 	return s.supported, err
 }
 
-// openSealed requests the ciphertext of an SSE-C version, or only its description if method is
-// HEAD. It returns errCustomerKeyRequired if the source does not provide it. The caller must call
-// closeBody when finished.
+// openSealed requests the ciphertext of an SSE-C version, or only its descriptor if method is HEAD.
+// It returns errCustomerKeyRequired if the source cannot provide the ciphertext. The caller must
+// call closeBody when finished.
 func (c *copier) openSealed(ctx context.Context, method string, v *version) (a *object.Adoption, closeBody func(), err error) {
 	if ok, err := c.canCopySealed(ctx); err != nil {
 		return nil, nil, err
@@ -102,8 +102,8 @@ func (c *copier) matchSealedNullVersion(ctx context.Context, history keyHistory,
 	return nil
 }
 
-// followRotations applies the key rotations that have happened at the source since the key's
-// versions were copied. A rotation creates no version, so listings do not reveal it.
+// followRotations applies the SSE-C key rotations that have happened at the source since the local
+// versions were copied. A rotation does not create a version, so it is not visible in listings.
 func (c *copier) followRotations(ctx context.Context, history keyHistory, local []object.VersionEntry, result *keyResult) error {
 	for i := range local {
 		at := slices.IndexFunc(history.versions, func(v version) bool { return v.ID == local[i].Identity })

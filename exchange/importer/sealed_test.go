@@ -57,19 +57,19 @@ func TestSSECObjectsAreImportedWithoutKeys(t *testing.T) {
 	}
 	// A verification and the switch both pick up rotations.
 	for _, bucket := range sealedBuckets() {
-		from.Rotate(t, bucket, "inline", oldKey, newKey)
+		from.RotateCustomerKey(t, bucket, "inline", oldKey, newKey)
 	}
 	verify(t, i)
 	for _, bucket := range sealedBuckets() {
 		storetest.RequireSameSSECObjects(t, from.Client, to.Client, bucket, newKey, "inline")
-		from.Rotate(t, bucket, "multipart", oldKey, newKey)
+		from.RotateCustomerKey(t, bucket, "multipart", oldKey, newKey)
 	}
 	must(t, from.PutObjectLegalHold(t.Context(), "kept", "multipart", minio.PutObjectLegalHoldOptions{Status: new(minio.LegalHoldEnabled)}))
 	switchOver(t, i)
 	for _, bucket := range sealedBuckets() {
 		storetest.RequireSameSSECObjects(t, from.Client, to.Client, bucket, newKey, "multipart")
 		storetest.RequireSameSSECObjects(t, from.Client, to.Client, bucket, oldKey, "empty", "shards", "copied")
-		from.Rotate(t, bucket, "shards", oldKey, newKey)
+		from.RotateCustomerKey(t, bucket, "shards", oldKey, newKey)
 	}
 	for _, b := range verify(t, i).BucketStates {
 		if f := b.Verified.Failures; len(f) != 1 || !strings.Contains(f[0].Reason, "rotated only at the source") {

@@ -39,9 +39,9 @@ func convertVersioning(_ context.Context, _ *remote, doc []byte) (convertedSetti
 	return f, nil
 }
 
-// convertEncryption replaces a MinIO bucket's default of SSE-KMS with SSE-S3, which the imported
-// objects also use. A master key of the same name would not be enough: MinIO lets every user use
-// its keys, whereas this cluster requires kms: permissions.
+// convertEncryption changes a MinIO bucket's default encryption from SSE-KMS to SSE-S3, which the
+// imported objects also use. Creating a master key with the same name would not be enough, because
+// MinIO lets every user use its keys, whereas this cluster requires kms: permissions.
 func convertEncryption(ctx context.Context, src *remote, doc []byte) (convertedSetting, error) {
 	c, err := encryption.Parse(string(doc))
 	if err != nil || c.Algorithm != encryption.SSEKMS {

@@ -186,12 +186,12 @@ func (s *BucketState) addSettingNotes(name string, converted *convertedSetting) 
 
 // previewSettings reports which settings of a bucket would be dropped or rewritten by an import.
 // The blockers are the dropped settings that prevent the switch.
-func (i *Importer) previewSettings(ctx context.Context, r *remote, bucket string) (m *BucketState, blockers []string, err error) {
-	m = &BucketState{Bucket: bucket}
+func (i *Importer) previewSettings(ctx context.Context, r *remote, bucket string) (state *BucketState, blockers []string, err error) {
+	state = &BucketState{Bucket: bucket}
 	for _, s := range bucketSettings() {
 		f, err := r.fetchSetting(ctx, bucket, &s)
 		if err != nil && (s.required || errors.Is(err, client.ErrUnavailable)) {
-			return m, blockers, fmt.Errorf("reading the %s setting: %w", s.name, err)
+			return state, blockers, fmt.Errorf("reading the %s setting: %w", s.name, err)
 		}
 		if err == nil && f.text != nil && s.validate != nil {
 			if err = s.validate(bucket, string(f.text)); err == nil && s.name == "encryption" {
@@ -204,11 +204,11 @@ func (i *Importer) previewSettings(ctx context.Context, r *remote, bucket string
 		if err != nil {
 			f.lost = append(f.lost, err.Error())
 		}
-		m.addSettingNotes(s.name, &f)
+		state.addSettingNotes(s.name, &f)
 	}
 	lost, err := r.checkTagAndLockAccess(ctx, bucket)
-	m.Settings = append(m.Settings, lost...)
-	return m, blockers, err
+	state.Settings = append(state.Settings, lost...)
+	return state, blockers, err
 }
 
 // checkRequiredSettings returns an error if the versioning or object lock configuration of a source

@@ -73,7 +73,7 @@ type ImportedUsers struct {
 	// Changes lists the updates and removals of data that an earlier import from MinIO created.
 	Changes []string `json:"changes,omitempty"`
 	Notes   []string `json:"notes"`
-	// Blockers repeats the notes that prevent the switch unless it is forced.
+	// Blockers lists the notes that prevent the switch unless it is forced.
 	Blockers []string `json:"blockers,omitempty"`
 }
 
@@ -122,8 +122,8 @@ func (i *Importer) PlanUsers(ctx context.Context, source, rootKeyUser string) (*
 	return i.syncMinIOUsers(ctx, r, export, rootKeyUser, true)
 }
 
-// syncMinIOUsers imports a MinIO export. After the switch, updates and removals are skipped. If a
-// dry run finds any, additions are skipped too, because an addition combined with outdated data can
+// syncMinIOUsers imports a MinIO export. After the switch, it skips updates and removals. If any
+// would be needed, it also skips additions, because an addition combined with outdated data can
 // grant more permissions than the source does.
 func (i *Importer) syncMinIOUsers(ctx context.Context, from *remote, export *minioExport, root string, dryRun bool) (*ImportedUsers, error) {
 	u, err := i.newUserImport(ctx, from, export, root)
@@ -147,9 +147,9 @@ func (i *Importer) syncMinIOUsers(ctx context.Context, from *remote, export *min
 	return u.out, u.run(ctx)
 }
 
-// checkUsersCurrent returns an error if users were imported from MinIO and now differ from the
-// source. Like the checks of the buckets, it passes if the source is unreachable.
-func (i *Importer) checkUsersCurrent(ctx context.Context, from *remote) error {
+// checkUsersUpToDate returns an error if users were imported from MinIO and now differ from the
+// source. Like the bucket checks, it returns nil if the source is unreachable.
+func (i *Importer) checkUsersUpToDate(ctx context.Context, from *remote) error {
 	if l, err := i.loadLedger(ctx, from); err != nil || len(l.entries) == 0 {
 		return err
 	}
@@ -211,7 +211,8 @@ type userImport struct {
 
 	users    map[string]*access.Entity // local users that match a source user, as they were found
 	policies map[string]string         // ARNs of the local policies, by their names at the source
-	// unrestricted holds the users to whom a Deny statement of the source does not apply here.
+	// unrestricted holds the users who are subject to a Deny statement at the source, but not in
+	// this cluster. Their access keys are disabled.
 	unrestricted map[string]bool
 
 	out         *ImportedUsers
@@ -302,8 +303,9 @@ func (u *userImport) create(ctx context.Context, entry *ledgerEntry, description
 	return true, u.ledger.put(ctx, entry)
 }
 
-// optional converts the error for a missing IAM record to a nil result.
-func optional[T any](record *T, err error) (*T, error) {
+// ignoreNotFound returns nil, nil if err indicates a missing IAM record. Otherwise it returns its
+// arguments unchanged.
+func ignoreNotFound[T any](record *T, err error) (*T, error) {
 	if e, ok := access.AsError(err); ok && e.Code == access.CodeNoSuchEntity {
 		return nil, nil //nolint:nilnil // a missing record is not an error
 	}

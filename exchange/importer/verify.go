@@ -76,7 +76,8 @@ func (c *copier) verifyVersion(ctx context.Context, v *version, local *object.Ve
 	if c.verifyOnly || a.ID != here.Identity {
 		return fmt.Errorf("the SSE-C key of version %s was rotated only at the source: %w", v.Name, errMismatch)
 	}
-	// The rotation preceded a lock that was added, and followed a lock that was lifted.
+	// A locked version cannot be rotated, so the rotation at the source happened either before a
+	// lock was added or after a lock was lifted. Try it both before and after syncing the locks.
 	result.updated++
 	if err = c.to.FollowRotation(ctx, a); err != nil && !kind.Is(err, kind.InvalidRequest) {
 		return err
@@ -90,21 +91,21 @@ func (c *copier) verifyVersion(ctx context.Context, v *version, local *object.Ve
 	return err
 }
 
-// syncTagsAndLocks gives the local version here the tags and locks of the source's version a.
-func (c *copier) syncTagsAndLocks(ctx context.Context, v *version, a *object.Adoption, here *object.Info, result *keyResult) error {
-	u := object.UpdateRequest{Bucket: c.bucket, Key: v.Key, VersionID: here.Identity.String(), BypassGovernance: true}
-	if a.Tags != here.Tags {
-		u.Tags = &a.Tags
+// syncTagsAndLocks updates the tags and locks of the local version to match those in source.
+func (c *copier) syncTagsAndLocks(ctx context.Context, v *version, source *object.Adoption, local *object.Info, result *keyResult) error {
+	u := object.UpdateRequest{Bucket: c.bucket, Key: v.Key, VersionID: local.Identity.String(), BypassGovernance: true}
+	if source.Tags != local.Tags {
+		u.Tags = &source.Tags
 	}
-	if !sameRetention(a.Retention, here.Retention) {
-		if u.Retention = a.Retention; u.Retention == nil {
+	if !sameRetention(source.Retention, local.Retention) {
+		if u.Retention = source.Retention; u.Retention == nil {
 			u.Retention = &object.Retention{}
 		}
 	}
 	// Copy the legal hold even if it has been released, because clients can distinguish a released
 	// hold from one that was never set.
-	if a.LegalHold != here.LegalHold || a.HoldReleased && !here.HoldReleased {
-		u.LegalHold = &a.LegalHold
+	if source.LegalHold != local.LegalHold || source.HoldReleased && !local.HoldReleased {
+		u.LegalHold = &source.LegalHold
 	}
 	switch {
 	case u.Tags == nil && u.Retention == nil && u.LegalHold == nil:

@@ -223,12 +223,12 @@ func sanitizeHeaderValue(text string) string {
 
 // statusNotification returns the event notification for a change of replication status, or nil if
 // no notification rule of the bucket matches.
-func (r *bucketRules) statusNotification(e *metapb.Event, out *outcome) *metapb.Outgoing {
+func (br *bucketRules) statusNotification(e *metapb.Event, out *outcome) *metapb.Outgoing {
 	event := notification.ReplicationCompleted
 	if out.status == replication.Failed {
 		event = notification.ReplicationFailed
 	}
-	o := object.MatchEventRules(r.events, e.Key, event, "")
+	o := object.MatchEventRules(br.events, e.Key, event, "")
 	if o == nil {
 		return nil
 	}
@@ -236,7 +236,7 @@ func (r *bucketRules) statusNotification(e *metapb.Event, out *outcome) *metapb.
 	if e.Name != eventPut && e.Name != eventExisting {
 		operation = "OBJECT_UPDATE"
 	}
-	o.Source = proto.CloneOf(r.eventSource)
+	o.Source = proto.CloneOf(br.eventSource)
 	o.Source.Replicated = &metapb.Replicated{Rule: out.rule.ID, Destination: "arn:aws:s3:::" + out.rule.Destination.BucketName(), Operation: operation, Reason: out.code}
 	return o
 }

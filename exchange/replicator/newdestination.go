@@ -8,28 +8,29 @@ import (
 	"holdfast/object"
 )
 
-// Reopening is the first phase of a scan that follows a rule change. It sets completed versions
-// back to PENDING if a new destination has yet to receive them. Unlike enqueuing, it does not wait
-// for the targets, so the status is also correct while a new target is offline.
+// Reopening tracks the first phase of a scan that follows a rule change. This phase resets
+// completed versions to PENDING if a new destination has not received them yet. Unlike enqueuing,
+// it does not wait for the targets, so the status is correct even while a new target is offline.
 type Reopening struct {
 	// Known lists the destinations that received existing versions under the previous rules.
 	Known []string `json:"known,omitempty"`
 	After string   `json:"after,omitempty"` // all keys up to and including this one are done
 }
 
-// reopenPagesPerRound limits the work for one bucket, so that it does not delay other scans.
+// reopenPagesPerRound is the maximum number of pages that are reopened per bucket in one round, so
+// that a large bucket does not delay other scans.
 const reopenPagesPerRound = 100
 
 // destinationName identifies the destination of a rule as TARGET/BUCKET.
-func (c *bucketRules) destinationName(r *replication.Rule) string {
-	return c.targetName(r) + "/" + r.Destination.BucketName()
+func (br *bucketRules) destinationName(r *replication.Rule) string {
+	return br.targetName(r) + "/" + r.Destination.BucketName()
 }
 
 // existingDestinations returns the destinations that receive a bucket's existing versions.
-func (c *bucketRules) existingDestinations() (names []string) {
-	for i := range c.config.Rules {
-		if r := &c.config.Rules[i]; r.Enabled && r.ExistingObjects == replication.On {
-			names = append(names, c.destinationName(r))
+func (br *bucketRules) existingDestinations() (names []string) {
+	for i := range br.config.Rules {
+		if r := &br.config.Rules[i]; r.Enabled && r.ExistingObjects == replication.On {
+			names = append(names, br.destinationName(r))
 		}
 	}
 	return names
@@ -45,8 +46,8 @@ func (s *Scanner) currentRules(ctx context.Context, bucket string) (bucketRules,
 	return rules, err
 }
 
-// newReopening returns the first phase of the scan that replaces previous. It must be called before
-// the new rules are stored.
+// newReopening returns the initial Reopening state for a scan that replaces the previous scan. It
+// must be called before the new rules are stored.
 func (s *Scanner) newReopening(ctx context.Context, previous *Scan) (*Reopening, error) {
 	if previous.Reopening != nil { // the destinations of the current rules are still new
 		return &Reopening{Known: previous.Reopening.Known}, nil

@@ -22,15 +22,15 @@ func TestRotationOfVersionWithoutStatus(t *testing.T) {
 	a.awaitStatus(t, "replicated", replication.Completed, "")
 	a.waitForScan(t)
 	restore := b.intercept(unavailable)
-	a.Rotate(t, "bucket", "replicated", oldKey, newKey)
+	a.RotateCustomerKey(t, "bucket", "replicated", oldKey, newKey)
 	must(t, a.RemoveBucketReplication(t.Context(), "bucket"))
 	a.awaitStatus(t, "replicated", "", "")
 	restore()
 	a.putSSEC(t, "local", oldKey)
-	a.Rotate(t, "bucket", "local", oldKey, newKey)
+	a.RotateCustomerKey(t, "bucket", "local", oldKey, newKey)
 
 	a.putTwoRules(t, "other", "Enabled", "other", "Enabled")
-	a.Rotate(t, "bucket", "local", newKey, thirdKey)
+	a.RotateCustomerKey(t, "bucket", "local", newKey, thirdKey)
 	a.rescan(t)
 	a.waitForScan(t)
 	if info, err := a.Engine.Stat(t.Context(), "bucket", "local", ""); err != nil || info.Replication != "" || b.countVersions(t)["local"] != 0 {

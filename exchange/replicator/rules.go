@@ -16,9 +16,9 @@ const (
 	eventExisting = object.ReplicaExisting
 )
 
-// offerThreshold returns an object size in bytes. Before it sends an object of at least this size,
-// the Peer asks whether the destination needs the data. The threshold is lower if the event
-// suggests that the destination already has the data.
+// offerThreshold returns the minimum object size, in bytes, for which the Peer checks whether the
+// destination needs the data before sending it. The threshold is lower if the event suggests that
+// the destination already has the data.
 func offerThreshold(event string) int64 {
 	switch event {
 	case eventPut:
@@ -51,8 +51,8 @@ func highestPriorityRules(rules bucketRules, info *object.Info) (winners []*repl
 }
 
 // targetName returns the name of a rule's target, or the default target if the rule specifies none.
-func (c *bucketRules) targetName(r *replication.Rule) string {
-	return cmp.Or(r.Destination.TargetName(), c.defaultTarget)
+func (br *bucketRules) targetName(r *replication.Rule) string {
+	return cmp.Or(r.Destination.TargetName(), br.defaultTarget)
 }
 
 // applicableRules returns the rules that replicate a version to this peer, one per destination
@@ -118,8 +118,8 @@ func isMetadataOnly(rule *replication.Rule, info *object.Info, event string) boo
 		isUntrackedRotation(info) && event != eventPut && rule.ExistingObjects != replication.On
 }
 
-// isUntrackedRotation reports whether the SSE-C key of a version was rotated, and no status records
-// whether the destination has the version.
+// isUntrackedRotation reports whether the SSE-C key of a version was rotated although the version
+// has no replication status. It is then unknown whether the destination has the version.
 func isUntrackedRotation(info *object.Info) bool {
 	return info.Replication == "" && info.Sealed && info.RewrappedMs > 0
 }

@@ -18,16 +18,16 @@ import (
 // could receive it. The version's status does not change.
 var errNoReplica = errors.New("cannot rotate the SSE-C key: replica not found at the destination")
 
-func errNotEligible(reason string) error { return &permanentError{"SrcObjectNotEligible", reason} }
+func notEligibleError(reason string) error { return &permanentError{"SrcObjectNotEligible", reason} }
 
 // replicateSealed copies an SSE-C version to the destination as ciphertext. If the destination
 // already has the version, it receives the current envelope, tags and locks.
 func (p *Peer) replicateSealed(ctx context.Context, destBucket string, isHoldfast bool, info *object.Info, event string) error {
 	switch {
 	case !isHoldfast:
-		return errNotEligible("the object is encrypted with SSE-C, and only the client has its key")
+		return notEligibleError("the object is encrypted with SSE-C, and only the client has its key")
 	case !p.permissions.SSEC:
-		return errNotEligible("the object is encrypted with SSE-C, and the target was added without --replicate-sse-c")
+		return notEligibleError("the object is encrypted with SSE-C, and the target was added without --replicate-sse-c")
 	}
 	v, err := p.openSealed(ctx, info)
 	if err != nil {
@@ -69,15 +69,16 @@ func (p *Peer) openSealed(ctx context.Context, info *object.Info) (*object.Seale
 	v, err := p.engine.OpenSealed(ctx, info.Bucket, info.Key, info.Identity.String())
 	switch kind.Of(err) {
 	case kind.InvalidRequest:
-		return nil, errNotEligible(err.Error())
+		return nil, notEligibleError(err.Error())
 	case kind.Corrupt:
 		return nil, &permanentError{"SrcObjectDamaged", err.Error()}
 	}
 	return v, err
 }
 
-// sendSealed sends the description of v, and count parts after the first skipped parts. It returns
-// the position of the first part that the destination is missing, or 0 if the version is complete.
+// sendSealed sends the descriptor of v and the data of count parts, starting at index skipped. It
+// returns the position of the first part that the destination is missing, or 0 if the version is
+// complete.
 func (p *Peer) sendSealed(ctx context.Context, destBucket string, v *object.SealedVersion, skipped, count int) (missing int, err error) {
 	v.Descriptor.Skipped = skipped
 	text, err := object.EncodeSealedReplica(&v.Info, v.Descriptor)
@@ -96,13 +97,14 @@ func (p *Peer) sendSealed(ctx context.Context, destBucket string, v *object.Seal
 	return p.parseMissingPart(destBucket, answer)
 }
 
-// classifySealedError adjusts the errors whose meaning is different for ciphertext.
+// classifySealedError reclassifies an error from sending ciphertext. A digest mismatch becomes
+// transient, and a rejection by an older release becomes a permanent error that explains the cause.
 func classifySealedError(err error) error {
 	switch {
 	case client.IsCode(err, "BadDigest"): // the checksum is computed while sending, so a retry can succeed
 		return fmt.Errorf("the ciphertext was corrupted in transit: %v", err) //nolint:errorlint // a client.Error would be permanent
 	case client.IsCode(err, "InvalidArgument") && strings.Contains(err.Error(), "base64"):
-		return errNotEligible("the object is encrypted with SSE-C, and the target's release cannot accept it: upgrade the target")
+		return notEligibleError("the object is encrypted with SSE-C, and the target's release cannot accept it: upgrade the target")
 	}
 	return err
 }

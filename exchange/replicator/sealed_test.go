@@ -110,7 +110,7 @@ func TestSkippedSSECVersionsAreSentAndFollowRotation(t *testing.T) {
 	}
 	storetest.RequireSameSSECObjects(t, a.Client, b.Client, "bucket", oldKey, names...)
 	for _, name := range names {
-		a.Rotate(t, "bucket", name, oldKey, newKey)
+		a.RotateCustomerKey(t, "bucket", name, oldKey, newKey)
 		a.awaitStatus(t, name, replication.Completed, "")
 		if b.opens(t, name, oldKey) {
 			t.Errorf("the old key still opens %s", name)
@@ -217,8 +217,8 @@ func TestRotationDuringFirstTransfer(t *testing.T) {
 	})
 	a.putSSEC(t, "k", oldKey)
 	<-arrived
-	a.Rotate(t, "bucket", "k", oldKey, newKey)
-	a.Rotate(t, "bucket", "k", newKey, thirdKey)
+	a.RotateCustomerKey(t, "bucket", "k", oldKey, newKey)
+	a.RotateCustomerKey(t, "bucket", "k", newKey, thirdKey)
 	close(proceed)
 	waitFor(t, "the rotation is retried", func() bool { return requests.Load() > 2 })
 	if info, err := a.Engine.Stat(t.Context(), "bucket", "k", ""); err != nil || info.Replication != replication.Pending || !b.opens(t, "k", oldKey) {
@@ -232,10 +232,10 @@ func TestRotationDuringFirstTransfer(t *testing.T) {
 func TestLateDeliveryDoesNotUndoRotation(t *testing.T) {
 	a, b := newSSECPair(t, false)
 	a.putSSEC(t, "k", oldKey)
-	a.Rotate(t, "bucket", "k", oldKey, newKey)
+	a.RotateCustomerKey(t, "bucket", "k", oldKey, newKey)
 	stale, err := a.Engine.OpenSealed(t.Context(), "bucket", "k", "")
 	must(t, err)
-	a.Rotate(t, "bucket", "k", newKey, thirdKey)
+	a.RotateCustomerKey(t, "bucket", "k", newKey, thirdKey)
 	a.awaitStatus(t, "k", replication.Completed, "")
 	must(t, b.accept(t, stale, false))
 	storetest.RequireSameSSECObjects(t, a.Client, b.Client, "bucket", thirdKey, "k")
@@ -269,7 +269,7 @@ func TestSourceCannotReplaceProtectedEnvelopes(t *testing.T) {
 	}{
 		{"retained", true, func(*ciphertext.Descriptor) {}, "under retention"},
 		{"original", false, func(*ciphertext.Descriptor) {}, "not a replica"},
-		{"original", true, func(d *ciphertext.Descriptor) { d.Stream = make([]byte, 16) }, "encrypted separately"},
+		{"original", true, func(d *ciphertext.Descriptor) { d.Stream = make([]byte, 16) }, "has different ciphertext"},
 		{"original", true, func(d *ciphertext.Descriptor) { d.RewrappedMs *= 2 }, "in the future"},
 	} {
 		v, err := b.Engine.OpenSealed(t.Context(), "bucket", c.name, "")
@@ -296,11 +296,11 @@ func TestRotationAndLockChangesDuringOutage(t *testing.T) {
 	})
 	b.setHold(t, "held there", true)
 	restore := b.intercept(unavailable)
-	a.Rotate(t, "bucket", "then held", oldKey, newKey)
+	a.RotateCustomerKey(t, "bucket", "then held", oldKey, newKey)
 	a.setHold(t, "then held", true)
 	a.setHold(t, "released", false)
-	a.Rotate(t, "bucket", "released", oldKey, newKey)
-	a.Rotate(t, "bucket", "held there", oldKey, newKey)
+	a.RotateCustomerKey(t, "bucket", "released", oldKey, newKey)
+	a.RotateCustomerKey(t, "bucket", "held there", oldKey, newKey)
 	restore()
 	a.awaitStatus(t, "then held", replication.Completed, "")
 	a.awaitStatus(t, "released", replication.Completed, "")
@@ -319,9 +319,9 @@ func TestRotationOfReplicaReachesOriginal(t *testing.T) {
 	a, b := newSSECPair(t, true)
 	a.putSSEC(t, "k", oldKey)
 	a.awaitStatus(t, "k", replication.Completed, "")
-	b.Rotate(t, "bucket", "k", oldKey, newKey)
+	b.RotateCustomerKey(t, "bucket", "k", oldKey, newKey)
 	waitFor(t, "the new key opens the original", func() bool { return a.opens(t, "k", newKey) })
-	a.Rotate(t, "bucket", "k", newKey, thirdKey)
+	a.RotateCustomerKey(t, "bucket", "k", newKey, thirdKey)
 	waitFor(t, "the third key opens the replica", func() bool { return b.opens(t, "k", thirdKey) })
 }
 
@@ -348,7 +348,7 @@ func TestInterruptedSSECTransfer(t *testing.T) {
 		storetest.PutSSECObjects(t, a.Client, "bucket", oldKey)
 		waitFor(t, "the transfer is cut", handled.Load)
 		if key != oldKey {
-			a.Rotate(t, "bucket", "multipart", oldKey, key)
+			a.RotateCustomerKey(t, "bucket", "multipart", oldKey, key)
 		}
 		var resent atomic.Bool
 		b.intercept(func(w http.ResponseWriter, r *http.Request) {
@@ -379,7 +379,7 @@ func TestDestinationPoliciesApplyToCiphertext(t *testing.T) {
 	a.putSSEC(t, "k", oldKey)
 	a.awaitStatus(t, "unregistered", replication.Failed, "registered")
 	a.awaitStatus(t, "k", replication.Completed, "")
-	a.Rotate(t, "bucket", "k", oldKey, newKey)
+	a.RotateCustomerKey(t, "bucket", "k", oldKey, newKey)
 	a.awaitStatus(t, "k", replication.Failed, "registered")
 
 	register(b, "new", newKey)

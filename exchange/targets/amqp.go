@@ -96,8 +96,8 @@ func (a *amqpSender) connect() error {
 }
 
 // closeWhenBlocked closes conn as soon as the broker reports that it is low on memory or disk
-// space, because a broker in that state stops confirming messages. closeWhenBlocked returns when
-// the connection is closed.
+// space, because a broker in that state stops confirming messages. It blocks until the connection
+// is closed.
 func closeWhenBlocked(notifications <-chan amqp.Blocking, conn net.Conn, reason chan<- error) {
 	for b := range notifications {
 		if !b.Active {

@@ -165,8 +165,8 @@ func (t *Targets) Deny(ctx context.Context, name, account string) (*Status, erro
 	return t.updateGrant(ctx, name, account, func([]string) *Grant { return nil })
 }
 
-// updateGrant replaces an account's grant for a target. The update function receives the currently
-// granted buckets and returns the new grant, or nil to revoke access.
+// updateGrant replaces an account's grant for a target. It calls update with the currently granted
+// buckets. The update function returns the new grant, or nil to revoke access.
 func (t *Targets) updateGrant(ctx context.Context, name, account string, update func(old []string) *Grant) (*Status, error) {
 	if err := t.refresh(ctx, 0); err != nil {
 		return nil, err

@@ -50,7 +50,7 @@ func (t *Targets) changeDocument(ctx context.Context, change *metapb.DocumentCha
 }
 
 // Add stores a target. If it replaces a target with the same name, the backlog and grants are kept.
-// If the target replicates SSE-C versions, the versions that have failed are sent again.
+// If the target has ReplicateSSEC set, versions that previously failed to replicate are retried.
 func (t *Targets) Add(ctx context.Context, target Target, creds Credentials) (*Status, error) {
 	if err := target.validate(); err != nil {
 		return nil, err
@@ -98,7 +98,7 @@ func (t *Targets) Add(ctx context.Context, target Target, creds Credentials) (*S
 		return nil, err
 	}
 	if target.ReplicateSSEC {
-		if err := t.resendSkipped(ctx, target.Name); err != nil {
+		if err := t.resendFailed(ctx, target.Name); err != nil {
 			return nil, fmt.Errorf("targets: cannot queue skipped SSE-C versions (add the target again to retry): %w", err)
 		}
 	}
@@ -170,18 +170,18 @@ func (t *Targets) Status(ctx context.Context) ([]Status, error) {
 	return all, nil
 }
 
-// errorDisplayPeriod is how long a target's status keeps showing an error even though later
-// deliveries succeed. A target may reject some events and accept others, so a success does not
-// prove that the problem is gone. The period applies only while events from before the error are
-// still queued. It is longer than the retry interval.
+// errorDisplayPeriod is how long an error remains in a target's status after later deliveries have
+// succeeded. A target may reject some events and accept others, so a success does not prove that
+// the problem is resolved. The period is longer than the retry interval, and applies only while
+// events that predate the error are still queued.
 const errorDisplayPeriod = time.Minute
 
-// denialDisplayPeriod is how long a target's status keeps showing a permission error even though
-// later deliveries succeed. Denied events do not stay queued, so successful deliveries from a busy
-// bucket would otherwise hide the errors of another bucket.
+// denialDisplayPeriod is how long a permission error remains in a target's status after later
+// deliveries have succeeded. Denied events are removed from the queue, so successful deliveries
+// from a busy bucket would otherwise hide the errors of another bucket.
 const denialDisplayPeriod = 15 * time.Minute
 
-// Denied reports whether LastError is about events that were discarded for lack of permission.
+// Denied reports whether LastError indicates that events were discarded for lack of permission.
 func (s *Status) Denied() bool { return strings.HasPrefix(s.LastError, outbox.ErrDenied.Error()) }
 
 // aggregate fills in s from the target states and outboxes of all Raft groups. If the target is

@@ -32,7 +32,7 @@ func TestImplicitTargetIsKeptWhileReferenced(t *testing.T) {
 		return !slices.ContainsFunc(known, func(one Status) bool { return one.Name == "dr" })
 	}
 	for left := 2; left > 0; left-- {
-		used, err := s.all.UsedBy(t.Context(), "dr")
+		used, err := s.all.BucketsUsing(t.Context(), "dr")
 		if err != nil || len(used) != left {
 			t.Fatalf("%d buckets have rules: %q, %v", left, used, err)
 		}

@@ -42,7 +42,7 @@ func (t *Targets) Connect(ctx context.Context, name string, remote Remote) (stri
 		return "", err
 	}
 	if name != "" && normalizeAddress(target.URL) != remote.URL {
-		others, err := t.UsedBy(ctx, name)
+		others, err := t.BucketsUsing(ctx, name)
 		if err != nil {
 			return "", err
 		}
@@ -197,8 +197,8 @@ func (t *Targets) Ping(ctx context.Context, name string) (time.Duration, error) 
 	return t.cfg.Now().Sub(began), err
 }
 
-// UsedBy returns the buckets whose replication rules refer to the named target.
-func (t *Targets) UsedBy(ctx context.Context, name string) (buckets []string, err error) {
+// BucketsUsing returns the buckets whose replication rules refer to the named target.
+func (t *Targets) BucketsUsing(ctx context.Context, name string) (buckets []string, err error) {
 	err = t.forEachBucket(ctx, func(b *object.BucketInfo) {
 		if referencesTarget(b, name) {
 			buckets = append(buckets, b.Name)
@@ -260,7 +260,7 @@ func (t *Targets) Release(ctx context.Context, name string) error {
 	if e == nil || !e.Implicit {
 		return nil
 	}
-	if used, err := t.UsedBy(ctx, name); err != nil || len(used) > 0 {
+	if used, err := t.BucketsUsing(ctx, name); err != nil || len(used) > 0 {
 		return err
 	}
 	return t.Remove(ctx, name, true)

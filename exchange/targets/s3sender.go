@@ -12,9 +12,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// maxS3Connections is the maximum number of concurrent connections to one S3 target. Many more
-// versions may be ready to send, but extra connections would not pay off: opening one costs more
-// than sending a small version.
+// maxS3Connections is the maximum number of concurrent connections to one S3 target. More
+// connections would not help even with a large backlog, because opening a connection costs more
+// than sending a small object.
 const maxS3Connections = 64
 
 // s3Sender replicates versions to an S3 target. It does not deliver messages.
@@ -37,10 +37,10 @@ func (t *Targets) newS3Sender(target *Target, creds *Credentials) (sender, error
 		CheckAuthor: t.cfg.CheckAuthor, SSEC: target.ReplicateSSEC}, t.cfg.Logger)}, nil
 }
 
-// resendSkipped schedules a scan of every bucket that replicates to the named target. The scans
-// send the SSE-C versions that have failed.
-func (t *Targets) resendSkipped(ctx context.Context, name string) error {
-	buckets, err := t.UsedBy(ctx, name)
+// resendFailed schedules a scan of every bucket that replicates to the named target. The scans
+// retry the versions that failed to replicate, such as SSE-C versions.
+func (t *Targets) resendFailed(ctx context.Context, name string) error {
+	buckets, err := t.BucketsUsing(ctx, name)
 	for _, bucket := range buckets {
 		if err == nil {
 			err = replicator.Rescan(ctx, t.cfg.Metadata, bucket, t.cfg.Now())

@@ -23,8 +23,7 @@ type bulkSender interface {
 	sendAll(ctx context.Context, messages []message) (int, error)
 }
 
-// eventSender is a sender that takes events directly, without having them encoded as messages
-// first.
+// eventSender is a sender that accepts events directly instead of encoded messages.
 type eventSender interface {
 	sendEvents(ctx context.Context, events []*metapb.Event) (int, error)
 }

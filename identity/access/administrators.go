@@ -12,14 +12,15 @@ import (
 	"holdfast/internal/release"
 )
 
-// An administrator is a user of the first account, or a person signed in through an identity
-// provider, who holds ClusterViewer or ClusterOperator. This file determines which credentials have
-// an administrator's permissions. protection.go ensures that only root can create administrators.
+// An administrator is a caller that has the ClusterViewer or ClusterOperator policy. It is either a
+// user of the first account or a user who signed in through an identity provider. This file
+// determines which credentials have administrative permissions. The checks in protection.go ensure
+// that only root can create administrators.
 
 // addBuiltInPolicies compiles the built-in policies.
 func (s *Store) addBuiltInPolicies() error {
-	// The ID of an administrative policy is specific to the cluster. An attachment that was copied
-	// from another cluster, even by a release that did not know these policies, has no effect.
+	// Administrative policies have cluster-specific IDs. An attachment copied from another cluster
+	// therefore has no effect, even if it was imported by a release that predates these policies.
 	suffix, err := s.cfg.Secret.Derive("admin-policies", 8)
 	if err != nil {
 		return fmt.Errorf("access: %w", err)
@@ -38,7 +39,7 @@ func (s *Store) addBuiltInPolicies() error {
 }
 
 // validatePolicyName validates the name of a new managed policy. It rejects the names of the
-// administrative policies, because an account's policy hides the built-in policy of the same name.
+// administrative policies, because an account's policy would shadow the built-in policy.
 func validatePolicyName(name string) error {
 	if strings.EqualFold(name, policy.ClusterViewer) || strings.EqualFold(name, policy.ClusterOperator) {
 		return newError(CodeInvalidInput, "The name %s is reserved for a built-in policy.", name)
@@ -46,13 +47,14 @@ func validatePolicyName(name string) error {
 	return validateName("policyName", name, 128)
 }
 
-// isAdminAttachment reports whether a references one of this cluster's administrative policies.
+// isAdminAttachment reports whether the attachment references one of this cluster's administrative
+// policies.
 func (s *snapshot) isAdminAttachment(a Attachment) bool {
 	m := s.canned[a.ARN]
 	return m != nil && m.administrative && m.ID == a.ID
 }
 
-// adminGrants returns the administrative policies among policies.
+// adminGrants filters policies and returns only the administrative ones.
 func (s *snapshot) adminGrants(policies []*policy.Policy) (grants []*policy.Policy) {
 	for _, m := range s.adminPolicies {
 		if slices.Contains(policies, m.compiled) {
@@ -62,13 +64,14 @@ func (s *snapshot) adminGrants(policies []*policy.Policy) (grants []*policy.Poli
 	return grants
 }
 
-// sessionAdminGrants returns the administrative policies that count for a session. It returns nil
-// if a caller other than root could have influenced the session's permissions:
+// sessionAdminGrants returns the administrative policies that apply to a session. It returns nil in
+// the following cases, in which a non-root caller could have influenced the session's permissions:
 //
-//   - The session comes from AssumeRole. A trust policy can delegate to other policies and to
-//     users that are not protected.
+//   - The session was created by AssumeRole. A trust policy can delegate to policies and users
+//     that are not protected (see protection.go).
 //   - The session is restricted by a managed policy that can be edited later.
-//   - The session is older than the promotion of its role, whose trust policy was not protected then.
+//   - The session was created before its role received an administrative policy. The role's trust
+//     policy was not protected at that time.
 func (s *snapshot) sessionAdminGrants(identity *Identity, c *claims) []*policy.Policy {
 	isEditable := func(a Attachment) bool { return s.canned[a.ARN] == nil }
 	if identity.Type == policy.AssumedRole && c.Web == nil || slices.ContainsFunc(c.Managed, isEditable) {
@@ -80,16 +83,16 @@ func (s *snapshot) sessionAdminGrants(identity *Identity, c *claims) []*policy.P
 	return s.adminGrants(identity.Policies)
 }
 
-// claimsGrantAdmin reports whether a token's policy claim can name an administrative policy.
-func (s *Store) claimsGrantAdmin() bool {
+// claimsCanGrantAdmin reports whether a token's policy claim may grant an administrative policy.
+func (s *Store) claimsCanGrantAdmin() bool {
 	return s.cfg.SignIn.AdminClaims && s.cfg.Level() >= release.NamedAdministrators
 }
 
 // IsAdministrator reports whether the identity holds an administrative policy.
 func (i *Identity) IsAdministrator() bool { return len(i.adminGrants) > 0 }
 
-// AuthorizeAdmin decides whether the identity may perform an admin action. keys holds the condition
-// keys of the request. It does not recognize the root credentials, which need no policy.
+// AuthorizeAdmin decides whether the identity may perform an admin action, given the request's
+// condition keys. The root credentials need no policy, and must be checked for by the caller.
 func (i *Identity) AuthorizeAdmin(action string, keys map[string][]string, now time.Time) policy.Decision {
 	r := policy.Request{Action: action, Resource: policy.Resource{ARN: policy.AdminResource}, Principal: i.Principal, Keys: map[string][]string{}, Time: now}
 	maps.Copy(r.Keys, keys)

@@ -76,7 +76,7 @@ func (s *Store) NewBearerRequest(bearer *Bearer, role *Entity, action string, ex
 	}
 }
 
-// webIdentity holds the information that a session retains from an identity provider's token.
+// webIdentity holds the data from an identity provider's token that is stored in a session.
 type webIdentity struct {
 	Provider string              `json:"provider"`         // ARN of the provider
 	Claims   map[string][]string `json:"claims,omitempty"` // the claims that policies can use

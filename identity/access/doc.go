@@ -51,7 +51,7 @@ type Identity struct {
 	Session  []*policy.Policy    // session policies, which restrict Policies; nil if there are none
 	Tags     map[string][]string // the identity's condition keys in lower case, such as aws:principaltag/NAME
 	Expires  time.Time           // session expiry; zero means never
-	// Ends is the time at which the identity's underlying access key expires, or zero if the key
+	// Ends is the expiration time of the identity's underlying access key, or zero if the key
 	// never expires. Credentials created by this identity cannot outlive that key.
 	Ends time.Time
 	// Temporary reports whether the caller uses session credentials. The session may belong to a

@@ -67,7 +67,7 @@ func errNotFound(resource, name string) error {
 	return &Error{Code: CodeNoSuchEntity, Message: fmt.Sprintf("The %s with name %s cannot be found.", resource, name), Missing: resource}
 }
 
-// SecretsNeedTLS is the error message for a request that is rejected because the response would
-// expose a new secret key on an unencrypted connection.
-const SecretsNeedTLS = "New secret keys are only returned over HTTPS. Use https://. If a proxy terminates TLS in front of this server, specify it with --trusted-proxy. " +
+// MsgSecretsRequireTLS is the error message for a request that is rejected because the response
+// would expose a new secret key on an unencrypted connection.
+const MsgSecretsRequireTLS = "New secret keys are only returned over HTTPS. Use https://. If a proxy terminates TLS in front of this server, specify it with --trusted-proxy. " +
 	"To allow plain HTTP, start the server with --secrets-over-http."

@@ -15,7 +15,7 @@ import (
 
 const (
 	// maxImportBatch is the number of document changes after which an import starts a new metadata
-	// command. It is low enough that the command can also hold an account's email record and the
+	// command. The value leaves capacity in the command for an account's email record and for the
 	// marker document that signals IAM changes.
 	maxImportBatch = 40
 	// maxImportBatchBytes is the size in bytes after which an import starts a new metadata command.
@@ -316,7 +316,8 @@ func (e *Entity) isEquivalent(other *Entity) bool {
 // were imported.
 func (j *importJob) withLocalIDs(source *Entity) (e *Entity, complete bool) {
 	e = source.clone()
-	// An administrator of the source is not an administrator of this cluster.
+	// Detach administrative policies, because administrators of the source cluster must not become
+	// administrators of this cluster.
 	e.Attached = slices.DeleteFunc(e.Attached, func(a Attachment) bool {
 		m := j.store.canned[a.ARN]
 		return m != nil && m.administrative

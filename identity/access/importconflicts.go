@@ -18,9 +18,9 @@ func (e *Export) sharesKey(snap *snapshot, localID, sourceID string) bool {
 	})
 }
 
-// ConflictingPrincipals takes the principals of a policy from the source cluster. It returns the
-// names of those principals that identify one user or role at the source and a different one in
-// this cluster. The caller must already have replaced the source's account IDs with local IDs.
+// ConflictingPrincipals returns the names of the principals that refer to different users or roles
+// in the source cluster and in this cluster. The principals come from a policy of the source
+// cluster. The caller must already have replaced the source's account IDs with local IDs.
 func (s *Store) ConflictingPrincipals(ctx context.Context, importer *Importer, sealed []byte, principals []policy.PrincipalRef) ([]string, error) {
 	from, err := importer.decryptExport(sealed, &s.root.Account)
 	if err != nil {

@@ -203,8 +203,8 @@ func (s *Store) writeKey(ctx context.Context, account, user string, spec *KeySpe
 			limit = maxKeysWithImported
 		}
 		if all := c.snap.accessKeys(account, id); len(all) >= limit {
-			// To free a slot, evict the key that expired first, if any key has expired. Evict only
-			// keys that the server generated, because a bootstrap file might recreate other keys.
+			// To free a slot, evict the expired key with the earliest expiry, if there is one. Only
+			// server-generated keys are evicted, because a bootstrap file might recreate others.
 			old := slices.MinFunc(all, func(a, b *Key) int { return cmp.Compare(a.evictableAt(), b.evictableAt()) })
 			if old.evictableAt() > s.cfg.Now().Unix() {
 				return errQuotaExceeded("AccessKeysPerUser", limit)

@@ -11,7 +11,7 @@ import (
 // client sent by mistake. It returns true if text has the format of a generated ID, or if it is the
 // ID of an existing key, even a disabled or expired one. It returns false if the lookup fails.
 func IsKeyID(ctx context.Context, lookup sigv4.Lookup, text string) bool {
-	for _, prefix := range []string{prefixUserKey, prefixSession, prefixSource} {
+	for _, prefix := range []string{prefixUserKey, prefixSession, sourceKeyPrefix} {
 		if id, ok := strings.CutPrefix(text, prefix); ok && len(id) == idLen && strings.Trim(id, idAlphabet) == "" {
 			return true
 		}

@@ -7,15 +7,15 @@ import (
 )
 
 const (
-	// maxLineageKeys is the maximum length of Lineage.Keys. A limit is needed because each role
-	// session can assume another role, without end.
+	// maxLineageKeys is the maximum length of Lineage.Keys. A limit is needed because role chaining
+	// can continue indefinitely.
 	maxLineageKeys = 8
-	// maxSubject is the longest subject that OpenID Connect allows, in bytes.
+	// maxSubject is the maximum length of an OpenID Connect subject in bytes.
 	maxSubject = 255
 )
 
-// Lineage records where a session comes from. It is stored in the session token, so every node can
-// log it with every request. It has no effect on permissions.
+// Lineage records the origin of a session. It is stored in the session token, so that any node can
+// include it in the log entry for a request. It has no effect on permissions.
 type Lineage struct {
 	// Keys lists the IDs of the access keys and sessions from which this session was derived,
 	// oldest first. If there are more than maxLineageKeys, only the first ID and the most recent

@@ -76,7 +76,7 @@ func (s *Store) resolvePolicyClaim(ctx context.Context, rawToken string) (*Beare
 				continue
 			}
 			names = append(names, name)
-			if m, err := n.policyByName(account, name); err == nil && m.administrative && !s.claimsGrantAdmin() {
+			if m, err := n.policyByName(account, name); err == nil && m.administrative && !s.claimsCanGrantAdmin() {
 				ignored = m.Name
 			} else if err == nil {
 				policies = append(policies, m)
@@ -112,7 +112,7 @@ func (s *Store) federatedIdentity(snap *snapshot, account *Account, c *claims) *
 		return nil
 	}
 	attached := c.Web.Policies
-	if !s.claimsGrantAdmin() { // the setting was removed after the session was created
+	if !s.claimsCanGrantAdmin() { // the setting was removed after the session was created
 		attached = slices.DeleteFunc(slices.Clone(attached), snap.isAdminAttachment)
 	}
 	return &Identity{Principal: federatedPrincipal(account, c.Name), Account: *account, Policies: snap.attachedPolicies(account.ID, attached)}

@@ -11,9 +11,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Only root can change a record that makes an administrator, authenticates one or restricts one.
-// The check is applied to the documents of every transaction, not to individual operations, so it
-// also covers imports and operations that are added later. The protected records are:
+// Only root can change the records that grant, authenticate or restrict an administrator's access.
+// The check runs on the documents of every transaction instead of in individual operations, so it
+// also covers imports and any future operations. The protected records are:
 //
 //   - users, groups and roles that hold an administrative policy, before or after the change
 //   - the other groups of such users, and the managed policies of all these entities
@@ -29,27 +29,29 @@ type caller struct {
 	precondition func() error // see WithPrecondition
 }
 
-// WithCaller returns a context for changes that identity requested. Without it, and unless identity
-// is the server's root access key, changes that affect administrators are denied.
+// WithCaller returns a context that attributes changes to identity. Changes that affect
+// administrators are denied if the context has no caller, or if the caller is not the server's root
+// access key. As an exception, administrators can manage their own access keys.
 func (s *Store) WithCaller(ctx context.Context, identity *Identity) context.Context {
 	return context.WithValue(ctx, callerKey{}, caller{root: identity == s.root, userID: identity.ID})
 }
 
-// AsRoot returns a context for changes that the root credentials or the server's configuration
-// requested.
+// AsRoot returns a context in which changes have root privileges. Use it for changes that come from
+// the root credentials or from the server's configuration.
 func AsRoot(ctx context.Context) context.Context {
 	return context.WithValue(ctx, callerKey{}, caller{root: true})
 }
 
-// WithPrecondition returns a context in which a change is committed only if check returns nil and
-// no IAM data has changed since. check may read from the Store, and may be called several times.
+// WithPrecondition returns a context that makes changes conditional on the check function. A change
+// is committed only if check returns nil and no IAM data is modified between the check and the
+// commit. The function may read from the Store, and may be called several times.
 func WithPrecondition(ctx context.Context, check func() error) context.Context {
 	who, _ := ctx.Value(callerKey{}).(caller)
 	who.precondition = check
 	return context.WithValue(ctx, callerKey{}, who)
 }
 
-// protectedRecords lists the protected records of a snapshot.
+// protectedRecords identifies the records in a snapshot that only root can change.
 type protectedRecords struct {
 	ids      map[string]bool // unique IDs of entities and managed policies
 	hasRoles bool
@@ -86,34 +88,35 @@ func (s *snapshot) findProtectedRecords() protectedRecords {
 	return p
 }
 
-// checkProtection returns an error unless who may make the changes, which are based on snap.
-func (s *Store) checkProtection(who caller, snap *snapshot, changes []*metapb.DocumentChange) error {
+// checkProtection returns an error if the requester is not allowed to make the changes. The changes
+// must be based on snap.
+func (s *Store) checkProtection(requester caller, snap *snapshot, changes []*metapb.DocumentChange) error {
 	for _, c := range changes {
 		table := slices.Index(collections[:], c.Collection)
 		if table < 0 {
 			continue
 		}
-		promotes, err := snap.makesAdministrator(table, c)
+		promotes, err := snap.storesAdministrator(table, c)
 		switch {
 		case err != nil:
 			return err
-		case promotes && !who.root:
+		case promotes && !requester.root:
 			return newError(CodeAccessDenied, "Only the server's root credentials can create or change an administrator.")
 		case promotes && s.cfg.Level() < release.NamedAdministrators:
 			return newError(CodeInvalidInput, "Administrators require protocol level %d. Upgrade all nodes, and run \"holdfast admin upgrade finish\".", release.NamedAdministrators)
-		case who.root:
+		case requester.root:
 			continue
 		}
-		if what := s.describeProtected(who, snap, table, c); what != "" {
+		if what := s.describeProtected(requester, snap, table, c); what != "" {
 			return newError(CodeAccessDenied, "Only the server's root credentials can change %s.", what)
 		}
 	}
 	return nil
 }
 
-// makesAdministrator reports whether the change stores an entity that holds an administrative
+// storesAdministrator reports whether the change stores an entity that holds an administrative
 // policy.
-func (s *snapshot) makesAdministrator(table int, c *metapb.DocumentChange) (bool, error) {
+func (s *snapshot) storesAdministrator(table int, c *metapb.DocumentChange) (bool, error) {
 	if len(c.Value) == 0 || table != tableUsers && table != tableGroups && table != tableRoles {
 		return false, nil
 	}
@@ -124,9 +127,9 @@ func (s *snapshot) makesAdministrator(table int, c *metapb.DocumentChange) (bool
 	return s.isAdministrator(&e), nil
 }
 
-// describeProtected returns a description of the record that c changes if the record is protected
-// from who, and "" otherwise.
-func (s *Store) describeProtected(who caller, snap *snapshot, table int, c *metapb.DocumentChange) string {
+// describeProtected returns a description of the record that c changes, or "" if the requester is
+// allowed to change that record.
+func (s *Store) describeProtected(requester caller, snap *snapshot, table int, c *metapb.DocumentChange) string {
 	protected := snap.protected()
 	old := snap.tables[table].docs[c.Name].value
 	switch old := old.(type) {
@@ -147,7 +150,7 @@ func (s *Store) describeProtected(who caller, snap *snapshot, table int, c *meta
 		} else if json.Unmarshal(c.Value, &key) != nil {
 			return "" // an unreadable key is deleted
 		}
-		if protected.ids[key.User] && key.User != who.userID {
+		if protected.ids[key.User] && key.User != requester.userID {
 			return "the access keys of an administrator"
 		}
 	case tableProviders:

@@ -146,7 +146,8 @@ type Entity struct {
 	// MaxSignin is the maximum OAuth sign-in duration in seconds, or 0 if unset. It is stored but
 	// has no effect.
 	MaxSignin int `json:"max_signin,omitempty"`
-	// Promoted is when the role last became an administrator, in Unix seconds, or 0 if it never did.
+	// Promoted is the Unix time at which the role last received an administrative policy, or 0 if
+	// it never has.
 	Promoted int64 `json:"promoted,omitempty"`
 
 	inlinePolicies []*policy.Policy // compiled from Inline, sorted by name

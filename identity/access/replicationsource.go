@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// prefixSource is the prefix of every access key that is issued to a replication source.
-	prefixSource = "HFRS"
+	// sourceKeyPrefix is the prefix of every access key that is issued to a replication source.
+	sourceKeyPrefix = "HFRS"
 	// maxSources is the maximum number of sources per cluster, and maxSourceBuckets the maximum
 	// number of buckets per source.
 	maxSources, maxSourceBuckets = 100, 1000
@@ -118,7 +118,7 @@ func (s *snapshot) sources() []*Source {
 // LookupSource is a sigv4.Lookup that finds only replication sources. When a request is verified
 // with it, the Who field of the sigv4.Identity holds a *Source.
 func (s *Store) LookupSource(ctx context.Context, accessKey string) (sigv4.Credentials, bool, error) {
-	if !strings.HasPrefix(accessKey, prefixSource) {
+	if !strings.HasPrefix(accessKey, sourceKeyPrefix) {
 		return sigv4.Credentials{}, false, nil
 	}
 	// If the source is not cached, refresh the snapshot and try again, because operators test a
@@ -193,7 +193,7 @@ func (s *Store) AddSource(ctx context.Context, name string, owners map[string]st
 
 // generateSourceKey generates credentials for a new source and stores them in d.
 func (s *Store) generateSourceKey(d *sourceDoc) (creds sigv4.Credentials, err error) {
-	if creds.AccessKey, err = randomString(s.cfg.Rand, prefixSource, idAlphabet, idLen); err != nil {
+	if creds.AccessKey, err = randomString(s.cfg.Rand, sourceKeyPrefix, idAlphabet, idLen); err != nil {
 		return creds, err
 	}
 	if creds.SecretKey, err = randomString(s.cfg.Rand, "", secretAlphabet, secretKeyLen); err != nil {

@@ -17,7 +17,7 @@ import (
 //	version 1 | salt 32 | AES-256-GCM ciphertext and tag
 //
 // The AES key and nonce of each message are derived from the box's key and the random salt with
-// HKDF-SHA256, so nonces do not repeat however many messages are sealed.
+// HKDF-SHA256, so nonces do not repeat regardless of the number of messages.
 type box struct {
 	key  []byte
 	rand io.Reader

@@ -256,19 +256,19 @@ type changeSet struct {
 
 // put adds a write to the change set. The commit fails if the document has changed since the
 // snapshot.
-func (e *changeSet) put(tableIndex int, name string, value any) {
+func (c *changeSet) put(tableIndex int, name string, value any) {
 	b, err := json.Marshal(value)
-	if err != nil && e.err == nil {
-		e.err = fmt.Errorf("access: encode %s: %w", collections[tableIndex], err)
+	if err != nil && c.err == nil {
+		c.err = fmt.Errorf("access: encode %s: %w", collections[tableIndex], err)
 	}
-	old, exists := e.snap.tables[tableIndex].docs[name]
-	e.changes = append(e.changes, &metapb.DocumentChange{Collection: collections[tableIndex], Name: name, Value: b, IfRevision: old.revision, IfAbsent: !exists})
+	old, exists := c.snap.tables[tableIndex].docs[name]
+	c.changes = append(c.changes, &metapb.DocumentChange{Collection: collections[tableIndex], Name: name, Value: b, IfRevision: old.revision, IfAbsent: !exists})
 }
 
 // delete adds a deletion to the change set. The commit fails if the document has changed since the
 // snapshot.
-func (e *changeSet) delete(tableIndex int, name string) {
-	e.changes = append(e.changes, &metapb.DocumentChange{Collection: collections[tableIndex], Name: name, IfRevision: e.snap.tables[tableIndex].docs[name].revision})
+func (c *changeSet) delete(tableIndex int, name string) {
+	c.changes = append(c.changes, &metapb.DocumentChange{Collection: collections[tableIndex], Name: name, IfRevision: c.snap.tables[tableIndex].docs[name].revision})
 }
 
 // transact calls the build function with a change set based on a fresh snapshot, and commits the
@@ -305,8 +305,9 @@ func (s *Store) transact(ctx context.Context, build func(e *changeSet) error) er
 		}
 		marker := &metapb.DocumentChange{Collection: changesCollection, Name: changesName, Value: []byte{1}}
 		// Make the first attempt conditional on all IAM data being unchanged. If it succeeds, the
-		// new snapshot can be computed without reading the tables again. The checks above depend on
-		// documents that the changes do not touch, so a caller that they restrict keeps the condition.
+		// new snapshot can be computed without reading the tables again. Retries stay conditional
+		// for a non-root caller or if there is a precondition, because the checks above depend on
+		// documents outside the change set.
 		optimistic := try == 0 || !who.root || who.precondition != nil
 		if optimistic {
 			marker.IfRevision, marker.IfAbsent = n.changeRevision, n.changeRevision == 0

@@ -506,7 +506,7 @@ func TestUnreadableRecordDeniesAccess(t *testing.T) {
 	if lookupIdentity(t, s, c.AccessKey).isAllowed("s3:GetObject", "x") {
 		t.Error("allowed with a group that cannot be read")
 	}
-	if !strings.Contains(b.log.String(), "cannot be read") {
+	if !strings.Contains(b.log.String(), "skipping unreadable IAM record") {
 		t.Error("nothing is logged")
 	}
 }

@@ -10,16 +10,16 @@ import (
 	"holdfast/identity/policy"
 )
 
-// Subject is a caller whose requests are simulated. Its Identity is a copy that may be modified.
+// Subject is the caller in a simulated request. Its Identity is a copy and may be modified.
 type Subject struct {
 	Identity
-	// Origins describes where each of the identity's policies comes from.
+	// Origins maps each of the identity's policies to its origin.
 	Origins map[*policy.Policy]Origin
-	// Unusable is the reason why the subject's requests fail before they are authorized, or "".
+	// Unusable explains why the subject cannot authenticate. It is empty if the subject can.
 	Unusable string
 }
 
-// Origin identifies a policy, and the entity through which it applies to a Subject.
+// Origin identifies one of a Subject's policies and the entity to which that policy belongs.
 type Origin struct {
 	Name string `json:"name,omitempty"`
 	ARN  string `json:"arn,omitempty"` // empty unless the policy is managed
@@ -31,10 +31,10 @@ type Origin struct {
 // IsBuiltIn reports whether the policy is built in.
 func (o Origin) IsBuiltIn() bool { return strings.HasPrefix(o.ARN, "arn:aws:iam::aws:") }
 
-// FindSubject returns the caller that name denotes in an account. The name is "anonymous", "root",
-// a user name, user/NAME, group/NAME, role/NAME, role/NAME/SESSION, the ARN of any of these, or an
-// access key ID. ARNs and access keys determine their own account. A group stands for a member who
-// has no other policies.
+// FindSubject returns the Subject with the given name in an account. The name is "anonymous",
+// "root", a user name, user/NAME, group/NAME, role/NAME, role/NAME/SESSION, the ARN of any of
+// these, or an access key ID. For an ARN or an access key, the account is derived from the name. A
+// group is simulated as a member that has no other policies.
 func (s *Store) FindSubject(ctx context.Context, account, name string) (*Subject, error) {
 	n, err := s.currentSnapshot(ctx)
 	if err != nil {

@@ -19,9 +19,9 @@ import (
 //	unpadded base64url of a box (see secrets.go) of the claims as JSON, bound to the access key
 //
 // A session's permissions follow the current policies of its user or role, and deleting the user or
-// role invalidates the session. A session of a user or the root user also becomes invalid when the
-// access key that created it does. Otherwise brief possession of a key would give access for 36
-// hours.
+// role invalidates the session. A session of a user or the root user is also invalidated together
+// with the access key that created it. Otherwise, an attacker who had a key only briefly could keep
+// access for 36 hours.
 
 const (
 	sessionKeyLen = len(prefixSession) + idLen
@@ -117,8 +117,8 @@ const maxSessionPolicies = 10
 // options except Duration, MinTokenLen, Policy and PolicyARNs. The policies in opts restrict the
 // session to a subset of the caller's permissions.
 func (s *Store) NewUserSession(ctx context.Context, identity *Identity, accessKey string, opts SessionOptions) (Session, error) {
-	// The key's own policy acts as a session policy. A request needs to be allowed by only one
-	// session policy, so a second policy could grant more than the key's policy allows.
+	// The key's own policy acts as a session policy. A request is allowed if any session policy
+	// allows it, so a second policy could grant more than the key's policy does.
 	if len(identity.Session) > 0 && (opts.Policy != "" || len(opts.PolicyARNs) > 0) {
 		return Session{}, newError(CodeValidation, "The access key has its own policy, so its sessions cannot have a session policy. Use a key without a policy.")
 	}

@@ -30,7 +30,7 @@ func TestParseIssuerErrors(t *testing.T) {
 		"":                                          "empty",
 		"http://id.example.com":                     "https://",
 		"ldap://id.example.com":                     "not ldap://",
-		"https://AWS/":                              "cannot be AWS",
+		"https://AWS/":                              "issuer AWS conflicts",
 		"https://":                                  "not a valid URL",
 		"https://ann:pw@id.example.com":             "password",
 		"https://id.example.com?realm=staff":        "query",

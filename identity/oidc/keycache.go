@@ -77,9 +77,9 @@ func (c *keyCache) cachedKeys() (keys []crypto.PublicKey, refreshDue bool, lastE
 	return keys, age >= keyRefreshInterval && now.Sub(c.lastAttempt) >= retryInterval, c.lastErr
 }
 
-// fetch refreshes the keys, unless another attempt has finished after the given time, successfully
-// or not. If another fetch is in progress, fetch waits for it if wait is true, and returns
-// immediately otherwise.
+// fetch refreshes the keys. It does nothing if another attempt, successful or not, finished after
+// the given time. If another fetch is in progress, the wait argument determines whether fetch
+// blocks until it finishes or returns immediately.
 func (c *keyCache) fetch(ctx context.Context, since time.Time, wait bool) {
 	if wait {
 		select {

@@ -21,8 +21,8 @@ type SignIn struct {
 	// PolicyClaim is the claim that lists a user's policies, as in MinIO. If it is empty, users
 	// must assume a role.
 	PolicyClaim string `json:"-"`
-	// AdminClaims lets PolicyClaim name the administrative policies. It is a separate setting,
-	// because the users of some providers can create groups with any name.
+	// AdminClaims allows the policy claim to grant administrative policies. It is a separate
+	// setting because some providers let users create groups with arbitrary names.
 	AdminClaims bool `json:"-"`
 }
 

@@ -59,7 +59,7 @@ func UnverifiedIssuer(rawToken string) (string, error) {
 		return "", newError(CodeInvalidToken, "The token is longer than %d characters.", maxTokenLen)
 	case len(part) == 5:
 		return "", newError(CodeInvalidToken, "The token is encrypted. Configure the provider to sign tokens without encrypting them.")
-	case len(part) != 3 || !decodePart(part[0], &header) || !decodePart(part[1], &payload):
+	case len(part) != 3 || !decodeSegment(part[0], &header) || !decodeSegment(part[1], &payload):
 		return "", newError(CodeInvalidToken, "The ID Token provided is not a valid JWT. (You may see this error if you sent an Access Token)")
 	case !slices.Contains(signingAlgorithms, header.Algorithm):
 		return "", newError(CodeInvalidToken, "The token is signed with %.20q. Configure the provider to use an asymmetric algorithm such as RS256.", header.Algorithm)
@@ -69,7 +69,7 @@ func UnverifiedIssuer(rawToken string) (string, error) {
 	return payload.Issuer, nil
 }
 
-func decodePart(part string, dst any) bool {
+func decodeSegment(part string, dst any) bool {
 	text, err := base64.RawURLEncoding.DecodeString(part)
 	return err == nil && json.Unmarshal(text, dst) == nil
 }

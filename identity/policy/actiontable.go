@@ -57,7 +57,8 @@ var s3Actions = func() []s3Action {
 	add(onObject, objectWrite, PutObject)
 	add(onObject, keysACL|keysPut|keysExistingTag, PutObjectAcl)
 	add(onObject, keysACL|keysPut|keysExistingTag|keysVersion, PutObjectVersionAcl)
-	// keysCreation is an extension. It lets a policy allow tags only on uploads and copies.
+	// keysCreation is a Holdfast extension. It lets a policy restrict tagging permissions to
+	// uploads and copies.
 	add(onObject, objectRead|keysCreation, GetObjectTagging)
 	add(onObject, objectRead|keysVersion|keysCreation, GetObjectVersionTagging)
 	add(onObject, keysRequestTag|keysExistingTag|keysCreation, PutObjectTagging)

@@ -15,7 +15,7 @@ const (
 const AdminResource = "arn:aws:admin:::minio"
 
 // Admin actions that both administrative policies allow. They reveal names and settings, but no
-// object data and no secrets. An action has MinIO's name if MinIO has an equivalent.
+// object data or secrets. Actions that also exist in MinIO use MinIO's names.
 const (
 	AdminServerInfo          = "admin:ServerInfo"
 	AdminServerTrace         = "admin:ServerTrace"
@@ -56,8 +56,8 @@ const (
 	AdminKMSRotateKey      = "admin:KMSRotateKey"
 )
 
-// Admin actions that no policy allows, so they require the root credentials. Each of them can lead
-// to object data, to a secret or to the permanent loss of data.
+// Admin actions that require the root credentials and cannot be allowed by any policy. Each of them
+// can expose object data or secrets, or cause permanent data loss.
 const (
 	AdminCreateUser              = "admin:CreateUser"
 	AdminDeleteUser              = "admin:DeleteUser"
@@ -104,8 +104,8 @@ func adminPolicy(name string, actions []string) Canned {
 // IsAdministrative reports whether c is ClusterViewer or ClusterOperator.
 func (c Canned) IsAdministrative() bool { return c.Name == ClusterViewer || c.Name == ClusterOperator }
 
-// AdminPolicyFor returns the name of the weakest administrative policy that allows an admin action,
-// or "" if the action requires the root credentials.
+// AdminPolicyFor returns the name of the least privileged administrative policy that allows an
+// admin action, or "" if the action requires the root credentials.
 func AdminPolicyFor(action string) string {
 	switch {
 	case slices.Contains(viewerActions, action):
@@ -116,12 +116,12 @@ func AdminPolicyFor(action string) string {
 	return ""
 }
 
-// EvaluateAdmin decides a request for an admin action. Only the policies in grants can allow it, so
-// that a wildcard in any other policy makes no administrator. The policies in p restrict it as they
-// restrict any request.
+// EvaluateAdmin evaluates a request for an admin action. Only the policies in grants can allow the
+// request, so a wildcard in another policy never grants administrative access. The policies in p
+// can restrict the request as usual.
 func EvaluateAdmin(r *Request, grants []*Policy, p *Policies) Decision {
 	if len(grants) == 0 {
-		return implicitDecision(ImplicitDeny, Identity.String())
+		return decisionWithoutStatement(ImplicitDeny, Identity.String())
 	}
 	granted := Evaluate(r, &Policies{Identity: grants})
 	if d := Evaluate(r, p); granted.Allowed() && !d.Allowed() {
@@ -130,8 +130,9 @@ func EvaluateAdmin(r *Request, grants []*Policy, p *Policies) Decision {
 	return granted
 }
 
-// deniesAdminAction reports whether s is a Deny that names the action with an "admin:" entry. Such a
-// statement applies whatever its resource, because policies written for MinIO use arn:aws:s3:::*.
+// deniesAdminAction reports whether s is a Deny statement with an "admin:" action that matches
+// lowerAction. Such a statement applies regardless of its resource, because policies written for
+// MinIO use arn:aws:s3:::*.
 func (s *statement) deniesAdminAction(lowerAction string) bool {
 	const prefix = "admin:"
 	return !s.allow && !s.notAction && strings.HasPrefix(lowerAction, prefix) && slices.ContainsFunc(s.actions, func(a action) bool {

@@ -35,7 +35,7 @@ func (c *Cache) evaluate(cond *condition, e *env) bool {
 	r := cachedResult{result: cond.evaluate(e)}
 	if len(known) < maxCachedResults {
 		for _, key := range cond.reads {
-			// clone, because lookupKey reuses the slice that it returns
+			// Clone the result, because lookupKey reuses its slice.
 			r.inputs = append(r.inputs, slices.Clone(e.lookupKey(key)))
 		}
 		if c.results == nil {

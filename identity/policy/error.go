@@ -144,9 +144,8 @@ func (r Rules) newError(f fault, subject, cause string) error {
 	return &Error{Code: code, Message: fillTemplate(message, subject), Cause: cause}
 }
 
-// withStatement adds the statement's number, counting from 1, and its Sid to the start of the
-// error's Cause field.
-func withStatement(err error, index int, sid string) error {
+// withStatementLocation prefixes the error's Cause with the statement's 1-based number and its Sid.
+func withStatementLocation(err error, index int, sid string) error {
 	if e, ok := AsError(err); ok {
 		location := "statement " + strconv.Itoa(index+1)
 		if sid != "" {

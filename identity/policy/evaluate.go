@@ -90,7 +90,7 @@ func (m statementMatch) decision(effect Effect) Decision {
 	return Decision{Effect: effect, By: m.policy.kind.String(), Policy: m.policy.name, Sid: m.policy.statements[m.index].sid, Statement: m.index, Source: m.policy}
 }
 
-func implicitDecision(effect Effect, by string) Decision {
+func decisionWithoutStatement(effect Effect, by string) Decision {
 	return Decision{Effect: effect, By: by, Statement: -1}
 }
 
@@ -190,9 +190,9 @@ func (s *matchSet) decideWithoutAccount(p *Policies) Decision {
 	case s.bucket.policy != nil:
 		return s.bucket.decision(Allow)
 	case p.ACL:
-		return implicitDecision(Allow, ByACL)
+		return decisionWithoutStatement(Allow, ByACL)
 	}
-	return implicitDecision(ImplicitDeny, Bucket.String())
+	return decisionWithoutStatement(ImplicitDeny, Bucket.String())
 }
 
 // decideSameAccount returns the decision for a principal that belongs to the same account as the
@@ -202,15 +202,15 @@ func (s *matchSet) decideSameAccount(r *Request, p *Policies) Decision {
 	case s.bucket.grade == gradeSession:
 		return s.bucket.decision(Allow)
 	case len(p.Session) > 0 && s.session.policy == nil:
-		return implicitDecision(ImplicitDeny, Session.String())
+		return decisionWithoutStatement(ImplicitDeny, Session.String())
 	case s.identity.policy != nil:
 		return s.identity.decision(Allow)
 	case s.bucket.grade >= gradeEntity:
 		return s.bucket.decision(Allow)
 	case r.Principal.Type == Root:
-		return implicitDecision(Allow, byRoot)
+		return decisionWithoutStatement(Allow, byRoot)
 	}
-	return implicitDecision(ImplicitDeny, Identity.String())
+	return decisionWithoutStatement(ImplicitDeny, Identity.String())
 }
 
 // decideCrossAccount returns the decision for a principal that belongs to a different account from
@@ -218,15 +218,15 @@ func (s *matchSet) decideSameAccount(r *Request, p *Policies) Decision {
 func (s *matchSet) decideCrossAccount(r *Request, p *Policies) Decision {
 	switch {
 	case s.identity.policy == nil && r.Principal.Type != Root:
-		return implicitDecision(ImplicitDeny, Identity.String())
+		return decisionWithoutStatement(ImplicitDeny, Identity.String())
 	case len(p.Session) > 0 && s.session.policy == nil:
-		return implicitDecision(ImplicitDeny, Session.String())
+		return decisionWithoutStatement(ImplicitDeny, Session.String())
 	case s.bucket.policy != nil:
 		return s.bucket.decision(Allow)
 	case p.ACL:
-		return implicitDecision(Allow, ByACL)
+		return decisionWithoutStatement(Allow, ByACL)
 	}
-	return implicitDecision(ImplicitDeny, Bucket.String())
+	return decisionWithoutStatement(ImplicitDeny, Bucket.String())
 }
 
 // EvaluateAssumeRole decides whether a principal can assume a role. It works like Evaluate, with
@@ -234,7 +234,7 @@ func (s *matchSet) decideCrossAccount(r *Request, p *Policies) Decision {
 // ARN and r.Resource.BucketOwner to the role's account.
 func EvaluateAssumeRole(r *Request, trust *Policy, identity []*Policy, session []*Policy) Decision {
 	if r.Principal.Type == Anonymous {
-		return implicitDecision(ImplicitDeny, Trust.String())
+		return decisionWithoutStatement(ImplicitDeny, Trust.String())
 	}
 	d := Evaluate(r, &Policies{Identity: identity, Session: session, Bucket: trust})
 	// An identity policy alone cannot allow assuming a role, even in the same account.
@@ -243,7 +243,7 @@ func EvaluateAssumeRole(r *Request, trust *Policy, identity []*Policy, session [
 		var deny, allow statementMatch
 		trust.findMatches(&e, &deny, &allow)
 		if allow.policy == nil {
-			return implicitDecision(ImplicitDeny, Trust.String())
+			return decisionWithoutStatement(ImplicitDeny, Trust.String())
 		}
 	}
 	return d

@@ -13,8 +13,8 @@ func (d Decision) StatementJSON() string {
 	return string(d.Source.statements[d.Statement].appendJSON(nil))
 }
 
-// MissingConditionKeys returns the condition keys that could change the decision about r, but have
-// no value in r. Only statements that match the principal, action and resource of r count.
+// MissingConditionKeys returns the condition keys that could affect the decision but have no value
+// in r. It considers only statements that match the request's principal, action and resource.
 func MissingConditionKeys(r *Request, p *Policies) (keys []string) {
 	e := newEnv(r)
 	for _, one := range slices.Concat(p.Identity, p.Session, []*Policy{p.Bucket}) {
@@ -38,7 +38,7 @@ func MissingConditionKeys(r *Request, p *Policies) (keys []string) {
 	return keys
 }
 
-// S3Action describes an action of Amazon S3.
+// S3Action describes an Amazon S3 action.
 type S3Action struct {
 	Name               string
 	OnBucket, OnObject bool // neither is set for an action on the account

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Actions of a request that is authenticated with an identity provider's token.
+// Actions for requests that are authenticated with an identity provider's token.
 const (
 	AssumeRoleWithWebIdentity = "sts:AssumeRoleWithWebIdentity"
 	TagSession                = "sts:TagSession"
@@ -33,14 +33,14 @@ func EvaluateWebIdentity(r *Request, trust *Policy) Decision {
 		}
 	}
 	if allowed < 0 {
-		return implicitDecision(ImplicitDeny, Trust.String())
+		return decisionWithoutStatement(ImplicitDeny, Trust.String())
 	}
 	return statementMatch{trust, allowed, gradeEntity}.decision(Allow)
 }
 
-// trustsProviderUser reports whether the statement names the token's provider and applies to only
-// some of that provider's users. The second check is repeated at evaluation time, because releases
-// without OpenID Connect support may have stored policies that apply to all users.
+// trustsProviderUser reports whether the statement names the token's provider and is restricted to
+// a subset of that provider's users. The restriction is checked again at evaluation time, because
+// releases without OpenID Connect support may have stored policies that apply to all users.
 func (s *statement) trustsProviderUser(e *env) bool {
 	return s.principals.hasEntity(&e.Principal) && (e.Action != AssumeRoleWithWebIdentity || s.restrictsUsers(e.Principal.ARN))
 }

@@ -107,14 +107,14 @@ func appendName(b []byte, name string, negated bool) []byte {
 	return append(append(b, name...), `":`...)
 }
 
-// appendList appends texts to b as JSON. It writes a string if there is exactly one value, and an
+// appendList appends values to b as JSON. It writes a string if there is exactly one value, and an
 // array otherwise.
-func appendList(b []byte, texts []string) []byte {
-	if len(texts) == 1 {
-		return appendString(b, texts[0])
+func appendList(b []byte, values []string) []byte {
+	if len(values) == 1 {
+		return appendString(b, values[0])
 	}
 	b = append(b, '[')
-	for i, t := range texts {
+	for i, t := range values {
 		if i > 0 {
 			b = append(b, ',')
 		}

@@ -96,15 +96,15 @@ func (r Rules) parseStatements(p *Policy, nodes []node) error {
 	for i, n := range nodes {
 		s, err := r.parseStatement(n, p.version == version2012)
 		if err != nil {
-			return withStatement(err, i, s.sid)
+			return withStatementLocation(err, i, s.sid)
 		}
 		// S3 accepts duplicate Sids and Sids with spaces, but IAM does not.
 		if r.Kind != Bucket && s.sid != "" {
 			if !isAlphanumeric(s.sid) {
-				return withStatement(r.newError(faultSid, s.sid, ""), i, s.sid)
+				return withStatementLocation(r.newError(faultSid, s.sid, ""), i, s.sid)
 			}
 			if sids[s.sid] {
-				return withStatement(r.newError(faultDuplicateSid, s.sid, ""), i, s.sid)
+				return withStatementLocation(r.newError(faultDuplicateSid, s.sid, ""), i, s.sid)
 			}
 			sids[s.sid] = true
 		}

@@ -153,7 +153,7 @@ func (p *Policy) Principals() []PrincipalRef {
 func UnknownPrincipalError(k Kind, ref PrincipalRef) error {
 	err := Rules{Kind: k}.newError(faultPrincipal, quoted(ref.Provider)+":"+quoted(ref.Name),
 		"Principal, "+ref.Provider+": "+quoted(ref.Name)+" does not exist; names are case-sensitive, and ARNs must include the path")
-	return withStatement(err, ref.statementIndex, ref.sid)
+	return withStatementLocation(err, ref.statementIndex, ref.sid)
 }
 
 // WithCurrentNames returns a stored document with up-to-date principal names. The principals'

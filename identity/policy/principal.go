@@ -120,9 +120,9 @@ func (r Rules) parsePrincipals(n node, negated bool) (*principals, error) {
 }
 
 // principalHint returns a message that explains why a principal is invalid.
-func principalHint(provider, name string) string {
+func principalHint(principalType, name string) string {
 	allowed := ""
-	switch provider {
+	switch principalType {
 	case "AWS":
 		if strings.HasPrefix(name, "AIDA") || strings.HasPrefix(name, "AROA") {
 			return "Principal, AWS: " + quoted(name) + " is the unique ID of a user or role that has been deleted; remove it"
@@ -138,9 +138,9 @@ func principalHint(provider, name string) string {
 	case "Service":
 		allowed = "a name without wildcards"
 	default:
-		return "Principal has the unknown key " + quoted(provider) + "; the allowed keys are AWS, CanonicalUser, Federated and Service"
+		return "Principal has the unknown key " + quoted(principalType) + "; the allowed keys are AWS, CanonicalUser, Federated and Service"
 	}
-	return "Principal, " + provider + ": " + quoted(name) + " must be " + allowed
+	return "Principal, " + principalType + ": " + quoted(name) + " must be " + allowed
 }
 
 // withDefaultAccount inserts r.Account into an ARN that has no account.
@@ -157,12 +157,12 @@ func (r Rules) withDefaultAccount(name string) string {
 }
 
 // add adds a principal and reports whether it is well formed.
-func (pr *principals) add(provider, name string, ids map[string]string) bool {
+func (pr *principals) add(principalType, name string, ids map[string]string) bool {
 	if name == "" || len(name) > maxPrincipalLen {
 		return false
 	}
-	pr.entries = append(pr.entries, principal{provider, name})
-	switch provider {
+	pr.entries = append(pr.entries, principal{principalType, name})
+	switch principalType {
 	case "AWS":
 		return pr.addAWS(name, ids[name])
 	case "CanonicalUser":

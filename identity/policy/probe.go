@@ -10,8 +10,8 @@ import (
 // the case if the principal's own policies do either of the following:
 //
 //   - They allow listing the bucket or getting its location.
-//   - They name the bucket and allow access to an object in it. Access to the objects of all
-//     buckets does not count, so that it does not reveal bucket names.
+//   - They name the bucket and allow access to an object in it. A wildcard that matches all
+//     buckets is not sufficient, because it would reveal every bucket name.
 //
 // The principal, time and condition keys are taken from r.
 //

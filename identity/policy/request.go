@@ -31,8 +31,8 @@ type Resource struct {
 	// principal's account, and a bucket policy cannot allow access.
 	BucketOwner string
 	// ObjectOwner is the account that owns the object, if it is not the bucket owner. It must be
-	// empty if the bucket owner controls access to the object. The bucket owner does so for Put and
-	// Delete requests, and for all requests if object ownership is BucketOwnerEnforced.
+	// empty if the bucket owner controls access to the object. This is the case for Put and Delete
+	// requests, and for all requests if object ownership is BucketOwnerEnforced.
 	ObjectOwner string
 }
 

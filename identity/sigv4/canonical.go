@@ -33,8 +33,8 @@ type scratch struct {
 var scratchPool = sync.Pool{New: func() any { return new(scratch) }}
 
 const (
-	// scratchSize is a buffer size that is large enough for most requests. Of that size,
-	// encodedQuerySize bytes are reserved for the encoded query.
+	// scratchSize is the size of a scratch buffer, which is large enough for most requests. It
+	// includes encodedQuerySize bytes for the encoded query.
 	scratchSize, encodedQuerySize = 4 << 10, 1 << 10
 	// maxPooledParams limits the memory that the pool retains. A scratch is not returned to the
 	// pool if the capacity of its query slice exceeds this value.
@@ -262,7 +262,7 @@ func dropUnsignedHash(h http.Header, a *auth) *Error {
 		return nil
 	}
 	if hash != UnsignedPayload {
-		return notSigned(argSHA256)
+		return headerNotSigned(argSHA256)
 	}
 	h.Del(argSHA256)
 	return nil

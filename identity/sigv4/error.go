@@ -71,7 +71,7 @@ func accessDenied(msg string) *Error {
 	return &Error{Code: "AccessDenied", Kind: kind.AccessDenied, Message: msg}
 }
 
-func notSigned(header string) *Error {
+func headerNotSigned(header string) *Error {
 	e := accessDenied(msgNotSigned)
 	e.Header = header
 	return e

@@ -39,7 +39,7 @@ func (v *Verifier) VerifyForm(r *http.Request, body []byte) (Identity, error) {
 		return Identity{}, invalidArgument(msgSHA256, "x-amz-content-sha256")
 	}
 	if name := findUnsignedHeader(r.Header, a.signedHeaders); name != "" {
-		return Identity{}, notSigned(name)
+		return Identity{}, headerNotSigned(name)
 	}
 	return v.authenticate(r, &a, s, hash)
 }

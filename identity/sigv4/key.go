@@ -130,7 +130,7 @@ func (v *Verifier) verifySignature(ctx context.Context, a *auth, sign func(*Chai
 }
 
 // sign computes the signature of a canonical request and stores it in c.prev as the first signature
-// of the chain. It builds the string to sign in the canonical buffer, and returns that buffer for
+// of the chain. It overwrites canonical with the "string to sign", and returns the buffer for
 // reuse.
 func (c *Chain) sign(canonical []byte) []byte {
 	sum := sha256.Sum256(canonical)

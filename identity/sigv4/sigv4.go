@@ -166,7 +166,7 @@ func (v *Verifier) Verify(r *http.Request) (Identity, Payload, error) {
 		return Identity{}, Payload{}, err
 	}
 	if name := findUnsignedHeader(r.Header, a.signedHeaders); name != "" {
-		return Identity{}, Payload{}, notSigned(name)
+		return Identity{}, Payload{}, headerNotSigned(name)
 	}
 	id, lerr := v.authenticate(r, &a, s, p.hash)
 	if lerr != nil {

@@ -42,8 +42,8 @@ type archive struct {
 	kind archiveKind
 	cfg  Config
 	w    writer
-	// coveredSince is the time from which the archive is complete. It is used as the timestamp of
-	// the next file header.
+	// coveredSince is the start of the period that the archive covers completely. It is used as the
+	// timestamp of the next file header.
 	coveredSince time.Time
 	pending      []byte
 }

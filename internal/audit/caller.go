@@ -25,10 +25,10 @@ func (e *Entry) Caller() string {
 	switch kind, path, _ := strings.Cut(resource, "/"); {
 	case kind == "assumed-role":
 		return "role/" + path
-	case kind == "user" && isReservedName(lastElement(path)):
-		return "user/" + lastElement(path)
+	case kind == "user" && isReservedName(lastPathElement(path)):
+		return "user/" + lastPathElement(path)
 	case kind == "user":
-		return lastElement(path)
+		return lastPathElement(path)
 	case resource != "":
 		return resource
 	case e.Subject != "":
@@ -50,13 +50,13 @@ func (e *Entry) userResource() string {
 	return e.User
 }
 
-// isReservedName reports whether name has a special meaning in the results of Entry.Caller, and
-// therefore cannot stand for an IAM user.
+// isReservedName reports whether name has a special meaning in the result of Entry.Caller. An IAM
+// user with such a name is shown with a prefix.
 func isReservedName(name string) bool {
 	return slices.Contains([]string{"root", "lifecycle", "anonymous"}, strings.ToLower(name))
 }
 
-func lastElement(path string) string { return path[strings.LastIndexByte(path, '/')+1:] }
+func lastPathElement(path string) string { return path[strings.LastIndexByte(path, '/')+1:] }
 
 // MatchesUser reports whether the entry matches name, which is the value of Filter.User and must
 // not be empty.
@@ -76,7 +76,7 @@ func (e *Entry) MatchesUser(name string) bool {
 	}
 	kind, path, _ := strings.Cut(resource, "/")
 	if kind != "assumed-role" {
-		return strings.HasSuffix(resource, "/"+name) || name == kind+"/"+lastElement(path)
+		return strings.HasSuffix(resource, "/"+name) || name == kind+"/"+lastPathElement(path)
 	}
 	// Callers can choose any name for a role session, so a session name alone does not match. The
 	// filter must also specify the role.

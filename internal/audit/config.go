@@ -38,12 +38,12 @@ type Config struct {
 	Node, Deployment string
 	// TotalBytes limits the size of all files, including the archive. The default is 1 GiB.
 	TotalBytes int64
-	// MinCoverage is how far back the log should reach, at a minimum. The server exports this value
-	// as a metric, for use in alerts.
+	// MinCoverage is the minimum period of history that the log should retain. The server exports
+	// this value as a metric, for use in alerts.
 	MinCoverage time.Duration
-	// Required makes the log mandatory for requests that change something. If it is set, such
-	// requests are rejected while the log cannot be written, and their lines are synced before the
-	// response is sent.
+	// Required makes logging mandatory for mutating requests. If it is set, such requests are
+	// rejected while the log cannot be written, and their lines are synced before the response is
+	// sent.
 	Required bool
 	// Targets lists event targets that also receive every line. The server sends the lines with
 	// Ship.

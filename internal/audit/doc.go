@@ -1,5 +1,5 @@
-// Package audit writes the audit log: one JSON line for each request, and for each change that the
-// server makes on its own initiative.
+// Package audit writes the audit log, which has one JSON line for each request and for each change
+// that the server initiates itself.
 //
 //	Entry    the content of a line; fields that MinIO also logs have the same names
 //	Log      writes this node's lines to files
@@ -45,8 +45,8 @@
 // Before the oldest file is deleted, its protected lines are appended to the archive. A line is
 // protected if it records one of the following:
 //
-//   - a change by an authenticated caller or by the server that took effect, or may have taken
-//     effect
+//   - a change that took effect or may have taken effect, made by an authenticated caller or by
+//     the server
 //   - a start after a crash
 //   - a gap that may include protected lines
 //

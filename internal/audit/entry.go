@@ -75,7 +75,8 @@ type Entry struct {
 	Lost  uint64 `json:"lost,omitempty"`        // EventGap: number of lost lines
 	Chain string `json:"after_chain,omitempty"` // EventFile: chain hash of the previous line
 
-	// LostUnprotected is how many of the lost lines are known to be unprotected (see isProtected).
+	// LostUnprotected is the number of lost lines that are known to be unprotected (see
+	// isProtected).
 	LostUnprotected uint64 `json:"lost_unprotected,omitempty"`
 	// Complete is set on the first line of an archive if the archive covers the entire history of
 	// the main log.
@@ -164,8 +165,8 @@ func (n *Nanoseconds) UnmarshalText(b []byte) error {
 	return err
 }
 
-// SetOperator records that the caller of an admin API is the cluster's root user.
-func (e *Entry) SetOperator(accessKey string) { e.AccessKey, e.User = accessKey, "root" }
+// SetRootCaller records that the caller of an admin API is the cluster's root user.
+func (e *Entry) SetRootCaller(accessKey string) { e.AccessKey, e.User = accessKey, "root" }
 
 // encode appends the entry as a single newline-terminated line, without the sequence number and
 // chain hash.

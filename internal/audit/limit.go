@@ -25,8 +25,8 @@ const (
 )
 
 // isProtected reports whether the entry records a change, or a possible change, by the server or an
-// authenticated client. Only other protected entries can push a protected entry out of the log.
-// This matters because even a client without write permission can generate unprotected entries.
+// authenticated client. Protected entries are evicted only to make space for other protected
+// entries, because even a client without write permission can flood the log with unprotected ones.
 func (e *Entry) isProtected() bool {
 	if e.API == nil {
 		return e.Event == EventStart && e.Clean != nil && !*e.Clean || e.Lost > e.LostUnprotected
@@ -92,9 +92,9 @@ func truncateValue(v any, size int) any {
 			}
 		}
 	case map[string]any:
-		// Members are removed only from JSON objects that represent Go maps. Structs are not
-		// affected, because no struct in an Entry has this many fields, and their field names are
-		// too short to be truncated.
+		// Only JSON objects that represent Go maps lose members. Structs are not affected, because
+		// no struct in an Entry has more than maxMembers fields, and field names are too short to
+		// be truncated.
 		const maxMembers = 48
 		for i, name := range slices.Sorted(maps.Keys(v)) {
 			if i >= maxMembers || truncateString(name, size) != name {

@@ -159,7 +159,7 @@ func (l *Log) enqueue(e *Entry, wait bool) *batch {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	err := l.encodeWithin(e, lineLimit)
+	err := l.encodeEntry(e, lineLimit)
 	line, b := &l.line, l.next
 	if err != nil || line.Len() > lineLimit || len(b.lines)+line.Len() > queueLimit {
 		if l.lost.all++; !protected {
@@ -181,10 +181,10 @@ func (l *Log) enqueue(e *Entry, wait bool) *batch {
 	return b
 }
 
-// encodeWithin sets the entry's timestamp and encodes the entry into l.line. If the encoding
-// exceeds limit bytes, the entry is truncated. The caller must hold l.mu. The lock is released
-// during truncation, which is slow.
-func (l *Log) encodeWithin(e *Entry, limit int) (err error) {
+// encodeEntry sets the entry's timestamp and encodes the entry into l.line. If the encoding exceeds
+// limit bytes, the entry is truncated. The caller must hold l.mu. The lock is released during
+// truncation, which is slow.
+func (l *Log) encodeEntry(e *Entry, limit int) (err error) {
 	for {
 		e.Time = l.cfg.Now().UTC() // set under the lock, so that lines are in time order
 		l.line.Reset()
@@ -274,10 +274,9 @@ func (l *Log) reportFailure(err error) {
 	}
 }
 
-// persistQueuedCount records how many lines would be lost if the process were killed now.
-// batchLines is the number of lines in the batch that could not be written. All lines that were
-// queued or dropped after that batch are added to it. If batchLines is zero, the recorded count is
-// cleared.
+// persistQueuedCount records how many lines would be lost if the process were killed now. The count
+// is the sum of batchLines, the number of lines in the failed batch, and the lines queued or
+// dropped since that batch. If batchLines is zero, the recorded count is cleared.
 func (l *Log) persistQueuedCount(batchLines uint64) {
 	if batchLines > 0 {
 		l.mu.Lock()

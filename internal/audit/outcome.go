@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// ParseStatus returns the value of Filter.Status for an HTTP status such as 403, or a class of
-// statuses such as 5xx.
+// ParseStatus validates and normalizes a value for Filter.Status. It accepts an HTTP status code
+// such as 403, or a status class such as 5xx.
 func ParseStatus(text string) (string, error) {
 	s := strings.ToLower(strings.TrimSpace(text))
 	if len(s) != 3 || s[0] < '1' || s[0] > '5' || s[1:] != "xx" && strings.Trim(s, "0123456789") != "" {
@@ -23,13 +23,13 @@ func (f *Filter) matchesOutcome(e *Entry) bool {
 		(f.Status == "" || e.API != nil && strings.HasPrefix(strconv.Itoa(e.API.StatusCode), strings.TrimSuffix(f.Status, "xx")))
 }
 
-// WasIgnored reports whether found comes from a release that cannot filter by status or request
-// ID, and therefore returned other lines.
-func (f *Filter) WasIgnored(found *SearchResult) bool {
+// WasIgnoredIn reports whether result contains a line that does not match the filter's status or
+// request ID. This happens if the result comes from a release that does not support these fields.
+func (f *Filter) WasIgnoredIn(result *SearchResult) bool {
 	if f.Status == "" && f.RequestID == "" {
 		return false
 	}
-	for _, line := range found.Lines {
+	for _, line := range result.Lines {
 		var e Entry
 		if json.Unmarshal(line, &e) == nil && !f.matchesOutcome(&e) {
 			return true

@@ -34,7 +34,7 @@ func FuzzParseStatus(f *testing.F) {
 func TestResultOfOlderReleaseIsDetected(t *testing.T) {
 	found := &SearchResult{Lines: []json.RawMessage{[]byte(`{"requestID":"A","api":{"statusCode":403}}`), []byte(`{"requestID":"B","api":{"statusCode":404}}`)}}
 	for f, want := range map[Filter]bool{{}: false, {Status: "4xx"}: false, {Status: "403"}: true, {RequestID: "A"}: true} {
-		if got := f.WasIgnored(found); got != want {
+		if got := f.WasIgnoredIn(found); got != want {
 			t.Errorf("%+v: got %t", f, got)
 		}
 	}

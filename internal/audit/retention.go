@@ -31,8 +31,8 @@ func (l *Log) waitForTrim() {
 	}
 }
 
-// trim deletes old files until two more files would fit within the size limit. That space is needed
-// for the current file to fill up, and for the archived copy of one file.
+// trim deletes old files until the size limit leaves space for two more files. That space lets the
+// current file grow to its full size, and holds the archived copy of one file.
 //
 // Archive files are deleted only while the archive uses more than half of the size limit. The
 // archive holds only protected lines, so a flood of unprotected lines cannot displace them. The

@@ -37,7 +37,8 @@ type Filter struct {
 	Operation string    `json:"operation,omitempty"`
 	Since     time.Time `json:"since,omitzero"`
 	Until     time.Time `json:"until,omitzero"`
-	// Status is a result of ParseStatus. Releases before 0.4.0 ignore it and RequestID.
+	// Status is an HTTP status code or class, as returned by ParseStatus. Releases before 0.4.0
+	// ignore both Status and RequestID.
 	Status    string `json:"status,omitempty"`
 	RequestID string `json:"request_id,omitempty"`
 	// Changes, if set, excludes read-only requests.
@@ -54,8 +55,8 @@ type SearchResult struct {
 	More bool `json:"more"`
 	// Begins is the time of the oldest line in the main log. The log is complete from then on.
 	Begins time.Time `json:"begins"`
-	// ChangesBegin is the time since which every change is recorded in the log or its archive.
-	// Release 0.3.0 does not set this field.
+	// ChangesBegin is the start of the period for which the log and its archive contain every
+	// change. Release 0.3.0 does not set this field.
 	ChangesBegin time.Time `json:"changes_begin,omitzero"`
 }
 
@@ -110,7 +111,7 @@ func (s *searcher) searchArchives(dirs ...string) error {
 		line []byte
 		time time.Time
 		seq  uint64
-		// cut is set on the last match read from an archive that has more, older matches. The
+		// cut marks the last match read from an archive whose results were truncated. The merged
 		// result must end with this match.
 		cut bool
 	}
@@ -231,7 +232,7 @@ func (f *Filter) matchesTarget(api *API) bool {
 	if f.Bucket != "" && api.Bucket != f.Bucket {
 		return false
 	}
-	return f.Key == "" || f.matchKey(api.Object) || slices.ContainsFunc(api.Objects, func(o Object) bool { return f.matchKey(o.Name) })
+	return f.Key == "" || f.matchesKey(api.Object) || slices.ContainsFunc(api.Objects, func(o Object) bool { return f.matchesKey(o.Name) })
 }
 
 // matchesSource reports whether the request was a copy from the filter's bucket and key. The
@@ -241,10 +242,10 @@ func (f *Filter) matchesSource(api *API) bool {
 	if api.Source == nil || api.Name != "CopyObject" && api.Name != "UploadPartCopy" {
 		return false
 	}
-	return (f.Bucket == "" || api.Source.Bucket == f.Bucket) && (f.Key == "" || f.matchKey(api.Source.Object))
+	return (f.Bucket == "" || api.Source.Bucket == f.Bucket) && (f.Key == "" || f.matchesKey(api.Source.Object))
 }
 
-func (f *Filter) matchKey(key string) bool {
+func (f *Filter) matchesKey(key string) bool {
 	if f.Whole {
 		return key == f.Key
 	}

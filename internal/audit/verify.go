@@ -77,9 +77,8 @@ func Verify(paths []string) ([]*Report, error) {
 	return append(slices.DeleteFunc(c.reports, func(r *Report) bool { return r.Archive }), archives...), nil
 }
 
-// hasRotatedCopy reports whether paths includes another generation of the same rotated file as
-// path, such as audit-N.log.1 for audit-N.log. If so, it is not an error for the file at path to be
-// empty.
+// hasRotatedCopy reports whether paths includes a rotated copy of the file at path, such as
+// audit-N.log.1 for audit-N.log. In that case, the file at path is allowed to be empty.
 func hasRotatedCopy(path string, paths []string) bool {
 	stem, _, ok := strings.Cut(filepath.Base(path), suffix)
 	return ok && slices.ContainsFunc(paths, func(other string) bool {
@@ -173,14 +172,14 @@ func sortFiles(paths []string) ([]fileHead, error) {
 		parts = append(parts, p)
 	}
 	slices.SortStableFunc(parts, func(a, b fileHead) int { return a.at.Compare(b.at) })
-	sortGroups(parts, func(p fileHead) string { return p.node })
-	sortGroups(parts, func(p fileHead) string { return p.id })
+	sortWithinGroups(parts, func(p fileHead) string { return p.node })
+	sortWithinGroups(parts, func(p fileHead) string { return p.id })
 	return parts, nil
 }
 
-// sortGroups sorts files that have the same key by sequence number. A file changes places only with
-// files that have the same key. Files with an empty key do not move.
-func sortGroups(files []fileHead, key func(fileHead) string) {
+// sortWithinGroups groups files by key and sorts each group by sequence number. Each group keeps
+// the slice positions that it occupied before. Files with an empty key do not move.
+func sortWithinGroups(files []fileHead, key func(fileHead) string) {
 	places := map[string][]int{}
 	for i, p := range files {
 		places[key(p)] = append(places[key(p)], i)

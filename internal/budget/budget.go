@@ -17,11 +17,11 @@ const (
 	contentionDelay = 200 * time.Millisecond
 	// contentionInterval is the interval between subsequent calls to OnContention.
 	contentionInterval = time.Second
-	// The budget is considered congested while the wait time of the oldest request is between 1/10
-	// and 1/2 of Config.MaxWait. During congestion, memory is granted alternately to the oldest and
-	// the newest request. The reason is that the queue may be full of slow clients, each of which
-	// would stall after getting its memory. Beyond 1/2 of Config.MaxWait, the oldest requests are
-	// close to timing out, so they are served first again.
+	// The budget is congested while the oldest request has waited between 1/10 and 1/2 of
+	// Config.MaxWait. During congestion, memory is granted alternately to the oldest and the newest
+	// request, because the queue may be full of slow clients that would stall after getting their
+	// memory. Beyond 1/2 of Config.MaxWait, the oldest requests are close to timing out, so they
+	// are served first again.
 	congestionStartDivisor, congestionEndDivisor = 10, 2
 )
 

@@ -15,8 +15,8 @@ const (
 	defaultGracePeriod = 5 * time.Second
 	// packetSize is the typical payload of one network packet, in bytes.
 	packetSize = 1460
-	// contentionResetDelay determines when a period of contention ends. It ends after this much
-	// time has passed without any request waiting for memory.
+	// contentionResetDelay is the time after which a period of contention ends if no request has
+	// been waiting for memory.
 	contentionResetDelay = 3 * time.Second
 	// maxDoublings caps the growth of the abort limit, so that one call to AbortSlowest aborts at
 	// most 1,024 uploads.
@@ -83,7 +83,7 @@ func (s *Senders) Len() int {
 func (s *Senders) AbortSlowest(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	limit := s.abortLimit(now)
+	limit := s.updateAbortLimit(now)
 	slow := s.findSlowUploads(now)
 	slices.SortFunc(slow, func(a, b slowBody) int { return cmp.Compare(a.rate, b.rate) })
 	for _, b := range slow[:min(len(slow), limit)] {
@@ -92,9 +92,9 @@ func (s *Senders) AbortSlowest(now time.Time) {
 	}
 }
 
-// abortLimit records that there is contention at the given time, and returns how many uploads one
-// call to AbortSlowest may abort.
-func (s *Senders) abortLimit(now time.Time) int {
+// updateAbortLimit records that there is contention at the given time, and returns the maximum
+// number of uploads that one call to AbortSlowest may abort.
+func (s *Senders) updateAbortLimit(now time.Time) int {
 	if now.Sub(s.lastContended) > contentionResetDelay {
 		s.contendedSince = now
 	}
@@ -126,8 +126,8 @@ func (s *Senders) findSlowUploads(now time.Time) (slow []slowBody) {
 }
 
 // effectiveGracePeriod returns the grace period for a client that has sent the given number of
-// bytes. The period is shorter under sustained contention. The memory of an aborted upload may go
-// to another slow upload, and waiting a full grace period each time would take too long.
+// bytes. The period is shorter under sustained contention, because memory freed by an abort may be
+// granted to another slow upload, and a full grace period for each one would take too long.
 func (s *Senders) effectiveGracePeriod(sustainedContention bool, bytes int64) time.Duration {
 	switch {
 	case !sustainedContention:

@@ -7,15 +7,15 @@ import (
 	"unsafe"
 )
 
-// markEvery is the distance in bytes between the positions that markWritten writes to.
-const markEvery = 128
+// markStride is the distance in bytes between the positions that markWritten writes to.
+const markStride = 128
 
-// markWritten writes to b at intervals of markEvery bytes, so that the race detector reports any
+// markWritten writes to b at intervals of markStride bytes, so that the race detector reports any
 // concurrent use of b.
 //
 //go:noinline
 func markWritten(b []byte) {
-	for i := 0; i < len(b); i += markEvery {
+	for i := 0; i < len(b); i += markStride {
 		b[i] = poisonPage[0]
 	}
 }

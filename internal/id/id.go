@@ -53,7 +53,7 @@ func Random[T ~[Size]byte](rand io.Reader) (T, error) {
 }
 
 // dataTickMs is the unit of the timestamp in a data ID, in milliseconds. The 32-bit timestamp wraps
-// around every 199 days, so over time it distinguishes IDs as well as random bits would.
+// around every 199 days, so in the long run it prevents collisions as effectively as random bits.
 const dataTickMs = 4
 
 // NewData generates a data ID that embeds the number of its metadata group. This makes it possible
@@ -75,7 +75,7 @@ func NewData(group uint32, now time.Time, rand io.Reader) (Data, error) {
 // Group returns the number of the metadata group that owns the data.
 func (d Data) Group() uint32 { return uint32(binary.BigEndian.Uint16(d[2:4])) }
 
-// MaxGeneration is the highest generation. It leaves room for Superseded.
+// MaxGeneration is the highest valid generation. The next value is reserved for Data.Superseded.
 const MaxGeneration = 1<<16 - 2
 
 // WithGeneration returns the ID under which drives store one generation of the data's shards.
@@ -86,14 +86,16 @@ func (d Data) WithGeneration(generation uint16) Data {
 	return d
 }
 
-// Generation returns the generation that WithGeneration has set.
+// Generation returns the generation stored in d. See WithGeneration.
 func (d Data) Generation() uint16 { return binary.BigEndian.Uint16(d[:2]) }
 
-// Base returns the data ID that records use, given a result of WithGeneration or Superseded.
+// Base returns d without its generation, which is the ID used in metadata records. It reverses
+// WithGeneration and Superseded.
 func (d Data) Base() Data { return d.WithGeneration(0) }
 
-// Superseded returns the ID of the garbage record for a generation that re-encoding has replaced.
-// It never equals the data ID, which identifies the garbage record of deleted data.
+// Superseded returns the ID of the garbage record for a generation that was replaced by
+// re-encoding. The result always differs from the base ID, because the base ID identifies the
+// garbage record of deleted data.
 func (d Data) Superseded(generation uint16) Data { return d.WithGeneration(generation + 1) }
 
 // CompareWriteOrder compares two data IDs regardless of their groups. The result approximates the

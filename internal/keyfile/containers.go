@@ -14,8 +14,8 @@ import (
 // containerSecretsDir is the directory in which Docker and Podman mount secrets.
 const containerSecretsDir = "/run/secrets/"
 
-// isModeSetByPlatform reports whether f has a mode that a container platform imposed on it. The
-// user cannot run chmod on such a file, or the platform would undo the change.
+// isModeSetByPlatform reports whether the mode of f was set by a container platform. Users cannot
+// change such a mode, because chmod either fails or is reverted by the platform.
 func isModeSetByPlatform(f *os.File, info fs.FileInfo) bool {
 	perm := info.Mode().Perm()
 	switch {

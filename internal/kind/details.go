@@ -19,8 +19,8 @@ func WithDetails(err error, pairs ...string) error {
 	return &detailedError{err, pairs}
 }
 
-// Details returns the name-value pairs attached to err. It does not unwrap the outermost Error, so
-// the details of an underlying cause are not revealed to the client.
+// Details returns the name-value pairs attached to err. It stops at the outermost Error in the
+// chain, so the details of an underlying cause are not revealed to the client.
 func Details(err error) []string {
 	var all []string
 	for err != nil {

@@ -6,9 +6,10 @@ import (
 	"strings"
 )
 
-// Require returns an error for the first of the named fields of config that has its zero value, as
-// in "repair: Config.Shards is required". config is a struct or a pointer to one. A name can select
-// a nested field, as in "Self.ID". Require panics if a field does not exist.
+// Require checks that the named fields of config are not zero. For the first zero field, it returns
+// an error such as "repair: Config.Shards is required". config must be a struct or a pointer to a
+// struct. A name can select a nested field, as in "Self.ID". Require panics if a field does not
+// exist.
 func Require(pkg string, config any, fields ...string) error {
 	v := reflect.Indirect(reflect.ValueOf(config))
 	for _, path := range fields {

@@ -1,4 +1,5 @@
-// Package latency counts durations in a histogram that is cheap enough for every disk call.
+// Package latency provides a latency histogram that is cheap enough to update on every disk
+// operation.
 package latency
 
 import (
@@ -8,8 +9,8 @@ import (
 
 const numBounds = 15
 
-// Bounds holds the inclusive upper bounds of the buckets. They range from a read of the page cache
-// to a call that is about to time out.
+// Bounds holds the inclusive upper bounds of the buckets. They range from the latency of a page
+// cache hit to the latency of a call that is about to time out.
 var Bounds = [numBounds]time.Duration{
 	100 * time.Microsecond, 250 * time.Microsecond, 500 * time.Microsecond,
 	time.Millisecond, 2500 * time.Microsecond, 5 * time.Millisecond,
@@ -43,9 +44,10 @@ func (h *Histogram) Snapshot() Snapshot {
 	return s
 }
 
-// Snapshot holds the counts of a Histogram. Nodes exchange it as JSON, so Bounds must not change.
+// Snapshot holds the counts of a Histogram. Snapshots are sent between nodes as JSON, so Bounds
+// must not change.
 type Snapshot struct {
-	// Counts has one entry for each bound, and a last entry for longer durations.
+	// Counts has one entry per bound, followed by an overflow entry for longer durations.
 	Counts [numBounds + 1]int64 `json:"counts"`
 	Sum    time.Duration        `json:"sum_ns"`
 }
@@ -64,11 +66,11 @@ func (s Snapshot) CountAbove(limit time.Duration) (n int64) {
 	return n
 }
 
-// Mean returns the mean duration, or 0 if there are none.
+// Mean returns the mean duration, or 0 if the snapshot is empty.
 func (s Snapshot) Mean() time.Duration { return s.Sum / time.Duration(max(1, s.Count())) }
 
-// LowerQuartile returns the upper bound of the bucket that contains the 25th percentile, but at most
-// the highest bound.
+// LowerQuartile returns the upper bound of the bucket that contains the 25th percentile. For the
+// overflow bucket, it returns the highest bound.
 func (s Snapshot) LowerQuartile() time.Duration {
 	total, below := s.Count(), int64(0)
 	for i, bound := range Bounds {
@@ -88,8 +90,8 @@ func (s Snapshot) Add(other Snapshot) Snapshot {
 	return s
 }
 
-// Since returns the durations that were recorded after the earlier snapshot. If the histogram was
-// replaced in the meantime, so that a count decreased, Since returns s.
+// Since returns the difference between s and an earlier snapshot. If any count has decreased, the
+// histogram was replaced in the meantime, and Since returns s unchanged.
 func (s Snapshot) Since(earlier Snapshot) Snapshot {
 	recent := Snapshot{Sum: s.Sum - earlier.Sum}
 	for i := range s.Counts {
@@ -113,7 +115,7 @@ var DiskOperations = [3]string{"read", "write", "sync"}
 // Operations returns the latencies of reads, writes and syncs.
 func (d *Disk) Operations() [3]Snapshot { return [3]Snapshot{d.Read, d.Write, d.Sync} }
 
-// Since returns the calls that were recorded after the earlier snapshot.
+// Since returns the difference between d and an earlier snapshot of the same drive.
 func (d *Disk) Since(earlier *Disk) Disk {
 	return Disk{d.Read.Since(earlier.Read), d.Write.Since(earlier.Write), d.Sync.Since(earlier.Sync)}
 }

@@ -1,6 +1,6 @@
 // Package listen serves TLS and plain HTTP on one port. A Listener peeks at the first byte of each
-// connection: 0x16 starts a TLS handshake and never an HTTP request. Accept returns a *tls.Conn or
-// a plain connection, so that http.Server sets Request.TLS correctly.
+// connection. A TLS handshake starts with 0x16, which cannot be the first byte of an HTTP request.
+// Accept returns a *tls.Conn or a plain connection, so that http.Server sets Request.TLS correctly.
 //
 // # Invariants
 //

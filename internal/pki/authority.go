@@ -86,7 +86,7 @@ func (a *authority) loadCert(path string, pemData []byte, now time.Time) (err er
 }
 
 // renewIfNotYetValid replaces a CA certificate that was created while the clock was ahead. The key
-// and the name stay the same, so clients that have the old file can use it once it becomes valid.
+// and the name stay the same, so clients can use the old certificate once it becomes valid.
 func (a *authority) renewIfNotYetValid(path string, now time.Time, rand io.Reader) error {
 	if !now.Before(a.cert.NotBefore) {
 		return nil

@@ -33,8 +33,9 @@ const (
 var (
 	// ErrSecretMismatch means that the certificate was not issued with this cluster's secret.
 	ErrSecretMismatch = errors.New("pki: cluster secret mismatch")
-	// ErrPeerTime means that the certificate is not valid according to this node's clock.
-	ErrPeerTime = errors.New("pki: the certificate has expired or is not yet valid; check the clocks of both nodes")
+	// ErrPeerCertValidity means that the certificate has expired or is not yet valid, according to
+	// this node's clock.
+	ErrPeerCertValidity = errors.New("pki: the certificate has expired or is not yet valid; check the clocks of both nodes")
 	// ErrNotPeer means that the certificate does not identify a node.
 	ErrNotPeer = errors.New("pki: not a node certificate")
 	// ErrSecretReplaced means that the cluster secret was rotated and this node still has the
@@ -67,7 +68,7 @@ type Peer struct {
 	issuers []*issuer
 	trusted []trustedAuthority // includes the authorities in issuers
 	// acceptIntroductions is true until SetTrust is first called. While it is true, the node also
-	// trusts any authority that the node's own authority has signed in an introduction
+	// trusts any authority for which the node's own authority has issued an introduction
 	// cross-certificate. See PeerTrust.
 	acceptIntroductions bool
 }
@@ -117,7 +118,8 @@ func (p *Peer) SetRole(role string) {
 	p.Renew()
 }
 
-// Renew discards the cached certificates. Call it when the result of PeerConfig.Program changes.
+// Renew discards the cached certificates, so that new ones are issued on next use. Call it when the
+// result of PeerConfig.Program changes.
 func (p *Peer) Renew() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -167,7 +169,7 @@ func (p *Peer) issue(ca *PeerAuthority, now time.Time) (*tls.Certificate, error)
 		NotAfter:     now.Add(PeerLifetime),
 		KeyUsage:     x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-		URIs:         []*url.URL{{Scheme: peerScheme, Host: p.cfg.Node.String(), Path: "/" + p.role, RawQuery: encodeProgramQuery(p.cfg.Program())}},
+		URIs:         []*url.URL{{Scheme: peerScheme, Host: p.cfg.Node.String(), Path: "/" + p.role, RawQuery: encodeReleaseQuery(p.cfg.Program())}},
 
 		BasicConstraintsValid: true,
 	}
@@ -194,7 +196,7 @@ func (p *Peer) Verify(chain []*x509.Certificate) (PeerName, error) {
 		return PeerName{}, err
 	}
 	if now.Before(leaf.NotBefore) || now.After(leaf.NotAfter) {
-		return PeerName{}, ErrPeerTime
+		return PeerName{}, ErrPeerCertValidity
 	}
 	roots := x509.NewCertPool()
 	roots.AddCert(ca.Certificate)

@@ -75,7 +75,7 @@ func TestPeerCertificateRenewal(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if _, err := a.Verify(first); !errors.Is(err, pki.ErrPeerTime) {
+	if _, err := a.Verify(first); !errors.Is(err, pki.ErrPeerCertValidity) {
 		t.Errorf("a certificate of four days ago: %v", err)
 	}
 	c.add(-20 * 365 * day / 4)

@@ -19,7 +19,7 @@ const (
 	queryActive  = "active"
 )
 
-func encodeProgramQuery(p release.Peer) string {
+func encodeReleaseQuery(p release.Peer) string {
 	if p.Levels.IsZero() { // Release 0.1.0 sends no parameters.
 		return ""
 	}
@@ -41,14 +41,14 @@ func parsePeerName(leaf *x509.Certificate) (PeerName, error) {
 	if err != nil {
 		return PeerName{}, fmt.Errorf("%w: %w", ErrNotPeer, err)
 	}
-	program, err := parseProgramQuery(u.RawQuery)
+	program, err := parseReleaseQuery(u.RawQuery)
 	if err != nil {
 		return PeerName{}, fmt.Errorf("%w: %w", ErrNotPeer, err)
 	}
 	return PeerName{Node: node, Role: strings.TrimPrefix(u.Path, "/"), Program: program}, nil
 }
 
-func parseProgramQuery(query string) (p release.Peer, err error) {
+func parseReleaseQuery(query string) (p release.Peer, err error) {
 	if query == "" {
 		return p, nil
 	}

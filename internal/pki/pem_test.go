@@ -90,7 +90,7 @@ func TestLoadKeyPairErrors(t *testing.T) {
 	other, otherKey := selfSigned(t, time.Now())
 	locked := pem.EncodeToMemory(&pem.Block{Type: "ENCRYPTED PRIVATE KEY", Bytes: []byte("sealed")})
 	for want, pair := range map[string][2][]byte{
-		"must come first in the chain, found at position 2": {append(bytes.Clone(other), cert...), key},
+		"must be first in the chain, but is at position 2": {append(bytes.Clone(other), cert...), key},
 		"does not match":              {cert, otherKey},
 		"encrypted with a passphrase": {cert, locked},
 		"no private key":              {cert, cert},

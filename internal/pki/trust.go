@@ -29,9 +29,8 @@ const (
 	// previous secret.
 	introductionPath = "/introduction"
 	// successorPath is the URI path that marks a certificate as a succession cross-certificate. The
-	// previous authority issues this cross-certificate for the new authority. The cross-certificate
-	// grants no access. Its only purpose is to show a node with the previous secret why it is being
-	// rejected.
+	// previous authority issues this cross-certificate for the new authority. It grants no access,
+	// and only lets a node that has the previous secret detect that the secret was rotated.
 	successorPath = "/successor"
 	crossCertHost = "authority"
 
@@ -129,20 +128,20 @@ func (a *PeerAuthority) crossSign(subject *PeerAuthority, path string, now time.
 
 // PeerTrust specifies which certificates a node presents and accepts.
 //
-// Until SetTrust is called, a node has a single authority of its own. It also trusts any other
-// authority for which its own has issued an introduction cross-certificate. This is necessary
-// because the node may have been started with the new secret while other nodes still use the
-// previous secret.
+// Until SetTrust is called, a node issues certificates from a single authority. It also trusts any
+// authority for which this authority has issued an introduction cross-certificate. This is
+// necessary because the node may have been started with the new secret while other nodes still use
+// the previous secret.
 type PeerTrust struct {
 	// Own lists the authorities with which this node can issue certificates. If a peer advertises
 	// none of them, the first authority is used.
 	Own []OwnAuthority
-	// Accepted lists the DER certificates of the authorities that this node trusts but has no key
-	// for.
+	// Accepted lists the DER certificates of authorities that this node trusts, but whose private
+	// keys it does not have.
 	Accepted [][]byte
 }
 
-// OwnAuthority is an authority whose secret this node has.
+// OwnAuthority is an authority for which this node holds the private key.
 type OwnAuthority struct {
 	Secret     []byte   // see NewPeerAuthority
 	CrossCerts [][]byte // sent along with each certificate issued under this authority

@@ -16,12 +16,12 @@ const (
 // Use it when a message suggests a command that contains a value. Users copy such commands into a
 // shell, so the value must not be able to inject another command.
 func ShellWord(text, placeholder string) string {
-	if text == "" || len(text) > maxWordLen || text[0] == '-' || strings.ContainsFunc(text, isSpecial) {
+	if text == "" || len(text) > maxWordLen || text[0] == '-' || strings.ContainsFunc(text, needsQuoting) {
 		return placeholder
 	}
 	return text
 }
 
-func isSpecial(r rune) bool {
+func needsQuoting(r rune) bool {
 	return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && !strings.ContainsRune(safePunctuation, r)
 }

@@ -42,7 +42,7 @@ const MaxBytes = 1 << 62
 // KiB, MiB, GiB and TiB are powers of 1024.
 func ParseBytes(text string) (int64, error) {
 	n, unit, rest, ok := cutQuantity(strings.TrimPrefix(strings.TrimSpace(text), "+"))
-	scale := sizeUnit(unit)
+	scale := parseSizeUnit(unit)
 	switch {
 	case !ok || scale == 0 || rest != "":
 		return 0, fmt.Errorf("%q is not a valid size; use a number and a unit, for example 512MiB or 500GB", text)
@@ -56,7 +56,7 @@ func ParseBytes(text string) (int64, error) {
 	return bytes.Int64(), nil
 }
 
-func sizeUnit(unit string) int64 {
+func parseSizeUnit(unit string) int64 {
 	unit = strings.ToLower(unit)
 	switch unit {
 	case "", "b", "byte", "bytes":
@@ -96,7 +96,7 @@ func ParseDuration(text string) (time.Duration, error) {
 	total := new(big.Int)
 	for rest := text; ; {
 		n, unit, remainder, ok := cutQuantity(rest)
-		scale := timeUnit(unit)
+		scale := parseTimeUnit(unit)
 		switch {
 		case ok && unit == "" && remainder == "":
 			return 0, fmt.Errorf("%q has no unit; use a value such as 30s, 15m, 12h or 7d", text)
@@ -119,7 +119,7 @@ func ParseDuration(text string) (time.Duration, error) {
 // ErrTooLong is returned for a duration beyond the range of time.Duration.
 var ErrTooLong = errors.New("the duration is too long; the maximum is 106751 days")
 
-func timeUnit(unit string) time.Duration {
+func parseTimeUnit(unit string) time.Duration {
 	if unit != "M" {
 		unit = strings.ToLower(unit)
 	}

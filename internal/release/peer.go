@@ -18,7 +18,7 @@ const preLevelVersion = "0.1.0"
 // explains the incompatibility and how to fix it.
 func CheckCompatible(local, peer Peer) error {
 	if peer.Levels.IsZero() {
-		return fmt.Errorf("the peer runs incompatible version %s; stop all nodes and restart them with version %s", preLevelVersion, local.Version)
+		return fmt.Errorf("the peer runs %s; stop all nodes and restart them with version %s", preLevelVersion, local.Version)
 	}
 	if !local.Levels.Overlaps(peer.Levels) {
 		older, newer := local, peer

@@ -86,14 +86,14 @@ const (
 	// ExtendedChecksums is the level at which objects and uploads can have MD5, SHA-512 and XXHash
 	// checksums.
 	ExtendedChecksums Level = 4
-	// DrivePasses is the level at which every drive can be scrubbed from front to back, and every
-	// node obeys the scrub's rate limit and pause setting.
+	// DrivePasses is the level at which every drive can be scrubbed sequentially, and every node
+	// honors the scrub's rate limit and pause setting.
 	DrivePasses Level = 4
-	// RaisedDriveFormat is the level at which a standalone server raises the format of its drives,
-	// so that older releases do not start on them.
+	// RaisedDriveFormat is the level at which a standalone server increases the format version of
+	// its drives, so that older releases cannot open them.
 	RaisedDriveFormat Level = 4
-	// SharedRepair is the level at which every node obeys the repair rate limit, and can rebuild
-	// shards for the leader of a group.
+	// SharedRepair is the level at which every node honors the repair rate limit, and can rebuild
+	// shards on behalf of a group's leader.
 	SharedRepair Level = 4
 	// MetadataDrives is the level at which a drive can be reserved for metadata, and groups can have
 	// standby replicas.
@@ -109,8 +109,8 @@ const (
 	// RegisteredKeys is the level at which a bucket can register customer keys, and versions record
 	// which registered key they use.
 	RegisteredKeys Level = 4
-	// NamedAdministrators is the level at which users can hold an administrative policy, because
-	// every node prevents callers other than root from changing such users.
+	// NamedAdministrators is the level at which users can hold an administrative policy. At this
+	// level, every node prevents non-root callers from changing such users.
 	NamedAdministrators Level = 4
 	// ReplicaTies is the level at which two clusters converge even if both change the tags or locks of
 	// a version in the same millisecond.

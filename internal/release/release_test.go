@@ -47,10 +47,10 @@ func TestCheckCompatible(t *testing.T) {
 		{"next release", peer("0.2.0", 1, 1, 1), peer("0.3.0", 1, 2, 1), nil},
 		{"forming", peer("0.2.0", 1, 1, 0), peer("0.3.0", 1, 2, 0), nil},
 		{"no levels", peer("0.2.0", 1, 1, 1), Peer{}, []string{"0.1.0", "0.2.0", "stop all nodes"}},
-		{"too far apart", peer("0.2.0", 1, 1, 1), peer("0.4.0", 2, 3, 2), []string{"0.2.0 (protocol levels 1) is too old", "supports level 2", "0.4.0"}},
-		{"too far apart, from the other side", peer("0.4.0", 2, 3, 2), peer("0.2.0", 1, 1, 1), []string{"0.2.0 (protocol levels 1) is too old", "supports level 2"}},
-		{"gone back too late", peer("0.2.0", 1, 1, 1), peer("0.3.0", 1, 2, 2), []string{"this node runs 0.2.0", "uses level 2", "upgrade it to 0.3.0"}},
-		{"a peer gone back too late", peer("0.3.0", 1, 2, 2), peer("0.2.0", 1, 1, 1), []string{"the peer runs 0.2.0", "uses level 2", "upgrade it to 0.3.0"}},
+		{"too far apart", peer("0.2.0", 1, 1, 1), peer("0.4.0", 2, 3, 2), []string{"0.2.0 (protocol levels 1) is incompatible", "supports protocol level 2", "0.4.0"}},
+		{"too far apart, from the other side", peer("0.4.0", 2, 3, 2), peer("0.2.0", 1, 1, 1), []string{"0.2.0 (protocol levels 1) is incompatible", "supports protocol level 2"}},
+		{"gone back too late", peer("0.2.0", 1, 1, 1), peer("0.3.0", 1, 2, 2), []string{"local version 0.2.0", "protocol level 2", "upgrade this node to 0.3.0"}},
+		{"a peer gone back too late", peer("0.3.0", 1, 2, 2), peer("0.2.0", 1, 1, 1), []string{"peer version 0.2.0", "protocol level 2", "upgrade the peer to 0.3.0"}},
 	} {
 		err := CheckCompatible(c.own, c.peer)
 		if (err == nil) != (c.want == nil) {

@@ -49,11 +49,11 @@ func (r Role) String() string {
 // isSingle reports whether r is exactly one role.
 func (r Role) isSingle() bool { return r == Storage || r == Front || r == Forming }
 
-// parseRole returns the role with the given name. For an unknown name it returns 0, which no method
-// permits.
-func parseRole(word string) Role {
+// parseRole returns the role with the given name. For an unknown name it returns 0, a role that is
+// not allowed to call any method.
+func parseRole(name string) Role {
 	for _, r := range []Role{Storage, Front, Forming} {
-		if r.String() == word {
+		if r.String() == name {
 			return r
 		}
 	}

@@ -113,7 +113,7 @@ func (c *creds) logHandshakeFailure(raw net.Conn, err error) {
 		c.identity.rejections.record(raw.RemoteAddr().String(), ErrFormerSecret.Error())
 		return
 	}
-	for _, known := range []error{ErrSecretReplaced, ErrSecret, errCertificateRejected, pki.ErrPeerTime, pki.ErrNotPeer} {
+	for _, known := range []error{ErrSecretReplaced, ErrSecret, errCertificateRejected, pki.ErrPeerCertValidity, pki.ErrNotPeer} {
 		if errors.Is(err, known) {
 			why := known.Error()
 			if errors.Is(known, ErrSecret) {
@@ -171,7 +171,7 @@ func (c *creds) handshake(ctx context.Context, raw net.Conn, newTLSConn func(net
 
 // errCertificateRejected means that the peer rejected this node's certificate. The TLS alert (RFC
 // 8446, section 6.2) does not include the reason.
-var errCertificateRejected = fmt.Errorf("%w: the peer rejected this node's certificate; check that both nodes have the same cluster secret and synchronized clocks", ErrRefused)
+var errCertificateRejected = fmt.Errorf("%w: the peer rejected this node's certificate; check for a different cluster secret or unsynchronized clocks", ErrRefused)
 
 // ErrFormerSecret means that the peer has not been restarted with the new cluster secret. It wraps
 // ErrSecret.

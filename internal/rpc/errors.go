@@ -22,8 +22,8 @@ var (
 	// ErrSecretReplaced means that this node missed a rotation of the cluster secret, for example
 	// because it was offline.
 	ErrSecretReplaced = fmt.Errorf("%w: the cluster secret was rotated; restart this node with the new secret in --cluster-secret-file", ErrRefused)
-	// ErrCluster means that the peer belongs to a different cluster, or that only the peer belongs
-	// to a cluster.
+	// ErrCluster means that the peer belongs to a different cluster, or that only one of the two
+	// nodes belongs to a cluster.
 	ErrCluster = fmt.Errorf("%w: the peer belongs to another cluster", ErrRefused)
 	// ErrRole means that this node's role may not call the method.
 	ErrRole = fmt.Errorf("%w: not allowed for this node's role", ErrRefused)

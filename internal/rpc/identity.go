@@ -97,8 +97,8 @@ func (i *Identity) tlsConfig(onVerified func(pki.PeerName), protocols []string) 
 		// Connections between nodes are long-lived and carry shards, so use full-size records from
 		// the start.
 		DynamicRecordSizingDisabled: true,
-		// Both sides advertise the authorities that they trust. During a rotation of the cluster
-		// secret, there are two such authorities.
+		// Both sides advertise the authorities that they trust. There are two while the cluster
+		// secret is being rotated.
 		ServerName:           i.peer.ServerName(),
 		ClientCAs:            i.peer.Authorities(),
 		GetCertificate:       i.peer.ServerCertificate,

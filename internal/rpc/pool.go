@@ -109,8 +109,8 @@ func (p *Pool) acquireLink(key linkKey) (*link, error) {
 	return l, nil
 }
 
-// leastBusyLink returns the key of the least busy connection for streams to address, which is the
-// one with the fewest calls in progress.
+// leastBusyLink returns the key of the stream connection to address that has the fewest calls in
+// progress.
 func (p *Pool) leastBusyLink(address string) linkKey {
 	p.mu.Lock()
 	defer p.mu.Unlock()

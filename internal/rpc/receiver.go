@@ -6,10 +6,10 @@ import (
 	"google.golang.org/grpc/mem"
 )
 
-// receiver receives the messages of a stream, and can receive one message before it is requested.
+// receiver receives the messages of a stream. It can read one message ahead of the caller.
 //
-// gRPC cancels the context of a client stream that the peer has ended only when RecvMsg returns the
-// error. A sender that waits for the end of the stream therefore needs a RecvMsg in progress.
+// When the peer ends a client stream, gRPC does not cancel the stream's context until RecvMsg
+// returns the error. A sender that waits for the stream to end therefore needs a pending RecvMsg.
 type receiver struct {
 	mu    sync.Mutex // held during receive, because RecvMsg is not safe for concurrent use
 	ahead *earlyMessage
@@ -37,8 +37,8 @@ func (r *receiver) receive(recvMsg func(any) error, m any) error {
 	return codec{}.Unmarshal(mem.BufferSlice{mem.SliceBuffer(early.encoded)}, m)
 }
 
-// receiveAhead starts to receive the next message in the background, unless that message is already
-// being received. The goroutine exits at the latest when the stream ends.
+// receiveAhead starts receiving the next message in the background, unless that message is already
+// being received. The goroutine exits when the message arrives or the stream ends.
 func (r *receiver) receiveAhead(recvMsg func(any) error) {
 	if !r.mu.TryLock() {
 		return

@@ -118,7 +118,7 @@ func (s *Server) Stop(ctx context.Context) {
 	s.mu.Lock()
 	if !s.stopping {
 		s.stopping = true
-		s.checkIdle()
+		s.signalIfIdle()
 	}
 	s.mu.Unlock()
 	select {
@@ -138,7 +138,7 @@ func (s *Server) Stop(ctx context.Context) {
 	s.cancelChannels()
 }
 
-func (s *Server) checkIdle() {
+func (s *Server) signalIfIdle() {
 	if s.stopping && s.calls == 0 {
 		select {
 		case <-s.idle:
@@ -170,12 +170,11 @@ func (c *call) finish() {
 	if c.counted {
 		c.counted = false
 		c.s.calls--
-		c.s.checkIdle()
+		c.s.signalIfIdle()
 	}
 }
 
-// resume marks a call that had finished as being in progress again. It returns false if the server
-// is stopping.
+// resume marks a finished call as in progress again. It returns false if the server is stopping.
 func (c *call) resume() bool {
 	c.s.mu.Lock()
 	defer c.s.mu.Unlock()

@@ -19,8 +19,8 @@ type Trust struct {
 	// Own lists the secrets that this node has. If a peer advertises none of the corresponding
 	// authorities, the first secret is used.
 	Own []OwnSecret
-	// Accepted lists the DER certificates of the authorities that this node trusts but has no
-	// secret for.
+	// Accepted lists the DER certificates of trusted authorities whose secrets this node does not
+	// have.
 	Accepted [][]byte
 }
 

@@ -106,7 +106,7 @@ func TestDroppedSecretRejectsCalls(t *testing.T) {
 	if err := server.Identity.SetTrust(rpc.Trust{Own: []rpc.OwnSecret{{Secret: rpctest.Secret(t, 2)}}}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := callString(t, old, server, greet, "x"); !errors.Is(err, rpc.ErrRefused) || !strings.Contains(err.Error(), "start that node with the new secret") {
+	if _, err := callString(t, old, server, greet, "x"); !errors.Is(err, rpc.ErrRefused) || !strings.Contains(err.Error(), "restart the peer with the new secret") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -55,13 +55,13 @@ func TestRootFileAcceptsShellSyntax(t *testing.T) {
 
 func TestRootFileErrorsIncludeLine(t *testing.T) {
 	for text, want := range map[string]string{
-		`HOLDFAST_ROOT_PASSWORD="canary-canary`:      `line 2: the closing " is missing`,
-		`HOLDFAST_ROOT_PASSWORD='canary-canary"`:     "the closing ' is missing",
+		`HOLDFAST_ROOT_PASSWORD="canary-canary`:      `line 2: unterminated quoted value: missing closing "`,
+		`HOLDFAST_ROOT_PASSWORD='canary-canary"`:     "missing closing '",
 		`HOLDFAST_ROOT_PASSWORD="canary"canary`:      "unexpected text after the closing quote",
 		`HOLDFAST_ROOT_PASSWORD: canary-canary`:      `missing "="`,
 		`=canary-canary`:                             "missing name before",
 		`HOLDFAST_ROOT_USER=canary`:                  "line 2: HOLDFAST_ROOT_USER is set twice",
-		`HOLDFAST_ROOT_PASWORD=canary-canary`:        "only HOLDFAST_ROOT_USER=… and HOLDFAST_ROOT_PASSWORD=… are allowed",
+		`HOLDFAST_ROOT_PASWORD=canary-canary`:        "want HOLDFAST_ROOT_USER or HOLDFAST_ROOT_PASSWORD",
 		`exportHOLDFAST_ROOT_PASSWORD=canary-canary`: "unknown variable",
 	} {
 		_, err := loadText(t, "HOLDFAST_ROOT_USER=admin\n"+text+"\n")

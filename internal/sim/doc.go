@@ -6,12 +6,12 @@
 // determine goroutine scheduling, or IDs and keys from crypto/rand. A failing seed therefore
 // usually fails again, but may need several runs.
 //
-// Each process of a node runs on a copy of the files that the previous one left. A crash is
-// therefore instantaneous, and the crashed process can shut down without affecting the test.
-// Crashes occur while all goroutines are blocked, with messages and fsyncs in flight. They lose a
-// random subset of unsynced writes.
+// Each time a node restarts, the new process runs on a copy of the previous process's files. A
+// crash is therefore instantaneous, and the crashed process can shut down without affecting the
+// test. Crashes occur while all goroutines are blocked, with messages and fsyncs in flight. A crash
+// discards a random subset of the unsynced writes.
 //
-// With half of the seeds, the erasure scheme changes at random times too (see schemes_test.go).
+// For half of the seeds, the erasure scheme also changes at random times (see schemes_test.go).
 //
 // One of the faults makes a single write, sync, create or rename fail with ENOSPC or EDQUOT (see
 // nospace_test.go). It does not affect Badger's files, which scripts/faults covers.

@@ -11,9 +11,9 @@ import (
 // unlimited is the threshold above which a cgroup v1 value means "no limit".
 const unlimited = 1 << 60
 
-// MemoryLimit returns the lowest of the memory limits of the process's cgroup and that cgroup's
-// ancestors, in bytes. It returns 0 if there is no limit or the limit cannot be read. The root
-// argument is the file system that contains /proc and /sys.
+// MemoryLimit returns the lowest memory limit, in bytes, of the process's cgroup and its ancestors.
+// It returns 0 if there is no limit or the limit cannot be read. The root argument is the file
+// system that contains /proc and /sys.
 func MemoryLimit(root fs.FS) (limit int64) {
 	read := func(name string) string {
 		b, _ := fs.ReadFile(root, strings.TrimPrefix(name, "/")) // A missing file sets no limit.

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// CPUTime holds the time that threads spent running, and the time that they were ready to run but
-// had no CPU. The latter includes throttling by a cgroup's CPU limit.
+// CPUTime holds the time that threads spent running and the time that they spent waiting for a CPU.
+// Waiting includes throttling by a cgroup's CPU limit.
 type CPUTime struct{ Running, Waiting time.Duration }
 
 // CPUMeter accumulates the CPU times of this process. It is not safe for concurrent use.

@@ -100,8 +100,8 @@ func wholeDisks(device string) (names []string) {
 }
 
 // isRotational reports whether the named disk is a hard disk. The kernel marks a disk as rotational
-// unless the device reports otherwise, which virtual disks rarely do. Their flag is therefore
-// ignored.
+// unless the device reports otherwise. Virtual disks rarely do so, and isRotational therefore
+// returns false for them regardless of the kernel's flag.
 func isRotational(sysfsDir, name string) bool {
 	read := func(attribute string) string {
 		b, _ := os.ReadFile(filepath.Join(sysfsDir, "block", name, attribute)) // Not every disk has a vendor.
@@ -112,7 +112,7 @@ func isRotational(sysfsDir, name string) bool {
 			return false
 		}
 	}
-	// An emulated SATA disk has the vendor "ATA", and names its hypervisor in the model.
+	// An emulated SATA disk reports the vendor "ATA" and has the hypervisor's name in its model.
 	product := read("device/vendor") + " " + read("device/model")
 	for _, hypervisor := range []string{"QEMU", "VMware", "VBOX", "Msft", "Google", "Virtual"} {
 		if strings.Contains(product, hypervisor) {

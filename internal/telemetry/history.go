@@ -29,12 +29,13 @@ type Sample struct {
 	Received int64     `json:"received_bytes"`
 	Sent     int64     `json:"sent_bytes"`
 	Latency  []int64   `json:"latency"` // request counts per latency bucket, plus an overflow bucket
-	// Operations splits the counts by operation, and omits operations without requests. Older
-	// releases do not report it.
+	// Operations breaks down the counts by operation, omitting operations that had no requests.
+	// Older releases do not set this field.
 	Operations map[string]Counts `json:"operations,omitempty"`
 }
 
-// Counts holds a number of requests, and how many of them had status 4xx or 5xx.
+// Counts holds the total number of requests, and the numbers that were rejected (status 4xx) or
+// failed (status 5xx).
 type Counts struct {
 	Requests int64 `json:"requests"`
 	Rejected int64 `json:"rejected,omitempty"`

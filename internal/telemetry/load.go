@@ -16,16 +16,18 @@ import (
 )
 
 const (
-	// loadSamples is the number of samples retained. Load covers the time since the oldest one,
-	// which is 20 to 30 seconds.
+	// loadSamples is the number of samples retained. A Load covers the 20 to 30 seconds since the
+	// oldest sample.
 	loadSamples = 3
-	// maxPeers is the maximum number of peers in a Load, and the maximum number of values of the peer
-	// label other than otherPeers. Without it, both would grow with the square of the cluster's size.
+	// maxPeers limits the number of peers in a Load and the number of values of the peer label, not
+	// counting otherPeers. Without a limit, the cluster-wide totals would grow quadratically with
+	// the number of nodes.
 	maxPeers   = 64
 	otherPeers = "(others)"
 )
 
-// Latencies holds a node's histograms. They count from the time their subject was opened.
+// Latencies holds a node's cumulative latency histograms. Each covers the time since the component
+// that it measures was opened.
 type Latencies struct {
 	Drives  []DriveLatency
 	Peers   []PeerLatency
@@ -48,8 +50,8 @@ type PeerLatency struct {
 type Load struct {
 	Drives map[string]latency.Disk     `json:"drives,omitempty"` // by drive ID
 	Peers  map[string]latency.Snapshot `json:"peers,omitempty"`  // by peer address; only the slowest
-	// CPUUse and CPUWait are the average numbers of threads that were running and that were waiting
-	// for a CPU. Cores is the number of threads that can run Go code concurrently.
+	// CPUUse is the average number of running threads, and CPUWait is the average number of threads
+	// waiting for a CPU. Cores is the number of threads that can run Go code concurrently.
 	CPUUse  float64 `json:"cpu_use"`
 	CPUWait float64 `json:"cpu_wait"`
 	Cores   int     `json:"cores"`

@@ -35,8 +35,7 @@ func NewLogger(w io.Writer, format, level string) (*slog.Logger, error) {
 	return slog.New(requestHandler{h}), nil
 }
 
-// replaceDetailLevel makes log output show LevelDetail by name. This is needed because slog has no
-// name for the custom level.
+// replaceDetailLevel prints LevelDetail as "DETAIL", because slog has no name for custom levels.
 func replaceDetailLevel(groups []string, a slog.Attr) slog.Attr {
 	if a.Key == slog.LevelKey && len(groups) == 0 && a.Value.Any() == LevelDetail {
 		a.Value = slog.StringValue(levelDetailName)

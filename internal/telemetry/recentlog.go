@@ -9,9 +9,11 @@ import (
 )
 
 const (
-	// recentLogBytes is the size of each half of a RecentLog, which is about 2,000 lines.
+	// recentLogBytes is the size of each of a RecentLog's two buffers. One buffer holds about 2,000
+	// lines.
 	recentLogBytes = 384 << 10
-	// maxRecentLine keeps one line from displacing many others.
+	// maxRecentLine is the length in bytes at which a line is truncated, so that one long line
+	// cannot evict many others.
 	maxRecentLine = 8 << 10
 )
 
@@ -22,8 +24,9 @@ type RecentLog struct {
 	previous, current []byte
 }
 
-// Tee returns a logger that writes to both logger and l. Whatever the level of logger, l receives
-// LevelDetail and above. It never receives debug lines, which describe individual requests.
+// Tee returns a logger that writes to both logger and l. Regardless of the level of logger, l
+// receives all lines at LevelDetail and above. It never receives debug lines, which describe
+// individual requests.
 func (l *RecentLog) Tee(logger *slog.Logger) *slog.Logger {
 	recent, _ := NewLogger(l, "text", levelDetailName) // the format and the level are valid
 	return slog.New(slog.NewMultiHandler(logger.Handler(), recent.Handler()))

@@ -1,4 +1,4 @@
-// Package trace reports finished requests to operators, with their time split into phases.
+// Package trace reports finished requests to operators, with each duration broken down by phase.
 //
 //	Span          measures the phases of one request, and travels in its context
 //	Entry         describes a finished request

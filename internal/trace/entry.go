@@ -32,11 +32,11 @@ type Entry struct {
 	FirstByte time.Duration `json:"first_byte_ns,omitempty"`
 	// MissingAction is the policy action for which the request was denied.
 	MissingAction string `json:"missing_action,omitempty"`
-	// Phases is nil if the request started while there was no listener, or is not an S3 request.
+	// Phases is nil for non-S3 requests and for requests that started while there was no listener.
 	Phases *Phases `json:"phases,omitempty"`
 }
 
-// Phases splits the duration of a request. The six durations add up to Entry.Duration.
+// Phases breaks down the duration of a request. The six durations add up to Entry.Duration.
 type Phases struct {
 	Memory        time.Duration `json:"memory_ns"`
 	Authorization time.Duration `json:"authorization_ns"`
@@ -50,8 +50,8 @@ type Phases struct {
 	SlowestLeader *LeaderCall `json:"slowest_leader,omitempty"` // nil if only local leaders were used
 }
 
-// DriveCall holds the time that a request's calls to one drive took, including the network. It can
-// exceed Phases.Drives, because a request does other work while the calls are in progress.
+// DriveCall holds the time that a request spent in calls to one drive, including network time. It
+// can exceed Phases.Drives, because a request does other work while the calls are in progress.
 type DriveCall struct {
 	ID       string        `json:"id"`
 	Node     string        `json:"node,omitempty"`
@@ -76,7 +76,8 @@ type Request struct {
 	FirstByte time.Duration
 }
 
-// maxTextLen is the maximum length in bytes of a string in an Entry. It fits any valid object key.
+// maxTextLen is the maximum length in bytes of a string in an Entry. It is large enough for any
+// valid object key.
 const maxTextLen = 1024
 
 // record holds an Entry together with the caller's identity, which filters need but listeners do
@@ -111,8 +112,8 @@ func newRecord(r *Request, now time.Time) *record {
 	return rec
 }
 
-// safeText returns a redacted and truncated copy of text. The copy does not keep the request line,
-// which may contain a signature, in memory.
+// safeText returns a redacted and truncated copy of text. Copying avoids retaining the whole
+// request line, which may contain a signature.
 func safeText(text string) string {
 	return strings.Clone(kind.TruncateMessage(redact.Text(text), maxTextLen))
 }

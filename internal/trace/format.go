@@ -10,7 +10,7 @@ import (
 	"holdfast/internal/latency"
 )
 
-// Name returns the drive as NODE:PATH, or its ID if those are unknown.
+// Name returns the drive's name in the form NODE:PATH, or its ID if the location is unknown.
 func (d *DriveCall) Name() string {
 	if d.Path == "" {
 		return d.ID
@@ -18,7 +18,8 @@ func (d *DriveCall) Name() string {
 	return d.Node + ":" + d.Path
 }
 
-// String lists the phases that took at least 1% of the time, longest first. It returns "" for nil.
+// String lists the phases that took at least 1% of the time, longest first. It returns "" if p is
+// nil.
 func (p *Phases) String() string {
 	if p == nil {
 		return ""

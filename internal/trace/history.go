@@ -7,21 +7,21 @@ import (
 	"time"
 )
 
-// The history lets an operator inspect a peak after it has passed. It divides the last hour into
+// The history lets an operator investigate a spike after the fact. It divides the last hour into
 // the same intervals as the activity graphs, and retains a few requests of each class per interval.
 const (
 	historyInterval  = 10 * time.Second
 	historyIntervals = 360
-	// perClass is the number of requests retained for each class and interval.
-	perClass = 3
-	// minSlowDuration is the duration from which a successful request is retained.
+	// maxRecordsPerClass is the number of requests retained for each class and interval.
+	maxRecordsPerClass = 3
+	// minSlowDuration is the minimum duration of a successful request that is retained.
 	minSlowDuration = 100 * time.Millisecond
 	// MaxRecent is the maximum number of entries that Recent returns; see MaxBatch.
 	MaxRecent = 200
 )
 
-// Classes of retained requests. They are separate so that a flood of denied requests cannot
-// displace the server's own failures.
+// Classes of retained requests. Each class has its own slots, so that a flood of denied requests
+// cannot evict server errors.
 const (
 	classSlow = iota
 	classRejected
@@ -29,8 +29,8 @@ const (
 	numClasses
 )
 
-// isNotable reports whether a request is a candidate for the history. A quick 404 is not, because
-// many applications test for objects that way.
+// isNotable reports whether a request is a candidate for the history. Fast 404 responses are
+// excluded, because many applications rely on them to check whether an object exists.
 func isNotable(status int, took time.Duration) bool {
 	return took >= minSlowDuration || status >= statusBadRequest && status != statusNotFound
 }
@@ -53,11 +53,12 @@ type history struct {
 // interval holds the slowest requests of each class that finished in one historyInterval.
 type interval struct {
 	number  int64 // intervals since the Unix epoch
-	records [numClasses][perClass]*record
+	records [numClasses][maxRecordsPerClass]*record
 }
 
-// slotFor returns the place in which to retain a request, or nil if slower requests of its class
-// fill the interval. The caller must hold h.mu.
+// slotFor returns the slot for storing a request: a free slot, or else the slot of the fastest
+// request of the same class. It returns nil if all slots for that class in the current interval
+// hold requests that took at least as long. The caller must hold h.mu.
 func (h *history) slotFor(now time.Time, status int, took time.Duration) **record {
 	number := max(0, now.Unix()) / int64(historyInterval/time.Second)
 	in := &h.intervals[number%historyIntervals]
@@ -94,7 +95,7 @@ func (h *history) add(r *record) {
 	}
 }
 
-// Query selects retained requests by the time at which they finished. A zero time sets no limit.
+// Query selects retained requests by completion time. A zero Since or Until means no limit.
 type Query struct {
 	Filter
 	Since time.Time `json:"since,omitzero"`
@@ -117,11 +118,12 @@ func (h *Hub) Recent(q *Query) (entries []Entry, more bool) {
 			}
 		}
 	}
-	return Newest(entries)
+	return NewestEntries(entries)
 }
 
-// Newest sorts entries by time and returns the last MaxRecent. It reports whether it omitted any.
-func Newest(entries []Entry) (newest []Entry, more bool) {
+// NewestEntries sorts entries by time and returns at most MaxRecent of the newest. It also reports
+// whether any entries were omitted.
+func NewestEntries(entries []Entry) (newest []Entry, more bool) {
 	slices.SortFunc(entries, func(a, b Entry) int { return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.RequestID, b.RequestID)) })
 	omitted := max(0, len(entries)-MaxRecent)
 	return entries[omitted:], omitted > 0

@@ -15,7 +15,7 @@ const (
 	// MaxSubscriptions is the maximum number of listeners. Every listener subscribes on all nodes,
 	// so the limit applies to the cluster as a whole.
 	MaxSubscriptions = 16
-	// maxQueued is the number of entries that a subscription holds for its listener.
+	// maxQueued is the maximum number of entries that a subscription buffers for its listener.
 	maxQueued = 4096
 	// gatherDelay is how long Take waits for more entries after the first one. It limits the number
 	// of messages on a busy node.
@@ -31,8 +31,9 @@ var (
 	ErrClosed           = errors.New("trace: the node is stopping")
 )
 
-// Hub passes the finished requests of one node to its subscriptions. The zero value is ready for
-// concurrent use. A nil Hub has no listeners and wants no requests.
+// Hub distributes the finished requests of one node to its subscriptions. The zero value is ready
+// to use, and a Hub is safe for concurrent use. On a nil Hub, HasListeners and ShouldPublish return
+// false.
 type Hub struct {
 	subscriptions atomic.Pointer[[]*Subscription] // copied on write; nil if there are none
 	history       history
@@ -44,24 +45,25 @@ type Hub struct {
 // HasListeners reports whether any subscription exists.
 func (h *Hub) HasListeners() bool { return h != nil && h.subscriptions.Load() != nil }
 
-// Wants reports whether Publish has a use for a request with the given outcome. Callers use it to
-// avoid building a Request.
-func (h *Hub) Wants(status int, took time.Duration) bool {
+// ShouldPublish reports whether the hub has a listener or would retain a request with the given
+// status and duration. Callers use it to avoid building a Request unnecessarily.
+func (h *Hub) ShouldPublish(status int, took time.Duration) bool {
 	return h.HasListeners() || h != nil && isNotable(status, took) && h.history.accepts(time.Now(), status, took)
 }
 
-// Publish offers a finished request to the subscriptions and to the history.
+// Publish sends a finished request to the matching subscriptions, and adds it to the history if it
+// qualifies.
 func (h *Hub) Publish(r *Request) {
 	rec := newRecord(r, time.Now())
 	h.history.add(rec)
-	for _, s := range h.current() {
+	for _, s := range h.loadSubscriptions() {
 		if s.filter.matches(rec) {
 			s.Add(Batch{Entries: []Entry{rec.Entry}})
 		}
 	}
 }
 
-func (h *Hub) current() []*Subscription {
+func (h *Hub) loadSubscriptions() []*Subscription {
 	if all := h.subscriptions.Load(); all != nil {
 		return *all
 	}
@@ -75,11 +77,11 @@ func (h *Hub) Subscribe(f Filter) (*Subscription, error) {
 	switch {
 	case h.closed:
 		return nil, ErrClosed
-	case len(h.current()) >= MaxSubscriptions:
+	case len(h.loadSubscriptions()) >= MaxSubscriptions:
 		return nil, ErrTooManyListeners
 	}
 	s := &Subscription{hub: h, filter: f, arrived: make(chan struct{}, 1), closed: make(chan struct{})}
-	all := append(slices.Clone(h.current()), s)
+	all := append(slices.Clone(h.loadSubscriptions()), s)
 	h.subscriptions.Store(&all)
 	return s, nil
 }
@@ -89,7 +91,7 @@ func (h *Hub) Close() {
 	h.mu.Lock()
 	h.closed = true
 	h.mu.Unlock()
-	for _, s := range h.current() {
+	for _, s := range h.loadSubscriptions() {
 		s.Close()
 	}
 }
@@ -111,7 +113,8 @@ type Subscription struct {
 	queue Batch
 }
 
-// Add appends entries regardless of the filter, and counts those that do not fit as dropped.
+// Add queues the entries of b without applying the filter. Entries that do not fit are counted as
+// dropped.
 func (s *Subscription) Add(b Batch) {
 	s.mu.Lock()
 	n := min(len(b.Entries), maxQueued-len(s.queue.Entries))
@@ -171,12 +174,12 @@ func (s *Subscription) Close() {
 	h := s.hub
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	i := slices.Index(h.current(), s)
+	i := slices.Index(h.loadSubscriptions(), s)
 	if i < 0 {
 		return
 	}
 	close(s.closed)
-	if rest := slices.Delete(slices.Clone(h.current()), i, i+1); len(rest) > 0 {
+	if rest := slices.Delete(slices.Clone(h.loadSubscriptions()), i, i+1); len(rest) > 0 {
 		h.subscriptions.Store(&rest)
 	} else {
 		h.subscriptions.Store(nil)

@@ -24,7 +24,7 @@ const (
 	numPhases
 )
 
-// Span measures the phases of one request. It is safe for concurrent use, also after the request
+// Span measures the phases of one request. It is safe for concurrent use, even after the request
 // has finished.
 type Span struct {
 	mu         sync.Mutex
@@ -38,7 +38,7 @@ type Span struct {
 	slowestLeaderTime time.Duration
 }
 
-// driveTime holds the time during which a request had at least one call to a drive in progress.
+// driveTime tracks how long a request has had at least one call in flight to a given drive.
 type driveTime struct {
 	drive  id.Drive
 	active int
@@ -88,8 +88,9 @@ func (s *Span) addActive(p Phase, n int) {
 	s.active[p] += n
 }
 
-// advance adds the time since the last change to the active phase with the highest precedence.
-// Drives requires a call in progress, because a write otherwise waits for parity or checksums.
+// advance adds the time since the last change to the active phase with the highest precedence. The
+// Drives phase counts only while a drive call is in flight. At other times, a write is waiting for
+// parity or checksum computation.
 func (s *Span) advance(now time.Time) {
 	for p := range numPhases {
 		if s.active[p] > 0 && (p != Drives || s.driveCalls > 0) {
@@ -100,9 +101,10 @@ func (s *Span) advance(now time.Time) {
 	s.changed = now
 }
 
-// CallDrive records the start of a call to a drive, and returns a function that records its end.
-// Such calls run in the background, so they identify the slowest drive but are not a phase.
-func (s *Span) CallDrive(drive id.Drive) (done func()) {
+// StartDriveCall records the start of a call to a drive, and returns a function that records its
+// end. Drive calls run in the background, so they do not start a phase. Their durations are used to
+// identify the slowest drive.
+func (s *Span) StartDriveCall(drive id.Drive) (done func()) {
 	if s == nil {
 		return func() {}
 	}
@@ -128,9 +130,9 @@ func (s *Span) CallDrive(drive id.Drive) (done func()) {
 	}
 }
 
-// CallLeader records the start of a call to the metadata leader at a peer address, and returns a
+// StartLeaderCall records the start of a call to the metadata leader at a peer address, and returns a
 // function that records its end.
-func (s *Span) CallLeader(address string) (done func()) {
+func (s *Span) StartLeaderCall(address string) (done func()) {
 	if s == nil {
 		return func() {}
 	}
@@ -144,8 +146,9 @@ func (s *Span) CallLeader(address string) (done func()) {
 	}
 }
 
-// phases returns the measurements of a request that took the given time. Calls that are still in
-// progress count until now, because the slowest drive is often the one that was abandoned.
+// phases returns the breakdown of a request with the given total duration. It includes the elapsed
+// time of calls that are still in flight, because the slowest drive is often the one whose call was
+// abandoned.
 func (s *Span) phases(total time.Duration) *Phases {
 	if s == nil {
 		return nil

@@ -30,8 +30,8 @@ func TestOverlappingPhasesAddUpToDuration(t *testing.T) {
 		fast, abandoned := id.Drive{1}, id.Drive{2}
 		waiting := span.Enter(Drives)
 		time.Sleep(16 * time.Second) // no drive has work yet
-		done := span.CallDrive(fast)
-		span.CallDrive(abandoned)
+		done := span.StartDriveCall(fast)
+		span.StartDriveCall(abandoned)
 		time.Sleep(4 * time.Second)
 		done()
 		waiting.Leave()
@@ -50,8 +50,8 @@ func TestNoAllocationsWithoutListener(t *testing.T) {
 	if n := testing.AllocsPerRun(10, func() {
 		span := FromContext(ctx)
 		span.Enter(Metadata).Leave()
-		span.CallLeader("peer")()
-		if hub.HasListeners() || hub.Wants(200, time.Millisecond) || hub.Wants(404, time.Millisecond) {
+		span.StartLeaderCall("peer")()
+		if hub.HasListeners() || hub.ShouldPublish(200, time.Millisecond) || hub.ShouldPublish(404, time.Millisecond) {
 			t.Error("the hub wants an ordinary request although it has no listener")
 		}
 	}); n != 0 {
@@ -126,7 +126,7 @@ func TestHistoryKeepsSlowestOfEachClassForAnHour(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var hub Hub
 		offer := func(status int, took time.Duration) {
-			if hub.Wants(status, took) {
+			if hub.ShouldPublish(status, took) {
 				hub.Publish(newRequest(status, took))
 			}
 		}
@@ -135,10 +135,10 @@ func TestHistoryKeepsSlowestOfEachClassForAnHour(t *testing.T) {
 			offer(403, time.Millisecond)
 			offer(200, i*10*time.Millisecond)
 		}
-		if all, _ := hub.Recent(&Query{}); len(all) != 1+2*perClass {
-			t.Errorf("%d requests were retained, want %d", len(all), 1+2*perClass)
+		if all, _ := hub.Recent(&Query{}); len(all) != 1+2*maxRecordsPerClass {
+			t.Errorf("%d requests were retained, want %d", len(all), 1+2*maxRecordsPerClass)
 		}
-		if slow, _ := hub.Recent(&Query{Filter: Filter{SlowerThan: 970 * time.Millisecond}}); len(slow) != perClass {
+		if slow, _ := hub.Recent(&Query{Filter: Filter{SlowerThan: 970 * time.Millisecond}}); len(slow) != maxRecordsPerClass {
 			t.Errorf("only %d of the slowest requests were retained", len(slow))
 		}
 		time.Sleep(time.Minute)

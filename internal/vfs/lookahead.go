@@ -1,7 +1,7 @@
 package vfs
 
-// A Pacer is called before each read of a long sequential scan, and may block to leave the disk to
-// other work. It returns the number of bytes that may be loaded beyond that read.
+// A Pacer is called before each read of a long sequential scan, and may block to yield the disk to
+// other work. It returns the number of bytes that may be prefetched beyond that read.
 type Pacer func() (ahead int64)
 
 // Lookahead controls how much of a file is loaded during a sequential scan. It replaces the
@@ -15,7 +15,8 @@ type Lookahead struct {
 	loaded int64 // offset up to which loading has been requested
 }
 
-// Prepare must be called before each read of n bytes at off.
+// Prepare calls the Pacer and starts the read-ahead for a read of n bytes at off. It must be called
+// before each read.
 func (l *Lookahead) Prepare(off, n int64) {
 	if l.Pace == nil {
 		return

@@ -57,7 +57,7 @@ func newMemDir() *memDir {
 	return &memDir{names: map[string]*memInode{}, synced: map[string]*memInode{}}
 }
 
-// Crash returns a state that the file system could be in after a power failure. Synced data and all
+// Crash returns a possible state of the file system after a power failure. Synced data and all
 // directories survive. Each unsynced sector or directory entry is kept or lost at random, using r
 // as the source of randomness.
 func (m *Mem) Crash(r *rand.Rand) *Mem {

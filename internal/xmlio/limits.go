@@ -9,7 +9,7 @@ import (
 const maxDepth = 16
 
 // The maximum number of elements in a document, depending on its root element. Limiting the
-// document size is not enough, because parsing a 4-byte tag needs 15 times as much memory.
+// document size is not enough, because a parsed 4-byte tag occupies 15 times its size in memory.
 const (
 	maxDeleteElements      = 10_000 // 1,000 keys with version, ETag, size and time need 6,002 elements
 	maxElements            = 80_001 // 10,000 parts with all checksums; the largest document

@@ -8,9 +8,9 @@ import (
 	"unicode/utf8"
 )
 
-// Node is an element of a parsed document. It holds the element's local name, and the index in the
-// Doc just after the element's last descendant. If the element has no children, the Node also holds
-// its character data.
+// Node is an element of a parsed document. It holds the element's local name and, if the element
+// has no children, its character data. The end field is the index in the Doc that follows the
+// element's last descendant.
 type Node struct {
 	Name, Text string
 	attrs      string // the raw attribute text, including quotes

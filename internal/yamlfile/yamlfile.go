@@ -216,8 +216,8 @@ func (v Value) Bool() (bool, error) {
 	return false, v.typeError("true or false")
 }
 
-// Count parses a non-negative integer.
-func (v Value) Count() (int64, error) {
+// NonNegativeInt parses a non-negative integer.
+func (v Value) NonNegativeInt() (int64, error) {
 	text, err := v.Text()
 	if err != nil {
 		return 0, err

@@ -40,12 +40,12 @@ func TestAmbiguousFilesRejected(t *testing.T) {
 		bomb += fmt.Sprintf("a%d: &a%d [%s]\n", n, n, strings.TrimSuffix(strings.Repeat(fmt.Sprintf("*a%d, ", n-1), 10), ", "))
 	}
 	for text, want := range map[string]string{
-		"a: 1\nb: {a: 1, c: 2,\n  a: 3}\n": "line 3: a is given twice (first on line 2",
+		"a: 1\nb: {a: 1, c: 2,\n  a: 3}\n": "line 3: duplicate key a (first defined on line 2",
 		"a: 1\n---\nb: 2\n":                "multiple YAML documents",
 		"a: &a\n  b: *a\n":                 "the anchor a contains itself",
 		"a:\n\tb: 1\n":                     "use spaces",
 		"a: {":                             "line 1",
-		"a: \xff":                          "line 1, column 4: the file is not UTF-8",
+		"a: \xff":                          "line 1, column 4: invalid UTF-8",
 		bomb:                               "after expanding aliases",
 	} {
 		if _, err := Parse([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
@@ -66,7 +66,7 @@ func TestSingleValues(t *testing.T) {
 	for _, e := range entries {
 		for _, value := range e.List() {
 			on, boolErr := value.Bool()
-			n, countErr := value.Count()
+			n, countErr := value.NonNegativeInt()
 			switch e.Name {
 			case "on", "off":
 				if boolErr != nil || on != (e.Name == "on") {

@@ -156,8 +156,8 @@ func (c *Client) encode(p *proposal, newID bool) (err error) {
 	return nil
 }
 
-// proposeOnce proposes the command once. If the outcome is unknown, proposeOnce tries to determine
-// the outcome before it returns.
+// proposeOnce proposes the command once. If the outcome is unknown, it tries to resolve the outcome
+// before returning.
 func (c *Client) proposeOnce(ctx context.Context, p *proposal) (*metapb.Result, error) {
 	res, err := c.cfg.Host.Propose(ctx, p.group, p.data)
 	var u *replica.UnknownOutcomeError

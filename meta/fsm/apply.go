@@ -50,7 +50,7 @@ func Apply(s Store, group uint32, index uint64, cmd *metapb.Command) (*metapb.Re
 
 func (a *applier) apply() (*metapb.Result, error) {
 	res, err := a.dispatch()
-	// A rejected command may have dropped data records too (see invariant 6).
+	// Even a rejected command may have dropped data records (see invariant 6).
 	if err := a.saveSchemeUsage(); err != nil {
 		return nil, err
 	}

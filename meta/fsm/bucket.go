@@ -79,9 +79,9 @@ func (a *applier) bucketUploadKeys() (keys [][]byte, err error) {
 	return keys, nil
 }
 
-// openBucket undoes closeBucket. It does nothing if the bucket was closed by a newer attempt to
-// delete it, because that attempt supersedes the caller's attempt. Attempts are ordered by their
-// turn numbers; see markBucket.
+// openBucket undoes closeBucket. It does nothing if the bucket was closed by a newer deletion
+// attempt, which supersedes the caller's. Attempts are ordered by their turn numbers; see
+// markBucket.
 func (a *applier) openBucket(c *metapb.OpenBucket) (*metapb.Result, error) {
 	turn, err := a.closingTurn()
 	if err != nil || turn > c.Turn {

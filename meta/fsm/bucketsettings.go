@@ -34,7 +34,7 @@ func (a *applier) updateBucket(c *metapb.UpdateBucket) (*metapb.Result, error) {
 		return nil, reject(kind.InvalidBucketState, "Versioning must be 'Enabled' on the bucket to apply a Object Lock configuration")
 	}
 	b.ObjectLock, b.Versioning, b.Revision = lock, versioning, a.index
-	largest := maxDocument
+	largest := maxDocumentBytes
 	if c.MaxDocument > 0 { // the command carries the limit so that replicas of all releases agree
 		largest = int(c.MaxDocument)
 	}

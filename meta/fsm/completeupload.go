@@ -160,9 +160,9 @@ func (a *applier) consumeUpload(uploadID []byte, stored []*metapb.Part, keptPart
 	return nil
 }
 
-// findCompletedUpload handles a CompleteUpload that is retried after the upload has ceased to
-// exist. It returns the version that was created from the upload, provided that the version has the
-// parts listed in the command.
+// findCompletedUpload handles a CompleteUpload that is retried after the upload has been deleted.
+// It returns the version that was created from the upload, provided that the version has the parts
+// listed in the command.
 func (a *applier) findCompletedUpload(cur *metapb.Current, c *metapb.CompleteUpload) (*metapb.Result, error) {
 	version := c.VersionId
 	if len(version) == 0 {

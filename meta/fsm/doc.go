@@ -98,8 +98,8 @@
 // A version under retention or a legal hold cannot be deleted by ID or replaced by a new null
 // version. A retention cannot be shortened or weakened, except in governance mode when the caller
 // requests a bypass. Apply enforces these rules using the command's timestamp, and treats an
-// unknown lock mode as protected. The locked flag of the Current lets versions without a lock skip
-// the checks.
+// unknown lock mode as protected. It skips the checks if the locked flag in the Current record is
+// not set.
 //
 // # Events
 //
@@ -123,6 +123,6 @@
 // The caller selects the group for a key, checks the bucket's existence and versioning state, and
 // authorizes the request before it proposes a command.
 //
-// The cost of two queries is not limited by the page size. ListObjects reads every delete marker in
-// its range unless the Reader is a Skipper, and the filters of ScanData read every data record.
+// Two queries can read far more records than the page size. ListObjects reads every delete marker
+// in its range unless the Reader is a Skipper, and a filtered ScanData reads every data record.
 package fsm

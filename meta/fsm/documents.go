@@ -67,8 +67,8 @@ func (a *applier) checkDocument(d *metapb.DocumentChange) error {
 	if err := checkCollection(d.Collection); err != nil {
 		return err
 	}
-	if d.Name == "" || len(d.Name) > maxKeyLen || len(d.Value) > maxDocument {
-		return reject(kind.InvalidArgument, "document name must be 1 to %d bytes and its value at most %d bytes", maxKeyLen, maxDocument)
+	if d.Name == "" || len(d.Name) > maxKeyLen || len(d.Value) > maxDocumentBytes {
+		return reject(kind.InvalidArgument, "document name must be 1 to %d bytes and its value at most %d bytes", maxKeyLen, maxDocumentBytes)
 	}
 	old := &metapb.Document{}
 	exists, err := loadRecord(a.s, documentKey(d.Collection, d.Name), "document", old)

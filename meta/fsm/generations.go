@@ -11,7 +11,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// maxReservations is the number of data IDs per ReserveGenerations. Each rewrites a data record.
+// maxReservations is the maximum number of data IDs in one ReserveGenerations command. The command
+// rewrites one data record per ID.
 const maxReservations = 1000
 
 // supersededKey returns the key of the garbage record for an earlier generation of live data.
@@ -20,8 +21,9 @@ func supersededKey(dataID []byte, generation uint32) []byte {
 	return garbageKey(superseded[:])
 }
 
-// reserveGenerations assigns the next generation to each data record. Every attempt to re-encode
-// data thus writes shards with names of its own, and only the latest attempt can be swapped in.
+// reserveGenerations reserves the next generation for each of the given data records. Each attempt
+// to re-encode the data therefore uses distinct shard names, and only the latest attempt can be
+// swapped in.
 func (a *applier) reserveGenerations(c *metapb.ReserveGenerations) (*metapb.Result, error) {
 	if len(c.DataIds) > maxReservations {
 		return nil, reject(kind.InvalidArgument, "more than %d data IDs in one command", maxReservations)
@@ -49,9 +51,9 @@ func (a *applier) reserveGenerations(c *metapb.ReserveGenerations) (*metapb.Resu
 	return res, nil
 }
 
-// nextGeneration returns the generation that follows the reserved one. After id.MaxGeneration it
-// wraps around to 1, and skips the generations that still have shards: the current one and those on
-// the garbage list. It returns 0 if there is no other.
+// nextGeneration returns the next unused generation after p.ReservedGeneration, or 0 if all are in
+// use. It wraps around to 1 after id.MaxGeneration. A generation is in use while it has shards,
+// that is, while it is current or on the garbage list.
 func nextGeneration(r Reader, dataID []byte, p *metapb.Placement) (uint32, error) {
 	next := p.ReservedGeneration
 	for range id.MaxGeneration {
@@ -66,9 +68,9 @@ func nextGeneration(r Reader, dataID []byte, p *metapb.Placement) (uint32, error
 	return 0, nil
 }
 
-// swapLayout makes a complete set of new shards current, and puts the old shards on the garbage
-// list. It does not depend on where the old shards are, because the data is the same in every
-// generation. Repeating a swap that has already been applied is not an error.
+// swapLayout replaces the data's shards with a complete new set, and adds the old shards to the
+// garbage list. It does not check the locations of the old shards, because every generation encodes
+// the same data. Repeating a swap that has already been applied is not an error.
 func (a *applier) swapLayout(c *metapb.SwapLayout) (*metapb.Result, error) {
 	if err := a.checkDataID(c.DataId); err != nil {
 		return nil, err
@@ -105,7 +107,7 @@ func (a *applier) swapLayout(c *metapb.SwapLayout) (*metapb.Result, error) {
 	if err := a.trackScheme(c.DataId, layout, 1); err != nil {
 		return nil, err
 	}
-	// Any damage that was reported concerns the old shards.
+	// A queued repair applies only to the old shards.
 	if err := a.dequeueRepair(c.DataId); err != nil {
 		return nil, err
 	}

@@ -12,7 +12,7 @@ const (
 	maxDetails    = 32 << 10   // bytes in a manifest or upload, excluding its parts
 	maxManifest   = 2150 << 10 // bytes in all records of a version; see TestCommandsFitInOneTransaction
 	// maxPartBytes limits the encoded size of the parts in one record. It is below 1 MiB so that
-	// Badger stores the value in its tables.
+	// Badger stores the value inline in its LSM tables.
 	maxPartBytes     = 256 << 10
 	maxNewParts      = 1000            // parts with new data per PutVersion; a simple PUT has one
 	maxSharedParts   = 2048            // parts shared with a source version that is not being replaced
@@ -29,9 +29,9 @@ const (
 	maxRepairAfterMs = int64(1) << 36  // about two years
 	maxPage          = 10_000          // entries per response
 	maxChanges       = 100             // documents changed per command
-	// maxDocument is the size limit of a document in bytes, unless UpdateBucket sets its own limit.
-	// It is below 1 MiB so that Badger stores the value in its tables.
-	maxDocument      = 256 << 10
+	// maxDocumentBytes is the maximum size of a document, unless UpdateBucket sets its own limit.
+	// It is below 1 MiB so that Badger stores the value inline in its LSM tables.
+	maxDocumentBytes = 256 << 10
 	maxChangeBytes   = 1 << 20           // bytes of documents per command
 	maxDocumentPage  = 2 << 20           // bytes of documents per response, which must fit in one 4 MiB message
 	maxQuota         = 1 << 60           // bytes

@@ -245,7 +245,7 @@ func TestBucketDocumentLimitComesFromCommand(t *testing.T) {
 		says  uint32
 		size  int
 		taken bool
-	}{{0, maxDocument, true}, {0, maxDocument + 1, false}, {384 << 10, 384 << 10, true}, {384 << 10, 384<<10 + 1, false}, {1 << 30, maxBucket, false}} {
+	}{{0, maxDocumentBytes, true}, {0, maxDocumentBytes + 1, false}, {384 << 10, 384 << 10, true}, {384 << 10, 384<<10 + 1, false}, {1 << 30, maxBucket, false}} {
 		res, err := Apply(s, 0, uint64(i+2), &metapb.Command{Op: &metapb.Command_UpdateBucket{UpdateBucket: &metapb.UpdateBucket{
 			Name: "bucket", Id: id, MaxDocument: row.says, Documents: map[string][]byte{"lifecycle": make([]byte, row.size)}}}})
 		if err != nil || (res.Kind == 0) != row.taken || !row.taken && kind.Kind(res.Kind) != kind.EntityTooLarge {

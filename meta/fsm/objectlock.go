@@ -82,9 +82,8 @@ func (a *applier) checkNullReplaceable(cur *metapb.Current) error {
 	return checkUnlocked(m, a.cmd.NowMs, false)
 }
 
-// mergeReplicatedLocks returns an adjusted copy of an update that was replicated from another
-// cluster. The copy weakens the version's active locks no further than c.Locks allows. An update
-// that was not replicated is returned unchanged.
+// mergeReplicatedLocks returns a copy of a replicated update, adjusted so that it weakens the
+// version's active locks only as far as c.Locks allows. A local update is returned unchanged.
 func mergeReplicatedLocks(m *metapb.Manifest, c *metapb.UpdateVersion, nowMs int64) *metapb.UpdateVersion {
 	if !c.Replica || c.Locks == metapb.Locks_REPLACE {
 		return c

@@ -85,8 +85,8 @@ func (a *applier) fillManifest(cur *metapb.Current, write *versionWrite) (*metap
 	}
 	m.Sequence, m.NullVersion, m.ModifiedMs, m.Owner, m.Writer = old.Sequence, old.NullVersion, old.ModifiedMs, old.Owner, old.Writer
 	m.Tags, m.Retention, m.LegalHold, m.HoldReleased, m.Acl, m.Replication = old.Tags, old.Retention, old.LegalHold, old.HoldReleased, old.Acl, old.Replication
-	// Release 0.2.0 would drop these fields. Copy them only if the command requires a protocol
-	// level that is too new for that release.
+	// Release 0.2.0 would drop these fields, so copy them only if the command requires a protocol
+	// level that 0.2.0 does not support.
 	if a.cmd.Needs >= uint32(release.Replication) {
 		m.ChangedMs, m.Stores, m.ReplicationError = old.ChangedMs, old.Stores, old.ReplicationError
 	}

@@ -33,10 +33,9 @@ const (
 	// 1/minShareDivisor of its configured limit, regardless of how many outboxes share the group's
 	// capacity.
 	minShareDivisor = 256
-	// positionShift determines the position of the first event in an empty outbox, which is the
-	// command's log index shifted left by this many bits. No command posts more than 1 <<
-	// positionShift events, so positions always increase. A late AckEvents therefore never removes
-	// newer events.
+	// The first event in an empty outbox gets the position (log index << positionShift). No command
+	// posts more than 1<<positionShift events, so positions always increase. A late AckEvents
+	// therefore never removes newer events.
 	positionShift = 12
 )
 

@@ -132,9 +132,8 @@ func (p *pager) cachedSkip(key []byte) (end []byte, listable bool) {
 	return p.skipper.SkippableUntil(key)
 }
 
-// recordEmptyRange tells the Skipper that there is nothing to list from p.emptyFrom up to end. It
-// does so only if caching the range would save later listings a seek past a common prefix or a scan
-// over many keys.
+// recordEmptyRange marks the range from p.emptyFrom to end as skippable. It does so only if caching
+// the range would let later listings avoid a seek past a common prefix or a scan over many keys.
 func (p *pager) recordEmptyRange(end []byte, listable bool) {
 	if p.skipper != nil && (p.didSeek && len(p.delimiter) > 0 || p.hidden >= minHiddenRun) {
 		p.skipper.MarkSkippable(p.emptyFrom, end, listable)

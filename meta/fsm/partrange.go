@@ -12,9 +12,9 @@ import (
 // A ranged read of an object with thousands of parts needs full details only for the parts that
 // overlap the range. For the other parts, the number and size are enough.
 
-// maxNarrowRange is the length, in plaintext bytes, of the longest range that counts as narrow. For
-// a narrow range, the response omits the details of the parts outside the range. For a very long
-// range, the caller requests only some placements at first. It then needs the data IDs of the other
+// maxNarrowRange is the maximum length, in plaintext bytes, of a narrow range. The response for a
+// narrow range omits the details of the parts outside the range. Longer ranges need those details,
+// because the caller requests only some placements at first and uses the data IDs of the remaining
 // parts to look up their placements later.
 const maxNarrowRange = 1 << 30
 

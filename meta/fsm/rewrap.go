@@ -27,12 +27,13 @@ func checkRewrap(c *metapb.UpdateVersion) error {
 	return nil
 }
 
-// replaceEnvelope stores the envelope of c in m, and reports whether m has changed. It has not if
-// the command is a retry.
+// replaceEnvelope stores c.Envelope in m and reports whether m changed. A retried command leaves m
+// unchanged.
 //
-// Every envelope has its own salt, so comparing the salt proves that the new envelope wraps the
-// object key of this version, and that no other rotation is overwritten. A locked version is
-// rejected in every mode, because wrapping it under an unknown key would amount to deleting it.
+// Each envelope has a unique salt. A matching c.IfSalt therefore proves that the new envelope wraps
+// this version's object key, and that it does not overwrite a concurrent rotation. A locked version
+// is rejected regardless of the lock mode, because wrapping its object key with an unknown key
+// would effectively delete the version.
 func replaceEnvelope(m *metapb.Manifest, c *metapb.UpdateVersion, nowMs int64) (changed bool, err error) {
 	switch old := m.Envelope; {
 	case old == nil || (old.Method == 0) != (c.Envelope.Method == 0):

@@ -7,8 +7,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// setScheme changes the scheme for new data. The proposer checks that the drives can hold it, and
-// makes the command conditional on the layout that it checked.
+// setScheme changes the erasure scheme for new data. The proposer must check that the drives can
+// support the scheme, and make the command conditional on the layout version that it checked.
 func (a *applier) setScheme(c *metapb.SetScheme) (*metapb.Result, error) {
 	if c.K == 0 || c.K > maxShards || c.M > maxShards-c.K {
 		return nil, reject(kind.InvalidArgument, "scheme %d+%d is out of range", c.K, c.M)

@@ -12,12 +12,12 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// A group keeps exact totals of its data records by scheme and size class. Older releases did not,
-// so the totals start with the first CountData command. Each such command counts further records
-// and advances a cursor. Other commands update the totals for the records up to the cursor.
+// A group maintains exact totals of its data records by scheme and size class. Older releases did
+// not, so CountData commands backfill the totals. Each one counts the next batch of records and
+// advances a cursor. Other commands update the totals only for records at or before the cursor.
 
-// countBatch is the number of data records that one CountData reads, which takes a few
-// milliseconds.
+// countBatch is the maximum number of data records that one CountData command reads. Reading a full
+// batch takes a few milliseconds.
 const countBatch = 4096
 
 // schemeDelta is a command's change to one SchemeUsage record.
@@ -120,7 +120,8 @@ func (a *applier) countData() (*metapb.Result, error) {
 	return &metapb.Result{Counted: !more}, a.s.Set([]byte{tableCountCursor}, cursor)
 }
 
-// getSchemeUsage returns the totals. They fit in one page: a cluster has used few schemes.
+// getSchemeUsage returns the totals by scheme and size class. They fit in one page, because a
+// cluster only ever uses a few schemes.
 func getSchemeUsage(r Reader) (*metapb.Answer, error) {
 	_, done, err := loadCountCursor(r)
 	if err != nil {

@@ -33,7 +33,7 @@ func (a *applier) updateVersion(c *metapb.UpdateVersion) (*metapb.Result, error)
 	if err != nil {
 		return nil, err
 	}
-	// Only the replication status of a delete marker can change.
+	// A delete marker allows no updates except to its replication status.
 	if m.DeleteMarker && (c.Replication == nil || m.Replication == "") {
 		if len(c.VersionId) == 0 && !c.NullVersion {
 			return nil, errNoSuchKey
@@ -79,8 +79,9 @@ func (a *applier) updateVersion(c *metapb.UpdateVersion) (*metapb.Result, error)
 }
 
 // isNewerUpdate reports whether an update replicated from another cluster is newer than the local
-// state. Ties are broken by content, so that both clusters converge. Without exactTies, some fields
-// are ignored, as they were before release.ReplicaTies.
+// state. Ties are broken by content, so that both clusters converge. If exactTies is false, the
+// retention mode and HoldReleased are not compared, which matches the behavior before
+// release.ReplicaTies.
 func isNewerUpdate(c *metapb.UpdateVersion, m *metapb.Manifest, exactTies bool) bool {
 	order := cmp.Or(
 		cmp.Compare(c.ChangedMs, m.ChangedMs),
@@ -130,7 +131,7 @@ func applyUpdate(m *metapb.Manifest, c *metapb.UpdateVersion, exactTies bool) {
 	}
 	if c.LegalHold != nil {
 		m.LegalHold = *c.LegalHold
-		// a replicated update carries the complete state
+		// A replicated update carries the complete state.
 		m.HoldReleased = c.HoldReleased || m.HoldReleased && c.Locks == metapb.Locks_REPLACE
 	}
 	if c.Acl != nil {

@@ -80,8 +80,9 @@ func (a *applier) insertNoncurrent(cur *metapb.Current, write *versionWrite) err
 	return saveRecord(a.s, a.current, cur)
 }
 
-// newerSequences returns the sequences of the versions newer than m, newest first. The last element
-// is the sequence of the next older version, or 0 if there is none.
+// newerSequences returns the sequence numbers of the versions newer than m, newest first. They are
+// followed by one extra element: the sequence number of the next older version, or 0 if there is
+// none.
 func (a *applier) newerSequences(m *metapb.Manifest) ([]uint64, error) {
 	it := a.s.Iterate(tableKey(tableVersion, a.object))
 	defer it.Close()

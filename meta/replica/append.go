@@ -164,10 +164,10 @@ func (l *loop) deliverResponse(r *replica, m *pb.Message) {
 		l.bufferMessage(r, m)
 		return
 	}
-	if r.dropBecauseOfGap(m) {
+	if r.shouldDropDuringGap(m) {
 		return
 	}
-	l.replayAsLostMembers(r, m)
+	l.duplicateForLostMembers(r, m)
 	_ = r.node.Step(m)
 	l.markDirty(r)
 }

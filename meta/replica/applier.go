@@ -106,8 +106,8 @@ func (a *applier) run() {
 // needsOwnTxn reports whether the job cannot share a transaction with other jobs.
 func (j *applyJob) needsOwnTxn() bool { return j.install != nil || j.drop || j.forced != nil }
 
-// abandonJobs fails the proposals of jobs that will not be applied. The proposers are told that the
-// outcome is unknown.
+// abandonJobs fails the proposals of jobs that will not be applied. The proposers receive an
+// UnknownOutcomeError.
 func abandonJobs(jobs ...applyJob) {
 	for i := range jobs {
 		for _, p := range jobs[i].proposals {
@@ -200,7 +200,7 @@ func (a *applier) applyInTxn(jobs []applyJob, maxEntries int) (int, error) {
 		for k < len(j.entries) && n < maxEntries && (k == j.next || written+s.written <= maxTxnBytes) {
 			res, err := a.applyEntry(s, j, j.entries[k])
 			if err != nil {
-				// commit the preceding entries first, then retry this one separately
+				// Commit the preceding entries first, then retry this one separately.
 				if n > 0 && (errors.Is(err, ErrTxnTooBig) || txn.Err() == nil) {
 					return n, ErrTxnTooBig
 				}

@@ -2,33 +2,36 @@ package replica
 
 import "holdfast/internal/id"
 
-// Backoff for leadership transfers. If all nodes are short of CPU, one of them is the slowest at
-// any moment, but no transfer helps for long. A drive therefore counts as slow only after it has
-// been measured as slow without interruption for some time. That time grows whenever another drive
-// becomes slow, and shrinks again while none does. The first slow drive or node thus loses its
-// groups within seconds, and a later one after about a minute at most.
+// Backoff for leadership transfers. If all nodes are short of CPU, some node is always the slowest,
+// and moving leadership helps only briefly. A drive is therefore considered slow only after it has
+// been continuously slow for a minimum time. This minimum grows each time another drive becomes
+// slow, and decays while no drive does. The first slow drive or node gives up leadership within
+// seconds, and subsequent ones within about a minute.
 //
 // Transfers back to the preferred leader do not back off. Only leaders measure latency, so a slow
 // node can go unnoticed while the leaders are concentrated on a few drives.
 
 const (
-	// minSlowTicks is how long a drive must be slow if no other drive has been slow recently. Each
-	// backoff level quadruples it.
+	// minSlowTicks is how long a drive must stay slow before it is considered slow, at backoff
+	// level 0. Each further level quadruples this time.
 	minSlowTicks = 10
-	// maxBackoffLevel limits that time to 64 s.
+	// maxBackoffLevel is the highest backoff level. At this level, a drive must stay slow for 64 s.
 	maxBackoffLevel = 3
-	// episodeTicks is the time within which slow drives count as one episode. The backoff level
-	// rises only afterward, so that it does not delay the other drives of the same node.
+	// episodeTicks is the length of an episode. All drives that become slow during an episode raise
+	// the backoff level only once, at its end, so that the backoff does not delay detecting the
+	// other drives of the same node.
 	episodeTicks = 100
-	// backoffDecayTicks is the time without a new episode after which the level drops by one.
+	// backoffDecayTicks is how long it takes for the level to drop by one if no new episode occurs.
 	backoffDecayTicks = 6000
 )
 
-// slowPeriod is a series of measurements that were all slow. The zero value is empty.
+// slowPeriod tracks a run of consecutive slow measurements. The zero value means that there is no
+// such run.
 type slowPeriod struct {
 	started bool
 	since   uint64 // tick of the first measurement
-	// confirmed is set once the period has lasted long enough, and remains set if the backoff grows.
+	// confirmed is set once the period has reached the minimum duration. It stays set even if the
+	// backoff level rises later.
 	confirmed bool
 }
 
@@ -39,7 +42,7 @@ type transferBackoff struct {
 	changed    uint64 // tick of the last change of level
 }
 
-// observe returns p after a measurement at the given tick.
+// observe returns p updated with a measurement taken at the given tick.
 func (b *transferBackoff) observe(p slowPeriod, slow bool, tick uint64) slowPeriod {
 	if !slow {
 		return slowPeriod{}
@@ -70,8 +73,9 @@ func (b *transferBackoff) advance(tick uint64) {
 	}
 }
 
-// slowness holds a loop's periods of slow measurements, and the backoff that they share.
-type slowness struct {
+// slownessTracker tracks the slow periods of a loop's own disk and of its peers. All periods share
+// one backoff level.
+type slownessTracker struct {
 	transferBackoff
 	peers map[id.Drive]slowPeriod // other drives respond much more slowly than the rest
 	disk  slowPeriod              // this drive's log lags behind the commits

@@ -11,7 +11,7 @@ import (
 // immediately, because they are already committed and durable on this drive. They reach the KV when
 // the applier processes the entry.
 func (l *loop) onStorageApply(r *replica, m *pb.Message) {
-	if r.stateless {
+	if r.stateLost {
 		l.skipApply(r, m)
 		return
 	}

@@ -41,8 +41,7 @@ type DriveHandle struct {
 	// CatchUpLogBytes is the size to which the log may grow to retain the entries that a member
 	// needs after its snapshot. The limit rises above this value as the snapshot is copied (see
 	// loop.logSizeLimit). If the log exceeds the limit, the snapshot becomes useless and a new
-	// snapshot is started. Values below four times LogBytes, including zero, are raised to four
-	// times LogBytes.
+	// snapshot is started. The default and minimum is four times LogBytes.
 	CatchUpLogBytes int64
 	// Crashed is true if the drive was not closed cleanly. Its replicas then do not vote for a
 	// short time (see votedelay.go).

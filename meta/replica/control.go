@@ -79,7 +79,7 @@ func (l *loop) onControl(m *Message) {
 func (l *loop) onLeadershipDecline(drive id.Drive) {
 	repeated := l.declined[drive]+2*maintenanceTicks > l.tick+declineTTLTicks // a longer gap between two declines means a new crash
 	if l.declined[drive] = l.tick + declineTTLTicks; repeated {
-		// A decline that outlasts the vote delay reports a slow disk.
+		// If the drive still declines after the vote delay has ended, its disk is slow.
 		if l.tick > l.crashed[drive] && l.tick <= l.crashed[drive]+reportTTLTicks {
 			l.slowness.startEpisode(l.tick)
 		}
@@ -110,7 +110,7 @@ func (l *loop) reportToLeader(r *replica) {
 	sendIf(l.inVoteDelay() || l.tick < l.declined[l.drive.ID], LeadershipDecline)
 	// Repeat the request during the snapshot transfer, so that the leader does not consider r
 	// healthy too early.
-	sendIf(r.stateless, StateRequest)
-	sendIf(r.hasInvalidState() || r.stateless && l.tick-r.refillWaitTick >= refillTimeoutTicks, ReplicaLost)
+	sendIf(r.stateLost, StateRequest)
+	sendIf(r.hasInvalidState() || r.stateLost && l.tick-r.refillWaitTick >= refillTimeoutTicks, ReplicaLost)
 	sendIf(l.slowness.peers[drive].confirmed && r.config.isVoter(r.id) && !l.isDraining(l.drive.ID) && !l.isFallback(l.drive.ID) && !l.inVoteDelay(), LeadershipOffer)
 }

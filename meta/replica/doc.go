@@ -141,8 +141,8 @@
 //
 // # Leaders
 //
-// A leader checks whether another member should lead its group once per second, and immediately
-// when it is asked to step down (leadership.go). A group is stable if it has a leader, is not in a
+// Once per second, and immediately on a request to step down, a leader checks whether another
+// member should lead its group (leadership.go). A group is stable if it has a leader, is not in a
 // joint configuration, and all voters are responsive, have their state and know the current
 // membership (GroupStatus.Stable, MemberStatus.Ready).
 //
@@ -160,20 +160,20 @@
 // learner is added and when it is created. During that time the old replica is reported as lost. It
 // is never dropped while it is the leader.
 //
-// The context of a change that adds a raft ID holds the drive of the new member. Every replica
-// ignores a change that adds an ID that was already assigned. A removed replica keeps voting, for
-// the benefit of members that have not yet learned of the change. It drops itself when the leader
-// notifies it that a quorum knows.
+// When a configuration change adds a raft ID, its context holds the drive of the new member. Every
+// replica ignores a change that adds an ID that was already assigned. A removed replica keeps
+// voting, because members that have not yet learned of the change may need its vote. It deletes
+// itself when the leader notifies it that a quorum has learned of the change.
 //
 // The leader makes sure that its group leaves a joint configuration. If the leader changes during a
 // move, the caller runs MoveReplica again on the new leader, which resumes with the existing
 // learner. The leader eventually removes a learner that no move is using.
 //
-// The only voter of a group has no peer to transfer leadership to. It enters an explicit joint
-// configuration with the learner and transfers leadership there, and the new leader completes the
-// change.
+// A sole voter has no peer to transfer leadership to. It therefore enters an explicit joint
+// configuration with the learner and transfers leadership while in that configuration. The new
+// leader then completes the change.
 //
-// SetRole changes the number of voters, one at a time, and adds and removes standbys. A standby is
-// a permanent learner whose writes are batched (standby.go). The context of a change that creates
-// one ends with an extra byte, 1.
+// SetRole adds or removes one voter at a time, and also adds and removes standbys. A standby is a
+// permanent learner whose writes are batched (standby.go). When a configuration change creates a
+// standby, its context ends with an extra byte with the value 1.
 package replica

@@ -30,7 +30,7 @@ type UnknownOutcomeError struct {
 	Group uint32
 	// Index is the log index of the proposal, or 0 if unknown.
 	Index uint64
-	// Term is the only term in which the proposal can have entered the log, or 0 if unknown.
+	// Term is the only term in which the proposal could have entered the log, or 0 if unknown.
 	Term uint64
 	// After is an index that was committed before the proposal was submitted. If the proposal is in
 	// the log, its index is greater than After.

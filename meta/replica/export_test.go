@@ -70,7 +70,7 @@ func LastIndexInLog(group uint32, replay func(Replay) error) (uint64, error) {
 			return 0, fmt.Errorf("an entry is at %s, but the log may be truncated at %s", at, g.st.oldestPos())
 		}
 	}
-	return g.st.last(), nil
+	return g.st.lastIndex(), nil
 }
 
 // WaitForPrescan returns the store key up to which the group's leader can skip when it lists from
@@ -110,8 +110,8 @@ func CheckSummary(summary []byte, replay func(Replay) error) error {
 		if got == nil || got.raftID != want.raftID || got.hard != want.hard || got.hasStarted() != want.hasStarted() || got.st.hardPos != want.st.hardPos {
 			return fmt.Errorf("group %d: %+v, want %+v", group, got, want)
 		}
-		if got.st.base.index < want.st.base.index || got.st.last() != want.st.last() {
-			return fmt.Errorf("group %d: entries from %d to %d, want %d to %d", group, got.st.base.index, got.st.last(), want.st.base.index, want.st.last())
+		if got.st.base.index < want.st.base.index || got.st.lastIndex() != want.st.lastIndex() {
+			return fmt.Errorf("group %d: entries from %d to %d, want %d to %d", group, got.st.base.index, got.st.lastIndex(), want.st.base.index, want.st.lastIndex())
 		}
 		if !slices.Equal(got.st.refs, want.st.refs[got.st.base.index-want.st.base.index:]) {
 			return fmt.Errorf("group %d: entry positions differ", group)

@@ -17,7 +17,7 @@ const keyForced = "rf"
 
 func forcedKey(group uint32) []byte { return binary.BigEndian.AppendUint32([]byte(keyForced), group) }
 
-// saveLostMembers queues a write of r.lostMembers behind the entries that are already waiting to be
+// saveLostMembers queues a write of r.lostMembers after the entries that are already waiting to be
 // applied. If the flushed channel is not nil, it receives the result once the record is durable.
 func (l *loop) saveLostMembers(r *replica, flushed chan<- error) {
 	record := binary.LittleEndian.AppendUint64(nil, r.id)

@@ -73,7 +73,7 @@ func HasQuorum(voters, remaining []id.Drive) bool {
 func (l *loop) forceQuorum(group uint32, lost []id.Drive, flushed chan<- error) error {
 	r := l.replicas[group]
 	switch {
-	case r == nil || r.stateless || !r.config.isVoter(r.id) && !r.config.isStandby(r.id) || slices.Contains(lost, l.drive.ID):
+	case r == nil || r.stateLost || !r.config.isVoter(r.id) && !r.config.isStandby(r.id) || slices.Contains(lost, l.drive.ID):
 		return kind.New(kind.Conflict, "replica: drive %s has no intact replica of group %d", l.drive.ID, group)
 	case r.isLeader() && len(r.lostMembers) > 0: // the flush of an earlier call may have failed
 		l.saveLostMembers(r, flushed)
@@ -90,7 +90,7 @@ func (l *loop) forceQuorum(group uint32, lost []id.Drive, flushed chan<- error) 
 		}
 	}
 	l.saveLostMembers(r, flushed)
-	l.cfg.Logger.Warn("forced a quorum; the group continues without its lost replicas", "group", group, "drive", l.drive.ID, "lost", len(r.lostMembers), "last", r.st.last())
+	l.cfg.Logger.Warn("forced a quorum; the group continues without its lost replicas", "group", group, "drive", l.drive.ID, "lost", len(r.lostMembers), "last", r.st.lastIndex())
 	// Raft adopts the higher term
 	_ = r.node.Step(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(r.id), To: new(r.id), Term: new(r.hard.term + forcedTermJump)})
 	r.campaignAt = l.tick + 1
@@ -102,9 +102,9 @@ func (l *loop) forceQuorum(group uint32, lost []id.Drive, flushed chan<- error) 
 // member or the placeholder for one.
 func (r *replica) votesOnBehalfOf(raftID uint64) bool { _, ok := r.lostMembers[raftID]; return ok }
 
-// replayAsLostMembers duplicates the replica's own vote or acknowledgment for each lost member. It
+// duplicateForLostMembers duplicates the replica's own vote or acknowledgment for each lost member. It
 // passes each copy to Raft as if that member had sent it.
-func (l *loop) replayAsLostMembers(r *replica, m *pb.Message) {
+func (l *loop) duplicateForLostMembers(r *replica, m *pb.Message) {
 	if m.GetFrom() != r.id { // skip responses from Raft's local storage threads
 		return
 	}
@@ -116,7 +116,7 @@ func (l *loop) replayAsLostMembers(r *replica, m *pb.Message) {
 }
 
 // respondForLostMember reports whether m is addressed to a lost member, and if so handles m on that
-// member's behalf. It responds only to heartbeats, because replayAsLostMembers generates the votes
+// member's behalf. It responds only to heartbeats, because duplicateForLostMembers generates the votes
 // and acknowledgments.
 func (l *loop) respondForLostMember(r *replica, m *pb.Message) bool {
 	if !r.votesOnBehalfOf(m.GetTo()) {
@@ -129,8 +129,8 @@ func (l *loop) respondForLostMember(r *replica, m *pb.Message) bool {
 	return true
 }
 
-// proposePlaceholder proposes to replace the next lost member with a placeholder, or to
-// remove it if it is a standby.
+// proposePlaceholder proposes replacing the next lost member with a placeholder. If that member is
+// a standby, it proposes removing the member instead.
 func (l *loop) proposePlaceholder(r *replica) {
 	r.pruneLostMembers() // a snapshot may have changed the members
 	for raftID, lost := range r.lostMembers {

@@ -45,8 +45,8 @@ func (e entryID) olderThan(other entryID) bool {
 }
 
 func (s *storage) lastID() entryID {
-	term, _ := s.Term(s.last()) // the last index is always in range
-	return entryID{s.last(), term}
+	term, _ := s.Term(s.lastIndex()) // the last index is always in range
+	return entryID{s.lastIndex(), term}
 }
 
 // recordSkippedEntries records that replay dropped the entries after a gap, up to and including the
@@ -60,9 +60,9 @@ func (r *recoveredReplica) recordSkippedEntries(last entryID) {
 	}
 }
 
-// dropBecauseOfGap reports whether m must be dropped because it could elect a leader that lacks
+// shouldDropDuringGap reports whether m must be dropped because it could elect a leader that lacks
 // entries from the gap. If m requests a vote, it also records the candidate's last entry.
-func (r *replica) dropBecauseOfGap(m *pb.Message) bool {
+func (r *replica) shouldDropDuringGap(m *pb.Message) bool {
 	if r.gap == nil {
 		return false
 	}
@@ -101,7 +101,7 @@ func (r *replica) newestReported() (newest entryID, ok bool) {
 		return newest, false
 	}
 	voters := r.config.voters()
-	for i := max(r.raftApplied, r.st.base.index) + 1; i <= r.st.last(); i++ {
+	for i := max(r.raftApplied, r.st.base.index) + 1; i <= r.st.lastIndex(); i++ {
 		if pb.EntryType(r.st.ref(i).typ) != pb.EntryNormal { // this entry may have promoted a learner
 			voters = slices.Collect(maps.Keys(r.config.members))
 			break

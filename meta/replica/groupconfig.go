@@ -180,12 +180,12 @@ func encodeAddedMember(raftID uint64, d id.Drive) []byte {
 	return append(b, d[:]...)
 }
 
-// standbyMark is an optional last byte in the context of a configuration change. It makes the
-// learner that the change adds a standby.
+// standbyMark is an optional last byte in the context of a configuration change. It indicates that
+// the new learner is a standby.
 const standbyMark = 1
 
-// cutStandbyMark returns the context of a configuration change without its standbyMark, and reports
-// whether it had one.
+// cutStandbyMark removes a trailing standbyMark from the context of a configuration change, and
+// reports whether the mark was present.
 func cutStandbyMark(b []byte) (addedMember []byte, standby bool) {
 	if n := len(b); n%(8+id.Size) == 1 && b[n-1] == standbyMark {
 		return b[:n-1], true

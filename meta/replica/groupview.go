@@ -35,7 +35,7 @@ func (v *groupView) member(raftID uint64) (status MemberStatus) {
 func (v *groupView) isCaughtUp(raftID uint64) bool {
 	m := v.member(raftID)
 	if m.Standby {
-		return m.isReplicating() && m.IsCurrentStandby()
+		return m.isReplicating() && m.IsCaughtUpStandby()
 	}
 	return m.isReplicating() && m.Active && m.Match+maxPromotionLag >= v.Commit && m.Match > 0
 }
@@ -69,7 +69,7 @@ func (l *loop) leaderView(r *replica) *groupView {
 		return nil
 	}
 	v := &groupView{GroupStatus{
-		Group: r.group, Leader: l.drive.ID, LeaderRaftID: r.id, Term: r.hard.term, Commit: r.hard.commit, Last: r.st.last(),
+		Group: r.group, Leader: l.drive.ID, LeaderRaftID: r.id, Term: r.hard.term, Commit: r.hard.commit, Last: r.st.lastIndex(),
 		Joint: r.config.isJoint(),
 	}, r.config, !r.membership.unannounced, maps.Clone(r.lostMembers), r.learnerProgress(), maps.Clone(r.contacts)}
 	r.node.WithProgress(func(raftID uint64, _ raft.ProgressType, p tracker.Progress) {

@@ -33,7 +33,7 @@ type Host struct {
 	stopping bool
 	changing map[id.Drive]chan struct{} // drives being added or removed; each channel is closed on completion
 	changed  chan struct{}              // closed and replaced on every leader change
-	// all drives in the order they were added, including those that failed to open
+	// drives lists all drives in the order they were added, including those that failed to open.
 	drives []id.Drive
 }
 

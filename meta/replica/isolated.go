@@ -8,8 +8,8 @@ import (
 
 // IsolatedReplica identifies a local replica that has had no contact with a leader for some time.
 // The replica may have been removed from its group while it was offline. It cannot confirm this
-// with the members that it knows, because they may have been removed too, and the current leader
-// may not be among them.
+// with its known peers, because they may have been removed too, and the current leader may not be
+// among them.
 type IsolatedReplica struct {
 	Group  uint32
 	RaftID uint64
@@ -29,8 +29,8 @@ func (h *Host) IsolatedReplicas(ctx context.Context) []IsolatedReplica {
 }
 
 // NotifyIfRemoved checks whether a replica has been removed from its group. If so, the leader
-// notifies the replica as soon as the replica can safely delete itself. NotifyIfRemoved must be
-// called on the leader's host.
+// notifies the replica as soon as deleting it is safe. NotifyIfRemoved must be called on the
+// leader's host.
 func (h *Host) NotifyIfRemoved(ctx context.Context, isolated IsolatedReplica) error {
 	if !h.runOnLeader(ctx, isolated.Group, isolated.notifyIfRemoved) {
 		return ErrNotLeader

@@ -11,8 +11,8 @@ const (
 	sweepInterval = 20 * time.Millisecond
 )
 
-// orphanDelayTicks is how long after startup the deletion of orphaned ranges begins. Scanning
-// millions of keys must not delay the first elections.
+// orphanDelayTicks is the delay after startup before orphaned ranges are deleted, so that scanning
+// millions of keys does not slow down the first elections.
 const orphanDelayTicks = 100
 
 // sweepOrphans schedules the deletion of the orphaned ranges that were found at startup.

@@ -90,7 +90,7 @@ func (l *loop) refreshDriveHealth() {
 	l.slowness.advance(l.tick)
 	maps.DeleteFunc(l.declined, func(_ id.Drive, until uint64) bool { return until <= l.tick })
 	maps.DeleteFunc(l.latencies, func(_ id.Drive, g latencyWindow) bool { return l.tick-g.tick > latencyTTLTicks })
-	if typical, known := l.typicalLatency(); known >= 2 {
+	if typical, known := l.medianLatency(); known >= 2 {
 		for drive, g := range l.latencies {
 			if g.minimum() >= max(slowThreshold, slowFactor*typical) {
 				l.slow[drive] = true
@@ -101,9 +101,9 @@ func (l *loop) refreshDriveHealth() {
 	maps.DeleteFunc(l.slowness.peers, func(drive id.Drive, _ slowPeriod) bool { return !l.slow[drive] })
 }
 
-// typicalLatency returns the median latency of the other drives, and the number of drives for which
+// medianLatency returns the median latency of the other drives, and the number of drives for which
 // it is known.
-func (l *loop) typicalLatency() (median time.Duration, count int) {
+func (l *loop) medianLatency() (median time.Duration, count int) {
 	var known []time.Duration
 	for _, g := range l.latencies {
 		if least := g.minimum(); least > 0 {

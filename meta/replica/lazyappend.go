@@ -62,7 +62,7 @@ func (l *loop) planFollowers(r *replica) (plan followerPlan) {
 			plan.probing = append(plan.probing, raftID)
 		}
 		behind[raftID] = p.State != tracker.StateReplicate || !l.isActive(r, raftID) || p.Match < r.plan.last ||
-			l.tick < r.awaitingState[raftID] // a stateless follower cannot lead, so another follower needs the entries too
+			l.tick < r.awaitingState[raftID] // a follower without state cannot lead, so another follower needs the entries too
 	})
 	for k, follower := range l.followersByPreference(r, voters, self) {
 		switch {
@@ -78,7 +78,7 @@ func (l *loop) planFollowers(r *replica) (plan followerPlan) {
 			plan.lazy = append(plan.lazy, standby)
 		}
 	}
-	plan.last = r.st.last()
+	plan.last = r.st.lastIndex()
 	return plan
 }
 

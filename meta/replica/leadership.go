@@ -74,7 +74,7 @@ func (l *loop) stepDownReason(r *replica) (reason string, required bool) {
 	case l.isFallback(l.drive.ID):
 		return "drive is not a metadata drive", false
 	case l.tick < l.declined[l.drive.ID]:
-		return "disk is slower than the followers' disks", l.overridesDeclines(r) && !r.isBusy()
+		return "disk is slower than the followers' disks", l.canOverrideDeclines(r) && !r.isBusy()
 	case l.tick < l.offerExpiry && l.hasSlowQuorum(r):
 		return "node responds slowly", false
 	}
@@ -126,9 +126,9 @@ func (l *loop) eligibleLeaders(r *replica) map[uint64]uint64 {
 }
 
 // leaderPenalty returns a score for how unsuitable a member is as leader, or 0 if it is suitable. A
-// member that has declined leadership may ignore a transfer. The most recent decline gets the
-// highest penalty. This is because a member repeats its decline every second, so the cause of an
-// older decline may have ended even though the decline is still valid.
+// member that has declined leadership may ignore a transfer. More recent declines get higher
+// penalties: a member repeats its decline every second while the cause persists, so an older
+// decline may be obsolete even though it has not expired.
 func (l *loop) leaderPenalty(r *replica, raftID uint64) uint64 {
 	switch drive := r.config.members[raftID]; {
 	case l.declined[drive] > l.tick:
@@ -145,7 +145,7 @@ func (l *loop) leaderPenalty(r *replica, raftID uint64) uint64 {
 // caught up, the transfer takes only one message.
 func (l *loop) preferredLeader(r *replica) uint64 {
 	r.preferred = raft.None
-	// after a forced quorum, no other member can win an election
+	// After a forced quorum, no other member can win an election.
 	if len(r.lostMembers) > 0 || l.tick-r.leaderSince < minTenureTicks {
 		return raft.None
 	}
@@ -155,7 +155,7 @@ func (l *loop) preferredLeader(r *replica) uint64 {
 		}
 		if l.leaderPenalty(r, raftID) == 0 {
 			r.preferred = raftID
-			if l.eligibleLeaders(r)[raftID] == r.st.last() {
+			if l.eligibleLeaders(r)[raftID] == r.st.lastIndex() {
 				return raftID
 			}
 			break
@@ -226,7 +226,7 @@ func (l *loop) probeApplyStall(r *replica) bool {
 	applied := r.applied.Load()
 	if applied >= r.hard.commit || applied != r.applyProgress.applied {
 		r.applyProgress = applyProgress{applied, l.tick}
-		if applied == r.st.last() && l.isLogStalled() {
+		if applied == r.st.lastIndex() && l.isLogStalled() {
 			_ = l.proposeEmptyEntry(r) // the group is idle, so test whether the followers can commit an entry
 		}
 		return false

@@ -138,7 +138,7 @@ func (l *loop) createLearner(m *Message, old *replica) *replica {
 		l.deleteReplicaState(m.Group, h.raftID)
 	}
 	r := &replica{group: m.Group, id: to, config: emptyConfig(), st: &storage{log: l.log, cacheLimit: l.cfg.CacheBytes}}
-	r.st.snapshot = r.makeSnapshot
+	r.st.snapshot = r.snapshotMetadata
 	if err := r.initRaftNode(l.cfg, 0); err != nil {
 		l.cfg.Logger.Error("cannot create a replica", "drive", l.drive.ID, "group", m.Group, "error", err)
 		return nil

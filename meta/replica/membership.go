@@ -26,8 +26,8 @@ type membershipState struct {
 	// joint is the tick at which the group was first seen in a joint configuration. learner is the
 	// tick at which it was first seen with a learner. Each is 0 while its condition does not hold.
 	joint, learner uint64
-	// unannounced is true until a quorum of voters is certain to know that the current
-	// configuration is committed.
+	// unannounced is true until the leader has confirmed that a quorum of voters knows that the
+	// current configuration is committed.
 	unannounced bool
 	changed     bool // whether the membership changed since the last check
 	// announceIndex is the index of the first entry appended after the change was committed. A
@@ -66,12 +66,12 @@ func (l *loop) announceMembership(r *replica) {
 	}
 	if state.changed {
 		l.processDirty() // make sure that r.st has all entries appended so far
-		state.changed, state.announceIndex = false, r.st.last()+1
+		state.changed, state.announceIndex = false, r.st.lastIndex()+1
 	}
 	if r.config.isJoint() || !r.isLeader() {
 		return
 	}
-	if r.st.last() < state.announceIndex {
+	if r.st.lastIndex() < state.announceIndex {
 		_ = l.proposeEmptyEntry(r)
 		return
 	}

@@ -119,7 +119,7 @@ func (h *Host) moveStep(ctx context.Context, v *groupView, from, to id.Drive) (d
 		if c.isStandby(learner) && c.members[learner] != to {
 			continue
 		}
-		// the learner is left over from another move, is lost, or cannot be created
+		// The learner is left over from another move, is lost, or cannot be created.
 		if c.members[learner] != to || v.member(learner).Lost || to == v.Leader {
 			return false, h.commitConfChange(ctx, group, singleChange(pb.ConfChangeRemoveNode, learner), nil)
 		}
@@ -140,7 +140,7 @@ func (h *Host) moveStep(ctx context.Context, v *groupView, from, to id.Drive) (d
 		return false, errNoReplicaToMove
 	case v.LeaderRaftID == old && len(v.lostMembers) > 0: // no other member could win an election
 		return false, kind.New(kind.Conflict, "cannot move the leader of group %d until its lost replicas are rebuilt", group)
-	// Creating the new replica would delete the old replica long before the new one can vote.
+	// Creating the new replica would delete the old one long before its replacement could vote.
 	case !started && from == to && !v.hasQuorumWithout(old, false):
 		return false, kind.New(kind.Conflict, "cannot rebuild a replica of group %d on drive %s: the group would lose its quorum", group, from)
 	case learner == 0 && from == to && !v.hasQuorumWithout(old, true):

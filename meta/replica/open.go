@@ -70,7 +70,7 @@ func (o *openedDrive) restoreReplicas() {
 	for group, g := range o.rec.groups {
 		st, err := g.reconcile(o.kv[group])
 		states[group], lost[group] = st, err
-		if err != nil || st.rangeID != 0 || g.stateless {
+		if err != nil || st.rangeID != 0 || g.stateLost {
 			continue
 		}
 		// The KV has no state for this replica, because the replica is new or its state was never
@@ -166,13 +166,13 @@ func loadAllStates(kv KV, groups uint32) (map[uint32]*kvState, []uint64, error) 
 // restoreReplica creates and registers one replica from its recovered log and state.
 func (l *loop) restoreReplica(group uint32, recovered *recoveredReplica, state *kvState) error {
 	r := &replica{group: group, id: recovered.raftID, st: &recovered.st, hard: recovered.hard, persisted: recovered.hard, config: state.config, baseConfig: recovered.config}
-	r.st.log, r.st.snapshot = l.log, r.makeSnapshot
+	r.st.log, r.st.snapshot = l.log, r.snapshotMetadata
 	if r.gap = recovered.gap; r.gap != nil {
 		l.cfg.Logger.Warn("raft log has a gap after a failed write; dropped the later entries",
-			"drive", l.drive.ID, "group", group, "last_kept", r.st.last(), "last_dropped", r.gap.floor.index)
+			"drive", l.drive.ID, "group", group, "last_kept", r.st.lastIndex(), "last_dropped", r.gap.floor.index)
 	}
-	if recovered.stateless {
-		return l.restoreStateless(r, state)
+	if recovered.stateLost {
+		return l.restoreWithoutState(r, state)
 	}
 	r.lostMembers = state.forced
 	r.applied.Store(state.applied.index)

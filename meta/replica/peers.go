@@ -22,7 +22,7 @@ func (l *loop) recordContact(r *replica, senderID uint64, drive id.Drive) bool {
 	if r.isLeader() {
 		now := peerContact{l.tick, r.contacts[senderID].catchUpIndex}
 		if !l.isActive(r, senderID) {
-			now.catchUpIndex = r.st.last()
+			now.catchUpIndex = r.st.lastIndex()
 		}
 		r.contacts[senderID] = now
 	}

@@ -12,8 +12,7 @@ import (
 
 // Prescanning of deleted keys. The first listing that has to skip many deleted objects is slow.
 // Later listings are fast, because the KV has cached that span of keys as empty. While objects are
-// being deleted, the group's leader periodically runs such a listing itself, so that clients do not
-// pay for the first one.
+// being deleted, the group's leader periodically runs such a listing itself to warm the cache.
 
 const (
 	// deletionsPerPrescan is the number of deletions in a group that trigger one prescan. A prescan
@@ -57,20 +56,20 @@ type deletionRuns struct {
 
 // sampleDeletion selects one out of every deletionsPerPrescan deletions for a prescan. It also
 // selects the lowest key deleted so far, if that key has not been selected yet. It runs on the
-// applier before the transaction commits.
+// applier's goroutine before the transaction commits.
 func (a *applier) sampleDeletion(r *replica, cmd *metapb.Command) {
 	if cmd.GetDeleteVersion() == nil {
 		return
 	}
 	if d := &r.firstDeleted; d.bucket != string(cmd.Bucket) || cmd.Key < d.key {
-		*d, r.firstIsNew = deletion{r.group, string(cmd.Bucket), cmd.Key}, true
+		*d, r.firstNeedsPrescan = deletion{r.group, string(cmd.Bucket), cmd.Key}, true
 	}
 	if r.deletions++; r.deletions%deletionsPerPrescan != 0 {
 		return
 	}
 	if lead := a.l.host.localLeader(r.group); lead != nil && lead.r == r {
-		if r.firstIsNew {
-			r.firstIsNew = false
+		if r.firstNeedsPrescan {
+			r.firstNeedsPrescan = false
 			a.sampled = append(a.sampled, r.firstDeleted)
 		}
 		a.sampled = append(a.sampled, deletion{r.group, string(cmd.Bucket), cmd.Key})
@@ -95,7 +94,7 @@ func (h *Host) runPrescanner() {
 			h.prescanDeletion(d)
 			_ = wait.Sleep(h.ctx, prescanIdleFactor*time.Since(start))
 		}
-		// no new deletions were queued during the quiet period
+		// No new deletions were queued during the quiet period.
 		if len(queue) == 0 && wait.Sleep(h.ctx, prescanQuietPeriod) == nil && len(queue) == 0 {
 			h.rescanAllRuns()
 		}

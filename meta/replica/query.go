@@ -96,8 +96,8 @@ func (h *Host) Query(ctx context.Context, group uint32, q *metapb.Query) (*metap
 	return a, nil
 }
 
-// readFailureWindow is how long after a read failure no further leadership transfer is started.
-// During this period, failures are returned to the caller instead. Otherwise a query that fails on
+// readFailureWindow is the minimum time between leadership transfers caused by read failures.
+// During this period, further failures are returned to the caller. Otherwise a query that fails on
 // every replica would cause endless leadership transfers.
 const readFailureWindow = 10 * time.Second
 

@@ -28,6 +28,6 @@ func (r queryReader) SkippableUntil(key []byte) (end []byte, exists bool) {
 // MarkSkippable implements fsm.Skipper.
 func (r queryReader) MarkSkippable(from, to []byte, exists bool) {
 	if skipper, ok := r.txn.(fsm.Skipper); ok {
-		skipper.MarkSkippable(r.newKey(from), r.newKey(to), exists)
+		skipper.MarkSkippable(r.prefixedKey(from), r.prefixedKey(to), exists)
 	}
 }

@@ -23,8 +23,8 @@ type recoveredReplica struct {
 	// logBehindSnapshot is set if the KV has a snapshot that is newer than the log. The log must
 	// restart at the snapshot before anything is appended.
 	logBehindSnapshot bool
-	// stateless is set if the log is intact but the state in the KV is lost. See refill.go.
-	stateless bool
+	// stateLost is set if the log is intact but the state in the KV is lost. See refill.go.
+	stateLost bool
 	// gap is set while entries are missing from the log (see gap.go). The missing record may have
 	// replaced earlier entries, so the commit index in later records cannot be trusted. Recovery
 	// uses appendCommit instead.
@@ -90,8 +90,8 @@ func (r *recovery) replaySection(pos log.Pos, s *section) error {
 }
 
 func (r *recovery) replayEntries(recovered *recoveredReplica, pos log.Pos, s *section) error {
-	// Skip entries that were rewritten, and keep their old positions. Positions must be in
-	// ascending order; see storage.oldestPos.
+	// Skip entries that were already replayed from an earlier record, so that they keep their old
+	// positions. Positions must be in ascending order; see storage.oldestPos.
 	for len(s.entries) > 0 && recovered.st.hasEntry(s.entries[0].id) {
 		s.entries = s.entries[1:]
 	}
@@ -113,7 +113,7 @@ func (r *recovery) replayEntries(recovered *recoveredReplica, pos log.Pos, s *se
 	if first := s.entries[0].id.index; recovered.baseTruncated && (len(recovered.st.refs) == 0 || first <= recovered.st.base.index) {
 		recovered.st.reset(entryID{index: first - 1}) // the term is unknown until reconcile fixes the base
 	}
-	if s.entries[0].id.index > recovered.st.last()+1 {
+	if s.entries[0].id.index > recovered.st.lastIndex()+1 {
 		recovered.recordSkippedEntries(s.entries[len(s.entries)-1].id)
 		return nil
 	}
@@ -149,7 +149,7 @@ func (r *recoveredReplica) reconcile(kv *kvState) (*kvState, error) {
 		case r.baseTruncated && len(r.st.refs) == 0: // the end of the log is unknown too
 			return nil, fmt.Errorf("%w: the log was truncated and the database has no state for the replica", errReplicaLost)
 		case r.baseTruncated, r.st.base.index > 1:
-			return r.reconcileStateless(kv)
+			return r.reconcileWithoutState(kv)
 		}
 		config, err := decodeConfig(r.config)
 		if err != nil {
@@ -161,7 +161,7 @@ func (r *recoveredReplica) reconcile(kv *kvState) (*kvState, error) {
 		r.st.reset(st.applied)
 	}
 	if st.applied.index < r.st.base.index { // the KV has lost flushed transactions
-		return r.reconcileStateless(kv)
+		return r.reconcileWithoutState(kv)
 	}
 	if r.baseTruncated && st.applied.index == r.st.base.index {
 		r.st.base.term = st.applied.term
@@ -177,7 +177,7 @@ func (r *recoveredReplica) reconcile(kv *kvState) (*kvState, error) {
 			r.hard.term, r.hard.vote = st.applied.term, 0
 		}
 	default:
-		return nil, fmt.Errorf("%w: applied index %d (term %d) does not match the log, which ends at index %d", errReplicaLost, st.applied.index, st.applied.term, r.st.last())
+		return nil, fmt.Errorf("%w: applied index %d (term %d) does not match the log, which ends at index %d", errReplicaLost, st.applied.index, st.applied.term, r.st.lastIndex())
 	}
 	if r.baseTruncated && r.st.base.index < st.applied.index {
 		r.st.compact(st.applied.index) // moves the base to an entry with a known term
@@ -185,9 +185,9 @@ func (r *recoveredReplica) reconcile(kv *kvState) (*kvState, error) {
 	return st, r.reconcileHardState(st.applied.index)
 }
 
-// reconcileStateless is the variant of reconcile for a replica that has a log but no usable state.
-// Its argument is the group's stale state in the KV, or nil.
-func (r *recoveredReplica) reconcileStateless(old *kvState) (*kvState, error) {
+// reconcileWithoutState is like reconcile, but for a replica that has a log and no usable state.
+// The old argument is the group's stale state in the KV, or nil.
+func (r *recoveredReplica) reconcileWithoutState(old *kvState) (*kvState, error) {
 	st := &kvState{raftID: r.raftID, config: emptyConfig()}
 	if old != nil {
 		if old.raftID > r.raftID {
@@ -195,19 +195,19 @@ func (r *recoveredReplica) reconcileStateless(old *kvState) (*kvState, error) {
 		}
 		st.rangeID = old.rangeID
 	}
-	r.stateless = true
+	r.stateLost = true
 	return st, r.reconcileHardState(r.st.base.index)
 }
 
 // reconcileHardState validates the hard state against the entries. It raises the commit index to at
 // least the applied index, because the stored commit index can lag.
 func (r *recoveredReplica) reconcileHardState(applied uint64) error {
-	if last, _ := r.st.Term(r.st.last()); r.hard.term < last {
+	if last, _ := r.st.Term(r.st.lastIndex()); r.hard.term < last {
 		return fmt.Errorf("%w: hard state term %d is lower than the last entry's term %d", errReplicaLost, r.hard.term, last)
 	}
 	if r.gap != nil {
 		r.hard.commit = r.appendCommit
 	}
-	r.hard.commit = min(max(r.hard.commit, applied), r.st.last())
+	r.hard.commit = min(max(r.hard.commit, applied), r.st.lastIndex())
 	return nil
 }

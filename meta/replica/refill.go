@@ -10,19 +10,19 @@ import (
 	"holdfast/internal/telemetry"
 )
 
-// Refilling a stateless replica. A replica that has lost its KV tables still has its log, including
-// all its votes and acknowledged entries. It therefore continues as the same member: it votes,
-// accepts entries and counts toward the quorum. It cannot lead or apply entries until another
-// member has sent it a snapshot, which is called a refill. Raft is not involved, because from its
-// point of view the follower is up to date.
+// Refilling a replica that has lost its state. A replica that has lost its KV tables still has its
+// log, including all its votes and acknowledged entries. It therefore continues as the same member:
+// it votes, accepts entries and counts toward the quorum. It cannot lead or apply entries until
+// another member has sent it a snapshot. This transfer is called a refill. It happens outside Raft,
+// because Raft treats the follower as up to date.
 
 // refillTimeoutTicks is how long a replica waits for a response to its refill requests before it
 // reports itself as lost. Leaders that run release 0.2 do not support refills and never respond.
 const refillTimeoutTicks = 300
 
-// restoreStateless registers a replica that has a log but no state.
-func (l *loop) restoreStateless(r *replica, st *kvState) error {
-	r.stateless, r.refillWaitTick = true, l.tick
+// restoreWithoutState registers a replica that has a log but no state.
+func (l *loop) restoreWithoutState(r *replica, st *kvState) error {
+	r.stateLost, r.refillWaitTick = true, l.tick
 	r.rangeID.Store(st.rangeID) // the stale range is deleted when a snapshot replaces it
 	// Keep the entire log, because a candidate's snapshot can be older than the local commit index.
 	r.raftApplied, r.flushed = r.hard.commit, r.st.base.index
@@ -46,7 +46,7 @@ func (l *loop) skipApply(r *replica, m *pb.Message) {
 	}
 }
 
-// acceptsAppend reports whether a stateless replica may accept an append message. A stateless
+// acceptsAppend reports whether a replica that has lost its state may accept an append message. A
 // learner must reject the message. Otherwise it would appear to have caught up, and could replace a
 // member that has state. A replica that is installing a requested snapshot must also reject the
 // message; see startRefill.
@@ -64,7 +64,7 @@ func (r *replica) acceptsAppend(m *Message) bool {
 // replica's log. Raft does not let the replica vote for such a candidate, and the group may have no
 // other candidate. With the snapshot, this replica can become leader itself.
 func (l *loop) requestStateFromCandidate(r *replica, m *Message) {
-	last := r.st.last()
+	last := r.st.lastIndex()
 	term, err := r.st.Term(last)
 	if m.Raft.GetIndex() < r.st.base.index { // the local log starts after any snapshot that this candidate could send
 		return
@@ -83,7 +83,7 @@ func (l *loop) onStateRequest(r *replica, from uint64) {
 	if !r.config.isMember(from) {
 		return
 	}
-	if r.lead == raft.None && !r.stateless && !r.isStreamingTo(from) {
+	if r.lead == raft.None && !r.stateLost && !r.isStreamingTo(from) {
 		// Use the initial term, so that Raft ignores the message if it arrives late. Otherwise Raft
 		// would treat the sender as the leader.
 		l.sendSnapshot(r, &pb.Message{Type: pb.MsgSnap.Enum(), To: new(from), From: new(r.id), Term: new(uint64(initialTerm))})
@@ -129,7 +129,7 @@ func (l *loop) startRefill(r *replica, m *Message) bool {
 func (l *loop) finishRefill(r *replica, job *installJob) {
 	l.processAllReady(r)
 	at := job.staged.at.index
-	r.stateless, r.refilling, r.config = false, false, job.config
+	r.stateLost, r.refilling, r.config = false, false, job.config
 	r.raftApplied, r.flushed, r.hard.commit = at, at, max(r.hard.commit, at)
 	if err := r.initRaftNode(l.cfg, at); err != nil {
 		l.haltReplica(r, err)

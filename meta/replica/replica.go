@@ -59,7 +59,7 @@ type replica struct {
 	leaderSince       uint64 // tick at which the replica became leader
 	heartbeatsAligned bool   // whether alignHeartbeats has run in this term
 	reportedLost      map[uint64]bool
-	awaitingState     map[uint64]uint64 // stateless members, and the tick at which each report expires
+	awaitingState     map[uint64]uint64 // members without state, and the tick at which each report expires
 	probes            *probeHistory
 	pendingCommit     pendingCommit       // leader only
 	removalApproved   map[id.Drive]uint64 // drives approved for removal, and the tick at which each approval expires
@@ -74,9 +74,9 @@ type replica struct {
 	termStart       uint64                     // leader only: first index of the term, reset to 0 once it is applied
 	staged          *stagedRange
 	installing      bool
-	// stateless is set while the replica has a log but is waiting for a snapshot of the state; see
+	// stateLost is set while the replica has a log but is waiting for a snapshot of the state; see
 	// refill.go.
-	stateless      bool
+	stateLost      bool
 	refilling      bool // whether the snapshot has arrived and is being installed
 	refillWaitTick uint64
 	queuedAppends  []*pb.Message // storage messages waiting for a snapshot installation
@@ -97,13 +97,13 @@ type replica struct {
 	values    valueCache // owned by the applier
 	deletions uint64     // owned by the applier
 	// firstDeleted is the lowest deleted key in the bucket where the latest deletion occurred.
-	// firstIsNew is true until that key has been selected for a prescan. The applier owns both
-	// fields.
-	firstDeleted deletion
-	firstIsNew   bool
-	results      resultCache
-	deleted      fsm.DeletedCache
-	raftApplied  uint64 // applied index as last reported to Raft
+	// firstNeedsPrescan is true until that key has been selected for a prescan. The applier owns
+	// both fields.
+	firstDeleted      deletion
+	firstNeedsPrescan bool
+	results           resultCache
+	deleted           fsm.DeletedCache
+	raftApplied       uint64 // applied index as last reported to Raft
 	// flushed is the highest applied index that the KV has flushed. It is owned by the loop.
 	flushed uint64
 }

@@ -107,8 +107,8 @@ func (l *loop) proposeBatch(r *replica, proposals []*proposal) int {
 		entries[i] = &pb.Entry{Data: p.data}
 	}
 	err := r.node.Step(&pb.Message{Type: pb.MsgProp.Enum(), From: new(r.id), Entries: entries})
-	// nothing was appended, because too many entries are uncommitted or a leadership transfer is in
-	// progress
+	// An error means that nothing was appended, because too many entries are uncommitted or a
+	// leadership transfer is in progress.
 	if err != nil {
 		for _, p := range proposals[:n] {
 			p.fail(ErrOverloaded)

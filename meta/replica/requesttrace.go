@@ -21,13 +21,13 @@ import (
 // requestID is the request ID of a command. The zero value means none.
 type requestID [id.Size]byte
 
-// requestField is the protobuf field number of metapb.Command.request_id, which is encoded first.
-const requestField = 1
+// requestIDField is the protobuf field number of metapb.Command.request_id, which is encoded first.
+const requestIDField = 1
 
 // parseRequestID returns the request ID of an encoded command, or zero if it has none.
 func parseRequestID(command []byte) (request requestID) {
 	number, kind, n := protowire.ConsumeTag(command)
-	if n < 0 || number != requestField || kind != protowire.BytesType {
+	if n < 0 || number != requestIDField || kind != protowire.BytesType {
 		return request
 	}
 	if raw, n := protowire.ConsumeBytes(command[n:]); n >= 0 && len(raw) == len(request) {

@@ -10,7 +10,7 @@ import (
 	"holdfast/internal/kind"
 )
 
-// Role is the part that a drive has in a group.
+// Role specifies how a drive participates in a group.
 type Role uint8
 
 const (
@@ -26,11 +26,12 @@ const (
 func (r Role) String() string { return [...]string{"none", "voter", "standby"}[r] }
 
 // SetRole adds, promotes, demotes or removes the group's replica on a drive. Unlike MoveReplica, it
-// can change the number of voters. It returns when the change is committed and a new replica has
-// caught up. It demotes or removes a voter only while all other voters are healthy, and never the
-// last voter.
+// can change the number of voters. It returns once the change is committed and any new replica has
+// caught up. A voter is demoted or removed only while all other voters are healthy. The last voter
+// is never demoted or removed.
 //
-// Like MoveReplica, SetRole must be called on the leader's host, and resumes an interrupted call.
+// Like MoveReplica, SetRole must be called on the leader's host. If it is interrupted, calling it
+// again resumes the change.
 func (h *Host) SetRole(ctx context.Context, group uint32, drive id.Drive, role Role) error {
 	return h.changeMembership(ctx, group, func(_ context.Context, v *groupView) (done bool, err error) {
 		c := v.config
@@ -38,18 +39,18 @@ func (h *Host) SetRole(ctx context.Context, group uint32, drive id.Drive, role R
 		case c.isJoint():
 			return false, nil
 		case voter == 0:
-			return h.nonVoterStep(v, drive, role), nil
+			return h.advanceNonVoter(v, drive, role), nil
 		case role == Voter:
 			return true, nil
 		default:
-			return false, h.demotionStep(v, voter, role)
+			return false, h.advanceDemotion(v, voter, role)
 		}
 	})
 }
 
-// nonVoterStep takes the next step of SetRole for a drive that has no voter, and reports whether
-// the drive has the requested role.
-func (h *Host) nonVoterStep(v *groupView, drive id.Drive, role Role) (done bool) {
+// advanceNonVoter performs the next step of SetRole for a drive that does not hold a voter. It
+// reports whether the drive has the requested role.
+func (h *Host) advanceNonVoter(v *groupView, drive id.Drive, role Role) (done bool) {
 	c := v.config
 	learner := c.learnerOnDrive(drive)
 	switch {
@@ -70,8 +71,8 @@ func (h *Host) nonVoterStep(v *groupView, drive id.Drive, role Role) (done bool)
 	return false
 }
 
-// demotionStep takes the next step in removing a voter or turning it into a standby.
-func (h *Host) demotionStep(v *groupView, voter uint64, role Role) error {
+// advanceDemotion performs the next step in removing a voter or demoting it to a standby.
+func (h *Host) advanceDemotion(v *groupView, voter uint64, role Role) error {
 	unavailable := func(m MemberStatus) bool { return m.Voter && (m.UnavailableReason() != "" || m.Restoring) }
 	switch {
 	case len(v.config.conf.Voters) == 1:
@@ -89,8 +90,8 @@ func (h *Host) demotionStep(v *groupView, voter uint64, role Role) error {
 	return nil
 }
 
-// proposeRoleChange proposes a change to one member, provided that the leader and the configuration
-// are still as in v. It does not wait for the result, which a later view shows.
+// proposeRoleChange proposes a change to one member, unless the leader or the configuration has
+// changed since v was taken. It does not wait; the caller sees the result in a later view.
 func (h *Host) proposeRoleChange(v *groupView, change pb.ConfChangeType, raftID uint64, addedMember []byte, role Role) {
 	if role == Standby {
 		addedMember = append(addedMember, standbyMark)

@@ -14,8 +14,7 @@ import (
 // so reads have to wait. By measuring that delay, a leader detects that its disk is slower than the
 // others.
 
-// slowDiskPenaltyTicks is how long a drive with a slow disk declines leadership before it is given
-// another chance.
+// slowDiskPenaltyTicks is how long a drive declines leadership after its disk is found to be slow.
 const slowDiskPenaltyTicks = 6000
 
 // pendingCommit holds the index and commit time of an entry that may not be on the leader's disk
@@ -51,17 +50,18 @@ func (l *loop) finishDiskLagSample(r *replica, entries []*pb.Entry) {
 // response times of the other drives does not count, because no other leader would be much faster.
 func (l *loop) declineIfDiskSlow() {
 	behind := l.diskLatency.minimum()
-	if typical, _ := l.typicalLatency(); !l.slowness.disk.confirmed || behind < max(slowThreshold, slowFactor*typical) {
+	if typical, _ := l.medianLatency(); !l.slowness.disk.confirmed || behind < max(slowThreshold, slowFactor*typical) {
 		return
 	}
 	l.cfg.Logger.Warn("transferring metadata leadership because of high disk latency", "drive", l.drive.ID, "behind", behind)
 	l.diskLatency, l.slowness.disk, l.declined[l.drive.ID] = latencyWindow{}, slowPeriod{}, l.tick+slowDiskPenaltyTicks
 }
 
-// overridesDeclines reports whether r may transfer leadership to a member that has declined it. That
-// is the case if all other voters have declined, and this disk has just been measured as slower than
-// theirs. Otherwise the last disk to become slow would keep its groups until the declines expire.
-func (l *loop) overridesDeclines(r *replica) bool {
+// canOverrideDeclines reports whether r may transfer leadership to a member that has declined to
+// lead. This is allowed if all other voters have declined and the local disk has just been measured
+// as slower than theirs. Otherwise the last drive to become slow would remain the leader of its
+// groups until the declines expire.
+func (l *loop) canOverrideDeclines(r *replica) bool {
 	justMeasured := l.declined[l.drive.ID]+reportTTLTicks > l.tick+slowDiskPenaltyTicks
 	return justMeasured && !slices.ContainsFunc(r.config.memberDrives(r.config.conf.Voters), func(d id.Drive) bool { return l.declined[d] <= l.tick })
 }

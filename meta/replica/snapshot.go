@@ -41,10 +41,10 @@ const maxConcurrentSnapshots = 2
 
 var errMalformedSnapshot = errors.New("replica: malformed snapshot")
 
-// makeSnapshot implements raft.Storage.Snapshot, and returns only the metadata of the current
+// snapshotMetadata implements raft.Storage.Snapshot. It returns only the metadata of the current
 // state. The data and its actual index are read later, when the snapshot is sent. This works
 // because Raft accepts a snapshot that is newer than the one it requested.
-func (r *replica) makeSnapshot() (*pb.Snapshot, error) {
+func (r *replica) snapshotMetadata() (*pb.Snapshot, error) {
 	index := r.applied.Load()
 	term, err := r.st.Term(index)
 	if err != nil || index == 0 {
@@ -164,8 +164,8 @@ func (c *rowChecksum) trailer() []byte {
 	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, c.rows), c.sum.Sum64())
 }
 
-// chunkWriter builds snapshot chunks. Each row consists of key length u32, value length u32, key
-// and value.
+// chunkWriter builds snapshot chunks. Each row consists of the key length (u32), the value length
+// (u32), the key and the value.
 type chunkWriter struct {
 	rowChecksum
 	buf []byte
@@ -319,7 +319,7 @@ func (l *loop) writeChunk(prefix []byte, checksum *rowChecksum, chunk []byte) er
 
 // stepSnapshot passes a snapshot message to Raft, and deletes the staged data if Raft rejects it.
 func (l *loop) stepSnapshot(r *replica, m *Message) {
-	if r.stateless && l.startRefill(r, m) {
+	if r.stateLost && l.startRefill(r, m) {
 		return
 	}
 	// Ignore this snapshot while another snapshot is being installed. Raft would accept it, but the
@@ -329,7 +329,7 @@ func (l *loop) stepSnapshot(r *replica, m *Message) {
 	}
 	// If the sender is a candidate, Raft would mistake it for the leader. See
 	// requestStateFromCandidate.
-	if r.stateless && r.lead != m.Raft.GetFrom() && m.staged != nil {
+	if r.stateLost && r.lead != m.Raft.GetFrom() && m.staged != nil {
 		return
 	}
 	r.staged, m.staged = m.staged, nil
@@ -358,7 +358,7 @@ func (l *loop) startInstall(r *replica, m *pb.Message) {
 		panic(fmt.Sprintf("replica: group %d: snapshot %d has no staged data (%v)", r.group, meta.GetIndex(), err))
 	}
 	job := &installJob{staged: r.staged, config: config, message: m}
-	r.staged, r.installing, r.stateless, r.config = nil, true, false, config
+	r.staged, r.installing, r.stateLost, r.config = nil, true, false, config
 	l.queueInstall(r, job)
 }
 

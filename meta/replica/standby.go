@@ -19,15 +19,15 @@ import (
 // fdatasync per interval.
 
 const (
-	// standbyWriteTicks is the interval at which a drive writes the entries of its standbys. They
-	// are written sooner if they fill a record, or if a voter on the drive writes too.
+	// standbyWriteTicks is the interval at which a drive writes the entries of its standbys. The
+	// entries are written sooner if they fill a record, or if a voter on the drive also writes.
 	standbyWriteTicks = 10
-	// maxCurrentLag is the largest lag at which a standby counts as caught up. It allows for a few
+	// maxCaughtUpLag is the largest lag at which a standby counts as caught up. It allows for a few
 	// write intervals on a busy disk.
-	maxCurrentLag = 10 * time.Second
+	maxCaughtUpLag = 10 * time.Second
 	// unknownLag is the result of Host.StandbyLag while no standby has confirmed its position.
 	unknownLag = 24 * time.Hour
-	// maxLastChangeScan limits the entries that lastChangeTime reads in search of a command.
+	// maxLastChangeScan is the maximum number of entries that lastChangeTime scans for a command.
 	maxLastChangeScan = 64
 )
 
@@ -69,15 +69,17 @@ func (l *loop) submitBatchIfDue() {
 
 // standbyProgress is the leader's record of how far one standby is behind.
 type standbyProgress struct {
-	// index was the commit index at tick. Once the standby has stored it, the standby has every
-	// entry that was committed by then.
+	// index is the commit index that was sampled at tick. Once the standby has stored that index,
+	// it has every entry that was committed up to tick.
 	index, tick uint64
-	// syncedTick is the latest tick for which that is known, or 0 if there is none.
+	// syncedTick is the latest tick up to which the standby is known to have all committed entries,
+	// or 0 if there is no such tick.
 	syncedTick uint64
 }
 
-// trackStandbys is called on every tick. A leader updates the lag of its standbys. A standby
-// forgets a silent leader, which Raft does only for members that can campaign.
+// trackStandbys is called on every tick. If r is the leader, it updates the lag of the standbys. If
+// r is a standby, it clears the known leader after a timeout, because Raft does so only for members
+// that can campaign.
 func (l *loop) trackStandbys(r *replica) {
 	if r.config.isStandby(r.id) && r.lead != raft.None && l.tick-r.leaderContactTick > 2*uint64(l.cfg.ElectionTicks) {
 		_ = r.node.ForgetLeader() // fails only with lease-based reads
@@ -126,8 +128,8 @@ func (l *loop) standbyLag(r *replica, raftID uint64) time.Duration {
 	return l.timeSince(s.syncedTick)
 }
 
-// StandbyLag returns a duration such that at least one standby of a locally led group has stored
-// every command that was committed longer ago. It returns 0 if the group has no standbys.
+// StandbyLag returns the lag of the most up-to-date standby of a locally led group. That standby
+// has stored every committed command older than the lag. The result is 0 if there are no standbys.
 func (h *Host) StandbyLag(group uint32) time.Duration {
 	lead := h.localLeader(group)
 	if lead == nil || len(lead.config.standbys) == 0 {
@@ -136,7 +138,8 @@ func (h *Host) StandbyLag(group uint32) time.Duration {
 	return time.Duration(h.groups[group].standbyLag.Load())
 }
 
-// isFallback reports whether the voters on a drive should stay off the write path.
+// isFallback reports whether d is a data drive in a cluster that has metadata drives. Voters on
+// such a drive avoid leadership and are the last choice for a quorum.
 func (l *loop) isFallback(d id.Drive) bool { return l.cfg.IsFallback != nil && l.cfg.IsFallback(d) }
 
 // promoteForcedStandby takes the next step in making a standby a voter after ForceQuorum. Raft does
@@ -175,10 +178,10 @@ func (l *loop) promoteForcedStandby(r *replica) {
 	l.markDirty(r)
 }
 
-// lastChangeTime returns the timestamp of the last command in the log of r, or the zero time if the
-// end of the log has no command.
+// lastChangeTime returns the timestamp of the last command in r's log, or the zero time if none of
+// the most recent entries is a command.
 func (r *replica) lastChangeTime() time.Time {
-	last := r.st.last()
+	last := r.st.lastIndex()
 	for index := last; index > r.st.base.index && last-index < maxLastChangeScan; index-- {
 		entries, err := r.st.Entries(index, index+1, maxMessageBytes)
 		if err != nil {

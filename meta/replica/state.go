@@ -145,7 +145,7 @@ func (s *rangeStore) scratchKey(key []byte) []byte {
 	return s.scratch
 }
 
-func (s *rangeStore) newKey(key []byte) []byte {
+func (s *rangeStore) prefixedKey(key []byte) []byte {
 	k := make([]byte, 0, len(s.prefix)+len(key)+8) // leave capacity for Badger's version suffix
 	return append(append(k, s.prefix...), key...)
 }
@@ -176,7 +176,7 @@ func (s *rangeStore) Set(key, value []byte) error {
 	if fsm.IsEventKey(key) {
 		s.posted = append(s.posted, fsm.EventRecord{Key: key, Value: value})
 	}
-	return s.txn.Set(s.newKey(key), value)
+	return s.txn.Set(s.prefixedKey(key), value)
 }
 
 // Delete implements fsm.Store.
@@ -186,7 +186,7 @@ func (s *rangeStore) Delete(key []byte) error {
 	}
 	s.written += len(key) + writeOverhead
 	s.cache.put(key, nil)
-	return s.txn.Delete(s.newKey(key))
+	return s.txn.Delete(s.prefixedKey(key))
 }
 
 // BucketCounter implements fsm.BucketCountingStore.
@@ -206,7 +206,7 @@ func (s *rangeStore) updateBucketCounter(key []byte, isDelete bool) error {
 
 // Iterate implements fsm.Reader.
 func (s *rangeStore) Iterate(prefix []byte) fsm.Iterator {
-	return &rangeIterator{s.txn.Iterate(s.newKey(prefix)), s}
+	return &rangeIterator{s.txn.Iterate(s.prefixedKey(prefix)), s}
 }
 
 // rangeIterator strips the range prefix from the keys of an iterator.

@@ -49,9 +49,9 @@ type MemberStatus struct {
 	Reconfiguring bool
 	// Abandoned is set if an operator declared the member lost in a forced quorum recovery.
 	Abandoned bool
-	// Standby is set if the member is a standby. It has stored every command that was committed
-	// more than Lag ago. Until it first catches up with this leader, Lag is the time since the
-	// leader started to wait for it.
+	// Standby is set if the member is a standby. A standby has stored every committed command that
+	// is older than Lag. Until the standby first catches up with this leader, Lag is the time since
+	// the leader started to track it.
 	Standby bool          `json:",omitempty"`
 	Lag     time.Duration `json:",omitempty"`
 }
@@ -70,10 +70,10 @@ func (g *GroupStatus) Redundant() bool {
 // Ready reports whether the member is responsive, has its state and has caught up.
 func (m *MemberStatus) Ready() bool { return m.Active && !m.Lost && !m.Restoring && !m.Uninformed }
 
-// IsCurrentStandby reports whether the member is a responsive standby that has its state and keeps
-// up with the leader.
-func (m *MemberStatus) IsCurrentStandby() bool {
-	return m.Standby && m.Active && !m.Lost && !m.Restoring && m.Match > 0 && m.Lag <= maxCurrentLag
+// IsCaughtUpStandby reports whether the member is a responsive standby that has its state and lags
+// the leader by at most maxCaughtUpLag.
+func (m *MemberStatus) IsCaughtUpStandby() bool {
+	return m.Standby && m.Active && !m.Lost && !m.Restoring && m.Match > 0 && m.Lag <= maxCaughtUpLag
 }
 
 // UnavailableReason returns the reason why the member is unavailable, or "" if it is available.
@@ -250,10 +250,10 @@ func (l *loop) groupStatuses() (statuses []GroupStatus) {
 			g = v.GroupStatus
 		}
 		r.updateGap()
-		lastTerm, _ := r.st.Term(r.st.last()) // the last index is always in range
+		lastTerm, _ := r.st.Term(r.st.lastIndex()) // the last index is always in range
 		g.Replicas = []ReplicaStatus{{
 			Drive: l.drive.ID, RaftID: r.id, Leader: r.lead, Term: r.hard.term,
-			Applied: r.applied.Load(), First: r.st.base.index + 1, Last: r.st.last(), LastTerm: lastTerm, Stateless: r.stateless, Voters: r.config.memberDrives(r.config.voters()),
+			Applied: r.applied.Load(), First: r.st.base.index + 1, Last: r.st.lastIndex(), LastTerm: lastTerm, Stateless: r.stateLost, Voters: r.config.memberDrives(r.config.voters()),
 			VotesFor: r.config.memberDrives(slices.DeleteFunc(r.config.voters(), func(v uint64) bool { return !r.votesOnBehalfOf(v) })),
 			Gap:      r.gap != nil, Standbys: r.config.memberDrives(r.config.standbys),
 		}}

@@ -40,26 +40,26 @@ type entryRef struct {
 	typ    uint8
 }
 
-func (s *storage) last() uint64 { return s.base.index + uint64(len(s.refs)) }
+func (s *storage) lastIndex() uint64 { return s.base.index + uint64(len(s.refs)) }
 
 func (s *storage) ref(index uint64) *entryRef { return &s.refs[index-s.base.index-1] }
 
 // bytesAfter returns the total data size of the entries after index.
 func (s *storage) bytesAfter(index uint64) (size int64) {
-	for i := s.last(); i > max(index, s.base.index); i-- {
+	for i := s.lastIndex(); i > max(index, s.base.index); i-- {
 		size += int64(s.ref(i).size)
 	}
 	return size
 }
 
 // firstCachedIndex returns the index of the oldest cached entry.
-func (s *storage) firstCachedIndex() uint64 { return s.last() + 1 - uint64(len(s.cache)) }
+func (s *storage) firstCachedIndex() uint64 { return s.lastIndex() + 1 - uint64(len(s.cache)) }
 
 // append adds entries, replacing any existing entries at or after the first new index.
 func (s *storage) append(entries []*pb.Entry) error {
 	first := entries[0].GetIndex()
-	if first > s.last()+1 || first <= s.base.index {
-		return fmt.Errorf("replica: entry %d does not follow the last entry %d (base index %d)", first, s.last(), s.base.index)
+	if first > s.lastIndex()+1 || first <= s.base.index {
+		return fmt.Errorf("replica: entry %d does not follow the last entry %d (base index %d)", first, s.lastIndex(), s.base.index)
 	}
 	s.truncate(first)
 	for _, e := range entries {
@@ -74,7 +74,7 @@ func (s *storage) append(entries []*pb.Entry) error {
 
 // truncate discards the entries at and after index.
 func (s *storage) truncate(index uint64) {
-	for s.last() >= index {
+	for s.lastIndex() >= index {
 		s.refs = s.refs[:len(s.refs)-1]
 		if c := len(s.cache) - 1; c >= 0 {
 			s.cacheBytes -= len(s.cache[c].GetData())
@@ -131,7 +131,7 @@ func (s *storage) reset(base entryID) {
 
 // hasEntry reports whether e is in the log. The index and term identify an entry uniquely.
 func (s *storage) hasEntry(e entryID) bool {
-	return e.index > s.base.index && e.index <= s.last() && s.ref(e.index).term == e.term
+	return e.index > s.base.index && e.index <= s.lastIndex() && s.ref(e.index).term == e.term
 }
 
 // replayBase handles a base entry during log replay. If the log already contains that entry, the
@@ -168,7 +168,7 @@ func (s *storage) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	if lo <= s.base.index {
 		return nil, raft.ErrCompacted
 	}
-	if hi > s.last()+1 {
+	if hi > s.lastIndex()+1 {
 		return nil, raft.ErrUnavailable
 	}
 	out := make([]*pb.Entry, 0, min(hi-lo, 64))
@@ -248,14 +248,14 @@ func (s *storage) Term(index uint64) (uint64, error) {
 		return 0, raft.ErrCompacted
 	case index == s.base.index:
 		return s.base.term, nil
-	case index > s.last():
+	case index > s.lastIndex():
 		return 0, raft.ErrUnavailable
 	}
 	return s.ref(index).term, nil
 }
 
 // LastIndex implements raft.Storage.
-func (s *storage) LastIndex() (uint64, error) { return s.last(), nil }
+func (s *storage) LastIndex() (uint64, error) { return s.lastIndex(), nil }
 
 // FirstIndex implements raft.Storage.
 func (s *storage) FirstIndex() (uint64, error) { return s.base.index + 1, nil }

@@ -37,16 +37,16 @@ func (c *copyProgress) set(rows uint64, bytes int64) {
 }
 
 // snapshotProgress returns the rows and bytes copied so far by the snapshots that keep the drive
-// from truncating its log. Outgoing snapshots always count. If any replica is stateless, all
+// from truncating its log. Outgoing snapshots always count. If any replica has lost its state, all
 // incoming snapshots count too, because that replica retains the log from startup until its own
 // snapshot arrives.
 func (l *loop) snapshotProgress() (rows, bytes int64) {
-	anyStateless := false
+	anyStateLost := false
 	for _, r := range l.replicas {
-		anyStateless = anyStateless || r.stateless
+		anyStateLost = anyStateLost || r.stateLost
 	}
 	for _, r := range l.replicas {
-		if anyStateless {
+		if anyStateLost {
 			rows, bytes = rows+r.received.rows.Load(), bytes+r.received.bytes.Load()
 		}
 		for _, t := range r.sending {

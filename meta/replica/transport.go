@@ -8,8 +8,8 @@ import (
 	"holdfast/internal/id"
 )
 
-// Message is a message between two replicas of a group on different drives. The values behind its
-// pointer fields are shared by the sender and the receivers, and must not be modified.
+// Message is a message between two replicas of a group on different drives. The values that its
+// fields point to are shared by the sender and the receivers, and must not be modified.
 type Message struct {
 	Group    uint32
 	From, To id.Drive

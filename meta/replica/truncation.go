@@ -123,9 +123,9 @@ func (l *loop) compactReplicas(flushed map[*replica]uint64) {
 		r.flushed = max(r.flushed, index)
 	}
 	for _, r := range l.replicas {
-		// A stateless replica keeps its entries until the log exceeds the size limit. It will need
-		// the entries that follow the snapshot it is waiting for.
-		if r.stateless && !r.refilling && l.trim.overLimit {
+		// A replica that has lost its state keeps its entries until the log exceeds the size limit.
+		// It will need the entries that follow the snapshot it is waiting for.
+		if r.stateLost && !r.refilling && l.trim.overLimit {
 			r.flushed = r.raftApplied
 		}
 		if keep := l.cfg.KeepEntries; !r.installing && r.raftApplied > keep {
@@ -194,7 +194,7 @@ func (l *loop) truncateLog(segments []log.SegmentInfo) {
 		return
 	}
 	if size > min(maxRewriteBytes, l.cfg.LogBytes/4) {
-		if slices.ContainsFunc(pinned, func(r *replica) bool { return !r.stateless && r.flushed < min(r.raftApplied, l.retentionIndex(r)) }) {
+		if slices.ContainsFunc(pinned, func(r *replica) bool { return !r.stateLost && r.flushed < min(r.raftApplied, l.retentionIndex(r)) }) {
 			l.onTruncationBlocked()
 		}
 		return
@@ -226,8 +226,8 @@ func (l *loop) pinningReplicas(firstKeptSegment uint64) ([]*replica, int64) {
 		if r.st.oldestPos().Segment >= firstKeptSegment {
 			continue
 		}
-		if r.st.last() > 0 { // keep the last entry, which marks the end of the log if the KV tables are lost
-			r.st.compact(min(r.flushed, r.raftApplied, l.retentionIndex(r), r.st.last()-1))
+		if r.st.lastIndex() > 0 { // keep the last entry, which marks the end of the log if the KV tables are lost
+			r.st.compact(min(r.flushed, r.raftApplied, l.retentionIndex(r), r.st.lastIndex()-1))
 		}
 		if r.st.oldestPos().Segment < firstKeptSegment {
 			out = append(out, r)
@@ -273,7 +273,7 @@ func (l *loop) rewriteReplicas(pinned []*replica) {
 			break
 		}
 		written += r.st.bytesAfter(0)
-		entries, err := r.st.Entries(r.st.base.index+1, r.st.last()+1, math.MaxUint64)
+		entries, err := r.st.Entries(r.st.base.index+1, r.st.lastIndex()+1, math.MaxUint64)
 		if err != nil {
 			l.cfg.Logger.Warn("cannot rewrite the raft log", "drive", l.drive.ID, "group", r.group, "error", err)
 			return

@@ -30,19 +30,19 @@ const (
 	opHints  op = 4
 	opMove   op = 6 // Request: the source and destination drive IDs.
 	opStatus op = 7 // Response: the node's replica.Status as JSON.
-	// opProposeIn proposes a command that is accepted only in the given term. The request holds the
+	// opProposeInTerm proposes a command that is accepted only in the given term. The request holds the
 	// term (u64), followed by the encoded command.
-	opProposeIn       op = 9
+	opProposeInTerm   op = 9
 	opNotifyIfRemoved op = 10 // Request: Raft ID u64, then the drive ID.
 	opForceQuorum     op = 11 // Request: the ID of the surviving drive, then the IDs of the lost drives.
 )
 
 // isIdempotent reports whether a request can safely be resent to another node.
-func (o op) isIdempotent() bool { return o != opPropose && o != opProposeIn && o != opMove }
+func (o op) isIdempotent() bool { return o != opPropose && o != opProposeInTerm && o != opMove }
 
 // isRecoverable reports whether another node can take over a request that got no response. That
 // node either executes the request again or determines its outcome.
-func (o op) isRecoverable() bool { return o.isIdempotent() || o == opProposeIn }
+func (o op) isRecoverable() bool { return o.isIdempotent() || o == opProposeInTerm }
 
 // request is one item in a frame sent by a peerClient.
 type request struct {
@@ -67,7 +67,7 @@ func (r *request) append(buf []byte) []byte {
 
 // decodeRequests calls visit for each request in frame. Payloads alias the frame.
 func decodeRequests(frame []byte, visit func(r request)) error {
-	d, err := openFrame(frame)
+	d, err := newFrameDecoder(frame)
 	if err != nil {
 		return err
 	}
@@ -139,7 +139,7 @@ func (r *response) append(buf []byte) []byte {
 
 // decodeResponses calls visit for each response in frame. Payloads alias the frame.
 func decodeResponses(frame []byte, visit func(response)) error {
-	d, err := openFrame(frame)
+	d, err := newFrameDecoder(frame)
 	if err != nil {
 		return err
 	}
@@ -215,7 +215,7 @@ func appendLeaderState(buf []byte, state leaderState) []byte {
 
 func (d *decoder) readLeaderState() leaderState { return leaderState{d.Uint64(), d.Uint64()} }
 
-// hint is a node's view of who leads a group.
+// hint identifies a group's leader as reported by one node.
 type hint struct {
 	kind        hintKind
 	drive       id.Drive

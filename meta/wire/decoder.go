@@ -10,9 +10,9 @@ type decoder struct{ fields.Reader }
 
 func newDecoder(b []byte) decoder { return decoder{fields.Reader{Buf: b}} }
 
-// openFrame checks the size and version of a frame and returns a decoder for its contents.
-func openFrame(frame []byte) (decoder, error) {
-	if len(frame) == 0 || len(frame) > maxFrame || frame[0] != frameVersion {
+// newFrameDecoder checks the size and version of a frame and returns a decoder for its contents.
+func newFrameDecoder(frame []byte) (decoder, error) {
+	if len(frame) == 0 || len(frame) > maxFrameSize || frame[0] != frameVersion {
 		return decoder{}, errMalformedFrame
 	}
 	return decoder{fields.Reader{Buf: frame, Off: 1}}, nil

@@ -9,8 +9,8 @@
 // client.Host.
 //
 // For each peer, a peerQueue sends messages and a peerClient sends requests. Both batch all waiting
-// items into one frame. A groupRoute caches the leader of a group, and a hint is one node's view of
-// who leads a group.
+// items into one frame. A groupRoute caches the leader of a group, and a hint identifies a group's
+// leader as reported by one node.
 //
 // # Guarantees
 //

@@ -69,12 +69,12 @@ func TestMessageRoundTrip(t *testing.T) {
 }
 
 func TestLongRunIsSplit(t *testing.T) {
-	in := make([]replica.Message, maxRun+10)
+	in := make([]replica.Message, maxRunLen+10)
 	for i := range in {
 		in[i] = replica.Message{Group: uint32(i), From: id.Drive{1}, To: id.Drive{2}, Gone: 1}
 	}
 	out, err := decodeMessages(nil, encodeFrame(t, in))
-	if err != nil || len(out) != len(in) || out[maxRun+9].Group != maxRun+9 {
+	if err != nil || len(out) != len(in) || out[maxRunLen+9].Group != maxRunLen+9 {
 		t.Errorf("%d messages, %v", len(out), err)
 	}
 }

@@ -15,16 +15,16 @@ func (r *Router) checkIsolatedReplicas() {
 		ctx, cancel := context.WithTimeout(r.ctx, interval)
 		for _, isolated := range r.host.IsolatedReplicas(ctx) {
 			if !r.host.IsLeader(isolated.Group) { // if the leader is on this node, it notifies the replica directly
-				_ = r.requestRemovalCheck(ctx, isolated) // fails if there is no leader; retried on the next tick
+				_ = r.requestRemovalNotice(ctx, isolated) // fails if there is no leader; retried on the next tick
 			}
 		}
 		cancel()
 	}
 }
 
-// requestRemovalCheck asks the group's leader to check whether the isolated replica has been
+// requestRemovalNotice asks the group's leader to check whether the isolated replica has been
 // removed, and to notify the replica if so.
-func (r *Router) requestRemovalCheck(ctx context.Context, isolated replica.IsolatedReplica) error {
+func (r *Router) requestRemovalNotice(ctx context.Context, isolated replica.IsolatedReplica) error {
 	payload := binary.LittleEndian.AppendUint64(nil, isolated.RaftID)
 	_, err := r.callLeader(ctx, request{op: opNotifyIfRemoved, group: isolated.Group, payload: append(payload, isolated.Drive[:]...)})
 	return err

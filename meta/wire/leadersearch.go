@@ -40,7 +40,7 @@ func (r *Router) findLeader(ctx context.Context, group uint32, requestOp op, tri
 		return c
 	}
 	if drive, ok := r.host.LeaderHint(group); ok {
-		r.suggestLeader(group, drive)
+		r.cacheReportedLeader(group, drive)
 		if c := r.cachedLeader(group, requestOp, tried); c != nil {
 			return c
 		}
@@ -65,9 +65,9 @@ func (r *Router) cachedLeader(group uint32, requestOp op, tried []string) *peerC
 	return c
 }
 
-// suggestLeader caches a leader reported by a follower, unless a responsive leader is already
+// cacheReportedLeader caches a leader reported by a follower, unless a responsive leader is already
 // cached.
-func (r *Router) suggestLeader(group uint32, drive id.Drive) {
+func (r *Router) cacheReportedLeader(group uint32, drive id.Drive) {
 	address, ok := r.cfg.Peers.NodeAddress(drive)
 	if !ok || r.clientFor(address).isHung(opPropose) {
 		return
@@ -192,7 +192,7 @@ func (r *Router) applyHints(address string, hints []hint) {
 		case hintLeader:
 			changed = s.recordLeader(address, h.leaderState) || changed
 		case hintFollower:
-			r.suggestLeader(uint32(g), h.drive)
+			r.cacheReportedLeader(uint32(g), h.drive)
 			changed = changed || s.leader.Load() != l
 		case hintNone:
 			if l != nil && l.address == address {

@@ -22,12 +22,12 @@ const (
 	// targetFrameSize is the size in bytes at which a frame is considered full. Further items go
 	// into the next frame.
 	targetFrameSize = 1 << 20
-	// maxFrame is the maximum frame size in bytes. It allows for a full frame plus one item that
+	// maxFrameSize is the maximum frame size in bytes. It allows for a full frame plus one item that
 	// holds the largest possible command.
-	maxFrame = targetFrameSize + replica.MaxCommand + 1<<20
-	// maxRun is the maximum number of messages in a run. A run is a sequence of messages with the
+	maxFrameSize = targetFrameSize + replica.MaxCommand + 1<<20
+	// maxRunLen is the maximum number of messages in a run. A run is a sequence of messages with the
 	// same source and destination drives, which are encoded once in a shared header.
-	maxRun = math.MaxUint16
+	maxRunLen = math.MaxUint16
 )
 
 // Message flags.
@@ -55,7 +55,7 @@ func (e *messageEncoder) empty() bool { return len(e.buf) <= 1 }
 // add appends m to the frame. On error the frame is unchanged.
 func (e *messageEncoder) add(m *replica.Message) error {
 	mark := *e
-	if e.countOffset == 0 || e.count == maxRun || m.From != e.from || m.To != e.to {
+	if e.countOffset == 0 || e.count == maxRunLen || m.From != e.from || m.To != e.to {
 		e.from, e.to, e.count = m.From, m.To, 0
 		e.buf = append(append(e.buf, m.To[:]...), m.From[:]...)
 		e.countOffset = len(e.buf)
@@ -86,7 +86,7 @@ func (e *messageEncoder) add(m *replica.Message) error {
 	if raft != nil {
 		at := len(e.buf)
 		buf, err := proto.MarshalOptions{}.MarshalAppend(append(e.buf, 0, 0, 0, 0), raft)
-		if err != nil || len(buf) > maxFrame {
+		if err != nil || len(buf) > maxFrameSize {
 			*e = mark
 			return errors.Join(fmt.Errorf("wire: cannot encode message of %d bytes for group %d", len(buf)-at, m.Group), err)
 		}
@@ -101,7 +101,7 @@ func (e *messageEncoder) add(m *replica.Message) error {
 // decodeMessages appends the messages in frame to dst and returns the extended slice. The messages
 // do not alias the frame.
 func decodeMessages(dst []replica.Message, frame []byte) ([]replica.Message, error) {
-	d, err := openFrame(frame)
+	d, err := newFrameDecoder(frame)
 	if err != nil {
 		return dst, err
 	}

@@ -17,9 +17,9 @@ import (
 var (
 	// errNotSent means that the request was never sent and had no effect.
 	errNotSent = errors.New("wire: node is unreachable")
-	// errLost means that the request was sent, but the stream broke or the node stopped responding.
+	// errNoResponse means that the request was sent, but the stream broke or the node stopped responding.
 	// The request may have taken effect.
-	errLost = errors.New("wire: node did not respond")
+	errNoResponse = errors.New("wire: node did not respond")
 )
 
 // peerClient sends requests to one node over a single stream and matches responses to them.
@@ -28,7 +28,7 @@ var (
 type peerClient struct {
 	address string
 	cfg     *Config
-	counts  *routerCounts
+	counts  *routerCounters
 	ctx     context.Context
 	open    func(ctx context.Context) (callStream, error)
 
@@ -75,13 +75,13 @@ type reply struct {
 	err error
 }
 
-// routerCounts holds counters shared by all peerClients of a Router.
-type routerCounts struct {
+// routerCounters holds counters shared by all peerClients of a Router.
+type routerCounters struct {
 	requests, frames  atomic.Uint64 // number of requests and frames sent
 	searches, unknown atomic.Uint64
 }
 
-func newPeerClient(closeCtx context.Context, cfg *Config, counts *routerCounts, address string) *peerClient {
+func newPeerClient(closeCtx context.Context, cfg *Config, counts *routerCounters, address string) *peerClient {
 	c := &peerClient{address: address, cfg: cfg, counts: counts, ctx: closeCtx, pending: map[uint64]*call{}}
 	c.open = func(ctx context.Context) (callStream, error) {
 		c, err := cfg.Dialer.Channel(ctx, address, methodCalls)
@@ -102,9 +102,8 @@ func (c *peerClient) isHung(requestOp op) bool {
 	return c.silent || !requestOp.isIdempotent() && len(c.pending) > 0 && c.silenceDuration() >= c.cfg.SilenceTimeout/2
 }
 
-// silenceDuration returns how long the node has been unresponsive. This is the time for which it
-// has sent no frames or the time for which it has not acknowledged requests, whichever is longer.
-// c.mu must be held.
+// silenceDuration returns how long the node has been unresponsive: the time spent waiting for a
+// frame or the time spent waiting for an acknowledgment, whichever is longer. c.mu must be held.
 func (c *peerClient) silenceDuration() time.Duration {
 	quiet := time.Since(c.waitingSince)
 	if !c.unackedSince.IsZero() {
@@ -125,7 +124,7 @@ func (c *peerClient) recordAck(number uint64) {
 }
 
 // do sends a request and waits for the response. If no response arrives, the error wraps errNotSent
-// or errLost.
+// or errNoResponse.
 func (c *peerClient) do(ctx context.Context, req request) (response, error) {
 	req.timeout = maxTimeout
 	if deadline, ok := ctx.Deadline(); ok {
@@ -179,14 +178,14 @@ func (c *peerClient) enqueue(pending *call) error {
 	return nil
 }
 
-// abandon removes a canceled request. It returns errLost if the request was sent, and errNotSent
+// abandon removes a canceled request. It returns errNoResponse if the request was sent, and errNotSent
 // otherwise.
 func (c *peerClient) abandon(pending *call) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.pending, pending.number)
 	if pending.sent {
-		return errLost
+		return errNoResponse
 	}
 	return errNotSent
 }
@@ -344,7 +343,7 @@ func (c *peerClient) fail(pending *call, err error) {
 	delete(c.pending, pending.number)
 	ended := errNotSent
 	if pending.sent {
-		ended = errLost
+		ended = errNoResponse
 	}
 	pending.done <- reply{err: fmt.Errorf("%w: %s: %w", ended, c.address, err)}
 }

@@ -59,7 +59,7 @@ func newTestClient(t *testing.T, edit func(p *fakePeer)) (*peerClient, *[]*fakeP
 	if err := cfg.validate(); err != nil {
 		t.Fatal(err)
 	}
-	c := newPeerClient(t.Context(), cfg, &routerCounts{}, "peer")
+	c := newPeerClient(t.Context(), cfg, &routerCounters{}, "peer")
 	var peers []*fakePeer
 	c.open = func(ctx context.Context) (callStream, error) {
 		p := &fakePeer{ctx: ctx, out: make(chan []byte, 10000), respond: func(request) *response { return &response{} }}
@@ -106,7 +106,7 @@ func TestCanceledRequestIsNeverSent(t *testing.T) {
 		synctest.Wait() // the first request is being written and blocks later ones
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer cancel()
-		if _, err := c.do(ctx, request{op: opPropose, group: 2}); !errors.Is(err, errNotSent) || errors.Is(err, errLost) {
+		if _, err := c.do(ctx, request{op: opPropose, group: 2}); !errors.Is(err, errNotSent) || errors.Is(err, errNoResponse) {
 			t.Errorf("queued command: got %v, want errNotSent", err)
 		}
 		gate <- struct{}{}
@@ -127,11 +127,11 @@ func TestRequestsToSilentNodeTimeOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, peers := newTestClient(t, func(p *fakePeer) { p.respond = func(request) *response { return nil } })
 		var wg sync.WaitGroup
-		for o, want := range map[op]time.Duration{opQuery: c.cfg.SilenceTimeout, opPropose: c.cfg.AbandonTimeout, opProposeIn: c.cfg.SilenceTimeout} {
+		for o, want := range map[op]time.Duration{opQuery: c.cfg.SilenceTimeout, opPropose: c.cfg.AbandonTimeout, opProposeInTerm: c.cfg.SilenceTimeout} {
 			wg.Go(func() {
 				start := time.Now()
 				_, err := c.do(t.Context(), request{op: o})
-				if took := time.Since(start); !errors.Is(err, errLost) || took < want || took > want+c.cfg.SilenceTimeout {
+				if took := time.Since(start); !errors.Is(err, errNoResponse) || took < want || took > want+c.cfg.SilenceTimeout {
 					t.Errorf("request %d: %v after %v", o, err, took)
 				}
 			})
@@ -204,10 +204,10 @@ func TestUnacknowledgedRequestsTimeOut(t *testing.T) {
 		if c.isHung(opPropose) {
 			t.Error("a busy node is considered hung")
 		}
-		for _, o := range []op{opQuery, opProposeIn} {
+		for _, o := range []op{opQuery, opProposeInTerm} {
 			start := time.Now()
 			_, err := c.do(t.Context(), request{op: o})
-			if took := time.Since(start); !errors.Is(err, errLost) || took > c.cfg.SilenceTimeout*3/2 {
+			if took := time.Since(start); !errors.Is(err, errNoResponse) || took > c.cfg.SilenceTimeout*3/2 {
 				t.Errorf("request %d: %v after %v", o, err, took)
 			}
 			if !c.isHung(opQuery) {
@@ -228,7 +228,7 @@ func TestUnacknowledgedRequestsTimeOut(t *testing.T) {
 		}
 		synctest.Wait()
 		(*peers)[0].out <- keepaliveFrame(c.lastNumber - 1) // acknowledge only one of the two
-		if err := errors.Join(<-failed, <-failed); !errors.Is(err, errLost) || time.Since(start) > c.cfg.SilenceTimeout*3/2 {
+		if err := errors.Join(<-failed, <-failed); !errors.Is(err, errNoResponse) || time.Since(start) > c.cfg.SilenceTimeout*3/2 {
 			t.Errorf("%v after %v", err, time.Since(start))
 		}
 		close(over)
@@ -248,7 +248,7 @@ func TestBlockedWriteTimesOut(t *testing.T) {
 		}
 		for range 3 {
 			start := time.Now()
-			_, err := c.do(t.Context(), request{op: opProposeIn})
+			_, err := c.do(t.Context(), request{op: opProposeInTerm})
 			if took := time.Since(start); err == nil || took > c.cfg.SilenceTimeout*3/2 {
 				t.Errorf("%v after %v", err, took)
 			}
@@ -268,7 +268,7 @@ func TestBrokenStreamFailsRequestsAndReconnects(t *testing.T) {
 				return &response{}
 			}
 		})
-		if _, err := c.do(t.Context(), request{op: opPropose}); !errors.Is(err, errLost) {
+		if _, err := c.do(t.Context(), request{op: opPropose}); !errors.Is(err, errNoResponse) {
 			t.Errorf("%v", err)
 		}
 		if _, err := c.do(t.Context(), request{op: opQuery}); err != nil || len(*peers) != 2 {

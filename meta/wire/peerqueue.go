@@ -16,7 +16,7 @@ type peerQueue struct {
 	address    string
 	open       func(ctx context.Context, address string) (frameStream, error)
 	limits     queueLimits
-	counts     *transportCounts
+	counts     *transportCounters
 	logFailure func(address string, err error)
 
 	mu         sync.Mutex
@@ -44,14 +44,14 @@ type queueLimits struct {
 	minBackoff, maxBackoff time.Duration
 }
 
-// transportCounts holds counters shared by all queues of a Transport.
-type transportCounts struct {
+// transportCounters holds counters shared by all queues of a Transport.
+type transportCounters struct {
 	messages, frames atomic.Uint64 // number of messages and frames sent
 	dropped          atomic.Uint64 // messages dropped because the queue was full or the node unreachable
 	unroutable       atomic.Uint64 // messages for drives whose node is unknown
 }
 
-func newPeerQueue(address string, limits queueLimits, counts *transportCounts) *peerQueue {
+func newPeerQueue(address string, limits queueLimits, counts *transportCounters) *peerQueue {
 	return &peerQueue{address: address, limits: limits, counts: counts, wake: make(chan struct{}, 1)}
 }
 

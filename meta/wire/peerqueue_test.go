@@ -48,8 +48,8 @@ func (f *fakeStream) messages(t *testing.T) (out []replica.Message) {
 	return out
 }
 
-func newTestQueue(messages, bytes int) (*peerQueue, *transportCounts) {
-	counts := &transportCounts{}
+func newTestQueue(messages, bytes int) (*peerQueue, *transportCounters) {
+	counts := &transportCounters{}
 	l := newPeerQueue("peer", queueLimits{messages, bytes, time.Second, 10 * time.Millisecond, 100 * time.Millisecond}, counts)
 	l.logFailure = func(string, error) {}
 	return l, counts

@@ -27,7 +27,7 @@ type Router struct {
 	cancel context.CancelFunc
 	routes []groupRoute // indexed by group number
 	search leaderSearch
-	counts routerCounts
+	counts routerCounters
 
 	mu      sync.Mutex
 	clients map[string]*peerClient // keyed by address
@@ -99,7 +99,7 @@ func (r *Router) watchChanges() {
 		select {
 		case <-host:
 		case <-peers:
-			r.pruneRemovedNodes()
+			r.pruneStaleNodes()
 		case <-r.ctx.Done():
 			return
 		}
@@ -122,9 +122,9 @@ func (r *Router) LeaderChanged() <-chan struct{} {
 	return r.changed
 }
 
-// pruneRemovedNodes removes a leader from the cache if its node is dead or unknown. It also closes
+// pruneStaleNodes removes a leader from the cache if its node is dead or unknown. It also closes
 // idle clients for unknown nodes.
-func (r *Router) pruneRemovedNodes() {
+func (r *Router) pruneStaleNodes() {
 	known, alive := map[string]bool{}, map[string]bool{}
 	for _, n := range r.cfg.Peers.Nodes() {
 		known[n.Address] = true
@@ -261,7 +261,7 @@ func (r *Router) callLeader(ctx context.Context, req request) (response, error) 
 			break
 		}
 		one, lost := r.bindToTerm(c, req)
-		done := trace.FromContext(ctx).CallLeader(c.address)
+		done := trace.FromContext(ctx).StartLeaderCall(c.address)
 		a, err := r.do(ctx, c, one)
 		done()
 		if err == nil {
@@ -292,7 +292,7 @@ func (r *Router) bindToTerm(peer *peerClient, req request) (request, *replica.Un
 			lost.After = p.committed
 		}
 		payload := binary.LittleEndian.AppendUint64(make([]byte, 0, 8+len(req.payload)), l.term)
-		req.op, req.payload = opProposeIn, append(payload, req.payload...)
+		req.op, req.payload = opProposeInTerm, append(payload, req.payload...)
 	}
 	return req, lost
 }
@@ -303,7 +303,7 @@ func (r *Router) handleNoResponse(ctx context.Context, peer *peerClient, req *re
 	switch {
 	case errors.Is(err, replica.ErrOverloaded):
 		return replica.ErrOverloaded
-	case errors.Is(err, errLost) && !req.op.isIdempotent():
+	case errors.Is(err, errNoResponse) && !req.op.isIdempotent():
 		r.invalidateLeader(req.group, peer.address)
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -318,8 +318,7 @@ func (r *Router) handleNoResponse(ctx context.Context, peer *peerClient, req *re
 	return nil
 }
 
-// updateRoute records what a response reveals about a group: who leads it, and whether its drives
-// are full.
+// updateRoute updates a group's cached leader and full status from a response.
 func (r *Router) updateRoute(group uint32, address string, resp *response) {
 	s := &r.routes[group]
 	if resp.leaderState.term != 0 {

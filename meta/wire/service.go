@@ -39,8 +39,8 @@ type Host interface {
 	NotifyIfRemoved(ctx context.Context, isolated replica.IsolatedReplica) error
 }
 
-// maxSnapshots is the maximum number of snapshots received concurrently.
-const maxSnapshots = 4
+// maxIncomingSnapshots is the maximum number of snapshots received concurrently.
+const maxIncomingSnapshots = 4
 
 // ServiceConfig configures a Service.
 type ServiceConfig struct {
@@ -75,7 +75,7 @@ func NewService(cfg ServiceConfig) (*Service, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	return &Service{cfg: cfg, snapshots: make(chan struct{}, maxSnapshots)}, nil
+	return &Service{cfg: cfg, snapshots: make(chan struct{}, maxIncomingSnapshots)}, nil
 }
 
 // Register adds the service to a server. Only storage nodes may send messages and snapshots. Front
@@ -105,7 +105,7 @@ func (s *Service) handleMessages(_ context.Context, c *rpc.Channel) error {
 		}
 		s.cfg.Host.Deliver(msgs)
 		clear(msgs)
-		if cap(msgs) > maxRun {
+		if cap(msgs) > maxRunLen {
 			msgs = nil
 		}
 	}
@@ -134,7 +134,7 @@ func (s *Service) buildResponse(ctx context.Context, r *request, execute func(co
 	switch {
 	case err != nil:
 		s.setError(&a, err)
-	case len(payload) > maxFrame-responseOverhead-1:
+	case len(payload) > maxFrameSize-responseOverhead-1:
 		a.status, a.payload = statusError, encodeError(fmt.Errorf("wire: response of %d bytes is too large", len(payload)))
 	default:
 		a.payload = payload
@@ -154,7 +154,7 @@ func (s *Service) dispatch(ctx context.Context, r *request) ([]byte, error) {
 			return nil, err
 		}
 		return proto.Marshal(res)
-	case opProposeIn:
+	case opProposeInTerm:
 		d := newDecoder(r.payload)
 		term := d.Uint64()
 		if d.Bad || term == 0 {

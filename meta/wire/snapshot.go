@@ -77,7 +77,7 @@ func (s *Service) receiveSnapshot(ctx context.Context, stream *rpc.Stream) error
 	next := func() ([]byte, error) {
 		chunk := rpc.Bulk{Room: allocChunk}
 		got := make(chan error, 1)
-		// if the transfer stalls, this goroutine exits when the stream is closed
+		// If the transfer stalls, this goroutine exits when the stream is closed.
 		go func() { got <- stream.Recv(&chunk) }()
 		stall := time.NewTimer(snapshotStallTimeout)
 		defer stall.Stop()
@@ -100,9 +100,9 @@ func (s *Service) receiveSnapshot(ctx context.Context, stream *rpc.Stream) error
 }
 
 // allocChunk allocates a buffer for an n-byte snapshot chunk. It returns an error if n exceeds
-// maxFrame.
+// maxFrameSize.
 func allocChunk(n int) ([]byte, error) {
-	if n > maxFrame {
+	if n > maxFrameSize {
 		return nil, errMalformedFrame
 	}
 	return make([]byte, n), nil
@@ -126,7 +126,7 @@ func encodeSnapshotHeader(h *replica.SnapshotHeader) ([]byte, error) {
 }
 
 func decodeSnapshotHeader(frame []byte) (h replica.SnapshotHeader, err error) {
-	d, err := openFrame(frame)
+	d, err := newFrameDecoder(frame)
 	if err != nil {
 		return h, err
 	}

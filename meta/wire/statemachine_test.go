@@ -14,7 +14,6 @@ import (
 
 // testApply implements a state machine of registers. PutVersion sets the register named by the key
 // to the manifest's ETag. It records request IDs and counts those that are applied twice.
-
 func testApply(s fsm.Store, _ uint32, index uint64, cmd *metapb.Command) (*metapb.Result, error) {
 	if err := incrementCounter(s, "count"); err != nil {
 		return nil, err

@@ -17,11 +17,11 @@ const (
 	methodSnapshot  = "Send"
 )
 
-// frameChannel is an rpc.Channel that rejects incoming frames larger than maxFrame.
+// frameChannel is an rpc.Channel that rejects incoming frames larger than maxFrameSize.
 type frameChannel struct{ *rpc.Channel }
 
 // Recv returns the next frame, which is valid until the next call to Recv.
-func (f frameChannel) Recv() ([]byte, error) { return f.Channel.Recv(maxFrame) }
+func (f frameChannel) Recv() ([]byte, error) { return f.Channel.Recv(maxFrameSize) }
 
 // sendOnlyChannel is a channel on which the peer sends nothing except the reason for closing it.
 type sendOnlyChannel struct {
@@ -30,9 +30,9 @@ type sendOnlyChannel struct {
 }
 
 // Send writes a frame. If the peer has closed the channel, it returns the peer's reason.
-func (o *sendOnlyChannel) Send(frame []byte) error {
-	err := o.Channel.Send(frame)
-	if closeErr := o.closeErr.Load(); err != nil && closeErr != nil {
+func (c *sendOnlyChannel) Send(frame []byte) error {
+	err := c.Channel.Send(frame)
+	if closeErr := c.closeErr.Load(); err != nil && closeErr != nil {
 		return *closeErr
 	}
 	return err

@@ -19,7 +19,7 @@ type Transport struct {
 	startMu    sync.Mutex
 	active     sync.WaitGroup
 	logLimiter logLimiter
-	counts     transportCounts
+	counts     transportCounters
 }
 
 // NewTransport returns a Transport for cfg.

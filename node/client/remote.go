@@ -21,7 +21,8 @@ import (
 type Remote struct {
 	cfg  Config
 	conn grpc.ClientConnInterface // used for all calls except block transfers
-	// Background work has separate slots, because it waits on a busy drive and would block clients.
+	// Background work has separate slots. It can wait a long time for a busy drive, and would
+	// otherwise block client requests.
 	client, background transferSlots
 	status             atomic.Pointer[node.Status]
 	hasStatus          atomic.Bool // whether SetStatus has been called
@@ -100,8 +101,8 @@ func (r *Remote) shardRequest(s node.Shard) *nodepb.ShardRequest {
 	return &nodepb.ShardRequest{Drive: r.cfg.Drive[:], Shard: messages.FromShard(s)}
 }
 
-// decodeSpec converts a spec received from the peer. An invalid spec is the peer's fault, so it is
-// reported as kind.Unavailable.
+// decodeSpec converts a spec received from the peer. An invalid spec indicates a faulty peer, so it
+// is reported as kind.Unavailable.
 func (r *Remote) decodeSpec(msg *nodepb.Spec) (node.Spec, error) {
 	s, err := messages.ToSpec(msg)
 	if err != nil {

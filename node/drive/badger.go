@@ -198,9 +198,8 @@ func dropMemtables(dir string) error {
 // isSystemError reports whether err was caused by the operating system rather than by corruption.
 // After a system error, the database may still be intact.
 //
-// Badger converts wrapped errors to strings, so the error text is checked too. The messages for
-// ENOENT and EINVAL are ignored there, because a missing or truncated file also causes those
-// errors.
+// Badger converts wrapped errors to strings, so the error text is checked too. That check ignores
+// ENOENT and EINVAL, because a missing or truncated file also causes those errors.
 func isSystemError(err error) bool {
 	var errno syscall.Errno
 	if errors.As(err, &errno) {

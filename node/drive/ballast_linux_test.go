@@ -112,7 +112,7 @@ func TestCloseReturnsWhileCompactionWaitsForQuota(t *testing.T) {
 	for range d.db.Badger().Opts().NumLevelZeroTables {
 		check(t, d.db.FillMemtable())
 	}
-	pollUntil(t, "a compaction waits", func() bool { return d.ballast.Blocked() != nil })
+	pollUntil(t, "a compaction waits", func() bool { return d.ballast.BlockedErr() != nil })
 
 	err := d.Close()
 	if !errors.Is(err, ErrStillOpen) || !kind.Is(err, kind.Full) {

@@ -45,7 +45,7 @@ func btrfsIoctl(path string, request uintptr, arg unsafe.Pointer) error {
 // the space of deleted files only when it commits, which by default happens every 30 seconds.
 func startBtrfsCommit(path string) {
 	var transaction uint64
-	// on failure, the periodic commit still happens
+	// If this fails, the periodic commit still happens.
 	_ = btrfsIoctl(path, btrfsStartSync, unsafe.Pointer(&transaction))
 }
 
@@ -63,7 +63,7 @@ func commitBtrfsQuota(path, qgroup string) {
 	}
 	var transaction uint64
 	if btrfsIoctl(path, btrfsStartSync, unsafe.Pointer(&transaction)) == nil {
-		// a disk failure will surface on the next write
+		// A disk failure will be reported by the next write.
 		_ = btrfsIoctl(path, btrfsWaitSync, unsafe.Pointer(&transaction))
 	}
 }

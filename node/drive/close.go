@@ -63,7 +63,7 @@ func (d *Drive) closeWithTimeout() error {
 		case <-poll.C:
 			// Stop waiting if a compaction is blocked for lack of space. Badger waits for its
 			// compactions on close, and they cannot be canceled.
-			if err := d.ballast.Blocked(); err != nil {
+			if err := d.ballast.BlockedErr(); err != nil {
 				return errors.Join(ErrStillOpen, err)
 			}
 		case <-late:

@@ -82,7 +82,8 @@ type Config struct {
 	// MemTableBytes is the minimum size of Badger's memtables. A memtable is only flushed once it
 	// is full. The default is 16 MiB.
 	MemTableBytes int64
-	// Rotational treats the drive as a hard disk even if the operating system does not report one.
+	// Rotational forces the drive to be treated as a hard disk, regardless of the disk type that
+	// the operating system reports.
 	Rotational bool
 	// FS is the file system used for everything except Badger. The default is vfs.OS.
 	FS vfs.FS
@@ -162,7 +163,7 @@ type Drive struct {
 	gc             collector
 	deferred       deferredWork
 	pendingCommits pendingCommits
-	scrub          scrubPacing
+	scrub          scrubState
 	background     *backgroundGate // nil unless the disk is rotational
 	prefetchTurn   chan struct{}   // semaphore held during Prefetch
 
@@ -243,7 +244,7 @@ func (d *Drive) open(ctx context.Context) error {
 	if err := d.recordDirIdentity(); err != nil {
 		return err
 	}
-	if d.cfg.adaptToDisk(); d.cfg.Rotational {
+	if d.cfg.applyDiskDefaults(); d.cfg.Rotational {
 		d.background = newBackgroundGate()
 	}
 	if err := d.space.init(d.cfg); err != nil {
@@ -317,10 +318,10 @@ func (d *Drive) Rotational() bool { return d.cfg.Rotational }
 // WasCleanShutdown reports whether the drive was closed cleanly before this Open.
 func (d *Drive) WasCleanShutdown() bool { return d.clean }
 
-// Fresh reports whether Open created a new database, because the drive is new or its database was
-// missing or unusable. In that case the shard index has been rebuilt, but the state of the replicas
-// is lost.
-func (d *Drive) Fresh() bool { return d.fresh }
+// HasNewDatabase reports whether Open created a new database, because the drive is new or its
+// database was missing or unusable. In that case the shard index has been rebuilt, but the state of
+// the replicas is lost.
+func (d *Drive) HasNewDatabase() bool { return d.fresh }
 
 // Segment settings for the Raft log. That log is truncated after every memtable flush, so it
 // shrinks as fast as it grows. Its segments are small so that they can be freed sooner, and reusing

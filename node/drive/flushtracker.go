@@ -29,8 +29,8 @@ const (
 	// maxReplayBytes is the approximate limit on how much of the shard log must be replayed after a
 	// crash. At 500 MB/s, that takes a few seconds.
 	maxReplayBytes = 1 << 30
-	// replayCheckInterval is how often maxReplayBytes is checked, measured in bytes written to the
-	// log.
+	// replayCheckInterval is the number of bytes written to the log between checks of
+	// maxReplayBytes.
 	replayCheckInterval = 128 << 20
 )
 

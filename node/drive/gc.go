@@ -188,7 +188,7 @@ func (d *Drive) collectSegment(ctx context.Context, c gcCandidate) error {
 		return err
 	}
 	delete(d.gc.corrupt, c.ID)
-	d.index.RetainSegments(func(segment uint64) bool { return segment != c.ID })
+	d.index.PruneSegmentStats(func(segment uint64) bool { return segment != c.ID })
 	d.log.Debug("collected a segment of the shard log", "segment", c.ID, "bytes", c.Bytes, "copied", c.liveBytes())
 	return nil
 }

@@ -17,8 +17,8 @@ import (
 const (
 	// FormatVersion is the format version of a new drive.
 	FormatVersion = 1
-	// raisedFormatVersion is the version that RaiseFormat writes, and the newest that this program
-	// can read. It has the same layout as FormatVersion.
+	// raisedFormatVersion is the version that RaiseFormat writes, and the newest version that this
+	// release can read. Its on-disk layout is the same as in FormatVersion.
 	raisedFormatVersion = 2
 )
 
@@ -111,8 +111,8 @@ func (d *Drive) RaiseFormat() error {
 	return d.writeFile(identityName, append(b, '\n'))
 }
 
-// startName is the name of the file that the server writes to this drive each time it starts.
-const startName = "start.json"
+// startFileName is the name of the file that the server writes to this drive each time it starts.
+const startFileName = "start.json"
 
 // IsAllowedBeforeFormat reports whether a file with this name may be present in a directory that is
 // about to be formatted as a drive.
@@ -124,15 +124,16 @@ func IsAllowedBeforeFormat(name string) bool {
 	case "node.json", "node.json.new", "forming.json", "forming.json.new", "keyring.json", "keyring.json.new":
 	case "generated.secret", "generated.secret.new":
 	case "certs": // the container image keeps certificates in /data/certs, and /data may be the drive
-	case startName, startName + ".new": // left if the drive was removed while the server was recording its start
+	case startFileName, startFileName + ".new": // left if the drive was removed while the server was recording its start
 	default:
 		return isSystemEntry(name)
 	}
 	return true
 }
 
-// isSystemEntry reports whether file systems, NAS systems, file managers or Git users put an entry
-// with this name into a directory that is otherwise empty.
+// isSystemEntry reports whether name is a housekeeping file or directory, such as lost+found or
+// .DS_Store. File systems, NAS devices, file managers and Git users create such entries in
+// directories that are otherwise empty.
 func isSystemEntry(name string) bool {
 	switch name {
 	case "lost+found", ".zfs", ".snapshot", ".snapshots", "~snapshot", ".snap": // file systems, NetApp
@@ -164,7 +165,7 @@ func (d *Drive) format() (Identity, error) {
 	}
 	// Remove any start.json left by an earlier drive. It would make the new drive look as if it had
 	// been restored from a backup. Writing drive.json also makes the removal durable.
-	if err := d.cfg.FS.Remove(filepath.Join(d.cfg.Path, startName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := d.cfg.FS.Remove(filepath.Join(d.cfg.Path, startFileName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return Identity{}, fmt.Errorf("drive: format %s: %w", d.cfg.Path, err)
 	}
 	driveID := d.cfg.ID

@@ -26,7 +26,7 @@ const (
 // process.
 func (s *spaceTracker) limitByInodes(freeBytes int64) (limitedBytes int64, freeInodes uint64) {
 	var st unix.Statfs_t
-	// Files is 0 if the file system allocates inodes on demand
+	// Files is 0 if the file system allocates inodes on demand.
 	if err := unix.Statfs(s.path, &st); err != nil || st.Files == 0 {
 		return freeBytes, 0
 	}

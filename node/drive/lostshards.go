@@ -9,9 +9,9 @@ import (
 	"holdfast/node/drive/log"
 )
 
-// A drive that has lost part of its shard log does not know which shards were affected. Finding out
-// requires a scrub of all groups, which takes hours. The lost-shards file therefore records which
-// losses still need a scrub.
+// If part of the shard log is lost, the drive cannot determine which shards were affected.
+// Identifying them requires a scrub of all groups, which takes hours. The lost-shards file
+// therefore records which losses still need a scrub.
 //
 // Open alone cannot provide this information. It detects most losses only once, because the index
 // then advances past them. It detects a loss in the last segment on every start, even after a

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// maxPrefetchBytes is the most that one call of Prefetch reads. It limits the time for which
-	// the call occupies the disk, and the amount of other data that it evicts from the cache.
+	// maxPrefetchBytes is the maximum number of bytes that one call to Prefetch reads. It limits
+	// how long the call occupies the disk and how much other data it evicts from the page cache.
 	maxPrefetchBytes = 64 << 20
 	// maxPrefetchRun is the maximum size of one read from the shard log.
 	maxPrefetchRun = 1 << 20
@@ -24,8 +24,8 @@ const (
 	maxPrefetchGap = 4096
 )
 
-// Prefetch implements node.Drive. Calls take turns, because concurrent calls would make the disk
-// seek between them.
+// Prefetch implements node.Drive. Calls are serialized, because concurrent calls would cause extra
+// disk seeks.
 func (d *Drive) Prefetch(ctx context.Context, shards []node.Shard) error {
 	select {
 	case d.prefetchTurn <- struct{}{}:
@@ -85,7 +85,7 @@ func leadingRun(entries []index.Entry, maxBytes, maxGap int64) []index.Entry {
 func recordEnd(e index.Entry) int64 { return e.Location.Offset + int64(e.Bytes) }
 
 // prefetchRegion reads one blob file, or the given records from one region of the log. It ignores
-// read errors, which the reads that follow will encounter and report.
+// read errors, because they are reported when the shards are read later.
 func (d *Drive) prefetchRegion(region []index.Entry, pace vfs.Pacer) error {
 	if err := d.beginOp(); err != nil {
 		return err
@@ -95,7 +95,7 @@ func (d *Drive) prefetchRegion(region []index.Entry, pace vfs.Pacer) error {
 		_ = d.blobs.Verify(e.Blob, e.Spec, nil, pace)
 		return nil
 	}
-	// Request all runs before waiting for the first, so that the disk passes over the region once.
+	// Start the read-ahead for all runs first, so that the disk reads the region in one pass.
 	var runs [][]index.Entry
 	for len(region) > 0 {
 		run := leadingRun(region, maxPrefetchRun, maxPrefetchGap)
@@ -110,7 +110,8 @@ func (d *Drive) prefetchRegion(region []index.Entry, pace vfs.Pacer) error {
 	return nil
 }
 
-// runPayloadSize returns the distance from the start of a run's first payload to the end of its last.
+// runPayloadSize returns the number of bytes from the start of the first record's payload to the
+// end of the last record's payload.
 func runPayloadSize(run []index.Entry) int {
 	last := run[len(run)-1]
 	return int(last.Location.Offset-run[0].Location.Offset) + logPayloadSize(last.Spec)

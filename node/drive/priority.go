@@ -11,24 +11,24 @@ import (
 )
 
 const (
-	// clientWindow is how long a disk counts as busy after a client request.
-	clientWindow = time.Second
-	// restFactor is the time for which background work leaves a busy disk to the clients after each
-	// call, as a multiple of the call's duration. Background work thus gets a quarter of the time.
-	restFactor = 3
-	// maxYield is the longest time that a background call waits for its turn. A copy waits on both
-	// drives, and must still reach the minimum transfer rate of 256 KiB per second. The limit also
-	// keeps one hung call from blocking all others.
-	maxYield = 250 * time.Millisecond
-	// idleLookahead is how far a background scan reads ahead while no client uses the disk. The
-	// disk then keeps working while the data is verified.
+	// clientActivityWindow is how long a disk counts as busy after a client request.
+	clientActivityWindow = time.Second
+	// pauseFactor sets how long background work pauses after each call while the disk is busy, as a
+	// multiple of the call's duration. Background work thus gets a quarter of the disk's time.
+	pauseFactor = 3
+	// maxBackgroundWait is the maximum time that a background call waits for its turn. A shard copy
+	// waits on both the source and the destination drive, and must still reach the minimum transfer
+	// rate of 256 KiB per second. The limit also keeps one hung call from blocking all others.
+	maxBackgroundWait = 250 * time.Millisecond
+	// idleLookahead is the number of bytes that a background scan reads ahead while no client is
+	// using the disk. Reading ahead lets disk I/O overlap with verification.
 	idleLookahead = 4 << 20
 )
 
 // backgroundGate makes background work yield to clients. A hard disk serves one request at a time,
 // so each queued background request delays a client by a seek and a transfer. While clients are
-// using the disk, the gate admits one background call at a time and rests after each. A nil gate
-// admits everything.
+// using the disk, the gate admits one background call at a time and pauses after each call. A nil
+// gate admits all calls immediately.
 type backgroundGate struct {
 	created    time.Time
 	busyUntil  atomic.Int64  // end of the client window, as a duration since created
@@ -46,20 +46,21 @@ type diskTurn struct {
 	began time.Time
 }
 
-// begin records a client request, or waits until a background call may proceed. The caller must end
-// the returned turn.
+// begin starts a turn on the disk. For a client request, it marks the disk as busy and returns
+// immediately. For a background call, it waits until the call may proceed. The caller must call end
+// on the result.
 func (g *backgroundGate) begin(ctx context.Context) diskTurn {
 	if g == nil {
 		return diskTurn{}
 	}
 	if !node.IsBackground(ctx) {
-		g.busyUntil.Store(int64(time.Since(g.created) + clientWindow))
+		g.busyUntil.Store(int64(time.Since(g.created) + clientActivityWindow))
 		return diskTurn{}
 	}
 	if !g.isBusy() {
 		return diskTurn{}
 	}
-	ctx, cancel := context.WithTimeout(ctx, maxYield)
+	ctx, cancel := context.WithTimeout(ctx, maxBackgroundWait)
 	defer cancel()
 	select {
 	case g.slot <- struct{}{}:
@@ -85,12 +86,13 @@ func (g *backgroundGate) lookahead() int64 {
 
 func (t diskTurn) end() {
 	if t.gate != nil {
-		t.gate.restsUntil = time.Now().Add(restFactor * time.Since(t.began))
+		t.gate.restsUntil = time.Now().Add(pauseFactor * time.Since(t.began))
 		<-t.gate.slot
 	}
 }
 
-// run calls fn with a turn. During a long read, fn calls the pacer to let clients in.
+// run calls fn between begin and end. During a long read, fn should call the pacer periodically to
+// yield to client requests.
 func (g *backgroundGate) run(ctx context.Context, fn func(vfs.Pacer) error) error {
 	turn := g.begin(ctx)
 	defer func() { turn.end() }()

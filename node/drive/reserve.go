@@ -16,8 +16,8 @@ import (
 // Badger may be writing. The drive is reopened once the reserve is free again.
 
 const (
-	// minFreeDivisor requires half of the reserve to stay free, so that Badger can write its
-	// tables.
+	// minFreeDivisor sets the minimum free space to half of the reserve. Badger needs that space to
+	// write its tables.
 	minFreeDivisor = 2
 	// compactionReserveDivisor makes compactions leave a quarter of the reserve free.
 	compactionReserveDivisor = 4

@@ -10,14 +10,14 @@ import (
 	"holdfast/node/drive/shard"
 )
 
-// rotationalBlobBytes is the default for Config.BlobBytes on a hard disk. A blob file costs two more
-// seeks to write than a log record, and one more to read. Below this size, that takes longer than
-// the copying that garbage collection of the log needs.
+// rotationalBlobBytes is the default for Config.BlobBytes on a hard disk. Compared with a log
+// record, a blob file takes two more seeks to write and one more to read. For smaller shards, these
+// seeks cost more than copying the shard when the log is garbage collected.
 const rotationalBlobBytes = 1 << 20
 
-// adaptToDisk detects a hard disk, and fills in the defaults that depend on the kind of disk. The
-// drive's directory must exist.
-func (c *Config) adaptToDisk() {
+// applyDiskDefaults detects whether the drive is on a hard disk, and sets the defaults that depend
+// on the disk type. The drive's directory must exist.
+func (c *Config) applyDiskDefaults() {
 	c.Rotational = c.Rotational || sysinfo.LocateDisk(c.Path).Rotational
 	if c.Rotational {
 		c.BlobBytes = cmp.Or(c.BlobBytes, rotationalBlobBytes)
@@ -25,9 +25,9 @@ func (c *Config) adaptToDisk() {
 	c.BlobBytes = cmp.Or(c.BlobBytes, defaultBlobBytes)
 }
 
-// readAhead starts loading block n of a shard from a hard disk, along with later blocks that the
-// caller has announced with node.WithReadEnd. This replaces the kernel's read-ahead, which takes
-// several seeks to speed up in a blob file, and loads unrelated shards from the log.
+// readAhead starts loading block n of a shard from a hard disk, along with the later blocks that
+// the caller has requested with node.WithReadEnd. It replaces the kernel's read-ahead, which ramps
+// up over several seeks in a blob file, and loads unrelated shards from the log.
 func (d *Drive) readAhead(ctx context.Context, e index.Entry, n int) {
 	if !d.cfg.Rotational {
 		return

@@ -21,20 +21,20 @@ import (
 )
 
 const (
-	// maxStepBytes is the amount of data after which a scrub step ends. A step seeks between the
-	// log and the blob files, which takes a small fraction of the time needed to read this much.
+	// maxStepBytes is the number of bytes after which a scrub step ends. It is large enough that
+	// seeks between the log and the blob files take only a small fraction of a step's time.
 	maxStepBytes = 32 << 20
-	// maxStepShards is the number of digests that a step writes or examines. They must fit in one
-	// transaction, even with the smallest memtable.
+	// maxStepShards is the maximum number of digests that a step writes or examines. That many
+	// digests must fit in one transaction, even with the smallest memtable.
 	maxStepShards = 1024
-	// busyStepWait is how long a caller should wait if another caller is running a step.
-	busyStepWait = 100 * time.Millisecond
+	// stepRetryDelay is how long a caller should wait if another caller is running a step.
+	stepRetryDelay = 100 * time.Millisecond
 )
 
 var _ node.Scrubber = (*Drive)(nil)
 
-// scrubPacing holds the state of the scrub that is not stored in the index.
-type scrubPacing struct {
+// scrubState holds the in-memory state of the scrub. The persistent state is in the index.
+type scrubState struct {
 	mu        sync.Mutex // held during a step
 	lastStart time.Time  // when the last step started
 	lastBytes int64      // how much the last step read
@@ -44,8 +44,8 @@ type scrubPacing struct {
 // errStepFull stops the scan of the log when a step has collected enough work.
 var errStepFull = errors.New("drive: scrub step reached its work limit")
 
-// ScrubStep implements node.Scrubber. It reads the shard log from front to back, and the blob files
-// in the order of their records. A full drive returns kind.Full, because it cannot store digests.
+// ScrubStep implements node.Scrubber. It reads the shard log sequentially, and the blob files in
+// the order of their records. It returns kind.Full if the drive is too full to store digests.
 func (d *Drive) ScrubStep(ctx context.Context, req node.ScrubRequest) (node.ScrubStep, error) {
 	if err := d.beginOp(); err != nil {
 		return node.ScrubStep{}, err
@@ -53,7 +53,7 @@ func (d *Drive) ScrubStep(ctx context.Context, req node.ScrubRequest) (node.Scru
 	defer d.endOp()
 	s := &d.scrub
 	if !s.mu.TryLock() {
-		return node.ScrubStep{Pass: req.Pass, Wait: busyStepWait}, nil
+		return node.ScrubStep{Pass: req.Pass, Wait: stepRetryDelay}, nil
 	}
 	defer s.mu.Unlock()
 	pass, err := d.index.Pass()
@@ -70,7 +70,7 @@ func (d *Drive) ScrubStep(ctx context.Context, req node.ScrubRequest) (node.Scru
 	if want <= pass.Completed {
 		return node.ScrubStep{Pass: want, Complete: true, Fraction: 1}, nil
 	}
-	if d.space.readOnly() || d.ballast.Limited() != nil {
+	if d.space.readOnly() || d.ballast.LimitErr() != nil {
 		return node.ScrubStep{}, kind.New(kind.Full, "drive %s is too full to store scrub results", d.ID())
 	}
 	step := node.ScrubStep{Pass: want}
@@ -87,7 +87,7 @@ func (d *Drive) ScrubStep(ctx context.Context, req node.ScrubRequest) (node.Scru
 			pass.Completed = pass.Number
 		}
 	case s.delay(req.BytesPerSecond) > 0:
-		step.Fraction, step.Wait = d.passFraction(pass), s.delay(req.BytesPerSecond)
+		step.Fraction, step.Wait = d.passProgress(pass), s.delay(req.BytesPerSecond)
 		return step, nil
 	default:
 		v := stepVerifier{d: d, pass: &pass, budget: min(maxStepBytes, max(1, req.BytesPerSecond))}
@@ -102,17 +102,18 @@ func (d *Drive) ScrubStep(ctx context.Context, req node.ScrubRequest) (node.Scru
 	if err := d.index.SavePass(pass, digests); err != nil {
 		return step, d.failUnlessFull(err)
 	}
-	step.Complete, step.Fraction = want <= pass.Completed, d.passFraction(pass)
+	step.Complete, step.Fraction = want <= pass.Completed, d.passProgress(pass)
 	return step, nil
 }
 
 // delay returns the time until the next step may start at the given rate.
-func (s *scrubPacing) delay(bytesPerSecond int64) time.Duration {
+func (s *scrubState) delay(bytesPerSecond int64) time.Duration {
 	period := float64(s.lastBytes) / float64(max(1, bytesPerSecond)) * float64(time.Second)
 	return time.Until(s.lastStart.Add(time.Duration(period)))
 }
 
-// failUnlessFull handles an error from a write to the database that the drive can do without.
+// failUnlessFull handles an error from a nonessential database write. It returns kind.Full if the
+// drive is out of space. Any other error takes the drive offline.
 func (d *Drive) failUnlessFull(err error) error {
 	if isOutOfSpace(err) {
 		return kind.Wrap(kind.Full, err, "drive %s is full", d.ID())
@@ -129,12 +130,13 @@ func (d *Drive) shardLogEnd() log.Pos {
 	return log.Pos{Segment: last.ID, Offset: last.Bytes}
 }
 
-func (d *Drive) passFraction(p index.Pass) float64 {
+func (d *Drive) passProgress(p index.Pass) float64 {
 	return min(1, float64(p.Shards)/float64(max(1, d.index.ShardCount())))
 }
 
-// stepVerifier verifies the shards of one step. It does not check whether the records are live,
-// because each lookup in the index could cost a seek. Digests ignores the results for dead records.
+// stepVerifier verifies the shards of one scrub step. It does not check whether the records are
+// live, because each index lookup could cost a seek. Drive.Digests later ignores the results for
+// dead records.
 type stepVerifier struct {
 	d      *Drive
 	pass   *index.Pass
@@ -146,7 +148,7 @@ type stepVerifier struct {
 	corrupt []node.Shard
 }
 
-// run verifies the records from pass.Next on, within one segment, and advances pass.Next.
+// run verifies records in one segment, starting at pass.Next, and advances pass.Next.
 func (v *stepVerifier) run(ctx context.Context, pace vfs.Pacer) error {
 	if err := v.scanLog(ctx, pace); err != nil {
 		return err
@@ -157,7 +159,7 @@ func (v *stepVerifier) run(ctx context.Context, pace vfs.Pacer) error {
 			return kind.Wrap(kind.Canceled, ctx.Err(), "drive: scrub")
 		}
 		sum := newScrubSketch(op.Shard.Shard)
-		if err := v.record(op, sum, v.d.blobs.Verify(op.Shard.Blob, op.Shard.Spec, sum, pace)); err != nil {
+		if err := v.recordResult(op, sum, v.d.blobs.Verify(op.Shard.Blob, op.Shard.Spec, sum, pace)); err != nil {
 			return err
 		}
 	}
@@ -198,7 +200,8 @@ func (v *stepVerifier) scanLog(ctx context.Context, pace vfs.Pacer) error {
 	return nil
 }
 
-// visitRecord verifies a shard that is stored in its record, or defers a shard in a blob file.
+// visitRecord verifies a shard that is stored inline in its log record. A shard in a blob file is
+// queued for later verification.
 func (v *stepVerifier) visitRecord(pos log.Pos, recordKind uint8, payload []byte) error {
 	v.bytes += log.RecordSize(len(payload))
 	if recordKind != kindShard {
@@ -210,15 +213,16 @@ func (v *stepVerifier) visitRecord(pos log.Pos, recordKind uint8, payload []byte
 		return nil //nolint:nilerr // the shard gets no digest, so it is checked separately
 	case op.Shard.Blob == 0:
 		sum := newScrubSketch(op.Shard.Shard)
-		return v.record(op, sum, verifyLogBlocks(op.Shard.Spec, payload, sum))
+		return v.recordResult(op, sum, verifyLogBlocks(op.Shard.Spec, payload, sum))
 	}
 	v.blobs = append(v.blobs, op)
 	v.bytes += int64(op.Shard.Length)
 	return nil
 }
 
-// record handles the result of verifying a shard. It returns errors other than corruption.
-func (v *stepVerifier) record(op index.Op, sum *sketch.Sketch, verifyErr error) error {
+// recordResult records the result of verifying a shard. It returns verifyErr unless that error
+// indicates a corrupt shard or a missing blob file.
+func (v *stepVerifier) recordResult(op index.Op, sum *sketch.Sketch, verifyErr error) error {
 	s := op.Shard.Shard
 	switch {
 	case verifyErr == nil:
@@ -239,8 +243,9 @@ func (v *stepVerifier) record(op index.Op, sum *sketch.Sketch, verifyErr error) 
 	return nil
 }
 
-// newScrubSketch returns the sketch from which the digest of a shard is computed. Its seed is the
-// random end of the data ID, so that all drives use the same weights without having to agree.
+// newScrubSketch returns an empty sketch for computing a shard's digest. The seed is the last eight
+// bytes of the data ID, which are random. All drives thus use the same weights without
+// coordination.
 func newScrubSketch(s node.Shard) *sketch.Sketch {
 	return sketch.New(binary.BigEndian.Uint64(s.Data[len(s.Data)-8:]))
 }

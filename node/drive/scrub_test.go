@@ -261,7 +261,7 @@ func TestBackgroundWorkYieldsOnlyWhileClientsAreActive(t *testing.T) {
 			t.Errorf("without clients: took %s", got)
 		}
 		g.begin(context.Background()).end()
-		if got, want := work(), (workers*calls*(1+restFactor)-restFactor)*callTime; got != want {
+		if got, want := work(), (workers*calls*(1+pauseFactor)-pauseFactor)*callTime; got != want {
 			t.Errorf("with clients: took %s, want %s", got, want)
 		}
 		g.begin(context.Background()).end()
@@ -269,8 +269,8 @@ func TestBackgroundWorkYieldsOnlyWhileClientsAreActive(t *testing.T) {
 		start := time.Now()
 		g.begin(context.Background()).end()
 		g.begin(node.Background(t.Context())).end()
-		if got := time.Since(start); got != maxYield {
-			t.Errorf("behind a hung call: waited %s, want %s", got, maxYield)
+		if got := time.Since(start); got != maxBackgroundWait {
+			t.Errorf("behind a hung call: waited %s, want %s", got, maxBackgroundWait)
 		}
 	})
 }

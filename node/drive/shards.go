@@ -96,7 +96,7 @@ func (d *Drive) dropMissingSegments() {
 	for _, s := range d.shard.Segments() {
 		exists[s.ID] = true
 	}
-	if lost := d.index.RetainSegments(func(segment uint64) bool { return exists[segment] }); len(lost) > 0 {
+	if lost := d.index.PruneSegmentStats(func(segment uint64) bool { return exists[segment] }); len(lost) > 0 {
 		d.recordShardLoss()
 		d.log.Error("shard log files are missing; affected shards will be rebuilt from other drives", "segments", lost)
 	}
@@ -316,7 +316,7 @@ func (d *Drive) Status() node.Status {
 	if s.ReadOnly {
 		s.Reason = fmt.Sprintf("%s, %s are reserved; new shards will be accepted again at %s free", d.space.formatFree(), quantity.FormatBytes(d.space.reserve), quantity.FormatBytes(d.space.resumeThreshold()))
 	}
-	if err := d.ballast.Limited(); err != nil {
+	if err := d.ballast.LimitErr(); err != nil {
 		s.ReadOnly, s.Reason = true, err.Error()
 	}
 	err := d.Failed()

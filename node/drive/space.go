@@ -182,7 +182,7 @@ func (s *spaceTracker) readOnly() bool {
 // ReadOnly reports whether only reserved space is left. If so, the drive's other users, such as
 // group replicas, must accept only operations that free space. The call is cheap, but its result
 // may be up to a second old.
-func (d *Drive) ReadOnly() bool { return d.space.readOnly() || d.ballast.Limited() != nil }
+func (d *Drive) ReadOnly() bool { return d.space.readOnly() || d.ballast.LimitErr() != nil }
 
 // allocate sets aside n bytes for a shard until they are written or released. It returns kind.Full
 // if there is not enough space.

@@ -16,16 +16,17 @@ import (
 )
 
 const (
-	// scratchName is the name that the file of a speed test has between its creation and its
-	// removal, which follows immediately.
+	// scratchName is the name of the temporary file for a speed test. The file is unlinked
+	// immediately after it is created.
 	scratchName = "speedtest.tmp"
-	// maxScratchBytes limits the size of that file. Writes wrap around at the limit.
+	// maxScratchBytes is the maximum size of the temporary file. Writes wrap around at this offset.
 	maxScratchBytes = 128 << 20
-	// scratchBlockBytes is the size of each sequential read and write, which is about a shard block.
+	// scratchBlockBytes is the size of each sequential read and write. It is close to the size of a
+	// shard block.
 	scratchBlockBytes = 1 << 20
-	// scratchSyncBytes is the amount written between syncs. It limits the time of the last sync.
+	// scratchSyncBytes is the number of bytes written between syncs. It keeps the final sync short.
 	scratchSyncBytes = 8 << 20
-	// maxSyncSamples is enough for a stable median.
+	// maxSyncSamples is the maximum number of syncs to time. This is enough for a stable median.
 	maxSyncSamples = 200
 )
 
@@ -38,9 +39,9 @@ type Speed struct {
 	Sync time.Duration
 }
 
-// MeasureSpeed measures the drive for about the given duration. It uses a file without a name, so
-// the operating system frees the space even if the process is killed. It returns kind.Full rather
-// than let the free space fall below twice the reserve. Errors do not take the drive offline.
+// MeasureSpeed benchmarks the drive for about the given duration. It uses an unlinked file, so the
+// operating system frees the space even if the process is killed. It returns kind.Full if the test
+// would reduce the free space below twice the reserve. Errors do not take the drive offline.
 func (d *Drive) MeasureSpeed(ctx context.Context, duration time.Duration) (speed Speed, err error) {
 	s := scratchFile{drive: d, block: buffer.New(scratchBlockBytes)[:scratchBlockBytes]}
 	rand.Read(s.block) // incompressible
@@ -92,7 +93,8 @@ func (s *scratchFile) open() (err error) {
 	return nil
 }
 
-// checkSpace returns an error unless n more bytes leave twice the reserve free.
+// checkSpace returns an error if writing n more bytes would reduce the free space below twice the
+// reserve.
 func (s *scratchFile) checkSpace(n int64) error {
 	free, err := s.drive.space.freeBytes(spaceCheckMaxAge)
 	if err == nil && free-n < 2*s.drive.space.reserve {
@@ -101,7 +103,7 @@ func (s *scratchFile) checkSpace(n int64) error {
 	return err
 }
 
-// repeat calls op at least once, and then until the duration has passed or op returns false.
+// repeat calls op until the duration has passed or op returns false. It calls op at least once.
 func (s *scratchFile) repeat(ctx context.Context, duration time.Duration, op func() (more bool, err error)) error {
 	for start := time.Now(); ; {
 		if err := ctx.Err(); err != nil {

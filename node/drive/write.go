@@ -27,7 +27,7 @@ func (d *Drive) Create(ctx context.Context, spec node.Spec) (node.Writer, error)
 	if err := d.index.WaitForCapacity(ctx); err != nil {
 		return nil, d.classifyError(err)
 	}
-	if err := d.ballast.Limited(); err != nil {
+	if err := d.ballast.LimitErr(); err != nil {
 		return nil, d.classifyError(err)
 	}
 	size := blob.Size(spec)
@@ -58,8 +58,8 @@ type writer struct {
 	allocated int64 // bytes set aside by spaceTracker.allocate that have not been written yet
 }
 
-// recordWritten records that n bytes have been written, counting no more than were set aside for
-// the shard.
+// recordWritten records that n bytes have been written. The total is capped at the space that was
+// set aside for the shard.
 func (w *writer) recordWritten(n int64) {
 	n = min(n, w.allocated)
 	w.allocated -= n

@@ -1,5 +1,5 @@
-// Package messages holds what node/client and node/server have in common: the RPC method names, and
-// conversions between shard types and protobuf messages. The messages are documented in
+// Package messages contains the definitions shared by node/client and node/server: the RPC method
+// names, and conversions between shard types and protobuf messages. The messages are documented in
 // proto/nodepb.
 package messages
 

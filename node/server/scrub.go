@@ -10,7 +10,7 @@ import (
 	"holdfast/proto/nodepb"
 )
 
-// withScrubber is like do, for the methods of node.Scrubber.
+// withScrubber is like do, but passes the drive to fn as a node.Scrubber.
 func (g *driveGate) withScrubber(ctx context.Context, fn func(node.Scrubber) error) error {
 	return g.do(ctx, func(d node.Drive) error {
 		s, ok := d.(node.Scrubber)
@@ -66,7 +66,7 @@ func (s *Server) digests(ctx context.Context, req *nodepb.DigestsRequest) (*node
 	return a, nil
 }
 
-// requestContext returns ctx, marked as background work if the request was.
+// requestContext returns ctx, marked as background work if background is true.
 func requestContext(ctx context.Context, background bool) context.Context {
 	if background {
 		return node.Background(ctx)

@@ -32,8 +32,8 @@ type Config struct {
 	Node id.Node
 	// Drives holds the drives to serve.
 	Drives Drives
-	// MaxCalls is the maximum number of concurrent peer calls per drive, for clients and for
-	// background work each. Further calls wait. The default is 256.
+	// MaxCalls is the maximum number of concurrent peer calls per drive. Client calls and
+	// background calls are counted separately. Further calls wait. The default is 256.
 	MaxCalls int
 	// Now returns the time that is reported to peers. The default is time.Now.
 	Now func() time.Time
@@ -134,8 +134,9 @@ func (s *Server) Register(r *rpc.Server) error {
 type driveGate struct {
 	name   id.Drive
 	drive  node.Drive
-	status statusCheck
-	// Background calls have separate slots, because they wait on a busy drive.
+	status statusFetcher
+	// Background calls have separate slots, so that they do not block client calls while they wait
+	// for a busy drive.
 	slots, backgroundSlots chan struct{}
 }
 

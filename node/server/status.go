@@ -16,9 +16,9 @@ import (
 // blocked in a system call, and is reported to peers as offline.
 const statusTimeout = time.Second
 
-// statusCheck queries a drive's status. It runs at most one query at a time, so that queries do not
-// pile up on a hung drive.
-type statusCheck struct {
+// statusFetcher queries a drive's status. It runs at most one query at a time, so that queries do
+// not accumulate on a hung drive.
+type statusFetcher struct {
 	mu      sync.Mutex
 	pending chan struct{} // closed when the query in flight returns; nil if there is none
 	last    node.Status
@@ -26,7 +26,7 @@ type statusCheck struct {
 
 // fetch returns the drive's status. If ctx is done first, it returns the last known status and
 // false.
-func (c *statusCheck) fetch(ctx context.Context, d node.Drive) (s node.Status, ok bool) {
+func (c *statusFetcher) fetch(ctx context.Context, d node.Drive) (s node.Status, ok bool) {
 	c.mu.Lock()
 	if c.pending == nil {
 		done := make(chan struct{})

@@ -3,10 +3,10 @@ package sketch
 // DigestLen is the size of a Digest in bytes.
 const DigestLen = 16
 
-// Digest is a sketch that has been condensed further, so that one can be stored for every shard.
-// The digests of correct shards form a codeword too. A single corrupt byte is always detected.
-// Corruption that is confined to one byte column modulo DigestLen goes undetected with a
-// probability of about 1 in 85, and each further column multiplies that probability.
+// Digest is a condensed sketch that is small enough to store for every shard. Like sketches, the
+// digests of intact shards form a codeword. A single corrupt byte is always detected. Corruption
+// confined to one byte column (offsets that are equal modulo DigestLen) goes undetected with a
+// probability of about 1 in 85. Each additional corrupt column reduces it by the same factor.
 type Digest [DigestLen]byte
 
 // Digest condenses the sketch. The sketch must not be used afterwards.

@@ -50,14 +50,15 @@ func (s *Sketch) Add(block []byte) {
 	s.addRows(s.sum, block)
 }
 
-// addRows splits data into rows as long as sum, and adds each row to sum with the next weight.
+// addRows splits data into rows of len(sum) bytes. It multiplies each row by the next weight and
+// adds the result to sum.
 func (s *Sketch) addRows(sum, data []byte) {
 	for row := range slices.Chunk(data, len(sum)) {
 		s.field.GalMulSliceXor(byte(1+s.weights.Uint64()%255), row, sum)
 	}
 }
 
-// Bytes returns the sketch, or nil if there is none.
+// Bytes returns the contents of the sketch, or nil if the sketch is empty.
 func (s *Sketch) Bytes() []byte { return s.sum }
 
 // Reset clears the sketch, so that the blocks can be added again.

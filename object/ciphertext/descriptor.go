@@ -18,11 +18,12 @@ const Header = "X-Holdfast-Ciphertext"
 
 // Values of Header other than a descriptor.
 const (
-	// Query requests the ciphertext in GetObject and HeadObject. In ListBuckets, it requests one of
-	// the next two values.
+	// Query requests the ciphertext in GetObject and HeadObject. In ListBuckets, it queries whether
+	// the caller may upload ciphertext, and the response is Accepted or Refused.
 	Query = "?"
-	// Accepted means that the caller may upload ciphertext. After an upload, it means that the
-	// version is complete; otherwise the header holds the position of the first missing part.
+	// Accepted means that the caller may upload ciphertext. In the response to an upload, it means
+	// that the version is complete. For an incomplete version, the header instead holds the
+	// position of the first missing part.
 	Accepted = "done"
 	// Refused means that the caller may not upload ciphertext.
 	Refused = "refused"
@@ -30,19 +31,19 @@ const (
 
 const (
 	format = 1
-	// maxParts and maxPartSize are the limits of S3.
+	// maxParts and maxPartSize are S3's limits for multipart uploads.
 	maxParts    = 10_000
 	maxPartSize = 5 << 30
-	// maxPieces is the maximum number of parts in an object that is not multipart. A form upload
-	// has two.
+	// maxPieces is the maximum number of stored parts in a non-multipart object. An object uploaded
+	// with a browser form can have two.
 	maxPieces = 2
 	// maxChecksumRecord is the maximum size of an encoded checksum. A sealed SHA-512 and a sealed
 	// CRC need 140 bytes.
 	maxChecksumRecord = 200
 )
 
-// Descriptor holds everything about an SSE-C version that depends on its encryption, except for the
-// parts. The package comment describes the fields.
+// Descriptor holds the encryption-dependent metadata of an SSE-C version, excluding the part
+// records. See the package documentation for the fields.
 type Descriptor struct {
 	Version     id.Version
 	Bucket      id.Bucket
@@ -82,9 +83,9 @@ func Envelope(env *metapb.Envelope) seal.Envelope {
 		OriginBucket: env.OriginBucket, BindingTag: env.BindingTag}
 }
 
-// Describe returns the descriptor of the SSE-C version that is stored as m under binding b. The
-// manifest must include its parts. The caller must have verified the binding tag, or an envelope
-// that was moved here would become valid at the receiver.
+// Describe returns the descriptor of the SSE-C version with manifest m and binding b. The manifest
+// must include its parts. The caller must verify the binding tag first. Otherwise the receiver
+// would accept an envelope that had been moved to this version from elsewhere.
 func Describe(m *metapb.Manifest, b seal.Binding) (*Descriptor, error) {
 	envelope, origin, err := Envelope(m.Envelope).Original(b)
 	if err != nil {
@@ -118,7 +119,7 @@ func (d *Descriptor) MarshalJSON() ([]byte, error) {
 func (d *Descriptor) UnmarshalJSON(text []byte) error {
 	var j descriptorJSON
 	if err := json.Unmarshal(text, &j); err != nil {
-		return invalid("malformed JSON")
+		return errInvalid("malformed JSON")
 	}
 	*d = Descriptor{
 		Envelope:    seal.Envelope{Version: seal.EnvelopeVersion, Salt: j.Salt, WrappedKey: j.WrappedKey, Commitment: j.Commitment},
@@ -130,27 +131,27 @@ func (d *Descriptor) UnmarshalJSON(text []byte) error {
 	d.Bucket, bucketErr = id.Parse[id.Bucket](j.Bucket)
 	switch {
 	case j.Format != format:
-		return invalid("unknown format %d", j.Format)
+		return errInvalid("unknown format %d", j.Format)
 	case versionErr != nil || bucketErr != nil || len(d.Stream) != id.Size:
-		return invalid("malformed version, bucket or stream ID")
+		return errInvalid("malformed version, bucket or stream ID")
 	case d.Envelope.Validate() != nil || d.RewrappedMs < 0:
-		return invalid("malformed envelope")
+		return errInvalid("malformed envelope")
 	case d.ETag == "" || strings.ContainsFunc(d.ETag, func(c rune) bool { return c <= ' ' || c > '~' || c == '"' }):
-		return invalid("malformed ETag")
+		return errInvalid("malformed ETag")
 	case d.Size < 0 || d.Parts < 1 || d.Parts > maxParts || d.Skipped < 0 || d.Skipped >= d.Parts,
 		!d.Multipart && (d.Parts > maxPieces || d.Skipped > 0 || d.Size > maxPartSize):
-		return invalid("size or part count out of range")
+		return errInvalid("size or part count out of range")
 	case len(j.Checksum) == 0:
 		return nil
 	}
 	d.Checksum = new(metapb.Checksum)
 	if (proto.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(j.Checksum, d.Checksum) != nil || !isValidChecksum(d.Checksum) {
-		return invalid("malformed checksum")
+		return errInvalid("malformed checksum")
 	}
 	return nil
 }
 
-// isValidChecksum reports whether c is small, and uses values that this release can display.
+// isValidChecksum reports whether c is within the size limit and has a known algorithm and type.
 func isValidChecksum(c *metapb.Checksum) bool {
 	return proto.Size(c) <= maxChecksumRecord && metapb.Checksum_Algorithm_name[int32(c.GetAlgorithm())] != "" &&
 		metapb.Checksum_Type_name[int32(c.GetType())] != ""
@@ -166,7 +167,7 @@ func (d *Descriptor) Encode() (string, error) {
 func Parse(encoded string) (*Descriptor, error) {
 	text, err := base64.StdEncoding.DecodeString(encoded)
 	if err != nil {
-		return nil, invalid("malformed base64")
+		return nil, errInvalid("malformed base64")
 	}
 	d := new(Descriptor)
 	if err := d.UnmarshalJSON(text); err != nil {
@@ -175,6 +176,6 @@ func Parse(encoded string) (*Descriptor, error) {
 	return d, nil
 }
 
-func invalid(format string, args ...any) error {
+func errInvalid(format string, args ...any) error {
 	return kind.New(kind.InvalidArgument, "invalid SSE-C transfer: "+format, args...)
 }

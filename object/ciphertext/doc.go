@@ -1,6 +1,6 @@
-// Package ciphertext encodes SSE-C versions for transfer between clusters, without their keys.
-// Replication, imports and rescues share the format. The package only encodes and decodes, and
-// depends on no storage code.
+// Package ciphertext encodes SSE-C versions so that they can be transferred between clusters
+// without their keys. Replication, import and rescue all use this format. The package only encodes
+// and decodes, and does not depend on any storage code.
 //
 // # Format
 //

@@ -20,17 +20,17 @@ const (
 	crcSize    = 8
 	// wrappedKeySize is the size of a wrapped data key. See package seal.
 	wrappedKeySize = 61
-	// maxBatchParts and maxBatchBytes limit one request, because proxies may abort long requests. A
-	// part that exceeds the limit is not split.
+	// maxBatchParts and maxBatchBytes limit the size of a request, because proxies may abort long
+	// requests. A part larger than maxBatchBytes is not split.
 	maxBatchParts = 500
 	maxBatchBytes = 1 << 30
 	// MaxBodySize is the maximum size of a request body: the largest part, with its overhead.
 	MaxBodySize = maxPartSize + maxPartSize/1024
 )
 
-// partRecord returns the fields of p that are transferred. The ETag of a part is omitted, because
-// no request returns it after the upload. This leaves space in a manifest of 10,000 parts for the
-// stream IDs, which differ from the data IDs at the receiver.
+// partRecord returns a copy of p with only the fields that are transferred. It omits the ETag,
+// which is never returned to clients once the upload is complete. The space saved lets a manifest
+// of 10,000 parts hold the stream IDs, which differ from the data IDs at the receiver.
 func partRecord(p *metapb.Part) *metapb.Part {
 	return &metapb.Part{Number: p.Number, Size: p.Size, WrappedKey: p.WrappedKey, StreamId: p.StreamId, Checksum: p.Checksum}
 }
@@ -43,7 +43,8 @@ func BodySize(parts []*metapb.Part) (size int64) {
 	return size
 }
 
-// Batch returns the parts to send in the next request, if the receiver has the first skipped parts.
+// Batch returns the parts to send in the next request, starting at parts[skipped]. The receiver
+// must already have the preceding parts.
 func (d *Descriptor) Batch(parts []*metapb.Part, skipped int) []*metapb.Part {
 	parts = parts[skipped:]
 	size := uint64(0)

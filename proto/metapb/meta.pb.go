@@ -504,7 +504,7 @@ type Layout struct {
 	BlockLen uint32                 `protobuf:"varint,3,opt,name=block_len,json=blockLen,proto3" json:"block_len,omitempty"` // bytes per shard block in a full stripe
 	Length   uint64                 `protobuf:"varint,4,opt,name=length,proto3" json:"length,omitempty"`                     // total plaintext or ciphertext bytes, excluding parity
 	// Distinguishes the shards of re-encoded data from its earlier shards. It is 0 for data that has
-	// never been re-encoded. Level 4.
+	// never been re-encoded. Added in protocol level 4.
 	Generation    uint32 `protobuf:"varint,5,opt,name=generation,proto3" json:"generation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -582,7 +582,8 @@ type Placement struct {
 	Layout *Layout                `protobuf:"bytes,1,opt,name=layout,proto3" json:"layout,omitempty"`
 	Drives [][]byte               `protobuf:"bytes,2,rep,name=drives,proto3" json:"drives,omitempty"` // k+m drive IDs of 16 bytes; empty if the shard is missing
 	Refs   uint32                 `protobuf:"varint,3,opt,name=refs,proto3" json:"refs,omitempty"`    // number of references from versions and upload parts
-	// The only generation that SwapLayout accepts, or 0 if none has been reserved. Level 4.
+	// The generation that the next SwapLayout must specify, or 0 if none has been reserved. Added in
+	// protocol level 4.
 	ReservedGeneration uint32 `protobuf:"varint,4,opt,name=reserved_generation,json=reservedGeneration,proto3" json:"reserved_generation,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
@@ -654,10 +655,10 @@ type Checksum struct {
 	Value     []byte                 `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`   // raw bytes, big-endian CRCs and XXHash; empty when sealed
 	Sealed    []byte                 `protobuf:"bytes,4,opt,name=sealed,proto3" json:"sealed,omitempty"` // AES-256-GCM under a key derived from the object or part key
 	Parts     uint32                 `protobuf:"varint,5,opt,name=parts,proto3" json:"parts,omitempty"`  // for COMPOSITE, the part count after the dash
-	// The CRC-64/NVME of a part that was sent with a different checksum to an upload without an
-	// algorithm. The object's checksum is computed from these values. It is sealed under the part's
-	// key whenever value is. It is not a field of Part because older releases drop unknown Part
-	// fields.
+	// The CRC-64/NVME of a part, set if the upload has no checksum algorithm and the part was sent
+	// with a different checksum. The object's checksum is computed from these CRCs. If `value` is
+	// sealed under the part's key, so is this field. It is stored here rather than in Part because
+	// older releases drop unknown Part fields.
 	Crc64Nvme     []byte `protobuf:"bytes,6,opt,name=crc64nvme,proto3" json:"crc64nvme,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -749,11 +750,11 @@ type Envelope struct {
 	KmsBlob    []byte `protobuf:"bytes,7,opt,name=kms_blob,json=kmsBlob,proto3" json:"kms_blob,omitempty"`          // the data key, wrapped by the KMS; at most 1024 bytes
 	KmsContext []byte `protobuf:"bytes,8,opt,name=kms_context,json=kmsContext,proto3" json:"kms_context,omitempty"` // client's context (seal.Context.Canonical), without aws:s3:arn
 	BucketKey  bool   `protobuf:"varint,9,opt,name=bucket_key,json=bucketKey,proto3" json:"bucket_key,omitempty"`   // the data key is a bucket key
-	// The following fields are set in version 3 only, since protocol level 4.
+	// The following fields are set only in version 3 envelopes, which require protocol level 4.
 	OriginBucket []byte `protobuf:"bytes,10,opt,name=origin_bucket,json=originBucket,proto3" json:"origin_bucket,omitempty"` // 16 bytes, the bucket ID that the wrapping key was derived with
 	BindingTag   []byte `protobuf:"bytes,11,opt,name=binding_tag,json=bindingTag,proto3" json:"binding_tag,omitempty"`       // 32 bytes, binds the envelope to its version in this cluster
-	// Time of the last key rotation in place, or 0. It increases with each rotation, and decides
-	// which envelope of a version is the newest across clusters. Since protocol level 4.
+	// Time of the last in-place key rotation, or 0. It increases with each rotation and determines
+	// which envelope of a version is the newest across clusters. Added in protocol level 4.
 	RewrappedMs int64 `protobuf:"varint,12,opt,name=rewrapped_ms,json=rewrappedMs,proto3" json:"rewrapped_ms,omitempty"`
 	// Name under which the bucket has registered the customer key, or empty. Since protocol level 4.
 	KeyName        string `protobuf:"bytes,13,opt,name=key_name,json=keyName,proto3" json:"key_name,omitempty"`
@@ -2473,11 +2474,12 @@ type UpdateVersion struct {
 	Stores           []string `protobuf:"bytes,34,rep,name=stores,proto3" json:"stores,omitempty"`                                             // all replication targets of the version
 	ReplicationError string   `protobuf:"bytes,35,opt,name=replication_error,json=replicationError,proto3" json:"replication_error,omitempty"` // as in Manifest
 	Locks            Locks    `protobuf:"varint,36,opt,name=locks,proto3,enum=holdfast.meta.v1.Locks" json:"locks,omitempty"`                  // with replica: how to merge the locks
-	// With replication: ignore the status if the envelope has a different rewrapped_ms, because the
-	// status then describes an older envelope. Since protocol level 4.
+	// If replication is set, ignore that status unless the envelope's rewrapped_ms equals this value,
+	// because the status would refer to an older envelope. Added in protocol level 4.
 	IfRewrappedMs *int64 `protobuf:"varint,37,opt,name=if_rewrapped_ms,json=ifRewrappedMs,proto3,oneof" json:"if_rewrapped_ms,omitempty"`
-	// Replaces the version's envelope, whose salt must be if_salt, or the command fails with
-	// Conflict. It can be combined only with replication. Since protocol level 4.
+	// Replaces the version's envelope. The command fails with Conflict unless the current envelope's
+	// salt equals if_salt. The only other field that may be updated at the same time is replication.
+	// Added in protocol level 4.
 	Envelope      *Envelope `protobuf:"bytes,38,opt,name=envelope,proto3" json:"envelope,omitempty"`
 	IfSalt        []byte    `protobuf:"bytes,39,opt,name=if_salt,json=ifSalt,proto3" json:"if_salt,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2999,7 +3001,7 @@ func (x *AbortUpload) GetUploadId() []byte {
 }
 
 // SwapDrives moves shards in a data record, provided that they are still on the expected drives.
-// It fails with Conflict if the data has another generation.
+// It fails with Conflict if the generation does not match.
 type SwapDrives struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	DataId        []byte                 `protobuf:"bytes,1,opt,name=data_id,json=dataId,proto3" json:"data_id,omitempty"`
@@ -3120,8 +3122,8 @@ func (x *Swap) GetTo() []byte {
 	return nil
 }
 
-// ReserveGenerations assigns an unused generation to each data ID, for one attempt to re-encode it.
-// Earlier attempts can then no longer succeed. Level 4.
+// ReserveGenerations reserves an unused generation for each data ID, for use by one re-encoding
+// attempt. This invalidates all earlier attempts. Requires protocol level 4.
 type ReserveGenerations struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	DataIds       [][]byte               `protobuf:"bytes,1,rep,name=data_ids,json=dataIds,proto3" json:"data_ids,omitempty"`
@@ -3166,8 +3168,8 @@ func (x *ReserveGenerations) GetDataIds() [][]byte {
 	return nil
 }
 
-// SwapLayout replaces the layout and the drives of a data record, and turns the old shards into
-// garbage. It fails with Conflict unless the new generation is the reserved one. Level 4.
+// SwapLayout replaces the layout and drives of a data record, and marks the old shards as garbage.
+// It fails with Conflict unless the new generation is the reserved one. Requires protocol level 4.
 type SwapLayout struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	DataId        []byte                 `protobuf:"bytes,1,opt,name=data_id,json=dataId,proto3" json:"data_id,omitempty"`
@@ -3220,7 +3222,8 @@ func (x *SwapLayout) GetPlacement() *Placement {
 	return nil
 }
 
-// CountData adds the next data records to the group's SchemeUsage. Level 4.
+// CountData adds the next batch of data records to the group's SchemeUsage totals. Requires
+// protocol level 4.
 type CountData struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -4066,8 +4069,8 @@ func (x *SetLevel) GetIfLevel() uint32 {
 	return 0
 }
 
-// SetScheme changes the scheme for new data, to which existing data is then re-encoded. Requires
-// protocol level SchemeChanges.
+// SetScheme changes the erasure coding scheme for new data. Existing data is then re-encoded with
+// the new scheme. Requires protocol level SchemeChanges.
 type SetScheme struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	K             uint32                 `protobuf:"varint,1,opt,name=k,proto3" json:"k,omitempty"`
@@ -4893,8 +4896,8 @@ func (x *Settings) GetFullWidth() bool {
 // ClusterLayout holds the cluster record, nodes, drives and settings at one point in time.
 type ClusterLayout struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Index of the last command that changed the layout; 0 if none has since versions were
-	// introduced.
+	// Index of the last command that changed the layout, or 0 if the layout has not changed since
+	// this field was introduced.
 	Version       uint64    `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
 	Cluster       *Cluster  `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	Nodes         []*Node   `protobuf:"bytes,3,rep,name=nodes,proto3" json:"nodes,omitempty"`   // sorted by ID
@@ -8397,7 +8400,7 @@ func (x *Noted) GetUpdate() *UpdateVersion {
 	return nil
 }
 
-// PostEvents adds events to an outbox that are not caused by an object command.
+// PostEvents adds events to an outbox. It is used for events that no object command generates.
 type PostEvents struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Target        string                 `protobuf:"bytes,1,opt,name=target,proto3" json:"target,omitempty"`

@@ -770,7 +770,7 @@ func (x *DigestsRequest) GetShards() []*Shard {
 	return nil
 }
 
-// ShardDigest is empty if the shard does not exist.
+// ShardDigest holds the digest of one shard. It is empty if the shard does not exist.
 type ShardDigest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Spec          *Spec                  `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
@@ -1079,11 +1079,12 @@ type Status struct {
 	TotalBytes int64                  `protobuf:"varint,6,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
 	FreeBytes  int64                  `protobuf:"varint,7,opt,name=free_bytes,json=freeBytes,proto3" json:"free_bytes,omitempty"`
 	Shards     int64                  `protobuf:"varint,8,opt,name=shards,proto3" json:"shards,omitempty"`
-	// Drives of a node with the same value share their free space. Older releases send 0.
+	// Identifies the file system. Drives on the same node and file system share their free space.
+	// Older releases send 0.
 	FileSystem uint64 `protobuf:"varint,9,opt,name=file_system,json=fileSystem,proto3" json:"file_system,omitempty"`
-	// Part of free_bytes that shards may not use; 0 from releases up to 0.3.0.
+	// Portion of free_bytes that is not available for shards. Releases up to 0.3.0 send 0.
 	ReserveBytes int64 `protobuf:"varint,10,opt,name=reserve_bytes,json=reserveBytes,proto3" json:"reserve_bytes,omitempty"`
-	// Whether the drive is on a hard disk; false from releases up to 0.3.0.
+	// Whether the drive is on a hard disk. Releases up to 0.3.0 always send false.
 	Rotational    bool `protobuf:"varint,11,opt,name=rotational,proto3" json:"rotational,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

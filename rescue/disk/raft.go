@@ -176,7 +176,8 @@ func (r *Replica) Commands(afterIndex uint64, visit func(index uint64, command [
 	return r.visitEntries(afterIndex, true, visit)
 }
 
-// visitEntries is like Commands, but visits the configuration changes if commands is false.
+// visitEntries calls visit for each log entry whose index is greater than afterIndex. It visits
+// only commands if the commands argument is true, and only configuration changes otherwise.
 func (r *Replica) visitEntries(afterIndex uint64, commands bool, visit func(index uint64, data []byte) error) error {
 	if r.log == nil {
 		return nil

@@ -91,13 +91,13 @@ func parseVoters(config []byte) (voters []uint64) {
 }
 
 // Voters returns the Raft IDs of the group's voters at the end of the replica's log, or nil if they
-// are unknown. Other replicas, such as standbys, are not needed for a commit and may lag.
+// are unknown. Non-voting replicas, such as standbys, are not needed for a commit and may lag.
 func (r *Replica) Voters() []uint64 {
 	voters := slices.Clone(r.voters)
 	if len(voters) == 0 {
 		return nil
 	}
-	// An unreadable log is reported when its commands are replayed.
+	// Ignore read errors here. They are reported when the log's commands are replayed.
 	_ = r.visitEntries(r.Applied, false, func(_ uint64, data []byte) error {
 		var change raftpb.ConfChangeV2
 		err := proto.Unmarshal(data, &change)
@@ -248,8 +248,8 @@ func (r *Replica) Walk(prefix []byte, visit func(key, value []byte) error) error
 	return nil
 }
 
-// ForEachShard calls visit for each shard on the drive that belongs to the given group. The data
-// IDs that it passes do not include the generation.
+// ForEachShard calls visitBase for each shard on the drive that belongs to the given group. The
+// data ID in each Spec is the base ID, without the generation.
 func (d *Drive) ForEachShard(group uint32, visitBase func(Spec)) {
 	visit := func(s Spec) {
 		s.Data = s.Data.Base()

@@ -180,8 +180,8 @@ func (d *Drive) Shards(data id.Data) []Shard {
 	return all
 }
 
-// findGenerations sets d.generations. The index sorts by generation first, so it takes one seek per
-// generation.
+// findGenerations sets d.generations. The index is sorted by generation first, so only one seek is
+// needed per generation.
 func (d *Drive) findGenerations() {
 	found := map[uint16]bool{0: true}
 	for data := range d.unindexed {

@@ -44,7 +44,7 @@ func (c *command) updateVersion(u *metapb.UpdateVersion) {
 	c.saveVersions(versions)
 }
 
-// canReplaceEnvelope reports whether the key rotation u takes effect on m.
+// canReplaceEnvelope reports whether the key rotation in u can be applied to m.
 func canReplaceEnvelope(m *metapb.Manifest, u *metapb.UpdateVersion, nowMs int64) bool {
 	old := m.Envelope
 	alone := &metapb.UpdateVersion{VersionId: u.VersionId, NullVersion: u.NullVersion, Envelope: u.Envelope, IfSalt: u.IfSalt, Replication: u.Replication}

@@ -130,20 +130,20 @@ func (w *worker) headers() http.Header {
 func (w *worker) put(key string) error {
 	h := w.headers()
 	body, hash := w.data.body(key, h)
-	_, err := w.c.call(&call{method: "PUT", path: w.b.path(key), headers: h, body: body, hash: hash}, nil)
+	_, err := w.c.roundTrip(&request{method: "PUT", path: w.b.path(key), headers: h, body: body, hash: hash}, nil)
 	return wrapError("put", key, err)
 }
 
 func (w *worker) get(key string) error {
 	sink, done := w.data.newVerifier(key, w.n%w.b.verifyEvery == 0)
-	if _, err := w.c.call(&call{method: "GET", path: w.b.path(key), headers: w.headers()}, sink); err != nil {
+	if _, err := w.c.roundTrip(&request{method: "GET", path: w.b.path(key), headers: w.headers()}, sink); err != nil {
 		return wrapError("get", key, err)
 	}
 	return wrapError("get", key, done())
 }
 
 func (w *worker) stat(key string) error {
-	n, err := w.c.call(&call{method: "HEAD", path: w.b.path(key), headers: w.headers()}, nil)
+	n, err := w.c.roundTrip(&request{method: "HEAD", path: w.b.path(key), headers: w.headers()}, nil)
 	if err == nil && n != w.k.size {
 		err = fmt.Errorf("got %d bytes, want %d", n, w.k.size)
 	}
@@ -160,7 +160,7 @@ func (w *worker) list() (int64, error) {
 			query = "continuation-token=" + url.QueryEscape(token) + "&" + query
 		}
 		var page strings.Builder
-		_, err := w.c.call(&call{method: "GET", path: w.b.path(""), query: query}, func(b []byte) error {
+		_, err := w.c.roundTrip(&request{method: "GET", path: w.b.path(""), query: query}, func(b []byte) error {
 			page.Write(b)
 			return nil
 		})

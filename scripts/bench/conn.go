@@ -70,9 +70,9 @@ type conn struct {
 	buf  []byte
 }
 
-// call describes one request. The body is a list of slices, so that large bodies need not be
+// request describes one request. The body is a list of slices, so that large bodies need not be
 // copied.
-type call struct {
+type request struct {
 	method, path, query string
 	headers             http.Header // included in the signature
 	body                [][]byte
@@ -121,9 +121,9 @@ func (t *target) dialTo(endpoint *dialer) (*conn, error) {
 
 func (c *conn) close() { c.tls.Close() }
 
-// call sends a request and streams the response body to sink, which may be nil. It returns the
+// roundTrip sends a request and streams the response body to sink, which may be nil. It returns the
 // Content-Length, or -1 for a chunked body.
-func (c *conn) call(req *call, sink func([]byte) error) (int64, error) {
+func (c *conn) roundTrip(req *request, sink func([]byte) error) (int64, error) {
 	if err := c.wire.SetDeadline(time.Now().Add(callTimeout)); err != nil {
 		return 0, err
 	}
@@ -136,7 +136,7 @@ func (c *conn) call(req *call, sink func([]byte) error) (int64, error) {
 	return c.receive(req, sink)
 }
 
-func (c *conn) send(req *call) error {
+func (c *conn) send(req *request) error {
 	c.req.Method, c.url.Path, c.url.RawQuery = req.method, req.path, req.query
 	clear(c.req.Header)
 	for name, values := range req.headers {
@@ -190,7 +190,7 @@ func (c *conn) send(req *call) error {
 }
 
 // receive reads the response to a request and checks its status.
-func (c *conn) receive(req *call, sink func([]byte) error) (int64, error) {
+func (c *conn) receive(req *request, sink func([]byte) error) (int64, error) {
 	status, length, err := c.readHead()
 	if err != nil {
 		return 0, err

@@ -31,7 +31,7 @@ func storedObjects() []objectSet {
 	return []objectSet{{128 << 10, 3000}, {2 << 20, 300}, {16 << 20, 60}}
 }
 
-// probeClients is the number of clients whose latency is compared with and without background work.
+// probeClients is the number of clients used to compare latency with and without background work.
 // It is low enough that the clients alone do not saturate the disks.
 const probeClients = 2
 
@@ -83,9 +83,9 @@ func (d *deployment) measure(ctx context.Context) (rows []diskRow, err error) {
 	return rows, nil
 }
 
-// load sends one request for each object until ctx is done. Requests in progress are completed. A
-// GET load reads the objects in random order.
-func (d *deployment) load(ctx context.Context, op operation, objects objectSet, clients int) (diskRow, error) {
+// runLoad sends one request per object. If ctx is done, it stops early but lets the requests in
+// flight finish. GET requests read the objects in random order.
+func (d *deployment) runLoad(ctx context.Context, op operation, objects objectSet, clients int) (diskRow, error) {
 	b := &bench{options: &options{verifyEvery: 16}, bucket: diskBucket, contents: map[int64]*content{objects.size: newContent(objects.size, false)}}
 	bc := benchCase{op: op, size: objects.size}
 	var order []int
@@ -125,15 +125,15 @@ func (d *deployment) load(ctx context.Context, op operation, objects objectSet, 
 	return row, err
 }
 
-// timedLoad runs a load for the duration of one measurement, and counts the work of the disks.
-func (d *deployment) timedLoad(ctx context.Context, op operation, objects objectSet, clients int) (diskRow, error) {
+// runTimedLoad is like runLoad, but stops after d.duration and records the disk activity.
+func (d *deployment) runTimedLoad(ctx context.Context, op operation, objects objectSet, clients int) (diskRow, error) {
 	before, err := d.disks.Counts()
 	if err != nil {
 		return diskRow{}, err
 	}
 	limited, cancel := context.WithTimeout(ctx, d.duration)
 	defer cancel()
-	row, err := d.load(limited, op, objects, clients)
+	row, err := d.runLoad(limited, op, objects, clients)
 	after, countErr := d.disks.Counts()
 	row.counts = after.Sub(before)
 	return row, errors.Join(err, countErr, ctx.Err())
@@ -144,7 +144,7 @@ func (d *deployment) measurePut(ctx context.Context, size int64, clients int) (d
 	if err := d.prepareEmpty(ctx); err != nil {
 		return diskRow{}, err
 	}
-	return d.timedLoad(ctx, opPut, objectSet{size, math.MaxInt}, clients)
+	return d.runTimedLoad(ctx, opPut, objectSet{size, math.MaxInt}, clients)
 }
 
 func (d *deployment) prepareEmpty(ctx context.Context) error {
@@ -154,8 +154,8 @@ func (d *deployment) prepareEmpty(ctx context.Context) error {
 	return d.prepareDisks(ctx, false)
 }
 
-// measurePutDuringUploads measures the small uploads of one client while eight clients upload large
-// objects.
+// measurePutDuringUploads measures small uploads from one client while eight other clients upload
+// large objects.
 func (d *deployment) measurePutDuringUploads(ctx context.Context) (diskRow, error) {
 	if err := d.prepareEmpty(ctx); err != nil {
 		return diskRow{}, err
@@ -166,17 +166,18 @@ func (d *deployment) measurePutDuringUploads(ctx context.Context) (diskRow, erro
 		uploadErr error
 		wait      sync.WaitGroup
 	)
-	wait.Go(func() { uploads, uploadErr = d.load(uploading, opPut, objectSet{16 << 20, math.MaxInt}, 8) })
+	wait.Go(func() { uploads, uploadErr = d.runLoad(uploading, opPut, objectSet{16 << 20, math.MaxInt}, 8) })
 	small, cancel := context.WithTimeout(ctx, d.duration)
 	defer cancel()
-	row, err := d.load(small, opPut, objectSet{4 << 10, math.MaxInt}, 1)
+	row, err := d.runLoad(small, opPut, objectSet{4 << 10, math.MaxInt}, 1)
 	stopUploads()
 	wait.Wait()
 	row.note = fmt.Sprintf("8 clients upload 16 MiB objects at %.0f MB/s", float64(uploads.bytes)/uploads.elapsed.Seconds()/1e6)
 	return row, errors.Join(err, uploadErr, ctx.Err())
 }
 
-// populate stores the objects of storedObjects in an empty store, unless it has already done so.
+// populate resets the store and uploads the objects listed by storedObjects, unless the store is
+// already populated.
 func (d *deployment) populate(ctx context.Context) error {
 	if d.populated {
 		return d.disks.SetSlow(false)
@@ -188,7 +189,7 @@ func (d *deployment) populate(ctx context.Context) error {
 		return err
 	}
 	for _, objects := range storedObjects() {
-		if _, err := d.load(ctx, opPut, objects, setupConnections); err != nil {
+		if _, err := d.runLoad(ctx, opPut, objects, setupConnections); err != nil {
 			return err
 		}
 	}
@@ -196,8 +197,8 @@ func (d *deployment) populate(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// restartCold restarts the nodes and empties all caches. It calls whileStopped between the stop and
-// the start.
+// restartCold restarts the nodes and drops all caches. It calls whileStopped while the nodes are
+// down.
 func (d *deployment) restartCold(ctx context.Context, whileStopped func() error) error {
 	if err := errors.Join(d.stop(), whileStopped()); err != nil {
 		return err
@@ -215,7 +216,7 @@ func (d *deployment) measureColdGet(ctx context.Context, objects objectSet, clie
 	if err := d.restartCold(ctx, func() error { return nil }); err != nil {
 		return diskRow{}, err
 	}
-	row, err := d.timedLoad(ctx, opGet, objects, clients)
+	row, err := d.runTimedLoad(ctx, opGet, objects, clients)
 	row.note = fmt.Sprintf("reads %.2f times the data", float64(row.counts.Read)/float64(row.bytes))
 	return row, err
 }

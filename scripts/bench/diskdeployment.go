@@ -16,7 +16,7 @@ import (
 	"holdfast/scripts/faults/netns"
 )
 
-// diskLab holds the simulated hardware that all deployments use in turn.
+// diskLab holds the simulated hardware. Deployments use it one at a time.
 type diskLab struct {
 	*diskOptions
 	disks  *harddisk.Set
@@ -45,7 +45,7 @@ func newDiskLab(ctx context.Context, o *diskOptions) (*diskLab, error) {
 	return lab, nil
 }
 
-// deployment is one product that runs in one layout.
+// deployment is a product running in a particular layout.
 type deployment struct {
 	*diskLab
 	layout  diskLayout
@@ -70,7 +70,7 @@ func (d *deployment) reset(ctx context.Context) error {
 	if err := errors.Join(d.stop(), os.RemoveAll(d.stateDir()), os.Mkdir(d.stateDir(), 0o700)); err != nil {
 		return err
 	}
-	if err := d.disks.Format(ctx, d.layout.disks()); err != nil {
+	if err := d.disks.Format(ctx, d.layout.diskCount()); err != nil {
 		return err
 	}
 	if !d.product.minio {
@@ -83,7 +83,7 @@ func (d *deployment) reset(ctx context.Context) error {
 		return err
 	}
 	return d.poll(ctx, "create the bucket", func() (bool, error) {
-		err := d.request(&call{method: "PUT", path: "/" + diskBucket}, nil)
+		err := d.sendRequest(&request{method: "PUT", path: "/" + diskBucket}, nil)
 		return err == nil, ignoreUnavailable(err)
 	})
 }
@@ -107,7 +107,7 @@ func (d *deployment) start(ctx context.Context) error {
 	}
 	t.endpoint, t.ca = strings.Join(endpoints, ","), filepath.Join(d.stateDir(), hosts[0].Name, "ca.pem")
 	d.target = t
-	for disk := range d.layout.disks() {
+	for disk := range d.layout.diskCount() {
 		if err := os.MkdirAll(d.dataDir(disk), 0o700); err != nil {
 			return err
 		}
@@ -150,7 +150,7 @@ func (d *deployment) holdfastCommand(node int) *exec.Cmd {
 func (d *deployment) minioCommand(node int) *exec.Cmd {
 	h := d.hosts[node]
 	args := []string{"server", "--quiet", "--address", h.IP + ":" + s3Port, "--certs-dir", filepath.Dir(d.target.ca)}
-	for disk := range d.layout.disks() {
+	for disk := range d.layout.diskCount() {
 		url := ""
 		if d.layout.nodes > 1 {
 			url = "https://" + d.hosts[disk/d.layout.disksPerNode].IP + ":" + s3Port
@@ -179,11 +179,11 @@ const (
 	// quietTime is how long the disks must be quiet before a measurement. It also gives the nodes
 	// time to elect leaders and connect to each other after a start.
 	quietTime = 3 * time.Second
-	// minioQuietTime replaces quietTime in a MinIO cluster. Its nodes serve requests before they have
-	// connected to all drives, and retry the connections every 15 seconds.
+	// minioQuietTime replaces quietTime for a MinIO cluster. MinIO nodes serve requests before they
+	// have connected to all drives, and retry the connections every 15 seconds.
 	minioQuietTime = 20 * time.Second
-	// quietBytes is the most that quiet disks write between two polls. It is more than a rebuild
-	// writes at heldRate, and less than the move of a replica writes.
+	// quietBytes is the maximum number of bytes written between two polls for the disks to count as
+	// quiet. A rebuild at heldRate stays below this threshold, but a replica move exceeds it.
 	quietBytes = 8 << 20
 )
 
@@ -198,7 +198,7 @@ func (d *deployment) awaitQuiet(ctx context.Context) error {
 		counts, err := d.disks.Counts()
 		var status jobStatus
 		if err == nil && !d.product.minio {
-			status, err = d.status()
+			status, err = d.fetchStatus()
 		}
 		if err != nil || counts.Written-previous.Written > quietBytes || status.Rebalance.LeftReplicas > 0 || status.Metadata.GroupsMoving > 0 {
 			quietSince = time.Now()
@@ -208,8 +208,8 @@ func (d *deployment) awaitQuiet(ctx context.Context) error {
 	})
 }
 
-// prepareDisks lets the nodes settle, writes all dirty pages, and switches the disks to slow mode.
-// If cold is set, it also drops the page cache.
+// prepareDisks waits until the nodes are idle, flushes all dirty pages, and switches the disks to
+// slow mode. If cold is set, it also drops the page cache.
 func (d *deployment) prepareDisks(ctx context.Context, cold bool) error {
 	if err := errors.Join(d.awaitQuiet(ctx), d.disks.Sync()); err != nil {
 		return err
@@ -222,19 +222,19 @@ func (d *deployment) prepareDisks(ctx context.Context, cold bool) error {
 	return d.disks.SetSlow(true)
 }
 
-// request sends one request on a new connection.
-func (d *deployment) request(req *call, sink func([]byte) error) error {
+// sendRequest sends one request on a new connection.
+func (d *deployment) sendRequest(req *request, sink func([]byte) error) error {
 	c, err := d.target.dialTo(d.target.dialers[0])
 	if err != nil {
 		return err
 	}
 	defer c.close()
-	_, err = c.call(req, sink)
+	_, err = c.roundTrip(req, sink)
 	return err
 }
 
-// admin runs a `holdfast admin` command.
-func (d *deployment) admin(args ...string) error {
+// runAdmin runs a `holdfast admin` command.
+func (d *deployment) runAdmin(args ...string) error {
 	cmd := d.client.Command(d.product.binary, append([]string{"admin", "--endpoint", d.target.endpoint, "--ca", d.target.ca}, args...)...)
 	cmd.Env = d.target.rootEnv()
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -249,7 +249,7 @@ const (
 	pollTimeout = 5 * time.Minute
 )
 
-// poll calls done until it returns true or an error. The goal describes the wait in errors.
+// poll calls done until it returns true or an error. Errors are prefixed with goal.
 func (d *deployment) poll(ctx context.Context, goal string, done func() (bool, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()

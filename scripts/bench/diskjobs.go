@@ -17,7 +17,7 @@ const (
 	liftedRate = "100GiB"
 )
 
-// jobStatus holds the parts of the admin API's status that show the progress of background jobs.
+// jobStatus holds the fields of the admin API's status that report the progress of background jobs.
 type jobStatus struct {
 	Redundancy struct{ Full bool }
 	Repair     struct {
@@ -44,23 +44,23 @@ type backgroundJob struct {
 	// start starts the job on cold disks, without a rate limit.
 	start func(*deployment, context.Context) error
 	// progress returns the number of shards that the job has processed, and whether it has
-	// finished. The job was started after the given time.
+	// finished. The started argument is a time just before the job was started.
 	progress func(s jobStatus, started time.Time) (shards int64, done bool)
-	// bytes returns the size of the shards that the job has processed between two statuses.
+	// bytes returns the total size of the shards processed between the statuses from and to.
 	bytes func(d *deployment, from, to jobStatus, shards int64) int64
-	// note summarizes the result of a complete job.
+	// note summarizes the result of a finished job.
 	note func(diskLayout, diskRow) string
 }
 
-// rebuildJob empties the last disk. The repair rate is held low until the metadata replicas have
-// been replaced and the caches have been dropped. Replacing a replica writes about 35 MB even if
-// its group is empty, which would dominate the small data set.
+// rebuildJob returns a job that wipes the last disk and rebuilds its shards. Repair is throttled
+// until the metadata replicas have been replaced and the caches have been dropped. Replacing a
+// replica writes about 35 MB even for an empty group, which would dominate the small data set.
 func rebuildJob() backgroundJob {
 	return backgroundJob{
 		name: "rebuild",
 		start: func(d *deployment, ctx context.Context) error {
 			d.setRate("repair", heldRate)
-			err := d.restartCold(ctx, func() error { return os.RemoveAll(d.dataDir(d.layout.disks() - 1)) })
+			err := d.restartCold(ctx, func() error { return os.RemoveAll(d.dataDir(d.layout.diskCount() - 1)) })
 			d.setRate("repair", liftedRate)
 			return err
 		},
@@ -84,7 +84,7 @@ func scrubJob() backgroundJob {
 			if err := d.restartCold(ctx, func() error { return nil }); err != nil {
 				return err
 			}
-			return d.admin("scrub", "start")
+			return d.runAdmin("scrub", "start")
 		},
 		progress: func(s jobStatus, started time.Time) (int64, bool) {
 			if s.Scrub.Running {
@@ -94,15 +94,15 @@ func scrubJob() backgroundJob {
 		},
 		bytes: func(d *deployment, _, _ jobStatus, shards int64) int64 { return shards * d.meanShardBytes() },
 		note: func(l diskLayout, r diskRow) string {
-			return fmt.Sprintf("%.0f MB/s per disk", float64(r.bytes)/r.elapsed.Seconds()/1e6/float64(l.disks()))
+			return fmt.Sprintf("%.0f MB/s per disk", float64(r.bytes)/r.elapsed.Seconds()/1e6/float64(l.diskCount()))
 		},
 	}
 }
 
-// setRate sets the rate limit of a job. A failure is only reported, because older releases do not
-// have the command.
+// setRate sets the rate limit of a job. It only logs a failure, because older releases lack the
+// command.
 func (d *deployment) setRate(job, rate string) {
-	if err := d.admin(job, "rate", rate); err != nil {
+	if err := d.runAdmin(job, "rate", rate); err != nil {
 		fmt.Fprintf(os.Stderr, "keeping the default %s rate: %v\n", job, err)
 	}
 }
@@ -121,25 +121,25 @@ func (d *deployment) startJob(ctx context.Context, job backgroundJob) (runningJo
 	return runningJob{job, d, time.Now()}, job.start(d, ctx)
 }
 
-func (d *deployment) status() (status jobStatus, err error) {
+func (d *deployment) fetchStatus() (fetchStatus jobStatus, err error) {
 	var text []byte
-	err = d.request(&call{method: "GET", path: "/-/admin/v1/status"}, func(b []byte) error {
+	err = d.sendRequest(&request{method: "GET", path: "/-/admin/v1/status"}, func(b []byte) error {
 		text = append(text, b...)
 		return nil
 	})
 	if err == nil {
-		err = json.Unmarshal(text, &status)
+		err = json.Unmarshal(text, &fetchStatus)
 	}
-	return status, err
+	return fetchStatus, err
 }
 
-func (j runningJob) query() (shards int64, done bool, err error) {
-	status, err := j.d.status()
+func (j runningJob) queryProgress() (shards int64, done bool, err error) {
+	status, err := j.d.fetchStatus()
 	shards, done = j.progress(status, j.started)
 	return shards, done, err
 }
 
-// meanShardBytes returns the mean size of the shards of storedObjects.
+// meanShardBytes returns the mean shard size of the objects listed by storedObjects.
 func (d *deployment) meanShardBytes() int64 {
 	policy := erasure.Policy{Scheme: erasure.Scheme{K: d.layout.k, M: 2}}
 	var bytes, shards int64
@@ -151,12 +151,12 @@ func (d *deployment) meanShardBytes() int64 {
 	return bytes / shards
 }
 
-// activeBytes is the amount that the disks must read between two polls for a job to count as active.
+// activeBytes is the minimum number of bytes read between two polls for a job to count as active.
 const activeBytes = 256 << 10
 
-// measureJob measures a job on otherwise idle disks. The time runs from the first to the last poll
-// interval in which the disks were reading, which excludes the delays before the cluster notices
-// the work and before the status shows its end.
+// measureJob measures a job on otherwise idle disks. The elapsed time spans from the first to the
+// last poll interval in which the disks were reading. This excludes the delay before the cluster
+// starts the job and the delay before the status reports that it has finished.
 func (d *deployment) measureJob(ctx context.Context, job backgroundJob) (row diskRow, err error) {
 	running, err := d.startJob(ctx, job)
 	if err != nil {
@@ -171,7 +171,7 @@ func (d *deployment) measureJob(ctx context.Context, job backgroundJob) (row dis
 	var first, last jobStatus
 	initialShards := int64(-1)
 	err = d.poll(ctx, "wait for the "+job.name, func() (bool, error) {
-		last, err = d.status()
+		last, err = d.fetchStatus()
 		shards, done := job.progress(last, running.started)
 		counts, countErr := d.disks.Counts()
 		now := time.Now()
@@ -196,12 +196,12 @@ func (d *deployment) measureJob(ctx context.Context, job backgroundJob) (row dis
 	return row, err
 }
 
-// startedBytes is the amount that the disks must read between two polls to show that a job runs
-// without a rate limit.
+// startedBytes is the minimum number of bytes read between two polls for a job to count as running
+// at full speed.
 const startedBytes = 16 << 20
 
-// measureGetDuring measures small cold reads until the job finishes, but for at most the duration
-// of one measurement. It then lets the job finish in fast mode.
+// measureGetDuring measures small cold reads while a job is running, for at most d.duration. It
+// then lets the job finish in fast mode.
 func (d *deployment) measureGetDuring(ctx context.Context, job backgroundJob) (diskRow, error) {
 	running, err := d.startJob(ctx, job)
 	if err != nil {
@@ -225,13 +225,13 @@ func (d *deployment) measureGetDuring(ctx context.Context, job backgroundJob) (d
 	go func() {
 		defer stopReading()
 		finished <- d.poll(ctx, "wait for the "+job.name, func() (bool, error) {
-			_, done, err := running.query()
+			_, done, err := running.queryProgress()
 			return done, err
 		})
 	}()
-	row, err := d.load(reading, opGet, storedObjects()[0], probeClients)
+	row, err := d.runLoad(reading, opGet, storedObjects()[0], probeClients)
 	after, countErr := d.disks.Counts()
-	rate := float64(after.Read-before.Read-row.bytes) / row.elapsed.Seconds() / 1e6 / float64(d.layout.disks())
+	rate := float64(after.Read-before.Read-row.bytes) / row.elapsed.Seconds() / 1e6 / float64(d.layout.diskCount())
 	row.note = fmt.Sprintf("the %s reads about %.0f MB/s per disk", job.name, rate)
 	return row, errors.Join(err, countErr, d.disks.SetSlow(false), <-finished)
 }

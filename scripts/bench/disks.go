@@ -49,7 +49,7 @@ type diskLayout struct {
 	ssd                 bool
 }
 
-func (l diskLayout) disks() int { return l.nodes * l.disksPerNode }
+func (l diskLayout) diskCount() int { return l.nodes * l.disksPerNode }
 
 func diskLayouts() []diskLayout {
 	return []diskLayout{{"server", 1, 6, 4, false}, {"cluster", 4, 2, 6, true}}
@@ -147,7 +147,7 @@ func runDisks(args []string, out io.Writer) (err error) {
 	}
 	disks := 0
 	for _, l := range o.layouts {
-		disks = max(disks, l.disks())
+		disks = max(disks, l.diskCount())
 	}
 	stopDisks, err := harddisk.Serve(o.dir, disks)
 	if err != nil {
@@ -200,10 +200,10 @@ func (r diskRow) String() string {
 	n, seconds := float64(r.operations), r.elapsed.Seconds()
 	latency, cost := "-\t-", "-\t-\t-\t-\t-"
 	if l := r.latencies; len(l) > 0 {
-		latency = fmt.Sprintf("%.0f\t%.0f", ms(l[len(l)/2]), ms(l[len(l)*99/100]))
+		latency = fmt.Sprintf("%.0f\t%.0f", milliseconds(l[len(l)/2]), milliseconds(l[len(l)*99/100]))
 	}
 	if c := r.counts; c != (harddisk.Counts{}) {
-		cost = fmt.Sprintf("%.2f\t%.2f\t%.0f\t%.0f\t%.1f", float64(c.Seeks)/n, float64(c.Flushes)/n, float64(c.Read)/n/1e3, float64(c.Written)/n/1e3, ms(c.Busy)/n)
+		cost = fmt.Sprintf("%.2f\t%.2f\t%.0f\t%.0f\t%.1f", float64(c.Seeks)/n, float64(c.Flushes)/n, float64(c.Read)/n/1e3, float64(c.Written)/n/1e3, milliseconds(c.Busy)/n)
 	}
 	return fmt.Sprintf("%s\t%s\t%.1f\t%.1f\t%s\t%s\t%s", r.name, r.product, n/seconds, float64(r.bytes)/seconds/1e6, latency, cost, r.note)
 }

@@ -110,7 +110,7 @@ func (b *bench) populateBucket(ctx context.Context, t *target) error {
 		return err
 	}
 	defer c.close()
-	if _, err := c.call(&call{method: "PUT", path: b.path("")}, nil); err != nil {
+	if _, err := c.roundTrip(&request{method: "PUT", path: b.path("")}, nil); err != nil {
 		return fmt.Errorf("create bucket: %w", err)
 	}
 	done := map[string]bool{}
@@ -260,7 +260,7 @@ func (b *bench) measure(ctx context.Context, t *target, bc benchCase, putPrefix 
 	all := slices.Concat(took...)
 	slices.Sort(all)
 	s.Operations = int64(len(all))
-	s.P50ms, s.P99ms = ms(all[len(all)/2]), ms(all[len(all)*99/100])
+	s.P50ms, s.P99ms = milliseconds(all[len(all)/2]), milliseconds(all[len(all)*99/100])
 	for i := range workers {
 		s.Bytes += bytes[i]
 		s.Entries += entries[i]
@@ -268,7 +268,7 @@ func (b *bench) measure(ctx context.Context, t *target, bc benchCase, putPrefix 
 	return s, b.deleteUploadedObjects(t, workers)
 }
 
-func ms(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
+func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
 // sleepOrFail sleeps for d. It returns early if a worker fails or ctx is done.
 func sleepOrFail(ctx context.Context, d time.Duration, failed <-chan error) error {
@@ -348,7 +348,7 @@ func (b *bench) deleteKeys(t *target, keys []string) error {
 			body := []byte(x.String())
 			sum := md5.Sum(body)
 			var answer strings.Builder
-			_, err := c.call(&call{method: "POST", path: b.path(""), query: "delete=", body: [][]byte{body},
+			_, err := c.roundTrip(&request{method: "POST", path: b.path(""), query: "delete=", body: [][]byte{body},
 				headers: http.Header{"Content-Md5": {base64.StdEncoding.EncodeToString(sum[:])}}},
 				func(b []byte) error { answer.Write(b); return nil })
 			if err == nil && strings.Contains(answer.String(), "<Error>") {
@@ -380,7 +380,7 @@ func (b *bench) deleteBucket(t *target) error {
 		}
 	}
 	return b.runParallel(t, 1, func(c *conn) error {
-		_, err := c.call(&call{method: "DELETE", path: b.path(""), wantStatus: http.StatusNoContent}, nil)
+		_, err := c.roundTrip(&request{method: "DELETE", path: b.path(""), wantStatus: http.StatusNoContent}, nil)
 		return wrapError("delete bucket", b.bucket, err)
 	})
 }

@@ -230,7 +230,7 @@ func (t *target) ping(d *dialer) error {
 		return err
 	}
 	defer c.close()
-	_, err = c.call(&call{method: "GET", path: "/"}, nil)
+	_, err = c.roundTrip(&request{method: "GET", path: "/"}, nil)
 	return err
 }
 

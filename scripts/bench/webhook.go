@@ -39,11 +39,11 @@ func (b *bench) startWebhook(t *target) (*webhookReceiver, error) {
 	if err != nil {
 		return h, err
 	}
-	if _, err := c.call(&call{method: "POST", path: "/-/admin/v1/targets/add", query: "kind=webhook&target=bench", body: [][]byte{body}}, nil); err != nil {
+	if _, err := c.roundTrip(&request{method: "POST", path: "/-/admin/v1/targets/add", query: "kind=webhook&target=bench", body: [][]byte{body}}, nil); err != nil {
 		return h, fmt.Errorf("add webhook target: %w", err)
 	}
 	rule := "<NotificationConfiguration><QueueConfiguration><Queue>arn:aws:sqs:::bench</Queue><Event>s3:ObjectCreated:*</Event></QueueConfiguration></NotificationConfiguration>"
-	if _, err := c.call(&call{method: "PUT", path: b.path(""), query: "notification=", body: [][]byte{[]byte(rule)}}, nil); err != nil {
+	if _, err := c.roundTrip(&request{method: "PUT", path: b.path(""), query: "notification=", body: [][]byte{[]byte(rule)}}, nil); err != nil {
 		return h, fmt.Errorf("put notification configuration: %w", err)
 	}
 	return h, nil

@@ -13,7 +13,6 @@ import (
 // corruption.
 var corruptionMessages = []string{
 	"silent corruption",
-	"shards are inconsistent",
 	"identify the corrupt shards",
 	"cached data is corrupt",
 	"checksum verification found corrupt shards",

@@ -62,7 +62,7 @@ func stringLiterals(t *testing.T, dirs []string) (literals []string) {
 
 func TestFirstMatchingLineFindsCorruptionMessage(t *testing.T) {
 	log := filepath.Join(t.TempDir(), "log")
-	if err := os.WriteFile(log, []byte("level=INFO msg=ready\nlevel=INFO msg=\"repaired a silently corrupted shard\" shard=1\n"), 0o600); err != nil {
+	if err := os.WriteFile(log, []byte("level=INFO msg=ready\nlevel=INFO msg=\"detected silent corruption\" shard=1\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if line, err := firstMatchingLine(log, corruptionMessages); err != nil || !strings.Contains(line, "shard=1") {

@@ -142,43 +142,43 @@ func (t *crashTest) preparePut(ctx context.Context, bucket string, existingSizes
 }
 
 // prepareComplete prepares the completion of a two-part upload.
-func prepareComplete(ctx context.Context, walk *crashTest) (*keyOperation, error) {
-	d, err := walk.newKeyOperation(ctx, versionedBucket, smallBody)
+func prepareComplete(ctx context.Context, t *crashTest) (*keyOperation, error) {
+	d, err := t.newKeyOperation(ctx, versionedBucket, smallBody)
 	if err != nil {
 		return nil, err
 	}
-	body := walk.randomBody(partBytes + mediumBody)
-	upload, err := walk.core.NewMultipartUpload(ctx, d.bucket, d.key, minio.PutObjectOptions{ServerSideEncryption: d.sse})
+	body := t.randomBody(minPartSize + mediumBody)
+	upload, err := t.core.NewMultipartUpload(ctx, d.bucket, d.key, minio.PutObjectOptions{ServerSideEncryption: d.sse})
 	if err != nil {
 		return nil, err
 	}
 	var parts []minio.CompletePart
-	for i, piece := range [][]byte{body[:partBytes], body[partBytes:]} {
-		p, err := walk.core.PutObjectPart(ctx, d.bucket, d.key, upload, i+1, bytes.NewReader(piece), int64(len(piece)), minio.PutObjectPartOptions{SSE: d.sse, DisableContentSha256: true})
+	for i, piece := range [][]byte{body[:minPartSize], body[minPartSize:]} {
+		p, err := t.core.PutObjectPart(ctx, d.bucket, d.key, upload, i+1, bytes.NewReader(piece), int64(len(piece)), minio.PutObjectPartOptions{SSE: d.sse, DisableContentSha256: true})
 		if err != nil {
 			return nil, err
 		}
 		parts = append(parts, minio.CompletePart{PartNumber: i + 1, ETag: p.ETag})
 	}
 	return d.setAction(d.versionsAfterPut(digest(body)), func(ctx context.Context) error {
-		_, err := walk.core.CompleteMultipartUpload(ctx, d.bucket, d.key, upload, parts, minio.PutObjectOptions{ServerSideEncryption: d.sse})
+		_, err := t.core.CompleteMultipartUpload(ctx, d.bucket, d.key, upload, parts, minio.PutObjectOptions{ServerSideEncryption: d.sse})
 		return err
 	}), nil
 }
 
-// partBytes is the minimum size that S3 allows for a part of a multipart upload, other than the
+// minPartSize is the minimum size that S3 allows for a part of a multipart upload, other than the
 // last part.
-const partBytes = 5 << 20
+const minPartSize = 5 << 20
 
 // prepareCopy prepares a copy that overwrites a small object with a large one.
-func prepareCopy(ctx context.Context, walk *crashTest) (*keyOperation, error) {
-	source, err := walk.newKeyOperation(ctx, versionedBucket, largeBody)
+func prepareCopy(ctx context.Context, t *crashTest) (*keyOperation, error) {
+	source, err := t.newKeyOperation(ctx, versionedBucket, largeBody)
 	if err != nil {
 		return nil, err
 	}
 	source.after = source.before
-	walk.completed = append(walk.completed, source)
-	d, err := walk.newKeyOperation(ctx, plainBucket, smallBody)
+	t.completed = append(t.completed, source)
+	d, err := t.newKeyOperation(ctx, plainBucket, smallBody)
 	if err != nil {
 		return nil, err
 	}
@@ -187,7 +187,7 @@ func prepareCopy(ctx context.Context, walk *crashTest) (*keyOperation, error) {
 		from.Encryption = encrypt.SSECopy(source.sse)
 	}
 	return d.setAction(source.before, func(ctx context.Context) error {
-		_, err := walk.core.Client.CopyObject(ctx, minio.CopyDestOptions{Bucket: d.bucket, Object: d.key, Encryption: d.sse}, from)
+		_, err := t.core.Client.CopyObject(ctx, minio.CopyDestOptions{Bucket: d.bucket, Object: d.key, Encryption: d.sse}, from)
 		return err
 	}), nil
 }

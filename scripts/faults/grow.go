@@ -17,8 +17,8 @@ import (
 	"holdfast/scripts/faults/report"
 )
 
-// growMain implements the "grow" command, which grows a server with one drive into a cluster of six
-// nodes, and changes its scheme in both directions.
+// growMain implements the "grow" command. It grows a single-drive server into a six-node cluster,
+// and switches to both wider and narrower erasure coding schemes.
 func growMain(args []string) error {
 	o := clusterOptions{nodes: 1, drives: 1, repairAfter: time.Hour}
 	fs := flag.NewFlagSet("grow", flag.ContinueOnError)
@@ -43,16 +43,17 @@ func growMain(args []string) error {
 }
 
 const (
-	// growInitialOperations is the number of operations of each writer on the single drive.
+	// growInitialOperations is the number of operations that each writer performs while the server
+	// still has only one drive.
 	growInitialOperations = 200
-	// growSlowRate is the rebalance rate while nodes are killed. It is low enough that re-encoding
-	// is still in progress at that time.
+	// growSlowRate is the rebalance rate during a scheme change. It is low enough that re-encoding
+	// is still in progress when the test kills a node.
 	growSlowRate = "512KiB"
 	// growOutage is how long clients write while one of three nodes is stopped.
 	growOutage = 8 * time.Second
 )
 
-// growTest holds the state of the scenario.
+// growTest holds the state of the "grow" command.
 type growTest struct {
 	page  *report.Report
 	rand  *rand.Rand
@@ -77,15 +78,15 @@ func (t *growTest) execute(ctx context.Context, o clusterOptions, dir string) (e
 	}
 	t.load.Write(ctx, growInitialOperations)
 	for _, step := range []scenario{
-		{"the server joins two new nodes", t.becomeCluster},
+		{"the server joins two new nodes", t.convertToCluster},
 		{"1+0 changes to 4+2", func(ctx context.Context) error { return t.changeScheme(ctx, 5, "4+2") }},
-		{"one of three nodes is stopped", t.writeWithoutOneNode},
+		{"one of three nodes is stopped", t.writeDuringOutage},
 		{"three more nodes join", func(ctx context.Context) error { return t.addNodes(ctx, 3) }},
 		{"4+2 changes to 8+4", func(ctx context.Context) error { return t.changeScheme(ctx, 9, "8+4") }},
 		{"8+4 changes to 3+2", func(ctx context.Context) error { return t.changeScheme(ctx, 5, "3+2") }},
 		{"a change to 6+4 is replaced by 9+3", func(ctx context.Context) error { return t.changeScheme(ctx, 7, "6+4", "9+3") }},
 	} {
-		if err := t.underLoad(ctx, step); err != nil {
+		if err := t.runUnderLoad(ctx, step); err != nil {
 			return fmt.Errorf("%s: %w", step.name, err)
 		}
 	}
@@ -96,8 +97,8 @@ func (t *growTest) execute(ctx context.Context, o clusterOptions, dir string) (e
 	return t.removeDrives(ctx, scheme.M)
 }
 
-// underLoad runs a step while clients write, and then compares the objects with the ledger.
-func (t *growTest) underLoad(ctx context.Context, step scenario) error {
+// runUnderLoad runs a step while clients write, and then verifies the objects against the ledger.
+func (t *growTest) runUnderLoad(ctx context.Context, step scenario) error {
 	t.page.RecordFault(step.name)
 	t.load.StartPhase(step.name)
 	t.load.Start(ctx)
@@ -116,7 +117,8 @@ func (t *growTest) underLoad(ctx context.Context, step scenario) error {
 }
 
 // checkRetryable returns an error if an operation failed despite retries, or if a request failed
-// with a status that SDKs do not retry. The ledger reports the valid requests that got a 4xx status.
+// with a status that SDKs do not retry. Valid requests that fail with a 4xx status are reported
+// separately, by the ledger.
 func checkRetryable(phase *load.Report) error {
 	if failed := slices.Concat(phase.Failed, phase.Hung); len(failed) > 0 {
 		return fmt.Errorf("%d operations failed or hung; first failure: %s", len(failed), failed[0])
@@ -129,9 +131,9 @@ func checkRetryable(phase *load.Report) error {
 	return nil
 }
 
-// becomeCluster restarts the single server as a node with a second drive, and adds two nodes. Until
-// the scheme is raised, nothing may be stored on the new drives.
-func (t *growTest) becomeCluster(ctx context.Context) error {
+// convertToCluster restarts the standalone server as a cluster node with a second drive, and adds
+// two nodes. The new drives must stay empty, because the scheme is still 1+0.
+func (t *growTest) convertToCluster(ctx context.Context) error {
 	f, first := t.fleet, t.fleet.members[0]
 	if err := first.stop(); err != nil {
 		return err
@@ -168,13 +170,15 @@ func (t *growTest) addNodes(ctx context.Context, n int) error {
 		}
 		f.seeds = append(f.seeds, m.host.IP)
 	}
-	// The extra time lets the nodes delete the old copies of moved shards before one is killed.
+	// Wait an extra reclaimAfter, so that the old copies of moved shards are deleted before the
+	// test kills a node.
 	_, err := f.waitRebalanced(ctx, redundancyTimeout, rebalanceStableTime+reclaimAfter)
 	return err
 }
 
-// changeScheme sets each of the schemes, and kills a node while the data is being re-encoded to it.
-// It then waits until all data has the last scheme, and every group has the given number of voters.
+// changeScheme switches to each scheme in turn, and kills a node during each re-encoding. It then
+// waits until all data uses the last scheme, and checks that every group has the given number of
+// voters.
 func (t *growTest) changeScheme(ctx context.Context, voters int, schemes ...string) error {
 	f := t.fleet
 	if _, err := f.runAdmin(ctx, "rebalance", "rate", growSlowRate); err != nil {
@@ -191,7 +195,7 @@ func (t *growTest) changeScheme(ctx context.Context, voters int, schemes ...stri
 	if _, err := f.runAdmin(ctx, "rebalance", "rate", "default"); err != nil {
 		return err
 	}
-	s, err := t.awaitScheme(ctx)
+	s, err := t.awaitSchemeChange(ctx)
 	if err != nil {
 		return err
 	}
@@ -203,8 +207,8 @@ func (t *growTest) changeScheme(ctx context.Context, voters int, schemes ...stri
 	return nil
 }
 
-// killDuringReencoding waits until data is being re-encoded, and then kills and restarts a random
-// node that leads a group, because leaders do the re-encoding.
+// killDuringReencoding waits for re-encoding to start, and then kills and restarts the leader of a
+// random group. It targets a leader because only leaders re-encode data.
 func (t *growTest) killDuringReencoding(ctx context.Context) error {
 	s, err := t.awaitStatus(ctx, "re-encoding is in progress", func(s *operations.Status) bool {
 		return s.Schemes.BytesPerSecond > 0 && s.Schemes.LeftCount > 0
@@ -220,9 +224,10 @@ func (t *growTest) killDuringReencoding(ctx context.Context) error {
 	return errors.Join(sleep(ctx, 2*time.Second), m.start(ctx))
 }
 
-// writeWithoutOneNode stops a node of a 3 × 2 cluster with scheme 4+2. Writes must continue with a
-// narrower scheme, and the data must be widened when the node returns.
-func (t *growTest) writeWithoutOneNode(ctx context.Context) error {
+// writeDuringOutage stops one node of a cluster that has three nodes, two drives per node and
+// scheme 4+2. Writes must continue with a narrower scheme, and their data must be re-encoded to 4+2
+// after the node restarts.
+func (t *growTest) writeDuringOutage(ctx context.Context) error {
 	sdks, err := t.load.StartSDKClients(ctx)
 	if err != nil {
 		return err
@@ -245,12 +250,12 @@ func (t *growTest) writeWithoutOneNode(ctx context.Context) error {
 	if err := m.start(ctx); err != nil {
 		return err
 	}
-	_, err = t.awaitScheme(ctx)
+	_, err = t.awaitSchemeChange(ctx)
 	return err
 }
 
-// awaitScheme waits until the change of the scheme is complete and the data is balanced.
-func (t *growTest) awaitScheme(ctx context.Context) (*operations.Status, error) {
+// awaitSchemeChange waits until the scheme change is complete and the data is balanced.
+func (t *growTest) awaitSchemeChange(ctx context.Context) (*operations.Status, error) {
 	return t.awaitStatus(ctx, "all data has the scheme", func(s *operations.Status) bool { return s.Schemes.Done && t.fleet.isRebalanced(s) })
 }
 
@@ -273,8 +278,8 @@ func (t *growTest) awaitStatus(ctx context.Context, description string, conditio
 	}
 }
 
-// removeDrives starts the stopped cluster without one drive on each of n nodes, and reads all
-// objects. No drive is replaced, so nothing can be repaired first.
+// removeDrives removes one drive from each of n nodes, restarts the stopped cluster, and reads all
+// objects. The drives are not replaced, so the data cannot be repaired before it is read.
 func (t *growTest) removeDrives(ctx context.Context, n int) error {
 	f := t.fleet
 	t.page.RecordFault("drives are removed")

@@ -12,19 +12,20 @@ import (
 )
 
 const (
-	// maxPaddingPercent is how much the shards of the objects may exceed the size that the scheme
-	// implies, because blocks are padded.
+	// maxPaddingPercent is the maximum storage overhead of block padding, as a percentage of the
+	// expected size of all shards.
 	maxPaddingPercent = 5
-	// maxOrphanPercent limits the size of the other shards before the orphan sweep has run. Killed
-	// nodes leave the shards of interrupted writes and moves behind. These take 10 to 20%, whereas
-	// keeping the old shards of the last change would add over 100%.
+	// maxOrphanPercent is the maximum size of orphan shards before the sweep has run, as a
+	// percentage of the expected size of all shards. Writes and moves that are interrupted by a
+	// kill leave 10 to 20%. Leaking the old shards of the last scheme change would add over 100%.
 	maxOrphanPercent = 33
-	// sweepTime is long enough for the two rounds in which the sweep finds and deletes an orphan.
+	// sweepTime is how long to wait for the orphan sweep, which needs two passes to find and delete
+	// an orphan.
 	sweepTime = 31 * time.Minute
 )
 
-// checkDiskUsage stops the cluster, and compares all shards on its drives with the size that the
-// scheme implies. It returns the scheme.
+// checkDiskUsage stops the cluster and checks that the total size of its shards matches the
+// expected size for its erasure coding scheme. It returns the scheme.
 func (t *growTest) checkDiskUsage(ctx context.Context) (erasure.Scheme, error) {
 	f := t.fleet
 	s, err := t.awaitStatus(ctx, "the old shards are deleted", func(s *operations.Status) bool {

@@ -218,7 +218,8 @@ func (t *integrityTest) stopAndCheckShards(ctx context.Context) error {
 	t.page.RecordCheck("verified %d complete objects (%.1f MB), each through a different node from the one that stored it", objects, float64(bytes)/1e6)
 	operations, err := t.burst.OperationSummary()
 	t.logf("operations: %s", operations)
-	// Redundancy is full during a replica move, but the check of the drives would report its learner.
+	// Wait for replica moves to finish. A move does not reduce redundancy, but the drive check
+	// would report its learner replica as a problem.
 	_, rebalanceErr := t.fleet.waitRebalanced(ctx, redundancyTimeout, rebalanceStableTime)
 	errs := []error{t.burst.Err(), err, rebalanceErr, t.fleet.checkCorruptionLogs()}
 	for _, m := range t.fleet.allNodes() {

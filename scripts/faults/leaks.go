@@ -118,8 +118,8 @@ func waitForBaseline(ctx context.Context, timeout time.Duration, baseline resour
 	})
 }
 
-// usageBaseline holds the resource usage of a node when it was first measured while idle. It
-// becomes invalid if the node restarts or the cluster size changes.
+// usageBaseline holds the first measurement of a node's idle resource usage. It becomes invalid if
+// the node restarts or the cluster size changes.
 type usageBaseline struct {
 	pid, nodes int
 	usage      resourceUsage
@@ -176,5 +176,5 @@ func (t *serverTest) checkLeaks(ctx context.Context) error {
 }
 
 // leakOperations is the number of operations per writer in the leak check. It is enough to detect a
-// leak that occurs in one of twenty operations.
+// leak that affects one in twenty operations.
 const leakOperations = 200

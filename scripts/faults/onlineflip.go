@@ -130,8 +130,8 @@ func randomTableByte(rnd *rand.Rand, drive string) (path string, off int64, err 
 	return path, rnd.Int64N(info.Size()), nil
 }
 
-// randomRaftByte picks a random byte in a record header of the drive's Raft log. It uses headers in
-// order to avoid padding and the unused space after the last record. It uses the oldest segment
+// randomRaftByte picks a random byte in a record header of the drive's Raft log. Choosing a header
+// avoids padding and the unused space after the last record. The byte is in the oldest segment,
 // because newer segments may still be empty.
 func randomRaftByte(rnd *rand.Rand, drive string) (path string, off int64, err error) {
 	segments, err := filepath.Glob(filepath.Join(drive, "raft", "*.log"))

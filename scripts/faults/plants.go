@@ -23,11 +23,12 @@ type plantedBug struct {
 	file     string
 	from, to string // the first occurrence of from is replaced with to
 	pkg      string
-	test     string // -run pattern and test flags, or harness arguments if pkg is byHarness
+	test     string // -run pattern and test flags, or harness arguments if pkg is harnessPkg
 }
 
-// byHarness is the pkg value for bugs that only show up in a complete server.
-const byHarness = ""
+// harnessPkg is the pkg value for bugs that can be detected only by running this harness against a
+// complete server.
+const harnessPkg = ""
 
 // permissionTestPkg is the package that checks authorization with random requests from random
 // users.
@@ -48,7 +49,7 @@ var plantedBugs = []plantedBug{
 	{"Raft log continues after a rejected write, in a cluster", "node/drive/log/writer.go", "vfs.IsFull(err) && !l.cfg.Contiguous", "vfs.IsFull(err)",
 		simulationPkg, "TestClusterSurvives -shape 3x1 -faults enospc -seeds 6"},
 	{"Raft log continues after a rejected write, in a server", "node/drive/log/writer.go", "vfs.IsFull(err) && !l.cfg.Contiguous", "vfs.IsFull(err)",
-		byHarness, "walk --short --fault enospc --only small"},
+		harnessPkg, "walk --short --fault enospc --only small"},
 	{"shutdown waits for a hung disk", "server/shutdown.go", "!runWithTimeout(backgroundStopTimeout, stop)", "!runWithTimeout(time.Hour, stop)", "./server", "TestShutdownTimesOutOnBackgroundWork"},
 	{"learner replaces a replica on a different drive", "meta/replica/move.go", "case c.voterOnDrive(to) != 0 && from != to:", "case learner == 0 && c.voterOnDrive(to) != 0 && from != to:",
 		"./meta/replica", "TestLearnerOnlyReplacesVoterOnItsDrive"},
@@ -60,11 +61,11 @@ var plantedBugs = []plantedBug{
 	{"chunks are decrypted without associated data", "seal/stream.go", "c.gcm.Open(p[:0], c.nonce[:], p, c.aad[:])", "c.gcm.Open(p[:0], c.nonce[:], p, nil)", "./seal", "TestOpenRejectsWrongKeyOrStreamID|TestStreamVectors"},
 	{"two If-None-Match writes to one key both succeed", "meta/fsm/condition.go", `c.IfNoneMatch == "*" ||`, "false ||", "./meta/fsm", "TestScripts|Condition|Rapid|Model"},
 	{"governance bypass lifts a compliance retention", "meta/fsm/objectlock.go", "(m.Retention.Mode != metapb.Retention_GOVERNANCE || !bypassGovernance)", "!bypassGovernance", "./meta/fsm", "TestScripts|Lock|Rapid|Model"},
-	{"events rejected by the target are acknowledged", "cluster/outbox/worker.go", "g.recordDelivery(box.target, delivered, err, denied)", "g.buffered -= box.advanceTo(page[len(page)-1].Position + 1)\n\tg.recordDelivery(box.target, delivered, err, denied)", byHarness, "events --rounds 4"},
+	{"events rejected by the target are acknowledged", "cluster/outbox/worker.go", "g.recordDelivery(box.target, delivered, err, denied)", "g.buffered -= box.advanceTo(page[len(page)-1].Position + 1)\n\tg.recordDelivery(box.target, delivered, err, denied)", harnessPkg, "events --rounds 4"},
 	{"event is not written atomically with its change", "meta/fsm/outbox.go", "if len(events) == 0 {", "if len(events) == 0 || a.index%64 == 0 {", "./meta/fsm", "Model"},
-	{"replica does not receive later changes", "object/replica.go", "if r.Changed.IsZero() {", "if true {", byHarness, "sites --cut-for 20s"},
+	{"replica does not receive later changes", "object/replica.go", "if r.Changed.IsZero() {", "if true {", harnessPkg, "sites --cut-for 20s"},
 	{"version rejected by the other site is marked COMPLETED", "exchange/replicator/delivery.go", "\t\tcode := failureCode(err)\n", "\t\tif refused := new(client.Error); errors.As(err, &refused) {\n\t\t\terr = nil\n\t\t}\n\t\tcode := failureCode(err)\n", "./exchange/replicator", "TestMultipartResumesAfterBrokenConnection"},
-	{"version that was never sent is marked COMPLETED", "exchange/replicator/delivery.go", "err = p.replicateVersion(ctx, r.Destination.BucketName(), isHoldfast, &info, version, event.Name)\n", "if info.Size%4 != 0 {\n\t\t\t\terr = p.replicateVersion(ctx, r.Destination.BucketName(), isHoldfast, &info, version, event.Name)\n\t\t\t}\n", byHarness, "receivers --rounds 2 --seed 1"},
+	{"version that was never sent is marked COMPLETED", "exchange/replicator/delivery.go", "err = p.replicateVersion(ctx, r.Destination.BucketName(), isHoldfast, &info, version, event.Name)\n", "if info.Size%4 != 0 {\n\t\t\t\terr = p.replicateVersion(ctx, r.Destination.BucketName(), isHoldfast, &info, version, event.Name)\n\t\t\t}\n", harnessPkg, "receivers --rounds 2 --seed 1"},
 	{"replication lag ignores dropped events", "exchange/replicator/lag.go", "since := s.Since\n", "since := now\n", "./exchange/replicator", "TestLagIncludesDroppedEvents"},
 	{"shutdown drops buffered access log lines", "api/accesslog/accesslog.go", "l.deliver(ctx, store, time.Now().Add(maxAge))", "l.deliver(ctx, store, time.Now())", "./api/accesslog", "TestLinesAreDelivered"},
 	{"access log contains a signature", "bucket/logging/record.go", "redact.Text(r.URI)", "r.URI", "./bucket/logging", "TestLinesRedactSecrets"},
@@ -78,7 +79,7 @@ var plantedBugs = []plantedBug{
 	{"object is replicated without the rule author's decrypt permission", "exchange/replicator/delivery.go", "err == nil && !allowed {", "err == nil && !allowed && false {", "./exchange/replicator", "TestReplicationRequiresKMSDecryptPermission"},
 	{"shards of a failed write are not deleted", "object/body.go", "if p == nil || p.Placement == nil {", "if true {", "./object", "TestConcurrentCompleteAndAbortHaveOneWinner"},
 	{"lifecycle rule hides a version it never evaluated", "cluster/lifecycle/keys.go", ", &metapb.Condition{IfVersion: c.VersionId}", ", nil", "./cluster/lifecycle", "TestConcurrentOverwriteIsNotExpired"},
-	{"large shard is not synced", "node/drive/blob/writeback.go", "w.file.file.Sync()", "error(nil)", byHarness, "walk --short --fault power --only large"},
+	{"large shard is not synced", "node/drive/blob/writeback.go", "w.file.file.Sync()", "error(nil)", harnessPkg, "walk --short --fault power --only large"},
 	{"shard files are not closed", "node/drive/blob/write.go", "return w.file.file.Close()\n}\n\n// Abort", "return nil\n}\n\n// Abort", "./node/drive/blob", "TestCommitClosesFile"},
 	{"repair writes a shard at the wrong index", "erasure/fanout/rebuild.go", "b.want[i] = true", "b.want[(i+1)%len(b.want)] = true", "./erasure/fanout", "TestRebuildRestoresEveryShard"},
 	{"repair finishes while a shard is still missing", "cluster/repair/worker.go", "return len(found.bad) == 0 && len(found.unreachable) == 0, nil", "return true, nil", "./cluster/repair", "TestSecondFaultDuringRepairIsRepaired"},
@@ -103,7 +104,7 @@ var plantedBugs = []plantedBug{
 	{"device error is treated as transient", "node/drive/errno.go", "syscall.EINTR, syscall.EAGAIN,", "syscall.EINTR, syscall.EBADMSG, syscall.EAGAIN,", "./node/drive", "TestDeviceErrorsTakeDriveOffline"},
 	{"deleted drive counts as healthy", "node/drive/presence.go", "ReadIdentity(d.cfg.FS, d.cfg.Path)", "d.identity, error(nil)", "./node/drive", "TestReplacedDirectoryTakesDriveOffline"},
 	{"shutdown waits for a hung drive", "server/closestorage.go", "context.Background(), timeout)", "context.Background(), 100*timeout)", "./server", "TestHungDriveDoesNotBlockShutdown"},
-	{"server does not report why a drive is offline", "node/drive/presence.go", "ReadIdentity(d.cfg.FS, d.cfg.Path)", "d.identity, error(nil)", byHarness, "gone --rounds 1"},
+	{"server does not report why a drive is offline", "node/drive/presence.go", "ReadIdentity(d.cfg.FS, d.cfg.Path)", "d.identity, error(nil)", harnessPkg, "gone --rounds 1"},
 	{"wiped drive votes with its old ID", "meta/replica/bootstrap.go", "if slices.ContainsFunc(drives, (*openedDrive).hasStarted) {", "if false {", "./meta/replica", "TestWipedDriveIsReplacedThroughMoveReplica"},
 	{"replica removed while offline is not notified", "meta/replica/isolated.go", "r.queueRemovalNotice(ir.RaftID, ir.Drive)", "_ = ir", "./meta/replica", "TestIsolatedReplicaLearnsOfRemoval"},
 	{"early election is not retried", "meta/replica/loop.go", "r.campaignAt = l.tick + uint64(len(r.config.members))*rankTicks", "r.campaignAt = 0", simulationPkg, "TestClusterSurvives -shape 3x1 -faults majority -seeds 4"},
@@ -119,7 +120,7 @@ var plantedBugs = []plantedBug{
 	{"database writes to a hung disk", "node/drive/kv/diskspace.go", "newest != pinned", "newest == pinned", "./node/drive/kv", "TestMemtableLogsAreRedirectedToMemory"},
 	{"cache evicts a segment that is being read", "node/cache/cache.go", "if seg.refs > 0 {", "if false {", "./node/cache", "TestConcurrentReadsReturnCorrectBlock"},
 	{"rebuild trusts cached blocks", "erasure/fanout/get.go", "\tg.resolveDrives()\n", "\tg.resolveDrives()\n\tg.enableCache()\n", "./erasure/fanout", "TestRemoteBlocksAreCached"},
-	{"apply sets a field regardless of the protocol level", "meta/fsm/put.go", "Replication: m.Replication,", "Replication: \"x\",", byHarness, "upgrade --short"},
+	{"apply sets a field regardless of the protocol level", "meta/fsm/put.go", "Replication: m.Replication,", "Replication: \"x\",", harnessPkg, "upgrade --short"},
 	{"message is resent after its buffer was released", "node/client/writer.go", "q.Data, open.Sum = *w.block, &w.sum", "q.Given, w.block, open.Sum = w.block, nil, &w.sum", "./node/server", "TestShardsAreIntactAfterReconnect"},
 	{"response on a new connection is attributed to the old one", "internal/rpc/stream.go", " && auth.conn == s.conn", " && auth.conn != nil", "./internal/rpc", "TestDroppedMessageAfterGoawayClosesConnection"},
 	{"block is released while a slow drive still uses it", "erasure/fanout/shardwrite.go", "if s.busy != st || s.owned != nil {", "if true {", "./erasure/fanout", "TestSlowDriveKeepsItsBlock"},
@@ -157,10 +158,10 @@ var plantedBugs = []plantedBug{
 		simulationPkg, "TestSchemeChangeOnCorruptingDisk"},
 	{"re-encoding accepts inconsistent shards", "erasure/fanout/verifiedget.go", "if want[i] && b != nil && ", "if false && ", "./cluster/rebalance", "TestInconsistentDataIsNotReencoded"},
 	{"re-encoding can swap in shards that the sweep has deleted", "cluster/shardmove/generations.go", "if len(ids) > 0 {", "if false {", "./cluster/repair", "TestSweepCancelsAttemptBeforeDeletingItsShards"},
-	{"If-None-Match writes through two nodes both succeed", "meta/fsm/condition.go", `c.IfNoneMatch == "*" ||`, "false ||", byHarness, "cluster --short --only linear"},
+	{"If-None-Match writes through two nodes both succeed", "meta/fsm/condition.go", `c.IfNoneMatch == "*" ||`, "false ||", harnessPkg, "cluster --short --only linear"},
 }
 
-// secondEdits holds the second edit of bugs that need two, keyed by bug name.
+// secondEdits maps the name of each bug that needs two source edits to its second edit.
 var secondEdits = map[string]sourceEdit{
 	"new leader assumes that all members are healthy":         {"meta/replica/removalcheck.go", "l.cfg.Transport != nil && l.tick-r.leaderSince < removalApprovalTicks", "false"},
 	"group counts as healthy before members learn the config": {"meta/replica/send.go", "r.config.isJoint() || r.membership.unannounced {", "false {"},
@@ -232,7 +233,7 @@ func (p *plantedBug) runDetectingTest(ctx context.Context, dir string) (string, 
 	if err != nil {
 		return "", err
 	}
-	if p.pkg == byHarness {
+	if p.pkg == harnessPkg {
 		return p.runHarnessTest(ctx, dir, overlay)
 	}
 	test, flags, _ := strings.Cut(p.test, " ")
@@ -284,7 +285,7 @@ func (p *plantedBug) writeOverlay(dir string) (string, error) {
 
 // probeRequirements returns an error if this machine cannot run the bug's test.
 func (p *plantedBug) probeRequirements() error {
-	if p.pkg != byHarness {
+	if p.pkg != harnessPkg {
 		return nil
 	}
 	for _, n := range commandRequirements(harnessCommand + p.test) {

@@ -37,8 +37,8 @@ const (
 	// considered full.
 	fullAfterRejections = 50
 	// fillTimeout is the maximum time to fill the cluster. resumeTimeout is how long the emptied
-	// cluster may take to accept writes again. It must be long enough to cover the minute for which
-	// the shards of recently read objects are kept after deletion.
+	// cluster may take to accept writes again. It must exceed one minute, because the shards of
+	// recently read objects are kept that long after deletion.
 	fillTimeout, resumeTimeout = 5 * time.Minute, 2 * time.Minute
 )
 

@@ -58,11 +58,11 @@ func (r requirement) probe() error {
 
 // checkRequirements reports whether this machine meets all of the given requirements. It records
 // each unmet requirement in the report as a skipped test.
-func checkRequirements(page *report.Report, testName string, required ...requirement) bool {
+func checkRequirements(rep *report.Report, testName string, required ...requirement) bool {
 	ok := true
 	for _, n := range required {
 		if err := n.probe(); err != nil {
-			page.Skip(testName, string(n)+": "+err.Error())
+			rep.Skip(testName, string(n)+": "+err.Error())
 			ok = false
 		}
 	}

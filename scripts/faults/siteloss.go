@@ -74,12 +74,12 @@ func testSiteLoss(ctx context.Context, st *serverTest) error {
 }
 
 // startEmptyServer starts a server with empty drives and a new secret.
-func (l *siteLossTest) startEmptyServer(ctx context.Context, name string) (*server, error) {
-	dir := filepath.Join(l.srv.dir, name)
+func (t *siteLossTest) startEmptyServer(ctx context.Context, name string) (*server, error) {
+	dir := filepath.Join(t.srv.dir, name)
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return nil, err
 	}
-	s, err := newServer(ctx, dir, l.srv.binary)
+	s, err := newServer(ctx, dir, t.srv.binary)
 	if err != nil {
 		return nil, err
 	}
@@ -96,9 +96,9 @@ func (l *siteLossTest) startEmptyServer(ctx context.Context, name string) (*serv
 }
 
 // configureReplication sets up two-way replication between the sites, following the manual.
-func (l *siteLossTest) configureReplication(ctx context.Context) error {
-	for i, to := range l.servers {
-		from := l.servers[1-i]
+func (t *siteLossTest) configureReplication(ctx context.Context) error {
+	for i, to := range t.servers {
+		from := t.servers[1-i]
 		if _, err := to.runAdmin(ctx, "replication", "source", "remove", "other"); err != nil && !strings.Contains(err.Error(), "cannot be found") {
 			return err
 		}
@@ -115,7 +115,7 @@ func (l *siteLossTest) configureReplication(ctx context.Context) error {
 		}
 	}
 	existing := strings.ReplaceAll(siteRules, "<Destination>", "<ExistingObjectReplication><Status>Enabled</Status></ExistingObjectReplication><Destination>")
-	for _, s := range l.servers {
+	for _, s := range t.servers {
 		if err := s.putBucketConfig(ctx, "replication", existing); err != nil {
 			return err
 		}
@@ -140,12 +140,12 @@ func (s *server) putBucketConfig(ctx context.Context, subresource, body string) 
 
 // writeDuring writes to the given sites for siteLossWriteTime. It then calls action, if not nil,
 // and keeps writing until action returns.
-func (l *siteLossTest) writeDuring(ctx context.Context, action func() error, targets ...*sites.Site) error {
-	stop, failed := make(chan struct{}), make(chan error, len(targets)*l.writers)
+func (t *siteLossTest) writeDuring(ctx context.Context, action func() error, targets ...*sites.Site) error {
+	stop, failed := make(chan struct{}), make(chan error, len(targets)*t.writers)
 	var all sync.WaitGroup
 	for _, s := range targets {
-		for range l.writers {
-			seed := l.rand.Uint64()
+		for range t.writers {
+			seed := t.rand.Uint64()
 			all.Go(func() { failed <- s.Write(ctx, seed, siteLossWriteGap, stop) })
 		}
 	}
@@ -164,44 +164,44 @@ func (l *siteLossTest) writeDuring(ctx context.Context, action func() error, tar
 
 // runRound destroys the first site and restores it with the commands from the manual. Meanwhile,
 // clients keep writing to the second site.
-func (l *siteLossTest) runRound(ctx context.Context, round int) error {
-	l.servers[0].kill()
-	if err := os.RemoveAll(l.servers[0].data); err != nil {
+func (t *siteLossTest) runRound(ctx context.Context, round int) error {
+	t.servers[0].kill()
+	if err := os.RemoveAll(t.servers[0].data); err != nil {
 		return err
 	}
-	l.page.RecordFault("loss of a site with all drives and its secret")
+	t.page.RecordFault("loss of a site with all drives and its secret")
 	var user sigv4.Credentials
-	err := l.writeDuring(ctx, func() (err error) {
-		if user, err = l.changeSurvivorConfig(ctx, round); err != nil {
+	err := t.writeDuring(ctx, func() (err error) {
+		if user, err = t.changeSurvivorConfig(ctx, round); err != nil {
 			return err
 		}
-		if l.servers[0], err = l.startEmptyServer(ctx, fmt.Sprint("home", round+2)); err != nil {
+		if t.servers[0], err = t.startEmptyServer(ctx, fmt.Sprint("home", round+2)); err != nil {
 			return err
 		}
-		l.sites[0].Fronts = l.servers[0].fronts
-		return l.importFromSurvivor(ctx)
-	}, l.sites[1])
+		t.sites[0].Fronts = t.servers[0].fronts
+		return t.importFromSurvivor(ctx)
+	}, t.sites[1])
 	if err != nil {
 		return err
 	}
-	if err := l.finishImport(ctx, user); err != nil {
+	if err := t.finishImport(ctx, user); err != nil {
 		return err
 	}
-	if err := l.configureReplication(ctx); err != nil {
+	if err := t.configureReplication(ctx); err != nil {
 		return err
 	}
-	if err := l.writeDuring(ctx, nil, l.sites[:]...); err != nil {
+	if err := t.writeDuring(ctx, nil, t.sites[:]...); err != nil {
 		return err
 	}
-	count, err := sites.Compare(ctx, l.sites[0], l.sites[1], convergenceTimeout)
-	l.page.RecordCheck("replication resumed in both directions, and both sites have the same %d versions, delete markers, tags and locks", count)
+	count, err := sites.Compare(ctx, t.sites[0], t.sites[1], convergenceTimeout)
+	t.page.RecordCheck("replication resumed in both directions, and both sites have the same %d versions, delete markers, tags and locks", count)
 	return err
 }
 
 // changeSurvivorConfig creates a user and changes a bucket setting on the surviving site, as an
 // operator might during the outage. It returns the user's credentials.
-func (l *siteLossTest) changeSurvivorConfig(ctx context.Context, round int) (creds sigv4.Credentials, err error) {
-	name, away := fmt.Sprint("ann", round), l.servers[1]
+func (t *siteLossTest) changeSurvivorConfig(ctx context.Context, round int) (creds sigv4.Credentials, err error) {
+	name, away := fmt.Sprint("ann", round), t.servers[1]
 	policy := filepath.Join(away.dir, "policy.json")
 	err = os.WriteFile(policy, []byte(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:GetBucketTagging","Resource":"arn:aws:s3:::`+siteBucket+`"}]}`), 0o600)
 	for _, args := range [][]string{{"user", "create", name}, {"policy", "create", name, policy}, {"policy", "attach", name, "--user", name}} {
@@ -227,16 +227,16 @@ func (l *siteLossTest) changeSurvivorConfig(ctx context.Context, round int) (cre
 }
 
 // importFromSurvivor imports the users and objects of the surviving site into the new site.
-func (l *siteLossTest) importFromSurvivor(ctx context.Context) error {
-	file := filepath.Join(l.servers[0].dir, "away.env")
+func (t *siteLossTest) importFromSurvivor(ctx context.Context) error {
+	file := filepath.Join(t.servers[0].dir, "away.env")
 	if err := os.WriteFile(file, []byte("AWS_ACCESS_KEY_ID="+accessKey+"\nAWS_SECRET_ACCESS_KEY="+secretKey+"\n"), 0o600); err != nil {
 		return err
 	}
 	for _, args := range [][]string{
-		{"source", "add", "away", "--url", "https://" + l.servers[1].address, "--credentials-file", file, "--ca", l.servers[1].caFile()},
+		{"source", "add", "away", "--url", "https://" + t.servers[1].address, "--credentials-file", file, "--ca", t.servers[1].caFile()},
 		{"users", "away"}, {"start", "away"}, {"verify", "away"},
 	} {
-		if err := l.runImportCommand(ctx, args...); err != nil {
+		if err := t.runImportCommand(ctx, args...); err != nil {
 			return err
 		}
 	}
@@ -248,9 +248,9 @@ const importIncompleteMessage = "The import is incomplete"
 
 // runImportCommand runs an import subcommand on the new site. Data may still be arriving in the
 // background, so the "verify" subcommand is retried for up to convergenceTimeout.
-func (l *siteLossTest) runImportCommand(ctx context.Context, args ...string) error {
+func (t *siteLossTest) runImportCommand(ctx context.Context, args ...string) error {
 	for deadline := time.Now().Add(convergenceTimeout); ; {
-		out, err := l.servers[0].runAdmin(ctx, append([]string{"import"}, args...)...)
+		out, err := t.servers[0].runAdmin(ctx, append([]string{"import"}, args...)...)
 		if err != nil || args[0] != "verify" || !strings.Contains(string(out), importIncompleteMessage) {
 			return err
 		}
@@ -265,26 +265,26 @@ func (l *siteLossTest) runImportCommand(ctx context.Context, args ...string) err
 
 // finishImport switches over to the new site, checks that it matches the surviving site, and
 // finishes the import.
-func (l *siteLossTest) finishImport(ctx context.Context, user sigv4.Credentials) error {
-	if err := errors.Join(l.runImportCommand(ctx, "switch", "away", "--compare"), l.runImportCommand(ctx, "verify", "away")); err != nil {
+func (t *siteLossTest) finishImport(ctx context.Context, user sigv4.Credentials) error {
+	if err := errors.Join(t.runImportCommand(ctx, "switch", "away", "--compare"), t.runImportCommand(ctx, "verify", "away")); err != nil {
 		return err
 	}
-	for _, s := range l.sites {
+	for _, s := range t.sites {
 		s.AllowPending = true // the surviving site still has versions queued for the destroyed site
 	}
-	count, err := sites.Compare(ctx, l.sites[0], l.sites[1], 0)
+	count, err := sites.Compare(ctx, t.sites[0], t.sites[1], 0)
 	if err != nil {
 		return fmt.Errorf("verifying the completed import: %w", err)
 	}
-	l.page.RecordCheck("the import reported completion, and all %d versions matched on both sites", count)
-	for _, s := range l.sites {
+	t.page.RecordCheck("the import reported completion, and all %d versions matched on both sites", count)
+	for _, s := range t.sites {
 		s.AllowPending = false
 	}
-	ca, err := os.ReadFile(l.servers[0].caFile())
+	ca, err := os.ReadFile(t.servers[0].caFile())
 	if err != nil {
 		return err
 	}
-	ann, err := client.New("https://"+l.servers[0].address, string(ca), "us-east-1", user, 1)
+	ann, err := client.New("https://"+t.servers[0].address, string(ca), "us-east-1", user, 1)
 	if err != nil {
 		return err
 	}
@@ -292,5 +292,5 @@ func (l *siteLossTest) finishImport(ctx context.Context, user sigv4.Credentials)
 	if _, err := ann.DoDocument(ctx, http.MethodGet, siteBucket, "", url.Values{"tagging": {""}}, nil); err != nil {
 		return fmt.Errorf("request with an imported user's access key: %w", err)
 	}
-	return l.runImportCommand(ctx, "finish", "away")
+	return t.runImportCommand(ctx, "finish", "away")
 }

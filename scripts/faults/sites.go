@@ -140,8 +140,8 @@ func (p *sitePair) execute(ctx context.Context, dir string) (err error) {
 	return nil
 }
 
-// startSite forms a cluster in a new subdirectory of dir. If the fleet is not nil, the caller must
-// kill its nodes, even after an error.
+// startSite forms a cluster in a new subdirectory of dir. If the returned fleet is not nil, the
+// caller must kill its nodes, even after an error.
 func (p *sitePair) startSite(ctx context.Context, dir, name string, o clusterOptions) (*fleet, error) {
 	path := filepath.Join(dir, name)
 	if err := os.Mkdir(path, 0o700); err != nil {

@@ -22,11 +22,12 @@ import (
 	"holdfast/scripts/faults/sniff"
 )
 
-// rotatedVersions is the number of small versions to write. Their rotation must take long enough to
-// be interrupted.
+// rotatedVersions is the number of small versions to write. It is large enough that the test has
+// time to interrupt their key rotation.
 const rotatedVersions = 600
 
-// sealedTest replicates SSE-C objects as ciphertext, rotates their key, and loses the first site.
+// sealedTest replicates SSE-C objects as ciphertext, rotates their key, and then destroys the first
+// site.
 type sealedTest struct {
 	*sitePair
 	home, away *fleet
@@ -44,7 +45,7 @@ func (p *sitePair) testSealed(ctx context.Context) error {
 		return err
 	}
 	start := time.Now()
-	for _, step := range []func(context.Context) error{t.replicateUnderCapture, t.checkBothSites, t.loseHome, t.rebuildHome} {
+	for _, step := range []func(context.Context) error{t.replicateUnderCapture, t.checkBothSites, t.destroyFirstSite, t.rebuildFirstSite} {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -96,8 +97,9 @@ func (f *fleet) runKeyCommand(ctx context.Context, result any, name string, args
 	return json.Unmarshal(out, result)
 }
 
-// replicateUnderCapture runs all replication while it searches the traffic between the nodes of
-// both sites. The link uses plain HTTP, because TLS would hide a leak.
+// replicateUnderCapture runs the replication steps while capturing the traffic between all nodes of
+// both sites, and checks that it contains no secrets. The link between the sites uses plain HTTP,
+// because TLS would hide a leak.
 func (t *sealedTest) replicateUnderCapture(ctx context.Context) error {
 	var hosts []netip.Addr
 	for _, m := range append(t.home.allNodes(), t.away.allNodes()...) {
@@ -110,7 +112,7 @@ func (t *sealedTest) replicateUnderCapture(ctx context.Context) error {
 	listening, stop := context.WithCancel(ctx)
 	ended := make(chan error, 1)
 	go func() { ended <- capture.Run(listening) }()
-	err = t.replicateSkipped(ctx)
+	err = t.replicateSkippedVersions(ctx)
 	if err == nil {
 		err = t.rotateUnderFaults(ctx)
 	}
@@ -129,21 +131,22 @@ func (t *sealedTest) replicateUnderCapture(ctx context.Context) error {
 	return nil
 }
 
-// replicateSkipped writes versions before the target accepts SSE-C, and then enables it.
-func (t *sealedTest) replicateSkipped(ctx context.Context) error {
+// replicateSkippedVersions checks that SSE-C versions are skipped by default, and that they are replicated
+// once SSE-C replication is enabled for the target.
+func (t *sealedTest) replicateSkippedVersions(ctx context.Context) error {
 	if err := t.home.runKeyCommand(ctx, new(any), "register", "--name", "old", "--file", t.keyFile("old")); err != nil {
 		return err
 	}
 	if err := t.set.WriteEachKind(ctx, t.home.client(), "skipped/", t.keys["old"], t.keys["kept"]); err != nil {
 		return err
 	}
-	if err := t.awaitTally(ctx, t.set.Count()); err != nil {
+	if err := t.awaitReplication(ctx, t.set.Count()); err != nil {
 		return err
 	}
 	_, err := t.home.runAdmin(ctx, "replication", "target", "add", "other", "--url", "http://"+t.away.frontNodes[0].address(), "--allow-http",
 		"--target-credentials", filepath.Join(t.home.dir, "other.env"), "--replicate-sse-c")
 	if err == nil {
-		err = t.awaitTally(ctx, 0)
+		err = t.awaitReplication(ctx, 0)
 	}
 	if err != nil {
 		return err
@@ -156,8 +159,9 @@ func (t *sealedTest) replicateSkipped(ctx context.Context) error {
 	return t.set.WriteSmall(ctx, t.home.client(), "a/", rotatedVersions, t.keys["old"])
 }
 
-// awaitTally waits until no version at home is pending, and the given number has failed.
-func (t *sealedTest) awaitTally(ctx context.Context, failed int) error {
+// awaitReplication waits until the first site reports no pending versions and exactly the given
+// number of failed versions.
+func (t *sealedTest) awaitReplication(ctx context.Context, failed int) error {
 	for deadline := time.Now().Add(convergenceTimeout); ; {
 		var tally replicator.Tally
 		out, err := callAdminAPI(ctx, t.home.members[0].front.HTTPClient(), rootCredentials(), http.MethodGet, t.home.members[0].address(), "replication/versions?bucket="+siteBucket)
@@ -176,8 +180,9 @@ func (t *sealedTest) awaitTally(ctx context.Context, failed int) error {
 	}
 }
 
-// rotateUnderFaults writes versions and starts to rotate their key while the link is cut. It
-// repeats the rotation while the backlog is being sent, and kills nodes in both phases.
+// rotateUnderFaults cuts the link, writes more versions, and starts and interrupts a key rotation.
+// It then restores the link and reruns the rotation while the backlog is being replicated. Nodes
+// are killed in both phases.
 func (t *sealedTest) rotateUnderFaults(ctx context.Context) error {
 	restart := func(m *member) error {
 		m.kill()
@@ -200,7 +205,7 @@ func (t *sealedTest) rotateUnderFaults(ctx context.Context) error {
 			return t.home.runKeyCommand(ctx, &second, "rotate", "--old", t.keyFile("old"), "--new", t.keyFile("new"))
 		},
 		func() error { return errors.Join(restart(t.away.frontNodes[0]), restart(t.home.members[2])) },
-		func() error { return t.awaitTally(ctx, 0) },
+		func() error { return t.awaitReplication(ctx, 0) },
 	} {
 		if err := step(); err != nil {
 			return err
@@ -276,8 +281,8 @@ func (t *sealedTest) searchFiles(f *fleet) error {
 	return nil
 }
 
-// loseHome destroys the first site, and reads everything from the second.
-func (t *sealedTest) loseHome(ctx context.Context) error {
+// destroyFirstSite destroys the first site, and then verifies all versions on the second site.
+func (t *sealedTest) destroyFirstSite(ctx context.Context) error {
 	t.home.killAll()
 	if err := errors.Join(t.searchFiles(t.home), os.RemoveAll(t.home.dir)); err != nil {
 		return err
@@ -290,9 +295,9 @@ func (t *sealedTest) loseHome(ctx context.Context) error {
 	return nil
 }
 
-// rebuildHome imports the second site into a new cluster without any SSE-C key, and destroys the
-// second site too.
-func (t *sealedTest) rebuildHome(ctx context.Context) error {
+// rebuildFirstSite imports the data of the second site into a new cluster, without supplying any
+// SSE-C key. It then kills the second site and verifies all versions on the new cluster.
+func (t *sealedTest) rebuildFirstSite(ctx context.Context) error {
 	rebuilt, err := t.startSite(ctx, t.keyDir, "new", t.clusterOptions)
 	if rebuilt != nil {
 		defer rebuilt.killAll()

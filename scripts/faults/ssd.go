@@ -18,8 +18,8 @@ import (
 	"holdfast/scripts/faults/report"
 )
 
-// ssdMain implements the "ssd" command, which tests the loss of one metadata drive and of all of
-// them.
+// ssdMain implements the "ssd" command, which tests recovery after one or all of the metadata
+// drives are lost.
 func ssdMain(args []string) error {
 	o := clusterOptions{repairAfter: 20 * time.Second}
 	fs := flag.NewFlagSet("ssd", flag.ContinueOnError)
@@ -56,14 +56,14 @@ const (
 	// ssdDataDrives is the minimum number of data drives in the cluster.
 	ssdDataDrives = 6
 	// ssdLoadDuration is how long clients write before all metadata drives are lost. It exceeds
-	// maxStandbyLag, so that some changes must survive.
+	// maxStandbyLag, so the earliest changes are required to survive.
 	ssdLoadDuration = 15 * time.Second
-	// maxStandbyLag is how long before the loss of all metadata drives a change may have been
-	// acknowledged and still be lost. A larger lag is reported as reduced redundancy.
+	// maxStandbyLag is the maximum age of an acknowledged change that may be lost when all metadata
+	// drives fail. The cluster reports a larger standby lag as reduced redundancy.
 	maxStandbyLag = 10 * time.Second
 )
 
-// ssdTest runs the scenario on one cluster.
+// ssdTest holds the state of the "ssd" command for one cluster.
 type ssdTest struct {
 	options clusterOptions
 	page    *report.Report
@@ -89,23 +89,23 @@ func (t *ssdTest) execute(ctx context.Context, dir string) (err error) {
 	if t.load, err = load.New(ctx, load.Config{Fronts: f.fronts, Bucket: "ledger", Seed: t.options.seed, Writers: 3, Gap: 100 * time.Millisecond, LargePercent: 2}); err != nil {
 		return err
 	}
-	if err := t.underLoad(ctx, "the replicas move to the metadata drives", t.awaitPlacement); err != nil {
+	if err := t.runUnderLoad(ctx, "the replicas move to the metadata drives", t.awaitPlacement); err != nil {
 		return err
 	}
 	if len(f.members) > 1 { // a single node has only one metadata drive
-		if err := t.underLoad(ctx, "one metadata drive is lost", t.loseOne); err != nil {
+		if err := t.runUnderLoad(ctx, "one metadata drive is lost", t.replaceMetadataDrive); err != nil {
 			return err
 		}
 	}
 	t.page.RecordFault("all metadata drives are lost")
-	if err := t.loseAll(ctx); err != nil {
+	if err := t.destroyMetadataDrives(ctx); err != nil {
 		return fmt.Errorf("test the loss of all metadata drives: %w", err)
 	}
-	return t.underLoad(ctx, "the replicas move to the new metadata drives", t.awaitPlacement)
+	return t.runUnderLoad(ctx, "the replicas move to the new metadata drives", t.awaitPlacement)
 }
 
-// underLoad runs step while clients write, and then compares every object with the ledger.
-func (t *ssdTest) underLoad(ctx context.Context, name string, step func(context.Context) error) error {
+// runUnderLoad runs step while clients write, and then verifies every object against the ledger.
+func (t *ssdTest) runUnderLoad(ctx context.Context, name string, step func(context.Context) error) error {
 	t.page.RecordFault(name)
 	t.load.Start(ctx)
 	err := step(ctx)
@@ -151,8 +151,9 @@ func (t *ssdTest) awaitPlacement(ctx context.Context) error {
 	}
 }
 
-// loseOne replaces one metadata drive with an empty one. No acknowledged change may be lost.
-func (t *ssdTest) loseOne(ctx context.Context) error {
+// replaceMetadataDrive replaces one metadata drive with an empty drive. All acknowledged changes
+// must survive.
+func (t *ssdTest) replaceMetadataDrive(ctx context.Context) error {
 	m := t.fleet.members[t.options.seed%uint64(len(t.fleet.members))]
 	m.kill()
 	if err := errors.Join(removeAllWithRetry(m.metadata), m.start(ctx)); err != nil {
@@ -161,9 +162,9 @@ func (t *ssdTest) loseOne(ctx context.Context) error {
 	return t.awaitPlacement(ctx)
 }
 
-// loseAll kills all nodes while clients write, and deletes their metadata drives. It then recovers
-// the objects twice: with the rescue command, and by reviving the cluster.
-func (t *ssdTest) loseAll(ctx context.Context) error {
+// destroyMetadataDrives kills all nodes while clients write, and deletes their metadata drives. It
+// then recovers the objects twice: first with the rescue command, then by reviving the cluster.
+func (t *ssdTest) destroyMetadataDrives(ctx context.Context) error {
 	f := t.fleet
 	changes, err := startTimedChanges(ctx, f.frontNodes[0].front.Core(), t.options.seed)
 	if err != nil {
@@ -199,7 +200,7 @@ func (t *ssdTest) loseAll(ctx context.Context) error {
 	return t.verifyLedger(ctx, "all metadata drives are lost")
 }
 
-// checkRescue runs the rescue command on the data drives, and compares the recovered objects.
+// checkRescue runs the rescue command on the data drives, and verifies the recovered objects.
 func (t *ssdTest) checkRescue(ctx context.Context, changes *timedChanges, lostAt time.Time) error {
 	f := t.fleet
 	to := filepath.Join(f.dir, "rescued")

@@ -15,7 +15,7 @@ import (
 const (
 	timedBucket  = "timed"
 	timedWriters = 4
-	// timedGap is the pause between the changes of one writer.
+	// timedGap is the delay between a writer's consecutive changes.
 	timedGap = 20 * time.Millisecond
 	// timedKeysPerWriter is the number of keys that each writer changes at random.
 	timedKeysPerWriter = 100
@@ -46,13 +46,13 @@ func startTimedChanges(ctx context.Context, core *minio.Core, seed uint64) (*tim
 	c := &timedChanges{core: core, history: map[string][]timedChange{}}
 	ctx, c.cancel = context.WithCancel(ctx)
 	for n := range uint64(timedWriters) {
-		c.running.Go(func() { c.write(ctx, n, rand.New(rand.NewPCG(seed, n))) })
+		c.running.Go(func() { c.runWriter(ctx, n, rand.New(rand.NewPCG(seed, n))) })
 	}
 	return c, nil
 }
 
-// write changes the keys of one writer until a request fails.
-func (c *timedChanges) write(ctx context.Context, writer uint64, r *rand.Rand) {
+// runWriter makes random changes to one writer's keys until a request fails or ctx is done.
+func (c *timedChanges) runWriter(ctx context.Context, writer uint64, r *rand.Rand) {
 	for err := error(nil); err == nil && sleep(ctx, timedGap) == nil; {
 		key, change := fmt.Sprintf("w%d-%d", writer, r.IntN(timedKeysPerWriter)), timedChange{}
 		if r.IntN(4) == 0 {
@@ -89,9 +89,9 @@ func (c *timedChanges) get(ctx context.Context, key string) ([]byte, error) {
 	return io.ReadAll(body)
 }
 
-// verify reads every key, and checks that its content is the result of one of its changes. All
-// later changes must have been acknowledged less than maxStandbyLag before lostAt. The read
-// function returns nil for a key that does not exist.
+// verify reads every key and checks that its content matches one of the recorded changes. Any later
+// changes to the key were lost, which is allowed only if they were acknowledged at most
+// maxStandbyLag before lostAt. The read function must return nil for a key that does not exist.
 func (c *timedChanges) verify(lostAt time.Time, read func(key string) ([]byte, error)) (summary string, err error) {
 	acked, lost, oldest := 0, 0, time.Duration(0)
 	for key, changes := range c.history {

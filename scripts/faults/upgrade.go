@@ -213,7 +213,7 @@ func (u *upgradeTest) compareReplicas(ctx context.Context) error {
 // rejects a node running the old version, and that the node reports the reason. If extraLevel is
 // true, the level must rise.
 func (u *upgradeTest) finishUpgrade(ctx context.Context, extraLevel bool) error {
-	state, err := u.fleet.upgradeState(ctx)
+	state, err := u.fleet.upgradeStatus(ctx)
 	if err != nil {
 		return err
 	}
@@ -252,8 +252,8 @@ func (u *upgradeTest) finishUpgrade(ctx context.Context, extraLevel bool) error 
 	return u.fleet.waitFullRedundancy(ctx, redundancyTimeout)
 }
 
-// upgradeState returns the output of "holdfast admin upgrade status".
-func (f *fleet) upgradeState(ctx context.Context) (*operations.Upgrade, error) {
+// upgradeStatus returns the output of "holdfast admin upgrade status".
+func (f *fleet) upgradeStatus(ctx context.Context) (*operations.Upgrade, error) {
 	out, err := f.runAdmin(ctx, "upgrade", "status", "--json")
 	u := &operations.Upgrade{}
 	if json.Unmarshal(out, u) == nil { // ignore err: the command exits with 1 while it is unsafe to stop a node
@@ -267,7 +267,7 @@ func (f *fleet) waitSafeToStop(ctx context.Context, timeout time.Duration) error
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
-		u, err := f.upgradeState(ctx)
+		u, err := f.upgradeStatus(ctx)
 		if err == nil && u.MayStop {
 			return nil
 		}

@@ -19,8 +19,8 @@ const (
 	// lifecycleIntervalEnv shortens the lifecycle interval, so that a scan begins soon after the
 	// server starts.
 	lifecycleIntervalEnv = "HOLDFAST_LIFECYCLE_INTERVAL=1m"
-	// lifecycleSampleSize is the number of objects over which the cost of a lifecycle scan is
-	// measured. Scans are rate-limited, so a full scan would take too long.
+	// lifecycleSampleSize is the number of objects used to measure the cost of a lifecycle scan.
+	// Scans are rate-limited, so a full scan would take too long.
 	lifecycleSampleSize = 50_000
 	// deleteConcurrency is the number of clients that empty the bucket.
 	deleteConcurrency = 32
@@ -28,36 +28,36 @@ const (
 
 // measureLifecycle measures the CPU cost of a lifecycle scan. It uses a rule that does not expire
 // any object.
-func (m *benchmark) measureLifecycle(ctx context.Context) error {
-	m.Stop()
-	m.Env = []string{lifecycleIntervalEnv}
-	defer func() { m.Env = nil }()
-	if _, err := m.Start(ctx); err != nil {
+func (b *benchmark) measureLifecycle(ctx context.Context) error {
+	b.Stop()
+	b.Env = []string{lifecycleIntervalEnv}
+	defer func() { b.Env = nil }()
+	if _, err := b.Start(ctx); err != nil {
 		return err
 	}
-	if err := m.waitIdle(ctx); err != nil {
+	if err := b.waitIdle(ctx); err != nil {
 		return err
 	}
 	rule := lifecycle.Rule{ID: "in a hundred years", Status: "Enabled", Expiration: lifecycle.Expiration{Days: 36500}}
-	if err := m.Client.SetBucketLifecycle(ctx, bucket, &lifecycle.Configuration{Rules: []lifecycle.Rule{rule}}); err != nil {
+	if err := b.Client.SetBucketLifecycle(ctx, bucket, &lifecycle.Configuration{Rules: []lifecycle.Rule{rule}}); err != nil {
 		return err
 	}
-	for cpu := m.CPU(); ; {
-		done, err := m.readMetric(ctx, "holdfast_lifecycle_scanned_total")
+	for cpu := b.CPU(); ; {
+		done, err := b.readMetric(ctx, "holdfast_lifecycle_scanned_total")
 		switch {
 		case err != nil:
 			return err
 		case done == 0:
-			cpu = m.CPU()
-		case done >= float64(min(lifecycleSampleSize, m.objects)):
-			m.recordResult("lifecycle rules", "µs of CPU per object", float64((m.CPU()-cpu).Microseconds())/done)
-			if err := m.Client.SetBucketLifecycle(ctx, bucket, lifecycle.NewConfiguration()); err != nil {
+			cpu = b.CPU()
+		case done >= float64(min(lifecycleSampleSize, b.objects)):
+			b.recordResult("lifecycle rules", "µs of CPU per object", float64((b.CPU()-cpu).Microseconds())/done)
+			if err := b.Client.SetBucketLifecycle(ctx, bucket, lifecycle.NewConfiguration()); err != nil {
 				return err
 			}
-			m.Stop()
-			m.Env = nil
-			_, err := m.Start(ctx)
-			return errors.Join(err, m.waitIdle(ctx))
+			b.Stop()
+			b.Env = nil
+			_, err := b.Start(ctx)
+			return errors.Join(err, b.waitIdle(ctx))
 		}
 		select {
 		case <-ctx.Done():
@@ -68,12 +68,12 @@ func (m *benchmark) measureLifecycle(ctx context.Context) error {
 }
 
 // readMetric returns the value of the named server metric. The metric must have no labels.
-func (m *benchmark) readMetric(ctx context.Context, name string) (float64, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, m.Client.EndpointURL().String()+"/-/metrics", nil)
+func (b *benchmark) readMetric(ctx context.Context, name string) (float64, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, b.Client.EndpointURL().String()+"/-/metrics", nil)
 	if err != nil {
 		return 0, err
 	}
-	res, err := m.HTTP.Do(req)
+	res, err := b.HTTP.Do(req)
 	if err != nil {
 		return 0, err
 	}
@@ -88,58 +88,58 @@ func (m *benchmark) readMetric(ctx context.Context, name string) (float64, error
 }
 
 // measureBucketDeletion measures how long a client takes to delete all objects and then the bucket.
-func (m *benchmark) measureBucketDeletion(ctx context.Context) error {
-	began, cpu := time.Now(), m.CPU()
-	err := forEachParallel(ctx, deleteConcurrency, folders, func(n int) error { return m.deleteFolder(ctx, folderPrefix(n)) })
+func (b *benchmark) measureBucketDeletion(ctx context.Context) error {
+	began, cpu := time.Now(), b.CPU()
+	err := forEachParallel(ctx, deleteConcurrency, numFolders, func(n int) error { return b.deleteFolder(ctx, folderPrefix(n)) })
 	if err == nil {
-		err = m.Client.RemoveBucket(ctx, bucket)
+		err = b.Client.RemoveBucket(ctx, bucket)
 	}
 	if err == nil {
-		err = os.Remove(m.filler.progressFile())
+		err = os.Remove(b.filler.progressFile())
 	}
 	if err != nil {
 		return err
 	}
 	const name = "deletion of the bucket with all objects"
-	m.recordResult(name, "s", time.Since(began).Seconds())
-	m.recordResult(name, "µs of CPU per object", float64((m.CPU()-cpu).Microseconds())/float64(m.objects))
+	b.recordResult(name, "s", time.Since(began).Seconds())
+	b.recordResult(name, "µs of CPU per object", float64((b.CPU()-cpu).Microseconds())/float64(b.objects))
 	began = time.Now()
-	if err := m.waitIdle(ctx); err != nil {
+	if err := b.waitIdle(ctx); err != nil {
 		return err
 	}
-	m.recordResult("background work after deletion", "s", time.Since(began).Seconds())
+	b.recordResult("background work after deletion", "s", time.Since(began).Seconds())
 	return nil
 }
 
 // deleteFolder deletes all object versions under prefix. The bucket may be versioned, because the
 // replication step enables versioning.
-func (m *benchmark) deleteFolder(ctx context.Context, prefix string) error {
+func (b *benchmark) deleteFolder(ctx context.Context, prefix string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var pending []minio.ObjectInfo
-	for o := range m.Client.Client.ListObjects(ctx, bucket, minio.ListObjectsOptions{Prefix: prefix, Recursive: true, WithVersions: true}) {
+	for o := range b.Client.Client.ListObjects(ctx, bucket, minio.ListObjectsOptions{Prefix: prefix, Recursive: true, WithVersions: true}) {
 		if o.Err != nil {
 			return o.Err
 		}
 		if pending = append(pending, o); len(pending) == deleteBatchSize {
-			if err := m.deleteObjects(ctx, pending); err != nil {
+			if err := b.deleteObjects(ctx, pending); err != nil {
 				return err
 			}
 			pending = pending[:0]
 		}
 	}
-	return m.deleteObjects(ctx, pending)
+	return b.deleteObjects(ctx, pending)
 }
 
 // deleteObjects deletes objects with a single request.
-func (m *benchmark) deleteObjects(ctx context.Context, objects []minio.ObjectInfo) error {
+func (b *benchmark) deleteObjects(ctx context.Context, objects []minio.ObjectInfo) error {
 	all := make(chan minio.ObjectInfo, len(objects))
 	for _, o := range objects {
 		all <- minio.ObjectInfo{Key: o.Key, VersionID: o.VersionID}
 	}
 	close(all)
 	var failed error
-	for r := range m.Client.RemoveObjects(ctx, bucket, all, minio.RemoveObjectsOptions{}) {
+	for r := range b.Client.RemoveObjects(ctx, bucket, all, minio.RemoveObjectsOptions{}) {
 		failed = errors.Join(failed, r.Err)
 	}
 	return failed

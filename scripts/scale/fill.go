@@ -31,10 +31,10 @@ const (
 	minObjects = 1000
 	// checkpointInterval is the number of objects written between updates of the progress file.
 	checkpointInterval = 50_000
-	// drives is the number of drives that `holdfast dev` creates.
-	drives = 6
-	// folders is the number of top-level folders in the bucket. Each has 256 subfolders.
-	folders = 4096
+	// numDrives is the number of drives that `holdfast dev` creates.
+	numDrives = 6
+	// numFolders is the number of top-level folders in the bucket. Each has 256 subfolders.
+	numFolders = 4096
 )
 
 // filler writes objects directly into the data directory of a stopped `holdfast dev` server.
@@ -47,7 +47,7 @@ type filler struct {
 func objectKey(n int) string {
 	h := uint64(n) * 0x9e3779b97f4a7c15
 	h ^= h >> 32
-	return fmt.Sprintf("%s%02x/%010d", folderPrefix(int(h%folders)), h/folders&0xff, n)
+	return fmt.Sprintf("%s%02x/%010d", folderPrefix(int(h%numFolders)), h/numFolders&0xff, n)
 }
 
 func folderPrefix(n int) string { return fmt.Sprintf("%03x/", n) }
@@ -84,7 +84,7 @@ func (f *filler) fill(ctx context.Context, total int) (stats fillStats, err erro
 		return stats, nil
 	}
 	if have == 0 {
-		if err := f.makeBucket(ctx); err != nil {
+		if err := f.createBucket(ctx); err != nil {
 			return stats, err
 		}
 	}
@@ -109,8 +109,8 @@ func (f *filler) fill(ctx context.Context, total int) (stats fillStats, err erro
 	return stats, err
 }
 
-// makeBucket creates the bucket through the S3 API, so that the root account owns it.
-func (f *filler) makeBucket(ctx context.Context) error {
+// createBucket creates the bucket through the S3 API, so that the root account owns it.
+func (f *filler) createBucket(ctx context.Context) error {
 	s := &solo.Server{Binary: f.binary, Dir: f.dir}
 	if _, err := s.Start(ctx); err != nil {
 		return err
@@ -169,7 +169,7 @@ func (f *filler) withEngine(ctx context.Context, fn func(*object.Engine) error) 
 		Address: "127.0.0.1:0", CertsDir: filepath.Join(f.dataDir(), "certs"), Secret: shared, Root: root, Region: "us-east-1",
 		OneDisk: true, ScrubInterval: -1, LifecycleInterval: -1, ReclaimAfter: time.Minute, DrainTimeout: time.Minute, Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	}
-	for n := range drives {
+	for n := range numDrives {
 		cfg.Data = append(cfg.Data, filepath.Join(f.dataDir(), fmt.Sprint("drive", n+1)))
 	}
 	ctx, stop := context.WithCancel(ctx)

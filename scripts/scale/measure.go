@@ -68,39 +68,39 @@ func newBenchmark(f *filler, objects int) *benchmark {
 	return &benchmark{Server: &solo.Server{Binary: f.binary, Dir: f.dir}, filler: f, objects: objects}
 }
 
-func (m *benchmark) runSteps(ctx context.Context, steps []step) error {
-	if _, err := m.Start(ctx); err != nil {
+func (b *benchmark) runSteps(ctx context.Context, steps []step) error {
+	if _, err := b.Start(ctx); err != nil {
 		return err
 	}
-	defer func() { m.Stop() }()
-	if err := m.waitIdle(ctx); err != nil {
+	defer func() { b.Stop() }()
+	if err := b.waitIdle(ctx); err != nil {
 		return err
 	}
 	for _, s := range steps {
-		fmt.Fprintf(os.Stderr, "%d objects: %s\n", m.objects, s.name)
-		if err := s.do(m, ctx); err != nil {
+		fmt.Fprintf(os.Stderr, "%d objects: %s\n", b.objects, s.name)
+		if err := s.do(b, ctx); err != nil {
 			return fmt.Errorf("%s: %w", s.name, err)
 		}
 	}
 	return nil
 }
 
-func (m *benchmark) recordResult(name, unit string, value float64) {
-	m.results = append(m.results, result{name, unit, value})
+func (b *benchmark) recordResult(name, unit string, value float64) {
+	b.results = append(b.results, result{name, unit, value})
 }
 
 // waitIdle waits until the server has finished any background work caused by its startup or by the
 // previous step.
-func (m *benchmark) waitIdle(ctx context.Context) error {
+func (b *benchmark) waitIdle(ctx context.Context) error {
 	const pollInterval, idle, timeout = 2 * time.Second, 200 * time.Millisecond, 10 * time.Minute
 	for end := time.Now().Add(timeout); time.Now().Before(end); {
-		before := m.CPU()
+		before := b.CPU()
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-time.After(pollInterval):
 		}
-		if m.CPU()-before < idle {
+		if b.CPU()-before < idle {
 			return nil
 		}
 	}
@@ -109,10 +109,10 @@ func (m *benchmark) waitIdle(ctx context.Context) error {
 
 // measureOperation calls op repeatedly, and records the server's CPU time per call and the median
 // latency.
-func (m *benchmark) measureOperation(ctx context.Context, name string, clients, operations int, op func(n int) error) error {
+func (b *benchmark) measureOperation(ctx context.Context, name string, clients, operations int, op func(n int) error) error {
 	var mu sync.Mutex
 	var took []time.Duration
-	before := m.CPU()
+	before := b.CPU()
 	err := forEachParallel(ctx, clients, operations, func(n int) error {
 		began := time.Now()
 		if err := op(n); err != nil {
@@ -127,9 +127,9 @@ func (m *benchmark) measureOperation(ctx context.Context, name string, clients, 
 		return err
 	}
 	slices.Sort(took)
-	m.recordResult(name, "µs of CPU", float64((m.CPU()-before).Microseconds())/float64(operations))
-	m.recordResult(name, "ms, median", took[len(took)/2].Seconds()*1e3)
-	return m.waitIdle(ctx)
+	b.recordResult(name, "µs of CPU", float64((b.CPU()-before).Microseconds())/float64(operations))
+	b.recordResult(name, "ms, median", took[len(took)/2].Seconds()*1e3)
+	return b.waitIdle(ctx)
 }
 
 // forEachParallel calls fn for each number from 0 to n-1, using the given number of worker
@@ -157,40 +157,40 @@ func forEachParallel(ctx context.Context, workers, n int, fn func(n int) error) 
 }
 
 // randomObject returns the number of a random existing object.
-func (m *benchmark) randomObject() int { return rand.IntN(m.objects) }
+func (b *benchmark) randomObject() int { return rand.IntN(b.objects) }
 
-func (m *benchmark) measureGet(ctx context.Context) error {
-	return m.measureOperation(ctx, "Get", clients, smallOpCount, func(int) error {
-		n := m.randomObject()
-		body, _, _, err := m.Client.GetObject(ctx, bucket, objectKey(n), minio.GetObjectOptions{})
+func (b *benchmark) measureGet(ctx context.Context) error {
+	return b.measureOperation(ctx, "Get", clients, smallOpCount, func(int) error {
+		n := b.randomObject()
+		body, _, _, err := b.Client.GetObject(ctx, bucket, objectKey(n), minio.GetObjectOptions{})
 		if err != nil {
 			return err
 		}
 		defer body.Close()
-		got := make([]byte, m.filler.size+1)
+		got := make([]byte, b.filler.size+1)
 		have := 0
 		for err == nil && have < len(got) {
 			var more int
 			more, err = body.Read(got[have:])
 			have += more
 		}
-		if string(got[:have]) != string(m.filler.objectBody(n)) {
+		if string(got[:have]) != string(b.filler.objectBody(n)) {
 			return fmt.Errorf("%s: content mismatch (got %q): %w", objectKey(n), got[:have], err)
 		}
 		return nil
 	})
 }
 
-func (m *benchmark) measureStat(ctx context.Context) error {
-	return m.measureOperation(ctx, "Stat", clients, smallOpCount, func(int) error {
-		_, err := m.Client.StatObject(ctx, bucket, objectKey(m.randomObject()), minio.StatObjectOptions{})
+func (b *benchmark) measureStat(ctx context.Context) error {
+	return b.measureOperation(ctx, "Stat", clients, smallOpCount, func(int) error {
+		_, err := b.Client.StatObject(ctx, bucket, objectKey(b.randomObject()), minio.StatObjectOptions{})
 		return err
 	})
 }
 
-func (m *benchmark) put(ctx context.Context, key string) error {
-	body := strings.Repeat("x", m.filler.size)
-	_, err := m.Client.Client.PutObject(ctx, bucket, key, strings.NewReader(body), int64(len(body)), minio.PutObjectOptions{DisableContentSha256: true})
+func (b *benchmark) put(ctx context.Context, key string) error {
+	body := strings.Repeat("x", b.filler.size)
+	_, err := b.Client.Client.PutObject(ctx, bucket, key, strings.NewReader(body), int64(len(body)), minio.PutObjectOptions{DisableContentSha256: true})
 	return err
 }
 
@@ -198,25 +198,25 @@ func (m *benchmark) put(ctx context.Context, key string) error {
 // n.
 func extraKey(n int) string { return objectKey(n) + "+" }
 
-func (m *benchmark) measurePut(ctx context.Context) error {
-	return m.measureOperation(ctx, "Put", clients, smallOpCount, func(n int) error { return m.put(ctx, extraKey(n)) })
+func (b *benchmark) measurePut(ctx context.Context) error {
+	return b.measureOperation(ctx, "Put", clients, smallOpCount, func(n int) error { return b.put(ctx, extraKey(n)) })
 }
 
-func (m *benchmark) measureDelete(ctx context.Context) error {
-	return m.measureOperation(ctx, fmt.Sprintf("DeleteObjects, %d keys", deleteBatchSize), 1, smallOpCount/deleteBatchSize, func(part int) error {
+func (b *benchmark) measureDelete(ctx context.Context) error {
+	return b.measureOperation(ctx, fmt.Sprintf("DeleteObjects, %d keys", deleteBatchSize), 1, smallOpCount/deleteBatchSize, func(part int) error {
 		objects := make([]minio.ObjectInfo, deleteBatchSize)
 		for n := range objects {
 			objects[n].Key = extraKey(part*deleteBatchSize + n)
 		}
-		return m.deleteObjects(ctx, objects)
+		return b.deleteObjects(ctx, objects)
 	})
 }
 
-func (m *benchmark) measureList(ctx context.Context) error {
+func (b *benchmark) measureList(ctx context.Context) error {
 	const page = 1000
 	list := func(prefix, delimiter string, after func() string, least int) func(int) error {
 		return func(int) error {
-			r, err := m.Client.ListObjectsV2(bucket, prefix, after(), "", delimiter, page)
+			r, err := b.Client.ListObjectsV2(bucket, prefix, after(), "", delimiter, page)
 			if got := len(r.Contents) + len(r.CommonPrefixes); err == nil && got < least {
 				err = fmt.Errorf("listing page has too few entries: got %d", got)
 			}
@@ -228,72 +228,72 @@ func (m *benchmark) measureList(ctx context.Context) error {
 		name string
 		do   func(int) error
 	}{
-		{"list 1,000 keys from the start", list("", "", begin, min(page, m.objects))},
-		{"list 1,000 keys from a random position", list("", "", func() string { return objectKey(m.randomObject())[:1] }, 1)},
-		{"list 1,000 folders", list("", "/", begin, min(page, m.objects/8))},
-		{"list one subfolder", func(n int) error { return list(objectKey(m.randomObject())[:7], "/", begin, 1)(n) }},
+		{"list 1,000 keys from the start", list("", "", begin, min(page, b.objects))},
+		{"list 1,000 keys from a random position", list("", "", func() string { return objectKey(b.randomObject())[:1] }, 1)},
+		{"list 1,000 folders", list("", "/", begin, min(page, b.objects/8))},
+		{"list one subfolder", func(n int) error { return list(objectKey(b.randomObject())[:7], "/", begin, 1)(n) }},
 		{"list 1,000 versions", func(int) error {
 			ctx, cancel := context.WithCancel(ctx)
 			defer cancel()
 			got := 0
-			for o := range m.Client.Client.ListObjects(ctx, bucket, minio.ListObjectsOptions{Recursive: true, WithVersions: true, MaxKeys: page}) {
+			for o := range b.Client.Client.ListObjects(ctx, bucket, minio.ListObjectsOptions{Recursive: true, WithVersions: true, MaxKeys: page}) {
 				if o.Err != nil {
 					return o.Err
 				}
-				if got++; got == min(page, m.objects) {
+				if got++; got == min(page, b.objects) {
 					break
 				}
 			}
 			return nil
 		}},
 	} {
-		if err := m.measureOperation(ctx, l.name, 1, listPageCount, l.do); err != nil {
+		if err := b.measureOperation(ctx, l.name, 1, listPageCount, l.do); err != nil {
 			return fmt.Errorf("%s: %w", l.name, err)
 		}
 	}
 	return nil
 }
 
-func (m *benchmark) measureRestart(ctx context.Context) error {
-	m.Stop()
-	err := m.measureStartup(ctx, "start after a clean stop")
+func (b *benchmark) measureRestart(ctx context.Context) error {
+	b.Stop()
+	err := b.measureStartup(ctx, "start after a clean stop")
 	// Measure memory immediately after startup. Later, uncollected garbage would hide the effect of
 	// the object count.
-	m.recordResult("memory after start", "MiB", float64(m.Memory())/(1<<20))
+	b.recordResult("memory after start", "MiB", float64(b.Memory())/(1<<20))
 	return err
 }
 
-func (m *benchmark) measureCrashRecovery(ctx context.Context) error {
-	if err := forEachParallel(ctx, clients, smallOpCount, func(n int) error { return m.put(ctx, extraKey(n)) }); err != nil {
+func (b *benchmark) measureCrashRecovery(ctx context.Context) error {
+	if err := forEachParallel(ctx, clients, smallOpCount, func(n int) error { return b.put(ctx, extraKey(n)) }); err != nil {
 		return err
 	}
-	m.Kill()
-	return m.measureStartup(ctx, "start after a crash")
+	b.Kill()
+	return b.measureStartup(ctx, "start after a crash")
 }
 
-func (m *benchmark) measureStartup(ctx context.Context, name string) error {
-	took, err := m.Start(ctx)
+func (b *benchmark) measureStartup(ctx context.Context, name string) error {
+	took, err := b.Start(ctx)
 	if err != nil {
 		return err
 	}
-	m.recordResult(name, "s until ready", took.Seconds())
-	err = m.waitIdle(ctx)
-	m.recordResult(name, "s of CPU until idle", m.CPU().Seconds())
+	b.recordResult(name, "s until ready", took.Seconds())
+	err = b.waitIdle(ctx)
+	b.recordResult(name, "s of CPU until idle", b.CPU().Seconds())
 	return err
 }
 
 // measureRepair deletes a drive and measures the time until full redundancy is restored.
-func (m *benchmark) measureRepair(ctx context.Context) error {
-	m.Stop()
-	if err := os.RemoveAll(filepath.Join(m.filler.dataDir(), "drive3")); err != nil {
+func (b *benchmark) measureRepair(ctx context.Context) error {
+	b.Stop()
+	if err := os.RemoveAll(filepath.Join(b.filler.dataDir(), "drive3")); err != nil {
 		return err
 	}
-	if _, err := m.Start(ctx); err != nil {
+	if _, err := b.Start(ctx); err != nil {
 		return err
 	}
 	began := time.Now()
 	for {
-		out, err := m.Admin(ctx, "status", "--json")
+		out, err := b.Admin(ctx, "status", "--json")
 		var status struct {
 			Redundancy struct{ Full bool }
 		}
@@ -302,9 +302,9 @@ func (m *benchmark) measureRepair(ctx context.Context) error {
 		}
 		switch {
 		case err == nil && status.Redundancy.Full:
-			m.recordResult("repair of a lost drive", "s", time.Since(began).Seconds())
-			m.recordResult("repair of a lost drive", "s of CPU", m.CPU().Seconds())
-			return m.waitIdle(ctx)
+			b.recordResult("repair of a lost drive", "s", time.Since(began).Seconds())
+			b.recordResult("repair of a lost drive", "s of CPU", b.CPU().Seconds())
+			return b.waitIdle(ctx)
 		case ctx.Err() != nil || time.Since(began) > repairTimeout:
 			return fmt.Errorf("full redundancy not restored after %s: %w", time.Since(began), errors.Join(err, ctx.Err()))
 		}
@@ -313,9 +313,9 @@ func (m *benchmark) measureRepair(ctx context.Context) error {
 }
 
 // measureSpace records the server's disk usage per object and its memory usage.
-func (m *benchmark) measureSpace(context.Context) error {
+func (b *benchmark) measureSpace(context.Context) error {
 	var bytes int64
-	err := filepath.WalkDir(m.filler.dataDir(), func(_ string, d fs.DirEntry, err error) error {
+	err := filepath.WalkDir(b.filler.dataDir(), func(_ string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
 		}
@@ -329,7 +329,7 @@ func (m *benchmark) measureSpace(context.Context) error {
 		bytes += info.Sys().(*syscall.Stat_t).Blocks * 512
 		return nil
 	})
-	m.recordResult("on all drives", "bytes per object", float64(bytes)/float64(m.objects))
-	m.recordResult("memory", "MiB", float64(m.Memory())/(1<<20))
+	b.recordResult("on all drives", "bytes per object", float64(bytes)/float64(b.objects))
+	b.recordResult("memory", "MiB", float64(b.Memory())/(1<<20))
 	return err
 }

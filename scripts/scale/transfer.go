@@ -23,25 +23,25 @@ const (
 
 // measureImport measures the cost of importing the bucket into a second server. It stops after
 // copySampleSize objects.
-func (m *benchmark) measureImport(ctx context.Context) error {
-	return m.withSecondServer(ctx, func(other *solo.Server) error {
+func (b *benchmark) measureImport(ctx context.Context) error {
+	return b.withSecondServer(ctx, func(other *solo.Server) error {
 		root := filepath.Join(other.Dir, "root.env")
 		if err := os.WriteFile(root, []byte("AWS_ACCESS_KEY_ID="+solo.User+"\nAWS_SECRET_ACCESS_KEY="+solo.Password+"\n"), 0o600); err != nil {
 			return err
 		}
-		if _, err := other.Admin(ctx, "import", "source", "add", "old", "--url", m.Client.EndpointURL().String(), "--credentials-file", root, "--ca", m.CAFile()); err != nil {
+		if _, err := other.Admin(ctx, "import", "source", "add", "old", "--url", b.Client.EndpointURL().String(), "--credentials-file", root, "--ca", b.CAFile()); err != nil {
 			return err
 		}
 		if _, err := other.Admin(ctx, "import", "start", "old", bucket); err != nil {
 			return err
 		}
-		return m.measureCopyProgress(ctx, other, "import by another server")
+		return b.measureCopyProgress(ctx, other, "import by another server")
 	})
 }
 
 // measureReplication measures the replication of existing objects to a second server.
-func (m *benchmark) measureReplication(ctx context.Context) error {
-	err := m.withSecondServer(ctx, func(other *solo.Server) error {
+func (b *benchmark) measureReplication(ctx context.Context) error {
+	err := b.withSecondServer(ctx, func(other *solo.Server) error {
 		if err := errors.Join(other.Client.MakeBucket(ctx, bucket, minio.MakeBucketOptions{}), other.Client.EnableVersioning(ctx, bucket)); err != nil {
 			return err
 		}
@@ -53,10 +53,10 @@ func (m *benchmark) measureReplication(ctx context.Context) error {
 		if err := os.WriteFile(file, credentials, 0o600); err != nil {
 			return err
 		}
-		if _, err := m.Admin(ctx, "replication", "target", "add", "other", "--url", other.Client.EndpointURL().String(), "--target-credentials", file, "--target-ca", other.CAFile()); err != nil {
+		if _, err := b.Admin(ctx, "replication", "target", "add", "other", "--url", other.Client.EndpointURL().String(), "--target-credentials", file, "--target-ca", other.CAFile()); err != nil {
 			return err
 		}
-		if err := m.Client.EnableVersioning(ctx, bucket); err != nil {
+		if err := b.Client.EnableVersioning(ctx, bucket); err != nil {
 			return err
 		}
 		rules := replication.Config{Role: "arn:aws:iam::000000000000:role/replication", Rules: []replication.Rule{{
@@ -65,27 +65,27 @@ func (m *benchmark) measureReplication(ctx context.Context) error {
 			ExistingObjectReplication: replication.ExistingObjectReplication{Status: replication.Enabled},
 			Destination:               replication.Destination{Bucket: "arn:aws:s3::other:" + bucket},
 		}}}
-		if err := m.Client.SetBucketReplication(ctx, bucket, rules); err != nil {
+		if err := b.Client.SetBucketReplication(ctx, bucket, rules); err != nil {
 			return err
 		}
-		if err := m.measureCopyProgress(ctx, other, "replication of existing objects"); err != nil {
+		if err := b.measureCopyProgress(ctx, other, "replication of existing objects"); err != nil {
 			return err
 		}
-		return m.Client.RemoveBucketReplication(ctx, bucket)
+		return b.Client.RemoveBucketReplication(ctx, bucket)
 	})
 	if err != nil {
 		return err
 	}
-	if _, err := m.Admin(ctx, "replication", "target", "remove", "other", "--force"); err != nil {
+	if _, err := b.Admin(ctx, "replication", "target", "remove", "other", "--force"); err != nil {
 		return err
 	}
-	return m.waitIdle(ctx)
+	return b.waitIdle(ctx)
 }
 
 // withSecondServer starts a temporary second server, calls fn, and then stops the server and
 // deletes its data.
-func (m *benchmark) withSecondServer(ctx context.Context, fn func(other *solo.Server) error) error {
-	other := &solo.Server{Binary: m.Binary, Dir: filepath.Join(m.Dir, "other")}
+func (b *benchmark) withSecondServer(ctx context.Context, fn func(other *solo.Server) error) error {
+	other := &solo.Server{Binary: b.Binary, Dir: filepath.Join(b.Dir, "other")}
 	if err := os.MkdirAll(other.Dir, 0o700); err != nil {
 		return err
 	}
@@ -99,8 +99,8 @@ func (m *benchmark) withSecondServer(ctx context.Context, fn func(other *solo.Se
 
 // measureCopyProgress waits until the second server has copySampleSize objects, and records the
 // rate and CPU cost.
-func (m *benchmark) measureCopyProgress(ctx context.Context, other *solo.Server, name string) error {
-	began, cpu, want := time.Now(), m.CPU(), min(copySampleSize, m.objects)
+func (b *benchmark) measureCopyProgress(ctx context.Context, other *solo.Server, name string) error {
+	began, cpu, want := time.Now(), b.CPU(), min(copySampleSize, b.objects)
 	for have := 0; have < want; {
 		select {
 		case <-ctx.Done():
@@ -115,8 +115,8 @@ func (m *benchmark) measureCopyProgress(ctx context.Context, other *solo.Server,
 			return err
 		}
 		if have >= want {
-			m.recordResult(name, "objects per second", float64(have)/time.Since(began).Seconds())
-			m.recordResult(name, "µs of CPU per object", float64((m.CPU()-cpu).Microseconds())/float64(have))
+			b.recordResult(name, "objects per second", float64(have)/time.Since(began).Seconds())
+			b.recordResult(name, "µs of CPU per object", float64((b.CPU()-cpu).Microseconds())/float64(have))
 		}
 	}
 	return nil

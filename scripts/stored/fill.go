@@ -118,7 +118,7 @@ func (f *filler) recordResponse(r set.Request, prefixes ...string) {
 			f.err = fmt.Errorf("%s %s %s: no response field matches %q (status %d, body: %s)", r.Method, r.Target, r.Body, prefixes, resp.Status, resp.Body)
 		}
 	}
-	f.s.Answers = append(f.s.Answers, set.Answer{Request: r, Status: resp.Status, Fields: fields})
+	f.s.Answers = append(f.s.Answers, set.RecordedResponse{Request: r, Status: resp.Status, Fields: fields})
 }
 
 // recordGet records the response to a GET request, which must succeed.
@@ -190,7 +190,7 @@ func (f *filler) startUpload(bucket, key string, useSSEC bool, partLengths map[i
 	return id, etags
 }
 
-func unexpectedResponseError(a *set.Answer) error {
+func unexpectedResponseError(a *set.RecordedResponse) error {
 	return fmt.Errorf("%s %s %s: %d %q", a.Method, a.Target, a.Body, a.Status, a.Fields)
 }
 

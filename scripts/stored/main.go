@@ -61,15 +61,15 @@ func run(ctx context.Context, args []string) error {
 	if args[0] == "check" {
 		return checkSets(ctx, *binary, *dir)
 	}
-	return makeSets(ctx, *binary, filepath.Join(*dir, *release), *release)
+	return createSets(ctx, *binary, filepath.Join(*dir, *release), *release)
 }
 
-func makeSets(ctx context.Context, binary, dir, release string) error {
+func createSets(ctx context.Context, binary, dir, release string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
 	for _, s := range []setSpec{{"server", 1, 4, syscall.SIGKILL}, {"cluster", 3, 1, syscall.SIGTERM}} {
-		if err := makeSet(ctx, binary, filepath.Join(dir, s.name), release, s); err != nil {
+		if err := createSet(ctx, binary, filepath.Join(dir, s.name), release, s); err != nil {
 			return fmt.Errorf("%s: %w", s.name, err)
 		}
 	}
@@ -85,9 +85,9 @@ type setSpec struct {
 	stopSignal    syscall.Signal
 }
 
-// makeSet creates a data set. It fills a new server or cluster with data, stops it, and archives
+// createSet creates a data set. It fills a new server or cluster with data, stops it, and archives
 // its drives. It then verifies the set with the same binary.
-func makeSet(ctx context.Context, binary, path, release string, spec setSpec) error {
+func createSet(ctx context.Context, binary, path, release string, spec setSpec) error {
 	dir, err := os.MkdirTemp("", "stored")
 	if err != nil {
 		return err

@@ -22,7 +22,7 @@ func awaitStartTokens(ctx context.Context, dir string, s *set.Set) error {
 	defer cancel()
 	for _, drive := range slices.Concat(s.Nodes...) {
 		for {
-			start, err := set.ReadStart(filepath.Join(dir, drive))
+			start, err := set.ReadStartTokens(filepath.Join(dir, drive))
 			if err != nil {
 				return err
 			}
@@ -41,9 +41,9 @@ func awaitStartTokens(ctx context.Context, dir string, s *set.Set) error {
 
 // recordStartTokens copies the start tokens of all drives into the manifest.
 func recordStartTokens(dir string, s *set.Set) error {
-	s.Starts = map[string]set.Start{}
+	s.Starts = map[string]set.StartTokens{}
 	for _, drive := range slices.Concat(s.Nodes...) {
-		start, err := set.ReadStart(filepath.Join(dir, drive))
+		start, err := set.ReadStartTokens(filepath.Join(dir, drive))
 		if err != nil {
 			return err
 		}

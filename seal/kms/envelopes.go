@@ -18,7 +18,7 @@ type Envelopes struct {
 }
 
 // ObjectLocation identifies an object version. Binding ties the envelope to that version.
-// BucketName is used with the object's name to build the ARN in the encryption context.
+// BucketName and the object's name form the ARN in the encryption context.
 type ObjectLocation struct {
 	seal.Binding
 	BucketName string

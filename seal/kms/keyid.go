@@ -14,8 +14,8 @@ const (
 	KeyDefault = "aws/s3"
 )
 
-// MaxName is the maximum length of a master key name in bytes.
-const MaxName = 128
+// MaxNameLen is the maximum length of a master key name in bytes.
+const MaxNameLen = 128
 
 const maxKeyIDLen = 2048 // bytes, as on AWS
 
@@ -25,7 +25,7 @@ type Names struct {
 	Region  string // region in ARNs, such as "us-east-1"
 	Account string // twelve-digit account ID in ARNs
 	// Default is the key to use if the client does not specify one. If it is empty, KeyDefault is
-	// used, but Vault does not accept that name.
+	// used, which is not a valid key name in Vault.
 	Default string
 }
 
@@ -79,7 +79,7 @@ func (n Names) ARN(name string) string {
 // Dots and slashes must not be adjacent to other dots or slashes. The prefixes "key/" and "alias/"
 // are reserved for key IDs.
 func IsValidName(name string) bool {
-	if name == "" || len(name) > MaxName || strings.HasPrefix(name, "key/") || strings.HasPrefix(name, "alias/") {
+	if name == "" || len(name) > MaxNameLen || strings.HasPrefix(name, "key/") || strings.HasPrefix(name, "alias/") {
 		return false
 	}
 	afterSeparator := true // a separator cannot come first or follow another separator

@@ -126,7 +126,7 @@ func (m Mux) Decrypt(ctx context.Context, keyID string, blob []byte, encContext 
 	return k.Decrypt(ctx, keyID, blob, encContext)
 }
 
-// CheckKey returns an error if k cannot generate data keys with the master key that keyID names.
+// CheckKey returns an error if k cannot generate data keys with the master key identified by keyID.
 func CheckKey(ctx context.Context, k KMS, names Names, keyID string) error {
 	name, err := names.ParseKeyID(keyID)
 	if err != nil {

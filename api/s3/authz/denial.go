@@ -10,8 +10,8 @@ type denial struct {
 
 func (d *denial) Unwrap() error { return d.error }
 
-// WithMissingAction marks err as caused by the lack of permission for action. Clients see no
-// difference.
+// WithMissingAction wraps err to record the action that the caller lacks permission for. It does
+// not change the error that the client receives.
 func WithMissingAction(err error, action string) error { return &denial{err, action} }
 
 // MissingAction returns the action whose denial caused err, or "".

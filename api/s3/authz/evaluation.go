@@ -26,7 +26,7 @@ func (e *evaluation) decide(err error) Decision {
 	return e.decision
 }
 
-func accessDenied() error { return &kind.Error{Kind: kind.AccessDenied, Message: "Access Denied"} }
+func accessDeniedError() error { return &kind.Error{Kind: kind.AccessDenied, Message: "Access Denied"} }
 
 func (e *evaluation) checkOperation(ctx context.Context) error {
 	list := e.requirements[e.Operation]
@@ -35,7 +35,7 @@ func (e *evaluation) checkOperation(ctx context.Context) error {
 			return kind.New(kind.AccessDenied, "%s", sentence)
 		}
 		if len(list) == 0 {
-			return accessDenied()
+			return accessDeniedError()
 		}
 	}
 	for i := range list {
@@ -241,7 +241,7 @@ func (e *evaluation) evaluatePolicies(ctx context.Context, action string, res po
 	e.logger.LogAttrs(ctx, slog.LevelDebug, "denied", slog.String("action", action), slog.String("resource", res.String()),
 		slog.String("principal", e.Principal.ARN), slog.String("effect", d.Effect.String()), slog.String("by", d.By), slog.String("sid", d.Sid))
 	if e.Principal.Type == policy.Anonymous || e.Principal.Account.ID != res.BucketOwner {
-		return WithMissingAction(accessDenied(), action)
+		return WithMissingAction(accessDeniedError(), action)
 	}
 	return WithMissingAction(kind.New(kind.AccessDenied, "User: %s is not authorized to perform: %s on resource: %q %s", e.Principal.ARN, action, res.String(), d.Reason(action)), action)
 }

@@ -114,8 +114,8 @@ func operationRequirements() map[string][]Requirement {
 		"DeleteObjectTagging": {{Action: policy.DeleteObjectTagging, VersionAction: policy.DeleteObjectVersionTagging, Scope: ScopeObject}},
 		"PutObjectLegalHold":  {{Action: policy.PutObjectLegalHold, Scope: ScopeObject}},
 		"PutObjectRetention":  {{Action: policy.PutObjectRetention, Scope: ScopeObject}},
-		// No ACL grants a key rotation, and neither does owning the object, because it can make a
-		// version unreadable for the bucket owner.
+		// Neither an ACL nor object ownership permits key rotation, because a rotation can make a
+		// version unreadable to the bucket owner.
 		"UpdateObjectEncryption": {{Action: policy.UpdateObjectEncryption, Scope: ScopeObject}},
 
 		"PutObject":               writeRequirements,

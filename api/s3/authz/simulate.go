@@ -9,8 +9,8 @@ import (
 	"holdfast/internal/kind"
 )
 
-// OperationFor returns the operation that is most typical for an action, or "" if no operation
-// always requires the action.
+// OperationFor returns a representative S3 operation that always requires action, or "" if there is
+// none. It prefers the operation that has the same name as the action.
 func (a *Authorizer) OperationFor(action string) string {
 	for _, op := range append([]string{action[len("s3:"):]}, slices.Sorted(maps.Keys(a.requirements))...) {
 		if _, ok := a.findRequirement(op, action); ok {
@@ -20,8 +20,9 @@ func (a *Authorizer) OperationFor(action string) string {
 	return ""
 }
 
-// findRequirement returns the requirement through which an operation always requires action. The
-// result applies to the action even if the request has no version ID.
+// findRequirement returns the operation's unconditional requirement for action, and reports whether
+// there is one. If action is version-specific, the result checks it even if the request has no
+// version ID.
 func (a *Authorizer) findRequirement(operation, action string) (Requirement, bool) {
 	list := a.requirements[operation]
 	for i, r := range list {
@@ -39,10 +40,10 @@ func (a *Authorizer) findRequirement(operation, action string) (Requirement, boo
 	return Requirement{}, false
 }
 
-// AuthorizeOnly checks one action in the same way as Authorize checks it for r.Operation, and
-// ignores the operation's other requirements. If the operation does not require the action, it
-// works like AuthorizeAction.
-func (a *Authorizer) AuthorizeOnly(ctx context.Context, r Request, action string, scope Scope) Decision {
+// SimulateAction checks a single action as Authorize would for r.Operation, but ignores the
+// operation's other requirements. If the operation does not require the action, SimulateAction
+// behaves like AuthorizeAction.
+func (a *Authorizer) SimulateAction(ctx context.Context, r Request, action string, scope Scope) Decision {
 	requirement, ok := a.findRequirement(r.Operation, action)
 	if !ok {
 		requirement = Requirement{Action: action, Scope: scope}

@@ -13,7 +13,7 @@ type Error struct {
 // the error.
 func (e *Error) Encode(writeDetails func(*xmlio.Writer)) *xmlio.Writer {
 	x := xmlio.New(smallSize)
-	e.open(x)
+	e.writeStart(x)
 	writeDetails(x)
 	x.Elem("Resource", e.Resource)
 	x.Elem("RequestId", e.RequestID)
@@ -26,7 +26,7 @@ func (e *Error) Encode(writeDetails func(*xmlio.Writer)) *xmlio.Writer {
 func (e *Error) EncodeControl() *xmlio.Writer {
 	x := xmlio.New(smallSize)
 	x.Open("ErrorResponse")
-	e.open(x)
+	e.writeStart(x)
 	x.Close("Error")
 	x.Elem("RequestId", e.RequestID)
 	x.Elem("HostId", e.HostID)
@@ -34,7 +34,7 @@ func (e *Error) EncodeControl() *xmlio.Writer {
 	return x
 }
 
-func (e *Error) open(x *xmlio.Writer) {
+func (e *Error) writeStart(x *xmlio.Writer) {
 	x.Open("Error")
 	x.Elem("Code", e.Code)
 	x.Elem("Message", e.Message)

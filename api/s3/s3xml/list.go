@@ -23,7 +23,7 @@ type ListObjects struct {
 
 // Encode returns the response as XML.
 func (o *ListObjects) Encode() *xmlio.Writer {
-	x := o.start()
+	x := o.newWriter()
 	x.Key("Marker", o.Marker, o.EncodeKeys)
 	o.writePaging(x)
 	if n := len(o.Page.Entries); o.Page.More && o.Delimiter != "" && n > 0 {
@@ -44,7 +44,7 @@ type ListObjectsV2 struct {
 
 // Encode returns the response as XML.
 func (v *ListObjectsV2) Encode() *xmlio.Writer {
-	x := v.start()
+	x := v.newWriter()
 	switch {
 	case v.Token != "":
 		x.Elem("ContinuationToken", v.Token)
@@ -59,8 +59,8 @@ func (v *ListObjectsV2) Encode() *xmlio.Writer {
 	return x
 }
 
-// start returns a writer that holds the first elements of the listing.
-func (l *Listing) start() *xmlio.Writer {
+// newWriter returns a writer to which the opening elements of the listing have been written.
+func (l *Listing) newWriter() *xmlio.Writer {
 	x := xmlio.New(listBufferSize(400 * len(l.Page.Entries)))
 	x.Root("ListBucketResult")
 	x.Elem("Name", l.Bucket)

@@ -71,7 +71,7 @@ func (p *Page) SetAppearance(theme string, width, height int) {
 // Screenshot saves the contents of the window as a PNG file.
 func (p *Page) Screenshot(file string) {
 	p.t.Helper()
-	// wait until the latest change is rendered
+	// Wait until the latest change has been rendered.
 	p.Eval("new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))", nil)
 	var shot struct{ Data string }
 	p.call("Page.captureScreenshot", values{"format": "png"}, &shot)

@@ -28,8 +28,8 @@ func RunConformanceTests(t *testing.T, newDrive func() node.Drive) {
 		{"AbortDiscardsShard", testAbort},
 		{"UncommittedShardIsInvisible", testUncommittedIsInvisible},
 		{"AbortAfterCommitIsNoOp", testAbortAfterCommit},
-		{"WrongBlockSizeIsRejected", testWrongBlocks},
-		{"InvalidGeometryIsRejected", testWrongSpec},
+		{"WrongBlockSizeIsRejected", testInvalidBlocks},
+		{"InvalidGeometryIsRejected", testInvalidSpec},
 		{"MissingShardIsNotFound", testNotFound},
 		{"GeometryMismatchIsCorruption", testGeometryMismatch},
 		{"CommitReplacesExistingShard", testReplace},
@@ -318,7 +318,7 @@ func testAbortAfterCommit(t *testing.T, d node.Drive) {
 	}
 }
 
-func testWrongBlocks(t *testing.T, d node.Drive) {
+func testInvalidBlocks(t *testing.T, d node.Drive) {
 	ctx := context.Background()
 	spec := testSpec(1, testBlockLen+1000)
 	for name, blocks := range map[string][]int{
@@ -345,7 +345,7 @@ func testWrongBlocks(t *testing.T, d node.Drive) {
 	}
 }
 
-func testWrongSpec(t *testing.T, d node.Drive) {
+func testInvalidSpec(t *testing.T, d node.Drive) {
 	for name, change := range map[string]func(*node.Spec){
 		"no block length":      func(s *node.Spec) { s.BlockLen = 0 },
 		"blocks too long":      func(s *node.Spec) { s.BlockLen = node.MaxBlockLen + 1 },

@@ -64,8 +64,8 @@ func (d *Drive) injectFaults(ctx context.Context, op Op) error {
 	return err
 }
 
-// Fail lets the given number of calls of op succeed, and makes later calls return err. A nil err
-// clears the fault.
+// Fail makes calls of op return err after the given number of successful calls. A nil err clears
+// the fault.
 func (d *Drive) Fail(op Op, err error, successes int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -120,7 +120,7 @@ func (d *Drive) Contents() (shards []node.Shard, openWriters int) {
 	return shards, d.openWriters
 }
 
-// modifyShard replaces a stored shard with a modified copy. Using a copy leaves reads in progress
+// modifyShard replaces a stored shard with a modified copy, so that reads in progress are
 // unaffected. It reports whether the shard exists.
 func (d *Drive) modifyShard(s node.Shard, change func(*storedShard)) bool {
 	d.mu.Lock()

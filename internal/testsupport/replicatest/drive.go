@@ -14,7 +14,7 @@ type Drive struct {
 	ID   id.Drive
 	KV   *KV
 	Disk *Disk
-	// CatchUpLogBytes is passed on in the replica.DriveHandle that Handle returns.
+	// CatchUpLogBytes is copied to the replica.DriveHandle that Handle returns.
 	CatchUpLogBytes int64
 
 	mu     sync.Mutex

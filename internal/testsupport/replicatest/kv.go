@@ -26,8 +26,8 @@ type KV struct {
 	crashed    bool
 	corruptErr error
 
-	// AutoFlush enables automatic flushing if it is nonzero. All versions except the latest
-	// AutoFlush versions are then flushed.
+	// AutoFlush, if nonzero, is the number of recent versions that remain unflushed. Older versions
+	// are flushed automatically.
 	AutoFlush uint64
 	// Limit is the maximum size of a transaction in bytes. Zero means no limit.
 	Limit int

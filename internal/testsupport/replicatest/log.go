@@ -30,8 +30,8 @@ type Disk struct {
 	// SyncTime returns the duration of a sync. If it is nil, syncs are instantaneous. Use
 	// SetSyncTime to change it while the log is open.
 	SyncTime func() time.Duration
-	// Torn decides how many records survive if the power fails while n records are being synced. If
-	// Torn is nil, none of them survive.
+	// Torn returns the number of records that survive if the power fails while n records are being
+	// synced. If Torn is nil, none of them survive.
 	Torn func(n int) int
 	// AcksBeforeSync makes the log acknowledge records before it stores them. No protocol can
 	// tolerate this. The option exists to verify that the tests detect data loss.
@@ -122,8 +122,8 @@ func (d *Disk) SetSyncTime(duration time.Duration) {
 	d.SyncTime = func() time.Duration { return duration }
 }
 
-// Watch registers f to be called whenever a record is added or removed. The argument of f is a
-// replay function. It replays only the records that would survive a power failure at that moment.
+// Watch registers f to be called whenever a record is added or removed. f receives a function that
+// replays only the records that would survive a power failure at that moment.
 func (d *Disk) Watch(f func(replay func(replica.Replay) error)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

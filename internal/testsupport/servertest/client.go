@@ -22,7 +22,8 @@ var Root = sigv4.Credentials{AccessKey: "tester", SecretKey: "tester-password"}
 
 // SendRequest signs a request for the given service with creds, sends it, and returns the status
 // code and body of the response. If creds is zero, the request is unsigned. The headers argument
-// holds alternating names and values. Of an endless stream, only the first line is returned.
+// holds alternating names and values. For a streaming NDJSON response, it returns only the first
+// line.
 func (s *Server) SendRequest(t *testing.T, creds sigv4.Credentials, service, method, target, body string, headers ...string) (int, string) {
 	t.Helper()
 	q, err := http.NewRequest(method, "https://"+s.Address+target, strings.NewReader(body))

@@ -5,7 +5,7 @@
 //	go test -tags integration ./...                  also slow tests, browsers and simulation
 //	TEST_LIMITS=1 go test -tags integration ./...    also limits on latency, memory and wake-ups
 //
-// A file that holds only integration tests uses the build tag itself.
+// A file that contains only integration tests uses the integration build tag directly.
 package slowtest
 
 import (

@@ -66,8 +66,9 @@ func PutSSECObjects(t *testing.T, c *minio.Client, bucket string, key CustomerKe
 	return []string{"empty", "inline", "shards", "copied", "multipart"}
 }
 
-// DescribeSSECObject returns what a client sees of the current version with the given key: the
-// whole object, a range and a part. It omits the version ID and the time.
+// DescribeSSECObject reads the current version of the named object with the given SSE-C key, and
+// returns a summary of the responses. For the multipart object, it also reads one part and one
+// range. The summary omits the version ID and the modification time.
 func DescribeSSECObject(t *testing.T, c *minio.Client, bucket, name string, key CustomerKey) (string, error) {
 	t.Helper()
 	var text string
@@ -94,7 +95,8 @@ func DescribeSSECObject(t *testing.T, c *minio.Client, bucket, name string, key 
 	return text, nil
 }
 
-// RequireSameSSECObjects checks that key opens the named objects in both stores, with equal results.
+// RequireSameSSECObjects checks that the named objects can be read with key from both stores, and
+// that the results are equal.
 func RequireSameSSECObjects(t *testing.T, a, b *minio.Client, bucket string, key CustomerKey, names ...string) {
 	t.Helper()
 	for _, name := range names {
@@ -106,10 +108,10 @@ func RequireSameSSECObjects(t *testing.T, a, b *minio.Client, bucket string, key
 	}
 }
 
-// Rotate changes the SSE-C key of the current version in place, as a client would.
-func (s *Store) Rotate(t *testing.T, bucket, name string, from, to CustomerKey) {
+// RotateCustomerKey changes the SSE-C key of the current version in place, as a client would.
+func (s *Store) RotateCustomerKey(t *testing.T, bucket, name string, from, to CustomerKey) {
 	t.Helper()
-	req := s.newRotation(t, bucket, name, from, to)
+	req := s.newRotationRequest(t, bucket, name, from, to)
 	res, err := s.HTTP.Client().Do(req)
 	must(t, err)
 	defer res.Body.Close()
@@ -118,7 +120,7 @@ func (s *Store) Rotate(t *testing.T, bucket, name string, from, to CustomerKey) 
 	}
 }
 
-func (s *Store) newRotation(t *testing.T, bucket, name string, from, to CustomerKey) *http.Request {
+func (s *Store) newRotationRequest(t *testing.T, bucket, name string, from, to CustomerKey) *http.Request {
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPut, s.HTTP.URL+"/"+bucket+"/"+name+"?encryption", nil)
 	must(t, err)
 	encrypt.SSECopy(from.SSE()).Marshal(req.Header)

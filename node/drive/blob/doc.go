@@ -1,9 +1,9 @@
 // Package blob stores each large shard in its own file.
 //
-// Files are numbered and created in advance, in batches of empty files followed by one directory
-// fsync, outside the write path. A shard takes the next file, and the shard log records its number.
-// A commit therefore costs one fdatasync of the file and one shared fdatasync of the log, but no
-// directory sync.
+// Blob files are numbered and are created in advance, outside the write path. They are created
+// empty, in batches, with one directory fsync per batch. Each shard takes the next file, and the
+// shard log records the file's number. A commit therefore costs one fdatasync of the file and one
+// shared fdatasync of the log, but no directory sync.
 //
 // # Format
 //

@@ -8,20 +8,21 @@ import (
 	"golang.org/x/sync/semaphore"
 )
 
-// On a hard disk, direct writes have two costs. The blocks of concurrent uploads interleave on the
-// platter, so that reading a file takes a seek per block. And every sync of a log also flushes the
-// latest block of each upload, with a seek for each. A Writer therefore reserves contiguous space,
-// collects its blocks in the page cache, and syncs them in long runs.
+// On a hard disk, direct writes have two costs. First, the blocks of concurrent uploads interleave
+// on the platter, so reading a file takes one seek per block. Second, every log sync also flushes
+// the latest block of each upload, which takes one seek per upload. A Writer therefore reserves
+// contiguous space, buffers its blocks in the page cache, and syncs them in long runs.
 
 const (
 	// runBytes is the amount of space that a Writer reserves at a time, and the amount of data
 	// after which it starts a sync.
 	runBytes = 8 << 20
-	// maxSyncBytes limits the buffered data that is being synced at any time. A sync of a log waits
-	// for that data, which takes about 80 ms at 200 MB/s.
+	// maxSyncBytes is the maximum amount of buffered data that may be synced concurrently. A log
+	// sync must wait for that data to be written, which takes about 80 ms at 200 MB/s.
 	maxSyncBytes = 16 << 20
-	// maxBufferedWriters limits the data that a Commit may have to wait for, because each buffered
-	// Writer holds about two runs at most. Further Writers use direct I/O.
+	// maxBufferedWriters is the maximum number of Writers that use the page cache; further Writers
+	// use direct I/O. Each one buffers at most about two runs, so this also limits the amount of
+	// data that a Commit may have to wait for.
 	maxBufferedWriters = 16
 )
 
@@ -35,7 +36,7 @@ func (wb *writeback) init() {
 }
 
 // tryBuffering reopens the file without direct I/O. If there are too many buffered Writers or the
-// file cannot be opened, the Writer keeps its present descriptor.
+// file cannot be opened, the Writer keeps its current file descriptor.
 func (w *Writer) tryBuffering() {
 	s := w.store
 	if w.buffered = s.writeback.writers.TryAcquire(1); !w.buffered {
@@ -57,8 +58,8 @@ func (w *Writer) stopBuffering() {
 	}
 }
 
-// allocate reserves the next run of disk space on a hard disk, if the file is about to grow to end
-// bytes and that exceeds the reserved space.
+// allocate reserves the next run of disk space if the file offset end is past the reserved space.
+// It does nothing unless the drive is a hard disk.
 func (w *Writer) allocate(end int64) {
 	if !w.store.cfg.Rotational || end <= w.allocated {
 		return
@@ -68,9 +69,9 @@ func (w *Writer) allocate(end int64) {
 	w.allocated += n
 }
 
-// syncFullRun records that n more bytes were written. Once they add up to a run, it waits for the
-// sync of the previous run and starts the next sync in the background.
-func (w *Writer) syncFullRun(n int64) error {
+// syncIfRunFull records that n more bytes were written. Once the unsynced bytes fill a run, it
+// waits for the previous sync to finish and starts the next sync in the background.
+func (w *Writer) syncIfRunFull(n int64) error {
 	if !w.buffered {
 		return nil
 	}
@@ -86,8 +87,8 @@ func (w *Writer) syncFullRun(n int64) error {
 	return nil
 }
 
-// awaitSync returns the result of the background sync, if there is one. A failure is permanent,
-// because the kernel reports a lost write only once.
+// awaitSync waits for the background sync, if any, and returns its error. Later calls return the
+// same error, because the kernel reports a lost write only once.
 func (w *Writer) awaitSync() error {
 	if w.syncing == nil {
 		return nil
@@ -97,10 +98,12 @@ func (w *Writer) awaitSync() error {
 	return err
 }
 
-// sync makes the file durable, once the disk has capacity for its bufferedBytes.
+// sync makes the file durable. It first waits until bufferedBytes more bytes can be synced without
+// exceeding maxSyncBytes.
 func (w *Writer) sync(bufferedBytes int64) error {
 	if n := min(bufferedBytes, maxSyncBytes); n > 0 {
-		// Like the system call, the wait cannot be canceled. It lasts only as long as other syncs.
+		// This wait cannot be canceled, but neither can the sync itself. The wait ends as soon as
+		// enough other syncs have finished.
 		_ = w.store.writeback.syncBytes.Acquire(context.Background(), n)
 		defer w.store.writeback.syncBytes.Release(n)
 	}
@@ -110,7 +113,8 @@ func (w *Writer) sync(bufferedBytes int64) error {
 	return nil
 }
 
-// Sync makes a blob file durable that was written but possibly never committed.
+// Sync flushes a blob file to disk. It is used for files that were written but may not have been
+// committed.
 func (s *Store) Sync(number uint64) error {
 	h, err := s.acquire(number)
 	if err != nil {

@@ -42,8 +42,9 @@ func digestKey(s node.Shard) []byte {
 	return k
 }
 
-// readFixed returns the value of a key, or nil if it does not exist or has a different length.
-func readFixed(txn *kv.Txn, key []byte, length int) ([]byte, error) {
+// readFixedLenValue returns the value of key. It returns nil if the key does not exist or its value
+// does not have the given length.
+func readFixedLenValue(txn *kv.Txn, key []byte, length int) ([]byte, error) {
 	item, err := txn.Get(key)
 	if item == nil || err != nil {
 		return nil, err
@@ -55,11 +56,11 @@ func readFixed(txn *kv.Txn, key []byte, length int) ([]byte, error) {
 	return b, err
 }
 
-// Pass returns the state that SavePass stored last, or the zero value if there is none.
+// Pass returns the state most recently stored by SavePass, or the zero value if there is none.
 func (idx *Index) Pass() (Pass, error) {
 	txn := idx.cfg.DB.Begin(false)
 	defer txn.Discard()
-	b, err := readFixed(txn, []byte(passKey), passLen)
+	b, err := readFixedLenValue(txn, []byte(passKey), passLen)
 	if b == nil {
 		return Pass{}, err
 	}
@@ -101,7 +102,7 @@ func (idx *Index) SavePass(p Pass, digests []Digest) error {
 func (idx *Index) Digest(s node.Shard) (Digest, error) {
 	txn := idx.cfg.DB.Begin(false)
 	defer txn.Discard()
-	b, err := readFixed(txn, digestKey(s), digestLen)
+	b, err := readFixedLenValue(txn, digestKey(s), digestLen)
 	if b == nil {
 		return Digest{}, err
 	}

@@ -162,11 +162,11 @@ func (idx *Index) SegmentStats() map[uint64]SegmentStats {
 	return maps.Clone(idx.stats)
 }
 
-// RetainSegments drops the statistics of segments that no longer exist, as reported by the exists
-// callback. It returns the missing segments that still had live shards. It keeps the statistics of
-// those segments until their shards are rewritten or deleted, so that the loss is detected again
-// after a restart.
-func (idx *Index) RetainSegments(exists func(segment uint64) bool) (lost []uint64) {
+// PruneSegmentStats drops the statistics of segments that no longer exist, as reported by the
+// exists callback. It returns the missing segments that still had live shards. Their statistics are
+// kept until the shards are rewritten or deleted, so that the loss is detected again after a
+// restart.
+func (idx *Index) PruneSegmentStats(exists func(segment uint64) bool) (lost []uint64) {
 	idx.mu.Lock()
 	defer idx.mu.Unlock()
 	for segment := range idx.stats {

@@ -154,7 +154,7 @@ func TestSegmentStatsCountLiveBytes(t *testing.T) {
 	if got := fmt.Sprint(f.SegmentStats()); got != want {
 		t.Errorf("stats after reopen = %s, want %s", got, want)
 	}
-	f.RetainSegments(func(segment uint64) bool { return segment == 3 })
+	f.PruneSegmentStats(func(segment uint64) bool { return segment == 3 })
 	f.Submit(putOp(logPos(3, 500), 9, 0))
 	f.Close()
 	if got := fmt.Sprint(openIndex(t, db).SegmentStats()); got != "map[3:{800 0}]" {

@@ -55,7 +55,7 @@ type BallastConfig struct {
 // ballast closes some of these files to free their space. This is called a loan (see loan.go).
 //
 // Near a hidden limit, the ballast holds only enough space for the current contents of the
-// memtable, and leaves the rest for deletions (see Limited). While statfs reports low free space,
+// memtable, and leaves the rest for deletions (see LimitErr). While statfs reports low free space,
 // the ballast stays partly or completely empty. The tables are then protected only by the caller's
 // checks of the free space.
 //
@@ -132,10 +132,10 @@ func (b *Ballast) Close() {
 	}
 }
 
-// Limited returns an error if the ballast could not be allocated in full. The error persists until
+// LimitErr returns an error if the ballast could not be allocated in full. The error persists until
 // there is space for twice the full ballast. Until then, the drive should accept only writes that
 // free space.
-func (b *Ballast) Limited() error {
+func (b *Ballast) LimitErr() error {
 	if b == nil {
 		return nil
 	}
@@ -145,9 +145,9 @@ func (b *Ballast) Limited() error {
 	return nil
 }
 
-// Blocked returns an error if a compaction is waiting because the space for its table cannot be
+// BlockedErr returns an error if a compaction is waiting because the space for its table cannot be
 // allocated.
-func (b *Ballast) Blocked() error {
+func (b *Ballast) BlockedErr() error {
 	if b == nil {
 		return nil
 	}
@@ -175,14 +175,14 @@ func (b *Ballast) reserve(pieces int64) error {
 	if !b.tryEndLoan() {
 		return errOnLoan
 	}
-	if b.Limited() != nil && time.Since(b.failedAt) >= probeInterval {
+	if b.LimitErr() != nil && time.Since(b.failedAt) >= probeInterval {
 		b.setLimited(b.probe(2 * ballastPieces))
 	}
-	if b.Limited() == nil {
+	if b.LimitErr() == nil {
 		b.setLimited(b.grow(ballastPieces))
 		b.filled = b.pieces() >= ballastPieces
 	}
-	if b.Limited() != nil {
+	if b.LimitErr() != nil {
 		b.short = false
 		b.shrink(min(b.pieces(), pieces))
 		if err := b.probe(pieces); err != nil {
@@ -202,9 +202,10 @@ func (b *Ballast) setLimited(err error) {
 	b.failedAt = time.Now()
 }
 
-// probe returns an error if the ballast could not grow to the given number of pieces. That number
-// is capped by the free space that statfs reports. The test uses a single large allocation, because
-// Btrfs rejects an oversized allocation without taking the remaining space from other writers.
+// probe checks whether the ballast can grow to the given number of pieces, and returns an error if
+// not. The number is capped by the free space that statfs reports. The check uses a single large
+// allocation, because Btrfs rejects an oversized allocation without taking the remaining space from
+// other writers.
 func (b *Ballast) probe(pieces int64) error {
 	missing := pieces - b.pieces()
 	for missing > 0 && !b.cfg.Fits(missing*b.piece, false) {

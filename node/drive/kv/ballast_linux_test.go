@@ -42,8 +42,8 @@ func TestBallastShrinksNearHiddenQuota(t *testing.T) {
 			quota = step.quota * b.piece
 			time.Sleep(probeInterval)
 			b.refill()
-			if got := files.bytes() / b.piece; got != step.want || kind.Is(b.Limited(), kind.Full) != step.limited {
-				t.Errorf("%+v: the ballast has %d pieces, and Limited = %v", step, got, b.Limited())
+			if got := files.bytes() / b.piece; got != step.want || kind.Is(b.LimitErr(), kind.Full) != step.limited {
+				t.Errorf("%+v: the ballast has %d pieces, and Limited = %v", step, got, b.LimitErr())
 			}
 		}
 		quota = b.piece - 1

@@ -113,7 +113,7 @@ func (d *DB) claimSpace(mt memtable, n int64) error {
 	// space that it borrowed from the ballast, which would block the compaction that the flush is
 	// waiting for. The +1 accounts for a table from the previous flush.
 	if d.cfg.Badger.Levels()[0].NumTables+1 >= d.cfg.Badger.Opts().NumLevelZeroTablesStall {
-		if err := d.ballast.Blocked(); err != nil {
+		if err := d.ballast.BlockedErr(); err != nil {
 			return err
 		}
 		return errOnLoan
@@ -129,7 +129,7 @@ func (d *DB) prepareLastFlush() {
 	d.committing <- struct{}{}
 	defer func() { <-d.committing }()
 	if mt := readMemtable(d.cfg.Badger); mt.version > 0 {
-		d.ballast.lendToClose(func() bool { return d.isFlushed(mt.version) })
+		d.ballast.lendToFinalFlush(func() bool { return d.isFlushed(mt.version) })
 	}
 }
 

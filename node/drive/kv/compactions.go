@@ -55,7 +55,7 @@ const (
 	logFormatFlush = "Flushing memtable, mt.size=%d size of flushChan: %d\n"
 )
 
-// logFormatMerge is logged by Badger's Flatten before each compaction.
+// logFormatMerge is the message that Badger's Flatten method logs before each compaction.
 const logFormatMerge = "Attempting to compact with %+v\n"
 
 // NewCompactions returns a Compactions for one Badger instance. It forwards all messages to logger.
@@ -84,7 +84,7 @@ func (c *Compactions) waitForResources(keyCount uint64) {
 			return
 		case errors.Is(err, errOnLoan):
 			time.Sleep(loanPollInterval)
-		case c.ballast.Blocked() != nil:
+		case c.ballast.BlockedErr() != nil:
 			time.Sleep(probeInterval)
 			waitForFileDescriptor()
 		default:
@@ -122,7 +122,7 @@ func waitForFileDescriptor() {
 func (c *Compactions) Debugf(format string, args ...any) {
 	switch format {
 	case logFormatTable:
-		c.ballast.checkLoan()
+		c.ballast.updateLoan()
 		worker, _ := args[0].(int)
 		if keys, _ := args[1].(uint64); keys > 0 {
 			c.mu.Lock()
@@ -266,8 +266,9 @@ func (d *DB) checkCompactionOutputs() error {
 		return fmt.Errorf("kv: read %s: %w", d.manifestLog.path, err)
 	}
 	if rewritten {
-		// The history is gone, so assume that all earlier compactions wrote all of their tables.
-		// This baseline is valid only if no compaction ran while the manifest was being read.
+		// The records of earlier compactions were discarded, so assume that those compactions wrote
+		// all of their tables. This baseline is valid only if no compaction ran while the manifest
+		// was being read.
 		d.manifestLog.created = made
 		if after, still := c.tableCounts(); making > 0 || still > 0 || after != made {
 			d.manifestLog.file = nil // retry on the next call

@@ -30,10 +30,10 @@ func (d *DB) CheckSpace() error {
 	return d.cfg.CheckSpace()
 }
 
-// logLimitChange logs a message if Ballast.Limited has started or stopped returning an error. It
+// logLimitChange logs a message if Ballast.LimitErr has started or stopped returning an error. It
 // takes the previous state and returns the current one.
 func (d *DB) logLimitChange(wasLimited bool) bool {
-	err := d.ballast.Limited()
+	err := d.ballast.LimitErr()
 	if err != nil && !wasLimited {
 		d.cfg.Logger.Warn("disk quota is almost exhausted; the drive accepts only reads and deletions", "error", err)
 	} else if err == nil && wasLimited {

@@ -26,7 +26,7 @@ type gapCache struct {
 	ranges [2][]*gap
 
 	// writes is the sequence number of the next key to be written. A scan may miss keys that are
-	// committed after it starts. The cache looks up such keys in the latest field or in the
+	// committed after it starts. Such keys are tracked in the ring buffer below and in the
 	// iterator's writeWatch.
 	writes         uint64
 	latest         [maxRecentWrites]recentWrite

@@ -84,8 +84,8 @@ func (s *tableSet) isDroppable(key []byte, version uint64) (bool, error) {
 }
 
 // nextMerge predicts which tables Badger's Flatten method will compact next. The result includes
-// all tables of level 0. If level 0 is empty, it instead includes the oldest table of the first
-// nonempty level. It also includes the overlapping tables of the next level.
+// all tables of level 0 or, if level 0 is empty, the oldest table of the first nonempty level. In
+// both cases, it also includes the overlapping tables of the next level.
 func (s *tableSet) nextMerge(baseLevel int) *tableSet {
 	merge := &tableSet{levels: make([][]*tableHandle, 2), maxVersion: s.maxVersion, hold: s.hold}
 	first := slices.IndexFunc(s.levels, func(tables []*tableHandle) bool { return len(tables) > 0 })

@@ -92,7 +92,7 @@ func (i *Iterator) Close() {
 		s.close()
 	}
 	if !i.t.write {
-		i.t.db.gaps.endWatch(&i.watch)
+		i.t.db.gaps.stopWatch(&i.watch)
 	}
 	i.t.db.releaseTableSet(i.set)
 }
@@ -106,7 +106,7 @@ func (i *Iterator) Valid() bool { return i.t.err == nil && i.valid }
 
 // Seek moves to the first key greater than or equal to key.
 func (i *Iterator) Seek(key []byte) {
-	i.guardedMove(func() error {
+	i.moveCatchingFaults(func() error {
 		i.gapStart, i.tombstones = append(i.gapStart[:0], key...), 0
 		if err := i.seek(i.skipKnownGap(key)); err != nil {
 			return err
@@ -117,7 +117,7 @@ func (i *Iterator) Seek(key []byte) {
 
 // Next advances to the next key.
 func (i *Iterator) Next() {
-	i.guardedMove(func() error {
+	i.moveCatchingFaults(func() error {
 		if err := i.skipKey(i.item.key); err != nil {
 			return err
 		}
@@ -130,7 +130,7 @@ func (i *Iterator) Next() {
 // keys. It returns nil if there is none. Unlike Seek, it never has to scan past tombstones. The
 // caller must call Seek before using the iterator again.
 func (i *Iterator) FirstKeyOrTombstone(key []byte) (first []byte) {
-	i.guardedMove(func() error {
+	i.moveCatchingFaults(func() error {
 		if err := i.seek(key); err != nil {
 			return err
 		}
@@ -142,7 +142,7 @@ func (i *Iterator) FirstKeyOrTombstone(key []byte) (first []byte) {
 	return first
 }
 
-func (i *Iterator) guardedMove(move func() error) {
+func (i *Iterator) moveCatchingFaults(move func() error) {
 	i.valid = false
 	if i.t.err != nil {
 		return

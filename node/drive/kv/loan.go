@@ -97,9 +97,9 @@ func (b *Ballast) cancelFlush(n int64) {
 	_ = b.reserve(b.keep) // on failure, the periodic call to refill tries again
 }
 
-// lendToClose releases the space reserved for the memtable, so that Badger can flush the memtable
-// when it closes.
-func (b *Ballast) lendToClose(isFlushed func() bool) {
+// lendToFinalFlush releases the space reserved for the memtable, so that Badger can flush the
+// memtable when the database is closed.
+func (b *Ballast) lendToFinalFlush(isFlushed func() bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.loan.tables == 0 {
@@ -181,10 +181,10 @@ func (b *Ballast) freePieces(pieces int64) {
 	}
 }
 
-// checkLoan records which of the tables that borrowed space have been completely written. It is
-// called for every compaction, because the compaction could otherwise delete a table before it is
-// recorded.
-func (b *Ballast) checkLoan() {
+// updateLoan records which of the tables covered by the loan have been completely written, and ends
+// the loan once all of them have. It is called for every compaction, because the compaction could
+// otherwise delete a table before it is recorded.
+func (b *Ballast) updateLoan() {
 	if b != nil {
 		b.mu.Lock()
 		defer b.mu.Unlock()

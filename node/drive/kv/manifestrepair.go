@@ -93,7 +93,7 @@ func dropFailedRecords(dir string, manifest []byte) ([]byte, error) {
 			if err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return nil, err
 			}
-			// an empty file counts as deleted, because Badger truncates a table before removing it
+			// An empty file counts as deleted, because Badger truncates a table before removing it.
 			applied = applied || deletedBy[id] > i || err == nil && info.Size() > 0
 		}
 		if applied {

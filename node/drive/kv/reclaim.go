@@ -185,8 +185,7 @@ func (d *DB) estimateGarbage() (size, flushedGarbage, unflushedGarbage int64, er
 }
 
 // FillMemtable forces a flush by filling the memtable with dummy values, which the next compaction
-// drops. This workaround is needed because Badger can otherwise be made to flush only by closing
-// it.
+// drops. This workaround is needed because the only other way to flush is to close the database.
 func (d *DB) FillMemtable() error {
 	opts := d.cfg.Badger.Opts()
 	filler := make([]byte, opts.ValueThreshold/2)

@@ -41,7 +41,7 @@ func redirectToMemory(logPath string) error {
 		_, err := unix.MmapPtr(fd, 0, *(*unsafe.Pointer)(unsafe.Pointer(&at)), min(sinkBytes, to-at),
 			unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED|unix.MAP_FIXED)
 		if err != nil {
-			return fmt.Errorf("kv: map memory sink over memtable log: %w", err)
+			return fmt.Errorf("kv: remap memtable log to memory: %w", err)
 		}
 	}
 	return nil

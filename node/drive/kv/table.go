@@ -90,7 +90,7 @@ func copyIndexToMemory(f *os.File, data []byte) error {
 	if index > end {
 		return errors.New("invalid index length")
 	}
-	// writing to a private mapping creates private copies of its pages
+	// Writing to a private mapping creates private copies of its pages.
 	if _, err := f.ReadAt(data[end-index:], int64(end-index)); err != nil {
 		// Include only the text of err. If it were wrapped, it would be classified as a system
 		// error instead of as corruption.

@@ -21,8 +21,8 @@ type versionHold struct {
 // maxHolds is the maximum number of version holds kept open for future table sets.
 const maxHolds = 16
 
-// addVersionHold opens a versionHold for a future table set. If there are then more than maxHolds,
-// it discards half of them, alternating through the list. The caller must have locked d.refreshing.
+// addVersionHold opens a versionHold for a future table set. If the number of holds then exceeds
+// maxHolds, it discards every second hold. The caller must have locked d.refreshing.
 func (d *DB) addVersionHold() {
 	txn := d.cfg.Badger.NewTransaction(false)
 	if n := len(d.holds); n > 0 && d.holds[n-1].txn.ReadTs() == txn.ReadTs() {

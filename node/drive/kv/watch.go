@@ -40,7 +40,7 @@ func (g *gapCache) startWatch(w *writeWatch) {
 	}
 }
 
-func (g *gapCache) endWatch(w *writeWatch) {
+func (g *gapCache) stopWatch(w *writeWatch) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if n := slices.Index(g.watches, w); n >= 0 {

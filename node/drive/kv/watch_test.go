@@ -110,7 +110,7 @@ func TestLongScansNeverHideAKey(t *testing.T) {
 			if len(w.set) > maxSpans {
 				t.Fatalf("%d spans", len(w.set))
 			}
-			g.endWatch(&w.writeWatch)
+			g.stopWatch(&w.writeWatch)
 			walks = slices.Delete(walks, n, n+1)
 		}
 	}

@@ -75,8 +75,9 @@ func (l *Log) ReadPart(p Pos, off int64, bufs ...[]byte) error {
 	return nil
 }
 
-// ReadAhead starts loading n bytes of the payload of the record at p, from offset off within the
-// payload. Reading them afterward does not make the kernel load the records that follow.
+// ReadAhead starts loading n bytes of the record at p into the page cache, beginning at offset off
+// within the payload. A later read of those bytes does not trigger the kernel's own read-ahead,
+// which would also load the following records.
 func (l *Log) ReadAhead(p Pos, off, n int64) {
 	s, err := l.files.acquire(p.Segment)
 	if err != nil {

@@ -22,14 +22,14 @@ const (
 	nearBytes = 1 << 20
 )
 
-// Counts holds the work that disks have done.
+// Counts holds I/O statistics for one or more disks.
 type Counts struct {
 	Seeks, Flushes int64
 	Read, Written  int64 // bytes
 	Busy           time.Duration
 }
 
-// Sub returns the work done since the earlier counts were taken.
+// Sub returns the difference between c and an earlier snapshot.
 func (c Counts) Sub(earlier Counts) Counts {
 	return Counts{c.Seeks - earlier.Seeks, c.Flushes - earlier.Flushes, c.Read - earlier.Read, c.Written - earlier.Written, c.Busy - earlier.Busy}
 }

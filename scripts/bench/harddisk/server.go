@@ -52,8 +52,9 @@ func Serve(dir string, n int) (stop func() error, err error) {
 		if err := errors.Join(os.Remove(image.Name()), image.Truncate(diskBytes)); err != nil {
 			return nil, err
 		}
-		// A cached image would double the kernel's work, which takes CPU time from the servers.
-		// go-fuse aligns its buffers for direct I/O. Not every file system supports it.
+		// Use direct I/O, because caching the image would double the kernel's work and take CPU
+		// time from the servers. go-fuse aligns its buffers as required. Errors are ignored, since
+		// some file systems do not support direct I/O.
 		_, _ = unix.FcntlInt(image.Fd(), unix.F_SETFL, unix.O_DIRECT)
 		control.disks = append(control.disks, &diskFile{image: image, slow: &control.slow})
 	}
@@ -95,9 +96,9 @@ type diskFile struct {
 	idleAt time.Time // when the head will have finished all queued operations
 }
 
-// schedule applies an operation to the model, and returns the time at which it completes. An
-// operation that needs the head completes after all earlier ones. The caller accesses the image in
-// the meantime.
+// schedule applies an operation to the model and returns its simulated completion time. Operations
+// that need the disk head are serialized. The caller performs the real I/O on the image while it
+// waits for that time.
 func (d *diskFile) schedule(operation func(*model) (cost time.Duration, needsHead bool)) time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()

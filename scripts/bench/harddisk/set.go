@@ -77,8 +77,8 @@ func (s *Set) Unmount() error {
 	return err
 }
 
-// SetSlow selects whether operations take as long as the model specifies. In fast mode, which is
-// meant for setup, they are only counted.
+// SetSlow switches between slow and fast mode. In slow mode, operations take as long as the model
+// specifies. In fast mode, which is meant for setup, they are counted but not delayed.
 func (s *Set) SetSlow(slow bool) error {
 	if slow {
 		return s.send(commandSlow)
@@ -100,7 +100,7 @@ func (s *Set) Sync() error {
 	return nil
 }
 
-// Counts returns the total work of all disks since Serve was called.
+// Counts returns the I/O statistics of all disks, accumulated since Serve was called.
 func (s *Set) Counts() (c Counts, err error) {
 	text, err := os.ReadFile(filepath.Join(s.Dir, "fuse", controlName))
 	if err == nil {

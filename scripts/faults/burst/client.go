@@ -171,7 +171,7 @@ func (c *client) copy(ctx context.Context) {
 	c.write(ctx, "copy", to, object{content: o.content}, func(ctx context.Context, core *minio.Core) error {
 		info, err := core.CopyObject(ctx, c.l.cfg.Bucket, from.name, c.l.cfg.Bucket, to.name, copyHeaders(from.kind, to.kind.sse), minio.CopySrcOptions{}, minio.PutObjectOptions{})
 		if err == nil && info.ETag == "" {
-			err = errInBody
+			err = errMissingETag
 		}
 		return err
 	})

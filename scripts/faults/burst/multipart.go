@@ -11,8 +11,9 @@ import (
 // than the last part.
 const minPartSize = 5 << 20
 
-// errInBody represents an error that S3 sends in the body of a 200 response.
-var errInBody = errors.New("burst: 200 response has no ETag")
+// errMissingETag represents an error that S3 sends in the body of a 200 response, which the client
+// detects by the missing ETag.
+var errMissingETag = errors.New("burst: 200 response has no ETag")
 
 // uploadMultipart writes an object in two parts. Each part is either uploaded or copied. The node
 // is chosen separately for each request.
@@ -62,7 +63,7 @@ func (c *client) uploadPart(ctx context.Context, k *key, uploadID string, partNu
 		to := o.content.size() - c.rand.Int64N(spare-from+1)
 		p, err := core.CopyObjectPart(ctx, c.l.cfg.Bucket, source.name, c.l.cfg.Bucket, k.name, uploadID, partNumber, from, to-from, copyHeaders(source.kind, customer))
 		if *completed = p; err == nil && p.ETag == "" {
-			err = errInBody
+			err = errMissingETag
 		}
 		c.l.recordOperation("copy part", err)
 		return o.content.slice(from, to), err

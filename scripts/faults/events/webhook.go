@@ -61,39 +61,39 @@ func NewWebhook(ip string, handle func(body []byte) error) (*Webhook, error) {
 
 // serve starts an HTTP server on l. The caller must hold mu or have exclusive access to the
 // Webhook.
-func (we *Webhook) serve(l net.Listener) {
-	we.server = &http.Server{Handler: we, ReadHeaderTimeout: time.Minute}
-	s := we.server
+func (wh *Webhook) serve(l net.Listener) {
+	wh.server = &http.Server{Handler: wh, ReadHeaderTimeout: time.Minute}
+	s := wh.server
 	go func() { _ = s.Serve(l) }() // returns when the server is closed
 }
 
 // SetMode switches the webhook to mode m.
-func (we *Webhook) SetMode(m Mode) error {
-	we.mu.Lock()
-	defer we.mu.Unlock()
-	close(we.changed)
-	we.changed = make(chan struct{})
-	prev := we.mode
-	we.mode = m
+func (wh *Webhook) SetMode(m Mode) error {
+	wh.mu.Lock()
+	defer wh.mu.Unlock()
+	close(wh.changed)
+	wh.changed = make(chan struct{})
+	prev := wh.mode
+	wh.mode = m
 	switch {
 	case m == Down && prev != Down:
-		return we.server.Close()
+		return wh.server.Close()
 	case m != Down && prev == Down:
-		l, err := net.Listen("tcp", we.Address)
+		l, err := net.Listen("tcp", wh.Address)
 		if err != nil {
 			return err
 		}
-		we.serve(l)
+		wh.serve(l)
 	}
 	return nil
 }
 
 // ServeHTTP implements http.Handler.
-func (we *Webhook) ServeHTTP(w http.ResponseWriter, req *http.Request) {
+func (wh *Webhook) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	body, err := io.ReadAll(req.Body)
-	we.mu.Lock()
-	mode, changed := we.mode, we.changed
-	we.mu.Unlock()
+	wh.mu.Lock()
+	mode, changed := wh.mode, wh.changed
+	wh.mu.Unlock()
 	switch mode {
 	case Hanging:
 		select {
@@ -106,7 +106,7 @@ func (we *Webhook) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		w.WriteHeader(http.StatusInsufficientStorage)
 		return
 	}
-	if err != nil || mode != Healthy && mode != Slow || we.handle(body) != nil {
+	if err != nil || mode != Healthy && mode != Slow || wh.handle(body) != nil {
 		w.WriteHeader(http.StatusInternalServerError)
 	}
 }

@@ -47,8 +47,8 @@ type finalPosition struct {
 	markers uint32 // number of delete markers below the version
 }
 
-// state is the model's state for one key. It holds the stack of versions. It also holds the rank in
-// the final listing of the last applied write, ignoring writes that are not in that listing.
+// state is the model's state for one key: the stack of versions, and the rank of the most recently
+// applied write that appears in the final listing.
 type state struct {
 	stack   string
 	rank    uint32
@@ -81,7 +81,6 @@ type output struct {
 
 // push returns stack with value added on top. A stack is encoded as four bytes per version, newest
 // first.
-
 func push(stack string, value uint32) string {
 	return string(binary.BigEndian.AppendUint32(nil, value)) + stack
 }

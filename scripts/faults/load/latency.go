@@ -98,8 +98,8 @@ func (p *LatencyProbe) Measure(ctx context.Context, duration time.Duration) (Lat
 	return Latency{len(all), all[len(all)/2], all[len(all)*99/100]}, nil
 }
 
-func (p *LatencyProbe) read(ctx context.Context, pair int) error {
-	body, _, _, err := p.fronts[pair%len(p.fronts)].core.GetObject(ctx, p.bucket, p.objectKey(pair/len(p.fronts)), minio.GetObjectOptions{})
+func (p *LatencyProbe) read(ctx context.Context, index int) error {
+	body, _, _, err := p.fronts[index%len(p.fronts)].core.GetObject(ctx, p.bucket, p.objectKey(index/len(p.fronts)), minio.GetObjectOptions{})
 	if err != nil {
 		return err
 	}

@@ -99,7 +99,7 @@ func (l *Load) Start(ctx context.Context) {
 	}
 }
 
-func (l *Load) addWriteTime(since time.Time) { l.busy.Add(int64(time.Since(since))) }
+func (l *Load) addWriteTime(start time.Time) { l.busy.Add(int64(time.Since(start))) }
 
 // WriteTime returns the total time during which writers were running.
 func (l *Load) WriteTime() time.Duration { return time.Duration(l.busy.Load()) }

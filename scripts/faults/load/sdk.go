@@ -46,8 +46,8 @@ func (s SDKReport) String() string {
 const (
 	clientsPerSDK = 2
 	sdkGap        = 50 * time.Millisecond
-	// commonName is a host name that appears in every node's certificate.
-	commonName = "localhost"
+	// sharedHostName is a host name that appears in every node's certificate.
+	sharedHostName = "localhost"
 )
 
 // StartSDKClients starts the SDK clients, each with its own key prefix.
@@ -115,7 +115,7 @@ func (s *SDKClients) recordOperation(op string, err error) {
 func (l *Load) newRoundRobinTransport() *http.Transport {
 	var next atomic.Int64
 	return &http.Transport{
-		TLSClientConfig: &tls.Config{RootCAs: l.fronts.clientConfig.Roots, ServerName: commonName}, MaxIdleConnsPerHost: 4, DisableCompression: true,
+		TLSClientConfig: &tls.Config{RootCAs: l.fronts.clientConfig.Roots, ServerName: sharedHostName}, MaxIdleConnsPerHost: 4, DisableCompression: true,
 		DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
 			addresses := l.fronts.addresses()
 			var err error
@@ -144,7 +144,7 @@ func (f *Fronts) addresses() (addrs []string) {
 func (l *Load) newAWSClient() (putFunc, getFunc) {
 	a := l.fronts.clientConfig
 	c := s3.New(s3.Options{
-		BaseEndpoint: aws.String("https://" + commonName + ":9000"), UsePathStyle: true, Region: "us-east-1",
+		BaseEndpoint: aws.String("https://" + sharedHostName + ":9000"), UsePathStyle: true, Region: "us-east-1",
 		HTTPClient: &http.Client{Transport: l.newRoundRobinTransport()}, Credentials: awscredentials.NewStaticCredentialsProvider(a.User, a.Password, ""),
 	})
 	bucket := aws.String(l.cfg.Bucket + "-sdk")
@@ -165,7 +165,7 @@ func (l *Load) newAWSClient() (putFunc, getFunc) {
 
 func (l *Load) newMinIOClient() (putFunc, getFunc) {
 	a := l.fronts.clientConfig
-	c, err := minio.New(commonName+":9000", &minio.Options{
+	c, err := minio.New(sharedHostName+":9000", &minio.Options{
 		Creds: credentials.NewStaticV4(a.User, a.Password, ""), Secure: true, Transport: l.newRoundRobinTransport(), Region: "us-east-1",
 	})
 	if err != nil {

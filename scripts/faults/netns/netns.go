@@ -44,7 +44,7 @@ func New(ctx context.Context) (*Net, error) {
 			return nil, fmt.Errorf("netns: required program not found (on Debian, install iproute2 and iptables): %w", err)
 		}
 	}
-	return &Net{}, run(ctx,
+	return &Net{}, runCommands(ctx,
 		"ip link set lo up",
 		"ip link add "+bridge+" type bridge",
 		"ip link set "+bridge+" up",
@@ -60,7 +60,7 @@ func (n *Net) Add(ctx context.Context, name string) (*Host, error) {
 	}
 	n.hosts++
 	h, port := &Host{Name: name, IP: fmt.Sprint(subnet, n.hosts)}, fmt.Sprint("v", n.hosts)
-	return h, run(ctx,
+	return h, runCommands(ctx,
 		"ip netns add "+name,
 		fmt.Sprintf("ip link add %s type veth peer name eth0 netns %s", port, name),
 		fmt.Sprintf("ip link set %s master %s up", port, bridge),
@@ -71,19 +71,19 @@ func (n *Net) Add(ctx context.Context, name string) (*Host, error) {
 
 // DropTraffic silently drops all packets sent from one host to another.
 func (n *Net) DropTraffic(ctx context.Context, from, to *Host) error {
-	return run(ctx, fmt.Sprintf("ip netns exec %s iptables -w -A INPUT -s %s -j DROP", to.Name, from.IP))
+	return runCommands(ctx, fmt.Sprintf("ip netns exec %s iptables -w -A INPUT -s %s -j DROP", to.Name, from.IP))
 }
 
 // ResetConnections makes h reply with a TCP reset to every incoming packet that has the given
 // source or destination port. The effect lasts until Heal is called.
 func (n *Net) ResetConnections(ctx context.Context, h *Host, port string) error {
 	reject := "ip netns exec " + h.Name + " iptables -w -A INPUT ! -i lo -p tcp --%s " + port + " -j REJECT --reject-with tcp-reset"
-	return run(ctx, fmt.Sprintf(reject, "dport"), fmt.Sprintf(reject, "sport"))
+	return runCommands(ctx, fmt.Sprintf(reject, "dport"), fmt.Sprintf(reject, "sport"))
 }
 
 // Heal removes all rules that drop or reject packets sent to h.
 func (n *Net) Heal(ctx context.Context, h *Host) error {
-	return run(ctx, fmt.Sprintf("ip netns exec %s iptables -w -F INPUT", h.Name))
+	return runCommands(ctx, fmt.Sprintf("ip netns exec %s iptables -w -F INPUT", h.Name))
 }
 
 // Command returns a command that runs the named program on the host. The resulting process is the
@@ -96,14 +96,14 @@ func (h *Host) Command(name string, args ...string) *exec.Cmd {
 // existing connections to fromPort.
 func (n *Net) Redirect(ctx context.Context, h *Host, fromPort, toPort string) error {
 	tables := "ip netns exec " + h.Name + " iptables -w"
-	return run(ctx,
+	return runCommands(ctx,
 		fmt.Sprintf("%s -t nat -A PREROUTING -p tcp --dport %s -j REDIRECT --to-ports %s", tables, fromPort, toPort),
 		fmt.Sprintf("%s -A INPUT ! -i lo -p tcp --dport %s -j REJECT --reject-with tcp-reset", tables, fromPort))
 }
 
 // ClearRules removes all of the host's redirections and packet filters.
 func (n *Net) ClearRules(ctx context.Context, h *Host) error {
-	return errors.Join(run(ctx, fmt.Sprintf("ip netns exec %s iptables -w -t nat -F PREROUTING", h.Name)), n.Heal(ctx, h))
+	return errors.Join(runCommands(ctx, fmt.Sprintf("ip netns exec %s iptables -w -t nat -F PREROUTING", h.Name)), n.Heal(ctx, h))
 }
 
 // Dial opens a connection to address from within the host's network namespace.
@@ -147,7 +147,7 @@ func runInHost[T any](h *Host, fn func() (T, error)) (T, error) {
 	return r.value, r.err
 }
 
-func run(ctx context.Context, commands ...string) error {
+func runCommands(ctx context.Context, commands ...string) error {
 	for _, c := range commands {
 		words := strings.Fields(c)
 		if out, err := exec.CommandContext(ctx, words[0], words[1:]...).CombinedOutput(); err != nil {

@@ -43,7 +43,7 @@ type Ledger struct {
 	latest map[string]Change   // most recently started change per key, even if unacknowledged
 }
 
-func (l *Ledger) begin(c Change) {
+func (l *Ledger) recordStarted(c Change) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.latest == nil {
@@ -61,7 +61,7 @@ func (l *Ledger) ChangesAfter(c Change) []Change {
 	return slices.DeleteFunc(all, func(one Change) bool { return one.Number <= c.Number })
 }
 
-func (l *Ledger) add(c Change) {
+func (l *Ledger) recordAcked(c Change) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.all == nil {

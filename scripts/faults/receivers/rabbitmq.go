@@ -85,8 +85,8 @@ func (r *RabbitMQ) SetMode(ctx context.Context, mode Mode) error {
 	case Rejecting:
 		write = "^$"
 	}
-	// Close the connections if the permissions change, because RabbitMQ channels cache them for a
-	// minute.
+	// Close the connections if the permissions change, because RabbitMQ channels cache permissions
+	// for a minute.
 	if err := r.eval(ctx, `ok = vm_memory_monitor:set_vm_memory_high_watermark(`+memory+`),
 		[#{write := Was}] = [maps:from_list(P) || P <- rabbit_auth_backend_internal:list_user_permissions(<<"guest">>)],
 		ok = rabbit_auth_backend_internal:set_permissions(<<"guest">>, <<"/">>, <<".*">>, <<"`+write+`">>, <<".*">>, <<"faults">>),

@@ -25,6 +25,6 @@ func (w *Webhook) SetMode(_ context.Context, mode Mode) error {
 }
 
 // Missing implements Receiver.
-func (w *Webhook) Missing(_ context.Context, all map[string][]Change) ([]Change, error) {
-	return w.Inbox.Missing(all), nil
+func (w *Webhook) Missing(_ context.Context, changesByKey map[string][]Change) ([]Change, error) {
+	return w.Inbox.Missing(changesByKey), nil
 }

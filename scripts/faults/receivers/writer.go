@@ -37,7 +37,7 @@ func (w *Writer) Run(ctx context.Context, seed uint64, stop <-chan struct{}) err
 		default:
 			c.Event = Deleted
 		}
-		w.Ledger.begin(c)
+		w.Ledger.recordStarted(c)
 		one, cancel := context.WithTimeout(ctx, writeTimeout)
 		err := w.applyChange(one, &c, r.IntN(20<<10))
 		cancel()
@@ -49,7 +49,7 @@ func (w *Writer) Run(ctx context.Context, seed uint64, stop <-chan struct{}) err
 			newest[c.Key] = ""
 		}
 		c.Acked = time.Now()
-		w.Ledger.add(c)
+		w.Ledger.recordAcked(c)
 		select {
 		case <-stop:
 			return nil

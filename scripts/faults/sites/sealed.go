@@ -19,11 +19,11 @@ import (
 const (
 	// partSize is the minimum size of a part in S3.
 	partSize = 5 << 20
-	// sealedConcurrency is the number of concurrent requests of a SealedSet.
+	// sealedConcurrency is the maximum number of requests that a SealedSet sends concurrently.
 	sealedConcurrency = 8
 )
 
-// SealedSet writes SSE-C versions and checks them on any site.
+// SealedSet writes object versions encrypted with SSE-C, and verifies them on any site.
 type SealedSet struct {
 	Bucket string
 	Canary string // repeated in the content of every version
@@ -61,8 +61,9 @@ func (s *SealedSet) record(v sealedVersion, info *minio.UploadInfo) sealedVersio
 	return v
 }
 
-// WriteEachKind writes an empty, an inline, a large, a multipart and a copied object under key. It
-// also copies the multipart object onto itself under copyKey, which adds a version with shared data.
+// WriteEachKind writes an empty, an inline, a large, a multipart and a copied object, all encrypted
+// with key. It also copies the multipart object onto itself with copyKey, which creates a second
+// version that shares the same data.
 func (s *SealedSet) WriteEachKind(ctx context.Context, c *minio.Core, prefix string, key, copyKey encrypt.ServerSide) error {
 	written := map[string]sealedVersion{}
 	for name, size := range map[string]int{"empty": 0, "inline": 3 << 10, "large": partSize - 1, "multipart": 2*partSize + 1000} {
@@ -85,7 +86,8 @@ func (s *SealedSet) WriteEachKind(ctx context.Context, c *minio.Core, prefix str
 	return nil
 }
 
-// WriteSmall writes count inline versions, two per name. The first name is prefix followed by 0.
+// WriteSmall writes count inline versions, two per object. The objects are named prefix+"0",
+// prefix+"1", and so on.
 func (s *SealedSet) WriteSmall(ctx context.Context, c *minio.Core, prefix string, count int, key encrypt.ServerSide) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(sealedConcurrency)
@@ -98,7 +100,7 @@ func (s *SealedSet) WriteSmall(ctx context.Context, c *minio.Core, prefix string
 	return g.Wait()
 }
 
-// RecordRotation records that all versions under oldKey now have newKey.
+// RecordRotation records that all versions encrypted with oldKey now use newKey.
 func (s *SealedSet) RecordRotation(oldKey, newKey encrypt.ServerSide) {
 	for i := range s.versions {
 		if s.versions[i].key == oldKey {
@@ -107,7 +109,8 @@ func (s *SealedSet) RecordRotation(oldKey, newKey encrypt.ServerSide) {
 	}
 }
 
-// Check reads every version with its key, and checks that retiredKey opens none of them.
+// Check reads every version with its SSE-C key, and checks that no version can be read with
+// retiredKey.
 func (s *SealedSet) Check(ctx context.Context, c *minio.Core, retiredKey encrypt.ServerSide) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(sealedConcurrency)

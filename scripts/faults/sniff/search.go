@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// windowLen is the size in bytes of the pieces in which a file is searched.
+// windowLen is the number of bytes of a file that are searched at a time.
 const windowLen = 4 << 20
 
 // ImageSuffix is the file name suffix of mounted file system images. Search skips these images,

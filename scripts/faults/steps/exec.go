@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Subcommand is the first argument that Start passes when it re-executes this program. If the main
-// function receives it, it must call Exec.
+// Subcommand is the first argument that Start passes when it re-executes this program. The main
+// function must call Exec when it receives this argument.
 const Subcommand = "under-watch"
 
 // socketFD is the descriptor of the socket over which the child sends the seccomp listener to its
@@ -73,9 +73,9 @@ func syscallRule(nr uint32) []unix.SockFilter {
 		const creates = unix.O_CREAT | unix.O_TMPFILE&^unix.O_DIRECTORY
 		return []unix.SockFilter{loadArg(2), jump(unix.BPF_JSET, creates, 0, 1), notify, allow}
 	case unix.SYS_WRITE:
-		// Let two kinds of writes through: error messages on stderr, and the 8-byte write that
-		// wakes the Go runtime's poller. They must not block while the parent has yet to receive
-		// the listener.
+		// Allow two kinds of writes: error messages on stderr, and the 8-byte write that wakes the
+		// Go runtime's poller. They can occur before the parent has received the listener, and must
+		// not block.
 		const stderr, wakeUpBytes = 2, 8
 		return []unix.SockFilter{
 			loadArg(0), jump(unix.BPF_JGT, stderr, 0, 3),

@@ -75,15 +75,15 @@ func (t *Tracer) maybeFailStep(id uint64, call, path string) bool {
 	return true
 }
 
-// numbers matches decimal numbers anywhere, and hexadecimal numbers that form a whole word.
-var numbers = regexp.MustCompile(`\b[0-9a-f]{2,}\b|[0-9]+`)
+// numberPattern matches decimal numbers anywhere, and hexadecimal numbers that form a whole word.
+var numberPattern = regexp.MustCompile(`\b[0-9a-f]{2,}\b|[0-9]+`)
 
 func stepKind(call, path string) string {
 	if path == "" {
 		return call
 	}
 	name := filepath.Join(filepath.Base(filepath.Dir(path)), filepath.Base(path))
-	return call + " " + numbers.ReplaceAllString(name, "N")
+	return call + " " + numberPattern.ReplaceAllString(name, "N")
 }
 
 // syscallPath returns the path of the file that a system call operates on. It returns "" if the
@@ -102,7 +102,7 @@ func syscallPath(n *notification) string {
 	return path
 }
 
-func isFile(path string) bool {
+func isRegularFile(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.Mode().IsRegular()
 }

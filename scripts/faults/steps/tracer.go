@@ -134,7 +134,7 @@ func (t *Tracer) handleStep(n *notification) bool {
 	if n.nr == unix.SYS_WRITE && path == "" { // not a file
 		return true
 	}
-	if n.nr == unix.SYS_OPENAT && isFile(path) { // opening an existing file is not a step
+	if n.nr == unix.SYS_OPENAT && isRegularFile(path) { // opening an existing file is not a step
 		return true
 	}
 	t.mu.Lock()

@@ -68,7 +68,7 @@ func (o *Object) Check(ctx context.Context, c *Client) error {
 	return errors.Join(errs...)
 }
 
-func (a *Answer) check(ctx context.Context, c *Client) error {
+func (a *RecordedResponse) check(ctx context.Context, c *Client) error {
 	what := fmt.Sprintf("%s %s %s as %s", a.Method, a.Target, a.Body, a.As)
 	r, err := c.Do(ctx, a.Request)
 	if err != nil {
@@ -121,9 +121,9 @@ func (u *Upload) Finish(ctx context.Context, c *Client) (*Object, error) {
 	return &Object{Bucket: u.Bucket, Key: u.Key, CustomerKey: u.CustomerKey, Size: u.Size, SHA256: u.SHA256}, nil
 }
 
-// Put stores an SSE-C object with generated content of the given length, and returns its
+// PutSSEC stores an SSE-C object with generated content of the given length, and returns its
 // description.
-func Put(ctx context.Context, c *Client, bucket, key string, length int) (*Object, error) {
+func PutSSEC(ctx context.Context, c *Client, bucket, key string, length int) (*Object, error) {
 	text := Content(length)
 	r, err := c.Do(ctx, Request{As: Root, Method: "PUT", Target: ObjectTarget(bucket, key, ""), Body: string(text), CustomerKey: true})
 	if err := responseError(r, err); err != nil {

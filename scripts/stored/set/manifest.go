@@ -63,7 +63,7 @@ type Set struct {
 	// Nodes lists the drive directories of each node, relative to the archive's root.
 	Nodes [][]string `json:"nodes"`
 
-	// The fields of this group, from Level to Export, are absent from the sets of releases 0.1.0
+	// The following fields, Level through Export, are absent from sets created by releases 0.1.0
 	// and 0.2.0.
 
 	// Level is the active protocol level.
@@ -71,7 +71,7 @@ type Set struct {
 	// Killed reports whether the nodes were killed instead of being stopped cleanly.
 	Killed bool `json:"killed,omitempty"`
 	// Starts maps each drive directory to the contents of its start.json file.
-	Starts map[string]Start `json:"starts,omitempty"`
+	Starts map[string]StartTokens `json:"starts,omitempty"`
 	// AuditLines holds the number of lines in the audit log of each node.
 	AuditLines []int `json:"audit_lines,omitempty"`
 	// AccessLog identifies a bucket that has access logging enabled, and the bucket that receives
@@ -84,7 +84,7 @@ type Set struct {
 	Identities map[string]Identity `json:"-"`
 	Objects    []Object            `json:"objects"`
 	Uploads    []Upload            `json:"uploads"`
-	Answers    []Answer            `json:"answers"`
+	Answers    []RecordedResponse  `json:"answers"`
 }
 
 // Identity is an access key.
@@ -93,14 +93,14 @@ type Identity struct {
 	SecretKey string `json:"secret_key"`
 }
 
-// Start holds the tokens in a drive's start.json.
-type Start struct {
+// StartTokens holds the tokens in a drive's start.json.
+type StartTokens struct {
 	Last string   `json:"last"`
 	Next []string `json:"next"`
 }
 
-// ReadStart reads the start.json of a drive directory.
-func ReadStart(driveDir string) (s Start, err error) {
+// ReadStartTokens reads the start.json file in a drive directory.
+func ReadStartTokens(driveDir string) (s StartTokens, err error) {
 	err = readJSON(filepath.Join(driveDir, "start.json"), &s)
 	return s, err
 }
@@ -136,8 +136,8 @@ type Upload struct {
 	SHA256      string         `json:"sha256"`
 }
 
-// Answer holds a request and the response that was recorded when the set was created.
-type Answer struct {
+// RecordedResponse holds a request and the response that was recorded when the set was created.
+type RecordedResponse struct {
 	Request
 	Status int      `json:"status"`
 	Fields []string `json:"fields,omitempty"` // see Response.Fields
