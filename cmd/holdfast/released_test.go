@@ -4,6 +4,8 @@ package main
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"net/http"
@@ -57,7 +59,7 @@ func TestReleasedDataOpens(t *testing.T) {
 				if err := finishUpgrade(t.Context(), c); err != nil { // enables the newer formats and behavior
 					return err
 				}
-				o, err := set.PutSSEC(t.Context(), c, "open", "later", 300_000)
+				o, err := putSSEC(t.Context(), c, "open", "later", 300_000)
 				later = append(later, o)
 				return err
 			})
@@ -145,4 +147,19 @@ func withReleasedCluster(t *testing.T, s *set.Set, dir string, fn func(*set.Clie
 	if t.Failed() {
 		t.FailNow()
 	}
+}
+
+// putSSEC stores an SSE-C object with generated content of the given length, and returns its
+// description.
+func putSSEC(ctx context.Context, c *set.Client, bucket, key string, length int) (*set.Object, error) {
+	content := set.Content(length)
+	r, err := c.Do(ctx, set.Request{As: set.Root, Method: "PUT", Target: set.ObjectTarget(bucket, key, ""), Body: string(content), CustomerKey: true})
+	if err != nil {
+		return nil, err
+	}
+	if r.Status != http.StatusOK {
+		return nil, fmt.Errorf("PUT %s/%s: status %d: %s", bucket, key, r.Status, r.Body)
+	}
+	sum := sha256.Sum256(content)
+	return &set.Object{Bucket: bucket, Key: key, CustomerKey: true, Size: length, SHA256: hex.EncodeToString(sum[:])}, nil
 }

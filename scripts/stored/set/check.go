@@ -121,18 +121,6 @@ func (u *Upload) Finish(ctx context.Context, c *Client) (*Object, error) {
 	return &Object{Bucket: u.Bucket, Key: u.Key, CustomerKey: u.CustomerKey, Size: u.Size, SHA256: u.SHA256}, nil
 }
 
-// PutSSEC stores an SSE-C object with generated content of the given length, and returns its
-// description.
-func PutSSEC(ctx context.Context, c *Client, bucket, key string, length int) (*Object, error) {
-	text := Content(length)
-	r, err := c.Do(ctx, Request{As: Root, Method: "PUT", Target: ObjectTarget(bucket, key, ""), Body: string(text), CustomerKey: true})
-	if err := responseError(r, err); err != nil {
-		return nil, fmt.Errorf("PUT %s/%s: %w", bucket, key, err)
-	}
-	sum := sha256.Sum256(text)
-	return &Object{Bucket: bucket, Key: key, CustomerKey: true, Size: length, SHA256: hex.EncodeToString(sum[:])}, nil
-}
-
 // ProtocolLevel returns the active protocol level of the cluster.
 func (c *Client) ProtocolLevel(ctx context.Context) (int, error) {
 	r, err := c.Do(ctx, Request{As: Root, Method: "GET", Target: "/-/admin/v1/upgrade"})
