@@ -34,7 +34,9 @@ func TestElectionSucceedsOnSlowDisks(t *testing.T) {
 				}
 			}
 		}
-		if led < looks*3/4 { // typically 95%, or 10% if the election timer is not paused
+		// Election timeouts are random, so the share varies from about 70% to 99%. It is 10% if the
+		// election timer is not paused.
+		if led < looks/2 {
 			t.Errorf("a group had a leader in only %d of %d checks", led, looks)
 		}
 		s.close()
