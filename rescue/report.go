@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Count is a number of versions and their total size.
+// Count holds the number of object versions in a category and their total size.
 type Count struct {
 	Versions int64 `json:"versions"`
 	Bytes    int64 `json:"bytes"`

@@ -57,8 +57,8 @@ var auditedParams = []string{
 	"RoleArn", "RoleSessionName", parameterPolicySource, "DurationSeconds", parameterProvider, "Url", "ClientID",
 }
 
-// parameterAccessKeyID is the name of the parameter that holds an access key ID. In a failed request, the
-// parameter may hold a secret key that the client sent by mistake.
+// parameterAccessKeyID is the name of the parameter that holds an access key ID. In a failed
+// request, the parameter may hold a secret key that the client sent by mistake.
 const parameterAccessKeyID = "AccessKeyId"
 
 // maxAuditParamLen is the maximum length in bytes of a parameter in an audit entry. Longer values

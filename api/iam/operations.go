@@ -87,8 +87,8 @@ func emptyListHandler(k access.Kind, element string) func(*call) error {
 	}
 }
 
-// loginProfileNotFound implements GetLoginProfile and DeleteLoginProfile. It always returns NoSuchEntity,
-// because users have no passwords.
+// loginProfileNotFound implements GetLoginProfile and DeleteLoginProfile. It always returns
+// NoSuchEntity, because users have no passwords.
 func (c *call) loginProfileNotFound() error {
 	return newAPIError(access.CodeNoSuchEntity, "Login Profile for User %s cannot be found.", cmp.Or(c.param("UserName"), c.caller.Name))
 }

@@ -24,7 +24,7 @@ const (
 	reencodeWindow = 16 << 20
 	maxReencodings = 32
 	// maxStandbyLag is the standby lag above which re-encoding pauses in a group. Old shards are
-	// kept until a standby has stored the swap, so without a pause they would fill the drives.
+	// kept until a standby has the new layout, so without a pause they would fill the drives.
 	maxStandbyLag = time.Minute
 )
 
@@ -174,8 +174,8 @@ func (s *reencodeScan) weight(job *reencoding) int64 {
 	return min(reencodeWindow, max(stripe, reencodeWindow/maxReencodings))
 }
 
-// recordOutcome counts the outcome of an attempt. It logs only the first failure of a scan as a warning,
-// because one bad drive can make most attempts fail.
+// recordOutcome counts the outcome of an attempt. It logs only the first failure of a scan as a
+// warning, because one bad drive can make most attempts fail.
 func (s *reencodeScan) recordOutcome(job *reencoding, err error) {
 	if errors.Is(err, errDataChanged) || errors.Is(err, errLayoutChanged) || errors.Is(err, errNotLeader) {
 		return

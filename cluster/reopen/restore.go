@@ -163,9 +163,9 @@ func (o *Opener) checkSafeToClose(ctx context.Context, t *recoveryTask, old *dri
 	if want := scheme.WriteQuorum(); writable < want && missing > 0 {
 		return fmt.Errorf("only %d other drives are writable, but %d are required for scheme %s", writable, want, scheme)
 	}
-	// After a group allows one drive to close, it rejects requests for other drives for a few
-	// seconds. Start with the group that rejected the last request. If it rejects this one too, no
-	// other group has been blocked needlessly.
+	// A group that approves a drive's removal rejects the removal of other drives for a few seconds.
+	// Ask the group that rejected the last attempt first, so that an attempt that is likely to fail
+	// does not block the other groups.
 	for range meta.DefaultGroups + 1 {
 		if err := o.cfg.Groups.CheckRemovable(ctx, t.nextGroup, t.drive); err != nil {
 			return err

@@ -265,8 +265,8 @@ func (q *queueState) finishPass() {
 	q.finishFullPass()
 }
 
-// finishFullPass resets the state after a full pass. It drops the postponed data IDs that the pass did not
-// visit, because their data has been deleted.
+// finishFullPass resets the state after a full pass. It drops the postponed data IDs that the pass
+// did not visit, because their data has been deleted.
 func (q *queueState) finishFullPass() {
 	maps.DeleteFunc(q.postponed, func(_ string, p postponement) bool { return p.pass != q.passes })
 	q.passes, q.survey = q.passes+1, survey{}

@@ -75,11 +75,11 @@ func (u *userImport) syncUsers(ctx context.Context) error {
 			return err
 		}
 		if e := u.users[name]; e != nil {
-			restricted, err := u.attachPolicies(ctx, e, u.from.userPolicies[name].Policy)
+			denialsAttached, err := u.attachPolicies(ctx, e, u.from.userPolicies[name].Policy)
 			if err != nil {
 				return err
 			}
-			u.unrestricted[name] = !restricted
+			u.unrestricted[name] = !denialsAttached
 		}
 	}
 	for _, name := range sortedKeys(u.from.userPolicies) {
@@ -119,9 +119,9 @@ func (u *userImport) syncGroups(ctx context.Context) error {
 func (u *userImport) syncGroup(ctx context.Context, name string) error {
 	policies := u.from.groupPolicies[name].Policy
 	g, err := u.findOrCreateGroup(ctx, name)
-	restricted := true
+	denialsAttached := true
 	if g != nil && err == nil {
-		restricted, err = u.attachPolicies(ctx, g, policies)
+		denialsAttached, err = u.attachPolicies(ctx, g, policies)
 	}
 	if err != nil {
 		return err
@@ -135,7 +135,7 @@ func (u *userImport) syncGroup(ctx context.Context, name string) error {
 				return err
 			}
 		}
-		if !restricted || !joined && slices.ContainsFunc(policyNames(policies), u.from.hasDeny) {
+		if !denialsAttached || !joined && slices.ContainsFunc(policyNames(policies), u.from.hasDeny) {
 			u.unrestricted[member] = true
 		}
 	}
@@ -206,8 +206,8 @@ func (u *userImport) addMember(ctx context.Context, group, user *access.Entity) 
 
 // attachPolicies attaches the policies of a MinIO policy mapping to a user or group. It reports
 // whether all policies with a Deny statement are attached.
-func (u *userImport) attachPolicies(ctx context.Context, e *access.Entity, mapping string) (restricted bool, err error) {
-	restricted = true
+func (u *userImport) attachPolicies(ctx context.Context, e *access.Entity, mapping string) (denialsAttached bool, err error) {
+	denialsAttached = true
 	for _, name := range policyNames(mapping) {
 		attached := false
 		if arn := u.policies[name]; arn == "" {
@@ -215,9 +215,9 @@ func (u *userImport) attachPolicies(ctx context.Context, e *access.Entity, mappi
 		} else if attached, err = u.attach(ctx, e, name, arn); err != nil {
 			return false, err
 		}
-		restricted = restricted && (attached || !u.from.hasDeny(name))
+		denialsAttached = denialsAttached && (attached || !u.from.hasDeny(name))
 	}
-	return restricted, nil
+	return denialsAttached, nil
 }
 
 func (u *userImport) attach(ctx context.Context, e *access.Entity, name, arn string) (bool, error) {
