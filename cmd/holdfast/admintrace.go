@@ -34,7 +34,7 @@ func (cli *adminCLI) newTraceCmd() *cobra.Command {
 		Use:   "trace",
 		Short: "Show the requests of all nodes as they finish, and where their time went",
 		Long: `Shows the S3, IAM and STS requests of all nodes as they finish, until you press Ctrl-C. It then
-prints a summary. A denied request shows the missing action. The time of an S3 request is split into:
+prints a summary. A denied request shows the denied action. The time of an S3 request is split into:
 
   memory         waiting for buffers that other requests hold
   authorization  checking the signature and the policies
@@ -193,7 +193,7 @@ func (s *session) printTraceEvent(line []byte, e *operations.TraceEvent) (err er
 func formatTraceEntry(e *trace.Entry) string {
 	var details []string
 	if e.MissingAction != "" {
-		details = append(details, "missing "+e.MissingAction)
+		details = append(details, "denied "+e.MissingAction)
 	}
 	for _, text := range []string{e.Phases.String(), e.Cause} {
 		if text != "" {

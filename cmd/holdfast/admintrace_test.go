@@ -14,7 +14,7 @@ func TestTraceLineKeepsUserTextOnOneLine(t *testing.T) {
 		Node: "n1", RequestID: "ID", Duration: 1234567, Status: 403, Error: "AccessDenied", Operation: "GetObject", User: "ann",
 		MissingAction: "s3:GetObject", Phases: &trace.Phases{Authorization: 1234567}, Bucket: "b", Object: "k\n\x1b[2J\u202e",
 	})
-	want := `  n1  ID   1.23ms  403 AccessDenied  GetObject  ann  [missing s3:GetObject; authorization 1.23ms]  b/k\u000a\u001b[2J\u202e`
+	want := `  n1  ID   1.23ms  403 AccessDenied  GetObject  ann  [denied s3:GetObject; authorization 1.23ms]  b/k\u000a\u001b[2J\u202e`
 	if !strings.HasSuffix(got, want) {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
