@@ -24,7 +24,7 @@ func (s *server) newOperator() (*operations.Operator, error) {
 	if n == nil {
 		cfg.Node, cfg.LevelActive = standaloneNodeID(c.storage.cluster), s.newRollbackGuard(c.storage)
 	} else {
-		cfg.Node, cfg.Groups = n.self.ID, n.router
+		cfg.Node, cfg.Groups, cfg.IsStalled = n.self.ID, n.router, n.pool.IsStalled
 		cfg.Dial = func(address string) grpc.ClientConnInterface { return n.pool.Conn(address) }
 	}
 	o, err := operations.New(cfg)

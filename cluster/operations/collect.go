@@ -31,6 +31,7 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 	s.Nodes = p.nodeStatuses(reports, s.Groups)
 	s.Drives = p.driveStatuses(reports)
 	s.Capacity, s.Metadata = p.capacity(), p.metadataStatus()
+	o.markStalledNodes(ctx, reports)
 	s.Slow = findSlowdowns(p.View, reports)
 	s.Repair = o.repairStatus(p, reports)
 	s.Rebalance = p.rebalanceStatus(reports, s.Drives)

@@ -68,6 +68,9 @@ type Config struct {
 	// Dial returns a connection to another node (see rpc.Pool.Conn). It is nil in single-process
 	// mode.
 	Dial func(address string) grpc.ClientConnInterface
+	// IsStalled, if not nil, reports whether the node at address is running but not responding (see
+	// rpc.Pool.IsStalled).
+	IsStalled func(ctx context.Context, address string) bool
 	// Secrets rotates the cluster secret. It is nil if this node does not support rotation.
 	Secrets Secrets
 	// LevelActive, if not nil, is called with the cluster's protocol level after this node raises

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -173,7 +174,27 @@ func forEachNodeWithTimeout(ctx context.Context, nodes []*cluster.NodeView, time
 type nodeReport struct {
 	node *cluster.NodeView
 	Progress
-	err error
+	err     error
+	stalled bool // set by markStalledNodes
+}
+
+// probeTimeout limits how long markStalledNodes waits for connections.
+const probeTimeout = 250 * time.Millisecond
+
+// markStalledNodes sets the stalled field for each node that sent no report but is still running.
+func (o *Operator) markStalledNodes(ctx context.Context, reports []nodeReport) {
+	if o.cfg.IsStalled == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	var probes sync.WaitGroup
+	for i := range reports {
+		if r := &reports[i]; r.err != nil && r.node.PeerAddress != "" {
+			probes.Go(func() { r.stalled = o.cfg.IsStalled(ctx, r.node.PeerAddress) })
+		}
+	}
+	probes.Wait()
 }
 
 // collectReports fetches the Progress of every node that is alive or has drives in use.

@@ -160,7 +160,7 @@ func (o *Operator) listProblems(cs *clusterState, reports []nodeReport, s *Statu
 			if r.node.Alive {
 				cause = "did not respond in time"
 			}
-			addProblem("node %s %s: start it, or check its log and its network. The stats shown here do not include it", cs.nodeName(r.node.ID), cause)
+			addProblem("node %s %s: start it, or check its log, its CPU load and its network. The stats shown here do not include it", cs.nodeName(r.node.ID), cause)
 		} else if r.Losses {
 			addProblem("a drive of node %s has lost shards. A scrub is identifying them so that they can be rebuilt from other drives", cs.nodeName(r.node.ID))
 		}

@@ -119,15 +119,21 @@ func markOverloaded(nodes []*nodeLoad) (found []Slowdown) {
 	return found
 }
 
-// findStrugglingNodes returns a Slowdown for each node that sent no report but has recently been
-// responding slowly to health checks. Without this check, a severely overloaded node would appear
-// to be stopped.
+// findStrugglingNodes returns a Slowdown for each node that sent no report, but is stalled or has
+// recently been responding slowly to health checks. Without this check, a severely overloaded node
+// would appear to be stopped.
 func findStrugglingNodes(reports []nodeReport, responding []*nodeLoad) (found []Slowdown) {
 	for i := range reports {
 		if reports[i].err == nil {
 			continue
 		}
 		n := reports[i].node
+		if reports[i].stalled {
+			found = append(found, Slowdown{Kind: SlowCPU, Node: displayName(n), Message: fmt.Sprintf(
+				"node %s is overloaded, suspended or still starting: its network works, but its process does not respond. "+
+					"Check its CPU limit, its memory and the other processes on its machine", displayName(n))})
+			continue
+		}
 		var checks latency.Snapshot
 		for _, from := range responding {
 			checks = checks.Add(from.Peers[n.PeerAddress])

@@ -106,6 +106,9 @@ func TestFindSlowdowns(t *testing.T) {
 			f.setLink(0, 3, 600*ms)
 			f.reports[3].err = context.DeadlineExceeded
 		}, "node n3 is overloaded or has a slow network"},
+		{"stalled node", false, func(f *loadFixture) {
+			f.reports[3].err, f.reports[3].stalled = context.DeadlineExceeded, true
+		}, "node n3 is overloaded, suspended or still starting"},
 		{"saturated node", false, func(f *loadFixture) { f.reports[1].Load.CPUUse = 3.9 }, "node n1 is overloaded: it uses 3.9 of 4"},
 		{"starved node whose drives and links look slow", false, func(f *loadFixture) {
 			slowNetwork(f)
