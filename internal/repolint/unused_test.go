@@ -16,14 +16,15 @@ import (
 // allowedUnreachable lists code that no program reaches but that is kept, each with its reason. A
 // key is a package or one of its declarations: "seal", "seal.Context" or "seal.Context.Header".
 func allowedUnreachable() map[string]string {
-	const rebuilt = "being removed"
 	return map[string]string{
 		"api/intake.Intake.InUse":         "API tests check that memory is released",
 		"identity/sigv4.Presign":          "tests of several packages sign URLs as clients do",
 		"internal/listen.Listener.Counts": "tests check which connections are open and which were shed",
 		"internal/vfs":                    "the fault-injecting file systems are used by the tests of all packages",
-		"meta/fsm":                        rebuilt,
-		"node/drive":                      rebuilt,
+		"meta/fsm.MapStore":               "tests of several packages run the state machine in memory",
+		"meta/fsm.NewMapStore":            "see MapStore",
+		"meta/fsm.mapIterator":            "see MapStore",
+		"meta/fsm.maxChunkLen":            "see MapStore",
 	}
 }
 

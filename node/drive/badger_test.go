@@ -90,7 +90,7 @@ func TestDatabaseIsKeptAfterSystemErrorOnOpen(t *testing.T) {
 	check(t, os.Rename(registry+".kept", registry))
 	d = open(t, cfg)
 	defer closeDrive(t, d)
-	if d.HasNewDatabase() {
+	if d.fresh {
 		t.Error("the database was replaced")
 	}
 	wantShard(t, d, s, content(s, 1))
@@ -111,7 +111,7 @@ func TestEmptyDatabaseDoesNotReplaceQuarantinedOne(t *testing.T) {
 	d = open(t, cfg)
 	d = crashAndCorrupt(t, d, corruptManifest) // the new database has no tables yet
 	defer closeDrive(t, d)
-	if !d.HasNewDatabase() {
+	if !d.fresh {
 		t.Error("a database without a manifest was opened")
 	}
 	if tables, err := filepath.Glob(d.path(badgerName) + ".damaged/*.sst"); err != nil || len(tables) == 0 {

@@ -29,7 +29,7 @@ func TestEmptyValueLogIsNotDamage(t *testing.T) {
 	check(t, os.WriteFile(filepath.Join(cfg.Path, badgerName, "000009.vlog"), nil, 0o600))
 	d := open(t, cfg)
 	defer closeDrive(t, d)
-	if d.HasNewDatabase() {
+	if d.fresh {
 		t.Error("the database was replaced")
 	}
 }
@@ -49,7 +49,7 @@ func TestOpenReturnsErrorIfDiscardFileCannotBeCreated(t *testing.T) {
 	check(t, os.Remove(path))
 	d := open(t, cfg)
 	defer closeDrive(t, d)
-	if d.HasNewDatabase() {
+	if d.fresh {
 		t.Error("the database was replaced")
 	}
 }
@@ -106,8 +106,8 @@ func TestDatabaseSurvivesFailedManifestUpdate(t *testing.T) {
 
 			d = open(t, cfg)
 			defer closeDrive(t, d)
-			if d.HasNewDatabase() == tc.failed {
-				t.Fatalf("the database was replaced: %t, want %t", d.HasNewDatabase(), !tc.failed)
+			if d.fresh == tc.failed {
+				t.Fatalf("the database was replaced: %t, want %t", d.fresh, !tc.failed)
 			}
 			txn := d.db.Badger().NewTransaction(false)
 			defer txn.Discard()
@@ -158,8 +158,8 @@ func TestOpenWithoutSpaceKeepsInputOfFailedCompaction(t *testing.T) {
 	defer closeDrive(t, d)
 	txn := d.db.Badger().NewTransaction(false)
 	defer txn.Discard()
-	if _, err := txn.Get([]byte("zkept")); err != nil || d.HasNewDatabase() {
-		t.Errorf("get: %v; the database was replaced: %t", err, d.HasNewDatabase())
+	if _, err := txn.Get([]byte("zkept")); err != nil || d.fresh {
+		t.Errorf("get: %v; the database was replaced: %t", err, d.fresh)
 	}
 }
 

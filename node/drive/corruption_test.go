@@ -191,7 +191,7 @@ func TestIndexIsRebuiltAfterDatabaseLoss(t *testing.T) {
 	}
 	d = open(t, cfg)
 	defer closeDrive(t, d)
-	if !d.HasNewDatabase() {
+	if !d.fresh {
 		t.Error("Fresh() is false")
 	}
 	wantNoShard(t, d, all[3])
@@ -324,7 +324,7 @@ func TestCorruptDatabaseNeverReturnsWrongShards(t *testing.T) {
 				continue
 			}
 			wantShards(t, after, all)
-			if after.HasNewDatabase() {
+			if after.fresh {
 				replaced++
 			}
 			closeDrive(t, after)

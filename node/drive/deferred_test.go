@@ -58,7 +58,7 @@ func TestOpenDefersTableVerification(t *testing.T) {
 	reported := make(chan error, 1)
 	cfg.OnReopenNeeded = func(_ id.Drive, err error) { reported <- err }
 	d := open(t, cfg)
-	if d.HasNewDatabase() {
+	if d.fresh {
 		t.Error("Open has read all of the table")
 	}
 	select {
@@ -70,7 +70,7 @@ func TestOpenDefersTableVerification(t *testing.T) {
 		t.Error("the corruption was not detected")
 	}
 	closeDrive(t, d)
-	if d = open(t, cfg); !d.HasNewDatabase() {
+	if d = open(t, cfg); !d.fresh {
 		t.Error("the damaged database was opened again")
 	}
 	closeDrive(t, d)
@@ -88,7 +88,7 @@ func TestCorruptionFoundByScrubReplacesDatabase(t *testing.T) {
 		t.Errorf("VerifyTables says %v", err)
 	}
 	closeDrive(t, d)
-	if d = open(t, cfg); !d.HasNewDatabase() {
+	if d = open(t, cfg); !d.fresh {
 		t.Error("the damaged database was opened again")
 	}
 	closeDrive(t, d)
@@ -105,7 +105,7 @@ func TestCorruptTableIndexDoesNotCrash(t *testing.T) {
 	}
 	flipFileByte(t, table, info.Size()-100)
 	d := open(t, cfg)
-	if !d.HasNewDatabase() {
+	if !d.fresh {
 		t.Error("the damaged database was opened")
 	}
 	closeDrive(t, d)

@@ -318,11 +318,6 @@ func (d *Drive) Rotational() bool { return d.cfg.Rotational }
 // WasCleanShutdown reports whether the drive was closed cleanly before this Open.
 func (d *Drive) WasCleanShutdown() bool { return d.clean }
 
-// HasNewDatabase reports whether Open created a new database, because the drive is new or its
-// database was missing or unusable. In that case the shard index has been rebuilt, but the state of
-// the replicas is lost.
-func (d *Drive) HasNewDatabase() bool { return d.fresh }
-
 // Segment settings for the Raft log. That log is truncated after every memtable flush, so it
 // shrinks as fast as it grows. Its segments are small so that they can be freed sooner, and reusing
 // a few of them is enough to keep up with writes.

@@ -179,7 +179,7 @@ func (m *model) crash(*rapid.T) {
 
 func (m *model) loseIndex(*rapid.T) {
 	m.d = crash(m.t, m.d, func(path string) bool { return !strings.HasPrefix(path, "/badger/") })
-	if !m.d.HasNewDatabase() {
+	if !m.d.fresh {
 		m.t.Fatal("a lost database was not noticed")
 	}
 	m.checkAll()
