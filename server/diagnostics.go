@@ -57,7 +57,7 @@ func (s *server) putProbe(ctx context.Context, body io.Reader, size int64) (diag
 func (c *Config) shareableSettings() map[string]any {
 	n := &c.Network
 	settings := map[string]any{
-		"Data": c.Data, "Metadata": c.Metadata, "Address": c.Address, "Scheme": c.Scheme.String(), "OneDisk": c.OneDisk,
+		"Data": c.Data, "Metadata": c.Metadata, "Address": c.Address, "OneDisk": c.OneDisk,
 		"Network": map[string]any{
 			"Join": n.Join, "Expect": n.Expect, "Zone": n.Zone, "Name": n.Name, "Peer": n.Peer, "Gossip": n.Gossip,
 			"Advertise": n.Advertise, "RepairAfter": n.RepairAfter.String(), "ReadCache": n.ReadCache,
@@ -73,6 +73,9 @@ func (c *Config) shareableSettings() map[string]any {
 		"Audit":     map[string]any{"Dir": c.Audit.Dir, "TotalBytes": c.Audit.TotalBytes, "Required": c.Audit.Required, "Targets": c.Audit.Targets},
 		"Bootstrap": map[string]any{"Path": c.Bootstrap.Path, "Buckets": c.Bootstrap.Buckets},
 		"SignIn":    map[string]any{"Issuer": urlOrigin(c.SignIn.Issuer), "Role": c.SignIn.Role, "PolicyClaim": c.SignIn.PolicyClaim, "Scopes": c.SignIn.Scopes},
+	}
+	if c.Scheme.K > 0 { // otherwise the server chooses a scheme, which the status shows
+		settings["Scheme"] = c.Scheme.String()
 	}
 	if v := c.Vault; v != nil {
 		settings["Vault"] = map[string]any{"Address": urlOrigin(v.Address), "Namespace": v.Namespace, "Mount": v.Mount, "Key": v.Key}
