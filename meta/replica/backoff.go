@@ -6,7 +6,7 @@ import "holdfast/internal/id"
 // and moving leadership helps only briefly. A drive is therefore considered slow only after it has
 // been continuously slow for a minimum time. This minimum grows each time another drive becomes
 // slow, and decays while no drive does. The first slow drive or node gives up leadership within
-// seconds, and subsequent ones within about a minute.
+// seconds, and subsequent ones within a few minutes.
 //
 // Transfers back to the preferred leader do not back off. Only leaders measure latency, so a slow
 // node can go unnoticed while the leaders are concentrated on a few drives.

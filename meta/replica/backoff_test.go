@@ -97,7 +97,9 @@ func TestTransfersBackOffWhenAllNodesAreShortOfCPU(t *testing.T) {
 			time.Sleep(70 * time.Second) // the preferred leaders return, but the backoff remains
 			slow := s.waitForLeader(1)
 			s.delays[slow].Store(int64(200 * time.Millisecond))
-			s.waitUntil("the slow node leads no groups", 90*time.Second, func() bool { return s.leaderCounts()[slow] == 0 })
+			// At the highest backoff level, confirming that a node is slow takes 64 s, and one fast or
+			// missing measurement restarts that period.
+			s.waitUntil("the slow node leads no groups", 8*time.Minute, func() bool { return s.leaderCounts()[slow] == 0 })
 		})
 	}
 }
