@@ -15,8 +15,8 @@ const (
 	stallRoundTrips = 5
 )
 
-// IsStalled reports whether the peer at address is running but not responding, as when it is starved
-// of CPU or suspended. It returns false if the peer is stopped or the network is down.
+// IsStalled reports whether the peer at address is running but not responding, as when it is
+// starved of CPU or suspended. It returns false if the peer is stopped or the network is down.
 //
 // The peer's kernel accepts a connection, but only its process can close it. IsStalled therefore
 // connects, sends EOF, and compares the times that the two steps take. ctx limits the first step.
