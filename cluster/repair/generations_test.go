@@ -3,6 +3,7 @@ package repair
 import (
 	"bytes"
 	"testing"
+	"testing/synctest"
 
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
@@ -104,24 +105,28 @@ func TestLateMoveDoesNotAffectNewGeneration(t *testing.T) {
 	}
 }
 
+// The fake clock makes all drives equally fast. On a busy machine, a read would skip a drive that
+// seems slow, and would not notice its missing shard.
 func TestReencodedDataIsRepaired(t *testing.T) {
-	w := newTestEnv(t, 6)
-	w.reencodeAll()
-	w.reapAndSweep()
-	for _, ref := range w.allRefs() {
-		d, _ := w.routes.Drive(ref.Drives[0])
-		must(t, d.Delete(t.Context(), []node.Shard{ref.Layout.Shard(ref.Data, 0)}))
-	}
-	w.addDrive()
-	w.addDrive()
-	w.readAll() // reports the damage
-	must(t, w.repair.cfg.Shards.(*fanout.Fanout).Close())
-	w.repair.runIteration(t.Context())
-	w.checkShardsMatchRecords()
-	w.loseDrive(w.drives[0])
-	w.drives = w.drives[1:]
-	w.repair.runIteration(t.Context())
-	w.checkShardsMatchRecords()
+	synctest.Test(t, func(t *testing.T) {
+		w := newTestEnv(t, 6)
+		w.reencodeAll()
+		w.reapAndSweep()
+		for _, ref := range w.allRefs() {
+			d, _ := w.routes.Drive(ref.Drives[0])
+			must(t, d.Delete(t.Context(), []node.Shard{ref.Layout.Shard(ref.Data, 0)}))
+		}
+		w.addDrive()
+		w.addDrive()
+		w.readAll() // reports the damage
+		synctest.Wait()
+		w.repair.runIteration(t.Context())
+		w.checkShardsMatchRecords()
+		w.loseDrive(w.drives[0])
+		w.drives = w.drives[1:]
+		w.repair.runIteration(t.Context())
+		w.checkShardsMatchRecords()
+	})
 }
 
 // A group that is revived from a stale replica can reference a generation that has been deleted.
