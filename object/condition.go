@@ -7,31 +7,34 @@ import (
 	"holdfast/internal/kind"
 )
 
+var (
+	errPreconditionFailed = kind.New(kind.PreconditionFailed, "At least one of the pre-conditions you specified did not hold")
+	errNotModified        = kind.New(kind.NotModified, "Not Modified")
+)
+
 // check evaluates the conditions in the order defined by RFC 9110, section 13.2.2, where ETag
 // conditions take precedence over dates. It returns nil, kind.PreconditionFailed or
 // kind.NotModified.
 func (c ReadCondition) check(info Info) error {
-	failed := kind.New(kind.PreconditionFailed, "At least one of the pre-conditions you specified did not hold")
 	seconds := info.Modified.Truncate(time.Second)
 	switch {
 	case len(c.IfMatch) > 0:
 		if !matchesETag(c.IfMatch, info.ETag) {
-			return failed
+			return errPreconditionFailed
 		}
 	case !c.IfUnmodifiedSince.IsZero():
 		if seconds.After(c.IfUnmodifiedSince) {
-			return failed
+			return errPreconditionFailed
 		}
 	}
-	unmodified := kind.New(kind.NotModified, "Not Modified")
 	switch {
 	case len(c.IfNoneMatch) > 0:
 		if matchesETag(c.IfNoneMatch, info.ETag) {
-			return unmodified
+			return errNotModified
 		}
 	case !c.IfModifiedSince.IsZero():
 		if !seconds.After(c.IfModifiedSince) {
-			return unmodified
+			return errNotModified
 		}
 	}
 	return nil

@@ -159,25 +159,26 @@ func (r *Reader) fillPartList(m *metapb.Manifest) error {
 	return nil
 }
 
+var errRangeNotSatisfiable = kind.New(kind.InvalidRange, "The requested range is not satisfiable")
+
 // resolve converts the range to an offset and length within an object of the given size.
 func (r *Range) resolve(size int64) (first, length int64, err error) {
-	unsatisfiable := kind.New(kind.InvalidRange, "The requested range is not satisfiable")
 	if r.IsSuffix {
 		if r.Suffix <= 0 || size == 0 {
-			return 0, 0, unsatisfiable
+			return 0, 0, errRangeNotSatisfiable
 		}
 		n := min(r.Suffix, size)
 		return size - n, n, nil
 	}
 	if r.First < 0 || r.First >= size {
-		return 0, 0, unsatisfiable
+		return 0, 0, errRangeNotSatisfiable
 	}
 	last := size - 1
 	if r.Last >= 0 && r.Last < last {
 		last = r.Last
 	}
 	if last < r.First {
-		return 0, 0, unsatisfiable
+		return 0, 0, errRangeNotSatisfiable
 	}
 	return r.First, last - r.First + 1, nil
 }

@@ -31,3 +31,18 @@ func TestRejectedReadReturnsInfo(t *testing.T) {
 		}
 	}
 }
+
+func TestAcceptedConditionsAndRangesDoNotAllocate(t *testing.T) {
+	info, firstBytes := Info{ETag: "tag", Size: 100}, Range{Last: 9}
+	allocs := testing.AllocsPerRun(1000, func() {
+		if err := (ReadCondition{}).check(info); err != nil {
+			t.Fatal(err)
+		}
+		if _, _, err := firstBytes.resolve(info.Size); err != nil {
+			t.Fatal(err)
+		}
+	})
+	if allocs != 0 {
+		t.Errorf("got %v allocations, want 0", allocs)
+	}
+}
