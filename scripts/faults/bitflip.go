@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"net/http"
@@ -105,7 +106,7 @@ func (t *serverTest) flipRandomBit(dir string) (location string, undo func() err
 		return nil
 	})
 	if err != nil || len(files) == 0 {
-		return "", nil, fmt.Errorf("no file to corrupt in %s: %w", dir, err)
+		return "", nil, errors.Join(fmt.Errorf("no file to corrupt in %s", dir), err)
 	}
 	path := files[t.rand.IntN(len(files))]
 	if t.rand.IntN(3) > 0 {

@@ -238,7 +238,7 @@ func (f *fleet) reviveMetadata(ctx context.Context, missingDrives int) (string, 
 	id, code := l.Cluster.String(), l.Code
 	l = revive.LossReport{}
 	if err := runRevive("--confirm", code); err != nil || len(l.Lost) > 0 {
-		return "", fmt.Errorf("revive did not recover all groups: %+v: %w", l, err)
+		return "", errors.Join(fmt.Errorf("revive did not recover all groups: %+v", l), err)
 	}
 	return id, nil
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -38,7 +39,7 @@ func measureUsage(pid int, metrics []byte) (resourceUsage, error) {
 	}
 	fds, err := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid))
 	if err != nil || len(fds) == 0 {
-		return l, fmt.Errorf("cannot list the open files of process %d: %w", pid, err)
+		return l, errors.Join(fmt.Errorf("cannot list the open files of process %d", pid), err)
 	}
 	read := map[string]bool{}
 	for _, fd := range fds {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -94,7 +95,7 @@ func (t *serverTest) healedDriveCount(ctx context.Context) (n int64, pid int, er
 func (t *serverTest) randomDriveWithFile(pattern string) (string, error) {
 	names, err := filepath.Glob(filepath.Join(t.srv.data, "drive?", pattern))
 	if err != nil || len(names) == 0 {
-		return "", fmt.Errorf("no drive has a file matching %s: %w", pattern, err)
+		return "", errors.Join(fmt.Errorf("no drive has a file matching %s", pattern), err)
 	}
 	return filepath.Dir(filepath.Dir(names[t.rand.IntN(len(names))])), nil
 }
@@ -120,7 +121,7 @@ func (t *serverTest) pickRaftLogByte() (path string, off int64, err error) {
 func randomTableByte(rnd *rand.Rand, drive string) (path string, off int64, err error) {
 	tables, err := filepath.Glob(filepath.Join(drive, "badger", "*.sst"))
 	if err != nil || len(tables) == 0 {
-		return "", 0, fmt.Errorf("no table in %s: %w", drive, err)
+		return "", 0, errors.Join(fmt.Errorf("no table in %s", drive), err)
 	}
 	path = tables[rnd.IntN(len(tables))]
 	info, err := os.Stat(path)
@@ -136,7 +137,7 @@ func randomTableByte(rnd *rand.Rand, drive string) (path string, off int64, err 
 func randomRaftByte(rnd *rand.Rand, drive string) (path string, off int64, err error) {
 	segments, err := filepath.Glob(filepath.Join(drive, "raft", "*.log"))
 	if err != nil || len(segments) == 0 {
-		return "", 0, fmt.Errorf("no Raft log in %s: %w", drive, err)
+		return "", 0, errors.Join(fmt.Errorf("no Raft log in %s", drive), err)
 	}
 	path = slices.Min(segments)
 	b, err := os.ReadFile(path)

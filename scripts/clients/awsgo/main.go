@@ -275,10 +275,10 @@ func (c *client) list(ctx context.Context) error {
 		return dirs, keys, nil
 	}
 	if dirs, keys, err := count(aws.String("/"), 30); err != nil || dirs != 50 || keys != 50 {
-		return fmt.Errorf("list with delimiter returned %d prefixes and %d keys: %w", dirs, keys, err)
+		return errors.Join(fmt.Errorf("list with delimiter returned %d prefixes and %d keys", dirs, keys), err)
 	}
 	if dirs, keys, err := count(nil, 1000); err != nil || dirs != 0 || keys != 5000 {
-		return fmt.Errorf("list returned %d prefixes and %d keys: %w", dirs, keys, err)
+		return errors.Join(fmt.Errorf("list returned %d prefixes and %d keys", dirs, keys), err)
 	}
 	return nil
 }
