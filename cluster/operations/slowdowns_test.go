@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast/cluster"
+	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/internal/latency"
 	"holdfast/internal/telemetry"
@@ -123,5 +124,17 @@ func TestFindSlowdowns(t *testing.T) {
 		if len(got) != min(1, len(c.want)) || len(got) == 1 && !strings.HasPrefix(got[0].Message, c.want) {
 			t.Errorf("%s: got %+v, want %q", c.name, got, c.want)
 		}
+	}
+}
+
+func TestStatusDistinguishesStalledNodeFromStoppedNode(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{1, 1, 1, 1})
+	w.peers = map[id.Node]string{nodeID(2): "stalled:9001", nodeID(3): "stopped:9001"}
+	w.kill(driveID(2, 0), driveID(3, 0))
+	o := w.newOperator(func(cfg *Config) {
+		cfg.IsStalled = func(_ context.Context, address string) bool { return address == "stalled:9001" }
+	})
+	if slow := o.Status(t.Context()).Slow; len(slow) != 1 || slow[0].Node != "node2" || slow[0].Kind != SlowCPU {
+		t.Errorf("got %+v, want only node2 to be short of CPU", slow)
 	}
 }

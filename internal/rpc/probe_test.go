@@ -48,3 +48,18 @@ func TestIsStalled(t *testing.T) {
 		})
 	}
 }
+
+// A listener that never calls Accept behaves like a suspended process.
+func TestIsStalledOverTCP(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	p := &Pool{connect: func(ctx context.Context, address string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "tcp", address)
+	}}
+	if !p.IsStalled(t.Context(), listener.Addr().String()) {
+		t.Error("a peer that accepts no connections is not reported as stalled")
+	}
+}
