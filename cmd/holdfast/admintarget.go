@@ -180,13 +180,24 @@ func (cli *adminCLI) newTargetListCmd() *cobra.Command {
 				_, err := fmt.Fprintln(s.out, "No targets. To add one, run: holdfast admin target add --help")
 				return err
 			}
-			t := newTable("NAME", "KIND", "ADDRESS", "FORMAT", "ARN", "ACCOUNTS")
-			for i := range all {
-				t.addRow(all[i].Name, all[i].Kind, all[i].URL, all[i].Format, all[i].ARN, formatGrants(all[i].Allow))
-			}
-			return t.write(s.out)
+			return targetTable(all).write(s.out)
 		}),
 	}
+}
+
+func targetTable(all []targets.Status) *table {
+	t := newTable("NAME", "KIND", "ADDRESS", "FORMAT", "ARN", "ACCOUNTS", "SSE-C")
+	for i := range all {
+		target, ssec := &all[i], "-"
+		switch {
+		case target.ReplicateSSEC:
+			ssec = "replicated"
+		case target.Kind == targets.S3:
+			ssec = "skipped"
+		}
+		t.addRow(target.Name, target.Kind, target.URL, target.Format, target.ARN, formatGrants(target.Allow), ssec)
+	}
+	return t
 }
 
 func (cli *adminCLI) newTargetStatusCmd() *cobra.Command {
