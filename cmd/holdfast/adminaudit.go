@@ -39,7 +39,7 @@ func (cli *adminCLI) newAuditSearchCmd() *cobra.Command {
 		Use:   "search",
 		Short: "Search the audit logs of all nodes for requests and changes",
 		Long: `Searches the audit logs of all nodes (see the server's --audit-log) and shows the most recent
-matching entries. For a denied request, STATUS includes the missing action. With --json, prints the
+matching entries. For a denied request, STATUS includes the denied action. With --json, prints the
 full entries. Fails if no node has an audit log.
 
 ` + timeArgHelp,
