@@ -237,7 +237,7 @@ func (e *Engine) commitAdoption(ctx context.Context, t target, a *Adoption, m *m
 		cmd.Needs = max(cmd.Needs, uint32(a.requiredLevel()))
 	}
 	cmd.Op = &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{Manifest: m, Condition: cond, Versioning: t.versioning, Fill: a.fill, Order: t.order}}
-	if err = e.commitWithinQuota(ctx, t, cmd, bytesAdded(cmd)); err != nil && definitelyFailed(err) {
+	if _, err = e.commitWithinQuota(ctx, t, cmd, bytesAdded(cmd)); err != nil && definitelyFailed(err) {
 		discard()
 	}
 	return err
@@ -345,7 +345,8 @@ func (e *Engine) completeAdoptionUpload(ctx context.Context, t target, a *Adopti
 	if u.Initiator == AdoptionInitiator {
 		size = bytesAdded(cmd)
 	}
-	return e.commitWithinQuota(ctx, t, cmd, size)
+	_, err = e.commitWithinQuota(ctx, t, cmd, size)
+	return err
 }
 
 // verifyAdoptedParts checks that the parts make up the adopted object, and returns its checksum.

@@ -36,3 +36,24 @@ func TestVersionTimesIncreaseDespiteClockSkew(t *testing.T) {
 		t.Errorf("%d versions", len(a.Entries))
 	}
 }
+
+// The metadata group moves a version's time forward if the previous version is not older.
+func TestWritesReportStoredTime(t *testing.T) {
+	s := newStore(t)
+	s.enableVersioning()
+	s.put("source", []byte("text"), nil)
+	s.put("k", []byte("text"), nil)
+	s.cfg.Now = func() time.Time { return time.Now().Add(-time.Minute) }
+	copyFrom := func(key string) PutResult {
+		res, err := s.Copy(t.Context(), CopyRequest{Source: CopySource{Bucket: "b", Key: key}, Bucket: "b", Key: "k", Replace: true})
+		must(t, err)
+		return res
+	}
+	for name, res := range map[string]PutResult{"put": s.put("k", nil, nil), "copy": copyFrom("source"), "copy in place": copyFrom("k")} {
+		_, stored, err := s.get(GetRequest{Key: "k", VersionID: res.VersionID})
+		must(t, err)
+		if !res.Modified.Equal(stored.Modified) {
+			t.Errorf("%s reported %s, but stored %s", name, res.Modified, stored.Modified)
+		}
+	}
+}

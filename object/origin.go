@@ -56,7 +56,8 @@ func (e *Engine) adoptWithoutData(ctx context.Context, t target, a *Adoption, co
 	cmd := e.newCommand(t)
 	cmd.Needs = uint32(release.Sources)
 	cmd.Op = &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{Manifest: m, Condition: cond, Versioning: t.versioning}}
-	return e.commitWithinQuota(ctx, t, cmd, bytesAdded(cmd))
+	_, err := e.commitWithinQuota(ctx, t, cmd, bytesAdded(cmd))
+	return err
 }
 
 // FillData stores the data of a remote version. It returns kind.Conflict if the version already has

@@ -95,7 +95,8 @@ func (e *Engine) commitVersion(ctx context.Context, t target, m *metapb.Manifest
 	cmd := e.newCommand(t)
 	m.Writer = e.writerForCommand(cmd, m.Writer)
 	cmd.Op = &metapb.Command_PutVersion{PutVersion: put}
-	if err := e.commitWithinQuota(ctx, t, cmd, bytesAdded(cmd)); err != nil {
+	res, err := e.commitWithinQuota(ctx, t, cmd, bytesAdded(cmd))
+	if err != nil {
 		if definitelyFailed(err) && len(put.ShareFrom) == 0 {
 			for _, p := range m.Parts {
 				e.discardShards(ctx, p)
@@ -104,6 +105,8 @@ func (e *Engine) commitVersion(ctx context.Context, t target, m *metapb.Manifest
 		return PutResult{}, err
 	}
 	out := newPutResult(m, sum)
+	// The group may have advanced the time, to keep the versions of the key in order.
+	out.Modified = lastModifiedTime(res.GetManifest().GetModifiedMs())
 	out.VersionID = formatNewVersionID(m.VersionId, t.versioning)
 	return out, nil
 }

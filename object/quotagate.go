@@ -86,24 +86,23 @@ func (q *quotaGates) release(g *quotaGate) {
 
 // commitWithinQuota commits a command that adds size bytes to its bucket. It returns
 // kind.QuotaExceeded if the bucket's versions and incomplete uploads would then exceed the quota.
-func (e *Engine) commitWithinQuota(ctx context.Context, t target, cmd *metapb.Command, size uint64) error {
+func (e *Engine) commitWithinQuota(ctx context.Context, t target, cmd *metapb.Command, size uint64) (*metapb.Result, error) {
 	if t.quota == 0 || size == 0 {
-		_, err := e.commit(ctx, t, cmd)
-		return err
+		return e.commit(ctx, t, cmd)
 	}
 	g := e.gates.acquire(t.bucket, e.cfg.Metadata.Groups())
 	defer e.gates.release(g)
 	if err := e.admitWrite(ctx, g, t, size); err != nil {
-		return err
+		return nil, err
 	}
-	_, err := e.commit(ctx, t, cmd)
+	res, err := e.commit(ctx, t, cmd)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.inFlight -= size
 	if err == nil {
 		g.committed[t.group-1] += size
 	}
-	return err
+	return res, err
 }
 
 // admitWrite adds size to g.inFlight if the write fits within the quota. It always takes a fresh

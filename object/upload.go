@@ -153,7 +153,7 @@ func (e *Engine) commitPart(ctx context.Context, t target, u *metapb.Upload, p *
 	if err == nil {
 		cmd := e.newCommand(t)
 		cmd.Op = &metapb.Command_PutPart{PutPart: &metapb.PutPart{UploadId: u.UploadId, Part: p}}
-		err = e.commitWithinQuota(ctx, t, cmd, size)
+		_, err = e.commitWithinQuota(ctx, t, cmd, size)
 	}
 	if definitelyFailed(err) {
 		e.discardShards(ctx, p)
