@@ -192,8 +192,8 @@ func (c *Client) proposeOnce(ctx context.Context, p *proposal) (*metapb.Result, 
 // Query runs a linearizable query. If the state machine rejects it, Query returns both the answer
 // and an error of the corresponding kind.
 func (c *Client) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
-	inner, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
-	defer cancel()
+	inner := withLazyTimeout(ctx, c.cfg.Timeout)
+	defer inner.cancel()
 	defer trace.FromContext(ctx).Enter(trace.Metadata).Leave()
 	var a *metapb.Answer
 	err := c.retry(inner, func() (err error) {
