@@ -137,7 +137,7 @@ func formatRebalanceSummary(status *operations.RebalanceStatus) string {
 	switch {
 	case status.Paused:
 		return "PAUSED; " + pluralize(status.LeftShards, "shard") + " to move"
-	case status.LeftShards == 0 && status.LeftReplicas == 0 && !status.Surveyed:
+	case status.LeftShards == 0 && !status.Surveyed:
 		return "calculating"
 	case status.LeftShards == 0 && status.LeftReplicas == 0:
 		return "nothing to move"
