@@ -118,7 +118,7 @@ func noSpaceOnce(c *cluster, n *node) bool {
 // noSpaceAlone rejects one call under load or during a restart. The drive must return to service
 // automatically and open at the next start, and its Raft log must never have a gap.
 func noSpaceAlone(c *cluster, n *node) bool {
-	gaps, end := c.watchLogs(`msg="the raft log has a gap.* group=(\d+)`)
+	gaps, end := c.watchLogs(`msg="raft log has a gap.* group=(\d+)`)
 	defer end()
 	if kind := pick(c.rand, callKinds); kind.inLoad > 0 && c.rand.IntN(4) > 0 {
 		c.armRejection(n, kind, kind.inLoad)
