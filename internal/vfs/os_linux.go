@@ -109,3 +109,7 @@ func advanceBuffers(bufs [][]byte, n int) [][]byte {
 	}
 	return bufs
 }
+
+func dropCache(f *os.File) error {
+	return os.NewSyscallError("fadvise", unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED))
+}

@@ -45,3 +45,5 @@ func readVec(f *os.File, bufs [][]byte, off int64) (int64, error) {
 	}
 	return total, nil
 }
+
+func dropCache(*os.File) error { return nil }

@@ -92,6 +92,9 @@ type Config struct {
 	// offline for a recoverable reason (see IsRecoverable). The function may be called more than
 	// once. A corrupt database rejects reads and writes until the drive is reopened.
 	OnReopenNeeded func(id.Drive, error)
+	// OnProgress, if set, is called while Open replays the shard log, with the number of bytes that
+	// have been replayed and the total.
+	OnProgress func(done, total int64)
 	// Logger receives messages for operators. By default, nothing is logged.
 	Logger *slog.Logger
 
@@ -178,6 +181,7 @@ type Drive struct {
 	corruptEnd      log.Pos               // end of the last corrupt range that Open encountered
 	lost            atomic.Bool           // see HasLostShards
 	verifyErr       atomic.Pointer[error] // corruption found by the last VerifyTables
+	probeMu         sync.Mutex            // serializes probeDisk
 	flushMu         sync.Mutex
 	flushed         uint64
 	flushCheckedAt  time.Time

@@ -123,6 +123,7 @@ func IsAllowedBeforeFormat(name string) bool {
 	// These files belong to the node, not to the drive.
 	case "node.json", "node.json.new", "forming.json", "forming.json.new", "keyring.json", "keyring.json.new":
 	case "generated.secret", "generated.secret.new":
+	case vfs.ProbeName:
 	case "certs": // the container image keeps certificates in /data/certs, and /data may be the drive
 	case startFileName, startFileName + ".new": // left if the drive was removed while the server was recording its start
 	default:
