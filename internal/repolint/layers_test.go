@@ -34,7 +34,7 @@ func layers() [][]string {
 		{"meta/client"},
 		{"meta/wire", "meta/store"},
 		{"meta/replica"},
-		{"meta/fsm"},
+		{"meta/fsm", "meta/backup"},
 		{"meta", "erasure/fanout"},
 		{"seal/kms/vault"},
 		{"seal/kms"},
