@@ -202,6 +202,7 @@ func (c *Config) validate() error {
 	if err := c.validateMetadataDirs(); err != nil {
 		return err
 	}
+	c.readSmallLimitsEnv()
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	if c.Version == "" {
 		c.Version = release.FullVersion()

@@ -90,7 +90,7 @@ func (d *Drive) openKV(ctx context.Context, dir string) (*kv.DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	options := badgerOptions(dir, d.identity.Drive, d.cfg.MemTableBytes)
+	options := d.cfg.withLevelLimits(badgerOptions(dir, d.identity.Drive, d.cfg.MemTableBytes))
 	d.ballast, err = kv.NewBallast(kv.BallastConfig{
 		Dir: dir, MemTableBytes: options.MemTableSize, Fits: d.ballastFits, Sync: d.syncBallast, Allocate: d.cfg.allocate,
 	})

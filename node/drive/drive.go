@@ -82,6 +82,9 @@ type Config struct {
 	// MemTableBytes is the minimum size of Badger's memtables. A memtable is only flushed once it
 	// is full. The default is 16 MiB.
 	MemTableBytes int64
+	// SmallLimits selects tiny segments, memtables and table levels, so that a test reaches the state
+	// of an old drive in seconds. A server also keeps its Raft logs short.
+	SmallLimits bool
 	// Rotational forces the drive to be treated as a hard disk, regardless of the disk type that
 	// the operating system reports.
 	Rotational bool
@@ -126,6 +129,7 @@ func (c *Config) validate() error {
 	if c.BlobBytes < 0 || c.BlobBytes > maxBlobBytes {
 		return fmt.Errorf("drive: BlobBytes %d is out of range", c.BlobBytes)
 	}
+	c.applySmallLimits()
 	if c.MemTableBytes == 0 {
 		c.MemTableBytes = defaultMemTable
 	}

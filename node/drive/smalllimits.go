@@ -1,0 +1,33 @@
+package drive
+
+import (
+	"cmp"
+
+	"github.com/dgraph-io/badger/v4"
+)
+
+// The sizes that Config.SmallLimits selects. A segment holds a few dozen small shards, and a few
+// memtable flushes create tables in several levels.
+const (
+	smallSegmentBytes = 128 << 10
+	smallTableBytes   = 256 << 10
+	smallLevelBytes   = 512 << 10
+	smallLevel0Tables = 2
+)
+
+// applySmallLimits fills in the sizes that are not set, if c.SmallLimits is true.
+func (c *Config) applySmallLimits() {
+	if c.SmallLimits {
+		c.MemTableBytes = cmp.Or(c.MemTableBytes, minMemTable)
+		c.SegmentBytes = cmp.Or(c.SegmentBytes, smallSegmentBytes)
+	}
+}
+
+// withLevelLimits returns o with small tables and levels if c.SmallLimits is true, and unchanged
+// otherwise.
+func (c *Config) withLevelLimits(o badger.Options) badger.Options {
+	if !c.SmallLimits {
+		return o
+	}
+	return o.WithBaseTableSize(smallTableBytes).WithBaseLevelSize(smallLevelBytes).WithNumLevelZeroTables(smallLevel0Tables)
+}
