@@ -18,6 +18,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"holdfast/api/admin"
+	"holdfast/bucket/customerkey"
+	"holdfast/cluster/diagnostics"
 	"holdfast/cluster/operations"
 	"holdfast/cluster/revive"
 	"holdfast/erasure"
@@ -189,7 +191,14 @@ POST rebalance/kick
 POST rebalance/rate?bytes_per_second=1000000
 POST repair/rate?bytes_per_second=0
 POST repair/after?seconds=1000
+POST scrub/rate?bytes_per_second=0
+POST scrub/pause
+POST scrub/resume
 POST scrub?deep=false
+!GET trace?slower_than=never
+GET trace/recent?errors=true&bucket=unused
+GET bundle
+!POST speedtest?run=r&step=cpu&milliseconds=0&size=0&concurrency=0
 POST drives/add?node=here&path={added}
 POST drives/remove?drive={id}&force=true
 GET activity
@@ -198,7 +207,7 @@ POST secret/rotate {secret}
 !POST secret/finish?force=false&end_sessions=false
 POST secret/cancel?force=true
 POST oidc/test {token}
-POST targets/add?target=hook&kind=webhook&format=aws&topic=&exchange=&batch=1&core=false&region=&allow_http=false {hook}
+POST targets/add?target=hook&kind=webhook&format=aws&topic=&exchange=&batch=1&core=false&region=&allow_http=false&replicate_sse_c=false {hook}
 POST targets/test?target=hook
 POST targets/allow?target=hook&account=root&buckets=
 !POST targets/deny?target=hook&account=root
@@ -212,6 +221,7 @@ POST targets/remove?target=hook&force=true
 POST imports/sources/add?source=old&url={store}&region=us-east-1 {keys}
 GET imports/sources
 GET imports/plan?source=old&buckets=photos
+GET imports/plan/users?source=old&root=%2F
 !POST imports/users?source=old&root=%2F
 POST imports/start?source=old&buckets=photos&parallel=1&bytes_per_second=1000000
 POST imports/stop?source=old
@@ -247,6 +257,9 @@ user create ann
 user list
 key create ann
 key list ann
+user disable ann
+user enable ann
+user show ann
 key disable ann {AccessKeyId}
 key enable ann {AccessKeyId}
 key delete ann {AccessKeyId}
@@ -258,6 +271,7 @@ group remove team ann
 policy create reading {policy}
 policy list
 policy attach reading --user ann
+policy show reading
 policy simulate --user ann --action s3:GetObject --resource bucket/k
 policy detach reading --user ann
 policy delete reading
@@ -283,6 +297,12 @@ rebalance status
 repair rate default
 repair after 1h
 repair status
+scrub rate default
+scrub pause
+scrub resume
+trace --since 1m --bucket unused
+bundle --cpu-profile 0 --file {added}.zip
+speedtest --duration 100ms --size 16KiB --concurrency 1
 scrub start
 scrub status
 !upgrade status
@@ -331,6 +351,12 @@ import verify old
 import finish old
 target add hook --kind webhook --url http://127.0.0.1:1/
 target list`
+
+// isMeasured reports whether line describes an element of a list of measurements. Their presence
+// depends on timing, so they are recorded from their types instead.
+func isMeasured(line string) bool {
+	return strings.Contains(line, "[]") && (strings.HasPrefix(line, "GET activity ") || strings.HasPrefix(line, "speedtest "))
+}
 
 // TestReleasedAdminResponsesAreUnchanged checks that the admin API, the JSON output of the admin
 // commands and the metrics of a running server still have every released field.
@@ -384,6 +410,7 @@ func TestReleasedAdminResponsesAreUnchanged(t *testing.T) {
 		calls[call] = true
 		lines = append(append(lines, call), describeJSON(call+" answers", answer, seen)...)
 	}
+	lines = slices.DeleteFunc(lines, isMeasured)
 	lines = append(lines, probeQueryParams(t, r, slices.Sorted(maps.Keys(calls)))...)
 	for name, v := range map[string]any{ // also covers fields that are omitted when empty
 		"status": operations.Status{}, "change": operations.Change{}, "settings": operations.Settings{}, "scrub": operations.StartResult{}, "upgrade": operations.Upgrade{},
@@ -395,6 +422,9 @@ func TestReleasedAdminResponsesAreUnchanged(t *testing.T) {
 		"usage row": usageRow{}, "user usage row": userUsageRow{}, "replication sources": admin.SourceList{},
 		"lost": admin.LostPage{}, "revive": revive.LossReport{}, "restore": restore.Report{},
 		"rescue": rescue.Report{}, "rescue entry": rescue.Entry{},
+		"scheme plan": operations.SchemePlan{}, "trace event": operations.TraceEvent{}, "recent requests": operations.RecentRequests{},
+		"speedtest": diagnostics.Report{}, "bottleneck": diagnostics.Bottleneck{}, "bundle": bundleManifest{}, "bundle files": diagnostics.NodeFiles{},
+		"key list": customerkey.List{}, "key usage page": customerkey.UsagePage{}, "key usage": keyUsageReport{}, "key rotate": rotationReport{},
 	} {
 		lines = append(lines, describeJSONType("type "+name, v)...)
 	}
@@ -412,7 +442,7 @@ func TestReleasedAdminResponsesAreUnchanged(t *testing.T) {
 		words := strings.Fields(text)
 		lines = append(lines, describeJSON(strings.Join(words[:min(2, len(words))], " ")+" --json prints", answer, seen)...)
 	}
-	checkReleasedInterfaces(t, "json", lines)
+	checkReleasedInterfaces(t, "json", slices.DeleteFunc(lines, isMeasured))
 	now := listMetrics(t, r)
 	checkReleasedInterfaces(t, "metrics", now)
 	checkMetricsDocumented(t, now)

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -65,6 +66,9 @@ func TestReleasedDataOpens(t *testing.T) {
 			})
 			withReleasedCluster(t, s, dir, func(c *set.Client) error {
 				err := s.Check(t.Context(), c)
+				if s.SchemeChange {
+					err = errors.Join(err, s.FinishSchemeChange(t.Context(), c))
+				}
 				for _, o := range later {
 					err = errors.Join(err, o.Check(t.Context(), c))
 				}
@@ -116,7 +120,11 @@ func withReleasedCluster(t *testing.T, s *set.Set, dir string, fn func(*set.Clie
 			ReclaimAfter: time.Second, ScrubInterval: -1, DrainTimeout: 5 * time.Second,
 		}}
 		for _, d := range drives {
-			f.Config.Data = append(f.Config.Data, filepath.Join(dir, d))
+			if slices.Contains(s.MetadataDrives, d) {
+				f.Config.Metadata = append(f.Config.Metadata, filepath.Join(dir, d))
+			} else {
+				f.Config.Data = append(f.Config.Data, filepath.Join(dir, d))
+			}
 		}
 		if s.AuditLines != nil {
 			f.Config.Audit.Dir, f.Config.Network.Name = filepath.Join(dir, s.AuditDir(n)), s.NodeDir(n)

@@ -23,7 +23,17 @@ func TestReleasedExportsImport(t *testing.T) {
 		exports++
 		ctx, s := t.Context(), newFixture(t).newStore(t)
 		got := must[*ImportResult](t)(s.Import(ctx, key, released.Export, ImportOptions{}))
-		if got.Accounts != 2 || got.Users != 2 || got.Groups != 1 || got.Roles != 2 || got.Policies != 1 || got.Providers != 1 || got.Keys != 5 || len(got.Notes) > 0 {
+		administrators := 0
+		for _, name := range []string{"viewer", "operator"} {
+			if key, ok := released.Identities[name]; ok {
+				administrators++
+				if level := lookupIdentity(t, s, key.AccessKey).adminLevel(); level != "none" {
+					t.Errorf("%s: imported %s has admin level %s, want none", path, name, level)
+				}
+			}
+		}
+		if got.Accounts != 2 || got.Users != 2+administrators || got.Groups != 1 || got.Roles != 2 || got.Policies != 1 || got.Providers != 1 ||
+			got.Keys != 5+administrators || len(got.Notes) > administrators {
 			t.Errorf("%s: imported %+v", path, got)
 		}
 		for name, active := range map[string]bool{"alice": true, "bob": true, "research": true, "off": false} {

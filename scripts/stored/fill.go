@@ -25,11 +25,21 @@ type filler struct {
 	account string // ID of the first account
 }
 
-// fill stores an example of every kind of data. Listings and other responses that depend on all the
-// data are recorded after the last write.
+// fillWithBackgroundWork stores the data that results from re-encoding and replication. It is
+// separate from fill, which must finish before the start tokens are recorded.
+func fillWithBackgroundWork(ctx context.Context, c *set.Client, s *set.Set, scheme string) error {
+	f := &filler{ctx: ctx, c: c, s: s}
+	f.storeReencodedObjects(scheme)
+	f.rotateAndReplicate()
+	return f.err
+}
+
+// fill stores an example of every other kind of data. Listings and other responses that depend on
+// all the data are recorded after the last write.
 func fill(ctx context.Context, c *set.Client, s *set.Set) error {
 	f := &filler{ctx: ctx, c: c, s: s}
 	f.createIdentities()
+	f.createAdministrators()
 	f.createMasterKeys()
 	f.storePlainObjects()
 	f.storeEncryptedObjects()

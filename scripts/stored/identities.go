@@ -76,6 +76,20 @@ func (f *filler) createIdentities() {
 	f.send(set.Request{As: "research", Method: "PUT", Target: "/theirs/key", Body: "theirs"})
 }
 
+// createAdministrators creates a viewer and an operator, and records what each may do.
+func (f *filler) createAdministrators() {
+	for _, a := range [][2]string{{"viewer", "ClusterViewer"}, {"operator", "ClusterOperator"}} {
+		f.callIAM("CreateUser", "UserName", a[0])
+		f.callIAM("AttachUserPolicy", "UserName", a[0], "PolicyArn", "arn:aws:iam::aws:policy/"+a[1])
+		f.createAccessKey(a[0], a[0])
+		f.recordResponse(set.Request{As: a[0], Target: adminPath("status")}, "cluster=")
+	}
+	f.recordResponse(set.Request{As: "operator", Method: "POST", Target: adminPath("repair/after?seconds=4321")}, "repair_after")
+	f.recordRejection(set.Request{As: "viewer", Method: "POST", Target: adminPath("rebalance/pause")})
+	f.recordRejection(set.Request{As: "operator", Method: "POST", Target: adminPath("accounts/create?name=no")})
+	f.recordRejection(set.Request{As: "alice", Target: adminPath("status")})
+}
+
 // recordExport records an export of all accounts.
 func (f *filler) recordExport() {
 	if f.err != nil {

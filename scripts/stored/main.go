@@ -2,8 +2,8 @@
 // later versions must be able to read. TestReleasedDataOpens in cmd/holdfast checks the current
 // version against these data sets.
 //
-//	go run ./scripts/stored make --release 0.4.0                     # create a server and a cluster set from this checkout
-//	go run ./scripts/stored make --release 0.3.0 --server BINARY     # create them with another binary
+//	go run ./scripts/stored make --release 0.5.0                     # create a server and a cluster set from this checkout
+//	go run ./scripts/stored make --release 0.4.0 --server BINARY     # create them with another binary
 //	go run ./scripts/stored check --server BINARY                    # check all sets with that binary
 package main
 
@@ -68,7 +68,10 @@ func createSets(ctx context.Context, binary, dir, release string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	for _, s := range []setSpec{{"server", 1, 4, syscall.SIGKILL}, {"cluster", 3, 1, syscall.SIGTERM}} {
+	for _, s := range []setSpec{
+		{name: "server", nodes: 1, drives: 4, scheme: "2+2", stopSignal: syscall.SIGKILL},
+		{name: "cluster", nodes: 3, drives: 1, metadataDrive: true, scheme: "1+2", stopSignal: syscall.SIGTERM},
+	} {
 		if err := createSet(ctx, binary, filepath.Join(dir, s.name), release, s); err != nil {
 			return fmt.Errorf("%s: %w", s.name, err)
 		}
@@ -82,6 +85,8 @@ func createSets(ctx context.Context, binary, dir, release string) error {
 type setSpec struct {
 	name          string
 	nodes, drives int
+	metadataDrive bool   // each node also has a metadata drive
+	scheme        string // scheme of most objects
 	stopSignal    syscall.Signal
 }
 
@@ -103,6 +108,10 @@ func createSet(ctx context.Context, binary, path, release string, spec setSpec) 
 		for d := range spec.drives {
 			node = append(node, fmt.Sprintf("node%d/drive%d", n+1, d+1))
 		}
+		if spec.metadataDrive {
+			d := fmt.Sprintf("node%d/metadata", n+1)
+			node, s.MetadataDrives = append(node, d), append(s.MetadataDrives, d)
+		}
 		s.Nodes = append(s.Nodes, node)
 	}
 	if err := createSecretFile(ctx, binary, filepath.Join(dir, set.SecretName)); err != nil {
@@ -111,7 +120,12 @@ func createSet(ctx context.Context, binary, path, release string, spec setSpec) 
 	// Start the servers three times, so that start.json contains both a recorded token and a list
 	// of pending tokens. The first run lasts until the system group has recorded the start token.
 	// The other two runs stop before their tokens are recorded.
-	if err := withServers(ctx, binary, dir, s, syscall.SIGTERM, func(*set.Client) error { return awaitStartTokens(ctx, dir, s) }); err != nil {
+	if err := withServers(ctx, binary, dir, s, syscall.SIGTERM, func(c *set.Client) error {
+		if err := fillWithBackgroundWork(ctx, c, s, spec.scheme); err != nil {
+			return err
+		}
+		return awaitStartTokens(ctx, dir, s)
+	}); err != nil {
 		return err
 	}
 	if err := withServers(ctx, binary, dir, s, syscall.SIGTERM, func(*set.Client) error { return nil }); err != nil {

@@ -2,6 +2,8 @@ package main
 
 import (
 	"crypto/sha256"
+	"crypto/sha512"
+	"encoding/base64"
 	"encoding/hex"
 	"fmt"
 
@@ -22,10 +24,12 @@ func (f *filler) storePlainObjects() {
 	f.putObject("plain", "stripe", 300_000, false, "X-Amz-Checksum-Algorithm", "CRC32C", "X-Amz-Checksum-Crc32c", crc32c(set.Content(300_000)))
 	f.putObject("plain", "stripes", 3_300_000, false, "Content-Disposition", "attachment")
 	f.putObject("plain", "a directory/é + & = ?", 100, false, "Content-Encoding", "identity", "Expires", "Wed, 01 Jan 2999 00:00:00 GMT")
+	sum := sha512.Sum512(set.Content(100))
+	f.putObject("plain", "sha512", 100, false, "X-Amz-Checksum-Sha512", base64.StdEncoding.EncodeToString(sum[:]))
 	f.put("/plain/copy", "", "X-Amz-Copy-Source", "/plain/stripes") // shares the source's stripes
 	f.recordObject("plain", "copy", "", 3_300_000, false)
 	f.storeMultipartObject("plain", "parts", false, minPartSize, 1000)
-	for _, key := range []string{"inlined", "stripe", "parts"} {
+	for _, key := range []string{"inlined", "stripe", "parts", "sha512"} {
 		f.recordResponse(set.Request{Target: set.ObjectTarget("plain", key, "", "attributes="), Header: map[string]string{
 			"X-Amz-Object-Attributes": "ETag,Checksum,ObjectParts,StorageClass,ObjectSize",
 		}})

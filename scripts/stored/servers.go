@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -89,7 +90,11 @@ func serverArgs(dir string, s *set.Set, n int, addresses []string, newCluster bo
 		args = append(args, "--audit-log", filepath.Join(dir, s.AuditDir(n)))
 	}
 	for _, d := range s.Nodes[n] {
-		args = append(args, "--data", filepath.Join(dir, d))
+		flag := "--data"
+		if slices.Contains(s.MetadataDrives, d) {
+			flag = "--metadata"
+		}
+		args = append(args, flag, filepath.Join(dir, d))
 	}
 	if len(s.Nodes) == 1 {
 		return args

@@ -57,7 +57,11 @@ func (f *filler) configureBucket() {
 	for _, k := range kinds {
 		f.recordGet("/settings?" + k[0] + "=")
 	}
-	f.putObject("settings", "sealed by default", 1000, false)
+	// The replication rule excludes SSE-KMS, so this version is PENDING only until it is examined.
+	sealed := set.ObjectTarget("settings", "sealed by default", "")
+	version := f.put(sealed, string(set.Content(1000))).Header.Get("X-Amz-Version-Id")
+	f.awaitReplication(set.Request{Method: "HEAD", Target: sealed}, "")
+	f.recordObject("settings", "sealed by default", version, 1000, false)
 	f.recordGet("/settings?acl=")
 	f.recordGet("/settings?ownershipControls=")
 	f.recordGet("/settings?location=")
@@ -103,7 +107,11 @@ func (f *filler) applyAdminSettings() {
 	f.callAdmin("POST", "rebalance/rate?bytes_per_second=12345678")
 	f.callAdmin("POST", "rebalance/pause")
 	f.callAdmin("POST", "repair/after?seconds=4321")
-	f.recordGet(adminPath("status"), "cluster=", "scheme=", "drives/id=", "nodes/id=", "rebalance/paused=", "rebalance/limit_bytes_per_second=", "repair/repair_after_seconds=")
+	f.callAdmin("POST", "repair/rate?bytes_per_second=23456789")
+	f.callAdmin("POST", "scrub/pause")
+	f.startSchemeChange()
+	f.recordGet(adminPath("status"), "cluster=", "scheme=", "drives/id=", "drives/metadata=", "metadata/drives=", "nodes/id=", "scrub/paused=", "repair/limit",
+		"rebalance/paused=", "rebalance/limit_bytes_per_second=", "repair/repair_after_seconds=")
 	f.recordGet(adminPath("master-keys"))
 	f.recordGet(adminPath("accounts"))
 	f.recordGet(adminPath("targets"), "name=", "kind=", "url=", "arn=", "added=", "allow/")

@@ -30,8 +30,11 @@ type Request struct {
 	Target  string            `json:"target"` // escaped path and query
 	Header  map[string]string `json:"header,omitempty"`
 	// CustomerKey adds SSE-C headers to the request. The key comes from the CustomerKey function.
-	CustomerKey bool   `json:"customer_key,omitempty"`
-	Body        string `json:"body,omitempty"`
+	CustomerKey bool `json:"customer_key,omitempty"`
+	// RetiredKey adds the SSE-C key that rotated versions used to have. Together with CustomerKey,
+	// it is sent as the source key of a rotation.
+	RetiredKey bool   `json:"retired_key,omitempty"`
+	Body       string `json:"body,omitempty"`
 }
 
 // Response is an HTTP response with its complete body.
@@ -56,6 +59,9 @@ func (s *Set) Client(address string) *Client {
 	return &Client{address, &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}}, s.Identities}
 }
 
+// URL returns the server's endpoint.
+func (c *Client) URL() string { return "https://" + c.address }
+
 // Close closes the client's idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
@@ -74,18 +80,20 @@ func (c *Client) Do(ctx context.Context, r Request) (*Response, error) {
 }
 
 func (c *Client) send(ctx context.Context, r Request) (*Response, error) {
-	q, err := http.NewRequestWithContext(ctx, r.Method, "https://"+c.address+r.Target, strings.NewReader(r.Body))
+	q, err := http.NewRequestWithContext(ctx, r.Method, c.URL()+r.Target, strings.NewReader(r.Body))
 	if err != nil {
 		return nil, err
 	}
 	for name, value := range r.Header {
 		q.Header.Set(name, value)
 	}
+	prefix := "X-Amz-"
 	if r.CustomerKey {
-		sum := md5.Sum(CustomerKey()) //nolint:gosec // S3 requires MD5
-		q.Header.Set("X-Amz-Server-Side-Encryption-Customer-Algorithm", "AES256")
-		q.Header.Set("X-Amz-Server-Side-Encryption-Customer-Key", base64.StdEncoding.EncodeToString(CustomerKey()))
-		q.Header.Set("X-Amz-Server-Side-Encryption-Customer-Key-Md5", base64.StdEncoding.EncodeToString(sum[:]))
+		setKeyHeaders(q.Header, prefix, CustomerKey())
+		prefix = "X-Amz-Copy-Source-"
+	}
+	if r.RetiredKey {
+		setKeyHeaders(q.Header, prefix, bytes.Repeat([]byte("old key."), 4))
 	}
 	identity, ok := c.identities[r.As]
 	if !ok {
@@ -104,6 +112,14 @@ func (c *Client) send(ctx context.Context, r Request) (*Response, error) {
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
 	return &Response{resp.StatusCode, resp.Header, body}, err
+}
+
+func setKeyHeaders(h http.Header, prefix string, key []byte) {
+	sum := md5.Sum(key) //nolint:gosec // S3 requires MD5
+	prefix += "Server-Side-Encryption-Customer-"
+	h.Set(prefix+"Algorithm", "AES256")
+	h.Set(prefix+"Key", base64.StdEncoding.EncodeToString(key))
+	h.Set(prefix+"Key-Md5", base64.StdEncoding.EncodeToString(sum[:]))
 }
 
 // Fields flattens an XML or JSON response into path=value strings, such as "Contents/Key=a".

@@ -80,6 +80,11 @@ type Set struct {
 	// Export is an encrypted export of all accounts. ExportKey decrypts it.
 	Export []byte `json:"export,omitempty"`
 
+	// MetadataDrives lists the directories in Nodes that are metadata drives.
+	MetadataDrives []string `json:"metadata_drives,omitempty"`
+	// SchemeChange reports whether the set was recorded during a paused scheme change.
+	SchemeChange bool `json:"scheme_change,omitempty"`
+
 	// Identities maps the identity names used in requests to their access keys.
 	Identities map[string]Identity `json:"-"`
 	Objects    []Object            `json:"objects"`
