@@ -88,6 +88,8 @@ type Config struct {
 	ReclaimAfter time.Duration
 	// ScrubInterval is how often each shard is verified. A negative value disables scrubbing.
 	ScrubInterval time.Duration
+	// NoMetadataBackup stops this node from writing and storing metadata backups.
+	NoMetadataBackup bool
 	// LifecycleInterval is how often lifecycle rules are applied. The default is 24 hours. A
 	// negative value disables lifecycle rules.
 	LifecycleInterval time.Duration

@@ -66,7 +66,7 @@ func (c *Config) shareableSettings() map[string]any {
 		"PostSignatureV2": c.PostSignatureV2, "PresignSignatureV2": c.PresignSignatureV2, "BlockSSEC": c.BlockSSEC,
 		"TrustedProxies": c.TrustedProxies, "SecretsOverHTTP": c.SecretsOverHTTP, "Domains": c.Domains, "Region": c.Region,
 		"DefaultOwnership": c.DefaultOwnership, "Console": c.Console, "ConsoleAddress": c.ConsoleAddress,
-		"ReclaimAfter": c.ReclaimAfter.String(), "ScrubInterval": c.ScrubInterval.String(),
+		"ReclaimAfter": c.ReclaimAfter.String(), "ScrubInterval": c.ScrubInterval.String(), "NoMetadataBackup": c.NoMetadataBackup,
 		"LifecycleInterval": c.LifecycleInterval.String(), "LifecycleDay": c.LifecycleDay.String(),
 		"ShutdownDelay": c.ShutdownDelay.String(), "DrainTimeout": c.DrainTimeout.String(),
 		"MemoryLimit": c.MemoryLimit, "MetricsTokenIsSet": c.MetricsToken != "", "SecretIsSet": !c.Secret.IsZero(),

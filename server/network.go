@@ -15,6 +15,7 @@ import (
 	"holdfast/cluster"
 	"holdfast/cluster/broadcast"
 	"holdfast/cluster/gossip"
+	"holdfast/cluster/metabackup"
 	"holdfast/cluster/operations"
 	"holdfast/cluster/repair"
 	"holdfast/cluster/shardmove"
@@ -46,6 +47,7 @@ type network struct {
 	broadcaster *broadcast.Broadcaster
 	operators   operations.Service
 	repairs     repair.Service
+	backups     metabackup.Service
 	driveServer *nodeserver.Server // serves the local drives to peers
 	stopWatch   func()
 	roundTrips  roundTrips

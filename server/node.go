@@ -47,7 +47,7 @@ func (s *server) openNode(ctx context.Context) error {
 	}); err != nil {
 		return errors.Join(err, st.close())
 	}
-	if err := n.serve(st.routes, st.host, entry.former.Register, n.broadcaster.Register, n.operators.Register, n.repairs.Register, s.diagnostics.Register); err != nil {
+	if err := n.serve(st.routes, st.host, entry.former.Register, n.broadcaster.Register, n.operators.Register, n.repairs.Register, n.backups.Register, s.diagnostics.Register); err != nil {
 		return errors.Join(err, st.close())
 	}
 	s.initialScheme = entry.scheme

@@ -18,6 +18,7 @@ func (s *server) condition() operations.Condition {
 	now := time.Now()
 	c := operations.Condition{Started: s.startTime, Unopened: append(s.core.storage.unopened.list(), s.core.storage.outOfSpaceDrives()...), Corrupt: s.core.storage.corruptDrives()}
 	c.Load = s.metrics.Load()
+	c.Backups = s.backups.Report()
 	if text := clockProblem(now, s.directory.Clocks()); text != "" {
 		c.Problems = append(c.Problems, text)
 	}

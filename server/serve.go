@@ -21,6 +21,7 @@ import (
 	"holdfast/cluster/diagnostics"
 	"holdfast/cluster/growth"
 	"holdfast/cluster/lifecycle"
+	"holdfast/cluster/metabackup"
 	"holdfast/cluster/operations"
 	"holdfast/cluster/rebalance"
 	"holdfast/cluster/repair"
@@ -67,6 +68,7 @@ type server struct {
 	audit                *audit.Log                                        // nil if auditing is disabled
 	accessLogs           *accesslog.Log
 	diagnostics          *diagnostics.Node
+	backups              *metabackup.Job
 	growth               atomic.Pointer[growth.Recorder] // nil until the engine has started
 	shutdown             shutdownHooks
 
@@ -400,6 +402,9 @@ func (s *server) startEngine(scheme erasure.Scheme) error {
 	}
 	s.engine.Store(engine)
 	s.onShutdown(stageEngine, engine.Close)
+	if err := s.initMetadataBackups(); err != nil {
+		return err
+	}
 	operator, err := s.newOperator()
 	if err != nil {
 		return err
@@ -437,14 +442,14 @@ func (s *server) startEngine(scheme erasure.Scheme) error {
 	s.growth.Store(growthRecorder)
 	jobs := append([]func(context.Context){imports.RunFetchWorkers, deliver}, s.auditShippingJobs(receivers)...)
 	if len(s.cfg.Data) > 0 {
-		jobs = append(jobs, operator.AutoFinishUpgrades, growthRecorder.Run, imports.Run, replication.Run, s.awaitMounts, s.core.storage.watchQuarantine, s.watchLostShards)
+		jobs = append(jobs, operator.AutoFinishUpgrades, growthRecorder.Run, s.backups.Run, imports.Run, replication.Run, s.awaitMounts, s.core.storage.watchQuarantine, s.watchLostShards)
 	}
 	if !s.cfg.Bootstrap.IsZero() {
 		jobs = append(jobs, s.newBootstrap(engine, api, accessStore).Run)
 	}
 	s.onShutdown(stageJobs, startBackground(jobs...))
 	operators, err := admin.New(admin.Config{
-		Credentials: accessStore.Lookup, IsOperator: s.isOperator, ClientInfo: api.Client, Simulator: api, Subjects: accessStore, Region: s.cfg.Region, Operator: operator, Revival: s.reviver, Lost: lostObjects{s}, Activity: operator, Traces: operator, AuditLogs: operator, Growth: growthRecorder, Accounts: accessStore, Buckets: engine, ListBucketUsers: func(ctx context.Context, bucket string) (permissions.BucketUsers, error) {
+		Credentials: accessStore.Lookup, IsOperator: s.isOperator, ClientInfo: api.Client, Simulator: api, Subjects: accessStore, Region: s.cfg.Region, Operator: operator, Revival: s.reviver, Lost: lostObjects{s}, Activity: operator, Traces: operator, AuditLogs: operator, Growth: growthRecorder, Backups: s.backups, Accounts: accessStore, Buckets: engine, ListBucketUsers: func(ctx context.Context, bucket string) (permissions.BucketUsers, error) {
 			return api.ListBucketUsers(ctx, accessStore, bucket)
 		}, MasterKeys: masters, Secrets: operator, Tokens: accessStore, Imports: imports, Targets: receivers, Replication: replication, Sources: accessStore, Diagnostics: s.diagnostics,
 		IsSecure: func(r *http.Request) bool { _, secure := api.Client(r); return secure }, CanSendSecrets: api.CanSendSecrets, Audit: s.audit, Logger: s.cfg.Logger,

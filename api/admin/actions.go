@@ -36,6 +36,7 @@ var routeActions = map[string]string{
 	"POST scrub/rate":       policy.AdminHeal,
 	"POST scrub/pause":      policy.AdminHeal,
 	"POST scrub/resume":     policy.AdminHeal,
+	"POST metadata/backup":  policy.AdminHeal,
 	"POST scheme/set":       policy.AdminConfigUpdate,
 	"POST scheme/width":     policy.AdminConfigUpdate,
 	"POST upgrade/finish":   policy.AdminServerUpdate,

@@ -54,6 +54,8 @@ type Config struct {
 	// Revival recovers metadata groups that have lost their quorum. If nil, the recovery endpoints
 	// are disabled.
 	Revival Revival
+	// Backups starts metadata backups. If nil, the metadata/backup endpoint is disabled.
+	Backups Backups
 	// Lost finds unreadable object versions. If nil, the endpoints for lost versions are disabled.
 	Lost LostVersionFinder
 	// Activity reports client activity in the last hour. If nil, the activity endpoint is disabled.
@@ -154,6 +156,9 @@ func New(cfg Config) (*Server, error) {
 	}
 	if cfg.Revival != nil {
 		maps.Copy(s.calls, revivalCalls(cfg.Revival))
+	}
+	if cfg.Backups != nil {
+		s.calls["POST metadata/backup"] = backupCall(cfg.Backups)
 	}
 	if cfg.Lost != nil {
 		maps.Copy(s.calls, lostVersionCalls(cfg.Lost))

@@ -21,6 +21,7 @@
 //	POST scrub            deep                     verify and compare all shards; deep also reads all objects
 //	POST scrub/pause, scrub/resume
 //	POST scrub/rate       bytes_per_second=B       per drive; 0 selects the default
+//	POST metadata/backup                           start a metadata backup; status reports the progress
 //	GET  imports          [source=S]               progress of imports from other stores
 //	GET  imports/sources, imports/plan source=S [buckets=A,B]
 //	POST imports/sources/add source=S url=URL      the body holds the credentials

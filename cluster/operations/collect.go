@@ -53,6 +53,7 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 	}
 	s.dataProblems = o.listProblems(p, reports, &s)
 	s.Problems = slices.Concat(s.dataProblems, p.spaceProblems(s.Capacity), p.metadataSpaceProblems(), s.Schemes.problems(), unplaced, versionMismatchProblems(p, reports))
+	s.addBackupStatus(v, reports)
 	redundant := isFullyRedundant(p, reports, &s)
 	s.movingReplica = redundant && slices.ContainsFunc(p.groups, func(g replica.GroupStatus) bool {
 		_, learner := shardmove.Learner(&g)

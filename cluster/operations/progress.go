@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"holdfast/cluster"
+	"holdfast/cluster/metabackup"
 	"holdfast/cluster/repair"
 	"holdfast/internal/telemetry"
 )
@@ -44,6 +45,8 @@ type Condition struct {
 	Problems []string `json:"problems,omitempty"`
 	// Notes are cleanup tasks for the operator that do not affect the node's health.
 	Notes []string `json:"notes,omitempty"`
+	// Backups is nil for releases without metadata backups.
+	Backups *metabackup.Report `json:"backups,omitempty"`
 	// Load holds recent latencies and CPU use. It is nil for a node that has just started.
 	Load *telemetry.Load `json:"load,omitempty"`
 }

@@ -1,6 +1,10 @@
 package operations
 
-import "time"
+import (
+	"time"
+
+	"holdfast/cluster/metabackup"
+)
 
 // Status is a snapshot of the cluster's state. Its JSON encoding is a stable interface, so field
 // names and meanings must not change.
@@ -24,6 +28,8 @@ type Status struct {
 	Schemes *SchemeStatus `json:"schemes,omitempty"`
 	// Metadata is nil unless the cluster has metadata drives, which Capacity does not include.
 	Metadata *MetadataStatus `json:"metadata,omitempty"`
+	// Backup describes the metadata backups.
+	Backup *metabackup.Status `json:"metadata_backup,omitempty"`
 	// Placement lists the reasons why data cannot be spread as intended.
 	Placement []string `json:"placement,omitempty"`
 	// Notes are cleanup tasks for the operator that do not affect the cluster's health.

@@ -70,7 +70,7 @@ Specify a drive by its ID, a prefix of its ID, or NODE:PATH. Specify a node by i
 	p.StringVar(&f.region, "region", "us-east-1", "region of the server, used to sign requests")
 	boolVar(p, &f.json, "json", false, "print JSON; with --watch or --wait, one object per line")
 	durationVar(p, &f.interval, "interval", 2*time.Second, "refresh interval for --watch and --wait")
-	cmd.AddCommand(f.newStatusCmd(), f.newDriveCmd(), f.newNodeCmd(), f.newSchemeCmd(), f.newRebalanceCmd(), f.newRepairCmd(), f.newScrubCmd(), f.newTraceCmd(), f.newSpeedtestCmd(), f.newBundleCmd(), f.newAccountCmd(), f.newAuditCmd(), f.newUserCmd(), f.newGroupCmd(), f.newRoleCmd(), f.newPolicyCmd(), f.newAccessKeyCmd(), f.newOIDCCmd(), f.newBucketCmd(), f.newUsageCmd(), f.newImportCmd(), f.newTargetCmd(), f.newReplicationCmd(), f.newMasterKeyCmd(), f.newUpgradeCmd(), f.newReviveCmd(), f.newLostCmd(), f.newSecretCmd(), f.newCACmd())
+	cmd.AddCommand(f.newStatusCmd(), f.newDriveCmd(), f.newNodeCmd(), f.newSchemeCmd(), f.newRebalanceCmd(), f.newRepairCmd(), f.newScrubCmd(), f.newTraceCmd(), f.newSpeedtestCmd(), f.newBundleCmd(), f.newAccountCmd(), f.newAuditCmd(), f.newUserCmd(), f.newGroupCmd(), f.newRoleCmd(), f.newPolicyCmd(), f.newAccessKeyCmd(), f.newOIDCCmd(), f.newBucketCmd(), f.newUsageCmd(), f.newImportCmd(), f.newTargetCmd(), f.newReplicationCmd(), f.newMasterKeyCmd(), f.newUpgradeCmd(), f.newMetadataCmd(), f.newReviveCmd(), f.newLostCmd(), f.newSecretCmd(), f.newCACmd())
 	return cmd
 }
 

@@ -151,6 +151,9 @@ func printHealthSummary(w io.Writer, s *operations.Status) {
 	}
 	line("Rebalance", formatRebalanceSummary(&s.Rebalance))
 	line("Scrub", formatScrubSummary(&s.Scrub))
+	if s.Backup != nil {
+		line("Backup", formatBackupSummary(s.Backup))
+	}
 	line("Leaders", formatLeaders(s.Groups))
 }
 

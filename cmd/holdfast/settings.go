@@ -36,6 +36,7 @@ type settings struct {
 	logLevel        string
 	reclaimAfter    time.Duration
 	scrubInterval   time.Duration
+	metadataBackup  bool
 	lifecycle       lifecycleFlags
 	audit           auditFlags
 	shutdownDelay   time.Duration
@@ -73,6 +74,7 @@ func (s *settings) bind(f *pflag.FlagSet) {
 	f.StringVar(&s.logLevel, "log-level", "info", "minimum log level: debug (one line per request), detail (elections and data movement), info, warn or error")
 	durationVar(f, &s.reclaimAfter, "reclaim-after", time.Minute, "minimum time that deleted data stays on the drives; data that is still being read stays longer")
 	durationVar(f, &s.scrubInterval, "scrub-interval", repair.DefaultScrubInterval, "interval between scrubs, which read and verify every shard; 0 disables them")
+	boolVar(f, &s.metadataBackup, "metadata-backup", true, "back up the metadata to the data drives once a day; use the same value on all nodes")
 	s.lifecycle.bind(f)
 	s.audit.bind(f)
 	durationVar(f, &s.shutdownDelay, "shutdown-delay", 0, "how long to keep serving after a stop signal, while /-/ready returns 503 so that load balancers can remove the node")
@@ -138,7 +140,7 @@ func (s *settings) baseConfig() (cfg server.Config, err error) {
 	cfg = server.Config{
 		Version: versionString(),
 		Address: s.address, Region: s.region, ReclaimAfter: s.reclaimAfter, ScrubInterval: s.scrubInterval,
-		ShutdownDelay: s.shutdownDelay, DrainTimeout: s.drainTimeout, Console: s.console,
+		ShutdownDelay: s.shutdownDelay, DrainTimeout: s.drainTimeout, Console: s.console, NoMetadataBackup: !s.metadataBackup,
 	}
 	if cfg.Logger, err = newLogger(os.Stderr, isJournalStream(os.Stderr, os.Getenv(envJournal)), s.logFormat, s.logLevel); err != nil {
 		errs.add(err)

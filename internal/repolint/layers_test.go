@@ -27,7 +27,7 @@ func layers() [][]string {
 		{"object"},
 		{"object/ciphertext"},
 		{"cluster/operations", "cluster/broadcast", "cluster/revive"},
-		{"cluster/reopen", "cluster/repair", "cluster/rebalance", "cluster/lifecycle", "cluster/growth", "cluster/layout", "cluster/membership"},
+		{"cluster/reopen", "cluster/repair", "cluster/rebalance", "cluster/lifecycle", "cluster/growth", "cluster/metabackup", "cluster/layout", "cluster/membership"},
 		{"cluster/shardmove", "cluster/outbox"},
 		{"cluster"},
 		{"cluster/placement", "cluster/gossip", "cluster/formation", "cluster/keyring"},

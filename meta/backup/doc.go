@@ -5,7 +5,8 @@
 //
 // A backup is stored on a data drive as backup/GROUP-TIME.snapshot, where TIME is the time in its
 // header. Both numbers are decimal. The name has the additional suffix ".new" until the file has
-// been synced and read back. Integers are little-endian.
+// been synced and read back. A backup that is kept permanently is named GROUP-TIME.kept.snapshot.
+// Integers are little-endian.
 //
 //	file    magic "HFMB" | version u32 = 1 | header frame | chunk frames | an empty frame
 //	frame   length u32 | checksum u64 | payload

@@ -75,7 +75,7 @@ func (s *scratchFile) open() (err error) {
 		return err
 	}
 	defer s.drive.endOp()
-	if err := s.checkSpace(maxScratchBytes); err != nil {
+	if err := s.drive.checkSpareSpace(maxScratchBytes); err != nil {
 		return err
 	}
 	const flags = os.O_CREATE | os.O_TRUNC | os.O_RDWR
@@ -93,11 +93,11 @@ func (s *scratchFile) open() (err error) {
 	return nil
 }
 
-// checkSpace returns an error if writing n more bytes would reduce the free space below twice the
-// reserve.
-func (s *scratchFile) checkSpace(n int64) error {
-	free, err := s.drive.space.freeBytes(spaceCheckMaxAge)
-	if err == nil && free-n < 2*s.drive.space.reserve {
+// checkSpareSpace returns an error if writing n more bytes would reduce the free space below
+// twice the reserve.
+func (d *Drive) checkSpareSpace(n int64) error {
+	free, err := d.space.freeBytes(spaceCheckMaxAge)
+	if err == nil && free-n < 2*d.space.reserve {
 		return kind.New(kind.Full, "only %s is free", quantity.FormatBytes(free))
 	}
 	return err
@@ -124,7 +124,7 @@ func (s *scratchFile) measureWrites(ctx context.Context, duration time.Duration)
 	start, written := time.Now(), int64(0)
 	err = s.repeat(ctx, duration, func() (bool, error) {
 		// Clients and other drives can use the same file system, so check before every write.
-		if err := s.checkSpace(maxScratchBytes - s.size); err != nil {
+		if err := s.drive.checkSpareSpace(maxScratchBytes - s.size); err != nil {
 			return false, err
 		}
 		if _, err := s.file.WriteAt(s.block, written%maxScratchBytes); err != nil {

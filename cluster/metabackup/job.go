@@ -1,0 +1,165 @@
+package metabackup
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"holdfast/cluster"
+	"holdfast/internal/id"
+	"holdfast/internal/kind"
+	"holdfast/internal/vfs"
+	"holdfast/internal/wait"
+	"holdfast/meta/backup"
+)
+
+const (
+	// interval is the age at which a group's backup is renewed.
+	interval = 24 * time.Hour
+	// checkInterval is how often a node lists its backups and checks which groups are due.
+	checkInterval = time.Minute
+	// startDelay postpones scheduled backups after a start, until the other nodes and drives are up.
+	startDelay = 10 * time.Minute
+	// retryDelay is the time after which a failed backup, or one that lacks copies, is repeated.
+	retryDelay = time.Hour
+	// requestPollInterval replaces checkInterval while a requested backup is incomplete, because a
+	// group can change its leader in the meantime.
+	requestPollInterval = 2 * time.Second
+)
+
+// Groups exports the groups that this node leads. It is implemented by *replica.Host.
+type Groups interface {
+	Groups() uint32
+	IsLeader(group uint32) bool
+	Export(ctx context.Context, group uint32, write func(context.Context, backup.Header, func() ([]byte, error)) error) error
+}
+
+// Drive gives access to the directory of a local drive. It is implemented by *drive.Drive.
+type Drive interface {
+	UseDirectory(newBytes int64, use func(fsys vfs.FS, dir string) error) error
+}
+
+// Config configures a Job.
+type Config struct {
+	Groups Groups
+	View   func() *cluster.View
+	// Drive returns a local drive that is in service.
+	Drive func(id.Drive) (Drive, bool)
+	// Dial returns a connection to another node. It is never called on a standalone server.
+	Dial func(address string) grpc.ClientConnInterface
+	// Off stops this node from writing, storing and deleting backups. It still reports its files.
+	Off    bool
+	Now    func() time.Time
+	Logger *slog.Logger
+}
+
+// Job backs up the groups that this node leads, and stores backups on the local drives.
+type Job struct {
+	cfg     Config
+	started time.Time
+	wake    chan struct{}
+
+	mu        sync.Mutex
+	drives    map[id.Drive]*localDrive
+	requested time.Time // every group needs a backup with at least this time
+	running   *Progress
+	failures  map[uint32]Failure
+}
+
+// New returns a Job.
+func New(cfg Config) (*Job, error) {
+	if err := kind.Require("metabackup", cfg, "Groups", "View", "Drive", "Dial", "Now", "Logger"); err != nil {
+		return nil, err
+	}
+	return &Job{
+		cfg: cfg, started: cfg.Now(), wake: make(chan struct{}, 1),
+		drives: map[id.Drive]*localDrive{}, failures: map[uint32]Failure{},
+	}, nil
+}
+
+// Run writes the backups that are due, and deletes obsolete ones, until ctx is done.
+func (j *Job) Run(ctx context.Context) {
+	for {
+		j.scanDrives(ctx)
+		delay := checkInterval
+		if !j.cfg.Off && j.serveGroups(ctx) {
+			delay = requestPollInterval
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-j.wake:
+		case <-time.After(wait.NextTick(delay)):
+		}
+	}
+}
+
+// serveGroups backs up and prunes the groups that this node leads. It reports whether a recent
+// request has yet to be fulfilled, on any node.
+func (j *Job) serveGroups(ctx context.Context) (pending bool) {
+	requested := j.requestedTime()
+	scheduled := j.cfg.Now().Sub(j.started).Abs() >= startDelay
+	recent := j.cfg.Now().Sub(requested) < retryDelay
+	var inv *inventory
+	for group := uint32(0); group <= j.cfg.Groups.Groups() && ctx.Err() == nil; group++ {
+		leader := j.cfg.Groups.IsLeader(group)
+		if !recent && !(leader && scheduled) {
+			continue
+		}
+		if inv == nil {
+			inv = j.collect(ctx)
+		}
+		wanted := inv.lastAttempt(group).Before(requested)
+		pending = pending || wanted && recent
+		if !leader || inv.isRunning(group) {
+			continue
+		}
+		if wanted || scheduled && inv.isDue(group) {
+			j.backUp(ctx, inv, group)
+			inv = j.collect(ctx)
+		}
+		j.prune(ctx, inv, group)
+	}
+	return pending
+}
+
+func (j *Job) requestedTime() time.Time {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.requested.Sub(j.cfg.Now()) > maxClockSkew { // no backup could fulfill the request
+		return time.Time{}
+	}
+	return j.requested
+}
+
+// Request identifies a requested backup, which is complete once Status.Last has reached Time.
+type Request struct {
+	Time time.Time `json:"time"`
+}
+
+// Start requests a new backup of every group, and does not wait for it.
+func (j *Job) Start(ctx context.Context) (Request, error) {
+	inv := j.collect(ctx)
+	if reason := inv.disabledReason(); reason != "" {
+		return Request{}, kind.New(kind.InvalidArgument, "cannot back up the metadata: %s", reason)
+	}
+	// The clocks of the nodes differ, so choose a time that no earlier backup can satisfy.
+	var r Request
+	for group := range j.cfg.Groups.Groups() + 1 {
+		r.Time = later(r.Time, inv.nextTime(group))
+	}
+	if len(j.broadcast(ctx, inv.view, &call{Op: opStart, Time: r.Time})) == 0 {
+		return Request{}, kind.New(kind.Unavailable, "metabackup: no storage node responded")
+	}
+	return r, nil
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}

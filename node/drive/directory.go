@@ -1,0 +1,24 @@
+package drive
+
+import "holdfast/internal/vfs"
+
+// UseDirectory calls use with the drive's directory, for files that the drive does not manage.
+// newBytes is the number of bytes that use will write. UseDirectory returns kind.Full if they would
+// reduce the free space below twice the reserve, so these files never make a drive read-only.
+// Errors do not take the drive offline.
+func (d *Drive) UseDirectory(newBytes int64, use func(fsys vfs.FS, dir string) error) error {
+	if err := d.beginOp(); err != nil {
+		return err
+	}
+	defer d.endOp()
+	if newBytes > 0 {
+		if err := d.checkSpareSpace(newBytes); err != nil {
+			return err
+		}
+		if err := d.space.allocate(newBytes); err != nil {
+			return err
+		}
+		defer d.space.recordWritten(newBytes)
+	}
+	return use(d.cfg.FS, d.cfg.Path)
+}
