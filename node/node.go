@@ -88,7 +88,7 @@ type Writer interface {
 // Drive stores shards. Implementations are safe for concurrent use. Errors have one of these kinds:
 //
 //   - kind.NotFound: the shard does not exist.
-//   - kind.Corrupt: a checksum does not match.
+//   - kind.Corrupt: a checksum does not match, or the shard is in a bad sector.
 //   - kind.Full: only reserved space is left. Reads and deletes still work.
 //   - kind.Unavailable: the drive is offline.
 type Drive interface {
@@ -119,7 +119,7 @@ type Drive interface {
 type Status struct {
 	ID         id.Drive
 	Path       string
-	Out        bool   // whether the drive is offline, after an I/O error (until restart) or while the disk is hung
+	Out        bool   // whether the drive is offline, after an I/O error or while the disk is hung
 	Reason     string // why the drive is offline or read-only
 	ReadOnly   bool   // whether new shards are rejected because only reserved space is left
 	TotalBytes int64
@@ -129,7 +129,13 @@ type Status struct {
 	ReserveBytes int64
 	Shards       int64 // approximate number of shards in the index
 	Rotational   bool  // whether the drive is known to be on a hard disk
+	// ReadErrors is the number of distinct locations at which a read has failed in the last
+	// ReadErrorDays days.
+	ReadErrors int64
 }
+
+// ReadErrorDays is the period of Status.ReadErrors. It spans several scrubs.
+const ReadErrorDays = 30
 
 // Checksum returns the end-to-end checksum of a block. The checksum is sent with the block from the
 // encoder to the drive, and from the drive to the reader.

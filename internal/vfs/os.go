@@ -29,6 +29,9 @@ func (OS) OpenFile(path string, flag int, perm fs.FileMode) (File, error) {
 		flag |= directFlag
 	}
 	f, err := os.OpenFile(path, flag, perm)
+	if ReleaseHandles(err) {
+		f, err = os.OpenFile(path, flag, perm)
+	}
 	if err != nil {
 		if direct && errors.Is(err, syscall.EINVAL) {
 			return nil, ErrNoDirect

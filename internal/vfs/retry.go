@@ -18,7 +18,7 @@ const (
 func RetryOpen(open func() error) error {
 	err := open()
 	for range maxOpenRetries {
-		if !errors.Is(err, syscall.EMFILE) && !errors.Is(err, syscall.ENFILE) && !errors.Is(err, syscall.ENOMEM) {
+		if !ReleaseHandles(err) && !errors.Is(err, syscall.ENOMEM) {
 			break
 		}
 		time.Sleep(openRetryDelay)

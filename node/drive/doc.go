@@ -24,6 +24,7 @@
 //	             A file MANIFEST-FAILED means that a manifest update failed; the next open removes the update.
 //	lost-shards  exists once part of the shard log has been lost. It is empty until a scrub has identified
 //	             the lost shards, and then holds SEGMENT:OFFSET, the end of the last lost range scrubbed.
+//	read-errors  JSON: the locations of recent failed reads, each with the time of its first failure
 //	*.damaged    a database or Raft log that failed to open and was quarantined
 //
 // # Startup
@@ -113,4 +114,7 @@
 //
 // Corruption in the shard log affects only the shards in the corrupt range. Open skips the range,
 // reads of those shards return kind.Corrupt or kind.NotFound, and the cluster rebuilds them.
+//
+// A failed read has the same effect, provided that a probe shows that the rest of the disk works
+// (readerrors.go). Unreadable data is kept, because it may become readable again (unread.go).
 package drive

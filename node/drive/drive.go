@@ -170,6 +170,8 @@ type Drive struct {
 	gc             collector
 	deferred       deferredWork
 	pendingCommits pendingCommits
+	unread         unreadRanges
+	readErrors     readErrors
 	scrub          scrubState
 	background     *backgroundGate // nil unless the disk is rotational
 	prefetchTurn   chan struct{}   // semaphore held during Prefetch

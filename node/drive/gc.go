@@ -2,8 +2,13 @@ package drive
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"math"
+	"slices"
+	"sync"
 	"sync/atomic"
+	"time"
 
 	"holdfast/internal/wait"
 	"holdfast/node/drive/index"
@@ -22,6 +27,9 @@ const (
 	maxDeletionPercent = 25
 	// Free space is considered low when it is less than lowSpaceFactor times the reserve.
 	lowSpaceFactor = 2
+	// damagedRetryInterval is the time after which a segment that could not be emptied is eligible
+	// again, because its records may have become readable.
+	damagedRetryInterval = time.Hour
 )
 
 // collector reclaims dead space in the shard log. It copies the live records of the emptiest sealed
@@ -30,31 +38,37 @@ const (
 type collector struct {
 	d            *Drive
 	flushTracker flushTracker
-	corrupt      map[uint64]int64 // live bytes remaining in each segment that could not be emptied
+	damaged      map[uint64]damagedSegment
 	wakeup       chan struct{}
 	written      atomic.Int64 // record bytes applied to the index since Open
 	cancel       context.CancelFunc
-	stopped      chan struct{}
+	running      sync.WaitGroup
+}
+
+// damagedSegment describes a segment that could not be emptied.
+type damagedSegment struct {
+	liveBytes int64
+	triedAt   time.Time
 }
 
 // init initializes the collector. It must be called before wake.
 func (c *collector) init(d *Drive) {
 	c.d = d
-	c.corrupt = make(map[uint64]int64)
+	c.damaged = make(map[uint64]damagedSegment)
 	c.wakeup = make(chan struct{}, 1)
 }
 
 func (c *collector) start() {
-	c.stopped = make(chan struct{})
 	ctx, cancel := context.WithCancel(context.Background())
 	c.cancel = cancel
-	go c.run(ctx)
+	c.running.Go(func() { c.run(ctx) })
+	c.running.Go(func() { c.d.retryUnreadRanges(ctx) })
 	c.wake() // the previous run may have left garbage
 }
 
 func (c *collector) stop() {
 	c.cancel()
-	<-c.stopped
+	c.running.Wait()
 }
 
 // wake notifies the collector that there may be garbage to collect.
@@ -63,7 +77,6 @@ func (c *collector) wake() {
 }
 
 func (c *collector) run(ctx context.Context) {
-	defer close(c.stopped)
 	for {
 		select {
 		case <-ctx.Done():
@@ -122,9 +135,15 @@ func (d *Drive) pickGCCandidate() (best gcCandidate, ok bool) {
 	if d.space.usage().Free < lowSpaceFactor*d.space.reserve {
 		limit = maxLivePercentLowSpace
 	}
+	unread := make(map[uint64]bool)
+	for _, r := range d.unread.all() {
+		unread[r.From.Segment] = true
+	}
 	stats := d.index.SegmentStats()
 	flushedPos := d.gc.flushTracker.flushedPos(d)
-	segments := d.shard.Segments()
+	// Segments with unread ranges must stay, possibly forever. They must not keep all later deletion
+	// records alive, so an index rebuild may bring their deleted shards back as orphans.
+	segments := slices.DeleteFunc(d.shard.Segments(), func(s log.SegmentInfo) bool { return unread[s.ID] })
 	deletions := excessDeletionBytes(segments, stats)
 	for i, s := range segments {
 		c := gcCandidate{SegmentInfo: s, stats: stats[s.ID]}
@@ -139,7 +158,7 @@ func (d *Drive) pickGCCandidate() (best gcCandidate, ok bool) {
 		if !s.Sealed || !forced && c.liveBytes()*100 > s.Bytes*limit {
 			continue
 		}
-		if left, tried := d.gc.corrupt[s.ID]; tried && left == c.stats.Shards {
+		if last, tried := d.gc.damaged[s.ID]; tried && last.liveBytes == c.stats.Shards && time.Since(last.triedAt) < damagedRetryInterval {
 			continue
 		}
 		if !ok || c.liveBytes() < best.liveBytes() {
@@ -168,8 +187,8 @@ func excessDeletionBytes(segments []log.SegmentInfo, stats map[uint64]index.Segm
 func (d *Drive) collectSegment(ctx context.Context, c gcCandidate) error {
 	m := segmentCopier{d: d, ctx: ctx, keepDeletions: c.keepDeletions}
 	m.hasCapacity.L = &m.mu
-	err := d.shard.Scan(c.ID, m.copyIfLive)
-	if werr := m.wait(); err == nil {
+	err := d.shard.ScanRange(log.Pos{Segment: c.ID}, math.MaxInt64, nil, d.skipBadSector, m.copyIfLive)
+	if werr := m.wait(); err == nil || errors.Is(err, log.ErrNoSegment) {
 		err = werr
 	}
 	if err != nil {
@@ -180,14 +199,14 @@ func (d *Drive) collectSegment(ctx context.Context, c gcCandidate) error {
 		return err
 	}
 	if left := d.index.SegmentStats()[c.ID].Shards; left > 0 {
-		d.gc.corrupt[c.ID] = left
-		d.log.Warn("skipping garbage collection of a segment that contains corrupt records", "segment", c.ID, "bytes", left)
+		d.gc.damaged[c.ID] = damagedSegment{left, time.Now()}
+		d.log.Warn("skipping garbage collection of a segment that contains corrupt or unreadable records", "segment", c.ID, "bytes", left)
 		return nil
 	}
 	if err := d.shard.Remove(c.ID); err != nil {
 		return err
 	}
-	delete(d.gc.corrupt, c.ID)
+	delete(d.gc.damaged, c.ID)
 	d.index.PruneSegmentStats(func(segment uint64) bool { return segment != c.ID })
 	d.log.Debug("collected a segment of the shard log", "segment", c.ID, "bytes", c.Bytes, "copied", c.liveBytes())
 	return nil

@@ -44,7 +44,7 @@ func (d *Drive) loadLossMarker() (scrubbedUpTo log.Pos, err error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return scrubbedUpTo, nil
 	}
-	if err != nil {
+	if err != nil && !IsDeviceError(err) { // an unreadable file counts as empty
 		return scrubbedUpTo, fmt.Errorf("drive: read %s: %w", d.path(lostName), err)
 	}
 	if _, err := fmt.Sscanf(string(text), "%d:%d", &scrubbedUpTo.Segment, &scrubbedUpTo.Offset); err != nil {

@@ -79,6 +79,8 @@ func (d *Drive) ScrubStep(ctx context.Context, req node.ScrubRequest) (node.Scru
 	case want > pass.Number:
 		pass = index.Pass{Number: want, Completed: pass.Completed, Started: time.Now(), End: d.shardLogEnd()}
 		s.cleanup = nil
+		// The pass does not cover newer shards, so they must not be written to a deleted file.
+		_ = d.shard.CheckSegmentExists(pass.End.Segment)
 	case !pass.Next.Less(pass.End):
 		if s.cleanup, err = d.index.DeleteOldDigests(pass.Number, s.cleanup, maxStepShards); err != nil {
 			return step, d.failUnlessFull(err)
@@ -176,11 +178,15 @@ func (v *stepVerifier) scanLog(ctx context.Context, pace vfs.Pacer) error {
 	if segments[i].ID > p.Next.Segment {
 		p.Next = log.Pos{Segment: segments[i].ID}
 	}
+	if v.d.shard.CheckSegmentExists(p.Next.Segment) != nil {
+		p.Next = log.Pos{Segment: p.Next.Segment + 1}
+		return nil //nolint:nilerr // the shards get no digests, so they are checked separately
+	}
 	end := int64(math.MaxInt64)
 	if p.Next.Segment == p.End.Segment {
 		end = p.End.Offset
 	}
-	err := v.d.shard.ScanRange(p.Next, end, pace, func(pos log.Pos, recordKind uint8, payload []byte) error {
+	err := v.d.shard.ScanRange(p.Next, end, pace, v.d.skipBadSector, func(pos log.Pos, recordKind uint8, payload []byte) error {
 		if v.bytes >= v.budget || len(v.digests)+len(v.blobs) >= maxStepShards {
 			p.Next = pos
 			return errStepFull
@@ -221,7 +227,7 @@ func (v *stepVerifier) visitRecord(pos log.Pos, recordKind uint8, payload []byte
 }
 
 // recordResult records the result of verifying a shard. It returns verifyErr unless that error
-// indicates a corrupt shard or a missing blob file.
+// indicates a corrupt shard, a bad sector or a missing blob file.
 func (v *stepVerifier) recordResult(op index.Op, sum *sketch.Sketch, verifyErr error) error {
 	s := op.Shard.Shard
 	switch {
@@ -230,7 +236,7 @@ func (v *stepVerifier) recordResult(op index.Op, sum *sketch.Sketch, verifyErr e
 		return nil
 	case errors.Is(verifyErr, blob.ErrNotFound):
 		v.bytes -= int64(op.Shard.Length) // nothing was read
-	case !errors.Is(verifyErr, shard.ErrCorrupt):
+	case !errors.Is(verifyErr, shard.ErrCorrupt) && !v.d.isBadSector(verifyErr):
 		return verifyErr
 	}
 	e, exists, err := v.d.index.Get(s)

@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"holdfast/internal/kind"
 	"holdfast/internal/quantity"
 	"holdfast/internal/vfs"
+	"holdfast/internal/wait"
 	"holdfast/node"
 	"holdfast/node/drive/blob"
 	"holdfast/node/drive/index"
@@ -20,10 +22,13 @@ import (
 // openShards opens the index and replays the shard log into it. Blobs that are missing from the
 // index are either recovered immediately or scheduled for cleanup.
 func (d *Drive) openShards(ctx context.Context) error {
+	d.loadReadErrors()
+	d.unread.demand = make(chan struct{}, 1)
+	replaying := true
 	var err error
 	d.index, err = index.Open(index.Config{
 		DB:          d.db,
-		FreeBlob:    func(n uint64) error { return d.blobs.Remove(n) },
+		FreeBlob:    func(e *index.Entry) error { return d.freeBlob(e, replaying) },
 		OnApplied:   d.gc.recordApplied,
 		OnGarbage:   d.gc.wake,
 		OnStaleCopy: d.deleteStaleCopy,
@@ -46,13 +51,18 @@ func (d *Drive) openShards(ctx context.Context) error {
 	cfg := d.logConfig(shardsName)
 	cfg.AllowGaps = true
 	cfg.Preallocate = d.cfg.Rotational // zeros would take half of the disk's bandwidth
-	cfg.Salvage = func(from, to log.Pos, err error) {
-		// Ignore the corrupt range if a scrub has already covered it in an earlier run.
-		if d.corruptEnd = to; !d.fresh && !searched.Less(to) {
-			return
+	cfg.Salvage = func(from, to log.Pos, cause error) error { return d.skipDamagedRange(from, to, cause, searched) }
+	cfg.OnProgress = func(done, total int64) error {
+		if d.cfg.OnProgress != nil {
+			d.cfg.OnProgress(done, total)
 		}
-		d.recordShardLoss()
-		d.log.Error("the shard log is corrupt; affected shards will be rebuilt from other drives", "from", from.String(), "to", to.String(), "error", err)
+		if err := ctx.Err(); err != nil {
+			return kind.Wrap(kind.Canceled, err, "replay interrupted")
+		}
+		return nil
+	}
+	if err := d.loadUnreadRanges(); err != nil {
+		return err
 	}
 	d.gc.flushTracker.pos = d.index.Applied() // everything in a newly opened database is already in tables
 	d.shard, err = log.Open(cfg, d.index.Applied(), d.replay)
@@ -60,6 +70,10 @@ func (d *Drive) openShards(ctx context.Context) error {
 		return fmt.Errorf("drive: open shard log: %w", err)
 	}
 	if err := d.index.Start(); err != nil {
+		return err
+	}
+	replaying = false
+	if err := d.loadUnreadRanges(); err != nil {
 		return err
 	}
 	d.dropMissingSegments()
@@ -71,10 +85,55 @@ func (d *Drive) openShards(ctx context.Context) error {
 		return err
 	}
 	if d.fresh || d.shardLogCorrupt.Load() { // the log may have lost the records of shards stored in blob files
-		return d.reconcileBlobs(ctx, d.blobs.Next(), 0)
+		if err := d.reconcileBlobs(ctx, d.blobs.Next(), 0); !errors.Is(err, errUnreadableBlobs) {
+			return err
+		}
 	}
 	d.deferred.orphanLimit = d.blobs.Next()
 	return nil
+}
+
+// skipDamagedRange handles a corrupt or unreadable range that the replay has found. An earlier scrub
+// has covered the ranges up to scrubbedUpTo.
+func (d *Drive) skipDamagedRange(from, to log.Pos, cause error, scrubbedUpTo log.Pos) error {
+	isNew, message := d.fresh || scrubbedUpTo.Less(to), "the shard log is corrupt"
+	if errors.Is(cause, vfs.ErrUnreadable) {
+		if !d.isBadSector(cause) {
+			return cause
+		}
+		message = "a part of the shard log is unreadable"
+		if r := (index.UnreadRange{From: from, End: to.Offset}); d.index.Applied().Less(to) && !slices.Contains(d.unread.all(), r) {
+			if err := d.index.AddUnreadRange(r); err != nil {
+				return err
+			}
+			isNew = true
+		}
+	}
+	if d.corruptEnd = to; isNew {
+		d.recordShardLoss()
+		d.log.Error(message+"; affected shards will be rebuilt from other drives", "from", from.String(), "to", to.String(), "error", cause)
+	}
+	return d.Failed()
+}
+
+// freeBlob removes the blob file of a deleted or replaced shard. If a bad sector prevents that, the
+// file is left to the sweep after the next start.
+func (d *Drive) freeBlob(e *index.Entry, replaying bool) (err error) {
+	if replaying { // if an earlier replay could not read this record, the number may have been reused
+		var spec node.Spec
+		if spec, err = d.blobs.ReadHeader(e.Blob); err == nil && spec.Shard != e.Shard {
+			return nil
+		}
+	}
+	if !errors.Is(err, vfs.ErrUnreadable) {
+		err = d.blobs.Remove(e.Blob)
+	}
+	if IsDeviceError(err) && d.probeDisk() == nil {
+		d.log.Warn("cannot remove a data file; will retry at the next start", "error", err)
+		d.deferred.sweepPending.Store(true)
+		return nil
+	}
+	return err
 }
 
 // deleteStaleCopy asynchronously deletes a shard again, because garbage collection copied it after
@@ -158,13 +217,18 @@ func (d *Drive) withEntry(ctx context.Context, s node.Shard, read func(index.Ent
 			return d.fail(err)
 		}
 		if !ok {
+			wait.Signal(d.unread.demand)
 			return kind.New(kind.NotFound, "drive %s: shard %s not found", d.ID(), s)
 		}
 		err = read(e)
+		if d.isBadSector(err) { // the shard stays in place until a rebuilt shard replaces it
+			return kind.Wrap(kind.Corrupt, err, "drive %s: shard %s is unreadable", d.ID(), s)
+		}
 		if !errors.Is(err, log.ErrNoSegment) && !errors.Is(err, blob.ErrNotFound) && !errors.Is(err, shard.ErrCorrupt) {
 			return d.classifyError(err)
 		}
 		if e == last { // the shard has not moved, so its data is lost
+			wait.Signal(d.unread.demand)
 			if kind.Of(d.classifyError(err)) == kind.Corrupt {
 				return d.classifyError(err)
 			}
@@ -186,6 +250,7 @@ func (d *Drive) Stat(_ context.Context, s node.Shard) (node.Spec, error) {
 		return node.Spec{}, d.fail(err)
 	}
 	if !ok {
+		wait.Signal(d.unread.demand)
 		return node.Spec{}, kind.New(kind.NotFound, "drive %s: shard %s not found", d.ID(), s)
 	}
 	return e.Spec, nil
@@ -200,6 +265,9 @@ func (d *Drive) Verify(ctx context.Context, s node.Shard, digest *sketch.Sketch)
 	return d.withEntry(ctx, s, func(e index.Entry) error {
 		digest.Reset()
 		return d.background.run(ctx, func(pace vfs.Pacer) error {
+			if err := d.shard.CheckSegmentExists(e.Location.Segment); err != nil {
+				return err
+			}
 			if err := d.verifyRecord(e, digest); err != nil || e.Blob == 0 {
 				return err
 			}
@@ -312,6 +380,7 @@ func (d *Drive) Status() node.Status {
 	s := node.Status{
 		ID: d.ID(), Path: d.cfg.Path, TotalBytes: usage.Total, FreeBytes: usage.Free, FileSystem: cmp.Or(d.space.pool, usage.Device),
 		Shards: d.index.ShardCount(), ReadOnly: d.space.readOnly(), ReserveBytes: d.space.reserve, Rotational: d.Rotational(),
+		ReadErrors: d.readErrors.count(),
 	}
 	if s.ReadOnly {
 		s.Reason = fmt.Sprintf("%s, %s are reserved; new shards will be accepted again at %s free", d.space.formatFree(), quantity.FormatBytes(d.space.reserve), quantity.FormatBytes(d.space.resumeThreshold()))

@@ -20,12 +20,15 @@ func (d *Drive) path(name string) string { return filepath.Join(d.cfg.Path, name
 // sweepPageSize is the number of index entries read at a time.
 const sweepPageSize = 4096
 
+var errUnreadableBlobs = errors.New("drive: some data files are unreadable")
+
 // reconcileBlobs recovers or removes the blob files that are missing from the index. It considers
 // only files numbered below limit, and runs after a crash or an index rebuild.
 //
-// An intact file is added to the index, unless the index already has its shard. Such a file may
-// have lost its log record. It may also have been about to be committed, in which case the cluster
-// later removes it as an orphan. All other files are incomplete or obsolete, and are removed.
+// An intact file is added to the index, unless the index has an intact copy of its shard. Such a
+// file may have lost its log record. It may also have been about to be committed, in which case the
+// cluster later removes it as an orphan. Files with bad sectors are kept, and reported at the end
+// with errUnreadableBlobs. All other files are incomplete or obsolete, and are removed.
 func (d *Drive) reconcileBlobs(ctx context.Context, limit uint64, pageDelay time.Duration) error {
 	known, err := d.indexedBlobs(ctx, pageDelay)
 	if err != nil {
@@ -41,17 +44,20 @@ func (d *Drive) reconcileBlobs(ctx context.Context, limit uint64, pageDelay time
 	if err != nil {
 		return err
 	}
+	var skipped error
 	var swept sweepCounts
 	defer func() { d.logSweep(swept) }()
 	for _, n := range unknown {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if err := d.adoptOrRemoveBlob(ctx, n, &swept); err != nil {
+		if err := d.adoptOrRemoveBlob(ctx, n, &swept); d.isBadSector(err) {
+			skipped = errUnreadableBlobs
+		} else if err != nil {
 			return err
 		}
 	}
-	return nil
+	return skipped
 }
 
 // sweepCounts holds the number of files that a sweep has recovered and removed.
@@ -91,20 +97,41 @@ func (d *Drive) indexedBlobs(ctx context.Context, pageDelay time.Duration) ([]ui
 	}
 }
 
-func (d *Drive) adoptOrRemoveBlob(ctx context.Context, number uint64, counts *sweepCounts) error {
-	spec, err := d.blobs.ReadHeader(number)
-	if err == nil {
-		err = d.blobs.Verify(number, spec, nil, nil)
+// inspectBlob reports whether a blob file holds a complete shard. A file counts as damaged only if
+// a second read from the disk confirms it. A failed read is returned as an error.
+func (d *Drive) inspectBlob(number uint64) (spec node.Spec, intact bool, err error) {
+	for range 2 {
+		if err := d.blobs.DropCache(number); isTransientError(err) { // the read reports other errors
+			return spec, false, err
+		}
+		if spec, err = d.blobs.ReadHeader(number); err == nil {
+			err = d.blobs.Verify(number, spec, nil, nil)
+		}
+		if !errors.Is(err, shard.ErrCorrupt) && !errors.Is(err, blob.ErrNotFound) {
+			return spec, err == nil, err
+		}
 	}
-	if err != nil && !errors.Is(err, shard.ErrCorrupt) && !errors.Is(err, blob.ErrNotFound) {
+	return spec, false, nil
+}
+
+func (d *Drive) adoptOrRemoveBlob(ctx context.Context, number uint64, counts *sweepCounts) error {
+	d.unread.adoptMu.Lock()
+	defer d.unread.adoptMu.Unlock()
+	spec, intact, err := d.inspectBlob(number)
+	if err != nil {
 		return fmt.Errorf("drive: inspect blob %d: %w", number, err)
 	}
-	if err == nil {
-		_, exists, gerr := d.index.Get(spec.Shard)
-		if gerr != nil {
-			return gerr
+	if intact {
+		e, superseded, err := d.index.Get(spec.Shard)
+		if err != nil || e.Blob == number {
+			return err
 		}
-		if !exists {
+		if e.Blob != 0 { // the indexed file may be an older one, which this file has replaced
+			if _, superseded, err = d.inspectBlob(e.Blob); err != nil {
+				return fmt.Errorf("drive: inspect blob %d: %w", e.Blob, err)
+			}
+		}
+		if !superseded {
 			if err := d.adoptBlob(ctx, number, spec); err != nil {
 				return err
 			}

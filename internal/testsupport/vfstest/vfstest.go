@@ -1,9 +1,10 @@
-// Package vfstest provides drive directories for tests.
+// Package vfstest provides drive directories and disk faults for tests.
 package vfstest
 
 import (
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 
 	"holdfast/internal/vfs"
@@ -38,4 +39,14 @@ func MemoryDir(t testing.TB) string {
 		t.Fatal(err)
 	}
 	return dir
+}
+
+// BadSector returns a callback for vfs.Faulty that fails every read of one byte of a file.
+func BadSector(path string, off int64) func(vfs.Call) vfs.Fault {
+	return func(c vfs.Call) vfs.Fault {
+		if c.Op == vfs.OpRead && c.Path == path && c.Off <= off && off < c.Off+int64(c.Len) {
+			return vfs.Fault{Err: syscall.EIO}
+		}
+		return vfs.Fault{}
+	}
 }

@@ -110,9 +110,22 @@ func (c *handleCache) remove(number uint64) {
 	}
 }
 
+// CloseIdle implements vfs.HandleCache. Files that are in use are closed when they are released.
+func (c *handleCache) CloseIdle() {
+	if c.mu.TryLock() {
+		defer c.mu.Unlock()
+		c.removeAllLocked()
+	}
+}
+
 func (c *handleCache) close() {
+	vfs.UnregisterHandleCache(c)
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.removeAllLocked()
+}
+
+func (c *handleCache) removeAllLocked() {
 	for n, h := range c.byNum {
 		delete(c.byNum, n)
 		h.removed = true

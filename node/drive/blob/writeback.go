@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"time"
 
 	"golang.org/x/sync/semaphore"
 )
@@ -20,6 +21,9 @@ const (
 	// maxSyncBytes is the maximum amount of buffered data that may be synced concurrently. A log
 	// sync must wait for that data to be written, which takes about 80 ms at 200 MB/s.
 	maxSyncBytes = 16 << 20
+	// maxSyncWait is the time after which a sync starts regardless of maxSyncBytes, so that syncs
+	// that hang do not block other files. A working disk writes all buffered data in less time.
+	maxSyncWait = 10 * time.Second
 	// maxBufferedWriters is the maximum number of Writers that use the page cache; further Writers
 	// use direct I/O. Each one buffers at most about two runs, so this also limits the amount of
 	// data that a Commit may have to wait for.
@@ -99,13 +103,14 @@ func (w *Writer) awaitSync() error {
 }
 
 // sync makes the file durable. It first waits until bufferedBytes more bytes can be synced without
-// exceeding maxSyncBytes.
+// exceeding maxSyncBytes, but no longer than maxSyncWait.
 func (w *Writer) sync(bufferedBytes int64) error {
 	if n := min(bufferedBytes, maxSyncBytes); n > 0 {
-		// This wait cannot be canceled, but neither can the sync itself. The wait ends as soon as
-		// enough other syncs have finished.
-		_ = w.store.writeback.syncBytes.Acquire(context.Background(), n)
-		defer w.store.writeback.syncBytes.Release(n)
+		ctx, cancel := context.WithTimeout(context.Background(), maxSyncWait)
+		defer cancel()
+		if w.store.writeback.syncBytes.Acquire(ctx, n) == nil {
+			defer w.store.writeback.syncBytes.Release(n)
+		}
 	}
 	if err := w.file.file.Sync(); err != nil {
 		return &SyncError{fmt.Errorf("blob: sync %d: %w", w.file.number, err)}
@@ -116,7 +121,7 @@ func (w *Writer) sync(bufferedBytes int64) error {
 // Sync flushes a blob file to disk. It is used for files that were written but may not have been
 // committed.
 func (s *Store) Sync(number uint64) error {
-	h, err := s.acquire(number)
+	h, err := s.handles.acquire(number)
 	if err != nil {
 		return err
 	}

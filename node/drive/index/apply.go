@@ -17,6 +17,8 @@ var ErrClosed = errors.New("index: closed")
 // replayState holds the extra state needed to apply ops during a replay.
 type replayState struct {
 	from    log.Pos // records up to this position were already applied
+	start   log.Pos // equal to from, unless this replay resumes an interrupted replay
+	saved   bool    // whether start is stored in Badger
 	deleted map[node.Shard]log.Pos
 }
 
@@ -24,6 +26,14 @@ type replayState struct {
 func (idx *Index) Replay(op Op) error {
 	if !idx.replaying.from.Less(op.Pos) {
 		return nil
+	}
+	if r := idx.replaying; !r.saved {
+		start := make([]byte, posLen)
+		putPos(start, r.start)
+		if err := idx.setKey([]byte(replayKey), start); err != nil {
+			return fmt.Errorf("index: start the replay: %w", err)
+		}
+		r.saved = true
 	}
 	idx.pending = append(idx.pending, op)
 	if len(idx.pending) < maxTxnOps {
@@ -173,7 +183,7 @@ type batchChanges struct {
 	state           state
 	statsDeltas     map[uint64]SegmentStats // changes to the statistics, keyed by segment
 	removedSegments []uint64
-	freed           []uint64
+	freed           []*Entry
 	stale           []Deletion
 	bytes           int64 // total size of the records
 	hasGarbage      bool
@@ -200,8 +210,8 @@ func (idx *Index) apply(batch []Op) error {
 	if err := idx.writeStats(c); err != nil {
 		return err
 	}
-	for _, n := range c.freed {
-		if err := idx.cfg.FreeBlob(n); err != nil {
+	for _, e := range c.freed {
+		if err := idx.cfg.FreeBlob(e); err != nil {
 			return err
 		}
 	}
@@ -313,7 +323,7 @@ func (idx *Index) applyOp(c *batchChanges, op *Op) error {
 // argument is the shard's current entry, or nil. See "Copies and deletions" in the package comment.
 func (idx *Index) isValidCopy(copied, existing *Entry) bool {
 	r := idx.replaying
-	if r == nil || !r.from.Less(copied.Origin) {
+	if r == nil || !r.start.Less(copied.Origin) {
 		return existing != nil && existing.Origin == copied.Origin
 	}
 	return !copied.Origin.Less(r.deleted[copied.Shard]) && (existing == nil || !copied.Origin.Less(existing.Origin))
@@ -341,6 +351,6 @@ func (c *batchChanges) removeEntry(e *Entry, keepBlob uint64) {
 	c.hasGarbage = true
 	c.state.shards--
 	if e.Blob != 0 && e.Blob != keepBlob {
-		c.freed = append(c.freed, e.Blob)
+		c.freed = append(c.freed, e)
 	}
 }

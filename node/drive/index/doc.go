@@ -19,14 +19,19 @@
 //	                              shards u64, deletions u64
 //	"sp"                          position of the last applied record (segment u64, offset u64),
 //	                              number of shards u64, next blob number u64
+//	"sr"                          position at which an unfinished replay started:
+//	                              segment u64, offset u64
 //	"ss"                          the latest scrub pass, 64 bytes:
 //	     0 number u64  8 number of the last complete pass u64  16 start in Unix nanoseconds u64
 //	     24 next record: segment u64, offset u64  40 end of the log: segment u64, offset u64
 //	     56 shards verified u64
+//	"su" segment u64, offset u64, end offset u64
+//	                              a range that a replay could not read; the value is empty
 //	"sz"                          filler with no meaning, see package kv
 //
 // Unlike the other keys, the scrub keys "sd" and "ss" are not derived from the log. If they are
-// lost, the next scrub pass recreates them. Releases up to 0.3.0 ignore these keys.
+// lost, the next scrub pass recreates them. Releases up to 0.3.0 ignore these keys, and releases
+// up to 0.4.0 ignore "sr" and "su".
 //
 // # Invariants
 //
@@ -45,5 +50,6 @@
 //
 // During a replay, a copy whose origin precedes the start of the replay is valid only if the index
 // contains the shard with that origin. Otherwise the shard has been deleted. A copy with a later
-// origin is valid unless a replayed deletion covers it.
+// origin is valid unless a replayed deletion covers it. An interrupted replay keeps its start when
+// it resumes, because the original records of later copies may no longer exist.
 package index

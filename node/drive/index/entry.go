@@ -48,11 +48,15 @@ type Deletion struct {
 
 // entry returns the Entry that a Put or Copy creates.
 func (o *Op) entry() *Entry {
-	e := &Entry{Spec: o.Shard.Spec, Blob: o.Shard.Blob, Location: o.Pos, Origin: o.Pos, Bytes: uint32(o.Bytes)}
+	return &Entry{Spec: o.Shard.Spec, Blob: o.Shard.Blob, Location: o.Pos, Origin: o.Origin(), Bytes: uint32(o.Bytes)}
+}
+
+// Origin returns the position of the first record of the shard that a Put or Copy stores.
+func (o *Op) Origin() log.Pos {
 	if o.Kind == Copy {
-		e.Origin = o.Shard.Origin
+		return o.Shard.Origin
 	}
-	return e
+	return o.Pos
 }
 
 const (
@@ -62,6 +66,8 @@ const (
 	entryPrefix  = "se"
 	statsPrefix  = "sg"
 	stateKey     = "sp"
+	replayKey    = "sr"
+	posLen       = 16
 	entryKeyLen  = len(entryPrefix) + id.Size + 1
 	statsKeyLen  = len(statsPrefix) + 8
 )

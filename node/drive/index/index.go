@@ -33,9 +33,9 @@ const (
 type Config struct {
 	// DB is the drive's database.
 	DB *kv.DB
-	// FreeBlob removes a blob file that is no longer referenced. It is called before the
+	// FreeBlob removes the blob file of a removed entry. It is called before the
 	// transaction commits, so after a crash it may be called again for the same file.
-	FreeBlob func(number uint64) error
+	FreeBlob func(e *Entry) error
 	// OnGarbage, if set, is called by the apply goroutine after log records have become garbage.
 	OnGarbage func()
 	// OnApplied, if set, is called on the apply goroutine with the total size of the records that
@@ -98,7 +98,14 @@ func Open(cfg Config) (*Index, error) {
 	if err := errors.Join(x.readState(txn), x.readStats(txn), txn.Err()); err != nil {
 		return nil, fmt.Errorf("index: open: %w", err)
 	}
-	x.replaying = &replayState{from: x.state.applied, deleted: make(map[node.Shard]log.Pos)}
+	x.replaying = &replayState{from: x.state.applied, start: x.state.applied, deleted: make(map[node.Shard]log.Pos)}
+	start, err := readFixedLenValue(txn, []byte(replayKey), posLen)
+	if err != nil {
+		return nil, fmt.Errorf("index: open: %w", err)
+	}
+	if start != nil {
+		x.replaying.start, x.replaying.saved = getPos(start), true
+	}
 	return x, nil
 }
 
@@ -188,6 +195,11 @@ func (idx *Index) PruneSegmentStats(exists func(segment uint64) bool) (lost []ui
 func (idx *Index) Start() error {
 	if err := idx.applyPending(); err != nil {
 		return err
+	}
+	if idx.replaying.saved {
+		if err := idx.setKey([]byte(replayKey), nil); err != nil {
+			return fmt.Errorf("index: finish the replay: %w", err)
+		}
 	}
 	idx.replaying = nil
 	idx.timer = time.AfterFunc(time.Hour, idx.wake)

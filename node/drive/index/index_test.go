@@ -70,7 +70,7 @@ func openIndex(t testing.TB, db *kv.DB, ops ...Op) *fixture {
 	f := &fixture{}
 	x, err := Open(Config{
 		DB:          db,
-		FreeBlob:    func(n uint64) error { f.freed = append(f.freed, n); return nil },
+		FreeBlob:    func(e *Entry) error { f.freed = append(f.freed, e.Blob); return nil },
 		OnStaleCopy: func(d Deletion) { f.stale = append(f.stale, d) },
 		OnFailure:   func(err error) { t.Error(err) },
 	})
@@ -251,7 +251,7 @@ func TestListPagesInOrder(t *testing.T) {
 }
 
 func TestWaitForCapacityBlocksWhenQueueIsFull(t *testing.T) {
-	x, err := Open(Config{DB: openTestDB(t), FreeBlob: func(uint64) error { return nil }})
+	x, err := Open(Config{DB: openTestDB(t), FreeBlob: func(*Entry) error { return nil }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -321,4 +321,19 @@ func TestEntryCacheIsInvalidatedWhenShardMoves(t *testing.T) {
 	if n := len(f.cache.entries); n == 0 || n > maxCachedEntries {
 		t.Errorf("%d entries are kept", n)
 	}
+}
+
+func TestResumedReplayAcceptsCopiesFromCollectedSegments(t *testing.T) {
+	db := openTestDB(t)
+	interrupted, err := Open(Config{DB: db})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range maxTxnOps {
+		if err := interrupted.Replay(putOp(logPos(2, int64(100+400*i)), 1, 0)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	f := openIndex(t, db, copyOp(logPos(3, 100), 2, 0, logPos(1, 100)))
+	f.wantLocation(t, 2, logPos(3, 100))
 }

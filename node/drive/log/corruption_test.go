@@ -127,7 +127,7 @@ func TestSalvageSkipsOnlyCorruptRecords(t *testing.T) {
 			cfg := memConfig(newMemFS(t, withFlippedByte(files, name, i)))
 			reports := 0
 			cfg.AllowGaps = true
-			cfg.Salvage = func(from, to Pos, err error) { reports++ }
+			cfg.Salvage = func(from, to Pos, err error) error { reports++; return nil }
 			l, got, err := tryOpen(cfg, Pos{})
 			if err != nil {
 				t.Fatalf("byte %d of %s: %v", i, name, err)
@@ -426,7 +426,7 @@ func TestRemoveSegmentDuringRead(t *testing.T) {
 	if err := l.RemoveBefore(3); err != nil {
 		t.Fatal(err)
 	}
-	if err := readFull(seg, make([]byte, 10), 0); err != nil {
+	if err := readFull(l.files.readAt, seg, make([]byte, 10), 0); err != nil {
 		t.Errorf("a reader lost its segment: %v", err)
 	}
 	l.files.release(seg)

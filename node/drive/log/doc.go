@@ -47,6 +47,14 @@
 // therefore go undetected only if it affects the last batch, and the power fails within seconds
 // after that batch was written.
 //
+// # Failed reads
+//
+// A record is invalid only if it was read successfully twice, the second time without the page
+// cache. A failed read returns vfs.ErrUnreadable, and never causes a record to be discarded. If the
+// end of the log is unreadable, a log with Config.Salvage continues in a new segment, and leaves
+// the old segment without an end record. A bad sector in unused space is ignored, unless it may
+// hide the proof that an invalid record had been synced.
+//
 // # Invariants
 //
 //   - There is one writer goroutine and at most one fdatasync in flight. Callbacks run in Append

@@ -1,7 +1,9 @@
 package log
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -37,6 +39,8 @@ type segmentSet struct {
 	clock  uint64
 	closed bool // whether closeAll has been called
 
+	allowGaps bool // see Config.AllowGaps
+
 	spares    []string // file names of segments available for reuse; see recycle.go
 	maxSpares int
 	spareSize int64
@@ -45,6 +49,7 @@ type segmentSet struct {
 func (ss *segmentSet) init(c *Config) {
 	ss.fs, ss.dir, ss.byID = c.FS, c.Dir, make(map[uint64]*segment)
 	ss.maxSpares, ss.spareSize = c.Spares, c.SegmentBytes
+	ss.allowGaps = c.AllowGaps
 }
 
 func (ss *segmentSet) path(id uint64) string {
@@ -86,6 +91,13 @@ func (ss *segmentSet) acquire(id uint64) (*segment, error) {
 	}
 	if s.file == nil {
 		file, err := ss.fs.OpenFile(ss.path(id), os.O_RDWR, 0)
+		if vfs.ReleaseHandles(err) { // skips this log, because it is locked
+			ss.closeIdleLocked()
+			file, err = ss.fs.OpenFile(ss.path(id), os.O_RDWR, 0)
+		}
+		if ss.allowGaps && errors.Is(err, fs.ErrNotExist) {
+			return nil, fmt.Errorf("%w: %w", ErrNoSegment, err)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("log: open segment %d: %w", id, err)
 		}
@@ -116,6 +128,22 @@ func (ss *segmentSet) evict(keep *segment) {
 	}
 	if oldest >= 0 {
 		ss.closeFile(ss.open[oldest])
+	}
+}
+
+// CloseIdle implements vfs.HandleCache.
+func (ss *segmentSet) CloseIdle() {
+	if ss.mu.TryLock() {
+		defer ss.mu.Unlock()
+		ss.closeIdleLocked()
+	}
+}
+
+func (ss *segmentSet) closeIdleLocked() {
+	for _, s := range slices.Clone(ss.open) {
+		if s.refs == 0 && s.sealed {
+			ss.closeFile(s)
+		}
 	}
 }
 
@@ -202,6 +230,7 @@ func (ss *segmentSet) list() []SegmentInfo {
 // closeAll closes all segment files. It leaves the file fields set, so that a reader that still
 // holds a segment gets an error instead of a panic.
 func (ss *segmentSet) closeAll() {
+	vfs.UnregisterHandleCache(ss)
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
 	for _, s := range ss.open {

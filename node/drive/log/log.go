@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 
 	"github.com/zeebo/xxh3"
 
@@ -14,7 +15,8 @@ import (
 
 // Errors returned by a Log. All other errors come from the file system.
 var (
-	// ErrCorrupt means that data that had been synced is invalid or missing.
+	// ErrCorrupt means that data that had been synced is invalid or missing. A failed read wraps
+	// vfs.ErrUnreadable instead.
 	ErrCorrupt = errors.New("log: corrupt data")
 	// ErrClosed means that the log has been closed.
 	ErrClosed = errors.New("log: closed")
@@ -43,6 +45,10 @@ func (p Pos) Less(q Pos) bool {
 func (p Pos) IsZero() bool { return p == Pos{} }
 
 func (p Pos) String() string { return fmt.Sprintf("%d:%d", p.Segment, p.Offset) }
+
+// A SkipFunc is called for a range [from, to) of one segment that is corrupt or unreadable. If it
+// returns nil, reading continues after the range.
+type SkipFunc func(from, to Pos, cause error) error
 
 // Config configures a Log.
 type Config struct {
@@ -73,10 +79,14 @@ type Config struct {
 	// for any reason, including a full file system, it rejects all later records until it is
 	// reopened.
 	Contiguous bool
-	// Salvage, if set, is called for each corrupt range [from, to) that Open finds, including a
-	// lost range at the end of the log. Open then continues after the range. If Salvage is nil, a
-	// corrupt range makes Open fail with ErrCorrupt.
-	Salvage func(from, to Pos, err error)
+	// Salvage, if set, is called for each corrupt or unreadable range that Open finds, including a
+	// lost range at the end of the log. If Salvage is nil, such a range makes Open fail with
+	// ErrCorrupt or vfs.ErrUnreadable. An unreadable range is never overwritten, so ScanRange can
+	// read it later. Continuing after an unreadable end of the log requires AllowGaps.
+	Salvage SkipFunc
+	// OnProgress, if set, is called before each read of a replay, with the number of bytes that have
+	// been replayed and their total. If it returns an error, Open fails with that error.
+	OnProgress func(done, total int64) error
 	// OnFailure is called once when a write or fdatasync fails, on the goroutine that detected the
 	// failure.
 	OnFailure func(error)
@@ -127,7 +137,8 @@ type Log struct {
 	w       writer
 	stopped chan struct{} // closed when the writer goroutine exits
 
-	failOnce sync.Once
+	failOnce    sync.Once
+	checkActive atomic.Bool // whether the writer must check that its file still exists
 }
 
 // Open opens or creates the log in cfg.Dir. It calls replay, in order, for every record at or after
@@ -158,6 +169,7 @@ func openLog(cfg Config, findEnd func(*Log) error) (*Log, error) {
 	if err := cfg.FS.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("log: create %s: %w", cfg.Dir, err)
 	}
+	vfs.RegisterHandleCache(&l.files)
 	if err := findEnd(l); err != nil {
 		l.files.closeAll()
 		return nil, err

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 
 	"github.com/zeebo/xxh3"
 
@@ -31,8 +30,19 @@ func (l *Log) Read(p Pos, dst []byte) (kind uint8, payload []byte, err error) {
 		return 0, nil, err
 	}
 	defer l.files.release(s)
+	kind, payload, err = l.readData(l.files.readAt, s, p, dst)
+	if errors.Is(err, ErrCorrupt) {
+		return l.readData(l.files.readUncached, s, p, dst)
+	}
+	return kind, payload, err
+}
+
+// readFunc is segmentSet.readAt or segmentSet.readUncached.
+type readFunc func(s *segment, p []byte, off int64) (int, error)
+
+func (l *Log) readData(read readFunc, s *segment, p Pos, dst []byte) (kind uint8, payload []byte, err error) {
 	var head [headerLen]byte
-	if err := readFull(s, head[:], p.Offset); err != nil {
+	if err := readFull(read, s, head[:], p.Offset); err != nil {
 		return 0, nil, err
 	}
 	h, err := decodeHeader(head[:], l.seed, p)
@@ -46,7 +56,7 @@ func (l *Log) Read(p Pos, dst []byte) (kind uint8, payload []byte, err error) {
 		dst = make([]byte, h.length)
 	}
 	dst = dst[:h.length]
-	if err := readFull(s, dst, p.Offset+headerLen); err != nil {
+	if err := readFull(read, s, dst, p.Offset+headerLen); err != nil {
 		return 0, nil, err
 	}
 	buffer.RaceRead(dst)
@@ -65,12 +75,15 @@ func (l *Log) ReadPart(p Pos, off int64, bufs ...[]byte) error {
 		return err
 	}
 	defer l.files.release(s)
-	_, err = s.file.ReadVec(bufs, p.Offset+headerLen+off)
-	if err == io.EOF || err == io.ErrUnexpectedEOF {
-		return fmt.Errorf("%w: segment %d is truncated", ErrCorrupt, s.id)
+	off += p.Offset + headerLen
+	if _, err := s.file.ReadVec(bufs, off); err == nil {
+		return nil
 	}
-	if err != nil {
-		return fmt.Errorf("log: read segment %d: %w", s.id, err)
+	for _, b := range bufs { // the bad sector may belong to a neighboring record
+		if err := readFull(l.files.readUncached, s, b, off); err != nil {
+			return err
+		}
+		off += int64(len(b))
 	}
 	return nil
 }
@@ -87,15 +100,15 @@ func (l *Log) ReadAhead(p Pos, off, n int64) {
 	s.file.ReadAhead(p.Offset+headerLen+off, n)
 }
 
-func readFull(s *segment, dst []byte, off int64) error {
-	n, err := s.file.ReadAt(dst, off)
+func readFull(read readFunc, s *segment, dst []byte, off int64) error {
+	n, err := read(s, dst, off)
 	if n == len(dst) {
 		return nil
 	}
 	if err == io.EOF {
 		return fmt.Errorf("%w: segment %d is truncated at offset %d", ErrCorrupt, s.id, off+int64(n))
 	}
-	return fmt.Errorf("log: read segment %d: %w", s.id, err)
+	return err
 }
 
 // RemoveBefore durably deletes the sealed segments whose numbers are lower than the given one.
@@ -123,48 +136,38 @@ func (l *Log) remove(shouldRemove func(uint64) bool) error {
 	}
 }
 
-// Scan calls visit for each intact record of a sealed segment, in order, and skips corrupt records.
-// The payload is valid only during the call.
-func (l *Log) Scan(segment uint64, visit func(p Pos, kind uint8, payload []byte) error) error {
-	return l.ScanRange(Pos{Segment: segment}, math.MaxInt64, nil, visit)
-}
-
-// ScanRange is like Scan for the records of one segment that start at or after from and end at or
-// before the offset end. The segment need not be sealed if end is at most its SegmentInfo.Bytes.
-// The pacer may be nil.
-func (l *Log) ScanRange(from Pos, end int64, pace vfs.Pacer, visit func(p Pos, kind uint8, payload []byte) error) error {
-	segment := from.Segment
-	seg, err := l.files.acquire(segment)
+// ScanRange calls visit, in order, for each intact record of one segment that starts at or after
+// from and ends at or before the offset end. The payload is valid only during the call. It skips
+// corrupt records, and calls onUnreadable for each range that it cannot read.
+//
+// The segment need not be sealed if end is at most its SegmentInfo.Bytes. The pacer may be nil.
+func (l *Log) ScanRange(from Pos, end int64, pace vfs.Pacer, onUnreadable SkipFunc, visit func(p Pos, kind uint8, payload []byte) error) error {
+	s, done, err := l.openScanner(from.Segment)
 	if err != nil {
 		return err
 	}
-	defer l.files.release(seg)
-	size, err := seg.file.Size()
-	if err != nil {
-		return fmt.Errorf("log: get size of segment %d: %w", segment, err)
-	}
-	s := &scanner{file: seg.file, seed: l.seed, id: segment, size: min(size, end)}
+	defer done()
+	s.size = min(s.size, end)
 	s.lookahead = vfs.Lookahead{File: s.file, End: s.size, Pace: pace}
-	for off := from.Offset; off >= 0; {
+	for off := from.Offset; off < s.size; {
 		h, payload, err := s.readRecord(off)
+		next := off + h.size()
 		switch {
 		case err == nil && h.form == formData:
-			if err := visit(Pos{segment, off}, h.kind, payload); err != nil {
-				return err
-			}
+			err = visit(Pos{s.id, off}, h.kind, payload)
 			buffer.Poison(payload)
 		case err == nil && h.form == formEnd:
 			return nil
-		case err != nil && !errors.Is(err, ErrCorrupt):
+		case errors.Is(err, ErrCorrupt) || isBadPage(err):
+			next, err = s.skipRecord(off, h, false)
+			if cause := s.bad.first(off, next).err; err == nil && cause != nil {
+				err = onUnreadable(Pos{s.id, off}, Pos{s.id, next}, cause)
+			}
+		}
+		if err != nil {
 			return err
 		}
-		if h.sum != 0 {
-			off += h.size()
-			continue
-		}
-		if off, err = s.findHeader(off+recordAlign, s.size, func(h header) bool { return h.form != formMark }); err != nil {
-			return err
-		}
+		off = next
 	}
 	return nil
 }

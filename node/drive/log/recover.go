@@ -1,11 +1,13 @@
 package log
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 
 	"holdfast/internal/buffer"
+	"holdfast/internal/vfs"
 )
 
 // maxTornBytes is the maximum number of bytes that one interrupted write can leave after the last
@@ -27,6 +29,8 @@ type recovery struct {
 	replay func(Pos, uint8, []byte) error
 	chain  checksumChain
 	synced int64 // start offset of the batch that contains the last record
+
+	done, total int64 // size of the replayed segments, and of all segments to replay
 }
 
 // recover lists the segments, replays the records from startPos onward, and positions the writer
@@ -40,6 +44,9 @@ func (l *Log) recover(startPos Pos, replay func(Pos, uint8, []byte) error) error
 	if err != nil {
 		return err
 	}
+	for _, s := range r.files.list()[start:] {
+		r.total += s.Bytes
+	}
 	for i := start; i < len(r.ids); i++ {
 		if i > 0 && r.ids[i] != r.ids[i-1]+1 {
 			if !r.cfg.AllowGaps {
@@ -51,28 +58,39 @@ func (l *Log) recover(startPos Pos, replay func(Pos, uint8, []byte) error) error
 			return err
 		}
 	}
-	r.ensureAppendsAfter(startPos)
-	return nil
+	if err := r.reportProgress(0); err != nil {
+		return err
+	}
+	return r.ensureAppendsAfter(startPos)
+}
+
+// reportProgress reports that the replay has reached the given offset in the current segment.
+func (r *recovery) reportProgress(off int64) error {
+	if r.cfg.OnProgress == nil {
+		return nil
+	}
+	return r.cfg.OnProgress(r.done+off, r.total)
 }
 
 // ensureAppendsAfter ensures that new records are written after pos, the last position that the
 // caller has seen. The log may end before pos if its last records were lost. In that case, the
 // writer starts a new segment.
-func (r *recovery) ensureAppendsAfter(pos Pos) {
+func (r *recovery) ensureAppendsAfter(pos Pos) error {
 	w := &r.w
 	if w.seg == nil || pos.IsZero() {
-		return
+		return nil
 	}
 	end := Pos{w.seg.id, w.pos}
 	if pos.Less(end) {
-		return
+		return nil
 	}
 	r.cfg.Logger.Error("log is truncated; the most recent records are missing", "dir", r.cfg.Dir, "found", end.String(), "seen", pos.String())
 	w.sealed, w.prevEnd = true, pos
 	r.files.update(w.seg, w.pos, true)
 	if r.cfg.Salvage != nil {
-		r.cfg.Salvage(end, Pos{pos.Segment, pos.Offset + headerLen}, fmt.Errorf("%w: the log ends at %s", ErrCorrupt, end))
+		return r.cfg.Salvage(end, Pos{pos.Segment, pos.Offset + headerLen}, fmt.Errorf("%w: the log ends at %s", ErrCorrupt, end))
 	}
+	return nil
 }
 
 // listSegments finds the segment files. It deletes any segments at the end of the log that were
@@ -126,24 +144,26 @@ func (r *recovery) isUnused(id uint64) (bool, error) {
 	defer done()
 	if _, _, err := s.readRecord(0); err == nil {
 		return false, nil
-	} else if !errors.Is(err, ErrCorrupt) {
+	} else if !errors.Is(err, ErrCorrupt) && !isBadPage(err) {
 		return false, err
 	}
-	at, err := s.findHeader(0, s.size, func(h header) bool { return h.synced > 0 })
-	return at < 0, err
+	used, err := s.findWitness(0)
+	if isBadPage(err) {
+		// Without gaps, a segment is used only after its predecessor has received an end record.
+		return !r.cfg.AllowGaps && r.lacksEndRecord(id-1), nil
+	}
+	return !used, err
 }
 
-func (r *recovery) openScanner(id uint64) (*scanner, func(), error) {
-	seg, err := r.files.acquire(id)
+// lacksEndRecord reports whether a segment is fully readable and has no end record.
+func (r *recovery) lacksEndRecord(id uint64) bool {
+	s, done, err := r.openScanner(id)
 	if err != nil {
-		return nil, nil, err
+		return false
 	}
-	size, err := seg.file.Size()
-	if err != nil {
-		r.files.release(seg)
-		return nil, nil, fmt.Errorf("log: get size of segment %d: %w", id, err)
-	}
-	return &scanner{file: seg.file, seed: r.seed, id: id, size: size}, func() { r.files.release(seg) }, nil
+	defer done()
+	at, err := s.findHeader(0, s.size, func(h header) bool { return h.form == formEnd })
+	return err == nil && at < 0 && len(s.bad) == 0
 }
 
 // firstSegmentIndex returns the index in r.ids of the segment where the replay starts.
@@ -170,13 +190,24 @@ func (r *recovery) replaySegment(id uint64, isLast bool) error {
 		return err
 	}
 	defer done()
+	defer func() { r.done += s.size }()
+	var reached int64
+	s.onRead = func(off int64) error {
+		reached = max(reached, off)
+		return r.reportProgress(reached)
+	}
+	if isLast { // after a failed fdatasync, the cache may hold records that the disk does not
+		if err := vfs.DropCache(r.files.path(id)); err != nil {
+			return fmt.Errorf("log: drop the cache of segment %d: %w", id, err)
+		}
+	}
 	for off := int64(0); ; {
 		h, payload, err := s.readRecord(off)
 		if err == nil {
 			err = r.checkSequence(h, payload, Pos{id, off})
 		}
 		switch {
-		case err != nil && !errors.Is(err, ErrCorrupt):
+		case err != nil && !errors.Is(err, ErrCorrupt) && (!isBadPage(err) || r.cfg.Salvage == nil):
 			return err
 		case err != nil:
 			next, err := r.handleInvalidRecord(s, off, h, isLast, err)
@@ -198,8 +229,7 @@ func (r *recovery) replaySegment(id uint64, isLast bool) error {
 		off += h.size()
 		if h.form == formEnd {
 			if isLast {
-				r.positionWriter(s, off, true, false)
-				return r.rewriteLastBatch(s, off)
+				return r.resumeAfterBatch(s, off, true)
 			}
 			return nil
 		}
@@ -222,40 +252,38 @@ func (r *recovery) checkSequence(h header, payload []byte, p Pos) error {
 	return err
 }
 
-// handleInvalidRecord determines whether an invalid record indicates the end of the log, an
-// incomplete write, or corruption. It returns the offset at which to continue, or -1 if the segment
-// has no more records.
+// handleInvalidRecord determines whether an invalid or unreadable record indicates the end of the
+// log, an incomplete write, or damage. It returns the offset at which to continue, or -1 if the
+// segment has no more records.
 func (r *recovery) handleInvalidRecord(s *scanner, off int64, h header, inLastSegment bool, cause error) (int64, error) {
-	if inLastSegment {
-		witness, err := s.findHeader(off, s.size, func(h header) bool { return int64(h.synced) > off })
-		if err != nil {
+	if inLastSegment && !isBadPage(cause) {
+		switch wasSynced, err := s.findWitness(off); {
+		case isBadPage(err):
+			cause = err
+		case err != nil:
 			return 0, err
-		}
-		if witness < 0 {
+		case !wasSynced:
 			return -1, r.truncateTail(s, off, header{}, inLastSegment)
 		}
-	}
-	next := off + recordAlign
-	if h.sum != 0 { // the header is intact, so skip its payload
-		next = off + h.size()
-	}
-	next, err := s.findHeader(next, s.size, func(h header) bool { return h.form != formMark || inLastSegment })
-	if err != nil {
-		return 0, err
-	}
-	to := Pos{s.id, next}
-	if next < 0 {
-		to.Offset = s.size
 	}
 	if r.cfg.Salvage == nil {
 		return 0, cause
 	}
-	r.cfg.Salvage(Pos{s.id, off}, to, cause)
-	r.chain.known = false
-	if next < 0 && inLastSegment {
-		return 0, fmt.Errorf("log: no valid record after the corrupt range in segment %d: %w", s.id, cause)
+	next, err := s.skipRecord(off, h, inLastSegment)
+	if err != nil {
+		return 0, err
 	}
-	return next, nil
+	if err := r.cfg.Salvage(Pos{s.id, off}, Pos{s.id, next}, cmp.Or(s.bad.first(off, next).err, cause)); err != nil {
+		return 0, err
+	}
+	r.chain.known = false
+	switch {
+	case next < s.size:
+		return next, nil
+	case inLastSegment:
+		return -1, r.sealUnchanged(s)
+	}
+	return -1, nil
 }
 
 // truncateTail ends the log at off. It zeroes any headers left by an unacknowledged batch, so that
@@ -280,11 +308,33 @@ func (r *recovery) truncateTail(s *scanner, off int64, mark header, inLastSegmen
 			return err
 		}
 	}
-	r.positionWriter(s, off, false, mark.form == formMark)
 	if mark.form == formMark {
+		r.chain.sum = mark.prevSum // the last record may have been skipped
+		r.positionWriter(s, off, false, true)
 		return nil
 	}
-	return r.rewriteLastBatch(s, off)
+	return r.resumeAfterBatch(s, off, false)
+}
+
+// resumeAfterBatch makes the last batch durable, and positions the writer at its end.
+func (r *recovery) resumeAfterBatch(s *scanner, end int64, sealed bool) error {
+	if s.bad.first(r.synced, end).err != nil {
+		return r.sealUnchanged(s)
+	}
+	r.positionWriter(s, end, sealed, false)
+	return r.rewriteLastBatch(s, end)
+}
+
+// sealUnchanged makes the writer start a new segment, because the last records of this segment are
+// unreadable and must not be overwritten. It skips a segment number, because the checksum chain
+// cannot continue.
+func (r *recovery) sealUnchanged(s *scanner) error {
+	r.positionWriter(s, s.size, true, false)
+	r.w.prevEnd = Pos{Segment: s.id + 1}
+	if err := s.file.Sync(); err != nil {
+		return fmt.Errorf("log: sync segment %d: %w", s.id, err)
+	}
+	return nil
 }
 
 // rewriteLastBatch rewrites and syncs the batch that ends at the given offset. A batch that is not
@@ -296,7 +346,7 @@ func (r *recovery) rewriteLastBatch(s *scanner, end int64) error {
 	}
 	batch := make([]byte, min(end-r.synced, maxTornBytes))
 	start := end - int64(len(batch))
-	_, err := s.file.ReadAt(batch, start)
+	_, err := r.files.readAt(s.segment, batch, start)
 	if err == nil {
 		_, err = s.file.WriteAt(batch, start)
 	}

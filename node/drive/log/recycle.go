@@ -1,7 +1,9 @@
 package log
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -28,7 +30,7 @@ func (ss *segmentSet) sparePath(name string) string { return filepath.Join(ss.di
 // removed.
 func (ss *segmentSet) adoptSpare(name string, size int64) error {
 	_, err := ss.fs.Stat(ss.sparePath(strings.TrimPrefix(name, sparePrefix) + ".log"))
-	if alsoSegment := err == nil; !alsoSegment && len(ss.spares) < ss.maxSpares && size == ss.spareSize {
+	if errors.Is(err, fs.ErrNotExist) && len(ss.spares) < ss.maxSpares && size == ss.spareSize {
 		ss.spares = append(ss.spares, name)
 		return nil
 	}
@@ -54,7 +56,7 @@ func (ss *segmentSet) recycleOrDelete(s *segment) error {
 			return nil
 		}
 	}
-	if err := ss.fs.Remove(path); err != nil {
+	if err := ss.fs.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("log: remove segment %d: %w", s.id, err)
 	}
 	return nil

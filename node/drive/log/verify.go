@@ -10,7 +10,8 @@ import (
 )
 
 // Verify reads all durable records and checks them as Open would. If it finds corruption, it
-// returns an error that wraps ErrCorrupt. The log remains usable. Verify may skip records that are
+// returns an error that wraps ErrCorrupt. If a record cannot be read, the error wraps
+// vfs.ErrUnreadable instead. The log remains usable. Verify may skip records that are
 // appended or removed during the call.
 func (l *Log) Verify(ctx context.Context, pace vfs.Pacer) error {
 	if err := l.CheckFilesExist(); err != nil {
@@ -42,28 +43,39 @@ func (l *Log) CheckFilesExist() error {
 	return nil
 }
 
-func (ss *segmentSet) isFileDeleted(id uint64) bool {
-	gone := func() bool {
-		_, err := ss.fs.Stat(ss.path(id))
-		return errors.Is(err, fs.ErrNotExist)
+// CheckSegmentExists returns an error that wraps ErrNoSegment if the file of a segment was deleted
+// externally. No more records are then appended to that segment. It requires Config.AllowGaps.
+func (l *Log) CheckSegmentExists(id uint64) error {
+	if !l.files.isFileDeleted(id) {
+		return nil
 	}
-	if !gone() {
+	l.checkActive.Store(true)
+	return fmt.Errorf("%w: %s was deleted", ErrNoSegment, l.files.path(id))
+}
+
+func (ss *segmentSet) isFileMissing(id uint64) bool {
+	_, err := ss.fs.Stat(ss.path(id))
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+func (ss *segmentSet) isFileDeleted(id uint64) bool {
+	if !ss.isFileMissing(id) {
 		return false
 	}
 	ss.mu.Lock() // check again under the lock, because the log itself may have just removed the segment
 	defer ss.mu.Unlock()
-	return ss.byID[id] != nil && gone()
+	return ss.byID[id] != nil && ss.isFileMissing(id)
 }
 
 // verifySegment verifies the synced part of a segment and returns the updated checksum chain. A
 // sealed segment must have an end record.
 func (l *Log) verifySegment(ctx context.Context, info SegmentInfo, chain checksumChain, pace vfs.Pacer) (checksumChain, error) {
-	seg, err := l.files.acquire(info.ID)
+	s, done, err := l.openScanner(info.ID)
 	if err != nil {
 		return chain, err
 	}
-	defer l.files.release(seg)
-	s := &scanner{file: seg.file, seed: l.seed, id: info.ID, size: info.Bytes}
+	defer done()
+	s.size = info.Bytes
 	s.lookahead = vfs.Lookahead{File: s.file, End: s.size, Pace: pace}
 	for off := int64(0); off < info.Bytes; {
 		if ctx.Err() != nil {

@@ -140,6 +140,10 @@ func failEncodedBatch(batch []entry, encoded encodedBatch, err error) []entry {
 // none.
 func (l *Log) ensureActiveSegment() error {
 	w := &l.w
+	if l.checkActive.Swap(false) && w.seg != nil && l.files.isFileMissing(w.seg.id) {
+		w.sealed = true
+		l.files.update(w.seg, w.pos, true)
+	}
 	if w.seg != nil && !w.sealed {
 		return nil
 	}
@@ -154,7 +158,11 @@ func (l *Log) ensureActiveSegment() error {
 		l.prepareSegment(id, l.nextSegmentSize(w.size))
 	}
 	p := <-l.next
-	if ahead && vfs.IsFull(p.err) { // the background attempt ran out of space, but some may have been freed since
+	deleted := p.err == nil && l.files.isFileMissing(id)
+	if deleted {
+		p.file.Close()
+	}
+	if deleted || ahead && vfs.IsFull(p.err) { // space may have been freed since the background attempt
 		l.prepareSegment(id, l.nextSegmentSize(w.size))
 		p = <-l.next
 	}
@@ -193,7 +201,7 @@ func (l *Log) encodeBatch(batch []entry) encodedBatch {
 	w := &l.w
 	b := encodedBatch{end: w.pos, prevSum: w.prevSum}
 	n, stage, full := w.planBatch(batch)
-	stage += 2*(headerLen+headInfoLen) + pageBytes
+	stage += 2*(headerLen+headInfoLen) + headerLen + pageBytes
 	if cap(w.stage) < stage {
 		w.stage = make([]byte, 0, stage)
 	}
@@ -272,10 +280,10 @@ func (l *Log) encodeRecord(b *encodedBatch, h header, parts [][]byte) {
 	b.prevSum = h.sum
 }
 
-// padToPage appends zeros up to the next page boundary. Writing whole pages saves the kernel from
-// reading the old contents of a reused segment.
+// padToPage appends zeros up to the page boundary after the next header. Writing whole pages saves
+// the kernel from reading the old contents of the segment, which may include a bad sector.
 func (w *writer) padToPage(end int64) {
-	n := min((end+pageBytes-1)/pageBytes*pageBytes, w.size) - end
+	n := min((end+headerLen+pageBytes-1)/pageBytes*pageBytes, w.size) - end
 	if n <= 0 {
 		return
 	}
