@@ -33,6 +33,7 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 	s.Capacity, s.Metadata = p.capacity(), p.metadataStatus()
 	o.markStalledNodes(ctx, reports)
 	s.Slow = findSlowdowns(p.View, reports)
+	s.Notes = append(s.Notes, readErrorNotes(s.Drives)...)
 	s.Repair = o.repairStatus(p, reports)
 	s.Rebalance = p.rebalanceStatus(reports, s.Drives)
 	s.Scrub, s.Schemes = p.scrubStatus(reports), p.schemeStatus(reports)
@@ -178,7 +179,7 @@ func (cs *clusterState) driveStatuses(reports []nodeReport) []DriveStatus {
 			ID: d.ID.String(), Node: d.Node.String(), NodeName: cs.nodeName(d.Node), Zone: d.Zone, Path: d.Status.Path, State: cs.driveStateName(d), Removed: d.Removed,
 			Alive: d.Alive, Since: d.Since.UTC(), Out: d.Status.Out, Reason: d.Status.Reason, ReadOnly: d.Status.ReadOnly,
 			Total: d.Status.TotalBytes, Free: d.Status.FreeBytes, Shards: d.Status.Shards, Replicas: replicas[d.ID],
-			Standbys: standbys[d.ID], Metadata: d.Metadata, Rotational: d.Status.Rotational,
+			Standbys: standbys[d.ID], Metadata: d.Metadata, Rotational: d.Status.Rotational, ReadErrors: d.Status.ReadErrors,
 		}
 		if s.State == StateDraining && counted {
 			l := left[s.ID]

@@ -103,6 +103,8 @@ type DriveStatus struct {
 	// disk.
 	Metadata   bool `json:"metadata,omitempty"`
 	Rotational bool `json:"rotational,omitempty"`
+	// ReadErrors is the number of locations with recent failed reads; see node.Status.
+	ReadErrors int64 `json:"read_errors,omitempty"`
 	// ShardsLeft, BytesLeft and ReplicasLeft are the amounts that still have to move off a draining
 	// drive. They are omitted until they are known.
 	ShardsLeft   *int64 `json:"shards_left,omitempty"`

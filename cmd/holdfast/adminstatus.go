@@ -318,6 +318,10 @@ func driveTable(s *operations.Status, opts statusOptions) *table {
 	if typed {
 		head = append(head, "TYPE")
 	}
+	unreadable := slices.ContainsFunc(s.Drives, func(d operations.DriveStatus) bool { return d.ReadErrors > 0 })
+	if unreadable {
+		head = append(head, ">READ ERRORS")
+	}
 	if leaving {
 		head = append(head, ">LEFT")
 	}
@@ -340,6 +344,9 @@ func driveTable(s *operations.Status, opts statusOptions) *table {
 		row := []string{shortID(d.ID), orDash(d.NodeName), orDash(d.Path), formatState(d.State, d.Removed), formatDriveHealth(s.At, &d), size, used, shards, strconv.Itoa(d.Replicas)}
 		if typed {
 			row = append(row, formatDriveType(&d))
+		}
+		if unreadable {
+			row = append(row, formatCount(d.ReadErrors))
 		}
 		if leaving {
 			row = append(row, formatDrainRemaining(&d))

@@ -16,6 +16,7 @@ type Drive struct {
 	TotalBytes int64
 	FreeBytes  int64
 	Shards     int64
+	ReadErrors int64
 }
 
 // Group holds the state of a metadata group, as seen by the most up-to-date local replica.
@@ -91,6 +92,7 @@ func driveCollector(read func() []Drive) prometheus.Collector {
 		{"drive_free_bytes", "Free bytes on the drive's file system.", prometheus.GaugeValue},
 		{"drive_shards", "Shards on the drive.", prometheus.GaugeValue},
 		{"drive_metadata", "1 if the drive is a metadata drive, 0 if it is a data drive.", prometheus.GaugeValue},
+		{"drive_read_errors", "Distinct locations on the drive at which a read failed in the last 30 days.", prometheus.GaugeValue},
 	})
 	s.collect = func(emit func(int, float64, ...string)) {
 		for _, d := range read() {
@@ -100,6 +102,7 @@ func driveCollector(read func() []Drive) prometheus.Collector {
 			emit(3, float64(d.FreeBytes), d.ID, d.Path)
 			emit(4, float64(d.Shards), d.ID, d.Path)
 			emit(5, boolToFloat(d.Metadata), d.ID, d.Path)
+			emit(6, float64(d.ReadErrors), d.ID, d.Path)
 		}
 	}
 	return s
