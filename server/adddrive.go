@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"path/filepath"
 	"slices"
 
@@ -31,14 +32,38 @@ func (s *server) addDrive(ctx context.Context, path string) (id.Drive, error) {
 // formatted first. If the drive is already open, attachDrive simply returns it, so that the caller
 // can retry a failed registration.
 func (s *storage) attachDrive(ctx context.Context, path string) (*drive.Drive, error) {
-	s.attachMu.Lock()
-	defer s.attachMu.Unlock()
 	if !filepath.IsAbs(path) {
 		return nil, kind.New(kind.InvalidArgument, "%s is not an absolute path", path)
 	}
 	if !pathExists(path) && LooksLikePathList(path, false) {
 		return nil, kind.New(kind.InvalidArgument, "%s is not a directory; specify only one drive path", path)
 	}
+	config := s.driveConfig(path)
+	config.Create = true
+	return s.attach(ctx, config)
+}
+
+// lockPath serializes the attempts to open the drive at path. Each path has its own lock, because
+// opening a drive can take hours.
+func (s *storage) lockPath(ctx context.Context, path string) (unlock func(), err error) {
+	stored, _ := s.pathLocks.LoadOrStore(filepath.Clean(path), make(chan struct{}, 1))
+	lock := stored.(chan struct{})
+	select {
+	case lock <- struct{}{}:
+		return func() { <-lock }, nil
+	case <-ctx.Done():
+		return nil, fmt.Errorf("%s is still being opened: %w", path, ctx.Err())
+	}
+}
+
+// attach is like attachDrive, but formats an empty directory only if config.Create is set.
+func (s *storage) attach(ctx context.Context, config drive.Config) (*drive.Drive, error) {
+	path := filepath.Clean(config.Path)
+	unlock, err := s.lockPath(ctx, path)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
 	mark := rootKeyFingerprint(s.cfg.root)
 	found := inspectDrive(path, mark).markFailedIfUnwritable()
 	open := s.Find(found.drive)
@@ -54,8 +79,7 @@ func (s *storage) attachDrive(ctx context.Context, path string) (*drive.Drive, e
 	case open != nil:
 		return nil, kind.New(kind.InvalidArgument, "duplicate drive: %s has the same drive ID as %s", path, open.Status().Path)
 	}
-	config := s.driveConfig(path)
-	config.Create, config.Mark = found.empty, mark
+	config.Create, config.Mark = config.Create && found.empty, mark
 	d, err := s.openAndStartReplicas(ctx, config, id.Drive{})
 	if err != nil {
 		return nil, err
@@ -69,12 +93,14 @@ func (s *storage) attachDrive(ctx context.Context, path string) (*drive.Drive, e
 			s.cfg.Logger.Warn("cannot copy the encrypted root key to the new drive; will retry at the next start", "path", path, "error", err)
 		}
 	}
-	if s.cfg.OnDriveAdded != nil && !slices.Contains(s.cfg.driveDirs(), path) {
+	if s.cfg.OnDriveAdded != nil && !slices.Contains(s.cfg.driveDirs(), config.Path) {
+		s.addedMu.Lock()
+		defer s.addedMu.Unlock()
 		if err := s.cfg.OnDriveAdded(path); err != nil {
 			s.cfg.Logger.Warn("drive added, but its path could not be saved for the next start", "path", path, "error", err)
 		}
 	}
-	if d.IsRecoverable() || d.KV().CorruptionErr() != nil {
+	if d.Failed() != nil || d.KeptDamage() != nil || d.KV().CorruptionErr() != nil {
 		// Any earlier corruption report from this drive was ignored, because the drive was not yet
 		// in s.drives. Report the problem now.
 		s.opener.MarkSuspect(d.ID(), nil)

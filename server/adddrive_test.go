@@ -38,7 +38,7 @@ func openSingleDriveStorage(t *testing.T) (s *storage, served chan *drive.Drive)
 		}
 	})
 	served = make(chan *drive.Drive, 10)
-	s.startReopener(func(d *drive.Drive) { s.routes.Add(d); served <- d }, s.localDriveStatuses)
+	s.startReopener(func(d *drive.Drive) { s.routes.Add(d); served <- d }, s.localDriveStatuses, s.host.Status)
 	return s, served
 }
 

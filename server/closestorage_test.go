@@ -140,7 +140,7 @@ func TestDriveOperationsFailAfterClose(t *testing.T) {
 	if err := s.Release(d.ID()); !errors.Is(err, replica.ErrClosed) {
 		t.Errorf("Release: %v", err)
 	}
-	if _, err := s.Reopen(t.Context(), d); !errors.Is(err, replica.ErrClosed) {
+	if _, err := s.Reopen(t.Context(), d, nil); !errors.Is(err, replica.ErrClosed) {
 		t.Errorf("Reopen: %v", err)
 	}
 	if _, err := s.attachDrive(t.Context(), config.Path); !errors.Is(err, replica.ErrClosed) {

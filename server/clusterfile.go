@@ -49,7 +49,7 @@ func (s *storage) writeClusterFile() {
 	lines := []string{s.cluster.String()}
 	for _, path := range s.cfg.driveDirs() {
 		m := before.previousMount(path)
-		if m == "" {
+		if m == "" && !slices.Contains(s.latePaths, path) {
 			m = mountPoint(path)
 		}
 		if m != "" && !slices.Contains(lines, m) {

@@ -174,6 +174,8 @@ type Ready struct {
 // config extends Config with state that is determined during startup.
 type config struct {
 	Config
+	// hungDirs lists the data directories that did not respond at startup.
+	hungDirs []string
 	// keys manages the root key, from which all other keys are derived (see openKeyring). The root
 	// field holds the root key itself, and is zero until that key is known.
 	keys       *keyring.Keeper

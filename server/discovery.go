@@ -34,7 +34,7 @@ func (s *server) discoverCluster(ctx context.Context) (*discovery, error) {
 		return nil, err
 	}
 	s.cfg.keys.SetDirs(slices.Concat(p.open, p.format))
-	self, err := formation.LoadOrCreateNodeID(vfs.OS{}, s.cfg.driveDirs(), rand.Reader)
+	self, err := formation.LoadOrCreateNodeID(vfs.OS{}, s.cfg.responsiveDirs(), rand.Reader)
 	if err != nil {
 		return nil, err
 	}
@@ -69,7 +69,7 @@ func (s *server) discoverCluster(ctx context.Context) (*discovery, error) {
 		expect, had = 0, b.path
 		s.cfg.Logger.Warn("all drives of this previously initialized node are empty; mount the drives, or delete the cluster file to reinitialize the node", "cluster", b.cluster, "file", b.path)
 	}
-	files := formation.FileStore{FS: vfs.OS{}, Dirs: s.cfg.driveDirs()}
+	files := formation.FileStore{FS: vfs.OS{}, Dirs: s.cfg.responsiveDirs()}
 	b := &discovery{}
 	if b.former, err = formation.New(formation.Config{
 		Self: formation.Self{

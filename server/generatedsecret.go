@@ -21,7 +21,7 @@ func (c *config) loadOrGenerateSecret() (isNew bool, err error) {
 		return false, nil
 	}
 	c.secretIsGenerated = true
-	if c.Secret = keyring.LoadGeneratedSecret(vfs.OS{}, c.driveDirs()); !c.Secret.IsZero() {
+	if c.Secret = keyring.LoadGeneratedSecret(vfs.OS{}, c.responsiveDirs()); !c.Secret.IsZero() {
 		return false, nil
 	}
 	c.Secret, err = secret.Generate(rand.Reader)

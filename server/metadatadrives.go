@@ -32,7 +32,10 @@ func (c *Config) validateMetadataDirs() error {
 // dataDriveIDs returns the IDs of the open data drives. A new cluster is formed from these drives
 // only. Its replicas then move to the metadata drives, as they do in an existing cluster.
 func (s *storage) dataDriveIDs() (ids []id.Drive) {
-	for _, d := range s.drives {
+	s.mu.Lock()
+	drives := slices.Clone(s.drives)
+	s.mu.Unlock()
+	for _, d := range drives {
 		if !s.cfg.isMetadataDir(d.Status().Path) {
 			ids = append(ids, d.ID())
 		}

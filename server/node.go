@@ -38,10 +38,6 @@ func (s *server) openNode(ctx context.Context) error {
 	for _, d := range st.drives {
 		n.directory.AddLocal(d)
 	}
-	st.startReopener(func(d *drive.Drive) {
-		st.routes.Add(d)
-		n.directory.AddLocal(d)
-	}, n.driveStatuses)
 	if n.broadcaster, err = broadcast.New(broadcast.Config{
 		Dialer: n.pool, View: n.directory.View, InvalidateBucket: s.invalidateBucket, InvalidateData: s.onDataRebuilt, MarkSuspect: s.markDataSuspect, ActiveReads: s.filterInUse, BucketCacheTTL: object.BucketCacheAge,
 	}); err != nil {
@@ -50,6 +46,10 @@ func (s *server) openNode(ctx context.Context) error {
 	if err := n.serve(st.routes, st.host, entry.former.Register, n.broadcaster.Register, n.operators.Register, n.repairs.Register, n.backups.Register, s.diagnostics.Register); err != nil {
 		return errors.Join(err, st.close())
 	}
+	st.startReopener(func(d *drive.Drive) {
+		st.routes.Add(d)
+		n.directory.AddLocal(d)
+	}, n.driveStatuses, n.router.Status)
 	s.initialScheme = entry.scheme
 	s.discardFormationPlan = func() error { return entry.former.MarkJoined(entry.cluster) }
 	if err := s.initCore(&core{storage: st, drives: routes, placer: cluster.Placer{Directory: n.directory}}, n.router); err != nil {

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,23 +20,22 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// startReopener enables the automatic recovery of drives that are full or corrupt. The replicas
+// startReopener enables the automatic recovery of drives that are offline or damaged. The replicas
 // must already be running. The serve callback puts a drive into service. The driveStatuses callback
-// returns the status of all drives in the cluster.
-func (s *storage) startReopener(serve func(*drive.Drive), driveStatuses func() []node.Status) {
+// returns the status of all drives in the cluster, and groupStatus the status of all groups.
+func (s *storage) startReopener(serve func(*drive.Drive), driveStatuses func() []node.Status, groupStatus func(context.Context) replica.Status) {
 	s.serve = serve
 	dataDrives := func() []node.Status { // only they count toward the shards that a write needs
 		return slices.DeleteFunc(driveStatuses(), func(st node.Status) bool { return s.currentView().IsMetadata(st.ID) })
 	}
 	scheme := func() erasure.Scheme { return s.currentView().Scheme }
-	s.opener.Start(reopen.Config{Drives: s, Groups: s.host, DriveStatuses: dataDrives, Scheme: scheme, Serve: serve, Logger: s.cfg.Logger})
-	for _, path := range s.retryPaths {
-		s.opener.OpenInBackground(s.driveConfig(path), func(ctx context.Context) (*drive.Drive, error) {
-			d, err := s.attachDrive(ctx, path)
-			if err != nil {
-				s.unopened.set(path, err, retryAdvice(err))
-			}
-			return d, err
+	s.opener.Start(reopen.Config{
+		Drives: s, Groups: s.host, GroupStatus: groupStatus, DriveStatuses: dataDrives, Scheme: scheme, Serve: serve, Logger: s.cfg.Logger,
+		IsLost: func(d id.Drive) bool { return isDriveLost(s.currentView(), d) },
+	})
+	for _, path := range s.latePaths {
+		s.opener.OpenInBackground(s.driveConfig(path), func(ctx context.Context, suspect error) (*drive.Drive, error) {
+			return s.openLateDrive(ctx, path, suspect)
 		})
 	}
 }
@@ -55,12 +55,13 @@ func (s *storage) localDriveStatuses() (statuses []node.Status) {
 // withoutLostDrives filters out the drives that are permanently offline, so that the repair of a
 // corrupt drive does not wait for them.
 func withoutLostDrives(statuses []node.Status, view *cluster.View) []node.Status {
-	lost := map[id.Drive]bool{}
-	for i := range view.Drives {
-		d := &view.Drives[i]
-		lost[d.ID] = d.State == metapb.Drive_GONE || d.State == metapb.Drive_RETIRED
-	}
-	return slices.DeleteFunc(statuses, func(st node.Status) bool { return st.Out && lost[st.ID] })
+	return slices.DeleteFunc(statuses, func(st node.Status) bool { return st.Out && isDriveLost(view, st.ID) })
+}
+
+func isDriveLost(view *cluster.View, d id.Drive) bool {
+	return slices.ContainsFunc(view.Drives, func(v cluster.DriveView) bool {
+		return v.ID == d && (v.State == metapb.Drive_GONE || v.State == metapb.Drive_RETIRED)
+	})
 }
 
 // Release implements reopen.Drives.
@@ -70,11 +71,15 @@ func (s *storage) Release(d id.Drive) error {
 }
 
 // Reopen implements reopen.Drives.
-func (s *storage) Reopen(ctx context.Context, old *drive.Drive) (*drive.Drive, error) {
-	fresh, err := s.openAndStartReplicas(ctx, s.driveConfig(old.Status().Path), old.ID())
+func (s *storage) Reopen(ctx context.Context, old *drive.Drive, suspect error) (*drive.Drive, error) {
+	config := s.driveConfig(old.Status().Path)
+	config.Suspect = suspect
+	fresh, err := s.openAndStartReplicas(ctx, config, old.ID())
 	if err != nil {
+		s.unopened.set(config.Path, err, retryAdvice(err))
 		return nil, err
 	}
+	s.unopened.remove(config.Path)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	i := slices.Index(s.drives, old)
@@ -107,7 +112,7 @@ func (s *storage) openAndStartReplicas(ctx context.Context, config drive.Config,
 		err = kind.Wrap(kind.Full, err, "open %s", path)
 	}
 	if err != nil {
-		return nil, errors.Join(err, s.closeUnusedDrive(path, d))
+		return nil, errors.Join(cmp.Or(d.KeptDamage(), err), s.closeUnusedDrive(path, d))
 	}
 	return d, nil
 }

@@ -68,5 +68,5 @@ func TestReopenAfterFailedCloseOnFullDisk(t *testing.T) {
 	if err := errors.Join(s.Release(d.ID()), d.Close()); err != nil {
 		t.Fatal(err)
 	}
-	open("reopen", func() (*drive.Drive, error) { return s.Reopen(t.Context(), d) })
+	open("reopen", func() (*drive.Drive, error) { return s.Reopen(t.Context(), d, nil) })
 }

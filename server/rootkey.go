@@ -20,7 +20,7 @@ func openKeyring(cfg *config) (err error) {
 	if err != nil {
 		return err
 	}
-	keys := keyring.Config{Secret: cfg.Secret, SecretIsGenerated: cfg.secretIsGenerated, Dirs: cfg.driveDirs(), Logger: cfg.Logger}
+	keys := keyring.Config{Secret: cfg.Secret, SecretIsGenerated: cfg.secretIsGenerated, Dirs: cfg.responsiveDirs(), Logger: cfg.Logger}
 	if cfg.keys, err = keyring.Open(keys); err != nil {
 		if drive.IsDeviceError(err) && cfg.Network.Enabled() { // the operator probably replaced the wrong disk
 			err = fmt.Errorf("%w; replace the failing disk (the node's other drives are empty)", err)
@@ -28,7 +28,7 @@ func openKeyring(cfg *config) (err error) {
 		return err
 	}
 	cfg.newCluster = true
-	for _, path := range cfg.driveDirs() {
+	for _, path := range cfg.responsiveDirs() {
 		d, err := drive.ReadIdentity(vfs.OS{}, path)
 		if err != nil { // reported later, when the drives are inspected
 			continue

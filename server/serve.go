@@ -111,6 +111,7 @@ func Run(ctx context.Context, serverConfig Config, ready func(Ready) error) (err
 	} else {
 		go coalesceTimersWhenIdle(ctx, cfg.Logger)
 	}
+	cfg.findHungDirs()
 	if err := openKeyring(&cfg); err != nil {
 		return err
 	}
@@ -147,7 +148,7 @@ func Run(ctx context.Context, serverConfig Config, ready func(Ready) error) (err
 		return filterStartupError(ctx, err)
 	}
 	s.cancelStartup.Store(nil)
-	info.Drives, info.Scheme = len(s.core.storage.drives), s.directory.View().Scheme
+	info.Drives, info.Scheme = len(s.core.storage.routes.All()), s.directory.View().Scheme
 	info.Engine, info.Operator, info.Reviver, info.Lost, info.Permissions = s.engine.Load(), s.operator, s.reviver, lostObjects{s}, s.frontend.routePermissions()
 	facts := []any{"address", info.Address, "drives", info.Drives, "scheme", info.Scheme.String(), "version", cfg.Version}
 	if info.CA != "" {
@@ -442,7 +443,7 @@ func (s *server) startEngine(scheme erasure.Scheme) error {
 	s.growth.Store(growthRecorder)
 	jobs := append([]func(context.Context){imports.RunFetchWorkers, deliver}, s.auditShippingJobs(receivers)...)
 	if len(s.cfg.Data) > 0 {
-		jobs = append(jobs, operator.AutoFinishUpgrades, growthRecorder.Run, s.backups.Run, imports.Run, replication.Run, s.awaitMounts, s.core.storage.watchQuarantine, s.watchLostShards)
+		jobs = append(jobs, operator.AutoFinishUpgrades, growthRecorder.Run, s.backups.Run, imports.Run, replication.Run, s.registerLateDrives, s.core.storage.watchQuarantine, s.watchLostShards)
 	}
 	if !s.cfg.Bootstrap.IsZero() {
 		jobs = append(jobs, s.newBootstrap(engine, api, accessStore).Run)

@@ -39,7 +39,7 @@ func (s *server) openStandalone(st *storage) (err error) {
 	st.startReopener(func(d *drive.Drive) {
 		st.routes.Add(d)
 		s.directory.AddLocal(d)
-	}, st.localDriveStatuses)
+	}, st.localDriveStatuses, st.host.Status)
 	if err := s.initCore(&core{storage: st, drives: st.routes, placer: cluster.Placer{Directory: s.directory}}, st.host); err != nil {
 		return err
 	}

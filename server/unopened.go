@@ -3,13 +3,18 @@ package server
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
 	"sync"
+	"time"
 
 	"holdfast/cluster/operations"
+	"holdfast/cluster/reopen"
 	"holdfast/internal/kind"
+	"holdfast/internal/quantity"
+	"holdfast/node/drive"
 )
 
 // unopenedDrives records the most recent error for each data directory whose drive could not be
@@ -29,18 +34,33 @@ const (
 	adviceRetry = "The node retries automatically. If the error persists, raise the limit on open files or memory"
 	// adviceRestart is the advice for a drive that is not retried until the next start.
 	adviceRestart = "Restart the node to try again"
+	// adviceWait is the advice for a drive that is still being opened.
+	adviceWait = "The node attaches the drive automatically when it is ready"
+	// adviceEmpty is the advice for an empty directory.
+	adviceEmpty = "If the disk was replaced, restart the node to format it as a new drive. Otherwise, mount the disk or restore the directory"
+	// adviceKept is the advice for a drive whose damaged metadata could not be set aside.
+	adviceKept = "Do not erase the drive. It is rebuilt automatically once its groups are healthy on other drives; if they cannot be, run `holdfast admin revive`"
+	// adviceLastCopy replaces adviceKept if the server cannot open any drive.
+	adviceLastCopy = "Copy the objects with `holdfast rescue` first. To continue on these drives, append \".damaged\" to the name of each damaged directory, start the server and run `holdfast admin revive`"
 )
 
-// retryAdvice returns the advice to show for a drive that could not be opened because of err. It
-// returns "" if the node will not retry opening the drive.
+// retryAdvice returns the advice to show for a drive that could not be opened because of err.
 func retryAdvice(err error) string {
 	switch {
+	case errors.Is(err, drive.ErrIndispensable):
+		return adviceKept
+	case errors.Is(err, errDirEmpty):
+		return adviceEmpty
+	case errors.Is(err, errNotResponding):
+		return adviceWait
 	case kind.Is(err, kind.Full):
 		return adviceFreeSpace
 	case isRetryable(err):
 		return adviceRetry
+	case reopen.IsPermanent(err):
+		return adviceRestart
 	}
-	return ""
+	return adviceAutomatic
 }
 
 // set records why the drive at path is not open.
@@ -68,13 +88,25 @@ func (u *unopenedDrives) list() []operations.UnopenedDrive {
 	return slices.SortedFunc(maps.Values(u.all), func(a, b operations.UnopenedDrive) int { return cmp.Compare(a.Path, b.Path) })
 }
 
-// recordMissingDrive records why a drive that was missing at startup is still unavailable.
-func (s *storage) recordMissingDrive(d dirState) {
-	if d.empty {
-		s.unopened.set(d.path, errDirEmpty, "If the disk was replaced, restart the node to format it as a new drive. Otherwise, mount the disk or restore the directory")
-		return
+// progressLogInterval is the time between log messages about a drive that is rebuilding its index.
+const progressLogInterval = 30 * time.Second
+
+// newProgressReporter returns a drive.Config.OnProgress function that reports in the status and in
+// the log how far the drive at path has got.
+func (s *storage) newProgressReporter(path string) func(done, total int64) {
+	shown, logged := time.Now(), time.Now()
+	return func(done, total int64) {
+		if time.Since(shown) < time.Second {
+			return
+		}
+		shown = time.Now()
+		read := quantity.FormatBytes(done) + " of " + quantity.FormatBytes(total)
+		s.unopened.set(path, fmt.Errorf("it is rebuilding its shard index (%s read)", read), adviceWait)
+		if time.Since(logged) >= progressLogInterval {
+			logged = shown
+			s.cfg.Logger.Info("rebuilding the shard index of a drive", "path", path, "read", read)
+		}
 	}
-	s.unopened.set(d.path, d.err, adviceAutomatic)
 }
 
 var errDirEmpty = errors.New("its directory is empty")

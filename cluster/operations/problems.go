@@ -120,7 +120,7 @@ func formatReason(reason string) string {
 }
 
 // diskAdvice is the default advice for a failed drive.
-const diskAdvice = "Check the disk, then replace it or restart the node"
+const diskAdvice = "Check the disk. The node reopens the drive once the disk works; after a remount or replacement, restart the node"
 
 // listProblems returns human-readable descriptions of the cluster's problems and their remedies,
 // most severe first.
@@ -168,7 +168,7 @@ func (o *Operator) listProblems(cs *clusterState, reports []nodeReport, s *Statu
 			addProblem("node %s cannot reach %d drives that other nodes can. This is normal for a few seconds after their node restarts; otherwise check the network", cs.nodeName(reports[i].node.ID), n)
 		}
 		for _, c := range reports[i].Corrupt {
-			addProblem("metadata on drive %s:%s is corrupt and waiting to be rebuilt: %s. If this persists, bring missing drives back; if none is missing, check the disk and restart the node",
+			addProblem("metadata on drive %s:%s is corrupt and waiting to be rebuilt: %s. If this persists, bring missing drives back; if none is missing, copy the objects elsewhere, because this may be the only copy of the metadata",
 				cs.nodeName(reports[i].node.ID), c.Path, c.Reason)
 		}
 	}

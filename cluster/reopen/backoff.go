@@ -7,14 +7,14 @@ import (
 )
 
 const (
-	// minBackoff and maxBackoff limit the retry delay for a drive that keeps failing with transient
-	// errors. The maximum is short, because such errors do not indicate a faulty disk.
+	// minBackoff and maxBackoff limit the retry delay for a drive that keeps failing. The maximum is
+	// short, because the same fault can affect all drives, and the store is down in the meantime.
 	minBackoff, maxBackoff = time.Second, 30 * time.Second
 	// stablePeriod is how long a reopened drive must stay online before its backoff is reset.
 	stablePeriod = time.Minute
 )
 
-// recovery records the last time that a drive was reopened after a transient error.
+// recovery records the last time that a drive was reopened.
 type recovery struct {
 	at      time.Time
 	repeats int // result of repeatedFailures before that reopen

@@ -11,22 +11,22 @@ import (
 	"holdfast/node/drive"
 )
 
-func TestFirstOpenIsRetriedOnlyAfterTransientError(t *testing.T) {
+func TestFirstOpenIsRetriedUnlessErrorIsPermanent(t *testing.T) {
 	for _, row := range []struct {
 		err   error
 		retry bool
-	}{{syscall.EMFILE, true}, {syscall.EIO, false}, {errors.Join(drive.ErrLocked, syscall.EAGAIN), false}} {
+	}{{syscall.EMFILE, true}, {syscall.EIO, true}, {errors.Join(drive.ErrLocked, syscall.EAGAIN), false}} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newTestNode(t)
 			s.start()
 			tries := 0
-			s.opener.OpenInBackground(drive.Config{Path: t.TempDir()}, func(context.Context) (*drive.Drive, error) {
+			s.opener.OpenInBackground(drive.Config{Path: t.TempDir()}, func(context.Context, error) (*drive.Drive, error) {
 				tries++
 				return nil, row.err
 			})
 			time.Sleep(time.Minute)
 			s.opener.Stop()
-			if tries > 1 != row.retry || tries > 10 {
+			if tries > 1 != row.retry || tries > 20 {
 				t.Errorf("%v: %d attempts in a minute; want retries with backoff: %t", row.err, tries, row.retry)
 			}
 		})

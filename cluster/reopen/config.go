@@ -6,6 +6,7 @@ import (
 
 	"holdfast/erasure"
 	"holdfast/internal/id"
+	"holdfast/meta/replica"
 	"holdfast/node"
 	"holdfast/node/drive"
 )
@@ -18,8 +19,8 @@ type Drives interface {
 	// server is stopping.
 	Release(d id.Drive) error
 	// Reopen opens a drive again after it has been released and closed. It starts the drive's
-	// replicas and returns the new instance.
-	Reopen(ctx context.Context, old *drive.Drive) (*drive.Drive, error)
+	// replicas and returns the new instance. For suspect, see drive.Config.Suspect.
+	Reopen(ctx context.Context, old *drive.Drive, suspect error) (*drive.Drive, error)
 }
 
 // Groups provides access to the metadata groups. It is implemented by *replica.Host.
@@ -33,6 +34,10 @@ type Groups interface {
 type Config struct {
 	Drives Drives
 	Groups Groups
+	// GroupStatus returns the status of the groups and their replicas on all nodes that respond.
+	GroupStatus func(context.Context) replica.Status
+	// IsLost reports whether a drive has been marked as lost.
+	IsLost func(id.Drive) bool
 	// DriveStatuses returns the status of every drive in the cluster, as seen by this node. Lost
 	// drives are excluded.
 	DriveStatuses func() []node.Status

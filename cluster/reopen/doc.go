@@ -1,13 +1,12 @@
-// Package reopen returns drives to service while the server is running. It handles drives with
-// corrupt metadata (the database or the Raft log), and drives that were taken offline because their
-// file system was full. Package repair handles lost shards.
+// Package reopen returns drives to service while the server is running. Package repair handles lost
+// shards.
 //
-// Opening a drive repairs it: corrupt tables and logs are moved aside, the index is rebuilt from
-// the shards, and the metadata groups create new replicas. An Opener therefore takes the drive out
-// of service, closes it, reopens it and returns it to service, while the other drives keep serving.
-// It handles one drive at a time, and only when the cluster can tolerate the drive's absence (see
-// restore.go).
+// A drive that went offline, for any reason, is probed until its disk works and has free space. An
+// Opener then closes it, opens it again and returns it to service. This discards nothing.
 //
-// A drive whose file system was full is reopened as soon as package drive reports enough free
-// space.
+// A drive with damaged metadata (the database or the Raft log) is reopened in the same way, but one
+// at a time, and only when the cluster can tolerate its absence. While the drive opens,
+// Opener.CheckDispensable decides whether the damaged files may be set aside. If so, the index is
+// rebuilt from the shards, and the replicas from their groups. If not, the drive continues with the
+// intact part of its database or stays offline, and the Opener keeps trying.
 package reopen

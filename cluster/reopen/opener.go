@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"holdfast/internal/id"
-	"holdfast/internal/kind"
 	"holdfast/node/drive"
 )
 
@@ -21,7 +20,7 @@ type Opener struct {
 
 	ctx        context.Context // nil until Start
 	cancel     context.CancelFunc
-	reopenSlot chan struct{} // semaphore held while a drive is being reopened
+	reopenSlot chan struct{} // semaphore held while an online drive is being reopened
 	wg         sync.WaitGroup
 
 	mu        sync.Mutex
@@ -39,7 +38,7 @@ type recoveryTask struct {
 	done  chan struct{}
 	err   error // reason the repair failed; set before done is closed
 
-	cause      error                 // the corruption that was detected
+	cause      error                 // the error that suggests damage, if any
 	nextGroup  uint32                // next group to query
 	failures   int                   // consecutive failed reopens
 	rerun      bool                  // the drive was reported again during this run; guarded by Opener.mu
@@ -128,7 +127,7 @@ func (o *Opener) runTask(t *recoveryTask) {
 			o.cfg.Logger.Error("drive repair failed; check the drive and restart the server", "drive", t.drive, "error", t.err)
 		}
 		o.mu.Lock()
-		if again = t.rerun && !o.stopped; !again {
+		if again = t.rerun && t.err == nil && !o.stopped; !again {
 			delete(o.suspected, t.drive)
 		}
 		t.rerun, t.cause, t.failures = false, nil, 0
@@ -139,8 +138,8 @@ func (o *Opener) runTask(t *recoveryTask) {
 // VerifyAndRepair verifies the metadata on a drive and repairs any corruption. It returns nil if
 // the metadata is intact afterwards.
 func (o *Opener) VerifyAndRepair(ctx context.Context, d id.Drive) error {
-	found := verifyMetadata(ctx, o.cfg.Drives.Find(d)) // a scrub does not wait for a full drive
-	if !kind.Is(found, kind.Corrupt) {
+	found := verifyMetadata(ctx, o.cfg.Drives.Find(d)) // a scrub does not wait for an offline drive
+	if !drive.IsDamage(found) {
 		return found
 	}
 	t := o.ensureTask(d, found)
@@ -154,14 +153,11 @@ func (o *Opener) VerifyAndRepair(ctx context.Context, d id.Drive) error {
 	}
 }
 
-// verifyMetadata verifies the tables and the Raft log of a drive. It skips a drive that failed with
-// a recoverable error, because that drive will be reopened anyway.
+// verifyMetadata verifies the tables and the Raft log of a drive. It skips an offline drive, which
+// is verified when it is reopened.
 func verifyMetadata(ctx context.Context, d *drive.Drive) error {
-	if d == nil || d.IsRecoverable() {
+	if d == nil || d.Failed() != nil {
 		return nil
 	}
-	if err := d.VerifyTables(ctx); err != nil {
-		return err
-	}
-	return d.VerifyRaftLog(ctx)
+	return d.VerifyMetadata(ctx)
 }

@@ -17,6 +17,7 @@ import (
 	"holdfast/internal/kind"
 	"holdfast/internal/testsupport/slowtest"
 	"holdfast/internal/vfs"
+	"holdfast/meta/replica"
 	"holdfast/node"
 	"holdfast/node/drive"
 	"holdfast/node/drive/log"
@@ -37,6 +38,8 @@ type testNode struct {
 	removalFunc    func(uint32) error // overrides removalErr if set
 	onRemovalCheck func()             // called on each call to CheckRemovable
 	onReopen       func(*drive.Drive) // called at the end of each Reopen
+	groups         replica.Status
+	lost           bool // whether the drive is marked as lost
 	mu             sync.Mutex
 	current        *drive.Drive
 }
@@ -63,13 +66,15 @@ func newTestNodeWithFS(t *testing.T, fs vfs.FS) *testNode {
 }
 
 func (n *testNode) open(ctx context.Context, path string, create bool) (*drive.Drive, error) {
-	return drive.Open(ctx, drive.Config{Path: path, Cluster: id.Cluster{1}, Create: create, ReserveBytes: 1 << 20, FS: n.fs, OnReopenNeeded: n.opener.MarkSuspect})
+	return drive.Open(ctx, drive.Config{Path: path, Cluster: id.Cluster{1}, Create: create, ReserveBytes: 1 << 20, FS: n.fs, OnReopenNeeded: n.opener.MarkSuspect,
+		CheckDispensable: func(context.Context, drive.Damage) error { return nil }})
 }
 
 func (n *testNode) start() {
 	n.opener.Start(Config{
 		Scheme: func() erasure.Scheme { return erasure.Scheme{K: 1} },
 		Drives: n, Groups: n, DriveStatuses: func() []node.Status { return append(slices.Clone(n.others), n.current.Status()) },
+		GroupStatus: func(context.Context) replica.Status { return n.groups }, IsLost: func(id.Drive) bool { return n.lost },
 		Serve: func(d *drive.Drive) { n.served <- d }, Logger: slog.New(slog.DiscardHandler),
 	})
 }
@@ -85,7 +90,7 @@ func (n *testNode) Find(d id.Drive) *drive.Drive {
 
 func (n *testNode) Release(id.Drive) error { return nil }
 
-func (n *testNode) Reopen(ctx context.Context, old *drive.Drive) (*drive.Drive, error) {
+func (n *testNode) Reopen(ctx context.Context, old *drive.Drive, _ error) (*drive.Drive, error) {
 	if err := n.reopenErr(); err != nil {
 		return nil, err
 	}
@@ -135,10 +140,11 @@ func noSpace(c vfs.Call) vfs.Fault {
 // The scrub must neither wait for free space nor open the drive a second time.
 func TestScrubSkipsFullDrive(t *testing.T) {
 	t.Parallel()
-	s := newTestNode(t)
+	fs := vfs.NewFaulty(vfs.OS{}, nil)
+	s := newTestNodeWithFS(t, fs)
 	s.start()
 	old := s.current
-	s.opener.reopenSlot <- struct{}{} // keeps the drive offline
+	fs.SetFaults(noSpace) // keeps the drive offline
 	old.Fail(errFull())
 	scrubbed := make(chan error, 1)
 	go func() { scrubbed <- s.opener.VerifyAndRepair(t.Context(), old.ID()) }()
@@ -150,7 +156,7 @@ func TestScrubSkipsFullDrive(t *testing.T) {
 	case <-time.After(stepTimeout):
 		t.Error("the scrub is blocked waiting for free space")
 	}
-	<-s.opener.reopenSlot
+	fs.SetFaults(nil)
 	if d := s.waitServed(); d == old || d.Failed() != nil {
 		t.Errorf("the drive is still offline: %v", d.Failed())
 	}
@@ -305,11 +311,13 @@ func TestDriveFullAtStartupOpensLater(t *testing.T) {
 	if err := os.Mkdir(path, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	s.opener.OpenInBackground(drive.Config{Path: path}, func(ctx context.Context) (*drive.Drive, error) {
+	s.opener.OpenInBackground(drive.Config{Path: path}, func(ctx context.Context, _ error) (*drive.Drive, error) {
 		if tries++; tries < 3 {
 			return nil, errFull()
 		}
-		return s.open(ctx, path, true)
+		d, err := s.open(ctx, path, true)
+		s.served <- d
+		return d, err
 	})
 	d := s.waitServed()
 	if d.Status().Path != path || tries != 3 {

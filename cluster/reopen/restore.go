@@ -1,6 +1,7 @@
 package reopen
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"holdfast/internal/kind"
+	"holdfast/internal/vfs"
 	"holdfast/internal/wait"
 	"holdfast/meta"
 	"holdfast/meta/replica"
@@ -21,31 +23,40 @@ const (
 	// closed. The interval has jitter, so that two drives that block each other are not polled in
 	// lockstep.
 	readinessPollInterval = time.Second
-	// minReopenBackoff and maxReopenBackoff limit the delay after a failed reopen. The delay
-	// doubles each time, because the disk may be failing.
-	minReopenBackoff, maxReopenBackoff = 100 * time.Millisecond, 10 * time.Minute
-	// closeTimeout is the timeout for closing a drive, which includes flushing its database.
-	closeTimeout = time.Minute
+	// minReopenBackoff is the delay after the first failed reopen. It doubles up to maxBackoff.
+	minReopenBackoff = 100 * time.Millisecond
+	// maxUnverifiedReopens is how often a drive may fail again shortly after a reopen before its
+	// tables are verified first. That takes minutes on a large drive, which would prolong an outage.
+	maxUnverifiedReopens = 2
 	// maxSlotHoldTime limits how long one drive can block the reopening of the node's other drives.
 	// The limit is needed because a disk may hang forever. It is safe to reopen two drives
 	// concurrently, because checkSafeToClose runs just before each drive is closed.
 	maxSlotHoldTime = 2 * time.Minute
 )
 
-// restore returns a corrupt or full drive to service. It retries until it succeeds or encounters a
-// permanent error.
+// errAbandoned is the reason why a drive is not reopened after a forced quorum recovery. Its
+// replicas could form a second quorum with those of other abandoned drives.
+var errAbandoned = errors.New("the drive was declared lost and the cluster was revived; erase the drive before you use it again")
+
+// restore returns a damaged or offline drive to service. It retries until it succeeds or encounters
+// a permanent error.
 func (o *Opener) restore(ctx context.Context, t *recoveryTask) error {
 	old := o.cfg.Drives.Find(t.drive)
+	if old == nil {
+		return nil
+	}
 	if t.cause == nil {
-		t.cause = verifyMetadata(ctx, old)
+		if err := o.findDamage(ctx, t, old); err != nil || t.cause == nil && old.Failed() == nil {
+			return err
+		}
 	}
-	corrupt := kind.Is(t.cause, kind.Corrupt)
-	if old == nil || !corrupt && !old.IsRecoverable() {
-		return t.cause
-	}
-	if !corrupt && !old.IsOutOfSpace() { // a full drive waits for free space instead
+	defer t.waitReason.Store(nil)
+	if failure := old.Failed(); failure != nil && !old.IsOutOfSpace() { // a full drive waits for free space instead
 		repeats := o.repeatedFailures(t.drive)
 		defer o.recordRecovery(t.drive, repeats)
+		if drive.IsDamage(failure) || drive.SuggestsDamage(failure) && repeats >= maxUnverifiedReopens {
+			t.cause = cmp.Or(t.cause, failure)
+		}
 		if backoff := wait.Backoff(repeats, minBackoff, maxBackoff); backoff > 0 {
 			o.cfg.Logger.Warn("drive failed again shortly after reopening; backing off", "drive", t.drive, "for", backoff.Round(time.Millisecond).String())
 			if err := wait.Sleep(ctx, backoff); err != nil {
@@ -53,25 +64,47 @@ func (o *Opener) restore(ctx context.Context, t *recoveryTask) error {
 			}
 		}
 	}
-	defer t.waitReason.Store(nil)
 	for warned := (time.Time{}); ; {
 		pause, err := o.tryReopen(ctx, t, old)
 		if pause == 0 || ctx.Err() != nil {
 			return err
 		}
-		if corrupt {
+		online := old.Failed() == nil
+		if online || errors.Is(err, drive.ErrIndispensable) {
 			t.waitReason.Store(&err)
+		} else {
+			t.waitReason.Store(nil) // the drive's own status explains why it is offline
 		}
-		if corrupt && t.failures == 0 && time.Since(warned) > maxRepairWait {
-			// Stop if the metadata is intact now: either the corruption was a transient read error,
-			// or the corrupt file has been deleted.
-			if !warned.IsZero() && verifyMetadata(ctx, old) == nil && old.Failed() == nil {
-				return nil
+		if t.failures == 0 && time.Since(warned) > maxRepairWait {
+			switch {
+			case !online:
+				o.cfg.Logger.Warn("an offline drive is not usable yet; will retry", "drive", t.drive, "error", err)
+			case !warned.IsZero() && old.VerifyMetadata(ctx) == nil && old.Failed() == nil:
+				return nil // the damaged file has become readable or has been deleted
+			default:
+				o.cfg.Logger.Warn("drive metadata is corrupt; waiting until the drive can be taken offline for a rebuild", "drive", t.drive, "waiting", err)
 			}
 			warned = time.Now()
-			o.cfg.Logger.Warn("drive metadata is corrupt; waiting until the drive can be taken offline for a rebuild", "drive", t.drive, "waiting", err)
 		}
 		if err := wait.Sleep(ctx, pause); err != nil {
+			return err
+		}
+	}
+}
+
+// findDamage verifies an online drive, and sets t.cause if its metadata is damaged. It retries while
+// an outage of the disk prevents a verdict.
+func (o *Opener) findDamage(ctx context.Context, t *recoveryTask, d *drive.Drive) error {
+	for failures := 1; ; failures++ {
+		err := verifyMetadata(ctx, d)
+		if err == nil || drive.IsDamage(err) {
+			t.cause = err
+			return nil
+		}
+		if ctx.Err() == nil {
+			o.cfg.Logger.Warn("cannot verify the metadata on a drive; will retry", "drive", t.drive, "error", err)
+		}
+		if err := wait.Sleep(ctx, wait.Backoff(failures, minBackoff, maxBackoff)); err != nil {
 			return err
 		}
 	}
@@ -81,41 +114,59 @@ func (o *Opener) restore(ctx context.Context, t *recoveryTask) error {
 // retry after that delay, and err gives the reason. Other drives can be repaired during the delay.
 func (o *Opener) tryReopen(ctx context.Context, t *recoveryTask, old *drive.Drive) (retryAfter time.Duration, err error) {
 	poll := readinessPollInterval/2 + rand.N(readinessPollInterval)
-	if old.IsRecoverable() { // this also keeps reopens at least half a second apart
-		if err := old.WaitForSpace(ctx); drive.IsTemporary(err) {
-			return poll, err
+	if old.Failed() != nil {
+		if err := o.checkUsable(ctx, t, old); errors.Is(err, errAbandoned) {
+			return 0, err
 		} else if err != nil {
+			return poll, err
+		}
+	} else {
+		if reason := o.checkSafeToClose(ctx, t); reason != nil {
+			return poll, reason
+		}
+		release, err := o.acquireSlot(ctx)
+		if err != nil {
 			return 0, err
 		}
-	}
-	if reason := o.checkSafeToClose(ctx, t, old); reason != nil {
-		return poll, reason
-	}
-	release, err := o.acquireSlot(ctx)
-	if err != nil {
-		return 0, err
-	}
-	defer release()
-	if t.failures == 0 { // after a failed attempt the drive is already closed
-		// confirm the corruption before discarding replicas
-		if err := verifyMetadata(ctx, old); !kind.Is(err, kind.Corrupt) && !old.IsRecoverable() {
-			return 0, err
+		defer release()
+		// Check again, because acquiring the slot can take a while.
+		if reason := cmp.Or(old.Failed(), o.checkSafeToClose(ctx, t)); reason != nil {
+			return poll, reason
 		}
-	}
-	if reason := o.checkSafeToClose(ctx, t, old); reason != nil { // check again, because the verification can take a while
-		return poll, reason
 	}
 	switch err = o.reopen(ctx, old, t.cause); {
-	case err == nil, ctx.Err() != nil, isPermanent(err):
+	case err == nil, ctx.Err() != nil, IsPermanent(err):
 		return 0, err
 	case kind.Is(err, kind.Full) && old.IsOutOfSpace(): // the next attempt waits for free space
 		t.failures = 1
 		return minReopenBackoff, err
+	case drive.SuggestsDamage(err) && !errors.Is(err, drive.ErrStillOpen):
+		t.cause = err
 	}
 	t.failures++
-	retryAfter = wait.Backoff(t.failures, minReopenBackoff, maxReopenBackoff)
+	retryAfter = wait.Backoff(t.failures, minReopenBackoff, maxBackoff)
 	o.cfg.Logger.Error("cannot reopen a drive; will retry", "drive", t.drive, "in", retryAfter.Round(time.Millisecond).String(), "error", err)
 	return retryAfter, err
+}
+
+// checkUsable waits until an offline drive has free space, and returns nil if it can be reopened.
+// The drive stays open until then, because closing it writes to the disk.
+func (o *Opener) checkUsable(ctx context.Context, t *recoveryTask, old *drive.Drive) error {
+	// Only a drive that ran out of space needs its whole reserve. Any other drive may have been
+	// serving reads and deletions with less.
+	if old.IsOutOfSpace() {
+		if err := old.WaitForSpace(ctx); err != nil {
+			return err
+		}
+	} else if err := old.Probe(); err != nil && !vfs.IsFull(err) {
+		return err
+	}
+	if !drive.IsDamage(t.cause) && o.cfg.IsLost(t.drive) {
+		if status := o.groupStatus(ctx); status.WasForced() {
+			return errAbandoned
+		}
+	}
+	return nil
 }
 
 // acquireSlot blocks until no other drive on this node is being reopened. The slot is freed when
@@ -131,18 +182,15 @@ func (o *Opener) acquireSlot(ctx context.Context) (release func(), err error) {
 	}
 }
 
-// isPermanent reports whether err, returned from opening a drive, cannot be fixed by retrying.
-func isPermanent(err error) bool {
+// IsPermanent reports whether err, returned from opening a drive, cannot be fixed by retrying.
+func IsPermanent(err error) bool {
 	reasons := []error{replica.ErrClosed, drive.ErrLocked, drive.ErrNotFormatted, drive.ErrWrongCluster, drive.ErrFormat}
 	return slices.ContainsFunc(reasons, func(reason error) bool { return errors.Is(err, reason) })
 }
 
-// checkSafeToClose returns nil if the cluster can tolerate closing the drive now, and otherwise the
-// reason why not. A failed drive is always safe to close, because it serves no requests.
-func (o *Opener) checkSafeToClose(ctx context.Context, t *recoveryTask, old *drive.Drive) error {
-	if old.Failed() != nil {
-		return nil
-	}
+// checkSafeToClose returns nil if the cluster stays available while an online drive is closed, and
+// otherwise the reason why not. It does not permit discarding anything; see CheckDispensable.
+func (o *Opener) checkSafeToClose(ctx context.Context, t *recoveryTask) error {
 	scheme := o.cfg.Scheme()
 	if scheme.K == 0 {
 		return errors.New("the cluster's erasure coding scheme is not known yet")
@@ -177,62 +225,44 @@ func (o *Opener) checkSafeToClose(ctx context.Context, t *recoveryTask, old *dri
 
 // reopen takes a drive out of service, closes it, opens it again and returns it to service. On
 // failure the drive stays offline, and its status reports the reason.
-func (o *Opener) reopen(ctx context.Context, old *drive.Drive, cause error) error {
-	d, path, begin, log := old.ID(), old.Status().Path, time.Now(), o.cfg.Logger
-	corrupt := kind.Is(cause, kind.Corrupt)
-	transient := !corrupt && !old.IsOutOfSpace()
-	if transient {
-		log.Info("reopening a drive after a transient error", "drive", d, "path", path)
-	} else if !corrupt {
-		log.Info("reopening a drive whose file system has free space again", "drive", d, "path", path)
-	} else {
-		log.Warn("metadata on a drive is corrupt; rebuilding it", "drive", d, "path", path, "damage", cause)
-	}
-	if err := o.cfg.Drives.Release(d); errors.Is(err, replica.ErrClosed) {
-		return err
-	} else if err != nil {
-		log.Warn("replicas did not stop cleanly before reopening the drive", "drive", d, "error", err)
-	}
-	fresh, err := o.closeAndOpen(ctx, old)
-	if ctx.Err() != nil {
-		return ctx.Err() // the server is stopping
+func (o *Opener) reopen(ctx context.Context, old *drive.Drive, suspect error) error {
+	begin, log := time.Now(), o.cfg.Logger.With("drive", old.ID(), "path", old.Status().Path)
+	log.Info("reopening a drive", "cause", cmp.Or(suspect, old.Failed()))
+	fresh, err := o.closeAndOpen(ctx, old, suspect)
+	if ctx.Err() != nil || errors.Is(err, replica.ErrClosed) { // the server is stopping
+		return cmp.Or(ctx.Err(), err)
 	}
 	if err != nil {
-		old.Fail(fmt.Errorf("metadata is corrupt and the drive could not be reopened: %w", err))
+		old.Fail(fmt.Errorf("the drive could not be reopened: %w", err))
 		o.cfg.Serve(old) // the failed drive rejects all requests with this error
 		return err
 	}
 	o.cfg.Serve(fresh)
-	took := time.Since(begin).Round(time.Millisecond).String()
-	if transient {
-		log.Info("a drive is online again after a transient error", "drive", d, "path", path, "took", took)
-		return nil
+	switch log = log.With("took", time.Since(begin).Round(time.Millisecond).String()); {
+	case fresh.KeptDamage() != nil:
+		log.Warn("a drive is online again with damaged metadata", "error", fresh.KeptDamage())
+		o.MarkSuspect(fresh.ID(), nil)
+	case fresh.WasRepaired() || drive.IsDamage(suspect):
+		o.repaired.Add(1)
+		log.Info("repaired drive is back online; rebuilding its metadata replicas")
+	case old.IsOutOfSpace():
+		log.Info("a drive is back online after running out of disk space")
+	default:
+		log.Info("a drive is online again after a transient error")
 	}
-	if !corrupt {
-		log.Info("a drive is back online after running out of disk space", "drive", d, "path", path, "took", took)
-		return nil
-	}
-	o.repaired.Add(1)
-	log.Info("repaired drive is back online; rebuilding its metadata replicas", "drive", d, "path", path, "took", took)
 	return nil
 }
 
-// closeAndOpen closes a drive and opens it again.
-func (o *Opener) closeAndOpen(ctx context.Context, old *drive.Drive) (*drive.Drive, error) {
-	closed := make(chan error, 1)
-	go func() { closed <- old.Close() }()
-	select {
-	case err := <-closed:
-		if errors.Is(err, drive.ErrStillOpen) {
-			return nil, err
-		}
-		if err != nil {
-			o.cfg.Logger.Warn("a drive did not close cleanly before it was reopened", "drive", old.ID(), "error", err)
-		}
-	case <-time.After(closeTimeout):
-		return nil, fmt.Errorf("drive did not close within %s", closeTimeout)
-	case <-ctx.Done():
-		return nil, ctx.Err()
+// closeAndOpen stops the replicas of a drive, closes it and opens it again.
+func (o *Opener) closeAndOpen(ctx context.Context, old *drive.Drive, suspect error) (*drive.Drive, error) {
+	released := o.cfg.Drives.Release(old.ID())
+	if errors.Is(released, replica.ErrClosed) || errors.Is(released, replica.ErrDriveBusy) {
+		return nil, released
 	}
-	return o.cfg.Drives.Reopen(ctx, old)
+	if err := errors.Join(released, old.Close()); errors.Is(err, drive.ErrStillOpen) {
+		return nil, err
+	} else if err != nil && old.Failed() == nil {
+		o.cfg.Logger.Warn("a drive did not close cleanly before it was reopened", "drive", old.ID(), "error", err)
+	}
+	return o.cfg.Drives.Reopen(ctx, old, suspect)
 }

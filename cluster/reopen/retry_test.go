@@ -58,7 +58,7 @@ func TestFailedReopenIsRetried(t *testing.T) {
 		"no space":                 {errFull(), false, 3},
 		"no space, already failed": {errFull(), true, 3},
 		"too many files are open":  {syscall.EMFILE, false, 3},
-		"locked":                   {drive.ErrLocked, false, 1},
+		"locked":                   {drive.ErrLocked, true, 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s, d := newCorruptNode(t, vfs.OS{})
@@ -71,8 +71,9 @@ func TestFailedReopenIsRetried(t *testing.T) {
 			}
 			if c.out {
 				s.current.Fail(errors.New("a read detected corruption"))
+			} else {
+				s.opener.MarkSuspect(d, nil)
 			}
-			s.opener.MarkSuspect(d, nil)
 			time.Sleep(time.Minute)
 			s.opener.Stop()
 			if err := s.Find(d).Failed(); tries != c.tries || (err == nil) != (c.tries == 3) {
@@ -103,7 +104,7 @@ func TestDriveWaitsOnlyForMissingDrives(t *testing.T) {
 		} {
 			s.others = c.others
 			s.opener.cfg.Scheme = func() erasure.Scheme { return erasure.Scheme{K: c.k, M: c.m} }
-			if why := s.opener.checkSafeToClose(t.Context(), &recoveryTask{drive: s.current.ID()}, s.current); (why != nil) != c.waits {
+			if why := s.opener.checkSafeToClose(t.Context(), &recoveryTask{drive: s.current.ID()}); (why != nil) != c.waits {
 				t.Errorf("%s: waits %v, want %v: %v", name, why != nil, c.waits, why)
 			}
 		}
@@ -242,12 +243,12 @@ func TestSlowClosingDriveRecovers(t *testing.T) {
 			synctest.Wait()
 			old.Fail(out)
 			s.opener.MarkSuspect(d, nil)
-			time.Sleep(3 * closeTimeout / 2)
+			time.Sleep(3 * time.Minute / 2)
 			if s.Find(d).Failed() == nil {
 				t.Error("the drive does not report a failure")
 			}
 			close(slow)
-			time.Sleep(3 * closeTimeout)
+			time.Sleep(3 * time.Minute)
 			s.opener.Stop()
 			if now := s.Find(d); now == old || now.Failed() != nil {
 				t.Errorf("failure %v: the drive was not reopened: %v", out, now.Failed())

@@ -2,38 +2,40 @@ package reopen
 
 import (
 	"context"
+	"time"
 
 	"holdfast/internal/kind"
 	"holdfast/internal/wait"
 	"holdfast/node/drive"
 )
 
-// OpenInBackground opens a drive that failed to open at startup, either because the drive was full
-// or because of a transient error. It returns immediately. A goroutine waits for free space,
-// retries after transient errors, and then puts the drive into service.
-func (o *Opener) OpenInBackground(cfg drive.Config, open func(context.Context) (*drive.Drive, error)) {
+// maxStartupBackoff is the maximum delay between attempts to open a drive that is not damaged. It
+// is short, because such an attempt is cheap, and the disk may be mounted at any moment.
+const maxStartupBackoff = 5 * time.Second
+
+// OpenInBackground opens a drive that was not available at startup. It returns immediately. A
+// goroutine calls open, which puts the drive into service, until it succeeds or fails permanently.
+// For the suspect argument, see drive.Config.Suspect.
+func (o *Opener) OpenInBackground(cfg drive.Config, open func(ctx context.Context, suspect error) (*drive.Drive, error)) {
 	o.wg.Go(func() {
-		for failures := 0; ; {
-			var d *drive.Drive
-			err := drive.WaitForSpace(o.ctx, cfg)
-			if err == nil {
-				d, err = open(o.ctx)
-			}
+		var suspect error
+		for failures := 1; o.ctx.Err() == nil; failures++ {
+			d, err := open(o.ctx, suspect)
+			limit := maxStartupBackoff
 			switch {
 			case err == nil:
-				o.cfg.Serve(d)
-				o.cfg.Logger.Info("drive that failed at startup is now online", "drive", d.ID(), "path", cfg.Path)
-			case kind.Is(err, kind.Full):
-				continue
-			case drive.IsTemporary(err):
-				failures++
-				if wait.Sleep(o.ctx, wait.Backoff(failures, minBackoff, maxBackoff)) == nil {
-					continue
-				}
-			case o.ctx.Err() == nil:
+				o.cfg.Logger.Info("a drive that was missing at startup is now in service", "drive", d.ID(), "path", cfg.Path)
+				return
+			case o.ctx.Err() != nil:
+			case IsPermanent(err):
 				o.cfg.Logger.Error("cannot open a drive; check the drive, then restart the server", "path", cfg.Path, "error", err)
+				return
+			case kind.Is(err, kind.Full) && drive.WaitForSpace(o.ctx, cfg) == nil:
+				continue
+			case drive.SuggestsDamage(err):
+				suspect, limit = err, maxBackoff
 			}
-			return
+			_ = wait.Sleep(o.ctx, wait.Backoff(failures, minBackoff, limit)) // the loop checks the context
 		}
 	})
 }

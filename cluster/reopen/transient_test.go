@@ -6,23 +6,46 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"holdfast/internal/vfs"
+	"holdfast/meta/replica"
 )
 
-func TestDriveIsReopenedOnlyAfterTransientError(t *testing.T) {
-	for cause, want := range map[error]bool{
-		fmt.Errorf("open: %w", syscall.EMFILE):         true,
-		fmt.Errorf("mmap: %w", syscall.ENOMEM):         true,
-		fmt.Errorf("open: %s", syscall.ENFILE.Error()): true, // Badger and Raft preserve only the error text
-		fmt.Errorf("write: %w", syscall.EIO):           false,
-	} {
+func TestOfflineDriveIsReopenedOnceDiskWorks(t *testing.T) {
+	for _, errno := range []syscall.Errno{syscall.EMFILE, syscall.ENOMEM, syscall.EIO} {
+		synctest.Test(t, func(t *testing.T) {
+			fs := vfs.NewFaulty(vfs.OS{}, nil)
+			s := newTestNodeWithFS(t, fs)
+			s.start()
+			fs.SetFaults(func(c vfs.Call) (f vfs.Fault) {
+				if c.Op == vfs.OpSync {
+					f.Err = errno
+				}
+				return f
+			})
+			s.current.Fail(fmt.Errorf("sync: %w", errno))
+			time.Sleep(20 * time.Second)
+			if pending := s.opener.PendingRepairs(); len(s.served) > 0 || len(pending) > 0 {
+				t.Errorf("%v: %d reopens during the outage; reported as corrupt: %v", errno, len(s.served), pending)
+			}
+			fs.SetFaults(nil)
+			if d := s.waitServed(); d.Failed() != nil || d.WasRepaired() {
+				t.Errorf("%v: failure: %v, metadata set aside: %t", errno, d.Failed(), d.WasRepaired())
+			}
+		})
+	}
+}
+
+// The replicas that a forced quorum recovery has abandoned could elect a second leader.
+func TestLostDriveStaysOfflineAfterRevive(t *testing.T) {
+	for term, want := range map[uint64]int{5: 1, 1<<20 + 5: 0} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newTestNode(t)
+			s.lost, s.groups.Groups = true, []replica.GroupStatus{{Replicas: []replica.ReplicaStatus{{Term: term}}}}
 			s.start()
-			d := s.current.ID()
-			s.current.Fail(cause)
-			time.Sleep(10 * time.Second)
-			if got := s.Find(d).Failed() == nil; got != want {
-				t.Errorf("%v: reopened: %t, want %t", cause, got, want)
+			s.current.Fail(syscall.EIO)
+			if time.Sleep(10 * time.Second); len(s.served) != want {
+				t.Errorf("term %d: reopened %d times, want %d", term, len(s.served), want)
 			}
 		})
 	}

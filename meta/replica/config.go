@@ -29,7 +29,7 @@ type DriveHandle struct {
 	SaveSummary func(summary []byte)
 	ResumeLog   func(accept func(summary []byte) error) Log
 	// ResetLog moves a corrupt raft log aside, so that OpenLog creates an empty log. If ResetLog is
-	// nil, a drive with a corrupt log runs no replicas.
+	// nil or fails, a drive with a corrupt log runs no replicas.
 	ResetLog func() error
 	// Fail takes the whole drive offline after an error in its log or KV.
 	Fail func(error)
@@ -38,6 +38,8 @@ type DriveHandle struct {
 	// IsFull, if set, reports whether the drive has only its reserved space left. It is called
 	// about once per second.
 	IsFull func() bool
+	// IsVerified, if set, reports whether the whole KV has been read and found intact.
+	IsVerified func() bool
 	// CatchUpLogBytes is the size to which the log may grow to retain the entries that a member
 	// needs after its snapshot. The limit rises above this value as the snapshot is copied (see
 	// loop.logSizeLimit). If the log exceeds the limit, the snapshot becomes useless and a new

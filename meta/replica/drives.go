@@ -6,13 +6,61 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"holdfast/internal/id"
+	"holdfast/internal/wait"
 )
 
 // resignTicks is the maximum time that the removal of a drive waits for the leaders on that drive
 // to transfer leadership. A transfer takes one message and one election.
 const resignTicks = 5
+
+// ErrDriveBusy means that another goroutine is adding or removing the drive, and may still use it.
+var ErrDriveBusy = errors.New("replica: drive is being added or removed")
+
+// slowReplayGrace is how long Open waits for the remaining logs after the last successful replay.
+const slowReplayGrace = 10 * time.Second
+
+// openDrives replays the logs of the configured drives concurrently. Except at the first start, it
+// does not wait for slow drives. Once the host is running, the caller must call startSlow, which
+// starts each of them in the background when its replay ends.
+func (h *Host) openDrives() (opened []*openedDrive, startSlow func()) {
+	all, grace := make([]*openedDrive, len(h.cfg.Drives)), slowReplayGrace
+	if h.cfg.Bootstrap != nil {
+		grace = 0
+	}
+	slow := wait.ExceptStragglers(len(all), grace, func(i int) bool {
+		d := h.cfg.Drives[i]
+		o, err := openDrive(h, d)
+		if all[i] = o; err != nil {
+			h.cfg.Logger.Error("cannot start the metadata replicas of a drive", "drive", d.ID, "error", err)
+			h.driveErrors.Store(d.ID, err)
+			if d.Fail != nil {
+				d.Fail(err)
+			}
+		}
+		return err == nil
+	})
+	for i, d := range h.cfg.Drives {
+		h.drives = append(h.drives, d.ID)
+		if slow[i] == nil && all[i] != nil {
+			opened = append(opened, all[i])
+		}
+	}
+	return opened, func() {
+		for i, replayed := range slow {
+			h.cfg.Logger.Warn("a drive is still replaying its raft log; starting without its replicas", "drive", h.cfg.Drives[i].ID)
+			done, _ := h.beginDriveChange(h.cfg.Drives[i].ID, true) // cannot fail before Open returns
+			go func() {
+				defer done()
+				if <-replayed; all[i] != nil {
+					_ = h.startDrive(all[i]) // fails only if the host is stopping
+				}
+			}()
+		}
+	}
+}
 
 // AddDrive replays the log of a drive and starts its replicas. An empty drive has no replicas until
 // some are moved to it. The drive must not already belong to the host. To add a failed drive again,
@@ -33,13 +81,21 @@ func (h *Host) AddDrive(ctx context.Context, d DriveHandle) error {
 	if err != nil {
 		return err
 	}
+	return h.startDrive(o)
+}
+
+// startDrive starts the replicas of a drive on a running host.
+func (h *Host) startDrive(o *openedDrive) error {
+	d := o.l.drive
 	o.restoreReplicas()
 	h.mu.Lock()
 	if h.stopping {
 		h.mu.Unlock()
 		return errors.Join(ErrClosed, o.l.log.Close())
 	}
-	h.drives = append(h.drives, d.ID)
+	if !slices.Contains(h.drives, d.ID) {
+		h.drives = append(h.drives, d.ID)
+	}
 	h.updateLoops(func(m map[id.Drive]*loop) { m[d.ID] = o.l })
 	h.mu.Unlock()
 	o.l.start()
@@ -55,7 +111,7 @@ func (h *Host) beginDriveChange(drive id.Drive, removing bool) (done func(), err
 	case h.stopping:
 		return nil, ErrClosed
 	case h.changing[drive] != nil:
-		return nil, fmt.Errorf("replica: drive %s is being added or removed", drive)
+		return nil, fmt.Errorf("%w: %s", ErrDriveBusy, drive)
 	case known && !removing:
 		return nil, fmt.Errorf("replica: add drive %s: already added", drive)
 	case !known && removing:

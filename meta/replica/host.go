@@ -2,7 +2,6 @@ package replica
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -71,7 +70,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	}
 	h.ctx, h.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	h.transport = router{h}
-	drives := h.openDrives()
+	drives, startSlow := h.openDrives()
 	if b := cfg.Bootstrap; b != nil {
 		if err := b.writeRecords(drives); err != nil {
 			for _, o := range drives {
@@ -89,32 +88,10 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	for _, l := range loops {
 		l.start()
 	}
+	startSlow()
 	h.shutdownWG.Go(h.runTicker)
 	go h.runPrescanner()
 	return h, nil
-}
-
-// openDrives replays the logs of all drives concurrently.
-func (h *Host) openDrives() []*openedDrive {
-	all := make([]*openedDrive, len(h.cfg.Drives))
-	var wg sync.WaitGroup
-	for i, d := range h.cfg.Drives {
-		h.drives = append(h.drives, d.ID)
-		wg.Go(func() {
-			o, err := openDrive(h, d)
-			if err == nil {
-				all[i] = o
-				return
-			}
-			h.cfg.Logger.Error("cannot start the metadata replicas of a drive", "drive", d.ID, "error", err)
-			h.driveErrors.Store(d.ID, err)
-			if d.Fail != nil {
-				d.Fail(err)
-			}
-		})
-	}
-	wg.Wait()
-	return slices.DeleteFunc(all, func(o *openedDrive) bool { return o == nil })
 }
 
 // runTicker sends ticks to all loops until the host is closed.

@@ -8,6 +8,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"holdfast/internal/vfs"
 	"holdfast/node/drive/log"
 )
 
@@ -122,13 +123,13 @@ func (l *loop) markReplicaLost(group uint32, raftID uint64, err error) {
 // lost, because their earlier votes are no longer known.
 func (l *loop) replaceLog(rec *recovery, cause error) (Log, error) {
 	d := l.drive
-	if d.ResetLog == nil || !errors.Is(cause, log.ErrCorrupt) {
+	if d.ResetLog == nil || !errors.Is(cause, log.ErrCorrupt) && !errors.Is(cause, vfs.ErrUnreadable) {
 		return nil, fmt.Errorf("replica: drive %s: open raft log: %w", d.ID, cause)
 	}
-	l.cfg.Logger.Error("the raft log is corrupt; rebuilding its metadata replicas", "drive", d.ID, "error", cause)
 	if err := d.ResetLog(); err != nil {
 		return nil, fmt.Errorf("replica: drive %s: reset raft log: %w", d.ID, err)
 	}
+	l.cfg.Logger.Error("the raft log is corrupt; rebuilding its metadata replicas", "drive", d.ID, "error", cause)
 	for group, g := range rec.groups {
 		if kv := rec.kvStates[group]; kv == nil || kv.raftID < g.raftID {
 			l.markReplicaLost(group, g.raftID, cause)

@@ -149,6 +149,7 @@ type DriveStatus struct {
 	Drive    id.Drive
 	Out      string // the reason the drive runs no replicas, or "" if it is online
 	LogBytes int64
+	Verified bool `json:",omitempty"` // see DriveHandle.IsVerified
 }
 
 // Status describes all groups and the local drives.
@@ -199,6 +200,7 @@ func (h *Host) driveStatus(ctx context.Context, drive id.Drive) (status DriveSta
 		status.Out = "the drive's metadata replicas are not responding"
 		return status, nil
 	}
+	status.Verified = l.drive.IsVerified != nil && l.drive.IsVerified()
 	for _, seg := range l.log.Segments() {
 		status.LogBytes += seg.Bytes
 	}

@@ -96,8 +96,8 @@ func TestDatabaseSurvivesFailedManifestUpdate(t *testing.T) {
 				d.db.Badger().Opts().Logger.Errorf("error flushing memtable to disk: %v, retrying",
 					&fs.PathError{Op: "sync", Path: path, Err: syscall.EDQUOT})
 			}
-			if d.IsRecoverable() != tc.failed {
-				t.Errorf("the drive waits to be reopened: %t, want %t", d.IsRecoverable(), tc.failed)
+			if IsTemporary(d.Failed()) != tc.failed {
+				t.Errorf("the drive waits to be reopened: %t, want %t", IsTemporary(d.Failed()), tc.failed)
 			}
 			closeDrive(t, d) // writes table 2, as the retry would
 			after, err := os.ReadFile(path)

@@ -1,12 +1,13 @@
 package drive
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"os"
 	"time"
 
 	"holdfast/internal/kind"
-	"holdfast/node/drive/kv"
 )
 
 // offlineCloseTimeout is how long Close waits for an offline drive. Badger retries a flush to a
@@ -14,9 +15,12 @@ import (
 // unflushed data is not needed.
 const offlineCloseTimeout = 2 * time.Second
 
+// closeTimeout is how long Close waits for any drive, because a hung disk never reports an error.
+const closeTimeout = time.Minute
+
 // Close finishes pending writes, flushes Badger's memtables and writes the clean shutdown marker.
-// If the drive is offline, or goes offline during the call, Close waits only a few seconds. This
-// limit does not apply if the drive went offline because of corruption or a lack of space.
+// If the drive is offline, or goes offline during the call, Close waits only a few seconds. It waits
+// up to closeTimeout otherwise, or if the cause was corruption or a lack of space.
 //
 // If Close returns ErrStillOpen, the caller must call it again. Any other result is final, and
 // later calls return the same result.
@@ -47,7 +51,7 @@ func (d *Drive) closeWithTimeout() error {
 	}
 	go d.checkPresence() // the next periodic check may be seconds away
 	wentOut := d.offline
-	var late <-chan time.Time
+	late := time.After(closeTimeout)
 	poll := time.NewTicker(spacePollInterval)
 	defer poll.Stop()
 	for {
@@ -67,7 +71,7 @@ func (d *Drive) closeWithTimeout() error {
 				return errors.Join(ErrStillOpen, err)
 			}
 		case <-late:
-			return errors.Join(ErrStillOpen, d.Failed())
+			return fmt.Errorf("%w: %w", ErrStillOpen, cmp.Or(d.Failed(), os.ErrDeadlineExceeded))
 		}
 	}
 }
@@ -83,24 +87,15 @@ func (d *Drive) close() error {
 	// Closing Badger flushes its memtables, which needs free space. If there is not enough, leave
 	// Badger open. Should the process exit in that state, the next Open replays the logs.
 	if err := d.failIfNoSpaceToClose(); isOutOfSpace(err) || err != nil && d.IsOutOfSpace() {
-		return errors.Join(ErrStillOpen, err, d.persistCorruptionMarker(), d.markManifestIfFailed())
+		return errors.Join(ErrStillOpen, err, d.markManifestIfFailed())
 	}
-	errs := append(d.closeComponents(), d.persistCorruptionMarker(), d.markManifestIfFailed())
+	errs := append(d.closeComponents(), d.markManifestIfFailed())
 	if errors.Join(errs...) == nil && d.Failed() == nil {
 		if err := d.writeFile(cleanName, d.buildShutdownMarker().encode()); err != nil {
 			errs = append(errs, err)
 		}
 	}
 	return errors.Join(append(errs, d.lock.Close())...)
-}
-
-// persistCorruptionMarker marks the database as corrupt, so that the next Open replaces it. It does
-// so only if VerifyTables found corruption that no read has encountered yet.
-func (d *Drive) persistCorruptionMarker() error {
-	if err := d.verifyErr.Load(); err != nil && d.db.CorruptionErr() == nil {
-		return kv.MarkCorrupt(d.path(badgerName), *err)
-	}
-	return nil
 }
 
 // closeComponents closes the logs, the index, the blob store and the database, if they are open.

@@ -47,7 +47,7 @@ func (d *Drive) startDeferredWork() {
 			return
 		}
 		if d.deferred.raftUnverified.Load() {
-			d.reportRaftLogCorruption(d.VerifyRaftLog(ctx))
+			d.reportSuspect(d.VerifyRaftLog(ctx))
 		}
 		if d.deferred.orphanLimit > 0 {
 			d.sweepOrphanBlobs(ctx)
@@ -67,13 +67,11 @@ func (d *Drive) stopDeferredWork() {
 // read for years. It handles corruption in the same way as a read does.
 func (d *Drive) verifyTablesAfterOpen(ctx context.Context) {
 	err := verifyTables(ctx, d.path(badgerName), startupVerifyRate, d.background)
-	if kind.Is(err, kind.Corrupt) { // confirm with a second pass before discarding replicas
-		err = d.VerifyTables(ctx)
-	}
+	d.verified.Store(err == nil)
 	switch {
 	case ctx.Err() != nil || err == nil:
-	case kind.Is(err, kind.Corrupt):
-		d.db.ReportCorruption(err)
+	case SuggestsDamage(err):
+		d.reportSuspect(err)
 	default:
 		d.log.Warn("cannot verify metadata after startup; will retry in the next scrub", "error", d.classifyError(err))
 	}

@@ -62,30 +62,12 @@ func TestOpenDefersTableVerification(t *testing.T) {
 		t.Error("Open has read all of the table")
 	}
 	select {
-	case err := <-reported:
-		if !kind.Is(err, kind.Corrupt) || d.KV().CorruptionErr() == nil {
-			t.Errorf("reported error = %v, database error = %v", err, d.KV().CorruptionErr())
+	case cfg.Suspect = <-reported:
+		if !kind.Is(cfg.Suspect, kind.Corrupt) || d.IsVerified() {
+			t.Errorf("reported error = %v, verified = %t", cfg.Suspect, d.IsVerified())
 		}
 	case <-time.After(testTimeout):
 		t.Error("the corruption was not detected")
-	}
-	closeDrive(t, d)
-	if d = open(t, cfg); !d.fresh {
-		t.Error("the damaged database was opened again")
-	}
-	closeDrive(t, d)
-}
-
-// A database that VerifyTables found corrupt must not be reopened.
-func TestCorruptionFoundByScrubReplacesDatabase(t *testing.T) {
-	t.Parallel()
-	cfg := testConfig(vfstest.MemoryDir(t))
-	table := createLargeTable(t, cfg)
-	d := open(t, cfg)
-	d.stopDeferredWork()
-	flipFileByte(t, table, 500_000)
-	if err := d.VerifyTables(t.Context()); !kind.Is(err, kind.Corrupt) {
-		t.Errorf("VerifyTables says %v", err)
 	}
 	closeDrive(t, d)
 	if d = open(t, cfg); !d.fresh {

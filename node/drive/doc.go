@@ -25,7 +25,9 @@
 //	lost-shards  exists once part of the shard log has been lost. It is empty until a scrub has identified
 //	             the lost shards, and then holds SEGMENT:OFFSET, the end of the last lost range scrubbed.
 //	read-errors  JSON: the locations of recent failed reads, each with the time of its first failure
-//	*.damaged    a database or Raft log that failed to open and was quarantined
+//	*.damaged    a damaged database or Raft log that was set aside; later ones end in .damaged.2, and so on
+//	backup/      metadata backups
+//	probe        exists briefly while the disk is tested
 //
 // # Startup
 //
@@ -90,18 +92,20 @@
 //     writer, because conflict detection is disabled.
 //   - Stop using the database before Drive.Close. Close flushes the memtables, so the next Open has
 //     nothing to replay.
-//   - If the database is missing, or fails to open for a reason other than a system error, it is
-//     replaced with an empty one and Fresh returns true. The shard index is then rebuilt from
-//     shards/ and blobs/, and each replica recovers its state from its log or from a snapshot. A
-//     replica keeps its Raft ID as long as its log is intact (see package replica).
+//   - If the database is missing, or is damaged and Config.CheckDispensable approves, it is
+//     replaced with an empty one. The shard index is then rebuilt from shards/ and blobs/, and each
+//     replica recovers its state from its log or from a snapshot. A replica keeps its Raft ID as
+//     long as its log is intact (see package replica).
 //   - Treat any Badger error that the caller did not cause as a drive failure, and call Fail.
 //
 // # Failures
 //
-// A failed fsync or any device error (see IsDeviceError) takes the drive offline, with no retries.
-// All calls then return kind.Unavailable until the drive is reopened, either at the next process
-// start or by package reopen if the cause is recoverable. The drive also checks its directory every
-// two seconds, and goes offline if it was deleted, replaced or unmounted (presence.go).
+// A failed write or fsync takes the drive offline, with no retries. All calls then return
+// kind.Unavailable until package reopen has reopened the drive. The drive also checks its directory
+// every two seconds, and goes offline if it was deleted, replaced or unmounted (presence.go).
+//
+// A failed read is not evidence of corruption (damage.go). Even confirmed damage permits setting
+// aside a database or Raft log only with proof that it is dispensable (quarantine.go).
 //
 // Low free space is not a failure. When free space falls below Config.ReserveBytes, the drive
 // rejects new shards with kind.Full but still serves reads and deletes, whose log and Badger writes

@@ -1,6 +1,7 @@
 package drive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,7 +39,7 @@ var (
 	ErrNotFormatted = errors.New("drive: not a drive")
 )
 
-// ErrStillOpen is returned by Close if a component of an offline drive has not stopped yet. It is
+// ErrStillOpen is returned by Close if a component of the drive has not stopped in time. It is
 // also returned, with kind.Full, if there is no space for the tables that Badger writes when it
 // closes. In both cases the drive keeps its lock and rejects all operations.
 var ErrStillOpen = errors.New("drive: still open")
@@ -90,11 +91,15 @@ type Config struct {
 	Rotational bool
 	// FS is the file system used for everything except Badger. The default is vfs.OS.
 	FS vfs.FS
-	// OnReopenNeeded, if set, is called on a background goroutine when the drive needs to be
-	// reopened. This happens if the database or the Raft log is corrupt, or if the drive went
-	// offline for a recoverable reason (see IsRecoverable). The function may be called more than
-	// once. A corrupt database rejects reads and writes until the drive is reopened.
+	// OnReopenNeeded, if set, is called on a background goroutine when the drive goes offline, or
+	// when its database or Raft log appears to be damaged. It may be called more than once.
 	OnReopenNeeded func(id.Drive, error)
+	// CheckDispensable returns nil if it can prove that no metadata is lost by setting aside a
+	// damaged database or Raft log. By default, nothing is ever set aside.
+	CheckDispensable func(context.Context, Damage) error
+	// Suspect is the error, if any, that suggested damage when the drive was last open. The metadata
+	// is then verified before it is used, instead of in the background.
+	Suspect error
 	// OnProgress, if set, is called while Open replays the shard log, with the number of bytes that
 	// have been replayed and the total.
 	OnProgress func(done, total int64)
@@ -139,6 +144,9 @@ func (c *Config) validate() error {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
+	if c.CheckDispensable == nil {
+		c.CheckDispensable = func(context.Context, Damage) error { return errors.New("no other replicas are known") }
+	}
 	if c.hangTimeout == 0 {
 		c.hangTimeout = defaultHangTimeout
 	}
@@ -158,6 +166,10 @@ type Drive struct {
 	presence dirIdentity
 	clean    bool // whether the previous shutdown was clean
 	fresh    bool // whether Open created a new database
+
+	keptDamage error       // see KeptDamage
+	repaired   atomic.Bool // see WasRepaired
+	verified   atomic.Bool // see IsVerified
 
 	db          *kv.DB
 	ballast     *kv.Ballast
@@ -211,8 +223,8 @@ func Open(ctx context.Context, cfg Config) (*Drive, error) {
 		return nil, err
 	}
 	d, err := tryOpen(ctx, cfg)
-	if kind.Is(err, kind.Corrupt) {
-		// A read has marked the database as corrupt. Try again, which replaces the database.
+	if cfg.Suspect == nil && SuggestsDamage(err) && !errors.Is(err, ErrIndispensable) {
+		cfg.Suspect = err // the replay of the shard log may have read a damaged table
 		d, err = tryOpen(ctx, cfg)
 	}
 	if err != nil && kind.Of(err) == kind.Unknown && mentionsErrno(err.Error(), func(e syscall.Errno) bool { return vfs.IsFull(e) }) {
@@ -233,7 +245,7 @@ func tryOpen(ctx context.Context, cfg Config) (*Drive, error) {
 		if d.lock != nil {
 			d.lock.Close()
 		}
-		return nil, err
+		return nil, cmp.Or(d.keptDamage, err)
 	}
 	return d, nil
 }
@@ -265,6 +277,11 @@ func (d *Drive) open(ctx context.Context) error {
 	}
 	if err := d.consumeShutdownMarker(); err != nil {
 		return err
+	}
+	if !d.clean {
+		if err := d.dropUnsyncedPages(); err != nil {
+			return err
+		}
 	}
 	if err := d.openBadger(ctx); err != nil {
 		return err
@@ -301,16 +318,15 @@ func (d *Drive) consumeShutdownMarker() error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if err == nil {
-		err = d.cfg.FS.Remove(path)
-	}
-	if err == nil {
+	d.clean = err == nil // an unreadable marker only costs a replay
+	if err = d.cfg.FS.Remove(path); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err == nil {
 		err = d.cfg.FS.SyncDir(d.cfg.Path)
 	}
 	if err != nil {
 		return fmt.Errorf("drive: remove clean shutdown marker in %s: %w", d.cfg.Path, err)
 	}
-	d.clean = true
 	d.lastShutdown = decodeShutdownMarker(b)
 	d.deferred.sweepPending.Store(d.lastShutdown.sweepPending)
 	return nil
@@ -358,29 +374,6 @@ func (d *Drive) raftConfig() log.Config {
 		cfg.SegmentBytes = raftSegmentBytes
 	}
 	return cfg
-}
-
-// ResetRaftLog moves aside a Raft log that failed to open, overwriting any log that was moved aside
-// earlier. The next call to OpenRaftLog creates an empty log, and the replicas must then use new
-// Raft IDs.
-func (d *Drive) ResetRaftLog() error {
-	d.raftMu.Lock()
-	defer d.raftMu.Unlock()
-	if d.raft != nil {
-		return errors.New("drive: cannot reset the raft log while it is open")
-	}
-	dir := filepath.Join(d.cfg.Path, raftName)
-	aside := dir + quarantineSuffix
-	if err := os.RemoveAll(aside); err != nil {
-		return fmt.Errorf("drive: remove %s: %w", aside, err)
-	}
-	if err := d.cfg.FS.Rename(dir, aside); err != nil {
-		return fmt.Errorf("drive: quarantine raft log: %w", err)
-	}
-	if err := d.cfg.FS.SyncDir(d.cfg.Path); err != nil {
-		return d.fail(fmt.Errorf("drive: sync %s: %w", d.cfg.Path, err))
-	}
-	return nil
 }
 
 func (d *Drive) logConfig(name string) log.Config {

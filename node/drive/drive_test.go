@@ -19,7 +19,8 @@ import (
 var cluster = id.Cluster{1, 2, 3}
 
 func testConfig(path string) Config {
-	return Config{Path: path, Cluster: cluster, Create: true, ReserveBytes: 1 << 20, SegmentBytes: 1 << 20, deferredWorkDelay: 1}
+	return Config{Path: path, Cluster: cluster, Create: true, ReserveBytes: 1 << 20, SegmentBytes: 1 << 20, deferredWorkDelay: 1,
+		CheckDispensable: func(context.Context, Damage) error { return nil }}
 }
 
 func open(t testing.TB, cfg Config) *Drive {

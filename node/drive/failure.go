@@ -11,8 +11,7 @@ import (
 )
 
 // Fail takes the drive offline, so that it rejects all further operations. Only the first error is
-// recorded. If the cause is recoverable (see IsRecoverable), the drive stays offline until it is
-// reopened. Otherwise it stays offline until the process restarts.
+// recorded. The drive stays offline until it is reopened.
 func (d *Drive) Fail(err error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		if gone := d.checkDirIdentity(); gone != nil {
@@ -24,24 +23,13 @@ func (d *Drive) Fail(err error) {
 	}
 	close(d.offline)
 	d.log.Error("drive failed and was taken offline", "error", err)
-	if d.IsRecoverable() && d.cfg.OnReopenNeeded != nil {
+	if d.cfg.OnReopenNeeded != nil {
 		go d.cfg.OnReopenNeeded(d.ID(), err)
 	}
 }
 
-// IsRecoverable reports whether the drive is offline for a reason that reopening can fix: a full
-// file system, or a temporary shortage of file descriptors or memory. It also inspects the error
-// text, because Badger and Raft do not wrap the underlying errors.
-func (d *Drive) IsRecoverable() bool {
-	err := d.Failed()
-	if err == nil || isOutOfSpace(err) {
-		return err != nil
-	}
-	return IsTemporary(err)
-}
-
 // IsTemporary reports whether err indicates a shortage of space, file descriptors or memory, rather
-// than a device failure. A drive that failed with such an error is worth reopening.
+// than a device failure. It inspects the error text, because Badger and Raft do not wrap errors.
 func IsTemporary(err error) bool {
 	if err == nil || errors.Is(err, ErrLocked) {
 		return false
@@ -109,6 +97,16 @@ func (d *Drive) checkOnline() error {
 		return kind.Wrap(kind.Unavailable, err, "drive %s is offline", d.ID())
 	}
 	return nil
+}
+
+// Probe returns nil if an offline drive is worth reopening: its path still refers to the directory
+// that was opened, and its disk works. A copy of the directory does not qualify, because it may
+// lack votes and entries that the drive has acknowledged.
+func (d *Drive) Probe() error {
+	if err := d.checkDirIdentity(); err != nil {
+		return err
+	}
+	return d.probeDisk()
 }
 
 // probeDisk returns an error unless the drive's disk can currently write and read (see vfs.Probe).

@@ -79,7 +79,7 @@ func (d *Drive) checkRaftLog() {
 		return
 	}
 	if err := l.CheckFilesExist(); err != nil && d.raftCorrupt.CompareAndSwap(false, true) {
-		d.reportRaftLogCorruption(kind.Wrap(kind.Corrupt, err, "drive: raft log of %s", d.cfg.Path))
+		d.reportSuspect(kind.Wrap(kind.Corrupt, err, "drive: raft log of %s", d.cfg.Path))
 	}
 }
 

@@ -3,10 +3,10 @@ package drive
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 
 	"github.com/zeebo/xxh3"
 
-	"holdfast/internal/kind"
 	"holdfast/node/drive/log"
 )
 
@@ -100,7 +100,7 @@ func (d *Drive) ResumeRaftLog(acceptSummary func(summary []byte) error) *log.Log
 	defer d.raftMu.Unlock()
 	before := d.lastShutdown
 	d.lastShutdown = shutdownMarker{}
-	if before.raftSummary == nil || d.raft != nil {
+	if before.raftSummary == nil || d.raft != nil || errors.Is(d.cfg.Suspect, errRaftLog) {
 		return nil
 	}
 	err := acceptSummary(before.raftSummary)
@@ -114,15 +114,4 @@ func (d *Drive) ResumeRaftLog(acceptSummary func(summary []byte) error) *log.Log
 	}
 	d.deferred.raftUnverified.Store(true)
 	return d.raft
-}
-
-// reportRaftLogCorruption checks whether err indicates a corrupt Raft log. If so, it logs the error
-// and calls Config.OnReopenNeeded.
-func (d *Drive) reportRaftLogCorruption(err error) {
-	if kind.Is(err, kind.Corrupt) {
-		d.log.Error("the raft log is corrupt; rebuilding it", "error", err)
-		if d.cfg.OnReopenNeeded != nil {
-			d.cfg.OnReopenNeeded(d.ID(), err)
-		}
-	}
 }

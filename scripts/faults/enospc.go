@@ -46,7 +46,7 @@ const (
 	gapMessage = "raft log has a gap after"
 	// replacedMessage is logged by a server that discards a metadata database. Clients notice the
 	// loss only if the Raft log has been truncated.
-	replacedMessage = "cannot open the metadata database; rebuilding"
+	replacedMessage = "damaged metadata was set aside"
 	// lostTableMessage is logged when a database has lost a table, which is the only acceptable
 	// reason for discarding it. This can happen because Badger ignores errors when it writes a
 	// table during compaction. See docs/decisions/badger.md.

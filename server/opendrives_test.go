@@ -3,7 +3,6 @@
 package server
 
 import (
-	"context"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -13,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"holdfast/cluster"
+	"holdfast/cluster/reopen"
 	"holdfast/erasure"
 	"holdfast/internal/vfs"
 	"holdfast/node/drive"
@@ -49,8 +48,8 @@ func TestStartRetriesDriveAfterTransientError(t *testing.T) {
 				t.Fatal(err)
 			}
 			served := make(chan *drive.Drive, 1)
-			s.startReopener(func(d *drive.Drive) { served <- d }, s.localDriveStatuses)
-			if slices.Contains(s.retryPaths, fs.path) {
+			s.startReopener(func(d *drive.Drive) { served <- d }, s.localDriveStatuses, s.host.Status)
+			if slices.Contains(s.latePaths, fs.path) {
 				waitForServedDrive(t, served)
 			}
 			if left, unopened := fs.failures.Load(), s.unopened.list(); left > 0 || len(unopened) > 0 {
@@ -76,15 +75,12 @@ func TestLateMountIsRetriedAfterTransientError(t *testing.T) {
 	if err := d.Close(); err != nil {
 		t.Fatal(err)
 	}
-	s := &server{core: &core{storage: st}}
-	s.cfg.Logger = st.cfg.Logger
-	s.register = func(context.Context) (cluster.JoinResult, error) { return cluster.JoinResult{}, nil }
 	fs.failures.Store(1)
-	if s.tryAttachLateDrive(t.Context(), fs.path, clusterFile{}) {
-		t.Fatal("the drive is not retried")
+	if _, err := st.openLateDrive(t.Context(), fs.path, nil); err == nil || reopen.IsPermanent(err) {
+		t.Fatalf("got error %v, want one that is retried", err)
 	}
-	if !s.tryAttachLateDrive(t.Context(), fs.path, clusterFile{}) {
-		t.Fatalf("the drive did not open: %v", st.unopened.list())
+	if _, err := st.openLateDrive(t.Context(), fs.path, nil); err != nil {
+		t.Fatal(err)
 	}
 	waitForServedDrive(t, served)
 }

@@ -1,0 +1,52 @@
+package reopen
+
+import (
+	"context"
+	"time"
+
+	"holdfast/internal/wait"
+	"holdfast/meta"
+	"holdfast/meta/replica"
+	"holdfast/node/drive"
+)
+
+const (
+	// proofTimeout is how long CheckDispensable waits for its proof. The groups that the drive led
+	// may still be electing their leaders.
+	proofTimeout = 3 * time.Second
+	// statusTimeout limits one query for the status of the groups.
+	statusTimeout = 10 * time.Second
+)
+
+// CheckDispensable decides whether a drive may set aside a damaged database or Raft log. It
+// implements drive.Config.CheckDispensable, and requires proof for every group (see
+// replica.Status.CheckDispensable). Before Start, the only possible proof is a complete Raft log.
+func (o *Opener) CheckDispensable(ctx context.Context, damage drive.Damage) error {
+	var coverage replica.LogCoverage
+	if damage.ReplayLog != nil {
+		coverage, _ = replica.ReadLogCoverage(damage.ReplayLog) // an unreadable log covers nothing
+	}
+	for deadline := time.Now().Add(proofTimeout); ; {
+		status := o.groupStatus(ctx)
+		var err error
+		for group := uint32(0); group <= meta.DefaultGroups && err == nil; group++ {
+			err = status.CheckDispensable(group, damage.Drive, coverage)
+		}
+		if err == nil || len(status.Drives) == 0 || time.Now().After(deadline) || wait.Sleep(ctx, proofTimeout/10) != nil {
+			return err
+		}
+	}
+}
+
+// groupStatus returns the status of the groups on all nodes. It is empty before Start.
+func (o *Opener) groupStatus(ctx context.Context) replica.Status {
+	o.mu.Lock()
+	status := o.cfg.GroupStatus
+	o.mu.Unlock()
+	if status == nil {
+		return replica.Status{}
+	}
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	return status(ctx)
+}
