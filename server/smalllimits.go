@@ -10,10 +10,10 @@ import (
 // fault tests set it at link time. It is empty in all other builds, which have no such variable.
 var smallLimitsEnv string
 
-// The limits of the Raft log under drive.Config.SmallLimits: eight segments, and few enough entries
+// The limits of the Raft log under drive.Config.SmallLimits: four segments, and few enough entries
 // that a replica needs a snapshot after a short outage.
 const (
-	smallRaftLogBytes = 1 << 20
+	smallRaftLogBytes = 512 << 10
 	smallKeepEntries  = 32
 )
 

@@ -66,8 +66,8 @@ const (
 // Flushes are rare. They are needed after a snapshot is installed, or when log truncation is long
 // overdue.
 func (s *store) Flush(ctx context.Context, version uint64) error {
-	pushes := int(2*s.db.Badger().Opts().MemTableSize/fillerBytes) + 1
 	filler := make([]byte, min(fillerBytes, s.db.Badger().Opts().ValueThreshold/2))
+	pushes := 2*int(s.db.Badger().Opts().MemTableSize)/len(filler) + 1
 	tick := time.NewTicker(flushPollInterval)
 	defer tick.Stop()
 	for s.flushed() < version {

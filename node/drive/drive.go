@@ -138,7 +138,7 @@ func (c *Config) validate() error {
 	if c.MemTableBytes == 0 {
 		c.MemTableBytes = defaultMemTable
 	}
-	if c.MemTableBytes < minMemTable {
+	if c.MemTableBytes < minMemTable && !c.SmallLimits {
 		return fmt.Errorf("drive: MemTableBytes %d is too small", c.MemTableBytes)
 	}
 	if c.Logger == nil {

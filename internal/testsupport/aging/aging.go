@@ -25,12 +25,12 @@ const KeyPrefix = "aging/"
 
 const (
 	// keys is the number of objects. Each round overwrites all of them.
-	keys = 128
+	keys = 64
 	// Objects of inlineBytes fill the Raft logs and the tables, and objects of shardedBytes fill the
 	// shard logs.
 	inlineBytes, shardedBytes = 8000, 12_000
 	// concurrency is high so that many writes share each sync.
-	concurrency = 64
+	concurrency = 32
 	// roundPause gives compaction and truncation time to catch up.
 	roundPause = 100 * time.Millisecond
 	// timeout is long enough for a server with the default limits on a slow machine.
@@ -80,6 +80,9 @@ func Age(ctx context.Context, put PutFunc, data, metadata []string) error {
 	}
 	return nil
 }
+
+// Churn overwrites the objects of Age once. Repeated calls cause flushes and compactions.
+func Churn(ctx context.Context, put PutFunc) error { return writeRound(ctx, put, inlineBytes) }
 
 func writeRound(ctx context.Context, put PutFunc, size int) error {
 	body := make([]byte, size)

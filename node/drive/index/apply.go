@@ -160,7 +160,8 @@ func (idx *Index) nextBatch() ([]Op, bool) {
 	idx.mu.Lock()
 	defer idx.mu.Unlock()
 	n, keys := 0, 0
-	for n < len(idx.pending) && n < maxTxnOps && (n == 0 || keys+len(idx.pending[n].Deleted) < maxTxnKeys) {
+	maxKeys := min(maxTxnKeys, int(idx.cfg.DB.Badger().MaxBatchCount()/2)) // tests use small memtables
+	for n < len(idx.pending) && n < maxTxnOps && (n == 0 || keys+len(idx.pending[n].Deleted) < maxKeys) {
 		keys += 1 + len(idx.pending[n].Deleted)
 		n++
 	}
