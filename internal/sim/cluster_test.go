@@ -66,6 +66,7 @@ type cluster struct {
 	everCorrupted  bool        // whether any corruption has been injected
 	scheduled      []event
 	servers        sync.WaitGroup
+	aged           bool     // the servers use small limits; see formAgedCluster
 	sequential     bool     // faults are injected one at a time
 	crashed        sync.Map // engines of crashed processes, which keep running in isolation
 }
@@ -149,7 +150,7 @@ func (c *cluster) logEvent(format string, args ...any) {
 }
 
 func (c *cluster) run() {
-	c.formCluster()
+	c.formAgedCluster()
 	stop, stopChanges := c.startLoad(), func() {}
 	if c.seed%4 < 2 { // half of the seeds, with both kinds of fault injection
 		stopChanges = c.startSchemeChanges()
@@ -270,9 +271,12 @@ func (n *node) start() {
 		Data: data, Metadata: metadata, Address: n.ip + ":9000", CertsDir: filepath.Join(n.home, "certs"), Secret: c.secret, Root: c.root, Region: region,
 		ReclaimAfter: time.Second, ScrubInterval: -1, DrainTimeout: 5 * time.Second, OneDisk: true, MemoryLimit: memoryLimit,
 		Logger:  slog.New(slog.NewTextHandler(c.history, &slog.HandlerOptions{Level: &c.level})).With("node", n.name),
-		Drive:   drive.Config{FS: vfs.NewFaulty(l.disk, n.decideFault), MemTableBytes: 2 << 20, BlobBytes: 8 << 10},
+		Drive:   drive.Config{FS: vfs.NewFaulty(l.disk, n.decideFault), SmallLimits: c.aged, BlobBytes: 8 << 10},
 		Sockets: server.Sockets{Listen: l.host.Listen, Dial: l.host.Dial, Gossip: gossip},
 		Now:     func() time.Time { return time.Now().Add(time.Duration(n.skew.Load())) },
+	}
+	if !c.aged {
+		cfg.Drive.MemTableBytes = 2 << 20
 	}
 	cfg.Network.RepairAfter = c.repairAfter
 	if len(c.nodes) > 1 {
