@@ -92,7 +92,7 @@ func (t *serverTest) flipRandomBit(dir string) (location string, undo func() err
 		if err != nil {
 			return err
 		}
-		if d.IsDir() && strings.HasSuffix(path, ".damaged") {
+		if d.IsDir() && strings.Contains(d.Name(), ".damaged") {
 			return fs.SkipDir // quarantined and never read
 		}
 		if d.IsDir() {

@@ -13,8 +13,9 @@ import (
 	"strings"
 )
 
-// poisonFlag makes the buffer pool overwrite released memory, which exposes use-after-release bugs.
-const poisonFlag = "-ldflags=-X=holdfast/internal/buffer.mode=hostile"
+// linkFlags makes the buffer pool overwrite released memory, which exposes use-after-release bugs.
+// It also enables envSmallLimits.
+const linkFlags = "-ldflags=-X=holdfast/internal/buffer.mode=hostile -X=holdfast/server.smallLimitsEnv=" + envSmallLimits
 
 // buildServer compiles the server under test and writes the executable to outputPath.
 func buildServer(ctx context.Context, outputPath string, flags ...string) error {
@@ -28,7 +29,7 @@ func buildServer(ctx context.Context, outputPath string, flags ...string) error 
 // executable, so all scenarios share one link step, whereas "go build" would link again for every
 // new output path.
 func buildPackage(ctx context.Context, pkg, outputPath string, flags ...string) error {
-	args := append([]string{"run", "-exec=cp", poisonFlag}, flags...)
+	args := append([]string{"run", "-exec=cp", linkFlags}, flags...)
 	if out, err := exec.CommandContext(ctx, "go", append(args, pkg, outputPath)...).CombinedOutput(); err != nil {
 		return fmt.Errorf("build %s: %w\n%s", pkg, err, out)
 	}

@@ -103,7 +103,7 @@ func (s *scenarioRunner) execute(ctx context.Context, dir string) (err error) {
 		return err
 	}
 	defer s.fleet.killAll()
-	if err := s.fleet.formCluster(ctx); err != nil {
+	if err := s.fleet.formAgedCluster(ctx); err != nil {
 		return fmt.Errorf("form cluster: %w", err)
 	}
 	formed := time.Since(begin)

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"holdfast/cluster/operations"
@@ -32,9 +33,6 @@ const healTimeout = 60 * time.Second
 func (s *scenarioRunner) corruptionScenario(m *member) scenario {
 	title := "damage " + m.host.Name
 	return scenario{title, func(ctx context.Context) error {
-		if err := s.ensureTablesExist(ctx, m); err != nil {
-			return err
-		}
 		return s.runScenario(ctx, title, faultPlan{inject: func(ctx context.Context) error {
 			for _, dir := range []string{tablesDir, raftDir} {
 				if err := s.corruptAndHeal(ctx, title, m, dir); err != nil {
@@ -45,21 +43,6 @@ func (s *scenarioRunner) corruptionScenario(m *member) scenario {
 			return nil
 		}})
 	}}
-}
-
-// ensureTablesExist restarts the node if its first drive has no table files yet. The shutdown
-// creates these files by flushing the in-memory tables to disk.
-func (s *scenarioRunner) ensureTablesExist(ctx context.Context, m *member) error {
-	if tables, _ := filepath.Glob(filepath.Join(m.drives[0], tablesDir, "*.sst")); len(tables) > 0 {
-		return nil
-	}
-	if err := m.stop(); err != nil {
-		return err
-	}
-	if err := m.start(ctx); err != nil {
-		return err
-	}
-	return s.fleet.waitFullRedundancy(ctx, redundancyTimeout)
 }
 
 // corruptAndHeal flips a bit in a file in the given drive directory, and waits until the drive is
@@ -91,9 +74,8 @@ func (s *scenarioRunner) corruptAndHeal(ctx context.Context, title string, m *me
 		if err := s.fleet.waitFullRedundancy(ctx, redundancyTimeout); err != nil {
 			return err
 		}
-		aside, err := os.Stat(filepath.Join(m.drives[0], dir+".damaged"))
-		if err != nil || !os.SameFile(flipped, aside) || !m.isRunning() || m.cmd.Process.Pid != process {
-			return fmt.Errorf("%s was corrupted, but the %s directory was not replaced: %v", path, dir, err)
+		if !isSetAside(filepath.Dir(path), flipped) || !m.isRunning() || m.cmd.Process.Pid != process {
+			return fmt.Errorf("%s was corrupted, but the %s directory was not replaced", path, dir)
 		}
 		rebuilt, err := s.countRebuiltReplicas(begin, driveIDByPath(before, m.drives[0]))
 		if err != nil {
@@ -107,6 +89,15 @@ func (s *scenarioRunner) corruptAndHeal(ctx context.Context, title string, m *me
 		return nil
 	}
 	return fmt.Errorf("cannot test corruption in %s on %s: the corrupted file was deleted before detection in all 3 attempts", dir, m.host.Name)
+}
+
+// isSetAside reports whether the directory that was at path now has one of the ".damaged" names.
+func isSetAside(path string, dir os.FileInfo) bool {
+	names, _ := filepath.Glob(path + ".damaged*")
+	return slices.ContainsFunc(names, func(name string) bool {
+		aside, err := os.Stat(name)
+		return err == nil && os.SameFile(dir, aside)
+	})
 }
 
 // driveIDByPath returns the ID of the live drive at path, or "" if there is none.

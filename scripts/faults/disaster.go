@@ -15,6 +15,7 @@ import (
 	"holdfast/api/admin"
 	"holdfast/cluster/revive"
 	"holdfast/scripts/faults/load"
+	"holdfast/scripts/faults/netns"
 	"holdfast/scripts/faults/report"
 	"holdfast/scripts/faults/stock"
 )
@@ -45,9 +46,13 @@ func disasterMain(args []string) error {
 		o.binary, o.seed = e.binary, e.seed
 		page := report.New("worst", o.seed, 0)
 		return page.Close(o.summary, func() error {
+			net, err := netns.New(ctx)
+			if err != nil {
+				return err
+			}
 			for _, o.nodes = range sizes {
 				d := &disasterTest{options: o, changes: changes, rand: rand.New(rand.NewPCG(o.seed, uint64(o.nodes))), page: page}
-				if err := d.execute(ctx, filepath.Join(dir, fmt.Sprint(o.nodes))); err != nil {
+				if err := d.execute(ctx, net, filepath.Join(dir, fmt.Sprint(o.nodes))); err != nil {
 					return fmt.Errorf("%d nodes: %w", o.nodes, err)
 				}
 			}
@@ -66,17 +71,17 @@ type disasterTest struct {
 	dataset *stock.Dataset
 }
 
-func (d *disasterTest) execute(ctx context.Context, dir string) error {
+func (d *disasterTest) execute(ctx context.Context, net *netns.Net, dir string) error {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
-	f, err := newFleet(ctx, d.options, dir)
+	f, err := newFleetInNetwork(ctx, net, fmt.Sprint("c", d.options.nodes), d.options, dir)
 	if err != nil {
 		return err
 	}
 	defer f.killAll()
 	d.fleet = f
-	if err := f.formCluster(ctx); err != nil {
+	if err := f.formAgedCluster(ctx); err != nil {
 		return fmt.Errorf("form cluster: %w", err)
 	}
 	if _, err := f.runAdmin(ctx, "master-key", "create", stock.MasterKey); err != nil {

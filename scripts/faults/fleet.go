@@ -35,6 +35,7 @@ type fleet struct {
 	expect        int
 	drivesPerNode int
 	onDisks       bool // each drive has its own file system, which allows power cuts
+	smallLimits   bool // see envSmallLimits
 	repairAfter   time.Duration
 	fronts        *load.Fronts
 	members       []*member // storage nodes

@@ -109,7 +109,7 @@ func (t *integrityTest) execute(ctx context.Context, dir string) (err error) {
 	for _, m := range t.fleet.allNodes() {
 		m.binary = t.opts.old
 	}
-	if err := t.fleet.formCluster(ctx); err != nil {
+	if err := t.fleet.formAgedCluster(ctx); err != nil {
 		return fmt.Errorf("form cluster: %w", err)
 	}
 	scheme, err := erasure.Default(t.nodes * t.drives)

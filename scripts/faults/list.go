@@ -73,6 +73,8 @@ var guarantees = []guarantee{
 		harnessCommand + "refill --rounds 1", harnessCommand + "refill"},
 	{"io-errors", "A drive is taken offline immediately when a read or fsync fails, and loses no acknowledged data.",
 		"go test -tags integration ./node/drive/... -run 'SyncFailure|TestIOFailureTakesDriveOffline|TestReadErrorTakesDriveOffline'", harnessCommand + "cluster --disks --only fails,lies"},
+	{"disk-errors", "After bad sectors, stalls, I/O errors, EMFILE or ENOMEM on one, some or all drives, every acknowledged object is readable and redundancy returns. At most, a crashed process needs a restart, or a file system a remount.",
+		harnessCommand + "media --layout 1x6 --for 30s", harnessCommand + "media --for 30m"},
 	{"slow-parts", "One slow drive or node does not slow down the others.",
 		"go test -tags integration ./erasure/fanout -run 'Slow|TestAbandonedWriteBuffer'", harnessCommand + "cluster --only slow"},
 	{"upload-race", "When clients concurrently complete, abort and add parts to an upload, exactly one wins, and any resulting object is intact.",
@@ -106,6 +108,8 @@ func commandRequirements(command string) (requirements []requirement) {
 		return walkRequirements()
 	case ours && (strings.HasPrefix(args, "upgrade") || strings.HasPrefix(args, "sites") || strings.HasPrefix(args, "rescue") || strings.HasPrefix(args, "worst") || strings.HasPrefix(args, "ssd") || strings.HasPrefix(args, "grow") || strings.HasPrefix(args, "bytes")):
 		return clusterRequirements(false)
+	case ours && strings.HasPrefix(args, "media"):
+		return mediaRequirements()
 	case ours && strings.HasPrefix(args, "cluster"):
 		return clusterRequirements(strings.Contains(args, "--disks"))
 	case strings.HasPrefix(command, "scripts/compose/"):

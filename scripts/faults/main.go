@@ -24,6 +24,8 @@
 //	go run ./scripts/faults cluster --disks      cut the power of one or all nodes, fill file systems, and make system calls
 //	                                             fail or falsely succeed (requires strace)
 //	go run ./scripts/faults cluster --only clock move the clocks of nodes forward and backward
+//	go run ./scripts/faults media  --for 30m     inject bad sectors, stalls, I/O errors, EMFILE and ENOMEM into one, some or
+//	                                             all drives on ext4 and XFS (--layout: nodes x drives, such as 1x6,3x2)
 //	go run ./scripts/faults refill               fill and empty a cluster on small ext4 and btrfs file systems, one with a
 //	                                             quota, three times; then exhaust a hidden quota
 //	go run ./scripts/faults bytes  --for 10m     run bursts of clients before, during and after each fault; verify every
@@ -71,6 +73,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"holdfast/scripts/faults/disk"
 	"holdfast/scripts/faults/load"
 	"holdfast/scripts/faults/receivers"
 	"holdfast/scripts/faults/report"
@@ -102,8 +105,10 @@ type serverTest struct {
 var serverTests = map[string]struct {
 	play  func(context.Context, *serverTest) error
 	least float64
+	aged  bool // the test starts with aged drives
 }{
-	"kill": {testKills, 3}, "drives": {testDriveLoss, 3}, "gone": {testDriveRemoval, 3}, "flip": {testBitFlips, 3}, "events": {testEventDelivery, 0}, "receivers": {testReceivers, 0}, "lost": {testSiteLoss, 0},
+	"kill": {testKills, 3, true}, "drives": {testDriveLoss, 3, true}, "gone": {testDriveRemoval, 3, true}, "flip": {testBitFlips, 3, true},
+	"events": {testEventDelivery, 0, false}, "receivers": {testReceivers, 0, false}, "lost": {testSiteLoss, 0, false},
 }
 
 func main() {
@@ -115,8 +120,8 @@ func main() {
 
 // commands maps names to the commands that are not in serverTests.
 var commands = map[string]func(args []string) error{
-	"cluster": clusterMain, "bytes": integrityMain, "refill": refillMain, "upgrade": upgradeMain, "sites": sitesMain, "rescue": rescueMain, "worst": disasterMain, "ssd": ssdMain, "grow": growMain, "walk": walkMain, "compose": composeMain, "plants": plantsMain, "census": censusMain, "fuzz": fuzzMain, "--list": listMain,
-	steps.Subcommand: steps.Exec, receivers.KafkaSubcommand: receivers.RunKafka,
+	"cluster": clusterMain, "bytes": integrityMain, "refill": refillMain, "upgrade": upgradeMain, "sites": sitesMain, "rescue": rescueMain, "worst": disasterMain, "ssd": ssdMain, "media": mediaMain, "grow": growMain, "walk": walkMain, "compose": composeMain, "plants": plantsMain, "census": censusMain, "fuzz": fuzzMain, "--list": listMain,
+	steps.Subcommand: steps.Exec, disk.ServerSubcommand: disk.Serve, receivers.KafkaSubcommand: receivers.RunKafka,
 	receivers.StoreSubcommand: func(args []string) error { return receivers.RunStore(args, rootCredentials()) },
 }
 
@@ -178,12 +183,17 @@ func (t *serverTest) execute(ctx context.Context, name, dir string) error {
 		return err
 	}
 	defer srv.kill()
-	t.srv = srv
+	t.srv, srv.smallLimits = srv, serverTests[name].aged
 	if err := srv.start(ctx); err != nil {
 		return err
 	}
 	if t.load, err = newLoad(ctx, srv, o); err != nil {
 		return err
+	}
+	if serverTests[name].aged {
+		if err := srv.age(ctx); err != nil {
+			return err
+		}
 	}
 	return serverTests[name].play(ctx, t)
 }

@@ -81,7 +81,7 @@ func (m *member) launch() error {
 		args = append(args, "--metadata", m.metadata)
 	}
 	m.cmd = m.host.Command(cmp.Or(m.binary, m.fleet.binary), args...)
-	m.cmd.Env = append(os.Environ(), "HOLDFAST_ROOT_USER="+accessKey, "HOLDFAST_ROOT_PASSWORD="+secretKey)
+	m.cmd.Env = serverEnv(m.fleet.smallLimits)
 	m.cmd.Stdout, m.cmd.Stderr = log, log
 	// Use a separate process group so that Ctrl-C does not reach the node. The harness stops the
 	// node itself.

@@ -54,15 +54,15 @@ func (t *serverTest) flipBitOnline(ctx context.Context, round int) error {
 	}
 	for scrubs := range 2 {
 		after, now, err := t.healedDriveCount(ctx)
-		switch aside, statErr := os.Stat(filepath.Dir(path) + ".damaged"); {
+		switch {
 		case err != nil:
 			return err
 		case now != process:
 			return fmt.Errorf("the server restarted after %s was corrupted", what)
 		case after != before+1:
 			return fmt.Errorf("corruption of %s at offset %d was not repaired after %d scrubs: got %d healed drives, want 1", what, off, scrubs+1, after-before)
-		case statErr != nil || !os.SameFile(flipped, aside):
-			return fmt.Errorf("%s was corrupted, but the drive's %s directory was not replaced: %w", what, part, statErr)
+		case !isSetAside(filepath.Dir(path), flipped):
+			return fmt.Errorf("%s was corrupted, but the drive's %s directory was not replaced", what, part)
 		}
 		if scrubs == 0 {
 			if err := t.scrub(ctx); err != nil { // detects any remaining corruption

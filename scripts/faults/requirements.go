@@ -16,17 +16,18 @@ import (
 type requirement string
 
 const (
-	needNamespaces requirement = "namespaces"
-	needPowerCuts  requirement = "power cuts"
-	needSteps      requirement = "crash points"
-	needStrace     requirement = "strace"
-	needDocker     requirement = "docker"
-	needBtrfs      requirement = "btrfs"
+	needNamespaces  requirement = "namespaces"
+	needPowerCuts   requirement = "power cuts"
+	needSteps       requirement = "crash points"
+	needStrace      requirement = "strace"
+	needDocker      requirement = "docker"
+	needBtrfs       requirement = "btrfs"
+	needFaultyDisks requirement = "faulty disks"
 )
 
 // allRequirements returns every requirement, in display order.
 func allRequirements() []requirement {
-	return []requirement{needNamespaces, needPowerCuts, needSteps, needStrace, needDocker, needBtrfs}
+	return []requirement{needNamespaces, needPowerCuts, needSteps, needStrace, needDocker, needBtrfs, needFaultyDisks}
 }
 
 // probe returns an error if this machine does not meet the requirement.
@@ -38,6 +39,8 @@ func (r requirement) probe() error {
 		return disk.Probe()
 	case needBtrfs:
 		return disk.ProbeBtrfs()
+	case needFaultyDisks:
+		return disk.ProbeArray()
 	case needSteps:
 		return steps.Probe()
 	case needStrace:

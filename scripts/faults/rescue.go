@@ -15,9 +15,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"holdfast/internal/id"
+	"holdfast/internal/testsupport/aging"
 	"holdfast/rescue"
 	"holdfast/scripts/faults/census"
 	"holdfast/scripts/faults/load"
@@ -118,7 +120,7 @@ func (t *rescueTest) populateAndKill(ctx context.Context) error {
 	for _, m := range f.allNodes() {
 		m.binary = t.old
 	}
-	if err := f.formCluster(ctx); err != nil {
+	if err := f.formAgedCluster(ctx); err != nil {
 		return fmt.Errorf("form cluster: %w", err)
 	}
 	if _, err := f.runAdmin(ctx, "master-key", "create", stock.MasterKey); err != nil {
@@ -257,7 +259,7 @@ func (t *rescueTest) verifyRecovered(dir string, remainingDrives []id.Drive) (re
 		if err != nil {
 			return 0, err
 		}
-		if e.State != rescue.Deleted {
+		if e.State != rescue.Deleted && !strings.HasPrefix(e.Key, aging.KeyPrefix) {
 			found[census.VersionRef{Bucket: e.Bucket, Key: e.Key, Version: e.Version}] = e
 		}
 	}

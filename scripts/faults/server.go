@@ -31,6 +31,7 @@ type server struct {
 	http                 *http.Client
 	fronts               *load.Fronts          // nil until connect is called
 	args                 []string              // additional command-line arguments
+	smallLimits          bool                  // see envSmallLimits
 	run                  func(*exec.Cmd) error // starts the process; defaults to exec.Cmd.Start
 }
 
@@ -65,6 +66,15 @@ func newServer(ctx context.Context, dir, binary string) (*server, error) {
 	return &server{dir: dir, binary: binary, address: address, data: filepath.Join(dir, "data")}, nil
 }
 
+// serverEnv returns the environment of a server process.
+func serverEnv(smallLimits bool) []string {
+	env := append(os.Environ(), "HOLDFAST_ROOT_USER="+accessKey, "HOLDFAST_ROOT_PASSWORD="+secretKey)
+	if smallLimits {
+		env = append(env, envSmallLimits+"=1")
+	}
+	return env
+}
+
 // start runs the server and waits until it is ready.
 func (s *server) start(ctx context.Context) error {
 	log, err := os.OpenFile(filepath.Join(s.dir, "holdfast.log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
@@ -74,7 +84,7 @@ func (s *server) start(ctx context.Context) error {
 	defer log.Close()
 	args := append([]string{"dev", "--dir", s.data, "--address", s.address, "--log-level", "info", "--reclaim-after", "2s"}, s.args...)
 	s.cmd = exec.Command(s.binary, args...)
-	s.cmd.Env = append(os.Environ(), "HOLDFAST_ROOT_USER="+accessKey, "HOLDFAST_ROOT_PASSWORD="+secretKey)
+	s.cmd.Env = serverEnv(s.smallLimits)
 	s.cmd.Stderr = log // discard standard output, whose banner contains an SSE-C key
 	run := s.run
 	if run == nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"slices"
 	"time"
 
@@ -77,7 +78,7 @@ func (s *scenarioRunner) slowDiskScenario() scenario {
 		d := syscallFault{calls: "pread64,preadv,preadv2,pwrite64,pwritev,pwritev2,fsync,fdatasync", result: fmt.Sprintf("delay_exit=%d", injectedDelay.Microseconds())}
 		h := &slowdown{prepare: func(context.Context) error { return nil }}
 		h.start = func(ctx context.Context) error {
-			detach, err := m.injectSyscallFault(ctx, d)
+			detach, err := m.injectSyscallFault(ctx, d, os.DevNull, nil)
 			h.stop = func(context.Context) error { return detach() }
 			return err
 		}

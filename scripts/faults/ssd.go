@@ -15,6 +15,7 @@ import (
 	"holdfast/cluster/operations"
 	"holdfast/rescue"
 	"holdfast/scripts/faults/load"
+	"holdfast/scripts/faults/netns"
 	"holdfast/scripts/faults/report"
 )
 
@@ -40,10 +41,14 @@ func ssdMain(args []string) error {
 		o.binary, o.seed = e.binary, e.seed
 		page := report.New("ssd", o.seed, 0)
 		return page.Close(o.summary, func() error {
+			net, err := netns.New(ctx)
+			if err != nil {
+				return err
+			}
 			for _, o.nodes = range sizes {
 				o.drives = (ssdDataDrives + o.nodes - 1) / o.nodes
 				t := &ssdTest{options: o, page: page}
-				if err := t.execute(ctx, filepath.Join(dir, fmt.Sprint(o.nodes))); err != nil {
+				if err := t.execute(ctx, net, filepath.Join(dir, fmt.Sprint(o.nodes))); err != nil {
 					return fmt.Errorf("%d nodes: %w", o.nodes, err)
 				}
 			}
@@ -71,11 +76,11 @@ type ssdTest struct {
 	load    *load.Load
 }
 
-func (t *ssdTest) execute(ctx context.Context, dir string) (err error) {
+func (t *ssdTest) execute(ctx context.Context, net *netns.Net, dir string) (err error) {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
-	if t.fleet, err = newFleet(ctx, t.options, dir); err != nil {
+	if t.fleet, err = newFleetInNetwork(ctx, net, fmt.Sprint("c", t.options.nodes), t.options, dir); err != nil {
 		return err
 	}
 	f := t.fleet
@@ -83,7 +88,7 @@ func (t *ssdTest) execute(ctx context.Context, dir string) (err error) {
 	for _, m := range f.members {
 		m.metadata = filepath.Join(m.dir, "ssd")
 	}
-	if err := f.formCluster(ctx); err != nil {
+	if err := f.formAgedCluster(ctx); err != nil {
 		return fmt.Errorf("form cluster: %w", err)
 	}
 	if t.load, err = load.New(ctx, load.Config{Fronts: f.fronts, Bucket: "ledger", Seed: t.options.seed, Writers: 3, Gap: 100 * time.Millisecond, LargePercent: 2}); err != nil {

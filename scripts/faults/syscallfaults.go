@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"os/exec"
 	"strconv"
 	"strings"
@@ -58,7 +59,7 @@ func (s *scenarioRunner) syscallFaultScenario(fault syscallFault, m *member) sce
 			return nil
 		}
 		return s.runScenario(ctx, name, faultPlan{inject: func(ctx context.Context) error {
-			detach, err := m.injectSyscallFault(ctx, fault)
+			detach, err := m.injectSyscallFault(ctx, fault, os.DevNull, nil)
 			if err != nil {
 				return err
 			}
@@ -98,9 +99,13 @@ func probeStrace(ctx context.Context) error {
 }
 
 // injectSyscallFault attaches strace to the running node and injects the fault until detach is
-// called.
-func (m *member) injectSyscallFault(ctx context.Context, fault syscallFault) (detach func() error, err error) {
-	cmd := exec.CommandContext(ctx, "strace", "-f", "-o", "/dev/null", "-p", strconv.Itoa(m.cmd.Process.Pid), "-e", "trace="+fault.calls, "-e", "inject="+fault.calls+":"+fault.result)
+// called. If paths is not empty, only calls on those files are affected. The calls are logged to
+// traceFile.
+func (m *member) injectSyscallFault(ctx context.Context, fault syscallFault, traceFile string, paths []string) (detach func() error, err error) {
+	cmd := exec.CommandContext(ctx, "strace", "-f", "-o", traceFile, "-p", strconv.Itoa(m.cmd.Process.Pid), "-e", "trace="+fault.calls, "-e", "inject="+fault.calls+":"+fault.result)
+	for _, path := range paths {
+		cmd.Args = append(cmd.Args, "-P", path)
+	}
 	stderr, err := cmd.StderrPipe()
 	if err != nil {
 		return nil, err

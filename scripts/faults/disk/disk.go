@@ -1,5 +1,5 @@
-// Package disk creates file systems on loop devices and uses them to simulate power cuts, hangs and
-// full disks.
+// Package disk creates file systems on loop devices and uses them to simulate power cuts, hangs,
+// full disks and I/O errors.
 package disk
 
 import (
@@ -26,21 +26,26 @@ func Make(dir string, size int64) (*Disk, error) {
 // appended to args.
 func Format(dir string, size int64, mkfs string, args ...string) (*Disk, error) {
 	d := &Disk{image: dir + sniff.ImageSuffix, Dir: dir}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, err
-	}
-	image, err := os.OpenFile(d.image, os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
-	if err != nil {
-		return nil, err
-	}
-	defer image.Close()
-	if err := image.Truncate(size); err != nil {
+	if err := createImage(dir, size); err != nil {
 		return nil, err
 	}
 	if err := run(mkfs, append(args, d.image)...); err != nil {
 		return nil, err
 	}
 	return d, d.mount()
+}
+
+// createImage creates the mount point dir, and a sparse image file next to it.
+func createImage(dir string, size int64) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	image, err := os.OpenFile(dir+sniff.ImageSuffix, os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
+	if err != nil {
+		return err
+	}
+	defer image.Close()
+	return image.Truncate(size)
 }
 
 func (d *Disk) mount() error { return run("mount", "-o", "loop", d.image, d.Dir) }

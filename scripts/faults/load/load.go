@@ -1,6 +1,7 @@
 package load
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -76,6 +77,14 @@ func (l *Load) createBucket(ctx context.Context, name string) error {
 		if err != nil && minio.ToErrorResponse(err).Code == "BucketAlreadyOwnedByYou" {
 			return nil // created by an earlier attempt whose response was lost
 		}
+		return err
+	}).err
+}
+
+// PutUntracked stores an object with the usual retries, but does not record it in the ledger.
+func (l *Load) PutUntracked(ctx context.Context, key string, body []byte) error {
+	return l.runWithRetry(ctx, "put", rand.New(rand.NewPCG(l.cfg.Seed, 0)), nil, func(ctx context.Context, c *minio.Core) error {
+		_, err := c.Client.PutObject(ctx, l.cfg.Bucket, key, bytes.NewReader(body), int64(len(body)), minio.PutObjectOptions{})
 		return err
 	}).err
 }

@@ -46,6 +46,17 @@ type Stats struct {
 	VerifyTime time.Duration
 }
 
+// Add adds the statistics of another part of the run.
+func (s *Stats) Add(other Stats) {
+	s.Writes += other.Writes
+	s.Reads += other.Reads
+	s.Rejected += other.Rejected
+	s.Unknown += other.Unknown
+	s.Violations += other.Violations
+	s.WriteTime += other.WriteTime
+	s.VerifyTime += other.VerifyTime
+}
+
 // LoadStats returns the statistics of a load generator.
 func LoadStats(l *load.Load) Stats {
 	b := l.Ledger()
