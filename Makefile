@@ -25,15 +25,15 @@ check check-long: export GOFLAGS := $(shell go env GOFLAGS) -vet=off -ldflags=-w
 # build.
 VERSION ?=
 
-.PHONY: build check check-long test integration limits race fmt vet lint vulns console helm clients faults receivers bytes cluster cluster-all sites sites-sse-c rescue compose rolling generate power refill ssd grow walk worst plants sim seeds seeds-long faults-short faults-long dist dist-check dist-reproduce
+.PHONY: build check check-long test integration limits race fmt vet lint vulns console helm clients faults media media-long receivers bytes cluster cluster-all sites sites-upgrade sites-sse-c rescue compose rolling generate power refill ssd grow walk worst plants sim seeds faults-short faults-long dist dist-check dist-reproduce
 
 build:
 	go build -trimpath -ldflags "-s -w -X main.version=$(VERSION)" -o holdfast ./cmd/holdfast
 
 # No part of check may fail because the machine is slow. check-long enforces limits on latency,
 # memory and wake-ups, so it needs an idle machine. To run some parts only: make check PARTS="lint race"
-check: PARTS := fmt lint vulns console test integration race seeds clients faults receivers bytes walk worst cluster sites rescue rolling
-check-long: PARTS := limits faults sites sites-sse-c rolling cluster-all power refill ssd grow seeds-long plants helm dist-check compose
+check: PARTS := fmt lint vulns console integration race clients faults media receivers bytes walk worst cluster sites rescue rolling
+check-long: PARTS := test limits faults media-long sites sites-upgrade sites-sse-c rolling cluster-all power refill ssd grow seeds plants helm dist-check compose
 check-long: export TEST_LIMITS := 1
 
 # Property tests use a fixed seed in check, and a random seed in a plain `go test`.
@@ -42,7 +42,7 @@ check: export RAPID_SEED := 1
 # These parts spend much of their time waiting, so check runs JOBS of them concurrently, longest
 # first, after the others. Each prints its output when it ends.
 JOBS := 3
-check: CONCURRENT := clients sites rolling faults worst cluster bytes walk receivers rescue
+check: CONCURRENT := clients sites rolling faults worst cluster media bytes walk receivers rescue
 
 check check-long:
 	@$(call run-parts,$(filter-out $(CONCURRENT),$(PARTS)),-j1)
@@ -56,8 +56,8 @@ timed-%:
 test:
 	go test ./...
 
-# Many of these tests wait for timeouts and elections, so more of them run in parallel than a small
-# machine has cores.
+# Includes every test of `make test`. Many of these tests wait for timeouts and elections, so more of
+# them run in parallel than a small machine has cores.
 integration:
 	go test -tags integration -parallel 4 -timeout 30m ./... $(SCRIPTS)
 
@@ -111,6 +111,14 @@ faults:
 	go run ./scripts/faults flip --rounds 1
 	go run ./scripts/faults events --rounds 2
 
+# Injects bad sectors, stalls, I/O errors, EMFILE and ENOMEM into real file systems. media-long covers
+# one drive, six drives and three nodes.
+media:
+	go run ./scripts/faults media --layout 1x6 --for 30s
+
+media-long:
+	go run ./scripts/faults media --for 30m
+
 # Makes event targets and replication destinations fail in turn. Ten rounds cover every failure
 # mode.
 receivers:
@@ -129,12 +137,15 @@ cluster:
 cluster-all:
 	go run ./scripts/faults cluster --short
 
-# Runs two clusters that replicate to each other, through a network partition, an upgrade from the
-# previous release, and the loss of one site.
+# Runs two clusters that replicate to each other, through a network partition and the loss of one
+# site.
 sites:
 	go run ./scripts/faults sites --cut-for 20s
-	go run ./scripts/faults sites --upgrade --writers 2
 	go run ./scripts/faults lost --rounds 1 --writers 2
+
+# Upgrades two replicating clusters from the previous release, one at a time.
+sites-upgrade:
+	go run ./scripts/faults sites --upgrade --writers 2
 
 # Replicates SSE-C objects and a key rotation under faults, and then rebuilds the first site.
 sites-sse-c:
@@ -178,7 +189,7 @@ plants:
 
 # Runs the short form of every fault scenario, and a quarter of the planted bugs, chosen by the
 # hour. `go run ./scripts/faults --list` describes each scenario.
-faults-short: faults receivers bytes walk worst cluster-all power refill ssd grow sites rescue
+faults-short: faults media receivers bytes walk worst cluster-all power refill ssd grow sites sites-upgrade rescue
 	go run ./scripts/faults plants --few
 
 # Simulates whole clusters in one process, with a fake clock and seeded faults: make sim SEEDS=1000
@@ -187,12 +198,9 @@ faults-short: faults receivers bytes walk worst cluster-all power refill ssd gro
 sim:
 	go test -tags integration ./internal/sim -run TestClusterSurvives -bench '^$$' -timeout 0 -seeds $(or $(SEEDS),100) -seed0 $(or $(SEED0),$(shell date +%s))
 
-# The seeds that each change must pass. make integration runs seeds 1 to 10.
+# make integration runs seeds 1 to 10.
 seeds:
-	$(MAKE) --no-print-directory sim SEEDS=20 SEED0=11
-
-seeds-long:
-	$(MAKE) --no-print-directory sim SEEDS=180 SEED0=31
+	$(MAKE) --no-print-directory sim SEEDS=200 SEED0=11
 
 # Runs the long fault scenarios with new seeds each time: make faults-long HOURS=8
 faults-long:
