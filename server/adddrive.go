@@ -100,7 +100,7 @@ func (s *storage) attach(ctx context.Context, config drive.Config) (*drive.Drive
 			s.cfg.Logger.Warn("drive added, but its path could not be saved for the next start", "path", path, "error", err)
 		}
 	}
-	if d.Failed() != nil || d.KeptDamage() != nil || d.KV().CorruptionErr() != nil {
+	if d.Failed() != nil || d.KeptDamage() != nil {
 		// Any earlier corruption report from this drive was ignored, because the drive was not yet
 		// in s.drives. Report the problem now.
 		s.opener.MarkSuspect(d.ID(), nil)

@@ -11,6 +11,7 @@ import (
 // reason.
 func allowedGlobals() map[string]string {
 	return map[string]string{
+		"node/drive/kv.tracedLevels":  "Badger reports the compactions of all databases to one process-wide tracer",
 		"cmd/holdfast.version":        "the linker sets it",
 		"internal/vfs.handleCaches":   "the open file limit applies to the whole process",
 		"internal/buffer.quarantines": "it holds only memory, like a sync.Pool, and is empty in production",

@@ -33,14 +33,14 @@ func New(db *kv.DB, flushed func() uint64) replica.KV {
 	it := (&transaction{kv: b, txn: txn}).Iterate([]byte(keyPiece))
 	defer it.Close()
 	it.Seek([]byte(keyPiece))
-	b.hasSplitValues.Store(it.Valid())
+	b.hasSplitValues.Store(it.Valid() || txn.Err() != nil)
 	return b
 }
 
 type store struct {
 	db             *kv.DB
 	flushed        func() uint64
-	hasSplitValues atomic.Bool // whether any value has been split into pieces
+	hasSplitValues atomic.Bool // whether any value may have been split into pieces
 }
 
 func (s *store) Flushed() uint64 { return s.flushed() }

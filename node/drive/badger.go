@@ -17,6 +17,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/vfs"
 	"holdfast/node/drive/kv"
 )
 
@@ -86,40 +87,34 @@ func (d *Drive) openKV(ctx context.Context, dir string) (*kv.DB, error) {
 	if err := prepareBadgerFiles(dir); err != nil {
 		return nil, err
 	}
-	tables, err := openTables(ctx, dir)
-	if err != nil {
-		return nil, err
-	}
 	options := d.cfg.withLevelLimits(badgerOptions(dir, d.identity.Drive, d.cfg.MemTableBytes))
+	var err error
 	d.ballast, err = kv.NewBallast(kv.BallastConfig{
 		Dir: dir, MemTableBytes: options.MemTableSize, Fits: d.ballastFits, Sync: d.syncBallast, Allocate: d.cfg.allocate,
 	})
 	if err != nil {
-		tables.Close()
 		return nil, err
 	}
-	d.compactions = kv.NewCompactions(badgerLogger{d.log.With("part", "badger"), d.handleBadgerFailure, &logLimiter{}}, d.checkSpaceForCompaction, d.ballast)
-	db, err := badger.Open(options.WithLogger(d.compactions))
-	if err != nil {
-		tables.Close()
-		d.ballast.Close()
-		return nil, err
-	}
-	opened, err := kv.New(kv.Config{
-		Badger: db, Dir: dir, Tables: tables, OnCorruption: d.onCorruption, Logger: d.log,
-		CheckSpace: d.failIfLowOnSpace, OnNoSpace: d.Fail, SpareSpace: d.spareSpace, Compactions: d.compactions,
+	d.compactions = kv.NewCompactions(badgerLogger{d.log.With("part", "badger"), d.Fail, &logLimiter{}}, d.checkSpaceForCompaction, d.ballast)
+	db, err := kv.Open(ctx, kv.Config{
+		Options: options, OnDamage: d.onCorruption, OnFailure: d.Fail, Offline: d.offline, Logger: d.log,
+		CheckSpace: d.failIfLowOnSpace, SpareSpace: d.spareSpace, Compactions: d.compactions,
 	})
 	if err != nil {
-		defer d.ballast.Close()
-		return nil, errors.Join(err, db.Close())
+		d.ballast.Close()
 	}
-	return opened, nil
+	return db, err
 }
 
+// damageReportInterval is the minimum interval between reports of damaged metadata. Each report
+// causes all tables to be verified.
+const damageReportInterval = time.Minute
+
+// onCorruption reports that a part of the database is corrupt or unreadable.
 func (d *Drive) onCorruption(err error) {
-	d.log.Error("metadata on the drive is corrupt; rebuilding it", "error", err)
-	if d.cfg.OnReopenNeeded != nil {
-		d.cfg.OnReopenNeeded(d.identity.Drive, err)
+	d.verified.Store(false)
+	if d.damageReports.allow("", damageReportInterval) {
+		d.reportSuspect(err)
 	}
 }
 
@@ -149,6 +144,9 @@ func dropMemtables(dir string) error {
 // Badger converts wrapped errors to strings, so the error text is checked too. That check ignores
 // ENOENT and EINVAL, because a missing or truncated file also causes those errors.
 func isSystemError(err error) bool {
+	if errors.Is(err, vfs.ErrUnreadable) {
+		return true
+	}
 	var errno syscall.Errno
 	if errors.As(err, &errno) {
 		return errno != syscall.ENOENT
@@ -177,11 +175,11 @@ type logLimiter struct {
 	last map[string]time.Time
 }
 
-func (l *logLimiter) allow(format string) bool {
+func (l *logLimiter) allow(format string, interval time.Duration) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
-	if last, known := l.last[format]; known && now.Sub(last) < logRepeatInterval {
+	if last, known := l.last[format]; known && now.Sub(last) < interval {
 		return false
 	}
 	if l.last == nil {
@@ -196,21 +194,21 @@ func (l badgerLogger) Errorf(format string, args ...any) { l.logf(slog.LevelErro
 func (l badgerLogger) Warningf(format string, args ...any) { l.logf(slog.LevelWarn, format, args) }
 
 func (l badgerLogger) logf(level slog.Level, format string, args []any) {
-	if l.limiter.allow(format) {
+	if l.limiter.allow(format, logRepeatInterval) {
 		l.log.Log(context.Background(), level, strings.TrimSpace(fmt.Sprintf(format, args...)))
 	}
 	l.failOnDeviceError(args)
 }
 
-// failOnDeviceError takes the drive offline if a log argument is a device error or a failed
-// manifest update. It matches on the message, because Badger flattens wrapped errors to strings.
+// failOnDeviceError takes the drive offline if a log argument is a device error. It matches on
+// the message, because Badger flattens wrapped errors to strings.
 func (l badgerLogger) failOnDeviceError(args []any) {
 	for _, a := range args {
 		err, ok := a.(error)
 		if !ok {
 			continue
 		}
-		if mentionsDeviceError(err.Error()) || isManifestOutOfSpace(err) {
+		if mentionsDeviceError(err.Error()) {
 			l.fail(fmt.Errorf("drive: database: %w", err))
 		}
 	}
@@ -246,18 +244,7 @@ func (d *Drive) FlushedVersion() uint64 {
 	}
 	d.flushCheckedAt = time.Now()
 	d.flushMu.Unlock() // do not hold the lock during disk I/O, which may hang
-	highest := known
-	for _, t := range d.db.Badger().Tables() {
-		highest = max(highest, t.MaxVersion)
-	}
-	if highest == known {
-		return known
-	}
-	// Badger syncs a table's contents but not its directory entry, so sync the directory here.
-	if err := d.cfg.FS.SyncDir(filepath.Join(d.cfg.Path, badgerName)); err != nil {
-		d.Fail(fmt.Errorf("drive: sync %s: %w", badgerName, err))
-		return known
-	}
+	highest := d.db.FlushedVersion()
 	d.flushMu.Lock()
 	defer d.flushMu.Unlock()
 	d.flushed = max(d.flushed, highest)

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 
@@ -27,7 +28,12 @@ func TestBadgerFsyncFailureTakesDriveOffline(t *testing.T) {
 	if err := d.Failed(); err != nil {
 		t.Fatalf("a transient system error took the drive offline: %v", err)
 	}
-	log.Errorf("error flushing memtable to disk: %v, retrying", y.Wrapf(syscall.EIO, "while calling msync on %s", "a table"))
+	var flusher sync.WaitGroup // the logger ends this goroutine
+	flusher.Go(func() {
+		log.Errorf("error flushing memtable to disk: %v, retrying", y.Wrapf(syscall.EIO, "while calling msync on %s", "a table"))
+		t.Error("the flush would be retried")
+	})
+	flusher.Wait()
 	wantOffline(t, d)
 	_ = d.Close()
 }

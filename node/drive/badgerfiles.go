@@ -2,16 +2,10 @@ package drive
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
-	"syscall"
 
 	"github.com/dgraph-io/badger/v4"
-
-	"holdfast/internal/vfs"
-	"holdfast/node/drive/kv"
 )
 
 // discardName and discardBytes are the name and size of the file in which Badger keeps its value
@@ -25,36 +19,43 @@ func prepareBadgerFiles(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	if err := kv.RepairManifest(dir); err != nil {
-		return err
-	}
-	if err := removeEmptyValueLogs(dir); err != nil {
+	if err := removeBrokenFiles(dir); err != nil {
 		return err
 	}
 	return createDiscardFile(dir)
 }
 
-// removeEmptyValueLogs removes empty value log files, because they prevent Badger from opening the
-// database. Badger leaves such a file behind if it is interrupted while creating or deleting a
-// value log.
-func removeEmptyValueLogs(dir string) error {
+// removeBrokenFiles removes the files that hold no data but would prevent Badger from opening the
+// database. Badger creates them again.
+func removeBrokenFiles(dir string) error {
 	files, err := os.ReadDir(dir)
 	if err != nil {
 		return err
 	}
 	for _, f := range files {
-		if filepath.Ext(f.Name()) != ".vlog" {
+		if !isBrokenFile(dir, f.Name()) {
 			continue
 		}
-		info, err := f.Info()
-		if err == nil && info.Size() == 0 {
-			err = os.Remove(filepath.Join(dir, f.Name()))
-		}
-		if err != nil {
+		if err := os.Remove(filepath.Join(dir, f.Name())); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// isBrokenFile reports whether a file is unusable and belongs to Badger's encryption or value log,
+// neither of which is used. Badger leaves an empty value log if it is interrupted while creating or
+// deleting one.
+func isBrokenFile(dir, name string) bool {
+	switch {
+	case name == badger.KeyRegistryFileName:
+		_, err := badger.OpenKeyRegistry(badger.KeyRegistryOptions{Dir: dir, ReadOnly: true}) // leaves no file open
+		return err != nil && (!isSystemError(err) || mentionsDeviceError(err.Error()))
+	case name == discardName || filepath.Ext(name) == ".vlog":
+		b, err := os.ReadFile(filepath.Join(dir, name))
+		return err == nil && len(b) == 0 || IsDeviceError(err)
+	}
+	return false
 }
 
 // createDiscardFile creates the DISCARD file before Badger does, because Badger exits the process
@@ -69,33 +70,4 @@ func createDiscardFile(dir string) error {
 		err = f.Truncate(discardBytes)
 	}
 	return errors.Join(err, f.Close())
-}
-
-// isManifestOutOfSpace reports whether err indicates that Badger failed to update or rewrite its
-// manifest for lack of space.
-func isManifestOutOfSpace(err error) bool {
-	text := err.Error()
-	return strings.Contains(text, filepath.Join(badgerName, badger.ManifestFilename)) &&
-		mentionsErrno(text, func(e syscall.Errno) bool { return vfs.IsFull(e) })
-}
-
-// handleBadgerFailure takes the drive offline because of an error that Badger has logged.
-func (d *Drive) handleBadgerFailure(err error) {
-	if isManifestOutOfSpace(err) {
-		d.manifestFailed.Store(true)
-		_ = d.markManifestIfFailed() // on failure, Close tries again and reports the error
-	}
-	d.Fail(err)
-}
-
-// markManifestIfFailed writes a marker file if an update of Badger's manifest has failed. The
-// marker makes the next Open repair the manifest.
-func (d *Drive) markManifestIfFailed() error {
-	if !d.manifestFailed.Load() {
-		return nil
-	}
-	if err := kv.MarkManifestFailed(d.path(badgerName)); err != nil {
-		return fmt.Errorf("drive: marking the manifest for repair: %w", err)
-	}
-	return nil
 }

@@ -3,12 +3,10 @@ package drive
 import (
 	"encoding/binary"
 	"hash/crc32"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
-	"syscall"
 	"testing"
 
 	"github.com/dgraph-io/badger/v4"
@@ -18,15 +16,15 @@ import (
 	"holdfast/internal/kind"
 	"holdfast/internal/testsupport/vfstest"
 	"holdfast/internal/vfs"
-	"holdfast/node/drive/kv"
 )
 
 // Badger leaves an empty value log if it cannot extend a new one, or cannot remove an old one.
-func TestEmptyValueLogIsNotDamage(t *testing.T) {
+func TestBrokenFilesWithoutDataAreNotDamage(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(vfstest.MemoryDir(t))
 	closeDrive(t, open(t, cfg))
 	check(t, os.WriteFile(filepath.Join(cfg.Path, badgerName, "000009.vlog"), nil, 0o600))
+	check(t, os.WriteFile(filepath.Join(cfg.Path, badgerName, badger.KeyRegistryFileName), make([]byte, 28), 0o600))
 	d := open(t, cfg)
 	defer closeDrive(t, d)
 	if d.fresh {
@@ -63,7 +61,7 @@ func manifestRecord(t *testing.T, changes ...*pb.ManifestChange) []byte {
 }
 
 // If Badger cannot write or sync a manifest record, it deletes the new tables but leaves the
-// record.
+// record. Releases up to 0.4.0 let Badger write the manifest.
 func TestDatabaseSurvivesFailedManifestUpdate(t *testing.T) {
 	t.Parallel()
 	missing := &pb.ManifestChange{Id: 99, Op: pb.ManifestChange_CREATE}
@@ -92,17 +90,12 @@ func TestDatabaseSurvivesFailedManifestUpdate(t *testing.T) {
 			before, err := os.ReadFile(path)
 			check(t, err)
 			set(d, "zafter")
-			if tc.failed {
-				d.db.Badger().Opts().Logger.Errorf("error flushing memtable to disk: %v, retrying",
-					&fs.PathError{Op: "sync", Path: path, Err: syscall.EDQUOT})
-			}
-			if IsTemporary(d.Failed()) != tc.failed {
-				t.Errorf("the drive waits to be reopened: %t, want %t", IsTemporary(d.Failed()), tc.failed)
-			}
 			closeDrive(t, d) // writes table 2, as the retry would
-			after, err := os.ReadFile(path)
-			check(t, err)
-			check(t, os.WriteFile(path, slices.Concat(before, tc.left, after[len(before):]), 0o600))
+			retry := manifestRecord(t, &pb.ManifestChange{Id: 2, Op: pb.ManifestChange_CREATE})
+			check(t, os.WriteFile(path, slices.Concat(before, tc.left, retry), 0o600))
+			if tc.failed {
+				check(t, os.WriteFile(path+"-FAILED", nil, 0o600))
+			}
 
 			d = open(t, cfg)
 			defer closeDrive(t, d)
@@ -140,7 +133,7 @@ func TestOpenWithoutSpaceKeepsInputOfFailedCompaction(t *testing.T) {
 	failed := manifestRecord(t,
 		&pb.ManifestChange{Id: 2, Op: pb.ManifestChange_CREATE}, &pb.ManifestChange{Id: 1, Op: pb.ManifestChange_DELETE})
 	check(t, os.WriteFile(path, slices.Concat(before, failed), 0o600))
-	check(t, kv.MarkManifestFailed(dir))
+	check(t, os.WriteFile(path+"-FAILED", nil, 0o600))
 
 	var full atomic.Bool
 	full.Store(true)
@@ -163,15 +156,18 @@ func TestOpenWithoutSpaceKeepsInputOfFailedCompaction(t *testing.T) {
 	}
 }
 
-// Badger closes its manifest before it rewrites it, so after a failure no flush succeeds again.
-func TestFailedManifestRewriteTakesDriveOffline(t *testing.T) {
+func TestFailedManifestWriteTakesDriveOffline(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(vfstest.MemoryDir(t))
+	cfg.MemTableBytes = minMemTable
 	d := open(t, cfg)
 	defer closeDrive(t, d)
-	d.db.Badger().Opts().Logger.Warningf("While running doCompact: %v\n",
-		&fs.PathError{Op: "write", Path: filepath.Join(cfg.Path, badgerName, "MANIFEST-REWRITE"), Err: syscall.ENOSPC})
-	if d.Failed() == nil {
-		t.Error("the drive is still online")
+	obstacle := filepath.Join(cfg.Path, badgerName, badger.ManifestFilename+".new")
+	check(t, os.Mkdir(obstacle, 0o700))
+	check(t, d.db.FillMemtable())
+	<-d.offline
+	if v := d.FlushedVersion(); v != 0 {
+		t.Errorf("FlushedVersion = %d, although the manifest lists no table", v)
 	}
+	check(t, os.Remove(obstacle))
 }

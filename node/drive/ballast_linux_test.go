@@ -11,7 +11,6 @@ import (
 	"syscall"
 	"testing"
 
-	"holdfast/internal/kind"
 	"holdfast/internal/vfs"
 	"holdfast/node"
 )
@@ -101,7 +100,7 @@ func TestFullDrivesWorkWithoutBallast(t *testing.T) {
 	}
 }
 
-func TestCloseReturnsWhileCompactionWaitsForQuota(t *testing.T) {
+func TestCloseFinishesWhileCompactionWaitsForQuota(t *testing.T) {
 	t.Parallel()
 	const quota = 15 << 19 // enough for a flush, but not for a compaction
 	var space sharedSpace
@@ -114,13 +113,7 @@ func TestCloseReturnsWhileCompactionWaitsForQuota(t *testing.T) {
 	}
 	pollUntil(t, "a compaction waits", func() bool { return d.ballast.BlockedErr() != nil })
 
-	err := d.Close()
-	if !errors.Is(err, ErrStillOpen) || !kind.Is(err, kind.Full) {
-		t.Errorf("Close = %v, want ErrStillOpen and kind.Full", err)
-	}
-
+	closeDrive(t, d)
 	space.size.Store(1 << 30)
-	check(t, d.WaitForSpace(t.Context()))
-	pollUntil(t, "the drive is closed", func() bool { return !errors.Is(d.Close(), ErrStillOpen) })
 	closeDrive(t, open(t, cfg))
 }

@@ -10,8 +10,7 @@ import (
 	"holdfast/internal/kind"
 )
 
-// offlineCloseTimeout is how long Close waits for an offline drive. Badger retries a flush to a
-// failed disk forever and blocks its writers in the meantime, so Close could otherwise hang. The
+// offlineCloseTimeout is how long Close waits for an offline drive. Its disk may hang, and the
 // unflushed data is not needed.
 const offlineCloseTimeout = 2 * time.Second
 
@@ -52,8 +51,6 @@ func (d *Drive) closeWithTimeout() error {
 	go d.checkPresence() // the next periodic check may be seconds away
 	wentOut := d.offline
 	late := time.After(closeTimeout)
-	poll := time.NewTicker(spacePollInterval)
-	defer poll.Stop()
 	for {
 		select {
 		case err := <-d.closeResult:
@@ -63,12 +60,6 @@ func (d *Drive) closeWithTimeout() error {
 			wentOut = nil
 			if err := d.Failed(); !kind.Is(err, kind.Corrupt) && !isOutOfSpace(err) {
 				late = time.After(offlineCloseTimeout)
-			}
-		case <-poll.C:
-			// Stop waiting if a compaction is blocked for lack of space. Badger waits for its
-			// compactions on close, and they cannot be canceled.
-			if err := d.ballast.BlockedErr(); err != nil {
-				return errors.Join(ErrStillOpen, err)
 			}
 		case <-late:
 			return fmt.Errorf("%w: %w", ErrStillOpen, cmp.Or(d.Failed(), os.ErrDeadlineExceeded))
@@ -87,9 +78,9 @@ func (d *Drive) close() error {
 	// Closing Badger flushes its memtables, which needs free space. If there is not enough, leave
 	// Badger open. Should the process exit in that state, the next Open replays the logs.
 	if err := d.failIfNoSpaceToClose(); isOutOfSpace(err) || err != nil && d.IsOutOfSpace() {
-		return errors.Join(ErrStillOpen, err, d.markManifestIfFailed())
+		return errors.Join(ErrStillOpen, err)
 	}
-	errs := append(d.closeComponents(), d.markManifestIfFailed())
+	errs := d.closeComponents()
 	if errors.Join(errs...) == nil && d.Failed() == nil {
 		if err := d.writeFile(cleanName, d.buildShutdownMarker().encode()); err != nil {
 			errs = append(errs, err)

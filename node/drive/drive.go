@@ -195,11 +195,10 @@ type Drive struct {
 	inflight        sync.WaitGroup // operations in progress
 	gate            sync.RWMutex   // guards closed, so that no operation starts after it is set
 	closed          bool
-	shardLogCorrupt atomic.Bool           // whether Open found part of the shard log corrupt or missing
-	corruptEnd      log.Pos               // end of the last corrupt range that Open encountered
-	lost            atomic.Bool           // see HasLostShards
-	verifyErr       atomic.Pointer[error] // corruption found by the last VerifyTables
-	probeMu         sync.Mutex            // serializes probeDisk
+	shardLogCorrupt atomic.Bool // whether Open found part of the shard log corrupt or missing
+	corruptEnd      log.Pos     // end of the last corrupt range that Open encountered
+	lost            atomic.Bool // see HasLostShards
+	probeMu         sync.Mutex  // serializes probeDisk
 	flushMu         sync.Mutex
 	flushed         uint64
 	flushCheckedAt  time.Time
@@ -212,7 +211,7 @@ type Drive struct {
 	closeResult     chan error    // result of a close attempt, which may outlive the Close call
 	closeErr        error
 
-	manifestFailed atomic.Bool // whether an update of Badger's manifest has failed
+	damageReports logLimiter // limits the rate of onCorruption
 }
 
 var _ node.Drive = (*Drive)(nil)

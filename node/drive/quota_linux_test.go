@@ -56,7 +56,7 @@ func TestHiddenQuotaTakesOnlyTheDriveOffline(t *testing.T) {
 	check(t, b.SetHiddenQuota(1<<30))
 	check(t, d.WaitForSpace(t.Context()))
 	pollUntil(t, "the drive is closed", func() bool { return !errors.Is(d.Close(), ErrStillOpen) })
-	check(t, d.db.CorruptionErr())
+	check(t, d.db.Err())
 	d = open(t, cfg)
 	defer closeDrive(t, d)
 	for n := range records {

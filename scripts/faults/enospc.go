@@ -16,7 +16,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/minio/minio-go/v7"
 
 	"holdfast/scripts/faults/steps"
 )
@@ -47,10 +46,6 @@ const (
 	// replacedMessage is logged by a server that discards a metadata database. Clients notice the
 	// loss only if the Raft log has been truncated.
 	replacedMessage = "damaged metadata was set aside"
-	// lostTableMessage is logged when a database has lost a table, which is the only acceptable
-	// reason for discarding it. This can happen because Badger ignores errors when it writes a
-	// table during compaction. See docs/decisions/badger.md.
-	lostTableMessage = "table count mismatch"
 )
 
 // An activity is a piece of work during which an error can be injected: a client operation, a
@@ -281,7 +276,7 @@ func (t *crashTest) checkLog() error {
 	log, err := os.ReadFile(filepath.Join(t.srv.dir, "holdfast.log"))
 	for line := range strings.Lines(string(log)) {
 		// A --short run injects no errors into database writes, so this check does not apply.
-		replaced := !t.short && strings.Contains(line, replacedMessage) && !strings.Contains(line, lostTableMessage)
+		replaced := !t.short && strings.Contains(line, replacedMessage)
 		if replaced || strings.Contains(line, gapMessage) {
 			return fmt.Errorf("the injected error caused corruption: %s", strings.TrimSpace(line))
 		}

@@ -18,12 +18,9 @@ import (
 func openTestDB(t testing.TB) *kv.DB {
 	t.Helper()
 	dir := t.TempDir()
-	b, err := badger.Open(badger.DefaultOptions(dir).WithLoggingLevel(badger.ERROR).
-		WithCompression(options.None).WithMemTableSize(4 << 20).WithValueThreshold(64 << 10))
-	if err != nil {
-		t.Fatal(err)
-	}
-	db, err := kv.New(kv.Config{Badger: b, Dir: dir})
+	o := badger.DefaultOptions(dir).WithLoggingLevel(badger.ERROR).
+		WithCompression(options.None).WithMemTableSize(4 << 20).WithValueThreshold(64 << 10)
+	db, err := kv.Open(t.Context(), kv.Config{Options: o})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,13 +1,15 @@
 package kv
 
 import (
+	"cmp"
 	"errors"
-	"reflect"
 	"slices"
 	"time"
 
 	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/skl"
+
+	"holdfast/internal/kind"
 )
 
 // entryOverhead is the maximum size of an entry in a memtable or its log, excluding the key and
@@ -22,118 +24,133 @@ func entryBytes(key, value []byte) int64 { return int64(len(key)+len(value)) + e
 // one key per block.
 func flushBytes(n int64) int64 { return n + n/4 }
 
-// memtable is the state of Badger's current memtable.
-type memtable struct {
-	bytes   int64  // size of the skiplist
-	full    bool   // whether the next commit starts a flush
-	version uint64 // version of the newest entry, or 0 if empty
-}
-
-// readMemtable returns the state of Badger's current memtable. It must not be called during a
-// commit.
-//
-// Badger does not export this state, and logs a flush only after starting it. An estimate would be
-// too imprecise: the space for the table would have to be released long before the flush. This
-// function therefore uses reflection to read the same fields as Badger's memTable.isFull.
-// TestDependencyAssumptionsHold fails if that method changes.
-func readMemtable(db *badger.DB) memtable {
-	mt := nestedField(reflect.ValueOf(db), "mt")
-	if mt.IsNil() { // Badger failed to create the memtable
-		return memtable{}
-	}
-	bytes, logged := int64(nestedField(mt, "sl", "arena", "n", "v").Uint()), int64(nestedField(mt, "wal", "writeAt").Uint())
-	return memtable{bytes: bytes, full: max(bytes, logged) >= db.Opts().MemTableSize, version: nestedField(mt, "maxVersion").Uint()}
-}
-
-func nestedField(v reflect.Value, path ...string) reflect.Value {
-	for _, name := range path {
-		v = reflect.Indirect(v).FieldByName(name)
-	}
-	return v
-}
+const (
+	// maxCommitWait is how long a commit may wait for flushes and compactions. It allows for a large
+	// compaction on a busy hard disk.
+	maxCommitWait = 5 * time.Minute
+	// maxUncompactedTables is the number of tables that level 0 may reach while a damaged table
+	// blocks compactions. Each of them slows down reads.
+	maxUncompactedTables = 500
+)
 
 // commit commits a transaction if there is enough disk space for it. The argument n is an upper
 // bound on the size of its entries in bytes. All writes to Badger must go through this method.
 //
-// If a Ballast is in use, commits are serialized, so that each commit can predict whether it will
-// cause a memtable flush. Badger applies commits one at a time anyway.
+// Commits are serialized, so that each commit can predict whether it will cause a memtable flush.
+// Badger applies commits one at a time anyway.
 func (d *DB) commit(txn *badger.Txn, n int64) error {
 	if err := d.CheckSpace(); err != nil {
 		return err
 	}
-	if d.ballast == nil || n == 0 {
+	if n == 0 {
 		return txn.Commit()
 	}
 	d.committing <- struct{}{}
 	defer func() { <-d.committing }()
-	mt, err := d.waitForSpace(n)
+	mt, err := d.waitForSpace(n, maxCommitWait)
 	if err != nil {
 		return err
 	}
+	if !mt.full {
+		return txn.Commit()
+	}
+	d.rotating.Lock()
 	err = txn.Commit()
-	if mt.full {
-		if readMemtable(d.cfg.Badger) == mt {
-			d.ballast.cancelFlush(flushBytes(mt.bytes))
-		} else {
-			d.redirectNewestLog() // the space released covers only this commit's writes to the new memtable log
-		}
+	next := readMemtable(d.badger)
+	if next.bytes == 0 { // Badger would crash in the next read or commit
+		d.fail(err)
+		err = d.Err()
+	}
+	d.rotating.Unlock()
+	if d.ballast != nil && next == mt {
+		d.ballast.cancelFlush(flushBytes(mt.bytes))
+	} else if d.ballast != nil {
+		d.redirectNewestLog() // the space released covers only this commit's writes to the new memtable log
 	}
 	return err
 }
 
-// waitForSpace blocks until enough space is preallocated for a commit of n bytes. It returns the
-// state of the memtable.
-func (d *DB) waitForSpace(n int64) (memtable, error) {
-	for {
-		select {
-		case <-d.stop:
-			return memtable{}, badger.ErrDBClosed
-		default:
+// withMemtable calls f while Badger is certain to have a memtable, unless the DB has failed.
+func (d *DB) withMemtable(f func()) error {
+	d.rotating.RLock()
+	defer d.rotating.RUnlock()
+	err := d.Err()
+	if err == nil {
+		f()
+	}
+	return err
+}
+
+// waitForSpace blocks until Badger can accept a commit of n bytes without waiting, and enough space
+// is preallocated for it. It returns the state of the memtable.
+func (d *DB) waitForSpace(n int64, timeout time.Duration) (memtable, error) {
+	for start := time.Now(); ; time.Sleep(loanPollInterval) {
+		if d.cfg.Compactions.isClosing() {
+			return memtable{}, errClosing
 		}
-		mt := readMemtable(d.cfg.Badger)
+		if err := d.Err(); err != nil {
+			return memtable{}, err
+		}
+		mt := readMemtable(d.badger)
 		err := d.claimSpace(mt, n)
+		if errors.Is(err, errOnLoan) && (d.isOffline() || time.Since(start) > timeout) {
+			err = kind.New(kind.Unavailable, "kv: cannot commit: no flush or compaction in %s finished within %s; check the disk",
+				d.cfg.Options.Dir, time.Since(start).Round(time.Second))
+		}
 		if !errors.Is(err, errOnLoan) {
-			if err != nil && d.cfg.OnNoSpace != nil {
-				d.cfg.OnNoSpace(err)
+			if err != nil && d.cfg.OnFailure != nil {
+				d.cfg.OnFailure(err)
 			}
 			return mt, err
 		}
-		if err := errors.Join(d.CorruptionErr(), d.CheckSpace()); err != nil {
+		if err := d.CheckSpace(); err != nil {
 			return mt, err
 		}
-		time.Sleep(loanPollInterval)
 	}
 }
 
 func (d *DB) claimSpace(mt memtable, n int64) error {
-	if !mt.full {
-		return d.ballast.reserveForMemtable(flushBytes(mt.bytes + n))
-	}
-	// If level 0 is full, stall the commit rather than the flush. A stalled flush would keep the
-	// space that it borrowed from the ballast, which would block the compaction that the flush is
-	// waiting for. The +1 accounts for a table from the previous flush.
-	if d.cfg.Badger.Levels()[0].NumTables+1 >= d.cfg.Badger.Opts().NumLevelZeroTablesStall {
-		if err := d.ballast.BlockedErr(); err != nil {
+	if mt.full {
+		if err := d.checkFlushCanStart(); err != nil {
 			return err
 		}
+	}
+	switch {
+	case d.ballast == nil:
+		return nil
+	case mt.full:
+		return d.ballast.lendToFlush(flushBytes(mt.bytes)+n, flushBytes(n), func() bool { return d.isFlushed(mt.version) })
+	}
+	return d.ballast.reserveForMemtable(flushBytes(mt.bytes + n))
+}
+
+// checkFlushCanStart returns errOnLoan if a flush would have to wait. The commit stalls instead,
+// because Badger's waits have no time limit. A stalled flush would also keep the space that it
+// borrowed from the ballast, which would block the compaction that the flush is waiting for.
+func (d *DB) checkFlushCanStart() error {
+	limit := d.cfg.Options.NumLevelZeroTablesStall
+	if d.cfg.Compactions.paused.Load() > 0 {
+		limit = maxUncompactedTables
+	}
+	if d.badger.Levels()[0].NumTables+1 >= limit { // the previous flush may add another table
+		return cmp.Or(d.ballast.BlockedErr(), errOnLoan)
+	}
+	if isFlushQueued(d.badger) {
 		return errOnLoan
 	}
-	return d.ballast.lendToFlush(flushBytes(mt.bytes)+n, flushBytes(n), func() bool { return d.isFlushed(mt.version) })
+	return nil
 }
 
 // prepareLastFlush releases preallocated space for the table that Badger writes when it closes.
 func (d *DB) prepareLastFlush() {
-	if d.ballast == nil {
-		return
-	}
 	d.committing <- struct{}{}
 	defer func() { <-d.committing }()
-	if mt := readMemtable(d.cfg.Badger); mt.version > 0 {
+	if mt := readMemtable(d.badger); mt.version > 0 && d.ballast != nil {
 		d.ballast.lendToFinalFlush(func() bool { return d.isFlushed(mt.version) })
 	}
 }
 
 // isFlushed reports whether any table holds the given version or a newer one.
 func (d *DB) isFlushed(version uint64) bool {
-	return slices.ContainsFunc(d.cfg.Badger.Tables(), func(t badger.TableInfo) bool { return t.MaxVersion >= version })
+	return slices.ContainsFunc(d.tableLayout(), func(p tableLevel) bool { return p.t.MaxVersion() >= version })
 }

@@ -5,13 +5,11 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-
-	"github.com/dgraph-io/badger/v4"
 )
 
-// flushObserver calls onFlush when Badger has started a flush, before Compactions learns of it.
+// flushObserver calls onFlush when Badger has started a flush.
 type flushObserver struct {
-	*Compactions
+	nopLogger
 	onFlush func()
 }
 
@@ -19,7 +17,6 @@ func (o flushObserver) Debugf(format string, args ...any) {
 	if format == logFormatFlush {
 		o.onFlush()
 	}
-	o.Compactions.Debugf(format, args...)
 }
 
 func TestSpaceIsReleasedBeforeFlushStarts(t *testing.T) {
@@ -56,20 +53,13 @@ func TestSpaceIsReleasedBeforeFlushStarts(t *testing.T) {
 			}
 			cfg.Sync = func() { released.Store(allocated.Load() - files.bytes()) }
 			b := newBallast(t, cfg)
-			log := NewCompactions(nopLogger{}, func(int64) error { return nil }, b)
-			db, err := badger.Open(smallTableOptions(cfg.Dir).WithLogger(flushObserver{log, func() {
+			log := NewCompactions(flushObserver{onFlush: func() {
 				flushes.Add(1)
 				if n := released.Load(); n < cfg.MemTableBytes {
 					t.Errorf("a flush started with %d bytes released, want at least %d", n, cfg.MemTableBytes)
 				}
-			}}))
-			if err != nil {
-				t.Fatal(err)
-			}
-			d, err := New(Config{Badger: db, Dir: cfg.Dir, Compactions: log})
-			if err != nil {
-				t.Fatal(err)
-			}
+			}}, func(int64) error { return nil }, b)
+			d := openDBWithConfig(t, Config{Options: smallTableOptions(cfg.Dir), Compactions: log})
 			defer d.Close()
 			for n := 0; flushes.Load() < 3; n++ {
 				commit(t, d, n)

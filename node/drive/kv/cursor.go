@@ -138,7 +138,7 @@ func (c *tableCursor) step() {
 func (c *tableCursor) advanceToVisible() error {
 	for c.it != nil {
 		if !c.it.Valid() {
-			return corruptTableError(c.tables[c.n].path, errUnreadableBlock)
+			return corruptTableError(c.tables[c.n].path, badBlockError{c.tables[c.n]})
 		}
 		key := c.it.Key()
 		c.key, c.ts = y.ParseKey(key), y.ParseTs(key)

@@ -2,10 +2,13 @@ package kv
 
 import (
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
+
+	"github.com/dgraph-io/badger/v4"
 
 	"holdfast/internal/vfs"
 )
@@ -45,13 +48,10 @@ func (d *DB) logLimitChange(wasLimited bool) bool {
 // redirectLogsLoop redirects the log of each new memtable to memory. The Compactions logger wakes
 // it just before Badger creates such a log.
 func (d *DB) redirectLogsLoop() {
-	if d.cfg.Compactions == nil {
-		return
-	}
 	for {
 		select {
 		case <-d.cfg.Compactions.rotated:
-			d.pinTables()() // pinning blocks until Badger has created the new log
+			_ = d.withPinnedMemtables(func() error { return nil }) // blocks until Badger has created the new log
 			d.redirectNewestLog()
 		case <-d.stop:
 			return
@@ -66,22 +66,34 @@ func (d *DB) redirectNewestLog() {
 		if err != nil {
 			return err
 		}
-		unpin := d.pinTables() // this also pins the memtables
-		defer unpin()
-		// If a newer log has appeared, leave it to redirectLogsLoop.
-		if pinned, err := d.newestLogNumber(); err != nil || newest != pinned {
-			return err
-		}
-		return redirectToMemory(filepath.Join(d.cfg.Dir, fmt.Sprintf("%05d%s", newest, logSuffix)))
+		return d.withPinnedMemtables(func() error {
+			// If a newer log has appeared, leave it to redirectLogsLoop.
+			if pinned, err := d.newestLogNumber(); err != nil || newest != pinned {
+				return err
+			}
+			return redirectToMemory(filepath.Join(d.cfg.Options.Dir, fmt.Sprintf("%05d%s", newest, logSuffix)))
+		})
 	})
-	if err != nil {
-		d.cfg.Logger.Warn("cannot map the memtable log; a hung disk may stall the process", "dir", d.cfg.Dir, "error", err)
+	if err != nil && d.Err() == nil {
+		d.cfg.Logger.Warn("cannot map the memtable log; a hung disk may stall the process", "dir", d.cfg.Options.Dir, "error", err)
 	}
+}
+
+// withPinnedMemtables calls f, and keeps Badger from unmapping its memtable logs in the meantime.
+func (d *DB) withPinnedMemtables(f func() error) error {
+	txn := d.badger.NewTransaction(false)
+	defer txn.Discard()
+	var it *badger.Iterator
+	if err := d.withMemtable(func() { it = txn.NewIterator(badger.IteratorOptions{SinceTs: math.MaxUint64}) }); err != nil {
+		return err
+	}
+	defer it.Close()
+	return f()
 }
 
 // newestLogNumber returns the highest memtable log number, or 0 if there are no logs.
 func (d *DB) newestLogNumber() (newest int, err error) {
-	files, err := os.ReadDir(d.cfg.Dir)
+	files, err := os.ReadDir(d.cfg.Options.Dir)
 	if err != nil {
 		return 0, fmt.Errorf("kv: %w", err)
 	}

@@ -6,8 +6,6 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/dgraph-io/badger/v4"
 )
 
 // Compactions run even when commits have stopped, and writing a table without space would kill the
@@ -28,15 +26,7 @@ func TestCompactionsWaitForSpace(t *testing.T) {
 		return errors.New("full")
 	}, nil)
 	o := smallTableOptions(t.TempDir())
-	b, err := badger.Open(o.WithLogger(log))
-	if err != nil {
-		t.Fatal(err)
-	}
-	d, err := New(Config{Badger: b, Dir: o.Dir, Compactions: log})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer d.Close()
+	d := openDBWithConfig(t, Config{Options: o, Compactions: log})
 	for n := range 200 { // 10 MB: enough tables for a compaction, and too few to stall
 		mustUpdate(t, d, func(txn *Txn) error { return txn.Set(testKey(n), make([]byte, 50<<10)) })
 	}

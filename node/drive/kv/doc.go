@@ -16,9 +16,8 @@
 //   - Get searches each table that may hold a newer version than the one Badger found. For most
 //     reads, including most misses, this only consults Bloom filters.
 //   - An Iterator reads the tables directly, and takes only newer entries from Badger.
-//   - The number of tables that compactions should have written is compared with the manifest (see
-//     Compactions).
-//   - When a table is compacted away, its handle still maps it, and it is verified in full.
+//   - A compaction starts only after its inputs are verified, and becomes durable only if it
+//     accounts for every entry (see compactionguard.go).
 //
 // Before reporting corruption, DB rules out two harmless causes of a mismatch: a deletion that is
 // still in a memtable, and tables that were added or removed since the last refresh of the handles
@@ -32,12 +31,16 @@
 // slow again. A range can be cached regardless of how many writes happen during the scan (see
 // writeWatch).
 //
+// # Errors
+//
+// A damaged block fails only the transactions that read it. The error has kind.Corrupt if a second
+// read from the disk confirms wrong content, and otherwise wraps vfs.ErrUnreadable. Compactions of
+// the table pause until it is intact again.
+//
+// If Badger's state in memory becomes unusable, for example after a failed compaction, all
+// transactions fail with DB.Err. Closing and opening the database restores it.
+//
 // # Limitations
 //
-// A new table is not covered until the next refresh. If Badger compacts it before then, it is never
-// verified.
-//
-// Corruption is permanent. The transaction that detects it fails, as do all later ones.
-// DB.CorruptionErr returns the error, and a marker file makes the drive create a new database when
-// it is next opened.
+// Reads of a newly flushed table are not verified until the next refresh.
 package kv

@@ -30,7 +30,7 @@ func TestDatabaseSurvivesFileDescriptorShortage(t *testing.T) {
 	if err := <-restored; err != nil {
 		t.Fatal(err)
 	}
-	if err := d.CorruptionErr(); err != nil {
+	if err := d.Err(); err != nil {
 		t.Error(err)
 	}
 }

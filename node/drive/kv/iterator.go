@@ -60,7 +60,12 @@ func (t *Txn) Iterate(prefix []byte) *Iterator {
 		o := newPendingSource(t, prefix) // must come first, because the earlier source wins when versions are equal
 		i.sources, i.heads = append(i.sources, o), append(i.heads, &o.cursorHead)
 	}
-	r := newBadgerSource(t.iteratorTxn(), prefix, since, t.ReadTs())
+	var r *badgerSource
+	txn := t.iteratorTxn()
+	if err := t.db.withMemtable(func() { r = newBadgerSource(txn, prefix, since, t.ReadTs()) }); err != nil {
+		t.err = err
+		return i
+	}
 	i.sources, i.heads = append(i.sources, r), append(i.heads, &r.cursorHead)
 	if since == 0 {
 		return i // Badger's iterator covers all versions
@@ -101,7 +106,7 @@ func (i *Iterator) Close() {
 func (i *Iterator) Item() *Item { return &i.item }
 
 // Valid reports whether the iterator is positioned at a key. It returns false after the last key or
-// if corruption was detected.
+// if a read has failed.
 func (i *Iterator) Valid() bool { return i.t.err == nil && i.valid }
 
 // Seek moves to the first key greater than or equal to key.
@@ -147,8 +152,14 @@ func (i *Iterator) moveCatchingFaults(move func() error) {
 	if i.t.err != nil {
 		return
 	}
-	if err := catchFaults(i.t.db.cfg.Dir, move); err != nil && i.t.err == nil {
-		i.t.err = i.t.handleReadError(err)
+	if err := catchFaults(i.t.db.cfg.Options.Dir, move); err != nil && i.t.err == nil {
+		var candidates []*tableHandle
+		for _, s := range i.sources {
+			if c, ok := s.(*tableCursor); ok && c.it != nil {
+				candidates = append(candidates, c.tables[c.n])
+			}
+		}
+		i.t.failRead(err, candidates)
 	}
 }
 

@@ -17,7 +17,6 @@ import (
 	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/options"
 
-	"holdfast/internal/kind"
 	"holdfast/internal/testsupport/slowtest"
 )
 
@@ -40,14 +39,26 @@ func smallTableOptions(dir string) badger.Options {
 		WithChecksumVerificationMode(options.OnBlockRead).WithDetectConflicts(false)
 }
 
-func openDBWithOptions(t *testing.T, o badger.Options) *DB {
+// manualOptions returns options under which only Flatten compacts tables.
+func manualOptions(dir string) badger.Options {
+	return smallTableOptions(dir).WithNumCompactors(0).WithNumLevelZeroTables(1).WithLogger(nopLogger{})
+}
+
+func must(t testing.TB, err error) {
 	t.Helper()
-	log := NewCompactions(nopLogger{}, func(int64) error { return nil }, nil)
-	b, err := badger.Open(o.WithLogger(log))
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, err := New(Config{Badger: b, Dir: o.Dir, Compactions: log})
+}
+
+func openDBWithOptions(t *testing.T, o badger.Options) *DB {
+	t.Helper()
+	return openDBWithConfig(t, Config{Options: o.WithLogger(nopLogger{})})
+}
+
+func openDBWithConfig(t *testing.T, cfg Config) *DB {
+	t.Helper()
+	d, err := Open(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -162,8 +173,8 @@ func TestReadsMatchModelDuringCompactions(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if len(d.Badger().Tables()) == 0 || d.CorruptionErr() != nil {
-		t.Fatalf("%d tables, damage %v", len(d.Badger().Tables()), d.CorruptionErr())
+	if len(d.Badger().Tables()) == 0 || d.Err() != nil {
+		t.Fatalf("%d tables, damage %v", len(d.Badger().Tables()), d.Err())
 	}
 }
 
@@ -199,7 +210,7 @@ func TestTxnSeesOwnWritesAndDeletions(t *testing.T) {
 		}
 	}
 	it.Close()
-	if err := txn.Commit(); err != nil || kept != len(m) || d.CorruptionErr() != nil {
+	if err := txn.Commit(); err != nil || kept != len(m) || d.Err() != nil {
 		t.Fatalf("%v; scanned %d keys, want %d", err, kept, len(m))
 	}
 	if err := m.check(t, d); err != nil {
@@ -279,9 +290,8 @@ func TestFlippedTableByteNeverChangesResults(t *testing.T) {
 		met := m.check(t, d)
 		if met != nil {
 			noticed++
-			mark, err := os.ReadFile(filepath.Join(at, CorruptionMarkerName))
-			if err != nil || !kind.Is(met, kind.Corrupt) || !bytes.Contains(mark, []byte("kv: ")) || d.CorruptionErr() == nil {
-				t.Fatalf("%s at %d: %v; mark %q, %v", name, offset, met, mark, err)
+			if !isDamage(met) || !isCorruption(VerifyTable(name, nil)) || d.Err() != nil {
+				t.Fatalf("%s at %d: %v; database error: %v", name, offset, met, d.Err())
 			}
 		} else if n%2 == 0 {
 			t.Errorf("%s: corruption at offset %d was not detected", name, offset)
@@ -289,31 +299,6 @@ func TestFlippedTableByteNeverChangesResults(t *testing.T) {
 		_ = d.Close()
 	}
 	t.Logf("%d of %d flips were noticed; the others hit what is not read", noticed, flips)
-}
-
-func TestCorruptionInCompactedTableIsDetected(t *testing.T) {
-	slowtest.Integration(t)
-	t.Parallel()
-	dir, _ := createPopulatedDir(t)
-	d := openDB(t, dir)
-	name := tablePaths(t, dir)[0]
-	flipByte(t, name, 5000)
-	// The table is read only by the compactions that these writes trigger.
-	for n, end := 0, time.Now().Add(time.Minute); d.CorruptionErr() == nil; n++ {
-		if time.Now().After(end) {
-			_, err := os.Stat(name)
-			t.Fatalf("corruption in %s was not detected; compacted: %v", name, err)
-		}
-		err := d.Badger().Update(func(txn *badger.Txn) error { return txn.Set(testKey(n%2000), make([]byte, 50<<10)) })
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	txn := d.Begin(false)
-	defer txn.Discard()
-	if _, err := txn.Get(testKey(1)); !kind.Is(err, kind.Corrupt) {
-		t.Errorf("Get on the corrupt database = %v, want kind.Damaged", err)
-	}
 }
 
 // waitForNewTables waits until Badger has written new tables and the layout has stopped changing.
@@ -335,7 +320,7 @@ func TestRefreshAfterClockIsSetBack(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	dir, m := createPopulatedDir(t)
-	d := openDB(t, dir)
+	d := openDBWithOptions(t, manualOptions(dir))
 	close(d.stop) // stop the background refresh
 	<-d.stopped
 	d.stop = make(chan struct{}) // Close needs an open channel
@@ -354,7 +339,7 @@ func TestRefreshAfterClockIsSetBack(t *testing.T) {
 func TestFailedRefreshIsLoggedAndRetried(t *testing.T) {
 	dir, m := createPopulatedDir(t)
 	var logs bytes.Buffer
-	d := openDB(t, dir)
+	d := openDBWithOptions(t, manualOptions(dir))
 	close(d.stop) // stop the background refresh
 	<-d.stopped
 	d.stop = make(chan struct{}) // Close needs an open channel
@@ -381,8 +366,8 @@ func TestFailedRefreshIsLoggedAndRetried(t *testing.T) {
 	d.refreshIfChanged()
 	d.refreshIfChanged()
 	err = syscall.Setrlimit(syscall.RLIMIT_NOFILE, &before)
-	if err != nil || d.current != old || strings.Count(logs.String(), "metadata tables") != 1 || d.CorruptionErr() != nil {
-		t.Fatalf("%v; log %q, corruption %v", err, logs.String(), d.CorruptionErr())
+	if err != nil || d.current != old || strings.Count(logs.String(), "metadata tables") != 1 || d.Err() != nil {
+		t.Fatalf("%v; log %q, corruption %v", err, logs.String(), d.Err())
 	}
 	if d.refreshIfChanged(); d.current == old {
 		t.Error("the refresh was not retried")
@@ -413,32 +398,19 @@ func TestMappingsAreNotLeaked(t *testing.T) {
 		t.Errorf("%d mappings are left", n)
 	}
 
-	b, err := badger.Open(smallTableOptions(dir).WithLogger(nopLogger{}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	tables, err := OpenTables(t.Context(), dir, []uint64{b.Tables()[0].ID})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := New(Config{Badger: b, Dir: t.TempDir(), Tables: tables}); err == nil {
-		t.Fatal("New succeeded in a directory without its tables")
-	}
-	if err := b.Close(); err != nil {
-		t.Fatal(err)
+	must(t, os.Remove(tablePaths(t, dir)[0]))
+	if _, err := Open(t.Context(), Config{Options: smallTableOptions(dir)}); !isCorruption(err) {
+		t.Fatalf("Open without a table = %v, want kind.Corrupt", err)
 	}
 	if n := mapped(); n != 0 {
-		t.Errorf("a failed New leaked %d mappings", n)
+		t.Errorf("a failed Open leaked %d mappings", n)
 	}
 }
 
 func BenchmarkGet(b *testing.B) {
 	dir := b.TempDir()
-	bd, err := badger.Open(badger.DefaultOptions(dir).WithCompression(options.None).WithBlockCacheSize(0).WithLogger(nopLogger{}).WithMemTableSize(4 << 20).WithValueThreshold(100 << 10))
-	if err != nil {
-		b.Fatal(err)
-	}
-	d, err := New(Config{Badger: bd, Dir: dir})
+	o := badger.DefaultOptions(dir).WithCompression(options.None).WithBlockCacheSize(0).WithLogger(nopLogger{}).WithMemTableSize(4 << 20).WithValueThreshold(100 << 10)
+	d, err := Open(b.Context(), Config{Options: o})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -457,14 +429,14 @@ func BenchmarkGet(b *testing.B) {
 	if err := d.refresh(); err != nil {
 		b.Fatal(err)
 	}
-	b.Logf("%d tables", len(bd.Tables()))
+	b.Logf("%d tables", len(d.badger.Tables()))
 	for _, c := range []struct {
 		name string
 		key  func(n int) []byte
 	}{{"there", func(n int) []byte { return testKey(n * 7919 % 50000) }}, {"missing", func(n int) []byte { return append(testKey(n*7919%50000), 'x') }}} {
 		b.Run(c.name+"/badger", func(b *testing.B) {
 			for n := range b.N {
-				txn := bd.NewTransaction(false)
+				txn := d.badger.NewTransaction(false)
 				_, _ = txn.Get(c.key(n))
 				txn.Discard()
 			}

@@ -67,7 +67,7 @@ func (b *Ballast) reserveForMemtable(n int64) error {
 // nextSize bytes for the next memtable. If it returns an error, the caller must not let Badger
 // rotate the memtable.
 //
-// The isFlushed callback must report whether the new table is in the manifest. The space stays lent
+// The isFlushed callback must report whether Badger has added the new table. The space stays lent
 // until then, because Badger writes the table again after an error.
 func (b *Ballast) lendToFlush(flushSize, nextSize int64, isFlushed func() bool) error {
 	b.mu.Lock()

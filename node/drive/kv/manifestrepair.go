@@ -22,20 +22,13 @@ import (
 // or compaction. No data is lost, but the full or partial record stays in the file and prevents the
 // database from opening again. Such a record is indistinguishable from the record of a table that
 // was really lost. It is therefore removed only if a marker file shows that an update failed.
+// Only releases up to 0.4.0 let Badger write the manifest, and create that marker.
 
 // manifestFailedMarkerName is the name of the empty file that marks a failed manifest update.
 const manifestFailedMarkerName = "MANIFEST-FAILED"
 
-// MarkManifestFailed records that an update of the manifest in dir has failed.
-func MarkManifestFailed(dir string) error {
-	if err := os.WriteFile(filepath.Join(dir, manifestFailedMarkerName), nil, 0o600); err != nil {
-		return err
-	}
-	return vfs.OS{}.SyncDir(dir)
-}
-
 // RepairManifest removes the records of failed updates from the manifest in dir. It does nothing
-// unless MarkManifestFailed was called. The database must be closed.
+// unless the marker file exists. The database must be closed.
 func RepairManifest(dir string) error {
 	mark := filepath.Join(dir, manifestFailedMarkerName)
 	if _, err := os.Stat(mark); errors.Is(err, fs.ErrNotExist) {

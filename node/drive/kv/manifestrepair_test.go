@@ -28,36 +28,6 @@ func manifestRecord(t *testing.T, created uint64, deleted ...uint64) []byte {
 	return append(binary.BigEndian.AppendUint32(head, crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli))), b...)
 }
 
-// A full file system accepts the part of a record that fits into the last block. Badger then
-// retries the compaction, and appends its record after that part.
-func TestCompactionAfterPartialManifestRecordIsNotDamage(t *testing.T) {
-	t.Parallel()
-	failed, retry := manifestRecord(t, 2, 1), manifestRecord(t, 3, 1)
-	for written := range len(failed) {
-		dir := t.TempDir()
-		log := NewCompactions(nopLogger{}, func(int64) error { return nil }, nil)
-		d := &DB{cfg: Config{Dir: dir, Compactions: log}, manifestLog: newManifestReader(dir)}
-		content := bytes.Repeat([]byte{0}, manifestHeaderLen)
-		appendAndCheck := func(b []byte, compactionEnds bool) {
-			content = append(content, b...)
-			if err := os.WriteFile(d.manifestLog.path, content, 0o600); err != nil {
-				t.Fatal(err)
-			}
-			if compactionEnds {
-				log.Debugf(logFormatTable, 0, uint64(1))
-				log.Debugf(logFormatDone, 0)
-			}
-			if err := d.checkCompactionOutputs(); err != nil {
-				t.Fatalf("after %d bytes of a record: %v", written, err)
-			}
-		}
-		appendAndCheck(manifestRecord(t, 1), false)
-		appendAndCheck(failed[:written], false)
-		appendAndCheck(retry[:len(retry)/2], false) // a read can overlap the write
-		appendAndCheck(retry[len(retry)/2:], true)
-	}
-}
-
 // Badger reuses the IDs above its newest table when it opens.
 func TestRepairRemovesFailedRecordWithReusedTableID(t *testing.T) {
 	t.Parallel()

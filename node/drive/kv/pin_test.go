@@ -16,9 +16,6 @@ func TestPinKeepsLogsAndTables(t *testing.T) {
 	t.Parallel()
 	dir, _ := createPopulatedDir(t)
 	d := openDB(t, dir)
-	close(d.stop) // stop the background refresh, whose table sets also pin tables
-	<-d.stopped
-	d.stop = make(chan struct{}) // Close needs an open channel
 	kept := []string{filepath.Join(dir, "00001"+logSuffix), tablePaths(t, dir)[0]}
 	there := func() (n int) {
 		for _, path := range kept {
@@ -28,18 +25,20 @@ func TestPinKeepsLogsAndTables(t *testing.T) {
 		}
 		return n
 	}
-	let := d.pinTables()
-	d.releaseTableSet(d.swapTableSet(&tableSet{refs: 1}, nil, nil))
-	for n := range 200 { // 10 MB, in memtables of 1 MiB
-		mustUpdate(t, d, func(txn *Txn) error { return txn.Set(testKey(n), make([]byte, 50<<10)) })
-	}
-	if err := d.Badger().Flatten(1); err != nil {
-		t.Fatal(err)
-	}
-	if n := there(); n != len(kept) {
-		t.Errorf("an open Badger iterator pins only %d of %v; redirectToMemory (sink_linux.go) and refresh (db.go) require all of them", n, kept)
-	}
-	let()
+	set := d.acquireTableSet()
+	must(t, d.withPinnedMemtables(func() error {
+		for n := range 200 { // 10 MB, in memtables of 1 MiB
+			mustUpdate(t, d, func(txn *Txn) error { return txn.Set(testKey(n), make([]byte, 50<<10)) })
+		}
+		if err := d.Badger().Flatten(1); err != nil {
+			t.Fatal(err)
+		}
+		if n := there(); n != len(kept) {
+			t.Errorf("the pins keep only %d of %v; redirectToMemory (sink_linux.go) and refresh (db.go) require all of them", n, kept)
+		}
+		return nil
+	}))
+	d.releaseTableSet(set)
 	for end := time.Now().Add(time.Minute); there() > 0; time.Sleep(refreshInterval / 10) {
 		if time.Now().After(end) {
 			t.Fatalf("of %v, %d still exist although nothing pins them", kept, there())

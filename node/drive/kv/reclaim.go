@@ -57,9 +57,7 @@ func (d *DB) reclaimLoop() {
 			return
 		}
 		d.written.Store(false)
-		if err := d.reclaim(); isCorruption(err) {
-			d.ReportCorruption(err)
-		} else if err != nil && !errors.Is(err, errReclaimDone) {
+		if err := d.reclaim(); err != nil && !errors.Is(err, errReclaimDone) && !errors.Is(err, errClosing) {
 			d.written.Store(true) // retry
 			if time.Since(warned) >= 10*errorLogInterval {
 				warned = time.Now()
@@ -76,7 +74,7 @@ func (d *DB) reclaimLoop() {
 
 // reclaim compacts the tables if they hold enough garbage.
 func (d *DB) reclaim() error {
-	opts := d.cfg.Badger.Opts()
+	opts := d.badger.Opts()
 	size, flushed, unflushed, err := d.estimateGarbage()
 	least := max(opts.MemTableSize/2, size/minGarbageDivisor)
 	if err != nil || flushed+unflushed < least {
@@ -117,7 +115,7 @@ func (d *DB) rewriteLastLevel() error {
 	if err != nil {
 		return err
 	}
-	if err := d.checkSpareSpace(n + n/mergeMarginDivisor + d.maxTableBytes(0) + 2*d.cfg.Badger.Opts().MemTableSize); err != nil {
+	if err := d.checkSpareSpace(n + n/mergeMarginDivisor + d.maxTableBytes(0) + 2*d.badger.Opts().MemTableSize); err != nil {
 		return err
 	}
 	err = d.writeFiller(2*entryBytes([]byte(lowestKey), nil), func(txn *badger.Txn) error {
@@ -139,7 +137,7 @@ func (d *DB) hasTablesBelowLevel0() bool {
 // fillLevel0 adds tables to a new database until Badger compacts level 0. This is needed because
 // Badger's Flatten does nothing while only one level has tables.
 func (d *DB) fillLevel0() error {
-	for !d.hasTablesBelowLevel0() && len(d.tableLayout()) < d.cfg.Badger.Opts().NumLevelZeroTables {
+	for !d.hasTablesBelowLevel0() && len(d.tableLayout()) < d.badger.Opts().NumLevelZeroTables {
 		if err := d.flush(); err != nil {
 			return err
 		}
@@ -187,7 +185,7 @@ func (d *DB) estimateGarbage() (size, flushedGarbage, unflushedGarbage int64, er
 // FillMemtable forces a flush by filling the memtable with dummy values, which the next compaction
 // drops. This workaround is needed because the only other way to flush is to close the database.
 func (d *DB) FillMemtable() error {
-	opts := d.cfg.Badger.Opts()
+	opts := d.badger.Opts()
 	filler := make([]byte, opts.ValueThreshold/2)
 	before := d.cfg.Compactions.flushes.Load()
 	for range opts.MemTableSize/int64(len(filler)) + 2 {
@@ -211,7 +209,7 @@ func (d *DB) FillMemtable() error {
 // are never read. Unlike Txn.Commit, writeFiller does not cause the amount of garbage to be
 // estimated again.
 func (d *DB) writeFiller(n int64, write func(*badger.Txn) error) error {
-	txn := d.cfg.Badger.NewTransaction(true)
+	txn := d.badger.NewTransaction(true)
 	defer txn.Discard()
 	if err := write(txn); err != nil {
 		return err
@@ -224,7 +222,7 @@ func (d *DB) writeFiller(n int64, write func(*badger.Txn) error) error {
 func (d *DB) flush() error {
 	// Require twice the memtable size, so that enough space is left for the compaction that removes
 	// the filler.
-	if err := d.checkSpareSpace(2 * d.cfg.Badger.Opts().MemTableSize); err != nil {
+	if err := d.checkSpareSpace(2 * d.badger.Opts().MemTableSize); err != nil {
 		return err
 	}
 	txn := d.Begin(false)
@@ -237,15 +235,15 @@ func (d *DB) flush() error {
 }
 
 // checkSpareSpace returns errReclaimDone if no more space needs to be reclaimed, or if the database
-// is closing or corrupt. Otherwise it returns an error if there is no space to write n bytes.
+// is closing or has failed. Otherwise it returns an error if there is no space to write n bytes.
 func (d *DB) checkSpareSpace(n int64) error {
 	spare, short := d.cfg.SpareSpace()
 	switch {
-	case !short || d.cfg.Compactions.closing.Load() || d.CorruptionErr() != nil:
+	case !short || d.cfg.Compactions.isClosing() || d.Err() != nil:
 		return errReclaimDone
 	case n > spare:
 		return fmt.Errorf("kv: cannot compact %s: %s required, %s available; delete objects or add capacity",
-			d.cfg.Dir, quantity.FormatBytes(n), quantity.FormatBytes(max(0, spare)))
+			d.cfg.Options.Dir, quantity.FormatBytes(n), quantity.FormatBytes(max(0, spare)))
 	}
 	return nil
 }
@@ -256,20 +254,33 @@ type abortFlatten struct{ err error }
 // flatten merges the levels, one compaction at a time, for as long as free space is low. It starts
 // a compaction only if there is space for the output, because a compaction cannot be canceled and
 // frees its input only when it ends.
-//
-// Badger's Flatten method cannot be canceled either, so the logger stops it by panicking. Flatten
-// logs a line before each compaction, on the caller's goroutine. Panicking there is safe, because
-// Flatten holds no lock at that point and restarts its compactors in a deferred call.
-func (d *DB) flatten() (err error) {
+func (d *DB) flatten() error {
 	if err := d.checkNextMerge(); err != nil {
 		return err
 	}
+	done := make(chan error, 1)
+	go func() { done <- d.flattenWhile(d.checkNextMerge) }()
+	select {
+	case err := <-done:
+		return err
+	case <-d.cfg.Compactions.flattenAbandoned:
+		return errReclaimDone
+	}
+}
+
+// flattenWhile runs Badger's Flatten method until check returns an error.
+//
+// Flatten cannot be canceled, so the logger stops it by panicking. Flatten
+// logs a line before each compaction, on the caller's goroutine. Panicking there is safe, because
+// Flatten holds no lock at that point and restarts its compactors in a deferred call.
+func (d *DB) flattenWhile(check func() error) (err error) {
 	d.cfg.Compactions.beforeMerge = func() {
-		if err := d.checkNextMerge(); err != nil {
+		if err := check(); err != nil {
 			panic(abortFlatten{err})
 		}
 	}
 	defer func() {
+		d.cfg.Compactions.beforeMerge = nil
 		switch v := recover().(type) {
 		case nil:
 		case abortFlatten:
@@ -278,7 +289,7 @@ func (d *DB) flatten() (err error) {
 			panic(v)
 		}
 	}()
-	return d.cfg.Badger.Flatten(1)
+	return d.badger.Flatten(1)
 }
 
 func (d *DB) checkNextMerge() error {
@@ -287,7 +298,7 @@ func (d *DB) checkNextMerge() error {
 	}
 	s := d.acquireTableSet()
 	defer d.releaseTableSet(s)
-	base := slices.IndexFunc(d.cfg.Badger.Levels(), func(l badger.LevelInfo) bool { return l.IsBaseLevel })
+	base := slices.IndexFunc(d.badger.Levels(), func(l badger.LevelInfo) bool { return l.IsBaseLevel })
 	n, err := s.nextMerge(base).mergedBytes()
 	if err != nil {
 		return err
@@ -299,14 +310,14 @@ func (d *DB) checkNextMerge() error {
 // to write. An estimate is needed because Badger reports neither the size nor the level of the
 // table.
 func (d *DB) maxTableBytes(keyCount uint64) int64 {
-	levels := d.cfg.Badger.Levels()
+	levels := d.badger.Levels()
 	n := levels[len(levels)-1].TargetFileSize
 	// A compaction within level 0 merges at least four tables into one of unlimited size.
 	if levels[0].NumTables >= 4 && keyCount > 0 {
 		var all uint64
-		for _, t := range d.cfg.Badger.Tables() {
-			if t.Level == 0 {
-				all += uint64(t.KeyCount)
+		for _, p := range d.tableLayout() {
+			if p.level == 0 {
+				all += uint64(p.t.KeyCount())
 			}
 		}
 		n = max(n, int64(float64(levels[0].Size)*min(1, float64(keyCount)/float64(max(all, 1)))))

@@ -5,8 +5,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-
-	"github.com/dgraph-io/badger/v4"
 )
 
 // The table that rewriteLastLevel creates forces a merge of the whole level, which would then block
@@ -23,22 +21,13 @@ func TestRewriteLastLevelWritesNothingUnlessResultFits(t *testing.T) {
 		t.Fatal(err)
 	}
 	o := smallTableOptions(dir)
-	log := NewCompactions(nopLogger{}, func(int64) error { return nil }, nil)
-	db, err := badger.Open(o.WithLogger(log))
-	if err != nil {
-		t.Fatal(err)
-	}
 	var spare atomic.Int64
 	attempted := errors.New("a commit was attempted")
-	d, err = New(Config{
-		Badger: db, Dir: dir, Compactions: log,
+	d = openDBWithConfig(t, Config{
+		Options:    o.WithLogger(nopLogger{}),
 		SpareSpace: func() (int64, bool) { return spare.Load(), true },
 		CheckSpace: func() error { return attempted },
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer d.Close()
 
 	spare.Store(2*o.MemTableSize + liveBytes/2) // enough for the flush, but not for the merge
 	if err := d.rewriteLastLevel(); err == nil || !strings.Contains(err.Error(), "delete objects") {

@@ -47,19 +47,14 @@ func redirectToMemory(logPath string) error {
 	return nil
 }
 
-// releasePages removes the pages of a newly written table from the process's resident set, leaving
-// them in the page cache. Without this, the reported memory use would include everything that the
-// process ever wrote. The table must be pinned.
-func releasePages(tablePath string) error {
-	from, to, err := findMapping(tablePath)
-	if err != nil || from == to {
-		return err
-	}
-	if _, _, errno := unix.Syscall(unix.SYS_MADVISE, from, to-from, unix.MADV_DONTNEED); errno != 0 {
-		return fmt.Errorf("kv: release pages of %s: %w", tablePath, errno)
-	}
-	return nil
-}
+// releasePages removes the pages of a mapped table from the process's resident set, leaving them in
+// the page cache. Without this, the reported memory use would include everything that the process
+// ever wrote.
+func releasePages(mapping []byte) { _ = unix.Madvise(mapping, unix.MADV_DONTNEED) }
+
+// populatePages adds the pages of a mapped table to the resident set, where only memory pressure
+// evicts them. Linux supports this since version 5.14.
+func populatePages(mapping []byte) { _ = unix.Madvise(mapping, unix.MADV_POPULATE_READ) }
 
 // findMapping returns the address range at which Badger has mapped a file, or zeros if the file is
 // not mapped. It considers only shared mappings, because the private mappings belong to this

@@ -50,9 +50,9 @@ func TestWrittenTablesAreNotResident(t *testing.T) {
 	for n := range 100 { // 5 MB, in memtables of 1 MiB
 		mustUpdate(t, d, func(txn *Txn) error { return txn.Set(testKey(n), make([]byte, 50<<10)) })
 	}
-	d.pinTables()() // blocks until any pending memtable rotation has finished
+	must(t, d.withPinnedMemtables(func() error { return nil })) // blocks until any pending memtable rotation has finished
 	for end := time.Now().Add(time.Minute); ; time.Sleep(refreshInterval / 10) {
-		tables, loaded := residentTableBytes(t, d.cfg.Dir)
+		tables, loaded := residentTableBytes(t, d.cfg.Options.Dir)
 		if tables > 0 && loaded < 256<<10 {
 			break
 		}

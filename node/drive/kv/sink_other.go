@@ -5,5 +5,6 @@ package kv
 // redirectToMemory is a no-op, because only Linux exposes where a file is mapped.
 func redirectToMemory(string) error { return nil }
 
-// releasePages is a no-op, because only Linux exposes where a file is mapped.
-func releasePages(string) error { return nil }
+func releasePages([]byte) {}
+
+func populatePages([]byte) {}

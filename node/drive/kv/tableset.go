@@ -11,8 +11,7 @@ import (
 // order. The tables of each other level are sorted and do not overlap.
 type tableSet struct {
 	levels [][]*tableHandle
-	refs   int    // guarded by DB.mu; the current set has one extra reference
-	unpin  func() // allows Badger to delete the files
+	refs   int // guarded by DB.mu; the current set has one extra reference
 
 	// maxVersion is the version up to which the tables contain every transaction. The set's
 	// versionHold keeps Badger from dropping newer versions.

@@ -53,7 +53,7 @@ func TestDeletionsSurviveStaleTableSet(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	dir, m := createPopulatedDir(t)
-	d := openDB(t, dir)
+	d := openDBWithOptions(t, manualOptions(dir).WithNumLevelZeroTablesStall(100))
 	close(d.stop) // stop the background refresh
 	<-d.stopped
 	d.stop = make(chan struct{}) // Close needs an open channel
@@ -81,6 +81,8 @@ func TestDeletionsSurviveStaleTableSet(t *testing.T) {
 	if err := d.refresh(); err != nil { // the tombstones are still in the memtable
 		t.Fatal(err)
 	}
+	stale := d.acquireTableSet()
+	defer d.releaseTableSet(stale)
 	for range 6 { // enough tables to trigger a compaction
 		flush()
 	}
@@ -88,6 +90,9 @@ func TestDeletionsSurviveStaleTableSet(t *testing.T) {
 		t.Fatal(err)
 	}
 	clear(m)
+	current := d.current // as if the refresh after the compaction had not happened yet
+	d.current = stale
+	defer func() { d.current = current }()
 	if err := m.checkScan(t, d, "key", ""); err != nil {
 		t.Fatal(err)
 	}

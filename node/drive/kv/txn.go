@@ -2,6 +2,7 @@ package kv
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/dgraph-io/badger/v4"
 
@@ -28,20 +29,20 @@ type Txn struct {
 // Begin starts a transaction. A write transaction sees its own writes.
 func (d *DB) Begin(write bool) *Txn {
 	settled := d.gaps.committedBelow.Load() // must be read before the transaction starts
-	return &Txn{db: d, txn: d.cfg.Badger.NewTransaction(write), err: d.CorruptionErr(), write: write, committedBelow: settled}
+	return &Txn{db: d, txn: d.badger.NewTransaction(write), err: d.Err(), write: write, committedBelow: settled}
 }
 
 // hasWrites reports whether the transaction has set or deleted any key.
 func (t *Txn) hasWrites() bool { return len(t.sets) > 0 || len(t.deleted) > 0 }
 
-// Err returns the corruption error that the transaction encountered, if any. After such an error,
+// Err returns the error of the transaction's first failed read, if any. After such an error,
 // nothing that was read in the transaction may be used.
 func (t *Txn) Err() error { return t.err }
 
 // ReadTs returns the highest version visible to the transaction.
 func (t *Txn) ReadTs() uint64 { return t.txn.ReadTs() }
 
-// Commit makes the writes visible. It fails if the transaction encountered corruption or there is
+// Commit makes the writes visible. It fails if a read in the transaction has failed or there is
 // not enough free space.
 func (t *Txn) Commit() error {
 	if t.err != nil {
@@ -74,7 +75,7 @@ func (t *Txn) iteratorTxn() *badger.Txn {
 		return t.txn
 	}
 	if t.committed == nil {
-		t.committed = t.db.cfg.Badger.NewTransaction(false)
+		t.committed = t.db.badger.NewTransaction(false)
 	}
 	return t.committed
 }
@@ -110,6 +111,17 @@ func (t *Txn) Get(key []byte) (*badger.Item, error) {
 	if t.err != nil {
 		return nil, t.err
 	}
+	item, err := t.getVerified(key)
+	if err == nil || errors.Is(err, badger.ErrEmptyKey) {
+		return item, err
+	}
+	s := t.db.acquireTableSet()
+	defer t.db.releaseTableSet(s)
+	t.failRead(err, tablesWithPrefix(key, slices.Concat(s.levels...)))
+	return nil, t.err
+}
+
+func (t *Txn) getVerified(key []byte) (*badger.Item, error) {
 	item, err := t.getUnverified(key)
 	if err != nil {
 		return nil, err
@@ -122,7 +134,7 @@ func (t *Txn) Get(key []byte) (*badger.Item, error) {
 	}
 	inTables, err := t.newestInTables(key, found)
 	if err != nil {
-		return nil, t.failCorrupt(err)
+		return nil, err
 	}
 	if inTables.ts > found && (item != nil || !inTables.deleted) {
 		if err := t.resolveMismatch(key, found, inTables); err != nil {
@@ -134,15 +146,12 @@ func (t *Txn) Get(key []byte) (*badger.Item, error) {
 
 // getUnverified returns Badger's result for key without checking it against the tables.
 func (t *Txn) getUnverified(key []byte) (item *badger.Item, err error) {
-	err = catchFaults(t.db.cfg.Dir, func() error {
+	err = catchFaults(t.db.cfg.Options.Dir, func() error {
 		item, err = t.txn.Get(key)
 		return err
 	})
 	if errors.Is(err, badger.ErrKeyNotFound) {
 		return nil, nil
-	}
-	if isCorruption(err) {
-		return nil, t.failCorrupt(err)
 	}
 	return item, err
 }
@@ -152,17 +161,24 @@ func (t *Txn) getUnverified(key []byte) (item *badger.Item, err error) {
 func (t *Txn) newestInTables(key []byte, floor uint64) (v keyVersion, err error) {
 	s := t.db.acquireTableSet()
 	defer t.db.releaseTableSet(s)
-	err = catchFaults(t.db.cfg.Dir, func() error {
+	err = catchFaults(t.db.cfg.Options.Dir, func() error {
 		v, err = s.newestVersion(key, floor, t.ReadTs())
 		return err
 	})
 	return v, err
 }
 
-// failCorrupt records a corruption error and fails the transaction with it.
-func (t *Txn) failCorrupt(err error) error {
-	t.err = t.db.recordCorruption(err)
-	return t.err
+// failRead fails the transaction because of an error from reading one of the candidate tables,
+// which must belong to an acquired table set.
+func (t *Txn) failRead(err error, candidates []*tableHandle) {
+	if t.err = t.db.withMemtable(func() {}); t.err != nil {
+		return // err is only a consequence
+	}
+	if isCorruption(err) {
+		err = diagnose(err, candidates...)
+	}
+	t.err = err
+	t.db.reportDamage(err)
 }
 
 // maxResolveAttempts limits how often resolveMismatch retries while the tables are changing.
@@ -178,41 +194,36 @@ func (t *Txn) resolveMismatch(key []byte, foundVersion uint64, tableVersion keyV
 	for range maxResolveAttempts {
 		shown, err := t.newestInBadger(key)
 		if err != nil {
-			return t.failCorrupt(err)
+			return err
 		}
 		if foundVersion == 0 && shown.deleted && shown.ts >= tableVersion.ts {
 			return nil
 		}
 		if err := t.db.refresh(); err != nil {
-			return t.handleReadError(err)
+			return err
 		}
 		if tableVersion, err = t.newestInTables(key, foundVersion); err != nil {
-			return t.failCorrupt(err)
+			return err
 		}
 		if tableVersion.ts <= foundVersion || foundVersion == 0 && tableVersion.deleted {
 			return nil
 		}
 	}
-	return t.failCorrupt(kind.New(kind.Corrupt, "kv: stale lookup: found version %d in a table in %s, but the lookup returned version %d", tableVersion.ts, t.db.cfg.Dir, foundVersion))
-}
-
-func (t *Txn) handleReadError(err error) error {
-	if isCorruption(err) {
-		return t.failCorrupt(err)
-	}
-	return err
+	return kind.New(kind.Corrupt, "kv: stale lookup: found version %d in a table in %s, but the lookup returned version %d", tableVersion.ts, t.db.cfg.Options.Dir, foundVersion)
 }
 
 // newestInBadger returns the newest visible version of key in Badger, including tombstones. It uses
 // a separate Badger transaction, because a write transaction allows only one iterator. That is safe
 // because, while t is open, Badger cannot drop any version that is visible to t.
 func (t *Txn) newestInBadger(key []byte) (v keyVersion, err error) {
-	txn := t.db.cfg.Badger.NewTransaction(false)
-	defer txn.Discard()
-	err = catchFaults(t.db.cfg.Dir, func() error {
-		opt := badger.DefaultIteratorOptions
-		opt.PrefetchValues = false
-		it := txn.NewKeyIterator(key, opt)
+	err = catchFaults(t.db.cfg.Options.Dir, func() error {
+		txn := t.db.badger.NewTransaction(false)
+		var it *badger.Iterator
+		err := t.db.withMemtable(func() { it = txn.NewKeyIterator(key, badger.IteratorOptions{}) })
+		defer txn.Discard() // not earlier: it would panic after a fault in NewKeyIterator
+		if err != nil {
+			return err
+		}
 		defer it.Close()
 		for it.Rewind(); it.Valid(); it.Next() {
 			if ts := it.Item().Version(); ts <= t.ReadTs() {
@@ -224,5 +235,3 @@ func (t *Txn) newestInBadger(key []byte) (v keyVersion, err error) {
 	})
 	return v, err
 }
-
-func isCorruption(err error) bool { return kind.Is(err, kind.Corrupt) }

@@ -24,7 +24,7 @@ const maxHolds = 16
 // addVersionHold opens a versionHold for a future table set. If the number of holds then exceeds
 // maxHolds, it discards every second hold. The caller must have locked d.refreshing.
 func (d *DB) addVersionHold() {
-	txn := d.cfg.Badger.NewTransaction(false)
+	txn := d.badger.NewTransaction(false)
 	if n := len(d.holds); n > 0 && d.holds[n-1].txn.ReadTs() == txn.ReadTs() {
 		txn.Discard()
 		return
