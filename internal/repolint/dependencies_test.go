@@ -13,6 +13,7 @@ import (
 const (
 	badgerModule = "github.com/dgraph-io/badger/v4"
 	xxh3Module   = "github.com/zeebo/xxh3"
+	sysModule    = "golang.org/x/sys"
 	goRuntime    = "" // the Go distribution's source
 )
 
@@ -66,6 +67,11 @@ func assumptions() []assumption {
 			"it may no longer be safe to end the flushing goroutine: see Errorf in node/drive/kv/compactions.go"},
 		{badgerModule, "value.go", "InitDiscardStats(vlog.opt)\n\ty.Check(err)",
 			"Badger may now return an error if it cannot create DISCARD: if so, remove createDiscardFile in node/drive"},
+		{sysModule, "unix/mremap.go", "type mremapMmapper struct {\n\tmmapper\n",
+			"the variable mapper may have another layout: see unixMapper in node/drive/kv/prefault_linux.go"},
+		{sysModule, "unix/syscall_unix.go", "struct {\n\tsync.Mutex\n\tactive map[*byte][]byte // active mappings; key is last byte in mapping\n" +
+			"\tmmap   func(addr, length uintptr, prot, flags, fd int, offset int64) (uintptr, error)",
+			"the variable mapper may have another layout: see unixMapper in node/drive/kv/prefault_linux.go"},
 		{xxh3Module, "accum_stubs_amd64.go", "hasAVX512 = cpuid.CPU.Has(cpuid.AVX512F)",
 			"the checksum library may now have an option to do without AVX-512: see cmd/holdfast/vector_amd64.go"},
 		{goRuntime, "src/runtime/proc.go", "newm(sysmon, nil, -1)",

@@ -25,6 +25,10 @@ func allowedUnreachable() map[string]string {
 		"meta/fsm.NewMapStore":            "see MapStore",
 		"meta/fsm.mapIterator":            "see MapStore",
 		"meta/fsm.maxChunkLen":            "see MapStore",
+		"node/drive/kv.wrapMmap":          "a variable initializer calls it",
+		"node/drive/kv.mmapFunc":          "see wrapMmap",
+		"node/drive/kv.prefault":          "see wrapMmap",
+		"node/drive/kv.unixMapper":        "see wrapMmap",
 	}
 }
 

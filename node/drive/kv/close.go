@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"runtime"
 	"slices"
 
 	"github.com/dgraph-io/badger/v4"
@@ -91,9 +92,26 @@ func (d *DB) closeFiles(needed func(tableLevel) bool) {
 		}
 	}
 	d.releaseTableSet(d.swapTableSet(&tableSet{refs: 1}, nil, nil))
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.oldSets > 0 {
+		return // an iterator is still open, and would unmap its tables a second time
+	}
 	for _, f := range files {
 		if f.Fd.Close() == nil && f.Data != nil { // Badger has neither closed nor unmapped the file
 			_ = z.Munmap(f.Data)
 		}
 	}
+	if d.Err() != nil || d.isOffline() {
+		d.releaseAbandonedFiles()
+	}
+}
+
+// releaseAbandonedFiles releases the files to which Badger has dropped all references without
+// closing them, as it does if it cannot sync a table or open the database.
+func (d *DB) releaseAbandonedFiles() {
+	if info, err := os.Stat(d.realDir); err != nil || os.SameFile(info, d.dirInfo) {
+		unmapAll(d.realDir)
+	}
+	runtime.GC() // finalizers close the descriptors
 }

@@ -93,7 +93,9 @@ func (d *DB) prepareInputs(inputs []tableLevel) error {
 		if err != nil {
 			return err
 		}
-		populatePages(p.t.Data)
+		if !populatePages(p.t.Data) {
+			return readError(p.t.Filename(), errPageFault)
+		}
 	}
 	return nil
 }

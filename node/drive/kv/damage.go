@@ -16,6 +16,8 @@ import (
 // diagnosisTTL is how long the result of rereading a table is reused for further failed reads.
 const diagnosisTTL = time.Minute
 
+var errPageFault = errors.New("cannot load a mapped page")
+
 func isCorruption(err error) bool { return kind.Is(err, kind.Corrupt) }
 
 // isDamage reports whether err is about corrupt or unreadable data.
@@ -58,7 +60,7 @@ func catchFaults(path string, f func() error) (err error) {
 		switch v := recover().(type) {
 		case nil:
 		case interface{ Addr() uintptr }:
-			err = readError(path, errors.New("cannot load a mapped page"))
+			err = readError(path, errPageFault)
 		default:
 			err = corruptTableError(path, fmt.Errorf("invalid block: %v", v))
 		}

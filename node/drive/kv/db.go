@@ -60,12 +60,14 @@ type DB struct {
 	badger  *badger.DB
 	levels  []badgerLevel
 	dirInfo fs.FileInfo // identifies the directory
+	realDir string      // its absolute path without symbolic links
 	failure atomic.Pointer[error]
 
 	refreshing sync.Mutex
 	mu         sync.Mutex
 	tables     map[uint64]*tableHandle // handles of the current table set, keyed by table ID
 	current    *tableSet
+	oldSets    int            // number of earlier table sets that are still acquired
 	layout     []tableLevel   // the current table set, as listed in the manifest
 	holds      []*versionHold // version holds available to future table sets; guarded by refreshing
 	gaps       gapCache
@@ -270,6 +272,7 @@ func (d *DB) swapTableSet(next *tableSet, tables map[uint64]*tableHandle, layout
 		next.hold.refs++
 	}
 	before := d.current
+	d.oldSets++
 	d.current, d.tables, d.layout = next, tables, layout
 	return before
 }
@@ -288,6 +291,7 @@ func (d *DB) releaseTableSet(s *tableSet) {
 	if s.refs--; s.refs > 0 {
 		return
 	}
+	d.oldSets--
 	for _, tables := range s.levels {
 		for _, h := range tables {
 			if h.sets--; h.sets == 0 {

@@ -71,7 +71,7 @@ func (d *DB) redirectNewestLog() {
 			if pinned, err := d.newestLogNumber(); err != nil || newest != pinned {
 				return err
 			}
-			return redirectToMemory(filepath.Join(d.cfg.Options.Dir, fmt.Sprintf("%05d%s", newest, logSuffix)))
+			return redirectToMemory(filepath.Join(d.realDir, fmt.Sprintf("%05d%s", newest, logSuffix)))
 		})
 	})
 	if err != nil && d.Err() == nil {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math"
 	"os"
+	"path/filepath"
 	"sync"
 
 	"github.com/dgraph-io/badger/v4"
@@ -36,17 +37,25 @@ func Open(ctx context.Context, cfg Config) (*DB, error) {
 	if err != nil {
 		return nil, readError(dir, err)
 	}
+	realDir, err := filepath.Abs(dir)
+	if err == nil {
+		realDir, err = filepath.EvalSymlinks(realDir)
+	}
+	if err != nil {
+		return nil, readError(dir, err)
+	}
 	found, err := findTables(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
-	d := &DB{cfg: cfg, dirInfo: info, ballast: cfg.Compactions.ballast, current: &tableSet{refs: 1}, tables: found.handles}
+	d := &DB{cfg: cfg, dirInfo: info, realDir: realDir, ballast: cfg.Compactions.ballast, current: &tableSet{refs: 1}}
 	d.stop, d.stopped = make(chan struct{}), make(chan struct{})
 	d.lowSpace, d.committing = make(chan struct{}, 1), make(chan struct{}, 1)
 	d.written.Store(true)
 	cfg.Compactions.db = d
 	if err := d.openBadger(found); err != nil {
 		found.close()
+		d.releaseAbandonedFiles()
 		return nil, err
 	}
 	d.addVersionHold()

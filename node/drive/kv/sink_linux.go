@@ -2,9 +2,9 @@ package kv
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"unsafe"
 
@@ -24,7 +24,8 @@ const sinkBytes = 1 << 20
 // The log must belong to the newest memtable and be pinned. Otherwise its address range may have
 // been reused.
 func redirectToMemory(logPath string) error {
-	from, to, err := findMapping(logPath)
+	var from, to uintptr
+	err := forEachMapping(logPath, func(start, end uintptr) { from, to = start, end })
 	if err != nil || from == to {
 		return err
 	}
@@ -53,37 +54,42 @@ func redirectToMemory(logPath string) error {
 func releasePages(mapping []byte) { _ = unix.Madvise(mapping, unix.MADV_DONTNEED) }
 
 // populatePages adds the pages of a mapped table to the resident set, where only memory pressure
-// evicts them. Linux supports this since version 5.14.
-func populatePages(mapping []byte) { _ = unix.Madvise(mapping, unix.MADV_POPULATE_READ) }
+// evicts them. It returns false if a page cannot be read, and does nothing before Linux 5.14.
+func populatePages(mapping []byte) bool {
+	return !errors.Is(unix.Madvise(mapping, unix.MADV_POPULATE_READ), unix.EFAULT)
+}
 
-// findMapping returns the address range at which Badger has mapped a file, or zeros if the file is
-// not mapped. It considers only shared mappings, because the private mappings belong to this
-// package.
-func findMapping(path string) (start, end uintptr, err error) {
-	dir, err := filepath.EvalSymlinks(filepath.Dir(path))
-	if err != nil {
-		return 0, 0, fmt.Errorf("kv: %w", err)
-	}
-	if dir, err = filepath.Abs(dir); err != nil {
-		return 0, 0, fmt.Errorf("kv: %w", err)
-	}
+// unmapAll removes Badger's remaining mappings of the files in dir.
+func unmapAll(dir string) {
+	_ = forEachMapping(dir+"/", unmapRange)
+}
+
+func unmapRange(start, end uintptr) { _, _, _ = unix.Syscall(unix.SYS_MUNMAP, start, end-start, 0) }
+
+// forEachMapping calls visit for each address range at which Badger has mapped a file whose path
+// starts with prefix. The path must be absolute and free of symbolic links. Only shared mappings
+// count, because the private mappings belong to this package. Deleted files are skipped, because
+// they may belong to an earlier database at the same path.
+func forEachMapping(prefix string, visit func(start, end uintptr)) error {
 	f, err := os.Open("/proc/self/maps")
 	if err != nil {
-		return 0, 0, fmt.Errorf("kv: %w", err)
+		return fmt.Errorf("kv: %w", err)
 	}
 	defer f.Close()
-	suffix := " " + strings.ReplaceAll(filepath.Join(dir, filepath.Base(path)), "\n", `\012`)
-	for lines := bufio.NewScanner(f); lines.Scan(); {
-		if !strings.HasSuffix(lines.Text(), suffix) {
+	prefix = " " + strings.ReplaceAll(prefix, "\n", `\012`)
+	lines := bufio.NewScanner(f)
+	for lines.Scan() {
+		if !strings.Contains(lines.Text(), prefix) || strings.HasSuffix(lines.Text(), " (deleted)") {
 			continue
 		}
+		var start, end uintptr
 		var access string
 		if _, err := fmt.Sscanf(lines.Text(), "%x-%x %s", &start, &end, &access); err != nil {
-			return 0, 0, fmt.Errorf("kv: parse /proc/self/maps: %w", err)
+			return fmt.Errorf("kv: parse /proc/self/maps: %w", err)
 		}
 		if strings.HasSuffix(access, "s") {
-			return start, end, nil
+			visit(start, end)
 		}
 	}
-	return 0, 0, nil
+	return lines.Err()
 }

@@ -7,4 +7,6 @@ func redirectToMemory(string) error { return nil }
 
 func releasePages([]byte) {}
 
-func populatePages([]byte) {}
+func populatePages([]byte) bool { return true }
+
+func unmapAll(string) {}

@@ -7,13 +7,13 @@ import (
 	"io"
 	"math"
 	"os"
-	"unsafe"
 
 	"github.com/dgraph-io/badger/v4/fb"
 	"github.com/dgraph-io/badger/v4/pb"
 	"github.com/dgraph-io/badger/v4/y"
 	"google.golang.org/protobuf/proto"
 
+	"holdfast/internal/buffer"
 	"holdfast/internal/vfs"
 )
 
@@ -21,12 +21,8 @@ import (
 // its cause. A hung disk also blocks only the caller, whereas a thread in a page fault cannot be
 // preempted and would stall the next garbage collection.
 
-const (
-	// windowBytes is the usual size of a read.
-	windowBytes = 1 << 20
-	// directAlignment is the alignment that direct I/O requires.
-	directAlignment = 4096
-)
+// windowBytes is the usual size of a read.
+const windowBytes = 1 << 20
 
 // VerifyTable verifies the entire table at path. It returns a kind.Corrupt error only if a second
 // read, which bypasses the page cache, also finds wrong content. If a read fails, the error wraps
@@ -85,12 +81,11 @@ func (w *fileWindow) read(off, n int64) ([]byte, error) {
 		return nil, corruptTableError(w.path, fmt.Errorf("%d bytes at offset %d are outside the file", n, off))
 	}
 	if off < w.start || off+n > w.start+int64(len(w.data)) {
-		w.start = off &^ (directAlignment - 1)
+		w.start = off &^ (buffer.Align - 1)
 		length := min(max(off+n-w.start, windowBytes), w.size-w.start)
-		padded := (length + directAlignment - 1) &^ (directAlignment - 1)
+		padded := (length + buffer.Align - 1) &^ (buffer.Align - 1)
 		if int64(cap(w.data)) < padded {
-			b := make([]byte, padded+directAlignment)
-			w.data = b[-uintptr(unsafe.Pointer(&b[0]))&(directAlignment-1):]
+			w.data = buffer.New(int(padded))
 		}
 		if w.lookahead != nil {
 			w.lookahead.Prepare(w.start, padded)
@@ -100,7 +95,7 @@ func (w *fileWindow) read(off, n int64) ([]byte, error) {
 			if errors.Is(err, io.EOF) {
 				return nil, corruptTableError(w.path, errors.New("the file was truncated"))
 			}
-			return nil, readError(w.path, err)
+			return nil, readError(w.path, fmt.Errorf("offset %d: %w", w.start, err))
 		}
 	}
 	return w.data[off-w.start:][:n], nil
