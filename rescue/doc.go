@@ -5,8 +5,8 @@
 // # Steps
 //
 //  1. Package disk opens the drives read-only.
-//  2. For each metadata group, the replica with the latest command is selected, and package history
-//     reconstructs its versions (metadata.go).
+//  2. For each metadata group, the latest state is selected from the replicas, the directories that
+//     were set aside and the backups (sources.go). Package history reconstructs its versions.
 //  3. Each version is read from its shards and verified: blocks by checksum, encrypted parts by
 //     authentication tag, and unencrypted parts by MD5 (reader.go).
 //  4. The version is written to a Target, which is a directory (folder.go) or another S3 store

@@ -3,12 +3,11 @@ package rescue
 import (
 	"bytes"
 	"cmp"
-	"fmt"
+	"io"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"holdfast/internal/id"
+	"holdfast/meta"
 	"holdfast/proto/metapb"
 	"holdfast/rescue/disk"
 	"holdfast/rescue/history"
@@ -20,155 +19,100 @@ const systemGroup = 0
 
 // group holds the latest recoverable state of a metadata group.
 type group struct {
-	number       uint32
-	latest       *history.Group
-	fullReplicas []*disk.Replica // all replicas that have records; older ones may include deleted versions
-	baseReplica  *disk.Replica   // the replica whose records were used to build the latest state
-	lastIndex    uint64          // index of the last command
-	// corrupt is true if records are missing, in which case versions from older replicas are merged
-	// in. incomplete is true if records or the most recent commands are missing.
-	corrupt, incomplete bool
+	number uint32
+	sourceSet
+	states []*history.Group // one for each source
 }
 
 // metadata holds the cluster metadata that was recovered from the drives.
 type metadata struct {
-	system     *history.System
-	buckets    map[id.Bucket]*metapb.Bucket
-	groups     []*group
-	incomplete []uint32 // groups whose metadata is corrupt on all available drives
-	missing    []uint32 // groups without a usable replica
-	minority   []uint32 // groups with too few available replicas to guarantee that every committed command is present
+	system        *history.System
+	systemSources sourceSet
+	buckets       map[id.Bucket]*metapb.Bucket
+	groups        []*group // includes the lost groups, which have no sources
 }
 
 func readMetadata(drives []*disk.Drive) (*metadata, error) {
 	replicas := map[uint32][]*disk.Replica{}
 	for _, d := range drives {
-		for number, r := range d.Replicas() {
-			replicas[number] = append(replicas[number], r)
+		for _, r := range d.Replicas() {
+			replicas[r.Group] = append(replicas[r.Group], r)
 		}
 	}
-	m := &metadata{buckets: map[id.Bucket]*metapb.Bucket{}}
-	for number, all := range replicas {
-		if mayLackCommits(all) {
-			m.minority = append(m.minority, number)
+	unknown := replicas[disk.UnknownGroup]
+	delete(replicas, disk.UnknownGroup)
+	for _, r := range unknown {
+		if s, err := history.NewSystem(r); err == nil && (s.Cluster != nil || len(s.Buckets) > 0) {
+			replicas[systemGroup] = append(replicas[systemGroup], r)
 		}
 	}
-	slices.Sort(m.minority)
-	if err := m.readSystem(replicas[systemGroup]); err != nil {
+	m := &metadata{buckets: map[id.Bucket]*metapb.Bucket{}, systemSources: selectSources(replicas[systemGroup])}
+	if err := m.readSystem(); err != nil {
 		return nil, err
 	}
 	last := m.system.Cluster.GetGroups()
+	for _, r := range unknown { // any key identifies the group
+		_ = history.NewGroup(r.Group, r).ForEachKey(func(bucket id.Bucket, key string, _ []*metapb.Manifest) error {
+			number := meta.GroupForKey(cmp.Or(last, meta.DefaultGroups), bucket, key)
+			replicas[number] = append(replicas[number], r)
+			return io.EOF
+		})
+	}
 	for number := range replicas {
 		last = max(last, number)
 	}
 	for number := uint32(1); number <= last; number++ {
-		g := readGroup(number, replicas[number])
-		if g == nil {
-			m.missing = append(m.missing, number)
-			continue
-		}
-		if m.groups = append(m.groups, g); g.incomplete {
-			m.incomplete = append(m.incomplete, number)
-		}
+		g := &group{number: number, sourceSet: selectSources(replicas[number])}
+		g.loadStates()
+		m.groups = append(m.groups, g)
 	}
 	return m, nil
 }
 
-// mayLackCommits reports whether the missing voters of a group could form a quorum. If so, they may
-// hold commits that none of the available replicas has.
-func mayLackCommits(available []*disk.Replica) bool {
-	for _, newest := range slices.SortedFunc(slices.Values(available), func(a, b *disk.Replica) int { return compareLogPositions(b.Last, a.Last) }) {
-		if voters := newest.Voters(); len(voters) > 0 {
-			quorum := len(voters)/2 + 1
-			missing := slices.DeleteFunc(voters, func(v uint64) bool {
-				return slices.ContainsFunc(available, func(r *disk.Replica) bool { return r.RaftID == v })
-			})
-			return len(missing) >= quorum
-		}
-	}
-	return false
-}
-
-// selectReplicas chooses the replicas from which to reconstruct a group. logSource is the replica
-// with the most recent usable log. base provides the records on top of which that log is replayed.
-// upToDate reports whether the log includes the latest command that any replica has seen.
-func selectReplicas(replicas []*disk.Replica) (base, logSource *disk.Replica, upToDate bool) {
-	replicas = slices.SortedFunc(slices.Values(replicas), func(a, b *disk.Replica) int {
-		return cmp.Or(compareLogPositions(b.Last, a.Last), cmp.Compare(b.Applied, a.Applied))
-	})
-	intact := func(r *disk.Replica) bool { return r.Drive.Corruption == nil }
-	for _, logSource := range replicas {
-		for _, r := range replicas {
-			if !r.HasBaseState || !logSource.ContinuesFrom(r) {
-				continue
-			}
-			if base == nil || intact(r) && !intact(base) || intact(r) == intact(base) && r.Applied > base.Applied {
-				base = r
-			}
-		}
-		if base != nil {
-			return base, logSource, !slices.ContainsFunc(replicas, func(r *disk.Replica) bool { return compareLogPositions(r.LastSeen, logSource.Last) > 0 })
-		}
-	}
-	return nil, nil, false
-}
-
-// compareLogPositions compares two log positions by term, then by index.
-func compareLogPositions(a, b func() (term, index uint64)) int {
-	termA, indexA := a()
-	termB, indexB := b()
-	return cmp.Or(cmp.Compare(termA, termB), cmp.Compare(indexA, indexB))
-}
-
-// replayCommands reads the log of logSource and calls apply for each command that base has not yet
-// applied.
-func replayCommands(base, logSource *disk.Replica, apply func(index uint64, cmd *metapb.Command) error) error {
-	return logSource.Commands(base.Applied, func(index uint64, b []byte) error {
-		cmd := &metapb.Command{}
-		if err := proto.Unmarshal(b, cmd); err != nil {
-			return fmt.Errorf("decode command %d of group %d: %w", index, base.Group, err)
-		}
-		return apply(index, cmd)
-	})
-}
-
-func (m *metadata) readSystem(replicas []*disk.Replica) (err error) {
-	records, commands, upToDate := selectReplicas(replicas)
-	if records == nil {
-		m.system, err = history.NewSystem(nil)
-		m.missing = append(m.missing, systemGroup)
+func (m *metadata) readSystem() (err error) {
+	if m.system, err = history.NewSystem(nil); err != nil {
 		return err
 	}
-	if m.system, err = history.NewSystem(records); err != nil {
-		return err
-	}
-	if replayCommands(records, commands, func(index uint64, cmd *metapb.Command) error { m.system.Apply(index, cmd); return nil }) != nil || records.Drive.Corruption != nil || !upToDate {
-		m.incomplete = append(m.incomplete, systemGroup)
+	for _, from := range m.systemSources.sources {
+		state, err := history.NewSystem(from.base)
+		if err != nil {
+			return err
+		}
+		m.systemSources.replay(from, func(index uint64, cmd *metapb.Command) error { state.Apply(index, cmd); return nil })
+		m.system.Fill(state)
 	}
 	for _, b := range m.system.Buckets {
 		m.buckets[id.Bucket(b.Id)] = b
 	}
-	return err
+	return nil
 }
 
-func readGroup(number uint32, replicas []*disk.Replica) *group {
-	records, commands, upToDate := selectReplicas(replicas)
-	if records == nil {
-		return nil
+// loadStates reconstructs the states of the sources that were added since the last call.
+func (g *group) loadStates() {
+	for _, from := range g.sources[len(g.states):] {
+		state := history.NewGroup(g.number, from.base)
+		g.replay(from, state.Apply)
+		g.states = append(g.states, state)
 	}
-	g := &group{number: number, latest: history.NewGroup(number, records), corrupt: records.Drive.Corruption != nil}
-	if replayCommands(records, commands, g.latest.Apply) != nil { // the remaining commands are lost
-		g.corrupt = true
-	}
-	g.incomplete = g.corrupt || !upToDate
-	g.baseReplica = records
-	_, g.lastIndex = commands.Last()
-	for _, r := range replicas {
-		if r.HasBaseState {
-			g.fullReplicas = append(g.fullReplicas, r)
+}
+
+// reportGroups adds the groups that are lost, damaged or possibly stale to the report.
+func (m *metadata) reportGroups(report *Report) {
+	for _, g := range append([]*group{{number: systemGroup, sourceSet: m.systemSources}}, m.groups...) {
+		if len(g.sources) == 0 {
+			report.LostGroups = append(report.LostGroups, g.number)
+		} else if g.incomplete || g.isMerged() {
+			report.DamagedGroups = append(report.DamagedGroups, g.number)
+		}
+		if g.mayLackCommits() {
+			report.MinorityGroups = append(report.MinorityGroups, g.number)
+		}
+		for _, from := range g.sources {
+			if from.base.Origin == disk.Backup {
+				report.Backups = append(report.Backups, UsedBackup{Group: g.number, Taken: from.base.Taken, Path: from.base.Path})
+			}
 		}
 	}
-	return g
 }
 
 // placeholderPrefix is the prefix of the names generated for buckets whose metadata is lost.
@@ -187,16 +131,19 @@ func (m *metadata) bucketByID(bucketID id.Bucket) *metapb.Bucket {
 // also calls visit for versions that exist only on older replicas, with deleted set to true.
 func (m *metadata) forEachKey(includeDeleted bool, visit func(versions []*version, deleted bool) error) error {
 	for _, g := range m.groups {
-		if g.corrupt {
+		if len(g.states) == 0 {
+			continue
+		}
+		if g.isMerged() {
 			if err := m.visitMerged(g, visit); err != nil {
 				return err
 			}
 			continue
 		}
-		err := g.latest.ForEachKey(func(bucket id.Bucket, key string, all []*metapb.Manifest) error {
+		err := g.states[0].ForEachKey(func(bucket id.Bucket, key string, all []*metapb.Manifest) error {
 			return visit(m.newVersions(bucket, key, all), false)
 		})
-		if err == nil && includeDeleted {
+		if err == nil && includeDeleted && !g.isMerged() { // a read may have failed in the meantime
 			err = m.visitDeleted(g, visit)
 		}
 		if err != nil {
@@ -206,27 +153,21 @@ func (m *metadata) forEachKey(includeDeleted bool, visit func(versions []*versio
 	return nil
 }
 
-// markCorruptGroups marks the groups in which corrupt records were found. It must be called after
-// forEachKey has visited all versions.
+// markCorruptGroups marks the groups in which corrupt or unreadable records were found, and adds
+// another source to each. It must be called after forEachKey has visited all versions.
 func (m *metadata) markCorruptGroups() {
 	for _, g := range m.groups {
-		if len(g.latest.CorruptKeys) == 0 || g.corrupt {
-			continue
-		}
-		if g.corrupt = true; !g.incomplete {
-			g.incomplete, m.incomplete = true, append(m.incomplete, g.number)
+		if len(g.states) == 1 && (len(g.states[0].CorruptKeys) > 0 || g.isMerged()) {
+			g.incomplete = true
+			g.addSources(func(r *disk.Replica) bool { return r != g.sources[0].base })
+			g.loadStates()
 		}
 	}
 }
 
-// visitMerged visits the union of the versions on all replicas of a corrupt group.
+// visitMerged visits the union of the versions in all states of a group.
 func (m *metadata) visitMerged(g *group, visit func(versions []*version, deleted bool) error) error {
-	replicas := []*history.Group{g.latest}
-	for _, r := range g.fullReplicas {
-		if r != g.baseReplica {
-			replicas = append(replicas, history.NewGroup(g.number, r))
-		}
-	}
+	replicas := g.states
 	var failed error
 	for i, r := range replicas {
 		// Ignore read errors. An error ends the scan of this replica, but other replicas may have
@@ -237,6 +178,7 @@ func (m *metadata) visitMerged(g *group, visit func(versions []*version, deleted
 					return nil // already visited
 				}
 			}
+			all = mergeVersions(nil, all) // a damaged block may have held the deletion of a null version
 			for _, other := range replicas[i+1:] {
 				more, _ := other.Versions(bucket, key)
 				all = mergeVersions(all, more)
@@ -264,8 +206,13 @@ func mergeVersions(current, older []*metapb.Manifest) []*metapb.Manifest {
 			at = i + 1
 			continue
 		}
-		if v.NullVersion && slices.ContainsFunc(current, func(m *metapb.Manifest) bool { return m.NullVersion }) {
-			continue
+		if i := slices.IndexFunc(current, (*metapb.Manifest).GetNullVersion); v.NullVersion && i >= 0 {
+			if current[i].ModifiedMs >= v.ModifiedMs {
+				continue
+			}
+			if current = slices.Delete(current, i, i+1); i < at {
+				at--
+			}
 		}
 		for at < len(current) && current[at].ModifiedMs > v.ModifiedMs && in(older, current[at]) < 0 {
 			at++
@@ -279,13 +226,14 @@ func mergeVersions(current, older []*metapb.Manifest) []*metapb.Manifest {
 // visitDeleted visits the deleted versions of g, that is, those that exist only on older replicas.
 func (m *metadata) visitDeleted(g *group, visit func(versions []*version, deleted bool) error) error {
 	seen := map[string]bool{}
-	for _, r := range g.fullReplicas {
-		if r.Applied >= g.lastIndex {
+	_, lastIndex := g.sources[0].log.Last()
+	for _, r := range g.replicas {
+		if r.Origin != disk.Live || r.Group == disk.UnknownGroup || r.Applied >= lastIndex {
 			continue
 		}
 		err := history.NewGroup(g.number, r).ForEachKey(func(bucket id.Bucket, key string, all []*metapb.Manifest) error {
-			latest, err := g.latest.Versions(bucket, key)
-			if err != nil {
+			latest, err := g.states[0].Versions(bucket, key)
+			if err != nil || g.isMerged() {
 				return err
 			}
 			all = slices.DeleteFunc(all, func(old *metapb.Manifest) bool {
@@ -302,7 +250,7 @@ func (m *metadata) visitDeleted(g *group, visit func(versions []*version, delete
 			}
 			return visit(versions, true)
 		})
-		if err != nil && r.Drive.Corruption == nil {
+		if err != nil && r.Damage() == nil {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"holdfast/proto/metapb"
+	"holdfast/rescue/disk"
 	"holdfast/rescue/history"
 )
 
@@ -24,12 +25,18 @@ func (corruptRecords) Walk(_ []byte, visit func(key, value []byte) error) error 
 // An unreadable version cannot appear in the list, so the report must show that its group is
 // incomplete.
 func TestCorruptVersionMarksGroupIncomplete(t *testing.T) {
-	m := &metadata{groups: []*group{{number: 7, latest: history.NewGroup(7, corruptRecords{})}, {number: 8, latest: history.NewGroup(8, nil)}}}
+	one := sourceSet{sources: []source{{new(disk.Replica), new(disk.Replica)}}}
+	m := &metadata{groups: []*group{
+		{7, one, []*history.Group{history.NewGroup(7, corruptRecords{})}},
+		{8, one, []*history.Group{history.NewGroup(8, nil)}},
+	}}
 	if err := m.forEachKey(false, func([]*version, bool) error { return nil }); err != nil {
 		t.Fatal(err)
 	}
-	if m.markCorruptGroups(); !slices.Equal(m.incomplete, []uint32{7}) {
-		t.Errorf("damaged groups: %v", m.incomplete)
+	m.markCorruptGroups()
+	var report Report
+	if m.reportGroups(&report); !slices.Equal(report.DamagedGroups, []uint32{7}) {
+		t.Errorf("damaged groups: %v", report.DamagedGroups)
 	}
 }
 
@@ -63,6 +70,7 @@ func TestVersionsOfReplicasAreMerged(t *testing.T) {
 		{"", "b12 a11", "b12 a11"},
 		{"d14 a19", "c13 a19", "d14 c13 a19"}, // clock skew
 		{"n24 b12", "b12 n11", "n24 b12"},
+		{"b12 n11", "n24 b12", "n24 b12"}, // a damaged block hid the overwrite
 	} {
 		var got []string
 		for _, v := range mergeVersions(list(c[0]), list(c[1])) {

@@ -24,6 +24,13 @@ type MissingDrive struct {
 	Node string `json:"node"`
 }
 
+// UsedBackup is a metadata backup from which a group was read.
+type UsedBackup struct {
+	Group uint32    `json:"group"`
+	Taken time.Time `json:"taken"`
+	Path  string    `json:"path"`
+}
+
 // Report is the result of a run.
 type Report struct {
 	Cluster string          `json:"cluster"`
@@ -40,12 +47,14 @@ type Report struct {
 	// LostGroups lists the metadata groups that have no usable replica on any drive. The names of
 	// their objects are lost.
 	LostGroups []uint32 `json:"lost_groups,omitempty"`
-	// DamagedGroups lists the groups whose metadata is corrupt on all available drives. Some of
-	// their versions may be missing.
+	// DamagedGroups lists the groups whose latest state is not intact on any available drive. Some
+	// of their versions may be missing or outdated, and deleted versions may reappear.
 	DamagedGroups []uint32 `json:"damaged_groups,omitempty"`
-	// MinorityGroups lists the groups for which a majority of the replicas is unavailable. Their
-	// most recent changes may be missing.
+	// MinorityGroups lists the groups for which a majority of the Raft logs is missing or damaged.
+	// Their most recent changes may be missing.
 	MinorityGroups []uint32 `json:"minority_groups,omitempty"`
+	// Backups lists the metadata backups that were needed.
+	Backups []UsedBackup `json:"backups,omitempty"`
 	// Unnamed is the number of objects and parts whose shards were found, but whose metadata group
 	// is lost.
 	Unnamed int64 `json:"unnamed"`

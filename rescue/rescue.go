@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"sync"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"holdfast/internal/secret"
+	"holdfast/internal/vfs"
 	"holdfast/rescue/disk"
 	"holdfast/seal"
 	"holdfast/seal/kms"
@@ -72,12 +72,7 @@ type run struct {
 // Run recovers the object versions on cfg.Drives, writes them to cfg.Target, and returns a report.
 func Run(ctx context.Context, cfg Config) (*Report, error) {
 	cfg.Parallel = cmp.Or(cfg.Parallel, defaultParallel)
-	scratch, err := createScratchDir(cfg.List)
-	if err != nil {
-		return nil, err
-	}
-	defer os.RemoveAll(scratch)
-	drives, err := openDrives(cfg.Drives, scratch)
+	drives, err := openDrives(cfg.Drives)
 	defer func() {
 		for _, d := range drives {
 			d.Close()
@@ -104,31 +99,15 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	if r.keys, err = newKeyUnwrapper(root, r.metadata.system.MasterKeys(), cfg.Vault, cfg.CustomerKeys); err != nil {
 		return nil, err
 	}
-	r.reportDamage(drives)
 	err = r.rescueAll(ctx)
+	r.reportDamage(drives) // last, because any read can reveal damage
 	sortProblems(r.report.Problems)
 	return r.report, err
 }
 
-// createScratchDir creates a directory for a few small temporary files. The container image has no
-// /tmp, so createScratchDir falls back to listDir, if it is set, and then to shared memory.
-func createScratchDir(listDir string) (string, error) {
-	const pattern = "holdfast-rescue-"
-	scratch, err := os.MkdirTemp("", pattern)
-	if err == nil {
-		return scratch, nil
-	}
-	for _, dir := range []string{listDir, "/dev/shm"} {
-		if scratch, err := os.MkdirTemp(dir, pattern); err == nil {
-			return scratch, nil
-		}
-	}
-	return "", fmt.Errorf("cannot create a temporary directory (set TMPDIR to a writable directory): %w", err)
-}
-
-func openDrives(paths []string, scratch string) (drives []*disk.Drive, err error) {
+func openDrives(paths []string) (drives []*disk.Drive, err error) {
 	for _, path := range paths {
-		d, err := disk.Open(path, scratch)
+		d, err := disk.Open(vfs.OS{}, path)
 		if err != nil {
 			return drives, err
 		}
@@ -151,8 +130,8 @@ func openDrives(paths []string, scratch string) (drives []*disk.Drive, err error
 // reportDamage adds corrupt drives, missing drives and lost groups to the report.
 func (r *run) reportDamage(drives []*disk.Drive) {
 	for _, d := range drives {
-		if d.Corruption != nil {
-			r.report.Notes = append(r.report.Notes, fmt.Sprintf("%s: the metadata is corrupt, so the copies on other drives take precedence: %v", d.Path, d.Corruption))
+		for _, err := range d.Damage() {
+			r.report.Notes = append(r.report.Notes, fmt.Sprintf("%v (intact copies take precedence)", err))
 		}
 	}
 	for id, d := range r.metadata.system.Drives {
@@ -161,9 +140,9 @@ func (r *run) reportDamage(drives []*disk.Drive) {
 		}
 	}
 	slices.SortFunc(r.report.MissingDrives, func(a, b MissingDrive) int { return slices.Compare([]string{a.Node, a.Path}, []string{b.Node, b.Path}) })
-	r.report.LostGroups, r.report.MinorityGroups = r.metadata.missing, r.metadata.minority
+	r.metadata.reportGroups(r.report)
 	seen := map[string]bool{}
-	for _, group := range r.metadata.missing {
+	for _, group := range r.report.LostGroups {
 		for _, d := range drives {
 			d.ForEachShard(group, func(s disk.Spec) { seen[string(s.Data[:])] = true })
 		}
@@ -193,7 +172,6 @@ func (r *run) rescueAll(ctx context.Context) error {
 		return err
 	}
 	r.metadata.markCorruptGroups()
-	r.report.DamagedGroups = r.metadata.incomplete
 	if r.cfg.Target != nil {
 		if r.list, err = openList(r.cfg.List, listIdentity{r.report.Cluster, r.cfg.Store}, r.cfg.Target, r.cfg.Has); err != nil {
 			return err

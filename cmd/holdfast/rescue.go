@@ -46,7 +46,7 @@ func newRescueCmd() *cobra.Command {
 		Long: `Reads the data directories of a cluster that can no longer start, and saves every object version
 that still has its metadata and enough shards. No running server or quorum is required, and nothing
 is written to the drives. Stop the servers first, then pass all remaining data directories from all
-machines, or copies of them.
+machines, or copies of them. Damaged databases and metadata backups in them are used automatically.
 
   --to DIR       save the latest version of each object as DIR/BUCKET/KEY, others in DIR/_rescue
   --to s3://     upload all versions to buckets with the same names in another S3 store

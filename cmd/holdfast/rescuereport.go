@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"holdfast/rescue"
@@ -89,12 +90,20 @@ func (r *rescueFlags) printReport(w io.Writer, report *rescue.Report, completed 
 			pluralize(len(report.LostGroups), "metadata group"), pluralize(report.Unnamed, "piece")+" of data")
 	}
 	if len(report.DamagedGroups) > 0 {
-		fmt.Fprintf(w, "\nAll available replicas of %s are corrupt. Some objects may be lost without appearing in the list of versions.\n",
+		fmt.Fprintf(w, "\nNo copy of %s is known to be both intact and current. Some objects may be lost without appearing in the list of versions, "+
+			"some may be outdated, and deleted objects may reappear.\n",
 			pluralize(len(report.DamagedGroups), "metadata group"))
 	}
 	if len(report.MinorityGroups) > 0 {
-		fmt.Fprintf(w, "\nThese drives hold only a minority of the voting replicas of %s. The most recent changes may be missing.\n",
+		fmt.Fprintf(w, "\nThese drives hold intact logs for only a minority of the voting replicas of %s. The most recent changes may be missing.\n",
 			pluralize(len(report.MinorityGroups), "metadata group"))
+	}
+	if len(report.Backups) > 0 {
+		oldest := slices.MinFunc(report.Backups, func(a, b rescue.UsedBackup) int { return a.Taken.Compare(b.Taken) })
+		fmt.Fprintf(w, "\nRead %s, the oldest from %s.\n", pluralize(len(report.Backups), "metadata backup"), formatTimestamp(oldest.Taken))
+		if len(report.DamagedGroups)+len(report.MinorityGroups) > 0 {
+			fmt.Fprintln(w, "Objects written since then may be missing. Objects deleted or overwritten since then may reappear, or be listed as lost.")
+		}
 	}
 	if report.WithoutLock > 0 {
 		fmt.Fprintf(w, "\nRetention and legal hold were not applied to %s, because the target bucket does not have Object Lock enabled.\n", pluralize(report.WithoutLock, "version"))

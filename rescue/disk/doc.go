@@ -2,7 +2,7 @@
 //
 // It is implemented from FORMATS.md and shares no code with the packages that operate a live drive
 // (node/drive, meta/replica). This shows that the documented formats are sufficient to read the
-// data. Only Badger's tables are read with the Badger library.
+// data. Files are read block by block and never mapped, so damage costs only the affected blocks.
 //
 // # Terms
 //

@@ -9,9 +9,8 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"github.com/dgraph-io/badger/v4"
-
 	"holdfast/internal/id"
+	"holdfast/internal/vfs"
 )
 
 // maxFormatVersion is the newest drive.json format that this package can read.
@@ -30,25 +29,21 @@ type Drive struct {
 	Cluster id.Cluster
 	// Mark is the fingerprint of the root key. It is empty on drives written by older releases.
 	Mark string
-	// Corruption describes any corruption found in the drive's metadata, or is nil. Other drives
-	// may have the missing metadata.
-	Corruption error
 
-	db        *badger.DB // nil if the database could not be opened
-	txn       *badger.Txn
-	scratch   string
+	fs        vfs.FS
+	db        *database   // the live database, which holds the shard index
+	databases []*database // all databases and backups that have been opened
+	problems  []error     // damage outside the databases
 	lock      *os.File
 	shards    *logReader
-	raft      *logReader
 	unindexed map[id.Data][]shardLocation // shards found in the log or in blob files rather than in the index
 	// generations lists the generations of the shards on the drive (see id.Data.WithGeneration).
 	generations []uint16
 }
 
-// Open opens the drive at path for reading. It creates temporary files in a new subdirectory of
-// scratchDir. Close removes that subdirectory.
-func Open(path, scratchDir string) (d *Drive, err error) {
-	d = &Drive{Path: path, unindexed: map[id.Data][]shardLocation{}}
+// Open opens the drive at path for reading.
+func Open(fsys vfs.FS, path string) (d *Drive, err error) {
+	d = &Drive{Path: path, fs: fsys, unindexed: map[id.Data][]shardLocation{}}
 	defer func() {
 		if err != nil {
 			d.Close()
@@ -61,14 +56,9 @@ func Open(path, scratchDir string) (d *Drive, err error) {
 	if err := d.lockShared(); err != nil {
 		return d, err
 	}
-	if d.scratch, err = os.MkdirTemp(scratchDir, "drive-"); err != nil {
-		return d, err
-	}
-	d.shards = newLogReader(d.ID.String(), path, "shards")
-	d.raft = newLogReader(d.ID.String(), path, "raft")
-	d.openDatabase()
+	d.shards, d.db = d.newLogReader("shards", "shards"), d.openDatabase(databaseDirName)
 	if err := d.readShardLog(); err != nil {
-		d.Corruption = errors.Join(d.Corruption, err)
+		d.problems = append(d.problems, err)
 	}
 	d.findGenerations()
 	return d, nil
@@ -127,39 +117,24 @@ func (d *Drive) lockShared() error {
 	return nil // ignore other errors: some file systems do not support locks
 }
 
-func (d *Drive) openDatabase() {
-	d.Corruption = checkCorruptionMarker(d.Path)
-	db, err := openTables(d.Path, d.scratch)
-	if err != nil {
-		d.Corruption = errors.Join(d.Corruption, err)
-		return
-	}
-	d.db, d.txn = db, db.NewTransaction(false)
-	d.Corruption = errors.Join(d.Corruption, verifyTables(db))
+func (d *Drive) openDatabase(name string) *database {
+	db := openTables(d.fs, filepath.Join(d.Path, name))
+	d.databases = append(d.databases, db)
+	return db
 }
 
-// verifyTables verifies the checksums of all tables. This is necessary because Badger silently
-// skips corrupt blocks when iterating.
-func verifyTables(db *badger.DB) (err error) {
-	defer func() {
-		if v := recover(); v != nil { // Badger can panic while it formats a checksum error.
-			err = errors.New("a database table is corrupt")
+// Damage describes the damaged metadata that has been found on the drive so far.
+func (d *Drive) Damage() (all []error) {
+	for _, db := range d.databases {
+		if err := db.damage(); err != nil {
+			all = append(all, err)
 		}
-	}()
-	return db.VerifyChecksum()
+	}
+	return append(all, d.problems...)
 }
 
-// Close closes the drive and removes its temporary files.
+// Close releases the lock on the drive.
 func (d *Drive) Close() {
-	if d.txn != nil {
-		d.txn.Discard()
-	}
-	if d.db != nil {
-		_ = d.db.Close() // the database is read-only
-	}
-	if d.scratch != "" {
-		os.RemoveAll(d.scratch)
-	}
 	if d.lock != nil {
 		d.lock.Close()
 	}

@@ -6,13 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/zeebo/xxh3"
+
+	"holdfast/internal/vfs"
 )
 
 // See FORMATS.md, "The log".
@@ -36,15 +37,17 @@ func (p logPosition) less(q logPosition) bool {
 
 // logReader reads one of a drive's logs.
 type logReader struct {
-	dir            string
-	seed           uint64
-	corruptRegions int // number of unreadable segments, plus corrupt regions that are followed by valid records
+	fs   vfs.FS
+	dir  string
+	seed uint64
+	// damage is set if records that had been synced are unreadable or corrupt.
+	damage error
 }
 
-// newLogReader returns a reader for the named log of the drive at path. The record checksums are
-// seeded with the log name and the string form of the drive ID.
-func newLogReader(driveID, path, name string) *logReader {
-	return &logReader{dir: filepath.Join(path, name), seed: xxh3.HashString(driveID + "/" + name)}
+// newLogReader returns a reader for the named log in the given subdirectory. The record checksums
+// are seeded with the log name and the string form of the drive ID.
+func (d *Drive) newLogReader(name, subdirectory string) *logReader {
+	return &logReader{fs: d.fs, dir: filepath.Join(d.Path, subdirectory), seed: xxh3.HashString(d.ID.String() + "/" + name)}
 }
 
 func (l *logReader) segmentPath(segment uint64) string {
@@ -53,7 +56,7 @@ func (l *logReader) segmentPath(segment uint64) string {
 
 // listSegments returns the numbers of the log's segment files in ascending order.
 func (l *logReader) listSegments() ([]uint64, error) {
-	names, err := os.ReadDir(l.dir)
+	names, err := l.fs.ReadDir(l.dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -75,44 +78,52 @@ func (l *logReader) walk(firstSegment uint64, visit func(p logPosition, kind uin
 	if err != nil {
 		return err
 	}
+	sealed := true
 	for _, s := range all {
 		if s < firstSegment {
 			continue
 		}
-		b, err := os.ReadFile(l.segmentPath(s))
-		if err != nil {
-			l.corruptRegions++
-			continue
+		b, err := readFile(l.fs, l.segmentPath(s))
+		if err == nil && !sealed && bytes.HasPrefix(b, []byte(logMagic)) {
+			err = errors.New("the end of the previous segment is damaged")
 		}
-		l.scanSegment(s, b, visit)
+		var corrupt bool
+		if sealed, corrupt = l.scanSegment(s, b, visit); err == nil && corrupt {
+			err = errors.New("a record is damaged")
+		}
+		if err != nil {
+			l.damage = fmt.Errorf("%s: %w", l.segmentPath(s), err)
+		}
 	}
 	return nil
 }
 
-func (l *logReader) scanSegment(number uint64, b []byte, visit func(p logPosition, kind uint8, payload []byte)) {
-	lost := false
+// scanSegment reports whether the segment has an end record, and whether it has an invalid record
+// that is not a torn write.
+func (l *logReader) scanSegment(number uint64, b []byte, visit func(p logPosition, kind uint8, payload []byte)) (sealed, corrupt bool) {
+	firstInvalid := len(b)
 	for at := 0; at+logHeaderSize <= len(b); {
 		p := logPosition{number, uint64(at)}
 		kind, form, payload, ok := l.parseRecord(b[at:], p)
 		if !ok {
 			next := bytes.Index(b[at+1:], []byte(logMagic))
 			if next < 0 {
-				return
+				break
 			}
-			at, lost = at+1+next, true
+			at, firstInvalid = at+1+next, min(firstInvalid, at)
 			continue
 		}
-		if lost {
-			l.corruptRegions, lost = l.corruptRegions+1, false
-		}
+		synced := int(binary.LittleEndian.Uint32(b[at+12:]))
+		corrupt = corrupt || synced > firstInvalid
 		if form == formData {
 			visit(p, kind, payload)
 		}
 		if form == formEnd {
-			return
+			return true, corrupt
 		}
 		at += (logHeaderSize + len(payload) + logAlign - 1) / logAlign * logAlign
 	}
+	return false, corrupt
 }
 
 // parseRecord parses the record at the start of b, which is at position p in the log. The checksum

@@ -1,9 +1,8 @@
 package disk
 
 import (
+	"cmp"
 	"encoding/binary"
-	"fmt"
-	"os"
 	"slices"
 	"sort"
 )
@@ -23,6 +22,7 @@ const (
 type entry struct {
 	index, term uint64
 	command     bool
+	reader      *logReader
 	pos         logPosition // position of the log record
 	offset      uint32      // offset of the data within the record's payload
 	length      uint32
@@ -30,6 +30,7 @@ type entry struct {
 
 // raftLog holds the entries that belong to one replica in a drive's shared Raft log.
 type raftLog struct {
+	reader *logReader
 	raftID uint64
 	voters []uint64 // Raft IDs of the voters as of the log's base entry
 	entryRun
@@ -43,24 +44,25 @@ type entryRun struct {
 	entries    []entry
 }
 
-// readRaftLog scans the drive's Raft log and returns the entries of each group.
-func (d *Drive) readRaftLog() (map[uint32]*raftLog, error) {
+// readRaftLog scans the Raft log in a subdirectory, and returns the entries of each group.
+func (d *Drive) readRaftLog(subdirectory string) map[uint32]*raftLog {
+	reader := d.newLogReader(raftDirName, subdirectory)
 	groups, dead := map[uint32]*raftLog{}, map[uint32]uint64{}
-	err := d.raft.walk(0, func(at logPosition, _ uint8, payload []byte) {
+	err := reader.walk(0, func(at logPosition, _ uint8, payload []byte) {
 		r := decoder{b: payload}
 		for len(r.b) > r.offset && !r.truncated {
-			r.applySection(at, groups, dead)
+			r.applySection(reader, at, groups, dead)
 		}
 	})
-	if err != nil {
-		return nil, fmt.Errorf("reading the raft log: %w", err)
+	if err = cmp.Or(err, reader.damage); err != nil {
+		d.problems = append(d.problems, err)
 	}
-	return groups, nil
+	return groups
 }
 
 // applySection decodes one section of a log record and updates the groups' logs. If the section
 // marks a replica as removed, its Raft ID is recorded in removedIDs.
-func (d *decoder) applySection(pos logPosition, groups map[uint32]*raftLog, removedIDs map[uint32]uint64) {
+func (d *decoder) applySection(reader *logReader, pos logPosition, groups map[uint32]*raftLog, removedIDs map[uint32]uint64) {
 	flags, group, raftID := d.u8(), d.u32(), d.u64()
 	if flags&isDead != 0 {
 		removedIDs[group] = max(removedIDs[group], raftID)
@@ -70,7 +72,7 @@ func (d *decoder) applySection(pos logPosition, groups map[uint32]*raftLog, remo
 	}
 	g := groups[group]
 	if g == nil || g.raftID != raftID {
-		g = &raftLog{raftID: raftID}
+		g = &raftLog{reader: reader, raftID: raftID}
 	}
 	if flags&hasBase != 0 {
 		g.setBase(d.u64(), d.u64())
@@ -83,7 +85,7 @@ func (d *decoder) applySection(pos logPosition, groups map[uint32]*raftLog, remo
 	}
 	if flags&hasEntries != 0 {
 		for range d.u32() {
-			e := entry{command: d.u8() == entryTypeNormal, term: d.u64(), index: d.u64(), pos: pos, length: d.u32()}
+			e := entry{command: d.u8() == entryTypeNormal, term: d.u64(), index: d.u64(), reader: reader, pos: pos, length: d.u32()}
 			e.offset = uint32(d.offset)
 			if d.next(int(e.length)); d.truncated {
 				return
@@ -182,30 +184,42 @@ func (r *Replica) visitEntries(afterIndex uint64, commands bool, visit func(inde
 	if r.log == nil {
 		return nil
 	}
-	var file *os.File
-	defer func() { file.Close() }()
-	segment := uint64(0)
-	for _, e := range r.log.entries[r.log.search(afterIndex+1):] {
+	return readEntries(r.log.entries[r.log.search(afterIndex+1):], commands, visit)
+}
+
+// LaterCommands calls visit for the commands in any of the replicas' logs that follow r.Last, even
+// if the commands before them are lost. Of several commands at one index, the latest term wins.
+func (r *Replica) LaterCommands(replicas []*Replica, visit func(index uint64, command []byte) error) error {
+	term, index := r.Last()
+	var all, later []entry
+	for _, other := range replicas {
+		for _, run := range other.allRuns {
+			all = append(all, run.entries[run.search(index+1):]...)
+		}
+	}
+	slices.SortFunc(all, func(a, b entry) int { return cmp.Or(cmp.Compare(a.index, b.index), cmp.Compare(b.term, a.term)) })
+	for _, e := range all {
+		if e.index > index && e.term >= term {
+			later, term, index = append(later, e), e.term, e.index
+		}
+	}
+	return readEntries(later, true, visit)
+}
+
+// readEntries continues after an error, and returns the first one.
+func readEntries(entries []entry, commands bool, visit func(index uint64, data []byte) error) (first error) {
+	for _, e := range entries {
 		if e.command != commands || e.length == 0 {
 			continue
 		}
-		if file == nil || e.pos.segment != segment {
-			file.Close()
-			var err error
-			if file, err = os.Open(r.Drive.raft.segmentPath(e.pos.segment)); err != nil {
-				return err
-			}
-			segment = e.pos.segment
+		offset := int64(e.pos.offset) + logHeaderSize + int64(e.offset)
+		b, err := readRange(e.reader.fs, e.reader.segmentPath(e.pos.segment), offset, int(min(e.length, maxCommandSize)))
+		if err == nil {
+			err = visit(e.index, b)
 		}
-		b := make([]byte, min(e.length, maxCommandSize))
-		if _, err := file.ReadAt(b, int64(e.pos.offset)+logHeaderSize+int64(e.offset)); err != nil {
-			return fmt.Errorf("%s: decode command %d of group %d: %w", r.Drive.Path, e.index, r.Group, err)
-		}
-		if err := visit(e.index, b); err != nil {
-			return err
-		}
+		first = cmp.Or(first, err)
 	}
-	return nil
+	return first
 }
 
 // decoder reads little-endian integers from a buffer. It sets its truncated field if the buffer is
@@ -226,5 +240,6 @@ func (d *decoder) next(n int) []byte {
 }
 
 func (d *decoder) u8() uint8   { return d.next(1)[0] }
+func (d *decoder) u16() uint16 { return binary.LittleEndian.Uint16(d.next(2)) }
 func (d *decoder) u32() uint32 { return binary.LittleEndian.Uint32(d.next(4)) }
 func (d *decoder) u64() uint64 { return binary.LittleEndian.Uint64(d.next(8)) }

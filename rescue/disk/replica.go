@@ -4,29 +4,55 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"maps"
+	"math"
 	"slices"
+	"strings"
+	"time"
 
-	"github.com/dgraph-io/badger/v4"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 )
 
 // See FORMATS.md, "The KV".
 const (
-	configPrefix   = "rc"
-	appliedPrefix  = "ra"
-	piecePrefix    = "rp"
-	rangePrefix    = 'g'
-	rangeLen       = 9
-	splitValueMeta = 1 // Badger user meta byte of a value that is stored in pieces
-	pieceBytes     = 768 << 10
+	configPrefix  = "rc"
+	appliedPrefix = "ra"
+	piecePrefix   = "rp"
+	rangePrefix   = 'g'
+	rangeLen      = 9
+)
+
+const (
+	raftDirName = "raft"
+	// setAsideSuffix follows the name of a database or log that a server stopped using. It may be
+	// followed by a number.
+	setAsideSuffix = ".damaged"
+)
+
+// UnknownGroup is the group of records that are no longer assigned to one, because their database
+// is damaged.
+const UnknownGroup = math.MaxUint32
+
+// Origin is the kind of storage in which a replica was found.
+type Origin int
+
+// The origins, in order of preference.
+const (
+	Live     Origin = iota // the directories badger and raft
+	SetAside               // badger.damaged* or raft.damaged*
+	Backup
 )
 
 // Replica is a drive's copy of a metadata group. It consists of the records that were flushed to
 // the database, plus the commands that were logged after the last flush.
 type Replica struct {
-	Drive *Drive
-	Group uint32
+	Group  uint32
+	Origin Origin
+	// Path and Taken identify a backup. Kept is set if it is marked as the last good state.
+	Path  string
+	Taken time.Time
+	Kept  bool
 	// HasBaseState is true if the replica has records, or if its log goes back to the creation of
 	// the group. Otherwise the replica has only commands.
 	HasBaseState bool
@@ -35,45 +61,96 @@ type Replica struct {
 	// RaftID identifies the replica within its group.
 	RaftID uint64
 
-	voters   []uint64 // Raft IDs of the voters as of Applied, or nil if unknown
-	term     uint64   // term of the command at Applied
-	prefix   []byte   // nil if there are no records
+	voters   []uint64         // Raft IDs of the voters as of Applied, or nil if unknown
+	term     uint64           // term of the command at Applied
+	records  func() *database // nil if there are no records
+	prefix   []byte           // of the keys in the database
+	allRuns  []entryRun       // includes the runs that selectUsableRun discards
 	log      *raftLog
 	lastSeen struct{ term, index uint64 } // the last command seen, even if it follows a gap
 }
 
-// Replicas returns the replicas on the drive, keyed by group.
-func (d *Drive) Replicas() map[uint32]*Replica {
-	logs, err := d.readRaftLog()
+// Replicas returns the copies of all groups on the drive. A group can have several.
+func (d *Drive) Replicas() []*Replica {
+	all := pairReplicas(Live, d.db, d.readRaftLog(raftDirName))
+	entries, err := d.fs.ReadDir(d.Path)
 	if err != nil {
-		d.Corruption = errors.Join(d.Corruption, err)
+		d.problems = append(d.problems, err)
 	}
-	all := map[uint32]*Replica{}
+	for _, entry := range entries {
+		switch name := entry.Name(); {
+		case strings.HasPrefix(name, databaseDirName+setAsideSuffix):
+			db := d.openDatabase(name)
+			// Valid checksums do not prove that it is complete: a compaction may have lost a table.
+			db.recordDamage(db.path, errors.New("a server has set this database aside"))
+			all = append(all, pairReplicas(SetAside, db, nil)...)
+		case strings.HasPrefix(name, raftDirName+setAsideSuffix):
+			all = append(all, pairReplicas(SetAside, &database{}, d.readRaftLog(name))...)
+		}
+	}
+	return append(all, d.backupReplicas()...)
+}
+
+// pairReplicas returns the replicas that have records in db, a log in logs, or both.
+func pairReplicas(origin Origin, db *database, logs map[uint32]*raftLog) (all []*Replica) {
+	byGroup := map[uint32]*Replica{}
 	for group, log := range logs {
-		all[group] = &Replica{Drive: d, Group: group, log: log, RaftID: log.raftID, voters: log.voters}
-		all[group].initFromLogStart()
+		r := &Replica{Group: group, log: log, RaftID: log.raftID, voters: log.voters}
+		r.initFromLogStart()
+		if byGroup[group] = r; r.HasBaseState && db.damage() != nil {
+			// The log is a complete copy that does not depend on the damaged records.
+			logOnly := *r
+			logOnly.log = new(*log)
+			all = append(all, &logOnly)
+		}
 	}
-	d.loadStoredReplicas(all)
+	for config := range db.scan([]byte(configPrefix)) {
+		if len(config.key) == len(configPrefix)+4 && len(config.value) >= 16 {
+			db.loadStoredReplica(byGroup, config.key[len(configPrefix):], config.value)
+		}
+	}
+	if all = slices.AppendSeq(all, maps.Values(byGroup)); db.damage() != nil {
+		all = append(all, db.unassignedRanges(all)...)
+	}
 	for _, r := range all {
+		r.Origin = origin
 		r.selectUsableRun()
 	}
 	return all
 }
 
-// loadStoredReplicas adds the replicas that have records in the database to the given map.
-func (d *Drive) loadStoredReplicas(replicas map[uint32]*Replica) {
-	if d.txn == nil {
-		return
-	}
-	it := d.txn.NewIterator(badger.IteratorOptions{Prefix: []byte(configPrefix), PrefetchValues: true, PrefetchSize: 100})
-	defer it.Close()
-	for it.Rewind(); it.Valid(); it.Next() {
-		key := it.Item().KeyCopy(nil)
-		config, err := it.Item().ValueCopy(nil)
-		if err == nil && len(key) == len(configPrefix)+4 && len(config) >= 16 {
-			d.loadStoredReplica(replicas, key[len(configPrefix):], config)
+// unassignedRanges returns a replica for each range that none of the known replicas uses. A single
+// block usually holds the assignments of all ranges.
+func (db *database) unassignedRanges(known []*Replica) (found []*Replica) {
+	for from := []byte{rangePrefix}; ; {
+		key := db.first([]byte{rangePrefix}, from).key
+		if len(key) < rangeLen {
+			return found
 		}
+		prefix := key[:rangeLen]
+		if !slices.ContainsFunc(known, func(r *Replica) bool { return bytes.Equal(r.prefix, prefix) }) {
+			found = append(found, &Replica{Group: UnknownGroup, HasBaseState: true, prefix: prefix, records: func() *database { return db }})
+		}
+		rangeID := binary.BigEndian.Uint64(prefix[1:])
+		if rangeID == math.MaxUint64 {
+			return found
+		}
+		from = binary.BigEndian.AppendUint64([]byte{rangePrefix}, rangeID+1)
 	}
+}
+
+// Damage returns an error if some of the replica's records may be missing.
+func (r *Replica) Damage() error {
+	if r.records == nil {
+		return nil
+	}
+	return r.records().damage()
+}
+
+// HasIntactLog reports whether the replica's log is known to end with the last command that the
+// replica acknowledged.
+func (r *Replica) HasIntactLog() bool {
+	return r.Origin == Live && r.log != nil && r.log.reader.damage == nil
 }
 
 // parseVoters returns the Raft IDs of the voters in an encoded group configuration, or nil if it is
@@ -128,10 +205,16 @@ func (r *Replica) initFromLogStart() {
 // the records of another replica.
 func (r *Replica) selectUsableRun() {
 	r.lastSeen.term, r.lastSeen.index = r.Last()
-	if r.log == nil || !r.HasBaseState {
+	if r.log == nil {
 		return
 	}
-	for _, g := range slices.Backward(append(slices.Clone(r.log.earlierRuns), r.log.entryRun)) {
+	if r.log.hasStart && r.log.base > r.lastSeen.index {
+		r.lastSeen.term, r.lastSeen.index = r.log.term, r.log.base
+	}
+	if r.allRuns = append(slices.Clone(r.log.earlierRuns), r.log.entryRun); !r.HasBaseState {
+		return
+	}
+	for _, g := range slices.Backward(r.allRuns) {
 		if g.continuesFrom(r.Applied, r.term) {
 			r.log.entryRun = g
 			return
@@ -148,8 +231,8 @@ func (r *Replica) LastSeen() (term, index uint64) { return r.lastSeen.term, r.la
 const firstIndex = 1
 
 // loadStoredReplica adds one group's replica from the database to the given map.
-func (d *Drive) loadStoredReplica(replicas map[uint32]*Replica, encodedGroup, config []byte) {
-	applied, err := d.get(append([]byte(appliedPrefix), encodedGroup...))
+func (db *database) loadStoredReplica(replicas map[uint32]*Replica, encodedGroup, config []byte) {
+	applied, err := db.get(append([]byte(appliedPrefix), encodedGroup...))
 	if err != nil || len(applied) != 24 {
 		return // the replica was still being created
 	}
@@ -159,11 +242,12 @@ func (d *Drive) loadStoredReplica(replicas map[uint32]*Replica, encodedGroup, co
 		if r != nil && r.HasBaseState && r.log.raftID > raftID {
 			return // superseded by a newer replica
 		}
-		r = &Replica{Drive: d, Group: group, RaftID: raftID}
+		r = &Replica{Group: group, RaftID: raftID}
 		replicas[group] = r
 	}
 	r.HasBaseState, r.Applied, r.term = true, binary.LittleEndian.Uint64(applied[8:]), binary.LittleEndian.Uint64(applied[16:])
 	r.voters = parseVoters(config[min(len(config), 24):])
+	r.records = func() *database { return db }
 	r.prefix = binary.BigEndian.AppendUint64([]byte{rangePrefix}, binary.LittleEndian.Uint64(config))
 }
 
@@ -188,60 +272,25 @@ func (r *Replica) ContinuesFrom(base *Replica) bool {
 	return r.log != nil && r.log.continuesFrom(base.Applied, base.term)
 }
 
-func (d *Drive) get(key []byte) ([]byte, error) {
-	item, err := d.txn.Get(key)
-	if errors.Is(err, badger.ErrKeyNotFound) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	return d.readValue(item)
-}
-
-// readValue returns the value of item, reassembling it if it was stored in pieces.
-func (d *Drive) readValue(item *badger.Item) ([]byte, error) {
-	v, err := item.ValueCopy(nil)
-	if err != nil || item.UserMeta() != splitValueMeta {
-		return v, err
-	}
-	if len(v) != 4 {
-		return nil, errors.New("corrupt header in a split database value")
-	}
-	length := int(binary.LittleEndian.Uint32(v))
-	whole := make([]byte, 0, min(length, 64*pieceBytes))
-	for n := uint16(0); len(whole) < length; n++ {
-		piece, err := d.get(binary.BigEndian.AppendUint16(append([]byte(piecePrefix), item.Key()...), n))
-		if err != nil || len(piece) == 0 {
-			return nil, errors.Join(errors.New("missing or corrupt chunk in a split database value"), err)
-		}
-		whole = append(whole, piece...)
-	}
-	return whole, nil
-}
-
 // Get returns the value for key, or nil if the key does not exist.
 func (r *Replica) Get(key []byte) ([]byte, error) {
-	if r.prefix == nil {
+	if r.records == nil {
 		return nil, nil
 	}
-	return r.Drive.get(slices.Concat(r.prefix, key))
+	return r.records().get(slices.Concat(r.prefix, key))
 }
 
 // Walk calls visit in key order for each record whose key starts with prefix, and stops at the
 // first error. A corrupt value is passed as nil.
 func (r *Replica) Walk(prefix []byte, visit func(key, value []byte) error) error {
-	if r.prefix == nil {
+	if r.records == nil {
 		return nil
 	}
-	it := r.Drive.txn.NewIterator(badger.IteratorOptions{Prefix: slices.Concat(r.prefix, prefix), PrefetchValues: true, PrefetchSize: 100})
-	defer it.Close()
-	for it.Rewind(); it.Valid(); it.Next() {
-		value, err := r.Drive.readValue(it.Item())
-		if err != nil {
-			value = nil
-		}
-		if err := visit(bytes.Clone(it.Item().Key()[rangeLen:]), value); err != nil {
+	db := r.records()
+	for record := range db.scan(slices.Concat(r.prefix, prefix)) {
+		value, err := db.readValue(record)
+		db.recordDamage(db.path, err)
+		if err := visit(record.key[len(r.prefix):], value); err != nil {
 			return err
 		}
 	}

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/dgraph-io/badger/v4"
 	"github.com/zeebo/xxh3"
 
 	"holdfast/internal/id"
@@ -91,27 +90,35 @@ func parseShardHeader(b []byte, pos logPosition) (shardLocation, bool) {
 // as its checksums match.
 func (d *Drive) readShardLog() error {
 	from := uint64(0)
-	if d.Corruption == nil {
-		item, err := d.txn.Get([]byte(positionKey))
-		if err == nil {
-			err = item.Value(func(v []byte) error { from = binary.LittleEndian.Uint64(v); return nil })
-		}
-		if err != nil && !errors.Is(err, badger.ErrKeyNotFound) {
-			return err
-		}
+	if position, _ := d.db.get([]byte(positionKey)); len(position) >= 8 && d.db.damage() == nil {
+		from = binary.LittleEndian.Uint64(position)
 	}
 	err := d.shards.walk(from, func(at logPosition, kind uint8, payload []byte) {
-		if p, ok := parseShardHeader(payload, at); ok && kind == shardRecordKind {
+		if p, ok := parseShardHeader(payload, at); ok && kind == shardRecordKind && !d.isDeletedBlob(p.blob) {
 			d.addUnindexed(p)
 		}
 	})
 	if err != nil {
 		return fmt.Errorf("reading the shard log: %w", err)
 	}
-	if d.Corruption == nil && d.shards.corruptRegions == 0 {
+	if d.db.damage() == nil && d.shards.damage == nil {
 		return nil
 	}
 	return d.scanBlobFiles()
+}
+
+func (d *Drive) blobPath(number uint64) string {
+	return filepath.Join(d.Path, "blobs", fmt.Sprintf("%02x", number/blobsPerDir), fmt.Sprintf("%016x", number))
+}
+
+// isDeletedBlob reports whether a shard's blob file is gone. A backup can still reference the shard,
+// which must not be counted as recoverable.
+func (d *Drive) isDeletedBlob(number uint64) bool {
+	if number == 0 {
+		return false
+	}
+	_, err := d.fs.Stat(d.blobPath(number))
+	return errors.Is(err, os.ErrNotExist)
 }
 
 // addUnindexed records a shard that was found outside the index. If there are several copies, it
@@ -187,18 +194,13 @@ func (d *Drive) findGenerations() {
 	for data := range d.unindexed {
 		found[data.Generation()] = true
 	}
-	if d.txn != nil {
-		it := d.txn.NewIterator(badger.IteratorOptions{Prefix: []byte(entryPrefix)})
-		defer it.Close()
-		for next := 1; next <= id.MaxGeneration; next++ {
-			if it.Seek(binary.BigEndian.AppendUint16([]byte(entryPrefix), uint16(next))); !it.Valid() {
-				break
-			}
-			if key := it.Item().Key()[len(entryPrefix):]; len(key) > id.Size {
-				next = max(next, int(id.Data(key).Generation()))
-				found[uint16(next)] = true
-			}
+	for next := 1; next <= id.MaxGeneration; next++ {
+		key := d.db.first([]byte(entryPrefix), binary.BigEndian.AppendUint16([]byte(entryPrefix), uint16(next))).key
+		if len(key) <= len(entryPrefix)+id.Size {
+			break
 		}
+		next = max(next, int(id.Data(key[len(entryPrefix):]).Generation()))
+		found[uint16(next)] = true
 	}
 	d.generations = slices.Sorted(maps.Keys(found))
 }
@@ -215,29 +217,21 @@ func (d *Drive) shardLocations(data id.Data) []shardLocation {
 
 // scanIndex calls visit for each shard index entry whose key starts with prefix.
 func (d *Drive) scanIndex(prefix []byte, visit func(shardLocation)) {
-	if d.txn == nil {
-		return
-	}
-	it := d.txn.NewIterator(badger.IteratorOptions{Prefix: prefix, PrefetchValues: false})
-	defer it.Close()
-	for it.Rewind(); it.Valid(); it.Next() {
-		key := it.Item().Key()
-		_ = it.Item().Value(func(v []byte) error { // cannot fail: the value is stored inline in the table
-			if len(v) != entryLen || v[0] != 1 || len(key) != len(entryPrefix)+id.Size+1 {
-				return nil
-			}
-			p := shardLocation{
-				Spec: Spec{
-					Data: id.Data(key[2:18]), Index: int(key[18]), K: int(v[1]), M: int(v[2]),
-					BlockLen: int(binary.LittleEndian.Uint32(v[4:])), Length: int64(binary.LittleEndian.Uint64(v[8:])),
-				},
-				blob: binary.LittleEndian.Uint64(v[16:]), pos: parseLogPosition(v[24:]), origin: parseLogPosition(v[40:]),
-			}
-			if p.isValid() {
-				visit(p)
-			}
-			return nil
-		})
+	for r := range d.db.scan(prefix) {
+		key, v := r.key, r.value
+		if len(v) != entryLen || v[0] != 1 || len(key) != len(entryPrefix)+id.Size+1 {
+			continue
+		}
+		p := shardLocation{
+			Spec: Spec{
+				Data: id.Data(key[2:18]), Index: int(key[18]), K: int(v[1]), M: int(v[2]),
+				BlockLen: int(binary.LittleEndian.Uint32(v[4:])), Length: int64(binary.LittleEndian.Uint64(v[8:])),
+			},
+			blob: binary.LittleEndian.Uint64(v[16:]), pos: parseLogPosition(v[24:]), origin: parseLogPosition(v[40:]),
+		}
+		if p.isValid() {
+			visit(p)
+		}
 	}
 }
 
@@ -249,16 +243,11 @@ func (d *Drive) readBlock(loc shardLocation, n int) ([]byte, error) {
 	path, at := d.shards.segmentPath(loc.pos.segment), int64(loc.pos.offset)+logHeaderSize+shardHeader+int64(n)*int64(loc.BlockLen+blockTrailer)
 	if loc.blob != 0 {
 		slot := (int64(loc.BlockLen) + blockTrailer + blobPage - 1) / blobPage * blobPage
-		path = filepath.Join(d.Path, "blobs", fmt.Sprintf("%02x", loc.blob/blobsPerDir), fmt.Sprintf("%016x", loc.blob))
+		path = d.blobPath(loc.blob)
 		at = blobPage + int64(n)*slot
 	}
-	f, err := os.Open(path)
+	b, err := readRange(d.fs, path, at, size+blockTrailer)
 	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	b := make([]byte, size+blockTrailer)
-	if _, err := f.ReadAt(b, at); err != nil {
 		return nil, fmt.Errorf("block %d of shard %d of %s: %w", n, loc.Index, loc.Data, err)
 	}
 	block, trailer := b[:size], b[size:]

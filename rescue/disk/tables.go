@@ -2,15 +2,19 @@ package disk
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
+	"sync"
+	"weak"
 
 	"github.com/dgraph-io/badger/v4"
-	"github.com/dgraph-io/badger/v4/options"
+	"github.com/dgraph-io/badger/v4/table"
+
+	"holdfast/internal/vfs"
 )
 
 const (
@@ -18,54 +22,103 @@ const (
 	corruptionMarkerName = "DAMAGED" // created in the database directory when a server detects corruption
 )
 
-// openTables opens a drive's database without modifying it. To do so, it copies the database to
-// scratchDir, but creates symbolic links instead of copying the large table files. The *.mem files
-// are omitted because they never hold data.
-func openTables(path, scratchDir string) (db *badger.DB, err error) {
-	from := filepath.Join(path, databaseDirName)
-	names, err := os.ReadDir(from)
-	if err != nil {
-		return nil, err
+// openTables verifies the tables of the Badger database in dir, and returns their intact blocks.
+//
+// Badger cannot be used for this. It maps the tables into memory, so a bad sector raises SIGBUS, and
+// it abandons a table at the first damaged block.
+func openTables(fsys vfs.FS, dir string) *database {
+	db := &database{fs: fsys, path: dir}
+	entries, err := fsys.ReadDir(dir)
+	db.recordDamage(dir, err)
+	db.recordDamage(dir, checkCorruptionMarker(fsys, dir))
+	manifest, err := readManifest(dir)
+	db.recordDamage(dir, err)
+	var files []*sortedFile
+	for number := range manifest.Tables {
+		files = append(files, db.openTable(table.NewFilename(number, dir)))
 	}
-	if from, err = filepath.Abs(from); err != nil {
-		return nil, err
-	}
-	for _, n := range names {
-		source, to := filepath.Join(from, n.Name()), filepath.Join(scratchDir, n.Name())
-		switch {
-		case strings.HasSuffix(n.Name(), ".sst"):
-			err = os.Symlink(source, to)
-		case n.Name() == badger.ManifestFilename, n.Name() == badger.KeyRegistryFileName:
-			err = copyFile(source, to)
-		}
-		if err != nil {
-			return nil, err
+	// Tables that the manifest does not list, such as the inputs of a failed compaction, may hold
+	// the missing rows.
+	for _, entry := range entries {
+		number, isTable := table.ParseFileID(entry.Name())
+		if _, listed := manifest.Tables[number]; isTable && !listed && db.damage() != nil {
+			files = append(files, db.openTable(filepath.Join(dir, entry.Name())))
 		}
 	}
-	defer func() {
-		if v := recover(); v != nil { // Badger panics on a corrupt table
-			db, err = nil, fmt.Errorf("cannot open the database: %v", v)
-		}
-	}()
-	return badger.Open(badger.DefaultOptions(scratchDir).
-		WithReadOnly(true).WithBypassLockGuard(true).WithLogger(nil).WithMetricsEnabled(false).WithDetectConflicts(false).
-		WithBlockCacheSize(0).WithIndexCacheSize(0).
-		WithCompression(options.None).WithChecksumVerificationMode(options.OnBlockRead))
+	db.setFiles(files)
+	return db
 }
 
-func copyFile(src, dst string) error {
-	b, err := os.ReadFile(src)
+func readManifest(dir string) (badger.Manifest, error) {
+	f, err := os.Open(filepath.Join(dir, badger.ManifestFilename))
 	if err != nil {
-		return err
+		return badger.Manifest{}, err
 	}
-	return os.WriteFile(dst, b, 0o600)
+	defer f.Close()
+	manifest, _, err := badger.ReplayManifestFile(f, 0, badger.Options{})
+	return manifest, err
 }
 
 // checkCorruptionMarker returns an error if a server has marked the database as corrupt.
-func checkCorruptionMarker(path string) error {
-	reason, err := os.ReadFile(filepath.Join(path, databaseDirName, corruptionMarkerName))
+func checkCorruptionMarker(fsys vfs.FS, dir string) error {
+	reason, err := readFile(fsys, filepath.Join(dir, corruptionMarkerName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	return errors.Join(err, fmt.Errorf("the database is marked as corrupt: %s", bytes.TrimSpace(reason)))
+	return cmp.Or(err, fmt.Errorf("the database is marked as corrupt: %s", bytes.TrimSpace(reason)))
+}
+
+// openTable reads an entire table to find its intact blocks.
+func (db *database) openTable(path string) *sortedFile {
+	f := &sortedFile{path: path, decode: func(data []byte, _ block) ([]row, error) { return decodeTableBlock(data) }}
+	data, readErr := readFile(db.fs, path)
+	all, indexSize, damage := decodeTableIndex(data, int64(len(data)))
+	if damage != nil {
+		all = findTableBlocks(data)
+	}
+	var intact []block
+	for _, b := range all {
+		rows, err := decodeTableBlock(data[b.offset:][:b.length])
+		if err != nil || bytes.Compare(rows[0].key, f.lastKey) < 0 {
+			damage = fmt.Errorf("the block at offset %d is damaged", b.offset)
+			continue
+		}
+		b.firstKey, f.lastKey = bytes.Clone(rows[0].key), bytes.Clone(rows[len(rows)-1].key)
+		intact = append(intact, b)
+		f.firstKey = intact[0].firstKey
+	}
+	if damage = cmp.Or(readErr, damage); damage != nil {
+		db.recordDamage(path, damage)
+		f.blocks = func() ([]block, error) { return intact, nil }
+	} else {
+		f.blocks = (&tableIndex{fs: db.fs, path: path, fileSize: int64(len(data)), size: indexSize}).blocks
+	}
+	return f
+}
+
+// tableIndex reads the index of an intact table on demand, because the indexes of all drives may
+// not fit in memory.
+type tableIndex struct {
+	fs       vfs.FS
+	path     string
+	fileSize int64
+	size     int // in bytes, up to the end of the file
+
+	mu     sync.Mutex
+	cached weak.Pointer[[]block]
+}
+
+func (x *tableIndex) blocks() ([]block, error) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if cached := x.cached.Value(); cached != nil {
+		return *cached, nil
+	}
+	tail, readErr := readRange(x.fs, x.path, x.fileSize-int64(x.size), x.size)
+	all, _, err := decodeTableIndex(tail, x.fileSize)
+	if err != nil {
+		return nil, cmp.Or(readErr, err)
+	}
+	x.cached = weak.Make(&all)
+	return all, nil
 }

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -57,6 +58,21 @@ func NewSystem(r Records) (*System, error) {
 		}
 	}
 	return s, nil
+}
+
+// Fill adds the records of other that s lacks.
+func (s *System) Fill(other *System) {
+	s.Cluster = cmp.Or(s.Cluster, other.Cluster)
+	fill(s.Buckets, other.Buckets)
+	fill(s.Drives, other.Drives)
+	fill(s.Nodes, other.Nodes)
+	fill(s.documents, other.documents)
+}
+
+func fill[V any](records, other map[string]*V) {
+	for key, value := range other {
+		records[key] = cmp.Or(records[key], value)
+	}
 }
 
 func (s *System) addDocument(m proto.Message) {
