@@ -1,10 +1,8 @@
 package replica
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"time"
 
 	"holdfast/meta/backup"
@@ -46,15 +44,9 @@ func (h *Host) Export(ctx context.Context, group uint32, write func(context.Cont
 	var w chunkWriter
 	header := backup.Header{Group: group, Time: started, Index: st.applied.index, Term: st.applied.term, Config: st.config.encode()}
 	return write(ctx, header, func() ([]byte, error) {
-		if w.ended {
-			return nil, io.EOF
-		}
-		if err := cmp.Or(context.Cause(ctx), w.fill(it, l.cfg.ChunkBytes), txn.Err()); err != nil {
+		if err := context.Cause(ctx); err != nil {
 			return nil, err
 		}
-		if w.ended = !it.Valid(); w.ended {
-			w.appendRow(nil, w.trailer())
-		}
-		return w.buf, nil
+		return w.next(it, txn, l.cfg.ChunkBytes)
 	})
 }

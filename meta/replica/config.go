@@ -19,6 +19,8 @@ type DriveHandle struct {
 	ID id.Drive
 	// KV is the drive's Badger database.
 	KV KV
+	// Archive, if set, provides the backups and the set-aside databases on the drive.
+	Archive Archive
 	// OpenLog opens the drive's raft log and replays every record.
 	OpenLog func(replay Replay) (Log, error)
 	// SaveSummary, if set, is called with a summary of the raft log after the log is closed.

@@ -13,6 +13,8 @@ type Control struct {
 	// Reason, in a RemovalCheckReply, explains why the group needs the replica on Drive. It is
 	// empty if the replica can be removed.
 	Reason string
+	// Index and Term, in a StateOffer, identify the last entry that the sender has applied.
+	Index, Term uint64
 }
 
 // ControlKind is the type of a Control message.
@@ -35,6 +37,8 @@ const (
 	// StateRequest requests a snapshot for a replica that has lost its state; see refill.go. The
 	// leader acknowledges the request by sending a StateRequest back.
 	StateRequest
+	// StateOffer offers the state of a standby to a voter, which may respond with a StateRequest.
+	StateOffer
 )
 
 const (
@@ -63,6 +67,8 @@ func (l *loop) onControl(m *Message) {
 		if l.recordContact(r, c.From, m.From) {
 			l.onLeadershipOffer(r)
 		}
+	case StateOffer:
+		l.onStateOffer(r, m)
 	case StateRequest:
 		if l.recordContact(r, c.From, m.From) {
 			l.onStateRequest(r, c.From)

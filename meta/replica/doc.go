@@ -68,7 +68,8 @@
 //     MoveReplica creates a replacement.
 //   - If a replica's log is intact but its state is lost, it continues as the same member. It votes
 //     and accepts entries, but cannot lead. The leader sends it a snapshot, and it then applies the
-//     later entries from its own log.
+//     later entries from its own log. Without a leader, the snapshot comes from a candidate or a
+//     standby, or an operator restores it from a stored copy (restore.go).
 //   - An empty replica is created only in response to a heartbeat that identifies the recipient as
 //     a learner without any entries. This prevents a replica whose data was erased from rejoining
 //     the group with no record of its earlier votes.

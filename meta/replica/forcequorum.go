@@ -73,7 +73,7 @@ func HasQuorum(voters, remaining []id.Drive) bool {
 func (l *loop) forceQuorum(group uint32, lost []id.Drive, flushed chan<- error) error {
 	r := l.replicas[group]
 	switch {
-	case r == nil || r.stateLost || !r.config.isVoter(r.id) && !r.config.isStandby(r.id) || slices.Contains(lost, l.drive.ID):
+	case r == nil || !r.isIntactMember() || slices.Contains(lost, l.drive.ID):
 		return kind.New(kind.Conflict, "replica: drive %s has no intact replica of group %d", l.drive.ID, group)
 	case r.isLeader() && len(r.lostMembers) > 0: // the flush of an earlier call may have failed
 		l.saveLostMembers(r, flushed)

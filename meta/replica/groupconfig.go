@@ -33,8 +33,11 @@ type groupConfig struct {
 func emptyConfig() *groupConfig { return &groupConfig{conf: &pb.ConfState{}} }
 
 // initialConfig returns the configuration of a new group on drives, with raft IDs starting at 1.
-func initialConfig(drives []id.Drive) *groupConfig {
-	c := &groupConfig{next: 1, members: make(map[uint64]id.Drive), conf: &pb.ConfState{}}
+func initialConfig(drives []id.Drive) *groupConfig { return newConfig(1, drives) }
+
+// newConfig returns a configuration with one voter on each drive, and consecutive raft IDs.
+func newConfig(firstRaftID uint64, drives []id.Drive) *groupConfig {
+	c := &groupConfig{next: firstRaftID, members: make(map[uint64]id.Drive), conf: &pb.ConfState{}}
 	for _, d := range drives {
 		c.members[c.next] = d
 		c.conf.Voters = append(c.conf.Voters, c.next)

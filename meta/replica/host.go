@@ -39,7 +39,7 @@ type Host struct {
 // groupState holds the per-group state that requests read without going through a loop.
 type groupState struct {
 	leader atomic.Pointer[leadership]
-	moving chan struct{} // semaphore that is held during a replica move
+	moving chan struct{} // semaphore that is held during a replica move or a restore
 	full   atomic.Bool   // whether fewer than a quorum of the group's drives have free space
 	// standbyLag holds the result of Host.StandbyLag as a time.Duration.
 	standbyLag atomic.Int64

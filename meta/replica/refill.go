@@ -3,6 +3,8 @@ package replica
 import (
 	"cmp"
 	"context"
+	"slices"
+	"sync/atomic"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -19,6 +21,17 @@ import (
 // refillTimeoutTicks is how long a replica waits for a response to its refill requests before it
 // reports itself as lost. Leaders that run release 0.2 do not support refills and never respond.
 const refillTimeoutTicks = 300
+
+// refillState tracks the attempts to refill a replica.
+type refillState struct {
+	incoming atomic.Int32 // number of snapshots that are being received
+	// offerFrom and offerTick identify the last StateOffer that was accepted.
+	offerFrom, offerTick uint64
+	mismatched           []uint64 // see ReplicaStatus.Mismatched
+}
+
+// maxMismatched limits the length of refillState.mismatched.
+const maxMismatched = 64
 
 // restoreWithoutState registers a replica that has a log but no state.
 func (l *loop) restoreWithoutState(r *replica, st *kvState) error {
@@ -75,6 +88,64 @@ func (l *loop) requestStateFromCandidate(r *replica, m *Message) {
 	l.out.add(Message{Group: r.group, From: l.drive.ID, To: m.From, Control: &Control{Kind: StateRequest, From: r.id, To: m.Raft.GetFrom()}})
 }
 
+// offerState makes a standby without a leader offer its state to the voters. If no voter has state,
+// there is no candidate to request it from, and the voters do not know the other members.
+func (l *loop) offerState(r *replica) {
+	if r.lead != raft.None || !r.config.isStandby(r.id) || len(r.lostMembers) > 0 {
+		return
+	}
+	index := r.applied.Load()
+	term, err := r.st.Term(index)
+	if err != nil {
+		return
+	}
+	for _, voter := range r.config.voters() {
+		offer := &Control{Kind: StateOffer, From: r.id, To: voter, Index: index, Term: term}
+		l.out.add(Message{Group: r.group, From: l.drive.ID, To: r.config.members[voter], Control: offer})
+	}
+}
+
+// onStateOffer requests the offered state if r needs it and has all later entries, so that nothing
+// is lost. It requests one snapshot at a time, and prefers another standby after a failure.
+func (l *loop) onStateOffer(r *replica, m *Message) {
+	c, pause := m.Control, uint64(maintenanceTicks)
+	if c.From == r.refill.offerFrom {
+		pause = reportTTLTicks
+	}
+	if r.isReceivingState() {
+		r.refill.offerTick = l.tick
+	}
+	if !r.stateLost || l.tick < r.refill.offerTick+pause || !r.st.continuesFrom(entryID{c.Index, c.Term}) {
+		return
+	}
+	r.refill.offerFrom, r.refill.offerTick = c.From, l.tick
+	l.out.add(Message{Group: r.group, From: l.drive.ID, To: m.From, Control: &Control{Kind: StateRequest, From: r.id, To: c.From}})
+}
+
+func (r *replica) isReceivingState() bool {
+	return r.stateLost && (r.refilling || r.refill.incoming.Load() > 0)
+}
+
+// hasActiveLeader reports whether r has recently received a message from its leader. r.lead is not
+// enough, because Raft never clears it in a replica that cannot campaign.
+func (l *loop) hasActiveLeader(r *replica) bool {
+	return r.lead != raft.None && l.tick-r.leaderContactTick <= 2*uint64(l.cfg.ElectionTicks)
+}
+
+// continuesFrom reports whether the log continues from a committed entry. The term of a truncated
+// base is unknown, but the base was committed too, and so must be the same entry.
+func (s *storage) continuesFrom(committed entryID) bool {
+	term, err := s.Term(committed.index)
+	return err == nil && (term == committed.term || term == 0)
+}
+
+// newRefillMessage returns the snapshot message for a refill that does not come from the leader. It
+// has the initial term, so that Raft ignores the message if it arrives late. Otherwise Raft would
+// treat the sender as the leader.
+func newRefillMessage(from, to uint64) *pb.Message {
+	return &pb.Message{Type: pb.MsgSnap.Enum(), To: new(to), From: new(from), Term: new(uint64(initialTerm))}
+}
+
 // onStateRequest sends a snapshot to the requesting member, unless too many snapshots are already
 // being sent. If r is the leader, it also acknowledges the request, so that the member keeps
 // waiting instead of reporting itself as lost.
@@ -84,9 +155,7 @@ func (l *loop) onStateRequest(r *replica, from uint64) {
 		return
 	}
 	if r.lead == raft.None && !r.stateLost && !r.isStreamingTo(from) {
-		// Use the initial term, so that Raft ignores the message if it arrives late. Otherwise Raft
-		// would treat the sender as the leader.
-		l.sendSnapshot(r, &pb.Message{Type: pb.MsgSnap.Enum(), To: new(from), From: new(r.id), Term: new(uint64(initialTerm))})
+		l.sendSnapshot(r, newRefillMessage(r.id, from))
 	}
 	if !r.isLeader() {
 		return
@@ -110,8 +179,14 @@ func (l *loop) startRefill(r *replica, m *Message) bool {
 		return r.refilling
 	}
 	at := m.staged.at
-	if term, err := r.st.Term(at.index); err != nil || term != at.term {
+	if !r.st.continuesFrom(at) {
+		if len(r.refill.mismatched) < maxMismatched {
+			r.refill.mismatched = append(slices.Clip(r.refill.mismatched), at.index)
+		}
 		return false
+	}
+	if at.index == r.st.base.index {
+		r.st.base = at
 	}
 	config, err := decodeConfig(m.Raft.GetSnapshot().GetData())
 	if err != nil {

@@ -79,6 +79,7 @@ type replica struct {
 	stateLost      bool
 	refilling      bool // whether the snapshot has arrived and is being installed
 	refillWaitTick uint64
+	refill         refillState
 	queuedAppends  []*pb.Message // storage messages waiting for a snapshot installation
 	sending        map[uint64]*transfer
 	received       copyProgress // progress of the latest incoming snapshot

@@ -130,14 +130,8 @@ func (l *loop) streamRange(ctx context.Context, r *replica, header SnapshotHeade
 	it.Seek(prefix)
 	var w chunkWriter
 	return l.host.transport.Stream(ctx, header, func() ([]byte, error) {
-		if w.ended {
-			return nil, io.EOF
-		}
-		if err := cmp.Or(w.fill(it, l.cfg.ChunkBytes), txn.Err()); err != nil {
+		if _, err := w.next(it, txn, l.cfg.ChunkBytes); err != nil {
 			return nil, err
-		}
-		if w.ended = !it.Valid(); w.ended {
-			w.appendRow(nil, w.trailer())
 		}
 		t.set(w.rows, t.bytes.Load()+int64(len(w.buf)))
 		watchdog.Reset(transferStallTimeout)
@@ -169,6 +163,20 @@ func (c *rowChecksum) trailer() []byte {
 type chunkWriter struct {
 	rowChecksum
 	buf []byte
+}
+
+// next returns the next chunk of the snapshot of a range, or io.EOF after the last chunk.
+func (w *chunkWriter) next(it fsm.Iterator, txn ReadTxn, size int) ([]byte, error) {
+	if w.ended {
+		return nil, io.EOF
+	}
+	if err := cmp.Or(w.fill(it, size), txn.Err()); err != nil {
+		return nil, err
+	}
+	if w.ended = !it.Valid(); w.ended {
+		w.appendRow(nil, w.trailer())
+	}
+	return w.buf, nil
 }
 
 // fill builds the next chunk, of about size bytes, from an iterator over a range.
@@ -225,6 +233,10 @@ func (h *Host) ReceiveSnapshot(ctx context.Context, header SnapshotHeader, nextC
 	l := h.driveLoop(header.To)
 	if l == nil {
 		return fmt.Errorf("replica: drive %s not found on this host", header.To)
+	}
+	if r := l.runningReplica(header.Group); r != nil {
+		r.refill.incoming.Add(1)
+		defer r.refill.incoming.Add(-1)
 	}
 	meta := header.Message.GetSnapshot().GetMetadata()
 	staged := &stagedRange{rangeID: l.newRangeID(), at: entryID{meta.GetIndex(), meta.GetTerm()}}

@@ -81,7 +81,7 @@ type standbyProgress struct {
 // r is a standby, it clears the known leader after a timeout, because Raft does so only for members
 // that can campaign.
 func (l *loop) trackStandbys(r *replica) {
-	if r.config.isStandby(r.id) && r.lead != raft.None && l.tick-r.leaderContactTick > 2*uint64(l.cfg.ElectionTicks) {
+	if r.config.isStandby(r.id) && r.lead != raft.None && !l.hasActiveLeader(r) {
 		_ = r.node.ForgetLeader() // fails only with lease-based reads
 	}
 	if !r.isLeader() || len(r.config.standbys)+len(r.standbys) == 0 {

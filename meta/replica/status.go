@@ -117,6 +117,10 @@ type ReplicaStatus struct {
 	// LastChange is the time of the last command in the log. It is set only for a standby that
 	// knows no leader.
 	LastChange time.Time `json:",omitzero"`
+	// Receiving is set while a stateless replica receives or installs a snapshot. Mismatched lists
+	// the indexes of the snapshots from which its log did not continue.
+	Receiving  bool     `json:",omitempty"`
+	Mismatched []uint64 `json:",omitempty"`
 }
 
 // CanElect reports whether the voters on the present drives are guaranteed to be able to elect a
@@ -258,6 +262,7 @@ func (l *loop) groupStatuses() (statuses []GroupStatus) {
 			Applied: r.applied.Load(), First: r.st.base.index + 1, Last: r.st.lastIndex(), LastTerm: lastTerm, Stateless: r.stateLost, Voters: r.config.memberDrives(r.config.voters()),
 			VotesFor: r.config.memberDrives(slices.DeleteFunc(r.config.voters(), func(v uint64) bool { return !r.votesOnBehalfOf(v) })),
 			Gap:      r.gap != nil, Standbys: r.config.memberDrives(r.config.standbys),
+			Receiving: r.isReceivingState(), Mismatched: r.refill.mismatched,
 		}}
 		if r.config.isStandby(r.id) && r.lead == raft.None {
 			g.Replicas[0].LastChange = r.lastChangeTime()

@@ -53,6 +53,7 @@ func (l *loop) runMaintenance() {
 		l.pruneTransfers(r)
 		l.maybeTransferLeadership(r, "")
 		l.reportToLeader(r)
+		l.offerState(r)
 	}
 	if l.tick%isolationCheckTicks < maintenanceTicks {
 		l.checkIsolatedReplicas()
@@ -124,8 +125,9 @@ func (l *loop) compactReplicas(flushed map[*replica]uint64) {
 	}
 	for _, r := range l.replicas {
 		// A replica that has lost its state keeps its entries until the log exceeds the size limit.
-		// It will need the entries that follow the snapshot it is waiting for.
-		if r.stateLost && !r.refilling && l.trim.overLimit {
+		// It will need the entries that follow the snapshot it is waiting for. Without a leader it
+		// keeps them regardless of the limit, because they may be the last copy.
+		if r.stateLost && !r.refilling && l.trim.overLimit && l.hasActiveLeader(r) {
 			r.flushed = r.raftApplied
 		}
 		if keep := l.cfg.KeepEntries; !r.installing && r.raftApplied > keep {

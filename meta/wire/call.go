@@ -35,10 +35,14 @@ const (
 	opProposeInTerm   op = 9
 	opNotifyIfRemoved op = 10 // Request: Raft ID u64, then the drive ID.
 	opForceQuorum     op = 11 // Request: the ID of the surviving drive, then the IDs of the lost drives.
+	opSources         op = 12 // Response: the node's []replica.DriveSources as JSON.
+	opRestore         op = 13 // Request: a replica.RestoreRequest as JSON.
 )
 
 // isIdempotent reports whether a request can safely be resent to another node.
-func (o op) isIdempotent() bool { return o != opPropose && o != opProposeInTerm && o != opMove }
+func (o op) isIdempotent() bool {
+	return o != opPropose && o != opProposeInTerm && o != opMove && o != opRestore
+}
 
 // isRecoverable reports whether another node can take over a request that got no response. That
 // node either executes the request again or determines its outcome.

@@ -19,8 +19,11 @@ import (
 //	ReplicaLost          MsgUnreachable     false   empty
 //	RemovalCheckRequest  MsgUnreachable     false   drive ID (16)
 //	RemovalCheckReply    MsgUnreachable     false   drive ID (16) | '=' | reason
+//	StateOffer           MsgUnreachable     true    16 zero bytes | '='
 //
-// Release 0.2.0 reads a StateRequest as a LeadershipDecline, which is harmless.
+// Release 0.2.0 reads a StateRequest as a LeadershipDecline, which is harmless. A StateOffer also
+// sets the index and the log term. Releases up to 0.4.0 read it as a RemovalCheckReply for an
+// unknown drive, and ignore it.
 
 const (
 	// reasonSeparator separates the drive ID from the reason in the Context field of a
@@ -40,6 +43,9 @@ func controlToRaft(c *replica.Control) (*pb.Message, error) {
 		m.Type, m.Reject = pb.MsgTransferLeader.Enum(), new(true)
 	case replica.StateRequest:
 		m.Type, m.Reject, m.Context = pb.MsgTransferLeader.Enum(), new(true), []byte{stateRequestMarker}
+	case replica.StateOffer:
+		m.Type, m.Reject, m.Context = pb.MsgUnreachable.Enum(), new(true), []byte{id.Size: reasonSeparator}
+		m.Index, m.LogTerm = new(c.Index), new(c.Term)
 	case replica.ReplicaLost:
 		m.Type = pb.MsgUnreachable.Enum()
 	case replica.RemovalCheckRequest:
@@ -67,6 +73,8 @@ func controlFromRaft(m *pb.Message) (*replica.Control, error) {
 		}
 	case pb.MsgUnreachable:
 		switch {
+		case m.GetReject():
+			c.Kind, c.Index, c.Term = replica.StateOffer, m.GetIndex(), m.GetLogTerm()
 		case len(text) == 0:
 			c.Kind = replica.ReplicaLost
 		case len(text) < id.Size:

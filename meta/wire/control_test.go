@@ -24,10 +24,13 @@ func TestControlMessageWireFormat(t *testing.T) {
 		}
 		return m
 	}
+	offer := message(pb.MsgUnreachable, true, string(make([]byte, id.Size))+"=")
+	offer.Index, offer.LogTerm = new(uint64(9)), new(uint64(2))
 	for _, c := range []struct {
 		control replica.Control
 		raft    *pb.Message
 	}{
+		{replica.Control{Kind: replica.StateOffer, Index: 9, Term: 2}, offer},
 		{replica.Control{Kind: replica.LeadershipOffer}, message(pb.MsgTransferLeader, false, "")},
 		{replica.Control{Kind: replica.LeadershipDecline}, message(pb.MsgTransferLeader, true, "")},
 		{replica.Control{Kind: replica.StateRequest}, message(pb.MsgTransferLeader, true, "=")},

@@ -19,7 +19,12 @@ func (r *Router) ForceQuorum(ctx context.Context, group uint32, survivor id.Driv
 	for _, d := range slices.Concat([]id.Drive{survivor}, lost) {
 		payload = append(payload, d[:]...)
 	}
-	a, err := r.clientFor(address).do(ctx, request{op: opForceQuorum, group: group, payload: payload})
+	return r.runOnNode(ctx, address, request{op: opForceQuorum, group: group, payload: payload})
+}
+
+// runOnNode sends a request whose response has no payload to the node at address.
+func (r *Router) runOnNode(ctx context.Context, address string, req request) error {
+	a, err := r.clientFor(address).do(ctx, req)
 	if err != nil {
 		return kind.Wrap(kind.Unavailable, err, "wire: no response from the node at %s", address)
 	}

@@ -35,6 +35,8 @@ type Host interface {
 	MoveReplica(ctx context.Context, group uint32, from, to id.Drive) error
 	ForceQuorum(ctx context.Context, group uint32, drive id.Drive, lost []id.Drive) error
 	Status(ctx context.Context) replica.Status
+	Sources(ctx context.Context) []replica.DriveSources
+	Restore(ctx context.Context, request replica.RestoreRequest) error
 	IsolatedReplicas(ctx context.Context) []replica.IsolatedReplica
 	NotifyIfRemoved(ctx context.Context, isolated replica.IsolatedReplica) error
 }
@@ -200,6 +202,14 @@ func (s *Service) dispatch(ctx context.Context, r *request) ([]byte, error) {
 			return nil, kind.New(kind.InvalidArgument, "wire: malformed replica identifier")
 		}
 		return nil, h.NotifyIfRemoved(ctx, isolated)
+	case opSources:
+		return json.Marshal(h.Sources(ctx))
+	case opRestore:
+		var restore replica.RestoreRequest
+		if err := json.Unmarshal(r.payload, &restore); err != nil {
+			return nil, kind.Wrap(kind.InvalidArgument, err, "wire: decode restore request")
+		}
+		return nil, h.Restore(ctx, restore)
 	case opStatus:
 		return json.Marshal(h.Status(ctx))
 	}

@@ -1,0 +1,243 @@
+package replica
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/singleflight"
+
+	"holdfast/internal/id"
+	"holdfast/meta/backup"
+	"holdfast/meta/fsm"
+)
+
+// Archive gives read-only access to the metadata that a drive stores outside its KV.
+type Archive interface {
+	// Databases returns the paths of the databases that were set aside, each with the time of its
+	// last write.
+	Databases() (map[string]time.Time, error)
+	// OpenDatabase fails if records may be missing from the database.
+	OpenDatabase(ctx context.Context, path string) (ReadTxn, error)
+	// Backups returns the readable backups, even if it also returns an error.
+	Backups() ([]backup.File, error)
+	OpenBackup(path string) (*backup.Reader, error)
+}
+
+// ReadTxn is the read-only part of Txn.
+type ReadTxn interface {
+	fsm.Reader
+	Err() error
+	Discard()
+}
+
+// SourceKind identifies where a Source is stored.
+type SourceKind string
+
+const (
+	// StoppedReplica is the state in a drive's KV of a replica that cannot run, typically because its
+	// log was lost.
+	StoppedReplica SourceKind = "stopped_replica"
+	// SetAsideDatabase is a database that a drive has replaced.
+	SetAsideDatabase SourceKind = "set_aside_database"
+	// Backup is a file of package backup.
+	Backup SourceKind = "backup"
+)
+
+// Source describes a stored copy of a group's state that no voter or standby uses.
+type Source struct {
+	Kind  SourceKind `json:"kind"`
+	Group uint32     `json:"group"`
+	Drive id.Drive   `json:"drive"`
+	Path  string     `json:"path,omitempty"`
+	// Time is when the copy was last written, if known.
+	Time time.Time `json:"time,omitzero"`
+	// Index and Term identify the last entry that the copy reflects. They are zero if the copy
+	// cannot be opened, in which case Group is unknown too.
+	Index  uint64     `json:"index"`
+	Term   uint64     `json:"term"`
+	Voters []id.Drive `json:"voters,omitempty"`
+	// Error is the reason why the copy is unusable, if any. Most damage is found only by Restore.
+	Error string `json:"error,omitempty"`
+}
+
+// Key returns a string that identifies the copy.
+func (s *Source) Key() string { return fmt.Sprintln(s.Kind, s.Group, s.Drive, s.Path, s.Index, s.Term) }
+
+// DriveSources lists the sources on one drive.
+type DriveSources struct {
+	Drive   id.Drive
+	Sources []Source
+}
+
+// sourceCache holds the results of reading a drive's sources until the drive is reopened.
+type sourceCache struct {
+	search    singleflight.Group
+	databases sync.Map // path and time → []Source; opening a large database takes minutes
+	failures  sync.Map // Source.Key → the error from reading the source
+}
+
+// sourceSearchTimeout is how long Sources waits for a drive. The search continues afterward.
+const sourceSearchTimeout = 5 * time.Second
+
+// Sources returns the sources on the local drives. It omits the drives that are offline or could
+// not be searched in time.
+func (h *Host) Sources(ctx context.Context) (found []DriveSources) {
+	ctx, cancel := context.WithTimeout(ctx, sourceSearchTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for drive, l := range h.allLoops() {
+		wg.Go(func() {
+			select {
+			case result := <-l.sources.search.DoChan("", func() (any, error) { return l.findSources() }):
+				mu.Lock()
+				defer mu.Unlock()
+				if result.Err == nil {
+					found = append(found, DriveSources{drive, result.Val.([]Source)})
+				}
+			case <-ctx.Done():
+			}
+		})
+	}
+	wg.Wait()
+	return found
+}
+
+func (l *loop) findSources() ([]Source, error) {
+	inUse, ok := runOnLoop(l.ctx, l, func(l *loop) map[uint32]bool {
+		inUse := map[uint32]bool{}
+		for group, r := range l.replicas {
+			inUse[group] = r.isIntactMember()
+		}
+		return inUse
+	})
+	if !ok || !l.enter() {
+		return nil, ErrClosed
+	}
+	found, _ := l.listStates(Source{Kind: StoppedReplica}, inUse)
+	l.leave()
+	if l.drive.Archive != nil {
+		found = append(append(found, l.listDatabases()...), l.listBackups()...)
+	}
+	for i := range found {
+		found[i].Drive = l.drive.ID
+		if err, failed := l.sources.failures.Load(found[i].Key()); failed {
+			found[i].Error = fmt.Sprint(err)
+		}
+	}
+	return found, nil
+}
+
+func (l *loop) listDatabases() (found []Source) {
+	databases, err := l.drive.Archive.Databases()
+	if err != nil {
+		found = append(found, Source{Kind: SetAsideDatabase, Error: err.Error()})
+	}
+	for path, written := range databases {
+		key := fmt.Sprint(path, written)
+		if cached, ok := l.sources.databases.Load(key); ok {
+			found = append(found, cached.([]Source)...)
+			continue
+		}
+		start := time.Now()
+		states, ok := l.listStates(Source{Kind: SetAsideDatabase, Path: path, Time: written}, nil)
+		// A failure may be transient, but repeating a slow one would make every search time out.
+		if ok || time.Since(start) > sourceSearchTimeout/5 {
+			l.sources.databases.Store(key, states)
+		}
+		found = append(found, states...)
+	}
+	return found
+}
+
+// listStates returns a source for each group that has state in a database. If ok is false, the last
+// source describes the error.
+func (l *loop) listStates(database Source, skip map[uint32]bool) (found []Source, ok bool) {
+	txn, err := l.openDatabase(l.ctx, &database)
+	if err == nil {
+		defer txn.Discard()
+	}
+	for group := uint32(0); err == nil && group <= l.cfg.Groups; group++ {
+		var st *kvState
+		if st, err = loadState(txn, group); st != nil && st.applied.index > 1 && !skip[group] { // index 1 is the empty state
+			found = append(found, describeSource(database, group, st.applied, st.config))
+		}
+	}
+	if err != nil {
+		database.Error = err.Error()
+		return append(found, database), false
+	}
+	return found, true
+}
+
+func (l *loop) listBackups() (found []Source) {
+	files, err := l.drive.Archive.Backups()
+	if err != nil {
+		found = append(found, Source{Kind: Backup, Error: err.Error()})
+	}
+	for _, f := range files {
+		s := Source{Kind: Backup, Path: f.Path, Time: f.Time}
+		if config, err := decodeConfig(f.Config); err != nil {
+			s.Error = err.Error()
+		} else {
+			s = describeSource(s, f.Group, entryID{f.Index, f.Term}, config)
+		}
+		found = append(found, s)
+	}
+	return found
+}
+
+func describeSource(s Source, group uint32, at entryID, config *groupConfig) Source {
+	s.Group, s.Index, s.Term, s.Voters = group, at.index, at.term, config.memberDrives(config.conf.Voters)
+	return s
+}
+
+func (l *loop) openDatabase(ctx context.Context, s *Source) (ReadTxn, error) {
+	if s.Kind == StoppedReplica {
+		return l.drive.KV.Begin(false), nil
+	}
+	return l.drive.Archive.OpenDatabase(ctx, s.Path)
+}
+
+// sourceStream is the snapshot stream of a source.
+type sourceStream struct {
+	at        entryID
+	config    *groupConfig
+	nextChunk func() ([]byte, error)
+	close     func()
+}
+
+// openSource opens a source that findSources returned. The caller must hold the loop's gate.
+func (l *loop) openSource(ctx context.Context, s *Source) (*sourceStream, error) {
+	if s.Kind == Backup {
+		r, err := l.drive.Archive.OpenBackup(s.Path)
+		if err != nil {
+			return nil, err
+		}
+		config, err := decodeConfig(r.Config)
+		if err != nil {
+			r.Close()
+			return nil, err
+		}
+		return &sourceStream{entryID{r.Index, r.Term}, config, r.Next, func() { r.Close() }}, nil
+	}
+	txn, err := l.openDatabase(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	st, err := loadState(txn, s.Group)
+	if err == nil && st == nil {
+		err = fmt.Errorf("replica: the state of group %d no longer exists", s.Group)
+	}
+	if err != nil {
+		txn.Discard()
+		return nil, err
+	}
+	it := txn.Iterate(rangePrefix(st.rangeID))
+	it.Seek(rangePrefix(st.rangeID))
+	var w chunkWriter
+	next := func() ([]byte, error) { return w.next(it, txn, l.cfg.ChunkBytes) }
+	return &sourceStream{st.applied, st.config, next, func() { it.Close(); txn.Discard() }}, nil
+}

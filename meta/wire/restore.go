@@ -1,0 +1,41 @@
+package wire
+
+import (
+	"context"
+	"encoding/json"
+	"sync"
+
+	"holdfast/meta/replica"
+)
+
+// Sources returns the stored copies of the groups on all nodes that respond. See
+// replica.Host.Sources.
+func (r *Router) Sources(ctx context.Context) []replica.DriveSources {
+	var local, remote []replica.DriveSources
+	var wg sync.WaitGroup
+	wg.Go(func() { local = r.host.Sources(ctx) })
+	var mu sync.Mutex
+	r.callAllNodes(ctx, opSources, func(payload []byte) {
+		var found []replica.DriveSources
+		if json.Unmarshal(payload, &found) == nil {
+			mu.Lock()
+			defer mu.Unlock()
+			remote = append(remote, found...)
+		}
+	})
+	wg.Wait()
+	return append(local, remote...)
+}
+
+// Restore calls replica.Host.Restore on the node that stores the source.
+func (r *Router) Restore(ctx context.Context, restore replica.RestoreRequest) error {
+	address, remote := r.cfg.Peers.NodeAddress(restore.Source.Drive)
+	if !remote {
+		return r.host.Restore(ctx, restore)
+	}
+	payload, err := json.Marshal(restore)
+	if err != nil {
+		return err
+	}
+	return r.runOnNode(ctx, address, request{op: opRestore, group: restore.Source.Group, payload: payload})
+}
