@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/cluster"
 	"holdfast/proto/metapb"
 )
 
@@ -78,6 +79,21 @@ func TestMinorityClockSuspendsDeletion(t *testing.T) {
 		err := (&groupScan{Runner: r, group: oneGroup}).scanIfDue(t.Context())
 		if (err == nil) != row.trust || row.trust == strings.Contains(w.remainingVersions(), "worm/v1") {
 			t.Errorf("others ahead by %v: %v, remaining %q", row.others, err, w.remainingVersions())
+		}
+	}
+}
+
+func TestRollbackSuspendsDeletion(t *testing.T) {
+	w := newFixture(t, metapb.Versioning_ENABLED, `<NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration>`)
+	w.put(metapb.Versioning_ENABLED, "k", "v1", 200*time.Hour, false)
+	w.put(metapb.Versioning_ENABLED, "k", "v2", 100*time.Hour, false)
+	for i, want := range []string{"k/v2 k/v1", "k/v2"} {
+		if err := cluster.RecordRollback(t.Context(), w, w.now.Add(-time.Duration(i)*cluster.RollbackGracePeriod)); err != nil {
+			t.Fatal(err)
+		}
+		err := (&groupScan{Runner: w.runner(nil), group: oneGroup}).scanIfDue(t.Context())
+		if got := w.remainingVersions(); got != want {
+			t.Errorf("remaining versions are %q, want %q (error: %v)", got, want, err)
 		}
 	}
 }

@@ -1,11 +1,13 @@
 package lifecycle
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
 	"time"
 
+	"holdfast/cluster"
 	"holdfast/internal/kind"
 	"holdfast/internal/wait"
 	"holdfast/meta"
@@ -140,8 +142,14 @@ func (g *groupScan) scanIfDue(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+	// A rollback can bring back deleted rules, and remove the tags and locks that protected objects.
+	if paused, err := cluster.InRollbackGracePeriod(ctx, g.cfg.Metadata, g.cfg.Now()); paused || err != nil {
+		return cmp.Or(err, errRolledBack)
+	}
 	return g.scanBuckets(ctx)
 }
+
+var errRolledBack = errors.New("lifecycle: rules are paused after a rollback of the metadata")
 
 // isTransient reports whether err is a temporary failure that is worth retrying.
 func isTransient(err error) bool {

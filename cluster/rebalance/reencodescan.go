@@ -10,9 +10,11 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"holdfast/cluster"
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
 	"holdfast/internal/id"
+	"holdfast/internal/kind"
 	"holdfast/internal/wait"
 	"holdfast/proto/metapb"
 )
@@ -107,6 +109,7 @@ func (s *reencodeScan) processPage(ctx context.Context, page []*metapb.DataRecor
 	drives := s.r.driveSets.Current()
 	p := newPlanner(drives, s.r.acceptsShardsFunc(drives))
 	lagging := s.r.cfg.StandbyLag(s.group) > maxStandbyLag
+	lastRollback := sync.OnceValues(func() (time.Time, error) { return cluster.LastRollback(ctx, s.r.cfg.Metadata) })
 	for _, rec := range page {
 		ref, err := shardmove.RefFromRecord(rec)
 		if err != nil || s.policy.Accepts(ref.Layout.Scheme, ref.Layout.Length) {
@@ -114,6 +117,12 @@ func (s *reencodeScan) processPage(ctx context.Context, page []*metapb.DataRecor
 		}
 		pending++
 		job, ok := p.planReencoding(ref, s.policy.SchemeFor(ref.Layout.Length))
+		// After a rollback, the data may already have been re-encoded. Repair adopts those shards,
+		// which is slow once a later generation has been reserved.
+		if at, _ := lastRollback(); ok && !at.IsZero() {
+			_, err := s.r.coordinator().Stat(ctx, ref.Drives[0], ref.Layout.Shard(ref.Data, 0))
+			ok = !kind.Is(err, kind.NotFound)
+		}
 		if !ok || lagging {
 			s.mu.Lock()
 			s.result.waiting++

@@ -1,5 +1,5 @@
 // Package repair rebuilds lost shards and metadata replicas, and deletes shards that are no longer
-// needed. It runs six loops:
+// needed. It runs seven loops:
 //
 //	reaper    deletes the shards of data on the garbage lists. It waits for Config.ReclaimAfter, so
 //	          that pending reads can start, and then for up to a day until all reads have finished
@@ -9,6 +9,7 @@
 //	sweep     deletes shards that two queries, a grace period apart, show to be unreferenced
 //	replicas  moves metadata replicas off lost drives
 //	monitor   marks drives as lost when they have been offline for too long
+//	rollback  starts a scrub after the metadata has been restored from an older copy
 //
 // No two nodes of a cluster do the same work. The leader of a group processes its queues, and
 // passes batches of repairs to other nodes if the queue is long (sharing.go). Each node

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -195,6 +196,7 @@ type Repairer struct {
 	limiter     shardmove.RateLimiter
 	batchSlots  *semaphore.Weighted // see batchesInFlight
 	window      *semaphore.Weighted // see rebuildWindow
+	rolledBack  atomic.Bool         // whether the metadata has ever been rolled back
 	stopped     chan struct{}       // closed when the context of Run is done
 
 	mu       sync.Mutex
@@ -248,7 +250,7 @@ func New(cfg Config) (*Repairer, error) {
 func (r *Repairer) Run(ctx context.Context) {
 	ctx = node.Background(ctx)
 	var wg sync.WaitGroup
-	for _, loop := range []func(context.Context){r.reapLoop, r.workLoop, r.scrubLoop, r.sweepLoop, r.monitorLoop, r.replicaLoop} {
+	for _, loop := range []func(context.Context){r.reapLoop, r.workLoop, r.scrubLoop, r.sweepLoop, r.rollbackLoop, r.monitorLoop, r.replicaLoop} {
 		wg.Go(func() { loop(ctx) })
 	}
 	<-ctx.Done()

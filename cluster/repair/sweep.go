@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/cluster"
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
@@ -171,6 +172,10 @@ func (r *Repairer) deleteOrphans(ctx context.Context, d id.Drive, group uint32, 
 	if err != nil || len(orphans) == 0 {
 		return err
 	}
+	// The shards may belong to objects that a rollback lost, and that can still be rescued.
+	if keep, err := cluster.InRollbackGracePeriod(ctx, r.cfg.Metadata, r.cfg.Now()); keep || err != nil {
+		return err
+	}
 	// A write that timed out may still be in the Raft logs on hung disks, and could commit when the
 	// disks recover. Apply an empty command as a barrier. Once the barrier has committed, no
 	// earlier write can commit.
@@ -208,23 +213,31 @@ func (r *Repairer) unreferencedShards(ctx context.Context, d id.Drive, group uin
 	return unreferenced, nil
 }
 
-// mayBeLastCopy reports whether s may be needed to recover its data. That is the case if s belongs
-// to a different generation from rec, and fewer than k shards of rec's generation can be found. A
-// group that was revived from a stale replica can reference deleted shards. The `rescue` command
-// can then recover the data only from the newer generation.
+// mayBeLastCopy reports whether s may be needed to recover its data. That is the case if rec
+// references no other copy of s, and fewer than k of the shards in rec can be found. A group that
+// was revived from stale state can reference shards that have since been moved or re-encoded.
 func (r *Repairer) mayBeLastCopy(ctx context.Context, rec *metapb.DataRecord, s node.Shard) bool {
-	if rec.GetPlacement() == nil || shardmove.IsSameGeneration(rec, s) {
+	if rec.GetPlacement() == nil {
 		return false
 	}
 	ref, err := shardmove.RefFromRecord(rec)
 	if err != nil {
 		return true
 	}
+	if shardmove.IsSameGeneration(rec, s) && int(s.Index) < len(ref.Drives) {
+		if _, err := r.coordinator().Stat(ctx, ref.Drives[s.Index], s); err == nil {
+			return false
+		}
+	}
 	found := 0
 	for i := 0; i < len(ref.Drives) && found < ref.Layout.K; i++ {
 		if _, err := r.coordinator().Stat(ctx, ref.Drives[i], ref.Layout.Shard(ref.Data, i)); err == nil {
 			found++
 		}
+	}
+	if found < ref.Layout.K && r.rolledBack.Load() {
+		// On failure, the next sweep queues the record again. See relink.
+		_ = r.coordinator().QueueRepair(ctx, ref.Data.Group(), [][]byte{ref.Data[:]})
 	}
 	return found < ref.Layout.K
 }

@@ -171,6 +171,9 @@ func (r *Repairer) repairData(ctx context.Context, rec *metapb.DataRecord) (inta
 	if err != nil {
 		return false, err
 	}
+	if ref, err = r.relink(ctx, rec, ref); err != nil {
+		return false, err
+	}
 	if isAbandoned(ref) {
 		return true, r.unlinkLostDrives(ctx, ref)
 	}

@@ -1,0 +1,61 @@
+package repair
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+
+	"holdfast/cluster"
+	"holdfast/cluster/shardmove"
+	"holdfast/erasure/fanout"
+)
+
+func TestStaleRecordsAreRelinkedAfterRollback(t *testing.T) {
+	reencode := func(laterAttempts int) func(*testEnv, fanout.Ref) {
+		return func(w *testEnv, ref fanout.Ref) {
+			w.writeGeneration(ref)
+			must(w.t, w.repair.cfg.Shards.(*fanout.Fanout).Delete(w.t.Context(), ref.Data, ref.Drives))
+			_, err := w.repair.coordinator().ReserveGenerations(w.t.Context(), ref.Data.Group(), slices.Repeat([][]byte{ref.Data[:]}, laterAttempts))
+			must(w.t, err)
+		}
+	}
+	for name, makeStale := range map[string]func(*testEnv, fanout.Ref){
+		"moved": func(w *testEnv, ref fanout.Ref) {
+			var moves []shardmove.Move
+			for i := range ref.Drives {
+				moves = append(moves, shardmove.Move{Index: i, To: ref.Drives[(i+1)%len(ref.Drives)]})
+			}
+			must(w.t, shardmove.Swap(w.t.Context(), w.meta, 1, ref, moves))
+		},
+		"re-encoded":                    reencode(0),
+		"re-encoded and reserved again": reencode(2),
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newTestEnv(t, 6)
+				ref := w.allRefs()[0]
+				makeStale(w, ref)
+				w.reapAndSweep() // must keep the last copy, even outside the grace period
+				must(t, cluster.RecordRollback(t.Context(), w.meta, w.repair.cfg.Now()))
+				must(t, w.repair.scrubAfterRollback(t.Context()))
+				w.repair.sweep(t.Context(), nil) // reports the record
+				w.repair.runIteration(t.Context())
+				w.readAll()
+				w.checkShardsMatchRecords()
+			})
+		})
+	}
+}
+
+func TestSweepKeepsOrphansAfterRollback(t *testing.T) {
+	w := newTestEnv(t, 6)
+	w.writeGeneration(w.allRefs()[0])
+	want := w.countShards()
+	must(t, cluster.RecordRollback(t.Context(), w.meta, w.repair.cfg.Now()))
+	if w.reapAndSweep(); w.countShards() != want {
+		t.Errorf("%d shards exist during the grace period, want %d", w.countShards(), want)
+	}
+	w.clock.advance(cluster.RollbackGracePeriod)
+	w.reapAndSweep()
+	w.checkShardsMatchRecords()
+}
