@@ -5,6 +5,7 @@ import (
 
 	"holdfast/erasure"
 	"holdfast/meta/replica"
+	"holdfast/node/drive"
 )
 
 // initialMembership returns the initial membership of the Raft groups if the cluster is new, and
@@ -36,11 +37,17 @@ func (s *storage) initialScheme() (erasure.Scheme, error) {
 // allDrivesUnused reports whether all drives are open and none holds shards or metadata.
 func (s *storage) allDrivesUnused() bool {
 	for _, d := range s.drives {
-		if d.Status().Shards > 0 || hasAnyKeys(d.KV().Badger()) {
+		if d.Status().Shards > 0 || hasAnyKeys(d.KV().Badger()) || hasStoredCopies(d) {
 			return false
 		}
 	}
 	return len(s.drives) == len(s.cfg.driveDirs())
+}
+
+// hasStoredCopies reports whether a drive may hold metadata that the revive command can restore.
+func hasStoredCopies(d *drive.Drive) bool {
+	backups, err := driveArchive(d).Backups()
+	return len(backups) > 0 || err != nil || len(d.Quarantined()) > 0
 }
 
 // hasAnyKeys reports whether db contains at least one key. It checks the replica state first,

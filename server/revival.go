@@ -8,17 +8,24 @@ import (
 	"holdfast/cluster"
 	"holdfast/cluster/revive"
 	"holdfast/identity/sigv4"
+	"holdfast/meta/store"
+	"holdfast/node/drive"
 )
 
 // enableRevival enables the admin endpoints that recover metadata groups after a loss of quorum.
 // These endpoints must work even if no metadata is available. Until the engine starts, they
 // therefore accept only the root credentials from this node's configuration.
 func (s *server) enableRevival(c *core) error {
-	groups := revive.Groups(c.storage.host)
+	groups, sources := revive.Groups(c.storage.host), revive.Sources(c.storage.host)
 	if s.network != nil {
-		groups = s.network.router
+		groups, sources = s.network.router, s.network.router
 	}
-	s.reviver = revive.New(revive.Config{Cluster: c.storage.cluster, Groups: groups, View: s.directory.View, ResetStartTokens: func(ctx context.Context) error { return cluster.ResetStartTokens(ctx, c.meta) }, Logger: s.cfg.Logger})
+	s.reviver = revive.New(revive.Config{
+		Cluster: c.storage.cluster, Groups: groups, Sources: sources, View: s.directory.View, Logger: s.cfg.Logger,
+		ResetStartTokens: func(ctx context.Context) error { return cluster.ResetStartTokens(ctx, c.meta) },
+		RecordRollback:   func(ctx context.Context) error { return cluster.RecordRollback(ctx, c.meta, time.Now()) },
+	})
+	s.onShutdown(stageRevival, s.reviver.Close)
 	root := s.rootCredentials()
 	early, err := admin.New(admin.Config{
 		Credentials: func(_ context.Context, accessKey string) (sigv4.Credentials, bool, error) {
@@ -31,6 +38,11 @@ func (s *server) enableRevival(c *core) error {
 	}
 	s.frontend.earlyAdmin.Store(early)
 	return nil
+}
+
+// driveArchive returns the backups and the set-aside databases of a drive.
+func driveArchive(d *drive.Drive) store.Archive {
+	return store.Archive{Dir: d.Status().Path, Cluster: d.Cluster()}
 }
 
 // reviveHintDelay is how long a cluster node waits for a quorum before it suggests the revive

@@ -13,6 +13,7 @@ type shutdownStage int
 // that are stopped later.
 const (
 	stageClients     shutdownStage = iota // in-flight requests need all other components
+	stageRevival                          // a restore outlives its request
 	stageAccessLogs                       // stores the log lines of the last requests as objects
 	stageEngine                           // read repair outlives its request and needs shards and metadata
 	stageMaintenance                      // repair, rebalancing and lifecycle rules also need shards and metadata

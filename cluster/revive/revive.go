@@ -1,5 +1,6 @@
-// Package revive recovers metadata groups that have permanently lost their quorum. Recovery can
-// lose data, so it requires an operator's confirmation.
+// Package revive recovers metadata groups that have permanently lost their quorum or their state. It
+// forces a quorum on a surviving replica, or restores a stored copy of the state. Recovery can lose
+// data, so it requires an operator's confirmation.
 package revive
 
 import (
@@ -14,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"holdfast/cluster"
@@ -34,6 +36,10 @@ type Groups interface {
 type Config struct {
 	Cluster id.Cluster
 	Groups  Groups
+	// Sources, if set, provides the stored copies of the groups. It requires RecordRollback, which
+	// must call cluster.RecordRollback.
+	Sources        Sources
+	RecordRollback func(ctx context.Context) error
 	// View returns the current view of the cluster, which may be incomplete.
 	View func() *cluster.View
 	// ResetStartTokens makes the system group accept drives that were started after its recovered
@@ -46,6 +52,7 @@ type Config struct {
 // Reviver detects groups that have lost their quorum and recovers them.
 type Reviver struct {
 	cfg Config
+	job atomic.Pointer[restoreJob] // the latest job, or nil
 
 	mu        sync.Mutex
 	checkedAt time.Time
@@ -70,12 +77,31 @@ type LossReport struct {
 	// Code is the code with which the operator confirms this exact report. It is empty if no group
 	// is lost.
 	Code string `json:"code,omitempty"`
+	// Unusable lists the stored copies that are damaged or incomplete. Unsearched lists the online
+	// drives whose stored copies are not known yet.
+	Unusable   []replica.Source `json:"unusable_sources,omitempty"`
+	Unsearched []id.Drive       `json:"unsearched_drives,omitempty"`
+	// Restoring is set while this node is carrying out a confirmed restore. RestoreError is the
+	// reason why its last restore left groups without a leader.
+	Restoring    bool   `json:"restoring,omitempty"`
+	RestoreError string `json:"restore_error,omitempty"`
+
+	status replica.Status
+	online []id.Drive
 
 	// forced lists the replicas that already vote on behalf of lost members. Their status does not
 	// show whether this setting has been persisted. forcedLeaders lists the forced replicas that
 	// lead their group. forcedCandidates lists the forced replicas whose group is still electing a
 	// leader.
 	forced, forcedLeaders, forcedCandidates []LostGroup
+}
+
+// lostGroup returns the entry of a group in l.Lost, or nil if the group is not lost.
+func (l *LossReport) lostGroup(group uint32) *LostGroup {
+	if i := slices.IndexFunc(l.Lost, func(g LostGroup) bool { return g.Number == group }); i >= 0 {
+		return &l.Lost[i]
+	}
+	return nil
 }
 
 // LostGroup describes a group that has lost its quorum.
@@ -95,7 +121,11 @@ type LostGroup struct {
 	LastChange  time.Time `json:"last_change,omitzero"`
 	// Gone lists the drives whose replicas will be abandoned.
 	Gone []id.Drive `json:"gone"`
+	// Restore is set instead of From if the group will be recovered from a stored copy.
+	Restore *Restore `json:"restore,omitempty"`
 }
+
+func (g *LostGroup) isRollback() bool { return g.Restore != nil && g.Restore.Rollback }
 
 // MissingDrive identifies a drive that is not online.
 type MissingDrive struct {
@@ -115,7 +145,14 @@ const (
 
 // FindLosses reports which groups cannot elect a leader with the replicas that are online.
 func (r *Reviver) FindLosses(ctx context.Context) (*LossReport, error) {
+	running, err := r.job.Load().state() // read first, so that the report is not older than the job's end
 	l := r.assessGroups(ctx)
+	if len(l.Lost) > 0 && r.cfg.Sources != nil {
+		r.planRestores(ctx, l)
+	}
+	if l.Restoring = running; err != nil && l.Leaderless > 0 {
+		l.RestoreError = err.Error()
+	}
 	return l, ctx.Err()
 }
 
@@ -133,6 +170,10 @@ func (r *Reviver) MissingDrivesSummary() string {
 	r.checkedAt, r.missing = time.Now(), ""
 	if len(l.Lost) == 0 {
 		return ""
+	}
+	if len(l.Missing) == 0 {
+		r.missing = fmt.Sprintf("%d of %d metadata groups have no quorum: their replicas are offline or damaged", len(l.Lost), l.Groups)
+		return r.missing
 	}
 	var names []string
 	for _, d := range l.Missing {
@@ -152,7 +193,7 @@ func (r *Reviver) assessGroups(ctx context.Context) *LossReport {
 		}
 	}
 	l := &LossReport{Cluster: r.cfg.Cluster, Groups: len(st.Groups), Drives: len(here), Lost: []LostGroup{}, Missing: []MissingDrive{}}
-	missing := map[id.Drive]bool{}
+	l.status, l.online = st, here
 	for i := range st.Groups {
 		if st.Groups[i].Leader.IsZero() {
 			l.Leaderless++
@@ -173,12 +214,7 @@ func (r *Reviver) assessGroups(ctx context.Context) *LossReport {
 			continue
 		}
 		l.Lost = append(l.Lost, g)
-		for _, d := range g.Gone {
-			if !slices.Contains(here, d) && !missing[d] {
-				missing[d] = true
-				l.Missing = append(l.Missing, r.describeDrive(d))
-			}
-		}
+		r.addMissingDrives(l, g.Gone)
 	}
 	if len(l.Lost) > 0 {
 		l.Code = confirmationCode(l)
@@ -186,17 +222,26 @@ func (r *Reviver) assessGroups(ctx context.Context) *LossReport {
 	return l
 }
 
+// addMissingDrives adds the drives that are not online to report.Missing.
+func (r *Reviver) addMissingDrives(report *LossReport, drives []id.Drive) {
+	for _, d := range drives {
+		if !slices.Contains(report.online, d) && !slices.ContainsFunc(report.Missing, func(m MissingDrive) bool { return m.ID == d }) {
+			report.Missing = append(report.Missing, r.describeDrive(d))
+		}
+	}
+}
+
 // detectQuorumLoss reports whether a group has too few voters to elect a leader. If so, it also
 // returns the plan for recovering the group.
 func detectQuorumLoss(g *replica.GroupStatus) (LostGroup, bool) {
-	if !g.Leader.IsZero() {
+	if !g.Leader.IsZero() || slices.ContainsFunc(g.Replicas, func(r replica.ReplicaStatus) bool { return r.Receiving }) {
 		return LostGroup{}, false
 	}
 	var best replica.ReplicaStatus
 	var vote []id.Drive
 	left, standbys := 0, 0
 	for _, one := range g.Replicas {
-		if one.HasState() && len(one.Voters) == 0 { // release 0.2.0 does not report its voters
+		if one.HasState() && len(one.Voters) == 0 && one.Last > 0 { // release 0.2.0 does not report its voters
 			return LostGroup{}, false
 		}
 		if one.Failed == "" { // a replica can vote even without its state
@@ -214,6 +259,12 @@ func detectQuorumLoss(g *replica.GroupStatus) (LostGroup, bool) {
 		}
 		if isBetterSource(&one, &best) {
 			best = one
+		}
+	}
+	for _, one := range g.Replicas {
+		// This replica denies its vote to the best candidate, and cannot use that candidate's state.
+		if one.Stateless && one.First > best.Last+1 {
+			vote = slices.DeleteFunc(vote, func(d id.Drive) bool { return d == one.Drive })
 		}
 	}
 	if left == 0 && standbys > 0 { // a voter without state cannot lead, and a standby cannot campaign
@@ -269,6 +320,12 @@ func confirmationCode(report *LossReport) string {
 func (g *LostGroup) planKey() string {
 	gone := slices.Clone(g.Gone)
 	slices.SortFunc(gone, func(a, b id.Drive) int { return bytes.Compare(a[:], b[:]) })
+	switch { // sources that recover the same changes are interchangeable
+	case g.isRollback():
+		return fmt.Sprintln(g.Number, "rollback", g.Restore.term, g.Restore.index, gone)
+	case g.Restore != nil:
+		return fmt.Sprintln(g.Number, "refill")
+	}
 	return fmt.Sprintln(g.Number, g.From, gone)
 }
 
@@ -293,10 +350,14 @@ func (r *Reviver) describeDrive(d id.Drive) MissingDrive {
 	return out
 }
 
-// Revive recovers every lost group that has a surviving replica, and waits until these groups have
-// leaders. code must match the confirmation code of the current LossReport.
+// Revive recovers every lost group that has a surviving replica or a stored copy, and waits until
+// these groups have leaders. code must match the confirmation code of the current LossReport. If the
+// result has Restoring set, the recovery continues in the background.
 func (r *Reviver) Revive(ctx context.Context, code string) (*LossReport, error) {
-	lost := r.assessGroups(ctx)
+	lost, err := r.FindLosses(ctx)
+	if err != nil || lost.Restoring {
+		return lost, err
+	}
 	if len(lost.Lost) == 0 && strings.HasPrefix(code, r.cfg.Cluster.String()+"-") { // an earlier attempt was interrupted
 		return r.recoverGroups(ctx, nil)
 	}
@@ -307,9 +368,16 @@ func (r *Reviver) Revive(ctx context.Context, code string) (*LossReport, error) 
 	if err := wait.Sleep(ctx, electionTimeout); err != nil {
 		return nil, err
 	}
-	confirmed, err := verifyPlanUnchanged(lost.Lost, r.assessGroups(ctx).Lost)
+	current, err := r.FindLosses(ctx)
 	if err != nil {
 		return nil, err
+	}
+	confirmed, err := verifyPlanUnchanged(lost.Lost, current.Lost)
+	if err != nil {
+		return nil, err
+	}
+	if slices.ContainsFunc(confirmed, func(g LostGroup) bool { return g.Restore != nil }) {
+		return r.startRestore(ctx, confirmed)
 	}
 	return r.recoverGroups(ctx, confirmed)
 }
@@ -320,7 +388,7 @@ func (r *Reviver) recoverGroups(ctx context.Context, confirmed []LostGroup) (*Lo
 	stored := map[uint32]bool{}
 	for end, tokensReset := time.Now().Add(reviveTimeout), false; ; {
 		now := r.assessGroups(ctx)
-		system := slices.ContainsFunc(now.Lost, func(g LostGroup) bool { return g.Number == meta.SystemGroup })
+		system := now.lostGroup(meta.SystemGroup) != nil
 		var resetErr error
 		if !tokensReset && !system {
 			resetErr = r.cfg.ResetStartTokens(ctx)
@@ -372,7 +440,7 @@ func (r *Reviver) forceQuorums(ctx context.Context, confirmed []LostGroup, curre
 		return slices.ContainsFunc(confirmed, func(c LostGroup) bool { return c.Number == g.Number })
 	})
 	for _, g := range slices.Concat(confirmed, earlier) {
-		lost := slices.ContainsFunc(current.Lost, func(n LostGroup) bool { return n.Number == g.Number })
+		lost := current.lostGroup(g.Number) != nil
 		forced := slices.ContainsFunc(current.forced, func(n LostGroup) bool { return n.Number == g.Number && n.From == g.From })
 		if g.From.IsZero() || !lost && (!forced || stored[g.Number]) {
 			continue

@@ -14,17 +14,22 @@ import (
 
 	"holdfast/cluster/revive"
 	"holdfast/internal/plaintext"
+	"holdfast/internal/wait"
+	"holdfast/meta/replica"
 )
 
 // errLeaderlessGroups makes the command exit with a non-zero status after it has listed the
 // metadata groups that have no leader.
 var errLeaderlessGroups = errors.New("some metadata groups have no leader")
 
+// restorePollInterval is how often the command checks whether a restore has finished.
+const restorePollInterval = 2 * time.Second
+
 func (cli *adminCLI) newReviveCmd() *cobra.Command {
 	var code string
 	cmd := &cobra.Command{
 		Use:   "revive",
-		Short: "Recover metadata groups that have permanently lost quorum",
+		Short: "Recover metadata groups that have permanently lost quorum or are damaged",
 		Long: `Use this command after losing more drives than the cluster can tolerate. A metadata group that has
 lost a majority of its replicas cannot elect a leader. Its buckets and objects cannot be listed,
 read or written, and nodes cannot start.
@@ -37,6 +42,10 @@ replica. If all metadata drives are lost, that is a standby on a data drive. Rec
 were stored only on the missing drives are lost. Erase or destroy the missing drives, and never
 reconnect them to the cluster.
 
+If no replica of a group is intact, the command finds the most recent stored copy: a badger.damaged
+directory, a database whose Raft log was lost, or a metadata backup. It shows the age of the copy,
+and whether later changes will be lost.
+
 Exit status: 0 if all groups are available; 1 otherwise.`,
 		Example: `  holdfast admin revive                          # show the missing drives and a confirmation code
   holdfast admin revive --confirm 5a1f0c…-3b…    # recover without those drives`,
@@ -45,12 +54,18 @@ Exit status: 0 if all groups are available; 1 otherwise.`,
 			var l revive.LossReport
 			var err error
 			if code == "" {
-				err = s.client.get(ctx, "metadata", nil, &l)
+				err = s.client.getSlow(ctx, "metadata", nil, &l)
 			} else {
 				if !s.json {
-					fmt.Fprintln(s.out, "Recovering the metadata groups. This can take up to a minute.")
+					fmt.Fprintln(s.out, "Recovering the metadata groups. This takes up to a minute, or longer if stored copies must be read.")
 				}
 				err = s.client.post(ctx, "metadata/revive", url.Values{"code": {code}}, &l)
+				for err == nil && l.Restoring {
+					if err = wait.Sleep(ctx, restorePollInterval); err == nil {
+						l = revive.LossReport{}
+						err = s.client.getSlow(ctx, "metadata", nil, &l)
+					}
+				}
 			}
 			if err != nil {
 				return err
@@ -72,7 +87,12 @@ Exit status: 0 if all groups are available; 1 otherwise.`,
 
 func printReviveStatus(out io.Writer, report *revive.LossReport, revived bool) error {
 	w, flush := newScreen(out).buffered()
+	if report.RestoreError != "" {
+		fmt.Fprintf(w, "The last recovery did not finish: %s\n\n", report.RestoreError)
+	}
 	switch {
+	case report.Restoring:
+		fmt.Fprintf(w, "A recovery is in progress. %d of %d metadata groups have no leader yet.\n", report.Leaderless, report.Groups)
 	case len(report.Lost) == 0 && report.Leaderless > 0:
 		fmt.Fprintf(w, "%d of %d metadata groups currently have no leader, but have enough replicas to elect one. Wait a minute and check again.\n", report.Leaderless, report.Groups)
 	case len(report.Lost) == 0 && revived:
@@ -91,12 +111,22 @@ func printLostGroups(w io.Writer, report *revive.LossReport) {
 	for _, d := range report.Missing {
 		t.addRow(d.ID.String(), cmp.Or(d.Node, "-"), cmp.Or(d.Path, "-"))
 	}
-	_ = t.write(w) // w is buffered, so writing cannot fail
-	fmt.Fprintln(w)
+	if len(report.Missing) > 0 {
+		_ = t.write(w) // w is buffered, so writing cannot fail
+		fmt.Fprintln(w)
+	}
 	t = newTable("GROUP", ">REPLICAS LEFT", "RECOVERABLE")
-	recoverable, standbys := 0, 0
+	recoverable, standbys, rollbacks, refills := 0, 0, 0, 0
 	for _, g := range report.Lost {
-		can := "no: all its metadata is lost"
+		can := "no: no usable copy was found on the online drives"
+		if g.Restore != nil {
+			can = describeRestore(g.Restore, time.Now())
+			if recoverable++; g.Restore.Rollback {
+				rollbacks++
+			} else {
+				refills++
+			}
+		}
 		if !g.From.IsZero() {
 			can = "yes"
 			recoverable++
@@ -110,6 +140,14 @@ func printLostGroups(w io.Writer, report *revive.LossReport) {
 		t.addRow(strconv.FormatUint(uint64(g.Number), 10), fmt.Sprintf("%d of %d", g.Left, g.Replicas), can)
 	}
 	_ = t.write(w)
+	printSourceProblems(w, report)
+	if rollbacks > 0 {
+		fmt.Fprint(w, `
+A rollback loses all changes made after the copy was written, EVEN IF THEY WERE ACKNOWLEDGED. Deleted
+objects are listed again. A rollback of group 0 also reverts buckets, users, keys and policies. Follow
+the steps under "After a rollback" in docs/lost-drives.md.
+`)
+	}
 	if standbys > 0 {
 		fmt.Fprint(w, `
 A standby is a copy on a data drive that normally lags by a few seconds. Recovering from a standby
@@ -117,16 +155,56 @@ loses the writes and deletions that it had not received, EVEN IF THEY WERE ACKNO
 run "holdfast admin scrub start" to find restored objects whose data was already deleted.
 `)
 	}
-	if recoverable > 0 {
-		fmt.Fprintf(w, `
-If you can bring the missing drives back online, do that, and no data will be lost.
+	switch {
+	case recoverable == 0:
+		fmt.Fprintln(w, "\nStart all nodes and mount all drives. If a drive is offline because its metadata is damaged, see\n\"Damaged metadata\" in docs/lost-drives.md.")
+		return
+	case recoverable == refills:
+		fmt.Fprintln(w, "\nThis recovery discards no changes and abandons no drives. To start it, run:")
+	case len(report.Missing) == 0:
+		fmt.Fprintln(w, "\nFirst make sure that all nodes are running and all drives are online, because they may hold newer\nmetadata. Then run:")
+	default:
+		fmt.Fprint(w, `
+If you can bring the missing drives back online, do that, and no data will be lost. If a drive is
+offline because its metadata is damaged, first see "Damaged metadata" in docs/lost-drives.md.
 
 If they are permanently lost, the groups can recover without them. Recent changes that were stored
 only on those drives will be lost, and you must never reconnect the drives. First make sure that all
 surviving nodes are running, because the drives of stopped nodes are also listed as missing. Then
 run:
+`)
+	}
+	fmt.Fprintf(w, "\n  holdfast admin revive --confirm %s\n", plaintext.ShellWord(report.Code, "CODE"))
+}
 
-  holdfast admin revive --confirm %s
-`, plaintext.ShellWord(report.Code, "CODE"))
+func describeRestore(plan *revive.Restore, now time.Time) string {
+	s := &plan.Source
+	name := s.Path
+	switch s.Kind {
+	case replica.Backup:
+		name = "a backup"
+	case replica.StoppedReplica:
+		name = "the last flush of drive " + s.Drive.String() + " (age unknown)"
+	}
+	if !s.Time.IsZero() {
+		name += fmt.Sprintf(" (%s UTC, %s old)", s.Time.UTC().Format(time.DateTime), max(0, now.Sub(s.Time)).Round(time.Second))
+	}
+	if plan.Rollback {
+		return "yes, by a rollback to " + name
+	}
+	return "yes, from " + name + " and the Raft log"
+}
+
+func printSourceProblems(w io.Writer, report *revive.LossReport) {
+	if n := len(report.Unsearched); n > 0 {
+		fmt.Fprintf(w, "\nThe search for stored copies is not complete on %s. Run this command again in a minute. Nodes\n"+
+			"that run release 0.4.0 or older cannot be searched.\n", pluralize(int64(n), "drive"))
+	}
+	if len(report.Unusable) == 0 {
+		return
+	}
+	fmt.Fprintln(w, "\nThese copies cannot be used. \"holdfast rescue\" can read their intact parts. If an error was\ntemporary, restart the node to retry the copy.")
+	for _, s := range report.Unusable {
+		fmt.Fprintf(w, "  %s: %s\n", cmp.Or(s.Path, "drive "+s.Drive.String()), s.Error)
 	}
 }

@@ -1,0 +1,119 @@
+package revive
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"holdfast/cluster"
+	"holdfast/internal/id"
+	"holdfast/meta/replica"
+)
+
+func storedCopy(kind replica.SourceKind, path string, index uint64) replica.Source {
+	return replica.Source{Kind: kind, Drive: id.Drive{1}, Path: path, Index: index, Term: 2, Voters: []id.Drive{{1}}}
+}
+
+func TestRestorePlanRecoversMostChanges(t *testing.T) {
+	type replicas = []replica.ReplicaStatus
+	log := func(d byte, first, last uint64, mismatched ...uint64) replica.ReplicaStatus {
+		return replica.ReplicaStatus{Drive: id.Drive{d}, RaftID: 1, Stateless: true, First: first, Last: last, LastTerm: 2, Mismatched: mismatched}
+	}
+	voter := func(last uint64) replica.ReplicaStatus {
+		return replica.ReplicaStatus{Drive: id.Drive{3}, RaftID: 3, Last: last, LastTerm: 2, Voters: []id.Drive{{1}, {2}, {3}}}
+	}
+	for _, c := range []struct {
+		name     string
+		replicas replicas
+		backup   uint64 // the database is at index 50
+		want     string
+		target   byte // 0 for a rollback
+	}{
+		{"equally new", nil, 50, "database", 0},
+		{"the backup is newer", nil, 60, "backup", 0},
+		{"the longest log is used", replicas{log(1, 40, 80), log(2, 51, 90)}, 60, "database", 2},
+		{"only the backup reaches the log", replicas{log(1, 52, 80)}, 60, "backup", 1},
+		{"no copy reaches the log", replicas{log(1, 52, 80)}, 10, "database", 0},
+		{"the log has another history", replicas{log(1, 40, 80, 50)}, 10, "database", 0},
+		{"a voter is as new", replicas{voter(60)}, 60, "", 0},
+		{"a voter is too old to be elected", replicas{voter(20), log(1, 40, 80), log(2, 40, 80)}, 10, "database", 1},
+	} {
+		g := &replica.GroupStatus{Replicas: c.replicas}
+		loss, lost := detectQuorumLoss(g)
+		plan := chooseRestore(g, loss.From, []replica.Source{storedCopy(replica.Backup, "backup", c.backup), storedCopy(replica.SetAsideDatabase, "database", 50)})
+		if !lost || (plan == nil) != (c.want == "") ||
+			plan != nil && (plan.Source.Path != c.want || plan.request.Target != id.Drive{c.target} || plan.Rollback != (c.target == 0)) {
+			t.Errorf("%s: lost = %t, plan = %+v", c.name, lost, plan)
+		}
+	}
+}
+
+// fakeSources holds the copies of group 0. The path of a copy determines how its restore ends.
+type fakeSources struct {
+	fakeGroups
+	sources []replica.Source
+	tried   []string
+}
+
+func (f *fakeSources) Sources(context.Context) []replica.DriveSources {
+	return []replica.DriveSources{{Drive: id.Drive{1}, Sources: f.sources}}
+}
+
+func (f *fakeSources) Restore(_ context.Context, request replica.RestoreRequest) error {
+	path := request.Source.Path
+	switch f.tried = append(f.tried, path); path {
+	case "corrupt":
+		f.sources[0].Error = path
+		return errors.New(path)
+	case "disconnected":
+		return errors.New(path)
+	case "slow":
+		time.Sleep(time.Hour)
+		return errors.New(path)
+	}
+	f.status.Groups[0].Leader = request.Source.Drive
+	return nil
+}
+
+func TestRestoreFallsBackOnlyWithinConfirmedLoss(t *testing.T) {
+	for _, c := range []struct {
+		first       string
+		secondIndex uint64
+		unsearched  bool
+		want        string
+	}{
+		{"corrupt", 50, false, "corrupt valid"},
+		{"corrupt", 40, false, "corrupt"},
+		{"disconnected", 50, false, "disconnected"},
+		{"slow", 50, false, "slow"},
+		{"intact", 50, true, ""},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := &fakeSources{sources: []replica.Source{storedCopy(replica.Backup, c.first, 50), storedCopy(replica.Backup, "valid", c.secondIndex)}}
+			f.status = replica.Status{Groups: make([]replica.GroupStatus, 1), Drives: []replica.DriveStatus{{Drive: id.Drive{1}}}}
+			if c.unsearched {
+				f.status.Drives = append(f.status.Drives, replica.DriveStatus{Drive: id.Drive{2}})
+			}
+			recorded := false
+			r := New(Config{
+				Groups: f, Sources: f, View: func() *cluster.View { return &cluster.View{} }, Logger: slog.New(slog.DiscardHandler),
+				ResetStartTokens: func(context.Context) error { return nil }, RecordRollback: func(context.Context) error { recorded = true; return nil },
+			})
+			report, _ := r.FindLosses(t.Context())
+			if report, err := r.Revive(t.Context(), report.Code); err != nil || report.Restoring != (c.first == "slow") {
+				t.Errorf("%+v: %+v, %v", c, report, err)
+			}
+			time.Sleep(2 * time.Hour)
+			report, _ = r.FindLosses(t.Context())
+			restored := slices.Contains(f.tried, "valid")
+			if strings.Join(f.tried, " ") != c.want || recorded != restored || (report.RestoreError == "") != (restored || c.unsearched) {
+				t.Errorf("%+v: tried %v, recorded %t, report %+v", c, f.tried, recorded, report)
+			}
+		})
+	}
+}
