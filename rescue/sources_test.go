@@ -41,6 +41,7 @@ func writeAndBackUp(t *testing.T, s *servertest.Server) map[string][]byte {
 	_, err := s.PutObject(t.Context(), "bucket", "multipart", bytes.NewReader(objects["multipart"]), 5<<20+100,
 		minio.PutObjectOptions{PartSize: 5 << 20, ServerSideEncryption: ssec})
 	check(t, err)
+	s.Put(t, "0-100", []byte("overwritten below"), nil)
 	for i, sse := range []encrypt.ServerSide{nil, ssec, encrypt.NewSSE()} {
 		for _, size := range []int{0, 100, 8000, 8001, 8002, 30_000, 1 << 20} {
 			key := fmt.Sprintf("%d-%d", i, size)
@@ -121,8 +122,8 @@ func TestRescueUsesBestSurvivingMetadata(t *testing.T) {
 			change: func(path string) error { mark(path); return os.Rename(path, path+".damaged") }},
 		{name: "log set aside", remove: "badger backup", pattern: "raft", change: setAside, want: all},
 		{name: "no manifest", remove: "raft backup badger/MANIFEST", want: all},
-		{name: "gap in the logs", remove: "badger backup", pattern: "raft/*.log", change: overwrite("0-8000"), want: all, mayLose: 1},
-		{name: "gap before the backup", remove: "badger", pattern: "raft/*.log", change: overwrite("0-8000"), want: all, fromBackup: true},
+		{name: "gap in the logs", remove: "badger backup", pattern: "raft/*.log", change: overwrite("overwritten below"), want: all},
+		{name: "gap before the backup", remove: "badger", pattern: "raft/*.log", change: overwrite("overwritten below"), want: all, fromBackup: true},
 		{name: "group assignments lost", remove: "raft", pattern: "badger/*.sst", change: overwrite(initialConfig), want: all, mayLose: 1, fromBackup: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
