@@ -38,15 +38,15 @@ func LocateDisk(dir string) DiskLocation {
 	mountID, _, _ := strings.Cut(rest, "\n")
 	for line := range strings.Lines(string(mounts)) {
 		if strings.HasPrefix(line, strings.TrimSpace(mountID)+" ") {
-			return locateMount(line, "/sys")
+			return locateMount(line, "/sys", func() string { return btrfsUUID(f) })
 		}
 	}
 	return DiskLocation{}
 }
 
 // locateMount returns the location of the mount that a line of mountinfo describes. sysfsDir is the
-// mount point of sysfs.
-func locateMount(line, sysfsDir string) (loc DiskLocation) {
+// mount point of sysfs. uuid is called only for Btrfs, and returns the UUID of the file system.
+func locateMount(line, sysfsDir string, uuid func() string) (loc DiskLocation) {
 	before, after, _ := strings.Cut(line, " - ")
 	mount, system := strings.Fields(before), strings.Fields(after)
 	if len(mount) < 3 || len(system) < 2 {
@@ -56,9 +56,9 @@ func locateMount(line, sysfsDir string) (loc DiskLocation) {
 	switch system[0] {
 	case "btrfs":
 		pool = "btrfs " + mount[2]
-		if device, err := filepath.EvalSymlinks(system[1]); err == nil {
-			loc.Disks = wholeDisks(filepath.Join(sysfsDir, "class/block", filepath.Base(device)))
-		}
+		// The mount's source is only one of the devices, and does not exist in a container or under
+		// systemd's PrivateDevices.
+		loc.Disks = disksOfDevices(filepath.Join(sysfsDir, "fs/btrfs", uuid(), "devices"))
 	case "zfs":
 		name, _, _ := strings.Cut(system[1], "/")
 		pool = "zfs " + name
@@ -89,14 +89,20 @@ func wholeDisks(device string) (names []string) {
 	if _, err := os.Stat(filepath.Join(device, "partition")); err == nil {
 		device = filepath.Dir(device)
 	}
-	lower, _ := os.ReadDir(filepath.Join(device, "slaves")) // A physical disk has no underlying devices.
-	if len(lower) == 0 {
+	if names = disksOfDevices(filepath.Join(device, "slaves")); len(names) == 0 {
 		return []string{filepath.Base(device)}
 	}
-	for _, e := range lower {
-		names = append(names, wholeDisks(filepath.Join(device, "slaves", e.Name()))...)
-	}
 	return names
+}
+
+// disksOfDevices returns the physical disks of all block devices that a sysfs directory links to.
+func disksOfDevices(dir string) (names []string) {
+	devices, _ := os.ReadDir(dir) // A physical disk has no underlying devices.
+	for _, e := range devices {
+		names = append(names, wholeDisks(filepath.Join(dir, e.Name()))...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // isRotational reports whether the named disk is a hard disk. The kernel marks a disk as rotational

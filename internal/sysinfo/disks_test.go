@@ -13,7 +13,7 @@ func TestPartitionBelongsToItsDisk(t *testing.T) {
 		os.Symlink(sys+"/sda/sda2", sys+"/dev/block/8:2")); err != nil {
 		t.Fatal(err)
 	}
-	if l := locateMount("1 1 8:2 / /a rw - ext4 /dev/sda2 rw", sys); l.Pool != 0 || !slices.Equal(l.Disks, []string{"sda"}) {
+	if l := locateMount("1 1 8:2 / /a rw - ext4 /dev/sda2 rw", sys, nil); l.Pool != 0 || !slices.Equal(l.Disks, []string{"sda"}) {
 		t.Errorf("got %+v", l)
 	}
 }
@@ -23,7 +23,7 @@ func TestSubvolumesAndDatasetsSharePool(t *testing.T) {
 		{"0:5 /a /a rw - btrfs x rw", "0:5 /b /b rw - btrfs x rw", "0:6 / /c rw - btrfs y rw"},
 		{"0:5 / /a rw - zfs tank/a rw", "0:6 / /b rw - zfs tank/b rw", "0:7 / /c rw - zfs other/a rw"},
 	} {
-		pool := func(i int) uint64 { return locateMount("1 1 "+c[i], t.TempDir()).Pool }
+		pool := func(i int) uint64 { return locateMount("1 1 "+c[i], t.TempDir(), func() string { return "" }).Pool }
 		if pool(0) != pool(1) || pool(0) == pool(2) {
 			t.Errorf("%q: pools %d, %d, %d", c, pool(0), pool(1), pool(2))
 		}
@@ -52,8 +52,25 @@ func TestOnlyPhysicalHardDisksAreRotational(t *testing.T) {
 		); err != nil {
 			t.Fatal(err)
 		}
-		if got := locateMount("1 1 8:0 / /a rw - xfs /dev/"+c.name+" rw", sys).Rotational; got != c.want {
+		if got := locateMount("1 1 8:0 / /a rw - xfs /dev/"+c.name+" rw", sys, nil).Rotational; got != c.want {
 			t.Errorf("%s: Rotational = %t, want %t", c.name, got, c.want)
 		}
+	}
+}
+
+func TestBtrfsDisksAreFoundWithoutDeviceFiles(t *testing.T) {
+	sys := t.TempDir()
+	devices := sys + "/fs/btrfs/1234/devices"
+	if err := errors.Join(
+		os.MkdirAll(devices, 0o700), os.MkdirAll(sys+"/block/sda/sda1/partition", 0o700),
+		os.MkdirAll(sys+"/block/sdb/queue", 0o700), os.WriteFile(sys+"/block/sdb/queue/rotational", []byte("1\n"), 0o600),
+		os.MkdirAll(sys+"/block/dm-0/slaves", 0o700), os.Symlink(sys+"/block/sdb", sys+"/block/dm-0/slaves/sdb"),
+		os.Symlink(sys+"/block/sda/sda1", devices+"/sda1"), os.Symlink(sys+"/block/dm-0", devices+"/dm-0"),
+	); err != nil {
+		t.Fatal(err)
+	}
+	l := locateMount("1 1 0:5 / /a rw - btrfs /dev/mapper/hidden rw", sys, func() string { return "1234" })
+	if !l.Rotational || !slices.Equal(l.Disks, []string{"sda", "sdb"}) {
+		t.Errorf("got %+v", l)
 	}
 }
