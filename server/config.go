@@ -37,6 +37,9 @@ type Config struct {
 	// Metadata lists the directories of the metadata drives, which hold metadata replicas and no
 	// shards.
 	Metadata []string
+	// Rotational overrides the detection of hard disks. Its keys are directories of drives, or
+	// AllDataDrives. A value is true for a hard disk, and false for an SSD.
+	Rotational map[string]bool
 	// Network configures cluster membership. The zero value runs a standalone server.
 	Network Network
 	// Address is the host:port to listen on for clients. HTTPS and HTTP share the port.

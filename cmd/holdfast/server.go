@@ -25,6 +25,7 @@ type serverFlags struct {
 	settings
 	networkFlags
 	data, metadata  []string
+	diskTypes       []string
 	tlsCert, tlsKey string
 	certsDir        string
 	secretFile      string
@@ -76,6 +77,7 @@ Durations: 30s, 15m, 12h, 7d.`,
 	flags := cmd.Flags()
 	flags.StringArrayVar(&f.data, dataFlag, nil, "data `directory`, one per drive; repeatable")
 	flags.StringArrayVar(&f.metadata, metadataFlag, nil, "`directory` on an SSD that holds metadata and no object data, one per drive; repeatable")
+	flags.StringArrayVar(&f.diskTypes, diskTypeFlag, nil, "disk `type`, if detection fails, as on ZFS and virtual disks: hdd or ssd for all data drives, or DIR=hdd or DIR=ssd for one drive; repeatable")
 	addressVar(flags, &f.address, "address", ":9000", "listen `address` for S3 clients, HTTPS and HTTP")
 	pathVar(flags, &f.tlsCert, "tls-cert", "", "PEM `file` with the server's certificate chain; reloaded when it changes")
 	pathVar(flags, &f.tlsKey, "tls-key", "", "PEM `file` with the private key of --tls-cert")
@@ -127,6 +129,8 @@ func (f *serverFlags) config(args []string) (server.Config, error) {
 	errs.add(err)
 	errs.add(checkNoMinIOData(cfg.Data))
 	cfg.Metadata, err = resolveDriveDirs(metadataFlag, f.metadata)
+	errs.add(err)
+	cfg.Rotational, err = parseDiskTypes(f.diskTypes, slices.Concat(cfg.Data, cfg.Metadata))
 	errs.add(err)
 	warnAboutJoinedPaths(cfg.Data, cfg.Logger)
 	cfg.Root, err = loadServerCredentials(f.credentialsFile, f.secretsDir)

@@ -14,6 +14,11 @@
 #metadata:
 #  - /mnt/ssd1/holdfast
 
+# Overrides the detection of hard disks, which treats ZFS pools and virtual disks as SSDs. Use hdd or
+# ssd for all data directories, and DIR=hdd or DIR=ssd for one directory.
+#disk-type:
+#  - hdd
+
 # The package generates both files on first installation. They must be identical on all nodes of a
 # cluster. Back them up, because data encrypted with server-managed keys cannot be recovered without
 # the cluster secret.

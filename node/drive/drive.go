@@ -89,6 +89,8 @@ type Config struct {
 	// Rotational forces the drive to be treated as a hard disk, regardless of the disk type that
 	// the operating system reports.
 	Rotational bool
+	// SkipDiskDetection makes Rotational apply even if it is false.
+	SkipDiskDetection bool
 	// FS is the file system used for everything except Badger. The default is vfs.OS.
 	FS vfs.FS
 	// OnReopenNeeded, if set, is called on a background goroutine when the drive goes offline, or

@@ -18,7 +18,7 @@ const rotationalBlobBytes = 1 << 20
 // applyDiskDefaults detects whether the drive is on a hard disk, and sets the defaults that depend
 // on the disk type. The drive's directory must exist.
 func (c *Config) applyDiskDefaults() {
-	c.Rotational = c.Rotational || sysinfo.LocateDisk(c.Path).Rotational
+	c.Rotational = c.Rotational || !c.SkipDiskDetection && sysinfo.LocateDisk(c.Path).Rotational
 	if c.Rotational {
 		c.BlobBytes = cmp.Or(c.BlobBytes, rotationalBlobBytes)
 	}
